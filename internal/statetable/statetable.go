@@ -9,13 +9,28 @@ import (
 
 // Decoded returns an applier that passes the payload of its command to apply.
 func Decoded[T any, P record.Pointer[T]](apply func(*state.Tx, T) ([]byte, error)) state.Applier {
+	return WithCommand[T, P](func(tx *state.Tx, _ *command.Command, payload T) ([]byte, error) { return apply(tx, payload) })
+}
+
+// WithCommand is Decoded for an applier that also needs the command.
+func WithCommand[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, T) ([]byte, error)) state.Applier {
 	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		payload, err := record.Decode[T, P](cmd.Payload)
 		if err != nil {
 			return nil, err
 		}
-		return apply(tx, payload)
+		return apply(tx, cmd, payload)
 	}
+}
+
+// Read returns a row, or the zero value and false if it is missing or corrupt.
+func Read[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (row T, ok bool, err error) {
+	stored, ok := r.Get(t, key)
+	if !ok {
+		return row, false, nil
+	}
+	row, err = record.Decode[T, P](stored)
+	return row, err == nil, err
 }
 
 // Get returns a row, or nil if it does not exist.
@@ -28,12 +43,12 @@ func Get[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte
 	return &row, err
 }
 
-// Scan calls fn for the rows from start up to end, until it returns false.
-func Scan[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool) (err error) {
+// Scan calls fn for the rows from start up to end, until it returns false or a row is corrupt.
+func Scan[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row T) bool) (err error) {
 	r.Scan(t, start, end, func(key, stored []byte) bool {
 		var row T
 		row, err = record.Decode[T, P](stored)
-		return err == nil && fn(key, &row)
+		return err == nil && fn(key, row)
 	})
 	return err
 }
@@ -45,4 +60,13 @@ func Count(r state.Reader, t state.TableID, start, end []byte) (n int) {
 		return true
 	})
 	return n
+}
+
+// Any reports whether there is a row from start up to end.
+func Any(r state.Reader, t state.TableID, start, end []byte) (found bool) {
+	r.Scan(t, start, end, func(_, _ []byte) bool {
+		found = true
+		return false
+	})
+	return found
 }

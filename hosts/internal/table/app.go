@@ -326,8 +326,8 @@ func GetInstance(r state.Reader, app *App, host string) (*Instance, error) {
 
 // ScanInstances calls fn for the reports of all hosts, including those about apps that are gone.
 func ScanInstances(r state.Reader, fn func(host string, instance *Instance)) error {
-	return statetable.Scan(r, AppInstances, nil, nil, func(key []byte, instance *Instance) bool {
-		fn(string(key[:bytes.IndexByte(key, 0)]), instance)
+	return statetable.Scan(r, AppInstances, nil, nil, func(key []byte, instance Instance) bool {
+		fn(string(key[:bytes.IndexByte(key, 0)]), &instance)
 		return true
 	})
 }

@@ -51,8 +51,8 @@ func FindPin(r state.Reader, app string, host HostID) (*Pin, error) {
 // ScanPins calls fn for each pin of an app.
 func ScanPins(r state.Reader, app string, fn func(host string, pin *Pin)) error {
 	start, end := ownedRange(app)
-	return statetable.Scan(r, AppPins, start, end, func(key []byte, pin *Pin) bool {
-		fn(string(key[len(app)+1:]), pin)
+	return statetable.Scan(r, AppPins, start, end, func(key []byte, pin Pin) bool {
+		fn(string(key[len(app)+1:]), &pin)
 		return true
 	})
 }

@@ -237,7 +237,7 @@ func HasResult(r state.Reader, id uint64, host string) bool {
 
 // ScanResults calls fn for the results of a command, starting at the host from, until it returns false.
 func ScanResults(r state.Reader, id uint64, from string, fn func(*Result) bool) error {
-	return statetable.Scan(r, Results, resultKey(id, from), numberKey(id+1), func(_ []byte, res *Result) bool { return fn(res) })
+	return statetable.Scan(r, Results, resultKey(id, from), numberKey(id+1), func(_ []byte, res Result) bool { return fn(&res) })
 }
 
 // GetOutcome returns the result that was the ordinal-th to become final, counted from 0.
@@ -253,5 +253,5 @@ func ScanOpen(r state.Reader, host string, fn func(*Deadline) bool) error {
 	if host != "" {
 		start, end = ownedRange(host)
 	}
-	return statetable.Scan(r, Open, start, end, func(_ []byte, d *Deadline) bool { return fn(d) })
+	return statetable.Scan(r, Open, start, end, func(_ []byte, d Deadline) bool { return fn(&d) })
 }

@@ -302,9 +302,9 @@ func addLoad(tx *state.Tx, n int) {
 
 // OldestFinished returns the finished command that retention removes next, or nil.
 func OldestFinished(r state.Reader) (oldest *Command, err error) {
-	err = statetable.Scan(r, Commands, nil, nil, func(_ []byte, c *Command) bool {
+	err = statetable.Scan(r, Commands, nil, nil, func(_ []byte, c Command) bool {
 		if c.Finished != 0 {
-			oldest = c
+			oldest = &c
 		}
 		return oldest == nil
 	})

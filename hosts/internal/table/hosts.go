@@ -185,14 +185,14 @@ func GetHost(r state.Reader, name string) (*Host, error) {
 
 // ScanHosts calls fn for the hosts in the order of their names, starting at from, until it returns false.
 func ScanHosts(r state.Reader, from string, fn func(*Host) bool) error {
-	return statetable.Scan(r, Hosts, []byte(from), nil, func(_ []byte, h *Host) bool { return fn(h) })
+	return statetable.Scan(r, Hosts, []byte(from), nil, func(_ []byte, h Host) bool { return fn(&h) })
 }
 
 // ScanHistory calls fn for the events of a host, oldest first.
 func ScanHistory(r state.Reader, host string, fn func(*Event)) error {
 	start, end := ownedRange(host)
-	return statetable.Scan(r, History, start, end, func(_ []byte, e *Event) bool {
-		fn(e)
+	return statetable.Scan(r, History, start, end, func(_ []byte, e Event) bool {
+		fn(&e)
 		return true
 	})
 }

@@ -85,8 +85,8 @@ func GetInvite(r state.Reader, id string) (*Invite, error) {
 
 // ScanInvites calls fn for all enrolment tokens, also for those that are no longer valid.
 func ScanInvites(r state.Reader, fn func(*Invite)) error {
-	return statetable.Scan(r, Invites, nil, nil, func(_ []byte, i *Invite) bool {
-		fn(i)
+	return statetable.Scan(r, Invites, nil, nil, func(_ []byte, i Invite) bool {
+		fn(&i)
 		return true
 	})
 }

@@ -81,7 +81,7 @@ func (p *CollectPackages) Fields(c *record.Codec) { c.Time(&p.Before) }
 
 func registerPackages(reg *state.Registry) {
 	reg.Table(Packages, "packages")
-	reg.Handle(KindPutPackage, "package_put", since, applyPutPackage)
+	reg.Handle(KindPutPackage, "package_put", since, statetable.WithCommand(applyPutPackage))
 	reg.Handle(KindDeletePackage, "package_delete", since, statetable.Decoded(applyDeletePackage))
 	reg.Handle(KindCollectPackages, "package_collect", since, statetable.Decoded(applyCollectPackages))
 	reg.Audited(KindPutPackage, KindDeletePackage, KindCollectPackages)
@@ -105,7 +105,7 @@ func GetPackageRow(r state.Reader, app, hash string) (Package, error) {
 
 // ScanPackages calls fn for the rows from a hash on, in the order of their hashes, until it returns false.
 func ScanPackages(r state.Reader, from string, fn func(*Package) bool) error {
-	return statetable.Scan(r, Packages, []byte(from), nil, func(_ []byte, p *Package) bool { return fn(p) })
+	return statetable.Scan(r, Packages, []byte(from), nil, func(_ []byte, p Package) bool { return fn(&p) })
 }
 
 // CheckPackageQuota rejects a further row if the packages would exceed their limits. A file counts once.
@@ -142,12 +142,7 @@ func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) err
 	return nil
 }
 
-func applyPutPackage(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[PutPackage](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyPutPackage(tx *state.Tx, cmd *command.Command, p PutPackage) ([]byte, error) {
 	row := Package{Hash: p.Hash, App: p.App, Size: p.Size, Actor: cmd.Actor, Uploaded: time.Unix(0, tx.Time())}
 	key := pairKey(p.Hash, p.App)
 	if _, exists := tx.Get(Packages, key); !exists {

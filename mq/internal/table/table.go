@@ -11,9 +11,9 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/streamtable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -29,12 +29,12 @@ func Register(reg *state.Registry) {
 	streamtable.Register(reg)
 	amqptable.Register(reg)
 
-	reg.Handle(topology.KindDeleteQueue, "mq_delete_queue", 1, stored.WithPayload(applyDeleteQueue))
-	reg.Handle(topology.KindDeleteGroup, "mq_delete_group", 1, stored.WithPayload(applyDeleteGroup))
+	reg.Handle(topology.KindDeleteQueue, "mq_delete_queue", 1, statetable.Decoded(applyDeleteQueue))
+	reg.Handle(topology.KindDeleteGroup, "mq_delete_group", 1, statetable.WithCommand(applyDeleteGroup))
 	reg.Audited(topology.KindDeleteQueue, topology.KindDeleteGroup)
 }
 
-func applyDeleteQueue(tx *state.Tx, _ *command.Command, p *topology.Named) ([]byte, error) {
+func applyDeleteQueue(tx *state.Tx, p topology.Named) ([]byte, error) {
 	queue, err := topology.ReadExisting[topology.Queue](tx, topology.Queues, []byte(p.Name), "queue", p.Name)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func applyDeleteQueue(tx *state.Tx, _ *command.Command, p *topology.Named) ([]by
 	return record.Encode(&queue), nil
 }
 
-func applyDeleteGroup(tx *state.Tx, cmd *command.Command, p *topology.Named) ([]byte, error) {
+func applyDeleteGroup(tx *state.Tx, cmd *command.Command, p topology.Named) ([]byte, error) {
 	group, err := topology.ReadExisting[topology.Group](tx, topology.Groups, topology.GroupKey(p.Name, p.Group), "group", p.Name+"/"+p.Group)
 	if err != nil {
 		return nil, err

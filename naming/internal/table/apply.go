@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -23,7 +24,7 @@ func applySetService(tx *state.Tx, cmd *command.Command, p SetService) ([]byte, 
 	return row, nil
 }
 
-func applyDeleteService(tx *state.Tx, _ *command.Command, name Name) ([]byte, error) {
+func applyDeleteService(tx *state.Tx, name Name) ([]byte, error) {
 	old, ok := tx.Get(Services, name.serviceKey())
 	if !ok {
 		return nil, errs.New(errs.NotFound, "service: service %q has no definition in area %q", name.Service, name.Area).
@@ -43,7 +44,7 @@ func applySetEdit(tx *state.Tx, cmd *command.Command, p SetEdit) ([]byte, error)
 	return row, nil
 }
 
-func applyDeleteEdit(tx *state.Tx, _ *command.Command, name Name) ([]byte, error) {
+func applyDeleteEdit(tx *state.Tx, name Name) ([]byte, error) {
 	old, ok := tx.Get(Edits, name.instanceKey())
 	if !ok {
 		return nil, errs.New(errs.NotFound, "id: no override found for instance %q of service %q in area %q", name.ID, name.Service, name.Area).
@@ -57,14 +58,14 @@ func applyDeleteEdit(tx *state.Tx, _ *command.Command, name Name) ([]byte, error
 
 // applySweepEdits records which overrides match an instance, and deletes the expired ones. It deletes no
 // override that was replaced or matched again after the leader's scan.
-func applySweepEdits(tx *state.Tx, _ *command.Command, p SweepEdits) ([]byte, error) {
+func applySweepEdits(tx *state.Tx, p SweepEdits) ([]byte, error) {
 	for _, list := range []struct {
 		names []Name
 		since int64
 	}{{p.Lost, tx.Time()}, {p.Found, 0}} {
 		for i := range list.names {
 			name := &list.names[i]
-			row, ok, err := readRow[Edit](tx, Edits, name)
+			row, ok, err := statetable.Read[Edit](tx, Edits, name.instanceKey())
 			if err != nil {
 				return nil, err
 			}
@@ -77,7 +78,7 @@ func applySweepEdits(tx *state.Tx, _ *command.Command, p SweepEdits) ([]byte, er
 
 	for i := range p.Drop {
 		name := &p.Drop[i]
-		row, ok, err := readRow[Edit](tx, Edits, name)
+		row, ok, err := statetable.Read[Edit](tx, Edits, name.instanceKey())
 		if err != nil {
 			return nil, err
 		}

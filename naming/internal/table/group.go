@@ -1,6 +1,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -25,7 +26,7 @@ func (x *ChangeGroup) Fields(c *record.Codec) {
 }
 
 func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte, error) {
-	head, _, err := readRow[Instance](tx, Instances, &p.Head)
+	head, _, err := statetable.Read[Instance](tx, Instances, p.Head.instanceKey())
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte
 	}
 	result.Count += removed
 
-	if head, _, err = readRow[Instance](tx, Instances, &p.Head); err != nil {
+	if head, _, err = statetable.Read[Instance](tx, Instances, p.Head.instanceKey()); err != nil {
 		return nil, err
 	}
 	if result.Count > 0 && head.Revision != 0 {
@@ -51,14 +52,4 @@ func applyChangeGroup(tx *state.Tx, cmd *command.Command, p ChangeGroup) ([]byte
 		tx.Put(Instances, p.Head.instanceKey(), record.Encode(&head))
 	}
 	return record.Encode(&result), nil
-}
-
-// readRow returns the row of an instance or of its override, which is zero if there is none.
-func readRow[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, name *Name) (row T, ok bool, err error) {
-	b, ok := tx.Get(t, name.instanceKey())
-	if !ok {
-		return row, false, nil
-	}
-	row, err = record.Decode[T, P](b)
-	return row, true, err
 }

@@ -8,6 +8,7 @@ package table
 import (
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -41,30 +42,19 @@ func Register(reg *state.Registry) {
 	reg.Table(Services, "naming_services")
 	reg.Table(Edits, "naming_edits")
 	reg.Table(Instances, "naming_instances")
-	reg.Handle(KindSetService, "naming_set_service", 1, decoded(applySetService))
-	reg.Handle(KindDeleteService, "naming_delete_service", 1, decoded(applyDeleteService))
-	reg.Handle(KindSetEdit, "naming_set_edit", 1, decoded(applySetEdit))
-	reg.Handle(KindDeleteEdit, "naming_delete_edit", 1, decoded(applyDeleteEdit))
-	reg.Handle(KindNoteEdits, "naming_note_edits", 1, decoded(applySweepEdits))
-	reg.Handle(KindRegister, "naming_register", 1, decoded(applyRegister))
-	reg.Handle(KindDeregister, "naming_deregister", 1, decoded(applyDeregister))
-	reg.Handle(KindChangeGroup, "naming_change_group", 3, decoded(applyChangeGroup))
+	reg.Handle(KindSetService, "naming_set_service", 1, statetable.WithCommand(applySetService))
+	reg.Handle(KindDeleteService, "naming_delete_service", 1, statetable.Decoded(applyDeleteService))
+	reg.Handle(KindSetEdit, "naming_set_edit", 1, statetable.WithCommand(applySetEdit))
+	reg.Handle(KindDeleteEdit, "naming_delete_edit", 1, statetable.Decoded(applyDeleteEdit))
+	reg.Handle(KindNoteEdits, "naming_note_edits", 1, statetable.Decoded(applySweepEdits))
+	reg.Handle(KindRegister, "naming_register", 1, statetable.WithCommand(applyRegister))
+	reg.Handle(KindDeregister, "naming_deregister", 1, statetable.WithCommand(applyDeregister))
+	reg.Handle(KindChangeGroup, "naming_change_group", 3, statetable.WithCommand(applyChangeGroup))
 	state.Payload[RegisterAll](reg, KindRegister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister, KindChangeGroup)
 	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindNoteEdits)
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
-}
-
-// decoded adapts an applier that takes its command's payload as a T.
-func decoded[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, T) ([]byte, error)) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		payload, err := record.Decode[T, P](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
-		return apply(tx, cmd, payload)
-	}
 }
 
 // Name identifies a service, an instance or an override. ID is "" for a service.

@@ -6,8 +6,8 @@ import (
 	"math"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -116,11 +116,8 @@ func (e *elementCounts) Fields(c *record.Codec) {
 }
 
 func readElementCounts(r state.Reader) (elementCounts, error) {
-	b, ok := r.Get(Meta, elementsKey)
-	if !ok {
-		return elementCounts{}, nil
-	}
-	return record.Decode[elementCounts](b)
+	counts, _, err := statetable.Read[elementCounts](r, Meta, elementsKey)
+	return counts, err
 }
 
 // Count returns the number of generators.
@@ -131,12 +128,7 @@ func Count(r state.Reader) (uint64, error) {
 
 // Get reads a generator.
 func Get(r state.Reader, name string) (g Generator, ok bool, err error) {
-	b, ok := r.Get(Generators, []byte(name))
-	if !ok {
-		return g, false, nil
-	}
-	g, err = record.Decode[Generator](b)
-	return g, err == nil, err
+	return statetable.Read[Generator](r, Generators, []byte(name))
 }
 
 // GetExisting is like Get, but a missing generator is an error.
@@ -171,7 +163,7 @@ func List(r state.Reader, prefix, after string, fn func(Generator) bool) error {
 	return err
 }
 
-func applyCreate(tx *state.Tx, _ *command.Command, p Create) ([]byte, error) {
+func applyCreate(tx *state.Tx, p Create) ([]byte, error) {
 	// Creating an identical generator again is a no-op.
 	old, ok, err := Get(tx, p.Name)
 	if err != nil {
@@ -243,7 +235,7 @@ func firstDifference(old *Generator, p *Create) *errs.Detail {
 	return nil
 }
 
-func applyUpdate(tx *state.Tx, _ *command.Command, p Update) ([]byte, error) {
+func applyUpdate(tx *state.Tx, p Update) ([]byte, error) {
 	old, err := GetExisting(tx, p.Name)
 	if err != nil {
 		return nil, err
@@ -285,7 +277,7 @@ func (g *Generator) setSteps(p *Update) error {
 	return nil
 }
 
-func applyDelete(tx *state.Tx, _ *command.Command, p Delete) ([]byte, error) {
+func applyDelete(tx *state.Tx, p Delete) ([]byte, error) {
 	g, err := GetExisting(tx, p.Name)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -68,7 +68,7 @@ func holderKey(element uint32, holder string, ephemeral bool) []byte {
 	return append(record.AppendBool(elementKey(element), ephemeral), holder...)
 }
 
-func applyLeaseSegment(tx *state.Tx, _ *command.Command, p LeaseSegment) ([]byte, error) {
+func applyLeaseSegment(tx *state.Tx, p LeaseSegment) ([]byte, error) {
 	c, ok, err := getCounter(tx, p.Element)
 	if err != nil {
 		return nil, err
@@ -79,15 +79,12 @@ func applyLeaseSegment(tx *state.Tx, _ *command.Command, p LeaseSegment) ([]byte
 
 	// A retry gets the same block as the first attempt.
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)
-	var h segmentHolder
-	row, known := tx.Get(SegmentHolders, key)
-	if known {
-		if h, err = record.Decode[segmentHolder](row); err != nil {
-			return nil, err
-		}
-		if p.Nonce != 0 && h.nonce == p.Nonce {
-			return record.Encode(&h.block), nil
-		}
+	h, known, err := statetable.Read[segmentHolder](tx, SegmentHolders, key)
+	if err != nil {
+		return nil, err
+	}
+	if known && p.Nonce != 0 && h.nonce == p.Nonce {
+		return record.Encode(&h.block), nil
 	}
 
 	// Reuse returned numbers before allocating new ones.
@@ -152,11 +149,7 @@ const (
 func staleHolders(tx *state.Tx, element uint32) (keys [][]byte, err error) {
 	scanned := 0
 	from, to := holderKey(element, "", true /* ephemeral */), elementKey(element+1)
-	tx.Scan(SegmentHolders, from, to, func(k, v []byte) bool {
-		var h segmentHolder
-		if h, err = record.Decode[segmentHolder](v); err != nil {
-			return false
-		}
+	err = statetable.Scan(tx, SegmentHolders, from, to, func(k []byte, h segmentHolder) bool {
 		if h.leasedAt < tx.Time()/int64(time.Second)-int64(holderRetention/time.Second) {
 			keys = append(keys, bytes.Clone(k))
 		}
@@ -185,7 +178,7 @@ func (p *ReturnSegment) Fields(c *record.Codec) {
 	record.List(c, &p.Blocks, record.Struct)
 }
 
-func applyReturnSegment(tx *state.Tx, _ *command.Command, p ReturnSegment) ([]byte, error) {
+func applyReturnSegment(tx *state.Tx, p ReturnSegment) ([]byte, error) {
 	c, ok, err := getCounter(tx, p.Element)
 	if err != nil {
 		return nil, err

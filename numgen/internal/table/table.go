@@ -9,9 +9,9 @@ package table
 import (
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -51,14 +51,14 @@ func Register(reg *state.Registry) {
 	reg.Table(SegmentHolders, "numgen_segment_holders")
 	reg.Table(Meta, "numgen_meta")
 
-	reg.Handle(KindCreate, "numgen_create", 1, decoded(applyCreate))
-	reg.Handle(KindUpdate, "numgen_update", 1, decoded(applyUpdate))
-	reg.Handle(KindDelete, "numgen_delete", 1, decoded(applyDelete))
-	reg.Handle(KindAcquireWorker, "numgen_acquire_worker", 1, decoded(applyAcquireWorker))
-	reg.Handle(KindExtendWorker, "numgen_extend_worker", 1, decoded(applyExtendWorker))
-	reg.Handle(KindReleaseWorker, "numgen_release_worker", 1, decoded(applyReleaseWorker))
-	reg.Handle(KindLeaseSegment, "numgen_lease_segment", 1, decoded(applyLeaseSegment))
-	reg.Handle(KindReturnSegment, "numgen_return_segment", 1, decoded(applyReturnSegment))
+	reg.Handle(KindCreate, "numgen_create", 1, statetable.Decoded(applyCreate))
+	reg.Handle(KindUpdate, "numgen_update", 1, statetable.Decoded(applyUpdate))
+	reg.Handle(KindDelete, "numgen_delete", 1, statetable.Decoded(applyDelete))
+	reg.Handle(KindAcquireWorker, "numgen_acquire_worker", 1, statetable.Decoded(applyAcquireWorker))
+	reg.Handle(KindExtendWorker, "numgen_extend_worker", 1, statetable.Decoded(applyExtendWorker))
+	reg.Handle(KindReleaseWorker, "numgen_release_worker", 1, statetable.Decoded(applyReleaseWorker))
+	reg.Handle(KindLeaseSegment, "numgen_lease_segment", 1, statetable.Decoded(applyLeaseSegment))
+	reg.Handle(KindReturnSegment, "numgen_return_segment", 1, statetable.Decoded(applyReturnSegment))
 	reg.Handle(KindAllocate, "numgen_allocate", 1, applyAllocate)
 
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
@@ -66,17 +66,6 @@ func Register(reg *state.Registry) {
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
 
 	reg.OnRestored(skipAfterRestore)
-}
-
-// decoded adapts an applier that takes its command's payload as a T.
-func decoded[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, T) ([]byte, error)) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		payload, err := record.Decode[T, P](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
-		return apply(tx, cmd, payload)
-	}
 }
 
 // Event describes a change of a generator to watchers. Its key is the generator's name.

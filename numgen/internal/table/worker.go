@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -139,15 +139,9 @@ func ScanWorkers(r state.Reader, from, to int, fn func(n int, w Worker) bool) er
 		end = workerKey(to)
 	}
 
-	var err error
-	r.Scan(Workers, workerKey(from), end, func(k, v []byte) bool {
-		var w Worker
-		if w, err = record.Decode[Worker](v); err != nil {
-			return false
-		}
+	return statetable.Scan(r, Workers, workerKey(from), end, func(k []byte, w Worker) bool {
 		return fn(int(binary.BigEndian.Uint16(k)), w)
 	})
-	return err
 }
 
 // workerEntry is a worker number with its row, which is zero if the number was never used.
@@ -235,7 +229,7 @@ func holderHigh(r state.Reader, holder string) int64 {
 // If that start is too far in the future, because the holder's clock was wrong, the holder gets a number
 // with an earlier high-water time instead. Its IDs stay unique, but do not sort after all of its earlier
 // IDs.
-func applyAcquireWorker(tx *state.Tx, _ *command.Command, r AcquireWorker) ([]byte, error) {
+func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
 	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
 		return nil, err
 	}
@@ -324,18 +318,14 @@ func heldRows(tx *state.Tx, numbers []uint16, token uint64) ([]workerEntry, erro
 			return nil, errs.Invalid("numbers", numbers, "worker numbers in ascending order")
 		}
 
-		p := workerEntry{number: int(n)}
-		b, ok := tx.Get(Workers, workerKey(p.number))
-		if ok {
-			var err error
-			if p.row, err = record.Decode[Worker](b); err != nil {
-				return nil, err
-			}
+		row, ok, err := statetable.Read[Worker](tx, Workers, workerKey(int(n)))
+		if err != nil {
+			return nil, err
 		}
-		if !ok || p.row.Token != token {
+		if !ok || row.Token != token {
 			return nil, errs.New(errs.StaleToken, "worker %d is no longer held under token %d", n, token)
 		}
-		entries = append(entries, p)
+		entries = append(entries, workerEntry{number: int(n), row: row})
 	}
 	return entries, nil
 }
@@ -360,7 +350,7 @@ func errLeasedByNode(number int) error {
 	return errs.New(errs.Forbidden, "worker %d is leased by a node; a client cannot extend or release it", number)
 }
 
-func applyExtendWorker(tx *state.Tx, _ *command.Command, r ExtendWorker) ([]byte, error) {
+func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
 		return nil, err
 	}
@@ -424,7 +414,7 @@ func applyExtendWorker(tx *state.Tx, _ *command.Command, r ExtendWorker) ([]byte
 
 // applyReleaseWorker releases worker numbers. It lowers their high-water time to the timestamp of the
 // last ID, because the holder has stopped generating IDs.
-func applyReleaseWorker(tx *state.Tx, _ *command.Command, r ReleaseWorker) ([]byte, error) {
+func applyReleaseWorker(tx *state.Tx, r ReleaseWorker) ([]byte, error) {
 	rows, err := heldRows(tx, r.Numbers, r.Token)
 	if err != nil {
 		return nil, err

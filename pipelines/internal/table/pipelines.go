@@ -207,11 +207,7 @@ func (d *Delete) Fields(c *record.Codec) {
 	record.List(c, &d.Leftovers, (*record.Codec).String)
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	d, err := record.Decode[Delete](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDelete(tx *state.Tx, cmd *command.Command, d Delete) ([]byte, error) {
 	e, err := Get(tx, d.Name)
 	if err != nil {
 		return nil, err

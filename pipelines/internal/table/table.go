@@ -55,7 +55,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindStop, "pipeline_stop", since, control("stop", stop))
 	reg.Handle(KindRestart, "pipeline_restart", since, control("restart", restart))
 	reg.Handle(KindReset, "pipeline_reset", since, control("reset", reset))
-	reg.Handle(KindDelete, "pipeline_delete", since, applyDelete)
+	reg.Handle(KindDelete, "pipeline_delete", since, statetable.WithCommand(applyDelete))
 	reg.Handle(KindRecopy, "pipeline_recopy", ProtocolSince, statetable.Decoded(applyRecopy))
 	reg.Handle(KindSkip, "pipeline_skip", ProtocolSince, statetable.Decoded(applySkip))
 	state.Payload[Apply](reg, KindApply)
@@ -233,7 +233,9 @@ func Scan(r state.Reader, from string, fn func(*Entry) bool) (err error) {
 }
 
 // Count returns the number of pipelines.
-func Count(r state.Reader) int { return statetable.Count(state.ReadHeads(r, true), Pipelines, nil, nil) }
+func Count(r state.Reader) int {
+	return statetable.Count(state.ReadHeads(r, true), Pipelines, nil, nil)
+}
 
 // CheckRoom rejects one pipeline more than the limit.
 func CheckRoom(r state.Reader) error {

@@ -47,15 +47,11 @@ func applyAssign(tx *state.Tx, a Assign) ([]byte, error) {
 
 func move(tx *state.Tx, m *Move) error {
 	key := taskKey(m.Pipeline, m.Index)
-	stored, ok := tx.Get(Tasks, key)
+	t, ok, err := statetable.Read[Task](tx, Tasks, key)
 	if !ok {
-		return nil
-	}
-	t, err := record.Decode[Task](stored)
-	if err != nil {
 		return err
 	}
-	stored, _ = tx.Get(Pipelines, []byte(m.Pipeline))
+	stored, _ := tx.Get(Pipelines, []byte(m.Pipeline))
 	p, err := record.Decode[Pipeline](stored)
 	if err != nil || p.Revision != m.Revision || t.Token != m.Token || !p.NeedsRuntime(&t) {
 		return err
@@ -76,9 +72,7 @@ func move(tx *state.Tx, m *Move) error {
 // Leased returns the task of a lease, or stale_token.
 func Leased(r state.Reader, l *api.Lease) (t Task, err error) {
 	if l.Index >= 0 && l.Index < api.MaxParallel {
-		if stored, ok := r.Get(Tasks, taskKey(l.Pipeline, uint8(l.Index))); ok {
-			t, err = record.Decode[Task](stored)
-		}
+		t, _, err = statetable.Read[Task](r, Tasks, taskKey(l.Pipeline, uint8(l.Index)))
 	}
 	if err == nil && (t.Runtime == "" || t.Runtime != l.Runtime || t.Token != l.Token) {
 		err = errs.New(errs.StaleToken, "runtime %q does not hold task %d of pipeline %q under token %d", l.Runtime, l.Index, l.Pipeline, l.Token)
@@ -135,10 +129,10 @@ func applyCommit(tx *state.Tx, c Commit) ([]byte, error) {
 
 // releaseAll voids the assignments of a restored state. Tokens are revisions, which a restore advances.
 func releaseAll(tx *state.Tx, _ *state.Restoration) error {
-	return statetable.Scan(tx, Tasks, nil, nil, func(key []byte, t *Task) bool {
+	return statetable.Scan(tx, Tasks, nil, nil, func(key []byte, t Task) bool {
 		if t.Runtime != "" {
 			t.Holder = Holder{}
-			tx.Put(Tasks, bytes.Clone(key), record.Encode(t))
+			tx.Put(Tasks, bytes.Clone(key), record.Encode(&t))
 			tx.Emit(Topic, bytes.Clone(key[:len(key)-2]), false)
 		}
 		return true

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -59,7 +60,7 @@ func applySetAlarm(tx *state.Tx, cmd *command.Command, p Alarm) ([]byte, error) 
 	return putNamed(tx, Alarms, "alarm", p.Name, &p), nil
 }
 
-func applyDeleteAlarm(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
+func applyDeleteAlarm(tx *state.Tx, p Named) ([]byte, error) {
 	return deleteNamed(tx, Alarms, "alarm", p.Name)
 }
 
@@ -155,7 +156,7 @@ func (s *Sent) Fields(c *record.Codec) {
 	}
 }
 
-func applySent(tx *state.Tx, _ *command.Command, p Sent) ([]byte, error) {
+func applySent(tx *state.Tx, p Sent) ([]byte, error) {
 	for _, n := range p.Numbers {
 		if err := trackNotice(tx, n, &p); err != nil {
 			return nil, err
@@ -167,8 +168,8 @@ func applySent(tx *state.Tx, _ *command.Command, p Sent) ([]byte, error) {
 
 // ReadNotices returns up to limit notices with numbers greater than after, oldest first.
 func ReadNotices(r state.Reader, after uint64, limit int) (numbers []uint64, notices []Notice, err error) {
-	err = scanRows(r, Notices, key64(after+1), nil, func(k []byte, n *Notice) bool {
-		numbers, notices = append(numbers, binary.BigEndian.Uint64(k)), append(notices, *n)
+	err = statetable.Scan(r, Notices, key64(after+1), nil, func(k []byte, n Notice) bool {
+		numbers, notices = append(numbers, binary.BigEndian.Uint64(k)), append(notices, n)
 		return len(notices) < limit
 	})
 	return numbers, notices, err
@@ -180,7 +181,7 @@ type Missing struct{ Jobs []uint32 }
 // Fields defines the stored encoding.
 func (m *Missing) Fields(c *record.Codec) { record.List(c, &m.Jobs, record.Uint) }
 
-func applyMissing(tx *state.Tx, _ *command.Command, p Missing) ([]byte, error) {
+func applyMissing(tx *state.Tx, p Missing) ([]byte, error) {
 	rt := newRunTx(tx)
 	for _, job := range p.Jobs {
 		if _, exists := tx.Get(Plans, key32(job)); !exists {

@@ -47,7 +47,7 @@ func jobsUsingCalendar(tx *state.Tx, calendar string) (jobs []uint32) {
 	return jobs
 }
 
-func applyDeleteCalendar(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
+func applyDeleteCalendar(tx *state.Tx, p Named) ([]byte, error) {
 	if jobs := jobsUsingCalendar(tx, p.Name); len(jobs) > 0 {
 		head, _, err := readExistingJob(tx, jobs[0])
 		if err != nil {

@@ -1,7 +1,6 @@
 package table
 
 import (
-	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -47,7 +46,7 @@ func IsEmailPending(r state.Reader, k RunKey) bool {
 	return pending
 }
 
-func applyEmailed(tx *state.Tx, _ *command.Command, k RunKey) ([]byte, error) {
+func applyEmailed(tx *state.Tx, k RunKey) ([]byte, error) {
 	tx.Delete(Emails, k.bytes())
 	return nil, nil
 }

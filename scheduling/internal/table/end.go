@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/tracecontext"
@@ -48,7 +48,7 @@ const (
 	Unknown
 )
 
-func applyEnd(tx *state.Tx, _ *command.Command, p End) ([]byte, error) {
+func applyEnd(tx *state.Tx, p End) ([]byte, error) {
 	rt := newRunTx(tx)
 	statuses := make([]byte, len(p.Items))
 	for i := range p.Items {
@@ -68,7 +68,7 @@ func applyEnd(tx *state.Tx, _ *command.Command, p End) ([]byte, error) {
 
 // recordResult checks the fencing token of a result, applies the result and returns its status.
 func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
-	run, ok, err := readRow[Run](rt.tx, Runs, e.Key.bytes())
+	run, ok, err := statetable.Read[Run](rt.tx, Runs, e.Key.bytes())
 	if err != nil {
 		return 0, err
 	}
@@ -113,7 +113,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 
 // partHadToken reports whether e carries the last token of its part in a finished run.
 func (rt *runTx) partHadToken(e *AttemptResult) bool {
-	list, ok, err := readRow[PartList](rt.tx, Parts, partsKey(e.Key.Job, e.Key.Run))
+	list, ok, err := statetable.Read[PartList](rt.tx, Parts, partsKey(e.Key.Job, e.Key.Run))
 	return err == nil && ok && int(e.Key.Part) < len(list.Parts) && list.Parts[e.Key.Part].Token == e.Token
 }
 
@@ -186,7 +186,7 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 // moves all parts to the Parts table, and returns the run with their combined result.
 func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 	first := RunKey{Job: k.Job, Run: k.Run}
-	whole, _, err := readRow[Run](rt.tx, Runs, first.bytes())
+	whole, _, err := statetable.Read[Run](rt.tx, Runs, first.bytes())
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 	list, failed := PartList{}, 0
 	result := Result{Outcome: Succeeded, Ended: rt.now}
 	for _, key := range keys {
-		part, _, err := readRow[Run](rt.tx, Runs, key.bytes())
+		part, _, err := statetable.Read[Run](rt.tx, Runs, key.bytes())
 		if err != nil {
 			return nil, err
 		}

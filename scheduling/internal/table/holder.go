@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
@@ -120,7 +120,7 @@ type Joined struct{ Holder uint64 }
 // Fields defines the stored encoding.
 func (j *Joined) Fields(c *record.Codec) { c.Uint(&j.Holder) }
 
-func (t *appliers) applyJoin(tx *state.Tx, _ *command.Command, p Join) ([]byte, error) {
+func (t *appliers) applyJoin(tx *state.Tx, p Join) ([]byte, error) {
 	if p.Holder.Node == "" && !t.areas.Exists(tx, p.Holder.Area) {
 		return nil, errs.New(errs.NotFound, "area %q not found", p.Holder.Area).With(errs.Detail{Field: "area", Value: p.Holder.Area})
 	}
@@ -177,7 +177,7 @@ type Lose struct{ Holder uint64 }
 // Fields defines the stored encoding.
 func (l *Lose) Fields(c *record.Codec) { c.Uint(&l.Holder) }
 
-func applyLose(tx *state.Tx, _ *command.Command, p Lose) ([]byte, error) {
+func applyLose(tx *state.Tx, p Lose) ([]byte, error) {
 	holder := holderIndexOf(tx).get(p.Holder)
 	if holder == nil || !holder.Gone {
 		return nil, nil
@@ -191,7 +191,7 @@ func applyLose(tx *state.Tx, _ *command.Command, p Lose) ([]byte, error) {
 			complete = false
 			break
 		}
-		run, ok, err := readRow[Run](tx, Runs, k.bytes())
+		run, ok, err := statetable.Read[Run](tx, Runs, k.bytes())
 		if err != nil {
 			return nil, err
 		}
@@ -223,7 +223,7 @@ type Retire struct{ Holder uint64 }
 // Fields defines the stored encoding.
 func (r *Retire) Fields(c *record.Codec) { c.Uint(&r.Holder) }
 
-func applyRetire(tx *state.Tx, _ *command.Command, p Retire) ([]byte, error) {
+func applyRetire(tx *state.Tx, p Retire) ([]byte, error) {
 	if h := holderIndexOf(tx).get(p.Holder); h != nil && h.Slots > 0 {
 		retired := *h
 		retired.Slots = 0

@@ -82,26 +82,6 @@ func partsKey(job uint32, run uint64) []byte {
 	return binary.BigEndian.AppendUint64(key32(job), run)
 }
 
-// readRow reads and decodes a row. ok is false if the row is missing or corrupt.
-func readRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (row T, ok bool, err error) {
-	stored, ok := r.Get(t, key)
-	if !ok {
-		return row, false, nil
-	}
-	row, err = record.Decode[T, P](stored)
-	return row, err == nil, err
-}
-
-// scanRows calls fn for the decoded rows from start to end, until it returns false.
-func scanRows[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row *T) bool) (err error) {
-	r.Scan(t, start, end, func(key, stored []byte) bool {
-		var row T
-		row, err = record.Decode[T, P](stored)
-		return err == nil && fn(key, &row)
-	})
-	return err
-}
-
 // nextNumber increments a named counter and returns its value, starting at 1.
 func nextNumber(tx *state.Tx, counter string) uint64 {
 	last := uint64(0)

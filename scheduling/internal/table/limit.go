@@ -1,6 +1,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -30,7 +31,7 @@ func (l *Limit) Fields(c *record.Codec) {
 // applySetLimit creates or updates a limit. An existing limit keeps its count; a new one counts only runs
 // that are dispatched from now on.
 func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) {
-	old, _, err := readRow[Limit](tx, Limits, []byte(p.Name))
+	old, _, err := statetable.Read[Limit](tx, Limits, []byte(p.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -40,6 +41,6 @@ func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) 
 	return row, nil
 }
 
-func applyDeleteLimit(tx *state.Tx, _ *command.Command, p Named) ([]byte, error) {
+func applyDeleteLimit(tx *state.Tx, p Named) ([]byte, error) {
 	return deleteNamed(tx, Limits, "limit", p.Name)
 }

@@ -1,7 +1,7 @@
 package table
 
 import (
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -43,7 +43,7 @@ func (k AlertKey) bytes() []byte { return append(key32(k.Job), k.Alarm...) }
 
 // ReadOpenAlert returns a row of OpenAlerts.
 func ReadOpenAlert(r state.Reader, k AlertKey) (OpenAlert, bool, error) {
-	return readRow[OpenAlert](r, OpenAlerts, k.bytes())
+	return statetable.Read[OpenAlert](r, OpenAlerts, k.bytes())
 }
 
 // Persists reports whether the job with this plan still has the problem of n.
@@ -54,7 +54,7 @@ func (n *Notice) Persists(plan *Plan) bool {
 // trackNotice updates the open alerts of the alarms that a notice has matched. Notices finish in any
 // order, so the job's plan decides whether an alert is open.
 func trackNotice(tx *state.Tx, number uint64, sent *Sent) error {
-	n, pending, err := readRow[Notice](tx, Notices, key64(number))
+	n, pending, err := statetable.Read[Notice](tx, Notices, key64(number))
 	if err != nil || !pending {
 		return err
 	}
@@ -98,7 +98,7 @@ func (r *Remind) Fields(c *record.Codec) {
 	record.List(c, &r.Obsolete, record.Struct)
 }
 
-func applyRemind(tx *state.Tx, _ *command.Command, p Remind) ([]byte, error) {
+func applyRemind(tx *state.Tx, p Remind) ([]byte, error) {
 	for _, key := range p.Obsolete {
 		tx.Delete(OpenAlerts, key.bytes())
 	}

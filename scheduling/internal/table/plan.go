@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -16,14 +16,14 @@ func decodeKey32(b []byte) uint32 { return binary.BigEndian.Uint32(b) }
 
 // readExistingJob returns the head and plan of a job that must exist. A missing job is reported as corruption.
 func readExistingJob(r state.Reader, job uint32) (*Head, *Plan, error) {
-	head, ok, err := readRow[Head](r, Heads, key32(job))
+	head, ok, err := statetable.Read[Head](r, Heads, key32(job))
 	if err == nil && !ok {
 		err = errs.Damaged("the job tables", "job %d has runs but no definition", job)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	plan, _, err := readRow[Plan](r, Plans, key32(job))
+	plan, _, err := statetable.Read[Plan](r, Plans, key32(job))
 	return &head, &plan, err
 }
 
@@ -160,7 +160,7 @@ type Indexes struct{ At []uint64 }
 // Fields defines the stored encoding.
 func (p *Indexes) Fields(c *record.Codec) { record.List(c, &p.At, record.Uint) }
 
-func applyFire(tx *state.Tx, _ *command.Command, p Fire) ([]byte, error) {
+func applyFire(tx *state.Tx, p Fire) ([]byte, error) {
 	rt := newRunTx(tx)
 	var skipped Indexes
 	for i := range p.Items {
@@ -186,7 +186,7 @@ func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 	if err != nil || plan.Cursor != f.Cursor || plan.Generation != f.Edit {
 		return false, err
 	}
-	head, _, err := readRow[Head](rt.tx, Heads, key32(f.Job))
+	head, _, err := statetable.Read[Head](rt.tx, Heads, key32(f.Job))
 	if err != nil {
 		return false, err
 	}
@@ -296,11 +296,11 @@ func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 	return nil
 }
 
-func applyStart(tx *state.Tx, _ *command.Command, p Start) ([]byte, error) {
+func applyStart(tx *state.Tx, p Start) ([]byte, error) {
 	return startRuns(tx, &p, tracecontext.Trace{})
 }
 
-func applyStartTraced(tx *state.Tx, _ *command.Command, p StartTraced) ([]byte, error) {
+func applyStartTraced(tx *state.Tx, p StartTraced) ([]byte, error) {
 	return startRuns(tx, &p.Start, p.Trace)
 }
 
@@ -357,7 +357,7 @@ func (p *Pause) Fields(c *record.Codec) {
 	c.Bool(&p.Paused)
 }
 
-func applyPause(tx *state.Tx, _ *command.Command, p Pause) ([]byte, error) {
+func applyPause(tx *state.Tx, p Pause) ([]byte, error) {
 	rt := newRunTx(tx)
 	var changed Indexes
 	for i, job := range p.Jobs {
@@ -411,13 +411,13 @@ func (g *Dispatch) Fields(c *record.Codec) {
 	})
 }
 
-func applyDispatch(tx *state.Tx, _ *command.Command, p Dispatch) ([]byte, error) {
+func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 	rt := newRunTx(tx)
 	for _, g := range p.Items {
 		if tx.OverBudget() {
 			break // the remaining runs keep waiting, and the leader finds them again
 		}
-		run, ok, err := readRow[Run](tx, Runs, g.Key.bytes())
+		run, ok, err := statetable.Read[Run](tx, Runs, g.Key.bytes())
 		if err != nil {
 			return nil, err
 		}
@@ -461,7 +461,7 @@ func (p *Cancel) Fields(c *record.Codec) {
 	})
 }
 
-func applyCancel(tx *state.Tx, _ *command.Command, p Cancel) ([]byte, error) {
+func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 	rt := newRunTx(tx)
 	var found Indexes
 	for i := range p.Items {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -13,7 +14,7 @@ func ReadJob(r state.Reader, job uint32) (head *Head, plan *Plan, ok bool, err e
 	if head, ok, err = ReadHead(r, job); !ok {
 		return nil, nil, false, err
 	}
-	stored, _, err := readRow[Plan](r, Plans, key32(job))
+	stored, _, err := statetable.Read[Plan](r, Plans, key32(job))
 	return head, &stored, err == nil, err
 }
 
@@ -26,19 +27,19 @@ func ReadArea(r state.Reader, job uint32) (string, bool) {
 
 // ReadHead is ReadJob without the plan.
 func ReadHead(r state.Reader, job uint32) (*Head, bool, error) {
-	head, ok, err := readRow[Head](r, Heads, key32(job))
+	head, ok, err := statetable.Read[Head](r, Heads, key32(job))
 	return &head, ok, err
 }
 
 // ReadPlan returns the scheduling state of a job.
 func ReadPlan(r state.Reader, job uint32) (Plan, bool, error) {
-	return readRow[Plan](r, Plans, key32(job))
+	return statetable.Read[Plan](r, Plans, key32(job))
 }
 
 // ReadVersion returns a version of a job, or the newest one if that version is not stored. found is the
 // number of the version returned.
 func ReadVersion(r state.Reader, job uint32, version uint64) (v Version, found uint64, err error) {
-	v, ok, err := readRow[Version](r, Versions, pairKey(job, clamp32(version)))
+	v, ok, err := statetable.Read[Version](r, Versions, pairKey(job, clamp32(version)))
 	if ok || err != nil {
 		return v, version, err
 	}
@@ -100,13 +101,13 @@ func EachDue(r state.Reader, hour uint32, includeEarlier bool, fn func(job uint3
 
 // ReadRun returns an open run or part.
 func ReadRun(r state.Reader, k RunKey) (Run, bool, error) {
-	run, ok, err := readRow[Run](r, Runs, k.bytes())
+	run, ok, err := statetable.Read[Run](r, Runs, k.bytes())
 	if err != nil || !ok || k.Part == 0 || len(run.Params) > 0 {
 		return run, ok, err
 	}
 
 	// Only the first part stores large parameters. Its row stays until all parts have ended.
-	first, _, err := readRow[Run](r, Runs, RunKey{Job: k.Job, Run: k.Run}.bytes())
+	first, _, err := statetable.Read[Run](r, Runs, RunKey{Job: k.Job, Run: k.Run}.bytes())
 	run.Params = first.Params
 	return run, true, err
 }
@@ -126,15 +127,15 @@ func countRows(r state.Reader, t state.TableID, job uint32, limit int) (rows int
 
 // EachPart calls fn for each part of an open run. A run that is not split has one part.
 func EachPart(r state.Reader, job uint32, run uint64, fn func(k RunKey, run *Run)) error {
-	return scanRows(r, Runs, RunKey{job, run, 0}.bytes(), RunKey{job, run + 1, 0}.bytes(), func(k []byte, part *Run) bool {
-		fn(readRunKey(k), part)
+	return statetable.Scan(r, Runs, RunKey{job, run, 0}.bytes(), RunKey{job, run + 1, 0}.bytes(), func(k []byte, part Run) bool {
+		fn(readRunKey(k), &part)
 		return true
 	})
 }
 
 // ReadParts returns the parts of a finished run.
 func ReadParts(r state.Reader, job uint32, run uint64) ([]Part, error) {
-	list, _, err := readRow[PartList](r, Parts, partsKey(job, run))
+	list, _, err := statetable.Read[PartList](r, Parts, partsKey(job, run))
 	return list.Parts, err
 }
 
@@ -144,7 +145,7 @@ func EachOpen(r state.Reader, after *RunKey, fn func(k RunKey, run *Run) bool) e
 	if after != nil {
 		start = append(after.bytes(), 0)
 	}
-	return scanRows(r, Runs, start, nil, func(k []byte, run *Run) bool { return fn(readRunKey(k), run) })
+	return statetable.Scan(r, Runs, start, nil, func(k []byte, run Run) bool { return fn(readRunKey(k), &run) })
 }
 
 // EachHeld calls fn for the runs that are assigned to a holder (a node or worker), or to any holder if
@@ -222,13 +223,13 @@ func EachDependent(r state.Reader, job uint32, fn func(dependent uint32)) {
 
 // ReadNamed returns the row of a calendar, limit or alarm.
 func ReadNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, name string) (T, bool, error) {
-	return readRow[T, P](r, t, []byte(name))
+	return statetable.Read[T, P](r, t, []byte(name))
 }
 
 // EachNamed calls fn for all rows of calendars, limits or alarms in the order of their names.
 func EachNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn func(row *T)) error {
-	return scanRows[T, P](r, t, nil, nil, func(_ []byte, row *T) bool {
-		fn(row)
+	return statetable.Scan[T, P](r, t, nil, nil, func(_ []byte, row T) bool {
+		fn(&row)
 		return true
 	})
 }
@@ -240,7 +241,7 @@ func ScanVersions(r state.Reader, fn func(key []byte, head *Head, v *Version) bo
 	r.Scan(Versions, nil, nil, func(k, stored []byte) bool {
 		if !bytes.Equal(job, k[:4]) {
 			job = bytes.Clone(k[:4])
-			head, _, err = readRow[Head](r, Heads, job)
+			head, _, err = statetable.Read[Head](r, Heads, job)
 		}
 		var v Version
 		if err == nil {
@@ -254,10 +255,4 @@ func ScanVersions(r state.Reader, fn func(key []byte, head *Head, v *Version) bo
 // HasJobs reports whether any job exists.
 func HasJobs(r state.Reader) bool { return hasRows(r, Jobs) }
 
-func hasRows(r state.Reader, t state.TableID) (found bool) {
-	r.Scan(t, nil, nil, func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found
-}
+func hasRows(r state.Reader, t state.TableID) bool { return statetable.Any(r, t, nil, nil) }

@@ -1,6 +1,9 @@
 package table
 
-import "nekoq/services/state"
+import (
+	"nekoq/internal/statetable"
+	"nekoq/services/state"
+)
 
 // restoredReason is recorded in the history for runs that were open in a restored backup.
 const restoredReason = "the state was restored, and how this run ended is not known"
@@ -44,7 +47,7 @@ func resetAfterRestore(tx *state.Tx, _ *state.Restoration) error {
 func (rt *runTx) abandonRuns(head *Head, plan *Plan, job uint32) error {
 	open := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 	for _, k := range open {
-		run, _, err := readRow[Run](rt.tx, Runs, k.bytes())
+		run, _, err := statetable.Read[Run](rt.tx, Runs, k.bytes())
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -162,7 +163,7 @@ func (rt *runTx) acquireLimits(names []string, run *Run) bool {
 func (rt *runTx) loadLimit(name string) *Limit {
 	l, cached := rt.limits[name]
 	if !cached {
-		if row, ok, err := readRow[Limit](rt.tx, Limits, []byte(name)); ok && err == nil {
+		if row, ok, err := statetable.Read[Limit](rt.tx, Limits, []byte(name)); ok && err == nil {
 			l = &row
 		}
 		rt.limits[name] = l
@@ -300,7 +301,7 @@ func partKeys(tx *state.Tx, k RunKey, wholeJob bool) (keys []RunKey) {
 // cancel ends a waiting run at once. For a running one it only asks the holder to stop, unless force is
 // set because the holder did not confirm in time.
 func (rt *runTx) cancel(head *Head, plan *Plan, k RunKey, outcome uint8, reason string, force bool) error {
-	run, ok, err := readRow[Run](rt.tx, Runs, k.bytes())
+	run, ok, err := statetable.Read[Run](rt.tx, Runs, k.bytes())
 	if err != nil || !ok || run.Result != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -199,7 +200,7 @@ func (c *setChecker) checkDefinition(d *Definition) error {
 	}
 	head := &Head{}
 	if job, exists := FindJob(c.reader, d.Area, d.Name); exists {
-		old, _, err := readRow[Head](c.reader, Heads, key32(job))
+		old, _, err := statetable.Read[Head](c.reader, Heads, key32(job))
 		if err != nil {
 			return err
 		}
@@ -232,7 +233,7 @@ func (c *setChecker) checkDeletion(d *Deletion) error {
 	if !exists || c.defined[jobName{d.Area, d.Name}] != nil {
 		return errJobNotFound(d.Area, d.Name)
 	}
-	head, _, err := readRow[Head](c.reader, Heads, key32(job))
+	head, _, err := statetable.Read[Head](c.reader, Heads, key32(job))
 	if err != nil {
 		return err
 	}
@@ -241,7 +242,7 @@ func (c *setChecker) checkDeletion(d *Deletion) error {
 	}
 
 	c.reader.Scan(Edges, key32(job), keyAfter(job), func(k, _ []byte) bool {
-		dependent, _, readErr := readRow[Head](c.reader, Heads, k[4:])
+		dependent, _, readErr := statetable.Read[Head](c.reader, Heads, k[4:])
 		name := jobName{dependent.Area, dependent.Name}
 		if readErr != nil || c.deleted[name] || c.defined[name] != nil { // checkDefinition covers a redefined dependent
 			err = readErr
@@ -335,7 +336,7 @@ func (c *setChecker) dependenciesOf(name jobName) ([]Dependency, error) {
 	if !ok {
 		return nil, nil
 	}
-	head, _, err := readRow[Head](c.reader, Heads, key32(job))
+	head, _, err := statetable.Read[Head](c.reader, Heads, key32(job))
 	return head.Rules.After, err
 }
 
@@ -343,17 +344,17 @@ func (c *setChecker) dependenciesOf(name jobName) ([]Dependency, error) {
 func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner) (SetJobResult, error) {
 	tx := rt.tx
 	job, _ := FindJob(tx, d.Area, d.Name)
-	old, exists, err := readRow[Head](tx, Heads, key32(job))
+	old, exists, err := statetable.Read[Head](tx, Heads, key32(job))
 	if err != nil {
 		return SetJobResult{}, err
 	}
-	plan, _, err := readRow[Plan](tx, Plans, key32(job))
+	plan, _, err := statetable.Read[Plan](tx, Plans, key32(job))
 	if err != nil {
 		return SetJobResult{}, err
 	}
 	var before Version
 	if exists {
-		before, _, err = readRow[Version](tx, Versions, pairKey(job, uint32(old.Version)))
+		before, _, err = statetable.Read[Version](tx, Versions, pairKey(job, uint32(old.Version)))
 		if err != nil {
 			return SetJobResult{}, err
 		}
@@ -450,7 +451,7 @@ func (rt *runTx) moveLane(job uint32, from, to string) error {
 	keys := partKeys(rt.tx, RunKey{Job: job}, true /* wholeJob */)
 
 	for _, k := range keys {
-		run, _, err := readRow[Run](rt.tx, Runs, k.bytes())
+		run, _, err := statetable.Read[Run](rt.tx, Runs, k.bytes())
 		if err != nil {
 			return err
 		}
@@ -473,7 +474,7 @@ func (rt *runTx) deleteJob(area, name string) error {
 	}
 	keys := partKeys(tx, RunKey{Job: job}, true /* wholeJob */)
 	for _, k := range keys {
-		run, _, err := readRow[Run](tx, Runs, k.bytes())
+		run, _, err := statetable.Read[Run](tx, Runs, k.bytes())
 		if err != nil {
 			return err
 		}

@@ -31,9 +31,9 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
-	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -168,30 +168,30 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 		name  string
 		apply state.Applier
 	}{
-		{KindSet, "jobs_set", decoded(t.applySet)},
-		{KindPause, "jobs_pause", decoded(applyPause)},
-		{KindFire, "jobs_fire", decoded(applyFire)},
-		{KindStart, "jobs_start", decoded(applyStart)},
-		{KindGive, "jobs_give", decoded(applyDispatch)},
-		{KindEnd, "jobs_end", decoded(applyEnd)},
-		{KindCancel, "jobs_cancel", decoded(applyCancel)},
-		{KindJoin, "jobs_join", decoded(t.applyJoin)},
-		{KindLose, "jobs_lose", decoded(applyLose)},
-		{KindRetire, "jobs_retire", decoded(applyRetire)},
-		{KindSetCalendar, "jobs_set_calendar", decoded(applySetCalendar)},
-		{KindDeleteCalendar, "jobs_delete_calendar", decoded(applyDeleteCalendar)},
-		{KindSetLimit, "jobs_set_limit", decoded(applySetLimit)},
-		{KindDeleteLimit, "jobs_delete_limit", decoded(applyDeleteLimit)},
-		{KindSetAlarm, "jobs_set_alarm", decoded(applySetAlarm)},
-		{KindDeleteAlarm, "jobs_delete_alarm", decoded(applyDeleteAlarm)},
-		{KindSent, "jobs_sent", decoded(applySent)},
-		{KindMissing, "jobs_missing", decoded(applyMissing)},
+		{KindSet, "jobs_set", statetable.WithCommand(t.applySet)},
+		{KindPause, "jobs_pause", statetable.Decoded(applyPause)},
+		{KindFire, "jobs_fire", statetable.Decoded(applyFire)},
+		{KindStart, "jobs_start", statetable.Decoded(applyStart)},
+		{KindGive, "jobs_give", statetable.Decoded(applyDispatch)},
+		{KindEnd, "jobs_end", statetable.Decoded(applyEnd)},
+		{KindCancel, "jobs_cancel", statetable.Decoded(applyCancel)},
+		{KindJoin, "jobs_join", statetable.Decoded(t.applyJoin)},
+		{KindLose, "jobs_lose", statetable.Decoded(applyLose)},
+		{KindRetire, "jobs_retire", statetable.Decoded(applyRetire)},
+		{KindSetCalendar, "jobs_set_calendar", statetable.WithCommand(applySetCalendar)},
+		{KindDeleteCalendar, "jobs_delete_calendar", statetable.Decoded(applyDeleteCalendar)},
+		{KindSetLimit, "jobs_set_limit", statetable.WithCommand(applySetLimit)},
+		{KindDeleteLimit, "jobs_delete_limit", statetable.Decoded(applyDeleteLimit)},
+		{KindSetAlarm, "jobs_set_alarm", statetable.WithCommand(applySetAlarm)},
+		{KindDeleteAlarm, "jobs_delete_alarm", statetable.Decoded(applyDeleteAlarm)},
+		{KindSent, "jobs_sent", statetable.Decoded(applySent)},
+		{KindMissing, "jobs_missing", statetable.Decoded(applyMissing)},
 	} {
 		reg.Handle(k.kind, k.name, 1, k.apply)
 	}
-	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, decoded(applyStartTraced))
-	reg.Handle(KindRemind, "jobs_remind", EmailSince, decoded(applyRemind))
-	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, decoded(applyEmailed))
+	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, statetable.Decoded(applyStartTraced))
+	reg.Handle(KindRemind, "jobs_remind", EmailSince, statetable.Decoded(applyRemind))
+	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, statetable.Decoded(applyEmailed))
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Alarm](reg, KindSetAlarm)
@@ -204,22 +204,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
 	reg.OnRestored(resetAfterRestore)
-	areas.AddUser("jobs", func(r state.Reader, area string) (used bool) {
-		r.Scan(Jobs, prefixStart(area), prefixEnd(area), func(_, _ []byte) bool {
-			used = true
-			return false
-		})
-		return used
+	areas.AddUser("jobs", func(r state.Reader, area string) bool {
+		return statetable.Any(r, Jobs, prefixStart(area), prefixEnd(area))
 	})
-}
-
-// decoded adapts an applier that takes its command's payload as a T.
-func decoded[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, T) ([]byte, error)) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		payload, err := record.Decode[T, P](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
-		return apply(tx, cmd, payload)
-	}
 }

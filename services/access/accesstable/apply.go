@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/access/policy"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -56,14 +57,14 @@ func getUser(tx *state.Tx, name string) (u User, ok bool, err error) {
 	if name == "" {
 		return u, false, nil
 	}
-	return readRow[User](tx, Users, []byte(name))
+	return statetable.Read[User](tx, Users, []byte(name))
 }
 
 func getRole(tx *state.Tx, name string) (r Role, ok bool, err error) {
 	if name == "" {
 		return r, false, nil
 	}
-	return readRow[Role](tx, Roles, []byte(name))
+	return statetable.Read[Role](tx, Roles, []byte(name))
 }
 
 func putUser(tx *state.Tx, u User) { tx.Put(Users, []byte(u.Name), record.Encode(&u)) }
@@ -219,12 +220,7 @@ func applyRoleDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 
 	// Find the users that have the role, to remove it from them.
 	var holders []User
-	var err error
-	tx.Scan(Users, nil, nil, func(_, v []byte) bool {
-		var u User
-		if u, err = record.Decode[User](v); err != nil {
-			return false
-		}
+	err := statetable.Scan(tx, Users, nil, nil, func(_ []byte, u User) bool {
 		if slices.Contains(u.Roles, p.Name) || slices.Contains(u.Given, p.Name) {
 			holders = append(holders, u)
 		}
@@ -283,10 +279,7 @@ func editPermission(tx *state.Tx, m AuthMeta, p *Permit, edit func(r *Role, at i
 }
 
 func comparePermissions(a, b Permission) int {
-	if c := bytes.Compare(a.Key, b.Key); c != 0 {
-		return c
-	}
-	return bytes.Compare(a.End, b.End)
+	return cmp.Or(bytes.Compare(a.Key, b.Key), bytes.Compare(a.End, b.End))
 }
 
 // builtInRules holds the rules of the roles that exist without a row. They are compiled in, so that all
@@ -372,11 +365,7 @@ const (
 	MaxTokens      = 10_000 // across all users
 )
 
-func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[UserSettings](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUserSet(tx *state.Tx, p UserSettings) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
@@ -439,11 +428,7 @@ func applyUserSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // applyHashRenew upgrades a password hash. It keeps the auth revision, because the password is unchanged
 // and sessions stay valid.
-func applyHashRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[NewHash](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyHashRenew(tx *state.Tx, p NewHash) ([]byte, error) {
 	u, ok, err := getUser(tx, p.Name)
 	if err != nil || !ok || !bytes.Equal(u.Hash, p.Old) {
 		return nil, err
@@ -453,11 +438,7 @@ func applyHashRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applyRoleSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[RoleRules](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRoleSet(tx *state.Tx, p RoleRules) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
@@ -485,11 +466,7 @@ func applyRoleSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // applyTokenAdd stores an API token. It keeps the auth revision: no existing permission changes, so
 // writes in flight need not be authorized again.
-func applyTokenAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	t, err := record.Decode[Token](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) {
 	_, exists, err := getUser(tx, t.User)
 	switch {
 	case err != nil:
@@ -505,9 +482,7 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	// Delete expired tokens before checking the limit.
 	deleteTokens(tx, func(old *Token) bool { return old.Expires != 0 && old.Expires <= cmd.Time })
-	count := 0
-	tx.Scan(Tokens, nil, nil, func(_, _ []byte) bool { count++; return true })
-	if count >= MaxTokens {
+	if count := statetable.Count(tx, Tokens, nil, nil); count >= MaxTokens {
 		return nil, errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", count)
 	}
 
@@ -517,11 +492,7 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return row, nil
 }
 
-func applyTokenDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyTokenDelete(tx *state.Tx, p Name) ([]byte, error) {
 	if _, ok := tx.Get(Tokens, []byte(p.Name)); !ok {
 		return nil, errs.New(errs.NotFound, "id: token %q not found", p.Name).With(errs.Detail{Field: "id", Value: p.Name})
 	}

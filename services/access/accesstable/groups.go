@@ -3,7 +3,7 @@ package accesstable
 import (
 	"slices"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -30,11 +30,7 @@ type GroupSettings struct {
 // so it cannot be a setting.
 const maxMembers = 10_000
 
-func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[GroupSettings](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyGroupSet(tx *state.Tx, p GroupSettings) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
@@ -43,7 +39,7 @@ func applyGroupSet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
-	g, exists, err := readRow[Group](tx, Groups, []byte(p.Name))
+	g, exists, err := statetable.Read[Group](tx, Groups, []byte(p.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -108,11 +104,7 @@ func (p *GroupSettings) applyTo(g *Group) {
 	})
 }
 
-func applyGroupDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyGroupDelete(tx *state.Tx, p Name) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err

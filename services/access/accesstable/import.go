@@ -55,11 +55,7 @@ type ImportedToken struct {
 // bearer would outlast its expiry or revocation.
 const importedTokenRule = "allow * *"
 
-func applyImport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Import](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyImport(tx *state.Tx, cmd *command.Command, p Import) ([]byte, error) {
 	if repeat, err := p.Fence.Check(tx); repeat || err != nil {
 		return nil, err
 	}

@@ -37,11 +37,7 @@ type AccountKey struct {
 // MaxAccountKeys limits the keys of one account. Two allow the old and the new key to overlap during rotation.
 const MaxAccountKeys = 2
 
-func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	k, err := record.Decode[AccountKey](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byte, error) {
 	_, exists, err := getUser(tx, k.Account)
 	switch {
 	case err != nil:
@@ -90,11 +86,7 @@ func eachKey(r state.Reader, fn func(k *AccountKey)) {
 	})
 }
 
-func applyAccountKeyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAccountKeyDelete(tx *state.Tx, p Name) ([]byte, error) {
 	if _, ok := tx.Get(AccountKeys, []byte(p.Name)); !ok {
 		return nil, errs.New(errs.NotFound, "key: key %q not found", p.Name).With(errs.Detail{Field: "key", Value: p.Name})
 	}
@@ -134,21 +126,13 @@ type NewSigningKey struct {
 // after its successor becomes active.
 const LongestToken = 24 * time.Hour
 
-func applySigningKeyAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[NewSigningKey](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySigningKeyAdd(tx *state.Tx, cmd *command.Command, p NewSigningKey) ([]byte, error) {
 	keys, err := readSigningKeys(tx)
 	if err != nil {
 		return nil, err
 	}
-	newest := ""
-	if n := len(keys); n > 0 {
-		newest = keys[n-1].ID
-		if newest != p.After { // a concurrent request added a key first
-			return record.Encode(&keys[n-1]), nil
-		}
+	if n := len(keys); n > 0 && keys[n-1].ID != p.After { // a concurrent request added a key first
+		return record.Encode(&keys[n-1]), nil
 	}
 
 	keys = append(keys, p.Key)

@@ -33,18 +33,14 @@ const recoveryVoteTTL = time.Hour
 // recoveryTokenTTL is the lifetime of the recovered token, which is meant only for setting a new password.
 const recoveryTokenTTL = 24 * time.Hour
 
-func applyRecover(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[Recovery](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRecover(tx *state.Tx, cmd *command.Command, r Recovery) ([]byte, error) {
 	if _, created := tx.Get(Tokens, []byte(r.Token)); created {
 		return record.Encode(&Recovered{Have: r.Need, Need: r.Need, Made: true}), nil
 	}
 
 	r.Time = cmd.Time
 	out, voters, expired := Recovered{Have: 1, Need: max(r.Need, 1)}, [][]byte{[]byte(r.Node)}, [][]byte(nil)
-	err = eachRow(tx, Recoveries, func(vote *Recovery) error {
+	err := eachRow(tx, Recoveries, func(vote *Recovery) error {
 		switch {
 		case vote.Node == r.Node:
 		case vote.Time+int64(recoveryVoteTTL) <= cmd.Time:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -34,11 +35,7 @@ const maxSessions = 100_000
 // countKey holds the number of sessions. It sorts before all IDs, so scans start at the key {1} to skip it.
 var countKey = []byte{0}
 
-func applySessionAdd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	s, err := record.Decode[Session](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySessionAdd(tx *state.Tx, cmd *command.Command, s Session) ([]byte, error) {
 	count, err := countSessions(tx)
 	if err != nil {
 		return nil, err
@@ -79,11 +76,7 @@ func sessionsBefore(tx *state.Tx, t state.TableID, end string) (ids [][]byte) {
 }
 
 // applySessionEnd revokes a session on all listeners, and prunes the revocations of sessions that have expired.
-func applySessionEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySessionEnd(tx *state.Tx, cmd *command.Command, p Name) ([]byte, error) {
 	row, ok := tx.Get(Sessions, []byte(p.Name))
 	if !ok || len(p.Name) < 2 {
 		return nil, errs.New(errs.NotFound, "id: session %q not found", p.Name).With(errs.Detail{Field: "id", Value: p.Name})
@@ -108,11 +101,7 @@ func applySessionEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // applyUserSessionsEnd revokes all sessions of a user, including unlisted ones, and the user's access and
 // refresh tokens.
-func applyUserSessionsEnd(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUserSessionsEnd(tx *state.Tx, p Name) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	if err != nil {
 		return nil, err
@@ -155,13 +144,6 @@ func deleteSessionsOf(tx *state.Tx, user string) error {
 }
 
 // EachSession calls fn for each listed session in order of expiry, until fn returns false.
-func EachSession(r state.Reader, fn func(s *Session) bool) (err error) {
-	r.Scan(Sessions, []byte{1}, nil, func(_, row []byte) bool {
-		var s Session
-		if s, err = record.Decode[Session](row); err != nil {
-			return false
-		}
-		return fn(&s)
-	})
-	return err
+func EachSession(r state.Reader, fn func(s *Session) bool) error {
+	return statetable.Scan(r, Sessions, []byte{1}, nil, func(_ []byte, s Session) bool { return fn(&s) })
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/migration/migrationtable"
@@ -279,21 +280,21 @@ func Register(reg *state.Registry) {
 		})
 	}
 
-	reg.Handle(KindUserSet, "auth_user_set", 1, applyUserSet)
-	reg.Handle(KindRoleSet, "auth_role_set", 1, applyRoleSet)
-	reg.Handle(KindTokenAdd, "auth_token_add", 1, applyTokenAdd)
-	reg.Handle(KindTokenDelete, "auth_token_delete", 1, applyTokenDelete)
-	reg.Handle(KindHashRenew, "auth_hash_renew", 1, applyHashRenew)
-	reg.Handle(KindAccountKeyAdd, "auth_account_key_add", 1, applyAccountKeyAdd)
-	reg.Handle(KindAccountKeyDelete, "auth_account_key_delete", 1, applyAccountKeyDelete)
-	reg.Handle(KindSigningKeyAdd, "auth_signing_key_add", 1, applySigningKeyAdd)
-	reg.Handle(KindSessionAdd, "auth_session_add", 1, applySessionAdd)
-	reg.Handle(KindSessionEnd, "auth_session_end", 1, applySessionEnd)
-	reg.Handle(KindUserSessionsEnd, "auth_user_sessions_end", 1, applyUserSessionsEnd)
-	reg.Handle(KindRecover, "auth_recover", 1, applyRecover)
-	reg.Handle(KindGroupSet, "auth_group_set", 1, applyGroupSet)
-	reg.Handle(KindGroupDelete, "auth_group_delete", 1, applyGroupDelete)
-	reg.Handle(KindImport, "auth_import", migrationtable.Version, applyImport)
+	reg.Handle(KindUserSet, "auth_user_set", 1, statetable.Decoded(applyUserSet))
+	reg.Handle(KindRoleSet, "auth_role_set", 1, statetable.Decoded(applyRoleSet))
+	reg.Handle(KindTokenAdd, "auth_token_add", 1, statetable.WithCommand(applyTokenAdd))
+	reg.Handle(KindTokenDelete, "auth_token_delete", 1, statetable.Decoded(applyTokenDelete))
+	reg.Handle(KindHashRenew, "auth_hash_renew", 1, statetable.Decoded(applyHashRenew))
+	reg.Handle(KindAccountKeyAdd, "auth_account_key_add", 1, statetable.WithCommand(applyAccountKeyAdd))
+	reg.Handle(KindAccountKeyDelete, "auth_account_key_delete", 1, statetable.Decoded(applyAccountKeyDelete))
+	reg.Handle(KindSigningKeyAdd, "auth_signing_key_add", 1, statetable.WithCommand(applySigningKeyAdd))
+	reg.Handle(KindSessionAdd, "auth_session_add", 1, statetable.WithCommand(applySessionAdd))
+	reg.Handle(KindSessionEnd, "auth_session_end", 1, statetable.WithCommand(applySessionEnd))
+	reg.Handle(KindUserSessionsEnd, "auth_user_sessions_end", 1, statetable.Decoded(applyUserSessionsEnd))
+	reg.Handle(KindRecover, "auth_recover", 1, statetable.WithCommand(applyRecover))
+	reg.Handle(KindGroupSet, "auth_group_set", 1, statetable.Decoded(applyGroupSet))
+	reg.Handle(KindGroupDelete, "auth_group_delete", 1, statetable.Decoded(applyGroupDelete))
+	reg.Handle(KindImport, "auth_import", migrationtable.Version, statetable.WithCommand(applyImport))
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)
 	state.Payload[User](reg, KindUserAdd, KindUserPassword)
 	state.Payload[Token](reg, KindTokenAdd)
@@ -370,20 +371,11 @@ const FirstRevision = 1
 
 // ReadMeta reads the AuthMeta row, or returns the initial state if there is none.
 func ReadMeta(r state.Reader) (AuthMeta, error) {
-	m, ok, err := readRow[AuthMeta](r, Meta, MetaKey)
+	m, ok, err := statetable.Read[AuthMeta](r, Meta, MetaKey)
 	if !ok && err == nil {
 		m.Revision = FirstRevision
 	}
 	return m, err
-}
-
-func readRow[R any, F record.Pointer[R]](r state.Reader, t state.TableID, key []byte) (row R, ok bool, err error) {
-	b, ok := r.Get(t, key)
-	if !ok {
-		return row, false, nil
-	}
-	row, err = record.Decode[R, F](b)
-	return row, true, err
 }
 
 // EachUser calls fn for each user in name order, until fn returns an error.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -283,12 +284,8 @@ func (l *Lease) HoldsOnly(r state.Reader, o Owner, key []byte) bool {
 	return only
 }
 
-func anyAttached(r state.Reader, id uint64) (found bool) {
-	r.Scan(TableAttached, idKey(id), idKey(id+1), func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found
+func anyAttached(r state.Reader, id uint64) bool {
+	return statetable.Any(r, TableAttached, idKey(id), idKey(id+1))
 }
 
 // Keys calls fn with each key attached to a lease, ordered by owner and key, until fn returns false. The

@@ -1,6 +1,7 @@
 package migrationtable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -20,9 +21,9 @@ func Register(reg *state.Registry) {
 	reg.Table(Objects, "migration_objects")
 	reg.AddIndex(indexGuard, []state.TableID{Records}, func() state.Index { return new(guard) })
 
-	reg.Handle(KindBegin, "migration_begin", Version, applyBegin)
-	reg.Handle(KindUpdate, "migration_update", Version, applyUpdate)
-	reg.Handle(KindDelete, "migration_delete", Version, applyDelete)
+	reg.Handle(KindBegin, "migration_begin", Version, statetable.Decoded(applyBegin))
+	reg.Handle(KindUpdate, "migration_update", Version, statetable.Decoded(applyUpdate))
+	reg.Handle(KindDelete, "migration_delete", Version, statetable.Decoded(applyDelete))
 	reg.Audited(KindBegin, KindUpdate, KindDelete)
 }
 
@@ -36,11 +37,7 @@ func (b *Begin) Fields(c *record.Codec) {
 	c.String(&b.Address)
 }
 
-func applyBegin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Begin](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyBegin(tx *state.Tx, p Begin) ([]byte, error) {
 	m, err := Get(tx, p.System)
 	if err != nil {
 		return nil, err
@@ -86,11 +83,7 @@ func (u *Update) Fields(c *record.Codec) {
 	record.List(c, &u.Objects, record.Struct[Object])
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Update](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyUpdate(tx *state.Tx, p Update) ([]byte, error) {
 	system := p.Fence.System
 	m, repeat, err := p.Fence.load(tx)
 	if err != nil || repeat {
@@ -143,11 +136,7 @@ func (d *Delete) Fields(c *record.Codec) {
 	c.Uint(&d.Token)
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Delete](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDelete(tx *state.Tx, p Delete) ([]byte, error) {
 	m, err := Get(tx, p.System)
 	switch {
 	case err != nil:

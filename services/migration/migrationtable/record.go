@@ -7,6 +7,7 @@ package migrationtable
 import (
 	"cmp"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -71,11 +72,8 @@ func (m *Record) Fields(c *record.Codec) {
 
 // Get returns the record of a system. Its Phase is empty if there is none.
 func Get(r state.Reader, system string) (Record, error) {
-	row, ok := r.Get(Records, []byte(system))
-	if !ok {
-		return Record{}, nil
-	}
-	return record.Decode[Record](row)
+	m, _, err := statetable.Read[Record](r, Records, []byte(system))
+	return m, err
 }
 
 // InProgress reports whether the migration has begun, and NekoQ is not yet open.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -45,8 +46,8 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 	reg.Handle(KindQuota, "warehouse_quota", 1, applyQuota)
 	reg.Handle(KindLimit, "warehouse_limit", 1, applyLimit)
 	reg.Handle(KindRevert, "warehouse_revert", 1, applyRevert)
-	reg.Handle(KindCopy, "warehouse_copy", 1, applyCopy)
-	reg.Handle(KindImport, "warehouse_import", migrationtable.Version, applyImport)
+	reg.Handle(KindCopy, "warehouse_copy", 1, statetable.WithCommand(applyCopy))
+	reg.Handle(KindImport, "warehouse_import", migrationtable.Version, statetable.WithCommand(applyImport))
 	leases.OnRevoke(leasetable.OwnerWarehouse, deleteLeasedKeys)
 	leases.Weigh(leasetable.OwnerWarehouse, weighKey)
 

@@ -148,11 +148,7 @@ func (c *CopyCommand) checkUnchanged(key []byte, rec *Record) error {
 		})
 }
 
-func applyCopy(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	c, err := record.Decode[CopyCommand](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyCopy(tx *state.Tx, cmd *command.Command, c CopyCommand) ([]byte, error) {
 	w, err := newWriter(tx, cmd.Time, cmd.Actor)
 	if err != nil {
 		return nil, err

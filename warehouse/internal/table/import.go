@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -57,11 +58,8 @@ func (s *ImportState) Fields(c *record.Codec) {
 
 // ReadImport returns the state of the last import.
 func ReadImport(r state.Reader) (ImportState, error) {
-	row, ok := r.Get(TableMeta, importKey)
-	if !ok {
-		return ImportState{}, nil
-	}
-	return record.Decode[ImportState](row)
+	s, _, err := statetable.Read[ImportState](r, TableMeta, importKey)
+	return s, err
 }
 
 func (s *ImportState) write(tx *state.Tx) { tx.Put(TableMeta, importKey, record.Encode(s)) }
@@ -111,11 +109,8 @@ type importer struct {
 	batch *api.ImportRequest
 }
 
-func applyImport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	batch, err := record.Decode[api.ImportRequest](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyImport(tx *state.Tx, cmd *command.Command, batch api.ImportRequest) ([]byte, error) {
+	var err error
 	im := importer{writer: writer{tx: tx, time: cmd.Time, actor: cmd.Actor}, batch: &batch}
 	if im.meta, err = ReadMeta(tx); err != nil {
 		return nil, err
@@ -266,13 +261,7 @@ func (im *importer) rebase(rev uint64) {
 	im.tx.Emit(watch.TopicKV, nil, watch.Gap{})
 }
 
-func hasHistory(r state.Reader) (found bool) {
-	r.Scan(TableLog, nil, nil, func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found
-}
+func hasHistory(r state.Reader) bool { return statetable.Any(r, TableLog, nil, nil) }
 
 // dropHistory deletes the oldest log rows and their checkpoints, as far as the budget allows.
 func (im *importer) dropHistory() error {

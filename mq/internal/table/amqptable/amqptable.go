@@ -4,6 +4,7 @@
 package amqptable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/state"
@@ -41,23 +42,23 @@ func Register(reg *state.Registry) {
 	reg.Table(Owned, "mq_owned")
 	reg.Table(Waitlists, "mq_waitlists")
 
-	reg.Handle(KindDeclareExchange, "mq_declare_exchange", stored.AMQPVersion, stored.WithPayload(applyDeclareExchange))
-	reg.Handle(KindDeleteExchange, "mq_delete_exchange", stored.AMQPVersion, stored.WithPayload(applyDeleteExchange))
-	reg.Handle(KindChangeBinding, "mq_change_binding", stored.AMQPVersion, stored.WithPayload(applyChangeBinding))
-	reg.Handle(KindDeclareQueue, "mq_declare_queue", stored.AMQPVersion, stored.WithPayload(applyDeclareQueue))
-	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", stored.AMQPVersion, stored.WithPayload(applyDeleteQueueIf))
+	reg.Handle(KindDeclareExchange, "mq_declare_exchange", stored.AMQPVersion, statetable.WithCommand(applyDeclareExchange))
+	reg.Handle(KindDeleteExchange, "mq_delete_exchange", stored.AMQPVersion, statetable.Decoded(applyDeleteExchange))
+	reg.Handle(KindChangeBinding, "mq_change_binding", stored.AMQPVersion, statetable.WithCommand(applyChangeBinding))
+	reg.Handle(KindDeclareQueue, "mq_declare_queue", stored.AMQPVersion, statetable.WithCommand(applyDeclareQueue))
+	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", stored.AMQPVersion, statetable.Decoded(applyDeleteQueueIf))
 	reg.Feature("AMQP", KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 	reg.Audited(KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 
-	reg.Handle(KindAddConsumer, "mq_add_consumer", stored.AMQPVersion, stored.WithPayload(applyAddConsumer))
-	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", stored.AMQPVersion, stored.WithPayload(applyRemoveConsumers))
-	reg.Handle(KindCloseClient, "mq_close_client", stored.AMQPVersion, stored.WithPayload(applyCloseClient))
+	reg.Handle(KindAddConsumer, "mq_add_consumer", stored.AMQPVersion, statetable.Decoded(applyAddConsumer))
+	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", stored.AMQPVersion, statetable.Decoded(applyRemoveConsumers))
+	reg.Handle(KindCloseClient, "mq_close_client", stored.AMQPVersion, statetable.Decoded(applyCloseClient))
 	reg.Handle(KindDeliver, "mq_deliver", stored.AMQPVersion, applyDeliver)
 	reg.Feature("AMQP", KindAddConsumer, KindRemoveConsumers, KindCloseClient, KindDeliver)
 	reg.Unaudited("consumers and temporary queues are data traffic", KindAddConsumer, KindRemoveConsumers, KindCloseClient)
 
-	reg.Handle(KindImportDefinitions, "mq_import_definitions", stored.AMQPVersion, stored.WithPayload(applyImportDefinitions))
-	reg.Handle(KindImportMessages, "mq_import_messages", stored.AMQPVersion, stored.WithPayload(applyImportMessages))
+	reg.Handle(KindImportDefinitions, "mq_import_definitions", stored.AMQPVersion, statetable.WithCommand(applyImportDefinitions))
+	reg.Handle(KindImportMessages, "mq_import_messages", stored.AMQPVersion, statetable.WithCommand(applyImportMessages))
 	reg.Feature("migrating from RabbitMQ", KindImportDefinitions, KindImportMessages)
 	reg.Audited(KindImportDefinitions)
 	reg.Unaudited("operations on individual messages are data traffic", KindDeliver, KindImportMessages)

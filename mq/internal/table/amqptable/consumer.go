@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"math"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -42,7 +42,7 @@ func (a *AMQPConsumer) capacity() uint64 {
 // ScanConsumers calls fn for a group's AMQP consumers, by priority and then by age, until it returns false.
 func ScanConsumers(r state.Reader, group uint64, fn func(AMQPConsumer) bool) error {
 	prefix := stored.GroupPrefix(group)
-	return stored.ScanRows(r, AMQPConsumers, prefix, stored.PrefixEnd(prefix), func(_ []byte, c AMQPConsumer) bool { return fn(c) })
+	return statetable.Scan(r, AMQPConsumers, prefix, stored.PrefixEnd(prefix), func(_ []byte, c AMQPConsumer) bool { return fn(c) })
 }
 
 // AddConsumer is the payload of KindAddConsumer. The result is the queue's default Group.
@@ -57,7 +57,7 @@ func (a *AddConsumer) Fields(c *record.Codec) {
 	a.AMQPConsumer.Fields(c)
 }
 
-func applyAddConsumer(tx *state.Tx, _ *command.Command, p *AddConsumer) ([]byte, error) {
+func applyAddConsumer(tx *state.Tx, p AddConsumer) ([]byte, error) {
 	if err := checkLease(tx, p.Lease); err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (r *RemoveConsumers) Fields(c *record.Codec) {
 	record.List(c, &r.Numbers, (*record.Codec).Uint)
 }
 
-func applyRemoveConsumers(tx *state.Tx, _ *command.Command, p *RemoveConsumers) ([]byte, error) {
+func applyRemoveConsumers(tx *state.Tx, p RemoveConsumers) ([]byte, error) {
 	var result queuetable.BatchResult
 	for _, number := range p.Numbers {
 		key, exists := tx.Get(Owned, consumerKey(p.Client, number))

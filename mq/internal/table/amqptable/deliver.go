@@ -3,6 +3,7 @@ package amqptable
 import (
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -129,7 +130,7 @@ func (w *Waiter) Fields(c *record.Codec) {
 
 // ReadWaitlist returns the waitlist of a group, which is usually empty.
 func ReadWaitlist(r state.Reader, group uint64) (Waitlist, error) {
-	list, _, err := stored.ReadRow[Waitlist](r, Waitlists, stored.GroupPrefix(group))
+	list, _, err := statetable.Read[Waitlist](r, Waitlists, stored.GroupPrefix(group))
 	return list, err
 }
 

@@ -89,7 +89,7 @@ func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
 	return topic.CheckServesAMQP(d.Name)
 }
 
-func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p *DeclareExchange) ([]byte, error) {
+func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p DeclareExchange) ([]byte, error) {
 	if changes, err := p.Check(topology.Of(tx)); !changes {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (d *DeleteExchange) Fields(c *record.Codec) {
 	c.Bool(&d.IfUnused)
 }
 
-func applyDeleteExchange(tx *state.Tx, _ *command.Command, p *DeleteExchange) ([]byte, error) {
+func applyDeleteExchange(tx *state.Tx, p DeleteExchange) ([]byte, error) {
 	if allowed, err := topology.Of(tx).CheckExchangeDeletion(p.Name, p.IfUnused); !allowed {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (p *ChangeBinding) Check(t *topology.Topology) (changes bool, err error) {
 	return len(bindings) > 0, err
 }
 
-func applyChangeBinding(tx *state.Tx, cmd *command.Command, p *ChangeBinding) ([]byte, error) {
+func applyChangeBinding(tx *state.Tx, cmd *command.Command, p ChangeBinding) ([]byte, error) {
 	bindings, err := p.plan(topology.Of(tx))
 	if err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ func (p *ImportDefinitions) Fields(c *record.Codec) {
 	record.List(c, &p.Bindings, record.Struct[BindingImport])
 }
 
-func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p *ImportDefinitions) ([]byte, error) {
+func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefinitions) ([]byte, error) {
 	if repeat, err := p.Fence.Check(tx); repeat || err != nil {
 		return nil, err
 	}
@@ -215,7 +215,7 @@ func (p *ImportMessages) Fields(c *record.Codec) {
 	record.List(c, &p.Messages, (*record.Codec).Bytes)
 }
 
-func applyImportMessages(tx *state.Tx, cmd *command.Command, p *ImportMessages) ([]byte, error) {
+func applyImportMessages(tx *state.Tx, cmd *command.Command, p ImportMessages) ([]byte, error) {
 	if repeat, err := p.Fence.Check(tx); repeat || err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -20,8 +21,8 @@ import (
 // RegisterLeases declares the command and the hook for the listeners' leases.
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
 	leases.OnRevoke(leasetable.OwnerMQ, onLeasesEnded)
-	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, stored.WithPayload(func(tx *state.Tx, cmd *command.Command, p *OpenListener) ([]byte, error) {
-		return applyOpenListener(tx, cmd, p, leases)
+	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p OpenListener) ([]byte, error) {
+		return applyOpenListener(tx, cmd, &p, leases)
 	}))
 	reg.Feature("AMQP", KindOpenListener)
 	reg.Unaudited("a node manages its own lease", KindOpenListener)
@@ -137,8 +138,8 @@ func consumerKey(c topology.Client, number uint64) []byte {
 
 // applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the
 // BatchResult has More set, the command must be repeated.
-func applyCloseClient(tx *state.Tx, _ *command.Command, client *topology.Client) ([]byte, error) {
-	done, err := releaseOwned(tx, clientPrefix(*client))
+func applyCloseClient(tx *state.Tx, client topology.Client) ([]byte, error) {
+	done, err := releaseOwned(tx, clientPrefix(client))
 	return record.Encode(&queuetable.BatchResult{More: !done}), err
 }
 

@@ -64,7 +64,7 @@ func ReadQueueStatus(v *state.View, name string, client topology.Client) (QueueS
 	return status, nil
 }
 
-func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p *DeclareQueue) ([]byte, error) {
+func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]byte, error) {
 	if err := checkLease(tx, p.Client.Lease); err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (d *DeleteQueueIf) Fields(c *record.Codec) {
 	c.Bool(&d.Empty)
 }
 
-func applyDeleteQueueIf(tx *state.Tx, _ *command.Command, p *DeleteQueueIf) ([]byte, error) {
+func applyDeleteQueueIf(tx *state.Tx, p DeleteQueueIf) ([]byte, error) {
 	queue, exists := topology.Of(tx).GetQueue(p.Name)
 	if !exists {
 		return record.Encode(&queuetable.BatchResult{}), nil

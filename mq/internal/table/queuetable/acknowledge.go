@@ -3,6 +3,7 @@ package queuetable
 import (
 	"cmp"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -68,7 +69,7 @@ func (s *settleOp) accepts(hold *Hold, token uint64) bool {
 // An acknowledgement deletes its dead letter.
 func (s *settleOp) settleExhausted(r Receipt) error {
 	key := deadKey(r.Group, r.ID)
-	letter, present, err := stored.ReadRow[DeadLetter](s.tx, Dead, key)
+	letter, present, err := statetable.Read[DeadLetter](s.tx, Dead, key)
 	if err != nil || !present || letter.LastToken == 0 || r.Token < letter.FirstToken || r.Token > letter.LastToken {
 		return err
 	}

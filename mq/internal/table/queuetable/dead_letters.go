@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -78,7 +79,7 @@ func ScanDead(r state.Reader, group uint64, from stored.ID, fn func(id stored.ID
 
 // GetDead returns a dead letter with its message loaded, and reports whether it exists.
 func GetDead(r state.Reader, group uint64, id stored.ID) (DeadLetter, bool, error) {
-	letter, present, err := stored.ReadRow[DeadLetter](r, Dead, deadKey(group, id))
+	letter, present, err := statetable.Read[DeadLetter](r, Dead, deadKey(group, id))
 	if err == nil && present {
 		err = letter.load(r, id)
 	}
@@ -89,7 +90,7 @@ func GetDead(r state.Reader, group uint64, id stored.ID) (DeadLetter, bool, erro
 // drops or forwards dead letters. The caller must already have removed the message's timer from the work index.
 func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, at slot, entry *Entry, reason string, wall uint64) error {
 	key := at.key(group)
-	hold, held, err := stored.ReadRow[Hold](tx, Held, key)
+	hold, held, err := statetable.Read[Hold](tx, Held, key)
 	if err != nil {
 		return err
 	}
@@ -143,7 +144,7 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	}
 
 	// A replayed message may already have a dead letter, which this one replaces.
-	prev, replaces, err := stored.ReadRow[DeadLetter](tx, Dead, deadKey(group, id))
+	prev, replaces, err := statetable.Read[DeadLetter](tx, Dead, deadKey(group, id))
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func (m *BatchResult) Fields(c *record.Codec) {
 	c.Bool(&m.More)
 }
 
-func applyRedrive(tx *state.Tx, cmd *command.Command, p *Redrive) ([]byte, error) {
+func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error) {
 	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err
@@ -444,7 +445,7 @@ func trimDead(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, n
 		}
 
 		var letter DeadLetter
-		if letter, _, err = stored.ReadRow[DeadLetter](tx, Dead, deadKey(group, id)); err != nil {
+		if letter, _, err = statetable.Read[DeadLetter](tx, Dead, deadKey(group, id)); err != nil {
 			return false
 		}
 		tx.DeleteFound(Dead, deadKey(group, id))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
@@ -103,7 +104,7 @@ func (a *Alias) Fields(c *record.Codec) {
 // putAlias creates or renews the alias of id, and schedules its expiry.
 func putAlias(tx *state.Tx, topic uint64, id stored.ID, producer string) error {
 	key := stored.BodyKey(topic, id)
-	prev, renewed, err := stored.ReadRow[Alias](tx, Aliases, key)
+	prev, renewed, err := statetable.Read[Alias](tx, Aliases, key)
 	if err != nil {
 		return err
 	}
@@ -129,7 +130,7 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []stored.ID, result *P
 			publishedID, duplicates = duplicates[0].Original, duplicates[1:]
 		}
 
-		alias, present, err := stored.ReadRow[Alias](tx, Aliases, stored.BodyKey(topic, id))
+		alias, present, err := statetable.Read[Alias](tx, Aliases, stored.BodyKey(topic, id))
 		if err != nil {
 			return err
 		}
@@ -142,7 +143,7 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []stored.ID, result *P
 }
 
 func (r *dueRunner) expireAlias(key []byte) error {
-	alias, present, err := stored.ReadRow[Alias](r.tx, Aliases, key)
+	alias, present, err := statetable.Read[Alias](r.tx, Aliases, key)
 	if present && err == nil && alias.Expires <= r.now {
 		r.tx.DeleteFound(Aliases, key)
 	}

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -65,7 +66,7 @@ func (d *DelayedMessage) release(tx *state.Tx, changed *countCache, id stored.ID
 // dropDelayed drops a delayed message from one group. If no other group waits for it, the message is
 // deleted, unless its topic retains messages for replay and is within the limits for unrouted messages.
 func dropDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) error {
-	d, present, err := stored.ReadRow[DelayedMessage](tx, Delayed, id.Append(nil))
+	d, present, err := statetable.Read[DelayedMessage](tx, Delayed, id.Append(nil))
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func (d *DelayedMessage) Fields(c *record.Codec) {
 
 // ScanDelayed calls fn for each delayed message, starting at from, until fn returns false.
 func ScanDelayed(r state.Reader, from stored.ID, fn func(id stored.ID, d DelayedMessage) bool) error {
-	return stored.ScanRows(r, Delayed, from.Append(nil), nil, func(k []byte, d DelayedMessage) bool { return fn(stored.ReadID(k), d) })
+	return statetable.Scan(r, Delayed, from.Append(nil), nil, func(k []byte, d DelayedMessage) bool { return fn(stored.ReadID(k), d) })
 }
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
@@ -159,7 +160,7 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 // deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
 // retained messages if its topic retains any.
 func (r *dueRunner) deliverDelayed(id stored.ID) error {
-	d, present, err := stored.ReadRow[DelayedMessage](r.tx, Delayed, id.Append(nil))
+	d, present, err := statetable.Read[DelayedMessage](r.tx, Delayed, id.Append(nil))
 	if err != nil || !present {
 		return err
 	}
@@ -221,7 +222,7 @@ func checkCancelStep(cmd *command.Command, result []byte) error {
 	return err
 }
 
-func applyCancel(tx *state.Tx, _ *command.Command, p *Cancel) ([]byte, error) {
+func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 	topic, ok := topology.Of(tx).GetTopic(p.Topic)
 	if !ok {
 		return nil, topology.NotFound("topic", p.Topic)
@@ -229,7 +230,7 @@ func applyCancel(tx *state.Tx, _ *command.Command, p *Cancel) ([]byte, error) {
 
 	var moved BatchResult
 	for _, id := range p.IDs {
-		d, present, err := stored.ReadRow[DelayedMessage](tx, Delayed, id.Append(nil))
+		d, present, err := statetable.Read[DelayedMessage](tx, Delayed, id.Append(nil))
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -148,7 +149,7 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 	case dueSeen:
 		return r.expireSeen(key), nil
 	case dueAckedHold:
-		if hold, present, err := stored.ReadRow[Hold](r.tx, Held, key); err != nil || present && hold.Acked {
+		if hold, present, err := statetable.Read[Hold](r.tx, Held, key); err != nil || present && hold.Acked {
 			r.tx.Delete(Held, key)
 			return true, err
 		}
@@ -184,7 +185,7 @@ type Sweep struct{ Group uint64 }
 // Fields defines the stored encoding.
 func (s *Sweep) Fields(c *record.Codec) { c.Uint(&s.Group) }
 
-func applySweep(tx *state.Tx, cmd *command.Command, p *Sweep) ([]byte, error) {
+func applySweep(tx *state.Tx, cmd *command.Command, p Sweep) ([]byte, error) {
 	done, err := sweep(tx, cmd, p.Group)
 	return record.Encode(&BatchResult{More: !done}), err
 }
@@ -283,7 +284,7 @@ func sweepBytes(v *state.View, group, now uint64) (size int, progresses bool) {
 	prefix := stored.GroupPrefix(group)
 	v.Scan(Messages, prefix, stored.PrefixEnd(prefix), func(k, row []byte) bool {
 		entry, _ := DecodeEntry(row) // the applier reports a damaged row
-		hold, held, _ := stored.ReadRow[Hold](v, Held, k)
+		hold, held, _ := statetable.Read[Hold](v, Held, k)
 		switch {
 		case held && hold.LeaseDeadline > clock:
 			busy[entry.Order] = entry.Order != 0

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -188,7 +189,7 @@ func putBody(tx *state.Tx, topic uint64, id stored.ID, message []byte, ref Ref) 
 // retainBody adds a reference to a stored message.
 func retainBody(tx *state.Tx, topic uint64, id stored.ID) error {
 	key := stored.BodyKey(topic, id)
-	ref, present, err := stored.ReadRow[Ref](tx, Refs, key)
+	ref, present, err := statetable.Read[Ref](tx, Refs, key)
 	if err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func retainBody(tx *state.Tx, topic uint64, id stored.ID) error {
 // deletes the message with the last reference.
 func releaseBody(tx *state.Tx, topic uint64, id stored.ID, topicRef bool) (deleted bool) {
 	key := stored.BodyKey(topic, id)
-	ref, present, err := stored.ReadRow[Ref](tx, Refs, key)
+	ref, present, err := statetable.Read[Ref](tx, Refs, key)
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}

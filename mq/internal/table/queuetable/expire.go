@@ -3,6 +3,7 @@ package queuetable
 import (
 	"cmp"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
@@ -66,7 +67,7 @@ func (r *dueRunner) expire(key []byte) error {
 		return err
 	}
 
-	hold, held, err := stored.ReadRow[Hold](r.tx, Held, key)
+	hold, held, err := statetable.Read[Hold](r.tx, Held, key)
 	if err != nil {
 		return err
 	}

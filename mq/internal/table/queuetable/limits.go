@@ -3,6 +3,7 @@ package queuetable
 import (
 	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -125,7 +126,7 @@ func (m *UnroutedStats) Fields(c *record.Codec) {
 
 // ReadUnrouted returns the statistics of a topic's unrouted messages.
 func ReadUnrouted(r state.Reader, topic uint64) (UnroutedStats, error) {
-	m, _, err := stored.ReadRow[UnroutedStats](r, topology.Unrouted, stored.TopicKey(topic))
+	m, _, err := statetable.Read[UnroutedStats](r, topology.Unrouted, stored.TopicKey(topic))
 	return m, err
 }
 

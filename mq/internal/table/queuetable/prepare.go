@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -94,7 +95,7 @@ func (p *phase) reserved(index int) []uint64 {
 
 // ScanPrepared calls fn for each prepared message, starting at from, until fn returns false.
 func ScanPrepared(r state.Reader, from stored.ID, fn func(id stored.ID, p PreparedMessage) bool) error {
-	return stored.ScanRows(r, Prepared, from.Append(nil), nil, func(k []byte, p PreparedMessage) bool { return fn(stored.ReadID(k), p) })
+	return statetable.Scan(r, Prepared, from.Append(nil), nil, func(k []byte, p PreparedMessage) bool { return fn(stored.ReadID(k), p) })
 }
 
 // applyPrepare stores messages without delivering them. It runs all checks of a publish, so that the
@@ -139,7 +140,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // the message.
 func (r *dueRunner) checkBack(id stored.ID) error {
 	key := id.Append(nil)
-	p, present, err := stored.ReadRow[PreparedMessage](r.tx, Prepared, key)
+	p, present, err := statetable.Read[PreparedMessage](r.tx, Prepared, key)
 	if err != nil || !present {
 		return err
 	}
@@ -203,12 +204,12 @@ func SplitCommit(r *state.View, f *Finish) (parts [][]stored.ID) {
 // readFinishItem resolves an ID of a commit or rollback to a prepared message or an alias. number is the
 // topic's number.
 func readFinishItem(r state.Reader, number uint64, topic string, id stored.ID) (finishItem, error) {
-	p, present, err := stored.ReadRow[PreparedMessage](r, Prepared, id.Append(nil))
+	p, present, err := statetable.Read[PreparedMessage](r, Prepared, id.Append(nil))
 	if err != nil || present && p.Topic == topic {
 		return finishItem{PreparedMessage: p}, err
 	}
 
-	alias, _, err := stored.ReadRow[Alias](r, Aliases, stored.BodyKey(number, id))
+	alias, _, err := statetable.Read[Alias](r, Aliases, stored.BodyKey(number, id))
 	if err == nil && alias.Target == (stored.ID{}) {
 		err = errs.New(errs.NotFound,
 			"ids: prepared message %d-%d not found in topic %q; it was already committed or rolled back, or is older than 7 days",
@@ -220,7 +221,7 @@ func readFinishItem(r state.Reader, number uint64, topic string, id stored.ID) (
 
 // applyFinish commits or rolls back prepared messages of a topic. It rejects the whole command if a
 // message is missing, because that message was already finished, possibly with the opposite outcome.
-func applyFinish(tx *state.Tx, cmd *command.Command, f *Finish) ([]byte, error) {
+func applyFinish(tx *state.Tx, cmd *command.Command, f Finish) ([]byte, error) {
 	if distinct, _ := Distinct(f.IDs); len(distinct) < len(f.IDs) && tx.AtLeastVersion(2) {
 		return nil, errs.Invalid("ids", len(f.IDs), "no duplicate IDs")
 	}

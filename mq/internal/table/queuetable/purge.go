@@ -3,9 +3,9 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -34,7 +34,7 @@ func (p *Purge) matches(id stored.ID, e *Entry) bool {
 	return (p.Topic == "" || e.Topic == p.Topic) && (p.Before == stored.ID{} || id.Less(p.Before)) && (p.Time == 0 || e.Time < p.Time)
 }
 
-func applyPurge(tx *state.Tx, _ *command.Command, p *Purge) ([]byte, error) {
+func applyPurge(tx *state.Tx, p Purge) ([]byte, error) {
 	_, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 
 // dropMessage deletes a message and its hold, and counts the message as dropped. It returns the hold.
 func dropMessage(tx *state.Tx, count *Count, key []byte, entry *Entry) (Hold, error) {
-	hold, held, err := stored.ReadRow[Hold](tx, Held, key)
+	hold, held, err := statetable.Read[Hold](tx, Held, key)
 	if err != nil {
 		return hold, err
 	}
@@ -156,7 +156,7 @@ func scheduleTrim(tx *state.Tx, group uint64) {
 const MaxTrimmed = 100
 
 // applyTrim deletes a batch of the rows that deleted groups and topics have left behind.
-func applyTrim(tx *state.Tx, _ *command.Command, _ *topology.Named) ([]byte, error) {
+func applyTrim(tx *state.Tx, _ topology.Named) ([]byte, error) {
 	var numbers []uint64
 	tx.Scan(topology.Leaving, nil, nil, func(k, _ []byte) bool {
 		numbers = append(numbers, stored.ReadGroup(k))
@@ -232,7 +232,7 @@ func dropDeletedGroupMessages(tx *state.Tx, group uint64, count *Count) (more bo
 		if err != nil {
 			return false, err
 		}
-		hold, held, err := stored.ReadRow[Hold](tx, Held, r.key)
+		hold, held, err := statetable.Read[Hold](tx, Held, r.key)
 		if err != nil {
 			return false, err
 		}

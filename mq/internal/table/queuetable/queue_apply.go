@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"reflect"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -11,12 +12,12 @@ import (
 	"nekoq/services/state"
 )
 
-func applySetQueueV2(tx *state.Tx, cmd *command.Command, p *topology.SetQueueV2) ([]byte, error) {
-	return applySetQueue(tx, cmd, &p.SetQueue)
+func applySetQueueV2(tx *state.Tx, cmd *command.Command, p topology.SetQueueV2) ([]byte, error) {
+	return applySetQueue(tx, cmd, p.SetQueue)
 }
 
-func applySetQueue(tx *state.Tx, cmd *command.Command, p *topology.SetQueue) ([]byte, error) {
-	queue, exists, err := stored.ReadRow[topology.Queue](tx, topology.Queues, []byte(p.Name))
+func applySetQueue(tx *state.Tx, cmd *command.Command, p topology.SetQueue) ([]byte, error) {
+	queue, exists, err := statetable.Read[topology.Queue](tx, topology.Queues, []byte(p.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -43,11 +44,11 @@ func applySetQueue(tx *state.Tx, cmd *command.Command, p *topology.SetQueue) ([]
 	return row, nil
 }
 
-func applySetGroup(tx *state.Tx, cmd *command.Command, p *topology.SetGroup) ([]byte, error) {
+func applySetGroup(tx *state.Tx, cmd *command.Command, p topology.SetGroup) ([]byte, error) {
 	if _, err := topology.ReadExisting[topology.Queue](tx, topology.Queues, []byte(p.Queue), "queue", p.Queue); err != nil {
 		return nil, err
 	}
-	group, exists, err := stored.ReadRow[topology.Group](tx, topology.Groups, topology.GroupKey(p.Queue, p.Name))
+	group, exists, err := statetable.Read[topology.Group](tx, topology.Groups, topology.GroupKey(p.Queue, p.Name))
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -40,7 +41,7 @@ func (u *QueueUse) Fields(c *record.Codec) {
 }
 
 func ReadUse(r state.Reader, group uint64) QueueUse {
-	use, _, err := stored.ReadRow[QueueUse](r, QueueUses, stored.GroupPrefix(group))
+	use, _, err := statetable.Read[QueueUse](r, QueueUses, stored.GroupPrefix(group))
 	if _, applying := r.(*state.Tx); applying && err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}

@@ -51,6 +51,7 @@
 package queuetable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -152,21 +153,21 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(ForwardTotals, "mq_forward_totals")
 	reg.AddIndex(IndexWork, []state.TableID{Held}, newWorkIndex)
 
-	reg.Handle(topology.KindSetQueue, "mq_set_queue", 1, stored.WithPayload(applySetQueue))
-	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", 2, stored.WithPayload(applySetQueueV2))
+	reg.Handle(topology.KindSetQueue, "mq_set_queue", 1, statetable.WithCommand(applySetQueue))
+	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", 2, statetable.WithCommand(applySetQueueV2))
 	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", topology.KindSetQueueV2)
-	reg.Handle(topology.KindSetGroup, "mq_set_group", 1, stored.WithPayload(applySetGroup))
-	reg.Handle(KindRedrive, "mq_redrive", 1, stored.WithPayload(applyRedrive))
-	reg.Handle(KindPurge, "mq_purge", 1, stored.WithPayload(applyPurge))
-	reg.Handle(KindSeek, "mq_seek", 1, stored.WithPayload(applySeek))
+	reg.Handle(topology.KindSetGroup, "mq_set_group", 1, statetable.WithCommand(applySetGroup))
+	reg.Handle(KindRedrive, "mq_redrive", 1, statetable.WithCommand(applyRedrive))
+	reg.Handle(KindPurge, "mq_purge", 1, statetable.Decoded(applyPurge))
+	reg.Handle(KindSeek, "mq_seek", 1, statetable.WithCommand(applySeek))
 	reg.Audited(topology.KindSetQueue, topology.KindSetQueueV2, topology.KindSetGroup, KindRedrive, KindPurge, KindSeek)
 
 	reg.Handle(KindPublish, "mq_publish", 1, applyPublish)
 	reg.Handle(KindTake, "mq_take", 1, applyTake)
 	reg.Handle(KindSettle, "mq_settle", 1, applySettle)
 	reg.Handle(KindPrepare, "mq_prepare", 1, applyPrepare)
-	reg.Handle(KindFinish, "mq_finish", 1, stored.WithPayload(applyFinish))
-	reg.Handle(KindCancel, "mq_cancel", 1, stored.WithPayload(applyCancel))
+	reg.Handle(KindFinish, "mq_finish", 1, statetable.WithCommand(applyFinish))
+	reg.Handle(KindCancel, "mq_cancel", 1, statetable.Decoded(applyCancel))
 	reg.Handle(KindTransfer, "mq_transfer", stored.AMQPVersion, applyTransfer)
 	reg.Feature("AMQP", KindTransfer)
 	reg.Handle(KindAcknowledge, "mq_acknowledge", AcknowledgeVersion, applyAcknowledge)
@@ -176,10 +177,10 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.JudgeStep(KindSettle, checkSettleStep)
 	reg.JudgeStep(KindCancel, checkCancelStep)
 
-	reg.Handle(KindCome, "mq_come", 1, stored.WithPayload(func(tx *state.Tx, cmd *command.Command, p *FireTimers) ([]byte, error) {
-		return applyDue(tx, cmd, p, fireAMQP)
+	reg.Handle(KindCome, "mq_come", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p FireTimers) ([]byte, error) {
+		return applyDue(tx, cmd, &p, fireAMQP)
 	}))
-	reg.Handle(KindSweep, "mq_sweep", 1, stored.WithPayload(applySweep))
-	reg.Handle(KindTrim, "mq_trim", 1, stored.WithPayload(applyTrim))
+	reg.Handle(KindSweep, "mq_sweep", 1, statetable.WithCommand(applySweep))
+	reg.Handle(KindTrim, "mq_trim", 1, statetable.Decoded(applyTrim))
 	reg.Unaudited("the leader fires timers and cleans up in the background", KindCome, KindSweep, KindTrim)
 }

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"bytes"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
@@ -37,7 +38,7 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 			return false
 		}
 
-		hold, held, holdErr := stored.ReadRow[Hold](r, Held, k)
+		hold, held, holdErr := statetable.Read[Hold](r, Held, k)
 		if holdErr != nil {
 			err = holdErr
 			return false
@@ -84,7 +85,7 @@ func OldestTime(r state.Reader, group uint64) (published uint64, ok bool) {
 // IsHeld reports whether a receipt belongs to the latest delivery of a message that has not been settled.
 func IsHeld(r state.Reader, receipt Receipt) bool {
 	at := slot{rankOfPriority(receipt.Priority), receipt.ID}
-	hold, held, err := stored.ReadRow[Hold](r, Held, at.key(receipt.Group))
+	hold, held, err := statetable.Read[Hold](r, Held, at.key(receipt.Group))
 	return err == nil && held && hold.Token == receipt.Token && !hold.Requeued && !hold.Acked
 }
 

@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -25,7 +26,7 @@ func (l *Log) Fields(c *record.Codec) {
 
 // ReadLog returns the summary of a topic's retained messages.
 func ReadLog(r state.Reader, topic uint64) (Log, error) {
-	l, _, err := stored.ReadRow[Log](r, Logs, stored.TopicKey(topic))
+	l, _, err := statetable.Read[Log](r, Logs, stored.TopicKey(topic))
 	return l, err
 }
 
@@ -80,7 +81,7 @@ func batchLimit(tx *state.Tx) func(dropped int) bool {
 // trimRetained drops a topic's oldest retained messages while drop returns true and full returns false.
 // It reports whether nothing is left to drop.
 func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop func(l *Log, keptSince uint64) bool) (done bool) {
-	l, present, err := stored.ReadRow[Log](tx, Logs, stored.TopicKey(topic))
+	l, present, err := statetable.Read[Log](tx, Logs, stored.TopicKey(topic))
 	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
@@ -169,7 +170,7 @@ func (s *SeekResult) Fields(c *record.Codec) {
 	c.Bool(&s.More)
 }
 
-func applySeek(tx *state.Tx, cmd *command.Command, p *Seek) ([]byte, error) {
+func applySeek(tx *state.Tx, cmd *command.Command, p Seek) ([]byte, error) {
 	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err
@@ -181,7 +182,7 @@ func applySeek(tx *state.Tx, cmd *command.Command, p *Seek) ([]byte, error) {
 
 	s := seekOp{
 		tx:    tx,
-		p:     p,
+		p:     &p,
 		topic: topic,
 		to:    target{group: group.Number, queue: &queue, consumer: group.Consumer},
 		wall:  uint64(cmd.Time) / 1e6,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
@@ -135,7 +136,7 @@ func ReadSupply(v *state.View, g *topology.Group) (Supply, error) {
 		available = min(available, k.MaxAckPending-min(k.MaxAckPending, count.Held))
 	}
 
-	rotation, _, err := stored.ReadRow[Rotation](v, Rotations, stored.GroupPrefix(g.Number))
+	rotation, _, err := statetable.Read[Rotation](v, Rotations, stored.GroupPrefix(g.Number))
 	return Supply{Available: available, Taken: count.Taken, Rotation: rotation}, err
 }
 

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -349,7 +350,7 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	*hold = Hold{}
 	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.less(*t.unheldFrom) {
 		var err error
-		if *hold, redelivery, err = stored.ReadRow[Hold](t.tx, Held, key); err != nil {
+		if *hold, redelivery, err = statetable.Read[Hold](t.tx, Held, key); err != nil {
 			return err
 		}
 	}

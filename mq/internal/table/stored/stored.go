@@ -8,7 +8,7 @@ package stored
 import (
 	"encoding/binary"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -81,41 +81,10 @@ func AppendBodyKey(b []byte, topic uint64, id ID) []byte {
 	return id.Append(binary.BigEndian.AppendUint32(b, uint32(topic)))
 }
 
-// WithPayload returns an applier that decodes the command's payload and passes it to apply.
-func WithPayload[T any, P record.Pointer[T]](apply func(*state.Tx, *command.Command, *T) ([]byte, error)) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		payload, err := record.Decode[T, P](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
-		return apply(tx, cmd, &payload)
-	}
-}
-
-// ReadRow reads a row that may be missing.
-func ReadRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (row T, exists bool, err error) {
-	stored, exists := r.Get(t, key)
-	if !exists {
-		return row, false, nil
-	}
-	row, err = record.Decode[T, P](stored)
-	return row, true, err
-}
-
 // MustRead returns a row, or the zero value if it is missing. It panics on a corrupt row, which stops the node.
 func MustRead[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, key []byte) T {
-	row, _, err := ReadRow[T, P](tx, t, key)
+	row, _, err := statetable.Read[T, P](tx, t, key)
 	return Intact(row, err)
-}
-
-// ScanRows calls fn for each row of a range, until fn returns false or a row is corrupt.
-func ScanRows[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(key []byte, row T) bool) (err error) {
-	r.Scan(t, start, end, func(key, value []byte) bool {
-		var row T
-		row, err = record.Decode[T, P](value)
-		return err == nil && fn(key, row)
-	})
-	return err
 }
 
 // FirstKeys returns up to limit keys of a range, and reports whether it has more.

@@ -34,7 +34,7 @@ func (s *SetConsumer) Fields(c *record.Codec) {
 	c.Uint(&s.IfRevision)
 }
 
-func applySetConsumer(tx *state.Tx, cmd *command.Command, p *SetConsumer) ([]byte, error) {
+func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte, error) {
 	topo, k := topology.Of(tx), &p.Consumer
 	_, groupName, _ := strings.Cut(k.Name, ":")
 	queue, queueExists := topo.GetQueue(p.Queue)
@@ -45,10 +45,10 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command, p *SetConsumer) ([]byt
 	if topic.Number != k.Topic || topo.QueueFor(k.Stream, k.Name) != p.Queue || max(queue.Revision, group.Revision) != p.IfRevision {
 		return nil, errs.New(errs.RevisionMismatch, "consumer %q or its stream was changed concurrently; try again", k.Name)
 	}
-	if err := checkConsumer(topo, &topic, p, exists); err != nil {
+	if err := checkConsumer(topo, &topic, &p, exists); err != nil {
 		return nil, err
 	}
-	patterns, err := patternsFor(tx, p, groupName, exists)
+	patterns, err := patternsFor(tx, &p, groupName, exists)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command, p *SetConsumer) ([]byt
 	tx.Put(topology.Groups, topology.GroupKey(p.Queue, groupName), record.Encode(&group))
 
 	setBindings(tx, cmd, k.Stream, p.Queue, patterns)
-	initPosition(tx, p, group.Number, exists, refill)
+	initPosition(tx, &p, group.Number, exists, refill)
 	queuetable.EmitReady(tx, group.Number)
 	return record.Encode(&group), nil
 }

@@ -1,6 +1,7 @@
 package streamtable
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -37,14 +38,14 @@ func ScanKept(r state.Reader, topic uint64, from stored.ID, newestFirst bool, fn
 
 // ReadStreamState returns the state of a stream.
 func ReadStreamState(r state.Reader, topic uint64) (queuetable.StreamState, error) {
-	s, _, err := stored.ReadRow[queuetable.StreamState](r, topology.StreamStates, stored.TopicKey(topic))
+	s, _, err := statetable.Read[queuetable.StreamState](r, topology.StreamStates, stored.TopicKey(topic))
 	return s, err
 }
 
 // ScanSubjects calls fn for each subject of a stream, in order, with its number of messages.
 func ScanSubjects(r state.Reader, topic uint64, fn func(subject string, messages uint64)) error {
 	prefix := stored.TopicKey(topic)
-	return stored.ScanRows(r, queuetable.SubjectCounts, prefix, stored.PrefixEnd(prefix), func(k []byte, count queuetable.SubjectCount) bool {
+	return statetable.Scan(r, queuetable.SubjectCounts, prefix, stored.PrefixEnd(prefix), func(k []byte, count queuetable.SubjectCount) bool {
 		fn(string(k[stored.PrefixBytes:]), count.Messages)
 		return true
 	})
@@ -67,11 +68,11 @@ type Progress struct {
 // ReadProgress returns the progress of a group. It reads the row of each unacknowledged message.
 func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 	prefix := stored.GroupPrefix(group)
-	if p.Position, _, err = stored.ReadRow[queuetable.Position](r, queuetable.Positions, prefix); err != nil {
+	if p.Position, _, err = statetable.Read[queuetable.Position](r, queuetable.Positions, prefix); err != nil {
 		return p, err
 	}
 
-	err = stored.ScanRows(r, queuetable.Held, prefix, stored.PrefixEnd(prefix), func(k []byte, hold queuetable.Hold) bool {
+	err = statetable.Scan(r, queuetable.Held, prefix, stored.PrefixEnd(prefix), func(k []byte, hold queuetable.Hold) bool {
 		if hold.Acked || hold.Attempts == 0 {
 			return true
 		}

@@ -6,6 +6,7 @@ package streamtable
 import (
 	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -23,9 +24,9 @@ const (
 
 // Register declares the appliers.
 func Register(reg *state.Registry) {
-	reg.Handle(KindSetStream, "mq_set_stream", 2, stored.WithPayload(applySetStream))
-	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, stored.WithPayload(applySetConsumer))
-	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, stored.WithPayload(applyPurgeStream))
+	reg.Handle(KindSetStream, "mq_set_stream", 2, statetable.WithCommand(applySetStream))
+	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, statetable.WithCommand(applySetConsumer))
+	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, statetable.Decoded(applyPurgeStream))
 	reg.Feature("changing streams and consumers over NATS", KindSetStream, KindSetConsumer, KindPurgeStream)
 	reg.Audited(KindSetStream, KindSetConsumer, KindPurgeStream)
 }
@@ -44,7 +45,7 @@ func (s *SetStream) Fields(c *record.Codec) {
 	c.Uint(&s.IfRevision)
 }
 
-func applySetStream(tx *state.Tx, cmd *command.Command, p *SetStream) ([]byte, error) {
+func applySetStream(tx *state.Tx, cmd *command.Command, p SetStream) ([]byte, error) {
 	name := p.Stream.Name
 	topic, exists := topology.Of(tx).GetTopic(name)
 	if err := topology.CheckChange("topic", name, topic.Revision, true /* equal */, true /* change */, &p.IfRevision); err != nil {
@@ -90,7 +91,7 @@ func (p *PurgeStream) Fields(c *record.Codec) {
 	p.Before.Fields(c)
 }
 
-func applyPurgeStream(tx *state.Tx, _ *command.Command, p *PurgeStream) ([]byte, error) {
+func applyPurgeStream(tx *state.Tx, p PurgeStream) ([]byte, error) {
 	s := queuetable.FindStream(tx, p.Name)
 	if s == nil {
 		return nil, topology.NotFound("stream", p.Name)

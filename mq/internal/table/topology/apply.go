@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"nekoq/mq/internal/table/stored"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -102,7 +102,7 @@ func AuditBulkAction(tx *state.Tx, queue, group, action string, count uint64) {
 
 // ReadExisting reads a row, and returns a NotFound error if it is missing.
 func ReadExisting[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte, kind, name string) (T, error) {
-	row, exists, err := stored.ReadRow[T, P](r, t, key)
+	row, exists, err := statetable.Read[T, P](r, t, key)
 	if err == nil && !exists {
 		err = NotFound(kind, name)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -20,7 +21,7 @@ import (
 type StreamHook func(tx *state.Tx, cmd *command.Command, stream *Topic)
 
 func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChange StreamHook) ([]byte, error) {
-	topic, exists, err := stored.ReadRow[Topic](tx, Topics, []byte(p.Name))
+	topic, exists, err := statetable.Read[Topic](tx, Topics, []byte(p.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +73,7 @@ func checkAlternates(r state.Reader, name, alternate string) error {
 			return errs.New(errs.Conflict, "alternate: the alternate topics of %q form a cycle", name).
 				With(errs.Detail{Field: "alternate", Value: alternate})
 		}
-		topic, exists, err := stored.ReadRow[Topic](r, Topics, []byte(next))
+		topic, exists, err := statetable.Read[Topic](r, Topics, []byte(next))
 		if err != nil {
 			return err
 		}
@@ -101,12 +102,12 @@ func checkAgainstStreams(tx *state.Tx, p *SetTopic, old *Topic) error {
 	return nil
 }
 
-func applyDeleteTopic(tx *state.Tx, _ *command.Command, p *Named) ([]byte, error) {
+func applyDeleteTopic(tx *state.Tx, p Named) ([]byte, error) {
 	topic, err := ReadExisting[Topic](tx, Topics, []byte(p.Name), "topic", p.Name)
 	if err != nil {
 		return nil, err
 	}
-	if err := Of(tx).CheckDeletion(p, &topic); err != nil {
+	if err := Of(tx).CheckDeletion(&p, &topic); err != nil {
 		return nil, err
 	}
 
@@ -146,7 +147,7 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 	return nil
 }
 
-func applyBind(tx *state.Tx, cmd *command.Command, b *Binding) ([]byte, error) {
+func applyBind(tx *state.Tx, cmd *command.Command, b Binding) ([]byte, error) {
 	topic, err := ReadExisting[Topic](tx, Topics, []byte(b.Topic), "topic", b.Topic)
 	if err != nil {
 		return nil, err
@@ -161,12 +162,12 @@ func applyBind(tx *state.Tx, cmd *command.Command, b *Binding) ([]byte, error) {
 	if row, bound := tx.Get(Bindings, b.RowKey()); bound {
 		return row, nil
 	}
-	return PutBinding(tx, cmd, b), nil
+	return PutBinding(tx, cmd, &b), nil
 }
 
-func applyUnbind(tx *state.Tx, cmd *command.Command, b *Binding) ([]byte, error) {
-	if listed := Of(tx).listedAs(b); listed != nil {
-		b = listed
+func applyUnbind(tx *state.Tx, cmd *command.Command, b Binding) ([]byte, error) {
+	if listed := Of(tx).listedAs(&b); listed != nil {
+		b = *listed
 	}
 	row, bound := tx.Get(Bindings, b.RowKey())
 	if !bound {
@@ -175,7 +176,7 @@ func applyUnbind(tx *state.Tx, cmd *command.Command, b *Binding) ([]byte, error)
 			With(errs.Detail{Field: "key", Value: b.Pattern})
 	}
 
-	RemoveBinding(tx, cmd, b)
+	RemoveBinding(tx, cmd, &b)
 	return row, nil
 }
 
@@ -197,7 +198,7 @@ func (u *UnbindByID) Fields(c *record.Codec) {
 	c.String(&u.ID)
 }
 
-func applyUnbindByID(tx *state.Tx, cmd *command.Command, p *UnbindByID) ([]byte, error) {
+func applyUnbindByID(tx *state.Tx, cmd *command.Command, p UnbindByID) ([]byte, error) {
 	for b := range Of(tx).bindingsBetween(&Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic}) {
 		if b.ToTopic == p.ToTopic && b.ID() == p.ID {
 			RemoveBinding(tx, cmd, b)

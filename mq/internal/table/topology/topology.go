@@ -7,6 +7,7 @@
 package topology
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/state"
@@ -66,21 +67,21 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings}, newTopology)
 	reg.Current(Index) // requests read it without a view
 
-	reg.Handle(KindSetTopic, "mq_set_topic", 1, stored.WithPayload(func(tx *state.Tx, cmd *command.Command, p *SetTopic) ([]byte, error) {
-		return applySetTopic(tx, cmd, p, onStreamChange)
+	reg.Handle(KindSetTopic, "mq_set_topic", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p SetTopic) ([]byte, error) {
+		return applySetTopic(tx, cmd, &p, onStreamChange)
 	}))
-	reg.Handle(KindDeleteTopic, "mq_delete_topic", 1, stored.WithPayload(applyDeleteTopic))
-	reg.Handle(KindBind, "mq_bind", 1, stored.WithPayload(applyBind))
-	reg.Handle(KindUnbind, "mq_unbind", 1, stored.WithPayload(applyUnbind))
-	reg.Handle(KindUnbindByID, "mq_unbind_by_id", stored.AMQPVersion, stored.WithPayload(applyUnbindByID))
+	reg.Handle(KindDeleteTopic, "mq_delete_topic", 1, statetable.Decoded(applyDeleteTopic))
+	reg.Handle(KindBind, "mq_bind", 1, statetable.WithCommand(applyBind))
+	reg.Handle(KindUnbind, "mq_unbind", 1, statetable.WithCommand(applyUnbind))
+	reg.Handle(KindUnbindByID, "mq_unbind_by_id", stored.AMQPVersion, statetable.WithCommand(applyUnbindByID))
 	reg.Feature("deleting a binding by its ID", KindUnbindByID)
 	state.Payload[Binding](reg, KindBind, KindUnbind)
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindBind, KindUnbind, KindUnbindByID)
 
-	reg.Handle(KindSetWebhook, "mq_set_webhook", 1, stored.WithPayload(applySetWebhook))
-	reg.Handle(KindDeleteWebhook, "mq_delete_webhook", 1, stored.WithPayload(applyDeleteWebhook))
-	reg.Handle(KindSetWebhookWithOptions, "mq_set_webhook_with_options", 2, stored.WithPayload(applySetWebhook))
-	reg.Handle(KindSetWebhookStatus, "mq_set_webhook_status", 2, stored.WithPayload(applySetWebhookStatus))
+	reg.Handle(KindSetWebhook, "mq_set_webhook", 1, statetable.WithCommand(applySetWebhook))
+	reg.Handle(KindDeleteWebhook, "mq_delete_webhook", 1, statetable.Decoded(applyDeleteWebhook))
+	reg.Handle(KindSetWebhookWithOptions, "mq_set_webhook_with_options", 2, statetable.WithCommand(applySetWebhook))
+	reg.Handle(KindSetWebhookStatus, "mq_set_webhook_status", 2, statetable.Decoded(applySetWebhookStatus))
 	reg.Feature("a webhook's headers, previous_secret, origin, rate and disabled", KindSetWebhookWithOptions)
 	state.Payload[SetWebhook](reg, KindSetWebhook, KindSetWebhookWithOptions)
 	reg.Audited(KindSetWebhook, KindDeleteWebhook, KindSetWebhookWithOptions)

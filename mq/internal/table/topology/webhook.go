@@ -3,7 +3,7 @@ package topology
 import (
 	"strings"
 
-	"nekoq/mq/internal/table/stored"
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -83,11 +83,11 @@ func (s *SetWebhook) Fields(c *record.Codec) {
 	s.Webhook.Fields(c)
 }
 
-func applySetWebhook(tx *state.Tx, cmd *command.Command, p *SetWebhook) ([]byte, error) {
+func applySetWebhook(tx *state.Tx, cmd *command.Command, p SetWebhook) ([]byte, error) {
 	if _, _, err := FindGroup(tx, p.Queue, p.Group); err != nil {
 		return nil, err
 	}
-	prev, _, err := stored.ReadRow[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
+	prev, _, err := statetable.Read[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +117,8 @@ func (s *SetWebhookStatus) Fields(c *record.Codec) {
 }
 
 // applySetWebhookStatus does nothing if the webhook was replaced or deleted meanwhile.
-func applySetWebhookStatus(tx *state.Tx, _ *command.Command, p *SetWebhookStatus) ([]byte, error) {
-	hook, exists, err := stored.ReadRow[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
+func applySetWebhookStatus(tx *state.Tx, p SetWebhookStatus) ([]byte, error) {
+	hook, exists, err := statetable.Read[Webhook](tx, Webhooks, GroupKey(p.Queue, p.Group))
 	if err != nil || !exists || hook.Revision != p.Revision {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func applySetWebhookStatus(tx *state.Tx, _ *command.Command, p *SetWebhookStatus
 	return nil, nil
 }
 
-func applyDeleteWebhook(tx *state.Tx, _ *command.Command, p *Named) ([]byte, error) {
+func applyDeleteWebhook(tx *state.Tx, p Named) ([]byte, error) {
 	hook, err := ReadExisting[Webhook](tx, Webhooks, GroupKey(p.Name, p.Group), "webhook", p.Name+"/"+p.Group)
 	if err != nil {
 		return nil, err
@@ -140,13 +140,13 @@ func applyDeleteWebhook(tx *state.Tx, _ *command.Command, p *Named) ([]byte, err
 
 // ReadWebhook returns the webhook of a group, which is zero if there is none.
 func ReadWebhook(r state.Reader, queue, group string) (Webhook, error) {
-	hook, _, err := stored.ReadRow[Webhook](r, Webhooks, GroupKey(queue, group))
+	hook, _, err := statetable.Read[Webhook](r, Webhooks, GroupKey(queue, group))
 	return hook, err
 }
 
 // ScanWebhooks calls yield for each webhook, ordered by queue and group.
 func ScanWebhooks(r state.Reader, yield func(queue, group string, w Webhook)) error {
-	return stored.ScanRows(r, Webhooks, nil, nil, func(k []byte, hook Webhook) bool {
+	return statetable.Scan(r, Webhooks, nil, nil, func(k []byte, hook Webhook) bool {
 		queue, group, _ := strings.Cut(string(k), "\x00")
 		yield(queue, group, hook)
 		return true

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -27,12 +27,8 @@ func (t *Transition) Fields(c *record.Codec) {
 	record.List(c, &t.Fire, record.Struct)
 }
 
-func applyTransition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Transition](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	rule, err := find[Rule](tx, Rules, []byte(p.Rule))
+func applyTransition(tx *state.Tx, p Transition) ([]byte, error) {
+	rule, err := statetable.Get[Rule](tx, Rules, []byte(p.Rule))
 	if err != nil || rule == nil || rule.Revision != p.Revision {
 		return nil, err
 	}
@@ -44,7 +40,7 @@ func applyTransition(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	for _, o := range p.Resolve {
-		alert, err := find[Alert](tx, Firing, firingKey(rule.Name, o.Target))
+		alert, err := statetable.Get[Alert](tx, Firing, firingKey(rule.Name, o.Target))
 		if err != nil {
 			return nil, err
 		}
@@ -153,13 +149,9 @@ func (d *Delivery) Fields(c *record.Codec) {
 	c.Bool(&d.Retry)
 }
 
-func applyDelivery(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Delivery](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDelivery(tx *state.Tx, p Delivery) ([]byte, error) {
 	key := notificationKey(p.Receiver, p.Sequence)
-	n, err := find[Notification](tx, Notifications, key)
+	n, err := statetable.Get[Notification](tx, Notifications, key)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +162,7 @@ func applyDelivery(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	rule, err := find[Rule](tx, Rules, []byte(receiver.Rule))
+	rule, err := statetable.Get[Rule](tx, Rules, []byte(receiver.Rule))
 	if err != nil {
 		return nil, err
 	}
@@ -198,15 +190,14 @@ func applyDelivery(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // markUndelivered records why the notification of an alert was given up, unless the alert has left the history.
 func markUndelivered(tx *state.Tx, notified *Alert, reason string) error {
 	t, key := Firing, firingKey(notified.Rule, notified.Target)
-	alert, err := find[Alert](tx, t, key)
+	alert, err := statetable.Get[Alert](tx, t, key)
 	if err == nil && (alert == nil || alert.ID != notified.ID) {
 		t, alert = Resolved, nil
-		tx.Scan(t, notified.ID.appendTo(nil), nil, func(k, row []byte) bool {
-			var resolved Alert
-			if resolved, err = record.Decode[Alert](row); err == nil && resolved.ID == notified.ID {
+		err = statetable.Scan(tx, t, notified.ID.appendTo(nil), nil, func(k []byte, resolved Alert) bool {
+			if resolved.ID == notified.ID {
 				key, alert = bytes.Clone(k), &resolved
 			}
-			return err == nil && alert == nil
+			return alert == nil
 		})
 	}
 	if err != nil || alert == nil {

@@ -3,43 +3,24 @@ package table
 import (
 	"math"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
-// find returns a row, or nil if there is none.
-func find[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (*T, error) {
-	stored, ok := r.Get(t, key)
-	if !ok {
-		return nil, nil
-	}
-	row, err := record.Decode[T, P](stored)
-	return &row, err
-}
-
 // list returns the first rows of a range of keys.
 func list[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, limit int) (rows []T, err error) {
-	r.Scan(t, start, end, func(_, stored []byte) bool {
-		var row T
-		row, err = record.Decode[T, P](stored)
+	err = statetable.Scan[T, P](r, t, start, end, func(_ []byte, row T) bool {
 		rows = append(rows, row)
-		return err == nil && len(rows) < limit
+		return len(rows) < limit
 	})
 	return rows, err
 }
 
-func count(r state.Reader, t state.TableID, start, end []byte) (n int) {
-	r.Scan(t, start, end, func(_, _ []byte) bool {
-		n++
-		return true
-	})
-	return n
-}
-
 // GetRule returns a rule with its receiver, or not_found.
 func GetRule(r state.Reader, name string) (*Rule, *Receiver, error) {
-	rule, err := find[Rule](r, Rules, []byte(name))
+	rule, err := statetable.Get[Rule](r, Rules, []byte(name))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -55,7 +36,7 @@ func ListRules(r state.Reader) ([]Rule, error) { return list[Rule](r, Rules, nil
 
 // FindReceiver returns a receiver, or nil if there is none.
 func FindReceiver(r state.Reader, id uint64) (*Receiver, error) {
-	return find[Receiver](r, Receivers, ReceiverKey(id))
+	return statetable.Get[Receiver](r, Receivers, ReceiverKey(id))
 }
 
 // ListReceivers returns all receivers.
@@ -70,7 +51,7 @@ func ListFiring(r state.Reader, rule string) ([]Alert, error) {
 
 // CountFiring returns the number of firing alerts of a rule.
 func CountFiring(r state.Reader, rule string) int {
-	return count(r, Firing, firingKey(rule, ""), []byte(rule+"\x01"))
+	return statetable.Count(r, Firing, firingKey(rule, ""), []byte(rule+"\x01"))
 }
 
 // ListAlerts returns the rows of Firing or of Resolved.
@@ -85,7 +66,7 @@ func ListPending(r state.Reader, receiver uint64, limit int) ([]Notification, er
 
 // CountPending returns the number of notifications of a receiver.
 func CountPending(r state.Reader, receiver uint64) int {
-	return count(r, Notifications, ReceiverKey(receiver), ReceiverKey(receiver+1))
+	return statetable.Count(r, Notifications, ReceiverKey(receiver), ReceiverKey(receiver+1))
 }
 
 // IsPending reports whether a notification has yet to be delivered.

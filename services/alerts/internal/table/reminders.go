@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
-	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -40,12 +40,8 @@ type Remind struct{ Rule string }
 // Fields defines the stored encoding.
 func (r *Remind) Fields(c *record.Codec) { c.String(&r.Rule) }
 
-func applyRemind(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Remind](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	rule, err := find[Rule](tx, Rules, []byte(p.Rule))
+func applyRemind(tx *state.Tx, p Remind) ([]byte, error) {
+	rule, err := statetable.Get[Rule](tx, Rules, []byte(p.Rule))
 	if err != nil || rule == nil {
 		return nil, err
 	}

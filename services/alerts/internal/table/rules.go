@@ -3,8 +3,8 @@ package table
 import (
 	"strconv"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -31,11 +31,7 @@ func (s *SetRule) Fields(c *record.Codec) {
 	}
 }
 
-func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[SetRule](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetRule(tx *state.Tx, p SetRule) ([]byte, error) {
 	name := p.Definition.Name
 	old, receiver, err := GetRule(tx, name)
 	if err != nil && !errs.Has(err, errs.NotFound) {
@@ -53,11 +49,11 @@ func applySetRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			tx.Emit(Topic, []byte(name), false /* deleted */)
 		}
 		return nil, nil
-	case old == nil && count(tx, Rules, nil, nil) >= api.MaxRules:
+	case old == nil && statetable.Count(tx, Rules, nil, nil) >= api.MaxRules:
 		return nil, errs.New(errs.Exhausted,
 			"name: the limit of %d alert rules is reached; delete one, or watch all targets with one rule", api.MaxRules).
 			With(errs.Detail{Field: "name", Value: name, Limit: strconv.Itoa(api.MaxRules)})
-	case !sameReceiver && count(tx, Receivers, nil, nil) >= maxReceivers:
+	case !sameReceiver && statetable.Count(tx, Receivers, nil, nil) >= maxReceivers:
 		return nil, errs.New(errs.Exhausted,
 			"the limit of %d destinations is reached, because changed or deleted rules have pending notifications; "+
 				"fix their endpoints, or wait for alerts.retry_for", maxReceivers).With(errs.Detail{Limit: strconv.Itoa(maxReceivers)})
@@ -100,11 +96,7 @@ func (a *Adopt) Fields(c *record.Codec) {
 	a.Owner.Fields(c)
 }
 
-func applyAdopt(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Adopt](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAdopt(tx *state.Tx, p Adopt) ([]byte, error) {
 	rule, receiver, err := GetRule(tx, p.Rule)
 	if err != nil || receiver.IsOwnerRecorded() {
 		return nil, err
@@ -122,11 +114,7 @@ type DeleteRule struct{ Name string }
 // Fields defines the stored encoding.
 func (d *DeleteRule) Fields(c *record.Codec) { c.String(&d.Name) }
 
-func applyDeleteRule(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeleteRule](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteRule(tx *state.Tx, p DeleteRule) ([]byte, error) {
 	rule, _, err := GetRule(tx, p.Name)
 	if err != nil {
 		return nil, err

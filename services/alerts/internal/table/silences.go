@@ -83,11 +83,7 @@ func matches(pattern, name string) bool {
 }
 
 // applySetSilence stores a silence and returns its row. It also deletes expired ones.
-func applySetSilence(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Silence](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetSilence(tx *state.Tx, cmd *command.Command, p Silence) ([]byte, error) {
 	all, err := ListSilences(tx)
 	if err != nil {
 		return nil, err
@@ -130,11 +126,7 @@ type DeleteSilence struct{ Name string }
 // Fields defines the stored encoding.
 func (d *DeleteSilence) Fields(c *record.Codec) { c.String(&d.Name) }
 
-func applyDeleteSilence(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeleteSilence](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeleteSilence(tx *state.Tx, p DeleteSilence) ([]byte, error) {
 	if _, exists := tx.Get(Silences, []byte(p.Name)); !exists {
 		return nil, errs.New(errs.NotFound, "name: silence %q not found", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
 	}

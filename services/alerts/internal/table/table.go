@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/owner"
 	"nekoq/services/record"
@@ -55,21 +56,21 @@ func Register(reg *state.Registry) {
 	reg.Table(Notifications, "alert_notifications")
 	reg.Table(Silences, "alert_silences")
 
-	reg.Handle(KindSetRule, "alert_rule_set", since, applySetRule)
+	reg.Handle(KindSetRule, "alert_rule_set", since, statetable.Decoded(applySetRule))
 	state.Payload[SetRule](reg, KindSetRule)
-	reg.Handle(KindDeleteRule, "alert_rule_delete", since, applyDeleteRule)
+	reg.Handle(KindDeleteRule, "alert_rule_delete", since, statetable.Decoded(applyDeleteRule))
 	reg.Audited(KindSetRule, KindDeleteRule)
 
-	reg.Handle(KindTransition, "alert_transition", since, applyTransition)
-	reg.Handle(KindDelivery, "alert_delivery", since, applyDelivery)
-	reg.Handle(KindRemind, "alert_remind", silencesSince, applyRemind)
+	reg.Handle(KindTransition, "alert_transition", since, statetable.Decoded(applyTransition))
+	reg.Handle(KindDelivery, "alert_delivery", since, statetable.Decoded(applyDelivery))
+	reg.Handle(KindRemind, "alert_remind", silencesSince, statetable.Decoded(applyRemind))
 	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery, KindRemind)
 
-	reg.Handle(KindAdopt, "alert_rule_adopt", owner.Since, applyAdopt)
+	reg.Handle(KindAdopt, "alert_rule_adopt", owner.Since, statetable.Decoded(applyAdopt))
 	reg.Unaudited("it repeats what the audit log says", KindAdopt)
 
-	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, applySetSilence)
-	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, applyDeleteSilence)
+	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, statetable.WithCommand(applySetSilence))
+	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
 }
 

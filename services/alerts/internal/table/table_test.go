@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -136,7 +137,7 @@ func TestLifeOfARuleAndItsReplay(t *testing.T) {
 		s.do(KindDelivery, &Delivery{Receiver: old.Receiver, Sequence: n.Sequence})
 	}
 	s.do(KindDeleteRule, &DeleteRule{Name: "a"})
-	require.Zero(t, count(s.view(), Receivers, nil, nil)+count(s.view(), Notifications, nil, nil))
+	require.Zero(t, statetable.Count(s.view(), Receivers, nil, nil)+statetable.Count(s.view(), Notifications, nil, nil))
 
 	replay.Check(t, Register, s.log)
 }
@@ -192,7 +193,7 @@ func TestExpiredSilencesMakeRoom(t *testing.T) {
 
 	s.do(KindSetSilence, &Silence{Name: "0"})
 	s.do(KindSetSilence, &Silence{Name: "more", Ends: later})
-	require.Equal(t, api.MaxSilences, count(s.view(), Silences, nil, nil))
+	require.Equal(t, api.MaxSilences, statetable.Count(s.view(), Silences, nil, nil))
 }
 
 func TestFormats(t *testing.T) {

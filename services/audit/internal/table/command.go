@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -36,18 +37,10 @@ func (s *Settings) Fields(c *record.Codec) {
 
 // ReadSettings returns the settings. ok is false if none are stored yet.
 func ReadSettings(r state.Reader) (s Settings, ok bool, err error) {
-	row, ok := r.Get(Meta, settingsKey)
-	if ok {
-		s, err = record.Decode[Settings](row)
-	}
-	return s, ok, err
+	return statetable.Read[Settings](r, Meta, settingsKey)
 }
 
-func applySettings(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	s, err := record.Decode[Settings](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySettings(tx *state.Tx, cmd *command.Command, s Settings) ([]byte, error) {
 	if len(s.Salt) != saltBytes {
 		return nil, errs.Invalid("salt", len(s.Salt), "16 bytes")
 	}
@@ -107,12 +100,7 @@ type Trimmed struct{ Blocks uint64 }
 // Fields defines the stored encoding.
 func (t *Trimmed) Fields(c *record.Codec) { c.Uint(&t.Blocks) }
 
-func applyTrim(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Trim](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyTrim(tx *state.Tx, p Trim) ([]byte, error) {
 	// Never delete the newest block, because the next line continues from it.
 	newest := tx.Index(indexTail).(*tail).key
 	var expired [][]byte
@@ -160,11 +148,7 @@ func (s *RequestBatch) Fields(c *record.Codec) {
 	})
 }
 
-func applyRequests(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[RequestBatch](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRequests(tx *state.Tx, p RequestBatch) ([]byte, error) {
 	if len(p.Lines) > MaxRequestLines || p.Node == "" {
 		return nil, errs.Invalid("lines", len(p.Lines), "up to 200 entries and a node ID")
 	}

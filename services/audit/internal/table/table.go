@@ -15,6 +15,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/state"
 )
@@ -39,9 +40,9 @@ func Register(reg *state.Registry) {
 	reg.AddIndex(indexTail, []state.TableID{Meta}, func() state.Index { return &tail{} })
 	reg.Audit(appendNotes)
 
-	reg.Handle(KindSettings, "audit_settings", 1, applySettings)
-	reg.Handle(KindTrim, "audit_trim", 1, applyTrim)
-	reg.Handle(KindSeen, "audit_seen", 1, applyRequests)
+	reg.Handle(KindSettings, "audit_settings", 1, statetable.WithCommand(applySettings))
+	reg.Handle(KindTrim, "audit_trim", 1, statetable.Decoded(applyTrim))
+	reg.Handle(KindSeen, "audit_seen", 1, statetable.Decoded(applyRequests))
 	reg.Audited(KindSettings)
 	reg.Unaudited("trimming only enforces the retention limits", KindTrim)
 	reg.Unaudited("the payload consists of audit records", KindSeen)

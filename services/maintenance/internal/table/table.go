@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -52,16 +53,12 @@ func (s *Set) Fields(c *record.Codec) {
 // Register declares the table and the applier.
 func Register(reg *state.Registry) {
 	reg.Table(Nodes, "maintenance")
-	reg.Handle(KindSet, "maintenance_set", 1, applySet)
+	reg.Handle(KindSet, "maintenance_set", 1, statetable.WithCommand(applySet))
 	reg.Audited(KindSet)
 	reg.OnRestored(clearNodes)
 }
 
-func applySet(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Set](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySet(tx *state.Tx, cmd *command.Command, p Set) ([]byte, error) {
 	prev, active, err := Get(tx, p.ID, p.Joined)
 	if err != nil || active == p.On && prev.Reason == p.Reason {
 		return nil, err
@@ -101,10 +98,6 @@ func clearNodes(tx *state.Tx, _ *state.Restoration) error {
 // Get returns the row of node id, and reports whether that node is in maintenance. A row with another
 // join revision belongs to an earlier node and does not apply.
 func Get(r state.Reader, id string, joined uint64) (n Node, active bool, err error) {
-	row, ok := r.Get(Nodes, []byte(id))
-	if !ok {
-		return n, false, nil
-	}
-	n, err = record.Decode[Node](row)
-	return n, err == nil && n.Joined == joined, err
+	n, ok, err := statetable.Read[Node](r, Nodes, []byte(id))
+	return n, ok && n.Joined == joined, err
 }

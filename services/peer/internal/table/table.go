@@ -6,6 +6,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -46,17 +47,17 @@ func Register(reg *state.Registry) {
 	reg.Table(Cluster, "peer.cluster")
 	reg.Table(Members, "peer.members")
 	reg.Table(Removed, "peer.removed")
-	reg.Handle(KindInit, "cluster.init", 1, applyInit)
-	reg.Handle(KindJoin, "member.join", 1, applyJoin)
-	reg.Handle(KindObserve, "member.observe", 1, applyObserve)
-	reg.Handle(KindSetState, "member.set_state", 1, applySetState)
-	reg.Handle(KindRemove, "member.remove", 1, applyRemove)
+	reg.Handle(KindInit, "cluster.init", 1, statetable.Decoded(applyInit))
+	reg.Handle(KindJoin, "member.join", 1, statetable.Decoded(addMember))
+	reg.Handle(KindObserve, "member.observe", 1, statetable.Decoded(applyObserve))
+	reg.Handle(KindSetState, "member.set_state", 1, statetable.Decoded(applySetState))
+	reg.Handle(KindRemove, "member.remove", 1, statetable.Decoded(applyRemove))
 
 	reg.Table(Security, "peer.security")
 	reg.Table(Invitations, "peer.invitations")
-	reg.Handle(KindSetTrust, "cluster.trust", 1, applySetTrust)
-	reg.Handle(KindInvite, "member.invite", 1, applyInvite)
-	reg.Handle(KindAdmit, "member.admit", 1, applyAdmit)
+	reg.Handle(KindSetTrust, "cluster.trust", 1, statetable.Decoded(applySetTrust))
+	reg.Handle(KindInvite, "member.invite", 1, statetable.WithCommand(applyInvite))
+	reg.Handle(KindAdmit, "member.admit", 1, statetable.Decoded(applyAdmit))
 
 	reg.AuditedAs(describe, KindInit, KindJoin, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
 	reg.Unaudited("it stores what nodes report about themselves", KindObserve)
@@ -135,12 +136,7 @@ func DecodeJoined(data []byte) (revision uint64, err error) {
 
 func encodeJoined(revision uint64) []byte { return record.AppendUints(nil, revision) }
 
-func applyInit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[initCluster](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyInit(tx *state.Tx, p initCluster) ([]byte, error) {
 	if len(p.members) > MaxMembers {
 		return nil, errs.Invalid("members", len(p.members), "at most 64")
 	}
@@ -168,14 +164,6 @@ func applyInit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		putMember(tx, m)
 	}
 	return nil, nil
-}
-
-func applyJoin(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	m, err := record.Decode[Member](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-	return addMember(tx, m)
 }
 
 // addMember adds a node as joining and returns the result of Join.
@@ -238,11 +226,7 @@ func rejoin(tx *state.Tx, existing, m Member) ([]byte, error) {
 	return encodeJoined(existing.Joined), nil
 }
 
-func applyObserve(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	m, err := record.Decode[Member](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyObserve(tx *state.Tx, m Member) ([]byte, error) {
 	if err := checkMember(m); err != nil {
 		return nil, err
 	}
@@ -254,11 +238,7 @@ func applyObserve(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applySetState(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[setState](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetState(tx *state.Tx, p setState) ([]byte, error) {
 	existing, err := getMember(tx, p.id, p.incarnation)
 	if err != nil {
 		return nil, err
@@ -277,11 +257,7 @@ func applySetState(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applyRemove(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[remove](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRemove(tx *state.Tx, p remove) ([]byte, error) {
 	if _, done := tx.Get(Removed, tombstoneKey(p.id, p.incarnation)); done {
 		return nil, nil
 	}
@@ -359,16 +335,11 @@ func getMember(tx *state.Tx, id string, inc Incarnation) (Member, error) {
 
 func putMember(tx *state.Tx, m Member) { tx.Put(Members, []byte(m.ID), record.Encode(&m)) }
 
-func eachMember(r state.Reader, fn func(Member)) (err error) {
-	r.Scan(Members, nil, nil, func(_, row []byte) bool {
-		var m Member
-		if m, err = record.Decode[Member](row); err != nil {
-			return false
-		}
+func eachMember(r state.Reader, fn func(Member)) error {
+	return statetable.Scan(r, Members, nil, nil, func(_ []byte, m Member) bool {
 		fn(m)
 		return true
 	})
-	return err
 }
 
 // merge returns existing updated with the non-empty fields of m. The incarnation and the key are set only

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/pki"
@@ -187,11 +188,7 @@ func readTrust(r state.Reader) (t Trust, err error) {
 	return t, err
 }
 
-func applySetTrust(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[setTrust](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applySetTrust(tx *state.Tx, p setTrust) ([]byte, error) {
 	existing, err := readTrust(tx)
 	if err != nil {
 		return nil, err
@@ -212,11 +209,7 @@ func applySetTrust(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applyInvite(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	i, err := record.Decode[Invitation](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyInvite(tx *state.Tx, cmd *command.Command, i Invitation) ([]byte, error) {
 	if err := CheckID("id", i.Node); err != nil {
 		return nil, err
 	}
@@ -229,7 +222,7 @@ func applyInvite(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 	var obsolete [][]byte
 	open := 0
-	err = eachInvitation(tx, func(other Invitation) {
+	err := eachInvitation(tx, func(other Invitation) {
 		if other.Expires <= tx.Time() || other.Node == i.Node {
 			obsolete = append(obsolete, other.ID[:])
 		} else {
@@ -251,16 +244,10 @@ func applyInvite(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return nil, nil
 }
 
-func applyAdmit(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[admission](cmd.Payload)
+func applyAdmit(tx *state.Tx, p admission) ([]byte, error) {
+	i, _, err := statetable.Read[Invitation](tx, Invitations, p.invitation[:])
 	if err != nil {
 		return nil, err
-	}
-	var i Invitation
-	if row, ok := tx.Get(Invitations, p.invitation[:]); ok {
-		if i, err = record.Decode[Invitation](row); err != nil {
-			return nil, err
-		}
 	}
 	if err := i.Check(p.secret, p.member.Key, tx.Time()); err != nil {
 		return nil, err
@@ -296,14 +283,9 @@ func (i *Invitation) Check(secret, key pki.Pin, now int64) error {
 // Name returns the invitation's ID in hex, for display.
 func (i *Invitation) Name() string { return hex.EncodeToString(i.ID[:]) }
 
-func eachInvitation(r state.Reader, fn func(Invitation)) (err error) {
-	r.Scan(Invitations, nil, nil, func(_, row []byte) bool {
-		var i Invitation
-		if i, err = record.Decode[Invitation](row); err != nil {
-			return false
-		}
+func eachInvitation(r state.Reader, fn func(Invitation)) error {
+	return statetable.Scan(r, Invitations, nil, nil, func(_ []byte, i Invitation) bool {
 		fn(i)
 		return true
 	})
-	return err
 }

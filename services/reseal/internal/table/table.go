@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -47,7 +48,7 @@ func (r *Renewal) Fields(c *record.Codec) {
 // Register declares the table and the applier.
 func Register(reg *state.Registry) {
 	reg.Table(Sealed, "sealed_with")
-	reg.Handle(KindRenew, "reseal", 1, applyRenew)
+	reg.Handle(KindRenew, "reseal", 1, statetable.Decoded(applyRenew))
 	reg.Unaudited("re-encryption does not change the plaintext", KindRenew)
 }
 
@@ -65,11 +66,7 @@ func Done(r state.Reader) string {
 
 // applyRenew replaces the rows that are unchanged since they were read. A changed row either uses the
 // newest key already, or is found by the next pass.
-func applyRenew(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Renewal](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyRenew(tx *state.Tx, p Renewal) ([]byte, error) {
 	for _, r := range p.Rows {
 		if old, ok := tx.Get(r.Table, r.Key); ok && bytes.Equal(RowHash(old), r.OldHash) {
 			tx.Put(r.Table, r.Key, r.New)

@@ -11,7 +11,7 @@ import (
 	"nekoq/services/state"
 )
 
-func applyCreate(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Create) ([]byte, error) {
+func (h *Hooks) applyCreate(tx *state.Tx, cmd *command.Command, p Create) ([]byte, error) {
 	if Exists(tx, p.Name) {
 		return nil, errs.New(errs.AlreadyExists, "name: area %q already exists", p.Name).With(errs.Detail{Field: "name", Value: p.Name})
 	}
@@ -24,10 +24,10 @@ func applyCreate(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Create) ([]
 	}
 
 	a := Area{Name: p.Name, Parent: p.Parent, Description: p.Description, CreatedRevision: tx.Next(), Created: tx.Time()}
-	return writeArea(tx, cmd, a, nil), hooks.notifyTreeChange(tx)
+	return writeArea(tx, cmd, a, nil), h.notifyTreeChange(tx)
 }
 
-func applyUpdate(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Update) ([]byte, error) {
+func (h *Hooks) applyUpdate(tx *state.Tx, cmd *command.Command, p Update) ([]byte, error) {
 	old, err := getExisting(tx, p.Name, p.IfRevision)
 	if err != nil {
 		return nil, err
@@ -48,12 +48,12 @@ func applyUpdate(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Update) ([]
 	}
 	row := writeArea(tx, cmd, a, &old)
 	if a.Parent != old.Parent {
-		return row, hooks.notifyTreeChange(tx)
+		return row, h.notifyTreeChange(tx)
 	}
 	return row, nil
 }
 
-func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Delete) ([]byte, error) {
+func (h *Hooks) applyDelete(tx *state.Tx, cmd *command.Command, p Delete) ([]byte, error) {
 	if p.Name == Root {
 		return nil, errs.New(errs.Conflict, "name: area %q is the root and cannot be deleted", p.Name).
 			With(errs.Detail{Field: "name", Value: p.Name})
@@ -66,7 +66,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Delete) ([]
 		return nil, errs.New(errs.Conflict, "name: area %q has child areas, such as %q; delete or move them first", p.Name, childNames[0]).
 			With(errs.Detail{Field: "name", Value: p.Name, Limit: "an area without children"})
 	}
-	for _, u := range hooks.checks {
+	for _, u := range h.checks {
 		if u.uses(tx, p.Name) {
 			return nil, errs.New(errs.Conflict, "name: area %q has %s; delete or move them first", p.Name, u.name).
 				With(errs.Detail{Field: "name", Value: p.Name, Limit: "an area without " + u.name})
@@ -79,7 +79,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command, hooks *Hooks, p Delete) ([]
 	tx.Put(Meta, metaKey, record.Encode(&meta{revision: a.Revision}))
 	tx.Emit(Topic, []byte(a.Name), Event{Area: a, Deleted: true})
 	tx.Note(state.Note{Kind: "area", Name: []byte(a.Name), Action: state.Deleted})
-	return record.Encode(&a), hooks.notifyTreeChange(tx)
+	return record.Encode(&a), h.notifyTreeChange(tx)
 }
 
 // writeArea stores an area and its entry in Children, emits the event and the audit record, and returns

@@ -6,6 +6,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -135,24 +136,13 @@ func Register(reg *state.Registry) *Hooks {
 	reg.Table(Children, "area_children")
 	reg.Table(Meta, "area_meta")
 
-	reg.Handle(KindCreate, "area_create", 1, decoded(hooks, applyCreate))
-	reg.Handle(KindUpdate, "area_update", 1, decoded(hooks, applyUpdate))
-	reg.Handle(KindDelete, "area_delete", 1, decoded(hooks, applyDelete))
+	reg.Handle(KindCreate, "area_create", 1, statetable.WithCommand(hooks.applyCreate))
+	reg.Handle(KindUpdate, "area_update", 1, statetable.WithCommand(hooks.applyUpdate))
+	reg.Handle(KindDelete, "area_delete", 1, statetable.WithCommand(hooks.applyDelete))
 	reg.Audited(KindCreate, KindUpdate, KindDelete)
 	reg.AddIndex(IndexName, []state.TableID{Areas, Meta}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
 	return hooks
-}
-
-// decoded adapts an applier that takes the hooks and its command's payload as a T.
-func decoded[T any, P record.Pointer[T]](hooks *Hooks, apply func(*state.Tx, *command.Command, *Hooks, T) ([]byte, error)) state.Applier {
-	return func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		payload, err := record.Decode[T, P](cmd.Payload)
-		if err != nil {
-			return nil, err
-		}
-		return apply(tx, cmd, hooks, payload)
-	}
 }
 
 var metaKey = []byte("tree")

@@ -3,6 +3,7 @@ package table
 import (
 	"fmt"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -11,11 +12,7 @@ import (
 	"nekoq/warehouse/config/api"
 )
 
-func applyGroupPut(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	g, err := record.Decode[Group](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyGroupPut(tx *state.Tx, cmd *command.Command, g Group) ([]byte, error) {
 	g.Stamp = newStamp(tx, cmd, "")
 	return putNamed(tx, Groups, g.Name, &g, groupEvent, "settings of the group")
 }
@@ -75,8 +72,7 @@ func applyScopePut(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, err
 		return nil, errs.New(errs.NotFound, "area %q not found", s.Area).With(errs.Detail{Field: "area", Value: s.Area})
 	}
 
-	count := 0
-	tx.Scan(Scopes, nil, nil, func(_, _ []byte) bool { count++; return true })
+	count := statetable.Count(tx, Scopes, nil, nil)
 	if _, ok := tx.Get(Scopes, []byte(s.Name)); !ok && count >= api.MaxScopes {
 		return nil, errs.New(errs.Exhausted, "too many scopes: the limit is %d", count).
 			With(errs.Detail{Field: "name", Value: s.Name, Limit: fmt.Sprint(api.MaxScopes)})

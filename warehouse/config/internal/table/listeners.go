@@ -3,7 +3,7 @@ package table
 import (
 	"time"
 
-	"nekoq/services/command"
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
@@ -18,11 +18,7 @@ type Report struct {
 	Time      time.Time // set by the applier
 }
 
-func applyReport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	r, err := record.Decode[Report](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyReport(tx *state.Tx, r Report) ([]byte, error) {
 	if len(r.Listeners) == 0 {
 		tx.Delete(Listeners, []byte(r.Node))
 		return nil, nil
@@ -34,27 +30,16 @@ func applyReport(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 
 // Reports calls fn with every node's report.
 func Reports(r state.Reader, fn func(Report)) error {
-	var err error
-	r.Scan(Listeners, nil, nil, func(_, v []byte) bool {
-		var report Report
-		if report, err = record.Decode[Report](v); err != nil {
-			return false
-		}
+	return statetable.Scan(r, Listeners, nil, nil, func(_ []byte, report Report) bool {
 		fn(report)
 		return true
 	})
-	return err
 }
 
 // applyDeleteReports deletes the reports of nodes that have stopped reporting.
-func applyDeleteReports(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[DeleteReports](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyDeleteReports(tx *state.Tx, p DeleteReports) ([]byte, error) {
 	var staleNodes [][]byte
-	err = Reports(tx, func(r Report) {
+	err := Reports(tx, func(r Report) {
 		if r.Time.Before(p.Before) {
 			staleNodes = append(staleNodes, []byte(r.Node))
 		}

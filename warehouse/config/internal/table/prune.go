@@ -3,8 +3,6 @@ package table
 import (
 	"encoding/binary"
 
-	"nekoq/services/command"
-	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 )
@@ -24,17 +22,14 @@ type PruneItem struct {
 	Revision  uint64
 }
 
-func applyPrune(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Prune](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyPrune(tx *state.Tx, p Prune) ([]byte, error) {
 	rows := make([]Row, len(p.Items))
 	for i, item := range p.Items {
-		if rows[i], _, err = GetRow(tx, item.Address); err != nil {
+		row, _, err := GetRow(tx, item.Address)
+		if err != nil {
 			return nil, err
 		}
+		rows[i] = row
 	}
 
 	for i, item := range p.Items {

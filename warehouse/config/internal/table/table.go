@@ -23,6 +23,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -75,15 +76,15 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Handle(KindWrite, "conf_write", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return applyWrite(tx, cmd, areas)
 	})
-	reg.Handle(KindPrune, "conf_prune", 1, applyPrune)
-	reg.Handle(KindGroupPut, "conf_group_put", 1, applyGroupPut)
+	reg.Handle(KindPrune, "conf_prune", 1, statetable.Decoded(applyPrune))
+	reg.Handle(KindGroupPut, "conf_group_put", 1, statetable.WithCommand(applyGroupPut))
 	reg.Handle(KindGroupDelete, "conf_group_delete", 1, applyGroupDelete)
 	reg.Handle(KindScopePut, "conf_scope_put", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return applyScopePut(tx, cmd, areas)
 	})
 	reg.Handle(KindScopeDelete, "conf_scope_delete", 1, applyScopeDelete)
-	reg.Handle(KindReport, "conf_report", 1, applyReport)
-	reg.Handle(KindForget, "conf_forget", 1, applyDeleteReports)
+	reg.Handle(KindReport, "conf_report", 1, statetable.Decoded(applyReport))
+	reg.Handle(KindForget, "conf_forget", 1, statetable.Decoded(applyDeleteReports))
 
 	reg.Audited(KindWrite, KindGroupPut, KindGroupDelete, KindScopePut, KindScopeDelete)
 	reg.Unaudited("listener reports and retention are housekeeping", KindPrune, KindReport, KindForget)
@@ -186,19 +187,9 @@ func Content(r state.Reader, key []byte) ([]byte, bool) { return r.Get(Contents,
 // GetRow reads an item, deleted or not.
 func GetRow(r state.Reader, a api.Address) (row Row, ok bool, err error) { return RowAt(r, ItemKey(a)) }
 
-// readRecord reads and decodes one row.
-func readRecord[T any, P record.Pointer[T]](r state.Reader, t state.TableID, key []byte) (v T, ok bool, err error) {
-	b, ok := r.Get(t, key)
-	if !ok {
-		return v, false, nil
-	}
-	v, err = record.Decode[T, P](b)
-	return v, err == nil, err
-}
-
 // GetRelease reads one entry of an item's history.
 func GetRelease(r state.Reader, id, number uint64) (api.Release, bool, error) {
-	rel, ok, err := readRecord[Release](r, History, historyKey(id, number))
+	rel, ok, err := statetable.Read[Release](r, History, historyKey(id, number))
 	return api.Release(rel), ok, err
 }
 
@@ -251,7 +242,7 @@ func FirstDue(r state.Reader) (d Due, ok bool) {
 
 // RowAt reads an item by its key.
 func RowAt(r state.Reader, key []byte) (row Row, ok bool, err error) {
-	return readRecord[Row](r, Items, key)
+	return statetable.Read[Row](r, Items, key)
 }
 
 var metaKey = []byte("m")
@@ -265,7 +256,7 @@ type Counters struct {
 
 // ReadCounters returns the counters, which are zero before the first write.
 func ReadCounters(r state.Reader) (c Counters, err error) {
-	c, _, err = readRecord[Counters](r, Meta, metaKey)
+	c, _, err = statetable.Read[Counters](r, Meta, metaKey)
 	return c, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -51,11 +52,7 @@ func AddressOf(url string) string {
 func memberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func getAddedMember(tx *state.Tx, id uint64) (e AddedMember, ok bool, err error) {
-	if row, ok := tx.Get(Announced, memberKey(id)); ok {
-		e, err = record.Decode[AddedMember](row)
-		return e, true, err
-	}
-	return e, false, nil
+	return statetable.Read[AddedMember](tx, Announced, memberKey(id))
 }
 
 func putAddedMember(tx *state.Tx, e AddedMember) {
@@ -63,15 +60,8 @@ func putAddedMember(tx *state.Tx, e AddedMember) {
 }
 
 // eachAddedMember calls f for each added member in ID order, until f returns false.
-func eachAddedMember(tx *state.Tx, f func(e *AddedMember) bool) (err error) {
-	tx.Scan(Announced, nil, nil, func(_, v []byte) bool {
-		var e AddedMember
-		if e, err = record.Decode[AddedMember](v); err != nil {
-			return false
-		}
-		return f(&e)
-	})
-	return err
+func eachAddedMember(tx *state.Tx, f func(e *AddedMember) bool) error {
+	return statetable.Scan(tx, Announced, nil, nil, func(_ []byte, e AddedMember) bool { return f(&e) })
 }
 
 // validURLs reports whether urls is within the limits and has the form of AddedMember.URLs.

@@ -32,18 +32,10 @@ func (a Apps) Apply(ctx context.Context, app AppRef, spec AppSpec) (api.AppliedA
 
 // List returns the apps of an area without their instances. An empty area means all areas.
 func (a Apps) List(ctx context.Context, area string) ([]App, error) {
-	apps := []App{}
-	for page, err := range paginate(ctx, a.c, &api.ListApps,
-		&api.ListAppsRequest{Area: area}, func(r *api.ListAppsRequest, l *api.AppList) bool {
-			r.PageToken = l.NextPageToken
-			return r.PageToken != ""
-		}) {
-		if err != nil {
-			return nil, err
-		}
-		apps = append(apps, page.Apps...)
-	}
-	return apps, nil
+	r := api.ListAppsRequest{Area: area}
+	return appendPages(ctx, a.c, []App{}, &api.ListApps, &r, &r.Page, func(l *api.AppList) ([]App, string) {
+		return l.Apps, l.NextPageToken
+	})
 }
 
 // Get returns an app with its rollout and instances.

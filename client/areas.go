@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 
-	"nekoq/services/operation"
 	"nekoq/warehouse/areas/api"
 )
 
@@ -55,18 +54,10 @@ func (a Areas) Levels(ctx context.Context, name string) ([]string, error) {
 
 // List returns the direct children of parent, sorted by name. An empty parent lists all areas.
 func (a Areas) List(ctx context.Context, parent string) ([]Area, error) {
-	all := []Area{}
-	for r := (api.ListRequest{Parent: parent}); ; {
-		page, err := Call(ctx, a.c, &api.List, &r)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Areas...)
-		if page.NextPageToken == "" {
-			return all, nil
-		}
-		r.Page = operation.Page{PageToken: page.NextPageToken}
-	}
+	r := api.ListRequest{Parent: parent}
+	return appendPages(ctx, a.c, []Area{}, &api.List, &r, &r.Page, func(l *api.AreaList) ([]Area, string) {
+		return l.Areas, l.NextPageToken
+	})
 }
 
 // Watch watches the tree until ctx ends. The first update is the whole tree, and later ones are changes.

@@ -151,17 +151,9 @@ func (c Conf) Items(ctx context.Context, area, group, prefix string, deleted boo
 
 // ItemsOf is like Items, but can also select the items that have a draft, a scheduled publication or canary releases.
 func (c Conf) ItemsOf(ctx context.Context, r ConfItems) ([]ConfItem, error) {
-	all := []ConfItem{}
-	for {
-		page, err := value(Call(ctx, c.c, &api.ListItems, &r))
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Items...)
-		if r.PageToken = page.NextPageToken; r.PageToken == "" {
-			return all, nil
-		}
-	}
+	return appendPages(ctx, c.c, []ConfItem{}, &api.ListItems, &r, &r.Page, func(l *api.ItemList) ([]ConfItem, string) {
+		return l.Items, l.NextPageToken
+	})
 }
 
 // Validate checks whether content could be published.
@@ -272,17 +264,9 @@ func (c Conf) Listeners(ctx context.Context, area, group, key string) ([]ConfLis
 // ListenersOf is like Listeners, but can also report which clients have the latest version and which get
 // a canary release.
 func (c Conf) ListenersOf(ctx context.Context, r ConfListeners) ([]ConfListenerOf, error) {
-	all := []ConfListenerOf{}
-	for {
-		page, err := value(Call(ctx, c.c, &api.ListListeners, &r))
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Listeners...)
-		if r.PageToken = page.NextPageToken; r.PageToken == "" {
-			return all, nil
-		}
-	}
+	return appendPages(ctx, c.c, []ConfListenerOf{}, &api.ListListeners, &r, &r.Page, func(l *api.ListenerList) ([]ConfListenerOf, string) {
+		return l.Listeners, l.NextPageToken
+	})
 }
 
 // PutGroup stores the settings of a group, which apply in every area.

@@ -40,18 +40,10 @@ func (h Hosts) Invite(ctx context.Context, r HostInvite) (api.Invite, error) {
 // List returns the hosts in an area or below it that have all labels, each given as NAME=VALUE.
 // An empty area means all areas.
 func (h Hosts) List(ctx context.Context, area string, labels ...string) ([]Host, error) {
-	hosts := []Host{}
-	for page, err := range paginate(ctx, h.c, &api.ListHosts,
-		&api.ListHostsRequest{Area: area, Labels: labels}, func(r *api.ListHostsRequest, resp *api.HostList) bool {
-			r.PageToken = resp.NextPageToken
-			return r.PageToken != ""
-		}) {
-		if err != nil {
-			return nil, err
-		}
-		hosts = append(hosts, page.Hosts...)
-	}
-	return hosts, nil
+	r := api.ListHostsRequest{Area: area, Labels: labels}
+	return appendPages(ctx, h.c, []Host{}, &api.ListHosts, &r, &r.Page, func(l *api.HostList) ([]Host, string) {
+		return l.Hosts, l.NextPageToken
+	})
 }
 
 // Get returns a host with its history.
@@ -169,18 +161,10 @@ func (h Hosts) Command(ctx context.Context, command uint64) (HostCommand, error)
 
 // Results returns the current state of a command on each host, in the order of their names.
 func (h Hosts) Results(ctx context.Context, command uint64) ([]HostResult, error) {
-	results := []HostResult{}
-	first := api.ListResultsRequest{CommandRequest: api.CommandRequest{Command: command}}
-	for page, err := range paginate(ctx, h.c, &api.ListResults, &first, func(r *api.ListResultsRequest, resp *api.ResultList) bool {
-		r.PageToken = resp.NextPageToken
-		return r.PageToken != ""
-	}) {
-		if err != nil {
-			return nil, err
-		}
-		results = append(results, page.Results...)
-	}
-	return results, nil
+	r := api.ListResultsRequest{CommandRequest: api.CommandRequest{Command: command}}
+	return appendPages(ctx, h.c, []HostResult{}, &api.ListResults, &r, &r.Page, func(l *api.ResultList) ([]HostResult, string) {
+		return l.Results, l.NextPageToken
+	})
 }
 
 // Retry starts a new command on the hosts where a finished one did not succeed.

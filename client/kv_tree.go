@@ -80,3 +80,23 @@ func paginate[Q, A any](
 		}
 	}
 }
+
+// appendPages appends the items on all pages of a list to all. page is the Page that req embeds. split
+// returns the items of a response and its next page token.
+func appendPages[Q, A, T any](
+	ctx context.Context, c *Client, all []T, call *operation.Call[Q, A], req *Q, page *operation.Page, split func(*A) ([]T, string),
+) ([]T, error) {
+	for {
+		resp, err := Call(ctx, c, call, req)
+		if err != nil {
+			return nil, err
+		}
+
+		items, next := split(resp)
+		all = append(all, items...)
+		if next == "" {
+			return all, nil
+		}
+		page.PageToken = next
+	}
+}

@@ -81,18 +81,11 @@ func (l *Locks) List(ctx context.Context) ([]NamedClaim, error) {
 	return (*Client)(l).listClaims(ctx, &api.Locks)
 }
 
-func (c *Client) listClaims(ctx context.Context, ops *api.Claims) (all []NamedClaim, err error) {
-	pages := paginate(ctx, c, &ops.List, &api.ListClaimsRequest{}, func(r *api.ListClaimsRequest, resp *api.ClaimList) bool {
-		r.Page = operation.Page{PageToken: resp.NextPageToken}
-		return resp.NextPageToken != ""
+func (c *Client) listClaims(ctx context.Context, ops *api.Claims) ([]NamedClaim, error) {
+	r := api.ListClaimsRequest{}
+	return appendPages(ctx, c, nil, &ops.List, &r, &r.Page, func(l *api.ClaimList) ([]NamedClaim, string) {
+		return l.Claims, l.NextPageToken
 	})
-	for page, err := range pages {
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Claims...)
-	}
-	return all, nil
 }
 
 // holdClaim is awaitClaim with a session that belongs to the returned lock.

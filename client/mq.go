@@ -6,7 +6,6 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 // Types used by [MQ]. They are documented in package mq/api.
@@ -141,19 +140,11 @@ func (m MQ) GetTopic(ctx context.Context, name string) (Topic, error) {
 }
 
 // Topics returns the topics whose names begin with prefix.
-func (m MQ) Topics(ctx context.Context, prefix string) (all []Topic, err error) {
-	pages := paginate(ctx, m.c, &api.ListTopics,
-		&api.ListTopicsRequest{Prefix: prefix}, func(r *api.ListTopicsRequest, resp *api.TopicList) bool {
-			r.Page = operation.Page{PageToken: resp.NextPageToken}
-			return resp.NextPageToken != ""
-		})
-	for page, err := range pages {
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Topics...)
-	}
-	return all, nil
+func (m MQ) Topics(ctx context.Context, prefix string) ([]Topic, error) {
+	r := api.ListTopicsRequest{Prefix: prefix}
+	return appendPages(ctx, m.c, nil, &api.ListTopics, &r, &r.Page, func(l *api.TopicList) ([]Topic, string) {
+		return l.Topics, l.NextPageToken
+	})
 }
 
 // DeleteTopic deletes a topic and its bindings. Queues keep their messages.
@@ -178,19 +169,11 @@ func (m MQ) GetQueue(ctx context.Context, name string) (Queue, error) {
 }
 
 // Queues returns the queues whose names begin with prefix.
-func (m MQ) Queues(ctx context.Context, prefix string) (all []Queue, err error) {
-	pages := paginate(ctx, m.c, &api.ListQueues,
-		&api.ListQueuesRequest{Prefix: prefix}, func(r *api.ListQueuesRequest, resp *api.QueueList) bool {
-			r.Page = operation.Page{PageToken: resp.NextPageToken}
-			return resp.NextPageToken != ""
-		})
-	for page, err := range pages {
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Queues...)
-	}
-	return all, nil
+func (m MQ) Queues(ctx context.Context, prefix string) ([]Queue, error) {
+	r := api.ListQueuesRequest{Prefix: prefix}
+	return appendPages(ctx, m.c, nil, &api.ListQueues, &r, &r.Page, func(l *api.QueueList) ([]Queue, string) {
+		return l.Queues, l.NextPageToken
+	})
 }
 
 // DeleteQueue deletes a queue with its groups, bindings and messages.

@@ -34,17 +34,10 @@ func (p Pipelines) Apply(ctx context.Context, name string, spec PipelineSpec, o 
 
 // List returns all pipelines, by name.
 func (p Pipelines) List(ctx context.Context) ([]Pipeline, error) {
-	pipelines := []Pipeline{}
-	for page, err := range paginate(ctx, p.c, &api.List, &api.ListRequest{}, func(r *api.ListRequest, l *api.PipelineList) bool {
-		r.PageToken = l.NextPageToken
-		return r.PageToken != ""
-	}) {
-		if err != nil {
-			return nil, err
-		}
-		pipelines = append(pipelines, page.Pipelines...)
-	}
-	return pipelines, nil
+	r := api.ListRequest{}
+	return appendPages(ctx, p.c, []Pipeline{}, &api.List, &r, &r.Page, func(l *api.PipelineList) ([]Pipeline, string) {
+		return l.Pipelines, l.NextPageToken
+	})
 }
 
 // Get returns a pipeline with the status of its tasks.

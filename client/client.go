@@ -35,6 +35,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -118,9 +119,7 @@ func (c *Config) setDefaults() {
 	setDefault(&c.BackoffMax, 2*time.Second)
 	setDefault(&c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
 
-	if c.Name == "" {
-		c.Name = "go-client"
-	}
+	c.Name = cmp.Or(c.Name, "go-client")
 	if c.Logger == nil {
 		c.Logger = noLogger
 	}

@@ -71,12 +71,7 @@ func (p *pool) pick(f *failures) *endpoint {
 
 // hasUntried reports whether pick would find an endpoint.
 func (p *pool) hasUntried(f *failures) bool {
-	for _, ep := range *p.endpoints.Load() {
-		if ep.ready() && !f.tried(ep) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(*p.endpoints.Load(), func(ep *endpoint) bool { return ep.ready() && !f.tried(ep) })
 }
 
 // untilReady returns the time until some endpoint leaves its backoff.

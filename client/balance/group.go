@@ -11,6 +11,7 @@ package balance
 
 import (
 	"cmp"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -138,11 +139,7 @@ func (g *Group) Update(instances []client.Instance) {
 		byRank[r] = append(byRank[r], t)
 	}
 
-	ranks := make([]rank, 0, len(byRank))
-	for r := range byRank {
-		ranks = append(ranks, r)
-	}
-	slices.SortFunc(ranks, rank.compare)
+	ranks := slices.SortedFunc(maps.Keys(byRank), rank.compare)
 	next := make(tiers, 0, len(ranks))
 	for _, r := range ranks {
 		next = append(next, newTier(byRank[r]))

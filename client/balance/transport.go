@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -119,9 +120,7 @@ func requestFor(req *http.Request, target *Target, retry bool) (next *http.Reque
 	next = req.Clone(req.Context())
 	next.Trailer = req.Trailer // the caller fills it while the body is read
 	next.URL.Host = target.Address
-	if next.Host == "" {
-		next.Host = req.URL.Host
-	}
+	next.Host = cmp.Or(next.Host, req.URL.Host)
 	if !retry || req.Body == nil || req.Body == http.NoBody {
 		return next, true
 	}

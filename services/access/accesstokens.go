@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -139,9 +140,7 @@ func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err erro
 
 // issueAccessToken signs the access token and, if the grant includes one, the refresh token.
 func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audience string) (*api.AccessToken, error) {
-	if audience == "" {
-		audience = accesstoken.Here
-	}
+	audience = cmp.Or(audience, accesstoken.Here)
 	now, ttl := s.clock.Now(), s.cfg.TokenTTL
 	if !grant.expires.IsZero() {
 		ttl = min(ttl, grant.expires.Sub(now))

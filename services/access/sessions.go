@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,11 +93,7 @@ func (s *Service) endSession(ctx context.Context, req *api.SessionRequest) (*ope
 		if err != nil {
 			return nil, err
 		}
-		isOwn := false
-		for i := range ownSessions.Sessions {
-			isOwn = isOwn || ownSessions.Sessions[i].ID == req.ID
-		}
-		if !isOwn {
+		if !slices.ContainsFunc(ownSessions.Sessions, func(own api.SessionEntry) bool { return own.ID == req.ID }) {
 			return nil, errs.New(errs.NotFound, "id: you have no session %q", req.ID).With(errs.Detail{Field: "id", Value: req.ID})
 		}
 	}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/url"
@@ -68,10 +69,7 @@ func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OID
 	if err != nil {
 		return nil, err
 	}
-	returnPath := req.Return
-	if returnPath == "" {
-		returnPath = "/portal/"
-	}
+	returnPath := cmp.Or(req.Return, "/portal/")
 	// Accept only local paths, to prevent an open redirect.
 	if to, err := url.Parse(returnPath); err != nil || to.IsAbs() || to.Host != "" ||
 		!strings.HasPrefix(returnPath, "/") || strings.HasPrefix(returnPath, "//") || strings.Contains(returnPath, `\`) {

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -281,11 +283,7 @@ func (s *Server) stopAccepting() []*conn {
 	for ln := range s.listeners {
 		_ = ln.Close()
 	}
-	out := make([]*conn, 0, len(s.conns))
-	for c := range s.conns {
-		out = append(out, c)
-	}
-	return out
+	return slices.Collect(maps.Keys(s.conns))
 }
 
 // GracefulStop stops accepting connections, drains the open ones, and waits for their requests to end.

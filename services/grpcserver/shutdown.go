@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"math"
 	"net"
+	"slices"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -144,10 +146,7 @@ func (c *conn) fail(err error) {
 		}
 	}
 	c.wakeSendersLocked()
-	open := make([]*stream, 0, len(c.streams))
-	for _, s := range c.streams {
-		open = append(open, s)
-	}
+	open := slices.Collect(maps.Values(c.streams))
 	c.mu.Unlock()
 
 	c.w.Stop(err)

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -204,13 +205,10 @@ const apiDescription = "The REST API of NekoQ: IDs, service discovery, key-value
 	"Every response has an X-Request-Id, taken from the request or generated, which also appears in the server log."
 
 func (s *Server) initOpenAPI(version string) {
-	if version == "" {
-		version = "dev"
-	}
 	registry := huma.NewMapRegistry("#/components/schemas/", newSchemaNames().name)
 	s.api = &huma.OpenAPI{
 		OpenAPI:    "3.1.0",
-		Info:       &huma.Info{Title: "NekoQ", Version: version, Description: apiDescription},
+		Info:       &huma.Info{Title: "NekoQ", Version: cmp.Or(version, "dev"), Description: apiDescription},
 		Servers:    []*huma.Server{{URL: "/"}},
 		Components: &huma.Components{Schemas: registry},
 		Extensions: map[string]any{"x-error-codes": errorCodes()},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -65,9 +66,7 @@ func (s *Server) serveTask(c *gin.Context, r *request, h gin.HandlerFunc) {
 	case out.header == nil:
 		Fail(c, err)
 	default:
-		for name, values := range out.header {
-			header[name] = values
-		}
+		maps.Copy(header, out.header)
 		c.Writer.WriteHeader(out.status)
 		_, _ = c.Writer.Write(out.body.Bytes())
 	}

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -78,12 +79,7 @@ func (p *planner) addError(format string, args ...any) {
 }
 
 func (p *planner) sorted() []*Component {
-	out := make([]*Component, 0, len(p.byName))
-	for _, c := range p.byName {
-		out = append(out, c)
-	}
-	slices.SortFunc(out, func(a, b *Component) int { return cmp.Compare(a.Name, b.Name) })
-	return out
+	return slices.SortedFunc(maps.Values(p.byName), func(a, b *Component) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // order returns the topological order, with ties broken by name (Kahn's algorithm). Any components that

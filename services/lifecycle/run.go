@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -136,12 +137,7 @@ func (g *Graph) Start(ctx context.Context) error {
 
 // allUp reports whether every enabled component has started. The caller holds g.mu.
 func (g *Graph) allUp() bool {
-	for _, u := range g.units {
-		if !u.up && u.state != StateOff {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(g.units, func(u *unit) bool { return !u.up && u.state != StateOff })
 }
 
 func (g *Graph) logPlan(plan []Planned) {

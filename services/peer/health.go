@@ -2,7 +2,9 @@ package peer
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -178,9 +180,7 @@ func (s *Service) others() []string {
 	}
 
 	if snap.ClusterID == "" {
-		for id := range s.staticPeers {
-			out = append(out, id)
-		}
+		out = slices.AppendSeq(out, maps.Keys(s.staticPeers))
 		s.learnedAddrs.Range(func(id, _ any) bool { // from a join response or a handshake
 			if _, ok := s.staticPeers[id.(string)]; !ok {
 				out = append(out, id.(string))

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -337,15 +338,11 @@ func (s *Service) dialNode(ctx context.Context, id string, kind handshake.Kind) 
 // expected node, or "" for any.
 func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error) {
 	fail := func(err error) (net.Conn, handshake.Hello, error) {
-		name := id
-		if name == "" {
-			name = addr
-		}
 		detail := ""
 		if e, ok := errors.AsType[*errs.Error](err); ok {
 			detail = ": " + e.Message
 		}
-		return nil, handshake.Hello{}, errs.New(errs.Unavailable, "node %s cannot be reached at %s%s", name, addr, detail).Wrap(err)
+		return nil, handshake.Hello{}, errs.New(errs.Unavailable, "node %s cannot be reached at %s%s", cmp.Or(id, addr), addr, detail).Wrap(err)
 	}
 
 	dctx, cancel := context.WithTimeout(ctx, s.cfg.DialTimeout)

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -114,11 +115,7 @@ func (s *connSet) remove(c net.Conn) {
 func (s *connSet) removeIf(match func(net.Conn) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for c := range s.all {
-		if match(c) {
-			delete(s.all, c)
-		}
-	}
+	maps.DeleteFunc(s.all, func(c net.Conn, _ connInfo) bool { return match(c) })
 }
 
 // closeIf closes and removes the matching connections.

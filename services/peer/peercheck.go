@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"fmt"
 
 	"nekoq/services/errs"
@@ -117,10 +118,7 @@ func (c *peerChecker) checkHello(h handshake.Hello) handshake.Verdict {
 
 // clusterID returns the cluster ID. It prefers the table, because the identity file may not be updated yet.
 func (c *peerChecker) clusterID() string {
-	if c.table.ClusterID != "" {
-		return c.table.ClusterID
-	}
-	return c.self.ClusterID
+	return cmp.Or(c.table.ClusterID, c.self.ClusterID)
 }
 
 // expectedIncarnation returns the incarnation that node id must have, if it is known.

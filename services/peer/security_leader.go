@@ -267,10 +267,7 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 			"not all nodes have a certificate from the new CA, so a new node would not trust them; install those certificates first (`nekoq cluster ca show`)")
 	}
 
-	ttl := time.Duration(req.TTL)
-	if ttl == 0 {
-		ttl = trust.InvitationLife
-	}
+	ttl := cmp.Or(time.Duration(req.TTL), trust.InvitationLife)
 	if ttl < time.Minute || ttl > 30*24*time.Hour {
 		return out, errs.Invalid("ttl", ttl, "1m to 720h")
 	}

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -100,9 +101,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	if deps.Door == nil {
 		deps.Door = (*doors.Guard)(nil).Door("cluster")
 	}
-	if deps.Version == 0 {
-		deps.Version = SupportedVersion
-	}
+	deps.Version = cmp.Or(deps.Version, SupportedVersion)
 
 	id, err := identity.Open(deps.DataDir, deps.NodeID)
 	if err != nil {
@@ -298,10 +297,7 @@ func (s *Service) Address() string {
 // hello returns this node's handshake message. target is the ID of the node being dialled, if known.
 func (s *Service) hello(target string) handshake.Hello {
 	id := s.identity.Get()
-	cluster := s.members().ClusterID
-	if cluster == "" {
-		cluster = id.ClusterID
-	}
+	cluster := cmp.Or(s.members().ClusterID, id.ClusterID)
 	return handshake.Hello{
 		Protocol: handshake.Protocol, ClusterID: cluster, NodeID: s.nodeID, Incarnation: s.identity.Incarnation(),
 		Address: s.Address(), HTTP: s.deps.HTTP, Native: s.deps.Native, Version: s.deps.Version, Software: s.deps.Software,
@@ -395,9 +391,7 @@ func (s *Service) syncIdentity(snap *table.Snapshot) {
 		return
 	}
 	err := s.identity.Update(func(i *identity.Identity) {
-		if i.ClusterID == "" {
-			i.ClusterID = snap.ClusterID
-		}
+		i.ClusterID = cmp.Or(i.ClusterID, snap.ClusterID)
 		i.Phase = identity.Member // the table was applied from this node's own Raft log
 		for id := range i.Peers {
 			if m, ok := snap.Members[id]; ok && !m.Incarnation.IsZero() {

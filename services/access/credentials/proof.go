@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -70,11 +71,7 @@ func (u *Proofs) Use(p *Proof, window time.Duration, now time.Time) error {
 	}
 
 	if len(u.used) >= maxProofs {
-		for old, expires := range u.used {
-			if !now.Before(expires) {
-				delete(u.used, old)
-			}
-		}
+		maps.DeleteFunc(u.used, func(_ [sha256.Size]byte, expires time.Time) bool { return !now.Before(expires) })
 		if len(u.used) >= maxProofs {
 			return errs.New(errs.TooManyRequests, "too many logins with proofs within %s; the limit is %d", window, maxProofs)
 		}

@@ -8,6 +8,7 @@ package tlsdoor
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -69,10 +70,7 @@ type Keeper struct {
 
 // New returns a Keeper, which has no certificate until Start.
 func New(cfg Config, d Deps) *Keeper {
-	slots := cfg.Handshakes
-	if slots == 0 {
-		slots = max(runtime.GOMAXPROCS(0)/2, 1)
-	}
+	slots := cmp.Or(cfg.Handshakes, max(runtime.GOMAXPROCS(0)/2, 1))
 	return &Keeper{
 		cfg: cfg, deps: d, log: d.Logger, handshakeSlots: make(chan struct{}, slots),
 		reload: make(chan struct{}, 1), lastErrors: map[string]string{}, tracked: map[*trackedConn]struct{}{},

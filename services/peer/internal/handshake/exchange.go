@@ -1,6 +1,7 @@
 package handshake
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -31,10 +32,7 @@ func (r *RejectedError) Error() string {
 
 // Unwrap returns the rejection as an *errs.Error with a message for users.
 func (r *RejectedError) Unwrap() error {
-	code := r.Verdict.Code
-	if code == "" {
-		code = errs.IdentityRefused
-	}
+	code := cmp.Or(r.Verdict.Code, errs.IdentityRefused)
 	return errs.New(code, "%s", r.Error())
 }
 

@@ -56,11 +56,11 @@ func (r *retrier) run(ctx context.Context) ([]byte, error) {
 		if ep != nil {
 			resp, err := r.attempt(ctx, ep)
 			if err == nil || !r.shouldRetry(ep, err) {
-				return resp, r.finalError(ctx, err)
+				return resp, r.finalError(err)
 			}
 		}
 		if err := r.wait(ctx, ep == nil); err != nil {
-			return nil, r.finalError(ctx, err)
+			return nil, r.finalError(err)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func (c *Client) sleep(ctx context.Context, d time.Duration) error {
 }
 
 // finalError converts the error that ended the retries into the error for the caller.
-func (r *retrier) finalError(ctx context.Context, err error) error {
+func (r *retrier) finalError(err error) error {
 	if err == nil {
 		return nil
 	}

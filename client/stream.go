@@ -58,13 +58,13 @@ func (c *Client) openStream(ctx context.Context, method wire.Method, buildReques
 			}
 			if !r.shouldRetry(ep, err) {
 				s.cancel()
-				return nil, r.finalError(ctx, err)
+				return nil, r.finalError(err)
 			}
 		}
 
 		if err := r.wait(ctx, ep == nil); err != nil {
 			s.cancel()
-			return nil, r.finalError(ctx, err)
+			return nil, r.finalError(err)
 		}
 	}
 }

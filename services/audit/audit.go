@@ -50,7 +50,7 @@ type Service struct {
 
 // New returns a service and registers its leader loop.
 func New(d Deps, cfg Config) *Service {
-	s := &Service{deps: d, configChanged: leader.NewSignal(), pending: batch{wake: make(chan struct{}, 1)}}
+	s := &Service{deps: d, configChanged: leader.NewSignal(), pending: batch{wake: leader.NewSignal()}}
 	s.cfg.Store(&cfg)
 	d.Replica.OnLeader("audit", s.maintenanceLoop)
 	return s

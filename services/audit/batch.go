@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/services/audit/internal/table"
 	"nekoq/services/auth"
@@ -29,7 +30,7 @@ const (
 
 // batch holds the rejected requests and audited reads that are not yet written.
 type batch struct {
-	wake chan struct{} // capacity 1
+	wake leader.Signal
 
 	mu         sync.Mutex
 	lines      map[mergeKey]*table.RequestLine
@@ -99,14 +100,7 @@ func (b *batch) add(key mergeKey, line *table.RequestLine, now time.Time) {
 		b.tokens--
 	}
 	b.lines[key] = line
-	b.wakeUp()
-}
-
-func (b *batch) wakeUp() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	b.wake.Notify()
 }
 
 func (b *batch) take() map[mergeKey]*table.RequestLine {
@@ -133,7 +127,7 @@ func (b *batch) requeue(lines map[mergeKey]*table.RequestLine) {
 			b.lines[key] = line
 		}
 	}
-	b.wakeUp()
+	b.wake.Notify()
 }
 
 // Run writes the entries from Note in batches. When ctx ends, it makes a last attempt and returns.

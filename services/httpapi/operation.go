@@ -329,18 +329,16 @@ func (b *binding) serveCall(c *gin.Context) {
 		return
 	}
 
-	if v, ok := resp.(versioned); ok {
-		if v.Version() != "" {
-			notModified, err := b.applyETag(c, v.Version())
-			if err != nil {
-				Fail(c, err)
-				return
-			}
-			if notModified {
-				c.Status(http.StatusNotModified)
-				c.Writer.WriteHeaderNow()
-				return
-			}
+	if v, ok := resp.(versioned); ok && v.Version() != "" {
+		notModified, err := b.applyETag(c, v.Version())
+		if err != nil {
+			Fail(c, err)
+			return
+		}
+		if notModified {
+			c.Status(http.StatusNotModified)
+			c.Writer.WriteHeaderNow()
+			return
 		}
 	}
 	if b.status == http.StatusNoContent {

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/operation"
+	"nekoq/services/telemetry"
 )
 
 // Access is the permission that the server checks for a route before it reads the body.
@@ -81,7 +82,7 @@ type route struct {
 	operation   *operation.Operation // nil for a Raw route
 	effect      operation.Effect
 	noBody      bool // the handler would ignore a body, so a body is rejected
-	metrics     routeMetrics
+	metrics     telemetry.HTTPRoute
 
 	encoded    bool
 	writeError func(c *gin.Context, p *Problem) // nil writes a problem document
@@ -235,7 +236,7 @@ func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
 	if rt.operation != nil {
 		s.routes[len(s.routes)-1].Operation = rt.operation.Name
 	}
-	rt.metrics = s.metricsFor(rt.method, rt.path)
+	rt.metrics = s.metrics.Route(rt.method, rt.path)
 	s.engine.Handle(rt.method, rt.ginPath, serve)
 	if rt.method == http.MethodGet && !rt.noHead {
 		s.engine.Handle(http.MethodHead, rt.ginPath, serve)

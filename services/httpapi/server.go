@@ -50,8 +50,6 @@ type Deps struct {
 	Report   func(ctx context.Context) string
 }
 
-type routeMetrics = telemetry.HTTPRoute
-
 // Server is the REST listener.
 type Server struct {
 	cfg        atomic.Pointer[Config]
@@ -194,8 +192,6 @@ func (s *Server) newRejectHandler() func(http.ResponseWriter, *http.Request, err
 		e.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), reasonKey{}, err)))
 	}
 }
-
-func (s *Server) metricsFor(method, path string) routeMetrics { return s.metrics.Route(method, path) }
 
 const apiDescription = "The REST API of NekoQ: IDs, service discovery, key-value store, configuration, messaging and jobs.\n\n" +
 	"When authentication is enabled, send a token as Authorization: Bearer TOKEN. It is enabled in a secure cluster, and disabled in LocalSwitch until you run nekoq auth enable.\n\n" +

@@ -108,11 +108,6 @@ func New(opts Options) *Graph {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	setDefault := func(d *time.Duration, v time.Duration) {
-		if *d <= 0 {
-			*d = v
-		}
-	}
 	setDefault(&opts.StartTimeout, 60*time.Second)
 	setDefault(&opts.DrainTimeout, 15*time.Second)
 	setDefault(&opts.StopTimeout, 15*time.Second)
@@ -120,15 +115,16 @@ func New(opts Options) *Graph {
 	return &Graph{opts: opts, done: make(chan struct{})}
 }
 
+func setDefault(d *time.Duration, v time.Duration) {
+	if *d <= 0 {
+		*d = v
+	}
+}
+
 // Add registers a component. It must be called before Start, which fixes the set of components.
 // Validation is left to Plan.
 func (g *Graph) Add(c Component) {
 	c.Needs = slices.Clone(c.Needs)
-	setDefault := func(d *time.Duration, v time.Duration) {
-		if *d <= 0 {
-			*d = v
-		}
-	}
 	setDefault(&c.StartTimeout, g.opts.StartTimeout)
 	setDefault(&c.DrainTimeout, g.opts.DrainTimeout)
 	setDefault(&c.StopTimeout, g.opts.StopTimeout)

@@ -23,7 +23,7 @@ import (
 // runLeader runs while this node is the leader. It reconciles the member table with the Raft
 // configuration, compares state hashes and monitors disk space. Each round rereads the table and the
 // configuration, so the next leader completes any unfinished change.
-func (s *Service) runLeader(ctx context.Context, term uint64) {
+func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(s.ctx, cancel)
@@ -36,7 +36,7 @@ func (s *Service) runLeader(ctx context.Context, term uint64) {
 	}
 	wg.Go(func() { s.monitorDisk(ctx) })
 
-	r := reconciler{Service: s, term: term, caughtUpSince: map[string]time.Time{}}
+	r := reconciler{Service: s, caughtUpSince: map[string]time.Time{}}
 	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.reconcileSignal}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.health.shouldLog("round "+err.Error(), s.clock.Now()) {
@@ -52,7 +52,6 @@ func (s *Service) wakeReconciler() { s.reconcileSignal.Notify() }
 // reconciler holds the state of the membership loop for one term of leadership.
 type reconciler struct {
 	*Service
-	term             uint64
 	caughtUpSince    map[string]time.Time // by ID of the joining node
 	trustInitialized bool                 // initTrust has succeeded
 }

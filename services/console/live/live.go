@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/console/api"
@@ -80,7 +81,7 @@ func (s *Stream) Close() {
 	s.mu.Lock()
 	s.closed = true
 	for r := range s.readers {
-		r.wakeUp()
+		r.wake.Notify()
 	}
 	s.mu.Unlock()
 
@@ -206,7 +207,7 @@ func (s *Stream) addReader(feeds []*feed) (*Reader, error) {
 		return nil, watch.ErrClosed
 	}
 
-	r := &Reader{stream: s, wake: make(chan struct{}, 1), nextKeepAlive: time.Now().Add(keepAliveInterval)}
+	r := &Reader{stream: s, wake: leader.NewSignal(), nextKeepAlive: time.Now().Add(keepAliveInterval)}
 	for _, f := range feeds {
 		if shared := s.feeds[f.name]; shared != nil {
 			f = shared

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -26,7 +27,7 @@ type Reader struct {
 	revision      uint64 // all changes up to here are delivered or queued
 	nextKeepAlive time.Time
 	closed        bool
-	wake          chan struct{}
+	wake          leader.Signal
 }
 
 // start sets the starting revision, and puts the catch-up messages in past before those queued since the
@@ -47,7 +48,7 @@ func (r *Reader) start(current uint64, past []api.Message) {
 	r.queue = append(past, r.queue...)
 	r.unstamped = len(r.queue) > 0
 	r.stampRevision()
-	r.wakeUp()
+	r.wake.Notify()
 }
 
 // enqueue queues a message. If the queue is full, it replaces the whole queue with each feed's resyncMessage instead.
@@ -63,7 +64,7 @@ func (r *Reader) enqueue(m api.Message) {
 		r.queue = append(r.queue, m)
 	}
 	r.unstamped = true
-	r.wakeUp()
+	r.wake.Notify()
 }
 
 // stampRevision sets the last queued message's revision, up to which the client has all changes once it
@@ -82,13 +83,6 @@ func (r *Reader) stampRevision() {
 	r.revision = max(r.revision, complete)
 	r.queue[len(r.queue)-1].Revision = r.revision
 	r.unstamped = false
-}
-
-func (r *Reader) wakeUp() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Next blocks until the next message. After a context error it may be called again.

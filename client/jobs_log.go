@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/wake"
 	"nekoq/scheduling/api"
 )
 
@@ -129,7 +130,7 @@ func (s *workSession) appendLog(run *JobRun, text string) bool {
 	} else {
 		s.log.texts = append(s.log.texts, api.LogText{Run: run.Run, Token: run.Token, Text: text})
 	}
-	notify(s.reportSoon)
+	wake.Notify(s.reportSoon)
 	return true
 }
 

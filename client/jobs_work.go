@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/wake"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
 )
@@ -76,7 +77,7 @@ func (r *JobRun) Progress(percent int) {
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
 	r.percent = min(max(percent, 0), 100)
-	notify(r.session.reportSoon)
+	wake.Notify(r.session.reportSoon)
 }
 
 // Result sets the run's output, which is cut after 1 MiB. The run history shows its last 256 bytes. If the run fails,
@@ -320,7 +321,7 @@ func (s *workSession) report(ctx, runCtx context.Context, leaving bool) (idle bo
 	s.log.removeSent(req.Log)
 	unsent := len(s.done) + len(s.log.texts)
 	if unsent > 0 {
-		notify(s.reportNow)
+		wake.Notify(s.reportNow)
 	}
 	return len(s.runs)+unsent == 0, nil
 }
@@ -385,5 +386,5 @@ func (s *workSession) finish(ctx context.Context, run *JobRun, err error) {
 	if interrupted := done.Outcome == api.Failed && ctx.Err() != nil; !interrupted {
 		s.done = append(s.done, done)
 	}
-	notify(s.reportNow)
+	wake.Notify(s.reportNow)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -238,7 +239,7 @@ func (c *consumer) dispatch(messages []Message) {
 		c.addReadyLocked(d)
 	}
 	c.mu.Unlock()
-	notify(c.received)
+	wake.Notify(c.received)
 }
 
 func (c *consumer) addReadyLocked(d *delivery) {
@@ -249,14 +250,6 @@ func (c *consumer) addReadyLocked(d *delivery) {
 // scheduleRenewal schedules the next extension for half of the ack wait after now.
 func (d *delivery) scheduleRenewal(now time.Time) {
 	d.renewAt = now.Add(max(time.Duration(d.m.AckWait)/2, 10*time.Millisecond))
-}
-
-// notify signals c without blocking.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // work handles messages until the consumer stops. If a handler ends the goroutine, another replaces it.
@@ -322,10 +315,7 @@ func (c *consumer) outcomeOf(d *delivery, err error) outcome {
 }
 
 func truncate(text string, limit int) string {
-	if len(text) > limit {
-		text = text[:limit]
-	}
-	return strings.ToValidUTF8(text, "")
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }
 
 // finish frees the worker that has handled a message.
@@ -361,8 +351,8 @@ func (c *consumer) recordLocked(o outcome) {
 func (c *consumer) addOutcomeLocked(o outcome) {
 	c.unhandled--
 	c.outcomes = append(c.outcomes, o)
-	notify(c.outcomeAdded)
-	notify(c.capacityFreed)
+	wake.Notify(c.outcomeAdded)
+	wake.Notify(c.capacityFreed)
 }
 
 // returnQueued stops the idle workers, and returns to the queue the messages that none has started.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/stored"
@@ -29,7 +30,7 @@ type directReceivers struct {
 
 	mu      sync.Mutex
 	groups  map[groupKey]*directReceiver
-	changed notifier // fires when the bindings or the NATS listener change
+	changed wake.Broadcast // fires when the bindings or the NATS listener change
 }
 
 // directReceiver holds the NATS subscriptions and the message buffer that a group's consumers on this node share.
@@ -63,7 +64,7 @@ func (r *directReceivers) subjectsOf(queue string) (subjects []string) {
 // acquire returns the group's receiver and adds a reference to it. It returns nil if none exists
 // and the queue has no at_most_once binding. The channel is closed when the bindings may have changed.
 func (r *directReceivers) acquire(key groupKey) (*directReceiver, <-chan struct{}) {
-	changed := r.changed.next()
+	changed := r.changed.Next()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	subjects := r.subjectsOf(key.queue)
@@ -203,7 +204,7 @@ func (r *directReceivers) renew(resubscribe bool) {
 		r.syncSubscriptions(key, recv, r.subjectsOf(key.queue))
 	}
 	r.mu.Unlock()
-	r.changed.notify()
+	r.changed.Notify()
 }
 
 // RenewListeningOf is RenewListening for the queues that a change of the topology affects.
@@ -228,7 +229,7 @@ func (r *directReceivers) renewOf(queues []string) {
 	r.mu.Unlock()
 
 	if direct { // waiting consumers may not have a receiver yet
-		r.changed.notify()
+		r.changed.Notify()
 	}
 }
 

@@ -40,12 +40,12 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 
 func (s *Service) setLeader(isLeader bool) {
 	s.isLeader.Store(isLeader)
-	s.leadership.notify()
+	s.leadership.Notify()
 }
 
 // Leads reports whether this node is the leader, and returns a channel that is closed when that changes.
 func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) {
-	changed = s.leadership.next()
+	changed = s.leadership.Next()
 	return s.isLeader.Load(), changed
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -60,7 +61,7 @@ func (ps *poolSet) join(key groupKey, w *waiter) {
 	p.mu.Lock()
 	p.waiters = append(p.waiters, w)
 	p.mu.Unlock()
-	signal(p.wake)
+	wake.Notify(p.wake)
 }
 
 // returnMessages requeues messages that did not reach their consumer, without counting the delivery.
@@ -126,13 +127,6 @@ func (w *waiter) claim() bool { return !w.claimed.Swap(true) }
 
 func (w *waiter) isWaiting() bool { return !w.claimed.Load() }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // poolIdleTimeout is how long a pool without waiters keeps running, because the next request usually follows soon.
 const poolIdleTimeout = 5 * time.Second
 
@@ -165,7 +159,7 @@ func (p *pool) subscribe() (found bool) {
 	if found && (p.events == nil || g.Number != p.group) {
 		p.unsubscribe()
 		p.group, p.turns = g.Number, turns{node: p.set.replica.NodeID()}
-		p.events = watch.FollowNotify(p.set.events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(p.group)}, 1, func() { signal(p.ready) })
+		p.events = watch.FollowNotify(p.set.events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(p.group)}, 1, func() { wake.Notify(p.ready) })
 	}
 	if p.events != nil {
 		_, _, _ = p.events.Poll() // renews a subscription that has lagged; fails only when the node stops

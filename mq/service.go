@@ -21,6 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/amqptable"
@@ -105,13 +106,13 @@ type Service struct {
 	stopCtx     context.Context // cancelled by Drain
 	stop        context.CancelFunc
 	running     sync.WaitGroup
-	settled     notifier    // wakes subscriptions when messages are settled through this node
-	messageRate limits.Rate // enforces Config.PublishRate
-	byteRate    limits.Rate // enforces Config.PublishBytes
+	settled     wake.Broadcast // wakes subscriptions when messages are settled through this node
+	messageRate limits.Rate    // enforces Config.PublishRate
+	byteRate    limits.Rate    // enforces Config.PublishBytes
 
 	isLeader      atomic.Bool
 	lastWarnedDue atomic.Uint64 // avoids repeating the warning that a timer waits for the upgrade
-	leadership    notifier
+	leadership    wake.Broadcast
 }
 
 // New creates the service and registers its leader loops. It must be called before the replica starts, so

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"nekoq/mq/api"
@@ -59,7 +58,7 @@ func (s *Service) Settle(ctx context.Context, req *api.SettleRequest) (*api.Sett
 	if err != nil {
 		return nil, err
 	}
-	s.settled.notify()
+	s.settled.Notify()
 
 	resp := &api.Settled{}
 	for _, rejected := range stored.Rejected {
@@ -91,29 +90,4 @@ func receiptError(code errs.Code, receipt string) error {
 			"ack_wait expired and the message was redelivered to another consumer; use a longer ack_wait, or extend it in time").With(detail)
 	}
 	return errs.New(code, "the message was already acknowledged, expired or purged").With(detail)
-}
-
-// notifier broadcasts an event to all goroutines that wait for it. The zero value is ready to use.
-type notifier struct {
-	mu sync.Mutex
-	c  chan struct{}
-}
-
-// next returns a channel that the next notify closes.
-func (n *notifier) next() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.c == nil {
-		n.c = make(chan struct{})
-	}
-	return n.c
-}
-
-func (n *notifier) notify() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.c != nil {
-		close(n.c)
-		n.c = nil
-	}
 }

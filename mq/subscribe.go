@@ -70,7 +70,7 @@ func (sub *subscription) Next(ctx context.Context) (*api.Taken, error) {
 
 // freeCapacity returns how many more messages the subscriber may hold, or a Wait if it is at its limit.
 func (sub *subscription) freeCapacity(ctx context.Context) (int, longpoll.Wait, error) {
-	settled := sub.s.settled.next()
+	settled := sub.s.settled.Next()
 	if err := sub.forgetSettled(ctx); err != nil {
 		return 0, nil, err
 	}

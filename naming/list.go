@@ -252,7 +252,7 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 		return nil, errs.New(errs.Canceled, "the watch is closed")
 	}
 	return longpoll.Until(ctx, func(context.Context) (*api.ServiceList, longpoll.Wait, error) {
-		changed := w.s.list.notifier.next()
+		changed := w.s.list.notifier.Next()
 		list := w.s.listingOf(w.area)
 		if list.index == w.index {
 			wait, err := w.s.waitFor(changed)

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/leader"
+	"nekoq/internal/wake"
 	"nekoq/naming/internal/registry"
 )
 
@@ -14,35 +15,13 @@ import (
 // at once. While changes continue, the pause between notifications doubles up to a second, so watchers
 // get few lists but always the final one.
 type notifier struct {
+	wake.Broadcast
 	watchers atomic.Int64
 	queued   atomic.Bool
-
-	mu   sync.Mutex
-	wake chan struct{} // closed by the next notification
 
 	// Only notifyLoop uses these fields.
 	lastNotified time.Time
 	pause        time.Duration
-}
-
-// next returns a channel that is closed by the next notification. Call it before reading the list, so
-// that no change is missed.
-func (n *notifier) next() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.wake == nil {
-		n.wake = make(chan struct{})
-	}
-	return n.wake
-}
-
-func (n *notifier) broadcast() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.wake != nil {
-		close(n.wake)
-		n.wake = nil
-	}
 }
 
 // notifyQueue passes the notifiers with pending changes to notifyLoop.
@@ -111,7 +90,7 @@ func (s *Service) notifyLoop() {
 			}
 			n.lastNotified = now
 			n.queued.Store(false) // a later change queues the notifier again
-			n.broadcast()
+			n.Notify()
 		}
 		clear(pending[len(remaining):])
 		pending = remaining

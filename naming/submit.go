@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -28,18 +29,18 @@ func submit[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind co
 // progress is the store revision up to which followState has handled events.
 type progress struct {
 	revision atomic.Uint64
-	advanced notifier
+	advanced wake.Broadcast
 }
 
 func (p *progress) advance(revision uint64) {
 	storeMax(&p.revision, revision)
-	p.advanced.broadcast()
+	p.advanced.Notify()
 }
 
 // await returns when the revision is reached or ctx ends.
 func (p *progress) await(ctx context.Context, revision uint64) {
 	for ctx.Err() == nil {
-		advanced := p.advanced.next() // before the read, so that no advance is missed
+		advanced := p.advanced.Next() // before the read, so that no advance is missed
 		if p.revision.Load() >= revision {
 			return
 		}

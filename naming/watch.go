@@ -52,7 +52,7 @@ func (s *Service) acquireWatchSlot() error {
 // Next blocks until the list's index differs from the reader's.
 func (w *watcher) Next(ctx context.Context) (*api.Instances, error) {
 	return longpoll.Until(ctx, func(context.Context) (*api.Instances, longpoll.Wait, error) {
-		changed := cacheOf(w.name).notifier.next()
+		changed := cacheOf(w.name).notifier.Next()
 		resp, err := w.s.responseFor(w.name, &w.filter)
 		if err != nil {
 			return nil, nil, err

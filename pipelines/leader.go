@@ -13,6 +13,7 @@ import (
 	"nekoq/internal/heartbeat"
 	"nekoq/internal/leader"
 	"nekoq/internal/longpoll"
+	"nekoq/internal/wake"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/errs"
@@ -40,7 +41,7 @@ type coordinator struct {
 	blocked   map[string]blockage           // pipelines with a task that cannot be assigned
 	redactors map[string]*outgoing.Redactor // of the published tasks, by pipeline
 	histories map[string]history            // by the ID of the pipeline
-	changed   chan struct{}                 // closed and replaced when an assignment may have changed
+	changed   wake.Broadcast                // notified when an assignment may have changed
 }
 
 // blockage says why a pipeline is pending.
@@ -91,7 +92,7 @@ func (s *Service) checkInterval() time.Duration {
 // lead runs while this node is the leader.
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = asNode(ctx)
-	l := &coordinator{Service: s, term: ctx, wake: leader.NewSignal(), runtimes: map[table.Holder]*runtime{}, changed: make(chan struct{})}
+	l := &coordinator{Service: s, term: ctx, wake: leader.NewSignal(), runtimes: map[table.Holder]*runtime{}}
 	l.losses = map[lossKey]losses{}
 	l.leases = heartbeat.NewTracker[table.Holder](s.deps.Clock, s.cfg.Lease, s.checkInterval()+s.cfg.Lease/2)
 	s.leader.Store(l)
@@ -171,12 +172,6 @@ func (l *coordinator) depart(r *runtime) {
 	}
 }
 
-// notify wakes the requests that wait. The caller holds mu.
-func (l *coordinator) notify() {
-	close(l.changed)
-	l.changed = make(chan struct{})
-}
-
 // await calls done under mu until it returns true or the time is up.
 func (l *coordinator) await(ctx context.Context, limit time.Duration, done func() bool) error {
 	_, err := longpoll.For(ctx, l.deps.Clock, limit, func(context.Context) (any, longpoll.Wait, error) {
@@ -186,7 +181,7 @@ func (l *coordinator) await(ctx context.Context, limit time.Duration, done func(
 		if done() {
 			return nil, nil, nil
 		}
-		return nil, longpoll.Signal(l.changed), nil
+		return nil, longpoll.Signal(l.changed.Next()), nil
 	})
 	return err
 }
@@ -268,7 +263,7 @@ func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 	}
 	r.reports = reports
 	if len(l.probes) > 0 {
-		l.notify() // a cleanup waits for a task to end
+		l.changed.Notify() // a cleanup waits for a task to end
 	}
 	return r, nil
 }

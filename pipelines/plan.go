@@ -357,5 +357,5 @@ func (l *coordinator) publish(p *plan, definitions map[string]*definition) {
 	for name, d := range definitions {
 		l.redactors[name] = d.redactor
 	}
-	l.notify()
+	l.changed.Notify()
 }

@@ -102,7 +102,7 @@ func (l *coordinator) removeProbe(p *probe) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.probes = slices.DeleteFunc(l.probes, func(other *probe) bool { return other == p })
-	l.notify()
+	l.changed.Notify()
 }
 
 // isActive reports whether a runtime may be reading the source of a pipeline. The caller holds mu.
@@ -137,7 +137,7 @@ func (l *coordinator) placeProbe(p *probe) bool {
 	}
 
 	if p.runtime != nil {
-		l.notify()
+		l.changed.Notify()
 	}
 	return p.runtime != nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 )
 
@@ -53,7 +54,7 @@ func (s *channelConsuming) handOverAcks() {
 	s.mu.Lock() // a dispatcher that sees the receipts also sees their credit
 	defer s.mu.Unlock()
 
-	s.handedOver = slices.DeleteFunc(s.handedOver, isClosed)
+	s.handedOver = slices.DeleteFunc(s.handedOver, wake.IsClosed)
 	for ; len(s.settling) > 0; s.settling = s.settling[1:] {
 		c := s.settling[0].consumer
 		if s.settling[0].action != queuetable.Ack || c == nil || c.ctx.Err() != nil {
@@ -75,13 +76,4 @@ func (ch *channel) awaitAcks() {
 		<-applied
 	}
 	ch.consuming.handedOver = nil
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

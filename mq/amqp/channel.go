@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/table/queuetable"
 )
@@ -103,15 +104,7 @@ func (ch *channel) enqueue(t task) {
 		go ch.work()
 	}
 	if len(ch.inbox) == 1 {
-		signal(ch.arrived)
-	}
-}
-
-// signal wakes the receiver of a channel with a buffer of one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		wake.Notify(ch.arrived)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -93,7 +94,7 @@ func (d *dispatcher) release() {
 func (d *dispatcher) lock()   { d.busy <- struct{}{} }
 func (d *dispatcher) unlock() { <-d.busy }
 
-func (d *dispatcher) wake() { signal(d.woken) }
+func (d *dispatcher) wake() { wake.Notify(d.woken) }
 
 func (d *dispatcher) run() {
 	defer d.events.Close()

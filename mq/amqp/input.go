@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/amqp/internal/frame"
 )
 
@@ -130,7 +131,7 @@ func (in *input) release(n int) {
 	in.mu.Lock()
 	in.memory.add(-n)
 	in.mu.Unlock()
-	signal(in.freed)
+	wake.Notify(in.freed)
 }
 
 // addIncomplete records that n reserved bytes began to belong to an incomplete message, or ceased to.

@@ -22,6 +22,7 @@ import (
 	"nekoq/client"
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/credential"
@@ -168,7 +169,7 @@ func (r *runtime) poll(ctx context.Context) (*api.Assignment, error) {
 	request := &api.PollRequest{Runtime: r.self, Version: r.version}
 	request.Protocol = int(r.protocol.Load())
 	for key, t := range r.tasks {
-		if t.isDone() {
+		if wake.IsClosed(t.done) {
 			delete(r.tasks, key)
 		} else {
 			request.Reports = append(request.Reports, t.report())

@@ -113,15 +113,6 @@ func (t *task) stop() {
 	}
 }
 
-func (t *task) isDone() bool {
-	select {
-	case <-t.done:
-		return true
-	default:
-		return false
-	}
-}
-
 func (t *task) report() api.Report {
 	status := t.status.snapshot(time.Now())
 	status.Waiting = cmp.Or(t.pacer.reason(), status.Waiting)

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/internal/link"
 	"nekoq/services/memory"
@@ -538,10 +539,7 @@ func (s *stream) deliver(data []byte, n int64) {
 	s.credit += n
 	s.inEnd = s.clientEnded
 	s.mu.Unlock()
-	select {
-	case s.dataReady <- struct{}{}:
-	default:
-	}
+	wake.Notify(s.dataReady)
 }
 
 // nextMessage blocks until a message arrives or the stream ends. It returns context.Canceled if done is closed first.

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/internal/idempotency"
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
@@ -362,10 +363,7 @@ func (s *Server) drainTimeoutError(err error) error {
 func (s *Server) release(n *atomic.Int64) {
 	n.Add(-1)
 	if s.draining.Load() {
-		select {
-		case s.requestDone <- struct{}{}:
-		default:
-		}
+		wake.Notify(s.requestDone)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/latency"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/wire"
@@ -126,19 +127,10 @@ func (s *Service) withConn(ctx context.Context, l *link, send func(c *wire.Conn)
 			return err
 		}
 		err = send(c)
-		if err == nil || retried || !connEnded(c) || !errs.Has(err, errs.Unavailable) {
+		if err == nil || retried || !wake.IsClosed(c.Done()) || !errs.Has(err, errs.Unavailable) {
 			return err
 		}
 		l.conn.CompareAndSwap(c, nil)
-	}
-}
-
-func connEnded(c *wire.Conn) bool {
-	select {
-	case <-c.Done():
-		return true
-	default:
-		return false
 	}
 }
 
@@ -151,7 +143,7 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 
 	for {
 		current := l.conn.Load()
-		if current != nil && !connEnded(current) && !current.Draining() {
+		if current != nil && !wake.IsClosed(current.Done()) && !current.Draining() {
 			return current, nil
 		}
 

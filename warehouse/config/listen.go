@@ -336,7 +336,7 @@ func (l *Listening) Next(ctx context.Context) (*api.Effective, error) {
 
 // read returns the client's configuration if its hash has changed.
 func (l *Listening) read(ctx context.Context) (*api.Effective, longpoll.Wait, error) {
-	changed := l.s.notifier.next()
+	changed := l.s.notifier.Next()
 	v, mayLag, err := l.openView(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -20,7 +20,7 @@ const retryDelay = 200 * time.Millisecond
 // proposal, as after a leader change, has no effect: it names a specific scheduled release, which the
 // first proposal removed.
 func (s *Service) scheduleLoop(ctx context.Context, _ uint64) {
-	loop := leader.Loop{Clock: s.clock, Changed: s.notifier.next}
+	loop := leader.Loop{Clock: s.clock, Changed: s.notifier.Next}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next { return leader.WaitAtMost(s.publishDue(ctx)) })
 }
 

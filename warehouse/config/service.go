@@ -22,6 +22,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -60,7 +61,7 @@ type Service struct {
 	cfg     atomic.Pointer[Config]
 	metrics *metrics
 
-	notifier  notifier
+	notifier  wake.Broadcast
 	cache     effectiveCache
 	listeners listenerRegistry
 	versions  versionCache
@@ -91,7 +92,6 @@ func New(d Deps, cfg Config) (*Service, error) {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 
-	s.notifier.ch = make(chan struct{})
 	s.listeners.init()
 	s.metrics = newMetrics(d.Metrics, s)
 
@@ -137,28 +137,8 @@ func (s *Service) notifyOnChange(ctx context.Context, changes *watch.Follower) {
 		if _, _, err := changes.Next(ctx); err != nil {
 			return
 		}
-		s.notifier.notify()
+		s.notifier.Notify()
 	}
-}
-
-// notifier wakes all goroutines that wait for a change.
-type notifier struct {
-	mu sync.Mutex
-	ch chan struct{}
-}
-
-// next returns a channel that the next notify closes. Call it before reading the state, so that no change is missed.
-func (n *notifier) next() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.ch
-}
-
-func (n *notifier) notify() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	close(n.ch)
-	n.ch = make(chan struct{})
 }
 
 func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {

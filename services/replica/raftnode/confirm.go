@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -177,10 +178,7 @@ func (n *Node) confirmWithQuorum(term uint64, voters []string, need int) error {
 		}
 
 		c.pending = &confirmRequest{round: round, term: term, votes: votes}
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wake.Notify(c.wake)
 	}
 
 	n.confirmers.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -252,7 +253,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 
 	if s.written.Load()-s.writtenAtSnapshot.Load() >= s.snapshotThreshold {
-		wake(s.snapshotDue)
+		wake.Notify(s.snapshotDue)
 	}
 	return nil
 }
@@ -428,13 +429,6 @@ func (s *logStore) countStatelessTail() uint64 {
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
 	return s.statelessTail
-}
-
-func wake(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }
 
 // checksum returns the CRC of an entry's index, term, type and data. It is stored in the entry's

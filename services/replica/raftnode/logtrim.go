@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -35,7 +36,7 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	case lo <= first:
 		if upto := min(hi, s.trailingIndex()); upto > s.trimTo.Load() {
 			s.trimTo.Store(upto)
-			wake(s.trimWake)
+			wake.Notify(s.trimWake)
 		}
 		return nil
 	default:

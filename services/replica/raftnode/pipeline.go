@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"nekoq/internal/wake"
 )
 
 // A follower syncs once for each request, so the number of unanswered requests with entries is limited,
@@ -122,9 +124,9 @@ func (p *pipeline) receive(conn raft.AppendPipeline) {
 		p.stored.Store(stored)
 		p.inflight.Add(-1)
 		if stored < p.set.lastIndex() {
-			wake(p.sendable)
+			wake.Notify(p.sendable)
 		}
-		wake(p.progress)
+		wake.Notify(p.progress)
 	}
 }
 
@@ -134,7 +136,7 @@ func (p *pipeline) hint(index uint64) {
 	defer p.mu.Unlock()
 	p.hintUpTo = max(p.hintUpTo, index)
 	if index > p.sentCommit {
-		wake(p.sendable)
+		wake.Notify(p.sendable)
 	}
 }
 

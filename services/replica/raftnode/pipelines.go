@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"nekoq/internal/wake"
 )
 
 // pipelines replicates ahead of hashicorp/raft, which sends an entry only after the leader's sync and
@@ -137,7 +139,7 @@ func (s *pipelines) noteWrite(logs []*raft.Log) {
 	defer s.mu.Unlock()
 	s.streaming = time.Since(s.commitTime) < hintHold
 	for _, p := range s.open {
-		wake(p.sendable)
+		wake.Notify(p.sendable)
 	}
 }
 

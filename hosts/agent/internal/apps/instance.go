@@ -20,6 +20,7 @@ import (
 	"nekoq/hosts/agent/internal/supervise"
 	"nekoq/hosts/api"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/operation"
 )
 
@@ -61,15 +62,7 @@ type instance struct {
 }
 
 func (i *instance) hasExited() bool {
-	if i.process == nil {
-		return false
-	}
-	select {
-	case <-i.process.Done():
-		return true
-	default:
-		return false
-	}
+	return i.process != nil && wake.IsClosed(i.process.Done())
 }
 
 // adopt resumes supervising the process that the last agent left, or else clears away its remains.

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"sync/atomic"
+
+	"nekoq/internal/wake"
 )
 
 // maxBufferedBody is the largest request body that is kept for a retry.
@@ -87,10 +89,7 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 }
 
 func (b *streamedBody) Close() error {
-	select {
-	case b.closed <- struct{}{}:
-	default:
-	}
+	wake.Notify(b.closed)
 	if b.release() {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -205,14 +206,7 @@ func newLatch() *latch {
 
 func (l *latch) fail(err error) { l.err.Store(&err) }
 
-func (l *latch) isOpen() bool {
-	select {
-	case <-l.opened:
-		return true
-	default:
-		return false
-	}
-}
+func (l *latch) isOpen() bool { return wake.IsClosed(l.opened) }
 
 func (l *latch) wait(ctx context.Context) error {
 	select {

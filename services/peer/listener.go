@@ -14,46 +14,7 @@ import (
 	"nekoq/services/wire"
 )
 
-// raftListener is a net.Listener that passes accepted Raft streams to the Raft transport.
-type raftListener struct {
-	id       string
-	accepted chan net.Conn
-	once     sync.Once
-	closed   chan struct{}
-}
-
-func newRaftListener(id string) *raftListener {
-	return &raftListener{id: id, accepted: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-func (l *raftListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.accepted:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *raftListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
-}
-
-// Addr returns the node ID, which is also the node's address in the Raft configuration.
-func (l *raftListener) Addr() net.Addr { return nodeAddr(l.id) }
-
-// deliver blocks until the transport accepts c. It returns false if the listener is closed or ctx ends first.
-func (l *raftListener) deliver(ctx context.Context, c net.Conn) bool {
-	select {
-	case l.accepted <- c:
-		return true
-	case <-l.closed:
-	case <-ctx.Done():
-	}
-	return false
-}
-
+// nodeAddr is a node ID, which is also the node's address in the Raft configuration.
 type nodeAddr string
 
 func (nodeAddr) Network() string  { return "nekoq" }
@@ -244,7 +205,7 @@ func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{
 
 	switch kind {
 	case handshake.Raft:
-		if !s.raftLn.deliver(s.ctx, &raftConn{Conn: c, set: &s.conns}) {
+		if !s.raftLn.Deliver(s.ctx, &raftConn{Conn: c, set: &s.conns}) {
 			s.conns.remove(c)
 			c.Close()
 		}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/handoff"
 	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
@@ -42,7 +43,7 @@ type Service struct {
 
 	mux, guestMux             *wire.Mux
 	memberServer, guestServer *wire.Server
-	raftLn                    *raftListener
+	raftLn                    *handoff.Listener
 	ln                        net.Listener
 
 	trust        *trust.Keeper
@@ -125,7 +126,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	s := &Service{
 		cfg: cfg, deps: deps, nodeID: deps.NodeID, clock: deps.Clock,
 		log: deps.Logger.With("component", "peer"), identity: id, peers: peers, staticPeers: map[string]string{},
-		mux: wire.NewMux(), guestMux: wire.NewMux(), raftLn: newRaftListener(deps.NodeID), ln: deps.Listener,
+		mux: wire.NewMux(), guestMux: wire.NewMux(), raftLn: handoff.NewListener(nodeAddr(deps.NodeID)), ln: deps.Listener,
 		failed: make(chan error, 1), reconcileSignal: leader.NewSignal(),
 		links: linkSet{kind: handshake.Calls}, bulk: linkSet{kind: handshake.Bulk},
 		trust: deps.Trust, unidentified: unidentifiedConns{limit: cfg.MaxStrangers},

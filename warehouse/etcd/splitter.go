@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/handoff"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 )
 
 // sniffTimeout is how long a new connection may take to send its first bytes.
@@ -22,7 +24,7 @@ const acceptRetryDelay = 20 * time.Millisecond
 // keeps its own transport and later traffic has no overhead.
 type splitter struct {
 	ln         net.Listener // nil without a port
-	grpc, http *handoffListener
+	grpc, http *handoff.Listener
 
 	mu       sync.Mutex
 	closed   bool
@@ -36,10 +38,10 @@ func newSplitter(ln net.Listener) *splitter {
 	if ln != nil {
 		addr = ln.Addr()
 	}
-	s := &splitter{ln: ln, sniffing: map[net.Conn]struct{}{}, done: make(chan struct{})}
-	s.grpc = &handoffListener{addr: addr, conns: make(chan net.Conn), done: s.done}
-	s.http = &handoffListener{addr: addr, conns: make(chan net.Conn), done: s.done}
-	return s
+	return &splitter{
+		ln: ln, grpc: handoff.NewListener(addr), http: handoff.NewListener(addr),
+		sniffing: map[net.Conn]struct{}{}, done: make(chan struct{}),
+	}
 }
 
 // serve accepts connections until Close is called.
@@ -47,10 +49,8 @@ func (s *splitter) serve() error {
 	for s.ln != nil {
 		c, err := s.ln.Accept()
 		if err != nil {
-			select {
-			case <-s.done:
+			if wake.IsClosed(s.done) {
 				return nil
-			default:
 			}
 			if ne, ok := errors.AsType[*net.OpError](err); ok && ne.Temporary() { //nolint:staticcheck // EMFILE and the like
 				if !sleep.Unless(s.done, acceptRetryDelay) {
@@ -101,9 +101,7 @@ func (s *splitter) sniff(c net.Conn) {
 	if string(head) == http2Preface {
 		target = s.grpc
 	}
-	select {
-	case target.conns <- &sniffedConn{Conn: c, head: head}:
-	case <-s.done:
+	if !target.Deliver(context.Background(), &handoff.Conn{Conn: c, Head: head}) {
 		_ = c.Close()
 	}
 }
@@ -126,6 +124,8 @@ func (s *splitter) Close() error {
 	}
 	s.closed = true
 	close(s.done)
+	_ = s.grpc.Close()
+	_ = s.http.Close()
 	for c := range s.sniffing {
 		_ = c.Close()
 	}
@@ -136,52 +136,6 @@ func (s *splitter) Close() error {
 	}
 	s.wg.Wait()
 	return err
-}
-
-// handoffListener is the net.Listener from which the server of one protocol accepts its connections.
-type handoffListener struct {
-	addr  net.Addr
-	conns chan net.Conn
-	done  chan struct{}
-}
-
-func (h *handoffListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-h.conns:
-		return c, nil
-	case <-h.done:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close does nothing: the port belongs to the splitter, whichever server stops first.
-func (h *handoffListener) Close() error   { return nil }
-func (h *handoffListener) Addr() net.Addr { return h.addr }
-
-// sniffedConn is a connection that replays the bytes that sniff has read.
-type sniffedConn struct {
-	net.Conn
-	head []byte
-}
-
-func (c *sniffedConn) Read(b []byte) (int, error) {
-	if len(c.head) > 0 {
-		n := copy(b, c.head)
-		c.head = c.head[n:]
-		return n, nil
-	}
-	return c.Conn.Read(b)
-}
-
-// Unwrap returns the underlying connection, for doors.TLSState.
-func (c *sniffedConn) Unwrap() net.Conn { return c.Conn }
-
-// CloseWrite half-closes the connection, so that the client can read the remaining data.
-func (c *sniffedConn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
 }
 
 type inProcessAddr struct{}

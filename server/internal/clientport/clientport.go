@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/internal/handoff"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
@@ -17,8 +18,7 @@ type Listener struct {
 	*wire.Server
 	door   *doors.Door
 	failed chan error
-	ln     atomic.Pointer[net.Listener]
-	http   atomic.Pointer[httpListener]
+	http   atomic.Pointer[handoff.Listener] // nil before Listen
 
 	mu      sync.Mutex // orders Dial before Drain
 	stopped bool
@@ -40,8 +40,7 @@ func (l *Listener) Listen(address string) error {
 		return err
 	}
 
-	l.ln.Store(&ln)
-	l.http.Store(&httpListener{addr: ln.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})})
+	l.http.Store(handoff.NewListener(ln.Addr()))
 	l.wg.Go(func() {
 		if err := l.Serve(ln); err != nil {
 			l.failed <- err
@@ -52,8 +51,8 @@ func (l *Listener) Listen(address string) error {
 
 // Addr returns the address of the port, or nil if none is open.
 func (l *Listener) Addr() net.Addr {
-	if ln := l.ln.Load(); ln != nil {
-		return (*ln).Addr()
+	if ln := l.http.Load(); ln != nil {
+		return ln.Addr()
 	}
 	return nil
 }

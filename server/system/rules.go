@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/bytesize"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 )
@@ -59,12 +60,12 @@ func checkDiskSpace(s *Service, _ context.Context) *api.Notice {
 		return nil
 	}
 	n := &api.Notice{
-		Code: "disk_nearly_full", Severity: api.Warn, Text: "The data disk of node " + s.NodeID + " has only " + formatSize(free) + " left",
+		Code: "disk_nearly_full", Severity: api.Warn, Text: "The data disk of node " + s.NodeID + " has only " + bytesize.Format(free) + " left",
 		Remedy: "Free space on that disk, or enlarge it", Link: linkCluster,
 	}
 	if free < reserve {
 		n.Code, n.Severity = "disk_full", api.Bad
-		n.Text += "; below " + formatSize(reserve) + " the node rejects writes"
+		n.Text += "; below " + bytesize.Format(reserve) + " the node rejects writes"
 	}
 	return n
 }
@@ -208,20 +209,6 @@ func checkClocks(c *api.Cluster) (notices []api.Notice) {
 		})
 	}
 	return notices
-}
-
-// formatSize formats a number of bytes in binary units.
-func formatSize(bytes int64) string {
-	size, unit := float64(bytes), 0
-	for size >= 1024 && unit < 4 {
-		size /= 1024
-		unit++
-	}
-	digits := 3
-	if size >= 999.5 { // three digits would give 1e+03
-		digits = 4
-	}
-	return fmt.Sprintf("%.*g %s", digits, size, [...]string{"bytes", "KiB", "MiB", "GiB", "TiB"}[unit])
 }
 
 func upperFirst(s string) string {

@@ -77,8 +77,3 @@ func TestNoticeTracker(t *testing.T) {
 	w.fillSince(nil, start.Add(2*time.Minute))
 	require.Equal(t, start.Add(time.Hour), w.fillSince(notices(), start.Add(time.Hour))[0].Since)
 }
-
-func TestSizesHaveNoExponent(t *testing.T) {
-	require.Equal(t, "1000 MiB", formatSize(1000<<20))
-	require.Equal(t, "1.21 GiB", formatSize(1234<<20))
-}

@@ -17,6 +17,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/bytesize"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/datafile"
@@ -112,7 +113,7 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 	file := api.File{Name: path, Bytes: info.Size(), Manifest: *m}
 	return a.Print(file, func(t *output.Table) {
 		t.Row(fmt.Sprintf("%s: %s, store revision %d of cluster %s, %s",
-			path, output.Size(file.Bytes), m.Revision, m.ClusterID, output.Count(len(m.Streams), "stream")))
+			path, bytesize.Format(file.Bytes), m.Revision, m.ClusterID, output.Count(len(m.Streams), "stream")))
 		printCaveats(t, m)
 	})
 }
@@ -187,7 +188,7 @@ func (a *app) progressPrinter(verb string) func(current, total int64) {
 			return
 		}
 		lastTenth = 10 * current / total
-		a.Progressf("%d %% of %s %s", 10*lastTenth, output.Size(total), verb)
+		a.Progressf("%d %% of %s %s", 10*lastTenth, bytesize.Format(total), verb)
 	}
 }
 
@@ -226,20 +227,20 @@ func printVerification(t *output.Table, path string, c *api.Checked) {
 	t.Row("SERVICE", "ROWS", "SIZE")
 	for _, s := range c.Services {
 		if s.Rows > 0 {
-			t.Row(s.Name, s.Rows, output.Size(int64(s.Bytes)))
+			t.Row(s.Name, s.Rows, bytesize.Format(int64(s.Bytes)))
 		}
 	}
 	if len(c.Streams) > 0 {
 		t.Row("STREAM", "MESSAGES", "SIZE")
 	}
 	for _, s := range c.Streams {
-		t.Row(s.Name, s.Messages, output.Size(s.Bytes))
+		t.Row(s.Name, s.Messages, bytesize.Format(s.Bytes))
 	}
 	if len(m.Packages) > 0 {
 		t.Row("PACKAGE", "", "SIZE")
 	}
 	for _, p := range m.Packages {
-		t.Row(fmt.Sprintf("%.12s", p.Hash), "", output.Size(p.Size))
+		t.Row(fmt.Sprintf("%.12s", p.Hash), "", bytesize.Format(p.Size))
 	}
 }
 
@@ -267,7 +268,7 @@ func (a *app) backupList() *cobra.Command {
 					if len(f.Manifest.Omissions()) > 0 {
 						note = "incomplete"
 					}
-					t.Row(filepath.Join(resp.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), output.Size(f.Bytes), f.Manifest.Revision, note)
+					t.Row(filepath.Join(resp.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), bytesize.Format(f.Bytes), f.Manifest.Revision, note)
 				}
 			})
 		}),
@@ -281,7 +282,7 @@ func (a *app) backupSave() *cobra.Command {
 		RunE: a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
 			f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
 			return a.PrintResponse(err, f, func(t *output.Table) {
-				t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, output.Size(f.Bytes), f.Manifest.Revision))
+				t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, bytesize.Format(f.Bytes), f.Manifest.Revision))
 				printOmissions(t, &f.Manifest)
 			})
 		}),

@@ -14,6 +14,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/hosts/api"
+	"nekoq/internal/bytesize"
 	"nekoq/services/errs"
 )
 
@@ -127,7 +128,7 @@ func printHost(t *output.Table, h *api.Host) {
 		t.Row("distribution", f.Distribution)
 		t.Row("kernel", f.Kernel)
 		t.Row("cpus", f.CPUs)
-		t.Row("memory", output.Size(f.MemoryBytes))
+		t.Row("memory", bytesize.Format(f.MemoryBytes))
 	}
 	t.Row("agent", h.Facts.AgentVersion)
 	t.Row("hardware", h.Hardware)
@@ -217,7 +218,7 @@ func (a *app) metrics() *cobra.Command {
 			t.Row("TIME", "CPU", "LOAD", "MEMORY", "DISK")
 			for _, s := range history.Samples {
 				t.Row(output.Time(s.Time), fmt.Sprintf("%.0f%%", 100*s.CPU), fmt.Sprintf("%.2f", s.Load),
-					output.Size(s.MemoryUsedBytes)+" of "+output.Size(s.MemoryBytes), output.Size(s.DiskUsedBytes)+" of "+output.Size(s.DiskBytes))
+					bytesize.Format(s.MemoryUsedBytes)+" of "+bytesize.Format(s.MemoryBytes), bytesize.Format(s.DiskUsedBytes)+" of "+bytesize.Format(s.DiskBytes))
 			}
 		})
 	})

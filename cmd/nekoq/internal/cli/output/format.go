@@ -73,17 +73,3 @@ func Labels(labels map[string]string) string {
 
 // Words turns a state such as timed_out into "timed out".
 func Words(state string) string { return strings.ReplaceAll(state, "_", " ") }
-
-// Size formats a number of bytes in binary units, such as "1.5 MiB".
-func Size(bytes int64) string {
-	size, unit := float64(bytes), 0
-	for size >= 1024 && unit < 4 {
-		size /= 1024
-		unit++
-	}
-	digits := 3
-	if size >= 999.5 { // three digits would give 1e+03
-		digits = 4
-	}
-	return fmt.Sprintf("%.*g %s", digits, size, [...]string{"bytes", "KiB", "MiB", "GiB", "TiB"}[unit])
-}

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/bytesize"
 	"nekoq/pipelines/api"
 )
 
@@ -20,7 +21,7 @@ func (a *app) badRecord() *cobra.Command {
 				t.Row("fingerprint", r.Fingerprint)
 				t.Row("rejected by", r.Stage)
 				if r.Size > api.MaxBadRecordBytes {
-					t.Row("truncated", "to "+output.Size(api.MaxBadRecordBytes)+" of "+output.Size(int64(r.Size)))
+					t.Row("truncated", "to "+bytesize.Format(api.MaxBadRecordBytes)+" of "+bytesize.Format(int64(r.Size)))
 				}
 				t.Text(indented(r.Event))
 			})

@@ -13,6 +13,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/bytesize"
 	"nekoq/pipelines/api"
 	"nekoq/services/operation"
 )
@@ -71,10 +72,10 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 		t.Row("backlog", output.Count(p.Backlog, "record"))
 	}
 	if p.UnreadBytes > 0 {
-		t.Row("unread", output.Size(int64(p.UnreadBytes)))
+		t.Row("unread", bytesize.Format(int64(p.UnreadBytes)))
 	}
 	if p.RetainedBytes > 0 {
-		t.Row("retained log", output.Size(int64(p.RetainedBytes)))
+		t.Row("retained log", bytesize.Format(int64(p.RetainedBytes)))
 	}
 	if p.Read.Max > 0 || p.Write.Max > 0 {
 		t.Row("batch mean/max", fmt.Sprintf("read %s (with the wait for records), steps %s, write %s",

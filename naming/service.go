@@ -20,6 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/leader"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/mesh"
 	"nekoq/naming/internal/registry"
@@ -276,21 +277,14 @@ func (s *Service) followAreas(changes *watch.Follower) {
 
 // sweepLoop applies timeouts and trims the caches once a second.
 func (s *Service) sweepLoop() {
-	ticker := s.clock.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-ticker.C():
-		}
+	leader.Every(s.ctx, s.clock, time.Second, func() {
 		s.registry.Sweep(s.clusterView())
 		for _, lower := range s.protectionDeadlines.popExpired(s.clock.Now()) {
 			s.registry.Touch(lower)
 		}
 		s.evictResponses()
 		s.subscribers.sweep(s.clock.Now())
-	}
+	})
 }
 
 // clusterView returns the liveness of the peers and a lookup of persistent instances, as the registry needs them.

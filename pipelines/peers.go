@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -70,18 +71,11 @@ func (c *leaderCall[Q, A]) on(ctx context.Context, s *Service, q *Q) (*A, error)
 
 // cancelOnNewLeader keeps a request from waiting for a leader that has frozen.
 func (s *Service) cancelOnNewLeader(ctx context.Context, node string, cancel context.CancelCauseFunc) {
-	ticker := s.deps.Clock.NewTicker(s.checkInterval())
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		}
+	leader.Every(ctx, s.deps.Clock, s.checkInterval(), func() {
 		if now, _ := s.deps.Replica.Leader(); now != node {
 			cancel(notLeading(node))
 		}
-	}
+	})
 }
 
 func notLeading(node string) error { return errs.New(errs.NoLeader, "node %s is not the leader", node) }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/scheduling/internal/runlog"
 	"nekoq/scheduling/internal/table"
@@ -150,19 +151,14 @@ func (ex *executor) drainRuns() {
 
 // keepLeaseAlive renews the lease periodically, until it is lost or the executor stops.
 func (ex *executor) keepLeaseAlive() {
-	tick := ex.clock.NewTicker(ex.ttl / 5)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ex.ctx.Done():
-			return
-		case <-tick.C():
-		}
+	loop := leader.Loop{Clock: ex.clock, Interval: ex.ttl / 5, First: leader.Wait()}
+	loop.Run(ex.ctx, func(leader.Wakeup) leader.Next {
 		if errs.Has(ex.renewLease(), errs.LeaseNotFound) {
 			ex.log.Warn("jobs: this node's lease expired; its runs are reassigned")
-			return
+			return leader.Stop()
 		}
-	}
+		return leader.Wait()
+	})
 }
 
 func (ex *executor) renewLease() error {

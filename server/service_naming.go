@@ -12,6 +12,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/hosts"
+	"nekoq/internal/leader"
 	"nekoq/naming"
 	"nekoq/naming/api"
 	"nekoq/naming/dns"
@@ -191,7 +192,7 @@ func announceComponent(n *node, after stages) lifecycle.Component {
 		off = "naming.register_nodes = false"
 	}
 
-	r := &registrar{node: n, client: "node " + n.cfg.Node.ID, wake: make(chan struct{}, 1)}
+	r := &registrar{node: n, client: "node " + n.cfg.Node.ID, wake: leader.NewSignal()}
 	return lifecycle.Component{
 		Name: "announce", Needs: append([]string{compHTTP, compNative}, after.core...),
 		Off: off, Setting: "naming.register_nodes", Start: r.start, Drain: r.drain,
@@ -202,18 +203,13 @@ func announceComponent(n *node, after stages) lifecycle.Component {
 type registrar struct {
 	*node
 	client string        // the discovery client that owns the instance
-	wake   chan struct{} // signalled when maintenance begins or ends
+	wake   leader.Signal // signalled when maintenance begins or ends
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
 func (r *registrar) start(context.Context) error {
-	r.catalog.add(running{onMaintenance: func(bool) {
-		select {
-		case r.wake <- struct{}{}:
-		default:
-		}
-	}})
+	r.catalog.add(running{onMaintenance: func(bool) { r.wake.Notify() }})
 
 	ctx := auth.NewContext(context.Background(), auth.Principal{Name: r.cfg.Node.ID, Door: "internal"})
 	ctx, r.cancel = context.WithCancel(ctx)
@@ -229,10 +225,8 @@ func (r *registrar) drain(ctx context.Context) error {
 
 // run registers the node periodically. Repeating an unchanged registration acts as a heartbeat.
 func (r *registrar) run(ctx context.Context) {
-	ticker := r.clock.NewTicker(r.cfg.Naming.HeartbeatInterval)
-	defer ticker.Stop()
-
-	for {
+	loop := leader.Loop{Clock: r.clock, Interval: r.cfg.Naming.HeartbeatInterval, Signal: r.wake}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if r.maintenance.Resting() {
 			if err := r.deregister(ctx); err != nil && ctx.Err() == nil {
 				r.log.Warn("failed to deregister this node from discovery for maintenance; retrying", "error", err)
@@ -240,14 +234,8 @@ func (r *registrar) run(ctx context.Context) {
 		} else if err := r.register(ctx); err != nil && ctx.Err() == nil {
 			r.log.Warn("failed to register this node in discovery; retrying", "error", err)
 		}
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		case <-r.wake:
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 func (r *registrar) register(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -230,16 +231,9 @@ func (q *claimQueue) keepAlive(ctx context.Context, lease uint64, ttl time.Durat
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tick := q.s.clock.NewTicker(ttl / 3)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C():
-				_, _ = q.s.KeepLease(ctx, lease) // acquire detects a lost claim
-			}
-		}
+		leader.Every(ctx, q.s.clock, ttl/3, func() {
+			_, _ = q.s.KeepLease(ctx, lease) // acquire detects a lost claim
+		})
 	}()
 
 	return func() {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -60,17 +61,10 @@ func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Co
 // or whose credentials expired, makes clients reconnect once authentication is enabled, polls for a
 // recovery file, and signals OwnersChanged.
 func (s *Service) Run(ctx context.Context) {
-	tick := s.clock.NewTicker(reauthorizeInterval)
-	defer tick.Stop()
 	var prevDirectory *accesstable.Directory
 	var prevAreas Areas
 	reconnectTicks := 0 // remaining ticks on which unchecked clients are asked to reconnect
-	for {
-		select {
-		case <-tick.C():
-		case <-ctx.Done():
-			return
-		}
+	leader.Every(ctx, s.clock, reauthorizeInterval, func() {
 		s.recordLeaderContact()
 		if s.pollRecovery != nil {
 			s.pollRecovery(ctx)
@@ -80,7 +74,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.announceOwnerChanges(ctx, d)
 		if d == nil || !d.Enabled {
 			prevDirectory = d
-			continue
+			return
 		}
 
 		if s.admittedUnchecked.Swap(false) {
@@ -98,7 +92,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.cancelUnauthorized(d, d != prevDirectory || areas != prevAreas)
 		prevDirectory, prevAreas = d, areas
 		s.makeAuthPermanentIfSecure(ctx, d)
-	}
+	})
 }
 
 // recordLeaderContact records the time for checkPolicyAge if this node knows a leader, and so receives

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -132,25 +133,17 @@ const (
 
 // reportLoop periodically replicates this node's listeners, so that every node can list them.
 func (s *Service) reportLoop(ctx context.Context) {
-	tick := s.clock.NewTicker(s.cfg.Load().ReportInterval)
-	defer tick.Stop()
 	var reportedVersion uint64
 	var reportedAt time.Time
 	reported := false
 
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C():
-		}
-
+	leader.Every(ctx, s.clock, s.cfg.Load().ReportInterval, func() {
 		now := s.clock.Now()
 		list, version := s.listeners.list(now, s.cfg.Load().ListenerLinger)
 		refreshDue := now.Sub(reportedAt) >= refreshIntervals*s.cfg.Load().ReportInterval
 		if version == reportedVersion && !(refreshDue && reported) || len(list) == 0 && !reported {
 			reportedVersion = version
-			continue
+			return
 		}
 
 		timeoutCtx, cancel := context.WithTimeout(ctx, s.cfg.Load().ReportInterval+time.Second)
@@ -161,11 +154,11 @@ func (s *Service) reportLoop(ctx context.Context) {
 			if ctx.Err() == nil {
 				s.log.Debug("config: failed to report listening clients; will retry at the next interval", "error", err)
 			}
-			continue
+			return
 		}
 
 		reportedVersion, reportedAt, reported = version, now, len(list) > 0
-	}
+	})
 }
 
 // buildReport returns a report with as many listeners as its limits allow.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/internal/leader"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/command"
@@ -234,20 +235,15 @@ const announceInterval = 2 * time.Second
 // announceLoop stores this node's client URL in the replicated state whenever it is missing or different,
 // and reconciles the member rows. If nothing needs to change, a round costs two local reads.
 func (s *Door) announceLoop() {
-	t := s.clock.NewTicker(announceInterval)
-	defer t.Stop()
 	local := table.NodeURLs{ID: s.deps.Replica.NodeID(), URLs: []string{s.clientURL()}}
-	for {
+	loop := leader.Loop{Clock: s.clock, Interval: announceInterval}
+	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {
 		if !slices.Equal(s.localRoster().ClientURLs(local.ID), local.URLs) {
 			s.proposeBestEffort(table.KindMember, &local)
 		}
 		s.reconcileMemberRows()
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-t.C():
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 // reconcileMemberRows records which node has joined as each added member, and deletes the rows of nodes

@@ -5,10 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
+
+	"nekoq/internal/leader"
 )
 
 // compatGatherer gathers the metrics for /metrics on the etcd port: NekoQ's own, and those that etcd's
@@ -124,16 +125,7 @@ var serverStreams = map[string]bool{"Snapshot": true, "Observe": true, "RangeStr
 
 // countLeaderChanges samples the leader every second, so that changes between scrapes are counted.
 func (s *Door) countLeaderChanges() {
-	tick := s.clock.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		s.metrics.terms.observe(s.deps.Replica.Leader())
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-tick.C():
-		}
-	}
+	observe := func() { s.metrics.terms.observe(s.deps.Replica.Leader()) }
+	observe()
+	leader.Every(s.ctx, s.clock, time.Second, observe)
 }
-
-var _ prometheus.Gatherer = compatGatherer{}

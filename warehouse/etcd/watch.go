@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"nekoq/internal/leader"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -191,7 +192,7 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 			WatchId:      invalidWatchID,
 			Created:      true,
 			Canceled:     true,
-			CancelReason: cancelReason(grpcError(w.ctx, err)),
+			CancelReason: grpcError(w.ctx, err).Error(),
 		})
 	}
 
@@ -229,17 +230,17 @@ func (w *watchStream) authForCreate() (*accesstable.Directory, error) {
 // sent it, so an open-ended watch needs an open-ended permission.
 func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.Directory, err error) (rev uint64, reason string) {
 	if r.StartRevision < 0 {
-		return 0, cancelReason(rpctypes.ErrCompacted)
+		return 0, rpctypes.ErrCompacted.Error()
 	}
 	if err != nil {
-		return 0, cancelReason(err)
+		return 0, err.Error()
 	}
 
 	// A stream may outlive a login, so its first watch fixes the caller's identity.
 	acc := w.caller.refreshed(users, w.listener.clock.Now())
 	if !w.identified || users.Enabled && acc.user == "" {
 		if acc, err = w.listener.identify(w.ctx, users); err != nil {
-			return 0, cancelReason(err)
+			return 0, err.Error()
 		}
 		w.caller, w.identified = acc, true
 		w.listener.cancelOnInvalidToken(w.ctx, acc, w.cancelStream)
@@ -250,7 +251,7 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.D
 		err = w.listener.authorizeKeys(w.ctx, acc.user, auth.Watch, r.Key, r.RangeEnd)
 	}
 	if err != nil {
-		return 0, cancelReason(err)
+		return 0, err.Error()
 	}
 	return users.Revision, ""
 }
@@ -468,7 +469,7 @@ func (w *watchStream) endWatch(id int64, err error) error {
 	} else if errs.Has(err, errs.Compacted) {
 		out.CompactRevision = h.Revision
 	} else {
-		out.CancelReason = cancelReason(grpcError(w.ctx, err))
+		out.CancelReason = grpcError(w.ctx, err).Error()
 	}
 	if serr := w.stream.Send(out); serr != nil {
 		return serr
@@ -492,15 +493,7 @@ func (w *watchStream) forwardProgress(id int64, watch *watchState, rev uint64) e
 // has up to 10% jitter, so that streams that were opened together drift apart.
 func (w *watchStream) progressLoop() {
 	d := w.listener.cfg.WatchProgressInterval
-	t := w.listener.clock.NewTicker(d + rand.N(max(d/10, time.Millisecond)))
-	defer t.Stop()
-	for {
-		select {
-		case <-w.ctx.Done():
-			return
-		case <-t.C():
-		}
-
+	leader.Every(w.ctx, w.listener.clock, d+rand.N(max(d/10, time.Millisecond)), func() {
 		w.mu.Lock()
 		for id, watch := range w.watches {
 			if watch.progressNotify && watch.idle && !watch.progressRequested {
@@ -510,7 +503,7 @@ func (w *watchStream) progressLoop() {
 			watch.idle = true
 		}
 		w.mu.Unlock()
-	}
+	})
 }
 
 // sendFragments sends a response, split into fragments if it exceeds the request size limit.
@@ -581,21 +574,16 @@ func (s *Door) requireLeader(ctx context.Context, cancel context.CancelCauseFunc
 	}
 
 	s.wg.Go(func() {
-		t := s.clock.NewTicker(leaderCheckInterval)
-		defer t.Stop()
-		for missed := 0; missed < maxLeaderlessChecks; {
-			select {
-			case <-ctx.Done():
-				return
-			case <-t.C():
-			}
-			if id, _ := s.deps.Replica.Leader(); id == "" {
-				missed++
-			} else {
+		missed := 0
+		leader.Every(ctx, s.clock, leaderCheckInterval, func() {
+			missed++
+			if id, _ := s.deps.Replica.Leader(); id != "" {
 				missed = 0
 			}
-		}
-		cancel(rpctypes.ErrGRPCNoLeader)
+			if missed == maxLeaderlessChecks {
+				cancel(rpctypes.ErrGRPCNoLeader)
+			}
+		})
 	})
 	return nil
 }

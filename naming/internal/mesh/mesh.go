@@ -15,6 +15,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"nekoq/internal/leader"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -128,9 +129,8 @@ func (m *Mesh) Ready() error {
 // onNoCopy, which may be nil, before the node becomes ready.
 func (m *Mesh) Run(ctx context.Context, onNoCopy func()) {
 	defer m.running.Wait()
-	ticker := m.opts.Clock.NewTicker(200 * time.Millisecond)
-	defer ticker.Stop()
-	for {
+	loop := leader.Loop{Clock: m.opts.Clock, Interval: 200 * time.Millisecond}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		m.mu.Lock()
 		others := m.opts.Peers.Others()
 		for _, id := range others {
@@ -142,13 +142,8 @@ func (m *Mesh) Run(ctx context.Context, onNoCopy func()) {
 		}
 		m.updateState(others, onNoCopy)
 		m.mu.Unlock()
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		}
-	}
+		return leader.Wait()
+	})
 }
 
 // updateState ends the wait for a complete copy after ReadyAfter, and detects a long isolation. m.mu must be held.

@@ -7,6 +7,7 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/services/clock"
 )
 
@@ -21,23 +22,14 @@ const (
 // ReleaseWhenIdle returns unused memory to the operating system after each burst of load, until ctx ends.
 // Go's collector does not run while nothing is allocated, so a node would keep its peak size for minutes.
 func ReleaseWhenIdle(ctx context.Context, c clock.Clock) {
-	ticker := c.NewTicker(sampleInterval)
-	defer ticker.Stop()
-
 	var idle idleHeap
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		}
-
+	leader.Every(ctx, c, sampleInterval, func() {
 		if idle.shouldRelease(readHeap()) {
 			runtime.GC() // a sync.Pool frees its contents only in the second collection
 			debug.FreeOSMemory()
 			_, idle.fragmented = readHeap()
 		}
-	}
+	})
 }
 
 // idleHeap holds the earlier samples of ReleaseWhenIdle, in bytes.

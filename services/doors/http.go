@@ -316,30 +316,35 @@ const (
 	overBudgetWriteTimeout = 100 * time.Millisecond
 )
 
-// Write charges a large write to the memory share, because b stays in memory until the client reads it,
-// and sends it in chunks that each have a deadline.
-func (c *httpConn) Write(b []byte) (n int, err error) {
+// Write limits the memory and time that a large write takes.
+func (c *httpConn) Write(b []byte) (int, error) {
 	if len(b) <= largeWriteBytes || c.hijacked {
 		return c.Conn.Write(b)
 	}
+	return c.listener.door.writeLarge(c.Conn, b, c.Conn.SetWriteDeadline, c.writeDeadline)
+}
+
+// writeLarge charges b to the memory share, because it stays in memory until the client reads it, and sends
+// it in chunks that each have a deadline. limit is the handler's own deadline, which applies again afterwards.
+func (d *Door) writeLarge(w io.Writer, b []byte, setDeadline func(time.Time) error, limit time.Time) (n int, err error) {
 	timeout, size := writeTimeout, int64(len(b))
-	if c.listener.door.Memory.Take(size) {
-		defer c.listener.door.Memory.Return(size)
+	if d.Memory.Take(size) {
+		defer d.Memory.Return(size)
 	} else {
 		timeout = overBudgetWriteTimeout
 	}
 
 	for n < len(b) && err == nil {
 		deadline := time.Now().Add(timeout)
-		if !c.writeDeadline.IsZero() && c.writeDeadline.Before(deadline) {
-			deadline = c.writeDeadline
+		if !limit.IsZero() && limit.Before(deadline) {
+			deadline = limit
 		}
-		_ = c.Conn.SetWriteDeadline(deadline)
+		_ = setDeadline(deadline)
 		var k int
-		k, err = c.Conn.Write(b[n:min(len(b), n+writeChunkBytes)])
+		k, err = w.Write(b[n:min(len(b), n+writeChunkBytes)])
 		n += k
 	}
-	_ = c.Conn.SetWriteDeadline(c.writeDeadline)
+	_ = setDeadline(limit)
 	return n, err
 }
 

@@ -61,31 +61,12 @@ func (b *http2Body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends a large write in chunks with deadlines, like httpConn.Write.
-func (s *stream) Write(b []byte) (n int, err error) {
+// Write limits the memory and time that a large write takes, like httpConn.Write.
+func (s *stream) Write(b []byte) (int, error) {
 	if len(b) <= largeWriteBytes {
 		return s.ResponseWriter.Write(b)
 	}
-	timeout, size := writeTimeout, int64(len(b))
-	if s.door.Memory.Take(size) {
-		defer s.door.Memory.Return(size)
-	} else {
-		timeout = overBudgetWriteTimeout
-	}
-
-	controller := http.NewResponseController(s.ResponseWriter)
-	for n < len(b) && err == nil {
-		deadline := time.Now().Add(timeout)
-		if !s.writeDeadline.IsZero() && s.writeDeadline.Before(deadline) {
-			deadline = s.writeDeadline
-		}
-		_ = controller.SetWriteDeadline(deadline)
-		var k int
-		k, err = s.ResponseWriter.Write(b[n:min(len(b), n+writeChunkBytes)])
-		n += k
-	}
-	_ = controller.SetWriteDeadline(s.writeDeadline)
-	return n, err
+	return s.door.writeLarge(s.ResponseWriter, b, http.NewResponseController(s.ResponseWriter).SetWriteDeadline, s.writeDeadline)
 }
 
 // SetWriteDeadline records t for Write. http.ResponseController calls it.

@@ -7,12 +7,10 @@
 package tlsdoor
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"log/slog"
 	"runtime"
 	"strings"
@@ -20,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/pki"
@@ -89,7 +88,7 @@ func (k *Keeper) Mode(listenerName string) string {
 
 // IsOn reports whether any listener uses TLS.
 func (k *Keeper) IsOn() bool {
-	for _, listenerName := range []string{"http", "native", "etcd", "nats", "consul", "grpc", "amqp"} {
+	for listenerName := range k.cfg.modes() {
 		if k.Mode(listenerName) != Off {
 			return true
 		}
@@ -142,10 +141,7 @@ func (k *Keeper) Run(ctx context.Context) {
 
 // Reload makes Run reread all files, even if they appear unchanged.
 func (k *Keeper) Reload() {
-	select {
-	case k.reload <- struct{}{}:
-	default:
-	}
+	wake.Notify(k.reload)
 }
 
 func (k *Keeper) refresh(ctx context.Context) {
@@ -302,12 +298,7 @@ func (k *Keeper) Bundle() []byte {
 			}
 		}
 	}
-
-	var out bytes.Buffer
-	for _, ca := range cas {
-		_ = pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw}) // writing to a Buffer cannot fail
-	}
-	return out.Bytes()
+	return pki.EncodeCertificates(cas...)
 }
 
 // Config returns a TLS configuration for a server that performs its own handshakes, such as an embedded

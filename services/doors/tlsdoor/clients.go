@@ -5,10 +5,12 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"nekoq/services/errs"
+	"nekoq/services/pki"
 )
 
 // clientTrust holds the CAs and revocations against which client certificates are verified.
@@ -28,7 +30,7 @@ func (k *Keeper) loadClientTrust() error {
 	k.clientFiles.recordStats()
 	trust := &clientTrust{revoked: map[string]bool{}}
 	if k.cfg.ClientCAFile == "" {
-		trust.roots = newCertPool(k.authority.Bundle())
+		trust.roots = pki.Bundle(k.authority.Bundle()).Pool()
 		k.clients.Store(trust)
 		return nil
 	}
@@ -45,7 +47,7 @@ func (k *Keeper) loadClientTrust() error {
 		}
 		cas = append(cas, ca)
 	}
-	trust.roots = newCertPool(cas)
+	trust.roots = pki.Bundle(cas).Pool()
 	if len(cas) == 0 {
 		return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q contains no PEM certificate", k.cfg.ClientCAFile)
 	}
@@ -57,14 +59,6 @@ func (k *Keeper) loadClientTrust() error {
 	}
 	k.clients.Store(trust)
 	return nil
-}
-
-func newCertPool(cas []*x509.Certificate) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, ca := range cas {
-		pool.AddCert(ca)
-	}
-	return pool
 }
 
 // loadCRLs adds the revocation lists to trust. Each list must be signed by one of cas.
@@ -84,11 +78,7 @@ func (k *Keeper) loadCRLs(trust *clientTrust, cas []*x509.Certificate) error {
 		if err != nil {
 			return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q: %v", k.cfg.ClientCRLFile, err).Wrap(err)
 		}
-		signed := false
-		for _, ca := range cas {
-			signed = signed || list.CheckSignatureFrom(ca) == nil
-		}
-		if !signed {
+		if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }) {
 			return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q: the list from %s is not signed by a CA in tls.client_ca_file",
 				k.cfg.ClientCRLFile, list.Issuer)
 		}
@@ -119,10 +109,7 @@ func (k *Keeper) verifyClient(state tls.ConnectionState) error {
 
 // verify checks a client's chain: the leaf certificate, followed by any intermediates.
 func (t *clientTrust) verify(chain []*x509.Certificate, now time.Time) error {
-	leaf, intermediates := chain[0], x509.NewCertPool()
-	for _, c := range chain[1:] {
-		intermediates.AddCert(c)
-	}
+	leaf, intermediates := chain[0], pki.Bundle(chain[1:]).Pool()
 	if _, err := leaf.Verify(x509.VerifyOptions{
 		Roots: t.roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}); err != nil {

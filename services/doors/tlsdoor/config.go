@@ -56,15 +56,7 @@ var versions = map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS1
 // Validate returns an error for each invalid setting, with a field path relative to the section.
 func (c Config) Validate() []error {
 	var bad errs.Limits
-	for field, mode := range map[string]string{
-		"http":   c.HTTP,
-		"native": c.Native,
-		"etcd":   c.Etcd,
-		"nats":   c.NATS,
-		"consul": c.Consul,
-		"grpc":   c.GRPC,
-		"amqp":   c.AMQP,
-	} {
+	for field, mode := range c.modes() {
 		valid := mode == "" || mode == Auto || mode == Off || mode == Optional || mode == Required
 		bad.Want(valid, field, mode, "off, optional, required or auto")
 	}
@@ -86,25 +78,25 @@ func (c Config) Validate() []error {
 	return bad
 }
 
+// modes returns the configured TLS modes by listener.
+func (c Config) modes() map[string]string {
+	return map[string]string{
+		"http":   c.HTTP,
+		"native": c.Native,
+		"etcd":   c.Etcd,
+		"nats":   c.NATS,
+		"consul": c.Consul,
+		"grpc":   c.GRPC,
+		"amqp":   c.AMQP,
+	}
+}
+
 // ModeOf returns the TLS mode of a listener, such as "http": Off, Optional or Required. secure says
 // whether the node belongs to a secure cluster. A listener without a setting has no TLS.
 func (c Config) ModeOf(listenerName string, secure bool) string {
-	mode := Off
-	switch listenerName {
-	case "http":
-		mode = c.HTTP
-	case "native":
-		mode = c.Native
-	case "etcd":
-		mode = c.Etcd
-	case "nats":
-		mode = c.NATS
-	case "consul":
-		mode = c.Consul
-	case "grpc":
-		mode = c.GRPC
-	case "amqp":
-		mode = c.AMQP
+	mode, ok := c.modes()[listenerName]
+	if !ok {
+		return Off
 	}
 
 	if mode != Auto && mode != "" {

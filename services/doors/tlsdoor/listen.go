@@ -283,9 +283,7 @@ func (c *throttledConn) releaseSlot() {
 }
 
 func (c *throttledConn) Write(b []byte) (int, error) {
-	if c.hasSlot {
-		c.releaseSlot()
-	}
+	c.releaseSlot()
 	return c.Conn.Write(b)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/doors/tlsdoor/tlstest"
+	"nekoq/services/pki"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/wait"
@@ -256,13 +257,13 @@ func TestOwnAuthority(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join(f.dir, "tls", OwnFile))
 	require.NoError(t, err)
 	require.Equal(t, string(file), string(f.k.Bundle()))
-	_, err = f.dial(&tls.Config{RootCAs: newCertPool(own.Bundle())})
+	_, err = f.dial(&tls.Config{RootCAs: pki.Bundle(own.Bundle()).Pool()})
 	require.NoError(t, err)
 
 	ends := f.k.Ends()
 	f.clock.Advance(61 * 24 * time.Hour)
 	f.advanceUntil("a new certificate", func() bool { return f.k.Ends().After(ends) })
-	_, err = f.dial(&tls.Config{RootCAs: newCertPool(own.Bundle())})
+	_, err = f.dial(&tls.Config{RootCAs: pki.Bundle(own.Bundle()).Pool()})
 	require.NoError(t, err)
 
 	require.NoError(t, os.Remove(filepath.Join(f.dir, "tls", caKeyFile)))
@@ -289,7 +290,7 @@ func TestStalledClientsHoldNoHandshakeSlot(t *testing.T) {
 	done := make(chan error)
 	for range 20 {
 		go func() {
-			_, err := f.dial(&tls.Config{RootCAs: newCertPool(own.Bundle())})
+			_, err := f.dial(&tls.Config{RootCAs: pki.Bundle(own.Bundle()).Pool()})
 			done <- err
 		}()
 	}

@@ -15,12 +15,6 @@ func Attribute(h api.Headers, name string) string {
 	return attribute(h, name)
 }
 
-// HeaderOf returns the header that carries an attribute in binary mode.
-func HeaderOf(name, value string) api.Header { return headerOf(name, value) }
-
-// KeyOf returns the routing key for an event's type.
-func KeyOf(eventType string) string { return keyOf(eventType) }
-
 // Binary returns the headers and data of a message as an event in binary mode. It converts structured
 // events and plain messages.
 func Binary(m *api.Message) (api.Headers, []byte) {

@@ -119,7 +119,7 @@ func Complete(m *api.NewMessage) error {
 		return err
 	}
 
-	m.Key = cmp.Or(m.Key, keyOf(attribute(m.Headers, "type")))
+	m.Key = cmp.Or(m.Key, KeyOf(attribute(m.Headers, "type")))
 	m.ID = cmp.Or(m.ID, idOf(attribute(m.Headers, "source"), attribute(m.Headers, "id")))
 	return nil
 }
@@ -175,9 +175,9 @@ func isTimestamp(text string) bool {
 	return err == nil
 }
 
-// keyOf converts an event's type into a routing key. It replaces white space, wildcards and empty tokens
+// KeyOf converts an event's type into a routing key. It replaces white space, wildcards and empty tokens
 // with _, and truncates the result to maxKeyBytes.
-func keyOf(eventType string) string {
+func KeyOf(eventType string) string {
 	words := strings.Split(eventType, ".")
 	for i, word := range words {
 		words[i] = strings.Map(func(r rune) rune {

@@ -82,7 +82,7 @@ func parseJSONEvent(event []byte) (m api.NewMessage, err error) {
 		if kind != "" {
 			types[name] = kind
 		}
-		m.Headers = append(m.Headers, headerOf(name, value))
+		m.Headers = append(m.Headers, HeaderOf(name, value))
 	}
 
 	contentType := contentTypeOf(m.Headers)
@@ -101,9 +101,9 @@ func parseJSONEvent(event []byte) (m api.NewMessage, err error) {
 
 func isNull(raw json.RawMessage) bool { return string(raw) == "null" }
 
-// headerOf returns the header of an attribute. datacontenttype becomes content-type, unless the data is
+// HeaderOf returns the header of an attribute. datacontenttype becomes content-type, unless the data is
 // itself an event, which receivers would then mistake for the whole event.
-func headerOf(name, value string) api.Header {
+func HeaderOf(name, value string) api.Header {
 	if name == dataContentType && !isEventFormat(value) {
 		return api.Header{Name: ContentType, Value: value}
 	}

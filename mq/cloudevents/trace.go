@@ -28,7 +28,7 @@ func WithTraceAttributes(h api.Headers) api.Headers {
 
 	h = slices.Clip(h)
 	for name, value := range t.All() {
-		h = append(h, headerOf(name, value))
+		h = append(h, HeaderOf(name, value))
 	}
 	return h
 }

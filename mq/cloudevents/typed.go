@@ -64,7 +64,7 @@ func OfTyped(e *Typed) (m api.NewMessage, err error) {
 		if v.Kind != standard {
 			types[name] = string(v.Kind)
 		}
-		m.Headers = append(m.Headers, headerOf(name, v.Text))
+		m.Headers = append(m.Headers, HeaderOf(name, v.Text))
 	}
 
 	// Text without a content type is always marked, or it would be taken for JSON.

@@ -108,11 +108,7 @@ func appendSizeUpdate(b []byte, n uint32) []byte {
 	if n < 31 {
 		return append(b, hpSizeUpdate|byte(n))
 	}
-	b = append(b, hpSizeUpdate|31)
-	for n -= 31; n >= 128; n >>= 7 {
-		b = append(b, byte(n)|128)
-	}
-	return append(b, byte(n))
+	return binary.AppendUvarint(append(b, hpSizeUpdate|31), uint64(n-31))
 }
 
 // appendResponseFields starts a block with :status 200 and the gRPC content type.
@@ -154,11 +150,8 @@ func appendString(b []byte, s string) []byte {
 	if n < 127 {
 		return append(append(b, byte(n)), s...)
 	}
-	b = append(b, 127)
-	for n -= 127; n >= 128; n >>= 7 {
-		b = append(b, byte(n)|128)
-	}
-	return append(append(b, byte(n)), s...)
+	b = binary.AppendUvarint(append(b, 127), uint64(n-127))
+	return append(b, s...)
 }
 
 // appendHeaders appends a header block in as many frames as it needs.

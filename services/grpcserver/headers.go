@@ -2,6 +2,7 @@ package grpcserver
 
 import (
 	"encoding/base64"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -192,23 +193,18 @@ func parseTimeout(v string) (time.Duration, bool) {
 	return max(d*unit, 1), true
 }
 
-const upperhex = "0123456789ABCDEF"
-
 // percentEncode encodes a status message for the grpc-message trailer.
 func percentEncode(s string) string {
-	plain := true
-	for i := range len(s) {
-		plain = plain && s[i] >= ' ' && s[i] <= '~' && s[i] != '%'
-	}
-	if plain {
+	needsEncoding := func(r rune) bool { return r < ' ' || r > '~' || r == '%' }
+	if !strings.ContainsFunc(s, needsEncoding) {
 		return s
 	}
 	out := make([]byte, 0, len(s)+16)
-	for i := range len(s) {
-		if c := s[i]; c >= ' ' && c <= '~' && c != '%' {
-			out = append(out, c)
+	for _, c := range []byte(s) {
+		if needsEncoding(rune(c)) {
+			out = fmt.Appendf(out, "%%%02X", c)
 		} else {
-			out = append(out, '%', upperhex[c>>4], upperhex[c&15])
+			out = append(out, c)
 		}
 	}
 	return string(out)

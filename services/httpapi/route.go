@@ -147,30 +147,19 @@ func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *rou
 
 // pathTemplates converts a declared path to the OpenAPI syntax and the gin syntax.
 func pathTemplates(p string) (doc, ginPath string) {
-	var d, g strings.Builder
-	for i, seg := range strings.Split(p, "/") {
-		if i > 0 {
-			d.WriteByte('/')
-			g.WriteByte('/')
-		}
-
+	segments := strings.Split(p, "/")
+	for i, seg := range segments {
 		name, isParam := strings.CutPrefix(seg, "{")
 		if !isParam {
-			d.WriteString(seg)
-			g.WriteString(seg)
 			continue
 		}
 
-		name = strings.TrimSuffix(name, "}")
-		paramName, isCatchAll := strings.CutSuffix(name, "...")
-		d.WriteString("{" + paramName + "}")
-		if isCatchAll {
-			g.WriteString("*" + paramName)
-		} else {
-			g.WriteString(":" + paramName)
+		segments[i] = ":" + strings.TrimSuffix(name, "}")
+		if name, isCatchAll := strings.CutSuffix(name, "...}"); isCatchAll {
+			segments[i] = "*" + name
 		}
 	}
-	return d.String(), g.String()
+	return strings.ReplaceAll(p, "...}", "}"), strings.Join(segments, "/")
 }
 
 // documentRoute adds op to the OpenAPI document, and restricts rt to the query parameters and the body

@@ -21,10 +21,5 @@ func (s *Service) LeaderNative() (id, native string) {
 		return "", ""
 	}
 	id, _ = s.attached.Replica.Leader()
-	for _, m := range s.members().Members {
-		if m.ID == id {
-			native = m.Native
-		}
-	}
-	return id, native
+	return id, s.members().Members[id].Native
 }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -140,33 +141,24 @@ func removedMessage(id, cluster string, rev uint64) string {
 		id, cluster, rev).Message
 }
 
-// reasonLabel returns the metric label of a rejection reason.
-func reasonLabel(r handshake.Reason) string {
-	switch r {
-	case handshake.Removed:
-		return "removed"
-	case handshake.IncarnationMismatch:
-		return "incarnation"
-	case handshake.ClusterMismatch:
-		return "cluster_id"
-	case handshake.TooOld:
-		return "version"
-	case handshake.NotMember:
-		return "not_a_member"
-	case handshake.WrongNode:
-		return "wrong_node"
-	case handshake.PeersDiffer:
-		return "peers_differ"
-	case handshake.StaleDataDir:
-		return "older_folder"
-	case handshake.Busy:
-		return "busy"
-	}
-	return "other"
+var reasonLabels = map[handshake.Reason]string{
+	handshake.Removed:             "removed",
+	handshake.IncarnationMismatch: "incarnation",
+	handshake.ClusterMismatch:     "cluster_id",
+	handshake.TooOld:              "version",
+	handshake.NotMember:           "not_a_member",
+	handshake.WrongNode:           "wrong_node",
+	handshake.PeersDiffer:         "peers_differ",
+	handshake.StaleDataDir:        "older_folder",
+	handshake.Busy:                "busy",
 }
 
-// others implements Others.
-func (s *Service) others() []string {
+// reasonLabel returns the metric label of a rejection reason.
+func reasonLabel(r handshake.Reason) string { return cmp.Or(reasonLabels[r], "other") }
+
+// Others returns the IDs of the nodes that this node monitors: the other members or, until the cluster is
+// formed, the configured and discovered nodes.
+func (s *Service) Others() []string {
 	if s.removedReason.Load() != nil {
 		return nil
 	}
@@ -199,7 +191,7 @@ func (s *Service) pingLoop() {
 	for {
 		s.refreshIfChanged()
 		s.syncTrust()
-		for _, id := range s.others() {
+		for _, id := range s.Others() {
 			start := false
 			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
 			if start && !s.spawn(func() { s.pingOnce(id) }) {
@@ -281,10 +273,6 @@ func (s *Service) ping(ctx context.Context, id string) (api.Report, error) {
 	return r, nil
 }
 
-// Others returns the IDs of the nodes that this node monitors: the other members or, until the cluster is
-// formed, the configured and discovered nodes.
-func (s *Service) Others() []string { return s.others() }
-
 // NeverHeard is the result of Silence for a node from which no node has heard.
 const NeverHeard = time.Duration(math.MaxInt64)
 
@@ -296,7 +284,7 @@ func (s *Service) Silence(id string) time.Duration {
 	if at, ok := s.lastSeen(id); ok {
 		shortest = now.Sub(at)
 	}
-	for _, other := range s.others() {
+	for _, other := range s.Others() {
 		n := s.health.get(other)
 		if n.report == nil || now.Sub(n.reportedAt) > s.cfg.DeadAfter {
 			continue
@@ -311,7 +299,7 @@ func (s *Service) Silence(id string) time.Duration {
 // silences returns the milliseconds since this node itself last heard from each other node.
 func (s *Service) silences() map[string]int64 {
 	out := map[string]int64{}
-	for _, id := range s.others() {
+	for _, id := range s.Others() {
 		if at, ok := s.lastSeen(id); ok {
 			out[id] = max(s.clock.Now().Sub(at).Milliseconds(), 0)
 		}

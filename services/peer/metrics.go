@@ -67,7 +67,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	m.all = []prometheus.Collector{
 		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes", Help: "Other nodes that this node monitors."},
-			func() float64 { return float64(len(s.others())) }),
+			func() float64 { return float64(len(s.Others())) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Namespace: ns,
 			Subsystem: sub,
@@ -76,7 +76,7 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 		},
 			func() float64 {
 				n := 0
-				for _, id := range s.others() {
+				for _, id := range s.Others() {
 					if s.alive(id) {
 						n++
 					}

@@ -211,7 +211,7 @@ func (s *Service) fetchKeys() error {
 		return err
 	}
 	err = errs.New(errs.Unavailable, "no other node has the cluster key yet")
-	for _, id := range s.others() {
+	for _, id := range s.Others() {
 		resp, cerr := callJSON[keysRequest, keysResponse](s.ctx, s, id, methodKeys, keysRequest{request})
 		if cerr == nil {
 			cerr = s.trust.TakeKeys(resp.Sealed)

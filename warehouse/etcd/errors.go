@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -90,10 +91,7 @@ func grpcError(ctx context.Context, err error, overrides ...errorOverride) error
 	if etcdErr, ok := etcdErrors[e.Code]; ok {
 		return etcdErr
 	}
-	if c, ok := fallbackCodes[e.Code]; ok {
-		return status.Error(c, "etcdserver: "+e.Message)
-	}
-	return status.Error(codes.Unknown, "etcdserver: "+e.Message)
+	return status.Error(cmp.Or(fallbackCodes[e.Code], codes.Unknown), "etcdserver: "+e.Message)
 }
 
 // errorOverride maps an error code to the etcd error that it means for one method.
@@ -142,9 +140,6 @@ var outcomeErrors = [...]error{
 	table.AddressTaken:               rpctypes.ErrGRPCPeerURLExist,
 	table.TooManyMembers:             errTooManyMembers,
 }
-
-// cancelReason formats err for the CancelReason of a watch response.
-func cancelReason(err error) string { return err.Error() }
 
 func invalidCompare(field string, v int32) error {
 	return status.Errorf(codes.InvalidArgument, "etcdserver: compare.%s: unknown value %d", field, v)

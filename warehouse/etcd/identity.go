@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -14,12 +15,7 @@ import (
 )
 
 // hashID derives a stable, non-zero etcd ID from a name. For the member ID of a node, use Door.memberID.
-func hashID(name string) uint64 {
-	if h := xxh3.HashString("nekoq etcd door/" + name); h != 0 {
-		return h
-	}
-	return 1
-}
+func hashID(name string) uint64 { return cmp.Or(xxh3.HashString("nekoq etcd door/"+name), 1) }
 
 // clusterID returns the etcd cluster ID, or 0 while this node does not know its cluster.
 func (s *Door) clusterID() uint64 {

@@ -175,7 +175,7 @@ func New(d Deps, cfg Config) (*Door, error) {
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 
-	s.metrics = newMetrics(d.Metrics, s)
+	s.metrics = newMetrics(d.Metrics)
 	s.grpc = grpcserver.New(s.options())
 	s.health = health.NewServer()
 	s.registerServices()

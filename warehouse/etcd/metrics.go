@@ -21,7 +21,7 @@ type metrics struct {
 	terms     leaderTerms
 }
 
-func newMetrics(reg prometheus.Registerer, _ *Door) *metrics {
+func newMetrics(reg prometheus.Registerer) *metrics {
 	ops := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_etcd_requests_total", Help: "Requests to the etcd listener, by kind.",
 	}, []string{"kind"})

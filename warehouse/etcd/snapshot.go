@@ -144,10 +144,7 @@ func (s *Door) writeSnapshot(ctx context.Context, f *backend.File) (*pb.Response
 			return err
 		}
 		last = max(last, c.Revision)
-		return f.Put(c.Sub, &mvccpb.KeyValue{
-			Key: c.KV.Key, Value: c.KV.Value, CreateRevision: int64(c.KV.CreateRevision), ModRevision: int64(c.KV.ModRevision),
-			Version: int64(c.KV.Version), Lease: int64(c.KV.Lease),
-		}, c.KV.Deleted)
+		return f.Put(c.Sub, keyValue(&c.KV), c.KV.Deleted)
 	}); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ import (
 // The parts and flags that a comparison with -base honours.
 var (
 	baseParts = slices.Concat(baseServerParts, basePipelineParts)
-	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd", "rows"}
+	baseFlags = []string{"parts", "match", "clients", "nodes", "rounds", "duration", "etcd", "rows", "messages"}
 
 	baseServerParts = []string{"clients", "kv", "etcd", "ids", "mq"}
 	// basePipelineParts always run their peers, so they need a separate run without -only.
@@ -122,7 +122,7 @@ func buildTree(ctx context.Context, name, tree, outDir string) (build, error) {
 func (s *settings) runBuild(ctx context.Context, b build) ([]cost, error) {
 	args := []string{
 		"-nekoq", b.nekoq, "-rounds", "1", "-duration", s.duration.String(), "-etcd",
-		s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes),
+		s.etcd, "-clients", joinNumbers(s.clients), "-nodes", joinNumbers(s.nodes), "-messages", strconv.Itoa(s.messageCount),
 	}
 	if s.match != nil {
 		args = append(args, "-match", s.match.String())

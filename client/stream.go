@@ -44,6 +44,11 @@ func (s *stream) notifyStatus(err error) {
 // for every reconnect, so it can resume after the last message received. The first connection has the
 // deadline of an ordinary request; reconnects are retried indefinitely.
 func (c *Client) openStream(ctx context.Context, method wire.Method, buildRequest func() ([]byte, error)) (*stream, error) {
+	req, err := buildRequest() // once for all endpoints, since a stream that cannot resume builds no second one
+	if err != nil {
+		return nil, errs.From(err)
+	}
+
 	s := &stream{c: c, method: method, buildRequest: buildRequest, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	r := retrier{c: c}
@@ -52,7 +57,7 @@ func (c *Client) openStream(ctx context.Context, method wire.Method, buildReques
 	for {
 		ep := c.pool.pick(&r.failed)
 		if ep != nil {
-			err := s.connect(ep, r.req.Deadline)
+			err := s.connect(ep, req, r.req.Deadline)
 			if err == nil {
 				return s, nil
 			}
@@ -72,12 +77,7 @@ func (c *Client) openStream(ctx context.Context, method wire.Method, buildReques
 var errStreamClosed = errs.New(errs.Canceled, "the stream is closed")
 
 // connect opens the stream at ep.
-func (s *stream) connect(ep *endpoint, deadline time.Time) error {
-	req, err := s.buildRequest()
-	if err != nil {
-		return errs.From(err)
-	}
-
+func (s *stream) connect(ep *endpoint, req []byte, deadline time.Time) error {
 	slot, conn, err := ep.getConn(s.ctx, deadline)
 	if err != nil {
 		return err
@@ -182,7 +182,12 @@ func (s *stream) reopen(ctx context.Context) error {
 		return s.sleep(ctx, s.c.pool.untilReady())
 	}
 
-	err := s.connect(ep, time.Now().Add(s.c.cfg.DialTimeout))
+	req, err := s.buildRequest()
+	if err != nil {
+		err = errs.From(err)
+	} else {
+		err = s.connect(ep, req, time.Now().Add(s.c.cfg.DialTimeout))
+	}
 	switch {
 	case err == nil:
 		// Mark the endpoint as tried until a message arrives: a server may accept the stream and reject

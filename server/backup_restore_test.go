@@ -35,6 +35,7 @@ import (
 	"nekoq/services/seal"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 // startSwitch starts a LocalSwitch with a data directory and, on the real clock, with NATS. It can be
@@ -516,4 +517,16 @@ func TestRestoreBesideOldSecrets(t *testing.T) {
 	info, err := os.Stat(key)
 	require.NoError(t, err)
 	require.EqualValues(t, 0o600, info.Mode().Perm())
+}
+
+func TestABackupStartsAtTheFirstEndpointThatResponds(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{})
+		cfg := c.ClientConfig()
+		c.Nodes[0].Stop()
+		c.Leader()
+		for range 10 { // each client orders the endpoints anew
+			takeBackup(t, nodes.Connect(t, cfg))
+		}
+	})
 }

@@ -102,6 +102,9 @@ func (s *Search) Find(ctx context.Context, req *SearchRequest) (*SearchResults, 
 		return nil, errs.Invalid("q", req.Words[:min(len(req.Words), maxQueryBytes)],
 			"1 to "+strconv.Itoa(maxWords)+" words of up to "+strconv.Itoa(maxQueryBytes)+" bytes in total")
 	}
+	if req.Limit < 0 || req.Limit > maxResults {
+		return nil, errs.Invalid("limit", req.Limit, "0 to "+strconv.Itoa(maxResults))
+	}
 	finders, err := s.selectFinders(req)
 	if err != nil {
 		return nil, err

@@ -158,7 +158,15 @@ func TestResultsAreFilteredByPermission(t *testing.T) {
 
 func TestInvalidSearchIsRejected(t *testing.T) {
 	s := search(auth.AllowAll{}, namesOf("keys", 0, "a"))
-	for _, r := range []SearchRequest{{}, {Words: "  "}, {Words: strings.Repeat("a ", 9)}, {Words: strings.Repeat("a", 257)}, {Words: "a", Kinds: "keys,stars"}} {
+	for _, r := range []SearchRequest{
+		{},
+		{Words: "  "},
+		{Words: strings.Repeat("a ", 9)},
+		{Words: strings.Repeat("a", 257)},
+		{Words: "a", Kinds: "keys,stars"},
+		{Words: "a", Limit: -1},
+		{Words: "a", Limit: 101},
+	} {
 		_, err := s.Find(t.Context(), &r)
 		require.True(t, errs.Has(err, errs.InvalidArgument), "%v", err)
 	}

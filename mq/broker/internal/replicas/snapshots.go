@@ -60,7 +60,7 @@ func Snapshot(srv *server.Server, stream, group string) bool {
 	}
 
 	// That also fails if the last snapshot already has everything.
-	raft := (*srv.Raftz(&server.RaftzOptions{GroupFilter: group}))[server.DEFAULT_SYSTEM_ACCOUNT][group]
+	raft := (*srv.Raftz(&server.RaftzOptions{AccountFilter: server.DEFAULT_GLOBAL_ACCOUNT, GroupFilter: group}))[server.DEFAULT_GLOBAL_ACCOUNT][group]
 	return raft.Applied > 0 && raft.WAL.FirstSeq > raft.Applied
 }
 

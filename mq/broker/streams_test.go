@@ -161,7 +161,9 @@ func TestAMisspelledOptOutIsRejected(t *testing.T) {
 	}
 
 	_, err = js.CreateStream(t.Context(), with("manul"))
-	require.ErrorContains(t, err, `nekoq-replicas is "manul"; set it to "manual"`)
+	require.ErrorContains(t, err, `nekoq-replicas is "manul"; use nekoq-replicas=manual`)
+	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "own", Metadata: map[string]string{"nekoq_replica": "manual"}})
+	require.ErrorContains(t, err, "metadata nekoq_replica is")
 	_, err = js.CreateStream(t.Context(), with("manual"))
 	require.NoError(t, err)
 	_, err = js.UpdateStream(t.Context(), with("3"))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"math/bits"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -30,10 +31,14 @@ const (
 	maxSilence = 10 * time.Second
 )
 
+var resemblesOptOut = regexp.MustCompile(`(?i)^nekoq.?replicas?$`)
+
 // CheckMetadata rejects a misspelled opt-out in the metadata of a stream.
 func CheckMetadata(metadata map[string]string) error {
-	if value, isSet := metadata[optOutKey]; isSet && value != optOutValue {
-		return errs.New(errs.InvalidArgument, "metadata %s is %.40q; set it to %q, or remove it for automatic replicas", optOutKey, value, optOutValue)
+	for key, value := range metadata {
+		if resemblesOptOut.MatchString(key) && (key != optOutKey || value != optOutValue) {
+			return errs.New(errs.InvalidArgument, "metadata %s is %.40q; use %s=%s, or remove it for automatic replicas", key, value, optOutKey, optOutValue)
+		}
 	}
 	return nil
 }

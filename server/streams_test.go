@@ -1,9 +1,15 @@
 package server_test
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +18,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
+	"nekoq/internal/natsserver"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
@@ -120,6 +128,70 @@ func requireSingleConsumerIsGuarded(t *testing.T, withNATS, observer *member) {
 	})
 }
 
+// A consumer on a stopped node makes a backup incomplete, but its stream and the other consumers are saved.
+func TestABackupLacksOnlyTheConsumerOfAStoppedNode(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
+		nodes.TolerateStalls(&n.Config)
+		n.Config.NATS.Listen, n.Config.NATS.Routes.Listen = "127.0.0.1:0", "127.0.0.1:0"
+	}})
+	var holder string
+	wait.NoError(t, "the stream has two messages, and one is consumed", func() error {
+		return (&member{c.Nodes[0], t}).stream(func(ctx context.Context, js jetstream.JetStream) error {
+			_, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "orders", Replicas: 3})
+			for _, id := range []string{"1", "2"} {
+				if err == nil {
+					_, err = js.Publish(ctx, "orders", nil, jetstream.WithMsgID(id))
+				}
+			}
+			lonely, lonelyErr := js.CreateOrUpdateConsumer(ctx, "orders", jetstream.ConsumerConfig{Durable: "lonely", Replicas: 1})
+			worker, workerErr := js.CreateOrUpdateConsumer(ctx, "orders", jetstream.ConsumerConfig{Durable: "worker", Replicas: 3})
+			if err := errors.Join(err, lonelyErr, workerErr); err != nil {
+				return err
+			}
+			holder = lonely.CachedInfo().Cluster.Leader
+			if worker.CachedInfo().AckFloor.Stream > 0 {
+				return nil
+			}
+			m, err := worker.Next(jetstream.FetchContext(ctx))
+			if err != nil {
+				return err
+			}
+			return m.DoubleAck(ctx)
+		})
+	})
+	c.Nodes[slices.IndexFunc(c.Nodes, func(n *nodes.Node) bool { return n.ID() == holder })].Stop()
+
+	var file []byte
+	wait.NoError(t, "the backup lacks only that consumer", func() error {
+		b, err := c.Running()[0].Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
+		if err != nil {
+			return err
+		}
+		defer b.Close()
+		if file, err = io.ReadAll(b); err != nil {
+			return err
+		}
+		checked, err := verifyBackup(t, file)
+		if err == nil && !slices.Equal(checked.Manifest.LeftOut, []string{"orders (only its consumer lonely)"}) {
+			return fmt.Errorf("it lacks %v", checked.Manifest.Omissions())
+		}
+		return err
+	})
+
+	dir := t.TempDir()
+	_, err := restoreBackup(t, file, dir)
+	require.NoError(t, err)
+	restored, _ := startSwitch(t, dir, nil)
+	js, disconnect := jetStream(t, restored)
+	defer disconnect()
+	worker, err := js.Consumer(t.Context(), "orders", "worker")
+	require.NoError(t, err)
+	require.EqualValues(t, 1, worker.CachedInfo().AckFloor.Stream)
+	require.EqualValues(t, 1, worker.CachedInfo().NumPending)
+}
+
 // Streams of every retention and storage are moved and copied under load, so that the new nodes alone have
 // exactly their messages.
 func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
@@ -206,10 +278,11 @@ func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
 // A restore brings back a stream with memory storage, once: a restart ends it as usual.
 func TestAMemoryStreamIsRestored(t *testing.T) {
 	t.Parallel()
+	name := strings.Repeat("n", 255)
 	original, _ := startSwitch(t, t.TempDir(), nil)
 	js, disconnect := jetStream(t, original)
 	defer disconnect()
-	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "cache", Storage: jetstream.MemoryStorage})
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{"cache"}, Storage: jetstream.MemoryStorage})
 	require.NoError(t, err)
 	_, err = js.Publish(t.Context(), "cache", []byte("kept"))
 	require.NoError(t, err)
@@ -219,7 +292,7 @@ func TestAMemoryStreamIsRestored(t *testing.T) {
 	require.NoError(t, err)
 	restored, stop := startSwitch(t, dir, nil)
 	js, disconnect = jetStream(t, restored)
-	stream, err := js.Stream(t.Context(), "cache")
+	stream, err := js.Stream(t.Context(), name)
 	require.NoError(t, err)
 	require.Equal(t, jetstream.MemoryStorage, stream.CachedInfo().Config.Storage)
 	m, err := stream.GetMsg(t.Context(), 1)
@@ -231,6 +304,36 @@ func TestAMemoryStreamIsRestored(t *testing.T) {
 	restarted, _ := startSwitch(t, dir, nil)
 	js, disconnect = jetStream(t, restarted)
 	defer disconnect()
-	_, err = js.Stream(t.Context(), "cache")
+	_, err = js.Stream(t.Context(), name)
 	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
+}
+
+func TestABackupNoticesADamagedMessage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	sw, stop := startSwitch(t, dir, nil)
+	js, disconnect := jetStream(t, sw)
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders"})
+	require.NoError(t, err)
+	for _, body := range []string{"first", "second", "third"} {
+		_, err = js.Publish(t.Context(), "orders", []byte(body))
+		require.NoError(t, err)
+	}
+	attention := func() string {
+		takeBackup(t, sw.Client())
+		found, err := client.Call(t.Context(), sw.Client(), &api.GetAttention, &api.NodeRequest{})
+		require.NoError(t, err)
+		return fmt.Sprint(found.Notices)
+	}
+	require.NotContains(t, attention(), "streams_damaged")
+	disconnect()
+	stop()
+
+	path := filepath.Join(natsserver.StreamDir(filepath.Join(dir, "nats", "alone"), "orders"), "msgs", "1.blk")
+	block, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, bytes.Replace(block, []byte("second"), []byte("secund"), 1), 0o600))
+
+	sw, _ = startSwitch(t, dir, nil)
+	wait.For(t, "the damage needs attention", func() bool { return strings.Contains(attention(), "lack 1 of its 3 messages") })
 }

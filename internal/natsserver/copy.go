@@ -78,7 +78,8 @@ type Snapshot struct {
 	// WindowBytes limits the unacknowledged chunks. Older servers accept only 0, which selects their default.
 	WindowBytes int
 	// Request, if set, replaces Over(Conn).
-	Request Requester
+	Request     Requester
+	NoConsumers bool
 }
 
 // Take calls begin with the request that would restore the stream, and then onChunk with each chunk of the content.
@@ -92,7 +93,7 @@ func (s Snapshot) Take(ctx context.Context, begin func(*server.JSApiStreamRestor
 	if s.Request == nil {
 		s.Request = Over(s.Conn)
 	}
-	req := server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: s.WindowBytes}
+	req := server.JSApiStreamSnapshotRequest{DeliverSubject: chunks.Subject, WindowSize: s.WindowBytes, NoConsumers: s.NoConsumers}
 	var restore server.JSApiStreamRestoreRequest // has the fields of the response
 	if err := s.Request.Call(ctx, "STREAM.SNAPSHOT."+s.Stream, &req, &restore); err != nil {
 		return err

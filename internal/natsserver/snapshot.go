@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"regexp"
 	"strings"
 
@@ -167,6 +168,47 @@ func ForOneReplica(stream string, hasSources bool, content io.Reader) io.ReadClo
 		pipe.CloseWithError(err)
 	}()
 	return out
+}
+
+// CountMessages reads a snapshot to its end. It returns the stream's state at the start of the snapshot, and
+// the number of its messages. The server silently omits those that are damaged, or are removed meanwhile.
+func CountMessages(stream string, content io.Reader) (state server.StreamState, count uint64, err error) {
+	r, err := ReadSnapshot(stream, content, math.MaxInt)
+	if err != nil {
+		return state, 0, err
+	}
+	r.keepOrigins = true
+	err = r.EachMessage(func(*Entry) error {
+		count++
+		return nil
+	})
+	return r.State, count, err
+}
+
+// AddConsumers copies a snapshot that has no consumers, and adds those of infos, which must be older.
+// As in the server's own snapshots, a consumer with pending messages returns to its ack floor.
+func AddConsumers(dst io.Writer, stream string, content io.Reader, infos []*server.ConsumerInfo) error {
+	r, err := ReadSnapshot(stream, content, 0)
+	if err != nil {
+		return err
+	}
+	w := NewSnapshotWriter(dst)
+	r.State.Consumers, r.keepOrigins = len(infos), true
+	err = w.WriteState(r.State)
+
+	for _, c := range infos {
+		floor := server.SequencePair{Consumer: c.AckFloor.Consumer, Stream: c.AckFloor.Stream}
+		state := &server.ConsumerState{Delivered: floor, AckFloor: floor}
+		if c.NumAckPending == 0 {
+			state.Delivered = server.SequencePair{Consumer: c.Delivered.Consumer, Stream: c.Delivered.Stream}
+		}
+		c.Config.Name = c.Name
+		err = cmp.Or(err, w.WriteConsumer(c.Name, server.SnapshotConsumerState{ConsumerConfig: c.Config, ConsumerState: state}))
+	}
+	if err := cmp.Or(err, r.EachMessage(w.Write)); err != nil {
+		return err
+	}
+	return w.Close()
 }
 
 // SnapshotWriter writes a snapshot: the state, as many consumers as that counts, and then the messages.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -21,17 +22,22 @@ import (
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
+	peerapi "nekoq/services/peer/api"
 )
 
 // streamBackup reads the streams of a running cluster for a backup.
 type streamBackup struct {
 	*running
-	logs *eventLogs
+	logs    *eventLogs
+	monitor *replicas.Monitor
+	damage  damageWatch
+	offline sync.Map // stream → without, if the last list found consumers that do not respond
 }
 
 // takeSnapshot calls begin with the request that would restore a stream, and then writes its snapshot to content.
-func takeSnapshot(ctx context.Context, conn *nats.Conn, stream string, begin func(*server.JSApiStreamRestoreRequest) error, content io.Writer) error {
-	return natsserver.Snapshot{Conn: conn, Stream: stream, WindowBytes: 1 << 20}.Take(ctx, begin, func(chunk []byte) error {
+func takeSnapshot(ctx context.Context, s natsserver.Snapshot, begin func(*server.JSApiStreamRestoreRequest) error, content io.Writer) error {
+	s.WindowBytes = 1 << 20
+	return s.Take(ctx, begin, func(chunk []byte) error {
 		_, err := content.Write(chunk)
 		return err
 	})
@@ -61,7 +67,18 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 	if b == nil {
 		return nil, nil, errNotStarted
 	}
-	if all, missing, err = listStreams(ctx, b.js, s.logs.isExternal); err != nil || s.logs.external == nil {
+	if all, missing, err = s.listStreams(ctx, b.js, s.logs.isExternal); err != nil {
+		return nil, nil, err
+	}
+
+	// What an unfinished restore leaves responds like any stream, but has no snapshot.
+	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
+	for _, v := range verdicts {
+		if isIt := func(s api.Stream) bool { return s.Name == v.Name }; v.State == peerapi.StreamNoLeader && slices.ContainsFunc(all, isIt) {
+			all, missing = slices.DeleteFunc(all, isIt), append(missing, v.Name)
+		}
+	}
+	if err != nil || s.logs.external == nil {
 		return all, missing, err
 	}
 
@@ -69,7 +86,7 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 	if err != nil {
 		return nil, nil, err
 	}
-	logs, missingLogs, err := listStreams(ctx, js, func(name string) bool { return !s.logs.isExternal(name) })
+	logs, missingLogs, err := s.listStreams(ctx, js, func(name string) bool { return !s.logs.isExternal(name) })
 	return append(all, logs...), append(missing, missingLogs...), err
 }
 
@@ -78,7 +95,7 @@ const maxParallelInfos = 256
 
 // listStreams queries each stream individually. JetStream's own list includes the streams of a stopped
 // node, and times out as a whole after a node has crashed.
-func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool) (all []api.Stream, missing []string, err error) {
+func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool) (all []api.Stream, missing []string, err error) {
 	names, err := listStreamNames(ctx, js)
 	if err != nil {
 		return nil, nil, err
@@ -86,13 +103,17 @@ func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name str
 	names = slices.DeleteFunc(names, skip)
 
 	streams, failures := make([]jetstream.Stream, len(names)), make([]error, len(names))
+	consumers := make([]consumerList, len(names))
 	var group errgroup.Group
 	group.SetLimit(maxParallelInfos)
 	for i, name := range names {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, listTimeout)
+			infoCtx, cancel := context.WithTimeout(ctx, listTimeout)
 			defer cancel()
-			streams[i], failures[i] = js.Stream(ctx, name)
+			streams[i], failures[i] = js.Stream(infoCtx, name)
+			if failures[i] == nil && streams[i].CachedInfo().State.Consumers > 0 && js.Conn().ConnectedClusterName() != "" {
+				consumers[i], failures[i] = listConsumers(ctx, js.Conn(), name)
+			}
 			return nil
 		})
 	}
@@ -102,9 +123,17 @@ func listStreams(ctx context.Context, js jetstream.JetStream, skip func(name str
 	for i, name := range names {
 		if failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
 			missing = append(missing, name) // if the stream was just deleted, the next list omits it
-		} else {
-			state := streams[i].CachedInfo().State
-			all = append(all, api.Stream{Name: name, Messages: state.Msgs, Bytes: int64(state.Bytes)})
+			continue
+		}
+
+		state := streams[i].CachedInfo().State
+		all = append(all, api.Stream{Name: name, Messages: state.Msgs, Bytes: int64(state.Bytes)})
+		s.offline.Delete(name)
+		if consumers[i].silent {
+			s.offline.Store(name, without(consumers[i].missing))
+		}
+		for _, consumer := range consumers[i].missing {
+			missing = append(missing, name+" (only its consumer "+consumer+")")
 		}
 	}
 	return all, missing, ctx.Err()
@@ -130,7 +159,13 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 		return errs.New(errs.NotFound, "stream %q no longer exists", name).Wrap(err)
 	}
 
-	err := takeSnapshot(ctx, conn, name, func(req *server.JSApiStreamRestoreRequest) error {
+	take := takeSnapshot
+	if offline, isPartial := s.offline.Load(name); isPartial {
+		take = offline.(without).takeSnapshot
+	}
+	content, endCheck := s.damage.check(ctx, js, name, content)
+	defer endCheck()
+	err := take(ctx, natsserver.Snapshot{Conn: conn, Stream: name}, func(req *server.JSApiStreamRestoreRequest) error {
 		head, err := json.Marshal(req)
 		if err != nil {
 			return err
@@ -221,7 +256,7 @@ func restoreSnapshot(ctx context.Context, conn *nats.Conn, req *server.JSApiStre
 
 // SaveStream writes the snapshot of a stream to content.
 func (f *Folder) SaveStream(ctx context.Context, name string, content io.Writer) error {
-	return takeSnapshot(ctx, f.conn, name, func(*server.JSApiStreamRestoreRequest) error { return nil }, content)
+	return takeSnapshot(ctx, natsserver.Snapshot{Conn: f.conn, Stream: name}, func(*server.JSApiStreamRestoreRequest) error { return nil }, content)
 }
 
 // StreamFiles returns the storage files of a stream. They are complete after Close.

@@ -45,6 +45,8 @@ type bridge struct {
 	queued *semaphore.Weighted // bytes of local clients' messages in all batchers
 	calls  chan struct{}       // has a value for each API call that is being served
 
+	restores atomic.Int32 // those that endRestore is waiting for
+
 	backlogs backlogTracker
 	retained retainedIndex
 	caughtUp atomic.Bool

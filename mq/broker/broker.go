@@ -121,7 +121,6 @@ func assemble(deps Deps, cfg Config) *Door {
 
 	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
 	d.logs = newEventLogs(ctx, deps, d.running, d.encoder)
-	d.backup = &streamBackup{running: d.running, logs: d.logs}
 
 	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
 	d.logs.holds = &d.listener.holds
@@ -134,6 +133,7 @@ func assemble(deps Deps, cfg Config) *Door {
 
 	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
 	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
+	d.backup = &streamBackup{running: d.running, logs: d.logs, monitor: d.supervisor.monitor}
 	d.bridges.bridgeDeps = bridgeDeps{
 		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
 		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
@@ -187,7 +187,7 @@ func (d *Door) Streams(ctx context.Context, fresh bool) ([]peerapi.Stream, error
 }
 
 // Rules returns the console rules that report unavailable streams.
-func (d *Door) Rules() []console.Rule { return d.supervisor.rules() }
+func (d *Door) Rules() []console.Rule { return append(d.supervisor.rules(), d.backup.damage.rule()) }
 
 // Failed returns a channel that receives the broker's fatal error.
 func (d *Door) Failed() <-chan error { return d.supervisor.failed }

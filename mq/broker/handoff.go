@@ -61,7 +61,7 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 		return false
 	}
 	isRestore := strings.HasPrefix(subject, restorePrefix) // of its chunks, only the empty last one is taken
-	if isGet(subject) && !h.client.subscribes(reply) || isRestore && (len(data) > 0 || reply == "") {
+	if isGet(subject) && !h.client.subscribes(reply) || isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores) {
 		return false
 	}
 
@@ -80,7 +80,8 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
 	if isRestore {
-		b.start(func() { b.endRestore(m) })
+		b.restores.Add(1)
+		b.start(func() { b.endRestore(m); b.restores.Add(-1) })
 		return true
 	}
 	if len(headers) > 0 {

@@ -121,6 +121,7 @@ func (s *mover) openStandalone() (*temporaryServer, error) {
 	}
 
 	o.DontListen, o.ServerName = true, s.deps.NodeID+"-before"
+	o.JetStreamMaxMemory *= 2 // a full stream exceeds the limit slightly, and could not be loaded
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
 	return startTemporary(o, s.log, nats.UserInfo(internalUser, s.access.secret))
 }
@@ -141,7 +142,7 @@ func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 		infos = append(infos, info)
 	}
 
-	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil)
+	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(s.parked()) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos, isMQTTStream) {
@@ -255,7 +256,9 @@ func (s *mover) copyStream(from, to *nats.Conn, info *jetstream.StreamInfo) (*se
 
 	content, w := io.Pipe()
 	defer content.Close()
-	s.wg.Go(func() { w.CloseWithError(takeSnapshot(ctx, from, info.Config.Name, begin, w)) })
+	s.wg.Go(func() {
+		w.CloseWithError(takeSnapshot(ctx, natsserver.Snapshot{Conn: from, Stream: info.Config.Name}, begin, w))
+	})
 	rewritten := natsserver.ForOneReplica(info.Config.Name, len(info.Config.Sources) > 0, content)
 	defer rewritten.Close()
 	if err := natsserver.SplitSnapshot(rewritten, func(chunk []byte) error { return writeChunk(chunk) }); err != nil {

@@ -3,14 +3,17 @@ package broker
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/datafile"
 )
 
@@ -29,10 +32,10 @@ func park(ctx context.Context, conn *nats.Conn, store, stream string) error {
 
 	var file bytes.Buffer
 	writeHead := func(req *server.JSApiStreamRestoreRequest) error { return json.NewEncoder(&file).Encode(req) }
-	if err := takeSnapshot(ctx, conn, stream, writeHead, &file); err != nil {
+	if err := takeSnapshot(ctx, natsserver.Snapshot{Conn: conn, Stream: stream}, writeHead, &file); err != nil {
 		return err
 	}
-	return datafile.Replace(filepath.Join(dir, stream), file.Bytes())
+	return datafile.Replace(filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))), file.Bytes()) // a name may be too long
 }
 
 // parkAll parks the memory streams of a standalone server that is about to stop.
@@ -83,7 +86,10 @@ func (s *supervisor) unpark(conn *nats.Conn) {
 		var req server.JSApiStreamRestoreRequest
 		file, err := os.ReadFile(path)
 		head, content, _ := bytes.Cut(file, []byte("\n"))
-		if err = errors.Join(err, json.Unmarshal(head, &req)); err == nil {
+		if err = errors.Join(err, json.Unmarshal(head, &req)); err == nil { // a failed restore would leave a part
+			_, _, err = natsserver.CountMessages(req.Config.Name, bytes.NewReader(content))
+		}
+		if err == nil {
 			err = restoreSnapshot(context.WithoutCancel(s.ctx), conn, &req, bytes.NewReader(content))
 		}
 		if err == nil {
@@ -91,7 +97,9 @@ func (s *supervisor) unpark(conn *nats.Conn) {
 		}
 
 		if err != nil {
-			s.log.Error("nats: cannot load a stream with memory storage; fix the cause and restart the node, or delete the file", "file", path, "error", err)
+			s.health.unmoved.Store(true)
+			s.log.Error("nats: cannot load a stream with memory storage; raise mq.nats.memory_bytes if that is the cause, or delete the file; then restart the node",
+				"file", path, "error", err)
 		}
 	}
 }

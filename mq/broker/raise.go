@@ -39,8 +39,10 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 // restorePrefix begins the subjects for the chunks of a restore: the stream's name and an ID follow.
 const restorePrefix = "$JS.SNAPSHOT.RESTORE."
 
-// maxRestoreWait limits the wait for the end of a restore, which can take long for a large stream.
-const maxRestoreWait = time.Hour
+const (
+	maxRestoreWait = 10 * time.Minute // the end of a large restore takes long
+	maxRestores    = 256              // further ones get JetStream's own response
+)
 
 // endRestore passes on the empty chunk that ends a client's restore. It delays the response until a crash
 // can no longer undo the restore.

@@ -101,7 +101,7 @@ func (s *supervisor) rules() []console.Rule {
 		}),
 		ruleFor(&s.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,
-			Text:   "Event logs, JetStream streams or MQTT sessions from before node " + node + " joined the cluster have not been moved into it yet",
+			Text:   "Event logs, JetStream streams or MQTT sessions from before node " + node + " joined the cluster or was restored have not been moved into place yet",
 			Remedy: "Keep their clients disconnected until this alert clears. If it persists, the node's log names the stream and the fix",
 		}),
 	}

@@ -107,7 +107,7 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 	if e.meta == nil {
 		e.store += "/standalone"
 	}
-	if e.hasSilentPeer() || e.missesStream() {
+	if e.hasSilentPeer() || e.restoring || e.missesStream() {
 		e.listNames(ctx, srv)
 	}
 

@@ -43,8 +43,9 @@ type survey struct {
 	meta      *server.MetaClusterInfo // JetStream's group of all servers, as this one sees it; nil if standalone
 	// names has all streams that JetStream knows, also those whose servers are down. It is nil if JetStream
 	// has no leader or was not asked.
-	names  map[string]bool
-	moving bool
+	names     map[string]bool
+	moving    bool
+	restoring bool // the restore of some stream is running, or has failed
 }
 
 type streamCopy struct {
@@ -93,7 +94,9 @@ func (s *survey) add(name string, report *server.JSInfo) {
 	for _, account := range report.AccountDetails {
 		for i := range account.Streams {
 			stream := &account.Streams[i]
-			if isRestoring := report.Meta != nil && stream.RaftGroup == ""; !isRestoring { // a partial copy counts for nothing
+			if report.Meta != nil && stream.RaftGroup == "" {
+				s.restoring = true // a partial copy counts for nothing
+			} else {
 				s.copies[stream.Name] = append(s.copies[stream.Name], streamCopy{name, stream})
 			}
 		}

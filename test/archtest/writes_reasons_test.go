@@ -143,6 +143,7 @@ var writesTwice = map[string]string{
 	"warehouse/etcd.keepAliveStream.serve":                conversation,
 	"hosts/internal/commands.Service.cancelForbidden":     background,
 	"mq/broker.mover.moveStream":                          background,
+	"mq/broker.supervisor.applyRoutes":                    background,
 	"mq/broker.mqttHooks.relayUntil":                      background,
 	"pipelines.planner.adopt":                             background,
 	"scheduling.Service.serveRuns":                        background,

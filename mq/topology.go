@@ -125,9 +125,7 @@ func toAPITopic(name string, t *topology.Topic) *api.Topic {
 	if t.Log {
 		kind = "log"
 	}
-	if window == 0 {
-		window = -1
-	}
+	window = cmp.Or(window, -1)
 	return &api.Topic{
 		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange),
 		TopicSpec: api.TopicSpec{

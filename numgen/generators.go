@@ -1,6 +1,7 @@
 package numgen
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"strconv"
@@ -121,9 +122,7 @@ func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options,
 	}
 
 	if underlying == idgen.Segment || underlying == idgen.Sequence {
-		if o.Start == 0 {
-			o.Start = 1
-		}
+		o.Start = cmp.Or(o.Start, 1)
 		if o.Start < 1 {
 			return o, errs.Invalid("options.start", o.Start, "1 or more")
 		}

@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"hash/crc32"
@@ -206,10 +207,7 @@ func (s *Service) Diff(ctx context.Context, req *api.DiffRequest) (out api.Diffe
 	defer v.Release()
 	v.Until(ctx)
 
-	to := req.To
-	if to == 0 {
-		to = v.meta.Revision
-	}
+	to := cmp.Or(req.To, v.meta.Revision)
 	for _, rev := range [...]uint64{req.From, to} {
 		if err := v.meta.CheckRevision(rev); err != nil {
 			return out, err

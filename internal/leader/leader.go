@@ -14,6 +14,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/watch"
 )
@@ -61,12 +62,7 @@ type Signal chan struct{}
 func NewSignal() Signal { return make(Signal, 1) }
 
 // Notify requests a step that begins after this call. It never blocks.
-func (s Signal) Notify() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
+func (s Signal) Notify() { wake.Notify(s) }
 
 // Wakeup tells a step what has happened since the previous step began.
 type Wakeup struct {

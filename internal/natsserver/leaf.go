@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -174,12 +175,7 @@ func (l *Leaf) Flush() error {
 	}
 }
 
-func (l *Leaf) signalPong() {
-	select {
-	case l.pong <- struct{}{}:
-	default:
-	}
-}
+func (l *Leaf) signalPong() { wake.Notify(l.pong) }
 
 func (l *Leaf) write(line string) error {
 	l.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
@@ -82,9 +83,4 @@ func (k *bridgeKeeper) supervise() {
 	}
 }
 
-func (k *bridgeKeeper) notifyDown() {
-	select {
-	case k.down <- struct{}{}:
-	default:
-	}
-}
+func (k *bridgeKeeper) notifyDown() { wake.Notify(k.down) }

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/memory"
@@ -86,14 +87,7 @@ func (f *filter) admit(client *localClient, g *grant) {
 	}
 }
 
-func (f *filter) isAdmitted() bool {
-	select {
-	case <-f.admitted:
-		return true
-	default:
-		return false
-	}
-}
+func (f *filter) isAdmitted() bool { return wake.IsClosed(f.admitted) }
 
 func (f *filter) close() {
 	f.closing.Do(func() {

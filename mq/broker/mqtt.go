@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/internal/natsserver"
+	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
@@ -132,12 +133,7 @@ func clientWithoutConsumer(line natsserver.LogLine) bool {
 			server.IsNatsErr(line.Cause(), server.JSInsufficientResourcesErr, server.JSClusterNotAvailErr))
 }
 
-func (h *mqttHooks) wakeRelay() {
-	select {
-	case h.published <- struct{}{}:
-	default:
-	}
-}
+func (h *mqttHooks) wakeRelay() { wake.Notify(h.published) }
 
 // relay runs the relay while this node is the leader, even if only other nodes have an MQTT port.
 func (h *mqttHooks) relay() {

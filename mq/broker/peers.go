@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"nekoq/internal/natsserver"
+	"nekoq/internal/statetable"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/internal/table"
 	"nekoq/mq/internal/table/topology"
@@ -20,13 +21,7 @@ import (
 func Register(reg *state.Registry) { table.Register(reg) }
 
 // KnowsStreams reports whether the cluster's inventory lists any stream.
-func KnowsStreams(r state.Reader) (found bool) {
-	r.Scan(table.Inventory, nil, nil, func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found
-}
+func KnowsStreams(r state.Reader) bool { return statetable.Any(r, table.Inventory, nil, nil) }
 
 // systemUser is the user name of the broker's connections to the system account, which may change
 // JetStream's meta group.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"strings"
 
 	"nekoq/services/auth"
@@ -138,9 +139,7 @@ func onService(a auth.Action, area, service string) []auth.Demand {
 // ResourceOf returns the name of a service in access rules: area/service. The service name is
 // lower-cased, because it is case-insensitive.
 func ResourceOf(area, service string) string {
-	if area == "" {
-		area = "default"
-	}
+	area = cmp.Or(area, "default")
 	return area + "/" + strings.ToLower(service)
 }
 

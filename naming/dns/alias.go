@@ -1,6 +1,7 @@
 package dns
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"strings"
@@ -37,9 +38,7 @@ func aliasOf(n name, instances []api.Instance) (host string) {
 		if p.hasAddress() {
 			return ""
 		}
-		if host == "" {
-			host = p.host
-		}
+		host = cmp.Or(host, p.host)
 	}
 	return host
 }

@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -93,9 +94,7 @@ func (s *Door) scan(ctx context.Context, ranges []keys.Span, options keys.RangeR
 			return 0, err
 		}
 
-		if revision == 0 {
-			revision = res.Revision
-		}
+		revision = cmp.Or(revision, res.Revision)
 		for _, op := range res.Ops {
 			for i := range op.Range.Items {
 				visit(&op.Range.Items[i])

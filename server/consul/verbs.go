@@ -2,6 +2,7 @@ package consul
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,9 +87,7 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 			for _, p := range results {
 				if p.pending {
 					p.ModifyIndex = revision
-					if p.CreateIndex == 0 {
-						p.CreateIndex = revision
-					}
+					p.CreateIndex = cmp.Or(p.CreateIndex, revision)
 				}
 			}
 			return results, nil, revision, nil

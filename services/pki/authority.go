@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -173,9 +174,7 @@ func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Ce
 	if o.Number == 0 {
 		o.Number = uint64(now.Unix())
 	}
-	if o.Life == 0 {
-		o.Life = Life
-	}
+	o.Life = cmp.Or(o.Life, Life)
 
 	c := &x509.Certificate{
 		SerialNumber: serialNumber(o.Number, random),

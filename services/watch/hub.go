@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -179,12 +180,7 @@ func (h *Hub) clearQueue() {
 	h.firstSeq = h.nextSeq
 }
 
-func (h *Hub) signal() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
-}
+func (h *Hub) signal() { wake.Notify(h.wake) }
 
 // Reset ends all subscriptions with ErrReset and discards undelivered events.
 func (h *Hub) Reset() {
@@ -473,10 +469,7 @@ func (s *Sub) signal() {
 		s.notify()
 		return
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wake.Notify(s.wake)
 }
 
 // finish ends the subscription and discards its buffer. Only the first error is kept.

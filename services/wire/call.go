@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"nekoq/internal/latency"
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -77,10 +78,7 @@ func (c *call) addCredit(n uint64) bool {
 		c.credit += int64(n)
 	}
 	c.mu.Unlock()
-	select {
-	case c.creditAdded <- struct{}{}:
-	default:
-	}
+	wake.Notify(c.creditAdded)
 	return ok
 }
 

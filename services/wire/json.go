@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,10 +38,7 @@ func DecodeJSON(req []byte, in any) error {
 
 func jsonError(err error, t reflect.Type) error {
 	if te, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		field := te.Field
-		if field == "" {
-			field = "request"
-		}
+		field := cmp.Or(te.Field, "request")
 		return errs.New(errs.InvalidArgument, "%s: a JSON %s is not valid: want %s", field, te.Value, jsonKind(te.Type)).
 			With(errs.Detail{Field: field, Value: te.Value, Limit: jsonKind(te.Type)}).Wrap(err)
 	}
@@ -95,9 +93,7 @@ func appendJSONFields(names []string, path string, t reflect.Type, depth int) []
 		if name == "-" || !f.IsExported() || (f.Anonymous && name == "") {
 			continue
 		}
-		if name == "" {
-			name = f.Name
-		}
+		name = cmp.Or(name, f.Name)
 
 		names = append(names, path+name)
 		if !f.Type.Implements(unmarshalerType) && !reflect.PointerTo(f.Type).Implements(unmarshalerType) {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,9 +31,7 @@ type Server struct {
 // NewServer returns a server for mux, which must not be modified afterwards.
 func NewServer(mux *Mux, opts ServerOptions) *Server {
 	opts.Limits = opts.Limits.withDefaults()
-	if opts.Door == "" {
-		opts.Door = "native"
-	}
+	opts.Door = cmp.Or(opts.Door, "native")
 	log := opts.Logger
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/internal/wake"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 )
@@ -156,12 +157,7 @@ func (s *Stream) end(err error) {
 	s.signal()
 }
 
-func (s *Stream) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Stream) signal() { wake.Notify(s.wake) }
 
 // removeStream unregisters s. It returns false if s was already removed.
 func (c *Conn) removeStream(s *Stream) bool {

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -70,9 +71,7 @@ func (f *Filter) admit(r pcommon.Resource, records int) bool {
 	if v, ok := attributes.Get(serviceKey); ok && service == "" {
 		service = ValueText(v, api.MaxServiceBytes)
 	}
-	if service == "" {
-		service = unknownService
-	}
+	service = cmp.Or(service, unknownService)
 
 	if err := api.CheckService(serviceKey, service); err != nil {
 		f.reject(&f.Invalid, records, err)
@@ -83,9 +82,7 @@ func (f *Filter) admit(r pcommon.Resource, records int) bool {
 		return false
 	}
 
-	if f.First == "" {
-		f.First = service
-	}
+	f.First = cmp.Or(f.First, service)
 	attributes.RemoveIf(func(key string, _ pcommon.Value) bool { return key == serviceKey || key == hostKey && f.Host != "" })
 	attributes.PutStr(serviceKey, service)
 	if f.Host != "" {

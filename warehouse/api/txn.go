@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 
 	"nekoq/services/operation"
 )
@@ -91,9 +92,7 @@ type RangeRequest struct {
 // After returns the request for the next page, at the same revision. page must be a non-empty result of r
 // in key order.
 func (r RangeRequest) After(page *RangeResult) RangeRequest {
-	if r.Revision == 0 {
-		r.Revision = page.Revision
-	}
+	r.Revision = cmp.Or(r.Revision, page.Revision)
 	_, end := r.Bounds()
 	r.End = end
 	if end == nil {

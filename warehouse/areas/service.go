@@ -8,6 +8,7 @@
 package areas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -122,9 +123,7 @@ func (s *Service) Create(ctx context.Context, req *api.CreateRequest) (*api.Area
 	if err := api.CheckName("name", req.Name); err != nil {
 		return nil, err
 	}
-	if req.Parent == "" {
-		req.Parent = api.Root
-	}
+	req.Parent = cmp.Or(req.Parent, api.Root)
 	if err := api.CheckName("parent", req.Parent); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -311,9 +312,7 @@ func (s *Service) prepareImportContent(
 
 // Clone copies the published items of a group to another group or area.
 func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome, error) {
-	if req.ToGroup == "" {
-		req.ToGroup = req.FromGroup
-	}
+	req.ToGroup = cmp.Or(req.ToGroup, req.FromGroup)
 
 	for _, c := range []struct {
 		field, name string

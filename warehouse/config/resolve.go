@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -335,10 +336,7 @@ func (x *expansion) addProblem(p problem) {
 
 // follow writes the referenced content, or returns why the reference cannot be followed.
 func (x *expansion) follow(ref *api.Reference) (*problem, error) {
-	area := ref.Area
-	if area == "" {
-		area = x.area
-	}
+	area := cmp.Or(ref.Area, x.area)
 
 	if x.remaining -= referenceCost; x.remaining < 0 {
 		return &tooLarge, nil

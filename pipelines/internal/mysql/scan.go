@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -27,9 +28,7 @@ const firstChunkRows = 16
 // next passes the rows of one chunk to emit, which returns the bytes that it keeps. During the call,
 // after is the row's key. Call describe in the same transaction first.
 func (cur *cursor) next(ctx context.Context, c *conn, e *encoder, emit func(row *change.Row, bad error) int) (done bool, err error) {
-	if cur.limit == 0 {
-		cur.limit = firstChunkRows
-	}
+	cur.limit = cmp.Or(cur.limit, firstChunkRows)
 	sql, args, err := cur.query()
 	if err != nil {
 		return false, err

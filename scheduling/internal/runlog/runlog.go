@@ -149,9 +149,7 @@ func (s *Store) loadSegment(number uint64) (*segment, error) {
 
 func (seg *segment) trackRecord(run Run, number uint64, offset uint32) {
 	seg.tails[run] = offset
-	if seg.first == 0 {
-		seg.first = number
-	}
+	seg.first = cmp.Or(seg.first, number)
 	seg.last = number
 }
 

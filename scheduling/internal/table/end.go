@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -228,10 +229,7 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 
 // moveToHistory writes the history entry of a finished run, records its outcome in plan and queues alert notices.
 func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, result *Result) {
-	dispatched := run.FirstDispatched
-	if dispatched == 0 {
-		dispatched = rt.now
-	}
+	dispatched := cmp.Or(run.FirstDispatched, rt.now)
 	e := Entry{
 		Run: k.Run, Outcome: result.Outcome, Cause: run.Cause, Moved: run.Moved, Due: run.Due,
 		Late: dispatched - min(run.Due, dispatched), Duration: rt.now - min(dispatched, rt.now),

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -128,9 +129,7 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 	run.State, run.Token, run.Holder, run.Worker = Running, rt.tx.Next(), holder, h.Name
 	run.Attempt++
 	run.Started, run.NotBefore, run.Percent = rt.now, 0, 0
-	if run.FirstDispatched == 0 {
-		run.FirstDispatched = rt.now
-	}
+	run.FirstDispatched = cmp.Or(run.FirstDispatched, rt.now)
 	rt.busyDelta[holder]++
 	rt.tx.Put(Held, heldKey(holder, k), nil)
 	event := rt.eventFor(holder)

@@ -85,10 +85,7 @@ func NeedsOfReferences(a Address, content []byte) (needs []auth.Demand) {
 		}
 		from = ref.End
 
-		area := ref.Area
-		if area == "" {
-			area = a.Area
-		}
+		area := cmp.Or(ref.Area, a.Area)
 		need := auth.Demand{Action: auth.Read, Resource: Resource(area, ref.Group, ref.Key)}
 		if ref.Escaped || seen[need.Resource] {
 			continue

@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -48,17 +49,12 @@ func (p *Changes) Fields(c *record.Codec) {
 // Register declares the table and the applier.
 func Register(reg *state.Registry) {
 	reg.Table(Inventory, "mq.stream_inventory")
-	reg.Handle(KindRecord, "mq_record_streams", 4, applyRecord)
+	reg.Handle(KindRecord, "mq_record_streams", 4, statetable.Decoded(applyRecord))
 	reg.Unaudited("it records what the supervisor observed", KindRecord)
 	reg.Quiet(KindRecord)
 }
 
-func applyRecord(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Changes](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyRecord(tx *state.Tx, p Changes) ([]byte, error) {
 	for _, name := range record.SortedKeys(nil, p.Rows) {
 		if row := p.Rows[name]; row != nil {
 			tx.Put(Inventory, []byte(name), record.Encode(row))

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -31,9 +32,7 @@ func CheckChange(kind, name string, revision uint64, equal, change bool, ifRevis
 // Touch records cmd as the last change.
 func (s *Stamp) Touch(tx *state.Tx, cmd *command.Command) {
 	s.Revision, s.Updated, s.Actor = tx.Next(), time.Unix(0, tx.Time()).UTC(), cmd.Actor
-	if s.Created == 0 {
-		s.Created = s.Revision
-	}
+	s.Created = cmp.Or(s.Created, s.Revision)
 }
 
 // Emit reports the change of a topic, queue or binding to watchers and to the audit log. It must be

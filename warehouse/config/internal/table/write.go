@@ -296,9 +296,7 @@ func (w *writer) takeContent(o *Op, row *Row) (api.Content, []byte, error) {
 	if !ok {
 		return c, nil, errs.Damaged("the configuration", "the draft of %s has no content", o.Path())
 	}
-	if w.stamp.Comment == "" {
-		w.stamp.Comment = row.Draft.Comment
-	}
+	w.stamp.Comment = cmp.Or(w.stamp.Comment, row.Draft.Comment)
 	w.dropDraft(row)
 	return c, b, nil
 }

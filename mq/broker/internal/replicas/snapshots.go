@@ -55,7 +55,7 @@ func Snapshot(srv *server.Server, stream, group string) bool {
 	if !srv.JetStreamIsStreamCurrent(server.DEFAULT_GLOBAL_ACCOUNT, stream) {
 		return false
 	}
-	if srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream) == nil {
+	if srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, stream) == nil || group == "" {
 		return true
 	}
 

@@ -59,7 +59,9 @@ func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 func pairKey(owner, rest string) []byte { return []byte(owner + "\x00" + rest) }
 
 // hostKey is the key of a numbered row that belongs to a host.
-func hostKey(host string, n uint64) []byte { return binary.BigEndian.AppendUint64(pairKey(host, ""), n) }
+func hostKey(host string, n uint64) []byte {
+	return binary.BigEndian.AppendUint64(pairKey(host, ""), n)
+}
 
 // ownedRange covers every pairKey of an owner.
 func ownedRange(owner string) (start, end []byte) { return pairKey(owner, ""), []byte(owner + "\x01") }

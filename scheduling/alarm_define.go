@@ -34,6 +34,7 @@ func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
 		Changed:  stampToAPI(&a.Stamp),
 	}
 	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
+
 	for name, value := range a.Labels {
 		out.Labels = append(out.Labels, name+"="+value)
 	}

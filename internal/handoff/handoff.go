@@ -66,7 +66,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Unwrap lets package doors check whether the connection uses TLS.
+// Unwrap lets a listener check whether the connection uses TLS.
 func (c *Conn) Unwrap() net.Conn { return c.Conn }
 
 // CloseWrite lets a client that is still sending receive the rejection of its request.

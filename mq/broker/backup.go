@@ -31,7 +31,7 @@ type streamBackup struct {
 	logs    *eventLogs
 	monitor *replicas.Monitor
 	damage  damageWatch
-	offline sync.Map // stream → without, if the last list found consumers that do not respond
+	offline sync.Map // stream → omittedConsumers, if the last list found consumers that do not respond
 }
 
 // takeSnapshot calls begin with the request that would restore a stream, and then writes its snapshot to content.
@@ -130,7 +130,7 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 		all = append(all, api.Stream{Name: name, Messages: state.Msgs, Bytes: int64(state.Bytes)})
 		s.offline.Delete(name)
 		if consumers[i].silent {
-			s.offline.Store(name, without(consumers[i].missing))
+			s.offline.Store(name, omittedConsumers(consumers[i].missing))
 		}
 		for _, consumer := range consumers[i].missing {
 			missing = append(missing, name+" (only its consumer "+consumer+")")
@@ -161,7 +161,7 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 
 	take := takeSnapshot
 	if offline, isPartial := s.offline.Load(name); isPartial {
-		take = offline.(without).takeSnapshot
+		take = offline.(omittedConsumers).takeSnapshot
 	}
 	content, endCheck := s.damage.check(ctx, js, name, content)
 	defer endCheck()

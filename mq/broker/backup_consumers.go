@@ -44,11 +44,11 @@ func listConsumers(ctx context.Context, conn *nats.Conn, stream string) (list co
 	}
 }
 
-// without is the consumers that a backup has declared as missing.
-type without []string
+// omittedConsumers is the consumers that a backup has declared as missing.
+type omittedConsumers []string
 
 // takeSnapshot is like the function, but may omit these consumers.
-func (declared without) takeSnapshot(ctx context.Context, s natsserver.Snapshot, begin func(*server.JSApiStreamRestoreRequest) error, content io.Writer) error {
+func (declared omittedConsumers) takeSnapshot(ctx context.Context, s natsserver.Snapshot, begin func(*server.JSApiStreamRestoreRequest) error, content io.Writer) error {
 	list, err := listConsumers(ctx, s.Conn, s.Stream)
 	if err != nil {
 		return err

@@ -23,6 +23,7 @@ an access token that other applications can verify offline.`,
 		Example: `  nekoq auth service set orders --role shop
   nekoq auth service key create orders`,
 	}
+
 	cmd.AddCommand(a.authServiceSet(), a.authServiceKey(), &cobra.Command{
 		Use: "list", Short: "List service accounts with their keys", Args: cobra.NoArgs,
 		RunE: invocation.RunCall(a.State, &api.ListAccounts, &operation.Empty{}, func(t *output.Table, all *api.AccountList) {

@@ -109,6 +109,7 @@ func (a *app) mqPeek() *cobra.Command {
 	group := addGroupFlag(cmd)
 	limit := cmd.Flags().IntP("limit", "n", 20, "maximum number of messages")
 	query := cmd.Flags().String("search", "", "filter by words in the key, headers or content")
+
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		list, err := client.Call(ctx, c, &mqapi.Peek, &mqapi.PeekRequest{
 			Page:  operation.Page{Limit: *limit},

@@ -71,6 +71,7 @@ func (a *app) svcList() *cobra.Command {
 	f.StringVar(&req.Area, "area", "", "only services with instances in this area (default: all areas)")
 	f.StringVar(&req.Search, "search", "", "only services whose name contains this text")
 	f.StringVar(&req.Tag, "tag", "", "only services that have instances with this tag")
+
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Prefix = strings.Join(args, "")
 		var all naming.ServiceList
@@ -79,6 +80,7 @@ func (a *app) svcList() *cobra.Command {
 			return l.Services, l.NextPageToken
 		})
 		all.Services = services
+
 		return a.PrintResponse(err, all, func(t *output.Table) {
 			t.Row("SERVICE", "AREA", "HEALTHY", "TAGS", "OWNER", "DESCRIPTION")
 			for i := range all.Services {

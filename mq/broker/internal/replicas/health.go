@@ -183,9 +183,12 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 		row.Servers = prev.Servers
 	}
 
-	// JetStream silently starts a stream again from its beginning if its only copy is gone.
-	isOnlyCopy := c.Config.Replicas == 1 && c.Cluster.RaftGroup == "" && c.Config.Storage == server.FileStorage
-	if isOnlyCopy && c.State.LastSeq < prev.Sequence {
+	// JetStream silently starts a stream again from its beginning if its only copy is gone, or all that were in memory.
+	isOnlyCopy, inMemory := c.Config.Replicas == 1 && c.Cluster.RaftGroup == "", c.Config.Storage == server.MemoryStorage
+	if inMemory && !c.isLeader() {
+		row.Sequence = max(row.Sequence, prev.Sequence) // the election will tell
+	}
+	if (isOnlyCopy && !inMemory || inMemory && c.isLeader()) && c.State.LastSeq < prev.Sequence {
 		row.Lost = e.now.UnixNano()
 	} else if !e.isLossExpired(prev) {
 		row.Lost = prev.Lost

@@ -189,6 +189,24 @@ func TestAnEventLogWithoutAStreamIsLostAtTheSecondLook(t *testing.T) {
 	require.Equal(t, api.StreamLost, e.only(t).State)
 }
 
+func TestAMemoryStreamThatAllReplicasForgotIsLost(t *testing.T) {
+	for _, servers := range [][]string{{"n1"}, {"n1", "n2", "n3"}} {
+		e := threeNodes("n1", "n2", "n3")
+		e.inventory["s"] = row(servers...)
+		leader := e.place(0, servers...)
+		for _, c := range e.copies["s"] {
+			c.Config.Storage, c.Cluster.Leader = server.MemoryStorage, ""
+		}
+		require.Equal(t, api.StreamNoLeader, e.only(t).State)
+
+		e.inventory["s"] = e.only(t).row
+		leader.Cluster.Leader = "n1"
+		require.Equal(t, api.StreamLost, e.only(t).State)
+		leader.State.LastSeq = 100
+		require.NotEqual(t, api.StreamLost, e.only(t).State)
+	}
+}
+
 func TestAStreamThatStartedAgainIsLostUntilItIsCreatedAgain(t *testing.T) {
 	e := threeNodes("n1", "n2", "n3")
 	e.inventory["s"] = row("n1")

@@ -19,7 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/configs"
 	"nekoq/internal/natsserver"
+	backupapi "nekoq/services/backup/api"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
@@ -308,6 +310,26 @@ func TestAMemoryStreamIsRestored(t *testing.T) {
 	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
 }
 
+func TestAParkedStreamThatCannotLoadIsKeptAndReported(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, stop := startSwitch(t, dir, nil)
+	stop()
+	path := filepath.Join(dir, "nats", "alone", "parked", "abc")
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(t, os.WriteFile(path, []byte(`{"config":{"name":"cache","storage":"memory"}}`+"\ntruncated"), 0o600))
+
+	sw, _ := startSwitch(t, dir, nil)
+	wait.NoError(t, "it needs attention", func() error {
+		found, err := client.Call(t.Context(), sw.Client(), &api.GetAttention, &api.NodeRequest{})
+		if err == nil && !strings.Contains(fmt.Sprint(found.Notices), "streams_not_moved") {
+			err = fmt.Errorf("the notices are %v", found.Notices)
+		}
+		return err
+	})
+	require.FileExists(t, path)
+}
+
 func TestABackupNoticesADamagedMessage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -320,11 +342,11 @@ func TestABackupNoticesADamagedMessage(t *testing.T) {
 		require.NoError(t, err)
 	}
 	attention := func() string {
-		takeBackup(t, sw.Client())
 		found, err := client.Call(t.Context(), sw.Client(), &api.GetAttention, &api.NodeRequest{})
 		require.NoError(t, err)
 		return fmt.Sprint(found.Notices)
 	}
+	takeBackup(t, sw.Client())
 	require.NotContains(t, attention(), "streams_damaged")
 	disconnect()
 	stop()
@@ -334,6 +356,31 @@ func TestABackupNoticesADamagedMessage(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, bytes.Replace(block, []byte("second"), []byte("secund"), 1), 0o600))
 
-	sw, _ = startSwitch(t, dir, nil)
+	sw, _ = startSwitch(t, dir, func(c *configs.Config) { c.Backup.Dir = t.TempDir() })
+	saved := call(t, sw.Client(), &backupapi.Save, &backupapi.SaveRequest{AllowIncomplete: true})
+	require.Equal(t, []string{"the damaged messages of stream orders"}, saved.Manifest.Omissions())
+
+	backUp := func(req client.BackupRequest) ([]byte, error) {
+		b, err := sw.Client().TakeBackup(t.Context(), req)
+		if err != nil {
+			return nil, err
+		}
+		defer b.Close()
+		return io.ReadAll(b)
+	}
+	for range 2 {
+		_, err = backUp(client.BackupRequest{})
+		require.ErrorContains(t, err, "1 of the 3 messages of stream orders are damaged; to save the rest, use --allow-incomplete")
+	}
+	file, err := backUp(client.BackupRequest{AllowIncomplete: true})
+	require.NoError(t, err)
+	_, err = verifyBackup(t, file)
+	require.NoError(t, err)
 	wait.For(t, "the damage needs attention", func() bool { return strings.Contains(attention(), "lack 1 of its 3 messages") })
+
+	js, disconnect = jetStream(t, sw)
+	defer disconnect()
+	require.NoError(t, js.DeleteStream(t.Context(), "orders"))
+	takeBackup(t, sw.Client())
+	wait.For(t, "the notice ends", func() bool { return !strings.Contains(attention(), "streams_damaged") })
 }

@@ -136,9 +136,9 @@ func withoutOriginIdentity(header []byte) []byte {
 }
 
 // ForOneReplica rewrites a snapshot for a restore with one replica. Consumers that ask for more, which would
-// fail the restore, follow the stream's count instead. Sources continue from their positions, although their
-// origins are restored too.
-func ForOneReplica(stream string, hasSources bool, content io.Reader) io.ReadCloser {
+// fail the restore, follow the stream's count instead. positions is nil for a stream without sources, and
+// covers the whole snapshot once that is read.
+func ForOneReplica(stream string, positions *Positions, content io.Reader) io.ReadCloser {
 	var head bytes.Buffer
 	rewrite := HasCurrentFormat(io.TeeReader(content, &head))
 	content = io.MultiReader(&head, content)
@@ -147,10 +147,11 @@ func ForOneReplica(stream string, hasSources bool, content io.Reader) io.ReadClo
 	}
 
 	out, pipe := io.Pipe()
-	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: !hasSources}
+	r := &SnapshotReader{stream: stream, archive: archive.NewReader(s2.NewReader(content)), keepOrigins: positions == nil}
 	w := NewSnapshotWriter(pipe)
 	go func() {
 		err := r.EachMessage(func(e *Entry) error {
+			positions.advance(e)
 			var c server.SnapshotConsumerState
 			name, isConsumer := strings.CutPrefix(e.Subject, consumerPrefix)
 			if e.Sequence > 0 || !isConsumer || json.Unmarshal(e.Data, &c) != nil || c.ConsumerConfig == nil || c.Replicas <= 1 {

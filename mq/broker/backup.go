@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -101,6 +102,7 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 		return nil, nil, err
 	}
 	names = slices.DeleteFunc(names, skip)
+	s.damage.forgetDeleted(names, skip)
 
 	streams, failures := make([]jetstream.Stream, len(names)), make([]error, len(names))
 	consumers := make([]consumerList, len(names))
@@ -119,15 +121,14 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 	}
 	_ = group.Wait() // the functions return no error
 
-	all = []api.Stream{}
+	var infos []*jetstream.StreamInfo
 	for i, name := range names {
 		if failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
 			missing = append(missing, name) // if the stream was just deleted, the next list omits it
 			continue
 		}
 
-		state := streams[i].CachedInfo().State
-		all = append(all, api.Stream{Name: name, Messages: state.Msgs, Bytes: int64(state.Bytes)})
+		infos = append(infos, streams[i].CachedInfo())
 		s.offline.Delete(name)
 		if consumers[i].silent {
 			s.offline.Store(name, omittedConsumers(consumers[i].missing))
@@ -136,11 +137,26 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 			missing = append(missing, name+" (only its consumer "+consumer+")")
 		}
 	}
+
+	all = []api.Stream{}
+	for _, info := range originsFirst(infos) {
+		at := len(all)
+		if info.Config.Mirror != nil {
+			at = 0 // ahead of its restored origin, a mirror would skip the next messages
+		}
+		all = slices.Insert(all, at, api.Stream{Name: info.Config.Name, Messages: info.State.Msgs, Bytes: int64(info.State.Bytes)})
+	}
 	return all, missing, ctx.Err()
 }
 
 func lacksLeader(info *jetstream.StreamInfo) bool {
 	return info.Cluster != nil && info.Cluster.Leader == ""
+}
+
+// streamHead precedes the snapshot of a stream in a backup.
+type streamHead struct {
+	server.JSApiStreamRestoreRequest
+	Positions *natsserver.Positions `json:"positions,omitempty"`
 }
 
 // save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
@@ -155,8 +171,16 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 	}
 
 	// Check first, because in a cluster a snapshot request for a deleted stream gets no response.
-	if _, err := js.Stream(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
+	stream, err := js.Stream(ctx, name)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return errs.New(errs.NotFound, "stream %q no longer exists", name).Wrap(err)
+	}
+	var positions *natsserver.Positions
+	if err == nil {
+		positions, err = positionsOf(ctx, conn, stream.CachedInfo())
+	}
+	if err != nil {
+		return streamFailure(name, err)
 	}
 
 	take := takeSnapshot
@@ -164,14 +188,17 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 		take = offline.(omittedConsumers).takeSnapshot
 	}
 	content, endCheck := s.damage.check(ctx, js, name, content)
-	defer endCheck()
-	err := take(ctx, natsserver.Snapshot{Conn: conn, Stream: name}, func(req *server.JSApiStreamRestoreRequest) error {
-		head, err := json.Marshal(req)
+	err = take(ctx, natsserver.Snapshot{Conn: conn, Stream: name}, func(req *server.JSApiStreamRestoreRequest) error {
+		head, err := json.Marshal(streamHead{*req, positions})
 		if err != nil {
 			return err
 		}
 		return begin(head)
 	}, content)
+	return streamFailure(name, cmp.Or(err, endCheck()))
+}
+
+func streamFailure(name string, err error) error {
 	if _, isCoded := errors.AsType[*errs.Error](err); err == nil || isCoded {
 		return err
 	}
@@ -191,7 +218,8 @@ func HasStreams(dataDir string) bool {
 // Folder provides offline access to the streams in the data directory of a stopped node.
 type Folder struct {
 	*temporaryServer
-	dir string
+	dir  string
+	ends map[string]uint64 // the last sequence of each restored stream
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
@@ -208,25 +236,40 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-	return &Folder{srv, dir}, nil
+	return &Folder{srv, dir, map[string]uint64{}}, nil
 }
 
 // RestoreStream restores a snapshot taken by Door.SaveStream. The stream has one replica until it is
 // moved into a cluster.
 func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Reader) error {
-	var req server.JSApiStreamRestoreRequest
+	var req streamHead
 	if err := json.Unmarshal(head, &req); err != nil {
 		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
 	}
 	req.Config.Replicas, req.Config.Placement = 1, nil
 	replicas.ResumeInterest(&req.Config)
 
-	rewritten := natsserver.ForOneReplica(req.Config.Name, len(req.Config.Sources) > 0, content)
+	first := req.JSApiStreamRestoreRequest
+	if len(req.Config.Sources) > 0 { // it gets them after its positions
+		first.Config = withoutInputs(req.Config)
+		req.Positions = cmp.Or(req.Positions, &natsserver.Positions{Read: map[string]uint64{}})
+	}
+	rewritten := natsserver.ForOneReplica(req.Config.Name, req.Positions, content)
 	defer rewritten.Close()
-	if err := restoreSnapshot(ctx, f.conn, &req, rewritten); err != nil || req.Config.Storage != server.MemoryStorage {
+	if err := restoreSnapshot(ctx, f.conn, &first, rewritten); err != nil {
 		return err
 	}
-	return park(ctx, f.conn, f.dir, req.Config.Name)
+
+	f.ends[req.Config.Name] = req.State.LastSeq
+	if req.Positions != nil {
+		if err := req.Positions.Store(f.dir, &first, f.ends); err != nil {
+			return err
+		}
+		if err := natsserver.Over(f.conn).Call(ctx, "STREAM.UPDATE."+req.Config.Name, &req.Config, nil); err != nil {
+			return streamFailure(req.Config.Name, err)
+		}
+	}
+	return park(ctx, f.conn, f.dir, &req.Config)
 }
 
 func restoreSnapshot(ctx context.Context, conn *nats.Conn, req *server.JSApiStreamRestoreRequest, content io.Reader) error {

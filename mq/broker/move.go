@@ -141,6 +141,7 @@ func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 	for info := range streams.Info() {
 		infos = append(infos, info)
 	}
+	infos = originsFirst(infos)
 
 	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(s.parked()) > 0)
 
@@ -202,11 +203,18 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 		}
 	}
 
-	original, err := s.copyStream(from, b.conn, info)
+	positions, err := positionsOf(s.ctx, from, info)
+	if err != nil {
+		return err
+	}
+	original, err := s.copyStream(from, b.conn, name, positions)
 	if err != nil {
 		return err
 	}
 	if err := replicas.AwaitRestored(s.ctx, b.replicaServer(), name, &original.State); err != nil {
+		return err
+	}
+	if err := positions.Store(filepath.Join(s.deps.Folder, clusterDir), original, nil); err != nil {
 		return err
 	}
 
@@ -228,7 +236,12 @@ const stagedMark = "nekoq-moving"
 // have yet to prove themselves.
 func (s *mover) stage(c server.StreamConfig) server.StreamConfig {
 	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{nodeTag(s.deps.NodeID)}}
-	c.Metadata, c.Sources = map[string]string{stagedMark: "true"}, nil
+	c.Metadata = map[string]string{stagedMark: "true"}
+	return withoutInputs(c)
+}
+
+func withoutInputs(c server.StreamConfig) server.StreamConfig {
+	c.Sources = nil
 	if c.Mirror == nil {
 		c.Subjects, c.SubjectTransform = []string{stagedMark + "-" + c.Name}, nil
 	}
@@ -242,7 +255,7 @@ func isStaged(c *jetstream.StreamConfig) bool {
 
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
 // configuration and state of the original.
-func (s *mover) copyStream(from, to *nats.Conn, info *jetstream.StreamInfo) (*server.JSApiStreamRestoreRequest, error) {
+func (s *mover) copyStream(from, to *nats.Conn, name string, positions *natsserver.Positions) (*server.JSApiStreamRestoreRequest, error) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 
@@ -257,9 +270,9 @@ func (s *mover) copyStream(from, to *nats.Conn, info *jetstream.StreamInfo) (*se
 	content, w := io.Pipe()
 	defer content.Close()
 	s.wg.Go(func() {
-		w.CloseWithError(takeSnapshot(ctx, natsserver.Snapshot{Conn: from, Stream: info.Config.Name}, begin, w))
+		w.CloseWithError(takeSnapshot(ctx, natsserver.Snapshot{Conn: from, Stream: name}, begin, w))
 	})
-	rewritten := natsserver.ForOneReplica(info.Config.Name, len(info.Config.Sources) > 0, content)
+	rewritten := natsserver.ForOneReplica(name, positions, content)
 	defer rewritten.Close()
 	if err := natsserver.SplitSnapshot(rewritten, func(chunk []byte) error { return writeChunk(chunk) }); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -9,64 +10,88 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/datafile"
 )
 
-// A stream with memory storage ends with its server. Users expect that of a restart, but not of a restore or
-// of a second node's joining, which also change the server. Such a stream is parked in a file meanwhile: a
-// line with the request that restores it, and then its snapshot.
+// Streams and consumers with memory storage end with their server. Users expect that of a restart, but not of
+// a restore or of a second node's joining, which also change the server. They are parked in files meanwhile.
 
 // parkedDir is the subdirectory of the standalone directory that has one such file for each stream.
 const parkedDir = "parked"
 
-func park(ctx context.Context, conn *nats.Conn, store, stream string) error {
+// parkedHead is the first line of a file. It has either a memory stream, whose snapshot follows, or the durable
+// memory consumers of another stream.
+type parkedHead struct {
+	server.JSApiStreamRestoreRequest
+	Consumers []*server.ConsumerInfo `json:"consumers"`
+}
+
+// park saves the parts of a stream that exist only in memory, if any.
+func park(ctx context.Context, conn *nats.Conn, store string, stream *server.StreamConfig) error {
+	var file bytes.Buffer
+	if stream.Storage == server.MemoryStorage {
+		writeHead := func(req *server.JSApiStreamRestoreRequest) error { return json.NewEncoder(&file).Encode(req) }
+		if err := takeSnapshot(ctx, natsserver.Snapshot{Conn: conn, Stream: stream.Name}, writeHead, &file); err != nil {
+			return err
+		}
+	} else {
+		list, err := listConsumers(ctx, conn, stream.Name)
+		consumers := slices.DeleteFunc(list.infos, func(c *server.ConsumerInfo) bool { return c.Config.Durable == "" || !c.Config.MemoryStorage })
+		if err != nil || len(consumers) == 0 {
+			return err
+		}
+
+		// The next server would remove the messages that only these consumers still need.
+		err = replicas.SuspendInterest(ctx, &replicas.Server{API: natsserver.Over(conn)}, *stream)
+		if err := cmp.Or(err, json.NewEncoder(&file).Encode(map[string]any{"consumers": consumers})); err != nil {
+			return err
+		}
+	}
+
 	dir := filepath.Join(store, parkedDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-
-	var file bytes.Buffer
-	writeHead := func(req *server.JSApiStreamRestoreRequest) error { return json.NewEncoder(&file).Encode(req) }
-	if err := takeSnapshot(ctx, natsserver.Snapshot{Conn: conn, Stream: stream}, writeHead, &file); err != nil {
-		return err
-	}
-	return datafile.Replace(filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))), file.Bytes()) // a name may be too long
+	return datafile.Replace(filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream.Name)))), file.Bytes()) // a name may be too long
 }
 
-// parkAll parks the memory streams of a standalone server that is about to stop.
+// parkAll parks the streams of a standalone server that is about to stop.
 func (s *supervisor) parkAll(srv *server.Server, conn *nats.Conn) {
-	for _, stream := range memoryStreams(srv) {
-		if err := park(context.WithoutCancel(s.ctx), conn, filepath.Join(s.deps.Folder, standaloneDir), stream); err != nil {
-			s.log.Error("nats: cannot save a stream with memory storage; its messages are lost", "stream", stream, "error", err)
+	for _, stream := range standaloneStreams(srv) {
+		if err := park(context.WithoutCancel(s.ctx), conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
+			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
 		}
 	}
 }
 
-func memoryStreams(srv *server.Server) (names []string) {
+func standaloneStreams(srv *server.Server) []server.StreamDetail {
 	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true})
 	if err != nil || srv.JetStreamIsClustered() {
 		return nil
 	}
-	for _, stream := range account.Streams {
-		if stream.Config.Storage == server.MemoryStorage {
-			names = append(names, stream.Name)
-		}
-	}
-	return names
+	return account.Streams
 }
 
 // parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
 func (s *supervisor) parkAndStop() {
-	if b := s.currentBridge(); b != nil && len(memoryStreams(b.server)) > 0 {
+	isInMemory := func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }
+	if b := s.currentBridge(); b != nil && slices.ContainsFunc(standaloneStreams(b.server), isInMemory) {
 		defer s.listener.holds.HoldAll(s.ctx)()
-		s.parkAll(b.server, b.conn)
 	}
-	s.stopServer()
+
+	if b := s.removeBridge(); b != nil { // first, so that the keeper resumes no interest retention
+		s.parkAll(b.server, b.conn)
+		defer shutDown(b.server)
+		defer b.close()
+	}
+	s.started.Store(nil)
 }
 
 func (s *supervisor) parked() (paths []string) {
@@ -80,26 +105,67 @@ func (s *supervisor) parked() (paths []string) {
 	return paths
 }
 
-// unpark restores the parked streams on a standalone server, and removes their files.
+// unpark loads the parked files into a standalone server, and removes them.
 func (s *supervisor) unpark(conn *nats.Conn) {
 	for _, path := range s.parked() {
-		var req server.JSApiStreamRestoreRequest
-		file, err := os.ReadFile(path)
-		head, content, _ := bytes.Cut(file, []byte("\n"))
-		if err = errors.Join(err, json.Unmarshal(head, &req)); err == nil { // a failed restore would leave a part
-			_, _, err = natsserver.CountMessages(req.Config.Name, bytes.NewReader(content))
-		}
-		if err == nil {
-			err = restoreSnapshot(context.WithoutCancel(s.ctx), conn, &req, bytes.NewReader(content))
-		}
+		err := unparkFile(context.WithoutCancel(s.ctx), conn, path)
 		if err == nil {
 			err = os.Remove(path)
 		}
 
 		if err != nil {
 			s.health.unmoved.Store(true)
-			s.log.Error("nats: cannot load a stream with memory storage; raise mq.nats.memory_bytes if that is the cause, or delete the file; then restart the node",
+			s.log.Error("nats: cannot load a stream or consumer with memory storage; raise mq.nats.memory_bytes if that is the cause, or delete the file; then restart the node",
 				"file", path, "error", err)
 		}
 	}
+}
+
+func unparkFile(ctx context.Context, conn *nats.Conn, path string) error {
+	var head parkedHead
+	file, err := os.ReadFile(path)
+	line, content, _ := bytes.Cut(file, []byte("\n"))
+	if err := cmp.Or(err, json.Unmarshal(line, &head)); err != nil {
+		return err
+	}
+
+	if len(head.Consumers) > 0 {
+		return unparkConsumers(ctx, natsserver.Over(conn), head.Consumers)
+	}
+	if _, _, err := natsserver.CountMessages(head.Config.Name, bytes.NewReader(content)); err != nil {
+		return err // a failed restore would leave a part
+	}
+	return restoreSnapshot(ctx, conn, &head.JSApiStreamRestoreRequest, bytes.NewReader(content))
+}
+
+func unparkConsumers(ctx context.Context, api natsserver.Requester, consumers []*server.ConsumerInfo) error {
+	var info server.StreamInfo
+	err := api.Call(ctx, "STREAM.INFO."+consumers[0].Stream, nil, &info)
+	for _, c := range consumers {
+		err = errors.Join(err, recreateConsumer(ctx, api, c))
+	}
+	if err != nil {
+		return err
+	}
+
+	replicas.ResumeInterest(&info.Config)
+	return api.Call(ctx, "STREAM.UPDATE."+info.Config.Name, &info.Config, nil)
+}
+
+// recreateConsumer creates a consumer that continues with its oldest unacknowledged message.
+func recreateConsumer(ctx context.Context, api natsserver.Requester, c *server.ConsumerInfo) error {
+	next := c.Delivered.Stream + 1
+	if c.NumAckPending > 0 {
+		next = c.AckFloor.Stream + 1
+	}
+	canReset := c.Config.DeliverPolicy == server.DeliverAll || c.Config.OptStartSeq > 0 || c.Config.OptStartTime != nil
+	if !canReset && (c.NumPending > 0 || c.NumAckPending > 0) {
+		c.Config.DeliverPolicy, c.Config.OptStartSeq = server.DeliverByStartSequence, next
+	}
+
+	path := c.Stream + "." + c.Name
+	if err := api.Call(ctx, "CONSUMER.CREATE."+path, server.CreateConsumerRequest{Stream: c.Stream, Config: *c.Config}, nil); err != nil || !canReset {
+		return err
+	}
+	return api.Call(ctx, "CONSUMER.RESET."+path, server.JSApiConsumerResetRequest{Seq: next}, nil)
 }

@@ -146,7 +146,12 @@ func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, r
 		return nil, dirError(cfg.Dir, err)
 	}
 
+	finds := s.damageFinds.Load()
 	err = s.writeBackup(ctx, s.Disk.Writer("backups", disk.Durable, out), &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
+	if err == nil && s.damageFinds.Load() != finds { // this file would pass for the newest complete one
+		_, _ = out.Close(), os.Remove(out.Name())
+		return s.save(ctx, cfg, allowIncomplete, report)
+	}
 	if err == nil {
 		err = out.Sync()
 	}

@@ -28,7 +28,8 @@ type Streams interface {
 	// ListStreams returns the available streams, and the names of streams for which no node responds.
 	ListStreams(ctx context.Context) (all []api.Stream, missing []string, err error)
 	// SaveStream exports a stream for RestoreStream: it calls begin with the header, and then writes the
-	// content. For a deleted stream it returns not_found without calling begin.
+	// content. For a deleted stream it returns not_found without calling begin. It returns corrupt if the
+	// content is usable, but lacks damaged messages.
 	SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error
 }
 
@@ -68,6 +69,10 @@ type Service struct {
 
 	mu     sync.Mutex // guards failed
 	failed *failure
+
+	// Damage shows only after the manifest is written, so the next backup declares it.
+	damaged     sync.Map // the names of streams
+	damageFinds atomic.Int64
 }
 
 // maxConcurrentBackups limits the backups in progress on a node. Each one prevents the reuse of pages of

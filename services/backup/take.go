@@ -81,8 +81,8 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 	// Close the snapshot early, so that the state file's pages can be reused.
 	_ = snapshot.Close()
 	for _, stream := range m.Streams {
-		if err := saveStream(ctx, streams, stream.Name, file, paced); err != nil {
-			return streamsError(err)
+		if err := s.saveStream(ctx, streams, stream.Name, req.AllowIncomplete, file, paced); err != nil {
+			return err
 		}
 	}
 	for _, p := range m.Packages {
@@ -106,6 +106,11 @@ func (s *Service) listContents(
 			}
 			m.Streams, m.LeftOut = []api.Stream{}, nil
 			m.LeftOutOther = []string{"all JetStream streams: " + errs.From(err).Message}
+		}
+	}
+	for _, stream := range m.Streams {
+		if _, isDamaged := s.damaged.Load(stream.Name); isDamaged && req.AllowIncomplete { // otherwise this backup checks it again
+			m.LeftOutOther = append(m.LeftOutOther, "the damaged messages of stream "+stream.Name)
 		}
 	}
 	if s.OutOfReach != nil {
@@ -153,17 +158,28 @@ func streamsError(err error) error {
 }
 
 // saveStream writes a stream's section. It skips a stream that was deleted since it was listed.
-func saveStream(ctx context.Context, streams Streams, name string, file *archive.Writer, content io.Writer) error {
+func (s *Service) saveStream(ctx context.Context, streams Streams, name string, allowDamage bool, file *archive.Writer, content io.Writer) error {
 	begun := false
 	err := streams.SaveStream(ctx, name, func(head []byte) error {
 		begun = true
 		return file.Begin(archive.Section{Name: archive.Stream, Head: head})
 	}, content)
-	if errs.Has(err, errs.NotFound) && !begun {
+
+	switch {
+	case errs.Has(err, errs.NotFound) && !begun:
 		return nil
+	case err == nil:
+		s.damaged.Delete(name)
+		return file.End()
+	case !errs.Has(err, errs.Corrupt):
+		return streamsError(err)
 	}
-	if err != nil {
-		return err
+
+	if _, known := s.damaged.Swap(name, true); !known {
+		s.damageFinds.Add(1)
+	}
+	if !allowDamage {
+		return errs.New(errs.Corrupt, "%s; to save the rest, use --allow-incomplete (allow_incomplete)", errs.From(err).Message)
 	}
 	return file.End()
 }

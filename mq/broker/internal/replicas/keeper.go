@@ -132,7 +132,7 @@ func (k *Keeper) suspendAffected(ctx context.Context, srv *Server, e *evidence, 
 	group.SetLimit(maxResizes)
 	for _, s := range streams {
 		if s.detail != nil && slices.ContainsFunc(s.row.Servers, func(name string) bool { return !e.isMember(name) }) {
-			group.Go(func() error { return suspendInterest(ctx, srv, *s.detail.Config) })
+			group.Go(func() error { return SuspendInterest(ctx, srv, *s.detail.Config) })
 		}
 	}
 	if err := group.Wait(); err != nil {

@@ -21,7 +21,8 @@ func hasInterest(c *server.StreamConfig) bool {
 	return c.Retention == server.InterestPolicy || isSuspended(c)
 }
 
-func suspendInterest(ctx context.Context, srv *Server, c server.StreamConfig) error {
+// SuspendInterest makes an interest stream retain by limits, until the keeper resumes it.
+func SuspendInterest(ctx context.Context, srv *Server, c server.StreamConfig) error {
 	if c.Retention != server.InterestPolicy {
 		return nil
 	}

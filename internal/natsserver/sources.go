@@ -1,0 +1,73 @@
+package natsserver
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/services/datafile"
+)
+
+// Positions says how far a stream has read its sources. A snapshot lacks that: the server infers it from the
+// headers of the remaining messages, so a drained work queue would read everything again.
+type Positions struct {
+	AsOf uint64            `json:"as_of"` // the stream's own last sequence at that moment
+	Read map[string]uint64 `json:"read"`  // by "ORIGIN FILTERS DESTINATIONS", the server's key for a source
+}
+
+// Positions returns those of a stream. Call it before the snapshot, or they may cover messages that it lacks.
+func (r Requester) Positions(ctx context.Context, stream string) (*Positions, error) {
+	var info server.StreamInfo
+	err := r.Call(ctx, "STREAM.INFO."+stream, nil, &info)
+
+	p := &Positions{info.State.LastSeq, map[string]uint64{}}
+	for _, s := range info.Sources {
+		var filters, destinations []string
+		for _, t := range s.SubjectTransforms {
+			filters, destinations = append(filters, cmp.Or(t.Source, ">")), append(destinations, cmp.Or(t.Destination, ">"))
+		}
+		if s.Seq > 0 && s.External == nil {
+			p.Read[s.Name+" "+cmp.Or(strings.Join(filters, "\f"), s.FilterSubject, ">")+" "+cmp.Or(strings.Join(destinations, "\f"), ">")] = s.Seq
+		}
+	}
+	return p, err
+}
+
+var originHeader = regexp.MustCompile(`\r\nNats-Stream-Source: ([^ \r]+) (\d+)( [^ \r]+ [^ \r]+)`)
+
+// advance takes account of a message in the snapshot.
+func (p *Positions) advance(e *Entry) {
+	if p == nil || e.Sequence <= p.AsOf {
+		return
+	}
+	if m := originHeader.FindSubmatch(e.Header); m != nil {
+		p.Read[string(m[1])+string(m[3])], _ = strconv.ParseUint(string(m[2]), 10, 64) // they are digits
+	}
+}
+
+// Store writes the positions into the directory of a restored stream. The server loads them when an update
+// gives the stream its first sources. ends has the last sequence of each origin that was saved earlier: it
+// will use the sequences after that again.
+func (p *Positions) Store(store string, stream *server.JSApiStreamRestoreRequest, ends map[string]uint64) error {
+	if p == nil || stream.Config.Storage != server.FileStorage {
+		return nil
+	}
+
+	file := binary.LittleEndian.AppendUint64([]byte{1 /* version */}, uint64(len(p.Read)))
+	file = binary.LittleEndian.AppendUint64(file, stream.State.LastSeq+1) // where the server would look for newer headers
+	for key, position := range p.Read {
+		origin, _, _ := strings.Cut(key, " ")
+		if end, known := ends[origin]; known {
+			position = min(position, end)
+		}
+		file = append(binary.AppendUvarint(file, uint64(len(key))), key...)
+		file = append(binary.AppendUvarint(file, position), 0 /* the length of the origin's identity */)
+	}
+	return datafile.Replace(filepath.Join(StreamDir(store, stream.Config.Name), "sources.db"), file)
+}

@@ -1,0 +1,47 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"nekoq/internal/natsserver"
+)
+
+// originsFirst puts each stream after those that it reads. An origin may remove what was read from it, so in
+// the other order, a message in transit would be in neither snapshot.
+func originsFirst(infos []*jetstream.StreamInfo) (sorted []*jetstream.StreamInfo) {
+	waiting := map[string]*jetstream.StreamInfo{}
+	for _, info := range infos {
+		waiting[info.Config.Name] = info
+	}
+
+	var add func(name string)
+	add = func(name string) {
+		info := waiting[name]
+		if info == nil {
+			return
+		}
+		delete(waiting, name)
+		for _, origin := range append(info.Config.Sources, info.Config.Mirror) {
+			if origin != nil {
+				add(origin.Name)
+			}
+		}
+		sorted = append(sorted, info)
+	}
+
+	for _, info := range infos {
+		add(info.Config.Name)
+	}
+	return sorted
+}
+
+// positionsOf returns nil for a stream without sources.
+func positionsOf(ctx context.Context, conn *nats.Conn, info *jetstream.StreamInfo) (*natsserver.Positions, error) {
+	if len(info.Config.Sources) == 0 {
+		return nil, nil
+	}
+	return natsserver.Over(conn).Positions(ctx, info.Config.Name)
+}

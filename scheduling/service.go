@@ -14,6 +14,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -144,25 +145,21 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	s := &Service{replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members, outside: d.Outside, hasArea: d.AreaExists, owners: d.Owners, keys: d.Keys, clock: d.Clock, log: d.Logger}
-	s.transport, s.singleUse = newTransport(d.Outgoing, 1000), newTransport(d.Outgoing, -1)
-	if s.auth = d.Auth; s.auth == nil {
-		s.auth = auth.AllowAll{}
+
+	s := &Service{
+		replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members,
+		outside: d.Outside, hasArea: d.AreaExists, owners: d.Owners, silences: d.Silences,
+		auth:  cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{}),
+		keys:  cmp.Or(d.Keys, seal.NewKeyring()),
+		clock: cmp.Or(d.Clock, clock.System()),
+		log:   cmp.Or(d.Logger, slog.New(slog.DiscardHandler)),
 	}
+	s.transport, s.singleUse = newTransport(d.Outgoing, 1000), newTransport(d.Outgoing, -1)
 	s.cfg.Store(&cfg)
 	s.largeRuns = semaphore.NewWeighted(largeRunBytes)
 	s.schedules.maxWeight = 20_000
 	s.definitions.maxWeight, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
-	if s.keys == nil {
-		s.keys = seal.NewKeyring()
-	}
-	if s.clock == nil {
-		s.clock = clock.System()
-	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
-	if s.silences = d.Silences; s.silences == nil {
+	if s.silences == nil {
 		s.silences = noSilences
 	}
 	s.alerts = engine.Engine{

@@ -97,12 +97,9 @@ type node struct {
 // newNode creates the parts of the platform that need neither the data directory nor a port.
 func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	n := &node{
-		cfg: cfg, deps: deps, clock: deps.Clock, background: newBackground(),
+		cfg: cfg, deps: deps, clock: cmp.Or(deps.Clock, clock.System()), background: newBackground(),
 		catalog: catalog{instances: byType{}, listeners: map[string]runningListener{}},
 		tasks:   console.NewTasks(cfg.Node.ID), maintenance: &maintenance.Service{}, clientMux: wire.NewMux(),
-	}
-	if n.clock == nil {
-		n.clock = clock.System()
 	}
 	n.settings = &settings{node: n, current: cmp.Or(deps.Loaded, &configs.Loaded{Config: cfg})}
 	n.cluster = cluster{n}
@@ -141,10 +138,7 @@ func (n *node) initSecurity() {
 	n.access = access.New(n.cfg.Auth, n.clock, n.log)
 	n.access.UseDoorNames(compConsul, consul.ResourceToAuthorize)
 	n.owners = owner.Checker{Authority: n.access}
-	n.auth = n.deps.Auth
-	if n.auth == nil {
-		n.auth = n.access
-	}
+	n.auth = cmp.Or[auth.Authorizer](n.deps.Auth, n.access)
 
 	n.certs = certs.New(&n.cfg, n.access, n.clock, n.log)
 	n.authn = &authn.Authenticator{Access: n.access, TLS: n.certs.TLS, ByHostKey: hostsWiring{n}.authenticate}

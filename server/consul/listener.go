@@ -103,15 +103,11 @@ func New(d Deps, cfg Config) (*Door, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	if d.Clock == nil {
-		d.Clock = clock.System()
-	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
-	if d.Door == nil {
-		d.Door = (*doors.Guard)(nil).Door("consul")
-	}
+
+	d.Clock = cmp.Or(d.Clock, clock.System())
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
+	d.Door = cmp.Or(d.Door, (*doors.Guard)(nil).Door("consul"))
+
 	s := &Door{deps: d, cfg: cfg, clock: d.Clock, calls: newCalls(d.Gate, d.Operations, cfg.RequestTimeout), failed: make(chan error, 1)}
 	s.requests = newRequestCounter(d.Metrics)
 	s.queryInstance = s.bindQueryInstance()

@@ -153,21 +153,12 @@ func New(d Deps, cfg Config) (*Door, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	if d.Clock == nil {
-		d.Clock = clock.System()
-	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
-	if d.Auth == nil {
-		d.Auth = auth.AllowAll{}
-	}
-	if d.Passwords == nil {
-		d.Passwords = credentials.NewPasswords(32)
-	}
-	if d.Door == nil {
-		d.Door = (*doors.Guard)(nil).Door("etcd")
-	}
+
+	d.Clock = cmp.Or(d.Clock, clock.System())
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
+	d.Auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
+	d.Passwords = cmp.Or(d.Passwords, credentials.NewPasswords(32))
+	d.Door = cmp.Or(d.Door, (*doors.Guard)(nil).Door("etcd"))
 
 	s := &Door{
 		deps: d, cfg: cfg, store: d.Store, clock: d.Clock, log: d.Logger,

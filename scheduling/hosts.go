@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,9 +109,7 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 
 	target := *a.spec.Target.Hosts
 	target.Args, target.Input = texts.args, texts.body
-	if target.Timeout == 0 {
-		target.Timeout = operation.Duration(min(max(timeout, time.Second), maxHostTimeout))
-	}
+	target.Timeout = cmp.Or(target.Timeout, operation.Duration(min(max(timeout, time.Second), maxHostTimeout)))
 
 	// An attempt that replaces a lost one has the same key, and so follows the same command.
 	key := fmt.Sprintf("run %s, attempt %d", a.vars.Run, a.run.Attempt-a.run.Losses)

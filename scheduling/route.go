@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"math/rand/v2"
 
 	"github.com/zeebo/xxh3"
@@ -160,10 +161,7 @@ func (r *router) pickParts(rules *table.Rules, candidates []*candidate, seq uint
 		return picks
 	}
 
-	shards := int(rules.Shards)
-	if shards == 0 {
-		shards = min(len(candidates), table.MaxShards)
-	}
+	shards := cmp.Or(int(rules.Shards), min(len(candidates), table.MaxShards))
 	for i := range shards {
 		pick := uint64(0)
 		if c := choose(routeLeastBusy, candidates, seq+uint64(i), ""); c != nil && c.free > 0 {

@@ -42,9 +42,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 		h.Lanes = append(h.Lanes, workerLane(area, queue))
 	}
 	h.Lanes = sortedUnique(h.Lanes)
-	if h.Name == "" {
-		h.Name = "worker for " + req.Queues[0]
-	}
+	h.Name = cmp.Or(h.Name, "worker for "+req.Queues[0])
 
 	lease := s.cfg.Load().WorkerLease
 	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica,

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -85,8 +86,5 @@ func (o *Options) loadPolicy() (*policy.Policy, error) {
 }
 
 func (o *Options) configPath() string {
-	if o.Config != "" {
-		return o.Config
-	}
-	return filepath.Join(o.Dir, ConfigFile)
+	return cmp.Or(o.Config, filepath.Join(o.Dir, ConfigFile))
 }

@@ -143,9 +143,7 @@ func readMessages(r *http.Request, template *api.NewMessage) ([]api.NewMessage, 
 		m := *template
 		m.ID = ids[i]
 		m.Headers, m.Data = messages[i].Headers, messages[i].Data
-		if m.Key == "" {
-			m.Key = messages[i].Key
-		}
+		m.Key = cmp.Or(m.Key, messages[i].Key)
 		messages[i] = m
 	}
 	return messages, err

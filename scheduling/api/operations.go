@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+
 	"nekoq/services/auth"
 	"nekoq/services/operation"
 )
@@ -255,10 +257,7 @@ func needsOfApply(r *ApplyRequest) (needs []auth.Demand) {
 
 // AreaOf returns area, or [RootArea] if area is empty.
 func AreaOf(area string) string {
-	if area == "" {
-		return RootArea
-	}
-	return area
+	return cmp.Or(area, RootArea)
 }
 
 func onResource(a auth.Action, kind, name string) []auth.Demand {

@@ -23,11 +23,7 @@ func (s *Door) readKeys(ctx context.Context, names []string, stale bool) (list [
 
 	found, revision, err := s.readStates(ctx, ranges, stale)
 	for _, name := range names {
-		ks := found[name]
-		if ks == nil {
-			ks = &keyState{key: name}
-		}
-		list = append(list, ks)
+		list = append(list, cmp.Or(found[name], &keyState{key: name}))
 	}
 	return list, revision, err
 }

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -245,9 +246,7 @@ func (s *Door) authorize(ctx context.Context, user string, required ...auth.Dema
 		return nil
 	}
 	p := *principalOf(ctx)
-	if user != "" {
-		p.Name = user
-	}
+	p.Name = cmp.Or(user, p.Name)
 	return grpcError(ctx, auth.Ask(auth.NewContext(ctx, p), s.deps.Auth, required))
 }
 

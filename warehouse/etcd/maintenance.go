@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"slices"
@@ -174,9 +175,7 @@ func (s *Door) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVRespo
 	out := &pb.HashKVResponse{
 		Header: s.header(h.Revision), Hash: h.Hash, CompactRevision: int64(h.CompactRevision), HashRevision: int64(h.HashRevision),
 	}
-	if out.CompactRevision == 0 {
-		out.CompactRevision = -1 // nothing was compacted yet
-	}
+	out.CompactRevision = cmp.Or(out.CompactRevision, -1) // -1: nothing was compacted yet
 	return out, nil
 }
 

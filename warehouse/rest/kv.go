@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -329,9 +330,7 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 			return
 		}
 
-		if req.Revision != 0 {
-			res.Revision = req.Revision
-		}
+		res.Revision = cmp.Or(req.Revision, res.Revision)
 		setRevisionHeaders(c.Writer.Header(), &res.Header)
 		b := newObjectBuffer()
 		b.array("items", len(res.Items), func(i int) { b.kv(&res.Items[i], !req.KeysOnly) })

@@ -71,9 +71,7 @@ func FindEntry(r state.Reader, job uint32, run uint64) (e Entry, ok bool, err er
 // ScanHistory calls fn for a job's runs, newest first, until fn returns false. If below is not 0, only
 // lower run numbers are visited. fn gets a Run for an open run and an Entry otherwise.
 func ScanHistory(r state.Reader, job uint32, below uint64, fn func(run uint64, open *Run, closed *Entry) bool) error {
-	if below == 0 {
-		below = 1 << 62
-	}
+	below = cmp.Or(below, 1<<62)
 	open, err := openRuns(r, job, below)
 	if err != nil {
 		return err

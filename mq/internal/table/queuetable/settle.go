@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"strconv"
@@ -258,7 +259,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 		hold.Token = r.Token // on an exactly_once topic, a later delivery's acknowledgement must not pass as a repetition
 		return 0, true, s.ack(at, key, hold, entry)
 	case Reject:
-		return 0, true, s.reject(at, key, hold, entry)
+		return 0, true, s.reject(at, entry)
 	case Extend:
 		s.extend(at, key, hold)
 	case Retry:
@@ -345,12 +346,8 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 	return nil
 }
 
-func (s *settleOp) reject(at location, key []byte, hold *Hold, entry *Entry) error {
-	reason := s.p.Reason
-	if reason == "" {
-		reason = "rejected"
-	}
-	err := s.deadLetter(at, entry, reason)
+func (s *settleOp) reject(at location, entry *Entry) error {
+	err := s.deadLetter(at, entry, cmp.Or(s.p.Reason, "rejected"))
 	applyRetention(s.tx, entry, topology.RetainWorkQueue)
 	return err
 }
@@ -383,10 +380,7 @@ func (s *settleOp) queueAckTimeout(at location, hold *Hold) uint64 {
 }
 
 func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) error {
-	reason := s.p.Reason
-	if reason == "" {
-		reason = "given back"
-	}
+	reason := cmp.Or(s.p.Reason, "given back")
 	if !hold.Requeued {
 		hold.recordFailure(reason)
 	}

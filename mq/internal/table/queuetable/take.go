@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"cmp"
 	"slices"
 
 	"nekoq/internal/statetable"
@@ -422,10 +423,7 @@ func (t *takeOp) flushTimer() {
 }
 
 func (t *takeOp) maxDeliveries() uint64 {
-	if t.queue.MaxDeliveries > 0 {
-		return t.queue.MaxDeliveries
-	}
-	return MaxDeliveries
+	return cmp.Or(t.queue.MaxDeliveries, MaxDeliveries)
 }
 
 // popFirstFree returns the first free message in delivery order, and removes it from the free set or

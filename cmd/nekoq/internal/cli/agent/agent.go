@@ -2,6 +2,7 @@
 package agent
 
 import (
+	"cmp"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -130,10 +131,7 @@ With - as the token, it is read from standard input, which keeps it out of the p
 
 // options resolves the directory and the settings file to absolute paths.
 func (a *app) options() (opts agent.Options, err error) {
-	opts = agent.Options{Dir: a.dir, Version: a.Version}
-	if opts.Dir == "" {
-		opts.Dir = a.defaultDir()
-	}
+	opts = agent.Options{Dir: cmp.Or(a.dir, a.defaultDir()), Version: a.Version}
 	if opts.Dir == "" {
 		return opts, errs.New(errs.InvalidArgument, "HOME is not set; choose the agent's directory with --dir")
 	}

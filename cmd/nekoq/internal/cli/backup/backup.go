@@ -2,6 +2,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -207,9 +208,7 @@ table.`,
 			}
 			defer func() { _ = in.Close() }()
 
-			if scratchDir == "" {
-				scratchDir = filepath.Dir(args[0])
-			}
+			scratchDir = cmp.Or(scratchDir, filepath.Dir(args[0]))
 			result, err := a.Verify(cmd.Context(), in, scratchDir, a.Stderr, a.progressPrinter("checked"))
 			return a.PrintResponse(err, result, func(t *output.Table) { printVerification(t, args[0], result) })
 		},

@@ -157,10 +157,7 @@ func describeSchedule(s *api.JobSpec) string {
 	if len(upstream) > 0 {
 		parts = append(parts, "after "+strings.Join(upstream, ", "))
 	}
-	if len(parts) == 0 {
-		return "manual"
-	}
-	return strings.Join(parts, ", ")
+	return cmp.Or(strings.Join(parts, ", "), "manual")
 }
 
 // describeState summarizes a job's state. It returns "" if there is nothing to report.

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -25,10 +26,7 @@ func ComponentsCommand(state *invocation.State) *cobra.Command {
 			return a.PrintResponse(err, resp, func(t *output.Table) {
 				t.Row("NAME", "STATE", "SINCE", "NEEDS", "NOTE")
 				for _, c := range resp.Services {
-					note := c.Error
-					if c.OffReason != "" {
-						note = c.OffReason
-					}
+					note := cmp.Or(c.OffReason, c.Error)
 					t.Row(c.Name, c.State, c.Since.UTC().Format(time.RFC3339), strings.Join(c.Needs, ","), note)
 				}
 

@@ -56,9 +56,7 @@ type Filter struct {
 
 func (f *Filter) reject(counter *int, records int, why error) {
 	*counter += records
-	if f.Reason == nil {
-		f.Reason = why
-	}
+	f.Reason = cmp.Or(f.Reason, why)
 }
 
 // admit reports whether the records of a resource are kept, and gives it exactly one service name.

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"strconv"
 	"time"
@@ -52,9 +53,7 @@ func (q *query) condition() api.Condition {
 	var d httpapi.Demand
 	d.Revision, d.Set = q.uint("if_revision")
 	d, err := httpapi.DemandOf(q.c.Request.Context(), d)
-	if q.err == nil {
-		q.err = err
-	}
+	q.err = cmp.Or(q.err, err)
 	return api.Condition{Set: d.Set, Revision: d.Revision, Exists: d.Exists}
 }
 
@@ -91,9 +90,7 @@ func (q *query) keysOnly() bool {
 
 func (q *query) stale() bool {
 	stale, err := httpapi.StaleOf(q.c)
-	if q.err == nil {
-		q.err = err
-	}
+	q.err = cmp.Or(q.err, err)
 	return stale
 }
 
@@ -161,9 +158,8 @@ func (q *query) page(req *api.RangeRequest) page {
 	rev, n := binary.Uvarint(cursor)
 	offset, m := binary.Uvarint(cursor[max(n, 0):])
 	switch {
-	case err != nil && q.err == nil:
-		q.err = err
 	case err != nil:
+		q.err = cmp.Or(q.err, err)
 	case token == "" || n <= 0 || m <= 0:
 		q.fail("page_token", token, "the next_page_token of the previous page, or no token")
 	default:

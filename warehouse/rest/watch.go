@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/gin-gonic/gin"
@@ -28,9 +29,7 @@ func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operat
 	}
 	after, resumes, wait, err := parseWatchParams(c)
 	req.After, req.Now = after, !resumes
-	if q.err == nil {
-		q.err = err
-	}
+	q.err = cmp.Or(q.err, err)
 	if q.err != nil {
 		httpapi.Fail(c, q.err)
 		return

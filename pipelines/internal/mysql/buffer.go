@@ -188,9 +188,7 @@ func (b *buffer) current() logPosition {
 func (b *buffer) fail(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.err == nil {
-		b.err = err
-	}
+	b.err = cmp.Or(b.err, err)
 	b.changed.Broadcast()
 }
 

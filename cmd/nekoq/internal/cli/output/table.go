@@ -4,6 +4,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -40,9 +41,8 @@ func (t *Table) OptionalRow(name, value string) {
 
 // Text writes lines without quoting them. Tabs still separate columns.
 func (t *Table) Text(lines string) {
-	if _, err := io.WriteString(t.w, lines); err != nil && t.err == nil {
-		t.err = err
-	}
+	_, err := io.WriteString(t.w, lines)
+	t.err = cmp.Or(t.err, err)
 }
 
 // Flush writes the table and returns the first error.

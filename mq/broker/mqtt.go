@@ -170,10 +170,8 @@ func (h *mqttHooks) relayUntil(changed <-chan struct{}) error {
 	}
 
 	for b.ctx.Err() == nil {
-		select {
-		case <-changed:
+		if wake.IsClosed(changed) {
 			return nil
-		default:
 		}
 
 		batch, err := fetchBatch(b.ctx, consumer)

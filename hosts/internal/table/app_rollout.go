@@ -256,12 +256,9 @@ type lastReport struct{ Sequence int64 }
 func (l *lastReport) Fields(c *record.Codec) { c.Int(&l.Sequence) }
 
 // HasInstances reports whether the last report of a host had any instance.
-func HasInstances(r state.Reader, host string) (found bool) {
-	scanOwned(r, AppInstances, host, func(_, _ []byte) bool {
-		found = true
-		return false
-	})
-	return found
+func HasInstances(r state.Reader, host string) bool {
+	start, end := ownedRange(host)
+	return statetable.Any(r, AppInstances, start, end)
 }
 
 func applyInstanceReport(tx *state.Tx, p ReportInstances) ([]byte, error) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"nekoq/internal/proctree"
+	"nekoq/internal/sleep"
 	"nekoq/pipelines/internal/quota"
 )
 
@@ -213,22 +214,13 @@ func (p *process) stop(grace time.Duration) {
 	p.stopOnce.Do(func() {
 		close(p.stopping)
 		_ = p.stdin.Close()
-		if !await(p.exited, grace) {
+		if sleep.Unless(p.exited, grace) {
 			_ = p.cmd.Process.Kill()
 			<-p.exited
 		}
 
-		await(p.logged, exitTimeout) // a daemon that it has started may hold the pipe open
+		sleep.Unless(p.logged, exitTimeout) // a daemon that it has started may hold the pipe open
 		_, _ = p.stdout.Close(), p.stderr.Close()
 		<-p.logged
 	})
-}
-
-func await(done <-chan struct{}, timeout time.Duration) bool {
-	select {
-	case <-done:
-		return true
-	case <-time.After(timeout):
-		return false
-	}
 }

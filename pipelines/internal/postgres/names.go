@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"nekoq/pipelines/internal/tableset"
 )
 
 // maxNameBytes is the length at which PostgreSQL silently cuts an identifier.
@@ -46,10 +48,5 @@ func unquoteIdentifier(text string) string {
 	if text[0] == '"' {
 		return strings.ReplaceAll(text[1:len(text)-1], `""`, `"`)
 	}
-	return strings.Map(func(r rune) rune {
-		if 'A' <= r && r <= 'Z' { // PostgreSQL folds only ASCII
-			return r + 'a' - 'A'
-		}
-		return r
-	}, text)
+	return strings.Map(tableset.LowerASCII, text)
 }

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog"
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
+	codec "nekoq/services/record"
 	"nekoq/traces/otlp"
 )
 
@@ -168,13 +169,13 @@ func (e *encoder) setResource(resource pcommon.Resource, schemaURL string) {
 		if v, ok := resource.Attributes().Get(key); ok {
 			name = otlp.ValueText(v, maxServiceBytes)
 		}
-		e.resource = appendText(e.resource, cut(name, maxServiceBytes))
+		e.resource = codec.AppendBytes(e.resource, cut(name, maxServiceBytes))
 	}
 
 	e.detail, e.room = e.detail[:0], maxResourceBytes
 	e.numbers(e.attributes(resource.Attributes(), resource.DroppedAttributesCount()))
 	e.name(schemaURL)
-	e.resource, e.resourceDue = appendText(e.resource, e.detail), true
+	e.resource, e.resourceDue = codec.AppendBytes(e.resource, e.detail), true
 }
 
 func (e *encoder) setScope(scope pcommon.InstrumentationScope, schemaURL string) {
@@ -183,8 +184,8 @@ func (e *encoder) setScope(scope pcommon.InstrumentationScope, schemaURL string)
 	e.name(schemaURL)
 	e.name(scope.Version())
 
-	e.scope = appendText(append(e.scope[:0], tagScope), e.detail)
-	e.scope, e.scopeDue = appendText(append(e.scope, tagScope), cut(scope.Name(), maxNameBytes)), true
+	e.scope = codec.AppendBytes(append(e.scope[:0], tagScope), e.detail)
+	e.scope, e.scopeDue = codec.AppendBytes(append(e.scope, tagScope), cut(scope.Name(), maxNameBytes)), true
 }
 
 // record writes r with the current detail.
@@ -200,8 +201,8 @@ func (e *encoder) record(r *record, name string) {
 	b = append(append(append(b, r.traceID[:]...), r.parentID[:]...), r.spanID[:]...)
 	b = binary.AppendVarint(b, r.time-e.previous)
 	b = binary.AppendUvarint(b, uint64(r.duration))
-	b = append(appendText(b, e.detail), r.level)
-	e.buf, e.previous = appendText(b, cut(name, maxNameBytes)), r.time
+	b = append(codec.AppendBytes(b, e.detail), r.level)
+	e.buf, e.previous = codec.AppendBytes(b, cut(name, maxNameBytes)), r.time
 
 	e.records++
 	if len(e.buf)-e.start >= pieceBytes {
@@ -227,7 +228,7 @@ func (e *encoder) attributes(attributes pcommon.Map, droppedBySender uint32) (dr
 		e.text(key)
 		if value.Type() == pcommon.ValueTypeInt { // the same text as below, without an allocation
 			var digits [20]byte
-			e.detail = appendText(e.detail, strconv.AppendInt(digits[:0], value.Int(), 10))
+			e.detail = codec.AppendBytes(e.detail, strconv.AppendInt(digits[:0], value.Int(), 10))
 		} else {
 			e.text(otlp.ValueText(value, maxValueBytes))
 		}
@@ -247,14 +248,14 @@ func (e *encoder) item() bool {
 
 func (e *encoder) endList() { e.detail = append(e.detail, 0) }
 
-func (e *encoder) numbers(values ...uint64) { e.detail = appendUvarints(e.detail, values...) }
+func (e *encoder) numbers(values ...uint64) { e.detail = codec.AppendUints(e.detail, values...) }
 
 // name writes a short text that needs no room, because a detail has only a few.
-func (e *encoder) name(s string) { e.detail = appendText(e.detail, cut(s, maxNameBytes)) }
+func (e *encoder) name(s string) { e.detail = codec.AppendBytes(e.detail, cut(s, maxNameBytes)) }
 
 func (e *encoder) text(s string) {
 	s = cut(s, min(max(e.room, 0), maxValueBytes))
-	e.detail, e.room = appendText(e.detail, s), e.room-len(s)
+	e.detail, e.room = codec.AppendBytes(e.detail, s), e.room-len(s)
 }
 
 func cut(s string, limit int) string {
@@ -265,8 +266,4 @@ func cut(s string, limit int) string {
 		limit--
 	}
 	return s[:limit] + "…"
-}
-
-func appendText[T string | []byte](b []byte, s T) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }

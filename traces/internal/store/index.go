@@ -1,7 +1,6 @@
 package store
 
 import (
-	"encoding/binary"
 	"errors"
 	"maps"
 	"math"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
+
+	codec "nekoq/services/record"
 )
 
 // An index file is a table of sections (offset, length and checksum, each a uint32) and then the
@@ -175,17 +176,17 @@ func (x *index) encode(e extent) []byte {
 		start = len(file)
 	}
 
-	file = appendUvarints(file, e.next, uint64(e.times.from), uint64(e.times.to), uint64(e.firstArrived), uint64(e.lastArrived))
+	file = codec.AppendUints(file, e.next, uint64(e.times.from), uint64(e.times.to), uint64(e.firstArrived), uint64(e.lastArrived))
 	shares := sharesOf(x.summaries)
 	for _, service := range slices.Sorted(maps.Keys(shares)) {
-		file = appendUvarints(file, uint64(service), uint64(shares[service]))
+		file = codec.AppendUints(file, uint64(service), uint64(shares[service]))
 	}
 	endSection(sectionExtent)
 
 	var list []byte
 	for _, s := range x.summaries {
-		list = append(appendText(list, s.service), s.level)
-		list = appendUvarints(list, uint64(s.offset), s.next, uint64(s.times.from),
+		list = append(codec.AppendBytes(list, s.service), s.level)
+		list = codec.AppendUints(list, uint64(s.offset), s.next, uint64(s.times.from),
 			uint64(s.times.to-s.times.from), uint64(s.longest), s.names, s.leastHash)
 	}
 	file = compressor.EncodeAll(list, file)
@@ -199,17 +200,10 @@ func (x *index) encode(e extent) []byte {
 	}
 
 	for _, f := range x.filters {
-		file = appendText(appendUvarints(appendText(file, f.service), uint64(f.offset)), []byte(f.bloom))
+		file = codec.AppendBytes(codec.AppendUints(codec.AppendBytes(file, f.service), uint64(f.offset)), []byte(f.bloom))
 	}
 	endSection(sectionFilters)
 	return file
-}
-
-func appendUvarints(b []byte, values ...uint64) []byte {
-	for _, v := range values {
-		b = binary.AppendUvarint(b, v)
-	}
-	return b
 }
 
 func readSection(path string, section int) ([]byte, error) {

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"nekoq/internal/longpoll"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 	"nekoq/traces/api"
 )
@@ -71,12 +72,10 @@ func (s *Store) follow(ctx context.Context, f *logFilter, cursor uint64) ([]api.
 			return records, nil, q.err
 		}
 
-		select {
-		case <-s.closing:
+		if wake.IsClosed(s.closing) {
 			return nil, nil, nil
-		default:
-			return nil, longpoll.Either(q.grown, s.closing), nil
 		}
+		return nil, longpoll.Either(q.grown, s.closing), nil
 	})
 	return records, cursor, err
 }

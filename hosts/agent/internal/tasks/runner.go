@@ -168,11 +168,9 @@ type action func(context.Context) *api.ResultReport
 
 func (r *Runner) handle(ctx context.Context, task *api.Task, maintenance bool) {
 	act, release := r.admit(ctx, task, maintenance)
-	select {
-	case <-r.accepting.Done():
+	if r.accepting.Err() != nil {
 		release()
 		return // the agent's next run receives the task again
-	default:
 	}
 
 	if err := r.journal.Begin(task.Key, task.ID); err != nil {

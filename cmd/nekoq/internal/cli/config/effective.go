@@ -76,20 +76,18 @@ func (a *app) confEffective() *cobra.Command {
 	var query client.ConfQuery
 	cmd := &cobra.Command{
 		Use: "effective GROUP", Short: "Show the configuration that a client receives, and its origin", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			query.Group = args[0]
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				e, err := c.Conf().GetAll(ctx, query)
-				if err != nil {
-					return err
-				}
+			e, err := c.Conf().GetAll(ctx, query)
+			if err != nil {
+				return err
+			}
 
-				if query.Explain {
-					return a.printExplanation(&e)
-				}
-				return a.printEffective(&e)
-			})
-		},
+			if query.Explain {
+				return a.printExplanation(&e)
+			}
+			return a.printEffective(&e)
+		}),
 	}
 
 	a.addQueryFlags(cmd, &query)

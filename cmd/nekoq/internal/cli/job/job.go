@@ -212,10 +212,7 @@ func (a *app) jobGet() *cobra.Command {
 
 func (a *app) showJob(job *api.Job, next *api.Preview) error {
 	definition, err := jobfile.Definition(&job.JobSpec)
-	if err != nil {
-		return err
-	}
-	return a.Print(job, func(t *output.Table) {
+	return a.PrintResponse(err, job, func(t *output.Table) {
 		t.Row("job", joinJob(job.Area, job.Name))
 		if next.Words != "" {
 			t.Row("schedule", next.Words)

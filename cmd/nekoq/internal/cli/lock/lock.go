@@ -17,6 +17,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/child"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 	"nekoq/warehouse/form"
 )
@@ -244,10 +245,8 @@ func (a *app) runAndRelease(
 		}
 	} else {
 		runErr = a.runCommand(ctx, kind, f, l, session, name, command)
-		select {
-		case <-l.Done():
+		if wake.IsClosed(l.Done()) {
 			return lostErr()
-		default:
 		}
 	}
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -81,12 +82,10 @@ func (w *watch) receive(ctx context.Context, stream pb.Watch_WatchClient) error 
 
 // failure returns the error that has ended the watch, if any.
 func (w *watch) failure() error {
-	select {
-	case <-w.ended:
+	if wake.IsClosed(w.ended) {
 		return w.err
-	default:
-		return nil
 	}
+	return nil
 }
 
 // next returns events until it has reached a revision that the source has, or the batch is full.

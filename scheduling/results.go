@@ -150,8 +150,6 @@ func rejectionOf(run string, status byte) *api.RefusedRun {
 // outputTail returns at most the last table.MaxOutput bytes of output as valid UTF-8, for storing in a row.
 func outputTail(output string) string {
 	output = strings.TrimSpace(output)
-	if len(output) > table.MaxOutput {
-		output = output[len(output)-table.MaxOutput:]
-	}
+	output = output[max(0, len(output)-table.MaxOutput):]
 	return strings.ToValidUTF8(output, "")
 }

@@ -309,12 +309,10 @@ func (s *Door) propose(ctx context.Context, kind command.Kind, payload record.Fi
 // reachableIP returns the IP address to advertise for a listener that is bound to all interfaces: the
 // first global unicast IPv4 address, or else the loopback address.
 func reachableIP() string {
-	addrs, err := net.InterfaceAddrs()
-	if err == nil {
-		for _, addr := range addrs {
-			if n, ok := addr.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && n.IP.To4() != nil {
-				return n.IP.String()
-			}
+	addrs, _ := net.InterfaceAddrs() // none after an error
+	for _, addr := range addrs {
+		if n, ok := addr.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && n.IP.To4() != nil {
+			return n.IP.String()
 		}
 	}
 	return "127.0.0.1"

@@ -258,9 +258,7 @@ func appendMessage(b []byte, num protowire.Number, appendBody func(b []byte) []b
 	}
 
 	extra := protowire.SizeVarint(uint64(size)) - 1
-	for range extra {
-		b = append(b, 0)
-	}
+	b = append(b, make([]byte, extra)...)
 	copy(b[start+extra:], b[start:start+size])
 	protowire.AppendVarint(b[:start-1], uint64(size))
 	return b

@@ -262,8 +262,7 @@ func query(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string)
 
 // sqlState returns the SQLSTATE of an error from the server, or "".
 func sqlState(err error) string {
-	var e *pgconn.PgError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
 	return ""

@@ -30,10 +30,7 @@ type rank struct {
 var lowest, highest = rank{math.MinInt64, 0}, rank{math.MaxInt64, math.MaxUint64}
 
 func (r rank) compare(o rank) int {
-	if r.value != o.value {
-		return cmp.Compare(r.value, o.value)
-	}
-	return cmp.Compare(r.seq, o.seq)
+	return cmp.Or(cmp.Compare(r.value, o.value), cmp.Compare(r.seq, o.seq))
 }
 
 // candidate is a block that may hold what a query looks for.

@@ -46,16 +46,13 @@ func (a *agenda) load(v *state.View, now uint64, reset bool) error {
 	if reset {
 		a.byTime.Clear()
 		clear(a.byJob)
-		a.lastHour = 0
+		a.lastHour = next - 1 // with reset, EachDue also visits the earlier hours
 	}
 	if a.lastHour >= next {
 		return nil
 	}
 
 	from := a.lastHour + 1
-	if reset {
-		from = next
-	}
 	a.lastHour = next
 	var err error
 	for hour := from; hour <= next && err == nil; hour++ {

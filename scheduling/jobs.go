@@ -22,6 +22,14 @@ import (
 
 func uint64Key(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 
+// cursorNumber decodes a page cursor from uint64Key. It returns 0 for the first page.
+func cursorNumber(cursor []byte) uint64 {
+	if len(cursor) != 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(cursor)
+}
+
 func hashText(parts ...string) uint64 { return xxh3.HashString(strings.Join(parts, "\x00")) }
 
 func notFound(kind, name string) error {
@@ -298,14 +306,10 @@ func (s *Service) ListVersions(ctx context.Context, req *api.VersionsRequest) (*
 		return nil, err
 	}
 
-	below := uint64(0)
-	if cursor := req.Cursor(); len(cursor) == 8 {
-		below = binary.BigEndian.Uint64(cursor)
-	}
 	page := &api.VersionList{Versions: []api.Version{}}
 	var newer []byte // the definition listed last, whose diff needs the next older version
 	var decodeErr error
-	err = table.EachVersion(view, job, below, func(number uint64, stored *table.Version) bool {
+	err = table.EachVersion(view, job, cursorNumber(req.Cursor()), func(number uint64, stored *table.Version) bool {
 		if newer != nil {
 			page.Versions[len(page.Versions)-1].Diff = diff(stored.Definition, newer)
 		}

@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -472,12 +471,8 @@ func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	below := uint64(0)
-	if cursor := req.Cursor(); len(cursor) == 8 {
-		below = binary.BigEndian.Uint64(cursor)
-	}
 	last := uint64(0)
-	err = wanted.scanHistory(view, job, head, below, func(number uint64, out *api.Run) bool {
+	err = wanted.scanHistory(view, job, head, cursorNumber(req.Cursor()), func(number uint64, out *api.Run) bool {
 		if operation.IsPageFull(&req.Page, page.Runs) {
 			page.GoOnAt(uint64Key(last))
 			return false

@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"maps"
 	"strconv"
 	"sync"
@@ -457,14 +456,9 @@ func (s *Service) ListWorkers(ctx context.Context, req *api.ListWorkersRequest) 
 	}
 	defer view.Release()
 
-	after := uint64(0)
-	if cursor := req.Cursor(); len(cursor) == 8 {
-		after = binary.BigEndian.Uint64(cursor)
-	}
-
 	page := &api.WorkerList{Workers: []api.Worker{}}
 	last := uint64(0)
-	table.EachHolder(view, after, func(id uint64, h *table.Holder) bool {
+	table.EachHolder(view, cursorNumber(req.Cursor()), func(id uint64, h *table.Holder) bool {
 		out := api.Worker{
 			ID: api.FormatWorker(id, h.Area), Name: h.Name, Node: h.Node != "", Area: h.Area, Slots: int(h.Slots),
 			Busy: int(h.Busy), Weight: int(h.Weight), Labels: h.Labels, Since: timeOf(h.Since),

@@ -101,7 +101,6 @@ type groupKey struct{ queue, group string }
 
 // waiter is one pending Take call.
 type waiter struct {
-	ctx      context.Context
 	session  *session
 	worker   queuetable.Worker
 	deadline time.Time // zero for a non-blocking call

@@ -60,7 +60,7 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 		defer account.Budget.RemoveWaiter()
 	}
 
-	w := &waiter{ctx: ctx, session: c, result: make(chan delivery, 1), worker: queuetable.Worker{
+	w := &waiter{session: c, result: make(chan delivery, 1), worker: queuetable.Worker{
 		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}
 	if req.Wait > 0 {

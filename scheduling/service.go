@@ -173,7 +173,6 @@ func New(d Deps, cfg Config) (*Service, error) {
 		MaxAge:   cfg.LogAge,
 		Disk:     d.Disk,
 		Clock:    s.clock,
-		Logger:   s.log,
 	})
 	if err != nil {
 		return nil, err

@@ -140,7 +140,6 @@ func (q *query) span() api.Span {
 // page is the state of a paginated list.
 type page struct {
 	scope  uint64 // ties page tokens to this query
-	rev    uint64 // revision of all pages; 0 until it is known
 	offset uint64 // number of keys on earlier pages
 }
 
@@ -148,7 +147,7 @@ type page struct {
 func (q *query) page(req *api.RangeRequest) page {
 	scope := operation.Scope("warehouse.range", string(req.Key), string(req.End),
 		strconv.FormatUint(req.Revision, 10), strconv.FormatBool(req.KeysOnly))
-	p := page{scope: scope, rev: req.Revision}
+	p := page{scope: scope}
 	token, has := q.get("page_token")
 	if !has {
 		return p
@@ -167,7 +166,7 @@ func (q *query) page(req *api.RangeRequest) page {
 			req.End = append(req.Key, 0)
 		}
 		req.Key, req.Revision = append(cursor[n+m:], 0), rev
-		p.rev, p.offset = rev, offset
+		p.offset = offset
 	}
 	return p
 }

@@ -20,7 +20,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -57,7 +56,6 @@ type Config struct {
 	MaxAge   time.Duration
 	Disk     *disk.Account
 	Clock    clock.Clock
-	Logger   *slog.Logger
 }
 
 // Store holds the run logs of one node.

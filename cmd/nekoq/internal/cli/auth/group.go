@@ -32,10 +32,7 @@ func (a *app) authGroup() *cobra.Command {
 		}),
 	}, &cobra.Command{
 		Use: "delete GROUP", Short: "Delete a group; its members lose its roles", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteGroup, &api.UserGroupRequest{Group: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteGroup, func(name string) api.UserGroupRequest { return api.UserGroupRequest{Group: name} }),
 	})
 	return cmd
 }

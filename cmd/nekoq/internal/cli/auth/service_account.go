@@ -38,10 +38,7 @@ an access token that other applications can verify offline.`,
 		}),
 	}, &cobra.Command{
 		Use: "delete SERVICE", Short: "Delete a service account with its keys and tokens", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteAccount, &api.AccountRequest{Service: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteAccount, func(name string) api.AccountRequest { return api.AccountRequest{Service: name} }),
 	}, &cobra.Command{
 		Use: "register SERVICE", Short: "Self-register a service account, if the server allows it", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {

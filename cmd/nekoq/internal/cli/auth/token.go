@@ -42,10 +42,7 @@ func (a *app) authToken() *cobra.Command {
 		}),
 	}, &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API token immediately", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteToken, &api.TokenRequest{ID: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteToken, func(name string) api.TokenRequest { return api.TokenRequest{ID: name} }),
 	})
 	return cmd
 }

@@ -47,10 +47,7 @@ func (a *app) authUser() *cobra.Command {
 		}),
 	}, &cobra.Command{
 		Use: "delete USER", Short: "Delete a user and their tokens", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteUser, &api.UserRequest{User: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteUser, func(name string) api.UserRequest { return api.UserRequest{User: name} }),
 	})
 	return cmd
 }
@@ -160,10 +157,7 @@ and anything that no rule allows is denied.`,
 		}),
 	}, &cobra.Command{
 		Use: "delete ROLE", Short: "Delete a role and remove it from everyone who has it", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteRole, &api.RoleRequest{Role: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteRole, func(name string) api.RoleRequest { return api.RoleRequest{Role: name} }),
 	})
 	return cmd
 }

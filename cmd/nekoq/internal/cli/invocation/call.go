@@ -18,6 +18,14 @@ func RunCall[Q, A any](s *State, op *operation.Call[Q, A], req *Q, printTable fu
 	})
 }
 
+// RunDelete returns a cobra RunE function that deletes what the first argument names, and confirms the deletion.
+func RunDelete[Q, A any](s *State, op *operation.Call[Q, A], request func(name string) Q) func(*cobra.Command, []string) error {
+	return s.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		_, err := client.Call(ctx, c, op, new(request(args[0])))
+		return s.PrintDeleted(args[0], err)
+	})
+}
+
 // ListAll returns the items on all pages of a list, and never nil, which JSON would print as null. page is
 // the Page that req embeds. split returns the items of a response and its next page token.
 func ListAll[Q, A, T any](

@@ -39,10 +39,7 @@ or a range of these (12-24/01-06).`,
 		}),
 	}, &cobra.Command{
 		Use: "delete CALENDAR", Short: "Delete a calendar that no job uses", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteCalendar, &api.CalendarRequest{Calendar: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteCalendar, func(name string) api.CalendarRequest { return api.CalendarRequest{Calendar: name} }),
 	})
 	return cmd
 }
@@ -75,10 +72,7 @@ every job, and target:NAME to the jobs of one host, topic or queue.`,
 	_ = set.MarkFlagRequired("concurrency")
 	cmd.AddCommand(set, &cobra.Command{
 		Use: "delete LIMIT", Short: "Delete a concurrency limit", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteLimit, &api.LimitRequest{Limit: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteLimit, func(name string) api.LimitRequest { return api.LimitRequest{Limit: name} }),
 	})
 	return cmd
 }
@@ -122,10 +116,7 @@ succeeded for too long, and notifies again on recovery.`,
 	f.StringArrayVarP(&alarm.Labels, "label", "l", nil, "alert only for jobs with this label (repeatable)")
 	cmd.AddCommand(set, &cobra.Command{
 		Use: "delete ALARM", Short: "Delete an alert", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			_, err := client.Call(ctx, c, &api.DeleteAlarm, &api.AlarmRequest{Alarm: args[0]})
-			return a.PrintDeleted(args[0], err)
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteAlarm, func(name string) api.AlarmRequest { return api.AlarmRequest{Alarm: name} }),
 	})
 	return cmd
 }

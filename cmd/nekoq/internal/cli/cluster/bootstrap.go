@@ -191,9 +191,8 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 				a.Notef("%s already holds data, which becomes the cluster's at the next start; if a server is running on it, stop that first",
 					l.Node.DataDir)
 			}
-			contextName := a.SaveCluster(&l.Config, token)
-			out.Context = contextName
-			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, contextName, l.NativeAdvertise()) })
+			out.Context = a.SaveCluster(&l.Config, token)
+			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, l.NativeAdvertise()) })
 		},
 	}
 	n.register(cmd)
@@ -203,7 +202,7 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 	return cmd
 }
 
-func (a *app) printNewCluster(info *nodeInfo, contextName, endpoint string) {
+func (a *app) printNewCluster(info *nodeInfo, endpoint string) {
 	out := a.Stdout
 	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n",
 		info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
@@ -219,8 +218,8 @@ func (a *app) printNewCluster(info *nodeInfo, contextName, endpoint string) {
 		fmt.Fprintln(out)
 	}
 	fmt.Fprintf(out, "API token of the superuser root (shown only once):\n\n  %s\n", info.RootToken)
-	if contextName != "" {
-		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", contextName)
+	if info.Context != "" {
+		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", info.Context)
 	}
 	fmt.Fprintf(out, "It also works in the portal. For the SDKs, and for the CLI elsewhere, set NEKOQ_ENDPOINTS=%s and NEKOQ_TOKEN,\n"+
 		"and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.\n", endpoint)

@@ -86,12 +86,7 @@ func (a *app) list() *cobra.Command {
 	cmd.Flags().VarP(&labels, "label", "l", "only hosts with this label (repeatable)")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		var pairs []string
-		for name, value := range labels {
-			pairs = append(pairs, name+"="+value)
-		}
-
-		hosts, err := c.Hosts().List(ctx, *area, pairs...)
+		hosts, err := c.Hosts().List(ctx, *area, output.LabelPairs(labels)...)
 		return a.PrintResponse(err, api.HostList{Hosts: hosts}, func(t *output.Table) {
 			t.Row("HOST", "AREA", "STATUS", "SINCE", "PLATFORM", "ADDRESS", "LABELS")
 			for i := range hosts {

@@ -63,12 +63,14 @@ func OrDash(text string) string { return cmp.Or(text, "-") }
 const MaxValueWidth = 60
 
 // Labels formats labels as a=1,b=2, sorted by name.
-func Labels(labels map[string]string) string {
-	var pairs []string
+func Labels(labels map[string]string) string { return strings.Join(LabelPairs(labels), ",") }
+
+// LabelPairs formats each label as NAME=VALUE, sorted by name.
+func LabelPairs(labels map[string]string) (pairs []string) {
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		pairs = append(pairs, name+"="+labels[name])
 	}
-	return strings.Join(pairs, ",")
+	return pairs
 }
 
 // Words turns a state such as timed_out into "timed out".

@@ -3,8 +3,6 @@ package pipeline
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -222,12 +220,7 @@ a runtime with the given labels could run. A pipeline whose queue is empty count
 	cmd.Flags().Var(&labels, "label", "label of the runtimes (repeatable)")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		var pairs []string
-		for _, name := range slices.Sorted(maps.Keys(labels)) {
-			pairs = append(pairs, name+"="+labels[name])
-		}
-
-		d, err := c.Pipelines().Demand(ctx, pairs...)
+		d, err := c.Pipelines().Demand(ctx, output.LabelPairs(labels)...)
 		return a.PrintResponse(err, d, func(t *output.Table) {
 			t.Row("tasks", d.Tasks)
 			t.Row("backlog", d.Backlog)

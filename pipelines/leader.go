@@ -91,7 +91,7 @@ func (s *Service) checkInterval() time.Duration {
 
 // lead runs while this node is the leader.
 func (s *Service) lead(ctx context.Context, _ uint64) {
-	ctx = asNode(ctx)
+	ctx = replica.AsNode(ctx, "pipelines")
 	l := &coordinator{Service: s, term: ctx, wake: leader.NewSignal(), runtimes: map[table.Holder]*runtime{}}
 	l.losses = map[lossKey]losses{}
 	l.leases = heartbeat.NewTracker[table.Holder](s.deps.Clock, s.cfg.Lease, s.checkInterval()+s.cfg.Lease/2)

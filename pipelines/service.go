@@ -163,6 +163,3 @@ func (s *Service) require(ctx context.Context, demands ...auth.Demand) error {
 	}
 	return auth.Ask(ctx, s.deps.Auth, demands)
 }
-
-// asNode returns a context for what the service does on its own behalf.
-func asNode(ctx context.Context) context.Context { return replica.AsNode(ctx, "pipelines") }

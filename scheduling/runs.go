@@ -147,8 +147,7 @@ func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, e
 			out = &partRun
 		case isPart:
 		case out == nil:
-			whole := openRunToAPI(head, partKey, run, false)
-			out = &whole
+			out = new(openRunToAPI(head, partKey, run, false))
 		}
 		if !isPart && run.Shards > 0 {
 			if partRun.State == api.Running {

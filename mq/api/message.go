@@ -93,8 +93,7 @@ func (c *Content) Bytes() []byte {
 // ContentOf returns a Content that holds b in Text if it is valid UTF-8, and in Data otherwise.
 func ContentOf(b []byte) Content {
 	if utf8.Valid(b) {
-		text := string(b)
-		return Content{Text: &text}
+		return Content{Text: new(string(b))}
 	}
 	return Content{Data: b}
 }

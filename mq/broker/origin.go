@@ -65,6 +65,5 @@ func tlsStateOf(conn *tls.Conn) *tls.ConnectionState {
 	if conn == nil {
 		return nil
 	}
-	state := conn.ConnectionState()
-	return &state
+	return new(conn.ConnectionState())
 }

@@ -16,8 +16,7 @@ func (s *Service) Operations(hello func() wire.ServerInfo) []*operation.Operatio
 		api.CloseSession.Do(s.CloseSession),
 		api.Ping.Do(func(_ context.Context, p *api.Payload) (*api.Payload, error) { return p, nil }),
 		api.Hello.Do(func(context.Context, *operation.Empty) (*wire.ServerInfo, error) {
-			info := hello()
-			return &info, nil
+			return new(hello()), nil
 		}),
 		api.GetNode.Do(s.Self),
 		api.GetServices.Do(s.Services),

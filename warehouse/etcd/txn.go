@@ -243,11 +243,9 @@ func opsFromProto(in []*pb.RequestOp) ([]api.Op, error) {
 		case *pb.RequestOp_RequestRange:
 			out[i].Range = rangeRequest(o.RequestRange)
 		case *pb.RequestOp_RequestPut:
-			p := putOp(o.RequestPut)
-			out[i].Put = &p
+			out[i].Put = new(putOp(o.RequestPut))
 		case *pb.RequestOp_RequestDeleteRange:
-			d := deleteOp(o.RequestDeleteRange)
-			out[i].Delete = &d
+			out[i].Delete = new(deleteOp(o.RequestDeleteRange))
 		case *pb.RequestOp_RequestTxn:
 			t, err := txnFromProto(o.RequestTxn)
 			if err != nil {

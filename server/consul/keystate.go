@@ -203,10 +203,7 @@ func (tb *txnBuilder) write(before, ks *keyState) {
 	if ks.value == nil || ks.meta == (consulkv.Meta{}) {
 		metaKV = nil
 	} else if before.metaKV == nil || ks.meta != before.meta {
-		metaKV = &keys.KV{Value: ks.meta.Encode()}
-		if ks.value.Lease != 0 {
-			metaKV.Lease = ks.value.Lease // delete the metadata together with the key
-		}
+		metaKV = &keys.KV{Value: ks.meta.Encode(), Lease: ks.value.Lease} // delete the metadata together with the key
 	}
 	tb.writeOne(consulkv.MetaPrefix+ks.key, before.metaKV, metaKV)
 }

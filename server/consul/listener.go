@@ -248,10 +248,7 @@ func (s *Door) serve(r *request, path string) error {
 
 // requireLogin checks auth.LoggedIn before every route, because some routes respond without passing through the gate.
 func (s *Door) requireLogin(r *request) error {
-	if auth.AllowsAll(s.deps.Auth) {
-		return nil
-	}
-	return auth.Ask(r.Context(), s.deps.Auth, []auth.Demand{auth.LoggedIn()})
+	return s.authorize(r.Context(), []auth.Demand{auth.LoggedIn()})
 }
 
 // authenticate identifies the caller by its token, in any of the places where Consul clients send it, or

@@ -55,9 +55,7 @@ func (s *Door) proposeAsRoot(ctx context.Context, resource string, kind command.
 // AuthEnable implements etcd's Auth. The user root must exist and have the role root.
 func (s *Door) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.AuthEnableResponse, error) {
 	secret := make([]byte, 32)
-	if _, err := rand.Read(secret); err != nil {
-		return nil, grpcError(ctx, err)
-	}
+	_, _ = rand.Read(secret) // never fails
 	h, err := s.changeAuth(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: secret})
 	return &pb.AuthEnableResponse{Header: h}, err
 }

@@ -179,7 +179,7 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		reason = w.checkRangeAndID(r)
 	}
 	if reason != "" {
-		return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: reason})
+		return w.reject(h, reason)
 	}
 
 	from, err := w.set.Add(w.ctx, r.WatchId, watchRequest(r))
@@ -187,13 +187,7 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		if w.ctx.Err() != nil {
 			return context.Cause(w.ctx)
 		}
-		return w.stream.Send(&pb.WatchResponse{
-			Header:       h,
-			WatchId:      invalidWatchID,
-			Created:      true,
-			Canceled:     true,
-			CancelReason: grpcError(w.ctx, err).Error(),
-		})
+		return w.reject(h, grpcError(w.ctx, err).Error())
 	}
 
 	if r.StartRevision == 0 { // the client expects every event after the header's revision
@@ -214,6 +208,11 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) error {
 		w.set.Progress(r.WatchId)
 	}
 	return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: r.WatchId, Created: true})
+}
+
+// reject responds to a create request that starts no watch.
+func (w *watchStream) reject(h *pb.ResponseHeader, reason string) error {
+	return w.stream.Send(&pb.WatchResponse{Header: h, WatchId: invalidWatchID, Created: true, Canceled: true, CancelReason: reason})
 }
 
 // authForCreate returns the users and roles for authorizing a new watch. The read is linearizable if

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -216,9 +217,7 @@ func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]ti
 		waits := map[wait]time.Time{}
 		for i := range d.waitingFor {
 			w := waitOf(&d.waitingFor[i])
-			if waits[w] = waited[w]; waits[w].IsZero() {
-				waits[w] = now
-			}
+			waits[w] = cmp.Or(waited[w], now)
 		}
 		l.waits[a.Key] = waits
 	}

@@ -29,9 +29,6 @@ const (
 	relayTimeout    = logTimeout + 2*time.Second
 )
 
-// logQueries are the queries that wait for an agent's reply, by ID.
-type logQueries struct{ sync.Map }
-
 type logQuery struct {
 	host     string
 	maxBytes int

@@ -155,9 +155,7 @@ func (i *instance) describe() api.Instance {
 		State: cmp.Or(r.State, api.InstancePending), Release: r.Release, PID: r.PID, Port: r.Port, Started: r.Started,
 		Restarts: r.Restarts, Message: cmp.Or(r.Message, r.StepError),
 	}}
-	if i.run != nil {
-		out.Wanted = i.run.Number
-	}
+	out.Wanted = numberOf(i.run)
 	if i.pin.Held && i.pin.Failure != "" {
 		out.Message = keptMessage(&i.pin)
 	}

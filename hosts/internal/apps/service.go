@@ -7,6 +7,7 @@ package apps
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -53,7 +54,7 @@ type Service struct {
 	outside Outside
 	streams Streams
 
-	queries      logQueries
+	queries      sync.Map // the log queries that wait for an agent's reply, by ID
 	departures   departures
 	lastProgress progressCache
 	alerts       alertCache

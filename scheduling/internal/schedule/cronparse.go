@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -92,9 +93,7 @@ func parseCron(text, seed string) (cron, error) {
 	// robfigParser needs all six fields. Pass * for a field without delegated items, and discard its result below.
 	delegated := make([]string, len(fields))
 	for i, texts := range cp.delegated {
-		if delegated[i] = strings.Join(texts, ","); delegated[i] == "" {
-			delegated[i] = "*"
-		}
+		delegated[i] = cmp.Or(strings.Join(texts, ","), "*")
 	}
 	parsed, err := robfigParser.Parse(strings.Join(delegated, " "))
 	if err != nil {

@@ -161,7 +161,10 @@ func (ex *executor) runOnHosts(ctx context.Context, a *assignment, texts *render
 func (ex *executor) retryTransient(ctx context.Context, call func() error) error {
 	for {
 		err := call()
-		if err == nil || !isTransient(err) || !sleep.On(ctx, ex.clock, retryDelay) {
+		if err == nil || !isTransient(err) {
+			return err
+		}
+		if !sleep.On(ctx, ex.clock, retryDelay) {
 			return err
 		}
 	}

@@ -24,10 +24,10 @@ import (
 // TestRabbitMQ shares one broker, which takes seconds to start. The guide needs it without other virtual hosts,
 // and the last tests restart it and add users.
 func TestRabbitMQ(t *testing.T) {
-	t.Parallel()
 	broker, err := process.StartManagedRabbitMQ(t.Context(), t.TempDir(), "ERL_FLAGS=+S 1")
 	require.NoError(t, err)
 	t.Cleanup(broker.Kill)
+	t.Parallel() // only now, so that the start does not compete with the other tests
 
 	t.Run("guide", func(t *testing.T) { rabbitGuideWithCelery(t, rabbitHost{t, broker, "/"}) })
 	t.Run("shared", func(t *testing.T) {

@@ -43,11 +43,14 @@ type RabbitMQOptions struct {
 
 	env        []string
 	management string
+	// ownSession gives the nodes their own share of the processors, since Linux divides them by session. Among
+	// compilers and other tests, the start takes minutes otherwise.
+	ownSession bool
 }
 
 // StartRabbitMQ starts a cluster that keeps its files in dir. The nodes get env as additional variables.
 func StartRabbitMQ(ctx context.Context, script, dir string, nodes int, env ...string) (*RabbitMQ, error) {
-	return RabbitMQOptions{Script: script, Dir: dir, Nodes: nodes, env: env}.Start(ctx)
+	return RabbitMQOptions{Script: script, Dir: dir, Nodes: nodes, env: env, ownSession: true}.Start(ctx)
 }
 
 // StartManagedRabbitMQ starts one node with the management plug-in.
@@ -57,7 +60,7 @@ func StartManagedRabbitMQ(ctx context.Context, dir string, env ...string) (*Rabb
 		return nil, err
 	}
 	env = append(env, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management")
-	return RabbitMQOptions{Script: RabbitMQScript, Dir: dir, Nodes: 1, env: env, management: addrs[0]}.Start(ctx)
+	return RabbitMQOptions{Script: RabbitMQScript, Dir: dir, Nodes: 1, env: env, management: addrs[0], ownSession: true}.Start(ctx)
 }
 
 // Start starts the cluster, and waits until all nodes accept connections.
@@ -147,6 +150,10 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 		return err
 	}
 
+	command := []string{o.Script}
+	if o.ownSession {
+		command = []string{"setsid", o.Script} // it does not fork
+	}
 	r.Nodes[i], err = host.Start(o.Dir, name, append([]string{
 		"HOME=" + o.Dir, "ERL_EPMD_ADDRESS=" + host.ip(), "ERL_EPMD_PORT=" + portOf(r.epmdAddr), "ERL_CRASH_DUMP_SECONDS=0",
 		"RABBITMQ_NODENAME=" + r.nodeName(i), "RABBITMQ_USE_LONGNAME=" + strconv.FormatBool(host.IP != ""), "RABBITMQ_DIST_PORT=" + portOf(r.erlangAddrs[i]),
@@ -156,7 +163,7 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 		// This makes the script exec the server instead of forking it, so that the server can be measured and killed.
 		"RABBITMQ_ALLOW_INPUT=1",
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput -kernel inet_dist_use_interface {" + strings.ReplaceAll(host.ip(), ".", ",") + "} " + o.ErlangFlags,
-	}, o.env...), o.Script)
+	}, o.env...), command[0], command[1:]...)
 	if err != nil {
 		return err
 	}

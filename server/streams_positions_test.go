@@ -34,6 +34,10 @@ var readers = []struct {
 		}}),
 		acks: []bool{true, true, true}, want: []string{"4"},
 	},
+	{
+		stream: jetstream.StreamConfig{Name: "from-queue", Sources: []*jetstream.StreamSource{{Name: "queue"}}},
+		acks:   []bool{true, true}, want: []string{"3", "4"},
+	},
 	{stream: jetstream.StreamConfig{Name: "mirror", Mirror: &jetstream.StreamSource{Name: "origin"}}, acks: []bool{true}, want: []string{"2", "3", "4"}},
 	{stream: jetstream.StreamConfig{Name: "all"}, consumer: jetstream.ConsumerConfig{MemoryStorage: true}, acks: []bool{true}, want: []string{"2", "3", "4"}},
 	{
@@ -50,13 +54,23 @@ var readers = []struct {
 	},
 }
 
+var otherStreams = []jetstream.StreamConfig{
+	{Name: "origin", Subjects: []string{"origin", "unused"}},
+	{Name: "queue", Retention: jetstream.WorkQueuePolicy},
+	{
+		Name: "sealed", Subjects: []string{"sealed"}, Sources: []*jetstream.StreamSource{{Name: "origin"}},
+		RePublish:        &jetstream.RePublish{Source: "sealed", Destination: "echo"},
+		SubjectTransform: &jetstream.SubjectTransformConfig{Source: "sealed", Destination: "other"},
+	},
+}
+
 func workQueueOf(name string, source jetstream.StreamSource) jetstream.StreamConfig {
 	source.Name = "origin"
 	return jetstream.StreamConfig{Name: name, Retention: jetstream.WorkQueuePolicy, Sources: []*jetstream.StreamSource{&source}}
 }
 
 func publishToReaders(t *testing.T, js jetstream.JetStream, body string) {
-	for _, subject := range []string{"origin", "all", "new", "interest", "work"} {
+	for _, subject := range []string{"origin", "queue", "all", "new", "interest", "work"} {
 		wait.NoError(t, "the publish succeeds", func() error {
 			_, err := js.Publish(t.Context(), subject, []byte(body), jetstream.WithMsgID(body))
 			return err
@@ -65,8 +79,15 @@ func publishToReaders(t *testing.T, js jetstream.JetStream, body string) {
 }
 
 func startReaders(t *testing.T, js jetstream.JetStream) {
-	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "origin", Subjects: []string{"origin", "unused"}})
+	for _, config := range otherStreams {
+		_, err := js.CreateStream(t.Context(), config)
+		require.NoError(t, err)
+	}
+	sealed := otherStreams[2]
+	sealed.Sealed = true
+	_, err := js.UpdateStream(t.Context(), sealed)
 	require.NoError(t, err)
+
 	var consumers []jetstream.Consumer
 	for _, r := range readers {
 		s, err := js.CreateStream(t.Context(), r.stream)
@@ -166,7 +187,7 @@ func TestSourcesAndMemoryConsumersContinueInAGrownCluster(t *testing.T) {
 	c.Add()
 	c.Add()
 	first := &member{c.Nodes[0], t}
-	first.awaitStreams("all have three replicas", func(s *api.Streams) bool { return s.Total == len(readers)+1 && len(s.Affected) == 0 })
+	first.awaitStreams("all have three replicas", func(s *api.Streams) bool { return s.Total == len(readers)+len(otherStreams) && len(s.Affected) == 0 })
 	first.Stop()
 	requireReadersContinue(t, connect(c.Nodes[1]))
 }

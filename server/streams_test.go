@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
@@ -192,6 +194,57 @@ func TestABackupLacksOnlyTheConsumerOfAStoppedNode(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1, worker.CachedInfo().AckFloor.Stream)
 	require.EqualValues(t, 1, worker.CachedInfo().NumPending)
+}
+
+// Restores that a client fails or never finishes leave the other streams and their backup alone.
+func TestFailedRestoresBlockNothing(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
+		nodes.TolerateStalls(&n.Config)
+		n.Config.NATS.Listen, n.Config.NATS.Routes.Listen = "127.0.0.1:0", "127.0.0.1:0"
+	}})
+	first := &member{c.Nodes[0], t}
+	wait.NoError(t, "the stream is created", func() error {
+		return first.stream(func(ctx context.Context, js jetstream.JetStream) error {
+			_, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "orders", Replicas: 3})
+			return err
+		})
+	})
+	conn, err := nats.Connect(first.App.NATSAddr().String())
+	require.NoError(t, err)
+	defer conn.Close()
+
+	config := server.StreamConfig{Name: "broken", Storage: server.FileStorage}
+	writeChunk, err := natsserver.Over(conn).BeginRestore(t.Context(), &server.JSApiStreamRestoreRequest{Config: config})
+	require.NoError(t, err)
+	require.Error(t, cmp.Or(writeChunk([]byte("not a snapshot")), writeChunk(nil)))
+
+	// The listener waits for the ends of 256 restores, and passes further ones on unchanged.
+	const subject, ends = "$JS.SNAPSHOT.RESTORE.stuck.1", 300
+	stuck, err := conn.SubscribeSync(subject)
+	require.NoError(t, err)
+	for range ends {
+		require.NoError(t, conn.PublishRequest(subject, "_INBOX.mine", nil))
+	}
+	unchanged := 0
+	for range ends {
+		m, err := stuck.NextMsg(wait.Timeout)
+		require.NoError(t, err)
+		if m.Reply == "_INBOX.mine" {
+			unchanged++
+		}
+	}
+	require.InDelta(t, ends-256, unchanged, 1) // the failed one may still count
+
+	b, err := first.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
+	require.NoError(t, err)
+	defer b.Close()
+	file, err := io.ReadAll(b)
+	require.NoError(t, err)
+	checked, err := verifyBackup(t, file)
+	require.NoError(t, err)
+	require.Contains(t, checked.Manifest.Streams, backupapi.Stream{Name: "orders"})
 }
 
 // Streams of every retention and storage are moved and copied under load, so that the new nodes alone have

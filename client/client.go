@@ -120,9 +120,7 @@ func (c *Config) setDefaults() {
 	setDefault(&c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
 
 	c.Name = cmp.Or(c.Name, "go-client")
-	if c.Logger == nil {
-		c.Logger = noLogger
-	}
+	c.Logger = cmp.Or(c.Logger, noLogger)
 	if c.OnPartialList == nil {
 		c.OnPartialList = c.OnPart
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"time"
@@ -190,9 +191,7 @@ func (k *KV) Pages(ctx context.Context, span KeySpan, opts ...KVOption) iter.Seq
 			if page, err = k.Range(ctx, r); err != nil {
 				break
 			}
-			if r.Revision != 0 {
-				page.Revision = r.Revision
-			}
+			page.Revision = cmp.Or(r.Revision, page.Revision)
 			if !yield(page, nil) || !page.More {
 				return
 			}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -50,12 +51,8 @@ type LocalGenerator struct {
 }
 
 func (o *LocalOptions) setDefaults(c *Client) {
-	if o.Clock == nil {
-		o.Clock = clock.System()
-	}
-	if o.Logger == nil {
-		o.Logger = c.cfg.Logger
-	}
+	o.Clock = cmp.Or(o.Clock, clock.System())
+	o.Logger = cmp.Or(o.Logger, c.cfg.Logger)
 }
 
 // newHolder returns a name of 128 random bits, which identifies this process to the server as the holder

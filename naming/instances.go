@@ -184,9 +184,7 @@ func (s *Service) applyOverride(c *candidate, area, lower string, d *table.Direc
 	if at := time.Unix(0, e.Time).UTC(); at.After(c.changed) {
 		c.changed = at
 	}
-	if e.Weight != nil {
-		c.Weight = e.Weight
-	}
+	c.Weight = cmp.Or(e.Weight, c.Weight)
 	if e.Offline != nil {
 		c.Disabled = *e.Offline
 	}

@@ -9,6 +9,7 @@
 package naming
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -105,12 +106,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	if d.Clock == nil {
-		d.Clock = clock.System()
-	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
+	d.Clock = cmp.Or(d.Clock, clock.System())
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 
 	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), pinned: map[string]*registry.Name{}}
 	s.cfg.Store(&cfg)

@@ -29,9 +29,7 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 		return nil, false, err
 	}
 
-	if req.Kind == "" {
-		req.Kind = s.cfg.Load().DefaultKind
-	}
+	req.Kind = cmp.Or(req.Kind, s.cfg.Load().DefaultKind)
 	opts, err := s.normalizeOptions(req.Kind, req.Options)
 	if err != nil {
 		return nil, false, err
@@ -96,9 +94,7 @@ func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options,
 
 	underlying := kind
 	if kind == idgen.Format {
-		if o.Of == "" {
-			o.Of = idgen.Sequence.String()
-		}
+		o.Of = cmp.Or(o.Of, idgen.Sequence.String())
 		if underlying, ok = idgen.ParseKind(o.Of); !ok || underlying == idgen.Format {
 			return o, errs.Invalid("options.of", o.Of, "id128, snowflake, uuidv7, ulid, segment or sequence")
 		}
@@ -135,9 +131,7 @@ func (s *Service) normalizeOptions(kindName string, o api.Options) (api.Options,
 				o.MinStep = min(o.MinStep, o.MaxStep)
 			}
 		}
-		if o.MaxStep == 0 {
-			o.MaxStep = max(s.cfg.Load().SegmentMaxStep, o.MinStep)
-		}
+		o.MaxStep = cmp.Or(o.MaxStep, max(s.cfg.Load().SegmentMaxStep, o.MinStep))
 		if err := checkSteps(&o.MinStep, &o.MaxStep); err != nil {
 			return o, err
 		}

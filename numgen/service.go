@@ -11,6 +11,7 @@
 package numgen
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -70,9 +71,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, problems[0]
 	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	s := &Service{
 		replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger,
 		handles: make(map[string]*handle), workers: make(map[uint]*idgen.Worker),

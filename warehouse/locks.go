@@ -2,6 +2,7 @@ package warehouse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -82,9 +83,7 @@ func claimState(rev uint64, claims []api.KV, lease uint64) api.Claim {
 			c.Own, c.Held = kv.CreateRevision, i == 0
 		}
 	}
-	if lease != 0 {
-		c.Lease = lease
-	}
+	c.Lease = cmp.Or(lease, c.Lease)
 	return c
 }
 

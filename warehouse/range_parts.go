@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"cmp"
 	"context"
 
 	"nekoq/services/errs"
@@ -75,9 +76,7 @@ func (p *partReader) read(ctx context.Context) (last bool, err error) {
 	// The first part fixes the revision.
 	if p.rev == 0 {
 		p.header = v.header(v.meta.Revision)
-		if p.rev = p.req.Revision; p.rev == 0 {
-			p.rev = v.meta.Revision
-		}
+		p.rev = cmp.Or(p.req.Revision, v.meta.Revision)
 	}
 	if err := v.meta.CheckRevision(p.rev); err != nil {
 		return false, err

@@ -2,6 +2,7 @@ package warehouse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 
 	"nekoq/services/errs"
@@ -153,10 +154,7 @@ func (s *Service) History(ctx context.Context, req *api.HistoryRequest) (api.His
 
 	out := api.HistoryResult{Header: v.header(v.meta.Revision), CompactRevision: v.meta.Compact, Items: []api.KV{}}
 	bytesLeft := s.cfg.Load().MaxPageBytes
-	before := req.Before
-	if before == 0 {
-		before = ^uint64(0)
-	}
+	before := cmp.Or(req.Before, ^uint64(0))
 
 	err = table.History(v, req.Key, before, func(rec *table.Record) bool {
 		if len(out.Items) == limit || bytesLeft <= 0 {

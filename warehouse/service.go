@@ -11,6 +11,7 @@ package warehouse
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -82,12 +83,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s := &Service{replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger, leases: d.Leases, auth: d.Auth, storage: d.Storage}
 	s.cfg.Store(&cfg)
-	if s.clock == nil {
-		s.clock = clock.System()
-	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
+	s.clock = cmp.Or(s.clock, clock.System())
+	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	s.metrics = newMetrics(d.Metrics, s)
 	s.replica.OnLeader("key-value compaction", s.sweepLoop)
 	s.replica.OnLeader("key-value space alerts", s.alarmLoop)

@@ -7,6 +7,7 @@
 package dns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -56,15 +57,11 @@ func New(d Deps, cfg Config) (*Door, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	if d.Clock == nil {
-		d.Clock = clock.System()
-	}
+	d.Clock = cmp.Or(d.Clock, clock.System())
 	if _, all := d.Auth.(auth.AllowAll); all {
 		d.Auth = nil
 	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	if d.Door == nil {
 		d.Door = (*doors.Guard)(nil).Door("dns")
 	}

@@ -6,6 +6,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -170,9 +171,7 @@ func (x *Door) handleRequest(from netip.AddrPort, b []byte) {
 		x.subs[key] = sub
 	}
 	sub.healthy, sub.expires = req.Healthy, now.Add(x.cfg.KeptFor)
-	if req.Index != 0 {
-		sub.ackedIndex = req.Index
-	}
+	sub.ackedIndex = cmp.Or(req.Index, sub.ackedIndex)
 }
 
 func (x *Door) authorize(from netip.AddrPort, req request) error {

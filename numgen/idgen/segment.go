@@ -1,6 +1,7 @@
 package idgen
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"log/slog"
@@ -71,9 +72,7 @@ type SegmentSource struct {
 // NewSegment returns a SegmentSource. nonce identifies its first lease attempt. It should be random,
 // because it must differ from the nonces that the holder used before a restart.
 func NewSegment(cfg SegmentConfig, leaser BlockLeaser, nonce uint64) *SegmentSource {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &SegmentSource{cfg: cfg, leaser: leaser, step: cfg.MinStep, leaseLock: make(chan struct{}, 1), nonce: nonce}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s

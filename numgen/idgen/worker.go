@@ -1,6 +1,7 @@
 package idgen
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -126,9 +127,7 @@ type Worker struct {
 
 // NewWorker returns a Worker. It acquires its lease when the first ID is requested.
 func NewWorker(cfg WorkerConfig, leaser WorkerLeaser) *Worker {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	w := &Worker{cfg: cfg, leaser: leaser, renewLock: make(chan struct{}, 1)}
 	w.wantNumbers.Store(1)
 	w.ctx, w.cancel = context.WithCancel(context.Background())

@@ -7,6 +7,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"log/slog"
@@ -119,15 +120,12 @@ type Areas = policy.Areas
 // New returns a service without state, because listeners need their authorizer before the replica exists.
 // Attach supplies the replica.
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
 	return &Service{
 		fallbackSessionKey: newSecret(),
 		isSecure:           func() bool { return false },
 		cfg:                cfg,
 		clock:              c,
-		log:                log,
+		log:                cmp.Or(log, slog.New(slog.DiscardHandler)),
 		passwords:          credentials.NewPasswords(cfg.LoginsWaiting),
 		onEnabled:          func() {},
 	}

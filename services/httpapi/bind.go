@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"mime"
@@ -118,10 +119,8 @@ func isObject(t reflect.Type) bool {
 }
 
 func jsonFieldName(f reflect.StructField) string {
-	if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
-		return name
-	}
-	return f.Name
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return cmp.Or(name, f.Name)
 }
 
 func (b *binding) addParam(registry huma.Registry, f reflect.StructField, name string, inPath bool) {

@@ -116,18 +116,12 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 
 	s.cfg.Store(&cfg)
-	if s.log == nil {
-		s.log = slog.Default()
-	}
-	if s.accessLog == nil {
-		s.accessLog = s.log
-	}
+	s.log = cmp.Or(s.log, slog.Default())
+	s.accessLog = cmp.Or(s.accessLog, s.log)
 	if s.connLimits == nil {
 		s.connLimits = (*doors.Guard)(nil).Door("http")
 	}
-	if s.authz == nil {
-		s.authz = auth.AllowAll{}
-	}
+	s.authz = cmp.Or[auth.Authorizer](s.authz, auth.AllowAll{})
 
 	s.gate = operation.NewGate(s.authz, operation.Pages{Default: cfg.DefaultPageSize, Max: cfg.MaxPageSize}).Reach(deps.Nodes)
 	if deps.Tracing.Enabled() {

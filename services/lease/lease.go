@@ -10,6 +10,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -87,12 +88,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(bad...)
 	}
 	s := &Service{replica: d.Replica, clock: d.Clock, log: d.Logger, cfg: cfg, metrics: newMetrics(d.Metrics)}
-	if s.clock == nil {
-		s.clock = clock.System()
-	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
+	s.clock = cmp.Or(s.clock, clock.System())
+	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	s.lastID.Store(rand.Uint64())
 	s.replica.OnLeader("lease clock", s.runClock)
 	return s, nil

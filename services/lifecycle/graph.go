@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -105,9 +106,7 @@ type unit struct {
 
 // New returns an empty graph.
 func New(opts Options) *Graph {
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	setDefault(&opts.StartTimeout, 60*time.Second)
 	setDefault(&opts.DrainTimeout, 15*time.Second)
 	setDefault(&opts.StopTimeout, 15*time.Second)

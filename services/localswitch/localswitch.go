@@ -9,6 +9,7 @@
 package localswitch
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -51,9 +52,7 @@ func Start(ctx context.Context, o Options) (*Switch, error) {
 	if o.Change != nil {
 		o.Change(&cfg)
 	}
-	if o.Log == nil {
-		o.Log = io.Discard
-	}
+	o.Log = cmp.Or(o.Log, io.Discard)
 
 	a, err := server.New(cfg, server.Deps{Log: o.Log, Clock: o.Clock, InProcess: true})
 	if err != nil {

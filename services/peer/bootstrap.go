@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"encoding/json"
@@ -136,9 +137,7 @@ func (s *Service) probePeers() (probeResult, error) {
 			switch {
 			case err == nil:
 				p.responded++
-				if r.ClusterID != "" {
-					p.cluster = r.ClusterID
-				}
+				p.cluster = cmp.Or(r.ClusterID, p.cluster)
 			case permanent:
 				if fatal == nil || rejection.Error() < fatal.Error() {
 					fatal = rejection

@@ -93,12 +93,8 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		return nil, problems[0]
 	}
 
-	if deps.Clock == nil {
-		deps.Clock = clock.System()
-	}
-	if deps.Logger == nil {
-		deps.Logger = slog.New(slog.DiscardHandler)
-	}
+	deps.Clock = cmp.Or(deps.Clock, clock.System())
+	deps.Logger = cmp.Or(deps.Logger, slog.New(slog.DiscardHandler))
 	if deps.Door == nil {
 		deps.Door = (*doors.Guard)(nil).Door("cluster")
 	}

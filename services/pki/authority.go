@@ -171,9 +171,7 @@ func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Ce
 	if err != nil {
 		return nil, err
 	}
-	if o.Number == 0 {
-		o.Number = uint64(now.Unix())
-	}
+	o.Number = cmp.Or(o.Number, uint64(now.Unix()))
 	o.Life = cmp.Or(o.Life, Life)
 
 	c := &x509.Certificate{

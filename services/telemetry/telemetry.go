@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -40,9 +41,7 @@ func New(ctx context.Context, cfg Config, info Info, out io.Writer) (*Telemetry,
 	if list := cfg.Validate(); len(list) > 0 {
 		return nil, errors.Join(list...)
 	}
-	if out == nil {
-		out = os.Stderr
-	}
+	out = cmp.Or[io.Writer](out, os.Stderr)
 
 	shared := newOutput(out, cfg)
 	t := &Telemetry{level: new(slog.LevelVar), accessBuffer: NewLineBuffer(shared, cfg.AccessLogFlush), Tail: shared.tail, out: shared}

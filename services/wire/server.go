@@ -32,12 +32,8 @@ type Server struct {
 func NewServer(mux *Mux, opts ServerOptions) *Server {
 	opts.Limits = opts.Limits.withDefaults()
 	opts.Door = cmp.Or(opts.Door, "native")
-	log := opts.Logger
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
 	return &Server{
-		mux: mux, opts: opts, log: log,
+		mux: mux, opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)),
 		conns:     make(map[*serverConn]struct{}),
 		listeners: make(map[net.Listener]struct{}),
 		idle:      make(chan struct{}),

@@ -86,11 +86,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	s := &Service{replica: d.Replica, events: d.Events, auth: d.Auth, log: d.Logger}
+	s := &Service{replica: d.Replica, events: d.Events, auth: d.Auth, log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
 	s.cfg.Store(&cfg)
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
 	return s, nil
 }
 

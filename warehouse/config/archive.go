@@ -3,6 +3,7 @@ package config
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -555,11 +556,7 @@ func addressOfFile(req *api.ImportRequest, name string) (a api.Address, err erro
 		a.Area = parts[0]
 	}
 
-	if req.Area != "" {
-		a.Area = req.Area
-	}
-	if req.Group != "" {
-		a.Group = req.Group
-	}
+	a.Area = cmp.Or(req.Area, a.Area)
+	a.Group = cmp.Or(req.Group, a.Group)
 	return a, nil
 }

@@ -288,9 +288,7 @@ func (s *Service) prepareImportContent(
 			return nil, err
 		}
 		check = func(typ string, b []byte) (api.Content, error) {
-			if typ == "" {
-				typ = format.TypeOf(item.Key)
-			}
+			typ = cmp.Or(typ, format.TypeOf(item.Key))
 			c, err := s.describeContent(typ, b)
 			if err != nil {
 				return c, err

@@ -13,6 +13,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -82,15 +83,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if s.keys == nil {
 		s.keys = seal.NewKeyring()
 	}
-	if s.auth == nil {
-		s.auth = auth.AllowAll{}
-	}
-	if s.clock == nil {
-		s.clock = clock.System()
-	}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
+	s.auth = cmp.Or[auth.Authorizer](s.auth, auth.AllowAll{})
+	s.clock = cmp.Or(s.clock, clock.System())
+	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 
 	s.listeners.init()
 	s.metrics = newMetrics(d.Metrics, s)

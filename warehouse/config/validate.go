@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 
 	"nekoq/services/errs"
@@ -90,10 +91,7 @@ func (s *Service) contentToValidate(
 
 // validateWithoutItem checks only the size and syntax of a content.
 func (s *Service) validateWithoutItem(ctx context.Context, req *api.ValidateRequest) (*api.Validity, error) {
-	typ := req.Type
-	if typ == "" {
-		typ = format.TypeOf(req.Key)
-	}
+	typ := cmp.Or(req.Type, format.TypeOf(req.Key))
 	b, err := req.Bytes.Plain()
 	if err == nil {
 		_, err = s.describeContent(typ, b)

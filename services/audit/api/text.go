@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -65,8 +66,5 @@ func (l *Line) subject() string {
 	if l.Door == "internal" || l.Door == "peer" {
 		return "NekoQ itself (" + l.Who + ")"
 	}
-	if l.Who == "" {
-		return "an unknown actor"
-	}
-	return l.Who
+	return cmp.Or(l.Who, "an unknown actor")
 }

@@ -16,6 +16,7 @@
 package shape
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -228,10 +229,8 @@ func (c *compiler) compileStruct(t reflect.Type, tag fieldTags) *Shape {
 
 func (c *compiler) compileField(t reflect.Type, f reflect.StructField, minLimit int) Field {
 	tag := fieldTags{StructTag: f.Tag, location: t.String() + "." + f.Name, minLimit: minLimit}
-	field := Field{Index: f.Index, MaxDepth: tag.limit("maxDepth")}
-	if field.Name, _, _ = strings.Cut(f.Tag.Get("json"), ","); field.Name == "" {
-		field.Name = strings.ToLower(f.Name)
-	}
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	field := Field{Name: cmp.Or(name, strings.ToLower(f.Name)), Index: f.Index, MaxDepth: tag.limit("maxDepth")}
 
 	field.nilIsAbsent = f.Type.Kind() == reflect.Pointer || strings.Contains(f.Tag.Get("json"), ",omitzero")
 

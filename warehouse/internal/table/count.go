@@ -227,9 +227,7 @@ func (x *countIndex) merge(ci, bi int) {
 		return
 	}
 
-	if bi == 0 {
-		bi = 1
-	}
+	bi = max(bi, 1)
 	if c.blocks[bi-1].keys+c.blocks[bi].keys >= blockSplit*3/4 {
 		return
 	}

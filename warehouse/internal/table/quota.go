@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -267,10 +268,7 @@ func (m *Meta) Used() uint64 { return m.Bytes + m.HistoryBytes }
 
 // StoreLimit is the limit of the whole store in bytes.
 func (m *Meta) StoreLimit() uint64 {
-	if m.Limit == 0 {
-		return DefaultLimit
-	}
-	return m.Limit
+	return cmp.Or(m.Limit, DefaultLimit)
 }
 
 // QuotaCommand is the payload of KindQuota. All limits zero removes the quota.

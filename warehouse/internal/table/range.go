@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -19,10 +20,7 @@ const itemBytes = 160
 
 // Range executes a range request. It uses clone to copy keys and values out of the state.
 func (q *Query) Range(req *api.RangeRequest, clone func([]byte) []byte) (api.RangeResult, error) {
-	rev := req.Revision
-	if rev == 0 {
-		rev = q.Meta.Revision
-	}
+	rev := cmp.Or(req.Revision, q.Meta.Revision)
 	start, end := req.Bounds()
 	b := resultBuilder{q: q, req: req, clone: clone, rev: rev, res: api.RangeResult{Items: []api.KV{}}}
 	b.res.Revision = q.Meta.Revision

@@ -214,10 +214,7 @@ func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, respBytes *int) err
 		return err
 	}
 
-	rev, n := req.Revision, int64(0)
-	if rev == 0 {
-		rev = m.Revision
-	}
+	rev, n := cmp.Or(req.Revision, m.Revision), int64(0)
 
 	if hasFilters(req) || req.Limit > 0 && needsSort(req) { // the result is not simply the first keys
 		if *respBytes > MaxTxnResponseBytes {

@@ -6,6 +6,8 @@
 package table
 
 import (
+	"cmp"
+
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -358,9 +360,7 @@ func merge(existing, m Member) Member {
 		}
 	}
 
-	if m.Version != 0 {
-		next.Version = m.Version
-	}
+	next.Version = cmp.Or(m.Version, next.Version)
 	if next.Key.IsZero() {
 		next.Key = m.Key
 	}

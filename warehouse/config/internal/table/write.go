@@ -507,9 +507,7 @@ func (w *writer) endCanary(o *Op, row *Row) error {
 		if !ok {
 			return errs.Damaged("the configuration", "the canary release %q of %s has no content", o.Gray, o.Path())
 		}
-		if w.stamp.Comment == "" {
-			w.stamp.Comment = row.Gray[i].Comment
-		}
+		w.stamp.Comment = cmp.Or(w.stamp.Comment, row.Gray[i].Comment)
 		w.addRelease(row, api.Release{Content: row.Gray[i].Content, By: api.ByPromote, Gray: o.Gray}, b)
 	}
 

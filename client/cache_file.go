@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 )
@@ -26,12 +27,8 @@ func replaceFile(path string, content []byte) (err error) {
 	if err == nil {
 		err = tmp.Sync()
 	}
-	cerr := tmp.Close()
-	if err == nil {
-		err = cerr
+	if err := cmp.Or(err, tmp.Close()); err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	return err
+	return os.Rename(tmp.Name(), path)
 }

@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -125,9 +126,7 @@ func (c *conn) sendErrorGoAway(err error) {
 
 // fail closes the connection and cancels the contexts of all its handlers.
 func (c *conn) fail(err error) {
-	if err == nil {
-		err = net.ErrClosed
-	}
+	err = cmp.Or(err, net.ErrClosed)
 
 	c.mu.Lock()
 	if c.closed {

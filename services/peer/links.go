@@ -316,9 +316,7 @@ func (s *Service) dialNode(ctx context.Context, id string, kind handshake.Kind) 
 		if err == nil {
 			return c, h, nil
 		}
-		if firstErr == nil {
-			firstErr = err
-		}
+		firstErr = cmp.Or(firstErr, err)
 		if r, ok := errors.AsType[*handshake.RejectedError](err); ok && r.Verdict.Reason != handshake.WrongNode {
 			return nil, h, err // the right node was reached, so other addresses will not help
 		}

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -219,9 +220,7 @@ func (s *Service) fetchKeys() error {
 		if snap := s.members(); cerr == nil && s.trust.HasKeys(snap.Trust) {
 			return s.trust.Follow(snap.ClusterID, snap.Trust)
 		}
-		if cerr != nil {
-			err = cerr
-		}
+		err = cmp.Or(cerr, err)
 	}
 	return err
 }

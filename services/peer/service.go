@@ -241,11 +241,7 @@ func (s *Service) Stop(ctx context.Context) error {
 	}
 	var err error
 	if s.memberServer != nil {
-		err = s.memberServer.Shutdown(ctx)
-		gerr := s.guestServer.Shutdown(ctx)
-		if err == nil {
-			err = gerr
-		}
+		err = cmp.Or(s.memberServer.Shutdown(ctx), s.guestServer.Shutdown(ctx))
 	}
 
 	s.cancel()

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -602,9 +603,7 @@ func (sc *serverConn) closeWithViolation(e *errs.Error) {
 
 // fail closes the connection and cancels all handlers' contexts.
 func (sc *serverConn) fail(err error) {
-	if err == nil {
-		err = net.ErrClosed
-	}
+	err = cmp.Or(err, net.ErrClosed)
 
 	sc.mu.Lock()
 	if sc.closed {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"sync"
@@ -146,9 +147,7 @@ func (s *Stream) cancel(err error) {
 // end records why the stream ended and wakes the reader. The first error wins.
 func (s *Stream) end(err error) {
 	s.mu.Lock()
-	if s.err == nil {
-		s.err = err
-	}
+	s.err = cmp.Or(s.err, err)
 	stop := s.stopWatching
 	s.mu.Unlock()
 	if stop != nil {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 
 	"nekoq/services/auth"
@@ -148,9 +149,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, reencry
 			}
 			return err == nil && more
 		})
-		if err == nil {
-			err = historyErr
-		}
+		err = cmp.Or(err, historyErr)
 		return err == nil && more
 	})
 	return err

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"runtime"
@@ -237,9 +238,7 @@ func (w *Writer) writeOnce() {
 	if err != nil {
 		w.unwritten += int64(len(out) - n)
 		w.broken = true
-		if w.err == nil {
-			w.err = err
-		}
+		w.err = cmp.Or(w.err, err)
 	}
 
 	// Drop a buffer that grew during a burst once it is mostly unused.
@@ -302,9 +301,7 @@ func (w *Writer) finishLocked(err error) {
 		return
 	}
 	w.closing = true
-	if w.err == nil {
-		w.err = err
-	}
+	w.err = cmp.Or(w.err, err)
 	if !w.writing {
 		w.writing = true
 		w.wake <- struct{}{}
@@ -351,9 +348,7 @@ func (w *Writer) NeverSent(offset int64) bool {
 func (w *Writer) Stop(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.err == nil {
-		w.err = err
-	}
+	w.err = cmp.Or(w.err, err)
 	w.Memory.Set(0)
 	w.Memory.Share = nil // a write still in progress must not reserve memory again
 	select {

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -339,11 +340,7 @@ func (s *snapshotSink) Close() (err error) {
 			}
 		}()
 
-		err := s.f.Sync()
-		cerr := s.f.Close()
-		if err == nil {
-			err = cerr
-		}
+		err := cmp.Or(s.f.Sync(), s.f.Close())
 
 		s.meta.Data = "install-" + s.meta.ID
 		if err == nil {

@@ -8,6 +8,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -227,9 +228,7 @@ func (q *Queue) await(ctx context.Context, p *proposal) (replica.Result, error) 
 func (q *Queue) Close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closeErr == nil {
-		q.closeErr = err
-	}
+	q.closeErr = cmp.Or(q.closeErr, err)
 	for _, l := range q.lanes {
 		l.pausedUntil = time.Time{}
 	}

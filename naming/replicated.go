@@ -56,8 +56,7 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 		if err := restoreCheck("check", &check, s.serviceChecks(area, strings.ToLower(req.Service))); err != nil {
 			return nil, err
 		}
-		stored := storedCheck(&check)
-		spec.Check = &stored
+		spec.Check = new(storedCheck(&check))
 	}
 	row, err := submit[table.Service](ctx, s, table.KindSetService, &table.SetService{Area: area, Service: req.Service, Spec: spec})
 	if err != nil {
@@ -102,8 +101,7 @@ func (s *Service) SetEdit(ctx context.Context, req *api.EditRequest) (*api.Edit,
 		Weight: req.Weight, Offline: req.Offline, Drain: req.Drain, Metadata: req.Metadata, Reason: req.Reason,
 	}}
 	if req.Priority != nil {
-		priority := int64(*req.Priority)
-		p.Priority = &priority
+		p.Priority = new(int64(*req.Priority))
 	}
 	row, err := submit[table.Edit](ctx, s, table.KindSetEdit, p)
 	if err != nil {
@@ -181,8 +179,7 @@ func apiCheck(c *table.Check) api.Check {
 func apiSpec(x *table.Spec) api.ServiceSpec {
 	out := api.ServiceSpec{Protect: x.Protect, Balance: x.Balance, Owner: x.Owner, Description: x.Description}
 	if x.Check != nil {
-		check := redactCheck(apiCheck(x.Check))
-		out.Check = &check
+		out.Check = new(redactCheck(apiCheck(x.Check)))
 	}
 	return out
 }
@@ -193,8 +190,7 @@ func apiEdit(area, service, id string, e *table.Edit) *api.Edit {
 		EditSpec: api.EditSpec{Weight: e.Weight, Offline: e.Offline, Drain: e.Drain, Metadata: e.Metadata},
 	}
 	if e.Priority != nil {
-		priority := int(*e.Priority)
-		out.Priority = &priority
+		out.Priority = new(int(*e.Priority))
 	}
 	return out
 }

@@ -44,8 +44,7 @@ func (s *Service) Create(ctx context.Context, req api.CreateRequest) (g *api.Gen
 	if err != nil {
 		return nil, false, err
 	}
-	out := toAPIGenerator(stored)
-	return &out, res.Changed, nil
+	return new(toAPIGenerator(stored)), res.Changed, nil
 }
 
 func toAPIGenerator(g table.Generator) api.Generator {
@@ -206,8 +205,7 @@ func (s *Service) Get(ctx context.Context, req api.NameRequest) (*api.Generator,
 	if err != nil {
 		return nil, err
 	}
-	g := toAPIGenerator(stored)
-	return &g, nil
+	return new(toAPIGenerator(stored)), nil
 }
 
 // List returns a page of generators, ordered by name.
@@ -250,8 +248,7 @@ func (s *Service) Update(ctx context.Context, req api.UpdateRequest) (*api.Gener
 	if err != nil {
 		return nil, err
 	}
-	g := toAPIGenerator(stored)
-	return &g, nil
+	return new(toAPIGenerator(stored)), nil
 }
 
 // Delete removes a generator. Its element number is never reused, so a new generator with the same name

@@ -100,9 +100,7 @@ func Start(d Deps, cfg Config) (*Door, error) {
 	}
 
 	x := &Door{deps: d, cfg: cfg, conn: conn, subs: map[subscriberKey]*subscriber{}, failed: make(chan error, 1)}
-	if _, err := rand.Read(x.key[:]); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
+	_, _ = rand.Read(x.key[:]) // never fails (crypto/rand)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	x.wg.Go(x.readLoop)
 	x.wg.Go(x.pushLoop)

@@ -29,8 +29,7 @@ func TLSState(c net.Conn) *tls.ConnectionState {
 	if !ok {
 		return nil
 	}
-	state := tlsConn.ConnectionState()
-	return &state
+	return new(tlsConn.ConnectionState())
 }
 
 // CheckTLS returns an error if a connection from ListenToAll is plaintext although its port requires TLS.

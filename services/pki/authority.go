@@ -114,10 +114,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	number, err := randomNumber()
-	if err != nil {
-		return nil, err
-	}
+	number := randomNumber()
 
 	template := &x509.Certificate{
 		SerialNumber: serialNumber(uint64(now.Unix()), number),
@@ -167,10 +164,7 @@ type Order struct {
 
 // Sign issues a certificate for a public key.
 func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Certificate, error) {
-	random, err := randomNumber()
-	if err != nil {
-		return nil, err
-	}
+	random := randomNumber()
 	o.Number = cmp.Or(o.Number, uint64(now.Unix()))
 	o.Life = cmp.Or(o.Life, Life)
 
@@ -249,8 +243,8 @@ func sign(template, parent *x509.Certificate, key crypto.PublicKey, signer crypt
 	return x509.ParseCertificate(der)
 }
 
-func randomNumber() (uint64, error) {
+func randomNumber() uint64 {
 	var b [8]byte
-	_, err := rand.Read(b[:])
-	return binary.BigEndian.Uint64(b[:]), err
+	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
+	return binary.BigEndian.Uint64(b[:])
 }

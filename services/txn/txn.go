@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,12 +143,7 @@ func (s *Service) runStep(ctx context.Context, step *api.Step) ([]byte, error) {
 }
 
 func (s *Service) unknownStepError(name string) error {
-	var names []string
-	for known := range s.stepOperations() {
-		names = append(names, known)
-	}
-	slices.Sort(names)
-	return errs.New(errs.InvalidArgument, "do: %.100q cannot be a transaction step; supported operations: %s",
-		name, strings.Join(names, ", ")).
-		With(errs.Detail{Field: "do", Value: name, Limit: strings.Join(names, ", ")})
+	names := strings.Join(slices.Sorted(maps.Keys(s.stepOperations())), ", ")
+	return errs.New(errs.InvalidArgument, "do: %.100q cannot be a transaction step; supported operations: %s", name, names).
+		With(errs.Detail{Field: "do", Value: name, Limit: names})
 }

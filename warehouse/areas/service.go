@@ -194,8 +194,7 @@ func (s *Service) write(ctx context.Context, kind command.Kind, payload record.F
 	if err != nil {
 		return nil, err
 	}
-	a := toAPI(stored)
-	return &a, nil
+	return new(toAPI(stored)), nil
 }
 
 // toAPI converts a stored area to its API form.
@@ -244,8 +243,7 @@ func (s *Service) Get(ctx context.Context, req *api.GetRequest) (*api.Area, erro
 	if !ok {
 		return nil, table.NotFound("name", req.Name)
 	}
-	a := toAPI(stored)
-	return &a, nil
+	return new(toAPI(stored)), nil
 }
 
 // Levels returns an area followed by its ancestors, ending with the root.

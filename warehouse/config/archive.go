@@ -467,8 +467,7 @@ func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out ta
 		case !p.At.After(now):
 			out.Kind = api.PartDraft // overdue, so leave it for a user to review
 		default:
-			at := p.At.UTC()
-			out.At = &at
+			out.At = new(p.At.UTC())
 		}
 	case api.PartGray:
 		if err := api.CheckGroup("name", p.Name); err != nil {

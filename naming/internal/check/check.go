@@ -193,8 +193,7 @@ func (r *Runner) probeGRPC(ctx context.Context, c *api.Check, instanceAddr strin
 
 // describeError describes err without the details that differ between attempts, such as the local port.
 func describeError(err error, timeout time.Duration) string {
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err
 	}
 

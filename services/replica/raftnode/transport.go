@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -226,10 +228,7 @@ func (s *streamLayer) track(c net.Conn) (net.Conn, error) {
 func (s *streamLayer) Close() error {
 	s.mu.Lock()
 	s.closed = true
-	conns := make([]net.Conn, 0, len(s.open))
-	for c := range s.open {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(s.open))
 	s.mu.Unlock()
 
 	err := s.ln.Close()

@@ -15,6 +15,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/naming/api"
 	"nekoq/services/errs"
 )
@@ -50,9 +51,9 @@ type lookup struct {
 	watches int // open InstanceWatches; guarded by owner.mu
 
 	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced to wake waiters
-	err      error         // why cur may be stale
-	finalErr error         // why the lookup has ended
+	changed  wake.Broadcast
+	err      error // why cur may be stale
+	finalErr error // why the lookup has ended
 }
 
 // open returns the lookup for a service and filter, starting it if necessary. If watch is true, the
@@ -74,7 +75,7 @@ func (ls *lookups) open(service string, f InstanceFilter, watch bool) (*lookup, 
 	defer ls.mu.Unlock()
 	l := ls.byKey[key]
 	if l == nil {
-		l = &lookup{owner: ls, key: key, query: api.QueryRequest{Service: service, Filter: f}, changed: make(chan struct{})}
+		l = &lookup{owner: ls, key: key, query: api.QueryRequest{Service: service, Filter: f}}
 		l.ctx, l.cancel = context.WithCancel(ls.c.ctx)
 		if !ls.c.spawn(l.run) {
 			l.cancel()
@@ -118,7 +119,7 @@ func (l *lookup) evict(failed bool) bool {
 func (l *lookup) snapshot() (list *Instances, changed <-chan struct{}, finalErr error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.cur.Load(), l.changed, l.finalErr
+	return l.cur.Load(), l.changed.Next(), l.finalErr
 }
 
 func (l *lookup) currentErr() error {
@@ -168,8 +169,7 @@ func (l *lookup) update(list *Instances, err, finalErr error) {
 		l.cur.Store(list)
 	}
 	l.err, l.finalErr = err, finalErr
-	close(l.changed)
-	l.changed = make(chan struct{})
+	l.changed.Notify()
 }
 
 // run watches the service until the lookup is idle or fails permanently, or the client is closed.
@@ -307,6 +307,5 @@ func (l *lookup) loadCache() {
 	}
 	l.owner.c.cfg.Logger.Warn("no server is responding; using the instances from the cache file",
 		"service", l.query.Service, "saved", cached.Saved)
-	close(l.changed)
-	l.changed = make(chan struct{})
+	l.changed.Notify()
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 
+	"nekoq/internal/wake"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -142,19 +143,11 @@ type ownerInputs struct {
 type ownerChanges struct {
 	mu      sync.Mutex
 	seen    ownerInputs
-	changed chan struct{} // nil while nobody waits
+	changed wake.Broadcast
 }
 
 // OwnersChanged implements owner.Authority.
-func (s *Service) OwnersChanged() <-chan struct{} {
-	c := &s.ownerChanges
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.changed == nil {
-		c.changed = make(chan struct{})
-	}
-	return c.changed
-}
+func (s *Service) OwnersChanged() <-chan struct{} { return s.ownerChanges.changed.Next() }
 
 // announceOwnerChanges closes the channel of OwnersChanged if an input has changed since the last call.
 func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
@@ -169,9 +162,8 @@ func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Direc
 	c := &s.ownerChanges
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if current != c.seen && c.changed != nil {
-		close(c.changed)
-		c.changed = nil
+	if current != c.seen {
+		c.changed.Notify()
 	}
 	c.seen = current
 }

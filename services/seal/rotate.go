@@ -25,6 +25,6 @@ func (r *Keyring) Use(id string) error {
 	}
 	k := r.keys[i]
 	r.keys = append(slices.Delete(slices.Clone(r.keys), i, i+1), k)
-	r.notifyLocked()
+	r.changed.Notify()
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 
+	"nekoq/internal/wake"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 )
@@ -81,7 +82,7 @@ type Keyring struct {
 
 	mu      sync.RWMutex
 	keys    []Key
-	changed chan struct{} // closed when the active key changes; created by Changed
+	changed wake.Broadcast // notified when the active key changes
 }
 
 // NewKeyring returns a keyring with the given keys, oldest first.
@@ -142,27 +143,12 @@ func (r *Keyring) Add(k Key) {
 		}
 	}
 	r.keys = append(r.keys, k)
-	r.notifyLocked()
-}
-
-// notifyLocked closes the channel returned by Changed. The caller holds mu.
-func (r *Keyring) notifyLocked() {
-	if r.changed != nil {
-		close(r.changed)
-		r.changed = nil
-	}
+	r.changed.Notify()
 }
 
 // Changed returns a channel that is closed when the active key changes. Call it before reading the keys,
 // so that no change is missed.
-func (r *Keyring) Changed() <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.changed == nil {
-		r.changed = make(chan struct{})
-	}
-	return r.changed
-}
+func (r *Keyring) Changed() <-chan struct{} { return r.changed.Next() }
 
 // find returns the key with the given ID, or the active key if id is nil.
 func (r *Keyring) find(id []byte) (Key, bool) {

@@ -67,7 +67,7 @@ func (s *Service) sweep(ctx context.Context) {
 		rows += c.Rows
 		s.metrics.swept.Add(float64(c.Rows))
 		if !c.More {
-			s.log.Info("kv: compaction finished", "revision", c.Revision, "rows", rows, "millis", sinceMillis(s.clock, start))
+			s.log.Info("kv: compaction finished", "revision", c.Revision, "rows", rows, "millis", s.clock.Now().Sub(start).Milliseconds())
 			return
 		}
 		if !sleep.On(ctx, s.clock, s.cfg.Load().SweepPause) {

@@ -17,7 +17,6 @@ import (
 	"log/slog"
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -155,5 +154,3 @@ func (s *Service) Status(ctx context.Context, stale bool) (api.Status, error) {
 }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
-
-func sinceMillis(c clock.Clock, t time.Time) int64 { return c.Now().Sub(t).Milliseconds() }

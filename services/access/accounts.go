@@ -87,7 +87,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 	case !enabled:
 		return nil, errs.New(errs.Unauthenticated, "%s is disabled", key.Account)
 	case !account.MayComeFrom(addr):
-		return nil, errs.New(errs.Unauthenticated, "%s is not allowed to connect from %s", key.Account, addr)
+		return nil, addressNotAllowed(key.Account, addr)
 	}
 	return key, nil
 }

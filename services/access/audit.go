@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"sync/atomic"
 
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
@@ -39,5 +38,3 @@ func (s *Service) auditFailedLogin(ctx context.Context, user, addr string, err e
 	}
 	s.Note(p, auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: user}}, err)
 }
-
-type atomicAuditFunc = atomic.Pointer[auditFunc]

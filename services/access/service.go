@@ -83,7 +83,7 @@ type Service struct {
 	basic               basicAuthCache
 	streams             streamSet
 	onEnabled           func()
-	onAudit             atomicAuditFunc
+	onAudit             atomic.Pointer[auditFunc]
 	rejectWhileDisabled atomic.Bool // see Insist
 
 	keyring           Sealer                    // nil without a cluster key

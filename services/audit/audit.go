@@ -23,7 +23,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -147,9 +146,4 @@ func (s *Service) Subjects() []console.Subject {
 			}{extent.Last}, err
 		},
 	}}
-}
-
-// errInvalidHead returns the error for a malformed head hash.
-func errInvalidHead(text string) error {
-	return errs.Invalid("head", text, "the head hash of an earlier verification, such as 4711-9f86d0…")
 }

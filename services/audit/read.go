@@ -168,7 +168,7 @@ func parseHead(text string) (h table.Head, err error) {
 		h.Hash, err = hex.DecodeString(hash)
 	}
 	if err != nil || h.Line == 0 || len(h.Hash) != 32 {
-		return h, errInvalidHead(text)
+		return h, errs.Invalid("head", text, "the head hash of an earlier verification, such as 4711-9f86d0…")
 	}
 	return h, nil
 }

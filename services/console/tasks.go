@@ -199,8 +199,7 @@ func (t *Tasks) end(entry *task, result json.RawMessage, err error) {
 	if err == nil {
 		entry.progress.finish()
 	}
-	now := time.Now().UTC()
-	entry.info.Ended, entry.info.State, entry.result = &now, Done, result
+	entry.info.Ended, entry.info.State, entry.result = new(time.Now().UTC()), Done, result
 	if err != nil {
 		e := errs.From(err)
 		entry.info.State, entry.info.Error = Failed, &TaskError{Code: e.Code, Detail: e.Message}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 	"golang.org/x/crypto/argon2"
 
 	"nekoq/client"
@@ -30,7 +31,10 @@ import (
 	"nekoq/test/nodes"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+func TestMain(m *testing.M) {
+	// After its shutdown, nats-server still waits up to 30 s for the response of a stream's source.
+	leaks.Main(m, goleak.IgnoreTopFunction("github.com/nats-io/nats-server/v2/server.(*stream).trySetupSourceConsumer.func3"))
+}
 
 // testLog sends log lines to the test.
 type testLog struct{ t testing.TB }

@@ -423,13 +423,14 @@ func TestABackupNoticesADamagedMessage(t *testing.T) {
 	}
 	for range 2 {
 		_, err = backUp(client.BackupRequest{})
-		require.ErrorContains(t, err, "1 of the 3 messages of stream orders are damaged; to save the rest, use --allow-incomplete")
+		require.ErrorContains(t, err, "it lacks the damaged messages of stream orders; to accept that, use --allow-incomplete")
 	}
 	file, err := backUp(client.BackupRequest{AllowIncomplete: true})
 	require.NoError(t, err)
-	_, err = verifyBackup(t, file)
+	checked, err := verifyBackup(t, file)
 	require.NoError(t, err)
-	wait.For(t, "the damage needs attention", func() bool { return strings.Contains(attention(), "lack 1 of its 3 messages") })
+	require.Equal(t, saved.Manifest.Omissions(), checked.Manifest.Omissions())
+	wait.For(t, "the damage needs attention", func() bool { return strings.Contains(attention(), "lack 1 of its messages") })
 
 	js, disconnect = jetStream(t, sw)
 	defer disconnect()

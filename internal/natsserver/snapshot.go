@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
+	"github.com/nats-io/nats-server/v2/server/avl"
 
 	"nekoq/services/errs"
 )
@@ -171,19 +172,19 @@ func ForOneReplica(stream string, positions *Positions, content io.Reader) io.Re
 	return out
 }
 
-// CountMessages reads a snapshot to its end. It returns the stream's state at the start of the snapshot, and
-// the number of its messages. The server silently omits those that are damaged, or are removed meanwhile.
-func CountMessages(stream string, content io.Reader) (state server.StreamState, count uint64, err error) {
+// ReadSequences reads a snapshot to its end. It returns the stream's state at the start of the snapshot, and
+// the sequences of its messages. The server silently omits those that are damaged, or are removed meanwhile.
+func ReadSequences(stream string, content io.Reader) (state server.StreamState, sequences avl.SequenceSet, err error) {
 	r, err := ReadSnapshot(stream, content, math.MaxInt)
 	if err != nil {
-		return state, 0, err
+		return state, sequences, err
 	}
 	r.keepOrigins = true
-	err = r.EachMessage(func(*Entry) error {
-		count++
+	err = r.EachMessage(func(e *Entry) error {
+		sequences.Insert(e.Sequence)
 		return nil
 	})
-	return r.State, count, err
+	return r.State, sequences, err
 }
 
 // AddConsumers copies a snapshot that has no consumers, and adds those of infos, which must be older.

@@ -187,7 +187,7 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 	if offline, isPartial := s.offline.Load(name); isPartial {
 		take = offline.(omittedConsumers).takeSnapshot
 	}
-	content, endCheck := s.damage.check(ctx, js, name, content)
+	content, endCheck := s.damage.check(ctx, conn, stream.CachedInfo(), content)
 	err = take(ctx, natsserver.Snapshot{Conn: conn, Stream: name}, func(req *server.JSApiStreamRestoreRequest) error {
 		head, err := json.Marshal(streamHead{*req, positions})
 		if err != nil {

@@ -99,9 +99,8 @@ func (s *mover) moveStreams() {
 		s.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
-	s.unpark(old.conn)
+	s.unpark(old.conn, true /* forMove */)
 	unmoved := s.moveFrom(old.conn, endMQTT)
-	s.parkAll(old.server, old.conn)
 	old.close()
 	if unmoved > 0 || s.ctx.Err() != nil || len(s.parked()) > 0 {
 		return
@@ -193,7 +192,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	case err != nil:
 		return err
 	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] == id && target.CachedInfo().State.LastSeq >= info.State.LastSeq:
-		return old.DeleteStream(s.ctx, name)
+		return s.deleteOriginal(old, name)
 	case target.CachedInfo().State.LastSeq > 0 && !isStaged(&target.CachedInfo().Config):
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
@@ -223,6 +222,13 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	maps.Copy(config.Metadata, original.Config.Metadata)
 	config.Metadata[replicas.MovedFromKey] = id
 	if err := natsserver.Over(b.conn).Call(s.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
+		return err
+	}
+	return s.deleteOriginal(old, name)
+}
+
+func (s *mover) deleteOriginal(old jetstream.JetStream, name string) error {
+	if err := os.RemoveAll(parkedPath(filepath.Join(s.deps.Folder, standaloneDir), name)); err != nil {
 		return err
 	}
 	return old.DeleteStream(s.ctx, name)

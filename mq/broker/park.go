@@ -55,20 +55,14 @@ func park(ctx context.Context, conn *nats.Conn, store string, stream *server.Str
 		}
 	}
 
-	dir := filepath.Join(store, parkedDir)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(store, parkedDir), 0o700); err != nil {
 		return err
 	}
-	return datafile.Replace(filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream.Name)))), file.Bytes()) // a name may be too long
+	return datafile.Replace(parkedPath(store, stream.Name), file.Bytes())
 }
 
-// parkAll parks the streams of a standalone server that is about to stop.
-func (s *supervisor) parkAll(srv *server.Server, conn *nats.Conn) {
-	for _, stream := range standaloneStreams(srv) {
-		if err := park(context.WithoutCancel(s.ctx), conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
-			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
-		}
-	}
+func parkedPath(store, stream string) string {
+	return filepath.Join(store, parkedDir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
 }
 
 func standaloneStreams(srv *server.Server) []server.StreamDetail {
@@ -87,9 +81,13 @@ func (s *supervisor) parkAndStop() {
 	}
 
 	if b := s.removeBridge(); b != nil { // first, so that the keeper resumes no interest retention
-		s.parkAll(b.server, b.conn)
 		defer shutDown(b.server)
 		defer b.close()
+		for _, stream := range standaloneStreams(b.server) {
+			if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
+				s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
+			}
+		}
 	}
 	s.started.Store(nil)
 }
@@ -105,11 +103,12 @@ func (s *supervisor) parked() (paths []string) {
 	return paths
 }
 
-// unpark loads the parked files into a standalone server, and removes them.
-func (s *supervisor) unpark(conn *nats.Conn) {
+// unpark loads the parked files into a standalone server. Unless that only serves a move, which may have to be
+// repeated, it also ends the parking.
+func (s *supervisor) unpark(conn *nats.Conn, forMove bool) {
 	for _, path := range s.parked() {
-		err := unparkFile(context.WithoutCancel(s.ctx), conn, path)
-		if err == nil {
+		err := unparkFile(context.WithoutCancel(s.ctx), conn, path, forMove)
+		if err == nil && !forMove {
 			err = os.Remove(path)
 		}
 
@@ -121,7 +120,7 @@ func (s *supervisor) unpark(conn *nats.Conn) {
 	}
 }
 
-func unparkFile(ctx context.Context, conn *nats.Conn, path string) error {
+func unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
 	var head parkedHead
 	file, err := os.ReadFile(path)
 	line, content, _ := bytes.Cut(file, []byte("\n"))
@@ -130,21 +129,21 @@ func unparkFile(ctx context.Context, conn *nats.Conn, path string) error {
 	}
 
 	if len(head.Consumers) > 0 {
-		return unparkConsumers(ctx, natsserver.Over(conn), head.Consumers)
+		return unparkConsumers(ctx, natsserver.Over(conn), head.Consumers, forMove)
 	}
-	if _, _, err := natsserver.CountMessages(head.Config.Name, bytes.NewReader(content)); err != nil {
+	if _, _, err := natsserver.ReadSequences(head.Config.Name, bytes.NewReader(content)); err != nil {
 		return err // a failed restore would leave a part
 	}
 	return restoreSnapshot(ctx, conn, &head.JSApiStreamRestoreRequest, bytes.NewReader(content))
 }
 
-func unparkConsumers(ctx context.Context, api natsserver.Requester, consumers []*server.ConsumerInfo) error {
+func unparkConsumers(ctx context.Context, api natsserver.Requester, consumers []*server.ConsumerInfo, forMove bool) error {
 	var info server.StreamInfo
 	err := api.Call(ctx, "STREAM.INFO."+consumers[0].Stream, nil, &info)
 	for _, c := range consumers {
 		err = errors.Join(err, recreateConsumer(ctx, api, c))
 	}
-	if err != nil {
+	if err != nil || forMove {
 		return err
 	}
 

@@ -83,7 +83,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
 	if len(routes) == 0 {
-		s.unpark(b.conn)
+		s.unpark(b.conn, false /* forMove */)
 	}
 	s.current.Store(b)
 	b.catchUp()

@@ -146,12 +146,7 @@ func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, r
 		return nil, dirError(cfg.Dir, err)
 	}
 
-	finds := s.damageFinds.Load()
 	err = s.writeBackup(ctx, s.Disk.Writer("backups", disk.Durable, out), &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
-	if err == nil && s.damageFinds.Load() != finds { // this file would pass for the newest complete one
-		_, _ = out.Close(), os.Remove(out.Name())
-		return s.save(ctx, cfg, allowIncomplete, report)
-	}
 	if err == nil {
 		err = out.Sync()
 	}
@@ -164,6 +159,9 @@ func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, r
 	}
 	if err != nil {
 		_ = os.Remove(out.Name())
+		if allowIncomplete && api.IsIncomplete(err) { // it has found damage
+			return s.save(ctx, cfg, allowIncomplete, report)
+		}
 		return nil, dirError(cfg.Dir, err)
 	}
 

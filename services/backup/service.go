@@ -70,9 +70,7 @@ type Service struct {
 	mu     sync.Mutex // guards failed
 	failed *failure
 
-	// Damage shows only after the manifest is written, so the next backup declares it.
-	damaged     sync.Map // the names of streams
-	damageFinds atomic.Int64
+	damaged sync.Map // the names of streams; damage shows only after the manifest, so the next backup declares it
 }
 
 // maxConcurrentBackups limits the backups in progress on a node. Each one prevents the reuse of pages of

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"nekoq/internal/sleep"
@@ -81,7 +82,7 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 	// Close the snapshot early, so that the state file's pages can be reused.
 	_ = snapshot.Close()
 	for _, stream := range m.Streams {
-		if err := s.saveStream(ctx, streams, stream.Name, req.AllowIncomplete, file, paced); err != nil {
+		if err := s.saveStream(ctx, streams, stream.Name, m, file, paced); err != nil {
 			return err
 		}
 	}
@@ -110,7 +111,7 @@ func (s *Service) listContents(
 	}
 	for _, stream := range m.Streams {
 		if _, isDamaged := s.damaged.Load(stream.Name); isDamaged && req.AllowIncomplete { // otherwise this backup checks it again
-			m.LeftOutOther = append(m.LeftOutOther, "the damaged messages of stream "+stream.Name)
+			m.LeftOutOther = append(m.LeftOutOther, damageOf(stream.Name))
 		}
 	}
 	if s.OutOfReach != nil {
@@ -158,7 +159,7 @@ func streamsError(err error) error {
 }
 
 // saveStream writes a stream's section. It skips a stream that was deleted since it was listed.
-func (s *Service) saveStream(ctx context.Context, streams Streams, name string, allowDamage bool, file *archive.Writer, content io.Writer) error {
+func (s *Service) saveStream(ctx context.Context, streams Streams, name string, m *api.Manifest, file *archive.Writer, content io.Writer) error {
 	begun := false
 	err := streams.SaveStream(ctx, name, func(head []byte) error {
 		begun = true
@@ -175,14 +176,14 @@ func (s *Service) saveStream(ctx context.Context, streams Streams, name string, 
 		return streamsError(err)
 	}
 
-	if _, known := s.damaged.Swap(name, true); !known {
-		s.damageFinds.Add(1)
-	}
-	if !allowDamage {
-		return errs.New(errs.Corrupt, "%s; to save the rest, use --allow-incomplete (allow_incomplete)", errs.From(err).Message)
+	s.damaged.Store(name, true)
+	if !slices.Contains(m.LeftOutOther, damageOf(name)) {
+		return (&api.Manifest{LeftOutOther: []string{damageOf(name)}}).CheckComplete()
 	}
 	return file.End()
 }
+
+func damageOf(stream string) string { return "the damaged messages of stream " + stream }
 
 // pacer is a rate-limited writer that reports its progress after every MiB.
 type pacer struct {

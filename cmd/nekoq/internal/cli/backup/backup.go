@@ -101,6 +101,9 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 	}
 	if err != nil {
 		_ = os.Remove(tempPath)
+		if req.AllowIncomplete && api.IsIncomplete(err) { // it has found damage, which the next manifest declares
+			return a.takeBackup(ctx, c, req, path, force)
+		}
 		if e, ok := errors.AsType[*errs.Error](err); ok {
 			return e
 		}

@@ -45,6 +45,10 @@ var readers = []struct {
 		acks: []bool{true}, want: []string{"2", "3", "4"},
 	},
 	{
+		stream: jetstream.StreamConfig{Name: "last"}, consumer: jetstream.ConsumerConfig{MemoryStorage: true, DeliverPolicy: jetstream.DeliverLastPolicy},
+		acks: []bool{true, true, true}, want: []string{"4"},
+	},
+	{
 		stream:   jetstream.StreamConfig{Name: "interest", Retention: jetstream.InterestPolicy},
 		consumer: jetstream.ConsumerConfig{MemoryStorage: true}, acks: []bool{true}, want: []string{"2", "3", "4"},
 	},
@@ -70,7 +74,7 @@ func workQueueOf(name string, source jetstream.StreamSource) jetstream.StreamCon
 }
 
 func publishToReaders(t *testing.T, js jetstream.JetStream, body string) {
-	for _, subject := range []string{"origin", "queue", "all", "new", "interest", "work"} {
+	for _, subject := range []string{"origin", "queue", "all", "new", "last", "interest", "work"} {
 		wait.NoError(t, "the publish succeeds", func() error {
 			_, err := js.Publish(t.Context(), subject, []byte(body), jetstream.WithMsgID(body))
 			return err

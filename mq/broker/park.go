@@ -65,31 +65,27 @@ func parkedPath(store, stream string) string {
 	return filepath.Join(store, parkedDir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
 }
 
-func standaloneStreams(srv *server.Server) []server.StreamDetail {
-	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true})
-	if err != nil || srv.JetStreamIsClustered() {
-		return nil
-	}
-	return account.Streams
-}
-
 // parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
 func (s *supervisor) parkAndStop() {
-	isInMemory := func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }
-	if b := s.currentBridge(); b != nil && slices.ContainsFunc(standaloneStreams(b.server), isInMemory) {
+	b := s.currentBridge()
+	if b == nil || b.server.JetStreamIsClustered() {
+		s.stopServer()
+		return
+	}
+	streams := func() []server.StreamDetail { return replicas.LocalStreams(b.server, server.JSzOptions{}) }
+	if slices.ContainsFunc(streams(), func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }) {
 		defer s.listener.holds.HoldAll(s.ctx)()
 	}
 
-	if b := s.removeBridge(); b != nil { // first, so that the keeper resumes no interest retention
-		defer shutDown(b.server)
-		defer b.close()
-		for _, stream := range standaloneStreams(b.server) {
-			if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
-				s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
-			}
+	b = s.removeBridge() // first, so that the keeper resumes no interest retention
+	for _, stream := range streams() {
+		if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
+			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
 		}
 	}
 	s.started.Store(nil)
+	b.close()
+	shutDown(b.server)
 }
 
 func (s *supervisor) parked() (paths []string) {
@@ -141,7 +137,7 @@ func unparkConsumers(ctx context.Context, api natsserver.Requester, consumers []
 	var info server.StreamInfo
 	err := api.Call(ctx, "STREAM.INFO."+consumers[0].Stream, nil, &info)
 	for _, c := range consumers {
-		err = errors.Join(err, recreateConsumer(ctx, api, c))
+		err = errors.Join(err, recreateConsumer(ctx, api, c, &info.State))
 	}
 	if err != nil || forMove {
 		return err
@@ -152,13 +148,14 @@ func unparkConsumers(ctx context.Context, api natsserver.Requester, consumers []
 }
 
 // recreateConsumer creates a consumer that continues with its oldest unacknowledged message.
-func recreateConsumer(ctx context.Context, api natsserver.Requester, c *server.ConsumerInfo) error {
+func recreateConsumer(ctx context.Context, api natsserver.Requester, c *server.ConsumerInfo, stream *server.StreamState) error {
 	next := c.Delivered.Stream + 1
 	if c.NumAckPending > 0 {
 		next = c.AckFloor.Stream + 1
 	}
 	canReset := c.Config.DeliverPolicy == server.DeliverAll || c.Config.OptStartSeq > 0 || c.Config.OptStartTime != nil
-	if !canReset && (c.NumPending > 0 || c.NumAckPending > 0) {
+	hasBacklog := c.NumPending > 0 || c.NumAckPending > 0 || stream.LastTime.After(c.TimeStamp)
+	if !canReset && (hasBacklog || c.Config.DeliverPolicy != server.DeliverNew) {
 		c.Config.DeliverPolicy, c.Config.OptStartSeq = server.DeliverByStartSequence, next
 	}
 

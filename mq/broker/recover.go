@@ -19,7 +19,7 @@ import (
 
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
 // so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
-func ReplayStreams(ctx context.Context, dataDir, nodeID string, log *slog.Logger) error {
+func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg Config, log *slog.Logger) error {
 	dir := filepath.Join(dataDir, FolderName, clusterDir)
 	metaDir := natsserver.RaftGroupDir(dir, natsserver.MetaGroup)
 	var streams []string
@@ -30,7 +30,7 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, log *slog.Logger
 		return nil
 	}
 
-	srv, err := startWithoutPeers(dir, nodeID, log)
+	srv, err := startWithoutPeers(dir, nodeID, cfg.SyncInterval == 0, log)
 	if err != nil {
 		return errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
@@ -49,9 +49,9 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, log *slog.Logger
 	return os.RemoveAll(metaDir)
 }
 
-// startWithoutPeers starts a temporary server on a clustered directory. It does not sync each write, because
-// a server that does first cuts its streams back to their snapshots.
-func startWithoutPeers(dir, nodeID string, log *slog.Logger) (*temporaryServer, error) {
+// startWithoutPeers starts a temporary server on a clustered directory. It must sync as the node did, since that
+// decides whether it cuts its streams back to their snapshots before it applies their logs.
+func startWithoutPeers(dir, nodeID string, syncAlways bool, log *slog.Logger) (*temporaryServer, error) {
 	name, err := storedServerName(dir, nodeID)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func startWithoutPeers(dir, nodeID string, log *slog.Logger) (*temporaryServer, 
 	secret, system := rand.Text(), server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
 	srv, err := startTemporary(&server.Options{
 		ServerName: name, Host: loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
-		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40,
+		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, SyncAlways: syncAlways,
 		Accounts: []*server.Account{system}, SystemAccount: system.Name,
 		Users:    []*server.User{{Username: systemUser, Password: secret, Account: system}},
 		Cluster:  server.ClusterOpts{Name: "recovery", Host: loopback, Port: -1, Username: routeUser, Password: secret},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/url"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -12,56 +13,113 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/natsserver"
 	loopbacknet "nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
+
+// pair is two clustered servers with the options of nodes, by name.
+type pair struct {
+	t       *testing.T
+	dirs    map[string]string
+	servers map[string]*temporaryServer
+	js      jetstream.JetStream
+}
+
+func startPair(t *testing.T) *pair {
+	p := &pair{t: t, dirs: map[string]string{}, servers: map[string]*temporaryServer{}}
+	route := loopbacknet.Addr(t)
+	_, port, err := splitAddress(route)
+	require.NoError(t, err)
+
+	for name, port := range map[string]int{"n1": port, "n2": -1} {
+		p.dirs[name] = t.TempDir()
+		p.servers[name], err = startTemporary(&server.Options{
+			ServerName: name, Host: loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(p.dirs[name], FolderName, clusterDir),
+			SyncAlways: true, FeatureFlags: map[string]bool{server.FeatureFlagJsSnapshotSources: true},
+			Cluster: server.ClusterOpts{Name: "pair", Host: loopback, Port: port}, Routes: []*url.URL{{Scheme: "nats", Host: route}},
+		}, slog.New(slog.DiscardHandler))
+		require.NoError(t, err)
+		t.Cleanup(p.servers[name].close)
+	}
+	p.js, err = jetstream.New(p.servers["n1"].conn, jetstream.WithDefaultTimeout(time.Second))
+	require.NoError(t, err)
+	return p
+}
+
+// create returns the stream's follower.
+func (p *pair) create(config jetstream.StreamConfig) (follower string) {
+	config.Replicas = 2
+	wait.NoError(p.t, "the stream is created", func() error {
+		s, err := p.js.CreateStream(context.Background(), config)
+		if err == nil {
+			follower = map[bool]string{true: "n2", false: "n1"}[s.CachedInfo().Cluster.Leader == "n1"]
+		}
+		return err
+	})
+	return follower
+}
+
+func (p *pair) publish(id string) {
+	wait.NoError(p.t, "the message is acknowledged", func() error {
+		_, err := p.js.Publish(context.Background(), "orders", nil, jetstream.WithMsgID(id))
+		return err
+	})
+}
+
+// crashAndRecover recovers a copy of the files of a running server, which is what a crash would leave.
+func (p *pair) crashAndRecover(name string) *Folder {
+	dir, log := "", slog.New(slog.DiscardHandler)
+	wait.NoError(p.t, "no file vanishes during the copy", func() error {
+		dir = p.t.TempDir()
+		return os.CopyFS(dir, os.DirFS(p.dirs[name]))
+	})
+	require.NoError(p.t, ReplayStreams(p.t.Context(), dir, name, Config{}, log))
+	require.NoError(p.t, RecoverStreams(dir))
+
+	folder, err := OpenFolder(dir, log)
+	require.NoError(p.t, err)
+	p.t.Cleanup(folder.Close)
+	return folder
+}
 
 // A follower learns that an entry is committed only with the leader's next message.
 func TestRecoveryAppliesTheLastEntryOfAFollower(t *testing.T) {
 	t.Parallel()
-	log := slog.New(slog.DiscardHandler)
-	dirs, servers := map[string]string{}, map[string]*temporaryServer{}
-	route := loopbacknet.Addr(t)
-	for _, name := range []string{"n1", "n2"} {
-		dirs[name] = t.TempDir()
-		o := &server.Options{
-			ServerName: name, Host: "127.0.0.1", Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(dirs[name], FolderName, clusterDir),
-			Cluster: server.ClusterOpts{Name: "pair", Host: "127.0.0.1", Port: -1}, Routes: []*url.URL{{Scheme: "nats", Host: route}},
-		}
-		var err error
-		if name == "n1" {
-			_, o.Cluster.Port, err = splitAddress(route)
-			require.NoError(t, err)
-		}
-		servers[name], err = startTemporary(o, log)
-		require.NoError(t, err)
-		t.Cleanup(servers[name].close)
-	}
+	p := startPair(t)
+	follower := p.create(jetstream.StreamConfig{Name: "orders"})
+	p.publish("1")
 
-	js, err := jetstream.New(servers["n1"].conn)
-	require.NoError(t, err)
-	follower := "n1"
-	wait.NoError(t, "the stream is created", func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "orders", Replicas: 2})
-		if err == nil && s.CachedInfo().Cluster.Leader == "n1" {
-			follower = "n2"
-		}
-		return err
-	})
-	wait.NoError(t, "the message is acknowledged", func() error {
-		_, err := js.Publish(t.Context(), "orders", nil, jetstream.WithMsgID("1"))
-		return err
-	})
-	servers[follower].close()
-
-	require.NoError(t, ReplayStreams(t.Context(), dirs[follower], follower, log))
-	require.NoError(t, RecoverStreams(dirs[follower]))
-	folder, err := OpenFolder(dirs[follower], log)
-	require.NoError(t, err)
-	defer folder.Close()
-	info, err := folder.server.Jsz(nil)
+	info, err := p.crashAndRecover(follower).server.Jsz(nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, info.Messages)
+}
+
+func TestRecoveryKeepsPositionsThatAreNewerThanTheSnapshot(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	p := startPair(t)
+	p.create(jetstream.StreamConfig{Name: "orders"})
+	p.create(jetstream.StreamConfig{Name: "all", Sources: []*jetstream.StreamSource{{Name: "orders"}}})
+	srv := p.servers["n1"].server
+	for i, id := range []string{"1", "2"} {
+		p.publish(id)
+		wait.For(t, "both streams have the message", func() bool {
+			info, err := srv.Jsz(nil)
+			return err == nil && info.Messages == uint64(2*i+2)
+		})
+		if i == 0 {
+			wait.NoError(t, "the snapshot is taken", func() error { return srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, "all") })
+		}
+	}
+
+	api := natsserver.Over(p.crashAndRecover("n1").conn)
+	var positions *natsserver.Positions
+	wait.For(t, "the source is current", func() bool {
+		var err error
+		positions, err = api.Positions(t.Context(), "all")
+		return err == nil && positions.Read["orders > >"] == 2
+	})
+	require.EqualValues(t, 2, positions.AsOf)
 }

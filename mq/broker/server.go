@@ -150,8 +150,8 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		JetStream:                  true, StoreDir: filepath.Join(s.deps.Folder, standaloneDir),
 		JetStreamMaxStore: s.cfg.StreamBytes, JetStreamMaxMemory: s.cfg.MemoryBytes,
 		SyncAlways: s.cfg.SyncInterval == 0 && !s.deps.Temporary, SyncInterval: s.cfg.SyncInterval,
-		// Without this, a new replica of a drained work queue would read its sources again.
-		FeatureFlags: map[string]bool{server.FeatureFlagJsSnapshotSources: true},
+		// New replicas need the positions in sources. They would be stale after a crash, unless the stream returns to its snapshot.
+		FeatureFlags: map[string]bool{server.FeatureFlagJsSnapshotSources: s.cfg.SyncInterval == 0},
 	}
 	if len(routes) > 0 {
 		id := s.deps.Cluster.ID()

@@ -59,7 +59,7 @@ func (n *Node) Recover(ctx context.Context) (revision uint64, err error) {
 	if err := n.moveAside(peer.IdentityFile, raftnode.FolderName); err != nil {
 		return 0, err
 	}
-	if err := broker.ReplayStreams(ctx, n.dir.Path, n.cfg.Node.ID, n.log); err != nil {
+	if err := broker.ReplayStreams(ctx, n.dir.Path, n.cfg.Node.ID, n.cfg.NATS, n.log); err != nil {
 		return 0, err
 	}
 	if err := broker.RecoverStreams(n.dir.Path); err != nil {

@@ -28,7 +28,7 @@ type consumerReport struct {
 // ServeConsumers handles a message on ConsumersSubject.
 func ServeConsumers(srv *server.Server, m *nats.Msg) {
 	report := consumerReport{Server: srv.Name(), Single: map[string]string{}}
-	for _, stream := range withConsumers(srv) {
+	for _, stream := range LocalStreams(srv, server.JSzOptions{Consumer: true}) {
 		report.Total += len(stream.Consumer)
 		for _, c := range stream.Consumer {
 			if stream.Config.Replicas > 1 && c.Config.Durable != "" && c.Config.Replicas == 1 && !c.Config.MemoryStorage {
@@ -44,7 +44,7 @@ func ServeConsumers(srv *server.Server, m *nats.Msg) {
 // followStream makes this server's consumers of a stream follow its replica count. JetStream would lower their
 // own counts with the stream's, and never raise them again. One that it fails for ends up in the reports.
 func followStream(ctx context.Context, srv *Server, name string) {
-	for _, stream := range withConsumers(srv.Server) {
+	for _, stream := range LocalStreams(srv.Server, server.JSzOptions{Consumer: true}) {
 		for _, c := range stream.Consumer {
 			if stream.Name == name && c.Config.Replicas > 1 {
 				c.Config.Replicas = 0
@@ -54,8 +54,10 @@ func followStream(ctx context.Context, srv *Server, name string) {
 	}
 }
 
-func withConsumers(srv *server.Server) []server.StreamDetail {
-	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Consumer: true, Config: true})
+// LocalStreams returns the clients' streams on this server, with their configuration and the details that o selects.
+func LocalStreams(srv *server.Server, o server.JSzOptions) []server.StreamDetail {
+	o.Account, o.Streams, o.Config = server.DEFAULT_GLOBAL_ACCOUNT, true, true
+	account, err := srv.JszAccount(&o)
 	if err != nil {
 		return nil
 	}

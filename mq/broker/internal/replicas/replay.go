@@ -15,15 +15,20 @@ const replayTimeout = time.Minute
 
 // Replay applies the Raft logs of streams on a server that has lost all its peers. A follower does not know
 // whether its last entries were committed, and its stream files may lack all since its last snapshot. So
-// Replay removes the peers, and waits until the server leads the streams and has applied all entries. It returns
-// the streams that it does not lead.
+// Replay removes the peers, and waits until the server has applied all entries. It returns the streams with some left.
 func Replay(ctx context.Context, srv *Server, streams []string) (left []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()
 
 	for left = slices.Clone(streams); sleep.For(ctx, 100*time.Millisecond); {
-		left = slices.DeleteFunc(left, func(name string) bool { return srv.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, name) })
-		if len(left) == 0 && hasAppliedAll(srv) {
+		// JetStream calls the only peer of a stream its leader even before the election that commits the last entries.
+		groups := (*srv.Raftz(&server.RaftzOptions{AccountFilter: server.DEFAULT_GLOBAL_ACCOUNT}))[server.DEFAULT_GLOBAL_ACCOUNT]
+		for _, stream := range LocalStreams(srv.Server, server.JSzOptions{RaftGroups: true}) {
+			if g := groups[stream.RaftGroup]; g.Applied >= g.PIndex && srv.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, stream.Name) {
+				left = slices.DeleteFunc(left, func(name string) bool { return name == stream.Name })
+			}
+		}
+		if len(left) == 0 {
 			return nil, nil
 		}
 
@@ -38,15 +43,4 @@ func Replay(ctx context.Context, srv *Server, streams []string) (left []string, 
 		}
 	}
 	return left, errors.Join(err, ctx.Err())
-}
-
-// hasAppliedAll reports whether no log of a stream or consumer has entries left. JetStream calls the only peer of
-// a stream its leader even before the election that commits them.
-func hasAppliedAll(srv *Server) bool {
-	for _, group := range (*srv.Raftz(&server.RaftzOptions{AccountFilter: server.DEFAULT_GLOBAL_ACCOUNT}))[server.DEFAULT_GLOBAL_ACCOUNT] {
-		if group.Applied < group.PIndex {
-			return false
-		}
-	}
-	return true
 }

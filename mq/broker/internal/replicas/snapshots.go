@@ -28,13 +28,8 @@ const snapshotRounds = 5
 
 // secureNewGroups takes the snapshots of one round, and returns the number of local streams.
 func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
-	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true})
-	if err != nil {
-		return 0
-	}
-
-	left := map[string]int{}
-	for _, stream := range account.Streams {
+	local, left := LocalStreams(srv, server.JSzOptions{}), map[string]int{}
+	for _, stream := range local {
 		group := stream.Cluster.RaftGroup
 		rounds, known := s.left[group]
 		if !known || stream.Cluster.Desired != nil {
@@ -46,7 +41,7 @@ func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
 		left[group] = rounds
 	}
 	s.left = left
-	return len(account.Streams)
+	return len(local)
 }
 
 // Snapshot makes this server's replica of a stream independent of the Raft log so far. group is its Raft

@@ -111,7 +111,8 @@ func startReaders(t *testing.T, js jetstream.JetStream) {
 		batch, err := c.Fetch(len(acks), jetstream.FetchMaxWait(wait.Timeout))
 		require.NoError(t, err)
 		for _, ack := range acks {
-			if m := <-batch.Messages(); ack {
+			m := <-batch.Messages()
+			if ack {
 				require.NoError(t, m.DoubleAck(t.Context()))
 			}
 		}

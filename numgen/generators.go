@@ -164,6 +164,7 @@ func checkSteps(lo, hi *int64) error {
 // checkOptionsApply rejects options that apply to neither the kind nor its underlying kind.
 func checkOptionsApply(kind, underlying idgen.Kind, o api.Options) error {
 	hasCounter := underlying == idgen.Segment || underlying == idgen.Sequence
+
 	for _, f := range []struct {
 		name    string
 		set     bool

@@ -23,16 +23,19 @@ func (s *Service) Operations(hello func() wire.ServerInfo) []*operation.Operatio
 		api.GetCluster.Do(func(ctx context.Context, _ *operation.Empty) (*api.Cluster, error) {
 			return pointerTo(s.Cluster.Status(ctx))
 		}),
+
 		api.GetHistory.Do(s.History),
 		api.GetSettings.Do(s.ListSettings),
 		api.GetLog.Do(s.ReadLog),
 		api.FollowLog.Open(s.FollowLog),
 		api.GetAttention.Do(s.Attention),
 		api.Invite.Do(s.Invite),
+
 		api.GetSecurity.Do(func(ctx context.Context, _ *operation.Empty) (*api.Security, error) {
 			return pointerTo(s.Cluster.Security(ctx))
 		}),
 		api.ChangeSecurity.Do(byValue(s.Cluster.ChangeSecurity)),
+
 		api.GetClients.Do(s.ListClients),
 		api.RedirectClients.Do(s.RedirectClients),
 		api.RefuseClients.Do(s.RefuseClients),

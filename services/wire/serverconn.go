@@ -221,6 +221,7 @@ func (sc *serverConn) handleFrame(fr frame, now int64) error {
 	switch fr.typ {
 	case frameRequest, frameOpen:
 		return sc.handleRequest(fr, now)
+
 	case frameCredit:
 		p := record.NewReader(fr.body)
 		n := p.Uint()
@@ -234,6 +235,7 @@ func (sc *serverConn) handleFrame(fr frame, now int64) error {
 		if c := sc.findCall(fr.id); c != nil {
 			c.end(context.Canceled, nil)
 		}
+
 	case framePing:
 		if len(fr.body) != 8 {
 			return violation("a ping has %d bytes, not 8", len(fr.body))

@@ -153,6 +153,7 @@ func decodeCompare(b []byte, m *pb.Compare) bool {
 			return storeEnum(f, &m.Target)
 		case 3:
 			return f.storeBytes(&m.Key)
+
 		case 4:
 			m.TargetUnion = &pb.Compare_Version{Version: int64(f.n)}
 			return f.varint
@@ -168,6 +169,7 @@ func decodeCompare(b []byte, m *pb.Compare) bool {
 		case 8:
 			m.TargetUnion = &pb.Compare_Lease{Lease: int64(f.n)}
 			return f.varint
+
 		case 64:
 			return f.storeBytes(&m.RangeEnd)
 		}

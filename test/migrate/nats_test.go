@@ -1,6 +1,7 @@
 package migrate_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -155,28 +156,29 @@ func natsLargeStream(t *testing.T, old natsClient) func(*testing.T, natsClient) 
 
 func natsBuckets(t *testing.T, old natsClient) func(*testing.T, natsClient) {
 	kv := retryNATS(old, old.CreateKeyValue, jetstream.KeyValueConfig{Bucket: "settings", History: 2})
-	for _, colour := range []string{"red", "green", "blue"} {
-		_, err := kv.PutString(wait.Context(t), "colour", colour)
-		require.NoError(t, err)
+	for revision := range 3 {
+		old.publish("$KV.settings.colour", revision)
 	}
-	_, err := kv.WatchAll(t.Context())
-	require.NoError(t, err)
+	wait.NoError(t, "the bucket is watched", func() error {
+		_, err := kv.WatchAll(t.Context())
+		return err
+	})
 
 	content := strings.Repeat("picture", 50_000)
-	_, err = retryNATS(old, old.CreateObjectStore, jetstream.ObjectStoreConfig{Bucket: "files"}).PutString(wait.Context(t), "logo", content)
-	require.NoError(t, err)
+	files := retryNATS(old, old.CreateObjectStore, jetstream.ObjectStoreConfig{Bucket: "files"})
+	wait.NoError(t, "the object is stored", func() error {
+		_, err := files.PutString(t.Context(), "logo", content)
+		return err
+	})
 
 	return func(t *testing.T, c natsClient) {
 		kv := retryNATS(c, c.KeyValue, "settings")
-		history, err := kv.History(wait.Context(t), "colour")
-		require.NoError(t, err)
-		require.Len(t, history, 2)
-		_, err = kv.Update(wait.Context(t), "colour", nil, 3)
+		require.Len(t, retryNATS(c, func(ctx context.Context, key string) ([]jetstream.KeyValueEntry, error) { return kv.History(ctx, key) }, "colour"), 2)
+		_, err := kv.Update(wait.Context(t), "colour", nil, 3)
 		require.NoError(t, err)
 
-		got, err := retryNATS(c, c.ObjectStore, "files").GetString(wait.Context(t), "logo")
-		require.NoError(t, err)
-		require.Equal(t, content, got)
+		files := retryNATS(c, c.ObjectStore, "files")
+		require.Equal(t, content, retryNATS(c, func(ctx context.Context, name string) (string, error) { return files.GetString(ctx, name) }, "logo"))
 	}
 }
 

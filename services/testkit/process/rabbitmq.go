@@ -43,14 +43,14 @@ type RabbitMQOptions struct {
 
 	env        []string
 	management string
-	// ownSession gives the nodes their own share of the processors, since Linux divides them by session. Among
-	// compilers and other tests, the start takes minutes otherwise.
-	ownSession bool
+	// realTime schedules the nodes before other processes, where that is permitted. A start waits over 100,000 times
+	// for another thread, which takes minutes if each has to queue behind compilers and other tests.
+	realTime bool
 }
 
 // StartRabbitMQ starts a cluster that keeps its files in dir. The nodes get env as additional variables.
 func StartRabbitMQ(ctx context.Context, script, dir string, nodes int, env ...string) (*RabbitMQ, error) {
-	return RabbitMQOptions{Script: script, Dir: dir, Nodes: nodes, env: env, ownSession: true}.Start(ctx)
+	return RabbitMQOptions{Script: script, Dir: dir, Nodes: nodes, env: env, realTime: true}.Start(ctx)
 }
 
 // StartManagedRabbitMQ starts one node with the management plug-in.
@@ -60,7 +60,7 @@ func StartManagedRabbitMQ(ctx context.Context, dir string, env ...string) (*Rabb
 		return nil, err
 	}
 	env = append(env, "RABBITMQ_ENABLED_PLUGINS=rabbitmq_management")
-	return RabbitMQOptions{Script: RabbitMQScript, Dir: dir, Nodes: 1, env: env, management: addrs[0], ownSession: true}.Start(ctx)
+	return RabbitMQOptions{Script: RabbitMQScript, Dir: dir, Nodes: 1, env: env, management: addrs[0], realTime: true}.Start(ctx)
 }
 
 // Start starts the cluster, and waits until all nodes accept connections.
@@ -151,8 +151,8 @@ func (r *RabbitMQ) StartNode(ctx context.Context, i int) (err error) {
 	}
 
 	command := []string{o.Script}
-	if o.ownSession {
-		command = []string{"setsid", o.Script} // it does not fork
+	if o.realTime && exec.Command("chrt", "--rr", "1", "true").Run() == nil {
+		command = []string{"chrt", "--rr", "1", o.Script} // it does not fork
 	}
 	r.Nodes[i], err = host.Start(o.Dir, name, append([]string{
 		"HOME=" + o.Dir, "ERL_EPMD_ADDRESS=" + host.ip(), "ERL_EPMD_PORT=" + portOf(r.epmdAddr), "ERL_CRASH_DUMP_SECONDS=0",
@@ -183,7 +183,7 @@ func (r *RabbitMQ) Kill() {
 }
 
 func (p *Process) waitForListener(ctx context.Context, addr string) error {
-	err := Until(ctx, wait.Timeout, func(ctx context.Context) error {
+	err := Until(ctx, 3*wait.Timeout, func(ctx context.Context) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return err

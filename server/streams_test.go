@@ -1,7 +1,6 @@
 package server_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -21,7 +20,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/configs"
 	"nekoq/internal/natsserver"
 	backupapi "nekoq/services/backup/api"
 	"nekoq/services/peer/api"
@@ -381,60 +379,4 @@ func TestAParkedStreamThatCannotLoadIsKeptAndReported(t *testing.T) {
 		return err
 	})
 	require.FileExists(t, path)
-}
-
-func TestABackupNoticesADamagedMessage(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	sw, stop := startSwitch(t, dir, nil)
-	js, disconnect := jetStream(t, sw)
-	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders"})
-	require.NoError(t, err)
-	for _, body := range []string{"first", "second", "third"} {
-		_, err = js.Publish(t.Context(), "orders", []byte(body))
-		require.NoError(t, err)
-	}
-	attention := func() string {
-		found, err := client.Call(t.Context(), sw.Client(), &api.GetAttention, &api.NodeRequest{})
-		require.NoError(t, err)
-		return fmt.Sprint(found.Notices)
-	}
-	takeBackup(t, sw.Client())
-	require.NotContains(t, attention(), "streams_damaged")
-	disconnect()
-	stop()
-
-	path := filepath.Join(natsserver.StreamDir(filepath.Join(dir, "nats", "alone"), "orders"), "msgs", "1.blk")
-	block, err := os.ReadFile(path)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(path, bytes.Replace(block, []byte("second"), []byte("secund"), 1), 0o600))
-
-	sw, _ = startSwitch(t, dir, func(c *configs.Config) { c.Backup.Dir = t.TempDir() })
-	saved := call(t, sw.Client(), &backupapi.Save, &backupapi.SaveRequest{AllowIncomplete: true})
-	require.Equal(t, []string{"the damaged messages of stream orders"}, saved.Manifest.Omissions())
-
-	backUp := func(req client.BackupRequest) ([]byte, error) {
-		b, err := sw.Client().TakeBackup(t.Context(), req)
-		if err != nil {
-			return nil, err
-		}
-		defer b.Close()
-		return io.ReadAll(b)
-	}
-	for range 2 {
-		_, err = backUp(client.BackupRequest{})
-		require.ErrorContains(t, err, "it lacks the damaged messages of stream orders; to accept that, use --allow-incomplete")
-	}
-	file, err := backUp(client.BackupRequest{AllowIncomplete: true})
-	require.NoError(t, err)
-	checked, err := verifyBackup(t, file)
-	require.NoError(t, err)
-	require.Equal(t, saved.Manifest.Omissions(), checked.Manifest.Omissions())
-	wait.For(t, "the damage needs attention", func() bool { return strings.Contains(attention(), "lack 1 of its messages") })
-
-	js, disconnect = jetStream(t, sw)
-	defer disconnect()
-	require.NoError(t, js.DeleteStream(t.Context(), "orders"))
-	takeBackup(t, sw.Client())
-	wait.For(t, "the notice ends", func() bool { return !strings.Contains(attention(), "streams_damaged") })
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"hash"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -52,6 +53,20 @@ func glob(dir, pattern string) []string {
 	return paths
 }
 
+func newHash(key string) hash.Hash64 {
+	derived := sha256.Sum256([]byte(key))
+	h, _ := highwayhash.NewDigest64(derived[:]) // only a key of another length fails
+	return h
+}
+
+func checksum(h hash.Hash64, parts ...[]byte) []byte {
+	h.Reset()
+	for _, part := range parts {
+		_, _ = h.Write(part) // it never fails
+	}
+	return h.Sum(nil)
+}
+
 // SetSingleReplica rewrites the metadata files of the stream in dir and of its consumers for one replica.
 func SetSingleReplica(dir string) error {
 	text, err := updateMeta(dir, map[string]any{"num_replicas": 1, "placement": nil})
@@ -61,13 +76,8 @@ func SetSingleReplica(dir string) error {
 	if err != nil {
 		return err
 	}
-	key := sha256.Sum256([]byte(filepath.Base(dir)))
-	sum, err := highwayhash.NewDigest64(key[:])
-	if err != nil {
-		return err
-	}
-	_, _ = sum.Write(text) // it never fails
-	if err := datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(hex.EncodeToString(sum.Sum(nil)))); err != nil {
+	sum := hex.AppendEncode(nil, checksum(newHash(filepath.Base(dir)), text))
+	if err := datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), sum); err != nil {
 		return err
 	}
 

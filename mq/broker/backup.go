@@ -72,6 +72,12 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 		return nil, nil, err
 	}
 
+	for _, name := range b.unloaded {
+		if !slices.ContainsFunc(all, func(s api.Stream) bool { return s.Name == name }) {
+			missing = append(missing, name)
+		}
+	}
+
 	// What an unfinished restore leaves responds like any stream, but has no snapshot.
 	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
 	for _, v := range verdicts {

@@ -22,6 +22,8 @@ type damageWatch struct {
 	notices sync.Map // stream → console.Notice, until a backup of it is whole
 }
 
+const damageRemedy = "If the stream has other replicas, replace that node. Otherwise restore the stream from an earlier backup"
+
 // maxListedDeletions limits the list of a stream's deleted sequences, which comes in one response.
 const maxListedDeletions = 250_000
 
@@ -87,7 +89,7 @@ func (d *damageWatch) report(name, leader string, damaged int) error {
 	d.notices.Store(name, console.Notice{
 		Code: "streams_damaged", Severity: console.Bad, Subject: "stream " + name, Link: console.Link("cluster", ""),
 		Text:   fmt.Sprintf("%s has damaged files. Consumers and backups lack %d of its messages", copyOf, damaged),
-		Remedy: "If the stream has other replicas, replace that node. Otherwise restore the stream from an earlier backup",
+		Remedy: damageRemedy,
 	})
 	return errs.New(errs.Corrupt, "%d of the messages of stream %s are damaged", damaged, name)
 }

@@ -38,6 +38,7 @@ type bridge struct {
 	dropWarnings logLimit
 
 	subscriptions *server.Sublist // of all nodes' clients
+	unloaded      []string        // the streams whose files a standalone server could not load
 
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages

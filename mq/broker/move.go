@@ -105,6 +105,11 @@ func (s *mover) moveStreams() {
 	if unmoved > 0 || s.ctx.Err() != nil || len(s.parked()) > 0 {
 		return
 	}
+	if left := natsserver.StoredStreams(dir); len(left) > 0 {
+		s.health.unmoved.Store(true)
+		s.log.Error("nats: cannot load some streams created before this node joined a cluster; fix the cause above and restart the node", "folder", dir, "streams", left)
+		return
+	}
 
 	s.health.unmoved.Store(false)
 	if err := os.RemoveAll(dir); err != nil {

@@ -89,6 +89,7 @@ func (s *supervisor) rules() []console.Rule {
 	}
 
 	return []console.Rule{
+		s.damageRule(),
 		ruleFor(&s.health.disabled, console.Notice{
 			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT may be unavailable on node " + node + ": a write to their files failed",

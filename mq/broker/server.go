@@ -30,7 +30,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	if err != nil {
 		return err
 	}
-	srv, err := server.NewServer(o)
+	srv, err := newServer(o, s.log)
 	if err != nil {
 		return errs.New(errs.Unavailable, "the NATS listener cannot start: %v", err).Wrap(err)
 	}
@@ -54,6 +54,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
 	s.access.server.Store(srv)
 	s.started.Store(srv)
+	stored := natsserver.StoredStreams(o.StoreDir)
 	srv.Start()
 	ready := false
 	for start := time.Now(); !ready && len(fatal) == 0; {
@@ -84,6 +85,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	}
 	if len(routes) == 0 {
 		s.unpark(b.conn, false /* forMove */)
+		b.unloaded = notLoaded(srv, stored)
 	}
 	s.current.Store(b)
 	b.catchUp()

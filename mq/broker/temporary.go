@@ -17,7 +17,7 @@ type temporaryServer struct {
 
 // startTemporary starts a server and connects to it.
 func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option) (*temporaryServer, error) {
-	srv, err := server.NewServer(o)
+	srv, err := newServer(o, log)
 	if err != nil {
 		return nil, err
 	}

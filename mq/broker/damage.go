@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/console"
+	"nekoq/services/datafile"
+)
+
+// damagedDir is beside the stream directories. It keeps the damaged files of each stream until an operator deletes them.
+const damagedDir = "damaged"
+
+// newServer returns a server that is not started yet, and salvages the damaged files in its store.
+func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
+	for _, dir := range natsserver.StreamDirs(o.StoreDir) {
+		stream := filepath.Base(dir)
+		err := natsserver.Salvage(dir, func(file string, content []byte) error {
+			kept := filepath.Join(filepath.Dir(o.StoreDir), damagedDir, stream, file)
+			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
+			return cmp.Or(os.MkdirAll(filepath.Dir(kept), 0o700), datafile.Replace(kept, content))
+		})
+		if err != nil {
+			log.Error("nats: cannot check or repair the files of a stream", "stream", stream, "error", err)
+		}
+	}
+	return server.NewServer(o)
+}
+
+// notLoaded returns those of the stored streams that srv lacks. A standalone server only logs that it skips one.
+func notLoaded(srv *server.Server, stored []string) []string {
+	loaded := map[string]bool{}
+	for _, stream := range replicas.LocalStreams(srv, server.JSzOptions{}) {
+		loaded[stream.Name] = true
+	}
+	return slices.DeleteFunc(stored, func(name string) bool { return loaded[name] })
+}
+
+// damageRule reports what was wrong with this node's files when its server started.
+func (s *supervisor) damageRule() console.Rule {
+	node, dir := s.deps.NodeID, filepath.Join(s.deps.Folder, damagedDir)
+	return console.Rule{Code: "streams_damaged", Judge: func(context.Context) (notices []console.Notice) {
+		add := func(stream, text, remedy string) {
+			notices = append(notices, console.Notice{
+				Code: "streams_damaged", Severity: console.Bad, Subject: "stream " + stream + " on " + node, Link: console.Link("cluster", node+"/log"),
+				Text: "Stream " + stream + " on node " + node + text, Remedy: remedy,
+			})
+		}
+
+		streams, _ := os.ReadDir(dir) // it usually does not exist
+		for _, stream := range streams {
+			add(stream.Name(), " had damaged files, and lacks the messages in the damaged parts", damageRemedy+". To end this notice, delete "+filepath.Join(dir, stream.Name()))
+		}
+		if b := s.currentBridge(); b != nil {
+			for _, stream := range b.unloaded {
+				add(stream, " could not be loaded; its files are unchanged", "The node's log names the cause. Fix it, and restart the node")
+			}
+		}
+		return notices
+	}}
+}

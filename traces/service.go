@@ -117,7 +117,7 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 
 	d.Metrics.MustRegister(s.stats.Collector(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "nekoq_traces_disk_bytes", Help: "Disk space used by this node's spans, logs and span metrics, in bytes.",
-	}, func() float64 { return float64(s.store.Usage().Bytes + s.stats.Bytes()) }))
+	}, func() float64 { return float64(s.store.Bytes() + s.stats.Bytes()) }))
 
 	if endpoint != nil {
 		s.forwarder = forward.Start(forward.Config{

@@ -47,7 +47,7 @@ type Stats struct {
 	cfg      Config
 	exported *exported
 	stop     context.CancelFunc
-	stopped  chan struct{}
+	flushing sync.WaitGroup
 
 	flushMu sync.Mutex // taken before mu
 	files   *files
@@ -78,17 +78,17 @@ func Open(dir string, cfg Config) (*Stats, error) {
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Stats{cfg: cfg, stop: stop, stopped: make(chan struct{}), files: files, names: newNames(storedLimits), pending: Summaries[cell]{}}
+	s := &Stats{cfg: cfg, stop: stop, files: files, names: newNames(storedLimits), pending: Summaries[cell]{}}
 	s.exported, s.journal = newExported(s.flush), newJournal()
 	cfg.Disk.Register(writerName, s)
-	go s.run(ctx)
+	s.flushing.Go(func() { leader.Every(ctx, cfg.Clock, flushInterval, s.flush) })
 	return s, nil
 }
 
 // Close writes what is pending. Later spans are not stored.
 func (s *Stats) Close() error {
 	s.stop()
-	<-s.stopped
+	s.flushing.Wait()
 
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
@@ -175,11 +175,6 @@ func (s *Stats) addSpan(batch Summaries[cell], service string, span ptrace.Span,
 
 	key := cell{s.names.admit(series{service, cleanName(span.Name()), isRequest(span)}, now), Minute.floor(ended)}
 	batch.At(key).add(duration, weightOf(span), span.Status().Code() == ptrace.StatusCodeError)
-}
-
-func (s *Stats) run(ctx context.Context) {
-	defer close(s.stopped)
-	leader.Every(ctx, s.cfg.Clock, flushInterval, s.flush)
 }
 
 // flush moves the pending spans to disk. It drops what it cannot write, and logs only the first failure of a series.

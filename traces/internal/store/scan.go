@@ -68,11 +68,8 @@ func (s *Store) newScan(ctx context.Context, st *stream) *scan {
 	s.evictMu.RLock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if st.grown == nil {
-		st.grown = make(chan struct{})
-	}
 
-	q := &scan{ctx: ctx, store: s, stream: st, head: st.head.block, grown: st.grown, work: s.work}
+	q := &scan{ctx: ctx, store: s, stream: st, head: st.head.block, grown: st.grown.Next(), work: s.work}
 	q.segments = make([]segmentView, len(st.segments))
 	for i, seg := range st.segments {
 		q.segments[i] = segmentView{*seg, seg}

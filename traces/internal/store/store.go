@@ -185,39 +185,19 @@ func (s *Store) fileError(err error) error {
 	return errs.File("the store of spans and logs in "+s.dir, err, "remove the directory")
 }
 
-// Usage describes what the store holds.
-type Usage struct {
-	Bytes  int64     // on disk, with the indexes
-	Oldest time.Time // when the oldest data arrived; zero if there is none
-}
-
-// Usage returns the current usage.
-func (s *Store) Usage() Usage {
+// Bytes implements disk.Store. It includes the indexes.
+func (s *Store) Bytes() (total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var u Usage
 	for _, st := range s.streams() {
-		u.Bytes += st.head.fileBytes
+		total += st.head.fileBytes
 		for _, seg := range st.segments {
-			u.Bytes += seg.size + seg.indexBytes
-		}
-
-		arrived := st.head.arrived
-		if len(st.segments) > 0 {
-			arrived = st.segments[0].firstArrived
-		} else if st.head.records == 0 {
-			continue
-		}
-		if t := timeOf(arrived); u.Oldest.IsZero() || t.Before(u.Oldest) {
-			u.Oldest = t
+			total += seg.size + seg.indexBytes
 		}
 	}
-	return u
+	return total
 }
-
-// Bytes implements disk.Store.
-func (s *Store) Bytes() int64 { return s.Usage().Bytes }
 
 func (s *Store) streams() [2]*stream { return [2]*stream{&s.spans, &s.logs} }
 

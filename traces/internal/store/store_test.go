@@ -324,15 +324,15 @@ func TestBudgetDropsTheOldestFirst(t *testing.T) {
 	dir, clock, reserved := t.TempDir(), fakeclock.New(epoch), int64(0)
 	s := open(t, dir, Config{MaxBytes: budget, Clock: clock, Reserved: func() int64 { return reserved }})
 	addLogs(t, s, 0, 40)
-	assert.Equal(t, epoch, s.Usage().Oldest)
+	require.NotEmpty(t, files(t, dir, "logs-*"))
 
 	for n := range 400 {
 		clock.Advance(time.Millisecond)
 		addTraces(t, s, n, n+1)
 		require.LessOrEqual(t, diskBytes(t, dir), int64(budget))
 	}
-	assert.Equal(t, diskBytes(t, dir), s.Usage().Bytes)
-	assert.Greater(t, s.Usage().Bytes, int64(budget*3/4))
+	assert.Equal(t, diskBytes(t, dir), s.Bytes())
+	assert.Greater(t, s.Bytes(), int64(budget*3/4))
 	assert.Empty(t, files(t, dir, "logs-*"), "the logs arrived first")
 	kept := present(t, s, 400)
 	assert.Equal(t, numbers(kept[0], 400), kept)
@@ -386,7 +386,7 @@ func TestIdleStoreHasNoFiles(t *testing.T) {
 	s := open(t, dir, Config{})
 	require.NoError(t, s.AddSpans(ptrace.NewTraces()))
 	assert.Empty(t, present(t, s, 1))
-	assert.Zero(t, s.Usage())
+	assert.Zero(t, s.Bytes())
 	require.NoError(t, s.Close())
 	assert.NoDirExists(t, dir)
 	assert.True(t, errs.Has(s.AddSpans(batch(testSpan{})), errs.Unavailable))

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"nekoq/internal/wake"
 	"nekoq/services/datafile"
 	"nekoq/services/disk"
 )
@@ -27,7 +28,7 @@ type stream struct {
 	segments []*segment // oldest first
 	active   *segment   // the last one, if it is not sealed
 	head     head
-	grown    chan struct{} // closed at the next batch; nil if no query waits for one
+	grown    wake.Broadcast // notified after each batch
 }
 
 func (st *stream) holdsLogs() bool { return st.name == "logs" }
@@ -74,16 +75,9 @@ func (s *Store) append(st *stream, data []byte, records int) error {
 	}
 
 	if err == nil {
-		s.publish(st.wake)
+		st.grown.Notify()
 	}
 	return err
-}
-
-func (st *stream) wake() {
-	if st.grown != nil {
-		close(st.grown)
-		st.grown = nil
-	}
 }
 
 func (s *Store) appendToHead(st *stream, b block) error {

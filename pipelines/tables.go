@@ -49,18 +49,17 @@ func (s *Service) Recopy(ctx context.Context, r *api.RecopyRequest) (*api.Pipeli
 	if len(r.Tables) == 0 {
 		return nil, errs.Invalid("tables", "[]", "at least one table, or *.* for all")
 	}
-	if err := s.read(ctx, replica.Linearizable, func(view *state.View) error { return s.checkRecopy(ctx, view, r) }); err != nil {
+	err := s.readPipeline(ctx, replica.Linearizable, r.Name, func(view *state.View, e *table.Entry) error {
+		return s.checkRecopy(ctx, view, e, r)
+	})
+	if err != nil {
 		return nil, err
 	}
 
 	return s.submit(ctx, table.KindRecopy, r.Name, &table.Recopy{Name: r.Name, Tables: r.Tables})
 }
 
-func (s *Service) checkRecopy(ctx context.Context, view *state.View, r *api.RecopyRequest) error {
-	e, err := table.Get(view, r.Name)
-	if err != nil {
-		return err
-	}
+func (s *Service) checkRecopy(ctx context.Context, view *state.View, e *table.Entry, r *api.RecopyRequest) error {
 	if err := requireProtocol(view, "recopy"); err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"context"
 	"errors"
 	"sync"
+
+	"nekoq/internal/wake"
 )
 
 // ErrFull tells work to drop what it has built and to return this error to Pool.Run.
@@ -24,7 +26,7 @@ type Pool struct {
 	mu      sync.Mutex
 	used    int
 	byOwner map[string]int
-	freed   chan struct{} // closed when memory is returned; nil if nobody waits
+	freed   wake.Broadcast // notified when memory is returned
 }
 
 // NewPool returns a pool of size bytes.
@@ -123,19 +125,15 @@ func (c *Claim) resize(want int) <-chan struct{} {
 
 	owned, free := p.byOwner[c.owner]+more, p.size-p.used-more
 	if more > 0 && (free < 0 || owned > want && owned > free) {
-		if p.freed == nil {
-			p.freed = make(chan struct{})
-		}
-		return p.freed
+		return p.freed.Next()
 	}
 
 	c.held, p.used, p.byOwner[c.owner] = want, p.used+more, owned
 	if owned == 0 {
 		delete(p.byOwner, c.owner)
 	}
-	if more < 0 && p.freed != nil {
-		close(p.freed)
-		p.freed = nil
+	if more < 0 {
+		p.freed.Notify()
 	}
 	return nil
 }

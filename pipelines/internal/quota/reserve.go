@@ -3,6 +3,8 @@ package quota
 import (
 	"context"
 	"sync"
+
+	"nekoq/internal/wake"
 )
 
 // SmallBatchBytes is the size up to which a batch needs no room in a Budget. The limit on the number of
@@ -19,7 +21,7 @@ type Budget struct {
 	mu      sync.Mutex
 	used    int
 	batches map[string]int // by owner
-	freed   chan struct{}  // closed when memory is returned; nil if nobody waits
+	freed   wake.Broadcast // notified when memory is returned
 }
 
 // NewBudget returns a budget of size bytes.
@@ -70,10 +72,7 @@ func (r *Reservation) acquire(n int) <-chan struct{} {
 		r.set(n)
 		return nil
 	}
-	if b.freed == nil {
-		b.freed = make(chan struct{})
-	}
-	return b.freed
+	return b.freed.Next()
 }
 
 // Resize sets the actual size of the batch, and reports whether there is room for it. A quarter more than
@@ -104,9 +103,8 @@ func (r *Reservation) fits(n int) bool {
 
 func (r *Reservation) set(n int) {
 	b := r.budget
-	if n < r.held && b.freed != nil {
-		close(b.freed)
-		b.freed = nil
+	if n < r.held {
+		b.freed.Notify()
 	}
 
 	if b.batches[r.owner] += min(n, 1) - min(r.held, 1); b.batches[r.owner] == 0 {

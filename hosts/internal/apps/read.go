@@ -84,11 +84,8 @@ func (s *Service) Releases(ctx context.Context, r *api.AppRef) (*api.ReleaseList
 	}
 
 	list := &api.ReleaseList{}
-	err := s.Read(ctx, replica.Linearizable, func(view *state.View) error {
-		if _, err := table.GetApp(view, r.String()); err != nil {
-			return err
-		}
-		releases, err := table.Releases(view, r.String())
+	err := s.readApp(ctx, replica.Linearizable, r.String(), func(app *appView) error {
+		releases, err := table.Releases(app.view, app.Key)
 		for i := len(releases) - 1; i >= 0 && err == nil; i-- {
 			var release api.Release
 			release, err = describeRelease(&releases[i])
@@ -215,8 +212,11 @@ func (s *Service) Watch(ctx context.Context, r *api.AppRef) (operation.Source[ap
 		return nil, err
 	}
 
-	w := &appWatch{service: s, key: r.String()}
-	w.changes = follow(s.Events, watch.Filter{Topic: table.TopicApps, Start: []byte(w.key)}, watch.Filter{Topic: table.TopicHosts})
+	w := &appWatch{service: s, key: r.String(), changed: leader.NewSignal()}
+	for _, filter := range []watch.Filter{{Topic: table.TopicApps, Start: []byte(w.key)}, {Topic: table.TopicHosts}} {
+		w.followers = append(w.followers, watch.FollowNotify(s.Events, filter, 1, w.changed.Notify))
+	}
+
 	var err error
 	if w.first, err = s.status(ctx, replica.Linearizable, w.key); err != nil {
 		w.Close()
@@ -228,7 +228,8 @@ func (s *Service) Watch(ctx context.Context, r *api.AppRef) (operation.Source[ap
 type appWatch struct {
 	service     *Service
 	key         string
-	changes     *changes
+	followers   []*watch.Follower
+	changed     leader.Signal // receives when there may be new events
 	first, last *api.App
 }
 
@@ -240,7 +241,7 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 
 	return longpoll.Until(ctx, func(ctx context.Context) (*api.App, longpoll.Wait, error) {
 		permissions := w.service.Owners.Changed()
-		if err := w.changes.drain(); err != nil {
+		if err := w.drain(); err != nil {
 			return nil, nil, err
 		}
 		app, err := w.service.status(ctx, replica.Stale, w.key)
@@ -249,32 +250,16 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 		}
 
 		if reflect.DeepEqual(app, w.last) {
-			return nil, longpoll.Either(w.changes.ready, permissions), nil
+			return nil, longpoll.Either(w.changed, permissions), nil
 		}
 		w.last = app
 		return app, nil, nil
 	})
 }
 
-func (w *appWatch) Close() { w.changes.close() }
-
-// changes follows several topics at once.
-type changes struct {
-	followers []*watch.Follower
-	ready     leader.Signal // receives when there may be new events
-}
-
-func follow(events watch.Source, filters ...watch.Filter) *changes {
-	c := &changes{ready: leader.NewSignal()}
-	for _, f := range filters {
-		c.followers = append(c.followers, watch.FollowNotify(events, f, 1, c.ready.Notify))
-	}
-	return c
-}
-
 // drain discards the events so far.
-func (c *changes) drain() error {
-	for _, f := range c.followers {
+func (w *appWatch) drain() error {
+	for _, f := range w.followers {
 		for {
 			events, missed, err := f.Poll()
 			if err != nil {
@@ -288,8 +273,8 @@ func (c *changes) drain() error {
 	return nil
 }
 
-func (c *changes) close() {
-	for _, f := range c.followers {
+func (w *appWatch) Close() {
+	for _, f := range w.followers {
 		f.Close()
 	}
 }

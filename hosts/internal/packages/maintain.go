@@ -21,8 +21,6 @@ const (
 	maxPause = 10 * time.Minute
 )
 
-func (s *Service) wakeMaintenance() { s.wake.Notify() }
-
 // maintain keeps the files of this node in step with the rows. Without packages it runs no timer.
 func (s *Service) maintain() {
 	pause := min(s.opts.Grace/4, maxPause)
@@ -31,7 +29,7 @@ func (s *Service) maintain() {
 		Clock:         s.Clock,
 		Events:        s.Events,
 		Subscriptions: []leader.Subscription{{Topic: table.TopicPackages, Buffer: 64}},
-		Signal:        s.wake,
+		Signal:        s.maintenanceDue,
 	}
 
 	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {

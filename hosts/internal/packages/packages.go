@@ -51,12 +51,12 @@ type Service struct {
 	openCopy func(ctx context.Context, q *api.CopyRequest) (operation.Source[api.PackageChunk], error)
 	flights  singleflight.Group
 
-	wake    leader.Signal // tells the maintenance loop that there is something to look after
-	missing int           // packages that its last pass could not copy
-	ctx     context.Context
-	stop    context.CancelFunc
-	loop    sync.WaitGroup
-	copying sync.RWMutex // held for reading by each copy, so that Close can wait for them
+	maintenanceDue leader.Signal // tells the maintenance loop that there is something to look after
+	missing        int           // packages that its last pass could not copy
+	ctx            context.Context
+	stop           context.CancelFunc
+	loop           sync.WaitGroup
+	copying        sync.RWMutex // held for reading by each copy, so that Close can wait for them
 }
 
 type metrics struct {
@@ -85,7 +85,7 @@ func newMetrics(reg prometheus.Registerer) metrics {
 
 // New starts the service. Close stops it.
 func New(d platform.Deps, o Options) *Service {
-	s := &Service{Deps: d, opts: o, store: newStore(d.Dir, d.Clock), metrics: newMetrics(d.Metrics), wake: leader.NewSignal()}
+	s := &Service{Deps: d, opts: o, store: newStore(d.Dir, d.Clock), metrics: newMetrics(d.Metrics), maintenanceDue: leader.NewSignal()}
 	s.uploads = loadUploads(s.store)
 	s.ctx, s.stop = context.WithCancel(platform.AsNode(context.Background()))
 

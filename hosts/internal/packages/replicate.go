@@ -129,7 +129,7 @@ func (s *Service) verify(hash string) error {
 	if damaged {
 		s.metrics.damaged.Inc()
 		s.Logger.Warn("this node's copy of a package is damaged and will be replaced", "hash", hash)
-		s.wakeMaintenance()
+		s.maintenanceDue.Notify()
 	}
 	return s.store.fileError(err)
 }
@@ -153,7 +153,7 @@ func (s *Service) copy(p api.Package, preferred string) error {
 		case s.ctx.Err() != nil:
 			return errs.New(errs.ShuttingDown, "the server is stopping")
 		case err == nil:
-			s.wakeMaintenance() // the row may never come
+			s.maintenanceDue.Notify() // the row may never come
 			return nil
 		case errs.DiskFull(err):
 			return err

@@ -133,7 +133,7 @@ func (s *Service) receive(name, owner string, q *api.PackagePart) (offset int64,
 			return 0, err
 		}
 		if u.file.size == 0 {
-			s.wakeMaintenance()
+			s.maintenanceDue.Notify()
 		}
 		if err := s.write(owner, u.file, data); err != nil {
 			return 0, err

@@ -38,7 +38,9 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Table(AppInstances, "app_instances")
 	reg.Table(AppReports, "app_reports")
 
-	reg.Handle(KindAppApply, "app_apply", since, func(tx *state.Tx, cmd *command.Command) ([]byte, error) { return applyApp(tx, cmd, areas) })
+	reg.Handle(KindAppApply, "app_apply", since, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p ApplyApp) ([]byte, error) {
+		return applyApp(tx, cmd, p, areas)
+	}))
 	reg.Handle(KindAppPromote, "app_promote", since, onApp(promoteApp))
 	reg.Handle(KindAppRollBack, "app_rollback", since, statetable.Decoded(applyRollBack))
 	reg.Handle(KindAppRestart, "app_restart", since, onApp(restartApp))
@@ -95,11 +97,7 @@ type AppApplied struct{ Changed bool }
 // Fields is the stored form.
 func (a *AppApplied) Fields(c *record.Codec) { c.Bool(&a.Changed) }
 
-func applyApp(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
-	p, err := record.Decode[ApplyApp](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyApp(tx *state.Tx, cmd *command.Command, p ApplyApp, areas Areas) ([]byte, error) {
 	app, err := appToApply(tx, &p, areas)
 	if err != nil {
 		return nil, err

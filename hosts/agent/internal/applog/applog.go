@@ -36,11 +36,11 @@ var buffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
 
 // Log is the output of one app.
 type Log struct {
-	dir    string
-	logger *slog.Logger
-	stop   chan struct{}
-	done   chan struct{}
-	stored leader.Signal
+	dir       string
+	logger    *slog.Logger
+	stop      chan struct{}
+	following sync.WaitGroup
+	stored    leader.Signal
 
 	mu           sync.Mutex
 	spool        *os.File
@@ -62,7 +62,7 @@ func Open(dir string, watcher *Watcher, logger *slog.Logger) (*Log, error) {
 	}
 
 	l := &Log{
-		dir: dir, logger: logger, stop: make(chan struct{}), done: make(chan struct{}), stored: leader.NewSignal(),
+		dir: dir, logger: logger, stop: make(chan struct{}), stored: leader.NewSignal(),
 		segmentBytes: maxSegmentBytes, punch: punchHole,
 	}
 	for _, entry := range entries {
@@ -80,7 +80,7 @@ func Open(dir string, watcher *Watcher, logger *slog.Logger) (*Log, error) {
 	if l.spool, err = os.OpenFile(filepath.Join(dir, spoolName), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return nil, err
 	}
-	go l.follow(watcher)
+	l.following.Go(func() { l.follow(watcher) })
 	return l, nil
 }
 
@@ -109,7 +109,7 @@ func (l *Log) Append(text []byte) {
 // Close stops moving output. The app can go on writing.
 func (l *Log) Close() {
 	close(l.stop)
-	<-l.done
+	l.following.Wait()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -117,8 +117,6 @@ func (l *Log) Close() {
 }
 
 func (l *Log) follow(watcher *Watcher) {
-	defer close(l.done)
-
 	written := leader.NewSignal()
 	defer watcher.forget(written)
 	for {

@@ -236,7 +236,7 @@ func (h *hook) await(ctx context.Context, process *supervise.Process) {
 		}
 	}
 	h.end(outcome, reason)
-	_ = process.Stop(context.WithoutCancel(ctx), 0) // fails only if its context ends
+	_ = process.Stop(context.WithoutCancel(ctx), "SIGTERM", 0) // fails only if its context ends
 }
 
 // copyOutput appends what the command has written to the app's log.

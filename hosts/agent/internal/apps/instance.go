@@ -338,7 +338,7 @@ func (a *app) end(grace time.Duration) {
 	a.socket = ""
 	a.m.mu.Unlock()
 
-	if i.process != nil && i.process.StopWith(a.m.ctx, i.Stop.SignalName(), grace) != nil {
+	if i.process != nil && i.process.Stop(a.m.ctx, i.Stop.SignalName(), grace) != nil {
 		return
 	}
 	a.removeSocket(i)

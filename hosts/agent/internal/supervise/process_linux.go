@@ -79,9 +79,9 @@ func KillStrays(ctx context.Context, tag string) error {
 	return proctree.Find(Identity{Tag: tag}).Stop(ctx, syscall.SIGKILL, 0)
 }
 
-// StopWith ends the process and all that it has started: with a signal such as "SIGTERM" and, after the grace
+// Stop ends the process and all that it has started: with a signal such as "SIGTERM" and, after the grace
 // period, with SIGKILL. A grace period of zero kills at once. It fails only if ctx ends before the processes do.
-func (p *Process) StopWith(ctx context.Context, signal string, grace time.Duration) error {
+func (p *Process) Stop(ctx context.Context, signal string, grace time.Duration) error {
 	if err := p.tree.Stop(ctx, unix.SignalNum(signal), grace); err != nil {
 		return err
 	}

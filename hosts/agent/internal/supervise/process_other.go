@@ -19,8 +19,8 @@ func Adopt(Identity) (*Process, bool) { return nil, false }
 // KillStrays finds nothing, since nothing can have been started.
 func KillStrays(context.Context, string) error { return nil }
 
-// StopWith fails: it needs Linux.
-func (p *Process) StopWith(context.Context, string, time.Duration) error { return errUnsupported }
+// Stop fails: it needs Linux.
+func (p *Process) Stop(context.Context, string, time.Duration) error { return errUnsupported }
 
 // MemoryAbove measures nothing: it needs Linux.
 func (p *Process) MemoryAbove(int64) (used int64, above bool) { return 0, false }

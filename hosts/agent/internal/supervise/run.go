@@ -47,7 +47,7 @@ func Run(ctx context.Context, spec Spec, maxOutput int64) ([]byte, error) {
 
 	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	_ = process.Stop(cleanup, 0)
+	_ = process.Stop(cleanup, "SIGTERM", 0)
 	_ = reader.SetReadDeadline(time.Now().Add(cleanupTimeout))
 	return <-output, err
 }

@@ -6,13 +6,11 @@
 package supervise
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/user"
 	"strconv"
 	"syscall"
-	"time"
 
 	"nekoq/internal/proctree"
 )
@@ -96,11 +94,6 @@ func (p *Process) Exit() string { return p.exit }
 
 // Succeeded reports whether the process ended with status 0. It is valid after Done.
 func (p *Process) Succeeded() bool { return p.exit == describeExit(0) }
-
-// Stop is StopWith for SIGTERM.
-func (p *Process) Stop(ctx context.Context, grace time.Duration) error {
-	return p.StopWith(ctx, "SIGTERM", grace)
-}
 
 // Release stops watching the process and leaves it running.
 func (p *Process) Release() { _ = p.pidfd.Close() }

@@ -88,7 +88,7 @@ func TestStopEndsChildrenOfAKilledWrapper(t *testing.T) {
 
 	require.NoError(t, unix.Kill(p.Identity().PID, unix.SIGKILL))
 	<-p.Done()
-	require.NoError(t, p.Stop(t.Context(), 0))
+	require.NoError(t, p.Stop(t.Context(), "SIGTERM", 0))
 
 	for _, pid := range children {
 		require.False(t, alive(pid), "child %s", pid)
@@ -101,13 +101,13 @@ func TestStopTerminatesFirstAndKillsAfterTheGracePeriod(t *testing.T) {
 	polite := shell(t, `trap 'sleep 0.1 && exit 7' TERM; echo ready; while :; do sleep 0.05; done`)
 	p := mustStart(t, polite)
 	awaitWords(t, polite, 1)
-	require.NoError(t, p.Stop(t.Context(), wait.Timeout))
+	require.NoError(t, p.Stop(t.Context(), "SIGTERM", wait.Timeout))
 	require.Equal(t, "exit status 7", p.Exit())
 
 	stubborn := shell(t, `trap '' TERM; echo ready; exec sleep 600`)
 	p = mustStart(t, stubborn)
 	awaitWords(t, stubborn, 1)
-	require.NoError(t, p.Stop(t.Context(), 50*time.Millisecond))
+	require.NoError(t, p.Stop(t.Context(), "SIGTERM", 50*time.Millisecond))
 	require.Equal(t, "signal 9 (killed)", p.Exit())
 }
 

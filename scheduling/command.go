@@ -17,12 +17,9 @@ import (
 
 // runCommand executes the program of a command target, and copies its output to the run's log line by line.
 func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendered) table.AttemptResult {
-	failed := func(reason string) table.AttemptResult {
-		return table.AttemptResult{Outcome: table.Failed, Status: -1, Reason: reason}
-	}
 	target := a.spec.Target.Command
 	if !slices.Contains(n.cfg.Load().Commands, target.Program) {
-		return failed(target.Program + " is not listed in scheduling.commands on this node")
+		return table.AttemptResult{Outcome: table.Failed, Status: -1, Reason: target.Program + " is not listed in scheduling.commands on this node"}
 	}
 
 	cmd := exec.CommandContext(ctx, target.Program, texts.args...)

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/schedule"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -43,7 +44,8 @@ func newBench(t require.TestingT, dir string, begin time.Time) *bench {
 	m, err := state.Open(state.Options{Path: dir + ".state", Registry: reg, Mode: state.Volatile})
 	require.NoError(t, err)
 	s := &Service{log: slog.New(slog.DiscardHandler), clock: clock.System()}
-	s.schedules.maxWeight, s.definitions.maxWeight = 10, 10
+	s.schedules.maxWeight, s.schedules.weight = 10, func(*schedule.Schedule) int { return 1 }
+	s.definitions.maxWeight, s.definitions.weight = 10, func(*definition) int { return 1 }
 	return &bench{s: s, m: m, now: millis(begin)}
 }
 

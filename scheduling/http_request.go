@@ -54,7 +54,13 @@ func (ex *executor) newRequest(ctx context.Context, a *assignment, texts *render
 	req.Header.Set("Nekoq-Token", strconv.FormatUint(a.run.Token, 10))
 	req.Header.Set("Nekoq-Attempt", strconv.FormatUint(a.run.Attempt, 10))
 	req.Header.Set("Nekoq-Due", a.vars.Due.Format(time.RFC3339Nano))
-	return req, sign(req, a.vars.Run, target.Secret, body, ex.clock.Now())
+
+	// The Standard Webhooks signature covers the ID and the time, to prevent replays.
+	keys, err := signingKeys(target.Secret)
+	if len(keys) > 0 {
+		notify.Sign(req.Header, keys, a.vars.Run, ex.clock.Now(), body)
+	}
+	return req, err
 }
 
 // headerSpellings maps canonical header names to the job's spelling, where the two differ.
@@ -144,16 +150,6 @@ func unsupportedHeaderReason(t *api.HTTPTarget, canonical, value string) string 
 		return "jobs do not support trailers or protocol upgrades"
 	}
 	return ""
-}
-
-// sign adds a Standard Webhooks signature if there is a secret. It covers the ID and the time, to prevent replays.
-func sign(req *http.Request, id, secret, body string, now time.Time) error {
-	keys, err := signingKeys(secret)
-	if len(keys) == 0 {
-		return err
-	}
-	notify.Sign(req.Header, keys, id, now, body)
-	return nil
 }
 
 // signingKeys returns the key of a secret, or none for an empty one. Unlike notify.ParseKey, it takes

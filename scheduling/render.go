@@ -142,13 +142,8 @@ func checkNodes(n parse.Node) error {
 	return nil
 }
 
-// compileTexts compiles the templates of a stored definition. The cache of definitions bounds its memory.
-func compileTexts(spec *api.JobSpec) (*texts, error) {
-	return compileWithin(memory.NewScratch(context.Background()), spec)
-}
-
-// compileWithin compiles the templates of a definition, and reserves their memory in scratch.
-func compileWithin(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err error) {
+// compileTexts compiles the templates of a definition, and reserves their memory in scratch.
+func compileTexts(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err error) {
 	t = &texts{}
 	c := compiler{scratch: scratch, params: paramUse{names: map[string]bool{}}}
 	compileOne := func(to **text, field, source string) {
@@ -203,7 +198,7 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
 
-	t, err := compileWithin(scratch, spec)
+	t, err := compileTexts(scratch, spec)
 	if err != nil {
 		return 0, err
 	}
@@ -262,7 +257,7 @@ func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, ve
 			return nil, err
 		}
 
-		t, err := compileTexts(spec)
+		t, err := compileTexts(memory.NewScratch(context.Background()), spec) // the cache bounds its memory
 		return &definition{
 			spec: spec, texts: t, bytes: 1<<10 + 2*len(stored.Definition) + t.bytes,
 			zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: err,

@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"context"
 	"encoding/json"
 	"net/url"
 	"testing"
@@ -11,13 +12,14 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/memory"
 	"nekoq/services/notify"
 )
 
 // renderHTTP renders a target for a run whose parameter v has a value.
 func renderHTTP(target api.HTTPTarget, value string) (*rendered, error) {
 	spec := &api.JobSpec{Target: api.Target{HTTP: &target}}
-	texts, err := compileTexts(spec)
+	texts, err := compileTexts(memory.NewScratch(context.Background()), spec)
 	if err != nil {
 		return nil, err
 	}

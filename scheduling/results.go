@@ -73,11 +73,7 @@ func (b *resultBatcher) run() {
 		case <-b.s.stopped.Done():
 			return
 		}
-		for {
-			batch := b.nextBatch()
-			if len(batch) == 0 {
-				break
-			}
+		for batch := b.nextBatch(); len(batch) > 0; batch = b.nextBatch() {
 			b.propose(batch)
 			if len(batch) > 1 {
 				time.Sleep(resultBatchDelay)

@@ -2,6 +2,7 @@ package scheduling
 
 import (
 	"context"
+	"encoding/binary"
 	"strconv"
 	"time"
 
@@ -119,7 +120,7 @@ func (sc *scheduler) parseAhead(ctx context.Context, now uint64) (more bool) {
 func (sc *scheduler) updateAgenda(events []watch.Event, missed bool) {
 	sc.agendaStale = sc.agendaStale || missed
 	for _, e := range events {
-		sc.agenda.set(readJobKey(e.Key), e.Data.(uint64))
+		sc.agenda.set(binary.BigEndian.Uint32(e.Key), e.Data.(uint64))
 	}
 }
 

@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"strconv"
 	"sync"
@@ -16,12 +15,10 @@ import (
 	"nekoq/services/state"
 )
 
-func readJobKey(key []byte) uint32 { return binary.BigEndian.Uint32(key) }
-
 // cache holds values that are derived from immutable rows. When it is full, it evicts arbitrary entries.
 type cache[K comparable, V any] struct {
-	maxWeight int         // limit on the total weight
-	weight    func(V) int // nil weighs each value as 1
+	maxWeight int // limit on the total weight
+	weight    func(V) int
 
 	// loadMu serializes loads. Compiling a job can take tens of megabytes, and all shards of a run
 	// request it at once.
@@ -30,13 +27,6 @@ type cache[K comparable, V any] struct {
 	mu      sync.Mutex
 	entries map[K]V
 	used    int
-}
-
-func (c *cache[K, V]) weigh(v V) int {
-	if c.weight == nil {
-		return 1
-	}
-	return c.weight(v)
 }
 
 func (c *cache[K, V]) find(k K) (V, bool) {
@@ -67,12 +57,12 @@ func (c *cache[K, V]) get(k K, load func() (V, error)) (V, error) {
 		c.entries = map[K]V{}
 	}
 
-	c.used += c.weigh(v)
+	c.used += c.weight(v)
 	for key, old := range c.entries {
 		if c.used <= c.maxWeight {
 			break
 		}
-		c.used -= c.weigh(old)
+		c.used -= c.weight(old)
 		delete(c.entries, key)
 	}
 	c.entries[k] = v
@@ -101,20 +91,17 @@ func (s *Service) schedulesOf(v *state.View, job uint32, head *table.Head) func(
 			return readSchedule(v, stored, head.Area, head.Name, timeOf(head.Created))
 		}
 
+		var parsed *schedule.Schedule
+		var err error
 		if len(head.Rules.Calendars) > 0 { // not cached, because calendars can change
-			parsed, err := parse()
-			s.logBadSchedule(head, version, err)
-			return parsed
+			parsed, err = parse()
+		} else {
+			parsed, err = s.schedules.get(versionKey{job, version}, parse)
 		}
-		parsed, err := s.schedules.get(versionKey{job, version}, parse)
-		s.logBadSchedule(head, version, err)
+		if err != nil {
+			s.log.Error("jobs: cannot read a schedule", "job", head.Area+"/"+head.Name, "version", version, "error", err)
+		}
 		return parsed
-	}
-}
-
-func (s *Service) logBadSchedule(head *table.Head, version uint64, err error) {
-	if err != nil {
-		s.log.Error("jobs: cannot read a schedule", "job", head.Area+"/"+head.Name, "version", version, "error", err)
 	}
 }
 

@@ -157,7 +157,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.transport, s.singleUse = newTransport(d.Outgoing, 1000), newTransport(d.Outgoing, -1)
 	s.cfg.Store(&cfg)
 	s.largeRuns = semaphore.NewWeighted(largeRunBytes)
-	s.schedules.maxWeight = 20_000
+	s.schedules.maxWeight, s.schedules.weight = 20_000, func(*schedule.Schedule) int { return 1 }
 	s.definitions.maxWeight, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
 	if s.silences == nil {
 		s.silences = noSilences

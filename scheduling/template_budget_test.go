@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 )
 
 func renderWithParams(source string) (string, error) {
-	compiled, err := compileTexts(&api.JobSpec{Routing: api.Routing{Key: source}})
+	compiled, err := compileTexts(memory.NewScratch(context.Background()), &api.JobSpec{Routing: api.Routing{Key: source}})
 	if err != nil {
 		return "", err
 	}

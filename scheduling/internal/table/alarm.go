@@ -130,7 +130,7 @@ func (rt *runTx) reportRecovery(head *Head, plan *Plan, job uint32, run, due uin
 // putNotice stores a notice for the leader to send, unless no alarm is defined.
 func (rt *runTx) putNotice(head *Head, n *Notice) {
 	if rt.hasAlarms == nil {
-		rt.hasAlarms = new(hasRows(rt.tx, Alarms))
+		rt.hasAlarms = new(statetable.Any(rt.tx, Alarms, nil, nil))
 	}
 	if !*rt.hasAlarms {
 		return

@@ -16,15 +16,11 @@ func decodeKey32(b []byte) uint32 { return binary.BigEndian.Uint32(b) }
 
 // readExistingJob returns the head and plan of a job that must exist. A missing job is reported as corruption.
 func readExistingJob(r state.Reader, job uint32) (*Head, *Plan, error) {
-	head, ok, err := statetable.Read[Head](r, Heads, key32(job))
+	head, plan, ok, err := ReadJob(r, job)
 	if err == nil && !ok {
 		err = errs.Damaged("the job tables", "job %d has runs but no definition", job)
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	plan, _, err := statetable.Read[Plan](r, Plans, key32(job))
-	return &head, &plan, err
+	return head, plan, err
 }
 
 func putPlan(tx *state.Tx, job uint32, plan *Plan) { tx.Put(Plans, key32(job), record.Encode(plan)) }

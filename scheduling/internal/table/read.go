@@ -253,6 +253,4 @@ func ScanVersions(r state.Reader, fn func(key []byte, head *Head, v *Version) bo
 }
 
 // HasJobs reports whether any job exists.
-func HasJobs(r state.Reader) bool { return hasRows(r, Jobs) }
-
-func hasRows(r state.Reader, t state.TableID) bool { return statetable.Any(r, t, nil, nil) }
+func HasJobs(r state.Reader) bool { return statetable.Any(r, Jobs, nil, nil) }

@@ -370,13 +370,9 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 		head.Created, plan.Cursor = rt.now, rt.now
 	}
 	rt.updateReferences(job, &old.Rules, &head.Rules)
-	met := plan.Met
-	plan.Met = nil
-	for _, before := range met {
-		if slices.ContainsFunc(head.Rules.After, func(n Dependency) bool { return n.Job == before }) {
-			plan.Met = append(plan.Met, before)
-		}
-	}
+	plan.Met = slices.DeleteFunc(plan.Met, func(upstream uint32) bool {
+		return !slices.ContainsFunc(head.Rules.After, func(n Dependency) bool { return n.Job == upstream })
+	})
 	if err := rt.moveLane(job, old.Rules.Lane, head.Rules.Lane); err != nil {
 		return SetJobResult{}, err
 	}

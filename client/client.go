@@ -112,12 +112,12 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	setDefault(&c.Timeout, 5*time.Second)
-	setDefault(&c.ConnsPerEndpoint, 1)
-	setDefault(&c.DialTimeout, 2*time.Second)
-	setDefault(&c.BackoffMin, 50*time.Millisecond)
-	setDefault(&c.BackoffMax, 2*time.Second)
-	setDefault(&c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
+	c.Timeout = cmp.Or(c.Timeout, 5*time.Second)
+	c.ConnsPerEndpoint = cmp.Or(c.ConnsPerEndpoint, 1)
+	c.DialTimeout = cmp.Or(c.DialTimeout, 2*time.Second)
+	c.BackoffMin = cmp.Or(c.BackoffMin, 50*time.Millisecond)
+	c.BackoffMax = cmp.Or(c.BackoffMax, 2*time.Second)
+	c.MaxFrameBytes = cmp.Or(c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
 
 	c.Name = cmp.Or(c.Name, "go-client")
 	c.Logger = cmp.Or(c.Logger, noLogger)
@@ -149,12 +149,6 @@ func (c *Config) faultLogger() *slog.Logger {
 		return slog.Default()
 	}
 	return c.Logger
-}
-
-func setDefault[T int | int64 | time.Duration](v *T, fallback T) {
-	if *v == 0 {
-		*v = fallback
-	}
 }
 
 func (c *Config) validate() error {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -62,20 +63,12 @@ func (c Conf) IfRevision(revision uint64) Conf {
 	return c
 }
 
-// requiredRevision returns the request's explicit revision, or else the one set by IfRevision.
-func (c Conf) requiredRevision(explicit *uint64) *uint64 {
-	if explicit != nil {
-		return explicit
-	}
-	return c.ifRevision
-}
-
 // Conf returns the API of the configuration centre.
 func (c *Client) Conf() Conf { return Conf{c: c} }
 
 // Draft writes the draft of an item, creating the item if necessary.
 func (c Conf) Draft(ctx context.Context, r ConfWrite) (ConfItem, error) {
-	r.IfRevision = c.requiredRevision(r.IfRevision)
+	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.WriteDraft, &r))
 }
 
@@ -86,7 +79,7 @@ func (c Conf) Discard(ctx context.Context, addr ConfAddress) (ConfItem, error) {
 
 // Publish publishes the draft or the given content, now or at a scheduled time.
 func (c Conf) Publish(ctx context.Context, r ConfPublish) (ConfItem, error) {
-	r.IfRevision = c.requiredRevision(r.IfRevision)
+	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.Publish, &r))
 }
 
@@ -102,7 +95,7 @@ func (c Conf) Unschedule(ctx context.Context, addr ConfAddress) (ConfItem, error
 
 // Rollback publishes an earlier release again.
 func (c Conf) Rollback(ctx context.Context, r ConfRollback) (ConfItem, error) {
-	r.IfRevision = c.requiredRevision(r.IfRevision)
+	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.Rollback, &r))
 }
 
@@ -113,13 +106,13 @@ func (c Conf) Delete(ctx context.Context, addr ConfAddress, comment string) (Con
 
 // Settings changes an item's description, schema or read-only flag.
 func (c Conf) Settings(ctx context.Context, r ConfSettings) (ConfItem, error) {
-	r.IfRevision = c.requiredRevision(r.IfRevision)
+	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.ChangeSettings, &r))
 }
 
 // Gray creates or updates a canary (gray) release. Without r.Bytes, its content is unchanged.
 func (c Conf) Gray(ctx context.Context, r ConfGray) (ConfItem, error) {
-	r.IfRevision = c.requiredRevision(r.IfRevision)
+	r.IfRevision = cmp.Or(r.IfRevision, c.ifRevision)
 	return value(Call(ctx, c.c, &api.WriteGray, &r))
 }
 

@@ -166,19 +166,7 @@ func newRangeRequest(span KeySpan, opts []KVOption) (RangeRequest, error) {
 // All iterates over all keys with a prefix, as of one revision. It ends after the first error. It accepts
 // the options of List, and WithLimit sets the page size.
 func (k *KV) All(ctx context.Context, prefix string, opts ...KVOption) iter.Seq2[KeyValue, error] {
-	return func(yield func(KeyValue, error) bool) {
-		for page, err := range k.Pages(ctx, SpanPrefix(prefix), opts...) {
-			if err != nil {
-				yield(KeyValue{}, err)
-				return
-			}
-			for i := range page.Items {
-				if !yield(page.Items[i], nil) {
-					return
-				}
-			}
-		}
-	}
+	return itemsOf(k.Pages(ctx, SpanPrefix(prefix), opts...), func(page RangeResult) []KeyValue { return page.Items })
 }
 
 // Pages iterates over the keys of a span page by page, as of one revision. It ends after the first error.

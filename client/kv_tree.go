@@ -39,25 +39,13 @@ func (k *KV) Tree(ctx context.Context, prefix string, opts ...KVOption) iter.Seq
 		}
 	}
 
-	return func(yield func(KeyChild, error) bool) {
-		pages := paginate(ctx, k.client(), &api.Tree, &req, func(req *api.TreeRequest, resp *api.TreeLevel) bool {
-			if resp.More {
-				req.After = resp.Children[len(resp.Children)-1].Name
-			}
-			return resp.More
-		})
-		for page, err := range pages {
-			if err != nil {
-				yield(KeyChild{}, err)
-				return
-			}
-			for _, c := range page.Children {
-				if !yield(c, nil) {
-					return
-				}
-			}
+	pages := paginate(ctx, k.client(), &api.Tree, &req, func(req *api.TreeRequest, resp *api.TreeLevel) bool {
+		if resp.More {
+			req.After = resp.Children[len(resp.Children)-1].Name
 		}
-	}
+		return resp.More
+	})
+	return itemsOf(pages, func(page *api.TreeLevel) []KeyChild { return page.Children })
 }
 
 // Copy atomically copies or moves a key, or a folder with everything below it.
@@ -76,6 +64,24 @@ func paginate[Q, A any](
 			page, err := Call(ctx, c, call, &req)
 			if !yield(page, err) || err != nil || !next(&req, page) {
 				return
+			}
+		}
+	}
+}
+
+// itemsOf iterates over the items of all pages. The iteration ends after the first error.
+func itemsOf[P, T any](pages iter.Seq2[P, error], items func(P) []T) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for page, err := range pages {
+			if err != nil {
+				var zero T
+				yield(zero, err)
+				return
+			}
+			for _, item := range items(page) {
+				if !yield(item, nil) {
+					return
+				}
 			}
 		}
 	}

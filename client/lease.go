@@ -78,19 +78,7 @@ func (l *Leases) All(ctx context.Context) iter.Seq2[uint64, error] {
 
 // Details is like All, but yields each lease's remaining time and what is attached to it.
 func (l *Leases) Details(ctx context.Context) iter.Seq2[LeaseDetail, error] {
-	return func(yield func(LeaseDetail, error) bool) {
-		for page, err := range l.pages(ctx, true /* detail */) {
-			if err != nil {
-				yield(LeaseDetail{}, err)
-				return
-			}
-			for _, d := range page.Details {
-				if !yield(d, nil) {
-					return
-				}
-			}
-		}
-	}
+	return itemsOf(l.pages(ctx, true /* detail */), func(page *api.LeaseList) []LeaseDetail { return page.Details })
 }
 
 func (l *Leases) pages(ctx context.Context, detail bool) iter.Seq2[*api.LeaseList, error] {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -125,10 +126,7 @@ func (l *lookup) snapshot() (list *Instances, changed <-chan struct{}, finalErr 
 func (l *lookup) currentErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.finalErr != nil {
-		return l.finalErr
-	}
-	return l.err
+	return cmp.Or(l.finalErr, l.err)
 }
 
 // await returns the current list, waiting for the first one if necessary.

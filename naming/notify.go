@@ -31,8 +31,6 @@ type notifyQueue struct {
 	added leader.Signal
 }
 
-func (q *notifyQueue) init() { q.added = leader.NewSignal() }
-
 func (q *notifyQueue) add(n *notifier) {
 	if n.watchers.Load() == 0 || n.queued.Swap(true) {
 		return

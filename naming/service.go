@@ -115,9 +115,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 		Name: "nekoq_naming_protected_total",
 		Help: "Responses served from a service's last good list.",
 	})
-	s.notifyQueue.init()
+	s.notifyQueue.added = leader.NewSignal()
 	s.list.init()
-	s.subscribers.init()
+	s.subscribers.byKey = map[subscriberKey]*subscriber{}
 	s.ttls.byCheck, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.registry = registry.New(registry.Options{

@@ -36,8 +36,6 @@ const (
 	maxSubscribers = 100_000
 )
 
-func (x *subscribers) init() { x.byKey = map[subscriberKey]*subscriber{} }
-
 func keyOfSubscriber(ctx context.Context, req *api.QueryRequest) subscriberKey {
 	p := auth.FromContext(ctx)
 	return subscriberKey{service: strings.ToLower(req.Service), name: req.Subscriber, address: callerIP(ctx, ""), listener: p.Door}

@@ -121,9 +121,7 @@ func (r *Registered) Fields(c *record.Codec) {
 		c.String(&inst.Client)
 		c.String(&inst.Token)
 	})
-	interval := int64(r.Interval)
-	c.Int(&interval)
-	r.Interval = operation.Duration(interval)
+	record.Int(c, &r.Interval)
 }
 
 // Append appends the binary encoding of r to b. It uses the encoding cached by Keep, if any.

@@ -67,13 +67,7 @@ var (
 	QueryMany = operation.Call[ManyRequest, Many]{
 		Name: "naming.query_many", Method: 0x0312, Effect: operation.Read,
 		Route: "POST " + route + "/query", Summary: "Find the instances of several services",
-		Needs: func(r *ManyRequest) []auth.Demand {
-			needs := make([]auth.Demand, 0, len(r.Services))
-			for _, s := range r.Services {
-				needs = append(needs, onService(auth.Read, r.Area, s)...)
-			}
-			return needs
-		},
+		Needs: func(r *ManyRequest) []auth.Demand { return onReadServices(r.Area, r.Services) },
 	}
 	List = operation.Call[ListRequest, ServiceList]{
 		Name: "naming.list", Method: 0x0313, Route: "GET " + route + "/services", Summary: "List services", Partial: true,
@@ -150,4 +144,12 @@ func onAllServices(area string) []auth.Demand {
 		r = r.StartingWith(area + "/")
 	}
 	return []auth.Demand{{Action: auth.Read, Resource: r}}
+}
+
+func onReadServices(area string, services []string) []auth.Demand {
+	needs := make([]auth.Demand, 0, len(services))
+	for _, s := range services {
+		needs = append(needs, onService(auth.Read, area, s)...)
+	}
+	return needs
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -334,13 +335,7 @@ func comparePart(x, y string) int {
 	ny, errY := strconv.ParseUint(max(y, "0"), 10, 64)
 	switch {
 	case errX == nil && errY == nil:
-		if nx == ny {
-			return 0
-		}
-		if nx < ny {
-			return -1
-		}
-		return 1
+		return cmp.Compare(nx, ny)
 	case errX == nil:
 		return -1
 	case errY == nil:

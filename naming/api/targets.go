@@ -16,11 +16,7 @@ var GetTargets = operation.Call[TargetsRequest, Targets]{
 		if len(r.Services) == 0 {
 			return onAllServices(r.Area)
 		}
-		needs := make([]auth.Demand, 0, len(r.Services))
-		for _, s := range r.Services {
-			needs = append(needs, onService(auth.Read, r.Area, s)...)
-		}
-		return needs
+		return onReadServices(r.Area, r.Services)
 	},
 }
 

@@ -316,9 +316,6 @@ func (b *builder) addInstances(found []api.Instance, qtype uint16, port string, 
 func appendError(dst []byte, req *dns.Msg, rcode int, reason error) []byte {
 	m := new(dns.Msg)
 	m.SetRcode(req, rcode)
-	if len(req.Question) == 0 {
-		m.Question = nil
-	}
 
 	if req.IsEdns0() != nil {
 		m.SetEdns0(ednsSize, false /* dnssecOK */)

@@ -251,7 +251,7 @@ func TestEntriesThatMoveAreFound(t *testing.T) {
 	for range sweepsPerCycle {
 		a.Sweep(alone)
 	}
-	require.Zero(t, a.Counts().Tombstones)
+	require.Len(t, a.Find("web").find("default").entries, 200, "the tombstones are gone")
 
 	merge(byCopy, a.Copy(&cursor, 1<<20, nil))
 	changes, _, _ := a.Changes(0, "n2", nil, 1<<20)

@@ -29,7 +29,7 @@ func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 	*bucket += r.digestHash(key, &e)
 
 	wasAlive, isAlive := found && !old.dead, !e.dead
-	r.updateCounts(s, &e, wasAlive, isAlive, found)
+	r.updateCounts(s, &e, wasAlive, isAlive)
 	if wasAlive && r.heads.list[old.head].hasChecks {
 		s.checked--
 	}
@@ -77,7 +77,7 @@ func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 	}
 }
 
-func (r *Registry) updateCounts(s *set, e *entry, wasAlive, isAlive, found bool) {
+func (r *Registry) updateCounts(s *set, e *entry, wasAlive, isAlive bool) {
 	if e.kind != kindInstance {
 		return
 	}
@@ -88,12 +88,6 @@ func (r *Registry) updateCounts(s *set, e *entry, wasAlive, isAlive, found bool)
 	if wasAlive && !isAlive {
 		s.live--
 		r.counts.Instances--
-	}
-	if !isAlive && (wasAlive || !found) {
-		r.counts.Tombstones++
-	}
-	if isAlive && !wasAlive && found {
-		r.counts.Tombstones--
 	}
 }
 
@@ -145,9 +139,6 @@ func (r *Registry) removeWhere(s *set, shouldRemove func(e *entry) bool) {
 // releaseEntry updates the digest, counters and sessions for an entry that is being removed, and notifies watchers.
 func (r *Registry) releaseEntry(s *set, old *entry) {
 	if old.dead {
-		if old.kind == kindInstance {
-			r.counts.Tombstones--
-		}
 		return
 	}
 

@@ -76,10 +76,9 @@ type Registry struct {
 
 // Counts holds statistics of the whole table.
 type Counts struct {
-	Instances  int // live instances, including hidden ones
-	Tombstones int // tombstones of instances
-	Clients    int
-	Changes    uint64 // since the start
+	Instances int // live instances, including hidden ones
+	Clients   int
+	Changes   uint64 // since the start
 }
 
 // Name represents a service in all areas.

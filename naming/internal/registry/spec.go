@@ -199,8 +199,8 @@ func readHead(text string) (h head, ok bool) {
 	return h, t.done()
 }
 
-// decodeInstance fills out from h and a record, and reports whether they are valid. Tags and ports alias h.
-func (h *head) decodeInstance(rec string, out *api.InstanceSpec) bool {
+// decodeInstance fills out from h and a record. Tags and ports alias h.
+func (h *head) decodeInstance(rec string, out *api.InstanceSpec) {
 	t := scanner{s: rec}
 	out.ID = t.take(int(t.byte()))
 	out.Port = int(t.uint())
@@ -227,10 +227,9 @@ func (h *head) decodeInstance(rec string, out *api.InstanceSpec) bool {
 
 	weight := h.weight
 	out.Weight, out.Version, out.Zone, out.Tags, out.Ports, out.Disabled = &weight, h.version, h.zone, h.tags, h.ports, h.disabled
-	if h.checks != "" && json.Unmarshal([]byte(h.checks), &out.Checks) != nil {
-		return false
+	if h.checks != "" {
+		_ = json.Unmarshal([]byte(h.checks), &out.Checks) // encode wrote them
 	}
-	return t.done()
 }
 
 // scanner decodes the integers and strings of package record from a string, without copying. Reads past

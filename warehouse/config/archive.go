@@ -19,7 +19,6 @@ import (
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 	"nekoq/services/state"
-	areasapi "nekoq/warehouse/areas/api"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/format"
 	"nekoq/warehouse/config/internal/table"
@@ -165,15 +164,8 @@ func partsOf(v *state.View, row *table.Row, req *api.ExportRequest) (out []keyed
 // req.Area is set, or just key if req.Group is set too. The request's area and group override those in
 // the paths.
 func (s *Service) Import(ctx context.Context, req api.ImportRequest) (*api.Outcome, error) {
-	if req.Area != "" {
-		if err := areasapi.CheckName("area", req.Area); err != nil {
-			return nil, err
-		}
-	}
-	if req.Group != "" {
-		if err := api.CheckGroup("group", req.Group); err != nil {
-			return nil, err
-		}
+	if err := (&api.ItemsRequest{Area: req.Area, Group: req.Group}).Check(); err != nil {
+		return nil, err
 	}
 	list, err := s.unpack(ctx, &req)
 	if err != nil {

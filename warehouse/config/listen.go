@@ -102,7 +102,7 @@ func (s *Service) Effective(ctx context.Context, req api.EffectiveRequest) (*api
 // scopeAuthorizer returns the permission check for an area that a scope selects, or nil if the request
 // names its area. The check is needed because scopes match on attributes that the client itself supplies.
 func (s *Service) scopeAuthorizer(ctx context.Context, query *effectiveQuery) func(string) error {
-	if s.auth == nil || query.Area != "" {
+	if query.Area != "" {
 		return nil
 	}
 	return func(area string) error {

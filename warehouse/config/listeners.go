@@ -33,13 +33,10 @@ type listenerKey struct{ client, addr, area, group, key string }
 // listenerEntry is one listener. refs counts its open watches. The registry's mutex guards the fields.
 type listenerEntry struct {
 	registry  *listenerRegistry
-	key       listenerKey
 	listener  api.Listener
 	refs      int
 	idleSince time.Time // when refs became 0
 }
-
-func (r *listenerRegistry) init() { r.entries = map[listenerKey]*listenerEntry{} }
 
 func (r *listenerRegistry) count() int {
 	r.mu.Lock()
@@ -65,7 +62,7 @@ func (r *listenerRegistry) register(s *Service, query *effectiveQuery, from peer
 	k := listenerKey{query.Client, addr, query.Area, query.Group, query.Key}
 	e := r.entries[k]
 	if e == nil {
-		e = &listenerEntry{registry: r, key: k, listener: api.Listener{
+		e = &listenerEntry{registry: r, listener: api.Listener{
 			Client: cmp.Or(query.Client, addr), Addr: addr, Labels: query.Labels, Door: from.Door, Node: s.replica.NodeID(),
 			Area: query.Area, Group: query.Group, Key: query.Key, Hash: query.Hash, Since: now.UTC(),
 		}}

@@ -289,20 +289,17 @@ func (s *Service) Diff(ctx context.Context, req api.DiffRequest) (*api.Diff, err
 			return nil, err
 		}
 
-		path := req.Path()
+		out := &api.Diff{From: req.From, To: req.To, Equal: from.Hash == to.Hash}
+		fromName, toName := req.Path()+"@"+req.From, req.Path()+"@"+req.To
 		if from.Secret || to.Secret {
-			return &api.Diff{
-				From:    req.From,
-				To:      req.To,
-				Equal:   from.Hash == to.Hash,
-				Unified: secretDiff(path+"@"+req.From, path+"@"+req.To, from.Hash == to.Hash),
-			}, nil
+			out.Unified = secretDiff(fromName, toName, out.Equal)
+			return out, nil
 		}
-		text, err := unifiedDiff(ctx, path+"@"+req.From, path+"@"+req.To, from.Type, to.Type, fromBytes, toBytes)
+		out.Unified, err = unifiedDiff(ctx, fromName, toName, from.Type, to.Type, fromBytes, toBytes)
 		if err != nil {
 			return nil, err
 		}
-		return &api.Diff{From: req.From, To: req.To, Equal: from.Hash == to.Hash, Unified: text}, nil
+		return out, nil
 	})
 }
 

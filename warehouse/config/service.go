@@ -87,7 +87,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.clock = cmp.Or(s.clock, clock.System())
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 
-	s.listeners.init()
+	s.listeners.entries = map[listenerKey]*listenerEntry{}
 	s.metrics = newMetrics(d.Metrics, s)
 
 	s.replica.OnLeader("scheduled configuration releases", s.scheduleLoop)

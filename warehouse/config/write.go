@@ -454,13 +454,8 @@ func (s *Service) checkSchema(ctx context.Context, a api.Address, schema jsonSch
 
 // Gray creates a canary release, or changes its rule, priority or content.
 func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, error) {
-	if err := req.Address.Check(); err != nil {
-		return nil, err
-	}
-	if err := api.CheckGroup("gray", req.Name); err != nil {
-		return nil, err
-	}
-	if err := checkText("comment", req.Comment); err != nil {
+	op, err := newCanaryOp(table.DoGray, req.Address, req.Name, req.Comment, req.IfRevision)
+	if err != nil {
 		return nil, err
 	}
 	if req.Rule != nil {
@@ -469,15 +464,7 @@ func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, err
 		}
 	}
 
-	op := table.Op{
-		Verb:       table.DoGray,
-		Address:    req.Address,
-		IfRevision: req.IfRevision,
-		Gray:       req.Name,
-		Priority:   req.Priority,
-		Rule:       req.Rule,
-		Comment:    req.Comment,
-	}
+	op.Priority, op.Rule = req.Priority, req.Rule
 	if req.Bytes != nil {
 		return s.writeContent(ctx, op, req.Type, req.Bytes, req.Secret)
 	}
@@ -493,7 +480,7 @@ func (s *Service) Gray(ctx context.Context, req api.GrayRequest) (*api.Item, err
 
 // GrayDrop deletes a canary release.
 func (s *Service) GrayDrop(ctx context.Context, req api.GrayEndRequest) (*api.Item, error) {
-	op, err := newEndCanaryOp(table.DoGrayDrop, &req)
+	op, err := newCanaryOp(table.DoGrayDrop, req.Address, req.Name, req.Comment, req.IfRevision)
 	if err != nil {
 		return nil, err
 	}
@@ -503,7 +490,7 @@ func (s *Service) GrayDrop(ctx context.Context, req api.GrayEndRequest) (*api.It
 // GrayPromote publishes a canary release to all clients. References to the item then resolve to this
 // content for everybody, so its own references are checked again.
 func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api.Item, error) {
-	op, err := newEndCanaryOp(table.DoGrayPromote, &req)
+	op, err := newCanaryOp(table.DoGrayPromote, req.Address, req.Name, req.Comment, req.IfRevision)
 	if err != nil {
 		return nil, err
 	}
@@ -515,17 +502,17 @@ func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api
 	})
 }
 
-func newEndCanaryOp(verb table.Verb, req *api.GrayEndRequest) (op table.Op, err error) {
-	if err := req.Address.Check(); err != nil {
+func newCanaryOp(verb table.Verb, a api.Address, name, comment string, ifRevision *uint64) (op table.Op, err error) {
+	if err := a.Check(); err != nil {
 		return op, err
 	}
-	if err := api.CheckGroup("gray", req.Name); err != nil {
+	if err := api.CheckGroup("gray", name); err != nil {
 		return op, err
 	}
-	if err := checkText("comment", req.Comment); err != nil {
+	if err := checkText("comment", comment); err != nil {
 		return op, err
 	}
-	return table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Gray: req.Name, Comment: req.Comment}, nil
+	return table.Op{Verb: verb, Address: a, IfRevision: ifRevision, Gray: name, Comment: comment}, nil
 }
 
 // GroupPut sets a group's description and the groups that it includes. These settings apply in every area.

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"nekoq/services/operation"
-	areas "nekoq/warehouse/areas/api"
 )
 
 // EffectiveRequest reads or watches a client's effective configuration: all keys of a group, or one key.
@@ -89,15 +88,8 @@ type ListenersRequest struct {
 
 // Check validates the names in the filters.
 func (r ListenersRequest) Check() error {
-	if r.Area != "" {
-		if err := areas.CheckName("area", r.Area); err != nil {
-			return err
-		}
-	}
-	if r.Group != "" {
-		if err := CheckGroup("group", r.Group); err != nil {
-			return err
-		}
+	if err := (&ItemsRequest{Area: r.Area, Group: r.Group}).Check(); err != nil {
+		return err
 	}
 	if r.Key != "" {
 		return CheckKey("key", r.Key)

@@ -72,8 +72,7 @@ func (a *app) clientsRedirect() *cobra.Command {
 }
 
 func (a *app) clientsRefuse() *cobra.Command {
-	var req api.RefuseRequest
-	var duration time.Duration
+	req := api.RefuseRequest{For: operation.Duration(10 * time.Minute)}
 	cmd := &cobra.Command{
 		Use: "refuse", Short: "Temporarily block a user or an address", Args: cobra.NoArgs,
 		Long: `Reject all requests from a user or an address on every listener for a limited time. --for 0s lifts
@@ -84,7 +83,6 @@ limits.rules.`,
 				return errs.New(errs.InvalidArgument, "specify the clients to block with --name or --address")
 			}
 
-			req.For = operation.Duration(duration)
 			list, err := client.Call(ctx, c, &api.RefuseClients, &req)
 			return a.PrintResponse(err, list, func(t *output.Table) { printClients(t, list) })
 		}),
@@ -93,6 +91,6 @@ limits.rules.`,
 	addNodeFlag(cmd, &req.OnNode)
 	cmd.Flags().StringVar(&req.Name, "name", "", "user to block")
 	cmd.Flags().StringVar(&req.Address, "address", "", "address or network to block")
-	cmd.Flags().DurationVar(&duration, "for", 10*time.Minute, "duration of the block, at most 24h")
+	syntax.DurationFlag(cmd.Flags(), &req.For, "for", "duration of the block, at most 24h")
 	return cmd
 }

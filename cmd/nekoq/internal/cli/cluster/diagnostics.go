@@ -149,17 +149,14 @@ func (a *app) printLogLine(l *api.LogLine) {
 }
 
 func (a *app) clusterHistory() *cobra.Command {
-	var (
-		req         api.HistoryRequest
-		since, step time.Duration
-	)
+	req := api.HistoryRequest{Since: operation.Duration(10 * time.Minute), Step: operation.Duration(time.Minute)}
 
 	cmd := &cobra.Command{
 		Use: "history [ID]", Short: "Show a node's rates and latencies for the last hour", Args: cobra.MaximumNArgs(1),
 		Long:    "Show the rates and latencies of a node (default: the connected node) for the last hour.",
 		Example: "  nekoq cluster history n1 --since 10m --step 1m --series writes,commit_p99",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			req.OnNode, req.Since, req.Step = syntax.OptionalNode(args), operation.Duration(since), operation.Duration(step)
+			req.OnNode = syntax.OptionalNode(args)
 			h, err := client.Call(ctx, c, &api.GetHistory, &req)
 			return a.PrintResponse(err, h, func(t *output.Table) { printHistory(t, h) })
 		}),
@@ -168,8 +165,8 @@ func (a *app) clusterHistory() *cobra.Command {
 	cmd.Flags().BoolVar(&req.Cluster, "cluster", false, "aggregate all nodes")
 	cmd.Flags().StringVar(&req.Series, "series", "writes,requests,errors,request_p99,commit_p99,sync_p99,cpu,memory",
 		"comma-separated series to show; \"\" shows all")
-	cmd.Flags().DurationVar(&since, "since", 10*time.Minute, "time range to show, at most 1h")
-	cmd.Flags().DurationVar(&step, "step", time.Minute, "interval between rows, a multiple of 10s")
+	syntax.DurationFlag(cmd.Flags(), &req.Since, "since", "time range to show, at most 1h")
+	syntax.DurationFlag(cmd.Flags(), &req.Step, "step", "interval between rows, a multiple of 10s")
 	return cmd
 }
 

@@ -277,20 +277,18 @@ effective" shows what clients receive.`,
 				if err != nil {
 					return err
 				}
-				if a.Output != "json" && info {
+				switch {
+				case a.Output == "json":
+					return a.Print(contentJSON{resp.Item, resp.Which, resp.Type, string(resp.Bytes)}, nil)
+				case info:
 					return a.Print(nil, func(t *output.Table) { printItem(t, &resp.Item) })
-				}
-				if a.Output != "json" && resp.Type == "" {
+				case resp.Type == "":
 					return errs.New(errs.NotFound, "item %s has no release yet; use --info or --which draft", addr.Path())
-				}
-				if a.Output != "json" && resp.Secret && !reveal {
+				case resp.Secret && !reveal:
 					return errs.New(errs.FailedPrecond, "%s is secret; --reveal shows it", addr.Path())
 				}
-				if a.Output != "json" {
-					_, err := a.Stdout.Write(resp.Bytes)
-					return err
-				}
-				return a.Print(contentJSON{resp.Item, resp.Which, resp.Type, string(resp.Bytes)}, nil)
+				_, err = a.Stdout.Write(resp.Bytes)
+				return err
 			})
 		},
 	}

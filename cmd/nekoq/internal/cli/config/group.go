@@ -30,9 +30,7 @@ func (a *app) confGroup() *cobra.Command {
 	put.Flags().StringSliceVar(&g.Quotes, "quote", nil, "groups to include; the group's own keys take precedence")
 	put.Flags().StringVar(&g.Description, "description", "", "description of the group")
 
-	cmd.AddCommand(put, a.deleteSettingsCommand("group", func(ctx context.Context, c client.Conf, name string) error {
-		return c.DeleteGroup(ctx, name)
-	}), &cobra.Command{
+	cmd.AddCommand(put, a.deleteSettingsCommand("group", client.Conf.DeleteGroup), &cobra.Command{
 		Use: "list", Short: "List groups that have settings", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Groups(ctx)
@@ -48,11 +46,11 @@ func (a *app) confGroup() *cobra.Command {
 	return cmd
 }
 
-func (a *app) deleteSettingsCommand(kind string, call func(ctx context.Context, c client.Conf, name string) error) *cobra.Command {
+func (a *app) deleteSettingsCommand(kind string, call func(client.Conf, context.Context, string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete the settings of a " + kind, Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.PrintDeleted(args[0], call(ctx, c.Conf(), args[0]))
+			return a.PrintDeleted(args[0], call(c.Conf(), ctx, args[0]))
 		}),
 	}
 }
@@ -86,9 +84,7 @@ func (a *app) confScope() *cobra.Command {
 	put.Flags().IntVar(&s.Priority, "priority", 0, "priority of the scope; higher is matched first")
 	_ = put.MarkFlagRequired("area")
 
-	cmd.AddCommand(put, a.deleteSettingsCommand("scope", func(ctx context.Context, c client.Conf, name string) error {
-		return c.DeleteScope(ctx, name)
-	}), &cobra.Command{
+	cmd.AddCommand(put, a.deleteSettingsCommand("scope", client.Conf.DeleteScope), &cobra.Command{
 		Use: "list", Short: "List scopes in matching order", Args: cobra.NoArgs,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			all, err := c.Conf().Scopes(ctx)

@@ -150,9 +150,9 @@ func (a *app) kvCompact() *cobra.Command {
 	return &cobra.Command{
 		Use: "compact REVISION", Short: "Discard the history before a key revision", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			rev, err := parseRevision("REVISION", args[0])
-			if err != nil {
-				return err
+			rev, err := strconv.ParseUint(args[0], 10, 64)
+			if err != nil || rev == 0 {
+				return errs.Invalid("REVISION", args[0], "a key revision, 1 or more")
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				compacted, err := c.KV().Compact(ctx, rev)
@@ -162,12 +162,4 @@ func (a *app) kvCompact() *cobra.Command {
 			})
 		},
 	}
-}
-
-func parseRevision(field, text string) (uint64, error) {
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n == 0 {
-		return 0, errs.Invalid(field, text, "a key revision, 1 or more")
-	}
-	return n, nil
 }

@@ -61,11 +61,6 @@ type session struct {
 	ServiceChecks []struct{ ID string }
 }
 
-func readSessions(ctx context.Context, c *client) (sessions []session, index uint64, err error) {
-	index, err = c.get(ctx, "session/list", &sessions)
-	return sessions, index, err
-}
-
 // snapshot has Consul's keys and sessions in NekoQ's layout. It is read to its end before any of it is
 // copied, so that a broken response deletes nothing.
 type snapshot struct {
@@ -126,7 +121,8 @@ func (snap *snapshot) reportCounts() {
 }
 
 func (snap *snapshot) addSessions(ctx context.Context, c *client) error {
-	sessions, index, err := readSessions(ctx, c)
+	var sessions []session
+	index, err := c.get(ctx, "session/list", &sessions)
 	if err != nil {
 		return err
 	}

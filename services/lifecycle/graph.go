@@ -276,22 +276,20 @@ func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 		return u.state, u.err
 	}
 
-	if next != u.state || fmt.Sprint(err) != fmt.Sprint(u.err) {
-		if next != u.state {
-			args := []any{"name", u.Name, "state", string(next)}
-			if err != nil {
-				args = append(args, "reason", err.Error())
-			}
-			// Every startup includes the first transition to ready, so only later transitions are logged as Info.
-			level := slog.LevelDebug
-			if u.wasReady {
-				level = slog.LevelInfo
-			}
-			g.opts.Logger.Log(ctx, level, "component", args...)
-			u.wasReady = true
+	if next != u.state {
+		args := []any{"name", u.Name, "state", string(next)}
+		if err != nil {
+			args = append(args, "reason", err.Error())
 		}
-		g.setStateLocked(u, next, err)
+		// Every startup includes the first transition to ready, so only later transitions are logged as Info.
+		level := slog.LevelDebug
+		if u.wasReady {
+			level = slog.LevelInfo
+		}
+		g.opts.Logger.Log(ctx, level, "component", args...)
+		u.wasReady = true
 	}
+	g.setStateLocked(u, next, err)
 	return next, err
 }
 

@@ -87,13 +87,13 @@ func (p *planner) sorted() []*Component {
 func (p *planner) order() []*Component {
 	remaining := p.sorted()
 	done := make(map[string]bool, len(remaining))
+	isPending := func(name string) bool { return p.byName[name] != nil && !done[name] }
+
 	var order []*Component
 	for len(remaining) > 0 {
-		i := slices.IndexFunc(remaining, func(c *Component) bool {
-			return !slices.ContainsFunc(c.Needs, func(n string) bool { return p.byName[n] != nil && !done[n] })
-		})
+		i := slices.IndexFunc(remaining, func(c *Component) bool { return !slices.ContainsFunc(c.Needs, isPending) })
 		if i < 0 {
-			p.reportCycle(remaining[0])
+			p.reportCycle(remaining[0].Name, isPending)
 			return order
 		}
 		done[remaining[i].Name] = true
@@ -103,42 +103,20 @@ func (p *planner) order() []*Component {
 	return order
 }
 
-// reportCycle finds a dependency cycle by depth-first search from c, and reports it starting with its smallest name.
-func (p *planner) reportCycle(c *Component) {
+// reportCycle follows pending dependencies from name until one repeats, and reports that cycle starting with its
+// smallest name. Every pending component must have a pending dependency.
+func (p *planner) reportCycle(name string, isPending func(name string) bool) {
 	var path []string
-	onPath := make(map[string]int)
-	acyclic := make(map[string]bool)
-	var walk func(c *Component) bool
-	walk = func(c *Component) bool {
-		if at, revisited := onPath[c.Name]; revisited {
-			cycle := path[at:]
-			first := slices.Index(cycle, slices.Min(cycle))
-			names := append(slices.Clone(cycle[first:]), cycle[:first]...)
-			p.addError("dependency cycle: %s", strings.Join(append(names, names[0]), " needs "))
-			return true
-		}
-		if acyclic[c.Name] {
-			return false
-		}
-
-		onPath[c.Name] = len(path)
-		path = append(path, c.Name)
-		for _, n := range c.Needs {
-			if next := p.byName[n]; next != nil && walk(next) {
-				return true
-			}
-		}
-		path = path[:len(path)-1]
-		delete(onPath, c.Name)
-		acyclic[c.Name] = true
-		return false
+	for !slices.Contains(path, name) {
+		path = append(path, name)
+		needs := p.byName[name].Needs
+		name = needs[slices.IndexFunc(needs, isPending)]
 	}
 
-	for _, from := range append([]*Component{c}, p.sorted()...) {
-		if walk(from) {
-			return
-		}
-	}
+	cycle := path[slices.Index(path, name):]
+	first := slices.Index(cycle, slices.Min(cycle))
+	names := slices.Concat(cycle[first:], cycle[:first+1])
+	p.addError("dependency cycle: %s", strings.Join(names, " needs "))
 }
 
 // reportDisabledNeeds reports the shortest dependency chain from each enabled component to a disabled one.

@@ -27,10 +27,8 @@ func (c Config) Validate() error {
 }
 
 func (c *Config) validateAll() []error {
-	var out []error
-	if c.Mode != ModeLocalSwitch && c.Mode != ModeCluster {
-		out = append(out, errs.Invalid("mode", c.Mode, "localswitch or cluster"))
-	}
+	var out errs.Limits
+	out.Want(c.Mode == ModeLocalSwitch || c.Mode == ModeCluster, "mode", c.Mode, "localswitch or cluster")
 	section := func(name string, found []error) {
 		for _, err := range found {
 			out = append(out, prefixSection(name, err))
@@ -52,12 +50,9 @@ func (c *Config) validateAll() []error {
 		peers.Advertise = "" // derived from two other keys, which are validated separately
 	}
 	section("cluster", peers.Validate())
-	if !isAddress(c.Native.Listen) {
-		out = append(out, errs.Invalid("native.listen", c.Native.Listen, "host:port, such as 127.0.0.1:9313"))
-	}
-	if c.Native.SessionTTL < time.Minute || c.Native.SessionTTL > 30*24*time.Hour {
-		out = append(out, errs.Invalid("native.session_ttl", c.Native.SessionTTL, "1m to 720h"))
-	}
+	out.Want(isAddress(c.Native.Listen), "native.listen", c.Native.Listen, "host:port, such as 127.0.0.1:9313")
+	ttl := c.Native.SessionTTL
+	out.Want(ttl >= time.Minute && ttl <= 30*24*time.Hour, "native.session_ttl", ttl, "1m to 720h")
 	out = append(out, c.validatePortNumbers()...)
 	out = append(out, c.validateRequestSizes()...)
 	switch c.Mode {
@@ -244,10 +239,7 @@ func overlap(a, b string) bool {
 	if errA != nil || errB != nil || pa != pb || pa == "0" {
 		return false
 	}
-	isWildcard := func(h string) bool {
-		ip := net.ParseIP(h)
-		return h == "" || ip != nil && ip.IsUnspecified()
-	}
+	isWildcard := func(h string) bool { return h == "" || net.ParseIP(h).IsUnspecified() }
 	return ha == hb || isWildcard(ha) || isWildcard(hb)
 }
 

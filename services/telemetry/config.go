@@ -36,33 +36,21 @@ func DefaultConfig() Config {
 
 // Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
-	var problems []error
-	invalid := func(field string, value any, limit string) {
-		problems = append(problems, errs.Invalid(field, value, limit))
-	}
-
+	var problems errs.Limits
 	if _, err := ParseLevel(c.LogLevel); err != nil {
 		problems = append(problems, err)
 	}
 
-	if c.LogFormat != FormatText && c.LogFormat != FormatJSON {
-		invalid("log_format", c.LogFormat, "text or json")
-	}
-	if c.AccessLogFlush <= 0 {
-		invalid("access_log_flush", c.AccessLogFlush, "a duration above 0, such as 200ms")
-	}
+	problems.Want(c.LogFormat == FormatText || c.LogFormat == FormatJSON, "log_format", c.LogFormat, "text or json")
+	problems.Want(c.AccessLogFlush > 0, "access_log_flush", c.AccessLogFlush, "a duration above 0, such as 200ms")
+
 	if c.TraceEndpoint != "" {
 		u, err := url.Parse(c.TraceEndpoint)
-		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
-			invalid("trace_endpoint", c.TraceEndpoint, "an http:// or https:// URL, or empty to disable tracing")
-		}
+		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+		problems.Want(isHTTP, "trace_endpoint", c.TraceEndpoint, "an http:// or https:// URL, or empty to disable tracing")
 	}
-	if !(c.TraceSampleRatio >= 0 && c.TraceSampleRatio <= 1) {
-		invalid("trace_sample_ratio", c.TraceSampleRatio, "a number from 0 to 1")
-	}
-	if c.TraceTimeout <= 0 {
-		invalid("trace_timeout", c.TraceTimeout, "a duration above 0, such as 10s")
-	}
+	problems.Want(c.TraceSampleRatio >= 0 && c.TraceSampleRatio <= 1, "trace_sample_ratio", c.TraceSampleRatio, "a number from 0 to 1")
+	problems.Want(c.TraceTimeout > 0, "trace_timeout", c.TraceTimeout, "a duration above 0, such as 10s")
 	return problems
 }
 

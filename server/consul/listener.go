@@ -225,7 +225,8 @@ func (s *Door) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 }
 
 func (s *Door) serve(r *request, path string) error {
-	if err := s.requireLogin(r); err != nil {
+	// Check the login before every route, because some routes respond without passing through the gate.
+	if err := s.authorize(r.Context(), []auth.Demand{auth.LoggedIn()}); err != nil {
 		return err
 	}
 	if err := s.resolveAgent(r); err != nil {
@@ -244,11 +245,6 @@ func (s *Door) serve(r *request, path string) error {
 		return err
 	}
 	return rt.handle(s, r)
-}
-
-// requireLogin checks auth.LoggedIn before every route, because some routes respond without passing through the gate.
-func (s *Door) requireLogin(r *request) error {
-	return s.authorize(r.Context(), []auth.Demand{auth.LoggedIn()})
 }
 
 // authenticate identifies the caller by its token, in any of the places where Consul clients send it, or

@@ -26,8 +26,9 @@ func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Att
 		return &api.Attention{Notices: s.localNotices(ctx)}, nil
 	}
 
+	// Nodes that do not respond are skipped; clusterNotices reports those that are down.
 	notices := append(s.clusterNotices(ctx), s.localNotices(ctx)...)
-	notices = append(notices, s.peerNotices(ctx)...)
+	callPeers(ctx, s, &api.GetAttention, api.On, func(resp *api.Attention) { notices = append(notices, resp.Notices...) })
 
 	// Every node reports problems of the replicated state. Of such duplicates, keep the oldest.
 	slices.SortStableFunc(notices, func(a, b api.Notice) int {
@@ -47,13 +48,6 @@ func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Att
 	}
 	slices.SortStableFunc(notices, func(a, b api.Notice) int { return cmp.Compare(rank(a), rank(b)) })
 	return &api.Attention{Notices: notices}, nil
-}
-
-// peerNotices returns the local notices of the other nodes. It skips nodes that do not respond;
-// clusterNotices reports nodes that are down.
-func (s *Service) peerNotices(ctx context.Context) (notices []api.Notice) {
-	callPeers(ctx, s, &api.GetAttention, api.On, func(resp *api.Attention) { notices = append(notices, resp.Notices...) })
-	return notices
 }
 
 // callPeers calls all other nodes concurrently and passes their responses to collect, one at a time. It

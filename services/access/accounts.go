@@ -140,14 +140,11 @@ func (s *Service) setAccount(ctx context.Context, req *api.SetAccountRequest) (*
 	if err := validateAccountName(req.Service); err != nil {
 		return nil, err
 	}
-	return s.writeAccount(ctx, &api.SetUserRequest{
+
+	u, err := s.writeUser(ctx, &api.SetUserRequest{
 		User: accesstable.ServicePrefix + req.Service, Roles: req.Roles, Disabled: req.Disabled,
 		Description: req.Description, Networks: req.Networks, New: req.New,
 	})
-}
-
-func (s *Service) writeAccount(ctx context.Context, req *api.SetUserRequest) (*api.Account, error) {
-	u, err := s.writeUser(ctx, req)
 	if err != nil {
 		return nil, err
 	}

@@ -137,9 +137,6 @@ func (a etcdAuthorizer) Allow(_ context.Context, p auth.Principal, _ auth.Action
 // UseDoorNames registers a function that maps a listener's own resources to those that rules name. It
 // must be called before any listener opens, because requests read the mappings without a lock.
 func (s *Service) UseDoorNames(listener string, mapResource func(auth.Resource) auth.Resource) {
-	if s.resourceMappers == nil {
-		s.resourceMappers = map[string]func(auth.Resource) auth.Resource{}
-	}
 	s.resourceMappers[listener] = mapResource
 }
 

@@ -81,10 +81,7 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 // IdentifyRequest is Identify for an HTTP request. An invalid session cookie is ignored, so that the
 // browser can log in again.
 func (s *Service) IdentifyRequest(r *http.Request) (auth.Principal, error) {
-	credential := r.Header.Get("Authorization")
-	if credential == "" {
-		credential = r.Header.Get("X-Token")
-	}
+	credential := cmp.Or(r.Header.Get("Authorization"), r.Header.Get("X-Token"))
 	if credential == "" {
 		credential = TokenInQuery(r.URL)
 	}

@@ -43,9 +43,6 @@ func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Co
 		}
 	}
 	s.streams.mu.Lock()
-	if s.streams.open == nil {
-		s.streams.open = map[*trackedStream]struct{}{}
-	}
 	s.streams.open[stream] = struct{}{}
 	s.streams.mu.Unlock()
 

@@ -128,6 +128,8 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		log:                cmp.Or(log, slog.New(slog.DiscardHandler)),
 		passwords:          credentials.NewPasswords(cfg.LoginsWaiting),
 		onEnabled:          func() {},
+		streams:            streamSet{open: map[*trackedStream]struct{}{}},
+		resourceMappers:    map[string]func(auth.Resource) auth.Resource{},
 	}
 }
 

@@ -136,8 +136,7 @@ func mergeNodes(all []*api.History, selected []int, step int64) *api.History {
 
 	out := &api.History{StepSeconds: int(step), Series: map[string][]*float64{"time": {}}}
 	for _, stepStart := range times {
-		at := float64(stepStart)
-		out.Series["time"] = append(out.Series["time"], &at)
+		out.Series["time"] = append(out.Series["time"], new(float64(stepStart)))
 	}
 	for _, i := range selected {
 		s, column := &allSeries[i], []*float64{}

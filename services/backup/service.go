@@ -9,6 +9,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -79,12 +80,8 @@ const maxConcurrentBackups = 2
 
 // New returns a Service that is not started yet.
 func New(d Deps, cfg Config) *Service {
-	if d.Clock == nil {
-		d.Clock = clock.System()
-	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
+	d.Clock = cmp.Or(d.Clock, clock.System())
+	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	s := &Service{Deps: d, slots: make(chan struct{}, maxConcurrentBackups)}
 	s.cfg.Store(&cfg)
 	s.ctx, s.cancel = context.WithCancel(context.Background())

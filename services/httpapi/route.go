@@ -111,14 +111,7 @@ func Raw(s *Server, op huma.Operation, access Access, h gin.HandlerFunc, opts ..
 }
 
 // Param returns a decoded path parameter. A {name...} parameter has no leading slash.
-func Param(c *gin.Context, name string) string {
-	for i := range c.Params {
-		if c.Params[i].Key == name {
-			return c.Params[i].Value
-		}
-	}
-	return ""
-}
+func Param(c *gin.Context, name string) string { return c.Param(name) }
 
 func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *route {
 	if !access.public && !access.inHandler && access.demand.Action == "" {

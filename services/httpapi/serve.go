@@ -273,7 +273,7 @@ func unescapeParams(c *gin.Context) error {
 }
 
 // checkQuery rejects malformed and unknown query parameters. It does not allocate if all names are known
-// and unescaped.
+// and nothing is percent-encoded.
 func checkQuery(raw string, known []string) error {
 	for raw != "" {
 		var pair string
@@ -283,7 +283,7 @@ func checkQuery(raw string, known []string) error {
 		}
 
 		// net/url silently drops a pair that it cannot decode, so detect that here.
-		if strings.IndexByte(pair, ';') >= 0 || hasInvalidEscape(pair) {
+		if _, err := url.PathUnescape(pair); err != nil || strings.Contains(pair, ";") {
 			return errs.Invalid("query", truncate(pair), "a correctly encoded query")
 		}
 
@@ -308,24 +308,6 @@ func checkQuery(raw string, known []string) error {
 		return errs.New(errs.UnknownField, "%s: unknown query parameter; %s", d.Field, d.Help).With(d)
 	}
 	return nil
-}
-
-// hasInvalidEscape reports whether s has a % that is not followed by two hex digits.
-func hasInvalidEscape(s string) bool {
-	for {
-		i := strings.IndexByte(s, '%')
-		if i < 0 {
-			return false
-		}
-		s = s[i+1:]
-		if len(s) < 2 || !isHex(s[0]) || !isHex(s[1]) {
-			return true
-		}
-	}
-}
-
-func isHex(c byte) bool {
-	return '0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F'
 }
 
 func bodyTooLarge(limit, got int64) error {

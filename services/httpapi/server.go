@@ -118,9 +118,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s.cfg.Store(&cfg)
 	s.log = cmp.Or(s.log, slog.Default())
 	s.accessLog = cmp.Or(s.accessLog, s.log)
-	if s.connLimits == nil {
-		s.connLimits = (*doors.Guard)(nil).Door("http")
-	}
+	s.connLimits = cmp.Or(s.connLimits, (*doors.Guard)(nil).Door("http"))
 	s.authz = cmp.Or[auth.Authorizer](s.authz, auth.AllowAll{})
 
 	s.gate = operation.NewGate(s.authz, operation.Pages{Default: cfg.DefaultPageSize, Max: cfg.MaxPageSize}).Reach(deps.Nodes)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"nekoq/internal/wake"
 )
 
 // maxTailBytes limits the log text that a Tail retains.
@@ -24,8 +26,8 @@ type Tail struct {
 	mu       sync.Mutex
 	blocks   []block // oldest first
 	bytes    int
-	next     uint64        // number of the next line
-	appended chan struct{} // created by Read, and closed by the next add
+	next     uint64 // number of the next line
+	appended wake.Broadcast
 }
 
 // block holds the lines of one write: a single line, or a batch from the access log. first is the number
@@ -55,10 +57,7 @@ func (t *Tail) add(p []byte) {
 	clear(t.blocks[:evicted])
 	t.blocks = t.blocks[evicted:]
 
-	if t.appended != nil {
-		close(t.appended)
-		t.appended = nil
-	}
+	t.appended.Notify()
 }
 
 // Line is one line of the log.
@@ -94,10 +93,7 @@ func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, appended <-chan st
 	t.mu.Lock()
 	blocks := slices.Clone(t.blocks)
 	upTo = t.next - 1
-	if t.appended == nil {
-		t.appended = make(chan struct{})
-	}
-	appended = t.appended
+	appended = t.appended.Next()
 	t.mu.Unlock()
 
 	words := strings.Fields(strings.ToLower(f.Words))

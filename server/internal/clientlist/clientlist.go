@@ -44,8 +44,7 @@ func (l serverClients) Clients() (all []api.Client) {
 
 func (l serverClients) Redirect(match func(c *api.Client) bool) int {
 	return l.server.Reconnect(func(p auth.Principal) bool {
-		c := l.client(&p, time.Time{})
-		return match(&c)
+		return match(new(l.client(&p, time.Time{})))
 	})
 }
 
@@ -72,7 +71,6 @@ func (l natsClients) Clients() (all []api.Client) {
 
 func (l natsClients) Redirect(match func(c *api.Client) bool) int {
 	return l.broker.Disconnect(func(c *mqapi.NATSConnection) bool {
-		client := natsClient(c)
-		return match(&client)
+		return match(new(natsClient(c)))
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"nekoq/internal/wake"
 )
 
 // Go collects garbage each time the heap has doubled. A node with a small heap would do so fifty times a
@@ -36,11 +38,9 @@ func Pace(done <-chan struct{}) {
 	type sentinel struct{ _ [16]byte }
 	var afterCycle func(*sentinel)
 	afterCycle = func(*sentinel) {
-		select {
-		case <-done:
+		if wake.IsClosed(done) {
 			debug.SetGCPercent(defaultPercent)
 			return
-		default:
 		}
 		metrics.Read(sample)
 		p.adapt(time.Now(), sample[0].Value.Uint64(), sample[1].Value.Uint64(), debug.SetGCPercent)

@@ -13,6 +13,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -150,11 +151,9 @@ func (k *Keeper) refresh(ctx context.Context) {
 	}
 
 	// A new CA must reissue our certificate, and may invalidate client certificates.
-	newCA := false
-	select {
-	case <-k.caChanged:
-		k.caChanged, newCA = k.authority.Changed(), true
-	default:
+	newCA := wake.IsClosed(k.caChanged)
+	if newCA {
+		k.caChanged = k.authority.Changed()
 	}
 	if newCA || k.clientFiles.haveChanged() {
 		k.logLoadError("clients", k.loadClientTrust())
@@ -252,12 +251,11 @@ func (k *Keeper) renew(ctx context.Context) {
 // AllNames returns the names for the certificate, without duplicates: the loopback names, nodeNames and tls.names.
 func (c Config) AllNames(nodeNames []string) (out []string) {
 	seen := map[string]bool{"": true}
-	for _, list := range [][]string{{"localhost", "127.0.0.1", "::1"}, nodeNames, c.Names} {
-		for _, name := range list {
-			if name = strings.Trim(name, "[]"); !seen[name] {
-				seen[name] = true
-				out = append(out, name)
-			}
+	for _, name := range slices.Concat([]string{"localhost", "127.0.0.1", "::1"}, nodeNames, c.Names) {
+		name = strings.Trim(name, "[]")
+		if !seen[name] {
+			seen[name] = true
+			out = append(out, name)
 		}
 	}
 	return out

@@ -51,7 +51,7 @@ func damageOrders(t *testing.T, dataDir, file, from, to string) string {
 func requireOrders(t *testing.T, sw *localswitch.Switch, messages int) {
 	js, disconnect := jetStream(t, sw)
 	defer disconnect()
-	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders"})
+	stream, err := js.Stream(t.Context(), "orders")
 	require.NoError(t, err)
 	require.EqualValues(t, messages, stream.CachedInfo().State.Msgs)
 	require.EqualValues(t, 3, stream.CachedInfo().State.LastSeq)
@@ -86,16 +86,15 @@ func contains(text, part string) error {
 func TestAStreamThatCannotBeLoadedIsMissed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	streamDir := damageOrders(t, dir, "meta.inf", "limits", "lamits")
+	meta := filepath.Join(damageOrders(t, dir, "meta.inf", "limits", "lamits"), "meta.inf")
 	sw, stop := startSwitch(t, dir, func(c *configs.Config) { c.Backup.Dir = t.TempDir() })
 	wait.NoError(t, "it needs attention", func() error { return contains(noticesOf(t, sw), "could not be loaded") })
 	saved := call(t, sw.Client(), &backupapi.Save, &backupapi.SaveRequest{AllowIncomplete: true})
-	require.Equal(t, []string{"orders"}, saved.Manifest.LeftOut)
+	require.Equal(t, []string{"orders (its files cannot be loaded)"}, saved.Manifest.LeftOut)
 
 	// The manual's way out.
-	require.NoError(t, os.Remove(filepath.Join(streamDir, "meta.inf")))
-	requireOrders(t, sw, 3)
 	stop()
+	require.NoError(t, os.WriteFile(meta, []byte(`{"name": "orders", "storage": "file"}`), 0o600))
 	sw, _ = startSwitch(t, dir, nil)
 	takeBackup(t, sw.Client())
 	require.NotContains(t, noticesOf(t, sw), "streams_damaged")

@@ -4,17 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"encoding/json"
-	"errors"
 	"hash"
+	"io"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
-
-	"nekoq/services/datafile"
 )
 
 // A stream keeps its messages in the files msgs/N.blk. A record there has, in little-endian order:
@@ -29,56 +25,27 @@ const (
 
 var le = binary.LittleEndian
 
-// StoredStreams returns the names of the streams that have messages in their files.
-func StoredStreams(store string) (names []string) {
-	for _, dir := range StreamDirs(store) {
-		hasRecords := slices.ContainsFunc(glob(dir, "msgs/*.blk"), func(path string) bool {
-			info, err := os.Stat(path)
-			return err == nil && info.Size() > minRecord
-		})
-		if name := filepath.Base(dir); hasRecords && !strings.HasPrefix(name, ".") { // otherwise it is being deleted
-			names = append(names, name)
-		}
-	}
-	return names
+// blockPaths returns the message files of the stream in dir, oldest first.
+func blockPaths(dir string) []string {
+	paths := glob(dir, "msgs/*.blk")
+	slices.SortFunc(paths, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+	return paths
 }
 
-// Salvage checks the files of a stream before a server starts. Unless its index is current, the server silently cuts
-// a file off at its first damaged record, and uses the sequences again. Salvage passes each such file to keep, and
-// then removes only the damaged records. It leaves a replica as it is, since Raft expects every sequence there.
-func Salvage(dir string, keep func(file string, content []byte) error) error {
-	index, paths := filepath.Join(dir, "msgs", "index.db"), glob(dir, "msgs/*.blk")
-	if indexed, err := os.Stat(index); err == nil && !slices.ContainsFunc(paths, func(path string) bool {
-		info, err := os.Stat(path)
-		return err != nil || !info.ModTime().Before(indexed.ModTime())
-	}) {
-		return nil
+// decompress returns the records of a file. Of a damaged compressed file, it returns those before the damage.
+func decompress(file []byte) (records []byte, wasCompressed bool) {
+	var info server.CompressionInfo
+	start, _ := info.UnmarshalMetadata(file)
+	end := len(file) - 8 // the last checksum is not compressed
+	if start == 0 || start > end {
+		return file, false
 	}
 
-	var config server.StreamConfig
-	meta, _ := os.ReadFile(filepath.Join(dir, server.JetStreamMetaFile))
-	_ = json.Unmarshal(meta, &config) // the server does not load a stream without it
-	blocks := blockReader{}
-	if config.Replicas <= 1 { // Raft may have cut a replica back
-		blocks.indexed = lastIndexed(index, newHash(filepath.Base(dir)))
+	records, err := io.ReadAll(s2.NewReader(bytes.NewReader(file[start:end])))
+	if err != nil && lengthOf(file) <= len(file) {
+		return file, false // the length of its first record resembles the mark
 	}
-
-	slices.SortFunc(paths, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
-	for i, path := range paths {
-		content, err := os.ReadFile(path)
-		blocks.hash = newHash(filepath.Base(dir) + "-" + strings.TrimSuffix(filepath.Base(path), ".blk"))
-		if bytes.HasPrefix(content, []byte("cmp\x01")) {
-			blocks.indexed = 0 // the server does not load a stream with a damaged compressed file
-		} else if intact, isDamaged := blocks.read(content, i == len(paths)-1); isDamaged && err == nil {
-			if err = keep(filepath.Base(path), content); err == nil && config.Replicas <= 1 {
-				err = errors.Join(os.RemoveAll(index), datafile.Replace(path, intact))
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return append(records, file[end:]...), true
 }
 
 // lastIndexed returns the last sequence that an index knows, or 0. It is the fifth number after two bytes of format.

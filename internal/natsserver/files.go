@@ -35,8 +35,21 @@ func StreamDir(store, stream string) string {
 	return filepath.Join(store, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream)
 }
 
-// StreamDirs returns the directories of the streams of all accounts. Each is named after its stream.
-func StreamDirs(store string) []string { return glob(store, server.JetStreamStoreDir+"/*/streams/*") }
+// StreamDirs returns the directories of the streams of all accounts. Each is named after its stream. A deletion
+// first removes the metadata file, and then puts a dot before the name.
+func StreamDirs(store string) []string {
+	return glob(store, server.JetStreamStoreDir+"/*/streams/[^.]*")
+}
+
+// StoredStreams returns the names of the streams whose creation has ended, and whose deletion has not begun.
+func StoredStreams(store string) (names []string) {
+	for _, dir := range StreamDirs(store) {
+		if !modTime(filepath.Join(dir, server.JetStreamMetaFile)).IsZero() {
+			names = append(names, filepath.Base(dir))
+		}
+	}
+	return names
+}
 
 // RaftGroupDir returns the directory of the Raft log of MetaGroup, or of the group that the ClusterInfo of a
 // stream or consumer names.
@@ -69,16 +82,9 @@ func checksum(h hash.Hash64, parts ...[]byte) []byte {
 
 // SetSingleReplica rewrites the metadata files of the stream in dir and of its consumers for one replica.
 func SetSingleReplica(dir string) error {
-	text, err := updateMeta(dir, map[string]any{"num_replicas": 1, "placement": nil})
+	err := updateStreamMeta(dir, map[string]any{"num_replicas": 1, "placement": nil})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // the stream is incomplete
-	}
-	if err != nil {
-		return err
-	}
-	sum := hex.AppendEncode(nil, checksum(newHash(filepath.Base(dir)), text))
-	if err := datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), sum); err != nil {
-		return err
 	}
 
 	for _, c := range glob(dir, "obs/*") {
@@ -87,6 +93,18 @@ func SetSingleReplica(dir string) error {
 		}
 	}
 	return err
+}
+
+func updateStreamMeta(dir string, fields map[string]any) error {
+	text, err := updateMeta(dir, fields)
+	if err != nil {
+		return err
+	}
+	return writeMetaSum(dir, text)
+}
+
+func writeMetaSum(dir string, meta []byte) error {
+	return datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), hex.AppendEncode(nil, checksum(newHash(filepath.Base(dir)), meta)))
 }
 
 // updateMeta sets fields of the JSON metadata file in dir, and returns its new content. A nil value

@@ -74,7 +74,7 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 
 	for _, name := range b.unloaded {
 		if !slices.ContainsFunc(all, func(s api.Stream) bool { return s.Name == name }) {
-			missing = append(missing, name)
+			missing = append(missing, name+" (its files cannot be loaded)")
 		}
 	}
 

@@ -19,11 +19,10 @@ import (
 // damagedDir is beside the stream directories. It keeps the damaged files of each stream until an operator deletes them.
 const damagedDir = "damaged"
 
-// newServer returns a server that is not started yet, and salvages the damaged files in its store.
+// newServer returns a server that is not started yet, and repairs the files of its streams.
 func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
-	for _, dir := range natsserver.StreamDirs(o.StoreDir) {
-		stream := filepath.Base(dir)
-		err := natsserver.Salvage(dir, func(file string, content []byte) error {
+	for _, stream := range natsserver.StoredStreams(o.StoreDir) {
+		err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
 			kept := filepath.Join(filepath.Dir(o.StoreDir), damagedDir, stream, file)
 			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
 			return cmp.Or(os.MkdirAll(filepath.Dir(kept), 0o700), datafile.Replace(kept, content))

@@ -71,7 +71,7 @@ func (l *ledger) open(prefix string, replicas int) {
 	l.await("the streams are created", func(js jetstream.JetStream) error {
 		ctx, cancel := context.WithTimeout(l.t.Context(), 5*attemptTimeout)
 		defer cancel()
-		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: stream, Replicas: replicas})
+		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: stream, Replicas: replicas, Compression: jetstream.S2Compression})
 		if err != nil {
 			return err
 		}

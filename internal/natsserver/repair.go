@@ -1,0 +1,150 @@
+package natsserver
+
+import (
+	"encoding/json"
+	"errors"
+	"hash"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/services/datafile"
+)
+
+// Repair prepares the files of a stream for the start of a server, which would lose messages after some crashes
+// and after damage. It passes each damaged file to keep before it changes that.
+func Repair(store, stream string, keep func(file string, content []byte) error) error {
+	dir := StreamDir(store, stream)
+	metaPath, paths := filepath.Join(dir, server.JetStreamMetaFile), blockPaths(dir)
+	var config server.StreamConfig
+	meta, err := os.ReadFile(metaPath)
+	if err != nil || json.Unmarshal(meta, &config) != nil {
+		return nil // the server does not load it
+	}
+
+	// The server skips the stream if a crash came between these two files.
+	if modTime(metaPath).After(modTime(filepath.Join(dir, server.JetStreamMetaFileSum))) {
+		err = writeMetaSum(dir, meta)
+	}
+
+	r := repair{store, dir, paths, config.Replicas > 1}
+	indexed := modTime(r.indexPath())
+	isOutdated := slices.ContainsFunc(paths, func(path string) bool { return !modTime(path).Before(indexed) })
+	if isOutdated {
+		err = errors.Join(err, r.salvage(keep))
+	}
+	if config.Compression != server.NoCompression || !modTime(filepath.Join(dir, groupFile)).IsZero() {
+		err = errors.Join(err, r.decompressEnd(r.snapshotSequence(isOutdated)))
+	}
+	return err
+}
+
+func modTime(path string) time.Time {
+	info, err := os.Stat(path)
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
+type repair struct {
+	store, dir string
+	paths      []string // of the message files
+	isReplica  bool
+}
+
+func (r *repair) indexPath() string { return filepath.Join(r.dir, "msgs", "index.db") }
+
+func (r *repair) hashOf(path string) hash.Hash64 {
+	return newHash(filepath.Base(r.dir) + "-" + strings.TrimSuffix(filepath.Base(path), ".blk"))
+}
+
+// salvage removes damaged records. When the server rebuilds its index, it would silently cut their file off, and use
+// the sequences again. A replica is only checked, since Raft expects every sequence there.
+func (r *repair) salvage(keep func(file string, content []byte) error) error {
+	var blocks blockReader
+	if !r.isReplica { // Raft may have cut a replica back
+		blocks.indexed = lastIndexed(r.indexPath(), newHash(filepath.Base(r.dir)))
+	}
+
+	for i, path := range r.paths {
+		content, err := os.ReadFile(path)
+		records, _ := decompress(content)
+		blocks.hash = r.hashOf(path)
+		if intact, isDamaged := blocks.read(records, i == len(r.paths)-1); isDamaged && err == nil {
+			if err = keep(filepath.Base(path), content); err == nil && !r.isReplica {
+				err = errors.Join(os.RemoveAll(r.indexPath()), datafile.Replace(path, intact))
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decompressEnd keeps the server from appending plain records to a compressed file, which makes that unreadable. After
+// a crash, the server cuts a replica back to the sequence of its snapshot, and continues the file of that message. It
+// neither notices that the file is compressed, nor stops compressing it. So it must not compress until its next
+// start; the cluster restores the setting. nats-server 2.15.4 fixes both faults, but needs Go 1.27.
+func (r *repair) decompressEnd(snapshot uint64) error {
+	var blocks blockReader
+	for _, path := range slices.Backward(r.paths) {
+		content, err := os.ReadFile(path)
+		records, wasCompressed := decompress(content)
+		blocks.hash = r.hashOf(path)
+		intact, isDamaged := blocks.read(records, false /* isLast */)
+		if wasCompressed && !isDamaged {
+			err = datafile.Replace(path, records)
+		}
+		if err != nil {
+			return err
+		}
+
+		if len(intact) > 0 && le.Uint64(intact[4:])&^isErased <= snapshot { // a tombstone counts as later
+			break
+		}
+	}
+
+	if blocks.last <= snapshot {
+		return nil
+	}
+	return updateStreamMeta(r.dir, map[string]any{"compression": server.NoCompression})
+}
+
+// groupFile has the name of the Raft group of a compressed stream. The server keeps that only in the meta group.
+const groupFile = "raft-group"
+
+// NoteGroup tells a later Repair where the snapshots of a stream are.
+func NoteGroup(srv *server.Server, stream, group string) error {
+	return datafile.Replace(filepath.Join(StreamDir(filepath.Dir(srv.StoreDir()), stream), groupFile), []byte(group))
+}
+
+// snapshotSequence returns the lowest sequence to which the server may cut the stream back.
+func (r *repair) snapshotSequence(isOutdated bool) uint64 {
+	group, _ := os.ReadFile(filepath.Join(r.dir, groupFile))
+	snapshots := glob(RaftGroupDir(r.store, string(group)), "snapshots/snap.*")
+	if len(snapshots) == 0 && r.isReplica && isOutdated {
+		return 0
+	}
+
+	lowest := uint64(math.MaxUint64)
+	for _, path := range snapshots {
+		// term (8), index (8), length of the peers (4), peers, state, checksum (8)
+		file, err := os.ReadFile(path)
+		if err != nil || len(file) < 28 || len(file) < 28+int(le.Uint32(file[16:])) {
+			return 0
+		}
+		state, err := server.DecodeStreamState(file[20+le.Uint32(file[16:]) : len(file)-8])
+		if err != nil {
+			return 0
+		}
+		lowest = min(lowest, state.LastSeq)
+	}
+	return lowest
+}

@@ -145,11 +145,7 @@ func (s *Service) ReleaseWorker(ctx context.Context, req idgen.ReleaseRequest) e
 
 // LeaseSegment leases a block to a client.
 func (s *Service) LeaseSegment(ctx context.Context, req api.LeaseSegmentRequest) (*idgen.Block, error) {
-	holder, err := s.clientHolderName(req.Holder)
-	if err != nil {
-		return nil, err
-	}
-	h, err := s.segmentHandle(ctx, req.Name, req.Element)
+	l, h, err := s.clientBlockLeaser(ctx, req.Holder, req.Name, req.Element)
 	if err != nil {
 		return nil, err
 	}
@@ -157,37 +153,36 @@ func (s *Service) LeaseSegment(ctx context.Context, req api.LeaseSegmentRequest)
 	if limit := uint64(max(o.MaxStep, int64(s.cfg.Load().MaxBatch))); req.Step < 1 || req.Step > limit {
 		return nil, errs.Invalid("step", req.Step, "1 to "+utoa(limit)+" (the generator's max_step)")
 	}
-	l := blockLeaser{replica: s.replica, withActor: asCaller, element: h.element, holder: holder, ephemeral: true}
 	b, err := l.Lease(ctx, req.Step, req.Nonce, req.After)
 	return &b, err
 }
 
 // ReturnSegment releases a client's unused numbers.
 func (s *Service) ReturnSegment(ctx context.Context, req api.ReturnSegmentRequest) error {
-	holder, err := s.clientHolderName(req.Holder)
+	l, _, err := s.clientBlockLeaser(ctx, req.Holder, req.Name, req.Element)
 	if err != nil {
 		return err
 	}
-	h, err := s.segmentHandle(ctx, req.Name, req.Element)
-	if err != nil {
-		return err
-	}
-	l := blockLeaser{replica: s.replica, withActor: asCaller, element: h.element, holder: holder, ephemeral: true}
 	return l.Return(ctx, req.Blocks, req.Nonce)
 }
 
-// segmentHandle returns the handle of a segment generator. A non-zero element must match, which detects a
-// generator that was deleted and recreated.
-func (s *Service) segmentHandle(ctx context.Context, name string, element uint32) (*handle, error) {
+// clientBlockLeaser returns a client's leaser for a segment generator, and the generator's handle. A non-zero
+// element must match, which detects a generator that was deleted and recreated.
+func (s *Service) clientBlockLeaser(ctx context.Context, holder, name string, element uint32) (*blockLeaser, *handle, error) {
+	holder, err := s.clientHolderName(holder)
+	if err != nil {
+		return nil, nil, err
+	}
 	h, err := s.findHandle(ctx, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+
 	if h.kind != idgen.Segment {
-		return nil, errs.Invalid("name", name, "a generator of kind segment; this one is of kind "+h.kind.String())
+		return nil, nil, errs.Invalid("name", name, "a generator of kind segment; this one is of kind "+h.kind.String())
 	}
 	if element != 0 && element != h.element {
-		return nil, errs.New(errs.NotFound, "generator %s with element %d has been deleted; a new generator has the same name", name, element)
+		return nil, nil, errs.New(errs.NotFound, "generator %s with element %d has been deleted; a new generator has the same name", name, element)
 	}
-	return h, nil
+	return &blockLeaser{replica: s.replica, withActor: asCaller, element: h.element, holder: holder, ephemeral: true}, h, nil
 }

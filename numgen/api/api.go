@@ -10,6 +10,7 @@ package api
 
 import (
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"nekoq/numgen/idgen"
@@ -30,7 +31,7 @@ func CheckName(field, name string) error {
 	}
 	for i, r := range name {
 		sep := r == '-' || r == '_' || r == '.' || r == ':'
-		if !sep && !isNameRune(r) || sep && (i == 0 || i == len(name)-1) {
+		if !sep && !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark) || sep && (i == 0 || i == len(name)-1) {
 			return errs.Invalid(field, name, nameRule)
 		}
 	}

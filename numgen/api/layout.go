@@ -2,15 +2,10 @@ package api
 
 import (
 	"time"
-	"unicode"
 
 	"nekoq/numgen/idgen"
 	"nekoq/services/errs"
 )
-
-func isNameRune(r rune) bool {
-	return unicode.IsLetter(r) || unicode.IsDigit(r) || unicode.IsMark(r)
-}
 
 // Layout returns the bit layout of IDs of kind k with these options. k must not be [idgen.Format].
 func (o Options) Layout(k idgen.Kind, element uint32) (idgen.Layout, error) {

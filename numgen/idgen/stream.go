@@ -36,9 +36,7 @@ func NewStream(l Layout) *Stream {
 	s := &Stream{layout: l, multiWorker: l.Kind == Snowflake}
 	if l.sharesStream() {
 		var seed [32]byte
-		if _, err := crand.Read(seed[:]); err != nil {
-			panic(err) // unreachable: crypto/rand crashes the program instead
-		}
+		_, _ = crand.Read(seed[:]) // never fails: crypto/rand crashes the program instead
 		s.rnd = rand.NewChaCha8(seed)
 	}
 	return s

@@ -24,18 +24,19 @@ type counter struct {
 // MaxNumber is the greatest number that is issued, so that IDs fit an int64.
 const MaxNumber = math.MaxInt64
 
-func getCounter(r state.Reader, element uint32) (c counter, ok bool, err error) {
+// getCounter returns errs.NotFound if the generator is deleted, or is of a kind without a counter.
+func getCounter(r state.Reader, element uint32) (c counter, err error) {
 	b, ok := r.Get(Counters, elementKey(element))
 	if !ok {
-		return c, false, nil
+		return c, errs.New(errs.NotFound, "the generator with element %d has been deleted", element)
 	}
 	err = record.DecodeUints("an ID counter", b, &c.start, &c.next, &c.period)
-	return c, err == nil, err
+	return c, err
 }
 
 // NextNumber returns the next number of a sequence, or 0 if its counter is missing or unreadable.
 func NextNumber(r state.Reader, element uint32) uint64 {
-	c, _, _ := getCounter(r, element)
+	c, _ := getCounter(r, element)
 	return c.next
 }
 
@@ -100,12 +101,9 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, ok, err := getCounter(tx, a.Element)
+	c, err := getCounter(tx, a.Element)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, errGeneratorDeleted(a.Element)
 	}
 
 	if a.Period > c.period {

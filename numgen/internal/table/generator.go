@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"math"
-	"strings"
 
 	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
@@ -149,18 +148,8 @@ func List(r state.Reader, prefix, after string, fn func(Generator) bool) error {
 		start = append([]byte(after), 0)
 	}
 
-	var err error
-	r.Scan(Generators, start, nil, func(k, v []byte) bool {
-		if !strings.HasPrefix(string(k), prefix) {
-			return false
-		}
-		var g Generator
-		if g, err = record.Decode[Generator](v); err != nil {
-			return false
-		}
-		return fn(g)
-	})
-	return err
+	end := []byte(prefix + "\xff") // names are UTF-8, which lacks this byte
+	return statetable.Scan(r, Generators, start, end, func(_ []byte, g Generator) bool { return fn(g) })
 }
 
 func applyCreate(tx *state.Tx, p Create) ([]byte, error) {

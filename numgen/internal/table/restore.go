@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/numgen/idgen"
+	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -34,6 +35,7 @@ type restoreRecord struct {
 	high int64  // latest timestamp that earlier IDs may have, Unix ms
 }
 
+// readRestoreRecord returns the zero record if there was no restore.
 func readRestoreRecord(r state.Reader) (rec restoreRecord, ok bool, err error) {
 	row, ok := r.Get(Meta, restoredKey)
 	if !ok {
@@ -43,13 +45,6 @@ func readRestoreRecord(r state.Reader) (rec restoreRecord, ok bool, err error) {
 	err = record.DecodeUints("the restore record of the ID service", row, &rec.at, &high)
 	rec.high = int64(high)
 	return rec, err == nil, err
-}
-
-// restoreFloor returns the latest timestamp that any worker number may have used before the last restore,
-// or 0 if there was no restore.
-func restoreFloor(r state.Reader) (int64, error) {
-	rec, _, err := readRestoreRecord(r)
-	return rec.high, err
 }
 
 // skipAfterRestore advances timestamps, element numbers and counters past the values that may have been
@@ -83,8 +78,10 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 
 // skipNumbers advances the counter of g, if it has one, by at most half of its remaining numbers.
 func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
-	c, hasCounter, err := getCounter(tx, g.Element)
-	if err != nil || !hasCounter {
+	c, err := getCounter(tx, g.Element)
+	if errs.Has(err, errs.NotFound) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 

@@ -69,12 +69,9 @@ func holderKey(element uint32, holder string, ephemeral bool) []byte {
 }
 
 func applyLeaseSegment(tx *state.Tx, p LeaseSegment) ([]byte, error) {
-	c, ok, err := getCounter(tx, p.Element)
+	c, err := getCounter(tx, p.Element)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, errGeneratorDeleted(p.Element)
 	}
 
 	// A retry gets the same block as the first attempt.
@@ -179,12 +176,9 @@ func (p *ReturnSegment) Fields(c *record.Codec) {
 }
 
 func applyReturnSegment(tx *state.Tx, p ReturnSegment) ([]byte, error) {
-	c, ok, err := getCounter(tx, p.Element)
+	c, err := getCounter(tx, p.Element)
 	if err != nil {
 		return nil, err
-	}
-	if !ok {
-		return nil, errGeneratorDeleted(p.Element)
 	}
 
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)

@@ -11,7 +11,6 @@ import (
 
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -86,7 +85,3 @@ func emit(tx *state.Tx, g Generator, deleted bool) {
 }
 
 func elementKey(element uint32) []byte { return binary.BigEndian.AppendUint32(nil, element) }
-
-func errGeneratorDeleted(element uint32) error {
-	return errs.New(errs.NotFound, "the generator with element %d has been deleted", element)
-}

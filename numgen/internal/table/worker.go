@@ -152,14 +152,14 @@ type workerEntry struct {
 
 // findFreeWorker returns the lowest free number in [from, to) that was never used or whose high-water
 // time has passed at now. If there is none, it returns the free number with the earliest high-water time.
-func findFreeWorker(tx *state.Tx, from, to int, now int64, exclude []int) (best workerEntry, ok bool, err error) {
+func findFreeWorker(tx *state.Tx, from, to int, now int64, exclude []uint16) (best workerEntry, ok bool, err error) {
 	next := from // lowest number that the scan has not seen
 	err = ScanWorkers(tx, from, to, func(n int, w Worker) bool {
 		if n > next {
 			return false // next was never used
 		}
 		next = n + 1
-		if w.Held(tx) || slices.Contains(exclude, n) {
+		if w.Held(tx) || slices.Contains(exclude, uint16(n)) {
 			return true
 		}
 		if !ok || w.High < best.row.High {
@@ -230,10 +230,7 @@ func holderHigh(r state.Reader, holder string) int64 {
 // with an earlier high-water time instead. Its IDs stay unique, but do not sort after all of its earlier
 // IDs.
 func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
-	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
-		return nil, err
-	}
-	if err := checkClock(tx, r.NowMS); err != nil {
+	if err := cmp.Or(checkRange(r.Min, r.Max, r.ReserveMS), checkClock(tx, r.NowMS)); err != nil {
 		return nil, err
 	}
 
@@ -263,11 +260,11 @@ func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
 	}
 
 	// Start after every timestamp that this holder or the number's previous holder may have used.
-	restoredFloor, err := restoreFloor(tx)
+	restored, _, err := readRestoreRecord(tx)
 	if err != nil {
 		return nil, err
 	}
-	floor := max(holderHigh(tx, r.Holder), chosen.row.High, restoredFloor)
+	floor := max(holderHigh(tx, r.Holder), chosen.row.High, restored.high)
 	for _, p := range owned {
 		floor = max(floor, p.row.High)
 	}
@@ -278,7 +275,7 @@ func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
 			return nil, err
 		}
 		if ok && p.row.High <= latest {
-			chosen, floor = p, max(p.row.High, min(restoredFloor, latest))
+			chosen, floor = p, max(p.row.High, min(restored.high, latest))
 			for i := range owned {
 				owned[i].row.Holder = ""
 			}
@@ -351,10 +348,7 @@ func errLeasedByNode(number int) error {
 }
 
 func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
-	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
-		return nil, err
-	}
-	if err := checkClock(tx, r.NowMS); err != nil {
+	if err := cmp.Or(checkRange(r.Min, r.Max, r.ReserveMS), checkClock(tx, r.NowMS)); err != nil {
 		return nil, err
 	}
 	rows, err := heldRows(tx, r.Numbers, r.Token)
@@ -367,29 +361,27 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 	}
 
 	high := r.NowMS + r.ReserveMS
-	numbers := make([]int, 0, len(rows)+1)
 	for _, p := range rows {
 		high = max(high, p.row.High)
-		numbers = append(numbers, p.number)
 	}
 
 	// Add free numbers whose high-water time has passed, until the holder has Count.
-	restoredFloor, err := restoreFloor(tx)
+	restored, _, err := readRestoreRecord(tx)
 	if err != nil {
 		return nil, err
 	}
 	var added []workerEntry
-	floor := int64(0)
+	numbers, floor := slices.Clone(r.Numbers), int64(0)
 	for len(numbers) < r.Count {
 		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, numbers)
 		if err != nil {
 			return nil, err
 		}
-		if !ok || max(p.row.High, restoredFloor) > r.NowMS {
+		if !ok || max(p.row.High, restored.high) > r.NowMS {
 			break // this number would make the holder's timestamps jump ahead
 		}
 		added = append(added, p)
-		numbers = append(numbers, p.number)
+		numbers = append(numbers, uint16(p.number))
 		floor = max(floor, p.row.High)
 	}
 
@@ -405,11 +397,7 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 	}
 
 	slices.Sort(numbers)
-	g := Grant{Token: r.Token, Floor: floor, High: high}
-	for _, n := range numbers {
-		g.Numbers = append(g.Numbers, uint16(n))
-	}
-	return record.Encode(&g), nil
+	return record.Encode(&Grant{Numbers: numbers, Token: r.Token, Floor: floor, High: high}), nil
 }
 
 // applyReleaseWorker releases worker numbers. It lowers their high-water time to the timestamp of the

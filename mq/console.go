@@ -57,16 +57,7 @@ func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
 	}
 	defer view.Release()
 	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
-		if !q.Go([]byte(name)) {
-			return false
-		}
-		if rank := max(q.Match(name), min(q.Match(topic.Description), console.InContents)); rank != console.None {
-			q.Found(console.Found{
-				Name: name, Snippet: topic.Description, Rank: rank, Link: portalLink("topics", name),
-				Needs: api.GetTopic.Needs(&api.GetTopicRequest{Topic: name}),
-			})
-		}
-		return true
+		return matchDefinition(q, "topics", name, topic.Description, api.GetTopic.Needs(&api.GetTopicRequest{Topic: name}))
 	})
 	return nil
 }
@@ -78,18 +69,20 @@ func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
 	}
 	defer view.Release()
 	topology.Read(view).AscendQueues("", func(name string, queue topology.Queue) bool {
-		if !q.Go([]byte(name)) {
-			return false
-		}
-		if rank := max(q.Match(name), min(q.Match(queue.Description), console.InContents)); rank != console.None {
-			q.Found(console.Found{
-				Name: name, Snippet: queue.Description, Rank: rank, Link: portalLink("queues", name),
-				Needs: api.GetQueue.Needs(&api.GetQueueRequest{Queue: name}),
-			})
-		}
-		return true
+		return matchDefinition(q, "queues", name, queue.Description, api.GetQueue.Needs(&api.GetQueueRequest{Queue: name}))
 	})
 	return nil
+}
+
+// matchDefinition offers one of the "topics" or "queues" to a search, and reports whether the search goes on.
+func matchDefinition(q *console.Query, kind, name, description string, needs []auth.Demand) bool {
+	if !q.Go([]byte(name)) {
+		return false
+	}
+	if rank := max(q.Match(name), min(q.Match(description), console.InContents)); rank != console.None {
+		q.Found(console.Found{Name: name, Snippet: description, Rank: rank, Link: portalLink(kind, name), Needs: needs})
+	}
+	return true
 }
 
 // findMessages searches the queued messages. Dead letters are searched with ListDead instead.

@@ -101,29 +101,26 @@ type Door struct {
 }
 
 // New returns a broker that is not started yet.
-func New(d Deps, cfg Config) (*Door, error) {
+func New(deps Deps, cfg Config) (*Door, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
 
-	d.Clock = cmp.Or[clock.Clock](d.Clock, clock.System())
-	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
-	d.Auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
-	d.Door = cmp.Or(d.Door, (*doors.Guard)(nil).Door("nats"))
-	return assemble(d, cfg), nil
-}
+	deps.Clock = cmp.Or[clock.Clock](deps.Clock, clock.System())
+	deps.Logger = cmp.Or(deps.Logger, slog.New(slog.DiscardHandler))
+	deps.Auth = cmp.Or[auth.Authorizer](deps.Auth, auth.AllowAll{})
+	deps.Door = cmp.Or(deps.Door, (*doors.Guard)(nil).Door("nats"))
 
-// assemble creates the parts of a broker and connects them.
-func assemble(deps Deps, cfg Config) *Door {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Door{running: &running{}, deps: deps, cfg: cfg, cancel: cancel}
 	metrics := newMetrics(deps.Metrics, deps.Logger, d.running)
 
 	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
-	d.logs = newEventLogs(ctx, deps, d.running, d.encoder)
-
 	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
-	d.logs.holds = &d.listener.holds
+	d.logs = &eventLogs{
+		running: d.running, ctx: ctx, nodeID: deps.NodeID, maxPayload: deps.MaxPayload,
+		service: deps.Service, cluster: deps.Cluster, encoder: d.encoder, log: deps.Logger, holds: &d.listener.holds,
+	}
 	d.access = newAccessControl(ctx, deps, d.running)
 	d.mqtt = &mqttHooks{
 		running: d.running, ctx: ctx, service: deps.Service, access: d.access, clock: deps.Clock, log: deps.Logger, published: make(chan struct{}, 1),
@@ -141,7 +138,7 @@ func assemble(deps Deps, cfg Config) *Door {
 		space: &d.supervisor.space, holds: &d.listener.holds, logs: d.logs,
 		wakeMQTTRelay: d.mqtt.wakeRelay, onDisconnect: d.bridges.notifyDown,
 	}
-	return d
+	return d, nil
 }
 
 // Start opens the ports. In a cluster, that happens in the background once the other nodes' route

@@ -36,13 +36,6 @@ type eventLogs struct {
 	external   *externalCluster // nil if the embedded server stores the event logs
 }
 
-func newEventLogs(ctx context.Context, d Deps, r *running, encoder *topicEncoder) *eventLogs {
-	return &eventLogs{
-		running: r, ctx: ctx, nodeID: d.NodeID, maxPayload: d.MaxPayload,
-		service: d.Service, cluster: d.Cluster, encoder: encoder, log: d.Logger,
-	}
-}
-
 // jetStream returns the JetStream client for event logs, which is connected to the external cluster or
 // the embedded server.
 func (l *eventLogs) jetStream() (jetstream.JetStream, error) {

@@ -183,7 +183,7 @@ func (a *API) awaitBackfill(ctx context.Context, name, consumer string) (info *s
 // readConsumer calls fn with a consumer in a linearizable view, if the caller has the permissions on its
 // queue. A caller without them does not learn whether it exists.
 func (a *API) readConsumer(ctx context.Context, r *request, actions []auth.Action, fn func(*stream, *topology.NamedGroup) error) error {
-	view, err := a.view(ctx)
+	view, _, err := a.store.View(ctx, replica.Linearizable)
 	if err != nil {
 		return err
 	}

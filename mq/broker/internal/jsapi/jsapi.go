@@ -163,7 +163,7 @@ var NoLimits = server.JetStreamAccountLimits{
 }
 
 func (a *API) accountInfo(context.Context, *request) (any, error) {
-	view, err := a.staleView()
+	view, _, err := a.store.View(context.Background(), replica.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -184,18 +184,6 @@ func (a *API) accountInfo(context.Context, *request) (any, error) {
 		return err == nil
 	})
 	return info, err
-}
-
-// view returns a linearizable view, which the caller releases.
-func (a *API) view(ctx context.Context) (*state.View, error) {
-	view, _, err := a.store.View(ctx, replica.ConsistencyOf(false /* stale */))
-	return view, err
-}
-
-// staleView returns a view of the local state, which includes this node's own writes. The caller releases it.
-func (a *API) staleView() (*state.View, error) {
-	view, _, err := a.store.View(context.Background(), replica.ConsistencyOf(true /* stale */))
-	return view, err
 }
 
 // stream is a topic in a view.

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/services/replica"
 )
 
 // Consumer holds the details of a consumer that are needed to serve a pull.
@@ -33,7 +34,7 @@ func (a *API) ConfirmConsumer(ctx context.Context, stream, name string) (*Consum
 	if c := a.FindConsumer(stream, name); c != nil {
 		return c, nil
 	}
-	view, err := a.view(ctx)
+	view, _, err := a.store.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +45,7 @@ func (a *API) ConfirmConsumer(ctx context.Context, stream, name string) (*Consum
 // Deliveries returns the consumer sequences of messages that a consumer has just delivered, and how many
 // of its messages are not delivered yet.
 func (a *API) Deliveries(c *Consumer, messages []api.Message) (sequences []uint64, pending uint64) {
-	view, err := a.staleView()
+	view, _, err := a.store.View(context.Background(), replica.Stale)
 	if err != nil {
 		return make([]uint64, len(messages)), 0
 	}

@@ -52,7 +52,7 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 	if err != nil {
 		return nil, err
 	}
-	view, err := a.view(ctx)
+	view, _, err := a.store.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -278,7 +278,7 @@ func listStreams[T any](ctx context.Context, a *API, r *request, limit int, desc
 	if err := decode(r.body, &params, "offset", "subject"); err != nil {
 		return page, err
 	}
-	view, err := a.view(ctx)
+	view, _, err := a.store.View(ctx, replica.Linearizable)
 	if err != nil {
 		return page, err
 	}

@@ -136,7 +136,7 @@ func (a *attempt) open(ctx context.Context) error {
 
 func (a *attempt) restore(c *api.Checkpoint) {
 	a.committed, a.stored, a.keepsDelivery = c.Batch, c.Delivery, c.KeepsDelivery
-	if l, ok := decodeLedger(c.Delivery); ok {
+	if l, ok := decodeDelivery[ledger](ledgerTag, c.Delivery); ok {
 		a.ledger, a.stored = l, nil // only an at-least-once sink stores it again
 		a.pacer.extend(l.Pause)
 	}

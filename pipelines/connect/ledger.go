@@ -48,14 +48,14 @@ func (l *ledger) encode() []byte {
 	return record.Append([]byte(ledgerTag), l)
 }
 
-// decodeLedger returns an empty ledger for anything that is not one.
-func decodeLedger(stored []byte) (_ ledger, ok bool) {
-	if fields, ok := bytes.CutPrefix(stored, []byte(ledgerTag)); ok {
-		if l, err := record.Decode[ledger](fields); err == nil {
-			return l, true
+// decodeDelivery returns the zero value for a delivery that is damaged, or has another tag.
+func decodeDelivery[T any, P record.Pointer[T]](tag string, delivery []byte) (zero T, ok bool) {
+	if fields, ok := bytes.CutPrefix(delivery, []byte(tag)); ok {
+		if decoded, err := record.Decode[T, P](fields); err == nil {
+			return decoded, true
 		}
 	}
-	return ledger{}, false
+	return zero, false
 }
 
 // take removes one entry, and reports whether there was one.

@@ -62,12 +62,8 @@ func (w *lastWrite) Fields(c *record.Codec) {
 
 // parseLastWrite returns zero for any other delivery.
 func parseLastWrite(delivery []byte) lastWrite {
-	if encoded, ok := bytes.CutPrefix(delivery, []byte(lastWriteTag)); ok {
-		if w, err := record.Decode[lastWrite](encoded); err == nil {
-			return w
-		}
-	}
-	return lastWrite{}
+	w, _ := decodeDelivery[lastWrite](lastWriteTag, delivery)
+	return w
 }
 
 var databaseAddress = regexp.MustCompile(`^\w+://([^:@]*)(?:[^/?]*@)?([^?]*).*`)

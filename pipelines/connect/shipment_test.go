@@ -122,7 +122,7 @@ func (m *model) read() *batch {
 // run is an attempt on a new runtime, until a failure, a stop or, if crashes is set, a lost commit.
 func (m *model) run(crashes bool) {
 	a := attemptOf(m.Context(), m.spec, m)
-	a.ledger, _ = decodeLedger(m.checkpoint.Delivery)
+	a.ledger, _ = decodeDelivery[ledger](ledgerTag, m.checkpoint.Delivery)
 	a.pacer.extend(a.ledger.Pause)
 	defer time.AfterFunc(time.Duration(m.roll(6000))*time.Millisecond, a.stopReading).Stop()
 
@@ -267,7 +267,7 @@ func TestCopiedRowIsSentAgainWhenItHasChanged(t *testing.T) {
 			s.settle(nil, 0)
 		}
 		s.cut(false)
-		l, _ = decodeLedger(s.installments[0].Delivery)
+		l, _ = decodeDelivery[ledger](ledgerTag, s.installments[0].Delivery)
 	}
 	require.Equal(t, []string{"1", "2", "1"}, sent)
 }

@@ -3,7 +3,6 @@ package kafka
 import (
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"nekoq/pipelines/connector"
@@ -22,13 +21,6 @@ type position struct {
 func (p *position) encode() []byte {
 	encoded, _ := json.Marshal(p) // cannot fail for these types
 	return encoded
-}
-
-func decodePosition(encoded []byte) (p position, err error) {
-	if err := json.Unmarshal(encoded, &p); err != nil {
-		return p, errors.New("the stored position is not one of a Kafka source")
-	}
-	return p, nil
 }
 
 func (t *topicState) topicID() string {

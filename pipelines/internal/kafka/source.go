@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -109,8 +110,8 @@ func (s *source) locate(ctx context.Context, spec *api.Spec, stored []byte) (err
 	topic := spec.Source.Kafka.Topic
 	switch {
 	case len(stored) > 0:
-		if s.next, err = decodePosition(stored); err != nil {
-			return s.lost(err)
+		if json.Unmarshal(stored, &s.next) != nil {
+			return s.lost(errors.New("the stored position is not one of a Kafka source"))
 		}
 		if err := s.next.checkIdentity(topic, s.initial); err != nil {
 			return err
@@ -298,8 +299,8 @@ func (s *source) skip(e *kgo.ErrDecompressTooLarge) connector.Record {
 }
 
 func (s *source) Committed(encoded []byte) {
-	p, err := decodePosition(encoded)
-	if err != nil {
+	var p position
+	if json.Unmarshal(encoded, &p) != nil {
 		return
 	}
 

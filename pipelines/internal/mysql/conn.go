@@ -243,7 +243,6 @@ func (c *conn) stream(ctx context.Context, sql string, args []any, each func([]p
 // session is a connection that is opened on demand, because the server closes idle ones.
 type session struct {
 	server
-	settings string // a statement for each new connection, or ""
 	// verify checks each new connection, if it is set.
 	verify func(context.Context, *conn) error
 	conn   *conn
@@ -261,10 +260,7 @@ func (s *session) do(ctx context.Context, f func(*conn) error) error {
 		return err
 	}
 	s.conn = c
-	if s.settings != "" {
-		_, err = c.exec(ctx, s.settings)
-	}
-	if err == nil && s.verify != nil {
+	if s.verify != nil {
 		err = s.verify(ctx, c)
 	}
 	if err == nil {

@@ -149,7 +149,8 @@ func (p *process) exchange(ctx context.Context, request []byte) ([]byte, error) 
 			written = nil
 		case f, ok := <-output:
 			if !ok {
-				return nil, p.outputEnded()
+				p.stop(exitTimeout)
+				return nil, fmt.Errorf("ended unexpectedly (%v)%s", p.cmd.ProcessState, p.lastOutput())
 			}
 			response.add(f.text)
 			if response.size >= maxLineBytes {
@@ -192,11 +193,6 @@ func (l *lineBuffer) add(text []byte) {
 	} else if l.err == nil {
 		l.parts = append(l.parts, text)
 	}
-}
-
-func (p *process) outputEnded() error {
-	p.stop(exitTimeout)
-	return fmt.Errorf("ended unexpectedly (%v)%s", p.cmd.ProcessState, p.lastOutput())
 }
 
 // lastOutput is valid after stop.

@@ -116,19 +116,25 @@ func isOutage(err error) bool {
 
 // Track stores objects in the migration's record, or removes those that have Deleted set.
 func (r *Run) Track(ctx context.Context, objects ...Object) error {
-	for len(objects) > 0 {
-		n := 0
-		for size := 0; n < min(len(objects), trackCount) && size < trackBytes; n++ {
-			size += len(objects[n].Name) + len(objects[n].Data)
-		}
-		if err := r.update(ctx, api.UpdateRequest{Objects: objects[:n]}); err != nil {
+	for _, batch := range Split(objects, trackCount, trackBytes, func(o *Object) int { return len(o.Name) + len(o.Data) }) {
+		if err := r.update(ctx, api.UpdateRequest{Objects: batch}); err != nil {
 			return err
 		}
-
-		r.remember(objects[:n])
-		objects = objects[n:]
+		r.remember(batch)
 	}
 	return nil
+}
+
+// Split divides a list into batches of up to maxCount items. A batch also ends once it has reached maxBytes.
+func Split[T any](list []T, maxCount, maxBytes int, size func(*T) int) (batches [][]T) {
+	for len(list) > 0 {
+		n := 0
+		for bytes := 0; n < min(len(list), maxCount) && bytes < maxBytes; n++ {
+			bytes += size(&list[n])
+		}
+		batches, list = append(batches, list[:n]), list[n:]
+	}
+	return batches
 }
 
 // Untrack removes objects of one type from the migration's record.

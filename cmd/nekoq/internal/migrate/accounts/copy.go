@@ -167,10 +167,10 @@ func send(ctx context.Context, run *migrate.Run, changes *api.ImportAccountsRequ
 	for names := range slices.Chunk(changes.DeleteRoles, api.MaxImportBatch) {
 		batches = append(batches, api.ImportAccountsRequest{DeleteRoles: names})
 	}
-	for _, roles := range split(changes.Roles, roleBytes) {
+	for _, roles := range migrate.Split(changes.Roles, api.MaxImportBatch, maxBytes, roleBytes) {
 		batches = append(batches, api.ImportAccountsRequest{Roles: roles})
 	}
-	for _, users := range split(changes.Users, userBytes) {
+	for _, users := range migrate.Split(changes.Users, api.MaxImportBatch, maxBytes, userBytes) {
 		batches = append(batches, api.ImportAccountsRequest{Users: users})
 	}
 
@@ -185,15 +185,4 @@ func send(ctx context.Context, run *migrate.Run, changes *api.ImportAccountsRequ
 		}
 	}
 	return nil
-}
-
-func split[T any](list []T, size func(*T) int) (batches [][]T) {
-	for len(list) > 0 {
-		n := 0
-		for bytes := 0; n < min(len(list), api.MaxImportBatch) && bytes < maxBytes; n++ {
-			bytes += size(&list[n])
-		}
-		batches, list = append(batches, list[:n]), list[n:]
-	}
-	return batches
 }

@@ -91,11 +91,8 @@ func (s *source) reportLeft(ctx context.Context, run *migrate.Run) error {
 	if err != nil {
 		return err
 	}
-	return s.reportSettings(ctx, run)
-}
 
-// reportSettings names the clients that NekoQ's settings would shut out.
-func (s *source) reportSettings(ctx context.Context, run *migrate.Run) error {
+	// NekoQ's settings may shut out clients.
 	settings, err := readSettings(ctx, run)
 	if err != nil {
 		return err

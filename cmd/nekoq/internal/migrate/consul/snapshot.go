@@ -75,15 +75,6 @@ type snapshot struct {
 	report *migrate.Report
 }
 
-func takeSnapshot(ctx context.Context, run *migrate.Run, c *client, target *keycopy.Target) (*snapshot, error) {
-	snap := &snapshot{sessions: map[string]*consulkv.Session{}, target: target, report: run.Report}
-	if err := snap.read(ctx, run, c); err != nil {
-		snap.keys.close()
-		return nil, err
-	}
-	return snap, nil
-}
-
 func (snap *snapshot) read(ctx context.Context, run *migrate.Run, c *client) (err error) {
 	// Sessions are listed once Consul has chosen the keys to send, so the list has the holder of each lock.
 	// If one has ended in between, its key has changed too, and the next snapshot shows that.

@@ -14,6 +14,7 @@ import (
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/cmd/nekoq/internal/migrate/accounts"
 	"nekoq/cmd/nekoq/internal/migrate/keycopy"
+	"nekoq/internal/consulkv"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 )
@@ -111,10 +112,7 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 	if err := s.catalog.sync(ctx, run); err != nil {
 		return err
 	}
-	return s.showLag(ctx, run)
-}
 
-func (s *source) showLag(ctx context.Context, run *migrate.Run) error {
 	now, err := readIndexes(ctx, s.client)
 	if err == nil {
 		run.Lag(max(int64(now.highest()-s.snapshot.indexes.highest()), 0), "indexes")
@@ -180,7 +178,10 @@ func (s *source) refresh(ctx context.Context, run *migrate.Run) (err error) {
 	}
 
 	s.dropSnapshot()
-	s.snapshot, err = takeSnapshot(ctx, run, s.client, s.target)
+	s.snapshot = &snapshot{sessions: map[string]*consulkv.Session{}, target: s.target, report: run.Report}
+	if err = s.snapshot.read(ctx, run, s.client); err != nil {
+		s.dropSnapshot()
+	}
 	return err
 }
 

@@ -64,40 +64,61 @@ func lastIndexed(path string, sum hash.Hash64) (last uint64) {
 type blockReader struct {
 	hash    hash.Hash64 // of the current file
 	last    uint64      // the highest sequence so far
+	stored  uint64      // that of a message
+	deleted uint64      // that of a true tombstone
 	indexed uint64      // a sequence that the files must reach
+	atRisk  uint64      // see isFalseTombstone
 }
 
-// read returns the intact records of a file. A write that a crash has interrupted is no damage.
+// read returns the intact records of a file, without false tombstones. A write that a crash has interrupted is no damage.
 func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged bool) {
 	intact = make([]byte, 0, len(block))
 	tail := block // what follows the last intact record
 	for rest := block; len(rest) >= minRecord; {
-		if n := lengthOf(rest); n <= len(rest) && r.matches(rest[:n]) {
-			r.last = max(r.last, le.Uint64(rest[4:])&^(isErased|isTombstone))
-			intact, rest, tail = append(intact, rest[:n]...), rest[n:], rest[n:]
-		} else {
+		n := lengthOf(rest)
+		if n > len(rest) || !r.matches(rest[:n]) {
 			rest = rest[1:]
+			continue
 		}
+
+		sequence := le.Uint64(rest[4:]) &^ isErased
+		r.last = max(r.last, sequence&^isTombstone)
+		if sequence&isTombstone == 0 {
+			r.stored, intact = max(r.stored, sequence), append(intact, rest[:n]...)
+		} else if !r.isFalseTombstone(rest) {
+			r.deleted, intact = max(r.deleted, sequence^isTombstone), append(intact, rest[:n]...)
+		}
+		isDamaged = isDamaged || len(rest) < len(tail)
+		rest, tail = rest[n:], rest[n:]
 	}
 	if !isLast {
-		return intact, len(intact) < len(block)
+		return intact, isDamaged || len(tail) > 0
 	}
 
 	end := max(r.last, r.indexed)
-	switch {
+	switch { // otherwise the tail is the start of a record
 	case len(tail) < minRecord:
-	case lengthOf(tail) == len(tail) || r.matches(tail):
+	case lengthOf(tail) == len(tail) || r.matches(tail): // one damaged record
 		end = max(end, r.last+1)
-	case lengthOf(tail) < len(tail) || lengthOf(tail) > maxRecord:
+	case lengthOf(tail) < len(tail) || lengthOf(tail) > maxRecord: // any number of them
 		end = max(end, r.last+uint64(len(tail)/minRecord))
 	}
 	if end == r.last {
-		return intact, len(intact)+len(tail) < len(block)
+		return intact, isDamaged
 	}
 
 	// An erased record keeps the lost sequences from being used again.
 	head := append(le.AppendUint64(le.AppendUint32(nil, minRecord), end|isErased), make([]byte, 10)...)
 	return slices.Concat(intact, head, checksum(r.hash, head[4:20])), true
+}
+
+// isFalseTombstone reports whether a record would delete a message that nobody has removed. When the server drops a
+// file that has only tombstones, it writes one for the stream's last sequence, and applies it after the next crash.
+// That tombstone has no time, unless the dropped file is from before an earlier crash. Then it looks like a true one,
+// and atRisk has its sequence. Keeping a deleted message is the lesser harm.
+func (r *blockReader) isFalseTombstone(record []byte) bool {
+	sequence := le.Uint64(record[4:]) ^ isTombstone
+	return sequence <= r.stored && (le.Uint64(record[12:]) == 0 || sequence == r.atRisk)
 }
 
 func lengthOf(record []byte) int { return int(le.Uint32(record) &^ hasHeader) }

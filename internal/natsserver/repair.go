@@ -1,6 +1,7 @@
 package natsserver
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"hash"
@@ -20,7 +21,7 @@ import (
 // and after damage. It passes each damaged file to keep before it changes that.
 func Repair(store, stream string, keep func(file string, content []byte) error) error {
 	dir := StreamDir(store, stream)
-	metaPath, paths := filepath.Join(dir, server.JetStreamMetaFile), blockPaths(dir)
+	metaPath := filepath.Join(dir, server.JetStreamMetaFile)
 	var config server.StreamConfig
 	meta, err := os.ReadFile(metaPath)
 	if err != nil || json.Unmarshal(meta, &config) != nil {
@@ -32,9 +33,9 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = writeMetaSum(dir, meta)
 	}
 
-	r := repair{store, dir, paths, config.Replicas > 1}
+	r := repair{store: store, dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(r.indexPath())
-	isOutdated := slices.ContainsFunc(paths, func(path string) bool { return !modTime(path).Before(indexed) })
+	isOutdated := slices.ContainsFunc(r.paths, func(path string) bool { return !modTime(path).Before(indexed) })
 	if isOutdated {
 		err = errors.Join(err, r.salvage(keep))
 	}
@@ -64,34 +65,48 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 	return newHash(filepath.Base(r.dir) + "-" + strings.TrimSuffix(filepath.Base(path), ".blk"))
 }
 
-// salvage removes damaged records. When the server rebuilds its index, it would silently cut their file off, and use
-// the sequences again. A replica is only checked, since Raft expects every sequence there.
+// riskFile has the value of blockReader.atRisk for the next repair.
+const riskFile = "at-risk"
+
+// salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a
+// file off at the damage, and use the sequences again. A damaged replica is only reported, since Raft expects every
+// sequence there.
 func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var blocks blockReader
+	if noted, _ := os.ReadFile(filepath.Join(r.dir, riskFile)); len(noted) == 8 {
+		blocks.atRisk = le.Uint64(noted)
+	}
 	if !r.isReplica { // Raft may have cut a replica back
 		blocks.indexed = lastIndexed(r.indexPath(), newHash(filepath.Base(r.dir)))
 	}
 
+	var beforeLast uint64 // the last message before the last file
 	for i, path := range r.paths {
 		content, err := os.ReadFile(path)
 		records, _ := decompress(content)
-		blocks.hash = r.hashOf(path)
-		if intact, isDamaged := blocks.read(records, i == len(r.paths)-1); isDamaged && err == nil {
-			if err = keep(filepath.Base(path), content); err == nil && !r.isReplica {
-				err = errors.Join(os.RemoveAll(r.indexPath()), datafile.Replace(path, intact))
-			}
+		blocks.hash, beforeLast = r.hashOf(path), blocks.stored
+		intact, isDamaged := blocks.read(records, i == len(r.paths)-1)
+		if err == nil && isDamaged {
+			err = keep(filepath.Base(path), content)
+		}
+		if err == nil && !bytes.Equal(intact, records) && !(isDamaged && r.isReplica) {
+			err = errors.Join(os.RemoveAll(r.indexPath()), datafile.Replace(path, intact))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+
+	if beforeLast == blocks.last && beforeLast > blocks.deleted { // only tombstones follow it
+		return datafile.Replace(filepath.Join(r.dir, riskFile), le.AppendUint64(nil, beforeLast))
+	}
+	return os.RemoveAll(filepath.Join(r.dir, riskFile))
 }
 
 // decompressEnd keeps the server from appending plain records to a compressed file, which makes that unreadable. After
 // a crash, the server cuts a replica back to the sequence of its snapshot, and continues the file of that message. It
 // neither notices that the file is compressed, nor stops compressing it. So it must not compress until its next
-// start; the cluster restores the setting. nats-server 2.15.4 fixes both faults, but needs Go 1.27.
+// start; the cluster restores the setting.
 func (r *repair) decompressEnd(snapshot uint64) error {
 	var blocks blockReader
 	for _, path := range slices.Backward(r.paths) {

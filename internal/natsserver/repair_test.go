@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -87,7 +88,8 @@ func TestRepairLosesOnlyDamagedMessages(t *testing.T) {
 				require.NoError(t, os.Remove(filepath.Join(dir, "msgs", "index.db")))
 			}
 
-			if kept := repairOrders(t, store); len(c.left) == 5 {
+			kept := repairOrders(t, store)
+			if len(c.left) == 5 {
 				require.Empty(t, kept)
 			} else {
 				require.Equal(t, map[string][]byte{file: append([]byte{}, c.content...)}, kept)
@@ -150,7 +152,8 @@ func TestRepairAcceptsAllThatTheServerWrites(t *testing.T) {
 				for range 40 {
 					ack, err := js.Publish(t.Context(), subject(), make([]byte, random.IntN(4000)))
 					require.NoError(t, err)
-					switch sequence := ack.Sequence - random.Uint64N(min(ack.Sequence, 5)); random.IntN(30) {
+					sequence := ack.Sequence - random.Uint64N(min(ack.Sequence, 5))
+					switch random.IntN(30) {
 					case 0:
 						err = stream.Purge(t.Context(), jetstream.WithPurgeSequence(sequence+1))
 					case 1:
@@ -357,6 +360,63 @@ func TestCompressedReplicasSurviveACrash(t *testing.T) {
 			first, err := os.ReadFile(blockPaths(dir)[0])
 			require.NoError(t, err)
 			require.Less(t, len(first), 10_000, "a file before the snapshot stays compressed")
+		})
+	}
+}
+
+func TestTheLastMessageOutlivesTheFilesOfTombstones(t *testing.T) {
+	t.Parallel()
+	const backlog = 2200 // their tombstones fill two files
+	open := func(t *testing.T, store string, syncInterval time.Duration) (*server.Server, jetstream.JetStream, jetstream.Stream) {
+		srv := start(t, newServer(t, server.Options{StoreDir: store, SyncInterval: syncInterval}))
+		js := jetStreamOf(t, srv)
+		stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, MaxBytes: 127_000})
+		require.NoError(t, err)
+		return srv, js, stream
+	}
+	crash := func(t *testing.T, srv *server.Server, store string) {
+		stop(srv)
+		require.NoError(t, os.RemoveAll(filepath.Join(StreamDir(store, "ORDERS"), "msgs", "index.db")))
+		require.Empty(t, repairOrders(t, store))
+	}
+
+	for _, crashesTwice := range []bool{false, true} {
+		t.Run(fmt.Sprint("crashes twice: ", crashesTwice), func(t *testing.T) {
+			store := t.TempDir()
+			syncInterval := map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Hour}[crashesTwice]
+			srv, js, stream := open(t, store, syncInterval)
+			for range backlog {
+				require.NoError(t, js.Conn().Publish("orders.old", nil))
+			}
+			_, err := js.Publish(t.Context(), "orders.new", nil)
+			require.NoError(t, err)
+			holder := slices.Max(blockPaths(StreamDir(store, "ORDERS")))
+			for sequence := range uint64(backlog) {
+				require.NoError(t, stream.DeleteMsg(t.Context(), sequence+1))
+			}
+			if crashesTwice {
+				crash(t, srv, store)
+				srv, _, _ = open(t, store, 50*time.Millisecond)
+			}
+
+			falseTombstone := le.AppendUint64(le.AppendUint32(nil, minRecord), (backlog+1)|isTombstone)
+			wait.For(t, "the server makes its mistake", func() bool {
+				last := slices.Max(blockPaths(StreamDir(store, "ORDERS")))
+				content, _ := os.ReadFile(last)
+				return last > holder && bytes.Contains(content, falseTombstone)
+			})
+			crash(t, srv, store)
+
+			srv, _, stream = open(t, store, time.Hour)
+			require.EqualValues(t, 1, stream.CachedInfo().State.Msgs)
+			_, err = stream.GetMsg(t.Context(), backlog+1)
+			require.NoError(t, err)
+
+			require.NoError(t, stream.DeleteMsg(t.Context(), backlog+1))
+			crash(t, srv, store)
+			_, _, stream = open(t, store, time.Hour)
+			require.Zero(t, stream.CachedInfo().State.Msgs)
+			require.EqualValues(t, backlog+1, stream.CachedInfo().State.LastSeq)
 		})
 	}
 }

@@ -11,6 +11,7 @@ const (
 	rehash         = "the first write only renews the hash of a correct password"
 	savedLogin     = "the second write only updates the CLI's own files"
 	offline        = "it works on a stopped node, which does not start on unfinished work"
+	repair         = "each step repairs a file of its own, and the next start does the rest"
 	retry          = "it writes again only if the attempt before had no effect"
 	readOnlyTxn    = "the earlier transactions only read"
 	conversation   = "each message, delivery, report or heartbeat stands alone"
@@ -96,6 +97,12 @@ var writesTwice = map[string]string{
 	"mq/broker.Folder.RestoreStream":                    offline,
 	"mq/broker.RecoverStreams":                          offline,
 	"internal/natsserver.SetSingleReplica":              offline,
+	"internal/natsserver.Repair":                        repair,
+	"internal/natsserver.repair.decompressEnd":          repair,
+	"internal/natsserver.repair.salvage":                repair,
+	"internal/natsserver.updateStreamMeta":              repair,
+	"mq/broker.newServer":                               repair,
+	"mq/broker.supervisor.startServer":                  repair,
 	"cmd/nekoq/internal/cli/config.writeArchive":        "it exports to local files, which the next export overwrites",
 
 	// Only one write takes effect.

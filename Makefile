@@ -96,9 +96,11 @@ test-external:
 	$(GO_TEST) -p 2 $(EXTERNAL)
 	cd test/oidc && $(GO_TEST) ./...
 
-# One seed of the simulation runs every workload and fault, and costs a minute here. `make test` runs the rest.
+# `make test` runs these, and they cost minutes with the race detector. One seed of the simulation has every workload
+# and fault, TestSoakEverythingOverFaults is the same test on the real clock, and the diffs use one goroutine.
+WITHOUT_RACE := ^TestSimulation$$/seed=[23]|^TestAMQPSurvives50|^TestEverythingOverFaults|^TestApplyOmitsDiffs
 test-race:
-	$(GO_TEST_RACE) -skip '^TestSimulation$$/seed=[23]|^TestAMQPSurvives50' -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
+	$(GO_TEST_RACE) -skip '$(WITHOUT_RACE)' -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
 
 test-alone: ## run the tests of PACKAGES with the race detector, one package at a time
 	$(GO_TEST_RACE) -p 1 $(PACKAGES)

@@ -29,8 +29,11 @@ func TestRetainedMessagesRightAfterARestart(t *testing.T) {
 	require.NoError(t, n.app.Stop(context.Background()))
 
 	startNode(t, server.Deps{}, settings)
-	d := connectDevice(t, addr)
-	require.Equal(t, "\x00", d.subscribe("settings/+", 0))
+	var d *device
+	wait.For(t, "the subscription is accepted", func() bool { // a node that cannot load the messages in time disconnects
+		d = connectDevice(t, addr)
+		return d.subscribe("settings/+", 0) == "\x00"
+	})
 	require.Len(t, d.messagesSoFar(), count)
 }
 

@@ -68,7 +68,13 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 	if b == nil {
 		return nil, nil, errNotStarted
 	}
-	if all, missing, err = s.listStreams(ctx, b.js, s.logs.isExternal); err != nil {
+
+	// This comes first, since each request for a stuck stream takes one of JetStream's few workers for good.
+	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
+	if err == nil {
+		all, missing, err = s.listStreams(ctx, b.js, s.logs.isExternal)
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 
@@ -79,14 +85,13 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 	}
 
 	// What an unfinished restore leaves responds like any stream, but has no snapshot.
-	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
 	for _, v := range verdicts {
 		if isIt := func(s api.Stream) bool { return s.Name == v.Name }; v.State == peerapi.StreamNoLeader && slices.ContainsFunc(all, isIt) {
 			all, missing = slices.DeleteFunc(all, isIt), append(missing, v.Name)
 		}
 	}
-	if err != nil || s.logs.external == nil {
-		return all, missing, err
+	if s.logs.external == nil {
+		return all, missing, nil
 	}
 
 	js, err := s.logs.external.jetStream()

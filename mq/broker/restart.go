@@ -8,9 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"nekoq/internal/backoff"
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 )
@@ -65,7 +68,7 @@ func (s *supervisor) watchWrites() {
 		if !srv.JetStreamEnabled() {
 			cause = "JetStream has shut down"
 		} else if s.health.suspected.Swap(false) || now.Sub(checked) >= healthInterval {
-			cause, checked = natsserver.WriteError(srv), now
+			cause, checked = s.checkStreams(srv), now
 		}
 
 		if cause != "" && srv == s.currentServer() { // otherwise it was stopped on purpose
@@ -73,6 +76,25 @@ func (s *supervisor) watchWrites() {
 			s.health.disabled.Store(true)
 		}
 	}
+}
+
+// checkStreams describes a failed write, or returns "". It waits for a stuck stream, and reports it meanwhile.
+func (s *supervisor) checkStreams(srv *server.Server) (writeError string) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _ = srv.Jsz(nil) // it locks every stream
+		writeError = natsserver.WriteError(srv)
+	}()
+
+	select {
+	case <-done:
+	case <-time.After(replicas.StuckAfter):
+		s.monitor.Stuck.Store(true)
+		<-done
+		s.monitor.Stuck.Store(false)
+	}
+	return writeError
 }
 
 // rules returns the console rules that report unavailable streams.
@@ -94,6 +116,11 @@ func (s *supervisor) rules() []console.Rule {
 			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs, JetStream streams and MQTT may be unavailable on node " + node + ": a write to their files failed",
 			Remedy: "Free disk space for " + s.deps.Folder + ", or check the log for another cause. The NATS listener then restarts automatically",
+		}),
+		ruleFor(&s.monitor.Stuck, console.Notice{
+			Code: "streams_stuck", Severity: console.Bad,
+			Text:   "A JetStream stream on node " + node + " does not respond. The status and backups lack the streams of this node",
+			Remedy: "If this lasts, restart the node",
 		}),
 		ruleFor(&s.space.rejecting, console.Notice{
 			Code: "streams_disk_full", Severity: console.Bad,

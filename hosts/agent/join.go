@@ -40,10 +40,8 @@ func Join(ctx context.Context, o JoinOptions) (name string, err error) {
 	if err != nil {
 		return "", errs.New(errs.InvalidArgument, "%v", err).Wrap(err)
 	}
-	if name = o.Name; name == "" {
-		hostname, _ := os.Hostname() // an empty one is rejected below
-		name = strings.ToLower(hostname)
-	}
+	hostname, _ := os.Hostname() // an empty one is rejected below
+	name = cmp.Or(o.Name, strings.ToLower(hostname))
 	if err := api.CheckName("--name", name); err != nil {
 		return "", err
 	}

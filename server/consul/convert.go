@@ -115,7 +115,6 @@ func toChecks(in *api.Instance, data *consulData, svc *service, index uint64) []
 	}
 	out := fixedChecks(data, base)
 
-	worst := worstStatus(out)
 	for _, r := range in.Results {
 		if data.External != nil && r.Type == api.StaticCheck {
 			continue
@@ -146,27 +145,22 @@ func toChecks(in *api.Instance, data *consulData, svc *service, index uint64) []
 			c.CreateIndex, c.ModifyIndex = agentIndex, agentIndex
 			c.ServiceID, c.ServiceName, c.ServiceTags = "", "", []string{}
 		}
-		if isWorse(c.Status, worst) {
-			worst = c.Status
-		}
 		out = append(out, c)
 	}
 
-	if worst == in.Status {
+	if !isWorse(in.Status, worstStatus(out)) {
 		return out
 	}
 	for i := range out {
-		if out[i].Type == "ttl" && isWorse(in.Status, worst) {
+		if out[i].Type == "ttl" {
 			out[i].Status, out[i].Output = in.Status, cmp.Or(in.Reason, out[i].Output)
 			return out
 		}
 	}
-	if isWorse(in.Status, worst) {
-		c := base
-		c.CheckID, c.Name, c.Status, c.Output = "nekoq:"+data.ID, "Health", in.Status, in.Reason
-		out = append(out, c)
-	}
-	return out
+
+	c := base
+	c.CheckID, c.Name, c.Status, c.Output = "nekoq:"+data.ID, "Health", in.Status, in.Reason
+	return append(out, c)
 }
 
 // serfHealth is the check that the node of every agent has.

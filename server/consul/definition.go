@@ -3,6 +3,7 @@ package consul
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -94,11 +95,7 @@ func (d *serviceDefinition) checks() ([]*checkDefinition, error) {
 	if d.Check != nil && !d.Check.isEmpty() {
 		list = append(list, d.Check)
 	}
-	for _, c := range d.Checks {
-		if c != nil {
-			list = append(list, c)
-		}
-	}
+	list = slices.DeleteFunc(append(list, d.Checks...), func(c *checkDefinition) bool { return c == nil })
 
 	id := cmp.Or(d.ID, d.Name)
 	for i, c := range list {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/naming"
 	"nekoq/naming/api"
 	"nekoq/services/errs"
 )
@@ -78,10 +77,6 @@ func (s checkSet) sorted() (list []storedCheck) {
 		list = append(list, s[id])
 	}
 	return list
-}
-
-func groupOf(area, nodeName string) naming.Group {
-	return naming.Group{Area: cmp.Or(area, defaultArea), Service: nodeService, ID: strings.ToLower(nodeName)}
 }
 
 // newExternalNode assembles a node from the instances of its group.

@@ -157,7 +157,7 @@ func (s *Door) changeNode(r *request, name string, change func(n *externalNode) 
 	ctx, cancel := context.WithTimeout(r.Context(), s.cfg.RequestTimeout)
 	defer cancel()
 
-	group := groupOf(r.area, name)
+	group := naming.Group{Area: cmp.Or(r.area, defaultArea), Service: nodeService, ID: strings.ToLower(name)}
 	mu := &s.nodeLocks[xxh3.HashString(group.ID)%uint64(len(s.nodeLocks))]
 	mu.Lock()
 	defer mu.Unlock()

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -64,11 +65,8 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 		out.Lines = append(out.Lines, line)
 		return true
 	})
-	if err == nil {
-		err = view.Cut()
-	}
 	out.Actions = filter.otherActions()
-	return out, err
+	return out, cmp.Or(err, view.Cut())
 }
 
 // view returns a view whose scans stop when ctx ends. After a scan, the caller must check View.Cut.
@@ -106,9 +104,7 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 			}
 			return true
 		})
-		if err == nil {
-			err = view.Cut()
-		}
+		err = cmp.Or(err, view.Cut())
 		view.Release()
 		if err != nil {
 			return err
@@ -135,10 +131,7 @@ func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verd
 	defer view.Release()
 
 	v, err := table.Verify(view, known)
-	if err == nil {
-		err = view.Cut()
-	}
-	if err != nil {
+	if err := cmp.Or(err, view.Cut()); err != nil {
 		return nil, err
 	}
 	out := &api.Verdict{OK: v.Broken == 0, First: v.First, Bytes: v.Bytes, Broken: v.Broken, Reason: v.Reason, Node: s.deps.Replica.NodeID()}

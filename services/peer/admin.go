@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -211,8 +212,7 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 		return out, errs.New(errs.Conflict, "node %s is being removed", req.ID)
 	}
 
-	i := slices.IndexFunc(s.attached.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID })
-	if i < 0 {
+	if !slices.ContainsFunc(s.attached.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID }) {
 		return out, errs.New(errs.Conflict, "node %s is not receiving the Raft log yet; try again shortly", req.ID)
 	}
 	if req.CaughtUp {
@@ -351,17 +351,14 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 		n.LastSeen = &at
 	}
 
-	switch {
-	case n.Alive:
+	if n.Alive {
 		n.Ready, n.Reason, n.AppliedIndex, n.Disk = r.Ready, r.Reason, r.AppliedIndex, r.Disk
 		n.ClockAhead = operation.Duration(s.health.get(m.ID).clockAhead.Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason
 		}
-		if n.Reason == "" {
-			n.Reason = s.promotionDelayReason(n)
-		}
-	default:
+		n.Reason = cmp.Or(n.Reason, s.promotionDelayReason(n))
+	} else {
 		n.Reason = s.unreachableReason(m, n)
 		if last := s.health.get(m.ID).report; last != nil {
 			n.AppliedIndex = last.AppliedIndex

@@ -118,10 +118,6 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 	}
 }
 
-func (s *Service) markRemovedAt(rev uint64) {
-	s.markRemoved(removedMessage(s.nodeID, s.ClusterID(), rev))
-}
-
 // markRemoved records that this node was removed, and closes its connections to all nodes.
 func (s *Service) markRemoved(reason string) {
 	if s.removedReason.CompareAndSwap(nil, &reason) {

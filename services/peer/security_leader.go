@@ -271,9 +271,7 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 	if ttl < time.Minute || ttl > 30*24*time.Hour {
 		return out, errs.Invalid("ttl", ttl, "1m to 720h")
 	}
-	if req.ID == "" {
-		req.ID = nextFreeID(snap)
-	}
+	req.ID = cmp.Or(req.ID, nextFreeID(snap))
 
 	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), req.ID, s.clock.Now().Add(ttl), s.tokenAddresses(snap)...)
 	if err != nil {

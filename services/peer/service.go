@@ -372,7 +372,7 @@ func (s *Service) refresh() *table.Snapshot {
 	s.links.retain(keepLink)
 	s.bulk.retain(keepLink)
 	if rev, removed := snap.Removed(s.nodeID, s.identity.Incarnation()); removed {
-		s.markRemovedAt(rev)
+		s.markRemoved(removedMessage(s.nodeID, s.ClusterID(), rev))
 	}
 	return snap
 }

@@ -79,9 +79,7 @@ func connect(ctx context.Context, env connector.Env, url string, replication boo
 	config.DialFunc = env.Dial
 	// Dial resolves the name itself, because its rules apply to names as well as addresses.
 	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
-	if config.RuntimeParams["application_name"] == "" {
-		config.RuntimeParams["application_name"] = "nekoq " + env.Task.Pipeline
-	}
+	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "nekoq "+env.Task.Pipeline)
 	if replication {
 		config.RuntimeParams["replication"] = "database"
 	}

@@ -103,10 +103,6 @@ type replayCheck struct {
 	passed atomic.Bool
 }
 
-func newReplayCheck(at position, slotAt lsn) *replayCheck {
-	return &replayCheck{last: at.Last, end: at.LSN, expected: at.Last.Time != 0 && slotAt <= at.Last.LSN}
-}
-
 // transaction reports whether a transaction with changes fits the position.
 func (c *replayCheck) transaction(commit commitID) bool {
 	if commit == c.last {

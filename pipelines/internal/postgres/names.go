@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -26,10 +27,7 @@ func parseTableName(text string) (tableName, error) {
 		return tableName{}, fmt.Errorf("%q is not a table name: use TABLE or SCHEMA.TABLE, with double quotes around a name that has capitals, spaces or dots", text)
 	}
 
-	t := tableName{schema: "public", name: unquoteIdentifier(match[2])}
-	if match[1] != "" {
-		t.schema = unquoteIdentifier(match[1])
-	}
+	t := tableName{schema: unquoteIdentifier(cmp.Or(match[1], "public")), name: unquoteIdentifier(match[2])}
 	if len(t.schema) > maxNameBytes || len(t.name) > maxNameBytes {
 		return tableName{}, fmt.Errorf("%q is not a table name: names in PostgreSQL have at most %d bytes", text, maxNameBytes)
 	}

@@ -209,7 +209,7 @@ func (s *slot) stream(ctx context.Context, at position) (*stream, *replayCheck, 
 			}
 			return nil, nil, verifyErr
 		}
-		return stream, newReplayCheck(at, start), err
+		return stream, &replayCheck{last: at.Last, end: at.LSN, expected: at.Last.Time != 0 && start <= at.Last.LSN}, err
 	}
 	return nil, nil, s.inUse(s.name)
 }

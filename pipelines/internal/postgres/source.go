@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
@@ -102,7 +105,7 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 		return connector.Batch{Records: records, Position: s.at.encode()}, nil
 	case s.ctx.Err() != nil:
 		err = context.Cause(s.ctx)
-	case isTooLarge(err):
+	case errors.As(err, new(*pgproto3.ExceededMaxBodyLenErr)):
 		err = cannotResume(s.env, "a row has more than %d MiB as text, which cannot be read: shorten it", maxMessageBytes>>20)
 	}
 	return connector.Batch{}, err

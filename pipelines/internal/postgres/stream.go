@@ -249,9 +249,3 @@ func (s *stream) close() {
 		_ = s.conn.Close()
 	})
 }
-
-// isTooLarge reports whether a message exceeded maxMessageBytes.
-func isTooLarge(err error) bool {
-	var tooLarge *pgproto3.ExceededMaxBodyLenErr
-	return errors.As(err, &tooLarge)
-}

@@ -326,11 +326,9 @@ func (cp *cronParser) locateError(items []listItem, cause error) error {
 
 // itemError returns an error with the invalid item, its position and the expected syntax.
 func (cp *cronParser) itemError(item listItem, want string) error {
-	quoted := item.text
-	if quoted == "" {
-		quoted = "nothing"
-	} else {
-		quoted = strconv.Quote(quoted)
+	quoted := "nothing"
+	if item.text != "" {
+		quoted = strconv.Quote(item.text)
 	}
 	position := fmt.Sprintf("character %d", item.offset+1)
 	if item.field > 0 || len(strings.Fields(cp.text)) == 6 {

@@ -35,6 +35,7 @@ import (
 	"nekoq/hosts/agent/internal/sidecar"
 	"nekoq/hosts/api"
 	"nekoq/internal/backoff"
+	"nekoq/internal/leader"
 	"nekoq/services/datafile"
 )
 
@@ -142,7 +143,7 @@ func open(o Options, c cluster, p proxy, t timings) (m *Manager, err error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.relay = relay.New(relay.Options{Host: o.Host, ShipLogs: o.ShipLogs, Listen: p.ListenTelemetry, Export: c.Export, Logger: o.Logger})
 	m.loadHost()
-	m.reporter = newReporter(m, m.host.Sequence)
+	m.reporter = &reporter{m: m, changed: leader.NewSignal(), sequence: m.host.Sequence, reports: map[string]*api.InstanceReport{}}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -40,10 +40,6 @@ type reporter struct {
 	urgent  bool
 }
 
-func newReporter(m *Manager, sequence int64) *reporter {
-	return &reporter{m: m, changed: leader.NewSignal(), sequence: sequence, reports: map[string]*api.InstanceReport{}}
-}
-
 // expect holds reports back until the app has published its state, since they list all apps.
 func (r *reporter) expect(app api.AppRef) {
 	r.mu.Lock()

@@ -5,6 +5,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -238,9 +239,7 @@ func (p *Policy) AllowApp(app api.AppRef, username string) error {
 			"this host does not allow the app %s; add it to allow under [apps] in its agent.toml, and restart the agent", name)
 	}
 
-	if username == "" {
-		username = CurrentUser()
-	}
+	username = cmp.Or(username, CurrentUser())
 	if !slices.Contains(p.Apps.Users, username) {
 		return errs.New(errs.Forbidden,
 			"this host does not allow apps to run as %q; set another user in the app file, or add this one to users under [apps] "+

@@ -84,11 +84,6 @@ func (t transports) upload(req *http.Request, body *streamedBody) (*http.Respons
 	return t.http1.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
 }
 
-func (t transports) closeIdle() {
-	t.http1.CloseIdleConnections()
-	t.http2.CloseIdleConnections()
-}
-
 // roundTrip sends a request to an instance. If that accepts no connection, any request goes to the
 // next one. A request that was sent is retried only if it is safe, its body was buffered, and the
 // budget allows it.

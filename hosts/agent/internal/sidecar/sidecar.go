@@ -146,7 +146,8 @@ func (s *Sidecar) Close() {
 		r.close()
 	}
 	s.routes = nil
-	s.transports.closeIdle()
+	s.transports.http1.CloseIdleConnections()
+	s.transports.http2.CloseIdleConnections()
 }
 
 // variableName returns ORDER_API_URL for order-api.

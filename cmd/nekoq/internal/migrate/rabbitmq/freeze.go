@@ -1,6 +1,7 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -129,8 +130,5 @@ func (s *source) setWrite(ctx context.Context, p accounts.RabbitPermission, writ
 
 	// A cancelled request could take effect after the thaw.
 	_, err := s.request(context.WithoutCancel(ctx), http.MethodPut, pathOf("permissions", s.virtualHost, p.User), body)
-	if err != nil {
-		return err
-	}
-	return ctx.Err()
+	return cmp.Or(err, ctx.Err())
 }

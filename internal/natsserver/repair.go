@@ -35,7 +35,8 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 
 	r := repair{store: store, dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(r.indexPath())
-	isOutdated := slices.ContainsFunc(r.paths, func(path string) bool { return !modTime(path).Before(indexed) })
+	isOutdated := indexed.After(time.Now()) || // the clock was set back
+		slices.ContainsFunc(r.paths, func(path string) bool { return !modTime(path).Before(indexed) })
 	if isOutdated {
 		err = errors.Join(err, r.salvage(keep))
 	}

@@ -114,6 +114,13 @@ func TestRepairLosesOnlyDamagedMessages(t *testing.T) {
 		})
 	}
 
+	t.Run("the clock was set back", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "msgs", file), flip(at(2)), 0o600))
+		require.NoError(t, os.Chtimes(filepath.Join(dir, "msgs", "index.db"), time.Time{}, time.Now().AddDate(1, 0, 0)))
+		require.Len(t, repairOrders(t, store), 1)
+	})
+
 	t.Run("a replica is only reported", func(t *testing.T) {
 		store, dir := copyStore(t, original)
 		_, err := updateMeta(dir, map[string]any{"num_replicas": 3})

@@ -134,6 +134,7 @@ func checkNodes(n parse.Node) error {
 		if _, value, assigned := strings.Cut(over, ":="); assigned {
 			over = strings.TrimSpace(value)
 		}
+
 		if over != ".Params" && over != ".Labels" {
 			return errors.New("range " + over + ": only .Params and .Labels can be ranged over")
 		}

@@ -197,6 +197,7 @@ func writeGenerator(tx *state.Tx, g *Generator) []byte {
 // nil if they match.
 func firstDifference(old *Generator, p *Create) *errs.Detail {
 	a, b := old.Options, p.Options
+
 	for _, f := range []struct{ name, have, want string }{
 		{"kind", old.Kind, p.Kind},
 		{"options.of", a.Of, b.Of},

@@ -115,6 +115,7 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 // changes take turns.
 func (s *source) next(ctx context.Context) (records []connector.Record, err error) {
 	follows, t := s.env.Task.Spec.Follows(), s.tracker
+
 	for err == nil && len(records) == 0 {
 		switch pause := time.Until(s.nextChunk); {
 		case s.ctx.Err() != nil, ctx.Err() != nil:

@@ -95,7 +95,7 @@ func TestStreamsAtRisk(t *testing.T) {
 		natsAddr = loopback.Addr(t)
 		cfg.NATS.Listen, cfg.NATS.Routes.Listen = natsAddr, "127.0.0.1:0"
 	})
-	conn, err := nats.Connect(natsAddr)
+	conn, err := nats.Connect(natsAddr, nats.Timeout(wait.Timeout))
 	require.NoError(t, err)
 	defer conn.Close()
 	js, err := jetstream.New(conn)

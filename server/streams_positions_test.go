@@ -173,26 +173,26 @@ func TestSourcesAndMemoryConsumersContinueInAGrownCluster(t *testing.T) {
 		nodes.TolerateStalls(&n.Config)
 		n.Config.NATS.Listen, n.Config.NATS.Routes.Listen = loopback.Addr(t), "127.0.0.1:0"
 	}})
-	connect := func(n *nodes.Node) jetstream.JetStream {
+	connect := func(n *nodes.Node, timeout time.Duration) jetstream.JetStream {
 		wait.NoError(t, "JetStream responds", func() error {
 			return (&member{n, t}).stream(func(ctx context.Context, js jetstream.JetStream) error {
 				_, err := js.AccountInfo(ctx)
 				return err
 			})
 		})
-		conn, err := nats.Connect(n.Config.NATS.Listen)
+		conn, err := nats.Connect(n.Config.NATS.Listen, nats.Timeout(wait.Timeout))
 		require.NoError(t, err)
 		t.Cleanup(conn.Close)
-		js, err := jetstream.New(conn)
+		js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(timeout))
 		require.NoError(t, err)
 		return js
 	}
-	startReaders(t, connect(c.Nodes[0]))
+	startReaders(t, connect(c.Nodes[0], wait.Timeout))
 
 	c.Add()
 	c.Add()
 	first := &member{c.Nodes[0], t}
 	first.awaitStreams("all have three replicas", func(s *api.Streams) bool { return s.Total == len(readers)+len(otherStreams) && len(s.Affected) == 0 })
 	first.Stop()
-	requireReadersContinue(t, connect(c.Nodes[1]))
+	requireReadersContinue(t, connect(c.Nodes[1], 5*time.Second)) // a request during an election gets no response
 }

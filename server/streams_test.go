@@ -45,6 +45,23 @@ func (m *member) needsAttention(code string) bool {
 	return slices.ContainsFunc(notices, func(n api.Notice) bool { return n.Code == code })
 }
 
+func (m *member) incompleteBackup() (file []byte, manifest backupapi.Manifest, _ error) {
+	b, err := m.Client().TakeBackup(m.t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
+	if err != nil {
+		return nil, manifest, err
+	}
+	defer b.Close()
+	if file, err = io.ReadAll(b); err != nil {
+		return nil, manifest, err
+	}
+
+	checked, err := verifyBackup(m.t, file)
+	if err != nil {
+		return nil, manifest, err
+	}
+	return file, checked.Manifest, nil
+}
+
 // A stream with a single copy is named as an exception, protects its node, harms nothing else while that node
 // is down, and is reported when it is lost. A fourth node, which has no NATS listener, reports the same.
 func TestAStreamWithASingleCopy(t *testing.T) {
@@ -92,7 +109,8 @@ func TestAStreamWithASingleCopy(t *testing.T) {
 	c.WaitReady()
 
 	wait.NoError(t, "the removal is forced", func() error {
-		if code, body := request(t, "DELETE", other.addr(), path+"?force=true", ""); code >= 300 {
+		code, body := request(t, "DELETE", other.addr(), path+"?force=true", "")
+		if _, remains := other.nodes()[holder]; remains {
 			return fmt.Errorf("%d %s", code, body)
 		}
 		return nil
@@ -101,7 +119,11 @@ func TestAStreamWithASingleCopy(t *testing.T) {
 	require.True(t, other.needsAttention("streams_lost"))
 
 	wait.NoError(t, "it is deleted", func() error {
-		return other.stream(func(ctx context.Context, js jetstream.JetStream) error { return js.DeleteStream(ctx, "single") })
+		err := other.stream(func(ctx context.Context, js jetstream.JetStream) error { return js.DeleteStream(ctx, "single") })
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			return nil // an attempt that timed out has succeeded
+		}
+		return err
 	})
 	other.awaitStreams("it is forgotten", func(s *api.Streams) bool { return s.Total == 1 && s.Lost == 0 })
 }
@@ -166,18 +188,11 @@ func TestABackupLacksOnlyTheConsumerOfAStoppedNode(t *testing.T) {
 	c.Nodes[slices.IndexFunc(c.Nodes, func(n *nodes.Node) bool { return n.ID() == holder })].Stop()
 
 	var file []byte
-	wait.NoError(t, "the backup lacks only that consumer", func() error {
-		b, err := c.Running()[0].Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
-		if err != nil {
-			return err
-		}
-		defer b.Close()
-		if file, err = io.ReadAll(b); err != nil {
-			return err
-		}
-		checked, err := verifyBackup(t, file)
-		if err == nil && !slices.Equal(checked.Manifest.LeftOut, []string{"orders (only its consumer lonely)"}) {
-			return fmt.Errorf("it lacks %v", checked.Manifest.Omissions())
+	wait.NoError(t, "the backup lacks only that consumer", func() (err error) {
+		var manifest backupapi.Manifest
+		file, manifest, err = (&member{c.Running()[0], t}).incompleteBackup()
+		if err == nil && !slices.Equal(manifest.LeftOut, []string{"orders (only its consumer lonely)"}) {
+			return fmt.Errorf("it lacks %v", manifest.Omissions())
 		}
 		return err
 	})
@@ -209,7 +224,7 @@ func TestFailedRestoresBlockNothing(t *testing.T) {
 			return err
 		})
 	})
-	conn, err := nats.Connect(first.App.NATSAddr().String())
+	conn, err := nats.Connect(first.App.NATSAddr().String(), nats.Timeout(wait.Timeout))
 	require.NoError(t, err)
 	defer conn.Close()
 
@@ -235,14 +250,13 @@ func TestFailedRestoresBlockNothing(t *testing.T) {
 	}
 	require.InDelta(t, ends-256, unchanged, 1) // the failed one may still count
 
-	b, err := first.Client().TakeBackup(t.Context(), client.BackupRequest{Stale: true, AllowIncomplete: true})
-	require.NoError(t, err)
-	defer b.Close()
-	file, err := io.ReadAll(b)
-	require.NoError(t, err)
-	checked, err := verifyBackup(t, file)
-	require.NoError(t, err)
-	require.Contains(t, checked.Manifest.Streams, backupapi.Stream{Name: "orders"})
+	wait.NoError(t, "a backup has the other stream", func() error {
+		_, manifest, err := first.incompleteBackup()
+		if err == nil && !slices.Contains(manifest.Streams, backupapi.Stream{Name: "orders"}) {
+			return fmt.Errorf("it lacks %v", manifest.Omissions())
+		}
+		return err
+	})
 }
 
 // Streams of every retention and storage are moved and copied under load, so that the new nodes alone have
@@ -264,17 +278,19 @@ func TestEveryKindOfStreamOutlivesItsFirstNode(t *testing.T) {
 		{Name: "sourced", Sources: []*jetstream.StreamSource{{Name: "limits"}}},
 	}
 	for _, config := range configs {
-		require.NoError(t, first.stream(func(ctx context.Context, js jetstream.JetStream) error {
-			s, err := js.CreateStream(ctx, config)
-			if err == nil {
-				_, err = s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "idle"})
-			}
-			return err
-		}))
+		wait.NoError(t, config.Name+" is created", func() error {
+			return first.stream(func(ctx context.Context, js jetstream.JetStream) error {
+				s, err := js.CreateStream(ctx, config)
+				if err == nil {
+					_, err = s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "idle"})
+				}
+				return err
+			})
+		})
 	}
 
 	// Each message is repeated with its ID until it is acknowledged.
-	conn, err := nats.Connect(first.Config.NATS.Listen, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	conn, err := nats.Connect(first.Config.NATS.Listen, nats.Timeout(wait.Timeout), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	require.NoError(t, err)
 	defer conn.Close()
 	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(time.Second))

@@ -96,6 +96,40 @@ func TestRecoveryAppliesTheLastEntryOfAFollower(t *testing.T) {
 	require.EqualValues(t, 1, info.Messages)
 }
 
+func TestRecoveryAppliesTheLastAcksOfConsumers(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	p := startPair(t)
+	follower := p.create(jetstream.StreamConfig{Name: "orders"})
+	p.publish("1")
+
+	names := []string{"a", "b", "c", "d", "e", "f", "g", "h"} // some have their follower there
+	var messages []jetstream.Msg
+	for _, name := range names {
+		wait.NoError(t, "the message is delivered", func() error {
+			c, err := p.js.CreateConsumer(context.Background(), "orders", jetstream.ConsumerConfig{Durable: name, AckWait: time.Second})
+			if err != nil {
+				return err
+			}
+			m, err := c.Next(jetstream.FetchMaxWait(time.Second))
+			if err == nil {
+				messages = append(messages, m)
+			}
+			return err
+		})
+	}
+	for _, m := range messages {
+		wait.NoError(t, "the ack is stored", func() error { return m.DoubleAck(context.Background()) })
+	}
+
+	api := natsserver.Over(p.crashAndRecover(follower).conn)
+	for _, name := range names {
+		var info server.ConsumerInfo
+		require.NoError(t, api.Call(t.Context(), "CONSUMER.INFO.orders."+name, nil, &info))
+		require.EqualValues(t, 1, info.AckFloor.Stream, name)
+	}
+}
+
 func TestRecoveryKeepsPositionsThatAreNewerThanTheSnapshot(t *testing.T) {
 	slow.Test(t, "JetStream's elections take real time")
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 
 const replayTimeout = time.Minute
 
-// Replay applies the Raft logs of streams on a server that has lost all its peers. A follower does not know
+// Replay applies the Raft logs of streams and their consumers on a server that has lost all its peers. A follower does not know
 // whether its last entries were committed, and its stream files may lack all since its last snapshot. So
 // Replay removes the peers, and waits until the server has applied all entries. It returns the streams with some left.
 func Replay(ctx context.Context, srv *Server, streams []string) (left []string, err error) {
@@ -23,8 +23,10 @@ func Replay(ctx context.Context, srv *Server, streams []string) (left []string, 
 	for left = slices.Clone(streams); sleep.For(ctx, 100*time.Millisecond); {
 		// JetStream calls the only peer of a stream its leader even before the election that commits the last entries.
 		groups := (*srv.Raftz(&server.RaftzOptions{AccountFilter: server.DEFAULT_GLOBAL_ACCOUNT}))[server.DEFAULT_GLOBAL_ACCOUNT]
-		for _, stream := range LocalStreams(srv.Server, server.JSzOptions{RaftGroups: true}) {
-			if g := groups[stream.RaftGroup]; g.Applied >= g.PIndex && srv.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, stream.Name) {
+		isBehind := func(group string) bool { return groups[group].Applied < groups[group].PIndex }
+		for _, stream := range LocalStreams(srv.Server, server.JSzOptions{RaftGroups: true, Consumer: true}) {
+			if !isBehind(stream.RaftGroup) && srv.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, stream.Name) &&
+				!slices.ContainsFunc(stream.ConsumerRaftGroups, func(c *server.RaftGroupDetail) bool { return isBehind(c.RaftGroup) }) {
 				left = slices.DeleteFunc(left, func(name string) bool { return name == stream.Name })
 			}
 		}

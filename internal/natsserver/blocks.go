@@ -67,12 +67,13 @@ type blockReader struct {
 	stored  uint64      // that of a message
 	deleted uint64      // that of a true tombstone
 	indexed uint64      // a sequence that the files must reach
-	atRisk  uint64      // see isFalseTombstone
+
+	hasMessages bool // the current file does
 }
 
 // read returns the intact records of a file, without false tombstones. A write that a crash has interrupted is no damage.
 func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged bool) {
-	intact = make([]byte, 0, len(block))
+	intact, r.hasMessages = make([]byte, 0, len(block)), false
 	tail := block // what follows the last intact record
 	for rest := block; len(rest) >= minRecord; {
 		n := lengthOf(rest)
@@ -84,7 +85,7 @@ func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged 
 		sequence := le.Uint64(rest[4:]) &^ isErased
 		r.last = max(r.last, sequence&^isTombstone)
 		if sequence&isTombstone == 0 {
-			r.stored, intact = max(r.stored, sequence), append(intact, rest[:n]...)
+			r.stored, r.hasMessages, intact = max(r.stored, sequence), true, append(intact, rest[:n]...)
 		} else if !r.isFalseTombstone(rest) {
 			r.deleted, intact = max(r.deleted, sequence^isTombstone), append(intact, rest[:n]...)
 		}
@@ -114,11 +115,9 @@ func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged 
 
 // isFalseTombstone reports whether a record would delete a message that nobody has removed. When the server drops a
 // file that has only tombstones, it writes one for the stream's last sequence, and applies it after the next crash.
-// That tombstone has no time, unless the dropped file is from before an earlier crash. Then it looks like a true one,
-// and atRisk has its sequence. Keeping a deleted message is the lesser harm.
+// That tombstone has no time.
 func (r *blockReader) isFalseTombstone(record []byte) bool {
-	sequence := le.Uint64(record[4:]) ^ isTombstone
-	return sequence <= r.stored && (le.Uint64(record[12:]) == 0 || sequence == r.atRisk)
+	return le.Uint64(record[4:])^isTombstone <= r.stored && le.Uint64(record[12:]) == 0
 }
 
 func lengthOf(record []byte) int { return int(le.Uint32(record) &^ hasHeader) }

@@ -36,6 +36,7 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 	r := repair{store: store, dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(r.indexPath())
 	isOutdated := indexed.After(time.Now()) || // the clock was set back
+		modTime(filepath.Dir(r.indexPath())).Sub(indexed) > time.Second || // a file was removed
 		slices.ContainsFunc(r.paths, func(path string) bool { return !modTime(path).Before(indexed) })
 	if isOutdated {
 		err = errors.Join(err, r.salvage(keep))
@@ -66,42 +67,69 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 	return newHash(filepath.Base(r.dir) + "-" + strings.TrimSuffix(filepath.Base(path), ".blk"))
 }
 
-// riskFile has the value of blockReader.atRisk for the next repair.
-const riskFile = "at-risk"
-
 // salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a
 // file off at the damage, and use the sequences again. A damaged replica is only reported, since Raft expects every
 // sequence there.
 func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var blocks blockReader
-	if noted, _ := os.ReadFile(filepath.Join(r.dir, riskFile)); len(noted) == 8 {
-		blocks.atRisk = le.Uint64(noted)
-	}
 	if !r.isReplica { // Raft may have cut a replica back
 		blocks.indexed = lastIndexed(r.indexPath(), newHash(filepath.Base(r.dir)))
 	}
+	if len(r.paths) == 0 && blocks.indexed > 0 {
+		return keep("no-messages", nil)
+	}
 
-	var beforeLast uint64 // the last message before the last file
+	var end [][]byte // the intact records of the file with the last message, and of those after it
+	mayMerge := true
 	for i, path := range r.paths {
 		content, err := os.ReadFile(path)
 		records, _ := decompress(content)
-		blocks.hash, beforeLast = r.hashOf(path), blocks.stored
+		blocks.hash = r.hashOf(path)
 		intact, isDamaged := blocks.read(records, i == len(r.paths)-1)
 		if err == nil && isDamaged {
 			err = keep(filepath.Base(path), content)
 		}
-		if err == nil && !bytes.Equal(intact, records) && !(isDamaged && r.isReplica) {
-			err = errors.Join(os.RemoveAll(r.indexPath()), datafile.Replace(path, intact))
+		if isDamaged && r.isReplica {
+			mayMerge = false
+		} else if err == nil && !bytes.Equal(intact, records) {
+			err = r.replace(path, intact)
 		}
 		if err != nil {
 			return err
 		}
+
+		if blocks.hasMessages {
+			end = nil
+		}
+		end = append(end, intact)
 	}
 
-	if beforeLast == blocks.last && beforeLast > blocks.deleted { // only tombstones follow it
-		return datafile.Replace(filepath.Join(r.dir, riskFile), le.AppendUint64(nil, beforeLast))
+	if !mayMerge || len(end) < 2 || blocks.stored <= blocks.deleted {
+		return nil
 	}
-	return os.RemoveAll(filepath.Join(r.dir, riskFile))
+	return r.merge(end[0], slices.Concat(end[1:]...), len(r.paths)-len(end))
+}
+
+func (r *repair) replace(path string, records []byte) error {
+	return errors.Join(os.RemoveAll(r.indexPath()), datafile.Replace(path, records))
+}
+
+// merge moves the tombstones of the last files into the file with the last message. The server would give those files
+// a time when it rebuilds its index, and a false tombstone from them would then look like a true one.
+func (r *repair) merge(records, tombstones []byte, holder int) error {
+	sum := r.hashOf(r.paths[holder])
+	for tombstone := range slices.Chunk(tombstones, minRecord) {
+		records = append(append(records, tombstone[:recordHead]...), checksum(sum, tombstone[4:20])...)
+	}
+
+	err := r.replace(r.paths[holder], records)
+	for _, path := range r.paths[holder+1:] {
+		if err == nil {
+			err = os.Remove(path)
+		}
+	}
+	r.paths = r.paths[:holder+1]
+	return err
 }
 
 // decompressEnd keeps the server from appending plain records to a compressed file, which makes that unreadable. After

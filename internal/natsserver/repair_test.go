@@ -121,6 +121,14 @@ func TestRepairLosesOnlyDamagedMessages(t *testing.T) {
 		require.Len(t, repairOrders(t, store), 1)
 	})
 
+	t.Run("all files were removed", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		for _, path := range blockPaths(dir) {
+			require.NoError(t, os.Remove(path))
+		}
+		require.Len(t, repairOrders(t, store), 1)
+	})
+
 	t.Run("a replica is only reported", func(t *testing.T) {
 		store, dir := copyStore(t, original)
 		_, err := updateMeta(dir, map[string]any{"num_replicas": 3})
@@ -387,43 +395,53 @@ func TestTheLastMessageOutlivesTheFilesOfTombstones(t *testing.T) {
 		require.Empty(t, repairOrders(t, store))
 	}
 
-	for _, crashesTwice := range []bool{false, true} {
-		t.Run(fmt.Sprint("crashes twice: ", crashesTwice), func(t *testing.T) {
+	// fill leaves one message, and two files of tombstones after it.
+	fill := func(t *testing.T, store string, syncInterval time.Duration) *server.Server {
+		srv, js, stream := open(t, store, syncInterval)
+		for range backlog {
+			require.NoError(t, js.Conn().Publish("orders.old", nil))
+		}
+		_, err := js.Publish(t.Context(), "orders.new", nil)
+		require.NoError(t, err)
+		for sequence := range uint64(backlog) {
+			require.NoError(t, stream.DeleteMsg(t.Context(), sequence+1))
+		}
+		return srv
+	}
+	requireLeft := func(t *testing.T, stream jetstream.Stream, messages int) {
+		require.EqualValues(t, messages, stream.CachedInfo().State.Msgs)
+		require.EqualValues(t, backlog+1, stream.CachedInfo().State.LastSeq)
+	}
+
+	t.Run("a false tombstone is removed", func(t *testing.T) {
+		store := t.TempDir()
+		srv := fill(t, store, 50*time.Millisecond)
+		falseTombstone := le.AppendUint64(le.AppendUint32(nil, minRecord), (backlog+1)|isTombstone)
+		wait.For(t, "the server makes its mistake", func() bool {
+			content, _ := os.ReadFile(slices.Max(blockPaths(StreamDir(store, "ORDERS"))))
+			return bytes.Contains(content, falseTombstone)
+		})
+		crash(t, srv, store)
+		_, _, stream := open(t, store, time.Hour)
+		requireLeft(t, stream, 1)
+	})
+
+	for name, left := range map[string]int{"it outlives a second crash": 1, "and so does its deletion": 0} {
+		t.Run(name, func(t *testing.T) {
 			store := t.TempDir()
-			syncInterval := map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Hour}[crashesTwice]
-			srv, js, stream := open(t, store, syncInterval)
-			for range backlog {
-				require.NoError(t, js.Conn().Publish("orders.old", nil))
-			}
-			_, err := js.Publish(t.Context(), "orders.new", nil)
+			crash(t, fill(t, store, time.Hour), store)
+			last, err := os.ReadFile(slices.Max(blockPaths(StreamDir(store, "ORDERS"))))
 			require.NoError(t, err)
-			holder := slices.Max(blockPaths(StreamDir(store, "ORDERS")))
-			for sequence := range uint64(backlog) {
-				require.NoError(t, stream.DeleteMsg(t.Context(), sequence+1))
+			require.Contains(t, string(last), "orders.new", "no file of tombstones is left to drop")
+
+			srv, _, stream := open(t, store, time.Millisecond)
+			requireLeft(t, stream, 1)
+			if left == 0 {
+				require.NoError(t, stream.DeleteMsg(t.Context(), backlog+1))
 			}
-			if crashesTwice {
-				crash(t, srv, store)
-				srv, _, _ = open(t, store, 50*time.Millisecond)
-			}
-
-			falseTombstone := le.AppendUint64(le.AppendUint32(nil, minRecord), (backlog+1)|isTombstone)
-			wait.For(t, "the server makes its mistake", func() bool {
-				last := slices.Max(blockPaths(StreamDir(store, "ORDERS")))
-				content, _ := os.ReadFile(last)
-				return last > holder && bytes.Contains(content, falseTombstone)
-			})
-			crash(t, srv, store)
-
-			srv, _, stream = open(t, store, time.Hour)
-			require.EqualValues(t, 1, stream.CachedInfo().State.Msgs)
-			_, err = stream.GetMsg(t.Context(), backlog+1)
-			require.NoError(t, err)
-
-			require.NoError(t, stream.DeleteMsg(t.Context(), backlog+1))
 			crash(t, srv, store)
 			_, _, stream = open(t, store, time.Hour)
-			require.Zero(t, stream.CachedInfo().State.Msgs)
-			require.EqualValues(t, backlog+1, stream.CachedInfo().State.LastSeq)
+			requireLeft(t, stream, left)
 		})
 	}
 }

@@ -47,21 +47,6 @@ func takeSnapshot(ctx context.Context, s natsserver.Snapshot, begin func(*server
 // listTimeout limits the requests for stream names and sizes, which get no response during an election.
 const listTimeout = 3 * time.Second
 
-func listStreamNames(ctx context.Context, js jetstream.JetStream) (names []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-
-	list := js.StreamNames(ctx)
-	for name := range list.Name() {
-		names = append(names, name)
-	}
-	if errors.Is(list.Err(), context.DeadlineExceeded) {
-		return nil, errs.New(errs.Unavailable,
-			"no response from a JetStream leader; it needs a quorum of nodes and a few seconds after they start")
-	}
-	return names, streamError(list.Err())
-}
-
 // list returns the streams that a backup can save, and the names of the unavailable ones.
 func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
 	b := s.currentBridge()
@@ -69,10 +54,10 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 		return nil, nil, errNotStarted
 	}
 
-	// This comes first, since each request for a stuck stream takes one of JetStream's few workers for good.
 	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
 	if err == nil {
-		all, missing, err = s.listStreams(ctx, b.js, s.logs.isExternal)
+		leaderless := slices.DeleteFunc(verdicts, func(v peerapi.Stream) bool { return v.State != peerapi.StreamNoLeader })
+		all, missing, err = s.listStreams(ctx, b.js, s.logs.isExternal, leaderless)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -83,13 +68,6 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 			missing = append(missing, name+" (its files cannot be loaded)")
 		}
 	}
-
-	// What an unfinished restore leaves responds like any stream, but has no snapshot.
-	for _, v := range verdicts {
-		if isIt := func(s api.Stream) bool { return s.Name == v.Name }; v.State == peerapi.StreamNoLeader && slices.ContainsFunc(all, isIt) {
-			all, missing = slices.DeleteFunc(all, isIt), append(missing, v.Name)
-		}
-	}
 	if s.logs.external == nil {
 		return all, missing, nil
 	}
@@ -98,7 +76,7 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 	if err != nil {
 		return nil, nil, err
 	}
-	logs, missingLogs, err := s.listStreams(ctx, js, func(name string) bool { return !s.logs.isExternal(name) })
+	logs, missingLogs, err := s.listStreams(ctx, js, func(name string) bool { return !s.logs.isExternal(name) }, nil)
 	return append(all, logs...), append(missing, missingLogs...), err
 }
 
@@ -106,11 +84,14 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 const maxParallelInfos = 256
 
 // listStreams queries each stream individually. JetStream's own list includes the streams of a stopped
-// node, and times out as a whole after a node has crashed.
-func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool) (all []api.Stream, missing []string, err error) {
-	names, err := listStreamNames(ctx, js)
-	if err != nil {
-		return nil, nil, err
+// node, and times out as a whole after a node has crashed. It leaves out the leaderless ones: a query of a stuck
+// stream takes one of JetStream's few workers for good, and what an unfinished restore leaves has no snapshot.
+func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool, leaderless []peerapi.Stream) (all []api.Stream, missing []string, err error) {
+	names, err := replicas.Names(ctx, js, listTimeout)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, nil, errs.New(errs.Unavailable, "no response from a JetStream leader; it needs a quorum of nodes and a few seconds after they start")
+	} else if err != nil {
+		return nil, nil, streamError(err)
 	}
 	names = slices.DeleteFunc(names, skip)
 	s.damage.forgetDeleted(names, skip)
@@ -120,6 +101,9 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 	var group errgroup.Group
 	group.SetLimit(maxParallelInfos)
 	for i, name := range names {
+		if slices.ContainsFunc(leaderless, func(v peerapi.Stream) bool { return v.Name == name }) {
+			continue
+		}
 		group.Go(func() error {
 			infoCtx, cancel := context.WithTimeout(ctx, listTimeout)
 			defer cancel()
@@ -134,7 +118,7 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 
 	var infos []*jetstream.StreamInfo
 	for i, name := range names {
-		if failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
+		if streams[i] == nil || failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
 			missing = append(missing, name) // if the stream was just deleted, the next list omits it
 			continue
 		}

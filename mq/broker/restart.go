@@ -119,7 +119,7 @@ func (s *supervisor) rules() []console.Rule {
 		}),
 		ruleFor(&s.monitor.Stuck, console.Notice{
 			Code: "streams_stuck", Severity: console.Bad,
-			Text:   "A JetStream stream on node " + node + " does not respond. The status and backups lack the streams of this node",
+			Text:   "A JetStream stream on node " + node + " does not respond. Requests for it can block the JetStream API",
 			Remedy: "If this lasts, restart the node",
 		}),
 		ruleFor(&s.space.rejecting, console.Notice{

@@ -1,8 +1,10 @@
 package binary_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -42,8 +44,18 @@ func TestAStuckStreamBlocksNeitherTheStatusNorABackup(t *testing.T) {
 	wait.For(t, "it needs attention", func() bool {
 		return strings.Contains(mustCall(t, n, "GET", "/v1/system/attention", ""), "streams_stuck")
 	})
-	for _, path := range []string{"/readyz", "/metrics", "/v1/system/cluster", "/v1/system/backup?stale=true&allow_incomplete=true"} {
-		mustCall(t, n, "GET", path, "")
+	mustCall(t, n, "GET", "/readyz", "")
+	require.Contains(t, mustCall(t, n, "GET", "/metrics", ""), `nekoq_streams{state="no_leader"} 1`)
+	require.Contains(t, mustCall(t, n, "GET", "/v1/system/cluster", ""), `"name":"stuck","state":"no_leader"`)
+
+	for range min(runtime.NumCPU(), 16) + 1 { // more than JetStream has workers
+		wait.NoError(t, "a backup lacks only that stream", func() error {
+			out, err := runCLI(t, bin, n, "backup", "--allow-incomplete", filepath.Join(t.TempDir(), "backup.nqb"))
+			if err != nil || !strings.Contains(out, ", 1 stream") || !strings.Contains(out, "stuck") {
+				return fmt.Errorf("%s (%v)", out, err)
+			}
+			return nil
+		})
 	}
 	_, err = js.Publish(wait.Context(t), "other", nil)
 	require.NoError(t, err)

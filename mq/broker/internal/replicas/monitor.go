@@ -6,12 +6,12 @@ package replicas
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"nekoq/mq/broker/internal/table"
 	"nekoq/services/clock"
-	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/replica"
 )
@@ -31,8 +31,8 @@ type Monitor struct {
 	Logs    func() []string // returns the event logs that the embedded servers store
 	Clock   clock.Clock
 
-	Stuck     atomic.Bool // set by the owner while a stream of this node stays locked
-	surveying atomic.Bool
+	Stuck   atomic.Bool // set by the owner while a stream of this node stays locked
+	pending sync.Map    // see responds
 
 	mu      clock.Mutex
 	last    *evidence
@@ -53,7 +53,9 @@ func (m *Monitor) Streams(ctx context.Context, fresh bool) ([]api.Stream, error)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if fresh || m.last == nil || m.Clock.Now().Sub(m.last.now).Abs() >= interval(len(m.streams)) {
-		if err := m.refresh(ctx, m.Server(), replica.Stale); err != nil {
+		if err := m.refresh(ctx, m.Server(), replica.Stale); err == errStuck {
+			return m.withoutSurvey(ctx)
+		} else if err != nil {
 			return nil, err
 		}
 	}
@@ -95,8 +97,8 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		e.logs[name] = true
 	}
 
-	if e.survey, err = m.awaitSurvey(srv); err != nil {
-		return err
+	if m.Stuck.Load() || !m.responds("", StuckAfter, func() { e.survey = takeSurvey(srv) }) {
+		return errStuck
 	}
 
 	e.roster = roster{responded: e.survey.responded, wasRemoved: func(string) bool { return false }}
@@ -126,31 +128,6 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 	m.rotateSequences(e)
 	m.last, m.streams = e, e.judge()
 	return nil
-}
-
-// StuckAfter is how long a server may take to report on its own streams. It locks each of them for that.
-const StuckAfter = 10 * time.Second
-
-var errStuck = errs.New(errs.Unavailable, "a stream on this node is stuck; if that lasts, restart the node")
-
-// awaitSurvey fails if this server does not respond. It then fails at once until the server has responded.
-func (m *Monitor) awaitSurvey(srv *Server) (*survey, error) {
-	if m.Stuck.Load() || m.surveying.Swap(true) {
-		return nil, errStuck
-	}
-	result := make(chan *survey, 1)
-	go func() {
-		s := takeSurvey(srv)
-		m.surveying.Store(false)
-		result <- s
-	}()
-
-	select {
-	case s := <-result:
-		return s, nil
-	case <-time.After(StuckAfter):
-		return nil, errStuck
-	}
 }
 
 func (m *Monitor) readInventory(ctx context.Context, consistency replica.Consistency) (map[string]table.Stream, error) {

@@ -3,6 +3,7 @@ package replicas
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -127,24 +128,30 @@ func (s *survey) hasSilentPeer() bool {
 
 // listNames sets s.names. It is called only when needed, since clients see an advisory for each API call.
 func (s *survey) listNames(ctx context.Context, srv *Server) {
-	names := map[string]bool{}
-	switch {
-	case srv == nil || !s.responded[srv.Name()] || s.meta != nil && s.meta.Leader == "":
+	if srv == nil || !s.responded[srv.Name()] || s.meta != nil && s.meta.Leader == "" {
 		return
-	case s.meta == nil:
-		for name := range s.copies {
-			names[name] = true
-		}
-	default:
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		list := srv.JetStream.StreamNames(ctx)
-		for name := range list.Name() {
-			names[name] = true
-		}
-		if list.Err() != nil {
+	}
+	names := slices.Collect(maps.Keys(s.copies))
+	if s.meta != nil {
+		var err error
+		if names, err = Names(ctx, srv.JetStream, requestTimeout); err != nil {
 			return
 		}
 	}
-	s.names = names
+
+	s.names = map[string]bool{}
+	for _, name := range names {
+		s.names[name] = true
+	}
+}
+
+// Names lists all streams. JetStream does not respond during an election.
+func Names(ctx context.Context, js jetstream.JetStream, timeout time.Duration) (names []string, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	list := js.StreamNames(ctx)
+	for name := range list.Name() {
+		names = append(names, name)
+	}
+	return names, list.Err()
 }

@@ -103,7 +103,7 @@ func (s *supervisor) parked() (paths []string) {
 // repeated, it also ends the parking.
 func (s *supervisor) unpark(conn *nats.Conn, forMove bool) {
 	for _, path := range s.parked() {
-		err := unparkFile(context.WithoutCancel(s.ctx), conn, path, forMove)
+		err := s.unparkFile(context.WithoutCancel(s.ctx), conn, path, forMove)
 		if err == nil && !forMove {
 			err = os.Remove(path)
 		}
@@ -116,7 +116,7 @@ func (s *supervisor) unpark(conn *nats.Conn, forMove bool) {
 	}
 }
 
-func unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
+func (s *supervisor) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
 	var head parkedHead
 	file, err := os.ReadFile(path)
 	line, content, _ := bytes.Cut(file, []byte("\n"))
@@ -129,6 +129,9 @@ func unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool)
 	}
 	if _, _, err := natsserver.ReadSequences(head.Config.Name, bytes.NewReader(content)); err != nil {
 		return err // a failed restore would leave a part
+	}
+	if state := head.State; len(head.Config.Sources) > 0 && state.Msgs < state.LastSeq {
+		s.log.Warn("nats: a stream with memory storage resumes its sources from the messages that it still has", "stream", head.Config.Name)
 	}
 	return restoreSnapshot(ctx, conn, &head.JSApiStreamRestoreRequest, bytes.NewReader(content))
 }

@@ -43,9 +43,11 @@ func callerOf(ctx context.Context) caller {
 	return caller{cmd.Actor, cmd.From, cmd.Request}
 }
 
-// attribute records the caller in cmd.
-func (c *caller) attribute(cmd *command.Command) {
+// proposeAs proposes cmd on behalf of the caller c.
+func (s *Service) proposeAs(ctx context.Context, c caller, cmd command.Command) error {
 	cmd.Actor, cmd.From, cmd.Request = c.Actor, c.From, c.Request
+	_, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd)
+	return err
 }
 
 // Remove removes a node from the cluster and waits until that is complete. Unless req.Force is set, it
@@ -92,9 +94,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 		return out, errs.New(errs.NoLeader, "node %s transferred leadership so that the next leader can remove it", s.nodeID)
 	}
 
-	cmd := table.SetState(m.ID, m.Incarnation, table.Leaving)
-	req.By.attribute(&cmd)
-	if _, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
+	if err := s.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Leaving)); err != nil {
 		return out, err
 	}
 	s.wakeReconciler()
@@ -224,10 +224,7 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 	if err := s.promoteToVoter(ctx, req.ID); err != nil {
 		return out, err
 	}
-	cmd := table.SetState(m.ID, m.Incarnation, table.Voter)
-	req.By.attribute(&cmd)
-	_, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd)
-	return out, err
+	return out, s.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Voter))
 }
 
 // Status returns the status of the cluster as this node sees it. It pings every member, and works without a quorum.

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
 	"nekoq/services/peer/internal/table"
+	"nekoq/services/peer/trust"
 	"nekoq/services/wire"
 )
 
@@ -191,15 +192,9 @@ type joinRequest struct {
 }
 
 type joinResponse struct {
-	ClusterID string       `json:"cluster_id"`
-	Joined    uint64       `json:"joined"`
-	Members   []joinMember `json:"members"`
-}
-
-type joinMember struct {
-	ID          string `json:"id"`
-	Incarnation string `json:"incarnation"`
-	Address     string `json:"address"`
+	ClusterID string        `json:"cluster_id"`
+	Joined    uint64        `json:"joined"`
+	Members   []trust.Known `json:"members"`
 }
 
 // join tries the addresses of cluster.join in turn until this node is admitted or rejected permanently.
@@ -352,12 +347,16 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 
 	s.wakeReconciler()
 	snap := s.refresh()
-	out = joinResponse{ClusterID: snap.ClusterID, Joined: joined}
+	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap)}, nil
+}
+
+// knownMembers describes the members to a node that has just joined.
+func knownMembers(snap *table.Snapshot) (out []trust.Known) {
 	for _, id := range snap.Order {
-		o := snap.Members[id]
-		out.Members = append(out.Members, joinMember{ID: o.ID, Incarnation: o.Incarnation.String(), Address: o.Address})
+		m := snap.Members[id]
+		out = append(out, trust.Known{ID: m.ID, Incarnation: m.Incarnation.String(), Address: m.Address})
 	}
-	return out, nil
+	return out
 }
 
 // explainJoinError adds the remedy to an error caused by an incarnation mismatch.

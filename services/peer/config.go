@@ -108,10 +108,7 @@ func (c Config) ValidateFor(nodeID string) (out []error) {
 				fmt.Sprintf("the address at which other nodes reach this one, because listen = %q covers all interfaces", c.Listen)))
 		}
 	}
-	if len(peers) == 0 {
-		return out
-	}
-	if !slices.ContainsFunc(peers, func(p Peer) bool { return p.ID == nodeID }) {
+	if len(peers) > 0 && !slices.ContainsFunc(peers, func(p Peer) bool { return p.ID == nodeID }) {
 		out = append(out, errs.Invalid("peers", strings.Join(c.Peers, ", "),
 			fmt.Sprintf("a list that includes this node's own entry (%s=host:port)", nodeID)))
 	}

@@ -310,8 +310,7 @@ func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) a
 // applyHashReport stores a report and logs any divergence. While this node is marked as diverged, it serves no reads.
 func (s *Service) applyHashReport(rep api.HashReport) api.HashReport {
 	rep = s.hashes.store(rep)
-	s.metrics.observeComparison(rep)
-	s.logDiverged(rep)
+	s.reportComparison(rep)
 	var readErr error
 	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
 		readErr = errs.New(errs.Unavailable, "%s", r)
@@ -331,13 +330,15 @@ func (s *Service) handleHashReport(_ context.Context, rep api.HashReport) (api.D
 	return api.Done{LeaderID: rep.LeaderID}, nil
 }
 
-func (s *Service) logDiverged(rep api.HashReport) {
+// reportComparison updates the metrics, and logs the nodes that have diverged.
+func (s *Service) reportComparison(rep api.HashReport) {
 	var diverged []string
 	for _, n := range rep.Nodes {
 		if n.Verdict == api.HashDiverged {
 			diverged = append(diverged, n.ID)
 		}
 	}
+	s.metrics.observeComparison(len(diverged))
 	if len(diverged) > 0 {
 		s.log.Error("the replicated state has diverged: nodes hold different data at the same log index",
 			"nodes", strings.Join(diverged, ", "), "index", rep.Index, "leader", rep.LeaderID)

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
 )
@@ -129,12 +128,6 @@ func (s *Service) markRemoved(reason string) {
 		s.links.retain(func(string) bool { return false })
 		s.bulk.retain(func(string) bool { return false })
 	}
-}
-
-func removedMessage(id, cluster string, rev uint64) string {
-	return errs.New(errs.IdentityRefused,
-		"node %s was removed from cluster %s at revision %d; stop it, or rejoin with an empty data directory (`nekoq cluster invite`)",
-		id, cluster, rev).Message
 }
 
 var reasonLabels = map[handshake.Reason]string{

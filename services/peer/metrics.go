@@ -6,7 +6,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/services/errs"
-	"nekoq/services/peer/api"
 )
 
 // metrics holds the metrics of the node-to-node port. Without a registerer they are collected but not exported.
@@ -116,13 +115,7 @@ func (m *metrics) countRejection(reason string) { m.rejections.WithLabelValues(r
 
 func (m *metrics) countHandover(outcome string) { m.diskHandovers.WithLabelValues(outcome).Inc() }
 
-func (m *metrics) observeComparison(rep api.HashReport) {
+func (m *metrics) observeComparison(divergedNodes int) {
 	m.comparisons.Inc()
-	n := 0
-	for _, h := range rep.Nodes {
-		if h.Verdict == api.HashDiverged {
-			n++
-		}
-	}
-	m.diverged.Set(float64(n))
+	m.diverged.Set(float64(divergedNodes))
 }

@@ -87,13 +87,9 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 	var failures []error
 	for _, id := range snap.Order {
 		m := snap.Members[id]
-		if err := r.updateMember(ctx, m); err != nil {
-			failures = append(failures, err)
-		}
+		failures = append(failures, r.updateMember(ctx, m))
 		srv, inRaft := servers[id]
-		if err := r.advanceMember(ctx, m, srv, inRaft); err != nil {
-			failures = append(failures, err)
-		}
+		failures = append(failures, r.advanceMember(ctx, m, srv, inRaft))
 	}
 
 	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.refreshIfChanged().Members))))...)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -277,15 +278,10 @@ func (s *Service) closePlainConns() {
 	if s.conns.count(shouldClose) == 0 {
 		return
 	}
-	turn := 0
+	order := s.members().Order
+	turn := max(slices.Index(order, s.nodeID), 0)
 	if leader, _ := s.attached.Replica.Leader(); leader == s.nodeID {
-		turn = len(s.members().Order)
-	} else {
-		for i, id := range s.members().Order {
-			if id == s.nodeID {
-				turn = i
-			}
-		}
+		turn = len(order)
 	}
 	if sleep.On(s.ctx, s.clock, time.Duration(turn)*100*time.Millisecond) {
 		s.conns.closeIf(shouldClose)

@@ -201,10 +201,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 	s.wakeReconciler()
 	snap = s.refresh()
 	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
-	for _, id := range snap.Order {
-		o := snap.Members[id]
-		out.Members = append(out.Members, trust.Known{ID: o.ID, Incarnation: o.Incarnation.String(), Address: o.Address})
-	}
+	out.Members = knownMembers(snap)
 	s.log.Info("a node was admitted to the cluster", "node", m.ID, "address", m.Address)
 	return out, nil
 }
@@ -277,9 +274,7 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 	if err != nil {
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
-	cmd := table.Invite(i)
-	req.By.attribute(&cmd)
-	if _, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
+	if err := s.proposeAs(ctx, req.By, table.Invite(i)); err != nil {
 		return out, err
 	}
 	return api.Invitation{ID: req.ID, Token: token, Expires: time.Unix(0, i.Expires).UTC()}, nil
@@ -382,9 +377,7 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		}
 	}
 
-	cmd := table.SetTrust(next)
-	req.By.attribute(&cmd)
-	if _, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd); err != nil {
+	if err := s.proposeAs(ctx, req.By, table.SetTrust(next)); err != nil {
 		return out, err
 	}
 	s.wakeReconciler()

@@ -3,6 +3,7 @@ package peer
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -372,7 +373,9 @@ func (s *Service) refresh() *table.Snapshot {
 	s.links.retain(keepLink)
 	s.bulk.retain(keepLink)
 	if rev, removed := snap.Removed(s.nodeID, s.identity.Incarnation()); removed {
-		s.markRemoved(removedMessage(s.nodeID, s.ClusterID(), rev))
+		s.markRemoved(fmt.Sprintf(
+			"node %s was removed from cluster %s at revision %d; stop it, or rejoin with an empty data directory (`nekoq cluster invite`)",
+			s.nodeID, s.ClusterID(), rev))
 	}
 	return snap
 }

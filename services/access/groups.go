@@ -40,18 +40,9 @@ func (s *Service) setGroup(ctx context.Context, req *api.SetUserGroupRequest) (*
 	if req.New {
 		p.Changes |= accesstable.MustBeNew
 	}
-	if req.Members != nil {
-		p.Changes |= accesstable.SetMembers
-		p.Members = *req.Members
-	}
-	if req.Roles != nil {
-		p.Changes |= accesstable.SetRoles
-		p.Roles = *req.Roles
-	}
-	if req.Description != nil {
-		p.Changes |= accesstable.SetDescription
-		p.Description = *req.Description
-	}
+	p.Changes |= setIfGiven(&p.Members, req.Members, accesstable.SetMembers)
+	p.Changes |= setIfGiven(&p.Roles, req.Roles, accesstable.SetRoles)
+	p.Changes |= setIfGiven(&p.Description, req.Description, accesstable.SetDescription)
 
 	g, _, err := replica.SubmitFor[accesstable.Group](ctx, *s.replica.Load(), accesstable.KindGroupSet, &p)
 	if err != nil {

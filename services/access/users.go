@@ -295,29 +295,26 @@ func (s *Service) writeUser(ctx context.Context, req *api.SetUserRequest) (*acce
 			p.Hash = hash
 		}
 	}
-	if req.Roles != nil {
-		p.Changes |= accesstable.SetRoles
-		p.Roles = *req.Roles
-	}
-	if req.Disabled != nil {
-		p.Changes |= accesstable.SetDisabled
-		p.Disabled = *req.Disabled
-	}
-	if req.Description != nil {
-		p.Changes |= accesstable.SetDescription
-		p.Description = *req.Description
-	}
 
-	if req.Networks != nil {
-		p.Changes |= accesstable.SetNetworks
-		p.Networks = *req.Networks
-	}
+	p.Changes |= setIfGiven(&p.Roles, req.Roles, accesstable.SetRoles)
+	p.Changes |= setIfGiven(&p.Disabled, req.Disabled, accesstable.SetDisabled)
+	p.Changes |= setIfGiven(&p.Description, req.Description, accesstable.SetDescription)
+	p.Changes |= setIfGiven(&p.Networks, req.Networks, accesstable.SetNetworks)
 
 	u, _, err := replica.SubmitFor[accesstable.User](ctx, *s.replica.Load(), accesstable.KindUserSet, &p)
 	if err != nil {
 		return nil, err
 	}
 	return &u, nil
+}
+
+// setIfGiven copies an optional value of a request to field and returns flag. Without a value, it returns 0.
+func setIfGiven[T any](field, value *T, flag uint64) uint64 {
+	if value == nil {
+		return 0
+	}
+	*field = *value
+	return flag
 }
 
 func (s *Service) deleteUser(ctx context.Context, req *api.UserRequest) (*operation.Empty, error) {

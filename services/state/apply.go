@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"nekoq/internal/wake"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
@@ -67,9 +68,9 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 
 	// Wake the committer. It waits for Config.FlushInterval unless the overlay is already large.
 	m.activeBytes.Store(m.active.bytes)
-	signal(m.dirty)
+	wake.Notify(m.dirty)
 	if m.active.bytes >= m.flushThreshold.Load() {
-		signal(m.flushNow)
+		wake.Notify(m.flushNow)
 	}
 	return results, nil
 }

@@ -12,6 +12,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -55,14 +56,6 @@ func (m *Machine) commitLoop() {
 	}
 }
 
-// signal sends on ch without blocking. A signal that is already pending is not duplicated.
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
 // Backoff between attempts while the disk is full.
 const (
 	minRetryDelay = 50 * time.Millisecond
@@ -94,7 +87,7 @@ func (m *Machine) commitOnce() {
 		}
 
 		if !m.isFlushing(b) {
-			signal(m.flushNow) // the signal consumed above may have been for newer rows
+			wake.Notify(m.flushNow) // the signal consumed above may have been for newer rows
 			return
 		}
 	}
@@ -358,7 +351,7 @@ func isStorageFull(err error) bool {
 // waitForCommitter applies backpressure: it blocks until the uncommitted overlays are within maxLag.
 func (m *Machine) waitForCommitter() error {
 	for m.activeBytes.Load()+m.flushingBytes.Load() > m.maxLag() {
-		signal(m.flushNow)
+		wake.Notify(m.flushNow)
 		m.waitMu.Lock()
 		progress := m.progress
 		m.waitMu.Unlock()
@@ -401,7 +394,7 @@ func (m *Machine) FlushThrottled(ctx context.Context) error {
 	for m.durableSeq < targetSeq {
 		progress := m.progress
 		m.waitMu.Unlock()
-		signal(m.flushNow)
+		wake.Notify(m.flushNow)
 
 		select {
 		case <-progress:

@@ -21,6 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
@@ -501,22 +502,13 @@ func (m *Machine) Done() <-chan struct{} { return m.done }
 
 // Err returns the reason why the machine halted, or nil while it runs.
 func (m *Machine) Err() error {
-	select {
-	case <-m.done:
-		return m.err
-	default:
+	if !m.isHalted() {
 		return nil
 	}
+	return m.err
 }
 
-func (m *Machine) isHalted() bool {
-	select {
-	case <-m.done:
-		return true
-	default:
-		return false
-	}
-}
+func (m *Machine) isHalted() bool { return wake.IsClosed(m.done) }
 
 // halt permanently stops applying and committing, and returns the error of the first call. Views remain usable.
 func (m *Machine) halt(err error) error {

@@ -2,6 +2,7 @@ package naming
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -161,11 +162,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 		plans[[2]string{area, lower}] = next
 	})
 	c.plans = plans
-	for key := range c.tasks {
-		if !wanted[key] {
-			delete(c.tasks, key)
-		}
-	}
+	maps.DeleteFunc(c.tasks, func(key checkKey, _ *checkTask) bool { return !wanted[key] })
 }
 
 // ownsCheck reports whether this node runs a check. A loopback target can be reached only from

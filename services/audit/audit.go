@@ -49,7 +49,8 @@ type Service struct {
 
 // New returns a service and registers its leader loop.
 func New(d Deps, cfg Config) *Service {
-	s := &Service{deps: d, configChanged: leader.NewSignal(), pending: batch{wake: leader.NewSignal()}}
+	s := &Service{deps: d, configChanged: leader.NewSignal()}
+	s.pending = batch{wake: leader.NewSignal(), lines: map[mergeKey]*table.RequestLine{}}
 	s.cfg.Store(&cfg)
 	d.Replica.OnLeader("audit", s.maintenanceLoop)
 	return s

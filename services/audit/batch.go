@@ -65,9 +65,6 @@ func (s *Service) Note(p auth.Principal, kind, name, action string, err error) {
 func (b *batch) add(key mergeKey, line *table.RequestLine, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.lines == nil {
-		b.lines = map[mergeKey]*table.RequestLine{}
-	}
 	if b.refilledAt.IsZero() {
 		b.tokens = maxTokens
 	} else if seconds := int(now.Sub(b.refilledAt) / time.Second); seconds > 0 {
@@ -107,7 +104,7 @@ func (b *batch) take() map[mergeKey]*table.RequestLine {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	lines := b.lines
-	b.lines = nil
+	b.lines = map[mergeKey]*table.RequestLine{}
 	return lines
 }
 
@@ -121,9 +118,6 @@ func (b *batch) requeue(lines map[mergeKey]*table.RequestLine) {
 		case existing != nil:
 			existing.Count += line.Count
 		case len(b.lines) < table.MaxRequestLines:
-			if b.lines == nil {
-				b.lines = map[mergeKey]*table.RequestLine{}
-			}
 			b.lines[key] = line
 		}
 	}

@@ -17,6 +17,7 @@ import (
 )
 
 // failure records why, and since when, backups to the backup directory have failed or been incomplete.
+// It is never modified, so it can be read without the lock.
 type failure struct {
 	err   error
 	since time.Time
@@ -31,18 +32,14 @@ func (s *Service) recordOutcome(err error) {
 	case s.failed == nil:
 		s.failed = &failure{err, s.Clock.Now().UTC()}
 	default:
-		s.failed.err = err
+		s.failed = &failure{err, s.failed.since}
 	}
 }
 
 func (s *Service) lastFailure() *failure {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed == nil {
-		return nil
-	}
-	f := *s.failed
-	return &f
+	return s.failed
 }
 
 // Rules returns the console rule that reports a failed backup.

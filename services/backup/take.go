@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -249,10 +250,7 @@ func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (operation.Sou
 		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("a backup requested by a client failed", "error", err)
 		}
-		d.err = err
-		if err == nil {
-			d.err = io.EOF
-		}
+		d.err = cmp.Or(err, io.EOF)
 	}()
 	return d, nil
 }

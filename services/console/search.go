@@ -224,7 +224,7 @@ func (c *collector) results() *SearchResults {
 	}
 	reserved := c.limit / (2 * max(1, len(kinds)))
 
-	var first, rest []Found
+	first, rest := []Found{}, []Found{} // no results must encode as an empty list
 	for _, f := range c.best {
 		if kinds[f.Kind]++; kinds[f.Kind] <= reserved {
 			first = append(first, f)
@@ -235,15 +235,11 @@ func (c *collector) results() *SearchResults {
 	picked := append(first, rest[:min(len(rest), max(0, c.limit-len(first)))]...)
 	slices.SortStableFunc(picked, func(a, b Found) int { return compareFound(&a, &b) })
 
-	out := &SearchResults{
+	return &SearchResults{
 		Results:  picked,
 		Partial:  len(c.stoppedAt) > 0 || len(picked) < len(c.best),
 		LookedAt: strings.Join(c.stoppedAt, ", "),
 	}
-	if out.Results == nil {
-		out.Results = []Found{}
-	}
-	return out
 }
 
 // Link returns the path of a portal page, optionally for a named resource such as a key. It escapes the

@@ -28,6 +28,10 @@ func TestRareStatesDoNotLookHealthy(t *testing.T) {
 	t.Parallel()
 	server := startWith(t, localswitch.Options{}, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/watch" { // it would replace these states with the real ones
+				<-r.Context().Done()
+				return
+			}
 			if body, ok := rareStates[r.URL.Path]; ok {
 				w.Header().Set("Content-Type", "application/json")
 				_, _ = io.WriteString(w, body)

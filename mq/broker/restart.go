@@ -91,6 +91,10 @@ func (s *supervisor) checkStreams(srv *server.Server) (writeError string) {
 	case <-done:
 	case <-time.After(replicas.StuckAfter):
 		s.monitor.Stuck.Store(true)
+		// The other nodes get no survey from this one now, so they would find no leader of these streams.
+		for _, stream := range natsserver.StoredStreams(filepath.Dir(srv.StoreDir())) {
+			go func() { _ = srv.JetStreamStepdownStream(server.DEFAULT_GLOBAL_ACCOUNT, stream) }() // it fails without a cluster
+		}
 		<-done
 		s.monitor.Stuck.Store(false)
 	}

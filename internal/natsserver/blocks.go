@@ -7,10 +7,12 @@ import (
 	"hash"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/avl"
 )
 
 // A stream keeps its messages in the files msgs/N.blk. A record there has, in little-endian order:
@@ -48,32 +50,53 @@ func decompress(file []byte) (records []byte, wasCompressed bool) {
 	return append(records, file[end:]...), true
 }
 
-// lastIndexed returns the last sequence that an index knows, or 0. It is the fifth number after two bytes of format.
-func lastIndexed(path string, sum hash.Hash64) (last uint64) {
-	index, _ := os.ReadFile(path) // it may not exist yet
-	if end := len(index) - 8; end > 2 && bytes.Equal(index[end:], checksum(sum, index[:end])) {
-		numbers := bytes.NewReader(index[2:])
-		for range 5 {
-			last, _ = binary.ReadUvarint(numbers)
+// knownRange returns what the index and the consumers know of the stream in dir: all messages before first were
+// removed, and last was stored.
+func knownRange(dir string) (first, last uint64) {
+	index, _ := os.ReadFile(indexPath(dir)) // it may not exist yet
+	if end := len(index) - 8; end > 0 && bytes.Equal(index[end:], checksum(newHash(filepath.Base(dir)), index[:end])) {
+		state := leadingNumbers(index) // messages, bytes, first sequence, its time, last sequence
+		first, last = state[2], state[4]
+	}
+
+	for _, path := range glob(dir, "obs/*/o.dat") {
+		file, _ := os.ReadFile(path)
+		state := leadingNumbers(file) // the ack floor and the last delivery, each as the consumer's and the stream's sequence
+		if bytes.HasPrefix(file, []byte{22, 2}) && state[2] > 0 && state[3] < isTombstone {
+			last = max(last, state[3])
 		}
 	}
-	return last
+	return first, last
+}
+
+func indexPath(dir string) string { return filepath.Join(dir, "msgs", "index.db") }
+
+// leadingNumbers returns the first numbers of a file, which follow two bytes of format.
+func leadingNumbers(file []byte) (numbers [5]uint64) {
+	r := bytes.NewReader(file[min(2, len(file)):])
+	for i := range numbers {
+		numbers[i], _ = binary.ReadUvarint(r)
+	}
+	return numbers
 }
 
 // blockReader reads the files of a stream in order.
 type blockReader struct {
-	hash    hash.Hash64 // of the current file
-	last    uint64      // the highest sequence so far
-	stored  uint64      // that of a message
-	deleted uint64      // that of a true tombstone
-	indexed uint64      // a sequence that the files must reach
+	first, known uint64 // see knownRange
 
-	hasMessages bool // the current file does
+	last    uint64          // the highest sequence so far
+	stored  uint64          // that of a message, also an erased one
+	deleted avl.SequenceSet // by true tombstones
+
+	// These describe the current file.
+	hash                 hash.Hash64
+	hasMessages, hasLive bool
 }
 
-// read returns the intact records of a file, without false tombstones. A write that a crash has interrupted is no damage.
+// read returns the intact records of a file. It drops false tombstones, and erases the messages that it knows
+// to be removed. A write that a crash has interrupted is no damage.
 func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged bool) {
-	intact, r.hasMessages = make([]byte, 0, len(block)), false
+	intact, r.hasMessages, r.hasLive = make([]byte, 0, len(block)), false, false
 	tail := block // what follows the last intact record
 	for rest := block; len(rest) >= minRecord; {
 		n := lengthOf(rest)
@@ -81,14 +104,7 @@ func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged 
 			rest = rest[1:]
 			continue
 		}
-
-		sequence := le.Uint64(rest[4:]) &^ isErased
-		r.last = max(r.last, sequence&^isTombstone)
-		if sequence&isTombstone == 0 {
-			r.stored, r.hasMessages, intact = max(r.stored, sequence), true, append(intact, rest[:n]...)
-		} else if !r.isFalseTombstone(rest) {
-			r.deleted, intact = max(r.deleted, sequence^isTombstone), append(intact, rest[:n]...)
-		}
+		intact = append(intact, r.accept(rest[:n])...)
 		isDamaged = isDamaged || len(rest) < len(tail)
 		rest, tail = rest[n:], rest[n:]
 	}
@@ -96,21 +112,48 @@ func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged 
 		return intact, isDamaged || len(tail) > 0
 	}
 
-	end := max(r.last, r.indexed)
+	end := r.last
 	switch { // otherwise the tail is the start of a record
 	case len(tail) < minRecord:
 	case lengthOf(tail) == len(tail) || r.matches(tail): // one damaged record
-		end = max(end, r.last+1)
+		end++
 	case lengthOf(tail) < len(tail) || lengthOf(tail) > maxRecord: // any number of them
-		end = max(end, r.last+uint64(len(tail)/minRecord))
+		end += uint64(len(tail) / minRecord)
 	}
-	if end == r.last {
+	if max(end, r.known) == r.last {
 		return intact, isDamaged
 	}
 
-	// An erased record keeps the lost sequences from being used again.
-	head := append(le.AppendUint64(le.AppendUint32(nil, minRecord), end|isErased), make([]byte, 10)...)
-	return slices.Concat(intact, head, checksum(r.hash, head[4:20])), true
+	// An erased record keeps the missing sequences from being used again. Where only tombstones follow, the server
+	// has dropped those of the last messages.
+	isDamaged = isDamaged || end > r.last || r.hasMessages || len(intact) == 0
+	return append(intact, r.erased(max(end, r.known))...), isDamaged
+}
+
+// accept takes note of an intact record, and returns what takes its place.
+func (r *blockReader) accept(record []byte) []byte {
+	marked := le.Uint64(record[4:])
+	sequence := marked &^ (isErased | isTombstone)
+	r.last = max(r.last, sequence)
+	if marked&isTombstone != 0 {
+		if r.isFalseTombstone(record) {
+			return nil
+		}
+		r.deleted.Insert(sequence)
+		return record
+	}
+
+	r.stored, r.hasMessages = max(r.stored, sequence), true
+	if sequence < r.first || r.deleted.Exists(sequence) {
+		return r.erased(sequence)
+	}
+	r.hasLive = r.hasLive || marked&isErased == 0
+	return record
+}
+
+func (r *blockReader) erased(sequence uint64) []byte {
+	head := append(le.AppendUint64(le.AppendUint32(nil, minRecord), sequence|isErased), make([]byte, 10)...)
+	return append(head, checksum(r.hash, head[4:20])...)
 }
 
 // isFalseTombstone reports whether a record would delete a message that nobody has removed. When the server drops a

@@ -34,9 +34,9 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 	}
 
 	r := repair{store: store, dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
-	indexed := modTime(r.indexPath())
+	indexed := modTime(indexPath(dir))
 	isOutdated := indexed.After(time.Now()) || // the clock was set back
-		modTime(filepath.Dir(r.indexPath())).Sub(indexed) > time.Second || // a file was removed
+		modTime(filepath.Join(dir, "msgs")).Sub(indexed) > time.Second || // a file was removed
 		slices.ContainsFunc(r.paths, func(path string) bool { return !modTime(path).Before(indexed) })
 	if isOutdated {
 		err = errors.Join(err, r.salvage(keep))
@@ -61,8 +61,6 @@ type repair struct {
 	isReplica  bool
 }
 
-func (r *repair) indexPath() string { return filepath.Join(r.dir, "msgs", "index.db") }
-
 func (r *repair) hashOf(path string) hash.Hash64 {
 	return newHash(filepath.Base(r.dir) + "-" + strings.TrimSuffix(filepath.Base(path), ".blk"))
 }
@@ -73,9 +71,9 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var blocks blockReader
 	if !r.isReplica { // Raft may have cut a replica back
-		blocks.indexed = lastIndexed(r.indexPath(), newHash(filepath.Base(r.dir)))
+		blocks.first, blocks.known = knownRange(r.dir)
 	}
-	if len(r.paths) == 0 && blocks.indexed > 0 {
+	if len(r.paths) == 0 && blocks.known > 0 {
 		return keep("no-messages", nil)
 	}
 
@@ -92,7 +90,7 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 		if isDamaged && r.isReplica {
 			mayMerge = false
 		} else if err == nil && !bytes.Equal(intact, records) {
-			err = r.replace(path, intact)
+			err = r.replace(path, intact, isDamaged /* changesIndex */)
 		}
 		if err != nil {
 			return err
@@ -104,14 +102,38 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 		end = append(end, intact)
 	}
 
-	if !mayMerge || len(end) < 2 || blocks.stored <= blocks.deleted {
-		return nil
+	if mayMerge && len(end) > 1 && blocks.stored == blocks.last && !blocks.deleted.Exists(blocks.last) {
+		if err := r.merge(end[0], slices.Concat(end[1:]...), len(r.paths)-len(end)); err != nil {
+			return err
+		}
 	}
-	return r.merge(end[0], slices.Concat(end[1:]...), len(r.paths)-len(end))
+	return r.eraseStart(&blocks)
 }
 
-func (r *repair) replace(path string, records []byte) error {
-	return errors.Join(os.RemoveAll(r.indexPath()), datafile.Replace(path, records))
+func (r *repair) replace(path string, records []byte, changesIndex bool) (err error) {
+	if changesIndex {
+		err = os.RemoveAll(indexPath(r.dir))
+	}
+	return errors.Join(err, datafile.Replace(path, records))
+}
+
+// eraseStart erases the deleted messages at the start of a single copy. The server forgets the tombstones before its
+// first message, so the next crash would bring them back.
+func (r *repair) eraseStart(blocks *blockReader) error {
+	blocks.hasLive = false
+	for i := 0; i < len(r.paths) && !blocks.hasLive && !r.isReplica; i++ {
+		content, err := os.ReadFile(r.paths[i])
+		records, _ := decompress(content)
+		blocks.hash = r.hashOf(r.paths[i])
+		intact, _ := blocks.read(records, false /* isLast */)
+		if err == nil && !bytes.Equal(intact, records) {
+			err = datafile.Replace(r.paths[i], intact)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // merge moves the tombstones of the last files into the file with the last message. The server would give those files
@@ -122,7 +144,7 @@ func (r *repair) merge(records, tombstones []byte, holder int) error {
 		records = append(append(records, tombstone[:recordHead]...), checksum(sum, tombstone[4:20])...)
 	}
 
-	err := r.replace(r.paths[holder], records)
+	err := r.replace(r.paths[holder], records, true /* changesIndex */)
 	for _, path := range r.paths[holder+1:] {
 		if err == nil {
 			err = os.Remove(path)

@@ -445,3 +445,84 @@ func TestTheLastMessageOutlivesTheFilesOfTombstones(t *testing.T) {
 		})
 	}
 }
+
+// startOrders starts a server, and stores messages of these sizes in files of 32 KB.
+func startOrders(t *testing.T, store string, config jetstream.StreamConfig, sizes ...int) (*server.Server, jetstream.Stream) {
+	srv := start(t, newServer(t, server.Options{StoreDir: store}))
+	js := jetStreamOf(t, srv)
+	config.Name, config.MaxBytes = "ORDERS", 120_000
+	stream, err := js.CreateStream(t.Context(), config)
+	require.NoError(t, err)
+	for _, size := range sizes {
+		_, err := js.Publish(t.Context(), "ORDERS", make([]byte, size))
+		require.NoError(t, err)
+	}
+	return srv, stream
+}
+
+// crashOrders returns a repaired copy of the files of a running server.
+func crashOrders(t *testing.T, from string) (store string) {
+	wait.NoError(t, "no file vanishes during the copy", func() error {
+		store = t.TempDir()
+		return os.CopyFS(store, os.DirFS(from))
+	})
+	_ = os.Chtimes(indexPath(StreamDir(store, "ORDERS")), time.Time{}, time.Unix(1, 0)) // it may not exist
+	require.Empty(t, repairOrders(t, store))
+	return store
+}
+
+func TestADeletedFirstMessageOutlivesItsTombstone(t *testing.T) {
+	t.Parallel()
+	for _, crashes := range []bool{false, true} {
+		t.Run(fmt.Sprint("after a crash: ", crashes), func(t *testing.T) {
+			store := t.TempDir()
+			srv, stream := startOrders(t, store, jetstream.StreamConfig{}, 5, 5, 5, 33_000)
+			require.NoError(t, stream.DeleteMsg(t.Context(), 1))
+			if crashes {
+				store = crashOrders(t, store)
+			}
+			stop(srv)
+
+			_, stream = startOrders(t, store, jetstream.StreamConfig{}, 5, 33_000)
+			require.NoError(t, stream.DeleteMsg(t.Context(), 4))
+			require.NoError(t, stream.DeleteMsg(t.Context(), 5))
+			require.NoError(t, stream.DeleteMsg(t.Context(), 6))
+
+			_, stream = startOrders(t, crashOrders(t, store), jetstream.StreamConfig{})
+			state := stream.CachedInfo().State
+			require.Equal(t, []uint64{2, 2, 6}, []uint64{state.Msgs, state.FirstSeq, state.LastSeq})
+		})
+	}
+}
+
+func TestADeliveredSequenceIsNotUsedAgain(t *testing.T) {
+	t.Parallel()
+	original := t.TempDir()
+	srv, stream := startOrders(t, original, jetstream.StreamConfig{}, 5, 5, 33_000)
+	_, err := stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "later", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 99})
+	require.NoError(t, err)
+	consumer, err := stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "last", DeliverPolicy: jetstream.DeliverLastPolicy})
+	require.NoError(t, err)
+	_, err = consumer.Next(jetstream.FetchMaxWait(wait.Timeout))
+	require.NoError(t, err)
+	require.NoError(t, stream.DeleteMsg(t.Context(), 1))
+	stop(srv)
+
+	for name, c := range map[string]struct {
+		removed []string
+		notices int
+	}{
+		"the server has dropped its tombstone": {removed: []string{"index.db", "2.blk"}},
+		"the last files are gone":              {removed: []string{"index.db", "2.blk", "3.blk"}, notices: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store, dir := copyStore(t, original)
+			for _, file := range c.removed {
+				require.NoError(t, os.Remove(filepath.Join(dir, "msgs", file)))
+			}
+			require.Len(t, repairOrders(t, store), c.notices)
+			_, stream := startOrders(t, store, jetstream.StreamConfig{})
+			require.EqualValues(t, 3, stream.CachedInfo().State.LastSeq)
+		})
+	}
+}

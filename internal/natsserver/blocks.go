@@ -6,8 +6,6 @@ import (
 	"encoding/binary"
 	"hash"
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/klauspost/compress/s2"
@@ -50,46 +48,16 @@ func decompress(file []byte) (records []byte, wasCompressed bool) {
 	return append(records, file[end:]...), true
 }
 
-// knownRange returns what the index and the consumers know of the stream in dir: all messages before first were
-// removed, and last was stored.
-func knownRange(dir string) (first, last uint64) {
-	index, _ := os.ReadFile(indexPath(dir)) // it may not exist yet
-	if end := len(index) - 8; end > 0 && bytes.Equal(index[end:], checksum(newHash(filepath.Base(dir)), index[:end])) {
-		state := leadingNumbers(index) // messages, bytes, first sequence, its time, last sequence
-		first, last = state[2], state[4]
-	}
-
-	for _, path := range glob(dir, "obs/*/o.dat") {
-		file, _ := os.ReadFile(path)
-		state := leadingNumbers(file) // the ack floor and the last delivery, each as the consumer's and the stream's sequence
-		if bytes.HasPrefix(file, []byte{22, 2}) && state[2] > 0 && state[3] < isTombstone {
-			last = max(last, state[3])
-		}
-	}
-	return first, last
-}
-
-func indexPath(dir string) string { return filepath.Join(dir, "msgs", "index.db") }
-
-// leadingNumbers returns the first numbers of a file, which follow two bytes of format.
-func leadingNumbers(file []byte) (numbers [5]uint64) {
-	r := bytes.NewReader(file[min(2, len(file)):])
-	for i := range numbers {
-		numbers[i], _ = binary.ReadUvarint(r)
-	}
-	return numbers
-}
-
 // blockReader reads the files of a stream in order.
 type blockReader struct {
-	first, known uint64 // see knownRange
-
+	known   uint64          // a sequence that the files must reach
 	last    uint64          // the highest sequence so far
 	stored  uint64          // that of a message, also an erased one
 	deleted avl.SequenceSet // by true tombstones
 
 	// These describe the current file.
 	hash                 hash.Hash64
+	first                uint64 // its messages before this were removed
 	hasMessages, hasLive bool
 }
 

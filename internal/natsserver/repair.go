@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,14 +19,15 @@ import (
 )
 
 // Repair prepares the files of a stream for the start of a server, which would lose messages after some crashes
-// and after damage. It passes each damaged file to keep before it changes that.
-func Repair(store, stream string, keep func(file string, content []byte) error) error {
+// and after damage. It passes each damaged file to keep before it changes that. mayRegain says that a crash has hit a
+// single copy: the server does not record every removal at once, so the latest ones may be undone.
+func Repair(store, stream string, keep func(file string, content []byte) error) (mayRegain bool, _ error) {
 	dir := StreamDir(store, stream)
 	metaPath := filepath.Join(dir, server.JetStreamMetaFile)
 	var config server.StreamConfig
 	meta, err := os.ReadFile(metaPath)
 	if err != nil || json.Unmarshal(meta, &config) != nil {
-		return nil // the server does not load it
+		return false, nil // the server does not load it
 	}
 
 	// The server skips the stream if a crash came between these two files.
@@ -35,16 +37,21 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 
 	r := repair{store: store, dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(indexPath(dir))
-	isOutdated := indexed.After(time.Now()) || // the clock was set back
-		modTime(filepath.Join(dir, "msgs")).Sub(indexed) > time.Second || // a file was removed
-		slices.ContainsFunc(r.paths, func(path string) bool { return !modTime(path).Before(indexed) })
+	changed := modTime(filepath.Join(dir, "msgs")).Add(-time.Second) // by the removal of a file, but not by the index itself
+	for _, path := range r.paths {
+		if t := modTime(path); t.After(changed) {
+			changed = t
+		}
+	}
+
+	isOutdated := !changed.Before(indexed) || indexed.After(time.Now()) // the clock may have been set back
 	if isOutdated {
 		err = errors.Join(err, r.salvage(keep))
 	}
 	if config.Compression != server.NoCompression || !modTime(filepath.Join(dir, groupFile)).IsZero() {
 		err = errors.Join(err, r.decompressEnd(r.snapshotSequence(isOutdated)))
 	}
-	return err
+	return r.hasLive && changed.After(indexed), err
 }
 
 func modTime(path string) time.Time {
@@ -59,10 +66,21 @@ type repair struct {
 	store, dir string
 	paths      []string // of the message files
 	isReplica  bool
+	index      index
+	hasLive    bool // a single copy has a message
 }
 
 func (r *repair) hashOf(path string) hash.Hash64 {
 	return newHash(filepath.Base(r.dir) + "-" + strings.TrimSuffix(filepath.Base(path), ".blk"))
+}
+
+// open returns the content of a file and its records, and prepares blocks to read them.
+func (r *repair) open(path string, blocks *blockReader) (content, records []byte, err error) {
+	number, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".blk"), 10, 64) // the server names them
+	blocks.hash, blocks.first = r.hashOf(path), r.index.firstIn(number)
+	content, err = os.ReadFile(path)
+	records, _ = decompress(content)
+	return content, records, err
 }
 
 // salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a
@@ -71,7 +89,8 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var blocks blockReader
 	if !r.isReplica { // Raft may have cut a replica back
-		blocks.first, blocks.known = knownRange(r.dir)
+		r.index = readIndex(r.dir)
+		blocks.known = max(r.index.last, lastDelivered(r.dir))
 	}
 	if len(r.paths) == 0 && blocks.known > 0 {
 		return keep("no-messages", nil)
@@ -80,9 +99,7 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 	var end [][]byte // the intact records of the file with the last message, and of those after it
 	mayMerge := true
 	for i, path := range r.paths {
-		content, err := os.ReadFile(path)
-		records, _ := decompress(content)
-		blocks.hash = r.hashOf(path)
+		content, records, err := r.open(path, &blocks)
 		intact, isDamaged := blocks.read(records, i == len(r.paths)-1)
 		if err == nil && isDamaged {
 			err = keep(filepath.Base(path), content)
@@ -120,12 +137,10 @@ func (r *repair) replace(path string, records []byte, changesIndex bool) (err er
 // eraseStart erases the deleted messages at the start of a single copy. The server forgets the tombstones before its
 // first message, so the next crash would bring them back.
 func (r *repair) eraseStart(blocks *blockReader) error {
-	blocks.hasLive = false
-	for i := 0; i < len(r.paths) && !blocks.hasLive && !r.isReplica; i++ {
-		content, err := os.ReadFile(r.paths[i])
-		records, _ := decompress(content)
-		blocks.hash = r.hashOf(r.paths[i])
+	for i := 0; i < len(r.paths) && !r.hasLive && !r.isReplica; i++ {
+		_, records, err := r.open(r.paths[i], blocks)
 		intact, _ := blocks.read(records, false /* isLast */)
+		r.hasLive = blocks.hasLive
 		if err == nil && !bytes.Equal(intact, records) {
 			err = datafile.Replace(r.paths[i], intact)
 		}
@@ -161,11 +176,9 @@ func (r *repair) merge(records, tombstones []byte, holder int) error {
 func (r *repair) decompressEnd(snapshot uint64) error {
 	var blocks blockReader
 	for _, path := range slices.Backward(r.paths) {
-		content, err := os.ReadFile(path)
-		records, wasCompressed := decompress(content)
-		blocks.hash = r.hashOf(path)
+		content, records, err := r.open(path, &blocks)
 		intact, isDamaged := blocks.read(records, false /* isLast */)
-		if wasCompressed && !isDamaged {
+		if !bytes.Equal(content, records) && !isDamaged {
 			err = datafile.Replace(path, records)
 		}
 		if err != nil {

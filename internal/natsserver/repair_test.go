@@ -3,6 +3,7 @@ package natsserver
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -30,10 +31,11 @@ func copyStore(t *testing.T, from string) (store, dir string) {
 
 func repairOrders(t *testing.T, store string) (kept map[string][]byte) {
 	kept = map[string][]byte{}
-	require.NoError(t, Repair(store, "ORDERS", func(file string, content []byte) error {
+	_, err := Repair(store, "ORDERS", func(file string, content []byte) error {
 		kept[file] = content
 		return nil
-	}))
+	})
+	require.NoError(t, err)
 	return kept
 }
 
@@ -121,6 +123,21 @@ func TestRepairLosesOnlyDamagedMessages(t *testing.T) {
 		require.Len(t, repairOrders(t, store), 1)
 	})
 
+	t.Run("only a crash can undo a removal", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		mayRegain, err := Repair(store, "ORDERS", nil)
+		require.NoError(t, err)
+		require.True(t, mayRegain)
+
+		for _, path := range blockPaths(dir) {
+			require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(1, 0)))
+		}
+		require.NoError(t, os.Chtimes(indexPath(dir), time.Time{}, time.Now()))
+		mayRegain, err = Repair(store, "ORDERS", nil)
+		require.NoError(t, err)
+		require.False(t, mayRegain)
+	})
+
 	t.Run("all files were removed", func(t *testing.T) {
 		store, dir := copyStore(t, original)
 		for _, path := range blockPaths(dir) {
@@ -141,6 +158,18 @@ func TestRepairLosesOnlyDamagedMessages(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, flip(at(2)), content)
 	})
+}
+
+// messagesOf returns the sequences of the readable messages.
+func messagesOf(t *testing.T, stream jetstream.Stream) (sequences []uint64) {
+	for next := uint64(1); ; {
+		m, err := stream.GetMsg(t.Context(), next, jetstream.WithGetMsgSubject(">"))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			return sequences
+		}
+		require.NoError(t, err)
+		sequences, next = append(sequences, m.Sequence), m.Sequence+1
+	}
 }
 
 func TestRepairAcceptsAllThatTheServerWrites(t *testing.T) {
@@ -180,10 +209,17 @@ func TestRepairAcceptsAllThatTheServerWrites(t *testing.T) {
 					}
 					require.NoError(t, err)
 				}
+				want := messagesOf(t, stream)
 				stop(srv)
 
 				copied, _ := copyStore(t, store)
 				require.Empty(t, repairOrders(t, copied))
+				require.NoError(t, os.RemoveAll(indexPath(StreamDir(copied, "ORDERS"))))
+				srv = start(t, newServer(t, server.Options{StoreDir: copied}))
+				stream, err = jetStreamOf(t, srv).Stream(t.Context(), "ORDERS")
+				require.NoError(t, err)
+				require.Subset(t, messagesOf(t, stream), want)
+				stop(srv)
 			}
 		})
 	}
@@ -493,6 +529,23 @@ func TestADeletedFirstMessageOutlivesItsTombstone(t *testing.T) {
 			require.Equal(t, []uint64{2, 2, 6}, []uint64{state.Msgs, state.FirstSeq, state.LastSeq})
 		})
 	}
+}
+
+// The server keeps an emptied file for its tombstones, but writes none for the message that it deleted last.
+func TestAnEmptiedFileStaysEmpty(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	srv, stream := startOrders(t, store, jetstream.StreamConfig{}, 5, 5, 5, 33_000)
+	require.NoError(t, stream.DeleteMsg(t.Context(), 2))
+	stop(srv)
+
+	srv, stream = startOrders(t, store, jetstream.StreamConfig{}, 5, 33_000)
+	require.NoError(t, stream.DeleteMsg(t.Context(), 5))
+	stop(srv)
+
+	startOrders(t, store, jetstream.StreamConfig{}, 5)
+	_, stream = startOrders(t, crashOrders(t, store), jetstream.StreamConfig{})
+	require.Equal(t, []uint64{1, 3, 4, 6, 7}, messagesOf(t, stream))
 }
 
 func TestADeliveredSequenceIsNotUsedAgain(t *testing.T) {

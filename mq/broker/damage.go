@@ -21,8 +21,9 @@ const damagedDir = "damaged"
 
 // newServer returns a server that is not started yet, and repairs the files of its streams.
 func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
+	var uncertain []string
 	for _, stream := range natsserver.StoredStreams(o.StoreDir) {
-		err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
+		mayRegain, err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
 			kept := filepath.Join(filepath.Dir(o.StoreDir), damagedDir, stream, file)
 			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
 			return cmp.Or(os.MkdirAll(filepath.Dir(kept), 0o700), datafile.Replace(kept, content))
@@ -30,6 +31,13 @@ func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 		if err != nil {
 			log.Error("nats: cannot check or repair the files of a stream", "stream", stream, "error", err)
 		}
+		if mayRegain {
+			uncertain = append(uncertain, stream)
+		}
+	}
+
+	if len(uncertain) > 0 {
+		log.Warn("nats: streams with one replica were in use at a crash, and may regain messages that were removed just before it", "streams", uncertain)
 	}
 	return server.NewServer(o)
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/internal/ipnet"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -95,14 +96,7 @@ func parseRule(text string) (r rule, expected string) {
 var listeners = []string{"http", "native", "etcd", "consul", "grpc", "amqp"}
 
 // ParseNetwork parses a network, such as 10.2.0.0/16, or a single address.
-func ParseNetwork(text string) (netip.Prefix, error) {
-	if a, err := netip.ParseAddr(text); err == nil {
-		a = a.Unmap()
-		return a.Prefix(a.BitLen())
-	}
-	p, err := netip.ParsePrefix(text)
-	return p.Masked(), err
-}
+func ParseNetwork(text string) (netip.Prefix, error) { return ipnet.Parse(text) }
 
 // matches reports whether the rule applies to a caller. A wildcard name does not match unauthenticated clients.
 func (r *rule) matches(name string, from netip.Addr, listener string) bool {

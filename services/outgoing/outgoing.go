@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"nekoq/internal/ipnet"
 	"nekoq/services/errs"
 )
 
@@ -37,20 +38,11 @@ func (c Config) Validate() []error {
 	var problems errs.Limits
 	for field, texts := range map[string][]string{"deny": c.Deny, "allow": c.Allow} {
 		for _, text := range texts {
-			_, err := parseNetwork(text)
+			_, err := ipnet.Parse(text)
 			problems.Want(err == nil, field, text, "networks such as 10.0.0.0/8 or fd00::/8, or single addresses")
 		}
 	}
 	return problems
-}
-
-func parseNetwork(text string) (netip.Prefix, error) {
-	if a, err := netip.ParseAddr(text); err == nil {
-		a = a.Unmap()
-		return a.Prefix(a.BitLen())
-	}
-	p, err := netip.ParsePrefix(text)
-	return p.Masked(), err
 }
 
 // alwaysBlocked lists the networks that no setting can allow, because services there trust every process
@@ -62,7 +54,7 @@ var alwaysBlocked = parseNetworks(
 
 func parseNetworks(texts ...string) (out []netip.Prefix) {
 	for _, text := range texts {
-		if p, err := parseNetwork(text); err == nil { // Validate has already rejected invalid entries
+		if p, err := ipnet.Parse(text); err == nil { // Validate has already rejected invalid entries
 			out = append(out, p)
 		}
 	}

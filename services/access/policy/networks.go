@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/internal/ipnet"
 	"nekoq/services/errs"
 )
 
@@ -25,9 +26,9 @@ func ParseNetworks(field string, list []string) (n Networks, err error) {
 	}
 	for _, text := range list {
 		network, denied := strings.CutPrefix(text, "!")
-		prefix, ok := parseNetwork(network)
+		prefix, err := ipnet.Parse(network)
 		switch {
-		case !ok:
+		case err != nil:
 			return n, errs.Invalid(field, text, "a network such as 10.0.0.0/8 or an address, with a leading ! to deny it")
 		case denied:
 			n.denied = append(n.denied, prefix)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/internal/ipnet"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -136,8 +137,8 @@ func Parse(field, text string) (Rule, error) {
 			r.Doors = append(r.Doors, list...)
 		case "from":
 			for _, network := range list {
-				prefix, ok := parseNetwork(network)
-				if !ok {
+				prefix, err := ipnet.Parse(network)
+				if err != nil {
 					return r, syntaxError(at+1, "networks such as 10.0.0.0/8, or addresses")
 				}
 				r.From = append(r.From, prefix)
@@ -217,18 +218,6 @@ func unescape(kind, name string) string {
 		return name
 	}
 	return nameEscapes.Replace(name)
-}
-
-func parseNetwork(text string) (netip.Prefix, bool) {
-	if prefix, err := netip.ParsePrefix(text); err == nil {
-		return prefix.Masked(), true
-	}
-	addr, err := netip.ParseAddr(text)
-	if err != nil {
-		return netip.Prefix{}, false
-	}
-	addr = addr.Unmap()
-	return netip.PrefixFrom(addr, addr.BitLen()), true
 }
 
 // splitWords splits a rule at spaces and tabs, except within double quotes, where Go's escapes apply.

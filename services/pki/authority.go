@@ -9,7 +9,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/binary"
 	"encoding/hex"
 	"encoding/pem"
 	"errors"
@@ -114,10 +113,9 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	number := randomNumber()
 
 	template := &x509.Certificate{
-		SerialNumber: serialNumber(uint64(now.Unix()), number),
+		SerialNumber: serialNumber(uint64(now.Unix())),
 		Subject:      pkix.Name{CommonName: "NekoQ cluster " + cluster},
 		NotBefore:    now.Add(-Before), NotAfter: now.Add(AuthorityLife),
 		IsCA: true, MaxPathLenZero: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
@@ -164,12 +162,11 @@ type Order struct {
 
 // Sign issues a certificate for a public key.
 func (a *Authority) Sign(key *ecdsa.PublicKey, o Order, now time.Time) (*x509.Certificate, error) {
-	random := randomNumber()
 	o.Number = cmp.Or(o.Number, uint64(now.Unix()))
 	o.Life = cmp.Or(o.Life, Life)
 
 	c := &x509.Certificate{
-		SerialNumber: serialNumber(o.Number, random),
+		SerialNumber: serialNumber(o.Number),
 		Subject:      o.Holder.subject(),
 		NotBefore:    now.Add(-Before), NotAfter: now.Add(o.Life),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
@@ -241,10 +238,4 @@ func sign(template, parent *x509.Certificate, key crypto.PublicKey, signer crypt
 		return nil, err
 	}
 	return x509.ParseCertificate(der)
-}
-
-func randomNumber() uint64 {
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
-	return binary.BigEndian.Uint64(b[:])
 }

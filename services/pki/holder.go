@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/binary"
@@ -105,9 +106,11 @@ func HolderOf(c *x509.Certificate) (h Holder, err error) {
 
 // serialNumber returns a 128-bit certificate serial number. Its upper half is number (see Order.Number),
 // and its lower half is random.
-func serialNumber(number, random uint64) *big.Int {
-	b := binary.BigEndian.AppendUint64(nil, number&(1<<63-1))
-	return new(big.Int).SetBytes(binary.BigEndian.AppendUint64(b, random))
+func serialNumber(number uint64) *big.Int {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:8], number&(1<<63-1))
+	_, _ = rand.Read(b[8:]) // never fails
+	return new(big.Int).SetBytes(b[:])
 }
 
 // NumberOf returns the Order.Number with which a node's certificate was issued.

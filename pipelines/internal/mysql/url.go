@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"nekoq/services/pki"
 )
 
 // config is a parsed connection URL.
@@ -90,10 +92,7 @@ func (c *config) configureTLS(host, mode, ca string) error {
 	case mode == "VERIFY_CA" && ca != "":
 		c.tls.InsecureSkipVerify = true // skips the host name; VerifyConnection checks the chain
 		c.tls.VerifyConnection = func(state tls.ConnectionState) error {
-			options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-			for _, cert := range state.PeerCertificates[1:] {
-				options.Intermediates.AddCert(cert)
-			}
+			options := x509.VerifyOptions{Roots: roots, Intermediates: pki.Bundle(state.PeerCertificates[1:]).Pool()}
 			_, err := state.PeerCertificates[0].Verify(options)
 			return err
 		}

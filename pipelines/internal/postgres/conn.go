@@ -22,6 +22,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"nekoq/pipelines/connector"
+	"nekoq/services/pki"
 )
 
 const (
@@ -213,10 +214,7 @@ func configureTLS(config *pgconn.Config, mode, root string) error {
 	case (mode == "verify-ca" || mode == "require") && secure.RootCAs != nil:
 		secure.InsecureSkipVerify = true // skips the host name; VerifyConnection checks the chain
 		secure.VerifyConnection = func(state tls.ConnectionState) error {
-			options := x509.VerifyOptions{Roots: secure.RootCAs, Intermediates: x509.NewCertPool()}
-			for _, cert := range state.PeerCertificates[1:] {
-				options.Intermediates.AddCert(cert)
-			}
+			options := x509.VerifyOptions{Roots: secure.RootCAs, Intermediates: pki.Bundle(state.PeerCertificates[1:]).Pool()}
 			_, err := state.PeerCertificates[0].Verify(options)
 			return err
 		}

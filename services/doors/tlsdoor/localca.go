@@ -3,23 +3,21 @@ package tlsdoor
 import (
 	"context"
 	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"io/fs"
 	"math/big"
 	"net"
 	"os"
 	"path/filepath"
-	"time"
 
 	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
+	"nekoq/services/pki"
 )
 
 // OwnAuthority is the self-signed CA of a LocalSwitch. It signs only the listeners' certificate. Its key
@@ -34,13 +32,6 @@ type OwnAuthority struct {
 const (
 	OwnFile   = "ca.pem"
 	caKeyFile = "ca.key"
-)
-
-// Certificate lifetimes. All certificates are backdated, to tolerate clocks that are behind.
-const (
-	caLifetime   = 10 * 365 * 24 * time.Hour
-	certLifetime = 90 * 24 * time.Hour
-	backdate     = 24 * time.Hour
 )
 
 // OpenOwn loads the CA from dir, or creates it there and sets isNew.
@@ -65,14 +56,14 @@ func OpenOwn(dir string, c clock.Clock) (a *OwnAuthority, isNew bool, err error)
 }
 
 func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
-	if a.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
+	if a.key, err = pki.NewKey(); err != nil {
 		return err
 	}
 	host, _ := os.Hostname() // informational only
 	now := a.clock.Now()
 	template := x509.Certificate{
 		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ on " + host},
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(caLifetime),
+		NotBefore: now.Add(-pki.Before), NotAfter: now.Add(pki.AuthorityLife),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, &template, a.key.Public(), a.key)
@@ -82,17 +73,17 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 	if a.cert, err = x509.ParseCertificate(der); err != nil {
 		return err
 	}
-	key, err := x509.MarshalPKCS8PrivateKey(a.key)
+	key, err := pki.EncodeKey(a.key)
 	if err != nil {
 		return err
 	}
 
 	err = os.MkdirAll(filepath.Dir(certPath), 0o750)
 	if err == nil {
-		err = datafile.Replace(keyPath, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
+		err = datafile.Replace(keyPath, key)
 	}
 	if err == nil {
-		err = datafile.Replace(certPath, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+		err = datafile.Replace(certPath, pki.EncodeCertificates(a.cert))
 	}
 	if err == nil {
 		err = os.Chmod(certPath, 0o644) // clients must be able to read it
@@ -113,13 +104,13 @@ func newSerial() *big.Int {
 
 // IssueDoor implements Authority.
 func (a *OwnAuthority) IssueDoor(_ context.Context, names []string) (*tls.Certificate, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := pki.NewKey()
 	if err != nil {
 		return nil, err
 	}
 	now := a.clock.Now()
 	template := x509.Certificate{
-		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ"}, NotBefore: now.Add(-backdate), NotAfter: now.Add(certLifetime),
+		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ"}, NotBefore: now.Add(-pki.Before), NotAfter: now.Add(pki.Life),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	for _, name := range names {

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/leader"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -185,20 +186,13 @@ func (x *Door) authorize(from netip.AddrPort, req request) error {
 
 // pushLoop sends the current list to each subscriber that has not acknowledged it.
 func (x *Door) pushLoop() {
-	ticker := clock.System().NewTicker(min(x.cfg.Interval/4, 200*time.Millisecond))
-	defer ticker.Stop()
-	for {
-		select {
-		case <-x.ctx.Done():
-			return
-		case now := <-ticker.C():
-			for _, d := range x.dueDeliveries(now) {
-				for _, part := range splitList(d.list) {
-					x.send(d.to, part)
-				}
+	leader.Every(x.ctx, clock.System(), min(x.cfg.Interval/4, 200*time.Millisecond), func() {
+		for _, d := range x.dueDeliveries(time.Now()) {
+			for _, part := range splitList(d.list) {
+				x.send(d.to, part)
 			}
 		}
-	}
+	})
 }
 
 type delivery struct {

@@ -21,6 +21,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -304,13 +305,9 @@ const startPollInterval = 5 * time.Millisecond
 // writes. Every response header has the two IDs and the revision, so an earlier response could contradict
 // what clients saw before a restart. It returns false if the listener is stopped first.
 func (s *Door) awaitCluster() bool {
-	tick := s.clock.NewTicker(startPollInterval)
-	defer tick.Stop()
 	for !s.inCluster() {
-		select {
-		case <-s.ctx.Done():
+		if !sleep.On(s.ctx, s.clock, startPollInterval) {
 			return false
-		case <-tick.C():
 		}
 	}
 	return true

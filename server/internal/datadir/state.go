@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/server/internal/format3"
-	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/state"
@@ -74,15 +74,7 @@ func (d Dir) markState(log *slog.Logger) {
 // The node must then stop, or it would acknowledge writes that its next start cannot find. Watch returns nil
 // when ctx ends.
 func (d Dir) Watch(ctx context.Context, opened fs.FileInfo) error {
-	ticker := clock.System().NewTicker(watchInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C():
-		}
-
+	for sleep.For(ctx, watchInterval) {
 		_, stateErr := os.Stat(d.Join(StateFile))
 		current, err := os.Stat(d.Path)
 		if errors.Is(stateErr, fs.ErrNotExist) || err == nil && !os.SameFile(opened, current) {
@@ -90,4 +82,5 @@ func (d Dir) Watch(ctx context.Context, opened fs.FileInfo) error {
 				"move the data directory back, or set node.data_dir to its new location", d.Join(StateFile))
 		}
 	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -86,11 +87,9 @@ func (x *subscribers) sweep(now time.Time) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for key, e := range x.byKey {
-		if e.watches == 0 && now.Unix()-e.lastSeen > subscriberRetention {
-			delete(x.byKey, key)
-		}
-	}
+	maps.DeleteFunc(x.byKey, func(_ subscriberKey, e *subscriber) bool {
+		return e.watches == 0 && now.Unix()-e.lastSeen > subscriberRetention
+	})
 }
 
 // listLocal returns this node's subscribers that match the request.

@@ -196,16 +196,9 @@ func isHost(name string) bool {
 }
 
 func isLabel(name string) bool {
-	if name == "" || len(name) > 63 {
-		return false
-	}
-	for i := range len(name) {
-		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-') {
-			return false
-		}
-	}
-	return true
+	return name != "" && len(name) <= 63 && !strings.ContainsFunc(name, func(r rune) bool {
+		return r != '-' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
+	})
 }
 
 func (n *normalizer) checkAttributes(prefix string, in *api.InstanceSpec) error {

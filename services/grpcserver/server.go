@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -82,12 +83,12 @@ type Result struct {
 }
 
 func (o Options) withDefaults() Options {
-	setDefault(&o.MaxRequestBytes, 4<<20)
-	setDefault(&o.MaxStreams, 1<<20)
-	setDefault(&o.PingMinTime, 5*time.Second)
-	setDefault(&o.PingInterval, 2*time.Hour)
-	setDefault(&o.PingTimeout, 20*time.Second)
-	setDefault(&o.Logger, slog.New(slog.DiscardHandler))
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 4<<20)
+	o.MaxStreams = cmp.Or(o.MaxStreams, 1<<20)
+	o.PingMinTime = cmp.Or(o.PingMinTime, 5*time.Second)
+	o.PingInterval = cmp.Or(o.PingInterval, 2*time.Hour)
+	o.PingTimeout = cmp.Or(o.PingTimeout, 20*time.Second)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Limits == nil {
 		o.Limits = func(string) time.Duration { return 0 }
 	}
@@ -100,13 +101,6 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	return o
-}
-
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
 }
 
 // method is a registered gRPC method. Either unary or stream is set.

@@ -415,12 +415,7 @@ func isValidMetadata(name, v string) bool {
 	if strings.HasSuffix(name, "-bin") {
 		return true // sent as base64
 	}
-	for i := range len(v) {
-		if v[i] < ' ' || v[i] > '~' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(v, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
 func isReservedHeader(name string) bool {

@@ -10,6 +10,7 @@ package limits
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -304,11 +305,7 @@ func (s *state) bucketOf(key bucketKey, r *rule, now time.Duration) *bucket {
 	}
 	if len(s.buckets) >= sweepThreshold && now-s.lastSweep > sweepInterval {
 		s.lastSweep = now
-		for old, b := range s.buckets {
-			if b.due.Load() < int64(now-sweepInterval) {
-				delete(s.buckets, old)
-			}
-		}
+		maps.DeleteFunc(s.buckets, func(_ bucketKey, b *bucket) bool { return b.due.Load() < int64(now-sweepInterval) })
 	}
 	interval := int64(time.Second) / r.rate
 	b := &bucket{interval: interval, tolerance: interval * r.burst}

@@ -119,12 +119,9 @@ func secretSpans(text string) (spans []span) {
 // mixes both.
 func looksLikeToken(segment string) bool {
 	const digits = "0123456789"
-	for _, run := range longAlnumRun.FindAllString(segment, -1) {
-		if len(run) >= 20 || strings.ContainsAny(run, digits) && strings.Trim(run, digits) != "" {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(longAlnumRun.FindAllString(segment, -1), func(run string) bool {
+		return len(run) >= 20 || strings.ContainsAny(run, digits) && strings.Trim(run, digits) != ""
+	})
 }
 
 // RestoreURL returns the URL to store when a caller updates a definition. If sent contains Hidden, it

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -38,23 +39,16 @@ func DefaultLimits() Limits {
 
 func (l Limits) withDefaults() Limits {
 	d := DefaultLimits()
-	setDefault(&l.MaxFrameBytes, d.MaxFrameBytes)
-	setDefault(&l.MaxRequests, d.MaxRequests)
-	setDefault(&l.MaxStreams, d.MaxStreams)
-	setDefault(&l.MaxConns, d.MaxConns)
-	setDefault(&l.WindowBytes, d.WindowBytes)
-	setDefault(&l.WriteTimeout, d.WriteTimeout)
-	setDefault(&l.Handshake, d.Handshake)
-	setDefault(&l.PingInterval, d.PingInterval)
-	setDefault(&l.PingTimeout, d.PingTimeout)
+	l.MaxFrameBytes = cmp.Or(l.MaxFrameBytes, d.MaxFrameBytes)
+	l.MaxRequests = cmp.Or(l.MaxRequests, d.MaxRequests)
+	l.MaxStreams = cmp.Or(l.MaxStreams, d.MaxStreams)
+	l.MaxConns = cmp.Or(l.MaxConns, d.MaxConns)
+	l.WindowBytes = cmp.Or(l.WindowBytes, d.WindowBytes)
+	l.WriteTimeout = cmp.Or(l.WriteTimeout, d.WriteTimeout)
+	l.Handshake = cmp.Or(l.Handshake, d.Handshake)
+	l.PingInterval = cmp.Or(l.PingInterval, d.PingInterval)
+	l.PingTimeout = cmp.Or(l.PingTimeout, d.PingTimeout)
 	return l
-}
-
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
 }
 
 // Validate returns an error for each invalid field.

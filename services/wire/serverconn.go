@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -149,8 +151,8 @@ func (sc *serverConn) handshake() error {
 			return errs.From(err)
 		}
 	}
-	setDefault(&principal.Door, opts.Door)
-	setDefault(&principal.Addr, sc.conn.RemoteAddr().String())
+	principal.Door = cmp.Or(principal.Door, opts.Door)
+	principal.Addr = cmp.Or(principal.Addr, sc.conn.RemoteAddr().String())
 	sc.principal = principal
 	sc.authenticated.Store(true)
 	sc.rateLimit = opts.Rates.Of(principal)
@@ -615,10 +617,7 @@ func (sc *serverConn) fail(err error) {
 	sc.closed = true
 	sc.pool.Close()
 
-	calls := make([]*call, 0, len(sc.calls))
-	for _, c := range sc.calls {
-		calls = append(calls, c)
-	}
+	calls := slices.Collect(maps.Values(sc.calls))
 	sc.sweep.Stop()
 	if sc.linger != nil {
 		sc.linger.Stop()

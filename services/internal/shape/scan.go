@@ -3,6 +3,7 @@ package shape
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"nekoq/services/errs"
@@ -218,12 +219,7 @@ func (s *Shape) indexOf(key []byte) int {
 	if strings.Contains(name, `\`) && json.Unmarshal([]byte(`"`+name+`"`), &name) != nil {
 		return -1
 	}
-	for i := range s.Fields {
-		if strings.EqualFold(s.Fields[i].Name, name) {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(s.Fields, func(f Field) bool { return strings.EqualFold(f.Name, name) })
 }
 
 func (s *Shape) unknownField(key []byte) *violation {

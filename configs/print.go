@@ -17,11 +17,9 @@ const (
 // with withOrigin, where its value came from. Secrets are hidden.
 func (l *Loaded) Print(w io.Writer, withOrigin bool) error {
 	out := bufio.NewWriter(w)
-	for i, s := range schema {
+	for _, s := range schema {
 		if s.name != "" {
-			if i > 0 {
-				fmt.Fprintln(out)
-			}
+			fmt.Fprintln(out)
 			writeComment(out, s.doc)
 			fmt.Fprintf(out, "[%s]\n", s.name)
 		}

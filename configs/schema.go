@@ -205,12 +205,9 @@ func assign(dst reflect.Value, raw any) bool {
 
 	if t == durationType {
 		text, ok := raw.(string)
-		if !ok {
-			return false
-		}
 		d, err := time.ParseDuration(text)
 		dst.SetInt(int64(d))
-		return err == nil
+		return ok && err == nil
 	}
 
 	switch v := raw.(type) {

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/limits"
+	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 )
 
@@ -29,9 +30,7 @@ func (s *Service) ListClients(ctx context.Context, req *api.ClientsRequest) (*ap
 	list := s.localClients()
 	if req.Node == "" {
 		callPeers(ctx, s, &api.GetClients, func(id string) *api.ClientsRequest {
-			peerReq := *req
-			peerReq.Node = id
-			return &peerReq
+			return &api.ClientsRequest{OnNode: operation.OnNode{Node: id}}
 		}, func(resp *api.ClientList) {
 			list.Clients, list.Refused = append(list.Clients, resp.Clients...), append(list.Refused, resp.Refused...)
 		})

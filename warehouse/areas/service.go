@@ -68,7 +68,7 @@ type Deps struct {
 	Replica replica.Replica
 	Events  watch.Source
 	Auth    auth.Authorizer // nil allows everything
-	Logger  *slog.Logger    // nil discards
+	Logger  *slog.Logger    // not used
 }
 
 // Service serves the area operations on one node.
@@ -76,7 +76,6 @@ type Service struct {
 	replica  replica.Replica
 	events   watch.Source
 	auth     auth.Authorizer
-	log      *slog.Logger
 	cfg      atomic.Pointer[Config]
 	watchers atomic.Int64
 }
@@ -86,7 +85,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	s := &Service{replica: d.Replica, events: d.Events, auth: d.Auth, log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
+	s := &Service{replica: d.Replica, events: d.Events, auth: d.Auth}
 	s.cfg.Store(&cfg)
 	return s, nil
 }

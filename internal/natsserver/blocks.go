@@ -33,19 +33,19 @@ func blockPaths(dir string) []string {
 }
 
 // decompress returns the records of a file. Of a damaged compressed file, it returns those before the damage.
-func decompress(file []byte) (records []byte, wasCompressed bool) {
+func decompress(file []byte) []byte {
 	var info server.CompressionInfo
 	start, _ := info.UnmarshalMetadata(file)
 	end := len(file) - 8 // the last checksum is not compressed
 	if start == 0 || start > end {
-		return file, false
+		return file
 	}
 
 	records, err := io.ReadAll(s2.NewReader(bytes.NewReader(file[start:end])))
 	if err != nil && lengthOf(file) <= len(file) {
-		return file, false // the length of its first record resembles the mark
+		return file // the length of its first record resembles the mark
 	}
-	return append(records, file[end:]...), true
+	return append(records, file[end:]...)
 }
 
 // blockReader reads the files of a stream in order.
@@ -104,7 +104,9 @@ func (r *blockReader) accept(record []byte) []byte {
 	sequence := marked &^ (isErased | isTombstone)
 	r.last = max(r.last, sequence)
 	if marked&isTombstone != 0 {
-		if r.isFalseTombstone(record) {
+		// When the server drops a file that has only tombstones, it writes a false one for the stream's last sequence,
+		// and would delete that message after the next crash. That tombstone has no time.
+		if sequence <= r.stored && le.Uint64(record[12:]) == 0 {
 			return nil
 		}
 		r.deleted.Insert(sequence)
@@ -122,13 +124,6 @@ func (r *blockReader) accept(record []byte) []byte {
 func (r *blockReader) erased(sequence uint64) []byte {
 	head := append(le.AppendUint64(le.AppendUint32(nil, minRecord), sequence|isErased), make([]byte, 10)...)
 	return append(head, checksum(r.hash, head[4:20])...)
-}
-
-// isFalseTombstone reports whether a record would delete a message that nobody has removed. When the server drops a
-// file that has only tombstones, it writes one for the stream's last sequence, and applies it after the next crash.
-// That tombstone has no time.
-func (r *blockReader) isFalseTombstone(record []byte) bool {
-	return le.Uint64(record[4:])^isTombstone <= r.stored && le.Uint64(record[12:]) == 0
 }
 
 func lengthOf(record []byte) int { return int(le.Uint32(record) &^ hasHeader) }

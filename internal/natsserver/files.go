@@ -25,10 +25,7 @@ import (
 const MetaGroup = "_meta_"
 
 // HasStore reports whether a server has ever run JetStream on store.
-func HasStore(store string) bool {
-	_, err := os.Stat(filepath.Join(store, server.JetStreamStoreDir))
-	return err == nil
-}
+func HasStore(store string) bool { return len(glob(store, server.JetStreamStoreDir)) > 0 }
 
 // StreamDir returns the directory of a stream in the global account, which all clients use.
 func StreamDir(store, stream string) string {
@@ -43,10 +40,8 @@ func StreamDirs(store string) []string {
 
 // StoredStreams returns the names of the streams whose creation has ended, and whose deletion has not begun.
 func StoredStreams(store string) (names []string) {
-	for _, dir := range StreamDirs(store) {
-		if !modTime(filepath.Join(dir, server.JetStreamMetaFile)).IsZero() {
-			names = append(names, filepath.Base(dir))
-		}
+	for _, path := range glob(store, server.JetStreamStoreDir+"/*/streams/[^.]*/"+server.JetStreamMetaFile) {
+		names = append(names, filepath.Base(filepath.Dir(path)))
 	}
 	return names
 }

@@ -79,8 +79,7 @@ func (r *repair) open(path string, blocks *blockReader) (content, records []byte
 	number, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".blk"), 10, 64) // the server names them
 	blocks.hash, blocks.first = r.hashOf(path), r.index.firstIn(number)
 	content, err = os.ReadFile(path)
-	records, _ = decompress(content)
-	return content, records, err
+	return content, decompress(content), err
 }
 
 // salvage removes false tombstones and damaged records. When the server rebuilds its index, it would silently cut a

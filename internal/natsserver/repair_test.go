@@ -272,8 +272,7 @@ func awaitCompression(t *testing.T, store string) (paths []string) {
 	for _, path := range paths[:len(paths)-1] {
 		wait.For(t, path+" is compressed", func() bool {
 			content, _ := os.ReadFile(path)
-			_, isCompressed := decompress(content)
-			return isCompressed
+			return !bytes.Equal(content, decompress(content))
 		})
 	}
 	return paths[:len(paths)-1]

@@ -96,8 +96,7 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 	names = slices.DeleteFunc(names, skip)
 	s.damage.forgetDeleted(names, skip)
 
-	streams, failures := make([]jetstream.Stream, len(names)), make([]error, len(names))
-	consumers := make([]consumerList, len(names))
+	found, consumers := make([]*jetstream.StreamInfo, len(names)), make([]consumerList, len(names))
 	var group errgroup.Group
 	group.SetLimit(maxParallelInfos)
 	for i, name := range names {
@@ -107,23 +106,26 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 		group.Go(func() error {
 			infoCtx, cancel := context.WithTimeout(ctx, listTimeout)
 			defer cancel()
-			streams[i], failures[i] = js.Stream(infoCtx, name)
-			if failures[i] == nil && streams[i].CachedInfo().State.Consumers > 0 && js.Conn().ConnectedClusterName() != "" {
-				consumers[i], failures[i] = listConsumers(ctx, js.Conn(), name)
+			stream, err := js.Stream(infoCtx, name)
+			if err == nil && stream.CachedInfo().State.Consumers > 0 && js.Conn().ConnectedClusterName() != "" {
+				consumers[i], err = listConsumers(ctx, js.Conn(), name)
 			}
-			return nil
+			if err == nil {
+				found[i] = stream.CachedInfo()
+			}
+			return err
 		})
 	}
-	_ = group.Wait() // the functions return no error
+	_ = group.Wait() // a stream that failed is not found
 
 	var infos []*jetstream.StreamInfo
 	for i, name := range names {
-		if streams[i] == nil || failures[i] != nil || lacksLeader(streams[i].CachedInfo()) {
+		if found[i] == nil || found[i].Cluster != nil && found[i].Cluster.Leader == "" {
 			missing = append(missing, name) // if the stream was just deleted, the next list omits it
 			continue
 		}
 
-		infos = append(infos, streams[i].CachedInfo())
+		infos = append(infos, found[i])
 		s.offline.Delete(name)
 		if consumers[i].silent {
 			s.offline.Store(name, omittedConsumers(consumers[i].missing))
@@ -142,10 +144,6 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 		all = slices.Insert(all, at, api.Stream{Name: info.Config.Name, Messages: info.State.Msgs, Bytes: int64(info.State.Bytes)})
 	}
 	return all, missing, ctx.Err()
-}
-
-func lacksLeader(info *jetstream.StreamInfo) bool {
-	return info.Cluster != nil && info.Cluster.Leader == ""
 }
 
 // streamHead precedes the snapshot of a stream in a backup.

@@ -56,14 +56,12 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	s.started.Store(srv)
 	stored := natsserver.StoredStreams(o.StoreDir)
 	srv.Start()
-	ready := false
-	for start := time.Now(); !ready && len(fatal) == 0; {
-		if ready = srv.ReadyForConnections(readyPoll); ready || len(fatal) > 0 {
-			break
-		}
-		if s.ctx.Err() != nil { // Stop must not wait for the start to finish
+	for start := time.Now(); len(fatal) == 0 && !srv.ReadyForConnections(readyPoll); {
+		switch {
+		case len(fatal) > 0:
+		case s.ctx.Err() != nil: // Stop must not wait for the start to finish
 			fatal <- errStopping
-		} else if time.Since(start) > readyTimeout {
+		case time.Since(start) > readyTimeout:
 			fatal <- errs.New(errs.Unavailable, "the NATS listener was not ready within %s", readyTimeout)
 		}
 	}

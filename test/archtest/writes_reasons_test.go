@@ -99,6 +99,7 @@ var writesTwice = map[string]string{
 	"internal/natsserver.SetSingleReplica":              offline,
 	"internal/natsserver.Repair":                        repair,
 	"internal/natsserver.repair.decompressEnd":          repair,
+	"internal/natsserver.repair.eraseStart":             repair,
 	"internal/natsserver.repair.salvage":                repair,
 	"internal/natsserver.updateStreamMeta":              repair,
 	"mq/broker.newServer":                               repair,

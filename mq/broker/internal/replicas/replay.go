@@ -13,8 +13,8 @@ import (
 
 const replayTimeout = time.Minute
 
-// Replay applies the Raft logs of streams and their consumers on a server that has lost all its peers. A follower does not know
-// whether its last entries were committed, and its stream files may lack all since its last snapshot. So
+// Replay applies the Raft logs of streams and their consumers on a server that has lost all its peers. A follower
+// does not know whether its last entries were committed, and its files may lack all since its last snapshot. So
 // Replay removes the peers, and waits until the server has applied all entries. It returns the streams with some left.
 func Replay(ctx context.Context, srv *Server, streams []string) (left []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)

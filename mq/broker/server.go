@@ -170,7 +170,8 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		return o, nil
 	}
 	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: s.access.secret} // only for the bridge
-	o.AuthTimeout = (handshakeTimeout + time.Second).Seconds()                                                    // the handshake of clientListener counts towards it
+	// The handshake of clientListener counts towards it.
+	o.AuthTimeout = (handshakeTimeout + time.Second).Seconds()
 
 	if s.deps.WebSocket.Listen != "" {
 		o.Websocket.Host, o.Websocket.Port = loopback, -1

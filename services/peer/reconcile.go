@@ -188,6 +188,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		}
 		r.log.Info("a node was removed from the cluster", "node", m.ID)
 		r.refresh()
+
 	case m.State == table.Joining && !inRaft && !r.alive(m.ID):
 		// The node was admitted with a join token and has not started yet.
 	case m.State == table.Joining && !inRaft:

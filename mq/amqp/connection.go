@@ -13,7 +13,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/session"
 	"nekoq/services/auth"
 	"nekoq/services/limits"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"nekoq/internal/wake"
-	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"

@@ -21,7 +21,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
-	"nekoq/mq/amqp/internal/session"
+	"nekoq/mq/internal/session"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
 	"nekoq/services/replica"

@@ -8,8 +8,8 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"

@@ -7,9 +7,9 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
-	"nekoq/mq/amqp/internal/session"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/auth"
 	"nekoq/services/record"

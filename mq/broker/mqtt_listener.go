@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/sleep"
-	"nekoq/mq/broker/internal/mqttfilter"
+	"nekoq/mq/broker/internal/legacymqtt/mqttfilter"
 )
 
 // serveMQTTConn hands a connection to the server, which has no option for a custom MQTT listener. A proxy

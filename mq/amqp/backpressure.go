@@ -7,6 +7,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/mq/internal/buffers"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
@@ -42,7 +43,7 @@ func (c *connection) awaitResources(try func() error) error {
 	}
 
 	defer c.block(shortage(err))()
-	delay := backoff.Backoff{Min: memoryRetryDelay, Max: time.Second}
+	delay := backoff.Backoff{Min: buffers.RetryDelay, Max: time.Second}
 	for shortage(err) != "" && sleep.For(c.ctx, delay.Next()) {
 		err = try()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/wake"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/buffers"
 )
 
 const (
@@ -30,15 +31,15 @@ type input struct {
 	heartbeat  time.Duration
 	waited     time.Duration // for the current frame
 	incomplete int           // bytes reserved for messages that are still arriving
-	stall      stall         // runs while incomplete is not 0
+	stall      buffers.Stall // runs while incomplete is not 0
 
 	mu     sync.Mutex
-	memory reservation   // the backlog and the incomplete messages
-	freed  chan struct{} // signals that memory has shrunk
+	memory buffers.Reservation // the backlog and the incomplete messages
+	freed  chan struct{}       // signals that memory has shrunk
 }
 
 func (in *input) init(c *connection) {
-	in.conn, in.memory.door, in.freed = c, c.listener.deps.Door, make(chan struct{}, 1)
+	in.conn, in.memory.Door, in.freed = c, c.listener.deps.Door, make(chan struct{}, 1)
 	in.frames.Source, in.frames.MaxSize = in, maxHandshakeFrame
 }
 
@@ -104,9 +105,9 @@ func (in *input) reserve(n int) error {
 	for {
 		var retry <-chan time.Time
 		in.mu.Lock()
-		backlog := in.memory.used - in.incomplete
-		hasRoom := backlog < uncountedBytes || backlog < maxBacklog && in.conn.listener.hasSpareMemory()
-		reserved := hasRoom && in.memory.add(n)
+		backlog := in.memory.Used - in.incomplete
+		hasRoom := backlog < buffers.UncountedBytes || backlog < maxBacklog && in.conn.listener.hasSpareMemory()
+		reserved := hasRoom && in.memory.Add(n)
 		in.mu.Unlock()
 
 		if reserved {
@@ -114,7 +115,7 @@ func (in *input) reserve(n int) error {
 		}
 		if hasRoom {
 			in.conn.listener.reclaimMemory()
-			retry = time.After(memoryRetryDelay)
+			retry = time.After(buffers.RetryDelay)
 		}
 
 		select {
@@ -129,7 +130,7 @@ func (in *input) reserve(n int) error {
 // release may be called by any goroutine.
 func (in *input) release(n int) {
 	in.mu.Lock()
-	in.memory.add(-n)
+	in.memory.Add(-n)
 	in.mu.Unlock()
 	wake.Notify(in.freed)
 }
@@ -138,9 +139,9 @@ func (in *input) release(n int) {
 func (in *input) addIncomplete(n int) {
 	in.incomplete += n
 	if n < 0 {
-		in.stall.end()
+		in.stall.End()
 	}
-	if in.incomplete > uncountedBytes {
-		in.stall.begin()
+	if in.incomplete > buffers.UncountedBytes {
+		in.stall.Begin()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/buffers"
 )
 
 const (
@@ -28,21 +29,21 @@ var outputBuffers = sync.Pool{New: func() any { return new([]byte) }}
 type output struct {
 	conn   *connection
 	writer sync.WaitGroup
-	stall  stall
+	stall  buffers.Stall
 
 	mu        sync.Mutex
 	frameSize int
 	pending   *[]byte // nil if the writer has taken all frames
 	replies   int     // bytes of pending that are not deliveries
 	unwritten int     // pending, and what the writer has taken
-	memory    reservation
+	memory    buffers.Reservation
 	drained   chan struct{} // closed when the writer advances; nil without waiters
 	heartbeat *time.Timer
 	closed    bool
 }
 
 func (o *output) init(c *connection) {
-	o.conn, o.memory.door, o.frameSize = c, c.listener.deps.Door, frame.MinSize
+	o.conn, o.memory.Door, o.frameSize = c, c.listener.deps.Door, frame.MinSize
 }
 
 // tune applies the negotiated values. Heartbeats go out at half their timeout.
@@ -112,7 +113,7 @@ func (o *output) appendLocked(encode func([]byte) []byte) (size int) {
 // resizeLocked charges the budget for the queue. The frames exist even if that fails, but room is then 0.
 func (o *output) resizeLocked(delta int) {
 	o.unwritten += delta
-	if !o.memory.add(o.unwritten - o.memory.used) {
+	if !o.memory.Add(o.unwritten - o.memory.Used) {
 		o.conn.listener.reclaimMemory()
 	}
 }
@@ -125,9 +126,9 @@ func (o *output) room() (n int, drained <-chan struct{}) {
 
 	window := outputWindow
 	if !o.conn.listener.hasSpareMemory() {
-		window = uncountedBytes / 2
+		window = buffers.UncountedBytes / 2
 	}
-	if o.closed || o.unwritten >= window || o.unwritten > o.memory.used {
+	if o.closed || o.unwritten >= window || o.unwritten > o.memory.Used {
 		return 0, o.drainedLocked()
 	}
 	return window - o.unwritten, nil
@@ -135,23 +136,23 @@ func (o *output) room() (n int, drained <-chan struct{}) {
 
 // affords reports whether the budget has memory for a message of n bytes. It reserves nothing.
 func (o *output) affords(n int) bool {
-	if n < uncountedBytes {
+	if n < buffers.UncountedBytes {
 		return true
 	}
 
-	probe := reservation{door: o.memory.door}
-	if !probe.add(n) {
+	probe := buffers.Reservation{Door: o.memory.Door}
+	if !probe.Add(n) {
 		o.conn.listener.reclaimMemory()
 		return false
 	}
-	probe.add(-n)
+	probe.Add(-n)
 	return true
 }
 
 func (o *output) holdsMemory() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.unwritten >= uncountedBytes
+	return o.unwritten >= buffers.UncountedBytes
 }
 
 func (o *output) drainedLocked() <-chan struct{} {
@@ -177,7 +178,7 @@ func (o *output) awaitReader() bool {
 		case <-o.conn.ctx.Done():
 			return false
 		case <-time.After(time.Second):
-			if o.stall.exceeds(writeTimeout) {
+			if o.stall.Exceeds(writeTimeout) {
 				return false
 			}
 		}
@@ -210,9 +211,9 @@ func (o *output) write() {
 
 func (o *output) writeChunks(b []byte) error {
 	for chunk := range slices.Chunk(b, writeChunk) {
-		o.stall.begin()
+		o.stall.Begin()
 		_, err := o.conn.socket.Write(chunk)
-		o.stall.end()
+		o.stall.End()
 		if err != nil {
 			o.conn.failAfterInput()
 			return err

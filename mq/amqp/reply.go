@@ -88,7 +88,7 @@ func (r *requester) receive(reply *replyto.Reply) bool {
 func (o *output) takesDirectReply() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.unwritten < min(maxUnreadReplies, o.memory.used+outputWindow)
+	return o.unwritten < min(maxUnreadReplies, o.memory.Used+outputWindow)
 }
 
 // sendReplies delivers a message to the requesters that its routing keys name. It reports whether one of

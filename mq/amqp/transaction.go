@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/buffers"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 )
@@ -90,26 +91,26 @@ func (ch *channel) growTransaction(pub *publication, size int) error {
 // the input's backlog, or the reader would pause before it reaches tx.commit.
 type txMemory struct {
 	mu     sync.Mutex
-	memory reservation
-	stall  stall // runs while the budget is charged, and restarts when a transaction ends
+	memory buffers.Reservation
+	stall  buffers.Stall // runs while the budget is charged, and restarts when a transaction ends
 }
 
 func (t *txMemory) reserve(l *Listener, n int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if total := t.memory.used + n; total > maxUncommitted {
+	if total := t.memory.Used + n; total > maxUncommitted {
 		return frame.PreconditionFailed.Errorf(
 			"the connection's open transactions need %d bytes, over the limit of %d; commit more often", total, maxUncommitted)
 	}
-	t.memory.door = l.deps.Door
-	if !t.memory.add(n) {
-		t.stall.begin()
+	t.memory.Door = l.deps.Door
+	if !t.memory.Add(n) {
+		t.stall.Begin()
 		l.reclaimMemory()
 		return errLowMemory
 	}
-	if t.memory.taken > 0 {
-		t.stall.begin()
+	if t.memory.Taken > 0 {
+		t.stall.Begin()
 	}
 	return nil
 }
@@ -118,9 +119,9 @@ func (t *txMemory) release(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	t.memory.add(-n)
-	t.stall.end()
-	if t.memory.taken > 0 {
-		t.stall.begin()
+	t.memory.Add(-n)
+	t.stall.End()
+	if t.memory.Taken > 0 {
+		t.stall.Begin()
 	}
 }

@@ -1,0 +1,92 @@
+// Package mqtttopic has the rules for MQTT's topic names and filters: their syntax, how they match, and
+// their NATS subjects. Appliers use it, so its results must not change.
+package mqtttopic
+
+import (
+	"strings"
+
+	"nekoq/services/errs"
+)
+
+// The limits of a topic name or filter.
+const (
+	MaxBytes  = 4096
+	MaxLevels = 200
+)
+
+// The prefixes of the filters that divide messages among their subscribers.
+const (
+	SharePrefix = "$share/"
+	QueuePrefix = "$queue/"
+)
+
+// IsName reports whether a text has the syntax of a topic name.
+func IsName(text string) bool { return text != "" && !strings.ContainsAny(text, "+#") }
+
+// IsFilter reports whether a text has the syntax of a topic filter.
+func IsFilter(text string) bool {
+	for rest, more := text, true; more; {
+		var level string
+		level, rest, more = strings.Cut(rest, "/")
+		if len(level) > 1 && strings.ContainsAny(level, "+#") || level == "#" && more {
+			return false
+		}
+	}
+	return text != ""
+}
+
+// CheckSize rejects a name or filter above the limits.
+func CheckSize(text string) error {
+	if levels := strings.Count(text, "/") + 1; len(text) > MaxBytes || levels > MaxLevels {
+		return errs.New(errs.InvalidArgument, "the topic %.60q has %d bytes and %d levels; shorten it to at most %d bytes and %d levels",
+			text, len(text), levels, MaxBytes, MaxLevels)
+	}
+	return nil
+}
+
+// CutShare returns the filter within $share/NAME/FILTER, and any other filter unchanged.
+func CutShare(text string) (filter string, shared bool) {
+	rest, shared := strings.CutPrefix(text, SharePrefix)
+	if !shared {
+		return text, false
+	}
+	_, filter, _ = strings.Cut(rest, "/")
+	return filter, true
+}
+
+// Matches reports whether a filter matches a topic name.
+func Matches(filter, name string) bool {
+	if isHidden(name) && (filter[0] == '+' || filter[0] == '#') {
+		return false
+	}
+	for {
+		want, restOfFilter, moreInFilter := strings.Cut(filter, "/")
+		level, restOfName, moreInName := strings.Cut(name, "/")
+		switch {
+		case want == "#":
+			return true
+		case want != "+" && want != level:
+			return false
+		case !moreInName || !moreInFilter:
+			return !moreInName && (!moreInFilter || restOfFilter == "#")
+		}
+		filter, name = restOfFilter, restOfName
+	}
+}
+
+// isHidden reports whether a filter that starts with a wildcard misses the name.
+func isHidden(name string) bool { return strings.HasPrefix(name, "$") }
+
+// Range returns the names from start up to end, among which are all that a filter matches.
+func Range(filter string) (start, end string) {
+	wildcard := strings.IndexAny(filter, "+#")
+	switch {
+	case wildcard < 0:
+		return filter, filter + "\x00"
+	case wildcard == 0:
+		return "", "\xff"
+	}
+
+	parent := filter[:wildcard-1]
+	return parent, parent + "0" // the character after the slash
+}

@@ -189,8 +189,11 @@ func (s *Service) localConsumers(ctx context.Context, wanted map[string]bool) (a
 	}
 	all = s.mergeNATSPulls(all)
 
-	if s.amqpConsumers != nil {
-		s.amqpConsumers(func(queue, tag string, client api.ConsumerClient) {
+	for _, list := range s.leased {
+		if list == nil {
+			continue
+		}
+		list(func(queue, tag string, client api.ConsumerClient) {
 			if wanted[queue] {
 				all = append(all, localConsumer{groupKey{queue: queue}, tag, client})
 			}

@@ -25,6 +25,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -51,9 +52,9 @@ const (
 // Register declares the service's tables and commands.
 func Register(reg *state.Registry) { table.Register(reg) }
 
-// RegisterLeases declares the leases on which the connections of the AMQP listener depend.
+// RegisterLeases declares the leases on which the connections of the AMQP and MQTT listeners depend.
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
-	amqptable.RegisterLeases(reg, leases)
+	amqptable.RegisterLeases(reg, leases, mqtttable.OnLeaseEnded)
 }
 
 // Deps holds the dependencies of a Service.
@@ -73,6 +74,8 @@ type Deps struct {
 	AMQPAddr func() net.Addr
 	// AMQPConsumers lists the consumers of the AMQP listener. It may be nil.
 	AMQPConsumers func(fn func(queue, tag string, client api.ConsumerClient))
+	// MQTTConsumers lists the clients of the MQTT listener that consume queues. It may be nil.
+	MQTTConsumers func(fn func(queue, clientID string, client api.ConsumerClient))
 	// NativeClients lists the connections of the client port. It may be nil.
 	NativeClients func(fn func(p auth.Principal, since time.Time))
 }
@@ -92,7 +95,7 @@ type Service struct {
 	cfg   atomic.Pointer[Config]
 
 	amqpAddr      func() net.Addr
-	amqpConsumers func(func(queue, tag string, client api.ConsumerClient))
+	leased        []func(func(queue, name string, client api.ConsumerClient)) // AMQPConsumers and MQTTConsumers
 	nativeClients func(func(auth.Principal, time.Time))
 
 	pools     *poolSet
@@ -123,7 +126,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	n := node{replica: d.Replica, events: d.Events, clock: cmp.Or(d.Clock, clock.System()), log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
-	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
+	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, nativeClients: d.NativeClients}
+	s.leased = append(s.leased, d.AMQPConsumers, d.MQTTConsumers)
 	s.cfg.Store(&cfg)
 	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}

@@ -55,7 +55,7 @@ type Consumer struct {
 
 // ConsumerClient is one consumer of a group.
 type ConsumerClient struct {
-	Protocol       string `json:"protocol" doc:"Protocol: http (REST and the Python and TypeScript SDKs), native (the Go SDK and the CLI), grpc, amqp, nats, webhook or pipeline."`
+	Protocol       string `json:"protocol" doc:"Protocol: http (REST and the Python and TypeScript SDKs), native (the Go SDK and the CLI), grpc, amqp, mqtt, nats, webhook or pipeline."`
 	Address        string `json:"address,omitempty" doc:"Remote address of the client, or the host of a webhook. Absent if the consumer runs in the server's process, or the address is unknown."`
 	Node           string `json:"node" doc:"Node to which the client is connected. Empty if unknown."`
 	Unacknowledged int    `json:"unacknowledged" doc:"Messages that this client has received and not yet acknowledged."`

@@ -20,10 +20,13 @@ import (
 )
 
 const (
-	// ttl outlasts an election. With the lease clock's margins and that election, the deliveries of a dead
+	// amqpTTL outlasts an election. With the lease clock's margins and that election, the deliveries of a dead
 	// node still return within 10 s.
-	ttl           = 5 * time.Second
-	renewInterval = 500 * time.Millisecond
+	amqpTTL = 5 * time.Second
+	// mqttTTL is longer, so that a short outage does not publish the wills of all clients.
+	mqttTTL = 30 * time.Second
+	// renewals is how often a lease is renewed within its TTL.
+	renewals = 10
 	// idleTimeout keeps the lease for clients that connect for each message.
 	idleTimeout   = 30 * time.Second
 	revokeTimeout = 2 * time.Second
@@ -47,17 +50,31 @@ type lease struct {
 
 // asNode returns the context for the commands that manage the lease. They work on a full disk too, so
 // that consumers can connect and free space.
-func asNode(ctx context.Context) context.Context {
-	return replica.Essential(replica.AsNode(ctx, "amqp"))
+func (d *Deps) asNode(ctx context.Context) context.Context {
+	return replica.Essential(replica.AsNode(ctx, d.protocol()))
+}
+
+func (d *Deps) protocol() string {
+	if d.MQTT {
+		return "mqtt"
+	}
+	return "amqp"
+}
+
+func (d *Deps) ttl() time.Duration {
+	if d.MQTT {
+		return mqttTTL
+	}
+	return amqpTTL
 }
 
 func grant(ctx context.Context, m *Manager) (*lease, error) {
-	ctx, cancel := context.WithTimeout(asNode(ctx), ttl)
+	ctx, cancel := context.WithTimeout(m.deps.asNode(ctx), amqpTTL)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
 
 	now, r := time.Now(), m.deps.Replica
-	open := amqptable.OpenListener{Node: r.NodeID(), TTL: uint64(ttl.Milliseconds())}
+	open := amqptable.OpenListener{Node: r.NodeID(), TTL: uint64(m.deps.ttl().Milliseconds()), MQTT: m.deps.MQTT}
 	client, _, err := replica.SubmitFor[topology.Client](ctx, r, amqptable.KindOpenListener, &open)
 	if err != nil {
 		return nil, err
@@ -106,7 +123,7 @@ func (l *lease) endIfIdle() {
 // lose ends the lease because of a failure.
 func (l *lease) lose(reason error) {
 	if l.ctx.Err() == nil {
-		l.Logger.Warn("amqp: the node lost its lease, and closes its connections", "error", reason)
+		l.Logger.Warn(l.protocol()+": the node lost its lease, and closes its connections", "error", reason)
 	}
 	l.end(errLost)
 }
@@ -116,6 +133,7 @@ func (l *lease) lose(reason error) {
 func (l *lease) keep() {
 	defer l.revoke()
 
+	ttl := l.ttl()
 	fence := time.AfterFunc(ttl-time.Since(l.granted), func() {
 		if !l.Standalone {
 			l.lose(errs.New(errs.NoLeader, "no renewal succeeded for %s", ttl))
@@ -123,7 +141,7 @@ func (l *lease) keep() {
 	})
 	defer fence.Stop()
 
-	for sleep.For(l.ctx, renewInterval) {
+	for sleep.For(l.ctx, ttl/renewals) {
 		start := time.Now()
 		if l.renew() {
 			fence.Reset(ttl - time.Since(start))
@@ -134,7 +152,7 @@ func (l *lease) keep() {
 
 // renew also keeps the client session from expiring.
 func (l *lease) renew() bool {
-	data, err := l.submit(asNode(l.ctx), leasetable.KindRenew, leasetable.EncodeRenew(l.id))
+	data, err := l.submit(l.asNode(l.ctx), leasetable.KindRenew, leasetable.EncodeRenew(l.id))
 	if err != nil {
 		return false
 	}
@@ -148,7 +166,7 @@ func (l *lease) renew() bool {
 
 // revoke ignores failures, since the lease and the client session also expire.
 func (l *lease) revoke() {
-	ctx, cancel := context.WithTimeout(asNode(context.Background()), revokeTimeout)
+	ctx, cancel := context.WithTimeout(l.asNode(context.Background()), revokeTimeout)
 	defer cancel()
 
 	_, _ = replica.Submit(ctx, l.Replica, leasetable.KindRevoke, leasetable.EncodeID(l.id))

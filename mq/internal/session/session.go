@@ -1,9 +1,9 @@
-// Package session ties the AMQP connections of a node to the replicated state.
+// Package session ties the AMQP or MQTT connections of a node to the replicated state.
 //
 // The connections share one lease, on which their deliveries, consumers and exclusive queues depend. The
 // node holds it only while it has connections, and must close them when it cannot renew it.
 //
-// AMQP cannot tell a client that the outcome of a method is unknown. So the node numbers its commands as
+// Neither protocol can tell a client that an outcome is unknown. So the node numbers its commands as
 // the Go SDK does, and retries each until it has the result or has lost the lease.
 package session
 
@@ -25,6 +25,7 @@ type Deps struct {
 	Logger  *slog.Logger
 	// Standalone says that no other node can expire the lease, so a stall need not end it.
 	Standalone bool
+	MQTT       bool // the lease is that of the MQTT listener
 }
 
 // Manager grants, renews and revokes the lease of a node. It is safe for concurrent use.

@@ -116,7 +116,7 @@ func TestAnIsolatedNodeGivesUpBeforeItsLeaseExpires(t *testing.T) {
 		c := start(t)
 		leader, node := c.WaitLeader(), c.Followers()[0]
 		manager, s := join(t, node)
-		time.Sleep(2 * ttl)
+		time.Sleep(2 * amqpTTL)
 
 		c.Isolate(node)
 		_, err := s.Submit(t.Context(), kindTally, []byte("a"))

@@ -4,7 +4,8 @@
 //   - stored: messages, their IDs, and the keys that all tables share;
 //   - topology: the definitions of topics, queues, groups, bindings and webhooks, and routing;
 //   - queuetable: the messages of queues and topics, from their publish to their removal;
-//   - streamtable and amqptable: the commands of JetStream and AMQP clients.
+//   - streamtable and amqptable: the commands of JetStream and AMQP clients;
+//   - mqtttable: the sessions, subscriptions and retained messages of MQTT.
 //
 // Appliers are deterministic: they read only the transaction, the command and constants, and they check
 // first and write last. Only package mq and its subpackages import these packages.
@@ -13,6 +14,7 @@ package table
 import (
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/streamtable"
 	"nekoq/mq/internal/table/topology"
@@ -28,6 +30,7 @@ func Register(reg *state.Registry) {
 	queuetable.Register(reg, amqptable.FireTimer)
 	streamtable.Register(reg)
 	amqptable.Register(reg)
+	mqtttable.Register(reg)
 
 	reg.Handle(topology.KindDeleteQueue, "mq_delete_queue", 1, statetable.Decoded(applyDeleteQueue))
 	reg.Handle(topology.KindDeleteGroup, "mq_delete_group", 1, statetable.WithCommand(applyDeleteGroup))

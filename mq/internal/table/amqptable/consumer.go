@@ -58,7 +58,7 @@ func (a *AddConsumer) Fields(c *record.Codec) {
 }
 
 func applyAddConsumer(tx *state.Tx, p AddConsumer) ([]byte, error) {
-	if err := checkLease(tx, p.Lease); err != nil {
+	if err := CheckLease(tx, p.Lease); err != nil {
 		return nil, err
 	}
 	if _, err := topology.Of(tx).AccessQueue(p.Queue, p.Client); err != nil {

@@ -47,7 +47,7 @@ func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkLease(tx, p.Client.Lease); err != nil {
+	if err := CheckLease(tx, p.Client.Lease); err != nil {
 		return nil, err
 	}
 	queue, group, err := topology.FindGroup(tx, p.Queue, topology.DefaultGroup)

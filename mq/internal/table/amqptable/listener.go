@@ -16,14 +16,16 @@ import (
 )
 
 // A node's AMQP listener has one lease while it has connections. Their deliveries, consumers and
-// exclusive queues depend on that lease, so the death of the node releases them.
+// exclusive queues depend on that lease, so the death of the node releases them. The MQTT listener has another.
 
-// RegisterLeases declares the command and the hook for the listeners' leases.
-func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
-	leases.OnRevoke(leasetable.OwnerMQ, onLeasesEnded)
+// RegisterLeases declares the command and the hook for the listeners' leases. The hook also calls
+// the functions in onEnded.
+func RegisterLeases(reg *state.Registry, leases *leasetable.Owners, onEnded ...func(tx *state.Tx, lease uint64)) {
+	leases.OnRevoke(leasetable.OwnerMQ, func(tx *state.Tx, ends []leasetable.End) error { return onLeasesEnded(tx, ends, onEnded) })
 	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p OpenListener) ([]byte, error) {
 		return applyOpenListener(tx, cmd, &p, leases)
 	}))
+	state.Payload[OpenListener](reg, KindOpenListener)
 	reg.Feature("AMQP", KindOpenListener)
 	reg.Unaudited("a node manages its own lease", KindOpenListener)
 }
@@ -32,12 +34,16 @@ func RegisterLeases(reg *state.Registry, leases *leasetable.Owners) {
 type OpenListener struct {
 	Node string
 	TTL  uint64 // milliseconds
+	MQTT bool
 }
 
 // Fields defines the stored encoding.
 func (o *OpenListener) Fields(c *record.Codec) {
 	c.String(&o.Node)
 	c.Uint(&o.TTL)
+	if c.Since(stored.MQTTVersion, o.MQTT) {
+		c.Bool(&o.MQTT)
+	}
 }
 
 func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leases *leasetable.Owners) ([]byte, error) {
@@ -48,6 +54,9 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leas
 
 	// The clients of a restarted node need their exclusive queues back before the old lease would expire.
 	node := []byte(p.Node)
+	if p.MQTT {
+		node = append(node, "\x00mqtt"...)
+	}
 	if row, ok := tx.Get(Listeners, node); ok {
 		if err := leases.Revoke(tx, binary.BigEndian.Uint64(row), cmd); err != nil {
 			return nil, err
@@ -57,7 +66,9 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leas
 	lease := grant.Apply(tx)
 	leasetable.Attach(tx, lease.ID, leasetable.OwnerMQ, node)
 	tx.Put(Listeners, node, leaseKey(lease.ID))
-	declareBuiltinExchanges(tx, cmd)
+	if !p.MQTT {
+		declareBuiltinExchanges(tx, cmd)
+	}
 	return record.Encode(&topology.Client{Lease: lease.ID}), nil
 }
 
@@ -73,8 +84,8 @@ func ListenerNodes(r state.Reader) map[uint64]string {
 	return nodes
 }
 
-// checkLease rejects a command of a listener whose lease has ended, because nothing would release what it acquires.
-func checkLease(r state.Reader, lease uint64) error {
+// CheckLease rejects a command of a listener whose lease has ended, because nothing would release what it acquires.
+func CheckLease(r state.Reader, lease uint64) error {
 	if l, ok := leasetable.Find(r, lease); !ok || l.Owner != leasetable.OwnerMQ {
 		return errs.New(errs.SessionExpired, "the node lost contact with the cluster, which released its connections; connect again")
 	}
@@ -82,8 +93,11 @@ func checkLease(r state.Reader, lease uint64) error {
 }
 
 // onLeasesEnded releases what fits into the command, and leaves the rest to a timer.
-func onLeasesEnded(tx *state.Tx, ends []leasetable.End) error {
+func onLeasesEnded(tx *state.Tx, ends []leasetable.End, onEnded []func(*state.Tx, uint64)) error {
 	for _, end := range ends {
+		for _, hook := range onEnded {
+			hook(tx, end.Lease)
+		}
 		if row, ok := tx.Get(Listeners, end.Keys[0]); ok && binary.BigEndian.Uint64(row) == end.Lease {
 			tx.DeleteFound(Listeners, end.Keys[0])
 		}

@@ -65,7 +65,7 @@ func ReadQueueStatus(v *state.View, name string, client topology.Client) (QueueS
 }
 
 func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]byte, error) {
-	if err := checkLease(tx, p.Client.Lease); err != nil {
+	if err := CheckLease(tx, p.Client.Lease); err != nil {
 		return nil, err
 	}
 	if _, exists := topology.Of(tx).GetQueue(p.Name); !exists && p.Definition != nil {

@@ -23,6 +23,8 @@ type Publish struct {
 	At       uint64 // Unix milliseconds at which the messages are delivered, 0 for now
 	After    uint64 // delivery delay in milliseconds; the later of At and After applies
 	Messages [][]byte
+
+	firstPlace uint32
 }
 
 // Encode returns the command payload.
@@ -85,6 +87,17 @@ func applyPublish(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 	return record.Encode(plan.execute()), nil
+}
+
+// PublishAt publishes one of several messages of a command, each of which may be rejected alone. place is
+// its part of the ID, which must ascend and stay below MaxPublish.
+func PublishAt(tx *state.Tx, topic string, message []byte, place uint32) error {
+	cmd := command.Command{Time: tx.Time()}
+	plan, err := planPublish(tx, &cmd, &Publish{Topic: topic, Messages: [][]byte{message}, firstPlace: place}, phase{})
+	if err == nil {
+		plan.execute()
+	}
+	return err
 }
 
 // publishBatch is what the plans of one command share. A command has one plan for each topic.
@@ -166,7 +179,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 			continue
 		}
 
-		m = routedMessage{bytes: encoded, message: m.message, id: stored.ID{Revision: plan.result.Revision, Place: uint32(i)}}
+		m = routedMessage{bytes: encoded, message: m.message, id: stored.ID{Revision: plan.result.Revision, Place: p.firstPlace + uint32(i)}}
 		if err := m.message.Decode(encoded); err != nil {
 			return nil, err
 		}

@@ -13,8 +13,11 @@ import (
 	"nekoq/services/state"
 )
 
-// AMQPVersion is the cluster version that the AMQP commands need.
-const AMQPVersion = 3
+// The cluster versions that the commands of AMQP and MQTT need.
+const (
+	AMQPVersion = 3
+	MQTTVersion = 4
+)
 
 // ID identifies a message by the store revision of its publish and its index (Place) in that publish.
 type ID struct {

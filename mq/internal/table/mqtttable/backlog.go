@@ -1,0 +1,198 @@
+package mqtttable
+
+import (
+	"slices"
+
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/record"
+)
+
+// push appends an entry. At a limit, it first drops the oldest entries that are not open.
+func (u *update) push(b *backlog, e *Entry) {
+	if u.isFull(b, e.Size) {
+		u.dropOldest(b, e.Size)
+	}
+
+	u.insert(b, b.Next, e)
+	if b.Opened == b.Next && b.hasRoom() {
+		b.open(b.Next, e)
+	}
+	b.Next++
+}
+
+// isFull reports whether a backlog must not grow. Above the limit for all, that holds for those with more
+// than an equal share, so that absent devices do not take the room of the others.
+func (u *update) isFull(b *backlog, size uint64) bool {
+	if u.limits == (Limits{}) || b.Messages == b.Open {
+		return false
+	}
+	return b.Messages >= u.limits.Messages || b.Bytes+size > u.limits.Bytes ||
+		u.totals.Bytes > u.limits.TotalBytes && b.Bytes+b.Messages*entryOverhead > u.limits.TotalBytes/u.totals.Backlogs
+}
+
+// dropOldest frees about size bytes. A backlog that is above a limit, as after an import, does not shrink to it.
+func (u *update) dropOldest(b *backlog, size uint64) {
+	dropped, keep := 0, max(u.limits.Bytes, b.Bytes)
+	if u.totals.Bytes > u.limits.TotalBytes {
+		keep = b.Bytes
+	}
+
+	u.scanWaiting(b, func(sequence uint64, e *Entry) bool {
+		u.remove(b, sequence, e)
+		b.Head = sequence + 1
+		if !e.IsExpired(u.now) {
+			b.Dropped++
+			u.totals.Dropped++
+			u.totals.DroppedAt, u.totals.DroppedFrom = u.now, b.Name
+		}
+		dropped++
+		return b.Bytes+size > keep && dropped < maxDropped
+	})
+}
+
+// maxDropped bounds the work for one entry. A large one may leave its backlog above the limit.
+const maxDropped = 64
+
+// scanWaiting calls fn for the entries that are not open, until it returns false.
+func (u *update) scanWaiting(b *backlog, fn func(sequence uint64, e *Entry) bool) {
+	must(ScanEntries(u.tx, b.number, max(b.Opened, b.Head), b.Next, fn))
+}
+
+func (u *update) insert(b *backlog, sequence uint64, e *Entry) {
+	u.tx.Put(Entries, pairKey(b.number, sequence), record.Encode(e))
+	u.bodies.hold(&e.Content)
+	u.rows++
+
+	if b.Messages == 0 {
+		u.totals.Backlogs++
+	}
+	u.totals.Messages++
+	b.Messages++
+	b.Bytes += e.Size
+	b.changed = true
+}
+
+func (u *update) remove(b *backlog, sequence uint64, e *Entry) {
+	u.tx.DeleteFound(Entries, pairKey(b.number, sequence))
+	u.bodies.release(&e.Content)
+	u.rows++
+
+	u.totals.Messages--
+	b.Messages--
+	b.Bytes -= e.Size
+	b.changed = true
+	if b.Messages == 0 {
+		u.totals.Backlogs--
+	}
+	if sequence < b.Opened {
+		b.Open--
+		b.OpenBytes -= e.Size
+	}
+	if e.Loan != nil {
+		b.Borrowed = slices.DeleteFunc(b.Borrowed, func(s uint64) bool { return s == sequence })
+	}
+}
+
+func (u *update) entry(b *backlog, sequence uint64) *Entry {
+	return stored.Intact(statetable.Get[Entry](u.tx, Entries, pairKey(b.number, sequence)))
+}
+
+func (b *backlog) hasRoom() bool { return b.Open < b.Window && b.OpenBytes < maxOpenBytes }
+
+func (b *backlog) open(sequence uint64, e *Entry) {
+	b.Opened = sequence + 1
+	b.Open++
+	b.OpenBytes += e.Size
+	b.changed, b.sendable = true, true
+}
+
+// fillWindow opens the next entries of a connected session.
+func (u *update) fillWindow(b *backlog) {
+	if b.Messages > b.Open && b.hasRoom() {
+		u.scanWaiting(b, func(sequence uint64, e *Entry) bool {
+			b.open(sequence, e)
+			u.rows++
+			return b.hasRoom()
+		})
+	}
+	if b.Messages == b.Open && b.Opened != b.Next { // the entries between them were dropped or returned
+		b.Opened, b.changed = b.Next, true
+	}
+}
+
+// closeWindow takes a session offline. Its entries from the sequence unsent on were not sent.
+func (u *update) closeWindow(b *backlog, unsent uint64) {
+	u.leaveGroups(b)
+
+	if unsent < b.Opened {
+		must(ScanEntries(u.tx, b.number, unsent, b.Opened, func(_ uint64, e *Entry) bool {
+			b.Open--
+			b.OpenBytes -= e.Size
+			return true
+		}))
+		b.Opened, b.Head = unsent, unsent
+	}
+	b.Client, b.Window, b.changed = topology.Client{}, 0, true
+}
+
+// Ack is an operation that settles open entries. Even an empty one lets the session get more.
+type Ack struct {
+	Received []uint64 // the sequences that have their PUBREC
+	Done     []uint64 // those that are acknowledged, or that the node has skipped
+}
+
+// Fields defines the stored encoding.
+func (a *Ack) Fields(c *record.Codec) {
+	record.List(c, &a.Received, (*record.Codec).Uint)
+	record.List(c, &a.Done, (*record.Codec).Uint)
+}
+
+func (u *update) acknowledge(b *backlog, a *Ack) {
+	for _, sequence := range a.Received {
+		if e := u.entry(b, sequence); e != nil && sequence < b.Opened {
+			received := Entry{Options: e.Options, Received: true, ID: e.ID}
+			u.remove(b, sequence, e)
+			u.insert(b, sequence, &received)
+			b.Open++
+		}
+	}
+	for _, sequence := range a.Done {
+		if e := u.entry(b, sequence); e != nil && sequence < b.Opened {
+			u.remove(b, sequence, e)
+		}
+	}
+
+	u.fillWindow(b)
+	u.feed(b)
+	u.joinGroups(b)
+}
+
+// deleteBacklog deletes the row of a backlog, and as many of its entries as fit into the command.
+func (u *update) deleteBacklog(b *backlog) {
+	b.deleted = true
+	if b.Messages > 0 {
+		u.totals.Backlogs--
+	}
+	if !u.clear(b.number) {
+		u.setTimer(u.now, timerClear, numberKey(b.number))
+	}
+}
+
+// clear deletes some rows of a deleted backlog, and reports whether none is left.
+func (u *update) clear(number uint64) (done bool) {
+	start, end := numberKey(number), numberKey(number+1)
+	done = true
+	must(statetable.Scan(u.tx, Entries, start, end, func(key []byte, e Entry) bool {
+		done = !u.isSpent()
+		if done {
+			u.tx.DeleteFound(Entries, key)
+			u.bodies.release(&e.Content)
+			u.totals.Messages--
+			u.rows++
+		}
+		return done
+	}))
+	return done && stored.DeleteRows(u.tx, Unreleased, start, end, maxRows)
+}

@@ -1,0 +1,162 @@
+package mqtttable
+
+import (
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Batch is the payload of KindBatch. The command stops at its budget, and its Results cover a prefix of Ops.
+type Batch struct {
+	Lease  uint64 // of the connections; 0 if the batch has only wills
+	Limits Limits
+	Ops    []Op
+}
+
+// Fields defines the stored encoding.
+func (b *Batch) Fields(c *record.Codec) {
+	c.Uint(&b.Lease)
+	b.Limits.Fields(c)
+	record.List(c, &b.Ops, record.Struct[Op])
+}
+
+// Op is one request of a connection. One of the fields after Backlog is set.
+type Op struct {
+	Connection uint64
+	Backlog    uint64 // from the result of Connect
+
+	Connect     *Connect
+	Disconnect  *Disconnect
+	Changes     []Change
+	Publish     *Publish
+	Release     uint16 // the packet ID of a PUBREL
+	Ack         *Ack
+	Settle      *queuetable.Settle // for the messages of a queue
+	DiscardWill []byte             // the key of a will that its owner may not publish
+}
+
+// Fields defines the stored encoding.
+func (o *Op) Fields(c *record.Codec) {
+	c.Uint(&o.Connection)
+	c.Uint(&o.Backlog)
+	record.Optional(c, &o.Connect, record.Struct[Connect])
+	record.Optional(c, &o.Disconnect, record.Struct[Disconnect])
+	record.List(c, &o.Changes, record.Struct[Change])
+	record.Optional(c, &o.Publish, record.Struct[Publish])
+	record.Uint(c, &o.Release)
+	record.Optional(c, &o.Ack, record.Struct[Ack])
+	record.Optional(c, &o.Settle, record.Struct[queuetable.Settle])
+	c.Bytes(&o.DiscardWill)
+}
+
+// Outcome says what became of an operation.
+type Outcome uint8
+
+// The outcomes. From Stale on, the operation had no effect.
+const (
+	OK        Outcome = iota
+	Existed           // the session, subscription or packet ID existed; for a publish, it is a duplicate
+	Unstored          // the subscribers have the message, but NekoQ's topic has not taken it
+	Stale             // the connection has lost its session
+	Later             // the node must check the operation again, and repeat it
+	Full              // a limit is reached
+	Rejected          // NekoQ's topic never takes such a message
+	Forbidden         // the client ID has another owner
+)
+
+// Result is the result of an Op.
+type Result struct {
+	Outcome Outcome
+	Backlog uint64    // for Connect
+	Unsent  uint64    // for Connect: the first sequence that no earlier connection has sent
+	Changes []Outcome // for Changes
+}
+
+// Results is the result of KindBatch.
+type Results []Result
+
+// Fields defines the stored encoding.
+func (all *Results) Fields(c *record.Codec) {
+	record.List(c, (*[]Result)(all), func(c *record.Codec, r *Result) {
+		record.Uint(c, &r.Outcome)
+		c.Uint(&r.Backlog)
+		c.Uint(&r.Unsent)
+		record.List(c, &r.Changes, record.Uint[Outcome])
+	})
+}
+
+func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
+	if len(p.Ops) > MaxOps {
+		return nil, errs.Invalid("ops", len(p.Ops), "fewer operations")
+	}
+	if err := amqptable.CheckLease(tx, p.Lease); err != nil && p.Lease != 0 {
+		return nil, err
+	}
+
+	u := begin(tx, p.Limits)
+	u.continueFanout()
+	u.rows = 0
+
+	results := make(Results, 0, len(p.Ops))
+	waiting := map[uint64]bool{} // the connections whose next publishes must not overtake one that is repeated
+	for i := 0; i < len(p.Ops) && (i == 0 || !u.isSpent()); i++ {
+		op, result := &p.Ops[i], Result{Outcome: Later}
+		if op.Publish == nil || !waiting[op.Connection] {
+			result = u.apply(topology.Client{Lease: p.Lease, Connection: op.Connection}, op)
+		}
+		if op.Publish != nil && op.Connection != 0 && (result.Outcome == Later || result.Outcome == Full && op.Publish.Mode == Patient) {
+			waiting[op.Connection] = true
+		}
+		results = append(results, result)
+	}
+	u.finish()
+	return record.Encode(&results), nil
+}
+
+func (u *update) apply(client topology.Client, op *Op) (r Result) {
+	switch {
+	case op.Connect != nil:
+		return u.connect(client, op.Connect)
+	case op.Disconnect != nil:
+		return Result{Outcome: u.disconnect(client, op.Disconnect)}
+	case op.DiscardWill != nil:
+		u.deleteWill(op.DiscardWill)
+		return r
+	case op.Settle != nil: // its receipts have tokens of their own
+		_, err := queuetable.SettleReceipts(u.tx, op.Settle, u.now)
+		must(err)
+		u.rows += len(op.Settle.Receipts)
+		return r
+	case op.Publish != nil && (op.Publish.Will != nil || op.Publish.QoS == 0): // no client repeats these
+		return Result{Outcome: u.publish(op.Backlog, op.Publish)}
+	}
+
+	b := u.backlog(op.Backlog)
+	switch {
+	case b == nil || b.Client != client:
+		r.Outcome = Stale
+	case op.Publish != nil:
+		r.Outcome = u.publish(b.number, op.Publish)
+	case op.Ack != nil:
+		u.acknowledge(b, op.Ack)
+	case op.Release != 0:
+		if key := pairKey(b.number, uint64(op.Release)); u.has(Unreleased, key) {
+			u.tx.DeleteFound(Unreleased, key)
+			r.Outcome = Existed
+		}
+	default:
+		for i := range op.Changes {
+			r.Changes = append(r.Changes, u.changeSubscription(b, &op.Changes[i]))
+		}
+		u.acknowledge(b, &Ack{})
+	}
+	return r
+}
+
+func (u *update) has(t state.TableID, key []byte) bool {
+	_, exists := u.tx.Get(t, key)
+	return exists
+}

@@ -1,0 +1,177 @@
+package mqtttable
+
+import (
+	"slices"
+
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// Below cluster version 4, nats-server kept the state of MQTT in streams. Any node can import them, in parts
+// that each name the position at which they begin.
+
+var importKey = []byte("import")
+
+// Progress is a row of Meta.
+type Progress struct {
+	Position
+	Open    bool   // the listeners accept clients
+	Problem string // why the last attempt failed
+	Skipped []string
+}
+
+// Position is the next record of the streams. It stays zero if there were none.
+type Position struct{ Step, Record, Message uint64 }
+
+// Fields defines the stored encoding.
+func (p *Position) Fields(c *record.Codec) {
+	c.Uint(&p.Step)
+	c.Uint(&p.Record)
+	c.Uint(&p.Message)
+}
+
+// Fields defines the stored encoding.
+func (p *Progress) Fields(c *record.Codec) {
+	p.Position.Fields(c)
+	c.Bool(&p.Open)
+	c.String(&p.Problem)
+	record.List(c, &p.Skipped, (*record.Codec).String)
+}
+
+// ReadProgress returns the state of the import.
+func ReadProgress(r state.Reader) (Progress, error) {
+	progress, _, err := statetable.Read[Progress](r, Meta, importKey)
+	return progress, err
+}
+
+// Import is the payload of KindImport.
+type Import struct {
+	From, To Position
+	Items    []Item
+	Open     bool
+	Problem  string
+}
+
+// Fields defines the stored encoding.
+func (p *Import) Fields(c *record.Codec) {
+	p.From.Fields(c)
+	p.To.Fields(c)
+	record.List(c, &p.Items, record.Struct[Item])
+	c.Bool(&p.Open)
+	c.String(&p.Problem)
+}
+
+// Item is one imported record. One of the fields after ClientID is set.
+type Item struct {
+	ClientID string
+
+	Session    *ImportedSession
+	Queued     *Publication // for the backlog, at the QoS of its delivery
+	Source     uint64       // the sequence of Queued in its stream, by which backlogs share its body
+	Received   uint16       // the packet ID of a delivery that awaits its PUBCOMP
+	Retained   *Publication
+	Unreleased uint16 // the packet ID of a publish that awaits its PUBREL
+}
+
+// ImportedSession is a persistent session of MQTT 3.1.1.
+type ImportedSession struct {
+	Owner         string
+	Subscriptions []Change
+}
+
+// Fields defines the stored encoding.
+func (i *Item) Fields(c *record.Codec) {
+	c.String(&i.ClientID)
+	record.Optional(c, &i.Session, func(c *record.Codec, s *ImportedSession) {
+		c.String(&s.Owner)
+		record.List(c, &s.Subscriptions, record.Struct[Change])
+	})
+	record.Optional(c, &i.Queued, record.Struct[Publication])
+	c.Uint(&i.Source)
+	record.Uint(c, &i.Received)
+	record.Optional(c, &i.Retained, record.Struct[Publication])
+	record.Uint(c, &i.Unreleased)
+}
+
+const (
+	// importedBodies is the first of the numbers that sources have.
+	importedBodies = 1 << 63
+	// firstImported keeps the next packet IDs away from those that nats-server starts with, since a client
+	// may still hold some.
+	firstImported = BacklogIDs / 2
+)
+
+func applyImport(tx *state.Tx, p Import) ([]byte, error) {
+	progress := stored.MustRead[Progress](tx, Meta, importKey)
+	if progress.Position != p.From || progress.Open && p.From != (Position{}) {
+		return nil, errs.New(errs.Conflict, "another node has continued the import of MQTT's streams")
+	}
+
+	u := begin(tx, Limits{})
+	for i := range p.Items {
+		u.importItem(&p.Items[i])
+	}
+	u.finish()
+
+	progress.Position, progress.Open, progress.Problem = p.To, p.Open, p.Problem
+	tx.Put(Meta, importKey, record.Encode(&progress))
+	return nil, nil
+}
+
+// importItem leaves alone what clients have stored, which they can if the streams turn up late.
+func (u *update) importItem(item *Item) {
+	if item.Retained != nil {
+		if m, err := record.Decode[Message](item.Retained.Message); err == nil && !u.has(Retained, []byte(m.Topic)) {
+			u.retain(m.Topic, u.newContent(item.Retained, 0), item.Retained.QoS)
+		}
+		return
+	}
+
+	s := u.session(item.ClientID)
+	b := u.backlog(s.Backlog)
+	switch {
+	case s.Revision != 0:
+	case item.Session != nil && b == nil:
+		s.create()
+		s.Login, s.Since = Login{Owner: item.Session.Owner, Version: 4, Expiry: Forever}, u.now
+		s.save()
+
+		b = u.backlog(s.Backlog)
+		b.Opened, b.Next = firstImported, firstImported
+		for i := range item.Session.Subscriptions {
+			u.changeSubscription(b, &item.Session.Subscriptions[i])
+		}
+	case b == nil:
+	case item.Queued != nil:
+		u.push(b, &Entry{Content: u.newContent(item.Queued, importedBodies+item.Source), Options: Options{QoS: item.Queued.QoS}})
+	case item.Received != 0:
+		received := Entry{Options: Options{QoS: 2}, Received: true, ID: item.Received}
+		u.push(b, &received)
+		b.open(b.Next-1, &received) // these come first
+	case item.Unreleased != 0:
+		u.tx.Put(Unreleased, pairKey(b.number, uint64(item.Unreleased)), nil)
+	}
+}
+
+// Skip is the payload of KindSkip.
+type Skip struct{ Stream string }
+
+// Fields defines the stored encoding.
+func (p *Skip) Fields(c *record.Codec) { c.String(&p.Stream) }
+
+func applySkip(tx *state.Tx, p Skip) ([]byte, error) {
+	progress := stored.MustRead[Progress](tx, Meta, importKey)
+	if progress.Open {
+		return nil, errs.New(errs.FailedPrecond, "the import of MQTT's streams is complete, so there is nothing to skip")
+	}
+
+	if !slices.Contains(progress.Skipped, p.Stream) {
+		progress.Skipped = append(progress.Skipped, p.Stream)
+		tx.Put(Meta, importKey, record.Encode(&progress))
+		tx.Note(state.Note{Kind: "mqtt_import", Name: []byte(p.Stream), Action: "skip"})
+	}
+	return record.Encode(&progress), nil
+}

@@ -1,0 +1,175 @@
+package mqtttable
+
+import (
+	"math"
+
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// The kinds of timer.
+const (
+	timerSession  byte = iota // a session expires, or its owner is forgotten; key: the client ID
+	timerRetained             // key: the topic
+	timerLease                // take the sessions of an ended lease offline
+	timerClear                // delete the rest of a backlog
+)
+
+func timerKey(at uint64, kind byte, key []byte) []byte {
+	return append(append(numberKey(at), kind), key...)
+}
+
+// setTimer and cancelTimer ignore the time 0.
+func (u *update) setTimer(at uint64, kind byte, key []byte) {
+	if at != 0 {
+		u.tx.Put(Timers, timerKey(at, kind, key), nil)
+		u.isDue = true
+	}
+}
+
+func (u *update) cancelTimer(at uint64, kind byte, key []byte) {
+	if at != 0 {
+		u.tx.Delete(Timers, timerKey(at, kind, key))
+	}
+}
+
+// OnLeaseEnded arranges that the sessions of a listener's lease go offline.
+func OnLeaseEnded(tx *state.Tx, lease uint64) {
+	if statetable.Any(tx, Online, numberKey(lease), numberKey(lease+1)) {
+		tx.Put(Timers, timerKey(stored.WallOf(tx), timerLease, numberKey(lease)), nil)
+		tx.Emit(TopicDue, nil, nil)
+	}
+}
+
+// Never is later than any time.
+const Never = math.MaxUint64
+
+// NextDue returns when KindMaintain has work, and when the next will is due.
+func NextDue(r state.Reader) (maintenance, will uint64) {
+	first := func(t state.TableID) uint64 {
+		if keys, _ := stored.FirstKeys(r, t, nil, nil, 1); len(keys) > 0 {
+			return numberIn(keys[0])
+		}
+		return Never
+	}
+	if first(Fanouts) != Never {
+		return 0, first(DueWills)
+	}
+	return first(Timers), first(DueWills)
+}
+
+func applyMaintain(tx *state.Tx, limits Limits) ([]byte, error) {
+	u := begin(tx, limits)
+	u.continueFanout()
+
+	tx.Scan(Timers, nil, numberKey(u.now+1), func(key, _ []byte) bool {
+		if u.fire(numberIn(key), key[8], key[9:]) {
+			tx.Delete(Timers, key)
+		}
+		u.rows++
+		return !u.isSpent()
+	})
+	u.finish()
+	return nil, nil
+}
+
+// fire reports whether the timer's work is done.
+func (u *update) fire(at uint64, kind byte, key []byte) (done bool) {
+	switch kind {
+	case timerSession:
+		s := u.session(string(key))
+		if s.EndsAt == at && s.Backlog != 0 {
+			s.end()
+		} else if s.EndsAt == at {
+			s.setEnd(0)
+		}
+		s.save()
+	case timerRetained:
+		u.deleteRetained(string(key))
+	case timerClear:
+		return u.clear(numberIn(key))
+	case timerLease:
+		done = true
+		u.tx.Scan(Online, key, numberKey(numberIn(key)+1), func(_, id []byte) bool {
+			s := u.session(string(id))
+			s.goOffline(u.backlog(s.Backlog).Opened)
+			s.save()
+			done = !u.isSpent()
+			return done
+		})
+		return done
+	}
+	return true
+}
+
+// Remove is the payload of KindRemove.
+type Remove struct {
+	What     Removal
+	ClientID string
+	Name     string // the filter or the topic
+}
+
+// Removal is what an operator removes.
+type Removal uint8
+
+// The removals.
+const (
+	RemoveConnection Removal = iota
+	RemoveSession
+	RemoveSubscription
+	RemoveRetained
+)
+
+// Fields defines the stored encoding.
+func (p *Remove) Fields(c *record.Codec) {
+	record.Uint(c, &p.What)
+	c.String(&p.ClientID)
+	c.String(&p.Name)
+}
+
+func applyRemove(tx *state.Tx, p Remove) ([]byte, error) {
+	u := begin(tx, Limits{})
+	note := state.Note{Kind: "mqtt_retained", Name: []byte(p.Name), Action: state.Deleted}
+	if p.What != RemoveRetained {
+		var err error
+		if note, err = u.session(p.ClientID).remove(&p); err != nil {
+			return nil, err
+		}
+	} else if !u.deleteRetained(p.Name) {
+		return nil, errs.New(errs.NotFound, "topic: %q has no retained message", p.Name).With(errs.Detail{Field: "topic", Value: p.Name})
+	}
+
+	u.finish()
+	tx.Note(note)
+	return nil, nil
+}
+
+func (s *session) remove(p *Remove) (state.Note, error) {
+	note := state.Note{Kind: "mqtt_session", Name: []byte(s.id), Action: state.Deleted}
+	switch {
+	case s.Backlog == 0 && (s.EndsAt == 0 || p.What != RemoveSession):
+		return note, errs.New(errs.NotFound, "client_id: %q has no session", s.id).With(errs.Detail{Field: "client_id", Value: s.id})
+	case p.What == RemoveConnection && !s.IsConnected():
+		return note, errs.New(errs.FailedPrecond, "client_id: %q is not connected", s.id).With(errs.Detail{Field: "client_id", Value: s.id})
+	case p.What == RemoveConnection:
+		note.Action = "disconnect"
+	case p.What == RemoveSubscription:
+		if s.changeSubscription(s.backlog(s.Backlog), &Change{Filter: p.Name}) != Existed {
+			return note, errs.New(errs.NotFound, "filter: %q has no subscription to %q", s.id, p.Name).With(errs.Detail{Field: "filter", Value: p.Name})
+		}
+		note.Action, note.Detail = "unsubscribe", p.Name
+	}
+
+	s.kick(true /* byOperator */)
+	if p.What == RemoveSession {
+		if s.Backlog != 0 {
+			s.end()
+		}
+		s.setEnd(0)
+	}
+	s.save()
+	return note, nil
+}

@@ -1,0 +1,200 @@
+package mqtttable
+
+import (
+	"cmp"
+	"slices"
+
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+)
+
+// Publish is an operation that gives a message to NekoQ's topic, to the subscribers and to Retained, or to none.
+type Publish struct {
+	Publication
+	PacketID uint16 // of QoS 2, which the session remembers until Op.Release
+	Will     []byte // the key of the will that this publishes
+
+	Topic string // NekoQ's topic as the node saw it when it checked the permission, or ""
+	// Head is the encoding of that topic's stored.Message without its Data, or nil if the topic does not get it.
+	Head []byte
+	Mode Mode
+}
+
+// Mode says what becomes of a message that NekoQ's topic does not take.
+type Mode uint8
+
+// The modes.
+const (
+	Strict     Mode = iota // nobody gets it
+	Patient                // the node repeats it while a queue is full; if it is rejected, the subscribers still get it
+	BestEffort             // the subscribers still get it
+)
+
+// Fields defines the stored encoding.
+func (p *Publish) Fields(c *record.Codec) {
+	p.Publication.Fields(c)
+	record.Uint(c, &p.PacketID)
+	c.Bytes(&p.Will)
+	c.String(&p.Topic)
+	c.Bytes(&p.Head)
+	record.Uint(c, &p.Mode)
+}
+
+// TopicOf returns NekoQ's topic that owns a subject, or "".
+func TopicOf(t *topology.Topology, subject string) string {
+	if mqtttopic.IsReserved(subject) {
+		return ""
+	}
+	topic, _ := t.TopicOf(subject, "")
+	return topic
+}
+
+func (u *update) publish(from uint64, p *Publish) Outcome {
+	m, err := record.Decode[Message](p.Message)
+	if err != nil {
+		return Rejected
+	}
+	if p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID))) || p.Will != nil && !u.has(Wills, p.Will) {
+		return Existed
+	}
+
+	targets, isLive := u.match(from, m.Topic, &p.Publication)
+	isQueued := len(targets) > 0 && statetable.Any(u.tx, Fanouts, nil, nil)
+	if isQueued && len(targets) > maxRows || TopicOf(topology.Of(u.tx), mqtttopic.Subject(m.Topic)) != p.Topic {
+		return Later
+	}
+	outcome := u.storeInTopic(p, m.Payload)
+	if outcome == Full && p.Mode != BestEffort || outcome == Rejected && p.Mode == Strict {
+		return outcome
+	}
+
+	content := u.newContent(&p.Publication, 0)
+	if p.Retain && len(m.Payload) > 0 {
+		u.retain(m.Topic, content, p.QoS)
+	} else if p.Retain {
+		u.deleteRetained(m.Topic)
+	}
+	if isQueued || len(targets) > maxRows {
+		u.queueFanout(content, targets)
+	} else {
+		u.deliver(&fanout{content, targets})
+	}
+	if isLive {
+		u.changes.Live = append(u.changes.Live, Live{p.Publication, from})
+	}
+
+	if p.PacketID != 0 {
+		u.tx.Put(Unreleased, pairKey(from, uint64(p.PacketID)), nil)
+	}
+	if p.Will != nil {
+		u.deleteWill(p.Will)
+	}
+	if outcome != OK {
+		return Unstored
+	}
+	return OK
+}
+
+// storeInTopic returns OK, Full or Rejected.
+func (u *update) storeInTopic(p *Publish, payload []byte) Outcome {
+	if t, _ := topology.Of(u.tx).GetTopic(p.Topic); p.Head == nil || t.Log || t.Level == topology.AtMostOnce {
+		return OK // the copy for NATS serves those two kinds
+	}
+
+	err := queuetable.PublishAt(u.tx, p.Topic, slices.Concat(p.Head, payload), u.places)
+	switch {
+	case errs.Has(err, errs.QuotaExceeded):
+		return Full
+	case err != nil:
+		return Rejected
+	}
+	u.places++
+	return OK
+}
+
+// recipient is a backlog that gets a message.
+type recipient struct {
+	backlog uint64
+	isGroup bool
+	Options
+}
+
+// match returns the backlogs that get a message. isLive says that others may get it with QoS 0.
+func (u *update) match(from uint64, topic string, p *Publication) (all []recipient, isLive bool) {
+	filters := u.tx.Index(IndexFilters).(*Filters)
+	var matched []target
+	if p.QoS > 0 {
+		u.tx.Spend(filters.sessions.Match(topic, func(t target) {
+			if !t.NoLocal || t.backlog != from {
+				matched = append(matched, t)
+			}
+		}))
+		u.tx.Spend(16 * len(matched))
+	}
+
+	slices.SortStableFunc(matched, func(a, b target) int { return cmp.Compare(a.backlog, b.backlog) })
+	for _, t := range matched {
+		if len(all) == 0 || all[len(all)-1].backlog != t.backlog {
+			all = append(all, recipient{backlog: t.backlog})
+		}
+		all[len(all)-1].Add(t.Subscription, p.QoS, p.Retain)
+	}
+	sessions := len(all)
+	all = slices.DeleteFunc(all, func(r recipient) bool { return r.QoS == 0 })
+	isLive = p.QoS == 0 || len(all) < sessions
+
+	u.tx.Spend(filters.groups.Match(topic, func(group uint64) {
+		all = append(all, recipient{group, true, Options{QoS: p.QoS, Retain: p.Retain}})
+	}))
+	return all, isLive
+}
+
+// fanout is a row of Fanouts. A message for more backlogs than one command may write waits there in parts,
+// and later messages wait behind it, to keep their order.
+type fanout struct {
+	content    Content
+	recipients []recipient
+}
+
+func (f *fanout) Fields(c *record.Codec) {
+	f.content.Fields(c)
+	record.List(c, &f.recipients, func(c *record.Codec, r *recipient) {
+		c.Uint(&r.backlog)
+		c.Bool(&r.isGroup)
+		r.Options.Fields(c)
+	})
+}
+
+func (u *update) queueFanout(content Content, recipients []recipient) {
+	for part := range slices.Chunk(recipients, maxRows) {
+		u.tx.Put(Fanouts, numberKey(u.nextNumber()), record.Encode(&fanout{content, part}))
+		u.bodies.hold(&content)
+	}
+	u.rows += min(len(recipients), maxRows) * 2 // so a batch adds less than the next one delivers
+	u.isDue = true
+}
+
+// continueFanout delivers the oldest rows of Fanouts.
+func (u *update) continueFanout() {
+	start := u.rows
+	must(statetable.Scan(u.tx, Fanouts, nil, nil, func(key []byte, f fanout) bool {
+		u.deliver(&f)
+		u.tx.DeleteFound(Fanouts, key)
+		u.bodies.release(&f.content)
+		u.rows++
+		return u.rows-start < maxRows
+	}))
+}
+
+func (u *update) deliver(f *fanout) {
+	for _, r := range f.recipients {
+		if b := u.backlog(r.backlog); b != nil {
+			u.push(b, &Entry{Content: f.content, Options: r.Options})
+			b.unserved = r.isGroup
+		}
+	}
+}

@@ -1,0 +1,275 @@
+package mqtttable
+
+import (
+	"cmp"
+	"math"
+
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/owner"
+	"nekoq/services/record"
+)
+
+// Forever is the expiry interval of a session that does not end.
+const Forever = math.MaxUint32
+
+// Session is a row of Sessions. After the session has ended, a row without a Backlog keeps its owner for a minute.
+type Session struct {
+	Login
+	Backlog  uint64
+	Client   topology.Client // zero while it is offline
+	Revision uint64          // of the latest CONNECT; 0 until an imported session has had one
+	Since    uint64          // time of the latest connect or disconnect
+	EndsAt   uint64          // time of its timer, or 0
+	Will     uint64          // number of the will that a reconnect can cancel, or 0
+	WillAt   uint64          // time at which that is due, or 0 while the client is connected
+}
+
+// Fields defines the stored encoding.
+func (s *Session) Fields(c *record.Codec) {
+	s.Login.Fields(c)
+	c.Uint(&s.Backlog)
+	s.Client.Fields(c)
+	c.Uint(&s.Revision)
+	c.Uint(&s.Since)
+	c.Uint(&s.EndsAt)
+	c.Uint(&s.Will)
+	c.Uint(&s.WillAt)
+}
+
+// IsConnected reports whether the session has a connection.
+func (s *Session) IsConnected() bool { return s.Client != topology.Client{} }
+
+// Login describes the latest connection of a session.
+type Login struct {
+	Owner         string // "" without authentication
+	Node, Address string
+	Version       uint8  // the protocol level
+	Expiry        uint32 // seconds for which the session outlasts the connection
+}
+
+// Fields defines the stored encoding.
+func (l *Login) Fields(c *record.Codec) {
+	c.String(&l.Owner)
+	c.String(&l.Node)
+	c.String(&l.Address)
+	record.Uint(c, &l.Version)
+	record.Uint(c, &l.Expiry)
+}
+
+// Backlog is a row of Backlogs. A session has one, and so has each shared subscription (a group).
+//
+// Sending a message needs no command. Instead, the appliers open the first entries of a connected session,
+// and its node sends only those. An open entry is never dropped, and does not expire once it may have been sent.
+type Backlog struct {
+	Name   string // the client ID, or the filter of a group
+	Client topology.Client
+	Window uint64 // how many entries may be open; 0 while offline, and in a group
+
+	Opened, Next    uint64 // the sequences below Opened are open, and Next is that of the next entry
+	Head            uint64 // no entry lies between Opened and this sequence, which saves scanning deleted rows
+	Open, OpenBytes uint64
+	Messages, Bytes uint64 // including the open entries
+	Dropped         uint64
+
+	Subscriptions uint64 // for a group, its members
+	Feeds         uint64 // its rows in Feeds
+
+	Prefetch uint64   // how many entries the session may borrow from groups
+	Borrowed []uint64 // their sequences
+	Unready  bool     // a row of Ready may be missing
+	Turn     uint64   // for a group, the member that was served last
+}
+
+// Fields defines the stored encoding.
+func (b *Backlog) Fields(c *record.Codec) {
+	c.String(&b.Name)
+	b.Client.Fields(c)
+	for _, n := range [...]*uint64{
+		&b.Window, &b.Opened, &b.Next, &b.Head, &b.Open, &b.OpenBytes, &b.Messages, &b.Bytes, &b.Dropped, &b.Subscriptions, &b.Feeds, &b.Prefetch, &b.Turn,
+	} {
+		c.Uint(n)
+	}
+	record.List(c, &b.Borrowed, (*record.Codec).Uint)
+	c.Bool(&b.Unready)
+}
+
+// Message is what a client has published.
+type Message struct {
+	Topic      string
+	Properties []byte // as in a PUBLISH packet; only those that reach subscribers unchanged
+	Payload    []byte
+}
+
+// Fields defines the stored encoding.
+func (m *Message) Fields(c *record.Codec) {
+	c.String(&m.Topic)
+	c.Bytes(&m.Properties)
+	c.Bytes(&m.Payload)
+}
+
+// Content holds an encoded Message, or refers to one in Bodies.
+type Content struct {
+	Body, Size uint64
+	Inline     []byte
+	Expires    uint64 // 0 for never
+}
+
+// Fields defines the stored encoding.
+func (m *Content) Fields(c *record.Codec) {
+	c.Uint(&m.Body)
+	c.Uint(&m.Size)
+	c.Bytes(&m.Inline)
+	c.Uint(&m.Expires)
+}
+
+// IsExpired reports whether the message has expired at a time.
+func (m *Content) IsExpired(now uint64) bool { return m.Expires != 0 && m.Expires <= now }
+
+// Options say how one subscriber gets a message.
+type Options struct {
+	QoS    uint8
+	Retain bool
+	IDs    []uint32 // subscription identifiers
+}
+
+// Fields defines the stored encoding.
+func (o *Options) Fields(c *record.Codec) {
+	record.Uint(c, &o.QoS)
+	c.Bool(&o.Retain)
+	record.List(c, &o.IDs, record.Uint[uint32])
+}
+
+// Add adds a subscription that matches a message with the given QoS and retain flag. A session gets one copy
+// for all of them.
+func (o *Options) Add(s Subscription, qos uint8, retain bool) {
+	o.QoS, o.Retain = max(o.QoS, min(qos, s.QoS)), o.Retain || retain && s.RetainAsPublished
+	if s.ID != 0 {
+		o.IDs = append(o.IDs, s.ID)
+	}
+}
+
+// Entry is a row of Entries.
+type Entry struct {
+	Content
+	Options
+	Received bool   // the client has sent PUBREC, and the Content is gone
+	ID       uint16 // the packet ID of an imported entry that was Received
+	Loan     *loan  // nil unless it was borrowed from a group
+}
+
+// Fields defines the stored encoding.
+func (e *Entry) Fields(c *record.Codec) {
+	e.Content.Fields(c)
+	e.Options.Fields(c)
+	c.Bool(&e.Received)
+	record.Uint(c, &e.ID)
+	record.Optional(c, &e.Loan, record.Struct[loan])
+}
+
+// BacklogIDs is the number of packet IDs, from 1 on, that the entries of a backlog cycle through.
+const BacklogIDs = 1 << 15
+
+// PacketID returns the packet ID of the entry at a sequence.
+func (e *Entry) PacketID(sequence uint64) uint16 { return cmp.Or(e.ID, uint16(sequence%BacklogIDs)+1) }
+
+// Subscription is a row of Subscriptions.
+type Subscription struct {
+	QoS                        uint8
+	NoLocal, RetainAsPublished bool
+	ID                         uint32 // 0 for none
+	Group                      uint64 // the backlog of a shared subscription
+}
+
+// Fields defines the stored encoding.
+func (s *Subscription) Fields(c *record.Codec) {
+	record.Uint(c, &s.QoS)
+	c.Bool(&s.NoLocal)
+	c.Bool(&s.RetainAsPublished)
+	record.Uint(c, &s.ID)
+	c.Uint(&s.Group)
+}
+
+// ForRetained returns how the subscription gets a message that was retained before it.
+func (s Subscription) ForRetained(m *RetainedMessage) Options {
+	options := Options{Retain: true}
+	options.Add(s, m.QoS, true /* retain */)
+	return options
+}
+
+// RetainedMessage is a row of Retained.
+type RetainedMessage struct {
+	Content
+	QoS  uint8
+	Time uint64
+}
+
+// Fields defines the stored encoding.
+func (m *RetainedMessage) Fields(c *record.Codec) {
+	m.Content.Fields(c)
+	record.Uint(c, &m.QoS)
+	c.Uint(&m.Time)
+}
+
+// Publication is a message with the flags of its publisher.
+type Publication struct {
+	Message []byte // an encoded Message
+	QoS     uint8
+	Retain  bool
+	Expiry  uint32 // seconds; 0 for never
+}
+
+// Fields defines the stored encoding.
+func (p *Publication) Fields(c *record.Codec) {
+	c.Bytes(&p.Message)
+	record.Uint(c, &p.QoS)
+	c.Bool(&p.Retain)
+	record.Uint(c, &p.Expiry)
+}
+
+// Will is a row of Wills.
+type Will struct {
+	Publication
+	Delay uint32 // seconds
+	Owner owner.Owner
+	DueAt uint64 // 0 while its client is connected
+}
+
+// Fields defines the stored encoding.
+func (w *Will) Fields(c *record.Codec) {
+	w.Publication.Fields(c)
+	record.Uint(c, &w.Delay)
+	w.Owner.Fields(c)
+	c.Uint(&w.DueAt)
+}
+
+// Totals is a row of Meta.
+type Totals struct {
+	Number                                       uint64 // the last one that was allocated
+	Sessions, Connected, Subscriptions, Retained uint64
+
+	Backlogs        uint64 // those that have messages
+	Messages, Bytes uint64 // of all backlogs; a body counts once
+
+	Dropped, DroppedAt uint64
+	DroppedFrom        string // the Name of the backlog that dropped last
+}
+
+// Fields defines the stored encoding.
+func (t *Totals) Fields(c *record.Codec) {
+	for _, n := range [...]*uint64{
+		&t.Number, &t.Sessions, &t.Connected, &t.Subscriptions, &t.Retained, &t.Backlogs, &t.Messages, &t.Bytes, &t.Dropped, &t.DroppedAt,
+	} {
+		c.Uint(n)
+	}
+	c.String(&t.DroppedFrom)
+}
+
+// Limits bound the backlogs. Appliers cannot read settings, so commands carry those of their node.
+type Limits struct{ Messages, Bytes, TotalBytes uint64 }
+
+// Fields defines the stored encoding.
+func (l *Limits) Fields(c *record.Codec) {
+	c.Uint(&l.Messages)
+	c.Uint(&l.Bytes)
+	c.Uint(&l.TotalBytes)
+}

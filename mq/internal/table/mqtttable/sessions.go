@@ -1,0 +1,224 @@
+package mqtttable
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/record"
+)
+
+// ownerGrace is how long a client ID stays with its owner after the session has ended.
+const ownerGrace = 60_000
+
+// Connect is an operation that gives a session to a connection.
+type Connect struct {
+	ClientID string
+	Login
+	CleanStart bool
+	AnyOwner   bool // the user may take another's client ID
+	// After is a revision from after the CONNECT arrived. A request that was delayed, as by a partition, must
+	// not replace a later connection of the client.
+	After          uint64
+	ReceiveMaximum uint64
+	Will           *Will
+}
+
+// Fields defines the stored encoding.
+func (p *Connect) Fields(c *record.Codec) {
+	c.String(&p.ClientID)
+	p.Login.Fields(c)
+	c.Bool(&p.CleanStart)
+	c.Bool(&p.AnyOwner)
+	c.Uint(&p.After)
+	c.Uint(&p.ReceiveMaximum)
+	record.Optional(c, &p.Will, record.Struct[Will])
+}
+
+// Disconnect is an operation that ends a connection.
+type Disconnect struct {
+	ClientID string
+	KeepWill bool
+	Expiry   uint32
+	Unsent   uint64 // the first sequence that no connection has sent
+}
+
+// Fields defines the stored encoding.
+func (p *Disconnect) Fields(c *record.Codec) {
+	c.String(&p.ClientID)
+	c.Bool(&p.KeepWill)
+	record.Uint(c, &p.Expiry)
+	c.Uint(&p.Unsent)
+}
+
+// session is a row of Sessions within a command. It must be saved after a change.
+type session struct {
+	Session
+	*update
+	id string
+}
+
+// session returns the zero Session for an unknown client ID.
+func (u *update) session(id string) *session {
+	u.rows++
+	return &session{Session: stored.MustRead[Session](u.tx, Sessions, []byte(id)), update: u, id: id}
+}
+
+func (s *session) save() {
+	if s.Backlog == 0 && s.EndsAt == 0 {
+		s.tx.Delete(Sessions, []byte(s.id))
+	} else {
+		s.tx.Put(Sessions, []byte(s.id), record.Encode(&s.Session))
+	}
+}
+
+func (u *update) connect(client topology.Client, p *Connect) Result {
+	s := u.session(p.ClientID)
+	switch {
+	case s.Revision > p.After:
+		return Result{Outcome: Later}
+	case s.Owner != "" && p.Owner != "" && s.Owner != p.Owner && !p.AnyOwner:
+		return Result{Outcome: Forbidden}
+	case s.Backlog == 0 && u.totals.Sessions >= MaxSessions:
+		return Result{Outcome: Full}
+	}
+
+	s.kick(false /* byOperator */)
+	if s.Backlog != 0 && (p.CleanStart || s.EndsAt != 0 && s.EndsAt <= u.now) {
+		s.end()
+	}
+	if s.WillAt > u.now {
+		s.discardWill()
+	}
+
+	result, login := Result{Outcome: Existed}, p.Login
+	if s.Backlog == 0 {
+		result.Outcome = OK
+		s.create()
+	} else {
+		login.Owner = cmp.Or(login.Owner, s.Owner)
+	}
+	s.setEnd(0)
+	s.Login, s.Client, s.Revision, s.Since, s.Will, s.WillAt = login, client, u.tx.Next(), u.now, 0, 0
+	if p.Will != nil {
+		s.Will = u.nextNumber()
+		u.tx.Put(Wills, WillKey(s.id, s.Will), record.Encode(p.Will))
+	}
+	s.save()
+	u.tx.Put(Online, pairKey(client.Lease, client.Connection), []byte(s.id))
+	u.totals.Connected++
+
+	// The window is larger than the client's, because an acknowledgement frees credit before it is stored.
+	b := u.backlog(s.Backlog)
+	b.Client, b.Window, b.Prefetch, b.changed = client, min(2*p.ReceiveMaximum, MaxWindow), min(p.ReceiveMaximum, MaxPrefetch), true
+	result.Backlog, result.Unsent = b.number, b.Opened
+	u.fillWindow(b)
+	return result
+}
+
+func (s *session) create() {
+	s.Backlog = s.newBacklog(s.id).number
+	s.totals.Sessions++
+}
+
+func (u *update) disconnect(client topology.Client, p *Disconnect) Outcome {
+	s := u.session(p.ClientID)
+	if s.Client != client {
+		return Stale
+	}
+
+	if !p.KeepWill {
+		s.discardWill()
+	}
+	s.Expiry = p.Expiry
+	s.goOffline(p.Unsent)
+	s.save()
+	return OK
+}
+
+// kick ends the connection of a session, if it has one. Its node may have sent every open entry.
+func (s *session) kick(byOperator bool) {
+	if s.IsConnected() {
+		s.changes.Closed = append(s.changes.Closed, Closed{s.Client, byOperator})
+		s.goOffline(s.backlog(s.Backlog).Opened)
+	}
+}
+
+func (s *session) goOffline(unsent uint64) {
+	s.tx.DeleteFound(Online, pairKey(s.Client.Lease, s.Client.Connection))
+	s.totals.Connected--
+	s.closeWindow(s.backlog(s.Backlog), unsent)
+	s.Client, s.Since = topology.Client{}, s.now
+
+	if will := s.will(); will != nil {
+		s.scheduleWill(will, s.now+uint64(will.Delay)*1000)
+	}
+	if s.Expiry == 0 {
+		s.end()
+	} else if s.Expiry != Forever {
+		s.setEnd(s.now + uint64(s.Expiry)*1000)
+	}
+}
+
+// end ends an offline session. A delayed will is due at once.
+func (s *session) end() {
+	if will := s.will(); will != nil && will.DueAt > s.now {
+		s.scheduleWill(will, s.now)
+	}
+
+	b := s.backlog(s.Backlog)
+	s.unsubscribeAll(b)
+	s.deleteBacklog(b)
+	s.totals.Sessions--
+
+	s.setEnd(0)
+	s.Session = Session{Login: Login{Owner: s.Owner}, Revision: s.Revision}
+	if s.Owner != "" {
+		s.setEnd(s.now + ownerGrace)
+	}
+}
+
+func (s *session) setEnd(at uint64) {
+	s.cancelTimer(s.EndsAt, timerSession, []byte(s.id))
+	s.setTimer(at, timerSession, []byte(s.id))
+	s.EndsAt = at
+}
+
+// WillKey returns the key of a will. It starts with the client ID, so that a new connection finds the wills
+// of the earlier ones.
+func WillKey(clientID string, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(append([]byte(clientID), 0), number)
+}
+
+// will returns nil if the session has no will, or it was published.
+func (s *session) will() *Will {
+	if s.Will == 0 {
+		return nil
+	}
+	return stored.Intact(statetable.Get[Will](s.tx, Wills, WillKey(s.id, s.Will)))
+}
+
+func (s *session) scheduleWill(will *Will, at uint64) {
+	key := WillKey(s.id, s.Will)
+	s.tx.Delete(DueWills, append(numberKey(will.DueAt), key...))
+	s.tx.Put(DueWills, append(numberKey(at), key...), nil)
+
+	will.DueAt, s.WillAt, s.isDue = at, at, true
+	s.tx.Put(Wills, key, record.Encode(will))
+}
+
+func (s *session) discardWill() {
+	if s.Will != 0 {
+		s.deleteWill(WillKey(s.id, s.Will))
+	}
+	s.Will, s.WillAt = 0, 0
+}
+
+func (u *update) deleteWill(key []byte) {
+	if will := stored.Intact(statetable.Get[Will](u.tx, Wills, key)); will != nil {
+		u.tx.DeleteFound(Wills, key)
+		u.tx.Delete(DueWills, append(numberKey(will.DueAt), key...))
+	}
+}

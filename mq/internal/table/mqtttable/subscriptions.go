@@ -1,0 +1,85 @@
+package mqtttable
+
+import (
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/record"
+)
+
+// Change adds, replaces or deletes a subscription.
+type Change struct {
+	Filter       string
+	Subscription *Subscription // nil deletes it; its Group is ignored
+	// FeedNew and FeedExisting ask for the retained messages, if the subscription is new or not.
+	FeedNew, FeedExisting bool
+}
+
+// Fields defines the stored encoding.
+func (ch *Change) Fields(c *record.Codec) {
+	c.String(&ch.Filter)
+	record.Optional(c, &ch.Subscription, record.Struct[Subscription])
+	c.Bool(&ch.FeedNew)
+	c.Bool(&ch.FeedExisting)
+}
+
+// changeSubscription returns Existed, OK if there was no such subscription, or Full.
+func (u *update) changeSubscription(b *backlog, ch *Change) Outcome {
+	key := namedKey(b.number, ch.Filter)
+	old := stored.Intact(statetable.Get[Subscription](u.tx, Subscriptions, key))
+	u.rows++
+
+	switch {
+	case ch.Subscription == nil && old == nil:
+		return OK
+	case ch.Subscription == nil:
+		u.unsubscribe(b, key, old)
+		return Existed
+	case old != nil:
+		u.putSubscription(b, key, *ch.Subscription, old.Group, ch.FeedExisting)
+		return Existed
+	case b.Subscriptions >= MaxSubscriptions && u.limits != Limits{}:
+		return Full
+	}
+
+	group := uint64(0)
+	if _, shared := mqtttopic.CutShare(ch.Filter); shared {
+		group = u.addMember(ch.Filter)
+	}
+	b.Subscriptions++
+	u.totals.Subscriptions++
+	u.putSubscription(b, key, *ch.Subscription, group, ch.FeedNew)
+	return OK
+}
+
+func (u *update) putSubscription(b *backlog, key []byte, s Subscription, group uint64, feed bool) {
+	s.Group = group
+	u.tx.Put(Subscriptions, key, record.Encode(&s))
+	b.Unready, b.changed = b.Unready || group != 0, true
+
+	if feed && s.QoS > 0 {
+		u.endFeed(b, key)
+		u.tx.Put(Feeds, key, nil)
+		b.Feeds++
+	}
+}
+
+func (u *update) unsubscribe(b *backlog, key []byte, s *Subscription) {
+	u.tx.DeleteFound(Subscriptions, key)
+	u.endFeed(b, key)
+	if s.Group != 0 {
+		u.removeMember(s.Group, b)
+	}
+
+	b.Subscriptions--
+	u.totals.Subscriptions--
+	b.changed = true
+}
+
+func (u *update) unsubscribeAll(b *backlog) {
+	must(statetable.Scan(u.tx, Subscriptions, numberKey(b.number), numberKey(b.number+1), func(key []byte, s Subscription) bool {
+		u.unsubscribe(b, key, &s)
+		u.rows++
+		return true
+	}))
+}

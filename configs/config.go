@@ -24,6 +24,7 @@ import (
 	"nekoq/mq/amqp"
 	"nekoq/mq/broker"
 	"nekoq/mq/grpcapi"
+	"nekoq/mq/mqtt"
 	"nekoq/naming"
 	"nekoq/naming/dns"
 	"nekoq/naming/push"
@@ -93,8 +94,8 @@ type Config struct {
 	Push        push.Config       `koanf:"naming.push" doc:"UDP push of instance lists."`
 	MQ          mq.Config         `koanf:"mq" doc:"Messaging: topics and queues."`
 	NATS        broker.Config     `koanf:"mq.nats" doc:"The NATS listener."`
-	MQTT        broker.Port       `koanf:"mq.mqtt" doc:"The MQTT 3.1.1 listener. Requires the NATS listener."`
-	WebSocket   broker.WebSocket  `koanf:"mq.websocket" doc:"NATS over WebSocket. Requires the NATS listener."`
+	MQTT        broker.Port       `koanf:"mq.mqtt" doc:"The listener for MQTT 3.1.1 and 5. Requires the NATS listener."`
+	WebSocket   broker.WebSocket  `koanf:"mq.websocket" doc:"NATS and MQTT over WebSocket. Requires the NATS listener."`
 	GRPC        grpcapi.Config    `koanf:"mq.grpc" doc:"The gRPC listener for CloudEvents."`
 	AMQP        amqp.Config       `koanf:"mq.amqp" doc:"The AMQP 0-9-1 listener, for RabbitMQ clients."`
 	Scheduling  scheduling.Config `koanf:"scheduling" doc:"Scheduled jobs."`
@@ -194,6 +195,7 @@ func Default() Config {
 		Push:        push.DefaultConfig(),
 		MQ:          mq.DefaultConfig(),
 		NATS:        broker.DefaultConfig(),
+		MQTT:        mqtt.DefaultConfig(),
 		WebSocket:   broker.WebSocket{Origins: []string{}},
 		AMQP:        amqp.Config{Listen: amqp.Auto},
 		Scheduling:  scheduling.DefaultConfig(),

@@ -55,6 +55,8 @@ type Deps struct {
 	Network Network
 	// BeforeSync runs before each write of the Raft log or the state file, to simulate a slow disk.
 	BeforeSync func()
+	// ClusterVersion makes a cluster node announce an older version than it supports.
+	ClusterVersion uint32
 }
 
 // Network is a replacement for TCP. Its addresses are of type *net.TCPAddr.

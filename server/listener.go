@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net"
+	"slices"
 	"time"
 
 	"nekoq/server/system"
@@ -12,10 +13,11 @@ import (
 
 // listener describes a port on which a service speaks a protocol of its own.
 type listener struct {
-	name    string // of its lifecycle component
-	setting string // the key that holds its address
-	address string // "" disables it
-	toggle  string // copied from its service
+	name    string   // of its lifecycle component
+	setting string   // the key that holds its address
+	address string   // "" disables it
+	toggle  string   // copied from its service
+	needs   []string // other listeners that start before it
 
 	needsPort    bool          // it has no in-process mode, so Deps.InProcess disables it
 	needsSockets bool          // it cannot use Deps.Network
@@ -52,7 +54,7 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 	var run runningListener
 	failed := make(chan error, 1)
 	return lifecycle.Component{
-		Name: l.name, Needs: needs, Off: off, Setting: l.setting, Ready: l.ready, Failed: failed, DrainTimeout: l.drainTimeout + time.Second,
+		Name: l.name, Needs: slices.Concat(needs, l.needs), Off: off, Setting: l.setting, Ready: l.ready, Failed: failed, DrainTimeout: l.drainTimeout + time.Second,
 		Start: func(ctx context.Context) (err error) {
 			if run, err = l.start(ctx); err != nil {
 				return err

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/mq/grpcapi"
+	"nekoq/mq/mqtt"
 	"nekoq/mq/rest"
 	"nekoq/server/internal/clientlist"
 	"nekoq/server/system"
@@ -27,6 +28,7 @@ const (
 	compNATS = "nats"
 	compGRPC = grpclistener.Name
 	compAMQP = amqp.Name
+	compMQTT = mqtt.Name
 )
 
 var mqService = service{
@@ -41,14 +43,16 @@ var mqService = service{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Peers: n.cluster,
 			AMQPAddr:      func() net.Addr { return n.catalog.addr(compAMQP) },
-			AMQPConsumers: mqWiring{n}.amqpConsumers, NativeClients: n.clientPort.Clients,
+			AMQPConsumers: mqWiring{n}.amqpConsumers, MQTTConsumers: mqWiring{n}.mqttConsumers, NativeClients: n.clientPort.Clients,
 		}, n.cfg.MQ)
 		if err != nil {
 			return running{}, err
 		}
 		s.SampleRates()
+		mqWiring{n}.startMQTTService(s)
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.MQ) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
+			stop:          instance[*mqtt.Service](n).Stop,
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(), reseal: s.Reseal,
 			peerCalls: func(mux *wire.Mux) {
 				s.ServePeers(mux)
@@ -72,7 +76,7 @@ var mqService = service{
 			start: w.startNATS, needsSockets: true, drainTimeout: n.cfg.NATS.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.OfNATS(instance[*broker.Door](n)) },
-		}}
+		}, w.mqttListener()}
 	},
 }
 
@@ -128,6 +132,37 @@ func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 	return l, err
 }
 
+func (w mqWiring) startMQTTService(messaging *mq.Service) {
+	s := mqtt.New(mqtt.Deps{
+		MQ: messaging, Replica: w.replica, Events: w.hub, Auth: w.auth, Owners: w.owners, Clock: w.clock, Logger: w.log, Metrics: w.scrapeMetrics,
+	}, w.cfg.MQTT)
+	w.catalog.add(running{instance: s, operations: s.Operations(), attentionRules: s.Rules()})
+}
+
+func (w mqWiring) mqttConsumers(fn func(queue, clientID string, client api.ConsumerClient)) {
+	instance[*mqtt.Service](w.node).Consumers(fn)
+}
+
+// mqttListener needs the NATS listener, which also lists its clients. A simulated network has none, so that
+// all messages go through the log there.
+func (w mqWiring) mqttListener() listener {
+	l := listener{name: compMQTT, setting: "mq.mqtt.listen", start: w.startMQTT, needsPort: true, drainTimeout: mqtt.DrainTimeout}
+	if w.cfg.NATS.Listen != "" {
+		l.address, l.needs = w.cfg.MQTT.Listen, []string{compNATS}
+	} else if w.deps.Network != nil {
+		l.address = w.cfg.MQTT.Listen
+	}
+	return l
+}
+
+func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
+	return instance[*mqtt.Service](w.node).Listen(mqtt.ListenerDeps{
+		Door: w.inbound.Door(compNATS), TLS: w.certs.TLS, Admit: func() error { return w.maintenance.Admit("mq.") },
+		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
+		Standalone: !w.isCluster(), MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
+	})
+}
+
 func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 	deps := broker.Deps{
 		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth,
@@ -145,6 +180,7 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 	}
 
 	w.catalog.add(running{attentionRules: d.Rules()})
+	instance[*mqtt.Service](w.node).UseBroker(d.ForMQTT())
 	return d, d.Start(ctx)
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -579,7 +580,7 @@ func subjectsToPull(stream, consumer string) []string {
 func (r *subjectRules) addTopic(name string, subjects []string) {
 	var mqttSubjects []string
 	for _, subject := range subjects {
-		mqttSubjects = append(mqttSubjects, mqttPrefix+subject)
+		mqttSubjects = append(mqttSubjects, legacymqtt.MessagesPrefix+subject)
 	}
 
 	write := r.may(auth.Write, "topic", name)

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -48,9 +49,9 @@ type bridge struct {
 
 	restores atomic.Int32 // those that endRestore is waiting for
 
-	backlogs backlogTracker
-	retained retainedIndex
-	caughtUp atomic.Bool
+	backlogs     backlogTracker
+	legacyServer *legacymqtt.Server
+	caughtUp     atomic.Bool
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -100,6 +101,9 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	}
 
 	b.js, err = newJetStream(b.conn)
+	b.legacyServer = &legacymqtt.Server{
+		Server: srv, Conn: b.conn, JetStream: b.js, Ctx: b.ctx, Hooks: b.legacy, IsMoving: func() bool { return isAnnounced(srv, movingMQTT) },
+	}
 	if err == nil {
 		err = b.subscribe()
 	}

@@ -7,6 +7,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/mq"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -46,9 +47,9 @@ type bridgeDeps struct {
 	web      *webSocketProxy
 	space    *streamSpace
 	logs     *eventLogs
+	legacy   *legacymqtt.Hooks
 
-	wakeMQTTRelay func()
-	onDisconnect  func() // called when a connection of the bridge has closed
+	onDisconnect func() // called when a connection of the bridge has closed
 }
 
 // supervise replaces the bridge when one of its connections closes. The server closes all of them

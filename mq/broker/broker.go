@@ -1,11 +1,11 @@
 // Package broker is the NATS listener of the messaging service: an embedded nats-server for NATS,
-// JetStream, MQTT and WebSocket clients.
+// JetStream and WebSocket clients. MQTT clients reach it through package mqtt (mqtt.go).
 //
 // A supervisor runs the server and looks after its streams (supervisor.go). A listener accepts clients and
 // enforces their permissions (listener.go, filter.go, access.go). A bridge connects subjects to topics and
 // queues (bridge.go, handoff.go). Topics and queues are part of the replicated state and belong to package mq;
-// JetStream clients reach them in the domain "mq". The server's native JetStream stores event logs, MQTT
-// state and the streams that clients create outside that domain.
+// JetStream clients reach them in the domain "mq". The server's native JetStream stores event logs
+// and the streams that clients create outside that domain.
 //
 // No other package runs nats-server; package server imports this one. Never serve http.DefaultServeMux in
 // a program that imports it, because nats-server registers profiling handlers there.
@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +28,7 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
@@ -93,7 +95,7 @@ type Door struct {
 	supervisor *supervisor
 	logs       *eventLogs
 	backup     *streamBackup
-	mqtt       *mqttHooks
+	legacy     *legacymqtt.Hooks
 	encoder    *topicEncoder
 
 	cancel context.CancelFunc // ends the background work of all parts
@@ -122,21 +124,19 @@ func New(deps Deps, cfg Config) (*Door, error) {
 		service: deps.Service, cluster: deps.Cluster, encoder: d.encoder, log: deps.Logger, holds: &d.listener.holds,
 	}
 	d.access = newAccessControl(ctx, deps, d.running)
-	d.mqtt = &mqttHooks{
-		running: d.running, ctx: ctx, service: deps.Service, access: d.access, clock: deps.Clock, log: deps.Logger, published: make(chan struct{}, 1),
-	}
-	d.access.originOf, d.access.prepare = d.listener.originOf, d.mqtt.prepare
-	d.listener.beforeMQTTSubscribe = d.mqtt.awaitRetained
+	d.legacy = d.newLegacyMQTT(ctx)
+	d.access.originOf, d.access.prepare = d.listener.originOf, d.legacy.Prepare
 
 	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
 	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
+	d.supervisor.legacy = d.legacy
 	d.backup = &streamBackup{running: d.running, logs: d.logs, monitor: d.supervisor.monitor}
 	d.bridges.bridgeDeps = bridgeDeps{
 		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
 		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
 		access: d.access, inboxes: &d.listener.inboxes, throttle: &d.listener.throttle, web: &d.listener.web,
 		space: &d.supervisor.space, holds: &d.listener.holds, logs: d.logs,
-		wakeMQTTRelay: d.mqtt.wakeRelay, onDisconnect: d.bridges.notifyDown,
+		legacy: d.legacy, onDisconnect: d.bridges.notifyDown,
 	}
 	return d, nil
 }
@@ -152,7 +152,6 @@ func (d *Door) Start(context.Context) (err error) {
 		return err
 	}
 	if err := d.supervisor.start(); err != nil {
-		d.listener.mqtt.close()
 		d.listener.web.close()
 		d.logs.external.close()
 		return err
@@ -164,13 +163,12 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.bridges.publishAdvisories)
 	d.wg.Go(d.bridges.followLeader)
 	d.wg.Go(d.bridges.supervise)
-	d.wg.Go(d.mqtt.relay)
+	d.wg.Go(d.legacy.Run)
 	if d.logs.external != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}
 	if !d.access.allowAll {
 		d.wg.Go(d.access.watchPermissions)
-		d.wg.Go(d.mqtt.sweepOwners)
 	}
 	return nil
 }
@@ -268,6 +266,12 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})
 	}
+
+	if mqtt := d.listener.mqttListener(); mqtt != nil {
+		all := append(out.Connections, mqtt.Connections()...)
+		slices.SortFunc(all, func(a, b api.NATSConnection) int { return cmp.Compare(a.ID, b.ID) })
+		out.Connections, out.Truncated = all[:min(len(all), maxConnections)], out.Truncated || len(all) > maxConnections
+	}
 	return out, nil
 }
 
@@ -290,8 +294,9 @@ func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
 	if srv == nil || err != nil {
 		return 0
 	}
+	mqtt := d.listener.mqttListener()
 	for i := range status.Connections {
-		if c := &status.Connections[i]; match(c) && srv.DisconnectClientByID(c.ID) == nil {
+		if c := &status.Connections[i]; match(c) && (srv.DisconnectClientByID(c.ID) == nil || mqtt != nil && mqtt.Disconnect(c.ID)) {
 			closed++
 		}
 	}

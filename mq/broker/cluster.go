@@ -44,7 +44,7 @@ func (m *meshTarget) check(srv *server.Server, now time.Time) error {
 		return errs.New(errs.Unavailable, "the NATS listener is connected to %d of %d other nodes", srv.NumRemotes(), m.remotes)
 	}
 	if health := srv.Healthz(&server.HealthzOptions{JSMetaOnly: true}); health.Error != "" {
-		return errs.New(errs.Unavailable, "streams, event logs and MQTT do not respond yet: %s", health.Error)
+		return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %s", health.Error)
 	}
 	if isAnnounced(srv, movingStreams) {
 		return errs.New(errs.Unavailable, "streams are being moved into the cluster")
@@ -79,7 +79,7 @@ func (s *supervisor) followCluster() {
 
 		now := s.deps.Clock.Now()
 		isMember := s.deps.Cluster.ID() != "" && len(addresses) > 0
-		if routed && s.deps.MQTT.Listen != "" && s.isConnected() {
+		if routed && s.legacy.NeedsStreams() && s.isConnected() {
 			applied = addresses // see mayReload
 		}
 		if isMember && !routed && !slices.Equal(addresses, applied) {
@@ -233,7 +233,7 @@ const peerTimeout = 2 * time.Second
 // with a quorum can do without: a new or restarted node dials it.
 func (s *supervisor) mayReload() bool {
 	srv := s.replicaServer()
-	return srv != nil && (s.deps.MQTT.Listen == "" || !srv.HasLeader())
+	return srv != nil && (!s.legacy.NeedsStreams() || !srv.HasLeader())
 }
 
 // isConnected reports whether the server has a route to every other member.

@@ -5,16 +5,17 @@ import (
 	"net/url"
 	"time"
 
+	"nekoq/mq/mqtt"
 	"nekoq/services/errs"
 )
 
 // Config is the section [mq.nats].
 type Config struct {
 	Listen         string        `koanf:"listen" doc:"Address (host:port) of the NATS listener. Empty disables it, along with MQTT, WebSocket, request-reply and at_most_once topics."`
-	MaxConnections int           `koanf:"max_connections" doc:"Maximum concurrent connections, including MQTT and WebSocket. It is capped at half of the file descriptors available to all listeners."`
+	MaxConnections int           `koanf:"max_connections" doc:"Maximum concurrent NATS connections, including those over WebSocket. It is capped at half of the file descriptors available to all listeners."`
 	StreamBytes    int64         `koanf:"stream_bytes" doc:"Maximum disk space for JetStream streams that clients create, in bytes. Queues do not count towards it."`
 	MemoryBytes    int64         `koanf:"memory_bytes" doc:"Maximum memory for in-memory JetStream streams that clients create, in bytes."`
-	SyncInterval   time.Duration `koanf:"sync_interval" doc:"How often JetStream streams, event logs and MQTT messages are synced to disk. 0 syncs each message before it is acknowledged. Anything else is faster, but a power failure can lose the acknowledged messages of that period."`
+	SyncInterval   time.Duration `koanf:"sync_interval" doc:"How often JetStream streams and event logs are synced to disk. 0 syncs each message before it is acknowledged. Anything else is faster, but a power failure can lose the acknowledged messages of that period."`
 	DrainTimeout   time.Duration `koanf:"drain_timeout" doc:"Maximum time to wait for in-flight requests during shutdown."`
 	URL            string        `koanf:"url" secret:"true" doc:"External NATS cluster that stores the event logs instead of the embedded server: comma-separated URLs such as nats://host:4222 or nats://user:password@host:4222."`
 	Credentials    string        `koanf:"credentials" doc:"Credentials file (.creds) for the external NATS cluster."`
@@ -27,13 +28,11 @@ type Routes struct {
 }
 
 // Port is the section [mq.mqtt].
-type Port struct {
-	Listen string `koanf:"listen" doc:"Address (host:port) of the MQTT listener. Empty disables it. Requires mq.nats.listen."`
-}
+type Port = mqtt.Config
 
 // WebSocket is the section [mq.websocket].
 type WebSocket struct {
-	Listen  string   `koanf:"listen" doc:"Address (host:port) of the NATS WebSocket listener. Empty disables it. Requires mq.nats.listen."`
+	Listen  string   `koanf:"listen" doc:"Address (host:port) of the WebSocket listener, for NATS and MQTT. Empty disables it. Requires mq.nats.listen."`
 	Origins []string `koanf:"origins" doc:"Allowed browser origins, such as https://shop.example.com. If empty, the origin must match the host and port of the connection, as it does behind a shared proxy."`
 }
 
@@ -64,15 +63,8 @@ func (c Config) Validate() []error {
 }
 
 // Validate returns an error for each invalid setting.
-func (p Port) Validate() []error {
-	var problems errs.Limits
-	problems.Want(p.Listen == "" || isAddress(p.Listen), "listen", p.Listen, "host:port, or empty to disable the listener")
-	return problems
-}
-
-// Validate returns an error for each invalid setting.
 func (w WebSocket) Validate() []error {
-	problems := errs.Limits(Port{w.Listen}.Validate())
+	problems := errs.Limits(Port{Listen: w.Listen}.Validate())
 	for _, origin := range w.Origins {
 		u, err := url.ParseRequestURI(origin)
 		problems.Want(err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https"), "origins", origin,

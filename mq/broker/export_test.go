@@ -14,7 +14,7 @@ import (
 )
 
 // SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
-func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().sweepMQTTOwners(at) }
+func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().legacyServer.SweepOwners(at) }
 
 // Subscriptions returns the number of subscriptions on the bridge's connection.
 func (d *Door) Subscriptions() int { return d.currentBridge().conn.NumSubscriptions() }

@@ -279,6 +279,12 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		return f.rejectReply(line, subjects[0], reply, headerField, size)
 	}
 
+	if headerBytes > 0 {
+		if f.in.Len() < len(line)+headerBytes {
+			return false
+		}
+		voidMQTTOrigin(f.in.Bytes()[len(line):][:headerBytes])
+	}
 	if isCallWithDestinations(subjects[0]) {
 		if f.in.Len() < len(line)+size {
 			return false

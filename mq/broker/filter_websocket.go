@@ -10,8 +10,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -22,10 +20,8 @@ type filteredWebSocket struct {
 	tls    *tls.Conn // nil without TLS
 	frames frameReader
 	filter *filter
-	mqtt   io.Reader // replaces filter for an MQTT client
 
-	started bool
-	isMQTT  atomic.Bool // the stream bypasses filter, so no NATS client may be admitted on it
+	request *http.Request
 	out     bytes.Buffer
 }
 
@@ -56,11 +52,7 @@ func (l *listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	}
 	limited.N = math.MaxInt64
 
-	if strings.HasPrefix(request.Header.Get("Sec-WebSocket-Protocol"), "mqtt") {
-		request.URL.Path = "/mqtt" // the server goes by the path, and clients have different defaults
-	}
-
-	w.filter, w.mqtt = l.newFilter(&w.frames), l.newMQTTFilter(&w.frames)
+	w.request, w.filter = request, l.newFilter(&w.frames)
 	w.filter.handoff.proxied = true
 	return w, request.Write(&w.out)
 }
@@ -68,7 +60,7 @@ func (l *listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 func (w *filteredWebSocket) Read(p []byte) (int, error) {
 	for w.out.Len() == 0 {
 		shrink(&w.out, len(p))
-		n, err := w.readPayload(p[:min(len(p), math.MaxUint16)])
+		n, err := w.filter.Read(p[:min(len(p), math.MaxUint16)])
 		switch {
 		case errors.Is(err, errControlFrame):
 			writeFrame(&w.out, w.frames.controlHead, w.frames.control)
@@ -79,25 +71,6 @@ func (w *filteredWebSocket) Read(p []byte) (int, error) {
 		}
 	}
 	return w.out.Read(p)
-}
-
-// readPayload reads through the filter of the protocol that the first byte shows.
-func (w *filteredWebSocket) readPayload(p []byte) (int, error) {
-	const mqttConnect = 0x10
-
-	if !w.started {
-		first, err := w.frames.peek()
-		if err != nil {
-			return 0, err
-		}
-		w.started = true
-		w.isMQTT.Store(first == mqttConnect)
-	}
-
-	if w.isMQTT.Load() {
-		return w.mqtt.Read(p)
-	}
-	return w.filter.Read(p)
 }
 
 func (w *filteredWebSocket) CloseWrite() error {
@@ -142,19 +115,6 @@ func (r *frameReader) Read(p []byte) (int, error) {
 	n, err := r.source.Read(p[:min(uint64(len(p)), r.remaining)])
 	r.unmask(p[:n])
 	return n, err
-}
-
-// peek returns the next byte of the stream without consuming it.
-func (r *frameReader) peek() (byte, error) {
-	if err := r.advance(); err != nil {
-		return 0, err
-	}
-
-	next, err := r.source.Peek(1)
-	if err != nil {
-		return 0, err
-	}
-	return next[0] ^ r.mask[r.offset], nil
 }
 
 // advance reads frame headers until payload follows.

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
+	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/table/stored"
 )
 
@@ -18,10 +19,14 @@ var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 //
 // The server publishes the trace of a message with the permissions of the sending connection, and
 // internal connections may publish anywhere. So tracing is disabled here, as it is in a stream. Line
-// breaks, which a message ID may contain, are replaced because they would start another header.
+// breaks, which a message ID may contain, are replaced because they would start another header. Only the MQTT
+// listener may say that a message comes from it.
 func relayedValue(name, value string) string {
 	if strings.EqualFold(name, server.MsgTraceDest) {
 		return server.MsgTraceDestDisabled
+	}
+	if name == mqttlink.OriginHeader {
+		return ""
 	}
 	return lineBreaks.Replace(value)
 }

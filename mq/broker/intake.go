@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/broker/internal/legacymqtt"
 )
 
 // Messages that the listener has not handed to the bridge (handoff.go) arrive through the server: those of
-// MQTT clients and of older nodes, and those that have other subscribers too.
+// WebSocket clients and of older nodes, and those that have other subscribers too.
 //
 // The bridges of all nodes subscribe in one queue group, so that exactly one node receives each message
 // for a topic or queue. But nats-server picks a random group member for each message, which would reorder
@@ -129,12 +131,12 @@ func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
 func (b *bridge) dispatch(topic string, m inbound, wait bool) {
-	if isInMQTTStream(m.Msg, m.headerBytes) && b.service.IsStored(topic) {
-		b.wakeMQTTRelay()
+	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.service.IsStored(topic) {
+		b.legacy.WakeRelay()
 		return
 	}
 
-	if b.dropServerResponse(m.Msg) || isStoredEventCopy(m.Msg) && b.service.IsStored(topic) {
+	if b.dropServerResponse(m.Msg) || (isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.service.IsStored(topic) {
 		return
 	}
 	if m.Reply != "" && !b.mayRespondTo(m.Reply) {

@@ -15,29 +15,30 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/internal/mqttlink"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 )
 
-// listener accepts the connections of NATS, WebSocket and MQTT clients, ends their TLS, and puts a filter
+// listener accepts the connections of NATS and WebSocket clients, ends their TLS, and puts a filter
 // between each of them and the server.
 type listener struct {
 	*running
 	ctx context.Context // canceled when the broker drains
 	log *slog.Logger
 
-	addr, webSocketAddr, mqttAddr string // "" for a port that is off
-	maxMessageBytes               int    // including headers
+	addr, webSocketAddr string   // "" for a port that is off
+	origins             []string // of WebSocket clients
+	servesMQTT          bool
+	maxMessageBytes     int // including headers
 
 	limits       *doors.Door
 	certificates *tlsdoor.Keeper
 	tls          *tls.Config // nil without TLS
 	metrics      *metrics
 
-	beforeMQTTSubscribe func() error
-
 	web      webSocketProxy
-	mqtt     mqttListener
+	mqtt     atomic.Pointer[mqttlink.Listener]
 	inboxes  inboxRegistry
 	throttle throttle
 	holds    replicas.Holds
@@ -49,7 +50,7 @@ type listener struct {
 func newListener(ctx context.Context, d Deps, addr string, r *running, m *metrics) *listener {
 	return &listener{
 		running: r, ctx: ctx, log: d.Logger,
-		addr: addr, webSocketAddr: d.WebSocket.Listen, mqttAddr: d.MQTT.Listen, maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
+		addr: addr, webSocketAddr: d.WebSocket.Listen, origins: d.WebSocket.Origins, servesMQTT: d.MQTT.Listen != "", maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
 		limits: d.Door, certificates: d.TLS, metrics: m,
 		inboxes: inboxRegistry{running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}},
 	}
@@ -96,7 +97,6 @@ type clientAddr struct {
 	net.Addr
 	filter *filter
 	tls    *tls.Conn // nil without TLS
-	mqtt   bool
 }
 
 // plainConn embeds the concrete type, so that the server's writes remain vectored.

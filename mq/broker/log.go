@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/errs"
 )
 
@@ -52,7 +53,7 @@ func (l *logger) Noticef(format string, v ...any) {
 // Warnf disconnects an MQTT client that has missed retained messages or a subscription, so that it subscribes again.
 func (l *logger) Warnf(format string, v ...any) {
 	line := natsserver.ParseLogLine(format, v)
-	if l.disconnect != nil && (clientWithoutRetained(line) || clientWithoutConsumer(line)) {
+	if l.disconnect != nil && legacymqtt.MustResubscribe(line) {
 		go l.disconnect(line.ID) // the server holds its logging lock
 	}
 

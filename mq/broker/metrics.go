@@ -25,7 +25,7 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger, r *running) *m
 	m := &metrics{
 		log: log,
 		dropped: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "nekoq_nats_dropped_total", Help: "Messages from NATS and MQTT clients that were dropped without an error for the publisher.",
+			Name: "nekoq_nats_dropped_total", Help: "Messages from NATS clients that were dropped without an error for the publisher.",
 		}, []string{"reason"}),
 		throttled: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "nekoq_nats_throttled_seconds_total",

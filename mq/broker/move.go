@@ -16,6 +16,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
@@ -150,7 +151,7 @@ func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(s.parked()) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
-		if !slices.ContainsFunc(infos, isMQTTStream) {
+		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {
 			endMQTT()
 		}
 

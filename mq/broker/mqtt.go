@@ -1,291 +1,75 @@
 package broker
 
 import (
+	"bytes"
 	"context"
-	"errors"
-	"fmt"
-	"log/slog"
-	"strings"
-	"time"
+	"net"
+	"path/filepath"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/internal/natsserver"
-	"nekoq/internal/wake"
-	"nekoq/mq"
-	"nekoq/mq/api"
-	"nekoq/mq/internal/streams"
-	"nekoq/services/auth"
-	"nekoq/services/clock"
-	"nekoq/services/errs"
-	"nekoq/services/operation"
+	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/internal/mqttlink"
 )
 
-// nats-server acknowledges an MQTT publish of QoS 1 or 2 once it is stored in an internal stream, which
-// keeps a message until all of its consumers have acknowledged it. The broker has a durable consumer on
-// that stream, and the leader relays its messages into the topics. The bridge ignores the copy that
-// subscribers receive immediately.
-//
-// The stream, subjects and header are internals of nats-server. The tests in mqtt_test.go fail if a new
-// version changes them.
-const (
-	mqttStream   = "$MQTT_msgs"
-	mqttPrefix   = "$MQTT.msgs."
-	mqttHeader   = "Nmqtt-Pub" // its value is the QoS
-	mqttConsumer = "nekoq-topics"
-)
+// ForMQTT returns what package mqtt needs of the broker.
+func (d *Door) ForMQTT() mqttlink.Broker { return mqttLink{d} }
 
-const (
-	relayBatchSize      = 256
-	relayMaxPending     = 10_000           // how many rejected messages may await a retry before they block the rest
-	relayAckWait        = 10 * time.Second // messages fetched by a failed leader are redelivered after this time
-	relayRetryDelay     = time.Second
-	relayLookupInterval = 30 * time.Second // between checks for a missing consumer
-)
+type mqttLink struct{ door *Door }
 
-// mqttHooks adds to nats-server's MQTT: the relay into topics, owners of client IDs (mqtt_owners.go), and
-// the wait for retained messages (mqtt_retained.go).
-type mqttHooks struct {
-	*running
-	ctx       context.Context // canceled when the broker drains
-	service   *mq.Service
-	access    *accessControl
-	clock     clock.Clock
-	log       *slog.Logger
-	published chan struct{} // an MQTT client has published to a topic with QoS 1 or 2
+func (l mqttLink) InProcessConn() (net.Conn, error) { return l.door.Dial(context.Background()) }
+
+func (l mqttLink) Login() nats.Option { return nats.UserInfo(internalUser, l.door.access.secret) }
+
+func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
+	l.door.listener.holds.Wait(ctx.Done(), []byte(subject))
 }
 
-// isInMQTTStream reports whether m is the subscribers' copy of an MQTT publish of QoS 1 or 2. A NATS
-// client may republish such a message with its header, and that message is not in the stream. The header
-// size distinguishes the two: clients write a space after the colon, and the server does not.
-func isInMQTTStream(m *nats.Msg, headerBytes int) bool {
-	if headerBytes != len("NATS/1.0\r\n"+mqttHeader+":1\r\n\r\n") || m.Reply != "" {
-		return false
+func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.mqtt.Store(&listener) }
+
+func (l mqttLink) ServeLegacy(conn net.Conn) { l.door.legacy.Serve(conn) }
+
+// mqttListener returns nil until that has started.
+func (l *listener) mqttListener() mqttlink.Listener {
+	if attached := l.mqtt.Load(); attached != nil {
+		return *attached
 	}
-	qos := m.Header.Get(mqttHeader)
-	return qos == "1" || qos == "2"
+	return nil
 }
 
-// prepare runs before an MQTT client is admitted. It ensures that the relay's consumer exists and, if
-// permissions are enforced, claims the client ID.
-func (h *mqttHooks) prepare(client uint64, p auth.Principal) error {
-	b := h.currentBridge()
-	if b == nil {
-		return errNotStarted
+// isLoggedMQTTCopy reports whether the MQTT listener has stored m in its topic already.
+func isLoggedMQTTCopy(m *nats.Msg) bool {
+	origin, applies := mqttlink.ParseOrigin(m.Header.Get(mqttlink.OriginHeader), m.Subject)
+	return applies && origin.Logged
+}
+
+var originLine = []byte("\n" + mqttlink.OriginHeader + ":")
+
+// voidMQTTOrigin renames that header in a NATS client's message, in place. Otherwise a client that passes on a
+// message with its headers would keep it from topics and from MQTT subscribers.
+func voidMQTTOrigin(headers []byte) {
+	for i := bytes.Index(headers, originLine); i >= 0; i = bytes.Index(headers, originLine) {
+		headers = headers[i:]
+		copy(headers, "\nNekoq-Void:")
 	}
-	found, err := b.server.Connz(&server.ConnzOptions{CID: client})
-	if err != nil || len(found.Conns) == 0 {
-		return err
-	}
-
-	ctx, cancel := context.WithTimeout(b.ctx, streamTimeout/2)
-	defer cancel()
-	if err := b.ensureMQTTConsumer(ctx); err != nil || !h.access.isEnforced() {
-		return err
-	}
-	return b.claimClientID(ctx, found.Conns[0].MQTTClient, p)
 }
 
-// ensureMQTTConsumer creates the MQTT stream and the relay's consumer if they are missing. Without a
-// consumer, the stream would acknowledge messages and drop them.
-func (b *bridge) ensureMQTTConsumer(ctx context.Context) error {
-	_, err := b.js.Consumer(ctx, mqttStream, mqttConsumer)
-	if isAnnounced(b.server, movingMQTT) { // a client would create new streams in their place
-		return errs.New(errs.Unavailable, "the sessions and retained messages of MQTT are being moved into the cluster")
-	}
-	if !isConsumerMissing(err) {
-		return err
-	}
-
-	_, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: mqttStream, Subjects: []string{mqttPrefix + ">"}, Retention: jetstream.InterestPolicy, Replicas: replicasFor(b.cluster),
-	})
-	if err != nil && !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-		return err
-	}
-	_, err = b.js.CreateOrUpdateConsumer(ctx, mqttStream, jetstream.ConsumerConfig{
-		Durable: mqttConsumer, DeliverPolicy: jetstream.DeliverNewPolicy, AckWait: relayAckWait, MaxAckPending: relayMaxPending,
-	})
-	return err
-}
-
-func isMQTTStream(info *jetstream.StreamInfo) bool {
-	return strings.HasPrefix(info.Config.Name, "$MQTT_")
-}
-
-func isConsumerMissing(err error) bool {
-	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)
-}
-
-// isMQTTFailure reports whether a log line is about an MQTT client, and has the given format and a cause. No
-// client can produce such a line, because its text never gets into a format that has arguments.
-func isMQTTFailure(line natsserver.LogLine, format string) bool {
-	return (line.Kind == natsserver.MQTT || line.Kind == natsserver.MQTTWebSocket) && line.Format == format && line.Cause() != nil
-}
-
-// clientWithoutConsumer reports whether, according to a log line, a client's subscription failed during an
-// election or a change of replicas. Clients take 0x80 as final, but subscribe again when they reconnect.
-func clientWithoutConsumer(line natsserver.LogLine) bool {
-	return isMQTTFailure(line, "Unable to add JetStream consumer for subscription on %q: err=%v") &&
-		(strings.HasPrefix(line.Cause().Error(), "timeout after") ||
-			server.IsNatsErr(line.Cause(), server.JSInsufficientResourcesErr, server.JSClusterNotAvailErr))
-}
-
-func (h *mqttHooks) wakeRelay() { wake.Notify(h.published) }
-
-// relay runs the relay while this node is the leader, even if only other nodes have an MQTT port.
-func (h *mqttHooks) relay() {
-	for h.ctx.Err() == nil {
-		isLeader, changed := h.service.Leads()
-		wait := relayLookupInterval
-		if isLeader {
-			if err := h.relayUntil(changed); !isConsumerMissing(err) {
-				h.log.Debug("nats: the MQTT relay stopped", "error", err)
-				wait = relayRetryDelay
+func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
+	return legacymqtt.New(legacymqtt.Deps{
+		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Clock: d.deps.Clock, Log: d.deps.Logger,
+		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.listener.maxMessageBytes,
+		IsEnforced: d.access.isEnforced, HeadersOf: headersOf, IsRejection: isRejection,
+		Current: func() *legacymqtt.Server {
+			if b := d.currentBridge(); b != nil {
+				return b.legacyServer
 			}
-		}
-
-		timer := h.clock.NewTimer(wait)
-		select {
-		case <-timer.C():
-		case <-changed:
-		case <-h.published:
-		case <-h.ctx.Done():
-		}
-		timer.Stop()
-	}
-}
-
-// relayUntil reads the consumer until the leadership changes, the bridge closes or JetStream fails.
-func (h *mqttHooks) relayUntil(changed <-chan struct{}) error {
-	b := h.currentBridge()
-	if b == nil {
-		return errNotStarted
-	}
-	consumer, err := b.js.Consumer(b.ctx, mqttStream, mqttConsumer)
-	if err != nil {
-		return err
-	}
-
-	for b.ctx.Err() == nil {
-		if wake.IsClosed(changed) {
 			return nil
-		}
-
-		batch, err := fetchBatch(b.ctx, consumer)
-		b.relayBatch(batch)
-		if err != nil {
-			return err
-		}
-	}
-	return b.ctx.Err()
-}
-
-// fetchBatch waits a few seconds for a message, and returns it together with further messages that are
-// already available.
-func fetchBatch(ctx context.Context, consumer jetstream.Consumer) ([]jetstream.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	first, err := consumer.Next(jetstream.FetchContext(ctx))
-	if errors.Is(err, nats.ErrTimeout) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	batch := []jetstream.Msg{first}
-	more, err := consumer.FetchNoWait(relayBatchSize - 1)
-	if err != nil {
-		return batch, err
-	}
-	for m := range more.Messages() {
-		batch = append(batch, m)
-	}
-	return batch, more.Error()
-}
-
-// relayedMessage is a message from the MQTT stream, together with the form in which its topic stores it.
-type relayedMessage struct {
-	jetstream.Msg
-	converted  api.NewMessage
-	deliveries uint64
-}
-
-func (b *bridge) relayBatch(batch []jetstream.Msg) {
-	byTopic, caughtUp := map[string][]relayedMessage{}, false
-	for _, m := range batch {
-		meta, err := m.Metadata()
-		if err != nil {
-			continue // not a stream delivery
-		}
-
-		if !strings.HasPrefix(m.Subject(), mqttPrefix) || m.Headers().Get(mqttHeader) == "" {
-			_ = m.Ack() // a client directed a response into the stream (server_responses.go)
-			continue
-		}
-
-		// The ID deduplicates redeliveries. It includes the timestamp because a recreated stream reuses
-		// sequence numbers.
-		id := fmt.Sprintf("mqtt-%d-%d", meta.Sequence.Stream, meta.Timestamp.UnixNano())
-		subject := strings.TrimPrefix(m.Subject(), mqttPrefix)
-		topic := b.topicOf(subject)
-		if topic == "" && !caughtUp { // this node may be behind, so catch up with a linearizable read
-			if _, err := b.service.ListTopics(b.ctx, &api.ListTopicsRequest{Page: operation.Page{Limit: 1}}); err != nil {
-				_ = m.NakWithDelay(relayRetryDelay)
-				continue
-			}
-			topic, caughtUp = b.topicOf(subject), true
-		}
-
-		converted := api.NewMessage{ID: id, Headers: headersOf(m.Headers()), Content: api.Content{Data: m.Data()}}
-		streams.Address(&converted, topic, subject)
-		byTopic[topic] = append(byTopic[topic], relayedMessage{m, converted, meta.NumDelivered})
-	}
-
-	for topic, messages := range byTopic {
-		b.relayToTopic(topic, messages)
-	}
-}
-
-// relayToTopic stores messages, and bisects a rejected batch. It acknowledges the messages that the topic
-// has stored or can never store. The rest are redelivered, as are messages whose acknowledgement is lost.
-func (b *bridge) relayToTopic(topic string, messages []relayedMessage) {
-	err := b.storeRelayed(topic, messages)
-	if half := len(messages) / 2; half > 0 && isRejection(err) {
-		b.relayToTopic(topic, messages[:half])
-		b.relayToTopic(topic, messages[half:])
-		return
-	}
-
-	for _, m := range messages {
-		switch {
-		case err == nil || errs.Has(err, errs.NotFound):
-			_ = m.Ack()
-		case errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument) || errs.Has(err, errs.Forbidden):
-			b.log.Warn("nats: dropped an MQTT message that its topic rejected", "topic", topic, "key", m.converted.Key, "error", err)
-			_ = m.Ack()
-		default:
-			_ = m.NakWithDelay(time.Duration(min(m.deliveries, 60)) * relayRetryDelay)
-		}
-	}
-}
-
-// storeRelayed publishes messages to a topic. It skips at-most-once topics and event logs, which NATS handles itself.
-func (b *bridge) storeRelayed(topic string, messages []relayedMessage) error {
-	if !b.service.IsStored(topic) {
-		// This node may be behind, so check again after a linearizable read.
-		if _, err := b.service.GetTopic(b.ctx, &api.GetTopicRequest{Topic: topic}); err != nil || !b.service.IsStored(topic) {
-			return err
-		}
-	}
-
-	req := &api.PublishRequest{Topic: topic}
-	for _, m := range messages {
-		req.Messages = append(req.Messages, m.converted)
-	}
-	_, err := b.service.Publish(b.ctx, req)
-	return err
+		},
+		HasUnmoved: func() bool {
+			return d.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(d.deps.Folder, standaloneDir))
+		},
+		Replicas:   func() int { return replicasFor(d.deps.Cluster) },
+		AwaitHolds: func() { d.listener.holds.Wait(ctx.Done(), []byte(">")) },
+	})
 }

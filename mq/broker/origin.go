@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/legacymqtt"
 )
 
 // origin describes the connection on which a client logs in.
@@ -30,7 +31,10 @@ func (l *listener) originOf(c server.ClientAuthentication) origin {
 		return origin{}
 	}
 	if addr, ok := remote.(clientAddr); ok {
-		return origin{addr: remote.String(), tls: tlsStateOf(addr.tls), filter: addr.filter, mqtt: addr.mqtt}
+		return origin{addr: remote.String(), tls: tlsStateOf(addr.tls), filter: addr.filter}
+	}
+	if addr, ok := remote.(legacymqtt.Addr); ok {
+		return origin{addr: remote.String(), tls: addr.TLS, mqtt: true}
 	}
 
 	// The address does not reveal the protocol, because a local client of another port may have the same
@@ -39,11 +43,10 @@ func (l *listener) originOf(c server.ClientAuthentication) origin {
 	o := origin{
 		addr:        remote.String(),
 		tls:         c.GetTLSConnectionState(),
-		mqtt:        kind == natsserver.MQTTWebSocket,
 		inProcess:   remote.Network() == "pipe",
-		privatePort: kind == natsserver.MQTT,
+		privatePort: kind == natsserver.MQTT || kind == natsserver.MQTTWebSocket,
 	}
-	if kind != natsserver.WebSocket && kind != natsserver.MQTTWebSocket {
+	if kind != natsserver.WebSocket {
 		return o
 	}
 
@@ -53,10 +56,7 @@ func (l *listener) originOf(c server.ClientAuthentication) origin {
 	}
 	o.addr = proxied.RemoteAddr().String()
 	if w, ok := proxied.Conn.(*filteredWebSocket); ok {
-		o.tls = tlsStateOf(w.tls)
-		if !w.isMQTT.Load() {
-			o.filter = w.filter
-		}
+		o.tls, o.filter = tlsStateOf(w.tls), w.filter
 	}
 	return o
 }

@@ -58,6 +58,10 @@ func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 		return
 	}
 	defer filtered.filter.close()
+	if l.servesMQTT && asksForMQTT(filtered.request) {
+		l.serveMQTT(filtered)
+		return
+	}
 
 	c := &proxiedConn{Conn: filtered, onAuth: recordAddress}
 	if l.tls != nil {

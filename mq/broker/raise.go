@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"io"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -60,14 +59,4 @@ func (b *bridge) endRestore(m *nats.Msg) {
 			"the restore is unconfirmed: %v; check the stream, or delete it and restore it again", err)).Data}
 	}
 	_ = b.conn.Publish(m.Reply, response.Data) // fails only if the connection is closed
-}
-
-// heldMQTT delays an MQTT client's input during every hold, because most of its packets write to some stream.
-func (l *listener) heldMQTT(source io.Reader) io.Reader {
-	anySubject := []byte(">")
-	return readerFunc(func(p []byte) (int, error) {
-		n, err := source.Read(p)
-		l.holds.Wait(l.ctx.Done(), anySubject)
-		return n, err
-	})
 }

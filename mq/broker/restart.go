@@ -118,7 +118,7 @@ func (s *supervisor) rules() []console.Rule {
 		s.damageRule(),
 		ruleFor(&s.health.disabled, console.Notice{
 			Code: "streams_given_up", Severity: console.Bad,
-			Text:   "Event logs, JetStream streams and MQTT may be unavailable on node " + node + ": a write to their files failed",
+			Text:   "Event logs and JetStream streams may be unavailable on node " + node + ": a write to their files failed",
 			Remedy: "Free disk space for " + s.deps.Folder + ", or check the log for another cause. The NATS listener then restarts automatically",
 		}),
 		ruleFor(&s.monitor.Stuck, console.Notice{
@@ -128,12 +128,12 @@ func (s *supervisor) rules() []console.Rule {
 		}),
 		ruleFor(&s.space.rejecting, console.Notice{
 			Code: "streams_disk_full", Severity: console.Bad,
-			Text:   "Event logs, JetStream streams and MQTT reject new messages on node " + node + ", to keep the disk reserve free",
+			Text:   "Event logs and JetStream streams reject new messages on node " + node + ", to keep the disk reserve free",
 			Remedy: "Purge or delete streams, or free space on the disks of the data directories",
 		}),
 		ruleFor(&s.health.unmoved, console.Notice{
 			Code: "streams_not_moved", Severity: console.Bad,
-			Text:   "Event logs, JetStream streams or MQTT sessions from before node " + node + " joined the cluster or was restored have not been moved into place yet",
+			Text:   "Event logs or JetStream streams from before node " + node + " joined the cluster or was restored have not been moved into place yet",
 			Remedy: "Keep their clients disconnected until this alert clears. If it persists, the node's log names the stream and the fix",
 		}),
 	}

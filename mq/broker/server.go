@@ -26,6 +26,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	if err := s.preparePorts(len(routes) > 0); err != nil {
 		return err
 	}
+	s.servesMQTT = s.legacy.IsServing()
 	o, err := s.options(routes)
 	if err != nil {
 		return err
@@ -113,11 +114,9 @@ func (s *supervisor) preparePorts(routed bool) error {
 		return err
 	}
 	if routed {
-		if err := s.openRoutes(); err != nil {
-			return err
-		}
+		return s.openRoutes()
 	}
-	return s.listener.openMQTT()
+	return nil
 }
 
 // The stream directories. nats-server deletes a standalone server's streams when it starts with routes on
@@ -181,8 +180,8 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		// Other sites' pages must not reach a listener that may need no authentication.
 		o.Websocket.SameOrigin = len(s.deps.WebSocket.Origins) == 0
 	}
-	if s.deps.MQTT.Listen != "" {
-		o.MQTT.Host, o.MQTT.Port = loopback, -1 // only to enable MQTT; clients arrive through mqttListener
+	if s.servesMQTT {
+		o.MQTT.Host, o.MQTT.Port = loopback, -1 // only to enable MQTT; clients arrive through legacymqtt
 		o.JetStreamRequestQueueLimit = maxQueuedRequests
 	}
 	return o, nil

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
@@ -22,11 +23,13 @@ type supervisor struct {
 	listener *listener
 	access   *accessControl
 	bridges  *bridgeKeeper
+	legacy   *legacymqtt.Hooks
 
 	monitor     *replicas.Monitor
 	name        string // of the server while it has routes
 	stopMove    func() // ends the move into the cluster, if there is one
 	routes      routeProxy
+	servesMQTT  bool // the server has its own MQTT enabled
 	reservedFDs int
 	maxConns    int // the configured limit, capped by the available file descriptors
 
@@ -82,7 +85,6 @@ func (s *supervisor) supervise() {
 // stop waits for the background work, and stops the server. The broker must have drained.
 func (s *supervisor) stop() {
 	s.wg.Wait()
-	s.listener.mqtt.close()
 	s.stopServer()
 	s.routes.close()
 	s.listener.web.close()

@@ -93,7 +93,7 @@ func parseRule(text string) (r rule, expected string) {
 }
 
 // listeners names the listeners that enforce rate limits.
-var listeners = []string{"http", "native", "etcd", "consul", "grpc", "amqp"}
+var listeners = []string{"http", "native", "etcd", "consul", "grpc", "amqp", "mqtt"}
 
 // ParseNetwork parses a network, such as 10.2.0.0/16, or a single address.
 func ParseNetwork(text string) (netip.Prefix, error) { return ipnet.Parse(text) }

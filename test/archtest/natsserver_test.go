@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mayKnowNATSInternals reports whether a file may depend on the internals of nats-server. The hooks into its
+// mayKnowNATSInternals reports whether a package may depend on the internals of nats-server. The hooks into its
 // MQTT are the one exception to the single package.
-func mayKnowNATSInternals(pkg, file string) bool {
-	return pkg == "internal/natsserver" || pkg == "mq/broker" && strings.HasPrefix(file, "mqtt")
+func mayKnowNATSInternals(pkg string) bool {
+	return pkg == "internal/natsserver" || pkg == "mq/broker/internal/legacymqtt"
 }
 
 // An upgrade of nats-server can break its internals without a compiler error, so one package holds and tests them.
@@ -31,7 +31,7 @@ func TestOnlyOnePackageKnowsNATSInternals(t *testing.T) {
 			require.NoError(t, err)
 
 			uses := natsInternalsIn(pkg, file)
-			if mayKnowNATSInternals(pkg, name) {
+			if mayKnowNATSInternals(pkg) {
 				allowed += len(uses)
 			} else if len(uses) > 0 {
 				t.Errorf("%s/%s uses %q: move that to internal/natsserver, with a test against the real server", pkg, name, uses)
@@ -61,7 +61,7 @@ func TestNATSInternalsCheckCatchesViolations(t *testing.T) {
 		require.Equal(t, want, strings.Join(natsInternalsIn("mq/broker", file), ","), source)
 	}
 
-	require.False(t, mayKnowNATSInternals("mq/broker", "space.go"))
+	require.False(t, mayKnowNATSInternals("mq/broker"))
 	require.Len(t, CheckImports([]Package{{ImportPath: Module + "client", Imports: []string{Module + "internal/natsserver"}}}), 1)
 }
 

@@ -6,7 +6,6 @@ import (
 	"math/bits"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -92,7 +91,7 @@ func (e *evidence) judgeCopies(name string) stream {
 	s := stream{Stream: api.Stream{Name: name}, detail: best.StreamDetail, row: e.nextRow(best)}
 	// An asynchronous stream cannot be replicated.
 	s.supervised = best.Config.Metadata[optOutKey] != optOutValue && best.Config.PersistMode != server.AsyncPersistMode &&
-		(e.logs[name] || s.row.Keep > 0 || strings.HasPrefix(name, "$MQTT_"))
+		(e.logs[name] || s.row.Keep > 0)
 	s.Wanted = best.Config.Replicas
 	if s.supervised {
 		s.Wanted = max(s.Wanted, s.row.Keep, fullReplicas)

@@ -21,6 +21,12 @@ const escape = "\uffff"
 var escapeID = strings.NewReplacer(".", escape+"d", "*", escape+"a", ">", escape+"g", " ", escape+"s",
 	"\t", escape+"t", "\r", escape+"r", "\n", escape+"n", "\f", escape+"f", escape, escape+"e")
 
+var unescapeID = strings.NewReplacer(escape+"d", ".", escape+"a", "*", escape+"g", ">", escape+"s", " ",
+	escape+"t", "\t", escape+"r", "\r", escape+"n", "\n", escape+"f", "\f", escape+"e", escape)
+
+// ClientID returns the client's own ID for one that nats-server has stored.
+func ClientID(stored string) string { return unescapeID.Replace(stored) }
+
 // rewriteConnect escapes the client ID, and checks a retained will. It leaves the server to reject all else.
 func rewriteConnect(body []byte) ([]byte, error) {
 	if bytes.HasPrefix(body, []byte(protocol31)) {

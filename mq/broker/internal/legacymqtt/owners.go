@@ -1,4 +1,4 @@
-package broker
+package legacymqtt
 
 import (
 	"context"
@@ -50,11 +50,11 @@ func sessionKey(clientID string) string {
 
 // claimClientID records p as the owner of a client ID, or returns errs.Forbidden if another user holds
 // it. An administrator of mq/nats may take over any ID, such as that of a deleted user.
-func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Principal) error {
-	owners, err := b.js.Stream(ctx, ownersStream)
+func (b *Server) claimClientID(ctx context.Context, clientID string, p auth.Principal) error {
+	owners, err := b.JetStream.Stream(ctx, ownersStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		owners, err = b.js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: ownersStream, Subjects: []string{ownersPrefix + "*"}, MaxMsgsPerSubject: 1, Replicas: replicasFor(b.cluster),
+		owners, err = b.JetStream.CreateStream(ctx, jetstream.StreamConfig{
+			Name: ownersStream, Subjects: []string{ownersPrefix + "*"}, MaxMsgsPerSubject: 1, Replicas: b.Hooks.Replicas(),
 		})
 	}
 	if err != nil {
@@ -70,34 +70,34 @@ func (b *bridge) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	}
 
 	// A record without the header is a response that a client directed into the stream
-	// (server_responses.go). It matches no user.
+	// (see package broker). It matches no user.
 	admin := []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}}
 	ownedByOther := record.Sequence > 0 && record.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
-	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.auth, admin) {
-		held, err := b.isHeld(ctx, record, b.clock.Now())
+	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.Hooks.Auth, admin) {
+		held, err := b.isHeld(ctx, record, b.Hooks.Clock.Now())
 		if err != nil {
 			return err
 		}
 		if held {
 			err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %q: it belongs to another user", p.Name, clientID)
-			auth.Note(b.auth, p, admin[0], err)
+			auth.Note(b.Hooks.Auth, p, admin[0], err)
 			return err
 		}
 	}
 
 	// If two clients claim the ID concurrently, one fails here and has to reconnect.
 	claim := &nats.Msg{Subject: ownersPrefix + key, Header: nats.Header{ownerHeader: {url.QueryEscape(p.Name)}}}
-	_, err = b.js.PublishMsg(ctx, claim, jetstream.WithExpectLastSequencePerSubject(record.Sequence))
+	_, err = b.JetStream.PublishMsg(ctx, claim, jetstream.WithExpectLastSequencePerSubject(record.Sequence))
 	return err
 }
 
 // isHeld reports whether an owner record is still valid: it is recent, or its session exists.
-func (b *bridge) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now time.Time) (bool, error) {
+func (b *Server) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now time.Time) (bool, error) {
 	if now.Sub(record.Time) < claimGracePeriod {
 		return true, nil
 	}
 
-	sessions, err := b.js.Stream(ctx, sessionsStream)
+	sessions, err := b.JetStream.Stream(ctx, sessionsStream)
 	if err == nil {
 		_, err = sessions.GetLastMsgForSubject(ctx, sessionsPrefix+strings.TrimPrefix(record.Subject, ownersPrefix))
 	}
@@ -108,25 +108,26 @@ func (b *bridge) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now
 }
 
 // sweepOwners periodically deletes expired owner records while this node is the leader.
-func (h *mqttHooks) sweepOwners() {
-	for sleep.On(h.ctx, h.clock, ownerSweepInterval) {
-		isLeader, _ := h.service.Leads()
-		if b := h.currentBridge(); isLeader && b != nil {
-			if err := b.sweepMQTTOwners(h.clock.Now()); err != nil {
-				h.log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
+func (h *Hooks) sweepOwners() {
+	for sleep.On(h.Ctx, h.Clock, ownerSweepInterval) {
+		isLeader, _ := h.Service.Leads()
+		if b := h.Current(); isLeader && b != nil {
+			if err := b.SweepOwners(h.Clock.Now()); err != nil {
+				h.Log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
 			}
 		}
 	}
 }
 
-func (b *bridge) sweepMQTTOwners(now time.Time) error {
-	owners, err := b.js.Stream(b.ctx, ownersStream)
+// SweepOwners deletes the owner records that have expired at a time.
+func (b *Server) SweepOwners(now time.Time) error {
+	owners, err := b.JetStream.Stream(b.Ctx, ownersStream)
 	if err != nil {
 		return err
 	}
 
 	for next, last := uint64(1), owners.CachedInfo().State.LastSeq; next <= last; {
-		record, err := owners.GetMsg(b.ctx, next, jetstream.WithGetMsgSubject(">")) // the first record at or after next
+		record, err := owners.GetMsg(b.Ctx, next, jetstream.WithGetMsgSubject(">")) // the first record at or after next
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return nil
 		}
@@ -134,12 +135,12 @@ func (b *bridge) sweepMQTTOwners(now time.Time) error {
 			return err
 		}
 
-		held, err := b.isHeld(b.ctx, record, now)
+		held, err := b.isHeld(b.Ctx, record, now)
 		if err != nil {
 			return err
 		}
 		if !held {
-			_ = owners.DeleteMsg(b.ctx, record.Sequence) // fails if a newer claim has replaced it
+			_ = owners.DeleteMsg(b.Ctx, record.Sequence) // fails if a newer claim has replaced it
 		}
 		next = record.Sequence + 1
 	}

@@ -1,11 +1,11 @@
-package broker
+package legacymqtt
 
 import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -22,10 +22,6 @@ const (
 	retainedFailure = "failed to load retained message for subject %q: %v"
 )
 
-func disconnects(line natsserver.LogLine) bool {
-	return clientWithoutConsumer(line) || clientWithoutRetained(line)
-}
-
 func TestOnlyTemporaryMQTTSubscriptionFailuresDisconnect(t *testing.T) {
 	for _, c := range []struct {
 		format string
@@ -41,28 +37,33 @@ func TestOnlyTemporaryMQTTSubscriptionFailuresDisconnect(t *testing.T) {
 		{retainedFailure, server.NewJSNoMessageFoundError(), false},
 	} {
 		line := natsserver.ParseLogLine(`127.0.0.1:60868 - mid:71 - "meter" - `+c.format, []any{"a.>", c.cause})
-		require.Equal(t, c.want, disconnects(line), line)
+		require.Equal(t, c.want, MustResubscribe(line), line)
 		require.EqualValues(t, 71, line.ID)
 	}
 }
 
 // errorLines passes on the lines that a server logs as errors.
 type errorLines struct {
-	*logger
+	server.Logger
 	lines chan natsserver.LogLine
 }
 
 func (l errorLines) Errorf(format string, v ...any) { l.lines <- natsserver.ParseLogLine(format, v) }
 
+type quiet struct{ server.Logger }
+
+func (quiet) Noticef(string, ...any) {}
+func (quiet) Warnf(string, ...any)   {}
+
 func TestClientsCannotTriggerTheMQTTLogHooks(t *testing.T) {
 	t.Parallel()
 	deny := &server.SubjectPermission{Deny: []string{"denied.>"}}
 	srv, err := server.NewServer(&server.Options{
-		ServerName: "n", Host: loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MQTT: server.MQTTOpts{Host: loopback, Port: -1},
+		ServerName: "n", Host: "127.0.0.1", Port: -1, NoSigs: true, JetStream: true, StoreDir: t.TempDir(), MQTT: server.MQTTOpts{Host: "127.0.0.1", Port: -1},
 		Users: []*server.User{{Username: "u", Permissions: &server.Permissions{Publish: deny, Subscribe: deny}}}, NoAuthUser: "u",
 	})
 	require.NoError(t, err)
-	log := errorLines{&logger{log: slog.New(slog.DiscardHandler)}, make(chan natsserver.LogLine, 1000)}
+	log := errorLines{quiet{}, make(chan natsserver.LogLine, 1000)}
 	srv.SetLoggerV2(log, false /* debug */, false /* trace */, false /* sysTrace */)
 	srv.Start()
 	defer srv.Shutdown()
@@ -74,7 +75,7 @@ func TestClientsCannotTriggerTheMQTTLogHooks(t *testing.T) {
 	requireHarmless := func(addr string) {
 		for found := false; !found; {
 			line := wait.Receive(t, "the server logs the client's text", log.lines)
-			require.False(t, disconnects(line), line)
+			require.False(t, MustResubscribe(line), line)
 			found = strings.HasPrefix(line.String(), addr+" ")
 		}
 	}
@@ -91,7 +92,7 @@ func TestClientsCannotTriggerTheMQTTLogHooks(t *testing.T) {
 				login("a") + packet(0x30, text(forged)),
 				login("b") + packet(0x82, "\x00\x01"+text(forged)+"\x01"),
 			} {
-				conn, err := net.Dial("tcp", net.JoinHostPort(loopback, itoa(state.MQTT.Port)))
+				conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(state.MQTT.Port)))
 				require.NoError(t, err)
 				fmt.Fprint(conn, packets)
 				requireHarmless(conn.LocalAddr().String())

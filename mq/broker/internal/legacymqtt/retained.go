@@ -1,4 +1,4 @@
-package broker
+package legacymqtt
 
 import (
 	"context"
@@ -55,12 +55,12 @@ type retainedFeed struct {
 
 // awaitRetained returns once the server knows every message that was retained before the call. An error
 // disconnects the client, which is better than a subscription that lacks messages.
-func (h *mqttHooks) awaitRetained() error {
-	b := h.currentBridge()
+func (h *Hooks) awaitRetained() error {
+	b := h.Current()
 	if b == nil {
 		return errNotStarted
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, retainedTimeout)
+	ctx, cancel := context.WithTimeout(b.Ctx, retainedTimeout)
 	defer cancel()
 
 	index := &b.retained
@@ -72,7 +72,7 @@ func (h *mqttHooks) awaitRetained() error {
 		check := index.checks.Add(1)
 		if err := b.catchUpRetained(ctx); err == nil {
 			index.passed = check
-		} else if !sleep.For(ctx, readyPoll) {
+		} else if !sleep.For(ctx, pollInterval) {
 			return err
 		}
 	}
@@ -80,10 +80,10 @@ func (h *mqttHooks) awaitRetained() error {
 }
 
 // catchUpRetained waits until the index has reached the present end of the stream.
-func (b *bridge) catchUpRetained(ctx context.Context) error {
+func (b *Server) catchUpRetained(ctx context.Context) error {
 	requestCtx, cancel := context.WithTimeout(ctx, retainedStall)
 	defer cancel()
-	stream, err := b.js.Stream(requestCtx, retainedStream)
+	stream, err := b.JetStream.Stream(requestCtx, retainedStream)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (f *retainedFeed) reaches(ctx context.Context, stream jetstream.Stream, end
 }
 
 // replaceRetainedFeed creates a consumer that continues where the last one stopped.
-func (b *bridge) replaceRetainedFeed(ctx context.Context, stream jetstream.Stream) error {
+func (b *Server) replaceRetainedFeed(ctx context.Context, stream jetstream.Stream) error {
 	if err := b.observeRetained(); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (b *bridge) replaceRetainedFeed(ctx context.Context, stream jetstream.Strea
 }
 
 // deleteRetainedFeeds deletes the consumers that fill this node's index. One that is missed only repeats deliveries.
-func (b *bridge) deleteRetainedFeeds(ctx context.Context, stream jetstream.Stream) {
+func (b *Server) deleteRetainedFeeds(ctx context.Context, stream jetstream.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 
@@ -166,16 +166,16 @@ func (b *bridge) deleteRetainedFeeds(ctx context.Context, stream jetstream.Strea
 }
 
 // observeRetained subscribes beside the index, unless the bridge already does.
-func (b *bridge) observeRetained() error {
+func (b *Server) observeRetained() error {
 	if b.retained.subject != "" {
 		return nil
 	}
-	subject, err := retainedSubject(b.server)
+	subject, err := retainedSubject(b.Server)
 	if err != nil {
 		return err
 	}
 
-	if _, err := b.conn.Subscribe(subject, b.retained.observe); err != nil {
+	if _, err := b.Conn.Subscribe(subject, b.retained.observe); err != nil {
 		return err
 	}
 	b.retained.subject = subject

@@ -1,0 +1,166 @@
+package mqtt
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"slices"
+	"strings"
+
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/auth"
+	"nekoq/services/doors"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// The permissions are those of NATS clients: read or write on the topic that owns a subject, and admin on
+// system/mq/* for all other subjects.
+
+var onOtherSubjects = auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}
+
+// onTopic returns the permission for the subjects of NekoQ's topic, or for the others if that is "".
+func onTopic(action auth.Action, topic string) auth.Demand {
+	if topic == "" {
+		return onOtherSubjects
+	}
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: topic}}
+}
+
+func toConsume(queue string) []auth.Demand {
+	resource := auth.Resource{Service: "mq", Kind: "queue", Name: queue}
+	return []auth.Demand{{Action: auth.Read, Resource: resource}, {Action: auth.Write, Resource: resource}}
+}
+
+// toSubscribe returns the permissions for a filter. Each message is checked again when it is delivered.
+func (s *Service) toSubscribe(text string) []auth.Demand {
+	if queue, ok := strings.CutPrefix(text, mqtttopic.QueuePrefix); ok {
+		return toConsume(queue)
+	}
+
+	filter, _ := mqtttopic.CutShare(text)
+	pattern := mqtttopic.Subject(filter)
+	name := ""
+	if root := topology.FirstToken(pattern); root != "*" && root != ">" {
+		name = s.topicOf(pattern)
+	}
+	if topic, _ := s.topology().GetTopic(name); !slices.ContainsFunc(topic.Subjects(name), func(own string) bool { return covers(own, pattern) }) {
+		name = ""
+	}
+	return []auth.Demand{onTopic(auth.Read, name)}
+}
+
+// covers reports whether one NATS pattern matches all subjects of another.
+func covers(wide, narrow string) bool {
+	for {
+		w, restOfWide, moreInWide := strings.Cut(wide, ".")
+		n, restOfNarrow, moreInNarrow := strings.Cut(narrow, ".")
+		switch {
+		case w == ">":
+			return true
+		case n == ">", w != n && w != "*", moreInWide != moreInNarrow:
+			return false
+		case !moreInWide:
+			return true
+		}
+		wide, narrow = restOfWide, restOfNarrow
+	}
+}
+
+func (s *Service) isEnforced() bool {
+	_, allowsAll := s.deps.Auth.(auth.AllowAll)
+	return !allowsAll && !auth.AllowsAll(s.deps.Auth)
+}
+
+// authorize checks the permissions that demands returns, and audits a denial. They depend on the topics,
+// so it catches up with the leader before it denies.
+func (c *connection) authorize(demands func() []auth.Demand) error {
+	s := c.listener.service
+	if !s.isEnforced() || c.check(demands()...) == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
+	defer cancel()
+	if err := s.read(ctx, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
+		return err
+	}
+	return auth.Ask(c.unconfirmed, s.deps.Auth, demands())
+}
+
+// check checks permissions against this node's copy of the rules.
+func (c *connection) check(demands ...auth.Demand) error {
+	for _, d := range demands {
+		if err := c.listener.service.deps.Auth.Allow(c.unconfirmed, c.caller, d.Action, d.Resource); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// identify authenticates the client by its password or token or, if it sent neither, by its certificate.
+func (c *connection) identify(ctx context.Context, p *packet.Connect) (caller auth.Principal, err error) {
+	deps, policy := &c.listener.deps, c.listener.service.policy
+	ctx = auth.NewContext(ctx, c.caller)
+	switch {
+	case policy == nil || policy.IsOff():
+		caller.Name, caller.Door, caller.Addr = cmp.Or(p.User, auth.Anonymous), accessName, c.caller.Addr
+		return caller, nil
+	case p.Password == "":
+		caller, err = deps.ByCertificate(ctx, doors.TLSState(c.socket), c.caller.Addr)
+	case p.User == "":
+		caller, err = deps.Identify(ctx, "Bearer "+p.Password, c.caller.Addr)
+	default:
+		caller, err = deps.Identify(ctx, "Basic "+base64.StdEncoding.EncodeToString([]byte(p.User+":"+p.Password)), c.caller.Addr)
+	}
+
+	if err == nil && (caller.Name == "" || caller.Name == auth.Anonymous) {
+		err = errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token as the password")
+	}
+	caller.Door, caller.Addr = accessName, c.caller.Addr
+	return caller, err
+}
+
+// logIn sets the connection's principal.
+func (c *connection) logIn(ctx context.Context, p *packet.Connect) error {
+	caller, err := c.identify(ctx, p)
+	if errs.Has(err, errs.Unauthenticated) {
+		return packet.BadCredentials.Errorf("%s", errs.From(err).Message)
+	}
+	if err != nil {
+		return err
+	}
+
+	rates, limited := c.listener.deps.Door.Rates, caller
+	limited.Door = Name
+	if rates.Refuses(&limited) {
+		return packet.Banned.Errorf("a limit blocks all requests of %s", caller.Name)
+	}
+	c.caller, c.rate = caller, rates.Of(limited)
+	c.unconfirmed = auth.Unconfirmed(auth.NewContext(context.Background(), caller))
+	return nil
+}
+
+// followPermissions closes the connection when its login ends, or it loses the permission for a subscription.
+func (c *connection) followPermissions() {
+	policy := c.listener.service.policy
+	if policy == nil {
+		return
+	}
+
+	demands := []auth.Demand{auth.LoggedIn()}
+	for d := range c.granted {
+		demands = append(demands, d)
+	}
+	ctx, unfollow := policy.Follow(c.unconfirmed, demands)
+	detach := context.AfterFunc(ctx, func() { c.fail(context.Cause(ctx)) })
+
+	c.unfollow()
+	c.unfollow = func() {
+		detach()
+		unfollow()
+	}
+}

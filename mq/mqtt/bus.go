@@ -1,0 +1,222 @@
+package mqtt
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/internal/mqttlink"
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/services/errs"
+)
+
+const (
+	// maxSubjectBytes keeps a protocol line within the limit of nats-server. A pattern may be a little longer
+	// than the subjects that it matches.
+	maxSubjectBytes, maxPatternBytes = 3800, 3900
+
+	busTimeout        = 5 * time.Second
+	busReconnectDelay = 50 * time.Millisecond
+	// inboxSize exceeds the number of messages in one read of nats.go.
+	inboxSize = 8192
+)
+
+// bus is the node's connection to its NATS server, over which all MQTT clients reach NATS, and those of other
+// nodes at QoS 0. It opens at its first use, and follows the server through restarts. Without a NATS
+// listener, it carries nothing.
+type bus struct {
+	metrics *metrics
+	broker  atomic.Pointer[mqttlink.Broker]
+	receive func(filter string, m *nats.Msg) // set before the first subscribe
+	conn    atomic.Pointer[nats.Conn]
+	inbox   chan *nats.Msg
+	filters sync.Map // *nats.Subscription → its filter
+
+	mu        sync.Mutex
+	interests map[string]*interest // by filter
+	closed    bool
+}
+
+// interest is the node's subscription for all its clients with one filter.
+type interest struct {
+	clients       int
+	subscriptions []*nats.Subscription
+}
+
+func newBus(m *metrics) *bus { return &bus{metrics: m, interests: map[string]*interest{}} }
+
+// link returns nil without a NATS listener.
+func (b *bus) link() mqttlink.Broker {
+	if broker := b.broker.Load(); broker != nil {
+		return *broker
+	}
+	return nil
+}
+
+// open returns nil without a NATS listener.
+func (b *bus) open() *nats.Conn {
+	if conn := b.conn.Load(); conn != nil || b.link() == nil {
+		return conn
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.conn.Load() != nil || b.closed {
+		return b.conn.Load()
+	}
+
+	b.inbox = make(chan *nats.Msg, inboxSize)
+	conn, _ := nats.Connect("", nats.InProcessServer(b), b.link().Login(), nats.Name("nekoq-mqtt"), nats.NoEcho(), // it retries instead of failing
+		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(busReconnectDelay),
+		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busTimeout), nats.Timeout(busTimeout),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // instead of printing
+	b.conn.Store(conn)
+	return conn
+}
+
+// InProcessConn implements nats.InProcessConnProvider.
+func (b *bus) InProcessConn() (net.Conn, error) {
+	conn, err := b.link().InProcessConn()
+	return &pacedConn{Conn: conn, bus: b}, err
+}
+
+// pacedConn delivers the received messages before it reads more. So they keep their order across filters,
+// need no goroutine for each filter, and slow the publishers down instead of piling up.
+type pacedConn struct {
+	net.Conn
+	bus *bus
+}
+
+func (c *pacedConn) Read(p []byte) (int, error) {
+	for {
+		select {
+		case m := <-c.bus.inbox:
+			// JetStream's deliveries show the stored subject, but were sent to somebody's inbox.
+			if filter, ok := c.bus.filters.Load(m.Sub); ok && !strings.HasPrefix(m.Reply, "$JS.") && !mqtttopic.IsPrivate(m.Subject) {
+				c.bus.receive(filter.(string), m)
+			}
+		default:
+			return c.Conn.Read(p)
+		}
+	}
+}
+
+// subscribe asks NATS for the messages of a filter, until unsubscribe was called as often.
+func (b *bus) subscribe(text string) {
+	conn := b.open()
+	if conn == nil {
+		return
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if existing := b.interests[text]; existing != nil {
+		existing.clients++
+		return
+	}
+
+	filter, shared := mqtttopic.CutShare(text)
+	group, added := "", &interest{clients: 1}
+	if shared {
+		group = fmt.Sprintf("$MQTT.%x", sha256.Sum256([]byte(text)))[:40]
+	}
+	for _, pattern := range mqtttopic.Patterns(filter) {
+		if len(pattern) > maxPatternBytes {
+			continue
+		}
+		if sub, err := conn.ChanQueueSubscribe(pattern, group, b.inbox); err == nil { // otherwise the node is stopping
+			b.filters.Store(sub, text)
+			added.subscriptions = append(added.subscriptions, sub)
+		}
+	}
+	b.interests[text] = added
+}
+
+func (b *bus) unsubscribe(filter string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	existing := b.interests[filter]
+	if existing == nil {
+		return
+	}
+	existing.clients--
+	if existing.clients > 0 {
+		return
+	}
+
+	delete(b.interests, filter)
+	for _, sub := range existing.subscriptions {
+		b.filters.Delete(sub)
+		_ = sub.Unsubscribe() // fails only if the connection is closed
+	}
+}
+
+// flush waits until the server has what was sent. A server that is not running gets it when it starts.
+func (b *bus) flush() {
+	if conn := b.conn.Load(); conn != nil && conn.IsConnected() {
+		_ = conn.FlushTimeout(busTimeout)
+	}
+}
+
+// copyOf returns the copy of a message for NATS, or nil if the message stays within MQTT.
+func copyOf(m *message, logged bool) *nats.Msg {
+	if mqtttopic.IsReserved(m.subject) || len(m.subject) > maxSubjectBytes {
+		return nil
+	}
+
+	out := &nats.Msg{Subject: m.subject, Data: m.Payload, Header: nats.Header{}}
+	for _, h := range m.textHeaders() {
+		out.Header.Add(h.Name, h.Value)
+	}
+	origin := mqttlink.Origin{Topic: m.Topic, Logged: logged}
+	if !logged {
+		origin.Properties = propertiesFor(m.Properties, m.expiry, nil)
+	}
+	if logged || len(origin.Properties) > 0 || strings.Contains(m.subject, "%") {
+		out.Header.Set(mqttlink.OriginHeader, origin.Header())
+	}
+	return out
+}
+
+// unloggedCopy returns the copy that takes a message to the other nodes, or nil if only the log can.
+func (b *bus) unloggedCopy(m *message) *nats.Msg {
+	conn := b.open()
+	if conn == nil || !conn.IsConnected() {
+		return nil
+	}
+	if out := copyOf(m, false /* logged */); out != nil && int64(out.Size()) <= conn.MaxPayload() {
+		return out
+	}
+	return nil
+}
+
+// publish sends a copy, which may be nil, at most once.
+func (b *bus) publish(ctx context.Context, out *nats.Msg) {
+	conn := b.open()
+	if conn == nil || out == nil {
+		return
+	}
+
+	b.link().AwaitHold(ctx, out.Subject)
+	if err := conn.PublishMsg(out); err != nil {
+		b.metrics.drop(droppedForNATS, out.Subject, errs.New(errs.Unavailable, "the NATS listener did not take the message: %v", err))
+	}
+}
+
+func (b *bus) close() {
+	b.mu.Lock()
+	b.closed = true
+	b.mu.Unlock()
+
+	if conn := b.conn.Load(); conn != nil {
+		conn.Close()
+	}
+}

@@ -1,0 +1,49 @@
+package mqtt
+
+import (
+	"cmp"
+	"net"
+
+	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/services/errs"
+)
+
+// Config is the section [mq.mqtt]. A zero limit selects its default.
+type Config struct {
+	Listen            string `koanf:"listen" doc:"Address (host:port) of the MQTT listener. Empty disables it. Requires mq.nats.listen."`
+	MaxConnections    int    `koanf:"max_connections" doc:"Maximum connected MQTT clients of this node, including those over WebSocket."`
+	BacklogMessages   int64  `koanf:"backlog_messages" doc:"Maximum messages in the backlog of a session or shared subscription. Beyond it, the oldest unsent message is dropped. Use the same value on all nodes."`
+	BacklogBytes      int64  `koanf:"backlog_bytes" doc:"Maximum size of such a backlog, in bytes."`
+	TotalBacklogBytes int64  `koanf:"total_backlog_bytes" doc:"Size of all backlogs, in bytes, beyond which those with more than an equal share drop a message for each new one."`
+}
+
+// DefaultConfig returns the default settings.
+func DefaultConfig() Config {
+	return Config{MaxConnections: 100_000, BacklogMessages: 100_000, BacklogBytes: 256 << 20, TotalBacklogBytes: 4 << 30}
+}
+
+func (c Config) withDefaults() Config {
+	d := DefaultConfig()
+	return Config{
+		Listen: c.Listen, MaxConnections: cmp.Or(c.MaxConnections, d.MaxConnections), BacklogMessages: cmp.Or(c.BacklogMessages, d.BacklogMessages),
+		BacklogBytes: cmp.Or(c.BacklogBytes, d.BacklogBytes), TotalBacklogBytes: cmp.Or(c.TotalBacklogBytes, d.TotalBacklogBytes),
+	}
+}
+
+// Validate returns an error for each invalid setting. Field paths are relative to the section.
+func (c Config) Validate() []error {
+	var problems errs.Limits
+	_, port, err := net.SplitHostPort(c.Listen)
+	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, or empty to disable the listener")
+
+	c = c.withDefaults()
+	problems.Number("max_connections", int64(c.MaxConnections), 1, mqtttable.MaxSessions, "")
+	problems.Number("backlog_messages", c.BacklogMessages, 1, 1<<32, "")
+	problems.Number("backlog_bytes", c.BacklogBytes, 1<<10, 1<<50, "bytes")
+	problems.Number("total_backlog_bytes", c.TotalBacklogBytes, 1<<20, 1<<50, "bytes")
+	return problems
+}
+
+func (c Config) limits() mqtttable.Limits {
+	return mqtttable.Limits{Messages: uint64(c.BacklogMessages), Bytes: uint64(c.BacklogBytes), TotalBytes: uint64(c.TotalBacklogBytes)}
+}

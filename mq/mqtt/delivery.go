@@ -1,0 +1,275 @@
+package mqtt
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync"
+
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// delivery is how far a connection has sent what the state has for its session.
+type delivery struct {
+	mu      sync.Mutex
+	paused  bool // a CONNACK or SUBACK must come first
+	stopped bool
+
+	next     uint64 // the sequence of the next entry
+	unsent   uint64 // the first one that no earlier connection has sent
+	credit   int    // how many more messages the client takes without acknowledging one
+	blocked  bool   // an entry waits for credit, or for its packet ID
+	flights  map[uint16]*flight
+	unstored int // requests with acknowledgements
+
+	retained  []retainedScan
+	isFeeding bool // the state has more retained messages for the backlog
+
+	held        int    // messages of queues, including those that a take may bring
+	lastQueueID uint16 // see nextQueueID
+	starved     []*dispatcher
+}
+
+// flight is a message whose packet ID is in use. For an entry, that lasts until its acknowledgement is stored.
+type flight struct {
+	sequence   uint64
+	receipt    *queuetable.Receipt // nil for an entry
+	awaits     packet.Type         // 0 while an acknowledgement is being stored
+	isSent     bool                // on this connection
+	usesCredit bool
+}
+
+// retainedScan sends a new subscription those retained messages that it gets with QoS 0.
+type retainedScan struct {
+	mqtttable.RetainedScan
+	subscription mqtttable.Subscription
+}
+
+func firstAck(e *mqtttable.Entry) packet.Type {
+	switch {
+	case e.Received:
+		return packet.TypePubComp
+	case e.QoS == 2:
+		return packet.TypePubRec
+	}
+	return packet.TypePubAck
+}
+
+// loadFlights finds what earlier connections have sent, which the client may acknowledge before it is repeated.
+func (c *connection) loadFlights(view *state.View, unsent uint64) error {
+	d := &c.delivery
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	d.unsent, d.flights = unsent, map[uint16]*flight{}
+	return mqtttable.ScanEntries(view, c.backlog, 0, unsent, func(sequence uint64, e *mqtttable.Entry) bool {
+		if id := e.PacketID(sequence); e.QoS > 0 && d.flights[id] == nil {
+			d.flights[id] = &flight{sequence: sequence, awaits: firstAck(e)}
+		}
+		return true
+	})
+}
+
+// setPaused stops or continues the deliveries. What is ready then precedes the response to the next packet.
+func (c *connection) setPaused(paused bool) {
+	c.delivery.mu.Lock()
+	c.delivery.paused = paused
+	c.delivery.mu.Unlock()
+	c.pump()
+}
+
+// stopDelivery returns the messages of queues, and the first sequence that no connection has sent.
+func (c *connection) stopDelivery() (unsent uint64) {
+	d := &c.delivery
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	d.stopped = true
+	for id, f := range d.flights {
+		if f.receipt != nil {
+			c.settle(queuetable.Retry, "the client disconnected", *f.receipt)
+			delete(d.flights, id)
+		}
+	}
+	if d.flights == nil { // the handshake failed
+		return math.MaxUint64
+	}
+	return max(d.next, d.unsent)
+}
+
+func (c *connection) sendRetainedFor(s *subscription) {
+	if c.subscriptions[s.filter] != nil {
+		c.stopRetainedFor(s.filter)
+	}
+
+	c.delivery.mu.Lock()
+	defer c.delivery.mu.Unlock()
+	c.delivery.retained = append(c.delivery.retained, retainedScan{mqtttable.RetainedScan{Filter: s.filter}, s.Subscription})
+}
+
+func (c *connection) stopRetainedFor(filter string) {
+	c.delivery.mu.Lock()
+	defer c.delivery.mu.Unlock()
+	c.delivery.retained = slices.DeleteFunc(c.delivery.retained, func(scan retainedScan) bool { return scan.Filter == filter })
+}
+
+// pump sends what the state has for the client, as far as its credit and its output allow.
+func (c *connection) pump() {
+	d := &c.delivery
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.paused || d.stopped || c.ctx.Err() != nil {
+		return
+	}
+
+	view, _, err := c.listener.service.deps.Replica.View(c.ctx, replica.Stale)
+	if err == nil {
+		defer view.Release()
+		s := sender{connection: c, view: view, now: c.listener.service.now(view)}
+		err = cmp.Or(s.sendBacklog(), s.sendRetained())
+		err = cmp.Or(err, s.err)
+	}
+	if err != nil {
+		c.fail(err)
+	}
+	d.wakeDispatchers()
+}
+
+// sender is one run of pump.
+type sender struct {
+	*connection
+	view *state.View
+	now  uint64
+	err  error
+}
+
+func (s *sender) sendBacklog() error {
+	d := &s.delivery
+	b, err := mqtttable.ReadBacklog(s.view, s.backlog)
+	if err != nil || b.Client != s.session.Client() {
+		return cmp.Or[error](err, errTakenOver)
+	}
+
+	d.blocked, d.isFeeding = false, b.Feeds > 0
+	err = mqtttable.ScanEntries(s.view, s.backlog, d.next, b.Opened, func(sequence uint64, e *mqtttable.Entry) bool {
+		done := s.sendEntry(sequence, e)
+		if done {
+			d.next = sequence + 1
+		}
+		return done
+	})
+	if d.isFeeding && b.Messages == 0 && d.unstored == 0 { // no acknowledgement will continue the feed
+		s.storeAckLocked(func(*mqtttable.Ack) {})
+	}
+	return err
+}
+
+// sendEntry returns false if the entry has to wait.
+func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
+	d, id := &s.delivery, e.PacketID(sequence)
+	f := d.flights[id]
+	switch {
+	case e.QoS == 0:
+	case f != nil && (f.sequence != sequence || f.receipt != nil), !e.Received && d.credit == 0:
+		d.blocked = true
+		return false
+	case f == nil:
+		f = &flight{sequence: sequence, awaits: firstAck(e)}
+	case f.isSent || f.awaits == 0: // the client has responded to an earlier connection's copy
+		return true
+	}
+
+	if e.Received {
+		s.out.send(s.peer.Ack(packet.TypePubRel, id, packet.Reason{}))
+		f.isSent, d.flights[id] = true, f
+		return true
+	}
+
+	result, isRepeat := skipped, sequence < d.unsent
+	if isRepeat || !e.IsExpired(s.now) {
+		result = s.send(&e.Content, &e.Options, id, isRepeat)
+	}
+	switch {
+	case result == postponed:
+		return false
+	case result == skipped || e.QoS == 0:
+		if e.QoS > 0 {
+			f.awaits, d.flights[id] = 0, f
+		}
+		s.storeAckLocked(func(a *mqtttable.Ack) { a.Done = append(a.Done, sequence) })
+	default:
+		f.isSent, f.usesCredit, d.flights[id] = true, true, f
+		d.credit--
+	}
+	return true
+}
+
+// sendResult is what became of a stored message.
+type sendResult int
+
+const (
+	sent      sendResult = iota
+	skipped              // the client never gets it
+	postponed            // the output lacks room
+)
+
+func (s *sender) send(content *mqtttable.Content, options *mqtttable.Options, id uint16, isRepeat bool) sendResult {
+	service := s.listener.service
+	m, err := content.Read(s.view)
+	if err == nil && service.isEnforced() {
+		err = s.check(onTopic(auth.Read, service.topicOf(mqtttopic.Subject(m.Topic))))
+	}
+	if errs.Has(err, errs.Forbidden) {
+		service.metrics.drop(droppedForbidden, m.Topic, err)
+		return skipped
+	}
+	if err != nil {
+		s.err = err
+		return postponed
+	}
+
+	return s.offer(&packet.Publish{
+		Topic: m.Topic, QoS: options.QoS, Retain: options.Retain, Dup: isRepeat && options.QoS > 0, ID: id, Payload: m.Payload,
+		Properties: propertiesFor(m.Properties, secondsUntil(content.Expires, s.now), options.IDs),
+	})
+}
+
+func (c *connection) offer(p *packet.Publish) sendResult {
+	switch size := c.peer.PublishSize(p); {
+	case !c.peer.Accepts(size):
+		c.listener.service.metrics.drop(droppedTooLarge, p.Topic, errTooLarge)
+		return skipped
+	case !c.out.offerStored(p, size):
+		return postponed
+	}
+	return sent
+}
+
+func (s *sender) sendRetained() error {
+	d := &s.delivery
+	for budget := mqtttable.MaxScanned; len(d.retained) > 0; d.retained = d.retained[1:] {
+		scan, hasRoom := &d.retained[0], true
+		rows, err := scan.Next(s.view, budget, s.now, func(_ string, m *mqtttable.RetainedMessage) bool {
+			if options := scan.subscription.ForRetained(m); options.QoS == 0 {
+				hasRoom = s.send(&m.Content, &options, 0, false /* isRepeat */) != postponed
+			}
+			return hasRoom
+		})
+		budget -= rows
+		if !scan.Done {
+			if hasRoom {
+				s.out.wake()
+			}
+			return err
+		}
+	}
+	d.retained = nil
+	return nil
+}

@@ -1,0 +1,277 @@
+package mqtt
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"math"
+	"time"
+
+	"nekoq/internal/sleep"
+	"nekoq/internal/statetable"
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const (
+	// connectTimeout limits the wait for CONNECT, for a leader, and for the import.
+	connectTimeout = 10 * time.Second
+	// loginTimeout also covers the queue of password checks.
+	loginTimeout = 30 * time.Second
+	// raceTimeout is how long a CONNECT may compete with others for its client ID. After that, its client has
+	// probably given up and made one of them.
+	raceTimeout = 2 * time.Second
+	// handoverDelay lets an old connection on this node read a DISCONNECT that has just arrived.
+	handoverDelay = 20 * time.Millisecond
+	importPoll    = 20 * time.Millisecond
+
+	maxClientIDBytes = 4096
+
+	// The server's offer in CONNACK.
+	receiveMaximum  = 1024
+	maxTopicAliases = 16
+)
+
+// handshake reads CONNECT, takes the session and sends CONNACK.
+func (c *connection) handshake() error {
+	p, err := c.readConnect()
+	if err != nil {
+		return err
+	}
+	defer c.in.releasePacket()
+
+	ctx, cancel := context.WithTimeout(c.ctx, loginTimeout)
+	defer cancel()
+	op := &mqtttable.Connect{
+		ClientID: c.clientID, CleanStart: p.CleanStart, ReceiveMaximum: uint64(c.delivery.credit),
+		Login: mqtttable.Login{Node: c.listener.service.deps.Replica.NodeID(), Address: c.caller.Addr, Version: uint8(p.Version), Expiry: c.expiry},
+	}
+	old, err := c.listener.lookUp(ctx, op)
+	if err != nil {
+		return err
+	}
+	if err := c.logIn(ctx, &p); err != nil {
+		return err
+	}
+	if err := c.addCaller(op, p.Will); err != nil {
+		return err
+	}
+
+	result, err := c.takeSession(ctx, op, old)
+	if err != nil {
+		return err
+	}
+	return c.resume(ctx, result, c.connAck(&p, result.Outcome == mqtttable.Existed))
+}
+
+// readConnect validates CONNECT, and takes over the client's settings.
+func (c *connection) readConnect() (p packet.Connect, err error) {
+	body, err := c.in.first()
+	if err != nil {
+		return p, err
+	}
+	p, err = packet.DecodeConnect(body)
+	c.peer.Version = p.Version
+	if err != nil {
+		return p, err
+	}
+
+	problemInfo, isSet := p.Properties.Get(packet.RequestProblemInfo)
+	c.peer.MaxPacketSize, c.peer.NoProblemInfo = int(p.Properties.Number(packet.MaximumPacketSize)), isSet && problemInfo.Number == 0
+	c.delivery.credit = int(min(cmp.Or(p.Properties.Number(packet.ReceiveMaximum), math.MaxUint16), mqtttable.MaxWindow))
+	c.in.keepAlive, c.isBridge = time.Duration(p.KeepAlive)*time.Second, p.Bridge
+	c.expiry = p.Properties.Number(packet.SessionExpiry)
+	if p.Version == packet.V311 && !p.CleanStart {
+		c.expiry = mqtttable.Forever
+	}
+	if err := checkConnect(&p); err != nil {
+		return p, err
+	}
+
+	c.clientID = cmp.Or(p.ClientID, "auto-"+rand.Text())
+	return p, cmp.Or(c.listener.deps.Admit(), memory.CheckHeap())
+}
+
+func checkConnect(p *packet.Connect) error {
+	method, hasMethod := p.Properties.Get(packet.AuthMethod)
+	_, hasData := p.Properties.Get(packet.AuthData)
+	switch {
+	case hasMethod:
+		return packet.BadAuthMethod.Errorf("the authentication method %.40q is not supported; use a password, a token or a certificate", method.Value)
+	case hasData:
+		return packet.ProtocolError.Errorf("CONNECT has authentication data without a method")
+	case len(p.ClientID) > maxClientIDBytes:
+		return packet.InvalidClientID.Errorf("the client ID has %d bytes; shorten it to at most %d", len(p.ClientID), maxClientIDBytes)
+	case p.ClientID == "" && p.Version == packet.V311 && !p.CleanStart:
+		return packet.InvalidClientID.Errorf("a persistent session needs a client ID")
+	case p.Will != nil:
+		return checkTopic(p.Will.Topic)
+	}
+	return nil
+}
+
+func checkTopic(topic string) error {
+	if !mqtttopic.IsName(topic) {
+		return packet.InvalidTopic.Errorf("the topic %.60q is empty or has a wildcard; only subscriptions may use + and #", topic)
+	}
+	if err := mqtttopic.CheckSize(topic); err != nil {
+		return packet.InvalidTopic.Errorf("%s", errs.From(err).Message)
+	}
+	return nil
+}
+
+// lookUp waits until MQTT is open, sets op.After, and returns the client's current connection.
+func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topology.Client, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+
+	for {
+		var progress mqtttable.Progress
+		err := l.service.read(ctx, replica.Linearizable, func(view *state.View) error {
+			session, _, err := statetable.Read[mqtttable.Session](view, mqtttable.Sessions, []byte(op.ClientID))
+			if err == nil {
+				progress, err = mqtttable.ReadProgress(view)
+			}
+			old, op.After = session.Client, view.Revision()
+			return err
+		})
+		if progress.Open {
+			l.isOpen.Store(true)
+		}
+		if err != nil || progress.Open {
+			return old, err
+		}
+
+		if l.service.bus.link() == nil { // so there are no streams; a failure is repeated
+			_, _ = replica.Submit(asNode(ctx), l.service.deps.Replica, mqtttable.KindImport, record.Encode(&mqtttable.Import{Open: true}))
+		}
+		if progress.Problem != "" || !sleep.For(ctx, importPoll) {
+			return old, errs.New(errs.Unavailable, "the sessions and retained messages of MQTT are being imported after an upgrade; try again")
+		}
+	}
+}
+
+// addCaller adds the owner and the will to op.
+func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) error {
+	s := c.listener.service
+	if s.isEnforced() {
+		op.Owner, op.AnyOwner = c.caller.Name, c.check(onOtherSubjects) == nil
+	}
+	if will == nil {
+		return nil
+	}
+
+	m := messageOf(will)
+	if err := c.authorizePublish(m); errs.Has(err, errs.Forbidden) && c.peer.Version == packet.V311 {
+		s.metrics.drop(droppedForbidden, m.Topic, err)
+		return nil
+	} else if err != nil {
+		return err
+	}
+
+	owner, err := s.deps.Owners.Caller(c.unconfirmed)
+	op.Will = &mqtttable.Will{Publication: m.publication(), Delay: will.Properties.Number(packet.WillDelay), Owner: owner}
+	return err
+}
+
+// takeSession applies op. old is the connection that it replaces.
+func (c *connection) takeSession(ctx context.Context, op *mqtttable.Connect, old topology.Client) (result mqtttable.Result, err error) {
+	l := c.listener
+	previous := l.find(old)
+	if previous != nil && !sleep.Unless(previous.ctx.Done(), handoverDelay) {
+		sleep.Unless(previous.done, closeTimeout) // its last acknowledgements count, and its DISCONNECT discards its will
+	}
+
+	if c.session, err = l.sessions.Join(ctx); err != nil {
+		return result, err
+	}
+	if err := l.admit(c, previous != nil); err != nil {
+		return result, err
+	}
+
+	for {
+		result, err = c.call(ctx, mqtttable.Op{Connect: op})
+		if err != nil || result.Outcome != mqtttable.Later || time.Since(c.in.connectedAt) > raceTimeout {
+			return result, cmp.Or(err, c.explainConnect(result.Outcome))
+		}
+		if _, err := l.lookUp(ctx, op); err != nil {
+			return result, err
+		}
+	}
+}
+
+func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
+	switch outcome {
+	case mqtttable.Later:
+		return packet.ServerBusy.Errorf("a later connection has taken the client ID; try again")
+	case mqtttable.Full:
+		return packet.QuotaExceeded.Errorf("the cluster has %d MQTT sessions, which is the limit; delete unused ones", mqtttable.MaxSessions)
+	case mqtttable.Forbidden:
+		err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %.100q: it belongs to another user", c.caller.Name, c.clientID)
+		auth.Note(c.listener.service.deps.Auth, c.caller, onOtherSubjects, err)
+		return err
+	}
+	return nil
+}
+
+func (c *connection) connAck(p *packet.Connect, sessionPresent bool) []byte {
+	var offer packet.Properties
+	if p.ClientID == "" {
+		offer = offer.Append(packet.Property{ID: packet.AssignedClientID, Value: []byte(c.clientID)})
+	}
+	offer = offer.Append(packet.Property{ID: packet.TopicAliasMaximum, Number: maxTopicAliases}).
+		Append(packet.Property{ID: packet.ReceiveMaximum, Number: receiveMaximum}).
+		Append(packet.Property{ID: packet.MaximumPacketSize, Number: uint32(c.in.maxSize)})
+	return c.peer.ConnAck(sessionPresent, packet.Reason{}, offer)
+}
+
+// resume restores the subscriptions and the unacknowledged deliveries of the session, and sends connAck.
+func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAck []byte) error {
+	s := c.listener.service
+	var stored []*subscription
+	var wills []mqtttable.DueWill
+	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+		session, _, err := statetable.Read[mqtttable.Session](view, mqtttable.Sessions, []byte(c.clientID))
+		if session.Client != c.session.Client() {
+			return cmp.Or[error](err, errTakenOver)
+		}
+		c.backlog, c.revision = result.Backlog, session.Revision
+
+		if wills, err = mqtttable.ReadEarlierWills(view, c.clientID); err != nil {
+			return err
+		}
+		return cmp.Or(c.loadFlights(view, result.Unsent), mqtttable.ScanSubscriptions(view, c.backlog, nil,
+			func(_ []byte, _ uint64, filter string, row mqtttable.Subscription) bool {
+				stored = append(stored, &subscription{conn: c, filter: filter, Subscription: row})
+				return true
+			}))
+	})
+	if err == errTakenOver { // it had the session for a moment, and learns of the loss as any other would
+		c.accepted = true
+		c.out.send(connAck)
+	}
+	if err != nil {
+		return err
+	}
+
+	// A will that says "offline" must not follow the new connection's "online".
+	if err := s.publishWills(ctx, wills); err != nil {
+		return err
+	}
+	c.listener.watch(c)
+	if err := c.restoreSubscriptions(ctx, stored, connAck); err != nil {
+		return err
+	}
+
+	c.accepted, c.keepWill = true, true
+	c.setPaused(false)
+	return nil
+}

@@ -1,0 +1,230 @@
+package mqtt
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"nekoq/internal/wake"
+	"nekoq/mq/internal/buffers"
+	"nekoq/mq/mqtt/internal/packet"
+)
+
+const (
+	readBufferBytes = 2 << 10
+	// maxConnectBytes limits the packet of a client that has not logged in. It has room for the largest will.
+	maxConnectBytes = 256 << 10
+
+	// Once a packet has begun, each stepBytes of it must arrive within stepTimeout.
+	stepBytes, stepTimeout = 16 << 10, 30 * time.Second
+
+	// maxReadAhead limits the requests that wait for the log, each of which counts requestOverhead beside its packet.
+	maxReadAhead, requestOverhead = 1 << 20, 512
+)
+
+// input reads the packets of a connection. It reserves a packet's memory before it reads the body, and pauses
+// while too many requests wait, so that TCP slows the client down.
+type input struct {
+	conn        *connection
+	reader      *bufio.Reader
+	maxSize     int
+	keepAlive   time.Duration
+	connectedAt time.Time // when CONNECT arrived
+
+	timeout time.Duration // of the current step, or 0 for none
+	isTimed bool          // the socket has the deadline of that step
+	packet  int           // the reservation of the current packet
+
+	stall  buffers.Stall
+	freed  chan struct{}
+	mu     sync.Mutex
+	memory buffers.Reservation
+}
+
+func (in *input) init(c *connection) {
+	in.conn, in.memory.Door, in.freed = c, c.listener.deps.Door, make(chan struct{}, 1)
+	in.reader, in.maxSize = bufio.NewReaderSize(in, readBufferBytes), int(c.listener.deps.MaxMessageBytes)+extraPacketBytes
+}
+
+// allow starts a step. Its deadline is set only if it has to wait for the socket.
+func (in *input) allow(timeout time.Duration) { in.timeout, in.isTimed = timeout, false }
+
+// Read implements io.Reader for in.reader.
+func (in *input) Read(p []byte) (int, error) {
+	c := in.conn
+	if !in.isTimed {
+		var deadline time.Time
+		if in.timeout > 0 {
+			deadline = time.Now().Add(in.timeout)
+		}
+
+		c.failMu.Lock()
+		if c.ctx.Err() == nil {
+			_ = c.socket.SetReadDeadline(deadline) // Read reports a closed socket
+		}
+		c.failMu.Unlock()
+		in.isTimed = true
+	}
+	return c.socket.Read(p)
+}
+
+// first returns the body of the CONNECT with which a connection must begin.
+func (in *input) first() ([]byte, error) {
+	in.allow(connectTimeout)
+	h, err := packet.ReadHeader(in.reader)
+	switch {
+	case err != nil:
+		return nil, in.explain(err, "CONNECT")
+	case h.Type != packet.TypeConnect:
+		return nil, packet.ProtocolError.Errorf("the first packet has the type %d; begin with CONNECT", h.Type)
+	case h.Size() > maxConnectBytes:
+		in.conn.peer.Version = in.peekVersion()
+		return nil, packet.TooLarge.Errorf("CONNECT has %d bytes; shorten it to at most %d", h.Size(), maxConnectBytes)
+	}
+
+	body, err := in.body(h, connectTimeout)
+	in.connectedAt = time.Now()
+	return body, err
+}
+
+// peekVersion returns the version at the start of a CONNECT that is not read.
+func (in *input) peekVersion() packet.Version {
+	start, _ := in.reader.Peek(len("\x00\x04MQTT\x05"))
+	p, _ := packet.DecodeConnect(start)
+	return p.Version
+}
+
+// next returns the next packet, whose memory stays reserved until releasePacket.
+func (in *input) next() (h packet.Header, body []byte, err error) {
+	in.allow(in.keepAlive * 3 / 2)
+	if _, err := in.reader.Peek(1); err != nil {
+		return h, nil, in.explain(err, "the next packet, which the keep-alive requires,")
+	}
+
+	timeout := stepTimeout
+	if in.keepAlive > 0 {
+		timeout = min(timeout, in.keepAlive*3/2)
+	}
+	in.allow(timeout)
+	if h, err = packet.ReadHeader(in.reader); err != nil {
+		return h, nil, in.explain(err, "the rest of a packet")
+	}
+	if err := in.check(h); err != nil {
+		return h, nil, err
+	}
+
+	body, err = in.body(h, timeout)
+	return h, body, err
+}
+
+func (in *input) check(h packet.Header) error {
+	switch h.Type {
+	case packet.TypePublish, packet.TypeSubscribe, packet.TypeUnsubscribe, packet.TypeDisconnect:
+	case packet.TypePubAck, packet.TypePubRec, packet.TypePubRel, packet.TypePubComp:
+	case packet.TypePingReq:
+		if h.Length > 0 {
+			return packet.Malformed.Errorf("PINGREQ has a body of %d bytes", h.Length)
+		}
+	default:
+		return packet.ProtocolError.Errorf("a connected client cannot send a packet of type %d", h.Type)
+	}
+
+	if h.Size() > in.maxSize {
+		return packet.TooLarge.Errorf("a packet has %d bytes, over the limit of %d; send less, or raise mq.max_message_bytes", h.Size(), in.maxSize)
+	}
+	return nil
+}
+
+func (in *input) body(h packet.Header, timeout time.Duration) ([]byte, error) {
+	// Small pings and acknowledgements pass waiting requests, which may depend on them.
+	if h.Type == packet.TypePublish || h.Type == packet.TypePubRel || h.Length > requestOverhead {
+		if err := in.reserve(h.Length + requestOverhead); err != nil {
+			return nil, err
+		}
+	}
+
+	body := make([]byte, h.Length)
+	for rest := body; len(rest) > 0; {
+		in.allow(timeout)
+		if len(body) > stepBytes {
+			in.stall.Begin()
+		}
+		n, err := io.ReadFull(in.reader, rest[:min(len(rest), stepBytes)])
+		if err != nil {
+			return nil, in.explain(err, "the rest of a packet")
+		}
+		if len(body) > stepBytes {
+			in.stall.End()
+		}
+		rest = rest[n:]
+	}
+	return body, nil
+}
+
+func (in *input) explain(err error, awaited string) error {
+	if reason, ok := errors.AsType[*packet.Reason](err); ok {
+		return reason
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return packet.KeepAliveTimeout.Errorf("%s did not arrive within %s", awaited, in.timeout)
+	}
+	return errLeft
+}
+
+// reserve waits until the current packet fits. Beyond a quarter of the budget, connections hold about one
+// packet each, which leaves the rest to large messages and to the other listeners.
+func (in *input) reserve(n int) error {
+	l := in.conn.listener
+	for {
+		in.mu.Lock()
+		waiting := in.memory.Used
+		hasRoom := waiting < buffers.UncountedBytes || waiting < maxReadAhead && l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4
+		reserved := hasRoom && in.memory.Add(n)
+		in.mu.Unlock()
+		if reserved {
+			in.packet = n
+			return nil
+		}
+
+		var retry <-chan time.Time
+		if hasRoom {
+			l.reclaimMemory()
+			retry = time.After(buffers.RetryDelay)
+		}
+		select {
+		case <-in.freed:
+		case <-retry:
+		case <-in.conn.ctx.Done():
+			return context.Cause(in.conn.ctx)
+		}
+	}
+}
+
+// keepPacket passes the reservation of the current packet to the caller, who must release it.
+func (in *input) keepPacket() (n int) {
+	n, in.packet = in.packet, 0
+	return n
+}
+
+func (in *input) releasePacket() { in.release(in.keepPacket()) }
+
+func (in *input) release(n int) {
+	if n == 0 {
+		return
+	}
+
+	in.mu.Lock()
+	in.memory.Add(-n)
+	in.mu.Unlock()
+	wake.Notify(in.freed)
+}
+
+func (in *input) isStalled() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.memory.Taken > 0 && in.stall.Exceeds(buffers.MaxStall)
+}

@@ -1,0 +1,96 @@
+package mqtt
+
+import (
+	"context"
+	"time"
+
+	"nekoq/internal/leader"
+	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/services/auth"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const (
+	// maxLeaderWait bounds the wait for a timer, because the wall clock may jump.
+	maxLeaderWait = 5 * time.Second
+	retryDelay    = time.Second
+)
+
+// lead fires timers, continues large fan-outs and publishes wills while this node is the leader.
+func (s *Service) lead(ctx context.Context, _ uint64) {
+	loop := leader.Loop{Clock: s.deps.Clock, Events: s.deps.Events, Subscriptions: []leader.Subscription{{Topic: mqtttable.TopicDue}}}
+	loop.Run(ctx, func(leader.Wakeup) leader.Next {
+		next, err := s.leadOnce(ctx)
+		if err == nil {
+			return next
+		}
+
+		if ctx.Err() == nil {
+			s.deps.Logger.Warn("mqtt: failed to process timers and wills; will retry", "error", err)
+		}
+		return leader.Sleep(retryDelay)
+	})
+}
+
+func (s *Service) leadOnce(ctx context.Context) (leader.Next, error) {
+	var now, maintenance, will uint64
+	var wills []mqtttable.DueWill
+	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+		now = s.now(view)
+		maintenance, will = mqtttable.NextDue(view)
+		wills, err = mqtttable.ReadDueWills(view, now)
+		return err
+	})
+
+	switch next := min(maintenance, will); {
+	case err != nil || next == mqtttable.Never:
+		return leader.Wait(), err
+	case next > now:
+		return leader.WaitAtMost(time.Duration(min(next-now, uint64(maxLeaderWait.Milliseconds()))) * time.Millisecond), nil
+	}
+
+	if err := s.publishWills(ctx, wills); err != nil || maintenance > now {
+		return leader.Again(), err
+	}
+	_, err = replica.Submit(asNode(ctx), s.deps.Replica, mqtttable.KindMaintain, record.Encode(new(s.cfg.limits())))
+	return leader.Again(), err
+}
+
+// asNode returns the context of commands that free space or need little, and so also work on a full disk.
+func asNode(ctx context.Context) context.Context { return replica.Essential(replica.AsNode(ctx, Name)) }
+
+// publishWills publishes those of the wills that their owners still may, and discards the others. The command
+// removes each will, so that it is published once however many nodes try. Some may be left for the next call.
+func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) error {
+	if len(wills) == 0 {
+		return nil
+	}
+
+	batch, messages := mqtttable.Batch{Limits: s.cfg.limits()}, make([]*message, len(wills))
+	rejections := make([]error, len(wills))
+	for i := range wills {
+		will := &wills[i]
+		m, err := decodeMessage(&will.Publication)
+		if err != nil {
+			return err
+		}
+
+		op := mqtttable.Op{Publish: &mqtttable.Publish{Publication: will.Publication, Will: will.Key, Mode: mqtttable.BestEffort}}
+		messages[i], rejections[i] = m, s.address(op.Publish, m)
+		if err := s.deps.Owners.Check(will.Owner, onTopic(auth.Write, op.Publish.Topic)); err != nil {
+			s.metrics.drop(droppedForbidden, m.Topic, err)
+			op = mqtttable.Op{DiscardWill: will.Key}
+		}
+		batch.Ops = append(batch.Ops, op)
+	}
+
+	results, _, err := replica.SubmitFor[mqtttable.Results](asNode(ctx), s.deps.Replica, mqtttable.KindBatch, &batch)
+	for i, result := range results {
+		if p := batch.Ops[i].Publish; p != nil {
+			s.afterPublish(ctx, messages[i], p.Topic, result.Outcome, rejections[i])
+		}
+	}
+	return err
+}

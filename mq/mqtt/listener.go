@@ -1,0 +1,350 @@
+package mqtt
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"nekoq/internal/sleep"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/buffers"
+	"nekoq/mq/internal/session"
+	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/auth"
+	"nekoq/services/doors"
+	"nekoq/services/doors/tlsdoor"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/services/watch"
+)
+
+// DrainTimeout bounds Drain, which closes the connections and then revokes the node's lease.
+const DrainTimeout = shutdownGrace + 3*time.Second
+
+const (
+	// shutdownGrace is how long connections get to close.
+	shutdownGrace    = 5 * time.Second
+	acceptRetryDelay = 100 * time.Millisecond
+	// extraPacketBytes is what a packet may have beyond mq.max_message_bytes, as in NATS.
+	extraPacketBytes = 64 << 10
+	// firstConnectionID keeps the IDs of connections apart from those of NATS clients.
+	firstConnectionID = 1 << 40
+)
+
+var errShutdown = packet.ShuttingDown.Errorf("the server is shutting down; try another node")
+
+// ListenerDeps holds the dependencies of a Listener. All are required.
+type ListenerDeps struct {
+	Door  *doors.Door
+	TLS   *tlsdoor.Keeper
+	Admit func() error // fails while the node is in maintenance
+
+	// Identify authenticates the value of an Authorization header.
+	Identify func(ctx context.Context, credentials, addr string) (auth.Principal, error)
+	// ByCertificate authenticates the user that a client certificate names. Without one, the result has no name.
+	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
+
+	Standalone      bool // the node is a LocalSwitch
+	MaxMessageBytes int64
+	MemoryBytes     int64 // the budget of all listeners
+}
+
+// Listener is the MQTT listener of one node.
+type Listener struct {
+	service  *Service
+	deps     ListenerDeps
+	port     net.Listener
+	sessions *session.Manager
+	batcher  *batcher
+	live     *liveSubscriptions
+	queues   dispatchers
+
+	ctx     context.Context // ends after the last connection
+	stop    context.CancelFunc
+	running sync.WaitGroup // the goroutines that end with ctx
+	serving sync.WaitGroup // the accept loop and the connections
+
+	isOpen      atomic.Bool // the state of MQTT has been imported
+	lastReclaim atomic.Int64
+
+	mu        sync.Mutex
+	lastID    uint64
+	open      map[uint64]*connection
+	byClient  map[topology.Client]*connection // those that have logged in
+	byBacklog map[uint64]*connection          // those that have a session
+	draining  bool
+}
+
+// Listen opens the port and serves it. UseBroker must have been called, if the node has a NATS listener.
+func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
+	port, err := d.Door.Listen("mq.mqtt.listen", s.cfg.Listen)
+	if err != nil {
+		return nil, err
+	}
+
+	l := &Listener{
+		service: s, deps: d, port: port, live: newLiveSubscriptions(s), lastID: firstConnectionID,
+		sessions: session.New(session.Deps{Replica: s.deps.Replica, Logger: s.deps.Logger, Standalone: d.Standalone, MQTT: true}),
+		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{}, byBacklog: map[uint64]*connection{},
+	}
+	l.ctx, l.stop = context.WithCancel(context.Background())
+	l.batcher, l.queues.all = startBatcher(l), map[dispatcherKey]*dispatcher{}
+	s.bus.receive = l.live.receive
+	s.listener.Store(l)
+
+	changes := watch.Follow(s.deps.Events, watch.Filter{Topic: mqtttable.TopicChanges}, 0)
+	l.running.Go(func() { l.follow(changes) })
+	l.serving.Go(l.accept)
+	if broker := s.bus.link(); broker != nil {
+		broker.Attach(l)
+	}
+	return l, nil
+}
+
+func (l *Listener) accept() {
+	for {
+		socket, err := l.port.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err == nil {
+			go l.Serve(socket)
+		} else {
+			l.service.deps.Logger.Warn("mqtt: cannot accept a connection", "error", err)
+			sleep.For(l.ctx, acceptRetryDelay)
+		}
+	}
+}
+
+// Serve serves a connection until it has closed.
+func (l *Listener) Serve(socket net.Conn) {
+	if broker := l.service.bus.link(); broker != nil && l.isLegacy() {
+		broker.ServeLegacy(socket)
+		return
+	}
+
+	c := newConnection(l, socket)
+	if !l.add(c) {
+		_ = socket.Close()
+		return
+	}
+	defer l.remove(c)
+	c.serve()
+}
+
+// isLegacy reports whether the cluster is below the version that serves MQTT from its state.
+func (l *Listener) isLegacy() (legacy bool) {
+	if l.isOpen.Load() {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(l.ctx, connectTimeout)
+	defer cancel()
+	_ = l.service.read(ctx, replica.Linearizable, func(view *state.View) error { // after a failure, the client is told to retry
+		legacy = view.ClusterVersion() < stored.MQTTVersion
+		return nil
+	})
+	return legacy
+}
+
+func (l *Listener) add(c *connection) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.draining {
+		return false
+	}
+
+	l.lastID++
+	c.id, l.open[l.lastID] = l.lastID, c
+	l.serving.Add(1)
+	l.service.metrics.connections.Inc()
+	return true
+}
+
+func (l *Listener) remove(c *connection) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	delete(l.open, c.id)
+	if c.session != nil {
+		delete(l.byClient, c.session.Client())
+	}
+	if l.byBacklog[c.backlog] == c {
+		delete(l.byBacklog, c.backlog)
+	}
+	l.service.metrics.connections.Dec()
+	l.serving.Done()
+}
+
+// admit counts a connection that has logged in. At the limit, it may only replace another one.
+func (l *Listener) admit(c *connection, replaces bool) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if limit := l.service.cfg.MaxConnections; len(l.byClient) >= limit && !replaces {
+		return packet.QuotaExceeded.Errorf("the node has %d clients, which is mq.mqtt.max_connections; raise it, or try another node", limit)
+	}
+	l.byClient[c.session.Client()] = c
+	return nil
+}
+
+// find returns nil unless a client is connected to this node.
+func (l *Listener) find(client topology.Client) *connection {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byClient[client]
+}
+
+// watch passes the changes of its backlog to a connection.
+func (l *Listener) watch(c *connection) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if other := l.byBacklog[c.backlog]; other == nil || other.revision < c.revision {
+		l.byBacklog[c.backlog] = c
+	}
+}
+
+func (l *Listener) connections() []*connection {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Values(l.open))
+}
+
+// follow passes the changes of the state to the connections.
+func (l *Listener) follow(changes *watch.Follower) {
+	defer changes.Close()
+	for {
+		events, missed, err := changes.Next(l.ctx)
+		if err != nil {
+			return
+		}
+
+		if missed { // each finds its messages, or the loss of its session
+			l.service.deps.Logger.Warn("mqtt: the node fell behind the log, so subscribers with QoS 0 may have missed messages")
+			for _, c := range l.connections() {
+				c.out.wake()
+			}
+		}
+		for _, e := range events {
+			l.apply(e.Data.(*mqtttable.Changes))
+		}
+	}
+}
+
+func (l *Listener) apply(changes *mqtttable.Changes) {
+	for _, closed := range changes.Closed {
+		if c := l.find(closed.Client); c != nil && closed.ByOperator {
+			c.fail(errByOperator)
+		} else if c != nil {
+			c.fail(errTakenOver)
+		}
+	}
+
+	l.mu.Lock()
+	for _, backlog := range changes.Sendable {
+		if c := l.byBacklog[backlog]; c != nil {
+			c.out.wake()
+		}
+	}
+	l.mu.Unlock()
+
+	for i := range changes.Live {
+		if m, err := decodeMessage(&changes.Live[i].Publication); err == nil { // the applier has decoded it too
+			l.live.deliver(m, changes.Live[i].From, "" /* via */)
+		}
+	}
+}
+
+// reclaimMemory closes the connections that hold memory without progress, at most once a second. It is called
+// when the budget is used up.
+func (l *Listener) reclaimMemory() {
+	if now := time.Now().Unix(); l.lastReclaim.Swap(now) == now {
+		return
+	}
+	go func() { // the caller may hold locks
+		for _, c := range l.connections() {
+			if c.in.isStalled() || c.out.isStalled() {
+				c.fail(packet.QuotaExceeded.Errorf(
+					"the connection held memory for %s without progress, and the node has run out of it (doors.memory_bytes)", buffers.MaxStall))
+			}
+		}
+	}()
+}
+
+// Addr returns the listen address.
+func (l *Listener) Addr() net.Addr { return l.port.Addr() }
+
+// Connections describes the clients that have a session.
+func (l *Listener) Connections() (all []api.NATSConnection) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, c := range l.byBacklog {
+		all = append(all, api.NATSConnection{
+			ID: c.id, Kind: Name, Address: c.caller.Addr, Name: c.clientID, User: c.caller.Name, Since: c.since.UTC(),
+			Subscriptions: int(c.subscribed.Load()), In: c.received.Load(), Out: c.sent.Load(), Pending: c.out.pendingBytes(),
+		})
+	}
+	return all
+}
+
+// Disconnect closes the connection with an ID from Connections, and reports whether it was open.
+func (l *Listener) Disconnect(id uint64) bool {
+	l.mu.Lock()
+	c := l.open[id]
+	l.mu.Unlock()
+
+	if c != nil {
+		c.fail(packet.UseAnotherServer.Errorf("the server asks the client to connect again"))
+	}
+	return c != nil
+}
+
+// Failed returns nil, because the listener retries when it cannot accept a connection.
+func (l *Listener) Failed() <-chan error { return nil }
+
+// Drain closes the port, and closes each connection after the requests that it has already read.
+func (l *Listener) Drain(ctx context.Context) error {
+	l.mu.Lock()
+	l.draining = true
+	l.mu.Unlock()
+
+	_ = l.port.Close()
+	for _, c := range l.connections() {
+		c.fail(errShutdown)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, shutdownGrace)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		l.sessions.Close() // ends the commands that wait for a leader
+		for _, c := range l.connections() {
+			go c.socket.Close() // TLS may block to send an alert
+		}
+	})()
+
+	l.serving.Wait()
+	l.sessions.Close()
+	l.service.bus.flush()
+	return nil
+}
+
+// Stop closes the port and all remaining connections.
+func (l *Listener) Stop(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	err := l.Drain(ctx)
+
+	l.stop()
+	l.running.Wait()
+	return err
+}

@@ -1,0 +1,276 @@
+package mqtt
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"nekoq/mq/internal/buffers"
+	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/doors"
+)
+
+// The limits of the bytes that wait for the socket.
+const (
+	maxStoredOutput  = 256 << 10 // from the state, where the rest can wait
+	maxLiveOutput    = 16 << 20  // QoS 0; further messages are dropped
+	maxControlOutput = 512 << 10 // responses; beyond it, the connection is closed
+)
+
+const (
+	// minSharedBytes is the size from which the subscribers of a live message share its payload.
+	minSharedBytes = 4 << 10
+	// writeBytes is the step in which the progress of a client is measured.
+	writeBytes = 64 << 10
+)
+
+// output queues the packets for a client, and never blocks a sender. A writer goroutine runs while there is
+// something to do. It also fetches the session's messages, so a client that does not read costs no work.
+type output struct {
+	conn   *connection
+	stall  buffers.Stall
+	writer sync.WaitGroup
+
+	mu      sync.Mutex
+	next    chunk
+	waiting sizes // of next, and of the chunk that is being written
+	memory  buffers.Reservation
+	writing bool
+	woken   bool // the state may have more for the client
+	starved bool // offerStored has lacked room
+	closed  bool
+}
+
+// sizes are bytes by their source.
+type sizes struct{ stored, live, control int }
+
+// chunk is a sequence of packets.
+type chunk struct {
+	sizes
+	bytes              *[]byte // from chunkBuffers, or nil
+	reserved, messages int
+	shared             []insertion
+}
+
+// insertion is a payload that belongs at an offset of a chunk's bytes.
+type insertion struct {
+	offset  int
+	payload *sharedPayload
+}
+
+// sharedPayload is charged to the budget once, from the first reference to the last.
+type sharedPayload struct {
+	data []byte
+	door *doors.Door
+	refs atomic.Int32
+}
+
+// share returns nil if the budget lacks the memory. The caller has a reference.
+func share(data []byte, door *doors.Door) *sharedPayload {
+	if !door.Memory.Take(int64(len(data))) {
+		return nil
+	}
+	p := &sharedPayload{data: data, door: door}
+	p.refs.Store(1)
+	return p
+}
+
+func (p *sharedPayload) release() {
+	if p != nil && p.refs.Add(-1) == 0 {
+		p.door.Memory.Return(int64(len(p.data)))
+	}
+}
+
+var chunkBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (o *output) init(c *connection) { o.conn, o.memory.Door = c, c.listener.deps.Door }
+
+// buffer returns the bytes to append to, and starts the writer. The caller holds mu.
+func (o *output) buffer() *[]byte {
+	if o.next.bytes == nil {
+		o.next.bytes = chunkBuffers.Get().(*[]byte)
+	}
+	o.start()
+	return o.next.bytes
+}
+
+func (o *output) start() {
+	if !o.writing {
+		o.writing = true
+		o.writer.Go(o.run)
+	}
+}
+
+// send queues a packet other than PUBLISH.
+func (o *output) send(p []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	switch {
+	case o.closed || len(p) == 0:
+	case o.waiting.control > maxControlOutput:
+		o.conn.fail(packet.QuotaExceeded.Errorf("the client has left more than %d bytes of responses unread", maxControlOutput))
+	default:
+		b := o.buffer()
+		*b = append(*b, p...)
+		o.next.control += len(p)
+		o.waiting.control += len(p)
+	}
+}
+
+// offerStored queues a message from the state. If it returns false, the writer calls pump when there is room.
+func (o *output) offerStored(m *packet.Publish, size int) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	if o.waiting.stored < maxStoredOutput && o.appendPublish(m, size, nil) {
+		o.next.stored += size
+		o.waiting.stored += size
+		return true
+	}
+
+	if o.waiting == (sizes{}) && !o.closed {
+		time.AfterFunc(buffers.RetryDelay, o.wake)
+	}
+	o.starved = true
+	return false
+}
+
+// offerLive queues a message of QoS 0, and returns how many bytes of those wait. payload may be nil.
+func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) (waiting int, ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	if o.waiting.live >= maxLiveOutput || !o.appendPublish(m, size, payload) {
+		return 0, o.closed
+	}
+	o.next.live += size
+	o.waiting.live += size
+	return o.next.live, true
+}
+
+func (o *output) appendPublish(m *packet.Publish, size int, payload *sharedPayload) bool {
+	if payload != nil {
+		size -= len(m.Payload)
+	}
+	if o.closed {
+		return false
+	}
+	if !o.memory.Add(size) {
+		o.conn.listener.reclaimMemory()
+		return false
+	}
+
+	b := o.buffer()
+	*b = o.conn.peer.AppendPublishHead(slices.Grow(*b, size), m)
+	if payload == nil {
+		*b = append(*b, m.Payload...)
+	} else {
+		payload.refs.Add(1)
+		o.next.shared = append(o.next.shared, insertion{len(*b), payload})
+	}
+	o.next.reserved += size
+	o.next.messages++
+	return true
+}
+
+// wake makes the writer look for messages in the state.
+func (o *output) wake() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	if !o.closed {
+		o.woken = true
+		o.start()
+	}
+}
+
+func (o *output) run() {
+	for {
+		o.mu.Lock()
+		next, woken := o.next, o.woken
+		o.next, o.woken, o.writing = chunk{}, false, woken || next.bytes != nil
+		o.mu.Unlock()
+
+		if next.bytes != nil {
+			o.finish(&next, o.write(&next))
+		}
+		if woken {
+			o.conn.pump()
+		} else if next.bytes == nil {
+			return
+		}
+	}
+}
+
+func (o *output) write(c *chunk) error {
+	written := 0
+	for _, in := range c.shared {
+		if err := cmp.Or(o.writeAll((*c.bytes)[written:in.offset]), o.writeAll(in.payload.data)); err != nil {
+			return err
+		}
+		written = in.offset
+	}
+	return o.writeAll((*c.bytes)[written:])
+}
+
+func (o *output) writeAll(b []byte) error {
+	for part := range slices.Chunk(b, writeBytes) {
+		o.stall.Begin()
+		if _, err := o.conn.socket.Write(part); err != nil {
+			return err
+		}
+		o.stall.End()
+	}
+	return nil
+}
+
+// finish frees a chunk. After a failed write, the reader still handles what the client had sent.
+func (o *output) finish(c *chunk, err error) {
+	for _, in := range c.shared {
+		in.payload.release()
+	}
+	if cap(*c.bytes) <= writeBytes {
+		*c.bytes = (*c.bytes)[:0]
+		chunkBuffers.Put(c.bytes)
+	}
+	o.conn.sent.Add(int64(c.messages))
+	o.conn.listener.service.metrics.sent.Add(float64(c.messages))
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.memory.Add(-c.reserved)
+	o.waiting = sizes{o.waiting.stored - c.stored, o.waiting.live - c.live, o.waiting.control - c.control}
+	o.closed = o.closed || err != nil
+	o.woken, o.starved = (o.woken || o.starved) && !o.closed, false
+}
+
+// close sends a last packet, which may be nil, and waits for the writer. The socket must have a deadline.
+func (o *output) close(last []byte) {
+	o.send(last)
+
+	o.mu.Lock()
+	o.closed = true
+	o.mu.Unlock()
+	o.writer.Wait()
+}
+
+func (o *output) pendingBytes() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.waiting.stored + o.waiting.live + o.waiting.control
+}
+
+func (o *output) hasRoom() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	o.starved = o.starved || o.waiting.stored >= maxStoredOutput
+	return o.waiting.stored < maxStoredOutput && !o.closed
+}
+
+func (o *output) isStalled() bool {
+	return o.stall.Exceeds(buffers.MaxStall) && o.pendingBytes() >= buffers.UncountedBytes
+}

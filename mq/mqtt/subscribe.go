@@ -1,0 +1,278 @@
+package mqtt
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/mq/mqtt/internal/packet"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// subscription is a subscription of a connected client. It does not change; a repeated SUBSCRIBE replaces it.
+type subscription struct {
+	mqtttable.Subscription
+	conn    *connection
+	filter  string
+	granted []auth.Demand
+}
+
+func (s *subscription) queue() (name string, ok bool) {
+	return strings.CutPrefix(s.filter, mqtttopic.QueuePrefix)
+}
+
+func (c *connection) onSubscribe(t packet.Type, body []byte) error {
+	p, err := packet.DecodeSubscribe(c.peer.Version, t, body, mqtttable.MaxSubscriptions)
+	if err != nil {
+		return err
+	}
+	for _, f := range p.Filters {
+		if _, shared := mqtttopic.CutShare(f.Text); !mqtttopic.IsFilter(f.Text) {
+			return packet.Malformed.Errorf("the topic filter %.60q is invalid; + must be a whole level, and # the last one", f.Text)
+		} else if f.NoLocal && (shared || strings.HasPrefix(f.Text, mqtttopic.QueuePrefix)) {
+			return packet.ProtocolError.Errorf("the shared subscription %.60q cannot have No Local", f.Text)
+		}
+	}
+	if err := c.pace(); err != nil {
+		return err
+	}
+
+	if t == packet.TypeUnsubscribe {
+		return c.unsubscribe(&p)
+	}
+	return c.subscribe(&p)
+}
+
+// subscribe stores the permitted subscriptions, and sends SUBACK before their messages.
+func (c *connection) subscribe(p *packet.Subscribe) error {
+	codes, problem := make([]packet.Code, len(p.Filters)), ""
+	var wanted []*subscription
+	var changes []mqtttable.Change
+	for i, f := range p.Filters {
+		s, err := c.newSubscription(f, p.SubscriptionID)
+		if err == nil {
+			wanted, changes = append(wanted, s), append(changes, changeOf(s, f))
+			continue
+		}
+
+		reason := reasonOf(err)
+		if reason.Code == packet.ServerUnavailable || errs.Has(err, errs.Unauthenticated) { // clients take a failure in SUBACK as final
+			return err
+		}
+		codes[i], problem = reason.Code, cmp.Or(problem, reason.Text)
+	}
+
+	c.setPaused(true)
+	defer c.setPaused(false)
+	defer c.listener.live.announce(wanted)() // before the command, which gives NATS time to tell the other nodes
+	outcomes, err := c.change(c.ctx, changes)
+	if err != nil {
+		return err
+	}
+
+	var added []*subscription
+	for i, next := 0, 0; i < len(codes); i++ {
+		if codes[i].Failed() {
+			continue
+		}
+		s, change, outcome := wanted[next], &changes[next], outcomes[next]
+		next++
+		if outcome == mqtttable.Full {
+			codes[i], problem = packet.QuotaExceeded, cmp.Or(problem, "the session has 10000 subscriptions, which is the limit; use wildcards")
+			continue
+		}
+
+		codes[i], added = packet.Code(s.QoS), append(added, s)
+		if change.FeedExisting || change.FeedNew && outcome != mqtttable.Existed {
+			c.sendRetainedFor(s)
+		}
+	}
+	c.addSubscriptions(added, c.peer.SubAck(packet.TypeSubAck, p.ID, codes, problem))
+	return nil
+}
+
+// newSubscription returns what the client is granted.
+func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription, error) {
+	s := &subscription{conn: c, filter: f.Text, Subscription: mqtttable.Subscription{
+		QoS: f.QoS, NoLocal: f.NoLocal || c.isBridge, RetainAsPublished: f.RetainAsPublished || c.isBridge, ID: id,
+	}}
+	if err := checkFilter(f.Text); err != nil {
+		return nil, packet.InvalidFilter.Errorf("%s", errs.From(err).Message)
+	}
+	if err := memory.CheckHeap(); err != nil && len(c.subscriptions) >= uncheckedSubscriptions {
+		return nil, err
+	}
+	if err := c.authorizeSubscription(s); err != nil {
+		return nil, err
+	}
+
+	queue, isQueue := s.queue()
+	if _, shared := mqtttopic.CutShare(f.Text); shared || isQueue {
+		s.QoS = min(s.QoS, 1) // another consumer gets the message after a disconnect, so it may arrive twice
+	}
+	if isQueue {
+		return s, c.listener.service.read(c.ctx, replica.Linearizable, func(view *state.View) error { return checkQueue(topology.Read(view), queue) })
+	}
+	return s, nil
+}
+
+// uncheckedSubscriptions is how many a client gets on a full heap.
+const uncheckedSubscriptions = 16
+
+func (c *connection) authorizeSubscription(s *subscription) error {
+	return c.authorize(func() []auth.Demand {
+		s.granted = c.listener.service.toSubscribe(s.filter)
+		return s.granted
+	})
+}
+
+// checkFilter rejects a valid filter that the listener cannot serve.
+func checkFilter(text string) error {
+	filter, shared := mqtttopic.CutShare(text)
+	group, _, _ := strings.Cut(strings.TrimPrefix(text, mqtttopic.SharePrefix), "/")
+	statistic, isStatistic := strings.CutPrefix(filter, "$SYS/broker/")
+	statistic, _, _ = strings.Cut(statistic, "/")
+
+	switch {
+	case shared && (filter == "" || !mqtttopic.IsName(group)):
+		return errs.New(errs.InvalidArgument, "the shared subscription %.60q lacks its name or filter; use $share/NAME/FILTER", text)
+	case isStatistic && statistic != "connection" && statistic != "+" && statistic != "#": // bridges publish their connection's state
+		return errs.New(errs.InvalidArgument, "there are no statistics in $SYS/broker; read /metrics instead")
+	}
+	return mqtttopic.CheckSize(text)
+}
+
+func changeOf(s *subscription, f packet.Filter) mqtttable.Change {
+	_, isQueue := s.queue()
+	_, shared := mqtttopic.CutShare(s.filter)
+	feeds := !shared && !isQueue
+	return mqtttable.Change{Filter: s.filter, Subscription: &s.Subscription, FeedNew: feeds && f.RetainHandling < 2, FeedExisting: feeds && f.RetainHandling == 0}
+}
+
+// change returns an outcome for each change.
+func (c *connection) change(ctx context.Context, changes []mqtttable.Change) ([]mqtttable.Outcome, error) {
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	result, err := c.call(ctx, mqtttable.Op{Backlog: c.backlog, Changes: changes})
+	if err == nil && result.Outcome == mqtttable.Stale {
+		err = errTakenOver
+	}
+	return result.Changes, err
+}
+
+func (c *connection) unsubscribe(p *packet.Subscribe) error {
+	changes := make([]mqtttable.Change, len(p.Filters))
+	for i, f := range p.Filters {
+		changes[i].Filter = f.Text[:min(len(f.Text), mqtttopic.MaxBytes+1)] // a longer one does not exist either
+		c.removeSubscription(f.Text)
+	}
+	c.followPermissions()
+
+	outcomes, err := c.change(c.ctx, changes)
+	if err != nil {
+		return err
+	}
+	codes := make([]packet.Code, len(outcomes))
+	for i, outcome := range outcomes {
+		if outcome != mqtttable.Existed {
+			codes[i] = packet.NoSubscriptionExisted
+		}
+	}
+	c.out.send(c.peer.SubAck(packet.TypeUnsubAck, p.ID, codes, ""))
+	return nil
+}
+
+// restoreSubscriptions checks the subscriptions of a resumed session again. One that is not permitted now
+// stays, but gets no messages. A shared one is deleted, since it would take those of the other members.
+func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscription, connAck []byte) error {
+	var forbidden []mqtttable.Change
+	kept, isMember := stored[:0], false
+	for _, s := range stored {
+		err := c.authorizeSubscription(s)
+		if err != nil && !errs.Has(err, errs.Forbidden) {
+			return err
+		}
+		if err != nil {
+			s.granted = nil
+		}
+
+		if err != nil && s.Group != 0 {
+			forbidden = append(forbidden, mqtttable.Change{Filter: s.filter})
+		} else {
+			kept, isMember = append(kept, s), isMember || s.Group != 0
+		}
+	}
+	if _, err := c.change(ctx, forbidden); err != nil {
+		return err
+	}
+
+	defer c.listener.live.announce(kept)()
+	c.addSubscriptions(kept, connAck)
+	if isMember {
+		c.storeAck(func(*mqtttable.Ack) {}) // so it joins its groups
+	}
+	return nil
+}
+
+// addSubscriptions sends the response, and starts the deliveries.
+func (c *connection) addSubscriptions(added []*subscription, response []byte) {
+	c.listener.live.add(added, func() { c.out.send(response) })
+
+	for _, s := range added {
+		if c.subscriptions == nil {
+			c.subscriptions = map[string]*subscription{}
+		}
+		if old := c.subscriptions[s.filter]; old != nil {
+			c.release(old)
+		}
+		c.subscriptions[s.filter] = s
+		c.countGranted(s, 1)
+
+		if queue, ok := s.queue(); ok {
+			c.listener.addConsumer(queue, s)
+		} else {
+			c.listener.service.bus.subscribe(s.filter)
+		}
+	}
+	c.subscribed.Store(int64(len(c.subscriptions)))
+	c.followPermissions()
+}
+
+func (c *connection) removeSubscription(filter string) {
+	if s := c.subscriptions[filter]; s != nil {
+		delete(c.subscriptions, filter)
+		c.listener.live.remove(s)
+		c.stopRetainedFor(filter)
+		c.release(s)
+		c.subscribed.Add(-1)
+	}
+}
+
+func (c *connection) release(s *subscription) {
+	c.countGranted(s, -1)
+	if queue, ok := s.queue(); ok {
+		c.listener.removeConsumer(queue, s)
+	} else {
+		c.listener.service.bus.unsubscribe(s.filter)
+	}
+}
+
+func (c *connection) countGranted(s *subscription, delta int) {
+	for _, d := range s.granted {
+		if c.granted == nil {
+			c.granted = map[auth.Demand]int{}
+		}
+		c.granted[d] += delta
+		if c.granted[d] == 0 {
+			delete(c.granted, d)
+		}
+	}
+}

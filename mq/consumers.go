@@ -189,11 +189,8 @@ func (s *Service) localConsumers(ctx context.Context, wanted map[string]bool) (a
 	}
 	all = s.mergeNATSPulls(all)
 
-	for _, list := range s.leased {
-		if list == nil {
-			continue
-		}
-		list(func(queue, tag string, client api.ConsumerClient) {
+	if s.amqpConsumers != nil {
+		s.amqpConsumers(func(queue, tag string, client api.ConsumerClient) {
 			if wanted[queue] {
 				all = append(all, localConsumer{groupKey{queue: queue}, tag, client})
 			}

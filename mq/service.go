@@ -74,8 +74,6 @@ type Deps struct {
 	AMQPAddr func() net.Addr
 	// AMQPConsumers lists the consumers of the AMQP listener. It may be nil.
 	AMQPConsumers func(fn func(queue, tag string, client api.ConsumerClient))
-	// MQTTConsumers lists the clients of the MQTT listener that consume queues. It may be nil.
-	MQTTConsumers func(fn func(queue, clientID string, client api.ConsumerClient))
 	// NativeClients lists the connections of the client port. It may be nil.
 	NativeClients func(fn func(p auth.Principal, since time.Time))
 }
@@ -95,7 +93,7 @@ type Service struct {
 	cfg   atomic.Pointer[Config]
 
 	amqpAddr      func() net.Addr
-	leased        []func(func(queue, name string, client api.ConsumerClient)) // AMQPConsumers and MQTTConsumers
+	amqpConsumers func(func(queue, tag string, client api.ConsumerClient))
 	nativeClients func(func(auth.Principal, time.Time))
 
 	pools     *poolSet
@@ -126,8 +124,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	n := node{replica: d.Replica, events: d.Events, clock: cmp.Or(d.Clock, clock.System()), log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
-	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, nativeClients: d.NativeClients}
-	s.leased = append(s.leased, d.AMQPConsumers, d.MQTTConsumers)
+	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
 	s.cfg.Store(&cfg)
 	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}

@@ -43,7 +43,7 @@ var mqService = service{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Peers: n.cluster,
 			AMQPAddr:      func() net.Addr { return n.catalog.addr(compAMQP) },
-			AMQPConsumers: mqWiring{n}.amqpConsumers, MQTTConsumers: mqWiring{n}.mqttConsumers, NativeClients: n.clientPort.Clients,
+			AMQPConsumers: mqWiring{n}.amqpConsumers, NativeClients: n.clientPort.Clients,
 		}, n.cfg.MQ)
 		if err != nil {
 			return running{}, err
@@ -137,10 +137,6 @@ func (w mqWiring) startMQTTService(messaging *mq.Service) {
 		MQ: messaging, Replica: w.replica, Events: w.hub, Auth: w.auth, Owners: w.owners, Clock: w.clock, Logger: w.log, Metrics: w.scrapeMetrics,
 	}, w.cfg.MQTT)
 	w.catalog.add(running{instance: s, operations: s.Operations(), attentionRules: s.Rules()})
-}
-
-func (w mqWiring) mqttConsumers(fn func(queue, clientID string, client api.ConsumerClient)) {
-	instance[*mqtt.Service](w.node).Consumers(fn)
 }
 
 // mqttListener needs the NATS listener, which also lists its clients. A simulated network has none, so that

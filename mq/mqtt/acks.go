@@ -1,10 +1,8 @@
 package mqtt
 
 import (
-	"slices"
-
+	"nekoq/mq/api"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/mqtt/internal/packet"
 )
 
@@ -33,7 +31,7 @@ func (c *connection) onAck(t packet.Type, body []byte) error {
 		return packet.ProtocolError.Errorf("the message with the packet identifier %d awaits a packet of type %d, not %d", id, f.awaits, t)
 	case t == packet.TypePubRec && !code.Failed():
 		f.awaits = 0
-		c.storeAckLocked(func(a *mqtttable.Ack) { a.Received = append(a.Received, f.sequence) })
+		c.storeAck(mqtttable.Ack{Received: []uint64{f.sequence}})
 	default:
 		c.land(id, f, code)
 	}
@@ -49,48 +47,22 @@ func (c *connection) land(id uint16, f *flight, code packet.Code) {
 	f.awaits, f.usesCredit = 0, false
 
 	switch {
-	case f.receipt == nil:
-		c.storeAckLocked(func(a *mqtttable.Ack) { a.Done = append(a.Done, f.sequence) })
+	case f.hold == nil:
+		c.storeAck(mqtttable.Ack{Done: []uint64{f.sequence}})
 	case code.Failed():
-		c.settle(queuetable.Reject, code.Errorf("the MQTT client refused it").Error(), *f.receipt)
+		d.settleLater(*f.hold, api.Reject, code.Errorf("the MQTT client refused it").Error())
 	default:
-		c.settle(queuetable.Ack, "", *f.receipt)
+		d.settleLater(*f.hold, api.Ack, "")
 	}
-	if f.receipt != nil {
+	if f.hold != nil {
 		delete(d.flights, id)
 		d.held--
 	}
 
+	d.creditFreed.Notify()
 	if d.blocked {
 		c.out.wake()
-	} else {
-		d.wakeDispatchers()
 	}
-}
-
-// storeAck lets add extend the next operation with the connection's acknowledgements.
-func (c *connection) storeAck(add func(*mqtttable.Ack)) {
-	c.delivery.mu.Lock()
-	defer c.delivery.mu.Unlock()
-	c.storeAckLocked(add)
-}
-
-func (c *connection) storeAckLocked(add func(*mqtttable.Ack)) {
-	c.listener.batcher.merge(c, func(last *request) bool {
-		if last.op.Ack != nil {
-			add(last.op.Ack)
-		}
-		return last.op.Ack != nil
-	}, func() *request {
-		ack := new(mqtttable.Ack)
-		add(ack)
-		c.delivery.unstored++
-		return &request{op: mqtttable.Op{Backlog: c.backlog, Ack: ack}, done: func(result mqtttable.Result, err error) {
-			if err == nil && result.Outcome == mqtttable.OK {
-				c.onAckStored(ack)
-			}
-		}}
-	})
 }
 
 // onAckStored sends the PUBRELs, and frees the packet IDs.
@@ -110,8 +82,7 @@ func (c *connection) onAckStored(ack *mqtttable.Ack) {
 		}
 	}
 
-	d.unstored--
-	if d.blocked && d.credit > 0 || d.isFeeding {
+	if d.blocked && d.credit > 0 {
 		c.out.wake()
 	}
 }
@@ -119,28 +90,13 @@ func (c *connection) onAckStored(ack *mqtttable.Ack) {
 // flightOf returns nil for an entry of QoS 0.
 func (d *delivery) flightOf(sequence uint64) (uint16, *flight) {
 	id := new(mqtttable.Entry).PacketID(sequence)
-	if f := d.flights[id]; f != nil && f.sequence == sequence && f.receipt == nil {
+	if f := d.flights[id]; f != nil && f.sequence == sequence && f.hold == nil {
 		return id, f
 	}
 	for id, f := range d.flights { // an imported entry has an ID of its own
-		if f.sequence == sequence && f.receipt == nil {
+		if f.sequence == sequence && f.hold == nil {
 			return id, f
 		}
 	}
 	return 0, nil
-}
-
-// settle ends the holds of messages from queues.
-func (c *connection) settle(action queuetable.Action, reason string, receipts ...queuetable.Receipt) {
-	c.listener.batcher.merge(c, func(last *request) bool {
-		s := last.op.Settle
-		fits := s != nil && s.Action == action && s.Reason == reason && len(s.Receipts) < mqtttable.MaxWindow
-		if fits {
-			s.Receipts = append(s.Receipts, receipts...)
-		}
-		return fits
-	}, func() *request {
-		s := &queuetable.Settle{Action: action, Reason: reason, Receipts: slices.Clone(receipts)}
-		return &request{op: mqtttable.Op{Settle: s}, done: func(mqtttable.Result, error) {}}
-	})
 }

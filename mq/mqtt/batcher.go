@@ -38,9 +38,6 @@ type request struct {
 
 func (r *request) needsCommand() bool { return r.publish == nil || r.op.Publish != nil }
 
-// releases reports whether a request must be repeated after a failure, unless the end of the lease does its work.
-func (r *request) releases() bool { return r.op.Disconnect != nil || r.op.Settle != nil }
-
 // lane is the queue of one connection's requests. The batcher's lock guards it.
 type lane struct {
 	queue        []*request
@@ -77,16 +74,24 @@ func (b *batcher) add(c *connection, r *request) {
 	b.list(c)
 }
 
-// merge calls add with the connection's last request if that has not been sent, and queues a new request unless
-// add returns true.
-func (b *batcher) merge(c *connection, add func(last *request) bool, create func() *request) {
+// storeAck adds acknowledgements to the connection's last request, or queues one for them.
+func (c *connection) storeAck(more mqtttable.Ack) {
+	b := c.listener.batcher
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if q := c.requests.queue; len(q) == 0 || !add(q[len(q)-1]) {
-		c.requests.queue = append(q, create())
+	if q := c.requests.queue; len(q) == 0 || q[len(q)-1].op.Ack == nil {
+		ack := new(mqtttable.Ack)
+		c.requests.queue = append(q, &request{op: mqtttable.Op{Backlog: c.backlog, Ack: ack}, done: func(result mqtttable.Result, err error) {
+			if err == nil && result.Outcome == mqtttable.OK {
+				c.onAckStored(ack)
+			}
+		}})
 		b.list(c)
 	}
+
+	last := c.requests.queue[len(c.requests.queue)-1].op.Ack
+	last.Received, last.Done = append(last.Received, more.Received...), append(last.Done, more.Done...)
 }
 
 // isIdle reports whether a connection has no request that waits.
@@ -269,7 +274,8 @@ func (b *batcher) complete(t *turn, results mqtttable.Results, err error) mqttta
 		}
 
 		switch {
-		case isCut, r.publish != nil && repeats, err != nil && r.releases() && c.session.Context().Err() == nil:
+		case isCut, r.publish != nil && repeats,
+			err != nil && r.op.Disconnect != nil && c.session.Context().Err() == nil: // or the session would stay online
 			left = append(left, r)
 			continue
 		case r.publish == nil:

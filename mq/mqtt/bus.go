@@ -108,18 +108,19 @@ func (c *pacedConn) Read(p []byte) (int, error) {
 	}
 }
 
-// subscribe asks NATS for the messages of a filter, until unsubscribe was called as often.
-func (b *bus) subscribe(text string) {
+// subscribe asks NATS for the messages of a filter, until each caller has called stop.
+func (b *bus) subscribe(text string) (stop func()) {
 	conn := b.open()
 	if conn == nil {
-		return
+		return func() {}
 	}
+	stop = func() { b.unsubscribe(text) }
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if existing := b.interests[text]; existing != nil {
 		existing.clients++
-		return
+		return stop
 	}
 
 	filter, shared := mqtttopic.CutShare(text)
@@ -137,6 +138,7 @@ func (b *bus) subscribe(text string) {
 		}
 	}
 	b.interests[text] = added
+	return stop
 }
 
 func (b *bus) unsubscribe(filter string) {
@@ -144,9 +146,6 @@ func (b *bus) unsubscribe(filter string) {
 	defer b.mu.Unlock()
 
 	existing := b.interests[filter]
-	if existing == nil {
-		return
-	}
 	existing.clients--
 	if existing.clients > 0 {
 		return

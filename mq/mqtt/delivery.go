@@ -6,9 +6,10 @@ import (
 	"slices"
 	"sync"
 
+	"nekoq/internal/wake"
+	"nekoq/mq/api"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -22,27 +23,28 @@ type delivery struct {
 	paused  bool // a CONNACK or SUBACK must come first
 	stopped bool
 
-	next     uint64 // the sequence of the next entry
-	unsent   uint64 // the first one that no earlier connection has sent
-	credit   int    // how many more messages the client takes without acknowledging one
-	blocked  bool   // an entry waits for credit, or for its packet ID
-	flights  map[uint16]*flight
-	unstored int // requests with acknowledgements
+	next    uint64 // the sequence of the next entry
+	unsent  uint64 // the first one that no earlier connection has sent
+	credit  int    // how many more messages the client takes without acknowledging one
+	blocked bool   // an entry waits for credit, or for its packet ID
+	flights map[uint16]*flight
 
-	retained  []retainedScan
-	isFeeding bool // the state has more retained messages for the backlog
+	retained []retainedScan
 
-	held        int    // messages of queues, including those that a take may bring
-	lastQueueID uint16 // see nextQueueID
-	starved     []*dispatcher
+	// For the messages of queues.
+	held        int
+	lastQueueID uint16
+	creditFreed wake.Broadcast
+	settlements map[settlement][]string // receipts
+	settled     chan struct{}           // wakes keepHolds; nil until that runs
 }
 
 // flight is a message whose packet ID is in use. For an entry, that lasts until its acknowledgement is stored.
 type flight struct {
 	sequence   uint64
-	receipt    *queuetable.Receipt // nil for an entry
-	awaits     packet.Type         // 0 while an acknowledgement is being stored
-	isSent     bool                // on this connection
+	hold       *hold       // nil for an entry
+	awaits     packet.Type // 0 while an acknowledgement is being stored
+	isSent     bool        // on this connection
 	usesCredit bool
 }
 
@@ -92,12 +94,8 @@ func (c *connection) stopDelivery() (unsent uint64) {
 	defer d.mu.Unlock()
 
 	d.stopped = true
-	for id, f := range d.flights {
-		if f.receipt != nil {
-			c.settle(queuetable.Retry, "the client disconnected", *f.receipt)
-			delete(d.flights, id)
-		}
-	}
+	d.settleAll(api.Retry, "the client disconnected")
+	wake.Notify(d.settled)
 	if d.flights == nil { // the handshake failed
 		return math.MaxUint64
 	}
@@ -139,7 +137,6 @@ func (c *connection) pump() {
 	if err != nil {
 		c.fail(err)
 	}
-	d.wakeDispatchers()
 }
 
 // sender is one run of pump.
@@ -157,7 +154,7 @@ func (s *sender) sendBacklog() error {
 		return cmp.Or[error](err, errTakenOver)
 	}
 
-	d.blocked, d.isFeeding = false, b.Feeds > 0
+	d.blocked = false
 	err = mqtttable.ScanEntries(s.view, s.backlog, d.next, b.Opened, func(sequence uint64, e *mqtttable.Entry) bool {
 		done := s.sendEntry(sequence, e)
 		if done {
@@ -165,8 +162,8 @@ func (s *sender) sendBacklog() error {
 		}
 		return done
 	})
-	if d.isFeeding && b.Messages == 0 && d.unstored == 0 { // no acknowledgement will continue the feed
-		s.storeAckLocked(func(*mqtttable.Ack) {})
+	if b.Feeds > 0 && b.Messages == 0 { // no acknowledgement will continue the feed
+		s.storeAck(mqtttable.Ack{})
 	}
 	return err
 }
@@ -177,7 +174,7 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 	f := d.flights[id]
 	switch {
 	case e.QoS == 0:
-	case f != nil && (f.sequence != sequence || f.receipt != nil), !e.Received && d.credit == 0:
+	case f != nil && (f.sequence != sequence || f.hold != nil), !e.Received && d.credit == 0:
 		d.blocked = true
 		return false
 	case f == nil:
@@ -203,7 +200,7 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 		if e.QoS > 0 {
 			f.awaits, d.flights[id] = 0, f
 		}
-		s.storeAckLocked(func(a *mqtttable.Ack) { a.Done = append(a.Done, sequence) })
+		s.storeAck(mqtttable.Ack{Done: []uint64{sequence}})
 	default:
 		f.isSent, f.usesCredit, d.flights[id] = true, true, f
 		d.credit--
@@ -235,18 +232,15 @@ func (s *sender) send(content *mqtttable.Content, options *mqtttable.Options, id
 		return postponed
 	}
 
-	return s.offer(&packet.Publish{
+	p := &packet.Publish{
 		Topic: m.Topic, QoS: options.QoS, Retain: options.Retain, Dup: isRepeat && options.QoS > 0, ID: id, Payload: m.Payload,
 		Properties: propertiesFor(m.Properties, secondsUntil(content.Expires, s.now), options.IDs),
-	})
-}
-
-func (c *connection) offer(p *packet.Publish) sendResult {
-	switch size := c.peer.PublishSize(p); {
-	case !c.peer.Accepts(size):
-		c.listener.service.metrics.drop(droppedTooLarge, p.Topic, errTooLarge)
+	}
+	switch size := s.peer.PublishSize(p); {
+	case !s.peer.Accepts(size):
+		service.metrics.drop(droppedTooLarge, p.Topic, errTooLarge)
 		return skipped
-	case !c.out.offerStored(p, size):
+	case !s.out.offerStored(p, size):
 		return postponed
 	}
 	return sent

@@ -66,7 +66,6 @@ type Listener struct {
 	sessions *session.Manager
 	batcher  *batcher
 	live     *liveSubscriptions
-	queues   dispatchers
 
 	ctx     context.Context // ends after the last connection
 	stop    context.CancelFunc
@@ -97,7 +96,7 @@ func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
 		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{}, byBacklog: map[uint64]*connection{},
 	}
 	l.ctx, l.stop = context.WithCancel(context.Background())
-	l.batcher, l.queues.all = startBatcher(l), map[dispatcherKey]*dispatcher{}
+	l.batcher = startBatcher(l)
 	s.bus.receive = l.live.receive
 	s.listener.Store(l)
 

@@ -46,26 +46,6 @@ func newLiveSubscriptions(s *Service) *liveSubscriptions {
 	return &liveSubscriptions{service: s, groups: map[string]*members{}}
 }
 
-// announce asks NATS for the messages of subscriptions that are about to be added, until end is called.
-func (l *liveSubscriptions) announce(all []*subscription) (end func()) {
-	var filters []string
-	for _, s := range all {
-		if _, isQueue := s.queue(); !isQueue {
-			filters = append(filters, s.filter)
-			l.service.bus.subscribe(s.filter)
-		}
-	}
-	if len(filters) > 0 {
-		l.service.bus.flush()
-	}
-
-	return func() {
-		for _, filter := range filters {
-			l.service.bus.unsubscribe(filter)
-		}
-	}
-}
-
 // add adds or replaces subscriptions. No message comes between respond and that.
 func (l *liveSubscriptions) add(added []*subscription, respond func()) {
 	if len(added) == 0 {
@@ -236,8 +216,8 @@ func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 	if f.shared == nil && len(f.Payload) >= minSharedBytes {
 		f.shared = share(f.Payload, c.listener.deps.Door)
 	}
-	unwritten, ok := c.out.offerLive(&p, size, f.shared)
-	if !ok {
+	unwritten := c.out.offerLive(&p, size, f.shared)
+	if unwritten == 0 {
 		f.service.metrics.drop(droppedSlow, f.Topic, errSlow)
 	}
 	f.lags = f.lags || unwritten > yieldBytes

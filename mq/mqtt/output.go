@@ -15,7 +15,7 @@ import (
 // The limits of the bytes that wait for the socket.
 const (
 	maxStoredOutput  = 256 << 10 // from the state, where the rest can wait
-	maxLiveOutput    = 16 << 20  // QoS 0; further messages are dropped
+	maxLiveOutput    = 16 << 20  // beyond it, messages of QoS 0 are dropped
 	maxControlOutput = 512 << 10 // responses; beyond it, the connection is closed
 )
 
@@ -138,17 +138,18 @@ func (o *output) offerStored(m *packet.Publish, size int) bool {
 	return false
 }
 
-// offerLive queues a message of QoS 0, and returns how many bytes of those wait. payload may be nil.
-func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) (waiting int, ok bool) {
+// offerLive queues a message that cannot wait elsewhere. It returns how many bytes of those the writer has
+// not begun, or 0 if there is no room. payload may be nil.
+func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) (unwritten int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
 	if o.waiting.live >= maxLiveOutput || !o.appendPublish(m, size, payload) {
-		return 0, o.closed
+		return 0
 	}
 	o.next.live += size
 	o.waiting.live += size
-	return o.next.live, true
+	return o.next.live
 }
 
 func (o *output) appendPublish(m *packet.Publish, size int, payload *sharedPayload) bool {
@@ -261,14 +262,6 @@ func (o *output) pendingBytes() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.waiting.stored + o.waiting.live + o.waiting.control
-}
-
-func (o *output) hasRoom() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-
-	o.starved = o.starved || o.waiting.stored >= maxStoredOutput
-	return o.waiting.stored < maxStoredOutput && !o.closed
 }
 
 func (o *output) isStalled() bool {

@@ -22,6 +22,7 @@ type subscription struct {
 	conn    *connection
 	filter  string
 	granted []auth.Demand
+	stop    func() // ends the consumer of a queue, or the interest in NATS
 }
 
 func (s *subscription) queue() (name string, ok bool) {
@@ -71,7 +72,7 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 
 	c.setPaused(true)
 	defer c.setPaused(false)
-	defer c.listener.live.announce(wanted)() // before the command, which gives NATS time to tell the other nodes
+	defer c.announce(wanted)() // before the command, which gives NATS time to tell the other nodes
 	outcomes, err := c.change(c.ctx, changes)
 	if err != nil {
 		return err
@@ -214,10 +215,10 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 		return err
 	}
 
-	defer c.listener.live.announce(kept)()
+	defer c.announce(kept)()
 	c.addSubscriptions(kept, connAck)
 	if isMember {
-		c.storeAck(func(*mqtttable.Ack) {}) // so it joins its groups
+		c.storeAck(mqtttable.Ack{}) // so it joins its groups
 	}
 	return nil
 }
@@ -231,15 +232,16 @@ func (c *connection) addSubscriptions(added []*subscription, response []byte) {
 			c.subscriptions = map[string]*subscription{}
 		}
 		if old := c.subscriptions[s.filter]; old != nil {
-			c.release(old)
+			c.countGranted(old, -1)
+			old.stop()
 		}
 		c.subscriptions[s.filter] = s
 		c.countGranted(s, 1)
 
 		if queue, ok := s.queue(); ok {
-			c.listener.addConsumer(queue, s)
+			s.stop = c.startConsumer(s, queue)
 		} else {
-			c.listener.service.bus.subscribe(s.filter)
+			s.stop = c.listener.service.bus.subscribe(s.filter)
 		}
 	}
 	c.subscribed.Store(int64(len(c.subscriptions)))
@@ -251,17 +253,28 @@ func (c *connection) removeSubscription(filter string) {
 		delete(c.subscriptions, filter)
 		c.listener.live.remove(s)
 		c.stopRetainedFor(filter)
-		c.release(s)
+		c.countGranted(s, -1)
+		s.stop()
 		c.subscribed.Add(-1)
 	}
 }
 
-func (c *connection) release(s *subscription) {
-	c.countGranted(s, -1)
-	if queue, ok := s.queue(); ok {
-		c.listener.removeConsumer(queue, s)
-	} else {
-		c.listener.service.bus.unsubscribe(s.filter)
+// announce asks NATS for the messages of subscriptions that are about to be added, until end is called.
+func (c *connection) announce(all []*subscription) (end func()) {
+	var stops []func()
+	for _, s := range all {
+		if _, isQueue := s.queue(); !isQueue {
+			stops = append(stops, c.listener.service.bus.subscribe(s.filter))
+		}
+	}
+	if len(stops) > 0 {
+		c.listener.service.bus.flush()
+	}
+
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
 	}
 }
 

@@ -2,7 +2,6 @@ package mqtttable
 
 import (
 	"nekoq/mq/internal/table/amqptable"
-	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -34,8 +33,7 @@ type Op struct {
 	Publish     *Publish
 	Release     uint16 // the packet ID of a PUBREL
 	Ack         *Ack
-	Settle      *queuetable.Settle // for the messages of a queue
-	DiscardWill []byte             // the key of a will that its owner may not publish
+	DiscardWill []byte // the key of a will that its owner may not publish
 }
 
 // Fields defines the stored encoding.
@@ -48,7 +46,6 @@ func (o *Op) Fields(c *record.Codec) {
 	record.Optional(c, &o.Publish, record.Struct[Publish])
 	record.Uint(c, &o.Release)
 	record.Optional(c, &o.Ack, record.Struct[Ack])
-	record.Optional(c, &o.Settle, record.Struct[queuetable.Settle])
 	c.Bytes(&o.DiscardWill)
 }
 
@@ -124,11 +121,6 @@ func (u *update) apply(client topology.Client, op *Op) (r Result) {
 		return Result{Outcome: u.disconnect(client, op.Disconnect)}
 	case op.DiscardWill != nil:
 		u.deleteWill(op.DiscardWill)
-		return r
-	case op.Settle != nil: // its receipts have tokens of their own
-		_, err := queuetable.SettleReceipts(u.tx, op.Settle, u.now)
-		must(err)
-		u.rows += len(op.Settle.Receipts)
 		return r
 	case op.Publish != nil && (op.Publish.Will != nil || op.Publish.QoS == 0): // no client repeats these
 		return Result{Outcome: u.publish(op.Backlog, op.Publish)}

@@ -44,7 +44,8 @@ func (s *settings) startNATS(ctx context.Context, nodes int) (*natsCluster, erro
 	return s.startShapedNATS(nodes, plainShape)
 }
 
-func (s *settings) startShapedNATS(nodes int, sh shape) (*natsCluster, error) {
+// startShapedNATS starts a cluster. mqttAddrs is empty, or has the address of an MQTT listener for each node.
+func (s *settings) startShapedNATS(nodes int, sh shape, mqttAddrs ...string) (*natsCluster, error) {
 	addrs, err := process.FreePorts(2 * nodes)
 	if err != nil {
 		return nil, err
@@ -70,6 +71,9 @@ func (s *settings) startShapedNATS(nodes int, sh shape) (*natsCluster, error) {
 			name, addrs[2*i], filepath.Join(c.dir, name))
 		if nodes > 1 {
 			config += fmt.Sprintf("cluster { name: bench, listen: %q, routes: [%s]\n%s}\n", addrs[2*i+1], strings.Join(routes, ", "), secureRoutes)
+		}
+		if len(mqttAddrs) > 0 {
+			config += fmt.Sprintf("mqtt { listen: %q, stream_replicas: %d }\n", mqttAddrs[i], nodes)
 		}
 		if err = os.WriteFile(filepath.Join(c.dir, name+".conf"), []byte(config), 0o644); err == nil {
 			err = c.startNode(i)

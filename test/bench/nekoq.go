@@ -51,6 +51,10 @@ func (s *nekoqSide) startNodes(ctx context.Context) error {
 			return err
 		}
 	}
+	return s.awaitReady(ctx)
+}
+
+func (s *nekoqSide) awaitReady(ctx context.Context) error {
 	for _, n := range s.nodes {
 		if err := n.Ready(ctx, 60*time.Second); err != nil {
 			return err

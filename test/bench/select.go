@@ -39,6 +39,7 @@ func (s *settings) allParts() []part {
 		{"expiry", s.measureExpiry, []string{"nekoq", "etcd"}},
 		{"mq", s.compareWithJetStream, []string{"nekoq", "jetstream"}},
 		{"nats", s.measureCoreNATS, []string{"nekoq", "nats"}},
+		{"mqtt", s.measureMQTT, []string{"nekoq", "nats"}},
 		{"rabbitmq", s.compareWithRabbitMQ, []string{"nekoq", "rabbitmq"}},
 		{"amqp-memory", s.measureAMQPMemory, []string{"nekoq", "rabbitmq"}},
 		{"amqp-queues", s.measureTemporaryQueues, []string{"nekoq"}},

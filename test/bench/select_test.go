@@ -24,6 +24,10 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		"-capacity-scale NaN":            "-capacity-scale must be",
 		"-parts kv -capacity-scale 2":    "needs the part capacity",
 
+		"-parts mqtt -devices 100 -subscribers 10": "",
+		"-parts mqtt -only nats -match devices":    "no row of the part mqtt",
+		"-devices 0":                               "-devices 1 to",
+
 		"-parts kv,nope":                      `unknown part "nope"`,
 		"-parts kv mq":                        `unexpected argument "mq"`,
 		"-keys 0":                             "-keys must be",

@@ -21,19 +21,10 @@ import (
 )
 
 func TestAMQPSurvives50KillsAndPartitions(t *testing.T) {
-	classes := []faultClass{
-		{"kill", leader, kill},
-		{"kill", follower, kill},
-		{"kill all nodes", noNode, killAll},
-		{"isolate", leader, isolate},
-		{"isolate", follower, isolate},
-		{"isolate, in one direction,", leader, partitionOneWay},
-		{"partition all nodes", noNode, partitionAll},
-	}
 	schedule := func(r *rand.Rand) (faults []fault) {
 		for _, i := range r.Perm(50) {
-			f := newFault(r, classes[i%len(classes)])
-			if i < len(classes) {
+			f := newFault(r, killsAndPartitions[i%len(killsAndPartitions)])
+			if i < len(killsAndPartitions) {
 				// The clients reconnect and hold deliveries, and then the fault outlasts their listener's lease.
 				f.calm, f.length = 4*time.Second, 10*time.Second
 			}

@@ -47,6 +47,17 @@ var faultClasses = []faultClass{
 	{"replace", leaderOrFollower, replace},
 }
 
+// killsAndPartitions are the faults of the long runs of a single workload.
+var killsAndPartitions = []faultClass{
+	{"kill", leader, kill},
+	{"kill", follower, kill},
+	{"kill all nodes", noNode, killAll},
+	{"isolate", leader, isolate},
+	{"isolate", follower, isolate},
+	{"isolate, in one direction,", leader, partitionOneWay},
+	{"partition all nodes", noNode, partitionAll},
+}
+
 type fault struct {
 	faultClass
 	calm   time.Duration // before it begins

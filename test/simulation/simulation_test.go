@@ -44,6 +44,7 @@ var workloads = map[string]func(*workload) (check func()){
 	"keys":      startKeys,
 	"leases":    startLeases,
 	"locks":     startLocks,
+	"mqtt":      startMQTT,
 	"pipelines": startPipelines,
 	"queues":    startQueues,
 	"rollouts":  startRollouts,
@@ -169,7 +170,7 @@ func (s *simulation) configure(n *nodes.Node) {
 	n.Deps.Log = nodeLog{s.history, n.ID()}
 
 	cfg := &n.Config
-	cfg.AMQP.Listen = loopback.Addr(s.t)
+	cfg.AMQP.Listen, cfg.MQTT.Listen = loopback.Addr(s.t), loopback.Addr(s.t)
 	cfg.Cluster.Raft.SnapshotLogBytes, cfg.Cluster.Raft.TrailingLogBytes = snapshotBytes, 0
 	cfg.Cluster.Raft.SegmentBytes, cfg.Cluster.Raft.CacheBytes = 64<<10, 64<<10
 	cfg.Pipelines.HeartbeatInterval, cfg.Pipelines.Lease = time.Second, 3*time.Second

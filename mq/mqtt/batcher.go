@@ -47,6 +47,8 @@ type lane struct {
 	// pause, it is tried alone.
 	paused  bool
 	repeats int
+
+	failed bool // a command had no effect; only the batch that has the lane uses this field
 }
 
 // batcher combines the requests of all connections into commands, and keeps the order of each connection's.
@@ -195,6 +197,9 @@ func (l *lane) take(limit int) (taken []*request) {
 // errStorageFull also matches the error of a follower with a full disk, which wraps that code.
 var errStorageFull = &errs.Error{Code: errs.StorageFull}
 
+// errBehindFailure refuses a publish that would overtake one that the client has yet to repeat.
+var errBehindFailure = errs.New(errs.Unavailable, "an earlier request of the connection has failed; connect again")
+
 // submit returns the results for a prefix of the requests that need a command.
 func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	s, lease := b.listener.service, turns[0].conn.session
@@ -206,6 +211,9 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits()}
 	for _, t := range turns {
 		for _, r := range t.requests {
+			if r.op.Publish != nil && r.publish.qos > 0 && t.conn.requests.failed {
+				r.publish.refusal, r.op.Publish = errBehindFailure, nil
+			}
 			if r.op.Publish != nil {
 				t.conn.recheck(r)
 			}
@@ -259,6 +267,7 @@ func submitWithoutPublishes(ctx context.Context, lease *session.Session, batch m
 func (b *batcher) complete(t *turn, results mqtttable.Results, err error) mqtttable.Results {
 	c := t.conn
 	if err != nil {
+		c.requests.failed = true
 		c.fail(err)
 	}
 

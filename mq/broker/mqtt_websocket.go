@@ -62,13 +62,14 @@ func (l *listener) serveMQTT(w *filteredWebSocket) {
 	}
 }
 
-// allowsOrigin keeps the pages of other sites from a listener that may need no authentication. Programs send no origin.
+// allowsOrigin keeps the pages of other sites from a listener that may need no authentication. Most programs send no origin.
 func (l *listener) allowsOrigin(w *filteredWebSocket) bool {
 	origin, allowed := w.request.Header.Get("Origin"), l.origins
 	if len(allowed) == 0 && w.tls != nil {
 		allowed = []string{"https://" + w.request.Host}
 	} else if len(allowed) == 0 {
-		allowed = []string{"http://" + w.request.Host}
+		// Paho for Python sends https even without TLS, and so does a page behind a proxy that ends TLS.
+		allowed = []string{"http://" + w.request.Host, "https://" + w.request.Host}
 	}
 	return origin == "" || siteOf(origin) != "" && slices.ContainsFunc(allowed, func(other string) bool { return siteOf(other) == siteOf(origin) })
 }

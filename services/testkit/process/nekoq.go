@@ -26,6 +26,7 @@ type Nekoq struct {
 	HTTP, Native, Cluster, Dir, Etcd string
 	NATS, DNS, Routes                string
 	AMQP                             string // in use only with the setting WithAMQP
+	MQTT, WebSocket                  string // in use only with the setting WithMQTT
 	bin                              string
 	args, settings                   []string
 	starts                           int
@@ -49,6 +50,9 @@ type Options struct {
 // WithAMQP is a setting that makes each node listen on its AMQP address. It is optional, because earlier
 // releases reject it.
 const WithAMQP = "mq.amqp.listen=ADDRESS"
+
+// WithMQTT is a setting that makes each node listen on its MQTT and WebSocket addresses.
+const WithMQTT = "mq.mqtt.listen=ADDRESS"
 
 // StableLeader returns the given settings and Raft timeouts with which a stall of a few seconds starts no
 // election. A failover takes that much longer.
@@ -119,11 +123,11 @@ func JoinNekoq(o Options, id string, members []*Nekoq) (*Nekoq, error) {
 	return node, nil
 }
 
-const portsPerNode = 8
+const portsPerNode = 10
 
 func (n *Nekoq) assignPorts(addrs []string) {
 	n.HTTP, n.Native, n.Cluster, n.Etcd, n.NATS, n.Routes, n.DNS = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4], addrs[5], addrs[6]
-	n.AMQP = addrs[7]
+	n.AMQP, n.MQTT, n.WebSocket = addrs[7], addrs[8], addrs[9]
 }
 
 // listenFlags returns the flags that set the addresses of all listeners except the cluster port.
@@ -160,6 +164,9 @@ func (n *Nekoq) Args() []string {
 	if i := slices.Index(args, WithAMQP); i >= 0 {
 		args[i] = "mq.amqp.listen=" + n.AMQP
 	}
+	if i := slices.Index(args, WithMQTT); i >= 0 {
+		args = slices.Replace(args, i, i+1, "mq.mqtt.listen="+n.MQTT, "--set", "mq.websocket.listen="+n.WebSocket)
+	}
 	return args
 }
 
@@ -174,7 +181,7 @@ func (n *Nekoq) Host() string {
 
 // UseHost moves all ports to another IP address. Call it before Enter.
 func (n *Nekoq) UseHost(host string) {
-	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS, &n.AMQP} {
+	for _, addr := range []*string{&n.HTTP, &n.Native, &n.Cluster, &n.Etcd, &n.NATS, &n.Routes, &n.DNS, &n.AMQP, &n.MQTT, &n.WebSocket} {
 		_, port, _ := net.SplitHostPort(*addr)
 		*addr = net.JoinHostPort(host, port)
 	}

@@ -9,6 +9,7 @@ import {Delayed} from './messages-delayed.js';
 import {Connections, Webhooks} from './messages-doors.js';
 import {consumersColumn, rateColumns} from './messages-figures.js';
 import {Topology} from './messages-map.js';
+import {MQTT} from './messages-mqtt.js';
 import {NewQueue, NewTopic} from './messages-new.js';
 import {Publish} from './messages-publish.js';
 import {Queue, sumOf} from './messages-queue.js';
@@ -21,13 +22,14 @@ export default function Messages({url, rest}) {
 	const [kind = 'queues', name] = rest, [asked, ask] = useState('');
 	if (name) return kind === 'topics' ? html`<${Topic} key=${name} name=${name} />` : html`<${Queue} key=${name} name=${name} url=${url} />`;
 
-	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections}[kind] ?? Queues;
+	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections, mqtt: MQTT}[kind] ?? Queues;
 	return html`<div class="row"><h1>${t`Messages`}</h1><span class="push row">
 			<button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask('topic')}>${t`New topic …`}</button><button data-writes onClick=${() => ask('queue')}>${t`New queue …`}</button></span></div>
-		<${Sentence} />
+		${kind === 'mqtt' ? html`<p class="soft">${t`The MQTT clients of all nodes.`}</p>` : html`<${Sentence} />`}
 		<${Tabs} label=${t`Messages`} at=${kind === 'queues' ? base : `${base}/${kind}`} tabs=${[[t`Queues`, base], [t`Topics`, base + '/topics'],
-			[t`Topology`, base + '/map'], [t`Delayed`, base + '/delayed'], [t`Webhooks`, base + '/webhooks'], [t`Connections`, base + '/connections']]} />
+			[t`Topology`, base + '/map'], [t`Delayed`, base + '/delayed'], [t`Webhooks`, base + '/webhooks'], [t`Connections`, base + '/connections'],
+			['MQTT', base + '/mqtt']]} />
 		<section class="first"><${Shown} url=${url} /></section>
 		${asked === 'publish' && html`<${Publish} close=${() => ask('')} />`}
 		${asked === 'topic' && html`<${NewTopic} close=${() => ask('')} />`}

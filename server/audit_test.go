@@ -167,6 +167,8 @@ var notAudited = map[string]string{
 	"mq.jetstream_import": "migration.begin stands for it", "mq.jetstream_sync": "it only syncs files",
 	"mq.dead_delete": "as mq.purge", "mq.redrive": "as mq.purge", "mq.seek": "as mq.purge",
 	"mq.import_messages": messages, "mq.import_definitions": "it needs a migration, and notes each object as mq.queue_set does",
+	"mq.mqtt_disconnect": overMQTT, "mq.mqtt_session_delete": overMQTT, "mq.mqtt_subscription_delete": overMQTT, "mq.mqtt_retained_delete": overMQTT,
+	"mq.mqtt_import_skip":      "it needs an unfinished import; its applier notes the stream",
 	"naming.client_deregister": beats, "naming.heartbeat": beats, "naming.report": beats,
 	"numgen.acquire_worker": ids, "numgen.extend_worker": ids, "numgen.release_worker": ids, "numgen.lease_segment": ids, "numgen.return_segment": ids, "numgen.lease_terms": ids,
 	"pipelines.poll": beats, "pipelines.fail": beats, "pipelines.commit": messages, "pipelines.check": probes, "pipelines.verify": probes, "pipelines.try": probes, "pipelines.probe_result": probes,
@@ -188,6 +190,7 @@ const (
 	ids        = "ids are not audited"
 	runs       = "runs stand in the ledger"
 	enrolled   = "it needs more than one request; TestFormats in hosts/internal/table requires its line"
+	overMQTT   = "it needs an MQTT client; TestMQTTCommands of the command line requires its line"
 	reports    = "a host reports on itself"
 	probes     = "probes change nothing"
 	locks      = "locks and elections come and go"

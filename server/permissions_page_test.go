@@ -54,7 +54,9 @@ var permissionSections = []permissionSection{
 	{"Areas", []string{"areas"}, `Moving an area also requires ~admin~ on every area that it leaves. A user with a deny rule on an area cannot move another area out of it, or delete one below it.`},
 	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item. Reading a key that begins with ~_~ requires ~admin~.`},
 	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them.`},
-	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS and MQTT clients](nats-mqtt.md). Subjects, streams and buckets outside topics require ~admin system/mq/*~.`},
+	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS and MQTT clients](nats-mqtt.md). Subjects, streams and buckets outside topics require ~admin system/mq/*~.
+
+Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/*~, and changing them ~admin system/mq/*~. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},
 	{"Hosts and commands", []string{"hosts"}, `- "host key" marks the operations of agents. No rule allows them, and a host key allows nothing else but what the host's own apps need.
 - A command and its results require ~read~ or ~write~ on ~command/COMMAND~, and each result the same on ~host/AREA/HOST~. Retrying and cancelling require what dispatching does. ~COMMAND~ is the command, or a processor's message type.
@@ -108,6 +110,7 @@ var permissionVariants = map[string][][]string{
 // because the names are in stored data. TestDocumentedPermissions proves them like all others.
 var permissionOverrides = map[string][]string{
 	"areas.update parent":      {"admin area/NAME", "admin area/PARENT"},
+	"mq.mqtt_retained_delete":  {"admin system/mq/nats/*", "write topic/TOPIC"},
 	"naming.heartbeat":         {"write service/AREA/SERVICE"},
 	"naming.client_deregister": {"write service/AREA/SERVICE"},
 	"scheduling.run_get":       {"read job/AREA/JOB"},

@@ -1339,7 +1339,7 @@ export interface ConsumerClient {
   address?: string;
   /** Node to which the client is connected. Empty if unknown. */
   node: string;
-  /** Protocol: http (REST and the Python and TypeScript SDKs), native (the Go SDK and the CLI), grpc, amqp, nats, webhook or pipeline. */
+  /** Protocol: http (REST and the Python and TypeScript SDKs), native (the Go SDK and the CLI), grpc, amqp, mqtt, nats, webhook or pipeline. */
   protocol: string;
   /** Messages that this client has received and not yet acknowledged. */
   unacknowledged: number;
@@ -3385,6 +3385,139 @@ export interface LogText {
 export interface Logs {
   /** Logs in the order of the hosts' names. */
   hosts: HostLog[];
+}
+
+export interface MQTT {
+  /** Address of the responding node's MQTT listener. Absent if that is off. */
+  address?: string;
+  /** All backlogs together. A message that several share counts once towards the bytes. */
+  backlog: MQTTBacklog;
+  /** Number of sessions whose client is connected. */
+  connected: number;
+  /** Import of the state that nats-server kept below cluster version 4. */
+  import: MQTTImport;
+  /** Number of retained messages. */
+  retained: number;
+  /** Number of sessions. */
+  sessions: number;
+  /** Number of subscriptions. */
+  subscriptions: number;
+}
+
+export interface MQTTBacklog {
+  /** Their size in bytes. */
+  bytes: number;
+  /** Number of messages that were dropped at a limit. */
+  dropped: number;
+  /** Number of messages. */
+  messages: number;
+}
+
+export interface MQTTClientRequest {
+  /** Client ID. */
+  client_id: string;
+}
+
+export interface MQTTImport {
+  /** Whether MQTT is served from the replicated state. Until then, the lists are incomplete. */
+  done: boolean;
+  /** Why the import does not proceed. */
+  problem?: string;
+  /** Streams that an operator has skipped. */
+  skipped?: string[];
+}
+
+export interface MQTTRemoved {
+  /** Store revision of the change. */
+  revision: number;
+}
+
+export interface MQTTRetained {
+  /** Message body in base64, if it is not valid UTF-8. */
+  data?: string;
+  /** Time at which it expires. Absent if it does not. */
+  expires?: string;
+  /** Its MQTT 5 properties, as other protocols receive them. */
+  headers?: Record<string, string | string[]>;
+  /** Time at which it was stored. */
+  published: string;
+  /** QoS of the publish. */
+  qos: number;
+  /** Message body, if it is valid UTF-8. */
+  text?: string;
+  /** MQTT topic. */
+  topic: string;
+}
+
+export interface MQTTRetainedList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
+  /** Messages, sorted by topic. */
+  messages: MQTTRetained[];
+  /** Token for the next page. Absent on the last page. */
+  next_page_token?: string;
+}
+
+export interface MQTTSession {
+  /** Remote address of the latest connection. */
+  address?: string;
+  /** Messages for the client. */
+  backlog: MQTTBacklog;
+  /** Client ID. */
+  client_id: string;
+  /** Whether the client is connected. */
+  connected: boolean;
+  /** Time at which an offline session ends. Absent if it does not. */
+  expires?: string;
+  /** Node of the latest connection. */
+  node?: string;
+  /** User to whom the client ID belongs. Absent without authentication. */
+  owner?: string;
+  /** Whether the session outlasts the connection. */
+  persistent: boolean;
+  /** MQTT version of the latest connection: 3.1.1 or 5. */
+  protocol: string;
+  /** Time at which the client connected or disconnected. */
+  since: string;
+  /** Number of subscriptions. */
+  subscriptions: number;
+  /** Topic of the will, unless that was published or discarded. */
+  will_topic?: string;
+}
+
+export interface MQTTSessionList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
+  /** Token for the next page. Absent on the last page. */
+  next_page_token?: string;
+  /** Sessions, sorted by client ID. */
+  sessions: MQTTSession[];
+}
+
+export interface MQTTSubscription {
+  /** Client ID. */
+  client_id: string;
+  /** Topic filter, with its prefix $share/NAME/ or $queue/ if it has one. */
+  filter: string;
+  /** Subscription identifier. */
+  id?: number;
+  /** Whether the client's own messages are left out. */
+  no_local?: boolean;
+  /** Granted QoS. */
+  qos: number;
+  /** Whether live messages keep their retain flag. */
+  retain_as_published?: boolean;
+  /** For a shared subscription: the messages that no member has yet. */
+  shared?: MQTTBacklog;
+}
+
+export interface MQTTSubscriptionList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
+  /** Token for the next page. Absent on the last page. */
+  next_page_token?: string;
+  /** Subscriptions, by the age of their session and then by filter. */
+  subscriptions: MQTTSubscription[];
 }
 
 export interface Made {
@@ -5928,6 +6061,11 @@ export interface Sink {
   postgres?: DatabaseSink;
   /** Topic to publish to, exactly once. */
   topic?: string;
+}
+
+export interface SkipMQTTImportRequest {
+  /** Name of the stream. */
+  stream: "$MQTT_sess" | "$MQTT_owners" | "$MQTT_rmsgs" | "$MQTT_msgs" | "$MQTT_qos2in" | "$MQTT_out";
 }
 
 export interface Source {
@@ -8900,6 +9038,97 @@ export interface MqLogReadInput {
 
 export type MqLogReadOutput = LogPage;
 
+/** Disconnect an MQTT client. */
+export interface MqMqttDisconnectInput {
+  /** Client ID. */
+  client_id: string;
+}
+
+export type MqMqttDisconnectOutput = MQTTRemoved;
+
+/** Get the totals of MQTT. */
+export type MqMqttGetInput = Record<string, never>;
+
+export type MqMqttGetOutput = MQTT;
+
+/** Skip an unreadable stream in the import of MQTT's state. */
+export interface MqMqttImportSkipInput {
+  /** Name of the stream. */
+  stream: "$MQTT_sess" | "$MQTT_owners" | "$MQTT_rmsgs" | "$MQTT_msgs" | "$MQTT_qos2in" | "$MQTT_out";
+}
+
+export type MqMqttImportSkipOutput = MQTTImport;
+
+/** Delete a retained MQTT message. */
+export interface MqMqttRetainedDeleteInput {
+  /** MQTT topic, without wildcards. */
+  topic: string;
+}
+
+export type MqMqttRetainedDeleteOutput = MQTTRemoved;
+
+/** List retained MQTT messages. */
+export interface MqMqttRetainedListInput {
+  /** Topic filter, such as sensors/+/status. By default, all topics are listed. */
+  filter?: string;
+  /** Text that the topic contains, in any case. */
+  search?: string;
+  /** Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size. */
+  limit?: number;
+  /** The next_page_token from the previous page of the same query. */
+  page_token?: string;
+}
+
+export type MqMqttRetainedListOutput = MQTTRetainedList;
+
+/** Delete an MQTT session. */
+export interface MqMqttSessionDeleteInput {
+  /** Client ID. */
+  client_id: string;
+}
+
+export type MqMqttSessionDeleteOutput = MQTTRemoved;
+
+/** List MQTT sessions. */
+export interface MqMqttSessionListInput {
+  /** List only the session with this client ID. */
+  client_id?: string;
+  /** Text that the client ID, owner or address contains, in any case. */
+  search?: string;
+  /** List only connected or offline sessions, or those that have dropped messages. */
+  state?: "connected" | "offline" | "dropping";
+  /** Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size. */
+  limit?: number;
+  /** The next_page_token from the previous page of the same query. */
+  page_token?: string;
+}
+
+export type MqMqttSessionListOutput = MQTTSessionList;
+
+/** Delete an MQTT subscription. */
+export interface MqMqttSubscriptionDeleteInput {
+  /** Client ID. */
+  client_id: string;
+  /** Topic filter, exactly as it is listed. */
+  filter: string;
+}
+
+export type MqMqttSubscriptionDeleteOutput = MQTTRemoved;
+
+/** List MQTT subscriptions. */
+export interface MqMqttSubscriptionListInput {
+  /** List only the subscriptions of this client ID. */
+  client_id?: string;
+  /** Text that the filter or the client ID contains, in any case. */
+  search?: string;
+  /** Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size. */
+  limit?: number;
+  /** The next_page_token from the previous page of the same query. */
+  page_token?: string;
+}
+
+export type MqMqttSubscriptionListOutput = MQTTSubscriptionList;
+
 /** Get the status and connections of the NATS listener. */
 export interface MqNatsGetInput {
   /** ID of the node that should respond. Defaults to the node that receives the request. */
@@ -11606,6 +11835,15 @@ export interface Operations {
   "mq-jetstream-get": { request: MqJetstreamGetInput; response: MqJetstreamGetOutput };
   "mq-jetstream-sync": { request: MqJetstreamSyncInput; response: MqJetstreamSyncOutput };
   "mq-log-read": { request: MqLogReadInput; response: MqLogReadOutput };
+  "mq-mqtt-disconnect": { request: MqMqttDisconnectInput; response: MqMqttDisconnectOutput };
+  "mq-mqtt-get": { request: MqMqttGetInput; response: MqMqttGetOutput };
+  "mq-mqtt-import-skip": { request: MqMqttImportSkipInput; response: MqMqttImportSkipOutput };
+  "mq-mqtt-retained-delete": { request: MqMqttRetainedDeleteInput; response: MqMqttRetainedDeleteOutput };
+  "mq-mqtt-retained-list": { request: MqMqttRetainedListInput; response: MqMqttRetainedListOutput };
+  "mq-mqtt-session-delete": { request: MqMqttSessionDeleteInput; response: MqMqttSessionDeleteOutput };
+  "mq-mqtt-session-list": { request: MqMqttSessionListInput; response: MqMqttSessionListOutput };
+  "mq-mqtt-subscription-delete": { request: MqMqttSubscriptionDeleteInput; response: MqMqttSubscriptionDeleteOutput };
+  "mq-mqtt-subscription-list": { request: MqMqttSubscriptionListInput; response: MqMqttSubscriptionListOutput };
   "mq-nats-get": { request: MqNatsGetInput; response: MqNatsGetOutput };
   "mq-next": { request: MqNextInput; response: MqNextOutput };
   "mq-peek": { request: MqPeekInput; response: MqPeekOutput };
@@ -11946,6 +12184,15 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-jetstream-get": { method: "GET", path: "/v1/mq/jetstream", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "mq-jetstream-sync": { method: "POST", path: "/v1/mq/jetstream/sync", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-log-read": { method: "GET", path: "/v1/mq/topics/{topic}/log", pathParams: ["topic"], queryParams: ["from", "since", "key", "max", "wait"], body: null, idempotencyKey: false, streams: false },
+  "mq-mqtt-disconnect": { method: "POST", path: "/v1/mq/mqtt/disconnect", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-mqtt-get": { method: "GET", path: "/v1/mq/mqtt", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "mq-mqtt-import-skip": { method: "POST", path: "/v1/mq/mqtt/import/skip", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-mqtt-retained-delete": { method: "DELETE", path: "/v1/mq/mqtt/retained", pathParams: [], queryParams: ["topic"], body: null, idempotencyKey: true, streams: false },
+  "mq-mqtt-retained-list": { method: "GET", path: "/v1/mq/mqtt/retained", pathParams: [], queryParams: ["filter", "search", "limit", "page_token"], body: null, idempotencyKey: false, streams: false },
+  "mq-mqtt-session-delete": { method: "DELETE", path: "/v1/mq/mqtt/sessions", pathParams: [], queryParams: ["client_id"], body: null, idempotencyKey: true, streams: false },
+  "mq-mqtt-session-list": { method: "GET", path: "/v1/mq/mqtt/sessions", pathParams: [], queryParams: ["client_id", "search", "state", "limit", "page_token"], body: null, idempotencyKey: false, streams: false },
+  "mq-mqtt-subscription-delete": { method: "DELETE", path: "/v1/mq/mqtt/subscriptions", pathParams: [], queryParams: ["client_id", "filter"], body: null, idempotencyKey: true, streams: false },
+  "mq-mqtt-subscription-list": { method: "GET", path: "/v1/mq/mqtt/subscriptions", pathParams: [], queryParams: ["client_id", "search", "limit", "page_token"], body: null, idempotencyKey: false, streams: false },
   "mq-nats-get": { method: "GET", path: "/v1/mq/nats", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-next": { method: "POST", path: "/v1/mq/queues/{queue}/next", pathParams: ["queue"], queryParams: ["group", "wait", "ack_wait", "member"], body: "json", idempotencyKey: true, streams: false },
   "mq-peek": { method: "GET", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "held", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },

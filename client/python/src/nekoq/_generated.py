@@ -1278,7 +1278,7 @@ class ConsumerClient(TypedDict):
     node: str
     """Node to which the client is connected. Empty if unknown."""
     protocol: str
-    """Protocol: http (REST and the Python and TypeScript SDKs), native (the Go SDK and the CLI), grpc, amqp, nats, webhook or pipeline."""
+    """Protocol: http (REST and the Python and TypeScript SDKs), native (the Go SDK and the CLI), grpc, amqp, mqtt, nats, webhook or pipeline."""
     unacknowledged: int
     """Messages that this client has received and not yet acknowledged."""
 
@@ -3300,6 +3300,131 @@ class LogText(TypedDict):
 class Logs(TypedDict):
     hosts: list[HostLog]
     """Logs in the order of the hosts' names."""
+
+
+MQTT = TypedDict("MQTT", {  # noqa: RUF100, UP013
+    "address": "NotRequired[str]",
+    "backlog": "MQTTBacklog",
+    "connected": "int",
+    "import": "MQTTImport",
+    "retained": "int",
+    "sessions": "int",
+    "subscriptions": "int",
+})
+
+
+MQTTBacklog = TypedDict("MQTTBacklog", {  # noqa: RUF100, UP013
+    "bytes": "int",
+    "dropped": "int",
+    "messages": "int",
+})
+
+
+class MQTTClientRequest(TypedDict):
+    client_id: str
+    """Client ID."""
+
+
+class MQTTImport(TypedDict):
+    done: bool
+    """Whether MQTT is served from the replicated state. Until then, the lists are incomplete."""
+    problem: NotRequired[str]
+    """Why the import does not proceed."""
+    skipped: NotRequired[list[str]]
+    """Streams that an operator has skipped."""
+
+
+class MQTTRemoved(TypedDict):
+    revision: int
+    """Store revision of the change."""
+
+
+class MQTTRetained(TypedDict):
+    data: NotRequired[str]
+    """Message body in base64, if it is not valid UTF-8."""
+    expires: NotRequired[str]
+    """Time at which it expires. Absent if it does not."""
+    headers: NotRequired[dict[str, str | list[str]]]
+    """Its MQTT 5 properties, as other protocols receive them."""
+    published: str
+    """Time at which it was stored."""
+    qos: int
+    """QoS of the publish."""
+    text: NotRequired[str]
+    """Message body, if it is valid UTF-8."""
+    topic: str
+    """MQTT topic."""
+
+
+class MQTTRetainedList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
+    messages: list[MQTTRetained]
+    """Messages, sorted by topic."""
+    next_page_token: NotRequired[str]
+    """Token for the next page. Absent on the last page."""
+
+
+class MQTTSession(TypedDict):
+    address: NotRequired[str]
+    """Remote address of the latest connection."""
+    backlog: MQTTBacklog
+    """Messages for the client."""
+    client_id: str
+    """Client ID."""
+    connected: bool
+    """Whether the client is connected."""
+    expires: NotRequired[str]
+    """Time at which an offline session ends. Absent if it does not."""
+    node: NotRequired[str]
+    """Node of the latest connection."""
+    owner: NotRequired[str]
+    """User to whom the client ID belongs. Absent without authentication."""
+    persistent: bool
+    """Whether the session outlasts the connection."""
+    protocol: str
+    """MQTT version of the latest connection: 3.1.1 or 5."""
+    since: str
+    """Time at which the client connected or disconnected."""
+    subscriptions: int
+    """Number of subscriptions."""
+    will_topic: NotRequired[str]
+    """Topic of the will, unless that was published or discarded."""
+
+
+class MQTTSessionList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
+    next_page_token: NotRequired[str]
+    """Token for the next page. Absent on the last page."""
+    sessions: list[MQTTSession]
+    """Sessions, sorted by client ID."""
+
+
+class MQTTSubscription(TypedDict):
+    client_id: str
+    """Client ID."""
+    filter: str
+    """Topic filter, with its prefix $share/NAME/ or $queue/ if it has one."""
+    id: NotRequired[int]
+    """Subscription identifier."""
+    no_local: NotRequired[bool]
+    """Whether the client's own messages are left out."""
+    qos: int
+    """Granted QoS."""
+    retain_as_published: NotRequired[bool]
+    """Whether live messages keep their retain flag."""
+    shared: NotRequired[MQTTBacklog]
+    """For a shared subscription: the messages that no member has yet."""
+
+
+class MQTTSubscriptionList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
+    next_page_token: NotRequired[str]
+    """Token for the next page. Absent on the last page."""
+    subscriptions: list[MQTTSubscription]
+    """Subscriptions, by the age of their session and then by filter."""
 
 
 class Made(TypedDict):
@@ -5765,6 +5890,11 @@ class Sink(TypedDict):
     """PostgreSQL tables, written exactly once."""
     topic: NotRequired[str]
     """Topic to publish to, exactly once."""
+
+
+class SkipMQTTImportRequest(TypedDict):
+    stream: Literal["$MQTT_sess", "$MQTT_owners", "$MQTT_rmsgs", "$MQTT_msgs", "$MQTT_qos2in", "$MQTT_out"]
+    """Name of the stream."""
 
 
 class Source(TypedDict):
@@ -8816,6 +8946,107 @@ MqLogReadInput = TypedDict("MqLogReadInput", {  # noqa: RUF100, UP013
 MqLogReadOutput: TypeAlias = LogPage
 
 
+class MqMqttDisconnectInput(TypedDict):
+    """Disconnect an MQTT client."""
+    client_id: str
+    """Client ID."""
+
+
+MqMqttDisconnectOutput: TypeAlias = MQTTRemoved
+
+
+class MqMqttGetInput(TypedDict):
+    """Get the totals of MQTT."""
+
+
+MqMqttGetOutput: TypeAlias = MQTT
+
+
+class MqMqttImportSkipInput(TypedDict):
+    """Skip an unreadable stream in the import of MQTT's state."""
+    stream: Literal["$MQTT_sess", "$MQTT_owners", "$MQTT_rmsgs", "$MQTT_msgs", "$MQTT_qos2in", "$MQTT_out"]
+    """Name of the stream."""
+
+
+MqMqttImportSkipOutput: TypeAlias = MQTTImport
+
+
+class MqMqttRetainedDeleteInput(TypedDict):
+    """Delete a retained MQTT message."""
+    topic: str
+    """MQTT topic, without wildcards."""
+
+
+MqMqttRetainedDeleteOutput: TypeAlias = MQTTRemoved
+
+
+class MqMqttRetainedListInput(TypedDict):
+    """List retained MQTT messages."""
+    filter: NotRequired[str]
+    """Topic filter, such as sensors/+/status. By default, all topics are listed."""
+    search: NotRequired[str]
+    """Text that the topic contains, in any case."""
+    limit: NotRequired[int]
+    """Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size."""
+    page_token: NotRequired[str]
+    """The next_page_token from the previous page of the same query."""
+
+
+MqMqttRetainedListOutput: TypeAlias = MQTTRetainedList
+
+
+class MqMqttSessionDeleteInput(TypedDict):
+    """Delete an MQTT session."""
+    client_id: str
+    """Client ID."""
+
+
+MqMqttSessionDeleteOutput: TypeAlias = MQTTRemoved
+
+
+class MqMqttSessionListInput(TypedDict):
+    """List MQTT sessions."""
+    client_id: NotRequired[str]
+    """List only the session with this client ID."""
+    search: NotRequired[str]
+    """Text that the client ID, owner or address contains, in any case."""
+    state: NotRequired[Literal["connected", "offline", "dropping"]]
+    """List only connected or offline sessions, or those that have dropped messages."""
+    limit: NotRequired[int]
+    """Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size."""
+    page_token: NotRequired[str]
+    """The next_page_token from the previous page of the same query."""
+
+
+MqMqttSessionListOutput: TypeAlias = MQTTSessionList
+
+
+class MqMqttSubscriptionDeleteInput(TypedDict):
+    """Delete an MQTT subscription."""
+    client_id: str
+    """Client ID."""
+    filter: str
+    """Topic filter, exactly as it is listed."""
+
+
+MqMqttSubscriptionDeleteOutput: TypeAlias = MQTTRemoved
+
+
+class MqMqttSubscriptionListInput(TypedDict):
+    """List MQTT subscriptions."""
+    client_id: NotRequired[str]
+    """List only the subscriptions of this client ID."""
+    search: NotRequired[str]
+    """Text that the filter or the client ID contains, in any case."""
+    limit: NotRequired[int]
+    """Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size."""
+    page_token: NotRequired[str]
+    """The next_page_token from the previous page of the same query."""
+
+
+MqMqttSubscriptionListOutput: TypeAlias = MQTTSubscriptionList
+
+
 class MqNatsGetInput(TypedDict):
     """Get the status and connections of the NATS listener."""
     node: NotRequired[str]
@@ -11660,6 +11891,15 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-jetstream-get": OperationInfo("GET", "/v1/mq/jetstream", (), (), None, False, False),
     "mq-jetstream-sync": OperationInfo("POST", "/v1/mq/jetstream/sync", (), (), "json", True, False),
     "mq-log-read": OperationInfo("GET", "/v1/mq/topics/{topic}/log", ("topic",), ("from", "since", "key", "max", "wait"), None, False, False),
+    "mq-mqtt-disconnect": OperationInfo("POST", "/v1/mq/mqtt/disconnect", (), (), "json", True, False),
+    "mq-mqtt-get": OperationInfo("GET", "/v1/mq/mqtt", (), (), None, False, False),
+    "mq-mqtt-import-skip": OperationInfo("POST", "/v1/mq/mqtt/import/skip", (), (), "json", True, False),
+    "mq-mqtt-retained-delete": OperationInfo("DELETE", "/v1/mq/mqtt/retained", (), ("topic",), None, True, False),
+    "mq-mqtt-retained-list": OperationInfo("GET", "/v1/mq/mqtt/retained", (), ("filter", "search", "limit", "page_token"), None, False, False),
+    "mq-mqtt-session-delete": OperationInfo("DELETE", "/v1/mq/mqtt/sessions", (), ("client_id",), None, True, False),
+    "mq-mqtt-session-list": OperationInfo("GET", "/v1/mq/mqtt/sessions", (), ("client_id", "search", "state", "limit", "page_token"), None, False, False),
+    "mq-mqtt-subscription-delete": OperationInfo("DELETE", "/v1/mq/mqtt/subscriptions", (), ("client_id", "filter"), None, True, False),
+    "mq-mqtt-subscription-list": OperationInfo("GET", "/v1/mq/mqtt/subscriptions", (), ("client_id", "search", "limit", "page_token"), None, False, False),
     "mq-nats-get": OperationInfo("GET", "/v1/mq/nats", (), ("node",), None, False, False),
     "mq-next": OperationInfo("POST", "/v1/mq/queues/{queue}/next", ("queue",), ("group", "wait", "ack_wait", "member"), "json", True, False),
     "mq-peek": OperationInfo("GET", "/v1/mq/queues/{queue}/messages", ("queue",), ("limit", "page_token", "group", "q", "held", "stale", "consistency"), None, False, False),

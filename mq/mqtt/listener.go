@@ -92,7 +92,7 @@ func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
 
 	l := &Listener{
 		service: s, deps: d, port: port, live: newLiveSubscriptions(s), lastID: firstConnectionID,
-		sessions: session.New(session.Deps{Replica: s.deps.Replica, Logger: s.deps.Logger, Standalone: d.Standalone, MQTT: true}),
+		sessions: session.New(session.Deps{Replica: s.deps.Replica, Logger: s.deps.Logger, Standalone: d.Standalone, Protocol: Name}),
 		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{}, byBacklog: map[uint64]*connection{},
 	}
 	l.ctx, l.stop = context.WithCancel(context.Background())

@@ -144,6 +144,9 @@ func (o *output) offerLive(m *packet.Publish, size int, payload *sharedPayload) 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
+	if o.closed { // it is lost with the connection
+		return size
+	}
 	if o.waiting.live >= maxLiveOutput || !o.appendPublish(m, size, payload) {
 		return 0
 	}

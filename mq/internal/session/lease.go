@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -54,15 +55,10 @@ func (d *Deps) asNode(ctx context.Context) context.Context {
 	return replica.Essential(replica.AsNode(ctx, d.protocol()))
 }
 
-func (d *Deps) protocol() string {
-	if d.MQTT {
-		return "mqtt"
-	}
-	return "amqp"
-}
+func (d *Deps) protocol() string { return cmp.Or(d.Protocol, "amqp") }
 
 func (d *Deps) ttl() time.Duration {
-	if d.MQTT {
+	if d.Protocol != "" {
 		return mqttTTL
 	}
 	return amqpTTL
@@ -74,7 +70,7 @@ func grant(ctx context.Context, m *Manager) (*lease, error) {
 	defer context.AfterFunc(m.ctx, cancel)()
 
 	now, r := time.Now(), m.deps.Replica
-	open := amqptable.OpenListener{Node: r.NodeID(), TTL: uint64(m.deps.ttl().Milliseconds()), MQTT: m.deps.MQTT}
+	open := amqptable.OpenListener{Node: r.NodeID(), TTL: uint64(m.deps.ttl().Milliseconds()), Protocol: m.deps.Protocol}
 	client, _, err := replica.SubmitFor[topology.Client](ctx, r, amqptable.KindOpenListener, &open)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ type Deps struct {
 	Logger  *slog.Logger
 	// Standalone says that no other node can expire the lease, so a stall need not end it.
 	Standalone bool
-	MQTT       bool // the lease is that of the MQTT listener
+	Protocol   string // "mqtt", or "" for AMQP
 }
 
 // Manager grants, renews and revokes the lease of a node. It is safe for concurrent use.

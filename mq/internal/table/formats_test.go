@@ -98,7 +98,7 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples()))
+	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples()))
 }
 
 func acknowledgeSamples() []formats.Command {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -20,7 +21,7 @@ import (
 )
 
 func register(reg *state.Registry) {
-	amqptable.RegisterLeases(reg, leasetable.Register(reg))
+	amqptable.RegisterLeases(reg, leasetable.Register(reg), mqtttable.OnLeaseEnded)
 	Register(reg)
 	migrationtable.Register(reg)
 }

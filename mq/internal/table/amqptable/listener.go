@@ -34,15 +34,16 @@ func RegisterLeases(reg *state.Registry, leases *leasetable.Owners, onEnded ...f
 type OpenListener struct {
 	Node string
 	TTL  uint64 // milliseconds
-	MQTT bool
+	// Protocol is "mqtt", or "" for AMQP.
+	Protocol string
 }
 
 // Fields defines the stored encoding.
 func (o *OpenListener) Fields(c *record.Codec) {
 	c.String(&o.Node)
 	c.Uint(&o.TTL)
-	if c.Since(stored.MQTTVersion, o.MQTT) {
-		c.Bool(&o.MQTT)
+	if c.Since(stored.MQTTVersion, o.Protocol != "") {
+		c.String(&o.Protocol)
 	}
 }
 
@@ -54,8 +55,8 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leas
 
 	// The clients of a restarted node need their exclusive queues back before the old lease would expire.
 	node := []byte(p.Node)
-	if p.MQTT {
-		node = append(node, "\x00mqtt"...)
+	if p.Protocol != "" {
+		node = append(node, "\x00"+p.Protocol...)
 	}
 	if row, ok := tx.Get(Listeners, node); ok {
 		if err := leases.Revoke(tx, binary.BigEndian.Uint64(row), cmd); err != nil {
@@ -66,7 +67,7 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leas
 	lease := grant.Apply(tx)
 	leasetable.Attach(tx, lease.ID, leasetable.OwnerMQ, node)
 	tx.Put(Listeners, node, leaseKey(lease.ID))
-	if !p.MQTT {
+	if p.Protocol == "" {
 		declareBuiltinExchanges(tx, cmd)
 	}
 	return record.Encode(&topology.Client{Lease: lease.ID}), nil

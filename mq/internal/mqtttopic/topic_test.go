@@ -1,0 +1,80 @@
+package mqtttopic
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/mq/internal/table/topology"
+)
+
+func TestMatches(t *testing.T) {
+	for filter, names := range map[string][2]string{ // those that match, and those that do not
+		"a/#":    {"a a/ a/b a/b/c", "ab b /a"},
+		"#":      {"a / a/$b", "$a $SYS/a"},
+		"+":      {"a", "a/ /a $a"},
+		"+/+":    {"/ /a a/b", "a a/b/c $a/b"},
+		"a/+/#":  {"a/b a/ a/b/c", "a"},
+		"$a/+":   {"$a/b", "$a a/b"},
+		"a/b.c":  {"a/b.c", "a/b/c a/b.cd"},
+		"a/*":    {"a/*", "a/b"},
+		"/#":     {"/ /a", "a"},
+		"a//b/+": {"a//b/c", "a/b/c"},
+	} {
+		for i, want := range []bool{true, false} {
+			for name := range strings.FieldsSeq(names[i]) {
+				require.Equal(t, want, Matches(filter, name), "%s %s", filter, name)
+			}
+		}
+	}
+}
+
+// The subjects that nats-server gave these topics must stay.
+func TestSubjects(t *testing.T) {
+	for name, subject := range map[string]string{
+		"a/b": "a.b", "/a": "/.a", "a/": "a./", "a//c": "a./.c", "/": "/./", "a.b/c": "a//b.c", "a/.": "a.//", "a/b*": "a.b*", "a/%20": "a.%20",
+	} {
+		require.Equal(t, subject, Subject(name))
+		require.Equal(t, name, NameOf(subject))
+	}
+
+	require.Equal(t, "a%20b.%2A.%3E", Subject("a b/*/>"))
+	require.Equal(t, "a%2Fb/%2B/%23/\uFFFD", NameOf("a/b.+.#.\xff"))
+	require.Equal(t, "a.b/+/#", FilterOf("a//b.*.>"))
+}
+
+// The tree, the range of names and NATS agree with Matches.
+func FuzzMatch(f *testing.F) {
+	f.Add("a/#\n#\n+/b\na/+/#\na/b\na/b/c\n+\nab/#", "a/b")
+	f.Add("#\n+/#\n$a/#\n$a\n$a/+", "$a")
+	f.Add("/#\n+/+\n/\n//#\n/+/+", "/")
+	f.Add("a b/*\n+/*\n+/>", "a b/*")
+
+	f.Fuzz(func(t *testing.T, lines, name string) {
+		if !IsName(name) || strings.Contains(lines+name, "\x00") || name[0] == 0xff {
+			return
+		}
+
+		var tree Tree[string]
+		var want, got []string
+		for _, filter := range slices.Compact(slices.Sorted(strings.SplitSeq(lines, "\n"))) {
+			if !IsFilter(filter) {
+				continue
+			}
+			tree.Set(filter, "client", filter)
+			if !Matches(filter, name) {
+				continue
+			}
+
+			want = append(want, filter)
+			start, end := Range(filter)
+			require.True(t, start <= name && name < end, filter)
+			require.True(t, topology.OverlapsAny(Patterns(filter), Subject(name)), filter)
+		}
+
+		tree.Match(name, func(filter string) { got = append(got, filter) })
+		require.ElementsMatch(t, want, got)
+	})
+}

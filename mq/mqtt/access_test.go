@@ -1,0 +1,144 @@
+package mqtt_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/configs"
+	"nekoq/mq/api"
+	access "nekoq/services/access/api"
+	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
+	mqtt "nekoq/test/mqttclient"
+	"nekoq/test/nodes"
+)
+
+const notAuthorized = byte(0x87)
+
+func TestLogin(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		guest := b.connect(mqtt.Options{})
+		ann := b.addUser("ann")
+		call(b, &access.SetUser, &access.SetUserRequest{User: "ann", Password: new("pass:word")})
+		guest.expectClose(notAuthorized)
+
+		b.connect(mqtt.Options{User: "ann", Password: "pass:word"})
+		require.Equal(t, byte(0x86), b.try(mqtt.Options{User: "ann", Password: "wrong"}).connAck.Code)
+		require.Equal(t, byte(5), b.try(mqtt.Options{Version: 4, User: "root"}).connAck.Code)
+
+		d := b.connect(ann)
+		call(b, &access.DeleteUser, &access.UserRequest{User: "ann"})
+		d.expectClose(notAuthorized)
+	})
+}
+
+func TestPermissionsOfTopics(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.makeQueue("open", "work", api.QueueSpec{})
+		b.makeQueue("secret", "hidden", api.QueueSpec{})
+		ann := b.addUser("ann", "allow read,write topic/open", "allow read queue/work")
+		root := b.connect(mqtt.Options{}).subscribe("#", 1)
+
+		d := b.connect(ann)
+		for _, filter := range []string{"secret", "other", "#", "+/a", "$share/g/secret/#", "$queue/work"} {
+			require.Equal(t, notAuthorized, d.trySubscribe(filter, 1), filter)
+		}
+		require.Equal(t, notAuthorized, d.publish("secret", "refused"))
+		require.Equal(t, notAuthorized, d.publish("other", "refused"))
+		ann.Will = &mqtt.Message{Topic: "secret", Payload: "will"}
+		require.Equal(t, notAuthorized, b.try(ann).connAck.Code)
+
+		// MQTT 3.1.1 cannot be told.
+		ann.Version = 4
+		old := b.connect(ann)
+		require.Zero(t, old.publish("secret", "dropped"))
+		require.NoError(t, old.Close())
+		time.Sleep(time.Second)
+		require.Zero(t, d.publish("open/a", "allowed"))
+		require.Equal(t, "allowed", root.receive().Payload)
+		require.Zero(t, b.group("hidden").Published)
+	})
+}
+
+func TestWildcardSubscriberGetsOnlyWhatItMayRead(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		call(b, &api.SetTopic, &api.SetTopicRequest{Topic: "secret"})
+		ann := b.addUser("ann", "allow admin,read system/mq/*")
+		root := b.connect(mqtt.Options{})
+		root.retain("secret/a", "retained")
+		root.retain("z", "visible")
+
+		for qos := range byte(2) {
+			d := b.connect(ann).subscribe("#", qos)
+			require.Equal(t, "visible", d.receive().Payload)
+			root.publish("secret/b", "live")
+			d.expectNothing(time.Second)
+		}
+
+		sdk := nodes.Connect(t, client.Config{Endpoints: []string{b.Config.Native.Listen}, NoDiscovery: true, Token: ann.Password})
+		list, err := client.Call(t.Context(), sdk, &api.ListMQTTRetained, &api.ListMQTTRetainedRequest{})
+		require.NoError(t, err)
+		require.Len(t, list.Messages, 1)
+		_, err = client.Call(t.Context(), sdk, &api.DeleteMQTTRetained, &api.DeleteMQTTRetainedRequest{Topic: "secret/a"})
+		require.True(t, errs.Has(err, errs.Forbidden), err)
+	})
+}
+
+func TestRevokedPermission(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.makeQueue("orders", "work", api.QueueSpec{})
+		ann := lasting("meter", b.addUser("ann", "allow read,write topic/orders", "allow read,write queue/work"))
+		ann.Will = &mqtt.Message{Topic: "orders/status", Payload: "will"}
+		d := b.connect(ann).subscribe("orders/#", 1).subscribe("$share/g/orders/#", 1).subscribe("$queue/work", 1)
+
+		b.setRules("ann")
+		d.expectClose(notAuthorized)
+		root := b.connect(mqtt.Options{}).subscribe("$share/g/orders/#", 1)
+		ann.Will = nil
+		d = b.connect(ann)
+		require.True(t, d.connAck.Present)
+
+		sender := b.connect(mqtt.Options{})
+		sender.publish("orders", "a")
+		sender.publish("orders", "b")
+		require.Equal(t, []string{"a", "b"}, root.payloads(2))
+		d.expectNothing(time.Minute)
+		require.Equal(t, "a", b.takeText("work"), "the will was discarded, and the queue has no other consumer")
+	})
+}
+
+func TestClientIDsHaveOwners(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		ann, bob := b.addUser("ann"), b.addUser("bob")
+		d := b.connect(lasting("meter", ann))
+		ann.ID, bob.ID = "once", "once"
+		b.connect(ann).leave()
+
+		require.Equal(t, notAuthorized, b.try(bob).connAck.Code)
+		time.Sleep(61 * time.Second)
+		b.connect(bob)
+
+		require.Equal(t, notAuthorized, b.try(lasting("meter", bob)).connAck.Code)
+		d.expectNothing(time.Second)
+		require.False(t, b.connect(mqtt.Options{ID: "meter"}).connAck.Present, "an administrator takes it")
+	})
+}
+
+func TestRateLimitSlowsAClientDown(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.Limits.Rules = []string{"10/s burst 10 via mqtt"} })
+		d, start := b.connect(mqtt.Options{}), time.Now()
+		for range 50 {
+			require.Zero(t, d.publish("t", ""))
+		}
+		require.InDelta(t, 4, time.Since(start).Seconds(), 1)
+	})
+}

@@ -1,0 +1,114 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/mq/api"
+	"nekoq/services/testkit/virtual"
+	mqtt "nekoq/test/mqttclient"
+)
+
+func TestBadPacketsCloseTheirConnection(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		bystander := b.connect(mqtt.Options{})
+		for sent, want := range map[string]struct {
+			code byte
+			text string
+		}{
+			"\x30\xff\xff\xff\x7f":             {0x95, "268435460 bytes, over the limit of 1114112; send less, or raise mq.max_message_bytes"},
+			"\x30\xff\xff\xff\xff":             {0x81, "more than 4 bytes"},
+			"\x30\x80\x80\x10\x00":             {0x8d, "the rest of a packet did not arrive within 30s"},
+			"\x10\x00":                         {0x82, "type 1"},
+			"\xf0\x00":                         {0x82, "type 15"},
+			"\xc0\x01":                         {0x81, "PINGREQ"},
+			"\x30\x04\x00\x01#\x00":            {0x90, "wildcard"},
+			"\x30\x06\x00\x00\x03\x23\x00\x11": {0x94, "use 1 to 16"},
+			"\x30\xcb\x01\x00\xc8" + strings.Repeat("/", 200) + "\x00": {0x90, "201 levels"},
+		} {
+			d := b.connect(mqtt.Options{})
+			_, err := io.WriteString(d, sent)
+			require.NoError(t, err)
+			require.Contains(t, d.expectClose(want.code), want.text)
+		}
+
+		require.Contains(t, b.connect(mqtt.Options{KeepAlive: 10}).expectClose(0x8d), "within 15s")
+		require.Zero(t, bystander.publish("t", ""))
+	})
+}
+
+func TestBadConnects(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.MaxConnections = 1 })
+		for _, sent := range []string{"", "\x10\x20\x00", "GET / HTTP/1.1\r\n\r\n", "\xc0\x00"} {
+			socket, start := b.socket(), time.Now()
+			_, err := io.WriteString(socket, sent)
+			require.NoError(t, err)
+			response, _ := io.ReadAll(socket)
+			require.Empty(t, response)
+			require.Less(t, time.Since(start), 13*time.Second)
+		}
+
+		oversized := &device{Client: mqtt.New(b.socket(), 5), t: t}
+		_, err := io.WriteString(oversized, "\x10\xff\xff\x7f\x00\x04MQTT\x05")
+		require.NoError(t, err)
+		require.Equal(t, byte(0x95), oversized.expect(mqtt.ConnAck).Code)
+		require.Equal(t, byte(0x85), b.try(mqtt.Options{ID: strings.Repeat("x", 4097)}).connAck.Code)
+
+		b.connect(mqtt.Options{ID: "only"})
+		require.Contains(t, reasonIn(b.try(mqtt.Options{}).connAck), "mq.mqtt.max_connections")
+		b.connect(mqtt.Options{ID: "only"})
+	})
+}
+
+func TestStalledSubscribersAffectNobodyElse(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.MQTT.BacklogBytes = 1 << 20 })
+		b.connect(mqtt.Options{ID: "stalled at QoS 0"}).subscribe("t", 0)
+		b.connect(mqtt.Options{ID: "stalled at QoS 1"}).subscribe("t", 1)
+		readers := []*device{b.connect(mqtt.Options{}).subscribe("t", 0), b.connect(mqtt.Options{}).subscribe("t", 1)}
+
+		sender, payload := b.connect(mqtt.Options{}), strings.Repeat("x", 512<<10)
+		for range 48 {
+			require.Zero(t, sender.publish("t", payload))
+			for _, d := range readers {
+				require.Len(t, d.receive().Payload, len(payload))
+			}
+		}
+
+		dropping := call(b, &api.ListMQTTSessions, &api.ListMQTTSessionsRequest{State: "dropping"}).Sessions
+		require.Len(t, dropping, 1)
+		require.Equal(t, "stalled at QoS 1", dropping[0].ClientID)
+		require.Contains(t, b.metrics(), fmt.Sprint("nekoq_mqtt_backlog_dropped_total ", dropping[0].Backlog.Dropped))
+		require.Regexp(t, `nekoq_mqtt_dropped_total{reason="slow"} [1-9]`, b.metrics())
+		require.Contains(t, b.get("/v1/system/attention"), "mqtt_backlog_full")
+	})
+}
+
+func TestUnfinishedPacketsGiveUpTheirMemory(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.Doors.MemoryBytes = 40 << 20 })
+		var hoarders []*device
+		for range 40 {
+			d := b.connect(mqtt.Options{})
+			_, err := io.WriteString(d, "\x30\x80\x80\x40") // 1 MiB
+			require.NoError(t, err)
+			hoarders = append(hoarders, d)
+			time.Sleep(time.Millisecond)
+		}
+
+		d, start := b.connect(mqtt.Options{}), time.Now()
+		require.Zero(t, d.publish("small", ""))
+		require.Less(t, time.Since(start), time.Second)
+		require.Zero(t, d.publish("large", strings.Repeat("x", 1<<20)))
+		require.Less(t, time.Since(start), 10*time.Second)
+		require.Contains(t, hoarders[0].expectClose(0x97), "doors.memory_bytes")
+	})
+}

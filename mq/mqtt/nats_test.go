@@ -1,0 +1,152 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/coder/websocket"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/configs"
+	"nekoq/mq/api"
+	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/wait"
+	mqtt "nekoq/test/mqttclient"
+	"nekoq/test/nodes"
+)
+
+// These tests need the NATS listener, and so the real clock.
+
+func withNATS(t *testing.T) func(*configs.Config) {
+	return func(cfg *configs.Config) {
+		cfg.NATS.Listen, cfg.NATS.Routes.Listen, cfg.WebSocket.Listen = loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)
+		nodes.TolerateStalls(cfg)
+	}
+}
+
+func (b *broker) nats() *nats.Conn {
+	conn, err := nats.Connect(b.Config.NATS.Listen, nats.Timeout(wait.Timeout))
+	require.NoError(b.t, err)
+	b.t.Cleanup(conn.Close)
+	return conn
+}
+
+func TestSameMessagesAsNATS(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	b.makeQueue("orders", "work", api.QueueSpec{})
+	conn, d := b.nats(), b.connect(mqtt.Options{ID: "meter"})
+	sub, err := conn.SubscribeSync("orders.>")
+	require.NoError(t, err)
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+	stream, err := js.CreateStream(wait.Context(t), jetstream.StreamConfig{Name: "LOG", Subjects: []string{"log.>"}})
+	require.NoError(t, err)
+
+	require.Zero(t, d.publish("log/a b", "captured"))
+	wait.NoError(t, "the stream has the message", func() error {
+		_, err := stream.GetLastMsgForSubject(wait.Context(t), "log.a%20b")
+		return err
+	})
+
+	// A NATS client passes the copy on with its headers, which makes it a new message.
+	d.send(mqtt.Message{Topic: "orders/a.b", Payload: "first", QoS: 1, Properties: mqtt.Properties{{ID: mqtt.UserProperty, Name: "zone", Value: "north"}}})
+	d.expect(mqtt.PubAck)
+	m, err := sub.NextMsg(wait.Timeout)
+	require.NoError(t, err)
+	require.Equal(t, []string{"orders.a//b", "north"}, []string{m.Subject, m.Header.Get("zone")})
+	watcher := b.connect(mqtt.Options{}).subscribe("orders/#", 1).subscribe("#", 1)
+	require.NoError(t, conn.PublishMsg(&nats.Msg{Subject: m.Subject, Header: m.Header, Data: []byte("passed on")}))
+	require.Equal(t, mqtt.Message{Topic: "orders/a.b", Payload: "passed on", Properties: mqtt.Properties{{ID: mqtt.UserProperty, Name: "zone", Value: "north"}}}, watcher.receive())
+	require.Equal(t, []string{"first", "passed on"}, []string{b.takeText("work"), b.takeText("work")})
+
+	// The wildcard gets neither a second copy nor replies, and MQTT cannot call an API.
+	require.NoError(t, conn.Publish(conn.NewInbox(), []byte("private")))
+	require.Zero(t, d.publish("$JS/API/STREAM/DELETE/LOG", ""))
+	require.NoError(t, conn.Publish("last", []byte("last")))
+	require.Equal(t, "last", watcher.receive().Payload)
+	_, err = stream.Info(wait.Context(t))
+	require.NoError(t, err)
+	require.EqualValues(t, 2, b.group("work").Published)
+
+	listed := call(b, &api.GetNATS, &api.NATSRequest{}).Connections
+	require.Equal(t, []any{"mqtt", "meter", int64(3)}, []any{listed[1].Kind, listed[1].Name, listed[1].In})
+}
+
+func TestQoS0BetweenNodes(t *testing.T) {
+	t.Parallel()
+	_, brokers := startCluster(t, withNATS(t))
+	sender := brokers[0].connect(mqtt.Options{})
+	d := brokers[1].connect(mqtt.Options{}).subscribe("t/#", 0)
+	members := []*device{brokers[1].connect(mqtt.Options{}).subscribe("$share/g/jobs", 1), brokers[2].connect(mqtt.Options{}).subscribe("$share/g/jobs", 1)}
+
+	// NATS tells the other nodes of a subscription in the background.
+	conn := brokers[0].nats()
+	for _, subject := range []string{"t", "jobs"} {
+		wait.For(t, "the subscription is known", func() bool {
+			_, err := conn.Request(subject, []byte("probe"), wait.Timeout/1000)
+			return err == nats.ErrTimeout
+		})
+	}
+
+	long := "t/" + strings.Repeat(" ", 2000) // too long for a subject
+	for _, m := range []mqtt.Message{{Topic: "t/a b", Properties: requestProperties}, {Topic: long}, {Topic: "t", Payload: strings.Repeat("x", 1<<20)}} {
+		sender.send(m)
+		got := d.receive()
+		for got.Payload == "probe" {
+			got = d.receive()
+		}
+		require.Equal(t, m, got)
+	}
+
+	// A message that needs no log does not overtake one that does.
+	var want []string
+	for i := range 200 {
+		want = append(want, fmt.Sprint(i))
+		sender.send(mqtt.Message{Topic: "t/ordered", Payload: want[i], Retain: i%50 == 0})
+	}
+	require.Equal(t, want, d.payloads(len(want)))
+
+	got := make(chan string, 100)
+	for _, member := range members {
+		go func() {
+			for p, err := member.Next(); err == nil; p, err = member.Next() {
+				if p.Payload != "probe" {
+					got <- p.Payload
+				}
+			}
+		}()
+	}
+	sender.send(mqtt.Message{Topic: "jobs", Payload: "from MQTT"})
+	require.NoError(t, conn.Publish("jobs", []byte("from NATS")))
+	require.ElementsMatch(t, []string{"from MQTT", "from NATS"}, []string{wait.Receive(t, "a job", got), wait.Receive(t, "a job", got)})
+}
+
+func TestWebSocket(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	dial := func(origin string) (*websocket.Conn, error) {
+		conn, _, err := websocket.Dial(wait.Context(t), "ws://"+b.Config.WebSocket.Listen+"/any", &websocket.DialOptions{
+			Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}},
+		})
+		return conn, err
+	}
+	_, err := dial("http://other.test")
+	require.ErrorContains(t, err, "403")
+
+	conn, err := dial("http://" + b.Config.WebSocket.Listen)
+	require.NoError(t, err)
+	c, ack, err := mqtt.Open(websocket.NetConn(t.Context(), conn, websocket.MessageBinary), mqtt.Options{ID: "page"})
+	require.NoError(t, err)
+	require.Zero(t, ack.Code)
+
+	d, payload := &device{Client: c, t: t}, strings.Repeat("x", 200_000)
+	d.subscribe("t", 0).send(mqtt.Message{Topic: "t", Payload: payload})
+	require.Equal(t, payload, d.receive().Payload)
+	b.connect(mqtt.Options{ID: "page"})
+	d.expectClose(0x8e)
+}

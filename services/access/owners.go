@@ -127,7 +127,7 @@ func (s *Service) DenyOwnerByRule(o owner.Owner, demands []auth.Demand) string {
 // isOwner reports whether a user is the owner, and not a later user of the same name.
 func isOwner(d *accesstable.Directory, user *accesstable.Rights, o owner.Owner) bool {
 	if o.Inferred {
-		return d.OwnersSince == 0 || user.Created < d.OwnersSince
+		return d.OwnersSince == 0 || user.Created < max(d.OwnersSince, o.Created)
 	}
 	return user.Created == o.Created
 }

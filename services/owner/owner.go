@@ -39,7 +39,7 @@ type Owner struct {
 	Listener, Address string
 	// Rules are those of the request's API token, which narrow the user's permissions.
 	Rules []string
-	// Inferred is set by OrActor. Only User and Listener are known then.
+	// Inferred is set by OrActor. Only User and Listener are known then, and Created is at most an upper bound.
 	Inferred bool
 }
 

@@ -1,9 +1,9 @@
 package legacymqtt
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +16,8 @@ import (
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/services/auth"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 )
 
@@ -26,6 +28,7 @@ const (
 	releasesStream = "$MQTT_out" // the PUBRELs that await their PUBCOMP
 	releasesPrefix = "$MQTT.out.pubrel."
 	retainedPrefix = "$MQTT.rmsgs."
+	retainedHeader = "Nmqtt-RFlags" // the flags of PUBLISH in hexadecimal, with a minus sign for a deletion
 	closedPrefix   = "$MQTT.closed."
 )
 
@@ -38,18 +41,11 @@ const maxNameBytes = 30_000
 // importer reads the streams from a position on.
 type importer struct {
 	*Server
-	found, skipped []string
-	streams        map[string]jetstream.Stream
+	streams   map[string]jetstream.Stream
+	consumers map[string]bool // of mqttStream, once they are listed
 
 	next  mqtttable.Import // its To is the current position
 	bytes int
-}
-
-func newImporter(b *Server, found []string, progress mqtttable.Progress) *importer {
-	return &importer{
-		Server: b, found: found, skipped: progress.Skipped, streams: map[string]jetstream.Stream{},
-		next: mqtttable.Import{From: progress.Position, To: progress.Position},
-	}
 }
 
 // step handles each record of a stream.
@@ -59,15 +55,18 @@ type step struct {
 	handle func(*jetstream.RawStreamMsg) error
 }
 
-func (im *importer) run() error {
-	if err := im.openStreams(); err != nil {
-		return err
+func (im *importer) run(skipped []string) error {
+	for _, name := range api.MQTTStreams {
+		if im.streams[name] == nil && name != ownersStream && !slices.Contains(skipped, name) { // that one exists only with authentication
+			return unreadable(name, jetstream.ErrStreamNotFound)
+		}
 	}
 
+	// The messages are closed before the retained ones, because nats-server acknowledges what it has failed to retain.
 	steps := []step{
 		{}, // the position is no longer zero
-		{[]string{heldStream, sessionsStream, retainedStream, releasesStream}, heldStream, im.publishHeld},
-		{[]string{mqttStream}, retainedStream, im.addRetained},
+		{[]string{heldStream, sessionsStream, releasesStream}, heldStream, im.publishHeld},
+		{[]string{mqttStream, retainedStream}, retainedStream, im.addRetained},
 		{nil, sessionsStream, im.addSession},
 		{nil, heldStream, im.addUnreleased},
 	}
@@ -83,22 +82,6 @@ func (im *importer) run() error {
 	}
 
 	im.Hooks.Log.Info("mqtt: imported the sessions and retained messages from the streams of nats-server")
-	return nil
-}
-
-func (im *importer) openStreams() error {
-	for _, name := range api.MQTTStreams {
-		switch {
-		case slices.Contains(im.found, name):
-			stream, err := im.JetStream.Stream(im.Ctx, name)
-			if err != nil {
-				return unreadable(name, err)
-			}
-			im.streams[name] = stream
-		case name != ownersStream && !slices.Contains(im.skipped, name): // that one exists only with authentication
-			return unreadable(name, jetstream.ErrStreamNotFound)
-		}
-	}
 	return nil
 }
 
@@ -138,10 +121,8 @@ func (im *importer) get(stream, pattern string, from uint64) (*jetstream.RawStre
 	if im.streams[stream] == nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(im.Ctx, requestTimeout)
-	defer cancel()
 
-	m, err := im.streams[stream].GetMsg(ctx, max(from, 1), jetstream.WithGetMsgSubject(pattern))
+	m, err := im.streams[stream].GetMsg(im.Ctx, max(from, 1), jetstream.WithGetMsgSubject(pattern))
 	if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, unreadable(stream, err)
 	}
@@ -169,34 +150,58 @@ func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publica
 	return &mqtttable.Publication{Message: record.Encode(&mqtttable.Message{Topic: mqtttopic.NameOf(subject), Payload: payload}), QoS: qos}
 }
 
-// publishHeld does what nats-server would at the PUBREL. With the same message ID, the stream drops the
-// message if the server has got that far.
+// publishHeld does what nats-server would at the PUBREL, which only a persistent session can still send.
 func (im *importer) publishHeld(held *jetstream.RawStreamMsg) error {
-	subject, flags := held.Header.Get("Nmqtt-Subject"), held.Header.Get(mqttHeader)
-	if subject == "" || im.streams[mqttStream] == nil {
-		return nil
+	id, _, _ := strings.Cut(strings.TrimPrefix(held.Subject, heldPrefix), ".")
+	subject := held.Header.Get("Nmqtt-Subject")
+	stored, err := im.get(sessionsStream, sessionsPrefix+sessionKey(id), 1)
+	if stored == nil || im.decodeSession(stored) == nil || subject == "" {
+		return err
 	}
 
-	m := &nats.Msg{Subject: MessagesPrefix + subject, Header: nats.Header{mqttHeader: {"2"}}, Data: held.Data}
-	ack, err := im.JetStream.PublishMsg(im.Ctx, m, jetstream.WithMsgID("q2-"+strconv.FormatUint(held.Sequence, 10)))
+	user, err := im.ownerOf(id)
+	if err != nil || !im.mayPublish(user, subject) {
+		return err
+	}
+
+	if flags := held.Header.Get(mqttHeader); flags == "25" || flags == "2d" { // the QoS, and the flags of a retained PUBLISH
+		if _, err := im.store(retainedStream, retainedPrefix+subject, nats.Header{retainedHeader: {"5"}}, held); err != nil {
+			return err
+		}
+	}
+	isNew, err := im.store(mqttStream, MessagesPrefix+subject, nats.Header{mqttHeader: {"2"}}, held)
+	if isNew && !mqtttopic.IsReserved(subject) {
+		origin := mqttlink.Origin{Topic: mqtttopic.NameOf(subject), Logged: true}
+		_ = im.Conn.PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{mqttlink.OriginHeader: {origin.Header()}}, Data: held.Data}) // at most once
+	}
+	return err
+}
+
+// mayPublish checks the permission for a held message, which nats-server does only at the PUBREL.
+func (im *importer) mayPublish(user, subject string) bool {
+	demand := asAdmin
+	if topic := im.topicOf(subject); topic != "" {
+		demand = auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: topic}}
+	}
+	return im.Hooks.Owners.Check(owner.Owner{User: user, Created: math.MaxUint64, Listener: "nats", Inferred: true}, demand) == nil
+}
+
+// store adds a held message to a stream. It uses the ID that nats-server does, so the stream drops a repetition.
+func (im *importer) store(stream, subject string, header nats.Header, held *jetstream.RawStreamMsg) (isNew bool, _ error) {
+	if im.streams[stream] == nil {
+		return false, nil
+	}
+
+	ack, err := im.JetStream.PublishMsg(im.Ctx, &nats.Msg{Subject: subject, Header: header, Data: held.Data}, jetstream.WithMsgID(fmt.Sprint("q2-", held.Sequence)))
 	if err != nil {
-		return unreadable(mqttStream, err)
+		return false, unreadable(stream, err)
 	}
-	if bits, _ := strconv.ParseUint(flags, 16, 8); len(flags) == 2 && bits&1 != 0 && len(held.Data) > 0 && len(subject) < maxNameBytes {
-		im.add(mqtttable.Item{Retained: publicationOf(subject, held.Data, 2)}, len(held.Data))
-	}
-	if ack.Duplicate || mqtttopic.IsReserved(subject) {
-		return nil
-	}
-
-	origin := mqttlink.Origin{Topic: mqtttopic.NameOf(subject), Logged: true}
-	_ = im.Conn.PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{mqttlink.OriginHeader: {origin.Header()}}, Data: held.Data}) // at most once
-	return nil
+	return !ack.Duplicate, nil
 }
 
 func (im *importer) addRetained(m *jetstream.RawStreamMsg) error {
 	subject, isRetained := strings.CutPrefix(m.Subject, retainedPrefix)
-	flags, err := strconv.ParseUint(m.Header.Get("Nmqtt-RFlags"), 16, 8) // a deletion has a minus sign
+	flags, err := strconv.ParseUint(m.Header.Get(retainedHeader), 16, 8)
 	if isRetained && err == nil && len(m.Data) > 0 && im.fits(subject) {
 		im.add(mqtttable.Item{Retained: publicationOf(subject, m.Data, min(uint8(flags>>1&3), 2))}, len(subject)+len(m.Data))
 	}

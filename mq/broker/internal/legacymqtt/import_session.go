@@ -31,28 +31,42 @@ type storedSession struct {
 // parentSuffix marks the second consumer of a filter that ends in /#, which gets the messages of the parent.
 const parentSuffix = " fwc"
 
-func (im *importer) addSession(m *jetstream.RawStreamMsg) error {
+// decodeSession returns nil for a record that nats-server would not resume.
+func (im *importer) decodeSession(m *jetstream.RawStreamMsg) *storedSession {
 	var s storedSession
 	if json.Unmarshal(m.Data, &s) != nil || s.Clean || m.Subject != sessionsPrefix+sessionKey(s.ID) || !im.fits(s.ID) {
-		return nil // nats-server would not resume it either
+		return nil
+	}
+	return &s
+}
+
+// ownerOf returns "" for a client ID that was used without authentication.
+func (im *importer) ownerOf(id string) (user string, _ error) {
+	m, err := im.get(ownersStream, ownersPrefix+sessionKey(id), 1)
+	if m != nil {
+		user, _ = url.QueryUnescape(m.Header.Get(ownerHeader))
+	}
+	return user, err
+}
+
+func (im *importer) addSession(m *jetstream.RawStreamMsg) error {
+	s := im.decodeSession(m)
+	if s == nil {
+		return nil
 	}
 
 	if im.next.To.Message == 0 {
-		if err := cmp.Or(im.addSubscriptions(&s), im.addReleases(s.ID)); err != nil {
+		if err := cmp.Or(im.addSubscriptions(s), im.addReleases(s.ID)); err != nil {
 			return err
 		}
 		im.next.To.Message = 1
 	}
-	return im.addBacklog(&s)
+	return im.addBacklog(s)
 }
 
 func (im *importer) addSubscriptions(s *storedSession) error {
-	owner, err := im.get(ownersStream, ownersPrefix+sessionKey(s.ID), 1)
-	session, size := &mqtttable.ImportedSession{}, len(s.ID)
-	if owner != nil {
-		session.Owner, _ = url.QueryUnescape(owner.Header.Get(ownerHeader))
-	}
-
+	user, err := im.ownerOf(s.ID)
+	session, size := &mqtttable.ImportedSession{Owner: user}, len(s.ID)
 	for _, pattern := range slices.Sorted(maps.Keys(s.QoS)) {
 		filter := mqtttopic.FilterOf(pattern)
 		if _, shared := mqtttopic.CutShare(filter); !shared && !strings.HasPrefix(filter, mqtttopic.QueuePrefix) && mqtttopic.IsFilter(filter) && im.fits(filter) {
@@ -65,17 +79,15 @@ func (im *importer) addSubscriptions(s *storedSession) error {
 }
 
 func (im *importer) addReleases(id string) error {
-	for from, seen := uint64(1), map[uint64]bool{0: true}; ; {
+	for from := uint64(1); ; {
 		m, err := im.get(releasesStream, releasesPrefix+sessionKey(id), from)
 		if m == nil {
 			return err
 		}
-		from = m.Sequence + 1
 
-		if packetID, _ := strconv.ParseUint(m.Header.Get("Nmqtt-PubRel"), 10, 16); !seen[packetID] {
-			seen[packetID] = true
-			im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Received: uint16(packetID)}, len(id))
-		}
+		packetID, _ := strconv.ParseUint(m.Header.Get("Nmqtt-PubRel"), 10, 16)
+		im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Received: uint16(packetID)}, len(id))
+		from = m.Sequence + 1
 	}
 }
 
@@ -89,6 +101,10 @@ type cursor struct {
 
 // addBacklog merges the messages of a session's consumers in the order of the stream.
 func (im *importer) addBacklog(s *storedSession) error {
+	if im.streams[mqttStream] == nil {
+		return nil
+	}
+
 	cursors, err := im.openCursors(s)
 	for err == nil {
 		cursors = slices.DeleteFunc(cursors, func(c *cursor) bool { return c.head == nil })
@@ -121,35 +137,61 @@ func (im *importer) addBacklog(s *storedSession) error {
 }
 
 func (im *importer) openCursors(s *storedSession) (cursors []*cursor, _ error) {
-	for key, config := range s.Consumers {
-		if im.streams[mqttStream] == nil {
-			break
-		}
+	for pattern, config := range s.Consumers {
 		consumer, err := im.streams[mqttStream].PushConsumer(im.Ctx, config.Name)
-		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			im.Hooks.Log.Warn("mqtt: nats-server had lost the queued messages of a subscription", "client_id", mqttfilter.ClientID(s.ID), "subject", key)
+		if errors.Is(err, jetstream.ErrConsumerNotFound) && im.isUnlisted(config.Name) {
+			im.Hooks.Log.Warn("mqtt: nats-server had lost the queued messages of a subscription", "client_id", mqttfilter.ClientID(s.ID), "subject", pattern)
 			continue
 		}
 		if err != nil {
 			return nil, unreadable(mqttStream, err)
 		}
 
-		// Its unacknowledged messages are repeated, together with any acknowledged ones among them.
-		info := consumer.CachedInfo()
-		done := info.Delivered.Stream
-		if info.NumAckPending > 0 {
-			done = info.AckFloor.Stream
-		}
-
-		pattern := key
-		if parent, ok := strings.CutSuffix(key, parentSuffix); ok {
+		if parent, ok := strings.CutSuffix(pattern, parentSuffix); ok {
 			pattern = parent + ".>"
 		}
 		c := &cursor{pattern: config.Subject, filter: mqtttopic.FilterOf(pattern), qos: s.QoS[pattern]}
-		if c.head, err = im.get(mqttStream, c.pattern, max(done+1, im.next.To.Message)); err != nil {
+		done, err := im.lastDone(consumer.CachedInfo())
+		if err == nil {
+			c.head, err = im.get(mqttStream, c.pattern, max(done+1, im.next.To.Message))
+		}
+		if err != nil {
 			return nil, err
 		}
 		cursors = append(cursors, c)
 	}
 	return cursors, nil
+}
+
+// isUnlisted confirms that a consumer does not exist. A node that is starting also denies those that do.
+func (im *importer) isUnlisted(consumer string) bool {
+	if im.consumers == nil {
+		names, err := collect(im.streams[mqttStream].ConsumerNames(im.Ctx))
+		if err != nil {
+			return false
+		}
+		im.consumers = names
+	}
+	return !im.consumers[consumer]
+}
+
+// lastDone returns the sequence up to which a consumer needs no message. Its unacknowledged messages are
+// repeated, together with any acknowledged ones among them.
+func (im *importer) lastDone(info *jetstream.ConsumerInfo) (uint64, error) {
+	switch {
+	case info.NumAckPending == 0:
+		return info.Delivered.Stream, nil
+	case info.AckFloor.Stream > 0:
+		return info.AckFloor.Stream, nil
+	}
+
+	// A replicated consumer has no floor before its first acknowledgement. Counting its deliveries backwards
+	// leaves out the messages from before the subscription.
+	for sequences := []uint64{0}; ; {
+		m, err := im.get(mqttStream, info.Config.FilterSubject, sequences[len(sequences)-1]+1)
+		if m == nil || m.Sequence > info.Delivered.Stream {
+			return sequences[max(0, len(sequences)-1-int(info.Delivered.Consumer))], err
+		}
+		sequences = append(sequences, m.Sequence)
+	}
 }

@@ -36,6 +36,8 @@ const (
 	ownerSweepInterval = 10 * time.Minute
 )
 
+var asAdmin = auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}
+
 // sessionKey returns the subject token under which nats-server stores the session of a client ID. The
 // hash is an internal of nats-server; TestMQTTClientIDsHaveOwners fails if it changes.
 func sessionKey(clientID string) string {
@@ -71,16 +73,15 @@ func (b *Server) claimClientID(ctx context.Context, clientID string, p auth.Prin
 
 	// A record without the header is a response that a client directed into the stream
 	// (see package broker). It matches no user.
-	admin := []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}}
 	ownedByOther := record.Sequence > 0 && record.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
-	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.Hooks.Auth, admin) {
+	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.Hooks.Auth, []auth.Demand{asAdmin}) {
 		held, err := b.isHeld(ctx, record, b.Hooks.Clock.Now())
 		if err != nil {
 			return err
 		}
 		if held {
 			err := errs.New(errs.Forbidden, "%s may not use the MQTT client ID %q: it belongs to another user", p.Name, clientID)
-			auth.Note(b.Hooks.Auth, p, admin[0], err)
+			auth.Note(b.Hooks.Auth, p, asAdmin, err)
 			return err
 		}
 	}

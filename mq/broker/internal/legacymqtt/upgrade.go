@@ -61,16 +61,18 @@ func (h *Hooks) upgrade() {
 		if err == nil || !sleep.For(h.Ctx, delay.Next()) {
 			return
 		}
-		if !progress.Open && !errors.Is(err, errNotFinished) && !errs.Has(err, errs.Conflict) && time.Since(failingSince) > problemAfter {
+		isStuck := errors.Is(err, jetstream.ErrStreamNotFound) || time.Since(failingSince) > problemAfter
+		if isStuck && !progress.Open && !errors.Is(err, errNotFinished) && !errs.Has(err, errs.Conflict) {
 			h.report(progress, err)
 		}
 	}
 }
 
+// report stores a new problem. If that fails, the next attempt repeats it.
 func (h *Hooks) report(progress mqtttable.Progress, cause error) {
-	if problem := fmt.Sprintf("%.500s", cause); problem != progress.Problem {
+	problem := fmt.Sprintf("%.500s", cause)
+	if problem != progress.Problem && h.submit(&mqtttable.Import{From: progress.Position, To: progress.Position, Problem: problem}) == nil {
 		h.Log.Error("mqtt: cannot import the sessions and retained messages; will retry", "error", cause)
-		_ = h.submit(&mqtttable.Import{From: progress.Position, To: progress.Position, Problem: problem}) // the next failure repeats it
 	}
 }
 
@@ -91,15 +93,17 @@ func (h *Hooks) continueUpgrade(progress mqtttable.Progress, closedAt time.Time)
 		return errMoving
 	}
 
-	found, err := b.findStreams(progress.Skipped)
-	switch isBegun := progress.Position != (mqtttable.Position{}); {
-	case err != nil:
+	im := &importer{Server: b, next: mqtttable.Import{From: progress.Position, To: progress.Position}}
+	if err := im.openStreams(progress.Skipped); err != nil {
 		return err
+	}
+
+	switch isBegun := progress.Position != (mqtttable.Position{}); {
 	case progress.Open && isBegun:
-		return b.deleteStreams(found)
-	case isBegun || hasState(found):
+		return im.deleteStreams()
+	case isBegun || im.hasState():
 		sleep.For(h.Ctx, settleTime-time.Since(closedAt))
-		return cmp.Or(newImporter(b, found, progress).run(), errNotFinished)
+		return cmp.Or(im.run(progress.Skipped), errNotFinished)
 	case !progress.Open:
 		return h.open(progress.Position)
 	case h.HasUnmoved(): // they may turn up later
@@ -112,49 +116,61 @@ func (h *Hooks) open(at mqtttable.Position) error {
 	return cmp.Or(h.submit(&mqtttable.Import{From: at, To: at, Open: true}), errNotFinished)
 }
 
-// hasState reports whether a client has ever been admitted. Two streams are created before that.
-func hasState(streams []string) bool {
-	return slices.ContainsFunc(streams, func(name string) bool { return name != mqttStream && name != ownersStream })
+// hasState reports whether a client has ever been admitted. The other two streams are created before that.
+func (im *importer) hasState() bool {
+	return cmp.Or(im.streams[sessionsStream], im.streams[retainedStream], im.streams[heldStream], im.streams[releasesStream]) != nil
 }
 
-// findStreams returns the streams of MQTT that exist and are not skipped.
-func (b *Server) findStreams(skipped []string) (found []string, _ error) {
+// openStreams opens the streams of MQTT that exist and are not skipped.
+func (im *importer) openStreams(skipped []string) error {
 	timeout := requestTimeout
-	if !b.Server.JetStreamIsCurrent() { // a request without a leader gets no response
+	if !im.Server.Server.JetStreamIsCurrent() { // a request without a leader gets no response
 		timeout = 2 * pollInterval
 	}
-	ctx, cancel := context.WithTimeout(b.Ctx, timeout)
+	ctx, cancel := context.WithTimeout(im.Ctx, timeout)
 	defer cancel()
 
-	names := b.JetStream.StreamNames(ctx)
-	for name := range names.Name() {
-		if slices.Contains(api.MQTTStreams, name) && !slices.Contains(skipped, name) {
-			found = append(found, name)
+	names, err := collect(im.JetStream.StreamNames(ctx))
+	if err != nil {
+		return fmt.Errorf("JetStream does not list its streams: %w", err)
+	}
+
+	im.streams = map[string]jetstream.Stream{}
+	for _, name := range api.MQTTStreams {
+		if names[name] && !slices.Contains(skipped, name) {
+			if im.streams[name], err = im.JetStream.Stream(im.Ctx, name); err != nil {
+				return unreadable(name, err)
+			}
 		}
 	}
-	if err := names.Err(); err != nil {
-		return nil, fmt.Errorf("JetStream does not list its streams: %w", err)
+	return nil
+}
+
+// collect returns the names of streams or consumers as a set.
+func collect(list jetstream.StreamNameLister) (map[string]bool, error) {
+	names := map[string]bool{}
+	for name := range list.Name() {
+		names[name] = true
 	}
-	return found, nil
+	return names, list.Err()
 }
 
 // deleteStreams deletes imported streams. That of the messages stays until the relay has moved them into their topics.
-func (b *Server) deleteStreams(names []string) (err error) {
-	ctx, cancel := context.WithTimeout(b.Ctx, requestTimeout)
-	defer cancel()
-
-	for _, name := range names {
-		if name == mqttStream {
-			relay, relayErr := b.JetStream.Consumer(ctx, mqttStream, mqttConsumer)
-			if !isConsumerMissing(relayErr) && (relayErr != nil || relay.CachedInfo().NumPending > 0 || relay.CachedInfo().NumAckPending > 0) {
-				b.Hooks.WakeRelay()
-				err = errNotFinished
-				continue
-			}
-		}
-		if deleteErr := b.JetStream.DeleteStream(ctx, name); !errors.Is(deleteErr, jetstream.ErrStreamNotFound) {
-			err = cmp.Or(err, deleteErr)
+func (im *importer) deleteStreams() (err error) {
+	for name, stream := range im.streams {
+		if name == mqttStream && !im.isRelayed(stream) {
+			im.Hooks.WakeRelay()
+			err = errNotFinished
+		} else {
+			err = cmp.Or(err, im.JetStream.DeleteStream(im.Ctx, name))
 		}
 	}
 	return err
+}
+
+// isRelayed does not rely on NumPending, which is zero while a consumer has no leader.
+func (im *importer) isRelayed(stream jetstream.Stream) bool {
+	state := stream.CachedInfo().State
+	relay, err := stream.Consumer(im.Ctx, mqttConsumer)
+	return state.Msgs == 0 || err == nil && relay.CachedInfo().Delivered.Stream >= state.LastSeq && relay.CachedInfo().NumAckPending == 0
 }

@@ -139,20 +139,25 @@ func startRelease(t *testing.T, commit string, nodes int) (*cluster, *scripts) {
 	}
 
 	c := prepareCluster(t, nodes, s.settings()...)
+	c.startWith(s.cli)
+	c.awaitClusterVersion(uint32(s.version))
+	return c, s
+}
+
+// startWith starts all nodes with another build, and enables authentication on a LocalSwitch.
+func (c *cluster) startWith(build string) {
 	for _, n := range c.nodes {
-		n.UseBinary(s.cli)
+		n.UseBinary(build)
 	}
 	c.start()
 
-	first := c.nodes[0]
-	if nodes == 0 {
+	t, first := c.t, c.nodes[0]
+	if !c.secure {
 		c.write(first, "POST", "/v1/auth/enable", `{"password":"root's password"}`)
 		_, login := call(t, first, "POST", "/v1/auth/login", `{"user":"root","password":"root's password"}`)
 		first.Token = jsonField(t, login, "token")
 		c.c = c.client(first.Native)
 	}
-	c.awaitClusterVersion(uint32(s.version))
-	return c, s
 }
 
 var clusterVersionOf = map[string]int{release.Version1Commit: 1, release.Version2Commit: 2, release.Commit: 3}
@@ -247,12 +252,18 @@ func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq) {
 // startFromBackup takes a backup with the release, and restores it as a LocalSwitch of the current build.
 func (s *scripts) startFromBackup(t *testing.T, from *process.Nekoq) *process.Nekoq {
 	c := prepareCluster(t, 0, s.settings()...)
-	n, file := c.nodes[0], filepath.Join(c.dir, "release.nqb")
+	c.restoreFrom(s.cli, from)
+	return c.nodes[0]
+}
+
+// restoreFrom starts a LocalSwitch from a backup that cli takes of another node.
+func (c *cluster) restoreFrom(cli string, from *process.Nekoq) {
+	t, n, file := c.t, c.nodes[0], filepath.Join(c.dir, "release.nqb")
 	run := func(bin string, args ...string) {
 		out, err := runCLI(t, bin, from, args...)
 		require.NoError(t, err, out)
 	}
-	run(s.cli, "backup", file)
+	run(cli, "backup", file)
 	run(bin, "backup", "verify", file)
 	run(bin, "restore", file, "--data-dir", n.Dir)
 
@@ -261,7 +272,6 @@ func (s *scripts) startFromBackup(t *testing.T, from *process.Nekoq) *process.Ne
 	require.NoError(t, os.WriteFile(filepath.Join(n.Dir, key), []byte(readFile(t, filepath.Join(from.Dir, key))), 0o600))
 	n.Token = from.Token
 	c.start()
-	return n
 }
 
 // upgrade restarts a node with the current build.

@@ -4,17 +4,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"nekoq/test/nodes"
 )
 
 func TestMQTTSessionsMoveIntoACluster(t *testing.T) {
 	t.Parallel()
-	c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Setup: func(n *nodes.Node) {
-		enableNATS(&n.Config)
-		nodes.TolerateStalls(&n.Config)
-		n.Config.MQTT.Listen = freeAddr(t)
-	}})
+	c := startLegacy(t, 1, nil)
 	first := c.Nodes[0]
 	meter, _ := dialDevice(t, first.Config.MQTT.Listen, keepSession, "meter")
 	meter.retain("interval", "60")

@@ -1,34 +1,29 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
-	"nekoq/server"
 	"nekoq/services/testkit/wait"
 )
 
 func TestRetainedMessagesRightAfterARestart(t *testing.T) {
 	t.Parallel()
 	const count = 1500
-	addr, dir := freeAddr(t), t.TempDir()
-	settings := func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.Node.DataDir = addr, dir }
-	n := startNode(t, server.Deps{}, settings)
+	n := startLegacy(t, 1, nil).Nodes[0]
+	addr := n.Config.MQTT.Listen
 
 	writer := connectDevice(t, addr)
 	for i := range count + 1 {
 		writer.send(0x31, mqttText(fmt.Sprint("settings/", i))+"on")
 	}
 	writer.retain(fmt.Sprint("settings/", count), "") // the stream ends with a deleted message
-	require.NoError(t, n.client.Close())
-	require.NoError(t, n.app.Stop(context.Background()))
+	n.Stop()
 
-	startNode(t, server.Deps{}, settings)
+	n.Start()
 	var d *device
 	wait.For(t, "the subscription is accepted", func() bool { // a node that cannot load the messages in time disconnects
 		d = connectDevice(t, addr)
@@ -40,13 +35,10 @@ func TestRetainedMessagesRightAfterARestart(t *testing.T) {
 // The consumer that tells a node of retained messages may have been on a node that is gone.
 func TestRetainedMessagesOutliveTheirConsumer(t *testing.T) {
 	t.Parallel()
-	var addrs []string
-	nodes := startThree(t, func(cfg *configs.Config) {
-		cfg.MQTT.Listen = freeAddr(t)
-		addrs = append(addrs, cfg.MQTT.Listen)
-	})
-	writer, reader := connectDeviceAs(t, addrs[0], "writer"), connectDeviceAs(t, addrs[1], "reader")
-	js, err := jetstream.New(nodes[2].connect(), patientAPI)
+	c := startLegacy(t, 3, nil)
+	writer, reader := connectDeviceAs(t, c.Nodes[0].Config.MQTT.Listen, "writer"), connectDeviceAs(t, c.Nodes[1].Config.MQTT.Listen, "reader")
+	third, _ := legacyNode(t, c.Nodes[2])
+	js, err := jetstream.New(third.connect(), patientAPI)
 	require.NoError(t, err)
 	var stream jetstream.Stream
 	wait.NoError(t, "the stream responds", func() (err error) {

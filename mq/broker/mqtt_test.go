@@ -1,12 +1,10 @@
 package broker_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,13 +14,29 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
-	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/server"
+	"nekoq/services/auth"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
+
+// startLegacy starts a cluster at version 3, where nats-server serves MQTT.
+func startLegacy(t *testing.T, size int, authorizer auth.Authorizer) *nodes.Cluster {
+	return nodes.NewCluster(t, nodes.Options{Nodes: size, Setup: func(n *nodes.Node) {
+		enableNATS(&n.Config)
+		nodes.TolerateStalls(&n.Config)
+		n.Config.MQTT.Listen = freeAddr(t)
+		n.Deps.ClusterVersion, n.Deps.Auth = 3, authorizer
+	}})
+}
+
+// legacyNode returns a running member of such a cluster, and its MQTT address.
+func legacyNode(t *testing.T, n *nodes.Node) (*node, string) {
+	return &node{t, n.App, n.Client()}, n.Config.MQTT.Listen
+}
 
 // device is a client of MQTT 3.1.1.
 type device struct {
@@ -102,8 +116,7 @@ func (n *node) requireRelayed(queue string, count uint64) {
 
 func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 	t.Parallel()
-	addr := freeAddr(t)
-	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n, addr := legacyNode(t, startLegacy(t, 1, nil).Nodes[0])
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small", TopicSpec: api.TopicSpec{MaxMessageBytes: 64}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "closed", TopicSpec: api.TopicSpec{Producers: []string{"others"}}})
@@ -134,9 +147,8 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 // survive a restart, and arrive when the queue has space.
 func TestPendingMQTTMessagesSurviveRestart(t *testing.T) {
 	t.Parallel()
-	addr, dir := freeAddr(t), t.TempDir()
-	settings := func(cfg *configs.Config) { cfg.MQTT.Listen, cfg.Node.DataDir = addr, dir }
-	n := startNode(t, server.Deps{}, settings)
+	member := startLegacy(t, 1, nil).Nodes[0]
+	n, addr := legacyNode(t, member)
 	n.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
 	n.makeQueue("news", "readers", api.QueueSpec{})
 
@@ -146,39 +158,27 @@ func TestPendingMQTTMessagesSurviveRestart(t *testing.T) {
 	d.publishQoS1("news", "c")
 	require.Equal(t, []string{"c"}, n.takeTexts("readers", 1))
 	require.NoError(t, n.client.Close())
-	require.NoError(t, n.app.Stop(context.Background()))
+	member.Stop()
 
-	n = startNode(t, server.Deps{}, settings)
+	n, _ = legacyNode(t, member.Start().WaitReady())
 	require.Equal(t, []string{"a", "b"}, n.takeTexts("work", 2))
 	n.requireRelayed("work", 2)
 }
 
 func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 	t.Parallel()
-	var addrs []string
-	nodes := startThree(t, func(cfg *configs.Config) {
-		cfg.MQTT.Listen = freeAddr(t)
-		addrs = append(addrs, cfg.MQTT.Listen)
-	})
-	nodes[0].makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
-	leader := -1
-	wait.For(t, "a node leads", func() bool {
-		leader = slices.IndexFunc(nodes, func(n *node) bool {
-			leads, _ := server.Find[*mq.Service](n.app).Leads()
-			return leads
-		})
-		return leader >= 0
-	})
-	other := (leader + 1) % len(nodes)
+	c := startLegacy(t, 3, nil)
+	leader := c.Leader()
+	other, addr := legacyNode(t, c.Running(leader)[0])
+	other.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
 
-	d := connectDevice(t, addrs[other])
+	d := connectDevice(t, addr)
 	d.publishQoS1("orders", "a")
 	d.publishQoS1("orders", "b")
-	require.NoError(t, nodes[leader].client.Close())
-	require.NoError(t, nodes[leader].app.Stop(context.Background()))
+	leader.Stop()
 
-	require.ElementsMatch(t, []string{"a", "b"}, nodes[other].takeTexts("work", 2))
-	nodes[other].requireRelayed("work", 2)
+	require.ElementsMatch(t, []string{"a", "b"}, other.takeTexts("work", 2))
+	other.requireRelayed("work", 2)
 }
 
 func TestMQTTOverWebSocketOnAnyPath(t *testing.T) {
@@ -203,8 +203,7 @@ func TestMQTTOverWebSocketOnAnyPath(t *testing.T) {
 
 func TestMQTTClientIDsHaveOwners(t *testing.T) {
 	t.Parallel()
-	addr := freeAddr(t)
-	n := startNode(t, server.Deps{Auth: secretFor("ann")}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n, addr := legacyNode(t, startLegacy(t, 1, secretFor("ann")).Nodes[0])
 	const keep, clean = "\x80", "\x82"
 	const fresh, resumed, refused = "\x20\x02\x00\x00", "\x20\x02\x01\x00", "\x20\x02\x00\x05"
 	visit := func(user, id, flags string) string {
@@ -234,8 +233,7 @@ func TestMQTTClientIDsHaveOwners(t *testing.T) {
 // That port would bypass TLS and the client certificates that it requires.
 func TestPrivateMQTTPortAdmitsNobody(t *testing.T) {
 	t.Parallel()
-	addr := freeAddr(t)
-	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = addr })
+	n, addr := legacyNode(t, startLegacy(t, 1, nil).Nodes[0])
 	connectDevice(t, addr)
 
 	_, response := dialDevice(t, fmt.Sprint("127.0.0.1:", server.Find[*broker.Door](n.app).PrivateMQTTPort()), cleanSession, "local")

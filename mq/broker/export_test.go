@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
@@ -12,9 +11,6 @@ import (
 	"nekoq/services/memory"
 	"nekoq/services/testkit/wait"
 )
-
-// SweepOwners deletes the owners of MQTT client ids that would count no more at that time.
-func (d *Door) SweepOwners(at time.Time) error { return d.currentBridge().legacyServer.SweepOwners(at) }
 
 // Subscriptions returns the number of subscriptions on the bridge's connection.
 func (d *Door) Subscriptions() int { return d.currentBridge().conn.NumSubscriptions() }

@@ -18,18 +18,17 @@ import (
 const (
 	cleanSession = "\x02"
 	keepSession  = "\x00"
-	retainedWill = "\x2e"
 	disconnected = "disconnected"
 )
 
 // dialDevice sends a CONNECT, and returns the body of the CONNACK.
-func dialDevice(t *testing.T, addr, flags, id string, will ...string) (*device, string) {
+func dialDevice(t *testing.T, addr, flags, id string) (*device, string) {
 	conn, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 
 	d := &device{conn, t}
-	d.send(0x10, mqttText("MQTT")+"\x04"+flags+"\x00\x00"+mqttText(id)+strings.Join(will, ""))
+	d.send(0x10, mqttText("MQTT")+"\x04"+flags+"\x00\x00"+mqttText(id))
 	_, body := d.receive()
 	return d, body
 }

@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/server"
 )
 
 func TestMQTTSessionsMoveIntoACluster(t *testing.T) {
 	t.Parallel()
-	c := startLegacy(t, 1, nil)
+	c := startLegacy(t, 1, server.Deps{})
 	first := c.Nodes[0]
 	meter, _ := dialDevice(t, first.Config.MQTT.Listen, keepSession, "meter")
 	meter.retain("interval", "60")

@@ -7,13 +7,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/server"
 	"nekoq/services/testkit/wait"
 )
 
 func TestRetainedMessagesRightAfterARestart(t *testing.T) {
 	t.Parallel()
 	const count = 1500
-	n := startLegacy(t, 1, nil).Nodes[0]
+	n := startLegacy(t, 1, server.Deps{}).Nodes[0]
 	addr := n.Config.MQTT.Listen
 
 	writer := connectDevice(t, addr)
@@ -35,7 +36,7 @@ func TestRetainedMessagesRightAfterARestart(t *testing.T) {
 // The consumer that tells a node of retained messages may have been on a node that is gone.
 func TestRetainedMessagesOutliveTheirConsumer(t *testing.T) {
 	t.Parallel()
-	c := startLegacy(t, 3, nil)
+	c := startLegacy(t, 3, server.Deps{})
 	writer, reader := connectDeviceAs(t, c.Nodes[0].Config.MQTT.Listen, "writer"), connectDeviceAs(t, c.Nodes[1].Config.MQTT.Listen, "reader")
 	third, _ := legacyNode(t, c.Nodes[2])
 	js, err := jetstream.New(third.connect(), patientAPI)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,19 +18,20 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker"
 	"nekoq/server"
-	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
 
 // startLegacy starts a cluster at version 3, where nats-server serves MQTT.
-func startLegacy(t *testing.T, size int, authorizer auth.Authorizer) *nodes.Cluster {
+func startLegacy(t *testing.T, size int, deps server.Deps) *nodes.Cluster {
 	return nodes.NewCluster(t, nodes.Options{Nodes: size, Setup: func(n *nodes.Node) {
 		enableNATS(&n.Config)
 		nodes.TolerateStalls(&n.Config)
 		n.Config.MQTT.Listen = freeAddr(t)
-		n.Deps.ClusterVersion, n.Deps.Auth = 3, authorizer
+		n.Deps = deps
+		n.Deps.ClusterVersion = 3
 	}})
 }
 
@@ -116,7 +118,7 @@ func (n *node) requireRelayed(queue string, count uint64) {
 
 func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 	t.Parallel()
-	n, addr := legacyNode(t, startLegacy(t, 1, nil).Nodes[0])
+	n, addr := legacyNode(t, startLegacy(t, 1, server.Deps{}).Nodes[0])
 	n.makeQueue("orders", "work", api.QueueSpec{})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "small", TopicSpec: api.TopicSpec{MaxMessageBytes: 64}})
 	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "closed", TopicSpec: api.TopicSpec{Producers: []string{"others"}}})
@@ -147,7 +149,7 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 // survive a restart, and arrive when the queue has space.
 func TestPendingMQTTMessagesSurviveRestart(t *testing.T) {
 	t.Parallel()
-	member := startLegacy(t, 1, nil).Nodes[0]
+	member := startLegacy(t, 1, server.Deps{}).Nodes[0]
 	n, addr := legacyNode(t, member)
 	n.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
 	n.makeQueue("news", "readers", api.QueueSpec{})
@@ -167,7 +169,7 @@ func TestPendingMQTTMessagesSurviveRestart(t *testing.T) {
 
 func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 	t.Parallel()
-	c := startLegacy(t, 3, nil)
+	c := startLegacy(t, 3, server.Deps{})
 	leader := c.Leader()
 	other, addr := legacyNode(t, c.Running(leader)[0])
 	other.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
@@ -201,9 +203,17 @@ func TestMQTTOverWebSocketOnAnyPath(t *testing.T) {
 	}
 }
 
+type clockAhead struct {
+	clock.Clock
+	by atomic.Int64
+}
+
+func (c *clockAhead) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
+
 func TestMQTTClientIDsHaveOwners(t *testing.T) {
 	t.Parallel()
-	n, addr := legacyNode(t, startLegacy(t, 1, secretFor("ann")).Nodes[0])
+	ahead := &clockAhead{Clock: clock.System()}
+	n, addr := legacyNode(t, startLegacy(t, 1, server.Deps{Auth: secretFor("ann"), Clock: ahead}).Nodes[0])
 	const keep, clean = "\x80", "\x82"
 	const fresh, resumed, refused = "\x20\x02\x00\x00", "\x20\x02\x01\x00", "\x20\x02\x00\x05"
 	visit := func(user, id, flags string) string {
@@ -221,10 +231,8 @@ func TestMQTTClientIDsHaveOwners(t *testing.T) {
 	require.Equal(t, refused, visit("c.t", "meter", clean))
 
 	// Later the id without a session is free again, and the other one is not.
-	wait.For(t, "the id is free", func() bool {
-		require.NoError(t, server.Find[*broker.Door](n.app).SweepOwners(time.Now().Add(time.Hour)))
-		return visit("c.t", "once", clean) == fresh
-	})
+	ahead.by.Store(int64(time.Minute))
+	wait.For(t, "the id is free", func() bool { return visit("c.t", "once", clean) == fresh })
 	require.Equal(t, refused, visit("c.t", "meter", clean))
 	require.Equal(t, resumed, visit("dan", "meter", keep))
 	wait.For(t, "an administrator takes it", func() bool { return visit("ann", "meter", clean) == fresh })
@@ -233,7 +241,7 @@ func TestMQTTClientIDsHaveOwners(t *testing.T) {
 // That port would bypass TLS and the client certificates that it requires.
 func TestPrivateMQTTPortAdmitsNobody(t *testing.T) {
 	t.Parallel()
-	n, addr := legacyNode(t, startLegacy(t, 1, nil).Nodes[0])
+	n, addr := legacyNode(t, startLegacy(t, 1, server.Deps{}).Nodes[0])
 	connectDevice(t, addr)
 
 	_, response := dialDevice(t, fmt.Sprint("127.0.0.1:", server.Find[*broker.Door](n.app).PrivateMQTTPort()), cleanSession, "local")

@@ -38,7 +38,7 @@ const maxItems, maxItemBytes = 500, 1 << 20
 // maxNameBytes is what the state can hold of a topic or a client ID.
 const maxNameBytes = 30_000
 
-// importer reads the streams from a position on.
+// importer reads the streams from a position on. After its first error, it finds and stores nothing more.
 type importer struct {
 	*Server
 	streams   map[string]jetstream.Stream
@@ -46,19 +46,20 @@ type importer struct {
 
 	next  mqtttable.Import // its To is the current position
 	bytes int
+	err   error
 }
 
 // step handles each record of a stream.
 type step struct {
 	closes []string // streams that must take no more messages before it
 	stream string
-	handle func(*jetstream.RawStreamMsg) error
+	handle func(*jetstream.RawStreamMsg)
 }
 
 func (im *importer) run(skipped []string) error {
 	for _, name := range api.MQTTStreams {
 		if im.streams[name] == nil && name != ownersStream && !slices.Contains(skipped, name) { // that one exists only with authentication
-			return unreadable(name, jetstream.ErrStreamNotFound)
+			im.check(name, jetstream.ErrStreamNotFound)
 		}
 	}
 
@@ -71,79 +72,76 @@ func (im *importer) run(skipped []string) error {
 		{nil, heldStream, im.addUnreleased},
 	}
 	for at := &im.next.To; at.Step < uint64(len(steps)); {
-		if err := im.runStep(steps[at.Step]); err != nil {
-			return err
-		}
+		im.runStep(steps[at.Step])
 		*at = mqtttable.Position{Step: at.Step + 1}
 		im.next.Open = at.Step == uint64(len(steps))
-		if err := im.flush(); err != nil {
-			return err
-		}
+		im.flush()
 	}
 
-	im.Hooks.Log.Info("mqtt: imported the sessions and retained messages from the streams of nats-server")
-	return nil
+	if im.err == nil {
+		im.Hooks.Log.Info("mqtt: imported the sessions and retained messages from the streams of nats-server")
+	}
+	return im.err
 }
 
-func unreadable(stream string, err error) error {
-	return fmt.Errorf("cannot read the stream %s: %w", stream, err)
+// check keeps the first error, and reports whether there has been none.
+func (im *importer) check(stream string, err error) bool {
+	if im.err == nil && err != nil {
+		im.err = fmt.Errorf("cannot read the stream %s: %w", stream, err)
+	}
+	return im.err == nil
 }
 
-func (im *importer) runStep(s step) error {
+// canUse is false for a skipped stream, and after an error.
+func (im *importer) canUse(stream string) bool { return im.err == nil && im.streams[stream] != nil }
+
+func (im *importer) runStep(s step) {
 	for _, name := range s.closes {
-		if stream := im.streams[name]; stream != nil {
-			config := stream.CachedInfo().Config
+		if im.canUse(name) {
+			config := im.streams[name].CachedInfo().Config
 			config.Subjects = []string{closedPrefix + name}
-			if _, err := im.JetStream.UpdateStream(im.Ctx, config); err != nil {
-				return unreadable(name, err)
-			}
+			_, err := im.JetStream.UpdateStream(im.Ctx, config)
+			im.check(name, err)
 		}
 	}
 
-	for at := &im.next.To; ; {
-		m, err := im.get(s.stream, ">", at.Record)
-		if m == nil {
-			return err
-		}
+	at := &im.next.To
+	for m := im.get(s.stream, ">", at.Record); m != nil; m = im.get(s.stream, ">", at.Record) {
 		at.Record = m.Sequence
-		if err := s.handle(m); err != nil {
-			return err
-		}
+		s.handle(m)
 		at.Record, at.Message = m.Sequence+1, 0
-		if err := im.flushIfFull(); err != nil {
-			return err
-		}
+		im.flushIfFull()
 	}
 }
 
-// get returns the first message from a sequence on that matches a pattern, or nil. A skipped stream has none.
-func (im *importer) get(stream, pattern string, from uint64) (*jetstream.RawStreamMsg, error) {
-	if im.streams[stream] == nil {
-		return nil, nil
+// get returns the first message from a sequence on that matches a pattern, or nil.
+func (im *importer) get(stream, pattern string, from uint64) *jetstream.RawStreamMsg {
+	if !im.canUse(stream) {
+		return nil
 	}
 
 	m, err := im.streams[stream].GetMsg(im.Ctx, max(from, 1), jetstream.WithGetMsgSubject(pattern))
-	if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, unreadable(stream, err)
+	if !errors.Is(err, jetstream.ErrMsgNotFound) {
+		im.check(stream, err)
 	}
-	return m, nil
+	return m
 }
 
 func (im *importer) add(item mqtttable.Item, size int) {
 	im.next.Items, im.bytes = append(im.next.Items, item), im.bytes+size
 }
 
-func (im *importer) flushIfFull() error {
-	if len(im.next.Items) < maxItems && im.bytes < maxItemBytes {
-		return nil
+func (im *importer) flushIfFull() {
+	if len(im.next.Items) >= maxItems || im.bytes >= maxItemBytes {
+		im.flush()
 	}
-	return im.flush()
 }
 
-func (im *importer) flush() error {
-	err := im.Hooks.submit(&im.next)
+func (im *importer) flush() {
+	if im.err == nil {
+		im.err = im.Hooks.submit(&im.next)
+	}
 	im.next.From, im.next.Items, im.bytes = im.next.To, nil, 0
-	return err
 }
 
 func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publication {
@@ -151,30 +149,21 @@ func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publica
 }
 
 // publishHeld does what nats-server would at the PUBREL, which only a persistent session can still send.
-func (im *importer) publishHeld(held *jetstream.RawStreamMsg) error {
+func (im *importer) publishHeld(held *jetstream.RawStreamMsg) {
 	id, _, _ := strings.Cut(strings.TrimPrefix(held.Subject, heldPrefix), ".")
 	subject := held.Header.Get("Nmqtt-Subject")
-	stored, err := im.get(sessionsStream, sessionsPrefix+sessionKey(id), 1)
-	if stored == nil || im.decodeSession(stored) == nil || subject == "" {
-		return err
-	}
-
-	user, err := im.ownerOf(id)
-	if err != nil || !im.mayPublish(user, subject) {
-		return err
+	if im.decodeSession(im.get(sessionsStream, sessionsPrefix+sessionKey(id), 1)) == nil || subject == "" || !im.mayPublish(im.ownerOf(id), subject) {
+		return
 	}
 
 	if flags := held.Header.Get(mqttHeader); flags == "25" || flags == "2d" { // the QoS, and the flags of a retained PUBLISH
-		if _, err := im.store(retainedStream, retainedPrefix+subject, nats.Header{retainedHeader: {"5"}}, held); err != nil {
-			return err
-		}
+		im.store(retainedStream, retainedPrefix+subject, nats.Header{retainedHeader: {"5"}}, held)
 	}
-	isNew, err := im.store(mqttStream, MessagesPrefix+subject, nats.Header{mqttHeader: {"2"}}, held)
+	isNew := im.store(mqttStream, MessagesPrefix+subject, nats.Header{mqttHeader: {"2"}}, held)
 	if isNew && !mqtttopic.IsReserved(subject) {
 		origin := mqttlink.Origin{Topic: mqtttopic.NameOf(subject), Logged: true}
 		_ = im.Conn.PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{mqttlink.OriginHeader: {origin.Header()}}, Data: held.Data}) // at most once
 	}
-	return err
 }
 
 // mayPublish checks the permission for a held message, which nats-server does only at the PUBREL.
@@ -187,25 +176,21 @@ func (im *importer) mayPublish(user, subject string) bool {
 }
 
 // store adds a held message to a stream. It uses the ID that nats-server does, so the stream drops a repetition.
-func (im *importer) store(stream, subject string, header nats.Header, held *jetstream.RawStreamMsg) (isNew bool, _ error) {
-	if im.streams[stream] == nil {
-		return false, nil
+func (im *importer) store(stream, subject string, header nats.Header, held *jetstream.RawStreamMsg) (isNew bool) {
+	if !im.canUse(stream) {
+		return false
 	}
 
 	ack, err := im.JetStream.PublishMsg(im.Ctx, &nats.Msg{Subject: subject, Header: header, Data: held.Data}, jetstream.WithMsgID(fmt.Sprint("q2-", held.Sequence)))
-	if err != nil {
-		return false, unreadable(stream, err)
-	}
-	return !ack.Duplicate, nil
+	return im.check(stream, err) && !ack.Duplicate
 }
 
-func (im *importer) addRetained(m *jetstream.RawStreamMsg) error {
+func (im *importer) addRetained(m *jetstream.RawStreamMsg) {
 	subject, isRetained := strings.CutPrefix(m.Subject, retainedPrefix)
 	flags, err := strconv.ParseUint(m.Header.Get(retainedHeader), 16, 8)
 	if isRetained && err == nil && len(m.Data) > 0 && im.fits(subject) {
 		im.add(mqtttable.Item{Retained: publicationOf(subject, m.Data, min(uint8(flags>>1&3), 2))}, len(subject)+len(m.Data))
 	}
-	return nil
 }
 
 func (im *importer) fits(name string) bool {
@@ -215,10 +200,9 @@ func (im *importer) fits(name string) bool {
 	return len(name) <= maxNameBytes
 }
 
-func (im *importer) addUnreleased(held *jetstream.RawStreamMsg) error {
+func (im *importer) addUnreleased(held *jetstream.RawStreamMsg) {
 	id, number, _ := strings.Cut(strings.TrimPrefix(held.Subject, heldPrefix), ".")
 	if packetID, err := strconv.ParseUint(number, 10, 16); err == nil && id != "" && im.fits(id) {
 		im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Unreleased: uint16(packetID)}, len(id))
 	}
-	return nil
 }

@@ -2,6 +2,7 @@ package legacymqtt
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -34,39 +36,35 @@ const parentSuffix = " fwc"
 // decodeSession returns nil for a record that nats-server would not resume.
 func (im *importer) decodeSession(m *jetstream.RawStreamMsg) *storedSession {
 	var s storedSession
-	if json.Unmarshal(m.Data, &s) != nil || s.Clean || m.Subject != sessionsPrefix+sessionKey(s.ID) || !im.fits(s.ID) {
+	if m == nil || json.Unmarshal(m.Data, &s) != nil || s.Clean || m.Subject != sessionsPrefix+sessionKey(s.ID) || !im.fits(s.ID) {
 		return nil
 	}
 	return &s
 }
 
 // ownerOf returns "" for a client ID that was used without authentication.
-func (im *importer) ownerOf(id string) (user string, _ error) {
-	m, err := im.get(ownersStream, ownersPrefix+sessionKey(id), 1)
-	if m != nil {
+func (im *importer) ownerOf(id string) (user string) {
+	if m := im.get(ownersStream, ownersPrefix+sessionKey(id), 1); m != nil {
 		user, _ = url.QueryUnescape(m.Header.Get(ownerHeader))
 	}
-	return user, err
+	return user
 }
 
-func (im *importer) addSession(m *jetstream.RawStreamMsg) error {
+func (im *importer) addSession(m *jetstream.RawStreamMsg) {
 	s := im.decodeSession(m)
 	if s == nil {
-		return nil
+		return
 	}
 
 	if im.next.To.Message == 0 {
-		if err := cmp.Or(im.addSubscriptions(s), im.addReleases(s.ID)); err != nil {
-			return err
-		}
-		im.next.To.Message = 1
+		im.addSubscriptions(s)
+		im.addReleases(s.ID)
 	}
-	return im.addBacklog(s)
+	im.addBacklog(s)
 }
 
-func (im *importer) addSubscriptions(s *storedSession) error {
-	user, err := im.ownerOf(s.ID)
-	session, size := &mqtttable.ImportedSession{Owner: user}, len(s.ID)
+func (im *importer) addSubscriptions(s *storedSession) {
+	session, size := &mqtttable.ImportedSession{Owner: im.ownerOf(s.ID)}, len(s.ID)
 	for _, pattern := range slices.Sorted(maps.Keys(s.QoS)) {
 		filter := mqtttopic.FilterOf(pattern)
 		if _, shared := mqtttopic.CutShare(filter); !shared && !strings.HasPrefix(filter, mqtttopic.QueuePrefix) && mqtttopic.IsFilter(filter) && im.fits(filter) {
@@ -75,19 +73,13 @@ func (im *importer) addSubscriptions(s *storedSession) error {
 		}
 	}
 	im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(s.ID), Session: session}, size)
-	return err
 }
 
-func (im *importer) addReleases(id string) error {
-	for from := uint64(1); ; {
-		m, err := im.get(releasesStream, releasesPrefix+sessionKey(id), from)
-		if m == nil {
-			return err
-		}
-
+func (im *importer) addReleases(id string) {
+	subject := releasesPrefix + sessionKey(id)
+	for m := im.get(releasesStream, subject, 1); m != nil; m = im.get(releasesStream, subject, m.Sequence+1) {
 		packetID, _ := strconv.ParseUint(m.Header.Get("Nmqtt-PubRel"), 10, 16)
 		im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Received: uint16(packetID)}, len(id))
-		from = m.Sequence + 1
 	}
 }
 
@@ -100,97 +92,84 @@ type cursor struct {
 }
 
 // addBacklog merges the messages of a session's consumers in the order of the stream.
-func (im *importer) addBacklog(s *storedSession) error {
-	if im.streams[mqttStream] == nil {
-		return nil
-	}
-
-	cursors, err := im.openCursors(s)
-	for err == nil {
+func (im *importer) addBacklog(s *storedSession) {
+	for cursors := im.openCursors(s); ; {
 		cursors = slices.DeleteFunc(cursors, func(c *cursor) bool { return c.head == nil })
 		if len(cursors) == 0 {
-			return nil
+			return
 		}
 
 		m := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.head.Sequence, b.head.Sequence) }).head
 		subject, granted := strings.TrimPrefix(m.Subject, MessagesPrefix), uint8(0)
 		for _, c := range cursors {
-			if c.head.Sequence != m.Sequence || err != nil {
+			if c.head.Sequence != m.Sequence {
 				continue
 			}
 			if mqtttopic.Matches(c.filter, mqtttopic.NameOf(subject)) {
 				granted = max(granted, c.qos)
 			}
-			c.head, err = im.get(mqttStream, c.pattern, m.Sequence+1)
+			c.head = im.get(mqttStream, c.pattern, m.Sequence+1)
 		}
 
 		if published := m.Header.Get(mqttHeader); granted > 0 && (published == "1" || published == "2") {
 			queued := publicationOf(subject, m.Data, min(granted, published[0]-'0'))
 			im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(s.ID), Queued: queued, Source: m.Sequence}, len(s.ID)+len(queued.Message))
 		}
-		if err == nil {
-			im.next.To.Message = m.Sequence + 1
-			err = im.flushIfFull()
-		}
+		im.next.To.Message = m.Sequence + 1
+		im.flushIfFull()
 	}
-	return err
 }
 
-func (im *importer) openCursors(s *storedSession) (cursors []*cursor, _ error) {
+func (im *importer) openCursors(s *storedSession) (cursors []*cursor) {
 	for pattern, config := range s.Consumers {
+		if !im.canUse(mqttStream) {
+			return nil
+		}
 		consumer, err := im.streams[mqttStream].PushConsumer(im.Ctx, config.Name)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) && im.isUnlisted(config.Name) {
 			im.Hooks.Log.Warn("mqtt: nats-server had lost the queued messages of a subscription", "client_id", mqttfilter.ClientID(s.ID), "subject", pattern)
 			continue
 		}
-		if err != nil {
-			return nil, unreadable(mqttStream, err)
+		if !im.check(mqttStream, err) {
+			return nil
 		}
 
 		if parent, ok := strings.CutSuffix(pattern, parentSuffix); ok {
 			pattern = parent + ".>"
 		}
-		c := &cursor{pattern: config.Subject, filter: mqtttopic.FilterOf(pattern), qos: s.QoS[pattern]}
-		done, err := im.lastDone(consumer.CachedInfo())
-		if err == nil {
-			c.head, err = im.get(mqttStream, c.pattern, max(done+1, im.next.To.Message))
-		}
-		if err != nil {
-			return nil, err
-		}
-		cursors = append(cursors, c)
+		head := im.get(mqttStream, config.Subject, max(im.lastDone(consumer.CachedInfo())+1, im.next.To.Message))
+		cursors = append(cursors, &cursor{config.Subject, mqtttopic.FilterOf(pattern), s.QoS[pattern], head})
 	}
-	return cursors, nil
+	return cursors
 }
 
 // isUnlisted confirms that a consumer does not exist. A node that is starting also denies those that do.
 func (im *importer) isUnlisted(consumer string) bool {
+	var err error
 	if im.consumers == nil {
-		names, err := collect(im.streams[mqttStream].ConsumerNames(im.Ctx))
-		if err != nil {
-			return false
-		}
-		im.consumers = names
+		ctx, cancel := context.WithTimeout(im.Ctx, time.Minute) // for all pages
+		defer cancel()
+		im.consumers, err = collect(im.streams[mqttStream].ConsumerNames(ctx))
 	}
-	return !im.consumers[consumer]
+	return im.check(mqttStream, err) && !im.consumers[consumer]
 }
 
 // lastDone returns the sequence up to which a consumer needs no message. Its unacknowledged messages are
 // repeated, together with any acknowledged ones among them.
-func (im *importer) lastDone(info *jetstream.ConsumerInfo) (uint64, error) {
+func (im *importer) lastDone(info *jetstream.ConsumerInfo) uint64 {
 	switch {
 	case info.NumAckPending == 0:
-		return info.Delivered.Stream, nil
+		return info.Delivered.Stream
 	case info.AckFloor.Stream > 0:
-		return info.AckFloor.Stream, nil
+		return info.AckFloor.Stream
 	}
 
 	// A replicated consumer has no floor before its first acknowledgement. Counting its deliveries backwards
 	// leaves out the messages from before the subscription.
 	for sequences := []uint64{0}; ; {
-		m, err := im.get(mqttStream, info.Config.FilterSubject, sequences[len(sequences)-1]+1)
+		m := im.get(mqttStream, info.Config.FilterSubject, sequences[len(sequences)-1]+1)
 		if m == nil || m.Sequence > info.Delivered.Stream {
-			return sequences[max(0, len(sequences)-1-int(info.Delivered.Consumer))], err
+			return sequences[max(0, len(sequences)-1-int(info.Delivered.Consumer))]
 		}
 		sequences = append(sequences, m.Sequence)
 	}

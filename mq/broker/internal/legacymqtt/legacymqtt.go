@@ -84,7 +84,6 @@ func New(d Deps) *Hooks {
 func (h *Hooks) Run() {
 	var running sync.WaitGroup
 	running.Go(h.relay)
-	running.Go(h.sweepOwners)
 	if h.HasListener {
 		h.upgrade()
 	}

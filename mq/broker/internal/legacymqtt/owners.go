@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -28,13 +27,8 @@ const (
 	sessionsPrefix = "$MQTT.sess."
 )
 
-const (
-	// claimGracePeriod is how long an owner record is valid without a session, which the server creates
-	// only after login.
-	claimGracePeriod = time.Minute
-	// ownerSweepInterval is how often the records of ended sessions are deleted. Many clients use an ID only once.
-	ownerSweepInterval = 10 * time.Minute
-)
+// claimGracePeriod is how long an owner record is valid without a session, which the server creates only after login.
+const claimGracePeriod = time.Minute
 
 var asAdmin = auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}
 
@@ -75,7 +69,7 @@ func (b *Server) claimClientID(ctx context.Context, clientID string, p auth.Prin
 	// (see package broker). It matches no user.
 	ownedByOther := record.Sequence > 0 && record.Header.Get(ownerHeader) != url.QueryEscape(p.Name)
 	if ownedByOther && !auth.May(auth.NewContext(ctx, p), b.Hooks.Auth, []auth.Demand{asAdmin}) {
-		held, err := b.isHeld(ctx, record, b.Hooks.Clock.Now())
+		held, err := b.isHeld(ctx, record)
 		if err != nil {
 			return err
 		}
@@ -93,8 +87,8 @@ func (b *Server) claimClientID(ctx context.Context, clientID string, p auth.Prin
 }
 
 // isHeld reports whether an owner record is still valid: it is recent, or its session exists.
-func (b *Server) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now time.Time) (bool, error) {
-	if now.Sub(record.Time) < claimGracePeriod {
+func (b *Server) isHeld(ctx context.Context, record *jetstream.RawStreamMsg) (bool, error) {
+	if b.Hooks.Clock.Now().Sub(record.Time) < claimGracePeriod {
 		return true, nil
 	}
 
@@ -106,44 +100,4 @@ func (b *Server) isHeld(ctx context.Context, record *jetstream.RawStreamMsg, now
 		return false, nil
 	}
 	return true, err
-}
-
-// sweepOwners periodically deletes expired owner records while this node is the leader.
-func (h *Hooks) sweepOwners() {
-	for sleep.On(h.Ctx, h.Clock, ownerSweepInterval) {
-		isLeader, _ := h.Service.Leads()
-		if b := h.Current(); isLeader && b != nil {
-			if err := b.SweepOwners(h.Clock.Now()); err != nil {
-				h.Log.Debug("nats: failed to delete the owners of ended MQTT sessions", "error", err)
-			}
-		}
-	}
-}
-
-// SweepOwners deletes the owner records that have expired at a time.
-func (b *Server) SweepOwners(now time.Time) error {
-	owners, err := b.JetStream.Stream(b.Ctx, ownersStream)
-	if err != nil {
-		return err
-	}
-
-	for next, last := uint64(1), owners.CachedInfo().State.LastSeq; next <= last; {
-		record, err := owners.GetMsg(b.Ctx, next, jetstream.WithGetMsgSubject(">")) // the first record at or after next
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-
-		held, err := b.isHeld(b.Ctx, record, now)
-		if err != nil {
-			return err
-		}
-		if !held {
-			_ = owners.DeleteMsg(b.Ctx, record.Sequence) // fails if a newer claim has replaced it
-		}
-		next = record.Sequence + 1
-	}
-	return nil
 }

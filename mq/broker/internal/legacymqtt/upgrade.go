@@ -94,11 +94,11 @@ func (h *Hooks) continueUpgrade(progress mqtttable.Progress, closedAt time.Time)
 	}
 
 	im := &importer{Server: b, next: mqtttable.Import{From: progress.Position, To: progress.Position}}
-	if err := im.openStreams(progress.Skipped); err != nil {
-		return err
-	}
+	im.openStreams(progress.Skipped)
 
 	switch isBegun := progress.Position != (mqtttable.Position{}); {
+	case im.err != nil:
+		return im.err
 	case progress.Open && isBegun:
 		return im.deleteStreams()
 	case isBegun || im.hasState():
@@ -122,7 +122,7 @@ func (im *importer) hasState() bool {
 }
 
 // openStreams opens the streams of MQTT that exist and are not skipped.
-func (im *importer) openStreams(skipped []string) error {
+func (im *importer) openStreams(skipped []string) {
 	timeout := requestTimeout
 	if !im.Server.Server.JetStreamIsCurrent() { // a request without a leader gets no response
 		timeout = 2 * pollInterval
@@ -132,18 +132,16 @@ func (im *importer) openStreams(skipped []string) error {
 
 	names, err := collect(im.JetStream.StreamNames(ctx))
 	if err != nil {
-		return fmt.Errorf("JetStream does not list its streams: %w", err)
+		im.err = fmt.Errorf("JetStream does not list its streams: %w", err)
 	}
 
 	im.streams = map[string]jetstream.Stream{}
 	for _, name := range api.MQTTStreams {
-		if names[name] && !slices.Contains(skipped, name) {
-			if im.streams[name], err = im.JetStream.Stream(im.Ctx, name); err != nil {
-				return unreadable(name, err)
-			}
+		if im.err == nil && names[name] && !slices.Contains(skipped, name) {
+			im.streams[name], err = im.JetStream.Stream(im.Ctx, name)
+			im.check(name, err)
 		}
 	}
-	return nil
 }
 
 // collect returns the names of streams or consumers as a set.
@@ -168,9 +166,13 @@ func (im *importer) deleteStreams() (err error) {
 	return err
 }
 
-// isRelayed does not rely on NumPending, which is zero while a consumer has no leader.
+// isRelayed allows for responses from a replica without a leader, whose stream may lag, and whose NumPending is zero.
 func (im *importer) isRelayed(stream jetstream.Stream) bool {
-	state := stream.CachedInfo().State
+	info := stream.CachedInfo()
+	if info.Cluster != nil && info.Cluster.Leader == "" {
+		return false
+	}
+
 	relay, err := stream.Consumer(im.Ctx, mqttConsumer)
-	return state.Msgs == 0 || err == nil && relay.CachedInfo().Delivered.Stream >= state.LastSeq && relay.CachedInfo().NumAckPending == 0
+	return info.State.Msgs == 0 || err == nil && relay.CachedInfo().Delivered.Stream >= info.State.LastSeq && relay.CachedInfo().NumAckPending == 0
 }

@@ -97,6 +97,9 @@ func (c *connection) readConnect() (p packet.Connect, err error) {
 	}
 
 	c.clientID = cmp.Or(p.ClientID, "auto-"+rand.Text())
+	if size := len(c.connAck(&p, false /* sessionPresent */)); !c.peer.Accepts(size) {
+		return p, packet.TooLarge.Errorf("CONNACK has %d bytes; raise the client's Maximum Packet Size", size)
+	}
 	return p, cmp.Or(c.listener.deps.Admit(), memory.CheckHeap())
 }
 

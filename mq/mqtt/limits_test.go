@@ -62,6 +62,8 @@ func TestBadConnects(t *testing.T) {
 		require.Equal(t, byte(0x95), oversized.expect(mqtt.ConnAck).Code)
 		require.Equal(t, byte(0x85), b.try(mqtt.Options{ID: strings.Repeat("x", 4097)}).connAck.Code)
 
+		require.Equal(t, byte(0x95), b.try(mqtt.Options{Properties: mqtt.Properties{{ID: mqtt.MaximumPacketSize, Number: 10}}}).connAck.Code)
+
 		b.connect(mqtt.Options{ID: "only"})
 		require.Contains(t, reasonIn(b.try(mqtt.Options{}).connAck), "mq.mqtt.max_connections")
 		b.connect(mqtt.Options{ID: "only"})
@@ -89,6 +91,9 @@ func TestStalledSubscribersAffectNobodyElse(t *testing.T) {
 		require.Contains(t, b.metrics(), fmt.Sprint("nekoq_mqtt_backlog_dropped_total ", dropping[0].Backlog.Dropped))
 		require.Regexp(t, `nekoq_mqtt_dropped_total{reason="slow"} [1-9]`, b.metrics())
 		require.Contains(t, b.get("/v1/system/attention"), "mqtt_backlog_full")
+		call(b, &api.DeleteMQTTSession, &api.MQTTClientRequest{ClientID: dropping[0].ClientID})
+		time.Sleep(time.Minute)
+		require.NotContains(t, b.get("/v1/system/attention"), "mqtt_backlog_full")
 	})
 }
 

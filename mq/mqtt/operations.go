@@ -260,7 +260,7 @@ func (s *Service) importNotices(ctx context.Context) (notices []console.Notice) 
 			notices = append(notices, console.Notice{
 				Code: "mqtt_import_failed", Severity: console.Bad, Subject: "MQTT", Link: "/portal/messages/mqtt",
 				Text:   "MQTT clients cannot connect, because their sessions and retained messages are not imported yet: " + progress.Problem,
-				Remedy: "Start the nodes that have the stream, or give it up with nekoq mq mqtt skip-import",
+				Remedy: "Start the nodes that have the stream, or skip it",
 			})
 		}
 		return err

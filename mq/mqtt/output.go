@@ -110,6 +110,8 @@ func (o *output) send(p []byte) {
 
 	switch {
 	case o.closed || len(p) == 0:
+	case !o.conn.peer.Accepts(len(p)):
+		o.conn.fail(packet.TooLarge.Errorf("a response has %d bytes, over the client's Maximum Packet Size of %d", len(p), o.conn.peer.MaxPacketSize))
 	case o.waiting.control > maxControlOutput:
 		o.conn.fail(packet.QuotaExceeded.Errorf("the client has left more than %d bytes of responses unread", maxControlOutput))
 	default:

@@ -204,8 +204,8 @@ func (s *Service) afterPublish(ctx context.Context, m *message, topic string, ou
 
 // refuse tells the client why nobody gets its message. Where MQTT cannot, the message counts as dropped.
 func (c *connection) refuse(p *publish, cause error) {
-	reason := reasonOf(cause)
-	switch metrics := c.listener.service.metrics; {
+	reason, metrics := reasonOf(cause), c.listener.service.metrics
+	switch {
 	case reason.Code == packet.ServerUnavailable, errs.Has(cause, errs.Unauthenticated): // it must not be acknowledged
 		c.fail(cause)
 		return

@@ -33,9 +33,10 @@ const holdTime = operation.Duration(30 * time.Second)
 // checkQueue rejects a queue that MQTT clients cannot consume.
 func checkQueue(topo *topology.Topology, name string) error {
 	queue, exists := topo.GetQueue(name)
-	if _, hasDefault := topo.GetGroup(name, topology.DefaultGroup); !exists {
+	if !exists {
 		return packet.InvalidFilter.Errorf("queue %.60q does not exist; create it with nekoq mq queues create", name)
-	} else if !hasDefault {
+	}
+	if _, hasDefault := topo.GetGroup(name, topology.DefaultGroup); !hasDefault {
 		return errs.New(errs.Conflict, "queue %q has only named consumer groups, and MQTT consumes the default one; bind another queue", name)
 	}
 	return queue.CheckOwner(name, topology.Client{})

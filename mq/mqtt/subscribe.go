@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 
 	"nekoq/mq/internal/mqtttopic"
@@ -35,9 +36,10 @@ func (c *connection) onSubscribe(t packet.Type, body []byte) error {
 		return err
 	}
 	for _, f := range p.Filters {
-		if _, shared := mqtttopic.CutShare(f.Text); !mqtttopic.IsFilter(f.Text) {
+		if !mqtttopic.IsFilter(f.Text) {
 			return packet.Malformed.Errorf("the topic filter %.60q is invalid; + must be a whole level, and # the last one", f.Text)
-		} else if f.NoLocal && (shared || strings.HasPrefix(f.Text, mqtttopic.QueuePrefix)) {
+		}
+		if f.NoLocal && mqtttopic.IsDivided(f.Text) {
 			return packet.ProtocolError.Errorf("the shared subscription %.60q cannot have No Local", f.Text)
 		}
 	}
@@ -50,6 +52,8 @@ func (c *connection) onSubscribe(t packet.Type, body []byte) error {
 	}
 	return c.subscribe(&p)
 }
+
+var tooManySubscriptions = fmt.Sprintf("the session has %d subscriptions, which is the limit; use wildcards", mqtttable.MaxSubscriptions)
 
 // subscribe stores the permitted subscriptions, and sends SUBACK before their messages.
 func (c *connection) subscribe(p *packet.Subscribe) error {
@@ -86,7 +90,7 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		s, change, outcome := wanted[next], &changes[next], outcomes[next]
 		next++
 		if outcome == mqtttable.Full {
-			codes[i], problem = packet.QuotaExceeded, cmp.Or(problem, "the session has 10000 subscriptions, which is the limit; use wildcards")
+			codes[i], problem = packet.QuotaExceeded, cmp.Or(problem, tooManySubscriptions)
 			continue
 		}
 
@@ -114,11 +118,10 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 		return nil, err
 	}
 
-	queue, isQueue := s.queue()
-	if _, shared := mqtttopic.CutShare(f.Text); shared || isQueue {
+	if mqtttopic.IsDivided(f.Text) {
 		s.QoS = min(s.QoS, 1) // another consumer gets the message after a disconnect, so it may arrive twice
 	}
-	if isQueue {
+	if queue, ok := s.queue(); ok {
 		return s, c.listener.service.read(c.ctx, replica.Linearizable, func(view *state.View) error { return checkQueue(topology.Read(view), queue) })
 	}
 	return s, nil
@@ -151,9 +154,7 @@ func checkFilter(text string) error {
 }
 
 func changeOf(s *subscription, f packet.Filter) mqtttable.Change {
-	_, isQueue := s.queue()
-	_, shared := mqtttopic.CutShare(s.filter)
-	feeds := !shared && !isQueue
+	feeds := !mqtttopic.IsDivided(s.filter)
 	return mqtttable.Change{Filter: s.filter, Subscription: &s.Subscription, FeedNew: feeds && f.RetainHandling < 2, FeedExisting: feeds && f.RetainHandling == 0}
 }
 

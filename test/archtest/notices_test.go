@@ -20,8 +20,8 @@ var (
 	portalPage    = regexp.MustCompile(`(?:"/portal/|console\.Link\(")([a-z]+)`)
 	quotedCommand = regexp.MustCompile(`"[^"\n]*?\bnekoq ([^"\n]*)`)
 
-	// onlyInTheCLI matches the commands for which the portal has no control, and skip-import, whose notice has both.
-	onlyInTheCLI = regexp.MustCompile(`^(cluster secure|cluster ca rotate|kv compact|migrate|mq mqtt skip-import)\b`)
+	// onlyInTheCLI matches the commands for which the portal has no control.
+	onlyInTheCLI = regexp.MustCompile(`^(cluster secure|cluster ca rotate|kv compact|migrate)\b`)
 	// onlyOne matches the texts about something that exists once, and so has no name.
 	onlyOne = regexp.MustCompile(`^"(The cluster|The key-value store|Authentication|Anyone) `)
 )

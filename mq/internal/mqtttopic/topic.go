@@ -20,6 +20,11 @@ const (
 	QueuePrefix = "$queue/"
 )
 
+// IsDivided reports whether a filter has one of those prefixes.
+func IsDivided(filter string) bool {
+	return strings.HasPrefix(filter, SharePrefix) || strings.HasPrefix(filter, QueuePrefix)
+}
+
 // IsName reports whether a text has the syntax of a topic name.
 func IsName(text string) bool { return text != "" && !strings.ContainsAny(text, "+#") }
 

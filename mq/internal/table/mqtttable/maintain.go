@@ -169,6 +169,9 @@ func (s *session) remove(p *Remove) (state.Note, error) {
 			s.end()
 		}
 		s.setEnd(0)
+		if s.totals.DroppedFrom == s.id { // that needs no more attention
+			s.totals.DroppedAt = 0
+		}
 	}
 	s.save()
 	return note, nil

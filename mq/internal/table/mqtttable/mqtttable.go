@@ -7,7 +7,6 @@ package mqtttable
 
 import (
 	"encoding/binary"
-	"strings"
 
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
@@ -142,7 +141,8 @@ func (f *Filters) Rebuild(r state.Reader) {
 // Change implements state.Index.
 func (f *Filters) Change(t state.TableID, key, value []byte) {
 	if t == Groups {
-		if filter, _ := mqtttopic.CutShare(string(key)); value == nil {
+		filter, _ := mqtttopic.CutShare(string(key))
+		if value == nil {
 			f.groups.Delete(filter, string(key))
 		} else {
 			f.groups.Set(filter, string(key), numberIn(value))
@@ -151,7 +151,7 @@ func (f *Filters) Change(t state.TableID, key, value []byte) {
 	}
 
 	switch filter := string(key[8:]); {
-	case strings.HasPrefix(filter, mqtttopic.SharePrefix), strings.HasPrefix(filter, mqtttopic.QueuePrefix):
+	case mqtttopic.IsDivided(filter):
 	case value == nil:
 		f.sessions.Delete(filter, string(key[:8]))
 	default:

@@ -71,6 +71,9 @@ func (im *importer) run(skipped []string) error {
 		{nil, sessionsStream, im.addSession},
 		{nil, heldStream, im.addUnreleased},
 	}
+	if slices.Contains(skipped, ownersStream) {
+		steps[1].stream = "" // nobody knows whose permissions to check
+	}
 	for at := &im.next.To; at.Step < uint64(len(steps)); {
 		im.runStep(steps[at.Step])
 		*at = mqtttable.Position{Step: at.Step + 1}

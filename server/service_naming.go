@@ -270,7 +270,6 @@ func (r *registrar) ports() (ports []api.Port) {
 	add(compNative, r.clientPort.Addr())
 	if nats := r.catalog.addr(compNATS); nats != nil { // in a cluster, this port opens some time after the start
 		add(compNATS, nats)
-		addPort("mqtt", r.cfg.MQTT.Listen)
 		addPort("websocket", r.cfg.WebSocket.Listen)
 	}
 

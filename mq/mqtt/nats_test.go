@@ -3,6 +3,7 @@ package mqtt_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,8 +12,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/mq/api"
+	naming "nekoq/naming/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
@@ -149,4 +152,18 @@ func TestWebSocket(t *testing.T) {
 	require.Equal(t, payload, d.receive().Payload)
 	b.connect(mqtt.Options{ID: "page"})
 	d.expectClose(0x8e)
+}
+
+func TestNodeRegistersItsMQTTPort(t *testing.T) {
+	t.Parallel()
+	_, brokers := startCluster(t, withNATS(t), func(cfg *configs.Config) { cfg.Services.Naming = true })
+	b := brokers[0]
+	_, port, _ := strings.Cut(b.Config.MQTT.Listen, ":")
+	wait.For(t, "discovery has the port", func() bool {
+		found, err := client.Call(t.Context(), b.admin(), &naming.Query, &naming.QueryRequest{Service: "nekoq"})
+		return err == nil && slices.ContainsFunc(found.Instances, func(in naming.Instance) bool {
+			return slices.ContainsFunc(in.Ports, func(p naming.Port) bool { return p.Name == "mqtt" && fmt.Sprint(p.Port) == port }) &&
+				slices.ContainsFunc(in.Ports, func(p naming.Port) bool { return p.Name == "websocket" })
+		})
+	})
 }

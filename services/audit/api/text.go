@@ -14,6 +14,7 @@ var irregularPast = map[string]string{
 	"log-in": "logged in as", "decide": "decided on", "undecide": "withdrew the decision on",
 	"backup": "backed up", "certify": "certified", "transfer": "transferred",
 	"unbind": "unbound", "skip": "skipped", "end-sessions": "ended the sessions of",
+	"maintenance on": "began the maintenance of", "maintenance off": "ended the maintenance of",
 }
 
 // PastOf returns the past tense of an action, such as "deleted" for "delete".

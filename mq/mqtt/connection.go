@@ -65,6 +65,7 @@ type connection struct {
 	loggedTopics  uint64 // a hash set; later messages of QoS 0 follow the first through the log, to keep their order
 	subscriptions map[string]*subscription
 	granted       map[auth.Demand]int // what the subscriptions need
+	levels        int                 // of their filters
 	unfollow      func()
 
 	liveFilters                int // guarded by liveSubscriptions.mu

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -140,6 +141,10 @@ func (in *input) check(h packet.Header) error {
 }
 
 func (in *input) body(h packet.Header, timeout time.Duration) ([]byte, error) {
+	if _, err := in.reader.Peek(min(h.Length, readBufferBytes)); err != nil { // a bare header reserves nothing
+		return nil, in.explain(err, "the rest of a packet")
+	}
+
 	// Small pings and acknowledgements pass waiting requests, which may depend on them.
 	if h.Type == packet.TypePublish || h.Type == packet.TypePubRel || h.Length > requestOverhead {
 		if err := in.reserve(h.Length + requestOverhead); err != nil {
@@ -175,29 +180,39 @@ func (in *input) explain(err error, awaited string) error {
 	return errLeft
 }
 
-// reserve waits until the current packet fits. Beyond a quarter of the budget, connections hold about one
-// packet each, which leaves the rest to large messages and to the other listeners.
+// reserve waits until n more bytes of the current packet fit. Beyond a quarter of the budget, clients hold about
+// one packet each, and a large CONNECT waits. That leaves the rest to large messages and to the other listeners.
+//
+// A reader that waits cannot notice that its client is gone, so the wait ends with the keep-alive.
 func (in *input) reserve(n int) error {
-	l := in.conn.listener
+	l, limit := in.conn.listener, cmp.Or(in.keepAlive*3/2, in.timeout)
+	var timeout <-chan time.Time
 	for {
 		in.mu.Lock()
-		waiting := in.memory.Used
-		hasRoom := waiting < buffers.UncountedBytes || waiting < maxReadAhead && l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4
+		waiting := in.memory.Used - in.packet
+		isAlone := waiting < buffers.UncountedBytes
+		hasRoom := isAlone && (in.conn.accepted || n < buffers.UncountedBytes) ||
+			waiting < maxReadAhead && l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4
 		reserved := hasRoom && in.memory.Add(n)
 		in.mu.Unlock()
 		if reserved {
-			in.packet = n
+			in.packet += n
 			return nil
 		}
 
 		var retry <-chan time.Time
-		if hasRoom {
+		if hasRoom || isAlone {
 			l.reclaimMemory()
 			retry = time.After(buffers.RetryDelay)
+		}
+		if timeout == nil {
+			timeout = time.After(limit)
 		}
 		select {
 		case <-in.freed:
 		case <-retry:
+		case <-timeout:
+			return packet.QuotaExceeded.Errorf("a packet has waited %s for a full queue, or for memory (doors.memory_bytes); connect again", limit)
 		case <-in.conn.ctx.Done():
 			return context.Cause(in.conn.ctx)
 		}

@@ -103,7 +103,7 @@ func TestUnfinishedPacketsGiveUpTheirMemory(t *testing.T) {
 		var hoarders []*device
 		for range 40 {
 			d := b.connect(mqtt.Options{})
-			_, err := io.WriteString(d, "\x30\x80\x80\x40") // 1 MiB
+			_, err := io.WriteString(d, "\x30\x80\x80\x40"+strings.Repeat("x", 2048)) // of 1 MiB
 			require.NoError(t, err)
 			hoarders = append(hoarders, d)
 			time.Sleep(time.Millisecond)
@@ -115,5 +115,83 @@ func TestUnfinishedPacketsGiveUpTheirMemory(t *testing.T) {
 		require.Zero(t, d.publish("large", strings.Repeat("x", 1<<20)))
 		require.Less(t, time.Since(start), 10*time.Second)
 		require.Contains(t, hoarders[0].expectClose(0x97), "doors.memory_bytes")
+	})
+}
+
+func TestUnfinishedConnectsAndBareHeadersDelayNobody(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, func(cfg *configs.Config) { cfg.Doors.MemoryBytes = 40 << 20 })
+		d := b.connect(mqtt.Options{})
+		for range 200 {
+			_, err := io.WriteString(b.socket(), "\x10\x80\x80\x0f"+strings.Repeat("x", 2048)) // of 240 KiB
+			require.NoError(t, err)
+		}
+		for range 50 {
+			_, err := io.WriteString(b.connect(mqtt.Options{}), "\x30\x80\x80\x40")
+			require.NoError(t, err)
+		}
+
+		start := time.Now()
+		require.Zero(t, d.publish("large", strings.Repeat("x", 1<<20)))
+		require.Less(t, time.Since(start), time.Second)
+	})
+}
+
+func TestLevelsOfASessionAreLimited(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		var filters []string
+		for i := range 501 {
+			filters = append(filters, fmt.Sprint(i, strings.Repeat("/+", 199)))
+		}
+		d := b.connect(lasting("deep", mqtt.Options{}))
+		require.NoError(t, d.Subscribe(1, nil, 1, filters...))
+		ack := d.expect(mqtt.SubAck)
+		require.Equal(t, []byte{1, 0x97}, ack.Codes[499:])
+		require.Contains(t, reasonIn(ack), "100000 levels")
+
+		d.leave()
+		d = b.connect(lasting("deep", mqtt.Options{})).subscribe(filters[0], 1)
+		require.Equal(t, byte(0x97), d.trySubscribe("more", 1))
+		require.Zero(t, b.connect(mqtt.Options{}).publish("7"+strings.Repeat("/a", 199), "found"))
+		require.Equal(t, "found", d.receive().Payload)
+	})
+}
+
+func TestSubscriptionIdentifiersCountInABacklog(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.connect(lasting("plain", mqtt.Options{})).subscribe("a/b", 1).leave()
+		d := b.connect(lasting("tagged", mqtt.Options{}))
+		require.NoError(t, d.Subscribe(1, mqtt.Properties{{ID: mqtt.SubscriptionID, Number: 7}}, 1, "a/b", "a/+", "+/b"))
+		d.expect(mqtt.SubAck)
+		d.leave()
+
+		require.Zero(t, b.connect(mqtt.Options{ID: "z"}).publish("a/b", "x"))
+		sessions := call(b, &api.ListMQTTSessions, &api.ListMQTTSessionsRequest{}).Sessions
+		require.Equal(t, sessions[0].Backlog.Bytes+12, sessions[1].Backlog.Bytes)
+	})
+}
+
+func TestDeadPublisherAtAFullQueueLeavesItsWill(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
+		watcher := b.connect(mqtt.Options{}).subscribe("status", 1)
+		d := b.connect(mqtt.Options{Version: 4, KeepAlive: 4, Will: &mqtt.Message{Topic: "status", Payload: "gone"}})
+		go func() {
+			for id := range uint16(5) {
+				_ = d.Publish(id+1, mqtt.Message{Topic: "orders", Payload: strings.Repeat("x", 600<<10), QoS: 1})
+			}
+		}()
+		time.Sleep(time.Second)
+		require.NoError(t, d.Close())
+		require.Equal(t, "gone", watcher.receive().Payload)
+	})
+}
+
+func TestPublishToAQueueFilterIsRefused(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		require.Equal(t, byte(0x90), startBroker(t).connect(mqtt.Options{}).publish("$queue/work", "x"))
 	})
 }

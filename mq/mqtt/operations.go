@@ -249,7 +249,7 @@ func (s *Service) droppingNotices(ctx context.Context) []console.Notice {
 	return []console.Notice{{
 		Code: "mqtt_backlog_full", Severity: console.Warn, Subject: "MQTT", Link: "/portal/messages/mqtt?state=dropping",
 		Text:   fmt.Sprintf("Full MQTT backlogs have dropped %d messages, the latest for %.100q", t.Dropped, t.DroppedFrom),
-		Remedy: "Reconnect the client, delete its session, or raise the backlog limits in mq.mqtt",
+		Remedy: "Reconnect the subscribers, delete their sessions, or raise the backlog limits in mq.mqtt",
 	}}
 }
 

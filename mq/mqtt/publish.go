@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -11,6 +12,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
+	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
@@ -70,6 +72,9 @@ func (c *connection) resolveTopic(p *packet.Publish) error {
 		return packet.InvalidAlias.Errorf("the topic alias is %d; use 1 to %d", alias.Number, maxTopicAliases)
 	case p.Topic == "":
 		p.Topic = c.aliases[alias.Number]
+		if err := c.in.reserve(3 * len(p.Topic)); err != nil { // as the message, its subject and its key
+			return err
+		}
 	case c.aliases == nil:
 		c.aliases = map[uint32]string{alias.Number: p.Topic}
 	default:
@@ -94,6 +99,10 @@ func (c *connection) prepare(r *request) error {
 		return nil
 	} else if err != nil {
 		return err
+	}
+	if strings.HasPrefix(p.Topic, mqtttopic.QueuePrefix) {
+		p.refusal = packet.InvalidTopic.Errorf("%.60q is only for subscriptions; publish to a topic that the queue is bound to", p.Topic)
+		return nil
 	}
 
 	if p.qos == 0 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/mq/api"
@@ -51,8 +52,8 @@ func (c *connection) startConsumer(s *subscription, queue string) (stop func()) 
 
 	ctx, stop := context.WithCancel(c.asConsumer(c.ctx))
 	c.listener.serving.Go(func() {
-		for ctx.Err() == nil {
-			if err := c.consume(ctx, s, queue); err != nil && sleep.For(ctx, retryDelay) { // the queue may be created again
+		for pace := (consumerPace{batch: 1}); ctx.Err() == nil; {
+			if err := c.consume(ctx, s, queue, &pace); err != nil && sleep.For(ctx, retryDelay) { // the queue may be created again
 				c.listener.service.deps.Logger.Debug("mqtt: cannot take messages; will retry", "queue", queue, "error", err)
 			}
 		}
@@ -64,9 +65,15 @@ func (c *connection) asConsumer(ctx context.Context) context.Context {
 	return auth.NewContext(ctx, auth.Principal{Name: c.caller.Name, Door: Name, Addr: c.caller.Addr})
 }
 
+// consumerPace keeps a consumer from loading more than its connection can take.
+type consumerPace struct {
+	batch    int // how many messages like the last ones fill the output
+	refusals int // batches in a row that found no room
+}
+
 // consume sends one batch, and returns those of its messages for which the client has no room any more.
-func (c *connection) consume(ctx context.Context, s *subscription, queue string) error {
-	credit := c.awaitCredit(ctx)
+func (c *connection) consume(ctx context.Context, s *subscription, queue string, pace *consumerPace) error {
+	credit := min(c.awaitCredit(ctx), pace.batch)
 	if err := cmp.Or(ctx.Err(), c.check(toConsume(queue)...)); err != nil {
 		return err
 	}
@@ -78,14 +85,21 @@ func (c *connection) consume(ctx context.Context, s *subscription, queue string)
 	var unsent []string
 	err = cmp.Or(ctx.Err(), c.check(toConsume(queue)...))
 	for i := range taken.Messages {
-		if m := &taken.Messages[i]; err != nil || len(unsent) > 0 || !c.sendHeld(s.publishOf(m), hold{queue, m.Receipt}) {
+		m := &taken.Messages[i]
+		p := s.publishOf(m)
+		pace.batch = 1 + maxStoredOutput/(1+len(p.Payload))
+		if err != nil || len(unsent) > 0 || !c.sendHeld(p, hold{queue, m.Receipt}) {
 			unsent = append(unsent, m.Receipt)
 		}
 	}
-	if len(unsent) > 0 {
-		c.settle(settlement{queue: queue, action: api.Return}, unsent)
-		sleep.For(ctx, buffers.RetryDelay)
+	if len(unsent) == 0 {
+		pace.refusals = 0
+		return err
 	}
+
+	c.settle(settlement{queue: queue, action: api.Return}, unsent)
+	sleep.For(ctx, backoff.Delay(buffers.RetryDelay, buffers.MaxStall, pace.refusals))
+	pace.refusals++
 	return err
 }
 

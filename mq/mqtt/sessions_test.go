@@ -129,7 +129,7 @@ func TestSkippedAndRefusedMessagesFreeTheirCredit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
 		const limit = 2 + 3 + 2 + 1 + 30 // the header, the topic, the ID, no properties and the payload
-		d := b.connect(mqtt.Options{Properties: mqtt.Properties{{ID: mqtt.ReceiveMaximum, Number: 1}, {ID: mqtt.MaximumPacketSize, Number: limit}}}).subscribe("t", 2)
+		d := b.connect(mqtt.Options{ID: "small", Properties: mqtt.Properties{{ID: mqtt.ReceiveMaximum, Number: 1}, {ID: mqtt.MaximumPacketSize, Number: limit}}}).subscribe("t", 2)
 		sender := b.connect(mqtt.Options{})
 		for _, size := range []int{31, 30, 1} {
 			sender.send(mqtt.Message{Topic: "t", Payload: fmt.Sprintf("%*s", size, "x"), QoS: 2})

@@ -53,6 +53,11 @@ func (c *connection) onSubscribe(t packet.Type, body []byte) error {
 	return c.subscribe(&p)
 }
 
+// maxLevels limits all filters of a session together, because NATS keeps about 400 bytes for each level.
+const maxLevels = 100_000
+
+var errTooManyLevels = packet.QuotaExceeded.Errorf("the session's filters would have over %d levels in total; use fewer or shorter ones", maxLevels)
+
 var tooManySubscriptions = fmt.Sprintf("the session has %d subscriptions, which is the limit; use wildcards", mqtttable.MaxSubscriptions)
 
 // subscribe stores the permitted subscriptions, and sends SUBACK before their messages.
@@ -60,8 +65,14 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 	codes, problem := make([]packet.Code, len(p.Filters)), ""
 	var wanted []*subscription
 	var changes []mqtttable.Change
+	levels := c.levels
 	for i, f := range p.Filters {
 		s, err := c.newSubscription(f, p.SubscriptionID)
+		if err == nil && c.subscriptions[f.Text] == nil {
+			if levels += mqtttopic.Levels(f.Text); levels > maxLevels {
+				err = errTooManyLevels
+			}
+		}
 		if err == nil {
 			wanted, changes = append(wanted, s), append(changes, changeOf(s, f))
 			continue
@@ -76,7 +87,11 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 
 	c.setPaused(true)
 	defer c.setPaused(false)
-	defer c.announce(wanted)() // before the command, which gives NATS time to tell the other nodes
+	end, err := c.announce(wanted) // before the command, which gives NATS time to tell the other nodes
+	defer end()
+	if err != nil {
+		return err
+	}
 	outcomes, err := c.change(c.ctx, changes)
 	if err != nil {
 		return err
@@ -111,9 +126,6 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 	if err := checkFilter(f.Text); err != nil {
 		return nil, packet.InvalidFilter.Errorf("%s", errs.From(err).Message)
 	}
-	if err := memory.CheckHeap(); err != nil && len(c.subscriptions) >= uncheckedSubscriptions {
-		return nil, err
-	}
 	if err := c.authorizeSubscription(s); err != nil {
 		return nil, err
 	}
@@ -126,9 +138,6 @@ func (c *connection) newSubscription(f packet.Filter, id uint32) (*subscription,
 	}
 	return s, nil
 }
-
-// uncheckedSubscriptions is how many a client gets on a full heap.
-const uncheckedSubscriptions = 16
 
 func (c *connection) authorizeSubscription(s *subscription) error {
 	return c.authorize(func() []auth.Demand {
@@ -216,7 +225,11 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 		return err
 	}
 
-	defer c.announce(kept)()
+	end, err := c.announce(kept)
+	defer end()
+	if err != nil {
+		return err
+	}
 	c.addSubscriptions(kept, connAck)
 	if isMember {
 		c.storeAck(mqtttable.Ack{}) // so it joins its groups
@@ -233,11 +246,11 @@ func (c *connection) addSubscriptions(added []*subscription, response []byte) {
 			c.subscriptions = map[string]*subscription{}
 		}
 		if old := c.subscriptions[s.filter]; old != nil {
-			c.countGranted(old, -1)
+			c.count(old, -1)
 			old.stop()
 		}
 		c.subscriptions[s.filter] = s
-		c.countGranted(s, 1)
+		c.count(s, 1)
 
 		if queue, ok := s.queue(); ok {
 			s.stop = c.startConsumer(s, queue)
@@ -254,16 +267,25 @@ func (c *connection) removeSubscription(filter string) {
 		delete(c.subscriptions, filter)
 		c.listener.live.remove(s)
 		c.stopRetainedFor(filter)
-		c.countGranted(s, -1)
+		c.count(s, -1)
 		s.stop()
 		c.subscribed.Add(-1)
 	}
 }
 
+// uncheckedSubscriptions is how many a client gets on a full heap.
+const uncheckedSubscriptions = 16
+
 // announce asks NATS for the messages of subscriptions that are about to be added, until end is called.
-func (c *connection) announce(all []*subscription) (end func()) {
+// It fails when the heap is full, and end is valid regardless.
+func (c *connection) announce(all []*subscription) (end func(), err error) {
 	var stops []func()
-	for _, s := range all {
+	for i, s := range all {
+		if len(c.subscriptions)+i >= uncheckedSubscriptions {
+			if err = memory.CheckHeap(); err != nil {
+				break
+			}
+		}
 		if _, isQueue := s.queue(); !isQueue {
 			stops = append(stops, c.listener.service.bus.subscribe(s.filter))
 		}
@@ -276,10 +298,12 @@ func (c *connection) announce(all []*subscription) (end func()) {
 		for _, stop := range stops {
 			stop()
 		}
-	}
+	}, err
 }
 
-func (c *connection) countGranted(s *subscription, delta int) {
+// count adds a subscription to the connection's levels and permissions, or takes it off.
+func (c *connection) count(s *subscription, delta int) {
+	c.levels += delta * mqtttopic.Levels(s.filter)
 	for _, d := range s.granted {
 		if c.granted == nil {
 			c.granted = map[auth.Demand]int{}

@@ -40,9 +40,12 @@ func IsFilter(text string) bool {
 	return text != ""
 }
 
+// Levels returns the number of levels of a name or filter.
+func Levels(text string) int { return strings.Count(text, "/") + 1 }
+
 // CheckSize rejects a name or filter above the limits.
 func CheckSize(text string) error {
-	if levels := strings.Count(text, "/") + 1; len(text) > MaxBytes || levels > MaxLevels {
+	if levels := Levels(text); len(text) > MaxBytes || levels > MaxLevels {
 		return errs.New(errs.InvalidArgument, "the topic %.60q has %d bytes and %d levels; shorten it to at most %d bytes and %d levels",
 			text, len(text), levels, MaxBytes, MaxLevels)
 	}
@@ -61,9 +64,10 @@ func CutShare(text string) (filter string, shared bool) {
 
 // Matches reports whether a filter matches a topic name.
 func Matches(filter, name string) bool {
-	if isHidden(name) && (filter[0] == '+' || filter[0] == '#') {
-		return false
-	}
+	return !(isHidden(name) && (filter[0] == '+' || filter[0] == '#')) && matchesLevels(filter, name)
+}
+
+func matchesLevels(filter, name string) bool {
 	for {
 		want, restOfFilter, moreInFilter := strings.Cut(filter, "/")
 		level, restOfName, moreInName := strings.Cut(name, "/")

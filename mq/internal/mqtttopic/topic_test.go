@@ -76,5 +76,20 @@ func FuzzMatch(f *testing.F) {
 
 		tree.Match(name, func(filter string) { got = append(got, filter) })
 		require.ElementsMatch(t, want, got)
+
+		// The same filters below the depth at which the tree compares them one by one.
+		var deep Tree[string]
+		want, got = nil, nil
+		above := strings.Repeat("a/", maxDepth)
+		for _, filter := range slices.Compact(slices.Sorted(strings.SplitSeq(lines, "\n"))) {
+			if IsFilter(filter) {
+				deep.Set(above+filter, "client", filter)
+			}
+			if IsFilter(filter) && Matches(above+filter, above+name) {
+				want = append(want, filter)
+			}
+		}
+		deep.Match(above+name, func(filter string) { got = append(got, filter) })
+		require.ElementsMatch(t, want, got)
 	})
 }

@@ -30,14 +30,21 @@ func (t *Tree[V]) Match(name string, fn func(V)) (work int) {
 	if t.Len() == 0 {
 		return 0
 	}
-	return t.walk("", name, !isHidden(name), fn)
+	return t.walk("", name, 0, fn)
 }
 
-// walk visits the filters that start with prefix, which matches the levels before rest.
-func (t *Tree[V]) walk(prefix, rest string, wildcards bool, fn func(V)) (work int) {
+// maxDepth is the level from which comparing each remaining filter is cheaper than searching for each level.
+const maxDepth = 16
+
+// walk visits the filters that start with prefix, which matches the depth levels before rest.
+func (t *Tree[V]) walk(prefix, rest string, depth int, fn func(V)) (work int) {
+	if depth == maxDepth {
+		return t.compare(prefix, rest, fn)
+	}
+
 	level, rest, more := strings.Cut(rest, "/")
 	candidates := []string{level}
-	if wildcards {
+	if depth > 0 || !isHidden(level) {
 		t.each(prefix+"#\x00", fn)
 		candidates = []string{level, "+"}
 	}
@@ -49,9 +56,21 @@ func (t *Tree[V]) walk(prefix, rest string, wildcards bool, fn func(V)) (work in
 			t.each(prefix+candidate+"\x00", fn)
 			t.each(next+"#\x00", fn)
 		} else if t.has(next) {
-			work += t.walk(next, rest, true /* wildcards */, fn)
+			work += t.walk(next, rest, depth+1, fn)
 		}
 	}
+	return work
+}
+
+func (t *Tree[V]) compare(prefix, rest string, fn func(V)) (work int) {
+	t.entries.Ascend(prefix, func(key string, v V) bool {
+		tail, found := strings.CutPrefix(key, prefix)
+		if filter, _, _ := strings.Cut(tail, "\x00"); found && matchesLevels(filter, rest) {
+			fn(v)
+		}
+		work += len(key)
+		return found
+	})
 	return work
 }
 

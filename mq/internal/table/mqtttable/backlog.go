@@ -11,8 +11,8 @@ import (
 
 // push appends an entry. At a limit, it first drops the oldest entries that are not open.
 func (u *update) push(b *backlog, e *Entry) {
-	if u.isFull(b, e.Size) {
-		u.dropOldest(b, e.Size)
+	if u.isFull(b, e.bytes()) {
+		u.dropOldest(b, e.bytes())
 	}
 
 	u.insert(b, b.Next, e)
@@ -69,8 +69,9 @@ func (u *update) insert(b *backlog, sequence uint64, e *Entry) {
 		u.totals.Backlogs++
 	}
 	u.totals.Messages++
+	u.totals.Bytes += e.idBytes()
 	b.Messages++
-	b.Bytes += e.Size
+	b.Bytes += e.bytes()
 	b.changed = true
 }
 
@@ -80,15 +81,16 @@ func (u *update) remove(b *backlog, sequence uint64, e *Entry) {
 	u.rows++
 
 	u.totals.Messages--
+	u.totals.Bytes -= e.idBytes()
 	b.Messages--
-	b.Bytes -= e.Size
+	b.Bytes -= e.bytes()
 	b.changed = true
 	if b.Messages == 0 {
 		u.totals.Backlogs--
 	}
 	if sequence < b.Opened {
 		b.Open--
-		b.OpenBytes -= e.Size
+		b.OpenBytes -= e.bytes()
 	}
 	if e.Loan != nil {
 		b.Borrowed = slices.DeleteFunc(b.Borrowed, func(s uint64) bool { return s == sequence })
@@ -104,7 +106,7 @@ func (b *backlog) hasRoom() bool { return b.Open < b.Window && b.OpenBytes < max
 func (b *backlog) open(sequence uint64, e *Entry) {
 	b.Opened = sequence + 1
 	b.Open++
-	b.OpenBytes += e.Size
+	b.OpenBytes += e.bytes()
 	b.changed, b.sendable = true, true
 }
 
@@ -129,7 +131,7 @@ func (u *update) closeWindow(b *backlog, unsent uint64) {
 	if unsent < b.Opened {
 		must(ScanEntries(u.tx, b.number, unsent, b.Opened, func(_ uint64, e *Entry) bool {
 			b.Open--
-			b.OpenBytes -= e.Size
+			b.OpenBytes -= e.bytes()
 			return true
 		}))
 		b.Opened, b.Head = unsent, unsent
@@ -152,7 +154,7 @@ func (a *Ack) Fields(c *record.Codec) {
 func (u *update) acknowledge(b *backlog, a *Ack) {
 	for _, sequence := range a.Received {
 		if e := u.entry(b, sequence); e != nil && sequence < b.Opened {
-			received := Entry{Options: e.Options, Received: true, ID: e.ID}
+			received := Entry{Options: Options{QoS: e.QoS}, Received: true, ID: e.ID}
 			u.remove(b, sequence, e)
 			u.insert(b, sequence, &received)
 			b.Open++
@@ -190,6 +192,7 @@ func (u *update) clear(number uint64) (done bool) {
 			u.tx.DeleteFound(Entries, key)
 			u.bodies.release(&e.Content)
 			u.totals.Messages--
+			u.totals.Bytes -= e.idBytes()
 			u.rows++
 		}
 		return done

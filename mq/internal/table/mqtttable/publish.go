@@ -144,6 +144,7 @@ func (u *update) match(from uint64, topic string, p *Publication) (all []recipie
 		all[len(all)-1].Add(t.Subscription, p.QoS, p.Retain)
 	}
 	sessions := len(all)
+	u.rows += len(matched) - sessions // overlapping subscriptions write nothing, but take time
 	all = slices.DeleteFunc(all, func(r recipient) bool { return r.QoS == 0 })
 	isLive = p.QoS == 0 || len(all) < sessions
 

@@ -166,6 +166,10 @@ func (e *Entry) Fields(c *record.Codec) {
 	record.Optional(c, &e.Loan, record.Struct[loan])
 }
 
+// bytes is what the entry counts towards the limits of its backlog.
+func (e *Entry) bytes() uint64   { return e.Size + e.idBytes() }
+func (e *Entry) idBytes() uint64 { return 4 * uint64(len(e.IDs)) }
+
 // BacklogIDs is the number of packet IDs, from 1 on, that the entries of a backlog cycle through.
 const BacklogIDs = 1 << 15
 

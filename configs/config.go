@@ -195,7 +195,7 @@ func Default() Config {
 		Push:        push.DefaultConfig(),
 		MQ:          mq.DefaultConfig(),
 		NATS:        broker.DefaultConfig(),
-		MQTT:        mqtt.DefaultConfig(),
+		MQTT:        broker.Port(mqtt.DefaultConfig()),
 		WebSocket:   broker.WebSocket{Origins: []string{}},
 		AMQP:        amqp.Config{Listen: amqp.Auto},
 		Scheduling:  scheduling.DefaultConfig(),

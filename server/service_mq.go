@@ -135,7 +135,7 @@ func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 func (w mqWiring) startMQTTService(messaging *mq.Service) {
 	s := mqtt.New(mqtt.Deps{
 		MQ: messaging, Replica: w.replica, Events: w.hub, Auth: w.auth, Owners: w.owners, Clock: w.clock, Logger: w.log, Metrics: w.scrapeMetrics,
-	}, w.cfg.MQTT)
+	}, mqtt.Config(w.cfg.MQTT))
 	w.catalog.add(running{instance: s, operations: s.Operations(), attentionRules: s.Rules()})
 }
 

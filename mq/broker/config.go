@@ -28,7 +28,10 @@ type Routes struct {
 }
 
 // Port is the section [mq.mqtt].
-type Port = mqtt.Config
+type Port mqtt.Config
+
+// Validate returns an error for each invalid setting.
+func (p Port) Validate() []error { return mqtt.Config(p).Validate() }
 
 // WebSocket is the section [mq.websocket].
 type WebSocket struct {

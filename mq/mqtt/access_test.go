@@ -81,10 +81,12 @@ func TestWildcardSubscriberGetsOnlyWhatItMayRead(t *testing.T) {
 			d.expectNothing(time.Second)
 		}
 
-		sdk := nodes.Connect(t, client.Config{Endpoints: []string{b.Config.Native.Listen}, NoDiscovery: true, Token: ann.Password})
+		sdk := nodes.Connect(t, client.Config{Endpoints: []string{b.Config.Native.Listen}, NoDiscovery: true, Token: ann.Password, OnPartialList: func(string) {}})
 		list, err := client.Call(t.Context(), sdk, &api.ListMQTTRetained, &api.ListMQTTRetainedRequest{})
 		require.NoError(t, err)
 		require.Len(t, list.Messages, 1)
+		require.True(t, list.Filtered)
+		require.False(t, call(b, &api.ListMQTTRetained, &api.ListMQTTRetainedRequest{}).Filtered)
 		_, err = client.Call(t.Context(), sdk, &api.DeleteMQTTRetained, &api.DeleteMQTTRetainedRequest{Topic: "secret/a"})
 		require.True(t, errs.Has(err, errs.Forbidden), err)
 	})

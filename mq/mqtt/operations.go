@@ -184,6 +184,11 @@ func (s *Service) listRetained(ctx context.Context, req *api.ListMQTTRetainedReq
 	}
 
 	list := &api.MQTTRetainedList{Messages: []api.MQTTRetained{}}
+	whole := s.toSubscribe(cmp.Or(req.Filter, "#"))
+	if whole[0].Resource.Kind != "topic" { // the filter can match any of them
+		whole = []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "mq", Kind: "topic"}}}
+	}
+	list.Filtered = !auth.May(auth.Unconfirmed(ctx), s.deps.Auth, whole)
 	return list, s.read(ctx, replica.Linearizable, func(view *state.View) (err error) {
 		scan := mqtttable.RetainedScan{Filter: req.Filter, From: string(req.Cursor())}
 		_, scanErr := scan.Next(view, math.MaxInt, s.now(view), func(topic string, row *mqtttable.RetainedMessage) bool {

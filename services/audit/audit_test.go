@@ -210,6 +210,14 @@ func TestRejectedRequestsAreBatched(t *testing.T) {
 		require.Equal(t, 1000+3600*150, count, "all were counted")
 		require.Less(t, n, 2*3600+maxTokens+10)
 
+		// A line that counts different denials says so.
+		for _, key := range []string{"a", "b", "c"} {
+			s.Note(auth.Principal{Name: "ann"}, "key", key, "read", refusal)
+		}
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		require.Equal(t, "among other requests: no rule allows it", p.seen[len(p.seen)-1].Lines[0].Detail)
+
 		// A failure to check a request is not recorded, and the last batch is written at shutdown.
 		s.Note(auth.Principal{Name: "a"}, "key", "x", "read", errs.New(errs.Unavailable, "the node is starting"))
 		s.Note(auth.Principal{Name: "root", Door: "http"}, "auth", "users", "read", nil)

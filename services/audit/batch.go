@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,7 +76,7 @@ func (b *batch) add(key mergeKey, line *table.RequestLine, now time.Time) {
 	b.refilledAt = now
 
 	if existing := b.lines[key]; existing != nil {
-		existing.Count += line.Count
+		merge(existing, line)
 		return
 	}
 	if len(b.lines) >= maxBatchLines || b.tokens <= 0 {
@@ -100,6 +101,17 @@ func (b *batch) add(key mergeKey, line *table.RequestLine, now time.Time) {
 	b.wake.Notify()
 }
 
+// mixed starts the detail of an entry that also counts denials of other actions or resources.
+const mixed = "among other requests: "
+
+func merge(into, line *table.RequestLine) {
+	into.Count += line.Count
+	differs := into.Action != line.Action || into.Kind != line.Kind || into.Name != line.Name || strings.HasPrefix(line.Detail, mixed)
+	if differs && !strings.HasPrefix(into.Detail, mixed) {
+		into.Detail = mixed + into.Detail
+	}
+}
+
 func (b *batch) take() map[mergeKey]*table.RequestLine {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -116,7 +128,7 @@ func (b *batch) requeue(lines map[mergeKey]*table.RequestLine) {
 	for key, line := range lines {
 		switch existing := b.lines[key]; {
 		case existing != nil:
-			existing.Count += line.Count
+			merge(existing, line)
 		case len(b.lines) < table.MaxRequestLines:
 			b.lines[key] = line
 		}

@@ -151,7 +151,7 @@ func (a *app) mqttDisconnect() *cobra.Command {
 func (a *app) mqttSkipImport() *cobra.Command {
 	return &cobra.Command{
 		Use: "skip-import STREAM", Short: "Skip an unreadable stream in the import after an upgrade", Args: cobra.ExactArgs(1),
-		Long: `After an upgrade from cluster version 3, MQTT opens once its streams are imported. Skip a stream that
+		Long: `After an upgrade, MQTT opens once its old streams are imported. Skip a stream that
 "nekoq mq mqtt status" reports as unreadable. The rest of it is not imported, and the stream is kept.`,
 		Example: "  nekoq mq mqtt skip-import '$MQTT_msgs'",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {

@@ -17,7 +17,8 @@ import (
 
 // unwritten are tables that no command of this version writes.
 var unwritten = map[string]string{
-	"system": "it has a row from the first raised cluster version on",
+	"mqtt_fanouts": "a row needs over 1,000 subscribers; TestFormatOfAFanout pins it",
+	"system":       "it has a row from the first raised cluster version on",
 }
 
 // Every kind of command and every table appears in a golden file of package formats, so that no encoding

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/configs"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker"
 	"nekoq/server"
@@ -68,8 +67,7 @@ func TestStartingAndStoppingNodesRejectNoValidClient(t *testing.T) {
 // A reload checks every connection again, even one that has sent no credential yet.
 func TestReloadRejectsNoClientBeforeItsLogin(t *testing.T) {
 	t.Parallel()
-	mqtt := freeAddr(t)
-	n := startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.MQTT.Listen = mqtt })
+	n, mqtt := legacyNode(t, startLegacy(t, 1, server.Deps{}).Leader())
 	n.enableAuth()
 	door := server.Find[*broker.Door](n.app)
 

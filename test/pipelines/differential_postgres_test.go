@@ -87,6 +87,10 @@ func postgresSession(t *testing.T, url string) session {
 
 		results, err := conn.Exec(ctx, sql).ReadAll()
 		var failure *pgconn.PgError
+		const deadlock = "40P01" // TRUNCATE locks its tables one by one, and so does whoever reads them meanwhile
+		if verb == "TRUNCATE" && conn.TxStatus() == 'I' && errors.As(err, &failure) && failure.Code == deadlock {
+			results, err = conn.Exec(ctx, sql).ReadAll()
+		}
 		switch {
 		case err == nil:
 			return len(results[0].Rows), nil

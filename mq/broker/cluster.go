@@ -86,6 +86,8 @@ func (s *supervisor) followCluster() {
 			if err := s.loadServerName(); err != nil {
 				s.log.Debug("nats: cannot join the other nodes yet", "error", err)
 				isMember = false
+			} else if len(addresses)+missing != len(s.deps.Cluster.Members()) {
+				continue // the node has caught up meanwhile
 			}
 		}
 		if !isMember || s.currentServer() != nil {

@@ -78,11 +78,12 @@ func storedServerName(dir, nodeID string) (string, error) {
 // loadServerName sets the server's name in JetStream's cluster. It is chosen once, before the server first joins.
 func (s *supervisor) loadServerName() (err error) {
 	dir := filepath.Join(s.deps.Folder, clusterDir)
-	if s.name, err = storedServerName(dir, s.deps.NodeID); err != nil || s.wasClustered() || len(s.deps.Cluster.Members()) == 1 {
+	wasAlone := len(s.deps.Cluster.Members()) == 1 && natsserver.HasStore(filepath.Join(s.deps.Folder, standaloneDir))
+	if s.name, err = storedServerName(dir, s.deps.NodeID); err != nil || s.wasClustered() || wasAlone {
 		return err
 	}
 
-	// While a replacement catches up, its state still lists the node that it replaces.
+	// While a new node catches up, its state lists earlier members: perhaps a single one, or the node that it replaces.
 	ctx, cancel := context.WithTimeout(s.ctx, peerTimeout)
 	defer cancel()
 	view, _, err := s.deps.Service.Streams().View(ctx, replica.Linearizable)

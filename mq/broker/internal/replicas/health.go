@@ -208,7 +208,8 @@ func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 	anyResponded := slices.ContainsFunc(row.Servers, func(name string) bool { return e.survey.responded[name] })
 	allRemoved := !slices.ContainsFunc(row.Servers, func(name string) bool { return !e.isFormer(name) })
 	// One look is not enough while a topic is being created or deleted, or a move begins.
-	isGone := e.lacks(name) && e.previous != nil && e.previous.lacks(name)
+	// A standalone server that has yet to join the other members cannot see their streams.
+	isGone := e.lacks(name) && e.previous != nil && e.previous.lacks(name) && (e.meta != nil || len(e.members) <= 1)
 
 	switch {
 	case e.logs[name] && isGone:

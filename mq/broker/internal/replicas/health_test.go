@@ -180,6 +180,16 @@ func TestAStreamWithoutACopy(t *testing.T) {
 	}
 }
 
+func TestAServerThatHasNotJoinedReportsNoLoss(t *testing.T) {
+	e := threeNodes("n3")
+	e.meta, e.store, e.names, e.previous = nil, "c1/standalone", map[string]bool{}, e.survey
+	e.inventory["s"] = row("n1", "n2")
+	require.Equal(t, row("n1", "n2"), e.only(t).row)
+
+	e.members = e.members[2:] // as after a recovery
+	require.Equal(t, api.StreamLost, e.only(t).State)
+}
+
 func TestAnEventLogWithoutAStreamIsLostAtTheSecondLook(t *testing.T) {
 	e := threeNodes("n1", "n2", "n3")
 	e.names, e.logs["s"] = map[string]bool{}, true

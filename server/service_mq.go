@@ -161,7 +161,7 @@ func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
 
 func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 	deps := broker.Deps{
-		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth, Owners: w.owners,
+		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth,
 		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
 		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary,
 		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,

@@ -36,7 +36,6 @@ import (
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
-	"nekoq/services/owner"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/watch"
 )
@@ -60,7 +59,6 @@ type Deps struct {
 	Service *mq.Service
 	Events  watch.Source
 	Auth    auth.Authorizer
-	Owners  owner.Checker // checks the permissions of imported MQTT messages
 	// Identify authenticates a credential in the format of an Authorization header. If it is nil, the
 	// client's user name is trusted.
 	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)

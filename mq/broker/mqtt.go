@@ -57,7 +57,7 @@ func voidMQTTOrigin(headers []byte) {
 
 func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 	return legacymqtt.New(legacymqtt.Deps{
-		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Owners: d.deps.Owners, Clock: d.deps.Clock, Log: d.deps.Logger,
+		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Clock: d.deps.Clock, Log: d.deps.Logger,
 		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.listener.maxMessageBytes,
 		IsEnforced: d.access.isEnforced, HeadersOf: headersOf, IsRejection: isRejection,
 		Current: func() *legacymqtt.Server {

@@ -13,8 +13,7 @@ func (c *connection) onAck(t packet.Type, body []byte) error {
 		return err
 	}
 	if t == packet.TypePubRel {
-		c.onRelease(id)
-		return nil
+		return c.onRelease(id)
 	}
 
 	d := &c.delivery

@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 )
 
 // outcomeDiskFull stands for the result of a publish that was not submitted.
@@ -27,7 +28,8 @@ var errDiskFull = errs.New(errs.StorageFull, "the disk of the node or of the lea
 // publish is a client's PUBLISH that waits in its lane.
 type publish struct {
 	*message
-	id uint16
+	id     uint16
+	isHeld bool // it was imported, and the client has sent its PUBREL
 
 	refusal   error     // nobody gets the message
 	rejection error     // NekoQ's topic does not get it
@@ -120,13 +122,15 @@ func (c *connection) prepare(r *request) error {
 	switch {
 	case p.qos == 0:
 		op.Mode = mqtttable.BestEffort
-	case c.peer.Version == packet.V5:
+	case c.peer.Version == packet.V5 && !p.isHeld:
 		op.Mode = mqtttable.Strict
 	}
-	if p.qos == 2 {
+	r.op = mqtttable.Op{Backlog: c.backlog, Publish: op}
+	if p.isHeld {
+		r.op.Release = p.id
+	} else if p.qos == 2 {
 		op.PacketID = p.id
 	}
-	r.op = mqtttable.Op{Backlog: c.backlog, Publish: op}
 	s.addressRequest(r)
 
 	return s.deps.MQ.Pace(len(op.Message), func(d time.Duration) error {
@@ -218,7 +222,7 @@ func (c *connection) refuse(p *publish, cause error) {
 	case reason.Code == packet.ServerUnavailable, errs.Has(cause, errs.Unauthenticated): // it must not be acknowledged
 		c.fail(cause)
 		return
-	case p.qos > 0 && c.peer.Version == packet.V5:
+	case p.qos > 0 && c.peer.Version == packet.V5 && !p.isHeld:
 	case reason.Code == packet.NotAuthorized:
 		metrics.drop(droppedForbidden, p.Topic, cause)
 	default:
@@ -228,16 +232,46 @@ func (c *connection) refuse(p *publish, cause error) {
 }
 
 func (c *connection) acknowledge(p *publish, reason packet.Reason) {
-	switch p.qos {
-	case 1:
+	switch {
+	case p.isHeld:
+		c.release(p.id, 0)
+	case p.qos == 1:
 		c.out.send(c.peer.Ack(packet.TypePubAck, p.id, reason))
-	case 2:
+	case p.qos == 2:
 		c.out.send(c.peer.Ack(packet.TypePubRec, p.id, reason))
 	}
 }
 
-// onRelease forgets the packet ID of a publish with QoS 2, which the client may then use again.
-func (c *connection) onRelease(id uint16) {
+// onRelease handles a PUBREL. An imported message is published first, with the permissions of this connection.
+func (c *connection) onRelease(id uint16) error {
+	view, _, err := c.listener.service.deps.Replica.View(c.ctx, replica.Stale)
+	if err != nil {
+		return err
+	}
+	held, err := mqtttable.ReadHeld(view, c.backlog, id)
+	view.Release()
+	if err != nil {
+		return err
+	}
+	if held == nil {
+		c.release(id, c.in.keepPacket())
+		return nil
+	}
+
+	r := &request{publish: &publish{id: id, isHeld: true}}
+	if r.publish.message, err = decodeMessage(held); err != nil {
+		return err
+	}
+	if err := cmp.Or(c.in.reserve(len(held.Message)), c.prepare(r)); err != nil {
+		return err
+	}
+	r.reserved = c.in.keepPacket()
+	c.listener.batcher.add(c, r)
+	return nil
+}
+
+// release forgets the packet ID of a publish with QoS 2, which the client may then use again.
+func (c *connection) release(id uint16, reserved int) {
 	done := func(result mqtttable.Result, err error) {
 		switch {
 		case err != nil:
@@ -249,5 +283,5 @@ func (c *connection) onRelease(id uint16) {
 			c.out.send(c.peer.Ack(packet.TypePubComp, id, packet.Reason{Code: packet.IDNotFound}))
 		}
 	}
-	c.listener.batcher.add(c, &request{op: mqtttable.Op{Backlog: c.backlog, Release: id}, reserved: c.in.keepPacket(), done: done})
+	c.listener.batcher.add(c, &request{op: mqtttable.Op{Backlog: c.backlog, Release: id}, reserved: reserved, done: done})
 }

@@ -90,6 +90,8 @@ func fillMQTT(c *cluster, n *process.Nekoq) *storedMQTT {
 		_, created := call(t, n, "POST", "/v1/auth/tokens", `{"user":"`+user+`"}`)
 		s.tokens[user] = jsonField(t, created, "token")
 	}
+	_, narrowed := call(t, n, "POST", "/v1/auth/tokens", `{"user":"bob","rules":["allow write topic/orders"]}`)
+	s.tokens["bob for orders"] = jsonField(t, narrowed, "token")
 	c.write(n, "PUT", "/v1/mq/topics/a", `{"level":"at_most_once"}`)
 	c.queues().route("orders", client.TopicSpec{}, client.QueueSpec{}, "")
 	c.queues().route("private", client.TopicSpec{}, client.QueueSpec{}, "")
@@ -155,10 +157,11 @@ func (s *storedMQTT) fillExchanges(t *testing.T, n *process.Nekoq, writer *devic
 	receiver.expect(mqtt.PubRel)
 	receiver.disconnect()
 
-	sender := s.connect(t, n, "bob", "sender.1")
+	sender := s.connect(t, n, "bob for orders", "sender.1")
 	sender.hold(heldID, mqtt.Message{Topic: "orders/2", Payload: "first", Retain: true})
 	sender.hold(heldID+1, mqtt.Message{Topic: "orders/2", Payload: "second", Retain: true})
 	sender.hold(heldID+2, mqtt.Message{Topic: "private", Payload: "forbidden"})
+	sender.hold(heldID+3, mqtt.Message{Topic: "a/held", Payload: "forbidden for the token", Retain: true})
 	sender.disconnect()
 
 	clean := connectDevice(t, n, mqtt.Options{ID: "clean", Password: s.tokens["bob"]})
@@ -205,9 +208,9 @@ func (s *storedMQTT) use(c *cluster, n *process.Nekoq) {
 }
 
 func (s *storedMQTT) finishExchanges(t *testing.T, n *process.Nekoq) {
-	sender := s.connect(t, n, "bob", "sender.1")
+	sender := s.connect(t, n, "bob for orders", "sender.1")
 	sender.hold(heldID, mqtt.Message{Topic: "orders/2", Payload: "first", Retain: true, Dup: true})
-	for id := range uint16(3) {
+	for id := range uint16(4) {
 		require.NoError(t, sender.Ack(mqtt.PubRel, heldID+id, 0))
 		sender.expect(mqtt.PubComp)
 	}

@@ -349,7 +349,7 @@ func mqttSamples() []formats.Command {
 		{ClientID: "old", Session: &mqtttable.ImportedSession{Owner: "bob", Subscriptions: subscribeOp("old/#", 2).Changes}},
 		{ClientID: "old", Received: 40_000},
 		{ClientID: "old", Queued: new(publication("old/a", "queued", 1)), Source: 5},
-		{ClientID: "old", Unreleased: 6},
+		{ClientID: "old", Queued: new(publication("old/c", "held", 2)), Unreleased: 6},
 		{Retained: new(publication("old/b", "retained", 1))},
 	}
 

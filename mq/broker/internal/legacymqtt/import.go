@@ -3,21 +3,16 @@ package legacymqtt
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/legacymqtt/mqttfilter"
-	"nekoq/mq/internal/mqttlink"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/services/auth"
-	"nekoq/services/owner"
 	"nekoq/services/record"
 )
 
@@ -66,13 +61,9 @@ func (im *importer) run(skipped []string) error {
 	// The messages are closed before the retained ones, because nats-server acknowledges what it has failed to retain.
 	steps := []step{
 		{}, // the position is no longer zero
-		{[]string{heldStream, sessionsStream, releasesStream}, heldStream, im.publishHeld},
-		{[]string{mqttStream, retainedStream}, retainedStream, im.addRetained},
+		{[]string{heldStream, sessionsStream, releasesStream, mqttStream, retainedStream}, retainedStream, im.addRetained},
 		{nil, sessionsStream, im.addSession},
 		{nil, heldStream, im.addUnreleased},
-	}
-	if slices.Contains(skipped, ownersStream) {
-		steps[1].stream = "" // nobody knows whose permissions to check
 	}
 	for at := &im.next.To; at.Step < uint64(len(steps)); {
 		im.runStep(steps[at.Step])
@@ -151,43 +142,6 @@ func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publica
 	return &mqtttable.Publication{Message: record.Encode(&mqtttable.Message{Topic: mqtttopic.NameOf(subject), Payload: payload}), QoS: qos}
 }
 
-// publishHeld does what nats-server would at the PUBREL, which only a persistent session can still send.
-func (im *importer) publishHeld(held *jetstream.RawStreamMsg) {
-	id, _, _ := strings.Cut(strings.TrimPrefix(held.Subject, heldPrefix), ".")
-	subject := held.Header.Get("Nmqtt-Subject")
-	if im.decodeSession(im.get(sessionsStream, sessionsPrefix+sessionKey(id), 1)) == nil || subject == "" || !im.mayPublish(im.ownerOf(id), subject) {
-		return
-	}
-
-	if flags := held.Header.Get(mqttHeader); flags == "25" || flags == "2d" { // the QoS, and the flags of a retained PUBLISH
-		im.store(retainedStream, retainedPrefix+subject, nats.Header{retainedHeader: {"5"}}, held)
-	}
-	isNew := im.store(mqttStream, MessagesPrefix+subject, nats.Header{mqttHeader: {"2"}}, held)
-	if isNew && !mqtttopic.IsReserved(subject) {
-		origin := mqttlink.Origin{Topic: mqtttopic.NameOf(subject), Logged: true}
-		_ = im.Conn.PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{mqttlink.OriginHeader: {origin.Header()}}, Data: held.Data}) // at most once
-	}
-}
-
-// mayPublish checks the permission for a held message, which nats-server does only at the PUBREL.
-func (im *importer) mayPublish(user, subject string) bool {
-	demand := asAdmin
-	if topic := im.topicOf(subject); topic != "" {
-		demand = auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: topic}}
-	}
-	return im.Hooks.Owners.Check(owner.Owner{User: user, Created: math.MaxUint64, Listener: "nats", Inferred: true}, demand) == nil
-}
-
-// store adds a held message to a stream. It uses the ID that nats-server does, so the stream drops a repetition.
-func (im *importer) store(stream, subject string, header nats.Header, held *jetstream.RawStreamMsg) (isNew bool) {
-	if !im.canUse(stream) {
-		return false
-	}
-
-	ack, err := im.JetStream.PublishMsg(im.Ctx, &nats.Msg{Subject: subject, Header: header, Data: held.Data}, jetstream.WithMsgID(fmt.Sprint("q2-", held.Sequence)))
-	return im.check(stream, err) && !ack.Duplicate
-}
-
 func (im *importer) addRetained(m *jetstream.RawStreamMsg) {
 	subject, isRetained := strings.CutPrefix(m.Subject, retainedPrefix)
 	flags, err := strconv.ParseUint(m.Header.Get(retainedHeader), 16, 8)
@@ -205,7 +159,13 @@ func (im *importer) fits(name string) bool {
 
 func (im *importer) addUnreleased(held *jetstream.RawStreamMsg) {
 	id, number, _ := strings.Cut(strings.TrimPrefix(held.Subject, heldPrefix), ".")
-	if packetID, err := strconv.ParseUint(number, 10, 16); err == nil && id != "" && im.fits(id) {
-		im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Unreleased: uint16(packetID)}, len(id))
+	packetID, err := strconv.ParseUint(number, 10, 16)
+	subject := held.Header.Get("Nmqtt-Subject")
+	if err != nil || id == "" || subject == "" || !im.fits(id) || !im.fits(subject) {
+		return
 	}
+
+	message, flags := publicationOf(subject, held.Data, 2), held.Header.Get(mqttHeader)
+	message.Retain = flags == "25" || flags == "2d" // the QoS, and the flags of a retained PUBLISH
+	im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Queued: message, Unreleased: uint16(packetID)}, len(id)+len(message.Message))
 }

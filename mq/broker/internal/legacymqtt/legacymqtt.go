@@ -22,7 +22,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
-	"nekoq/services/owner"
 	"nekoq/services/replica"
 )
 
@@ -39,7 +38,6 @@ type Deps struct {
 	Current func() *Server  // nil while no server runs
 	Service *mq.Service
 	Auth    auth.Authorizer
-	Owners  owner.Checker
 	Clock   clock.Clock
 	Log     *slog.Logger
 

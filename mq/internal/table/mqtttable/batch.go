@@ -31,7 +31,7 @@ type Op struct {
 	Disconnect  *Disconnect
 	Changes     []Change
 	Publish     *Publish
-	Release     uint16 // the packet ID of a PUBREL
+	Release     uint16 // the packet ID of a PUBREL; with Publish, see publishHeld
 	Ack         *Ack
 	DiscardWill []byte // the key of a will that its owner may not publish
 }
@@ -130,6 +130,8 @@ func (u *update) apply(client topology.Client, op *Op) (r Result) {
 	switch {
 	case b == nil || b.Client != client:
 		r.Outcome = Stale
+	case op.Publish != nil && op.Release != 0:
+		r.Outcome = u.publishHeld(b.number, op)
 	case op.Publish != nil:
 		r.Outcome = u.publish(b.number, op.Publish)
 	case op.Ack != nil:

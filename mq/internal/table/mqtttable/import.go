@@ -64,7 +64,7 @@ func (p *Import) Fields(c *record.Codec) {
 	c.String(&p.Problem)
 }
 
-// Item is one imported record. One of the fields after ClientID is set.
+// Item is one imported record. It has one of Session, Queued, Received and Retained.
 type Item struct {
 	ClientID string
 
@@ -73,7 +73,7 @@ type Item struct {
 	Source     uint64       // the sequence of Queued in its stream, by which backlogs share its body
 	Received   uint16       // the packet ID of a delivery that awaits its PUBCOMP
 	Retained   *Publication
-	Unreleased uint16 // the packet ID of a publish that awaits its PUBREL
+	Unreleased uint16 // if set, Queued is instead a publish of the client that awaits the PUBREL with this packet ID
 }
 
 // ImportedSession is a persistent session of MQTT 3.1.1.
@@ -145,15 +145,39 @@ func (u *update) importItem(item *Item) {
 			u.changeSubscription(b, &item.Session.Subscriptions[i])
 		}
 	case b == nil:
+	case item.Queued != nil && item.Unreleased != 0:
+		u.tx.Put(Unreleased, pairKey(b.number, uint64(item.Unreleased)), record.Encode(item.Queued))
 	case item.Queued != nil:
 		u.push(b, &Entry{Content: u.newContent(item.Queued, importedBodies+item.Source), Options: Options{QoS: item.Queued.QoS}})
 	case item.Received != 0:
 		received := Entry{Options: Options{QoS: 2}, Received: true, ID: item.Received}
 		u.push(b, &received)
 		b.open(b.Next-1, &received) // these come first
-	case item.Unreleased != 0:
-		u.tx.Put(Unreleased, pairKey(b.number, uint64(item.Unreleased)), nil)
 	}
+}
+
+// ReadHeld returns the imported message that awaits a PUBREL, or nil. nats-server published a message only then.
+func ReadHeld(r state.Reader, backlog uint64, packetID uint16) (*Publication, error) {
+	encoded, _ := r.Get(Unreleased, pairKey(backlog, uint64(packetID)))
+	if len(encoded) == 0 {
+		return nil, nil
+	}
+	held, err := record.Decode[Publication](slices.Clone(encoded))
+	return &held, err
+}
+
+// publishHeld publishes the result of ReadHeld once. Its packet ID stays until a release of its own.
+func (u *update) publishHeld(from uint64, op *Op) Outcome {
+	key := pairKey(from, uint64(op.Release))
+	if held, _ := u.tx.Get(Unreleased, key); len(held) == 0 {
+		return Existed
+	}
+
+	outcome := u.publish(from, op.Publish)
+	if outcome == OK || outcome == Unstored {
+		u.tx.Put(Unreleased, key, nil)
+	}
+	return outcome
 }
 
 // Skip is the payload of KindSkip.

@@ -28,7 +28,7 @@ const (
 	Entries       state.TableID = 0x176 // backlog, sequence → Entry
 	Bodies        state.TableID = 0x177 // body → Message
 	Refs          state.TableID = 0x178 // body → ref
-	Unreleased    state.TableID = 0x179 // backlog, packet ID of a QoS 2 publish without its PUBREL → nothing
+	Unreleased    state.TableID = 0x179 // backlog, packet ID of a QoS 2 publish without its PUBREL → nothing, or see ReadHeld
 	Subscriptions state.TableID = 0x17a // backlog, filter → Subscription
 	Retained      state.TableID = 0x17b // topic → RetainedMessage
 	Feeds         state.TableID = 0x17c // backlog, filter → the next retained topic for that subscription

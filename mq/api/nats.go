@@ -22,6 +22,7 @@ type NATS struct {
 	Serving     bool             `json:"serving" doc:"Whether the listener accepts connections. A starting node first waits for the NATS listeners of the other nodes."`
 	Address     string           `json:"address,omitempty" doc:"Address that clients connect to."`
 	RoutesPort  int              `json:"routes_port,omitempty" doc:"Port for routes from the other nodes."`
+	Clustered   bool             `json:"clustered,omitempty" doc:"Whether the node has joined JetStream's cluster."`
 	Routes      int              `json:"routes" doc:"Number of route connections to the other nodes."`
 	Connections []NATSConnection `json:"connections" doc:"Client connections. At most 1,000 are listed."`
 	Truncated   bool             `json:"truncated,omitempty" doc:"There are more connections than are listed."`

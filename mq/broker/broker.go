@@ -248,8 +248,8 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	if addr := d.Addr(); addr != nil {
 		out.Address = addr.String()
 	}
-	out.Routes = srv.NumRoutes()
-	out.Serving = true
+	meta, _ := metaGroupOf(srv)
+	out.Routes, out.Serving, out.Clustered = srv.NumRoutes(), true, meta.PIndex > 0
 
 	list, err := srv.Connz(&server.ConnzOptions{Username: true, Limit: maxConnections})
 	if err != nil {

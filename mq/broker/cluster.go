@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/api"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
 )
@@ -122,8 +123,12 @@ func (s *supervisor) followCluster() {
 // addresses include this node's, because their number determines the size of JetStream's meta group. It
 // reports whether the server now has routes; a node that has always been alone has none.
 func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (bool, error) {
-	// A new meta group must count the missing members too, or a minority could elect a leader.
+	// A new meta group must count the missing members too, or a minority could elect a leader. New servers
+	// could still outvote an existing group, so they expect more peers than there are until its leader corrects them.
 	if !s.wasClustered() {
+		if exists, _ := s.findMetaGroup(); exists {
+			missing += len(addresses) + missing
+		}
 		addresses = append(slices.Repeat([]string{s.ownRouteAddr()}, missing), addresses...)
 	}
 
@@ -148,15 +153,44 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 	return true, nil
 }
 
-// leaveUnformedCluster stops the server and discards its clustered directory, if the other nodes were removed
-// before JetStream ever had a leader. It could not elect one alone, and has stored nothing yet.
+// metaGroupOf returns a server's view of JetStream's meta group. Its PIndex is 0 until it has had a leader.
+func metaGroupOf(srv *server.Server) (group server.RaftzGroup, found bool) {
+	if srv != nil && srv.JetStreamIsClustered() {
+		groups := srv.Raftz(&server.RaftzOptions{GroupFilter: natsserver.MetaGroup})
+		group, found = (*groups)[server.DEFAULT_SYSTEM_ACCOUNT][natsserver.MetaGroup]
+	}
+	return group, found
+}
+
+// findMetaGroup asks the other members whether JetStream has formed its cluster. The error says that one may know better.
+func (s *supervisor) findMetaGroup() (exists bool, unknown error) {
+	for _, m := range s.deps.Cluster.Members() {
+		if m.ID == s.deps.NodeID {
+			continue
+		}
+		if status, err := s.ask(m.ID); err != nil {
+			unknown = err
+		} else if status.Clustered {
+			return true, nil
+		}
+	}
+	return false, unknown
+}
+
+func (s *supervisor) ask(node string) (*api.NATS, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, peerTimeout)
+	defer cancel()
+	return s.deps.Cluster.Ask(ctx, node)
+}
+
+// leaveUnformedCluster stops the server and discards its clustered directory, if the peers that it expects were
+// removed before it ever had a leader. It could not elect one without them, and has stored nothing yet.
 func (s *supervisor) leaveUnformedCluster() (stopped bool) {
-	srv := s.currentServer()
-	if srv == nil || !srv.JetStreamIsClustered() || len(s.deps.Cluster.Members()) != 1 {
+	meta, found := metaGroupOf(s.currentServer())
+	if !found || meta.PIndex > 0 || meta.QuorumNeeded <= len(s.deps.Cluster.Members()) {
 		return false
 	}
-	groups := srv.Raftz(&server.RaftzOptions{GroupFilter: natsserver.MetaGroup})
-	if meta, found := (*groups)[server.DEFAULT_SYSTEM_ACCOUNT][natsserver.MetaGroup]; !found || meta.PIndex > 0 {
+	if exists, err := s.findMetaGroup(); exists || err != nil {
 		return false
 	}
 
@@ -209,9 +243,7 @@ func (s *supervisor) fetchRouteAddr(m peerapi.Member) string {
 		return net.JoinHostPort(host, itoa(s.routes.port))
 	}
 
-	ctx, cancel := context.WithTimeout(s.ctx, peerTimeout)
-	defer cancel()
-	status, err := s.deps.Cluster.Ask(ctx, m.ID)
+	status, err := s.ask(m.ID)
 	if err != nil || status.RoutesPort == 0 {
 		return ""
 	}

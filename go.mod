@@ -116,7 +116,7 @@ require (
 	github.com/nats-io/nuid v1.0.1 // indirect
 	golang.org/x/oauth2 v0.38.0
 	golang.org/x/sync v0.24.0
-	golang.org/x/time v0.16.0 // indirect
+	golang.org/x/time v0.16.0
 )
 
 require (

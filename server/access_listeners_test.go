@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -310,7 +311,7 @@ func TestPasswordGuessingIsThrottled(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		n := newShopNode(t)
 		for i, name := range []string{"alice", "Alice", "ALICE ", "alice", "alice", "alice", "alice", "alice", "alice", "alice", "alice"} {
-			_, err := client.Call(t.Context(), n.root, &api.LogIn, &api.LogInRequest{User: name, Password: "guess"})
+			_, err := client.Call(t.Context(), n.root, &api.LogIn, &api.LogInRequest{User: name, Password: fmt.Sprint("guess", i)})
 			want := errs.Unauthenticated
 			if i == 10 {
 				want = errs.TooManyRequests

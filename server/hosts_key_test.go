@@ -29,11 +29,11 @@ var hostKeyOperations = []string{
 	"naming.query", "naming.query_many", "naming.watch", "naming.history", "traces.export",
 
 	// These find only the caller's own clients, tokens and invitations.
-	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "hosts.invite_list",
+	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "auth.token_revoke", "hosts.invite_list",
 
 	// Any caller may use these.
 	"system.ping", "hosts.agent_endpoints", "hosts.agent_enrol",
-	"auth.self", "auth.can", "auth.logout", "auth.public_keys", "auth.oidc", "auth.oidc_callback", "auth.device", "auth.device_session",
+	"auth.self", "auth.can", "auth.rules_explain", "auth.logout", "auth.public_keys", "auth.oidc", "auth.oidc_callback", "auth.device", "auth.device_session",
 }
 
 // The host runs the app that the requests name, which registers and uses the service that they name.

@@ -19,7 +19,7 @@ var withoutScenario = map[string]string{
 		apps: delete
 		areas: create update delete
 		auth: account_set account_delete account_register key_create key_delete access_token rotate certificate_create
-		auth: group_set group_delete user_set user_delete role_set role_delete token_create token_delete enable disable
+		auth: group_set group_delete user_set user_delete role_set role_delete token_create token_delete token_revoke enable disable
 		auth: session_end user_sessions_end oidc oidc_callback device device_session login logout password import
 		backup: save
 		config: draft discard unschedule rollback delete settings gray gray_drop gray_promote clone

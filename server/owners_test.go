@@ -103,6 +103,13 @@ func TestStoredWorkNeverExceedsItsOwner(t *testing.T) {
 			s.setRules("allow * *")
 			s.expect(work, "ann", "")
 
+			var token struct{ ID, Token string }
+			s.decode(`POST /v1/auth/tokens {"user": "ann"}`, &token)
+			s.do(token.Token, work.apply)
+			s.expect(work, "ann", "")
+			s.do("root", "DELETE /v1/auth/tokens/"+token.ID)
+			s.expect(work, "ann", "used a token that was revoked")
+
 			s.do("root", "DELETE /v1/auth/users/ann")
 			addUser(t, s.app, "ann", "secret", "team")
 			s.expect(work, "ann", "was deleted")
@@ -224,7 +231,7 @@ func newOwnerSite(t *testing.T, setup ...string) *ownerSite {
 	return s
 }
 
-// do sends a request that must succeed, and returns the response.
+// do sends a request of a user or a token that must succeed, and returns the response.
 func (s *ownerSite) do(user, request string) string {
 	s.t.Helper()
 	method, rest, _ := strings.Cut(strings.ReplaceAll(request, "$HOOK", s.hook), " ")
@@ -232,6 +239,9 @@ func (s *ownerSite) do(user, request string) string {
 	r := httptest.NewRequestWithContext(s.t.Context(), method, path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	r.SetBasicAuth(user, "secret")
+	if strings.HasPrefix(user, "nqt_") {
+		r.SetBasicAuth("", user)
+	}
 
 	response := httptest.NewRecorder()
 	s.app.Handler().ServeHTTP(response, r)

@@ -16,6 +16,9 @@ import (
 	"nekoq/services/replica"
 )
 
+// beforeAnyExpiry is the time for a lookup that also finds expired keys.
+var beforeAnyExpiry = time.Unix(0, 0)
+
 // keyPurpose returns the encryption context that binds a secret to its key ID.
 func keyPurpose(id string) string { return "auth/key/" + id }
 
@@ -33,12 +36,9 @@ func errNoClusterKey(err error) error {
 }
 
 // checkKey authenticates a service account key by proof, or by secret if proof is nil. An unknown key and
-// a wrong secret return the same error, and are throttled like wrong passwords.
+// a wrong secret return the same error. Neither is throttled, because a secret cannot be guessed.
 func (s *Service) checkKey(ctx context.Context, id, secret string, proof *credentials.Proof, addr string) (*accesstable.AccountKey, error) {
 	now := s.clock.Now()
-	if err := s.passwords.Guesses.Check(id, addr, now); err != nil {
-		return nil, err
-	}
 	d := s.directory()
 	if d == nil {
 		return nil, errs.New(errs.Unavailable, "the node is starting")
@@ -70,8 +70,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 		}
 	}
 	if !valid {
-		s.passwords.Guesses.Failed(id, addr, now)
-		s.log.Info("service account key authentication failed", "key", id, "from", addr)
+		s.failureLog.Do(func() { s.log.Info("service account key authentication failed", "key", id, "from", addr) })
 		account := ""
 		if known {
 			account = key.Account
@@ -80,7 +79,6 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 		s.auditFailedLogin(ctx, account, addr, err)
 		return nil, err
 	}
-	s.passwords.Guesses.Succeeded(id, addr)
 
 	account, enabled := d.Who(key.Account, "" /* token */, now)
 	switch {
@@ -177,6 +175,10 @@ func (s *Service) addKey(ctx context.Context, account string, ttl time.Duration)
 	if ttl > 0 {
 		k.Expires = s.clock.Now().Add(ttl).UnixNano()
 	}
+	if k.Creator, err = s.credentialOf(ctx); err != nil {
+		return nil, err
+	}
+
 	created, _, err := replica.SubmitFor[accesstable.AccountKey](ctx, *s.replica.Load(), accesstable.KindAccountKeyAdd, &k)
 	if err != nil {
 		return nil, err
@@ -198,7 +200,6 @@ func (s *Service) deleteKey(ctx context.Context, req *api.KeyRequest) (*operatio
 	if err != nil {
 		return nil, err
 	}
-	beforeAnyExpiry := time.Unix(0, 0) // an expired key can be deleted too
 	if k, ok := d.AccountKey(req.Key, beforeAnyExpiry); !ok || k.Account != accesstable.ServicePrefix+req.Service {
 		return nil, errs.New(errs.NotFound, "key: %s has no key %q", req.Service, req.Key).With(errs.Detail{Field: "key", Value: req.Key})
 	}

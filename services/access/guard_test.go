@@ -10,10 +10,20 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/auth"
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
 
 func (f *ownerFixture) Propose(_ context.Context, cmd command.Command) (replica.Result, error) {
+	defer f.onPropose()
+	if f.leaderless {
+		return replica.Result{}, errs.New(errs.NoLeader, "no leader")
+	}
+	if err := f.machine.CheckVersion(&cmd); err != nil {
+		return replica.Result{}, err
+	}
+
+	cmd.Time = f.now.UnixNano()
 	index, _ := f.machine.Applied()
 	results, err := f.machine.ApplyEntry(index+1, 1, command.AppendBatch(nil, []command.Command{cmd}))
 	require.NoError(f.t, err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"sync"
@@ -51,7 +52,7 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 			return p, errs.New(errs.Unauthenticated, "Authorization: Basic requires base64-encoded user:password")
 		}
 		if _, _, isToken := credentials.SplitToken(password); isToken {
-			return s.Identify(ctx, password, addr) // MQTT and some other clients can send a token only as the password
+			return s.identifyByTokenOrPassword(ctx, user, password, addr)
 		}
 		return s.identifyByPassword(ctx, user, password, addr)
 	}
@@ -59,6 +60,34 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 		credential = strings.TrimSpace(rest)
 	}
 
+	p, err := s.identifyByToken(ctx, credential, addr)
+	if errs.Has(err, errs.Unauthenticated) {
+		s.auditFailedLogin(ctx, "", addr, err)
+	}
+	return p, err
+}
+
+// identifyByTokenOrPassword handles a password that is shaped like a token. It usually is one, because MQTT
+// and some other clients can send a token in no other way.
+func (s *Service) identifyByTokenOrPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
+	p, tokenErr := s.identifyByToken(ctx, password, addr)
+	if !errs.Has(tokenErr, errs.Unauthenticated) {
+		return p, tokenErr
+	}
+	if user == "" {
+		s.auditFailedLogin(ctx, "", addr, tokenErr)
+		return p, tokenErr
+	}
+
+	p, err := s.identifyByPassword(ctx, user, password, addr)
+	if errs.Has(err, errs.Unauthenticated) || errs.Has(err, errs.TooManyRequests) {
+		return p, tokenErr
+	}
+	return p, err
+}
+
+func (s *Service) identifyByToken(ctx context.Context, credential, addr string) (auth.Principal, error) {
+	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, s.directory()
 	perms, verified, ok := d.Identify(credential, s.SessionKey(d), s.clock.Now())
 	if !ok { // the token may be too new for this node's copy
 		newest, err := s.directoryForLogin(ctx)
@@ -70,9 +99,7 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 		}
 	}
 	if !ok {
-		err := errs.New(errs.Unauthenticated, "the token or session is not valid: it was revoked, has expired or belongs to another cluster")
-		s.auditFailedLogin(ctx, "", addr, err)
-		return p, err
+		return p, errs.New(errs.Unauthenticated, "the token or session is not valid: it was revoked, has expired or belongs to another cluster")
 	}
 	p.Name, p.Shown = perms.Name, verified
 	return p, nil
@@ -126,8 +153,13 @@ func TokenInQuery(u *url.URL) string {
 // with each request, and a check costs 75 ms.
 type basicAuthCache struct {
 	mu       sync.Mutex
-	entries  map[[sha256.Size]byte]time.Time
+	entries  map[[sha256.Size]byte]checkedPassword
 	inFlight singleflight.Group
+}
+
+type checkedPassword struct {
+	expires time.Time
+	from    netip.Addr
 }
 
 const (
@@ -151,9 +183,12 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 		// The cache key includes the stored hash, so a password change invalidates the entry.
 		key := sha256.Sum256([]byte(user + "\x00" + string(u.Hash) + "\x00" + password))
 		s.basic.mu.Lock()
-		expires, cached := s.basic.entries[key]
+		checked, cached := s.basic.entries[key]
 		s.basic.mu.Unlock()
-		if cached && now.Before(expires) && u.MayComeFrom(addr) {
+
+		// Otherwise an address could go on guessing against the cache during its pause.
+		cached = cached && (checked.from == policy.AddressOf(addr) || s.passwords.Guesses.Check(user, addr, now) == nil)
+		if cached && now.Before(checked.expires) && u.MayComeFrom(addr) {
 			p.Name, p.Shown = user, auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
@@ -164,9 +199,9 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 			s.basic.mu.Lock()
 			defer s.basic.mu.Unlock()
 			if s.basic.entries == nil || len(s.basic.entries) >= maxBasicAuthEntries {
-				s.basic.entries = map[[sha256.Size]byte]time.Time{}
+				s.basic.entries = map[[sha256.Size]byte]checkedPassword{}
 			}
-			s.basic.entries[key] = now.Add(basicAuthTTL)
+			s.basic.entries[key] = checkedPassword{now.Add(basicAuthTTL), policy.AddressOf(addr)}
 		}()
 	}
 
@@ -247,7 +282,7 @@ func (s *Service) checkPassword(ctx context.Context, user, password, addr string
 		if !ok {
 			user = "" // do not log an unknown name: it may be a password typed into the wrong field
 		}
-		s.log.Info("login failed", "user", user, "from", addr, "error", err)
+		s.failureLog.Do(func() { s.log.Info("login failed", "user", user, "from", addr, "error", err) })
 		if errs.Has(err, errs.Unauthenticated) {
 			s.auditFailedLogin(ctx, user, addr, err)
 			err = cmp.Or(unconfirmed, err)

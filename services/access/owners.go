@@ -8,6 +8,7 @@ import (
 
 	"nekoq/internal/wake"
 	"nekoq/services/access/accesstable"
+	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -22,7 +23,7 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if !s.directory().Enabled {
 		return owner.Owner{}, nil
 	}
-	if upgraded, err := s.supportsOwners(ctx, replica.Linearizable); !upgraded {
+	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, owner.Since); !upgraded {
 		return owner.Owner{}, err
 	}
 
@@ -38,6 +39,9 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if perms.Token != nil {
 		o.Rules = perms.Token.Rules
 	}
+	if o.Credential, err = s.credentialOf(ctx); err != nil {
+		return owner.Owner{}, err
+	}
 
 	size := 0
 	for _, rule := range o.Rules {
@@ -51,9 +55,9 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	return o, nil
 }
 
-// supportsOwners reports whether the cluster version supports owners. A positive result is cached.
-func (s *Service) supportsOwners(ctx context.Context, c replica.Consistency) (bool, error) {
-	if s.ownersSupported.Load() {
+// hasVersion reports whether the cluster has reached a version. A positive result is cached.
+func (s *Service) hasVersion(ctx context.Context, c replica.Consistency, version uint32) (bool, error) {
+	if s.clusterVersion.Load() >= version {
 		return true, nil
 	}
 	view, _, err := (*s.replica.Load()).View(ctx, c)
@@ -62,10 +66,27 @@ func (s *Service) supportsOwners(ctx context.Context, c replica.Consistency) (bo
 	}
 	defer view.Release()
 
-	if view.ClusterVersion() >= owner.Since {
-		s.ownersSupported.Store(true)
+	s.clusterVersion.Store(view.ClusterVersion())
+	return view.ClusterVersion() >= version, nil
+}
+
+// denyCredential returns why work that was applied with a credential is blocked, or "".
+func (s *Service) denyCredential(d *accesstable.Directory, source string) string {
+	kind, id := credentials.SplitBy(source)
+	_, isToken := d.Token(id)
+	if _, isKey := d.AccountKey(id, beforeAnyExpiry); source == "" || isToken || isKey {
+		return ""
 	}
-	return s.ownersSupported.Load(), nil
+
+	view, _, err := (*s.replica.Load()).View(context.Background(), replica.Stale)
+	if err != nil {
+		return "used a " + kind + " that this node cannot check now"
+	}
+	defer view.Release()
+	if accesstable.IsRevoked(view, source) {
+		return "used a " + kind + " that was revoked"
+	}
+	return ""
 }
 
 // DenyOwner implements owner.Authority. It denies nothing during the upgrade to cluster version 3,
@@ -75,7 +96,7 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 	if !d.Enabled {
 		return ""
 	}
-	if upgraded, err := s.supportsOwners(context.Background(), replica.Stale); err == nil && !upgraded {
+	if upgraded, err := s.hasVersion(context.Background(), replica.Stale, owner.Since); err == nil && !upgraded {
 		return ""
 	}
 
@@ -91,6 +112,10 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 		return "may not connect from " + o.Address
 	case len(o.Rules) > 0:
 		perms = perms.NarrowedBy(o.Rules)
+	}
+
+	if reason := s.denyCredential(d, o.Credential); reason != "" {
+		return reason
 	}
 
 	p := auth.Principal{Name: o.User, Door: o.Listener, Addr: o.Address}
@@ -153,7 +178,7 @@ func (s *Service) OwnersChanged() <-chan struct{} { return s.ownerChanges.change
 func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
 	current := ownerInputs{directory: d}
 	if d != nil && d.Enabled {
-		current.upgraded, _ = s.supportsOwners(ctx, replica.Stale) // after an error, the next call sees the change
+		current.upgraded, _ = s.hasVersion(ctx, replica.Stale, owner.Since) // after an error, the next call sees the change
 		if s.areas != nil {
 			current.areas = s.areas()
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,6 +28,10 @@ type ownerFixture struct {
 	t       *testing.T
 	machine *state.Machine
 	service *Service
+
+	now        time.Time // of proposed commands
+	leaderless bool
+	onPropose  func()
 }
 
 func (f *ownerFixture) Current(index string) any { return f.machine.Current(index) }
@@ -43,7 +48,7 @@ func newOwnerFixture(t *testing.T, version uint32) *ownerFixture {
 	t.Cleanup(func() { require.NoError(t, m.Close()) })
 
 	s := New(DefaultConfig(), clock.System(), nil)
-	f := &ownerFixture{Checker: owner.Checker{Authority: s}, t: t, machine: m, service: s}
+	f := &ownerFixture{Checker: owner.Checker{Authority: s}, t: t, machine: m, service: s, now: time.Now(), onPropose: func() {}}
 	s.Attach(f)
 	f.apply(state.SetClusterVersion(version))
 	f.setRules("allow * *")

@@ -58,6 +58,10 @@ func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Co
 // or whose credentials expired, makes clients reconnect once authentication is enabled, polls for a
 // recovery file, and signals OwnersChanged.
 func (s *Service) Run(ctx context.Context) {
+	var listing sync.WaitGroup
+	listing.Go(func() { s.listLateSessions(ctx) })
+	defer listing.Wait()
+
 	var prevDirectory *accesstable.Directory
 	var prevAreas Areas
 	reconnectTicks := 0 // remaining ticks on which unchecked clients are asked to reconnect

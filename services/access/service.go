@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
@@ -82,6 +84,8 @@ type Service struct {
 	proofs              credentials.Proofs
 	basic               basicAuthCache
 	streams             streamSet
+	unlisted            chan login     // see newSession
+	failureLog          rate.Sometimes // a client may repeat a wrong secret without a pause
 	onEnabled           func()
 	onAudit             atomic.Pointer[auditFunc]
 	rejectWhileDisabled atomic.Bool // see Insist
@@ -96,8 +100,8 @@ type Service struct {
 
 	admittedUnchecked atomic.Bool // see admitUnchecked
 
-	ownersSupported atomic.Bool // see supportsOwners
-	ownerChanges    ownerChanges
+	clusterVersion atomic.Uint32 // see hasVersion
+	ownerChanges   ownerChanges
 
 	sessionKeyCache    atomic.Pointer[decryptedKey]
 	fallbackSessionKey []byte // see SessionKey
@@ -129,6 +133,8 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		passwords:          credentials.NewPasswords(cfg.LoginsWaiting),
 		onEnabled:          func() {},
 		streams:            streamSet{open: map[*trackedStream]struct{}{}},
+		unlisted:           make(chan login, maxUnlisted),
+		failureLog:         rate.Sometimes{First: 100, Interval: time.Second},
 		resourceMappers:    map[string]func(auth.Resource) auth.Resource{},
 	}
 }
@@ -220,6 +226,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.ListGroups.Do(s.listGroups), api.SetGroup.Do(s.setGroup), api.DeleteGroup.Do(s.deleteGroup),
 		api.ListRoles.Do(s.listRoles), api.SetRole.Do(s.setRole), api.DeleteRole.Do(s.deleteRole),
 		api.ListTokens.Do(s.listTokens), api.CreateToken.Do(s.createToken), api.DeleteToken.Do(s.deleteToken),
+		api.RevokeToken.Do(s.revokeToken), api.ExplainRules.Do(s.explainRules),
 		api.ListAccounts.Do(s.listAccounts), api.SetAccount.Do(s.setAccount),
 		api.DeleteAccount.Do(s.deleteAccount), api.RegisterAccount.Do(s.registerAccount),
 		api.CreateKey.Do(s.createKey), api.DeleteKey.Do(s.deleteKey), api.Import.Do(s.importAccounts), api.ListDigests.Do(s.listDigests),

@@ -1,11 +1,13 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
@@ -20,21 +22,58 @@ import (
 const sessionWriteTimeout = 2 * time.Second
 
 // newSession issues a session for an authenticated user and adds it to the session list. If that write
-// fails, as it does without a leader, the session is still valid but cannot be revoked individually.
+// fails, as it does without a leader, the session is still valid, and is listed later.
 func (s *Service) newSession(ctx context.Context, d *accesstable.Directory, u *accesstable.Rights, method string) *api.Session {
 	expires := s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second)
 	id := accesstable.SessionID(expires.UnixNano(), credentials.NewSessionID())
 	session := credentials.Session{User: u.Name, Revision: d.Revision, Until: expires, By: credentials.BySession + "/" + id}
 
 	p := auth.FromContext(ctx)
-	row := accesstable.Session{ID: id, User: u.Name, How: method, Addr: p.Addr, Until: expires.UnixNano()}
-	p.Name, p.Guard = u.Name, nil
-	writeCtx, cancel := context.WithTimeout(auth.NewContext(ctx, p), sessionWriteTimeout)
-	defer cancel()
-	if _, err := replica.Submit(writeCtx, *s.replica.Load(), accesstable.KindSessionAdd, record.Encode(&row)); err != nil {
-		s.log.Info("cannot add a login to the session list", "user", u.Name, "error", err)
+	p.Name, p.Shown = u.Name, auth.Shown{Revision: d.Revision, Until: expires.UnixNano(), By: session.By}
+	if err := s.listSession(ctx, login{p, method}); err != nil {
+		s.log.Info("cannot add a login to the session list yet", "user", u.Name, "error", err)
+		select {
+		case s.unlisted <- login{p, method}:
+		default: // logging out still ends it
+		}
 	}
 	return &api.Session{Token: session.Seal(s.SessionKey(d), credentials.ForDoors), Until: expires, User: u.Name, Roles: u.AllRoles()}
+}
+
+// login is a caller with a session, and how it got that.
+type login struct {
+	auth.Principal
+	method string
+}
+
+// maxUnlisted limits the logins that wait for a leader.
+const maxUnlisted = 1000
+
+func (s *Service) listSession(ctx context.Context, l login) error {
+	l.Guard = nil
+	ctx, cancel := context.WithTimeout(auth.NewContext(ctx, l.Principal), sessionWriteTimeout)
+	defer cancel()
+	row := accesstable.Session{ID: sessionIDOf(&l.Principal), User: l.Name, How: l.method, Addr: l.Addr, Until: l.Shown.Until}
+	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindSessionAdd, record.Encode(&row))
+	return err
+}
+
+// listLateSessions adds the sessions that newSession could not, while they are valid, until ctx ends.
+func (s *Service) listLateSessions(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case l := <-s.unlisted:
+			for s.isValid(l) && s.listSession(ctx, l) != nil && sleep.On(ctx, s.clock, time.Second) {
+			}
+		}
+	}
+}
+
+func (s *Service) isValid(l login) bool {
+	_, valid := s.directory().Again(l.Name, l.Shown, s.clock.Now())
+	return valid
 }
 
 // sessionIDOf returns the ID of the caller's session, or "" if it has none.
@@ -110,7 +149,14 @@ func (s *Service) endSessions(ctx context.Context, req *api.UserRequest) (*opera
 func (s *Service) logOut(ctx context.Context, _ *operation.Empty) (*operation.Empty, error) {
 	p := auth.FromContext(ctx)
 	if id := sessionIDOf(&p); id != "" {
-		_, err := replica.Submit(withoutGuard(ctx), *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
+		end := func() error {
+			_, err := replica.Submit(withoutGuard(ctx), *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
+			return err
+		}
+		err := end()
+		if errs.Has(err, errs.NotFound) && s.isValid(login{Principal: p}) { // only a listed session can be ended
+			err = cmp.Or(s.listSession(ctx, login{Principal: p}), end())
+		}
 		if err != nil && !errs.Has(err, errs.NotFound) {
 			s.log.Info("cannot end a session", "user", p.Name, "error", err)
 		}

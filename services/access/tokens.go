@@ -1,12 +1,14 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
+	"nekoq/services/access/policy"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -65,13 +67,16 @@ func toAPIToken(t *accesstable.Token) api.Token {
 }
 
 func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) (*api.NewToken, error) {
-	user := req.User
+	p, user := auth.FromContext(ctx), req.User
 	if user == "" {
-		p := auth.FromContext(ctx)
 		if err := s.authorizeSelfService(&p); err != nil {
 			return nil, err
 		}
 		user = p.Name
+	}
+	rules, err := policy.ParseAll("rules", req.Rules)
+	if err != nil {
+		return nil, err
 	}
 	if len(req.Name) > 256 {
 		return nil, errs.Invalid("name", len(req.Name), "up to 256 bytes")
@@ -85,6 +90,13 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if req.TTL > 0 {
 		t.Expires = s.clock.Now().Add(time.Duration(req.TTL)).UnixNano()
 	}
+	if limit := s.expiryOf(p.Shown); limit != 0 && !auth.May(ctx, s, api.SetUser.Needs(&api.SetUserRequest{User: user})) {
+		t.Expires = min(cmp.Or(t.Expires, limit), limit)
+	}
+	if t.Creator, err = s.credentialOf(ctx); err != nil {
+		return nil, err
+	}
+
 	created, _, err := replica.SubmitFor[accesstable.Token](ctx, *s.replica.Load(), accesstable.KindTokenAdd, &t)
 	if err != nil {
 		return nil, err
@@ -92,25 +104,67 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if created.ID != id {
 		return nil, errLostSecret(created.ID)
 	}
-	return &api.NewToken{Text: text, Token: toAPIToken(&created)}, nil
+	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: s.warningsOf(ctx, rules)}, nil
+}
+
+// credentialOf returns the API token or key behind the caller's login, as token/ID or key/ID. It is "" for
+// other logins, and while the cluster cannot store it.
+func (s *Service) credentialOf(ctx context.Context) (string, error) {
+	shown := auth.FromContext(ctx).Shown
+	if shown.Token != "" {
+		shown.By = accesstable.TokenSource(shown.Token)
+	}
+	if kind, _ := credentials.SplitBy(shown.By); kind != credentials.ByToken && kind != credentials.ByKey {
+		return "", nil
+	}
+
+	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, accesstable.RevokeSince); !upgraded {
+		return "", err
+	}
+	return shown.By, nil
+}
+
+// expiryOf returns when the caller's API token or key expires, or 0.
+func (s *Service) expiryOf(shown auth.Shown) int64 {
+	_, id := credentials.SplitBy(shown.By)
+	if t, ok := s.directory().Token(cmp.Or(shown.Token, id)); ok {
+		return t.Token.Expires
+	}
+	if k, ok := s.directory().AccountKey(id, beforeAnyExpiry); ok {
+		return k.Expires
+	}
+	return 0
 }
 
 func (s *Service) deleteToken(ctx context.Context, req *api.TokenRequest) (*operation.Empty, error) {
+	_, err := s.revokeToken(ctx, req)
+	return &operation.Empty{}, err
+}
+
+func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.Revocation, error) {
 	d, err := s.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := auth.FromContext(ctx)
+	p, revoke := auth.FromContext(ctx), accesstable.Revoke{Token: req.ID, Cascade: req.Cascade}
 	if !s.allowedOnAllUsers(ctx, auth.Admin) {
-		if t, ok := d.Token(req.ID); !ok || t.Name != p.Name {
+		if t, ok := d.Token(req.ID); ok && t.Name != p.Name || !ok && !req.Cascade {
 			return nil, errs.New(errs.NotFound, "id: you have no token %q", req.ID)
 		}
 		if err := s.authorizeSelfService(&p); err != nil && req.ID != p.Shown.Token {
 			return nil, err
 		}
+		revoke.User = p.Name
 	}
 
-	payload := record.Encode(&accesstable.Name{Name: req.ID})
-	_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindTokenDelete, payload)
-	return &operation.Empty{}, err
+	out := &api.Revocation{Cascade: req.Cascade, Created: []api.Credential{}}
+	descendants, _, err := replica.SubmitFor[accesstable.Descendants](ctx, *s.replica.Load(), accesstable.KindTokenRevoke, &revoke)
+	if errs.Has(err, errs.VersionTooOld) && !req.Cascade {
+		_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindTokenDelete, record.Encode(&accesstable.Name{Name: req.ID}))
+	}
+	for _, c := range descendants {
+		kind, id := credentials.SplitBy(c.Source)
+		out.Created = append(out.Created, api.Credential{Kind: kind, ID: id, User: c.User, Name: c.Name})
+	}
+	return out, err
 }

@@ -365,7 +365,9 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 	if err != nil {
 		return nil, err
 	}
-	return toAPIRole(&role), nil
+	out := toAPIRole(&role)
+	out.Warnings = s.warningsOf(ctx, rules)
+	return out, nil
 }
 
 func (s *Service) deleteRole(ctx context.Context, req *api.RoleRequest) (*operation.Empty, error) {

@@ -29,8 +29,8 @@ import (
 // Since is the first cluster version that records and checks owners.
 const Since = 3
 
-// Owner is the user on whose behalf stored work runs. It outlives the session, key or token of the
-// request. The zero value is unrestricted: it stands for work that was stored without authentication.
+// Owner is the user on whose behalf stored work runs. It outlives the session of the request, and the
+// expiry of its key or token. The zero value is unrestricted: it stands for work that was stored without authentication.
 type Owner struct {
 	User string
 	// Created is the auth revision that created the user. It distinguishes users of the same name.
@@ -41,7 +41,16 @@ type Owner struct {
 	Rules []string
 	// Inferred is set by OrActor. Only User and Listener are known then, and Created is at most an upper bound.
 	Inferred bool
+	// Credential is the request's API token or key, as token/ID or key/ID. Its revocation blocks the work.
+	Credential string
 }
+
+// The forms of a stored Owner. Other fields may follow it, so a new one needs a new form.
+const (
+	recorded uint8 = iota
+	inferred
+	withCredential // since cluster version 4
+)
 
 // Fields defines the stored encoding.
 func (o *Owner) Fields(c *record.Codec) {
@@ -50,7 +59,22 @@ func (o *Owner) Fields(c *record.Codec) {
 	c.String(&o.Listener)
 	c.String(&o.Address)
 	record.List(c, &o.Rules, (*record.Codec).String)
-	c.Bool(&o.Inferred)
+
+	form := recorded
+	if o.Inferred {
+		form = inferred
+	} else if o.Credential != "" {
+		form = withCredential
+	}
+	record.Uint(c, &form)
+	if !c.Writing() {
+		o.Inferred = form == inferred
+	}
+	if form > withCredential {
+		c.Fail("an owner has an unknown form")
+	} else if form == withCredential && c.Since(4, true) {
+		c.String(&o.Credential)
+	}
 }
 
 // IsZero reports whether there is no owner.
@@ -58,7 +82,8 @@ func (o Owner) IsZero() bool { return o.User == "" }
 
 // Equal reports whether two owners are the same in every field.
 func (o Owner) Equal(other Owner) bool {
-	return o.isSameUser(other) && o.Listener == other.Listener && o.Address == other.Address && slices.Equal(o.Rules, other.Rules)
+	return o.isSameUser(other) && o.Listener == other.Listener && o.Address == other.Address &&
+		o.Credential == other.Credential && slices.Equal(o.Rules, other.Rules)
 }
 
 func (o Owner) isSameUser(other Owner) bool {

@@ -480,8 +480,10 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 		return nil, err
 	}
 
-	// Delete expired tokens before checking the limit.
-	deleteTokens(tx, func(old *Token) bool { return old.Expires != 0 && old.Expires <= cmd.Time })
+	// Delete expired tokens before checking the limit. The creator may have expired while its request was in flight.
+	deleteTokens(tx, func(old *Token) bool {
+		return old.Expires != 0 && old.Expires <= cmd.Time && TokenSource(old.ID) != t.Creator
+	})
 	if count := statetable.Count(tx, Tokens, nil, nil); count >= MaxTokens {
 		return nil, errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", count)
 	}
@@ -494,21 +496,22 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 
 func applyTokenDelete(tx *state.Tx, p Name) ([]byte, error) {
 	if _, ok := tx.Get(Tokens, []byte(p.Name)); !ok {
-		return nil, errs.New(errs.NotFound, "id: token %q not found", p.Name).With(errs.Detail{Field: "id", Value: p.Name})
+		return nil, errTokenNotFound(p.Name)
+	}
+	if tx.AtLeastVersion(RevokeSince) { // the cluster reached it while the command was on its way
+		return applyTokenRevoke(tx, Revoke{Token: p.Name})
 	}
 	tx.Delete(Tokens, []byte(p.Name))
 	return nil, nil
 }
 
 func deleteTokens(tx *state.Tx, match func(t *Token) bool) {
-	var ids [][]byte
-	tx.Scan(Tokens, nil, nil, func(key, row []byte) bool {
+	var sources []string
+	tx.Scan(Tokens, nil, nil, func(_, row []byte) bool {
 		if t, err := record.Decode[Token](row); err == nil && match(&t) {
-			ids = append(ids, bytes.Clone(key))
+			sources = append(sources, TokenSource(t.ID))
 		}
 		return true
 	})
-	for _, id := range ids {
-		tx.Delete(Tokens, id)
-	}
+	deleteCredentials(tx, sources...)
 }

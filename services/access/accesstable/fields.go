@@ -56,9 +56,31 @@ func (t *Token) Fields(c *record.Codec) {
 	c.Int(&t.Expires)
 	c.Int(&t.Created)
 	c.String(&t.Actor)
-	if c.Since(3, t.Imported) {
+	if c.Since(3, t.Imported || t.Lineage != Lineage{}) {
 		c.Bool(&t.Imported)
 	}
+	t.Lineage.fields(c)
+}
+
+func (l *Lineage) fields(c *record.Codec) {
+	if c.Since(RevokeSince, *l != Lineage{}) {
+		c.String(&l.Creator)
+		c.String(&l.Survived)
+	}
+}
+
+func (p *Revoke) Fields(c *record.Codec) {
+	c.String(&p.Token)
+	c.Bool(&p.Cascade)
+	c.String(&p.User)
+}
+
+func (d *Descendants) Fields(c *record.Codec) {
+	record.List(c, (*[]Descendant)(d), func(c *record.Codec, d *Descendant) {
+		c.String(&d.Source)
+		c.String(&d.User)
+		c.String(&d.Name)
+	})
 }
 
 func (p *Enable) Fields(c *record.Codec) {
@@ -110,6 +132,7 @@ func (k *AccountKey) Fields(c *record.Codec) {
 	c.Int(&k.Expires)
 	c.Int(&k.Created)
 	c.String(&k.Actor)
+	k.Lineage.fields(c)
 }
 
 func (k *SigningKey) Fields(c *record.Codec) {

@@ -32,6 +32,7 @@ type AccountKey struct {
 	Expires int64 // Unix nanoseconds, 0 for never
 	Created int64
 	Actor   string // creator
+	Lineage
 }
 
 // MaxAccountKeys limits the keys of one account. Two allow the old and the new key to overlap during rotation.
@@ -52,7 +53,7 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byt
 	eachKey(tx, func(old *AccountKey) {
 		switch {
 		case old.Expires != 0 && old.Expires <= cmd.Time:
-			expired = append(expired, old.ID)
+			expired = append(expired, keySource(old.ID))
 		case old.Account == k.Account:
 			active = append(active, old.ID)
 		}
@@ -63,9 +64,7 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byt
 			With(errs.Detail{Field: "service", Value: k.Account})
 	}
 
-	for _, id := range expired {
-		tx.Delete(AccountKeys, []byte(id))
-	}
+	deleteCredentials(tx, expired...)
 	k.Created, k.Actor = cmd.Time, cmd.Actor
 	row := record.Encode(&k)
 	tx.Put(AccountKeys, []byte(k.ID), row)
@@ -90,20 +89,18 @@ func applyAccountKeyDelete(tx *state.Tx, p Name) ([]byte, error) {
 	if _, ok := tx.Get(AccountKeys, []byte(p.Name)); !ok {
 		return nil, errs.New(errs.NotFound, "key: key %q not found", p.Name).With(errs.Detail{Field: "key", Value: p.Name})
 	}
-	tx.Delete(AccountKeys, []byte(p.Name))
-	return nil, nil
+	deleteCredentials(tx, keySource(p.Name))
+	return nil, stopWritesInFlight(tx)
 }
 
 func deleteAccountKeys(tx *state.Tx, account string) {
-	var ids []string
+	var sources []string
 	eachKey(tx, func(k *AccountKey) {
 		if k.Account == account {
-			ids = append(ids, k.ID)
+			sources = append(sources, keySource(k.ID))
 		}
 	})
-	for _, id := range ids {
-		tx.Delete(AccountKeys, []byte(id))
-	}
+	deleteCredentials(tx, sources...)
 }
 
 // SigningKey signs access tokens from the time From until the next key becomes active.

@@ -41,6 +41,11 @@ func applySessionAdd(tx *state.Tx, cmd *command.Command, s Session) ([]byte, err
 		return nil, err
 	}
 
+	_, isListed := tx.Get(Sessions, []byte(s.ID))
+	if _, hasEnded := tx.Get(Ended, []byte(s.ID)); (isListed || hasEnded) && tx.AtLeastVersion(RevokeSince) {
+		return nil, nil // a node repeats the command until it has the result
+	}
+
 	// Evict expired sessions. If there are none and the table is full, evict the next to expire.
 	evicted := sessionsBefore(tx, Sessions, SessionID(cmd.Time, ""))
 	if len(evicted) == 0 && count >= maxSessions {
@@ -96,7 +101,7 @@ func applySessionEnd(tx *state.Tx, cmd *command.Command, p Name) ([]byte, error)
 	tx.Put(Ended, []byte(p.Name), []byte{1})
 	tx.Delete(Sessions, []byte(p.Name))
 	tx.Put(Sessions, countKey, record.AppendUints(nil, count-1))
-	return record.Encode(&s), nil
+	return record.Encode(&s), stopWritesInFlight(tx)
 }
 
 // applyUserSessionsEnd revokes all sessions of a user, including unlisted ones, and the user's access and

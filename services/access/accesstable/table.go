@@ -31,6 +31,7 @@ const (
 	Ended       state.TableID = 0x27 // set of the IDs of revoked sessions
 	Recoveries  state.TableID = 0x28 // node → Recovery
 	Groups      state.TableID = 0x29 // name → Group
+	Revoked     state.TableID = 0x2a // token/ID or key/ID → its user; kept for the stored work that names it
 )
 
 // The command kinds, each with its payload and, after an arrow, its result. The kinds before KindGuard
@@ -64,6 +65,7 @@ const (
 	KindGroupSet         command.Kind = 0x0318 // GroupSettings → Group
 	KindGroupDelete      command.Kind = 0x0319 // Name
 	KindImport           command.Kind = 0x031a // Import
+	KindTokenRevoke      command.Kind = 0x031b // Revoke → Descendants
 )
 
 // Root is the name of the user and of the role that may do everything.
@@ -117,7 +119,8 @@ type Permission struct {
 }
 
 // AuthMeta is the cluster-wide authentication state. Revision is the auth revision, which increases when
-// users, groups or roles change and, while authentication is enabled, when the tree of areas does.
+// users, groups or roles change and, while authentication is enabled, when the tree of areas does or a
+// credential is revoked.
 type AuthMeta struct {
 	Enabled  bool
 	Revision uint64
@@ -140,6 +143,7 @@ type Token struct {
 	Actor   string // creator
 	// Imported marks a token of another system. Its bearer sends only the secret, so it is found by Hash.
 	Imported bool
+	Lineage
 }
 
 // The payloads.
@@ -253,6 +257,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Ended, "auth_ended_sessions")
 	reg.Table(Recoveries, "auth_recoveries")
 	reg.Table(Groups, "auth_groups")
+	reg.Table(Revoked, "auth_revoked")
 
 	for _, k := range []struct {
 		kind  command.Kind
@@ -295,9 +300,12 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindGroupSet, "auth_group_set", 1, statetable.Decoded(applyGroupSet))
 	reg.Handle(KindGroupDelete, "auth_group_delete", 1, statetable.Decoded(applyGroupDelete))
 	reg.Handle(KindImport, "auth_import", migrationtable.Version, statetable.WithCommand(applyImport))
+	reg.Handle(KindTokenRevoke, "auth_token_revoke", RevokeSince, statetable.Decoded(applyTokenRevoke))
+	reg.Feature("cascade", KindTokenRevoke)
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)
 	state.Payload[User](reg, KindUserAdd, KindUserPassword)
 	state.Payload[Token](reg, KindTokenAdd)
+	state.Payload[AccountKey](reg, KindAccountKeyAdd)
 
 	reg.AuditedAs(
 		auditChange, KindEnable, KindDisable, KindUserAdd, KindUserDelete, KindUserPassword, KindUserGrant, KindUserRevoke,
@@ -305,7 +313,7 @@ func Register(reg *state.Registry) {
 		KindAccountKeyAdd, KindAccountKeyDelete, KindSigningKeyAdd, KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindRecover,
 		KindGroupSet, KindGroupDelete,
 	)
-	reg.Audited(KindImport)
+	reg.Audited(KindImport, KindTokenRevoke)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
 	reg.Current(IndexName) // requests read it without a view

@@ -295,5 +295,10 @@ func TestFormats(t *testing.T) {
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(3).Payload},
 		sample(migrationtable.KindBegin, &migrationtable.Begin{System: "etcd", Source: "s"}),
 		sample(KindImport, sampleImport(33)),
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(4).Payload},
+		sample(KindTokenAdd, &Token{ID: "t2", Hash: []byte("h"), User: "bob", Lineage: Lineage{Creator: "token/t9"}}),
+		sample(KindAccountKeyAdd, &AccountKey{ID: "nqs_2", Account: "service/orders", Sealed: []byte("sealed"), Lineage: Lineage{Creator: "token/t2"}}),
+		sample(KindTokenRevoke, &Revoke{Token: "t2"}),
+		sample(KindTokenRevoke, &Revoke{Token: "t2", Cascade: true}),
 	})
 }

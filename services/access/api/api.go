@@ -22,7 +22,7 @@ var (
 		Name: "auth.login", Method: 0x0601, Effect: operation.Repeat, Status: 200,
 		Route: "POST " + route + "/login", Summary: "Log in with a password",
 		Text: "Returns a session token that is valid on all listeners: Authorization: Bearer TOKEN. Browsers also receive it as a cookie. " +
-			"After ten wrong passwords for one user or from one address, further attempts are blocked for an increasing time.",
+			"After ten different wrong passwords for one user or from one address, further attempts are blocked for an increasing time.",
 		Needs: operation.Public[LogInRequest],
 	}
 	LogOut = operation.Call[operation.Empty, operation.Empty]{
@@ -112,7 +112,12 @@ var (
 	DeleteToken = operation.Call[TokenRequest, operation.Empty]{
 		Name: "auth.token_delete", Method: 0x061a, Effect: operation.Write,
 		Route: "DELETE " + route + "/tokens/{id}", Summary: "Revoke an API token",
-		Text: "The token becomes invalid on all listeners. Any user may revoke their own tokens.", Needs: operation.LoggedIn[TokenRequest],
+		Text: "The token becomes invalid on all listeners, and the jobs, webhooks, alert rules, pipelines and apps that were applied with it are blocked. Any user may revoke their own tokens.", Needs: operation.LoggedIn[TokenRequest],
+	}
+	RevokeToken = operation.Call[TokenRequest, Revocation]{
+		Name: "auth.token_revoke", Method: 0x061e, Effect: operation.Write, Status: 200,
+		Route: "POST " + route + "/tokens/{id}/revoke", Summary: "Revoke an API token, and list the credentials that it created",
+		Needs: operation.LoggedIn[TokenRequest],
 	}
 )
 
@@ -217,6 +222,7 @@ type Role struct {
 	Rules       []string `json:"rules" doc:"The role's rules, including permissions granted through the etcd API."`
 	BuiltIn     bool     `json:"built_in,omitempty" doc:"Whether the role is built in and so cannot be changed."`
 	Description string   `json:"description,omitempty" doc:"Description of the role."`
+	Warnings    []string `json:"warnings,omitempty" doc:"After a change: the rules that probably match nothing, with the likely corrections."`
 }
 
 // RoleList is the response of ListRoles.
@@ -257,7 +263,7 @@ type TokenList struct {
 type CreateTokenRequest struct {
 	User  string             `json:"user,omitempty" maxBytes:"1024" doc:"User whose permissions the token has. Default: the caller."`
 	Name  string             `json:"name,omitempty" maxBytes:"256" doc:"Label that describes the token's purpose."`
-	TTL   operation.Duration `json:"ttl,omitempty" doc:"Lifetime of the token. Default: no expiry."`
+	TTL   operation.Duration `json:"ttl,omitempty" doc:"Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."`
 	Rules []string           `json:"rules,omitempty" maxCount:"1000" maxBytes:"4096" doc:"Rules that restrict the token. Default: all permissions of its user."`
 }
 
@@ -265,9 +271,25 @@ type CreateTokenRequest struct {
 type NewToken struct {
 	Text string `json:"token" doc:"The API token. Send it as Authorization: Bearer TOKEN. It cannot be retrieved again."`
 	Token
+	Warnings []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections."`
 }
 
 // TokenRequest names a token.
 type TokenRequest struct {
-	ID string `json:"id" maxBytes:"256" doc:"Token ID: the part after nqt_."`
+	ID      string `json:"id" maxBytes:"256" doc:"Token ID: the part after nqt_."`
+	Cascade bool   `json:"cascade,omitempty" doc:"Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."`
+}
+
+// Revocation is the response of RevokeToken.
+type Revocation struct {
+	Created []Credential `json:"created" doc:"The credentials that the token created, directly or through others. Only an administrator of all users sees those of other users."`
+	Cascade bool         `json:"cascade" doc:"Whether they were revoked too."`
+}
+
+// Credential is an API token or a service account key.
+type Credential struct {
+	Kind string `json:"kind" enum:"token,key" doc:"Kind of the credential."`
+	ID   string `json:"id" doc:"ID of the token or key."`
+	User string `json:"user" doc:"User whose permissions it has."`
+	Name string `json:"name,omitempty" doc:"Label of the token."`
 }

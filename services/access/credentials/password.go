@@ -39,7 +39,7 @@ const MaxPassword = 1024
 type Passwords struct {
 	hashing chan struct{} // semaphore held while hashing
 	waiting chan struct{} // semaphore that limits the number of waiters
-	Guesses *Guesses      // throttles wrong passwords and other secrets
+	Guesses *Guesses      // throttles wrong passwords
 
 	inFlight singleflight.Group // logins in progress
 }
@@ -150,7 +150,8 @@ type Attempt struct {
 }
 
 // LogIn is Verify with throttling. It fails with unauthenticated for a wrong password, and with
-// too_many_requests during a pause. Identical concurrent attempts from one host share a check.
+// too_many_requests during a pause. Identical concurrent attempts from one host share a check, and the
+// repetition of a wrong one is neither hashed nor counted.
 func (p *Passwords) LogIn(ctx context.Context, a Attempt, now time.Time) (renew bool, err error) {
 	key := fmt.Sprintf("%q %v %q %q", a.User, p.Guesses.keysOf(a.User, a.Addr).address.addr, a.Hash, a.Password)
 	for {
@@ -166,17 +167,23 @@ func (p *Passwords) checkAttempt(ctx context.Context, a Attempt, now time.Time) 
 	if err := p.Guesses.Check(a.User, a.Addr, now); err != nil {
 		return false, err
 	}
+	if p.Guesses.isRepeat(a, now) {
+		return false, errWrongPassword()
+	}
+
 	valid, renew, err := p.Verify(ctx, a.Hash, a.Password)
 	switch {
 	case err != nil:
 		return false, err
 	case !valid:
-		p.Guesses.Failed(a.User, a.Addr, now)
-		return false, errs.New(errs.Unauthenticated, "wrong user name or password")
+		p.Guesses.reject(a, now)
+		return false, errWrongPassword()
 	}
 	p.Guesses.Succeeded(a.User, a.Addr)
 	return renew, nil
 }
+
+func errWrongPassword() error { return errs.New(errs.Unauthenticated, "wrong user name or password") }
 
 // verifyArgon2 reports whether password matches an argon2id hash. It rejects excessive cost parameters,
 // because an etcd client may have supplied the hash.

@@ -22,15 +22,17 @@ type Guesses struct {
 	failures map[counterKey]attempts
 }
 
-// counterKey identifies a failure counter. There are four kinds:
+// counterKey identifies a failure counter. There are five kinds:
 //   - an address alone: its failures for all users
 //   - a user and an address: the failures for that user from that address
 //   - a user and a network: the same, but only during a distributed attack on the user
 //   - a user alone: the number of addresses that have failed for the user
+//   - a password and an address: how often that address has sent this wrong password
 type counterKey struct {
-	user    uint64 // a hash, since the caller chooses the length of the name
-	addr    netip.Addr
-	network bool
+	password uint64 // a hash of the whole attempt
+	user     uint64 // a hash, since the caller chooses the length of the name
+	addr     netip.Addr
+	network  bool
 }
 
 type attempts struct {
@@ -92,11 +94,31 @@ func (g *Guesses) Check(user, addr string, now time.Time) error {
 	}
 
 	pause = (pause + time.Second - 1).Truncate(time.Second)
-	return errs.New(errs.TooManyRequests, "too many wrong passwords or secrets; try again in %s", pause).
+	return errs.New(errs.TooManyRequests, "too many wrong passwords; try again in %s", pause).
 		With(errs.Detail{Field: errs.RetryAfterField, Value: strconv.Itoa(int(pause.Seconds()))})
 }
 
-// Failed counts a wrong password or secret.
+func (g *Guesses) keyOfAttempt(a Attempt) counterKey {
+	return counterKey{password: maphash.Comparable(g.seed, [...]string{a.User, string(a.Hash), a.Password}), addr: g.keysOf(a.User, a.Addr).address.addr}
+}
+
+// isRepeat reports whether the same attempt has failed recently. It then tells the caller nothing new.
+func (g *Guesses) isRepeat(a Attempt, now time.Time) bool {
+	key := g.keyOfAttempt(a)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return now.Sub(g.failures[key].last) <= counterTTL && g.count(key, now) > 0
+}
+
+// reject counts an attempt as failed, and remembers it for isRepeat.
+func (g *Guesses) reject(a Attempt, now time.Time) {
+	g.Failed(a.User, a.Addr, now)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.count(g.keyOfAttempt(a), now)
+}
+
+// Failed counts a wrong password.
 func (g *Guesses) Failed(user, addr string, now time.Time) {
 	c := g.keysOf(user, addr)
 	g.mu.Lock()

@@ -45,9 +45,14 @@ func InAreas(rules []Rule, areas Areas) []Rule {
 }
 
 // NamesArea reports whether the rule names an area, so that it also applies to the areas below it.
-func (r *Rule) NamesArea(name string) bool {
-	area, _, ok := r.area()
-	return ok && area == name
+func (r *Rule) NamesArea(name string) bool { return name != "" && r.Area() == name }
+
+// Area returns the area that the rule names, or "".
+func (r *Rule) Area() string {
+	if area, _, ok := r.area(); ok {
+		return area
+	}
+	return ""
 }
 
 // area returns the area that contains all of the rule's names, if there is one, and the separator that follows it.

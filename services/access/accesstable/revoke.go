@@ -1,0 +1,170 @@
+package accesstable
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"nekoq/services/access/credentials"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/state"
+)
+
+// RevokeSince is the first cluster version that records who created a credential, and remembers revocations.
+const RevokeSince = 4
+
+// Lineage says which credential created a token or a key. Credentials are named as in auth.Shown.By: token/ID or key/ID.
+type Lineage struct {
+	// Creator exists: when a credential is deleted, those that it created pass to its own creator.
+	Creator string
+	// Survived is the last creator that was revoked, so that a cascade can still follow.
+	Survived string
+}
+
+// Revoke is the payload of KindTokenRevoke.
+type Revoke struct {
+	Token   string
+	Cascade bool
+	User    string // if set, the only user whose credentials may be revoked
+}
+
+// Descendants is the result of KindTokenRevoke: the credentials that the token created, also indirectly.
+type Descendants []Descendant
+
+// Descendant is a token or a key.
+type Descendant struct{ Source, User, Name string }
+
+// TokenSource returns the name of an API token among all credentials.
+func TokenSource(id string) string { return credentials.ByToken + "/" + id }
+
+func keySource(id string) string { return credentials.ByKey + "/" + id }
+
+// IsRevoked reports whether a credential was revoked. One that has only expired was not, nor a key that was rotated.
+func IsRevoked(r state.Reader, source string) bool {
+	_, revoked := r.Get(Revoked, []byte(source))
+	return revoked
+}
+
+// credential is a token or a key.
+type credential struct {
+	*Lineage
+	id, user, name string
+	table          state.TableID
+	row            record.Fields
+}
+
+// credentialSet holds all credentials by their source.
+type credentialSet map[string]credential
+
+func readCredentials(r state.Reader) credentialSet {
+	all := credentialSet{}
+	_ = eachRow(r, Tokens, func(t *Token) error { // appliers store only valid rows
+		all[TokenSource(t.ID)] = credential{&t.Lineage, t.ID, t.User, t.Name, Tokens, t}
+		return nil
+	})
+	eachKey(r, func(k *AccountKey) {
+		all[keySource(k.ID)] = credential{&k.Lineage, k.ID, k.Account, "", AccountKeys, k}
+	})
+	return all
+}
+
+// descendantsOf returns sorted sources.
+func (all credentialSet) descendantsOf(ancestor string) []string {
+	children := map[string][]string{}
+	for source, c := range all {
+		creator := c.Creator
+		if c.Survived == ancestor {
+			creator = ancestor
+		}
+		children[creator] = append(children[creator], source)
+	}
+
+	found := children[ancestor]
+	for i := 0; i < len(found); i++ {
+		found = append(found, children[found[i]]...)
+	}
+	slices.Sort(found)
+	return found
+}
+
+// deleteCredentials deletes tokens and keys, and keeps the lineage of the others intact.
+func deleteCredentials(tx *state.Tx, sources ...string) {
+	if len(sources) == 0 {
+		return
+	}
+	all, deleted := readCredentials(tx), credentialSet{}
+	for _, source := range sources {
+		deleted[source] = all[source]
+		tx.Delete(all[source].table, []byte(all[source].id))
+		delete(all, source)
+	}
+
+	for _, source := range slices.Sorted(maps.Keys(all)) {
+		c := all[source]
+		before := *c.Lineage
+		for creator, found := deleted[c.Creator]; found; creator, found = deleted[c.Creator] {
+			if IsRevoked(tx, c.Creator) {
+				c.Survived = c.Creator
+			} else if creator.Survived != "" {
+				c.Survived = creator.Survived
+			}
+			c.Creator = creator.Creator
+		}
+		if *c.Lineage != before {
+			tx.Put(c.table, []byte(c.id), record.Encode(c.row))
+		}
+	}
+}
+
+// applyTokenRevoke also accepts a token that was revoked before, if it is to cascade.
+func applyTokenRevoke(tx *state.Tx, p Revoke) ([]byte, error) {
+	all, source := readCredentials(tx), TokenSource(p.Token)
+	token, exists := all[source]
+	formerUser, wasRevoked := tx.Get(Revoked, []byte(source))
+	if !exists && !(wasRevoked && p.Cascade) || p.User != "" && p.User != cmp.Or(token.user, string(formerUser)) {
+		return nil, errTokenNotFound(p.Token)
+	}
+
+	var revoked []string
+	if exists {
+		revoked = append(revoked, source)
+	}
+	var out Descendants
+	for _, descendant := range all.descendantsOf(source) {
+		c := all[descendant]
+		isForeign := p.User != "" && p.User != c.user
+		switch {
+		case isForeign && p.Cascade:
+			return nil, errs.New(errs.Forbidden, "cascade: the token has created credentials of other users, which only an administrator of all users can revoke")
+		case isForeign:
+			continue
+		case p.Cascade:
+			revoked = append(revoked, descendant)
+		}
+		out = append(out, Descendant{descendant, c.user, c.name})
+	}
+
+	for _, source := range revoked {
+		tx.Put(Revoked, []byte(source), []byte(all[source].user))
+		audit(tx, strings.Replace(source, "/", "s/", 1), state.Deleted, "") // tokens/ID or keys/ID
+	}
+	deleteCredentials(tx, revoked...)
+	if len(revoked) == 0 {
+		return record.Encode(&out), nil
+	}
+	return record.Encode(&out), RaiseRevision(tx)
+}
+
+func errTokenNotFound(id string) error {
+	return errs.New(errs.NotFound, "id: token %q not found", id).With(errs.Detail{Field: "id", Value: id})
+}
+
+// stopWritesInFlight makes the writes that a deleted credential has sent fail their guard.
+func stopWritesInFlight(tx *state.Tx) error {
+	if !tx.AtLeastVersion(RevokeSince) {
+		return nil
+	}
+	return RaiseRevision(tx)
+}

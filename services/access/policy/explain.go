@@ -1,0 +1,119 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// fixedNames lists how the names of the kinds auth and system begin. A test compares it with all operations.
+var fixedNames = map[string][]string{
+	"auth": strings.Fields("users/ groups/ roles/ tokens/ enabled signing_keys audit"),
+	"system": strings.Fields(`attention backup changes clients cluster hashes history leader log member/ metrics migration node pprof search
+		security services session settings tasks transactions uplink hosts/ mq/ numgen/ scheduling/ warehouse/`),
+}
+
+// listenerKinds lists the kinds of the listeners that serve only some.
+var listenerKinds = map[string]string{
+	"dns": "service", "etcd": "key lease lock election auth system", "consul": "key lease lock election service area system",
+	"nats": "topic queue reply system", "amqp": "topic queue reply system", "grpc": "topic queue reply telemetry system",
+}
+
+// nameParts is the number of parts in the full names of a kind that begins with an area.
+var nameParts = map[string]int{"config": 3, "secret": 3, "service": 2, "job": 2, "host": 2, "app": 2, "package": 2}
+
+// Name returns the name or prefix that the rule covers, and how: "all", "name", "prefix" or "range".
+func (r *Rule) Name() (name, match string) {
+	switch r.Names {
+	case Span{}:
+		return "", "all"
+	case NameSpan(r.Names.From):
+		return r.Names.From, "name"
+	case PrefixSpan(r.Names.From):
+		return r.Names.From, "prefix"
+	}
+	return r.Names.From, "range"
+}
+
+// Words returns the rule's actions as keywords.
+func (r *Rule) Words() (words []string) {
+	covered := Actions(0)
+	for _, a := range actionWords {
+		if r.Actions&a.set == a.set && covered&a.set != a.set {
+			words, covered = append(words, a.word), covered|a.set
+		}
+	}
+	return words
+}
+
+// Warning says why a rule probably matches nothing, and what it may be meant to be. It is "" for a sound rule.
+// areas are the sorted names of the existing areas.
+func (r *Rule) Warning(areas []string) string {
+	problem, corrected := r.findSlip(areas)
+	switch {
+	case problem == "":
+		return ""
+	case corrected == "":
+		return fmt.Sprintf("the rule %q %s", r.Text, problem)
+	}
+	return fmt.Sprintf("the rule %q %s; did you mean %q?", r.Text, problem, corrected)
+}
+
+// findSlip returns the problem of a rule and, if there is a likely one, the resource that was meant.
+func (r *Rule) findSlip(areas []string) (problem, corrected string) {
+	name, match := r.Name()
+	resource, isName := r.Kind+"/"+r.Names.String(), match == "name"
+	known, hasFixedNames := fixedNames[r.Kind]
+	servesKind := func(listener string) bool {
+		return listenerKinds[listener] == "" || r.Kind == "*" || slices.Contains(strings.Fields(listenerKinds[listener]), r.Kind)
+	}
+
+	switch {
+	case len(r.Doors) > 0 && !slices.ContainsFunc(r.Doors, servesKind):
+		return "matches nothing, because no " + r.Kind + " is served via " + strings.Join(r.Doors, ","), ""
+	case match == "all":
+	case r.Kind == "lease":
+		return "cannot select leases, which have no names", "lease"
+	case HasAreas(r.Kind) && !r.isInAny(areas):
+		return r.findAreaSlip(name, areas)
+	case isName && strings.HasSuffix(name, "/"):
+		return "matches only this exact name, and nothing below it", resource + "*"
+	case isName && (strings.Count(name, "/")+1 < nameParts[r.Kind] || slices.Contains(known, name+"/")):
+		return "matches nothing, because the name is incomplete", resource + "/*"
+	case isName && (r.Kind == "topic" || r.Kind == "queue") && strings.HasSuffix(name, ".>"), isName && strings.HasSuffix(name, ".#"):
+		return "matches only this exact name, because * is the only wildcard", resource[:len(resource)-1] + "*"
+	case hasFixedNames && !slices.ContainsFunc(known, r.coversFixed):
+		return "matches nothing; the names of this kind are " + strings.ReplaceAll(strings.Join(known, ", "), "/", "/…"), ""
+	}
+	return "", ""
+}
+
+func (r *Rule) coversFixed(name string) bool {
+	return r.Names.overlaps(NameSpan(name)) || strings.HasSuffix(name, "/") && r.Names.overlaps(PrefixSpan(name)) || r.Names == NameSpan(strings.TrimSuffix(name, "/"))
+}
+
+// isInAny reports whether the rule covers one of the areas, or a name in one.
+func (r *Rule) isInAny(areas []string) bool {
+	area, _, _ := strings.Cut(r.Names.From, "/")
+	at, exists := slices.BinarySearch(areas, area)
+	if exists {
+		return areaSeparators[r.Kind] != "" || area == r.Names.From
+	}
+	return at < len(areas) && r.Names.overlaps(NameSpan(areas[at]+areaSeparators[r.Kind]))
+}
+
+func (r *Rule) findAreaSlip(name string, areas []string) (problem, corrected string) {
+	area, _, _ := strings.Cut(name, "/")
+	problem, names := fmt.Sprintf("matches nothing, because %q is no known area", area), r.Names.String()
+	similar := slices.IndexFunc(areas, func(a string) bool { return strings.EqualFold(a, area) })
+
+	switch isWhole := areaSeparators[r.Kind] == ""; {
+	case isWhole && similar >= 0:
+		return "matches nothing, because it must name an area exactly, which includes its descendants", r.Kind + "/" + areas[similar]
+	case similar >= 0:
+		return problem, r.Kind + "/" + areas[similar] + names[len(area):]
+	case isWhole || strings.Count(name, "/")+1 >= nameParts[r.Kind]:
+		return problem, ""
+	}
+	return problem + ", and a name of this kind begins with one", r.Kind + "/default/" + names
+}

@@ -1,0 +1,41 @@
+package policy
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestWarnings(t *testing.T) {
+	areas := []string{"default", "eu", "eu-west"}
+	warning := func(resource string) string {
+		r, err := Parse("rule", "deny * "+resource)
+		require.NoError(t, err)
+		return r.Warning(areas)
+	}
+
+	for _, sound := range []string{
+		"*", "* via dns", "secret", "secret/default/billing/*", "secret/eu/billing/db", "job/e*", "job/eu-*", "job/a..e", "service/eu/web", "area/eu",
+		"worker/eu*", "key/billing/*", "key/a", "topic/orders.*", "lease", "auth/users/ann", "auth/audit", "auth/u*", "system/backup/*",
+		"system/mq/*", "system/scheduling/limit/*", "key via dns,etcd", "job via http",
+	} {
+		require.Empty(t, warning(sound), sound)
+	}
+
+	for slip, meant := range map[string]string{
+		"secret/billing/*": "secret/default/billing/*", "config/billing/db": "config/default/billing/db", "job/report": "job/default/report",
+		"job/rep*": "job/default/rep*", "service/web": "service/default/web", "host/EU/a": "host/eu/a", "area/eu/*": "area/eu", "job/eu": "job/eu/*",
+		"secret/eu/billing": "secret/eu/billing/*", "key/private/": "key/private/*", "lease/7": "lease", "auth/users": "auth/users/*",
+		"system/mq": "system/mq/*", "topic/orders.>": "topic/orders.*",
+		"app/us/shop": "", "worker/us": "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
+	} {
+		if meant == "" {
+			require.Contains(t, warning(slip), "matches nothing", slip)
+			require.NotContains(t, warning(slip), "did you mean", slip)
+		} else {
+			require.Contains(t, warning(slip), "did you mean "+strconv.Quote(meant), slip)
+			require.Empty(t, warning(meant), meant)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/access/api"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
@@ -19,8 +20,12 @@ func (a *app) authToken() *cobra.Command {
 	req := api.CreateTokenRequest{}
 	create := &cobra.Command{
 		Use: "create", Short: "Create an API token and print it once", Args: cobra.NoArgs,
-		RunE: invocation.RunCall(a.State, &api.CreateToken, &req, func(t *output.Table, token *api.NewToken) {
-			t.Row(token.Text)
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			token, err := client.Call(ctx, c, &api.CreateToken, &req)
+			if err == nil {
+				a.warn(token.Warnings)
+			}
+			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
 		}),
 	}
 	create.Flags().StringVar(&req.User, "for", "", "user whose permissions the token has (default: the current user)")
@@ -40,11 +45,54 @@ func (a *app) authToken() *cobra.Command {
 				t.Row(token.ID, token.User, token.Name, strings.Join(token.Rules, "; "), output.Time(token.Created), expires)
 			}
 		}),
-	}, &cobra.Command{
-		Use: "revoke ID", Short: "Revoke an API token immediately", Args: cobra.ExactArgs(1),
-		RunE: invocation.RunDelete(a.State, &api.DeleteToken, func(name string) api.TokenRequest { return api.TokenRequest{ID: name} }),
-	})
+	}, a.authTokenRevoke())
 	return cmd
+}
+
+func (a *app) warn(warnings []string) {
+	for _, warning := range warnings {
+		a.Notef("warning: %s", warning)
+	}
+}
+
+func (a *app) authTokenRevoke() *cobra.Command {
+	req := api.TokenRequest{}
+	cmd := &cobra.Command{
+		Use: "revoke ID", Short: "Revoke an API token immediately", Args: cobra.ExactArgs(1),
+		Long: `Revoke an API token immediately, and list the tokens and service account keys that it created.
+Jobs, webhooks, alert rules, pipelines and apps that were applied with a revoked token are blocked
+until they are applied again.`,
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			req.ID = args[0]
+			revoked, err := client.Call(ctx, c, &api.RevokeToken, &req)
+			if errs.Has(err, errs.Unimplemented) && !req.Cascade { // a server of an earlier release
+				_, err = client.Call(ctx, c, &api.DeleteToken, &req)
+				return a.PrintDeleted(req.ID, err)
+			}
+			if err != nil {
+				return err
+			}
+			return a.printRevocation(req.ID, revoked)
+		}),
+	}
+	cmd.Flags().BoolVar(&req.Cascade, "cascade", false, "also revoke the credentials that it created, directly or through others")
+	return cmd
+}
+
+func (a *app) printRevocation(id string, revoked *api.Revocation) error {
+	fate := "deleted"
+	if len(revoked.Created) > 0 && !revoked.Cascade {
+		fate = "still valid:"
+		defer a.Notef("the token has created other credentials; repeat the command with --cascade to revoke them")
+	}
+
+	result := map[string]any{"name": id, "deleted": true, "created": revoked.Created, "cascade": revoked.Cascade}
+	return a.PrintResponse(nil, result, func(t *output.Table) {
+		t.Row("deleted " + id)
+		for _, c := range revoked.Created {
+			t.Row(strings.TrimSpace(fate + " " + c.Kind + " " + c.ID + " of " + c.User + " " + c.Name))
+		}
+	})
 }
 
 func (a *app) authSession() *cobra.Command {

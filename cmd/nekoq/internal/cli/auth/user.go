@@ -135,6 +135,9 @@ and anything that no rule allows is denied.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.Role = args[0]
 			role, err := client.Call(ctx, c, &api.SetRole, &req)
+			if err == nil {
+				a.warn(role.Warnings)
+			}
 			return a.PrintResponse(err, role, func(t *output.Table) {
 				for _, rule := range role.Rules {
 					t.Row(rule)

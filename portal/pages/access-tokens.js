@@ -4,6 +4,7 @@ import {List} from '../ui/list.js';
 import {Badge, Confirm, Dialog, Field, Problem, When} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {RuleMeanings} from './access-rules.js';
 
 export function Tokens({url}) {
 	const [asked, ask] = useState(false), [doomed, doom] = useState(null), [round, begin] = useState(0);
@@ -16,14 +17,23 @@ export function Tokens({url}) {
 		{name: 'created', head: t`Created`, value: (k) => k.created, cell: (k) => html`<${When} at=${k.created} />`},
 		{name: 'id', head: t`ID`, value: (k) => k.id, cell: (k) => html`<span class="mono">${k.id}</span>`},
 	];
-	const revoke = () => Promise.all(doomed.rows.map((row) => call('DELETE', '/v1/auth/tokens/' + row.id))).then(() => { doomed.done(); return {}; });
+	const [cascade, setCascade] = useState(false), [left, leave] = useState([]);
+	const revoke = async () => {
+		const created = [];
+		for (const row of doomed.rows) created.push(...(await call('POST', `/v1/auth/tokens/${row.id}/revoke`, {cascade})).created);
+		leave(cascade ? [] : created.filter((c) => !doomed.rows.some((row) => row.id === c.id)));
+		doomed.done();
+		return {};
+	};
 	return html`<p class="row"><span class="soft">${t`An API token has its user's permissions or a subset of them, and can be revoked individually.`}</span>
 			<button class="push" onClick=${() => ask(true)}>${t`New token …`}</button></p>
+		${left.length > 0 && html`<p class="note warn" role="status">${t`These credentials were created with a revoked token, and are still valid: ${left.map((c) => `${c.id} (${c.user})`).join(', ')}`}</p>`}
 		<${List} key=${round} url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
 			actions=${[{name: t`Revoke …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
 		${asked && html`<${NewToken} close=${() => { ask(false); begin(round + 1); }} />`}
 		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 token?', 'Revoke {} tokens?')} verb=${t`Revoke`} action=${revoke} close=${() => doom(null)}>
-			<p>${t`Requests with a revoked token are rejected on all protocols.`}</p><//>`}`;
+			<p>${t`Requests with a revoked token are rejected on all protocols.`} ${t`Work that was applied with it is blocked until it is applied again.`}</p>
+			<label class="row"><input type="checkbox" checked=${cascade} onChange=${() => setCascade(!cascade)} />${t`Also revoke the tokens and keys that it created`}</label><//>`}`;
 }
 
 // Sessions are the log-ins of people.
@@ -45,9 +55,9 @@ export function Sessions({url}) {
 // NewToken shows the token once, since the server keeps nothing that could show it again.
 function NewToken({close}) {
 	const [token, set] = useState({name: '', user: '', ttl: '', rules: ''}), [made, keep] = useState(null), {busy, error, run} = useAction();
+	const rules = token.rules.split('\n').map((line) => line.trim()).filter(Boolean);
 	const submit = async (e) => {
 		e.preventDefault();
-		const rules = token.rules.split('\n').map((line) => line.trim()).filter(Boolean);
 		const answer = await run(() => call('POST', '/v1/auth/tokens', {name: token.name, rules, ...(token.user && {user: token.user}), ...(token.ttl && {ttl: token.ttl})}));
 		if (answer) keep(answer);
 	};
@@ -56,6 +66,7 @@ function NewToken({close}) {
 
 	if (made) return html`<${Dialog} kind="box" label=${t`New token`} close=${close}><h1>${t`Copy the token now`}</h1>
 		<p>${t`It will not be shown again.`}</p><pre class="diff">${made.token}</pre>
+		${made.warnings?.map((warning) => html`<p class="note warn">${warning}</p>`)}
 		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;
 	return html`<${Dialog} kind="box" label=${t`New token`} close=${close}><form onSubmit=${submit}><h1>${t`New token`}</h1>
 		${field('name', t`Name`, t`What the token is for, such as backup or ci.`)}
@@ -63,6 +74,7 @@ function NewToken({close}) {
 		${field('ttl', t`Expires after`, t`For example, 720h. Leave empty for no expiry.`)}
 		<${Field} label=${t`Permissions`} hint=${t`One rule per line. Leave empty for all of the user's permissions.`}>
 			<textarea class="mono" rows="3" spellcheck="false" value=${token.rules} onInput=${(e) => set({...token, rules: e.target.value})}></textarea><//>
+		<${RuleMeanings} rules=${rules} />
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button><button class="main" disabled=${busy}>${t`Create`}</button></p></form><//>`;
 }

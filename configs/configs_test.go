@@ -303,9 +303,13 @@ func TestSamples(t *testing.T) {
 		require.Equal(t, name, l.Node.ID)
 		require.Len(t, l.Cluster.Peer.Peers, 3)
 		require.Contains(t, l.Cluster.Peer.Peers, name+"="+l.Cluster.Peer.Listen)
-		for _, d := range append(l.listeners(), listener{"node.data_dir", l.Node.DataDir}) {
-			require.Empty(t, ports[d.addr], "%s is used by %s too", d.addr, ports[d.addr])
-			ports[d.addr] = name + " " + d.key
+		used := map[string]string{"node.data_dir": l.Node.DataDir}
+		for _, d := range l.openListeners() {
+			used[d.key] = l.ListenAddress(d.key)
+		}
+		for key, value := range used {
+			require.Empty(t, ports[value], "%s is used by %s too", value, ports[value])
+			ports[value] = name + " " + key
 		}
 	}
 }

@@ -11,11 +11,11 @@ func (c *Config) OwnNames() []string {
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, host)
 	}
-	for _, listen := range []string{
-		c.HTTP.Listen, c.Native.Listen, c.Etcd.Listen, c.NATS.Listen, c.MQTT.Listen,
-		c.WebSocket.Listen, c.Consul.Listen, c.GRPC.Listen, c.AMQP.Listen, c.Traces.GRPCListen,
-	} {
-		host, _, err := net.SplitHostPort(listen)
+	for _, l := range listeners {
+		if l.clusterOnly || l.transport&udp != 0 {
+			continue // these do not use the certificate for clients
+		}
+		host, _, err := net.SplitHostPort(c.ListenAddress(l.key))
 		if ip := net.ParseIP(host); err == nil && host == "" || ip.IsUnspecified() {
 			allInterfaces = true
 		} else {

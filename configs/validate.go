@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"reflect"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -100,106 +98,6 @@ func (c *Config) validateCluster() (out []error) {
 	return out
 }
 
-// validateLoopback restricts LocalSwitch to loopback addresses unless auth.required is set, because
-// without authentication any client has full access.
-func (c *Config) validateLoopback() (out []error) {
-	if c.Auth.Required {
-		return nil
-	}
-	for _, l := range c.listeners() {
-		host, _, err := net.SplitHostPort(l.addr)
-		if err != nil || host == "localhost" {
-			continue // a malformed address is reported by its section
-		}
-		if ip := net.ParseIP(host); ip == nil || !ip.IsLoopback() {
-			out = append(out,
-				errs.Invalid(l.key, l.addr,
-					"a loopback address such as 127.0.0.1 in LocalSwitch, or auth.required = true, which rejects remote clients until authentication is enabled"))
-		}
-	}
-	return out
-}
-
-// listener is a listen address and the key that sets it.
-type listener struct{ key, addr string }
-
-// listeners returns the addresses on which a server with this configuration listens.
-func (c *Config) listeners() []listener {
-	out := []listener{{"http.listen", c.HTTP.Listen}, {"native.listen", c.Native.Listen}}
-	if c.Services.Warehouse && c.Etcd.Listen != "" {
-		out = append(out, listener{"warehouse.etcd.listen", c.Etcd.Listen})
-	}
-
-	if c.Services.Naming {
-		for _, l := range c.namingListeners() {
-			if l.addr != "" {
-				out = append(out, l)
-			}
-		}
-	}
-
-	if c.Services.MQ && c.NATS.Listen != "" {
-		for _, l := range c.natsListeners() {
-			if l.addr != "" && (l.key != "mq.nats.routes.listen" || c.Mode == ModeCluster) {
-				out = append(out, l)
-			}
-		}
-	}
-
-	if c.Services.MQ && c.GRPC.Listen != "" {
-		out = append(out, listener{"mq.grpc.listen", c.GRPC.Listen})
-	}
-	if c.Services.MQ && isAddress(c.AMQP.Listen) {
-		out = append(out, listener{"mq.amqp.listen", c.AMQP.Listen})
-	}
-	if c.Services.Traces && c.Traces.GRPCListen != "" {
-		out = append(out, listener{"traces.grpc_listen", c.Traces.GRPCListen})
-	}
-
-	if c.Mode == ModeCluster {
-		out = append(out, listener{"cluster.listen", c.Cluster.Peer.Listen})
-	}
-	return out
-}
-
-// namingListeners returns the listen addresses of service discovery.
-func (c *Config) namingListeners() []listener {
-	return []listener{{"naming.dns.listen", c.DNS.Listen}, {"consul.listen", c.Consul.Listen}}
-}
-
-// natsListeners returns the listen addresses of the embedded NATS server.
-func (c *Config) natsListeners() []listener {
-	return []listener{
-		{"mq.nats.listen", c.NATS.Listen},
-		{"mq.nats.routes.listen", c.NATS.Routes.Listen},
-		{"mq.mqtt.listen", c.MQTT.Listen},
-		{"mq.websocket.listen", c.WebSocket.Listen},
-	}
-}
-
-// validatePortNumbers checks the port of every listener, enabled or not. cluster.listen is checked by its
-// own section.
-func (c *Config) validatePortNumbers() (out []error) {
-	listeners := []listener{
-		{"http.listen", c.HTTP.Listen},
-		{"native.listen", c.Native.Listen},
-		{"warehouse.etcd.listen", c.Etcd.Listen},
-		{"mq.grpc.listen", c.GRPC.Listen},
-		{"mq.amqp.listen", c.AMQP.Listen},
-		{"traces.grpc_listen", c.Traces.GRPCListen},
-	}
-	for _, l := range slices.Concat(listeners, c.natsListeners(), c.namingListeners()) {
-		_, port, err := net.SplitHostPort(l.addr)
-		if err != nil || port == "" {
-			continue // reported by its section
-		}
-		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-			out = append(out, errs.Invalid(l.key, l.addr, "host:port with a port from 0 (any free port) to 65535"))
-		}
-	}
-	return out
-}
-
 // requestSizes returns the settings that limit the size of one request.
 func (c *Config) requestSizes() map[string]int64 {
 	return map[string]int64{
@@ -218,29 +116,6 @@ func (c *Config) validateRequestSizes() (out []error) {
 		}
 	}
 	return out
-}
-
-func (c *Config) validatePortConflicts() (out []error) {
-	listeners := c.listeners()
-	for i, a := range listeners {
-		for _, b := range listeners[:i] {
-			if overlap(a.addr, b.addr) {
-				out = append(out, errs.Invalid(a.key, a.addr, fmt.Sprintf("a different port from %s = %q", b.key, b.addr)))
-			}
-		}
-	}
-	return out
-}
-
-// overlap reports whether two listen addresses conflict. Port 0 selects a free port and never conflicts.
-func overlap(a, b string) bool {
-	ha, pa, errA := net.SplitHostPort(a)
-	hb, pb, errB := net.SplitHostPort(b)
-	if errA != nil || errB != nil || pa != pb || pa == "0" {
-		return false
-	}
-	isWildcard := func(h string) bool { return h == "" || net.ParseIP(h).IsUnspecified() }
-	return ha == hb || isWildcard(ha) || isWildcard(hb)
 }
 
 func isAddress(addr string) bool {

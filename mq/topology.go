@@ -395,7 +395,8 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 			return nil, err
 		}
 	}
-	stored, _, err := replica.SubmitFor[topology.Group](ctx, s.replica, topology.KindSetGroup,
+	to := replica.CreateOnly(s.replica, req.New, topology.GroupRow(topology.Groups, "consumer group", req.Queue, req.Group))
+	stored, _, err := replica.SubmitFor[topology.Group](ctx, to, topology.KindSetGroup,
 		&topology.SetGroup{Queue: req.Queue, Name: req.Group, Paused: req.Paused})
 	if err != nil {
 		return nil, err

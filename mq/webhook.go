@@ -57,7 +57,8 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 		kind = topology.KindSetWebhookWithOptions
 	}
 
-	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, s.replica, kind,
+	to := replica.CreateOnly(s.replica, req.New, topology.GroupRow(topology.Webhooks, "the webhook of", req.Queue, req.Group))
+	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, to, kind,
 		&topology.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
 	return s.webhooks.toAPI(req.Queue, req.Group, &stored), err
 }

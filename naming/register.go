@@ -57,6 +57,10 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		}
 	}
 
+	if req.New && persistent == 0 {
+		return nil, errs.Invalid("new", true, "new only with persistent instances, because nodes register the others without coordination")
+	}
+
 	resp := &api.Registered{
 		Instances: make([]api.RegisteredInstance, len(list)),
 		Interval:  operation.Duration(s.heartbeatInterval(list[0].Times)),
@@ -86,7 +90,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		}
 		return resp, nil
 	case len(list):
-		return resp, s.registerPersistent(ctx, list, resp)
+		return resp, s.registerPersistent(ctx, list, req.New, resp)
 	}
 	return nil, errs.Invalid("persistent", itoa(persistent)+" of "+itoa(len(list)),
 		"either all or none of the instances in a request to be persistent")

@@ -16,6 +16,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // SetService creates or replaces a service definition.
@@ -58,7 +59,10 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 		}
 		spec.Check = new(storedCheck(&check))
 	}
-	row, err := submit[table.Service](ctx, s, table.KindSetService, &table.SetService{Area: area, Service: req.Service, Spec: spec})
+
+	name := table.Name{Area: area, Service: req.Service}
+	to := replica.CreateOnly(s.deps.Replica, req.New, name.Row(table.Services, "service"))
+	row, err := submitTo[table.Service](ctx, s, to, table.KindSetService, &table.SetService{Area: area, Service: req.Service, Spec: spec})
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +107,8 @@ func (s *Service) SetEdit(ctx context.Context, req *api.EditRequest) (*api.Edit,
 	if req.Priority != nil {
 		p.Priority = new(int64(*req.Priority))
 	}
-	row, err := submit[table.Edit](ctx, s, table.KindSetEdit, p)
+	to := replica.CreateOnly(s.deps.Replica, req.New, p.Row(table.Edits, "the override of"))
+	row, err := submitTo[table.Edit](ctx, s, to, table.KindSetEdit, p)
 	if err != nil {
 		return nil, err
 	}
@@ -120,15 +125,23 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 }
 
 // registerPersistent stores instances in the replicated state, and sets their tokens in out.
-func (s *Service) registerPersistent(ctx context.Context, list []registry.Registration, out *api.Registered) error {
+func (s *Service) registerPersistent(ctx context.Context, list []registry.Registration, isNew bool, out *api.Registered) error {
 	p := &table.RegisterAll{Instances: make([]table.RegisterOne, len(list))}
+	rows := make([]state.NamedRow, len(list))
 	for i, x := range list {
 		p.Instances[i] = table.RegisterOne{Area: x.Area, Instance: storedInstance(x.Service, x.Spec)}
 		if slices.ContainsFunc(x.Spec.Checks, isStatic) {
 			p.NewCheckType = api.StaticCheck
 		}
+
+		name := table.Name{Area: x.Area, Service: x.Service, ID: x.Spec.ID}
+		rows[i] = name.Row(table.Instances, "instance")
+		if _, _, ephemeral := s.registry.Liveness(x.Area, strings.ToLower(x.Service), x.Spec.ID); ephemeral && isNew {
+			return rows[i].ErrExists() // the persistent instance would hide it
+		}
 	}
-	changed, err := submit[table.Changed](ctx, s, table.KindRegister, p)
+
+	changed, err := submitTo[table.Changed](ctx, s, replica.CreateOnly(s.deps.Replica, isNew, rows...), table.KindRegister, p)
 	if err != nil {
 		return err
 	}

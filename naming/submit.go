@@ -17,7 +17,12 @@ const maxFollowWait = 2 * time.Second
 // submit runs a command and waits until this node's queries show its effect. Their responses are
 // cached, and followState invalidates them only after the command has been applied.
 func submit[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind command.Kind, payload record.Fields) (A, error) {
-	result, res, err := replica.SubmitFor[A, P](ctx, s.deps.Replica, kind, payload)
+	return submitTo[A, P](ctx, s, s.deps.Replica, kind, payload)
+}
+
+// submitTo is submit with a Proposer from replica.CreateOnly.
+func submitTo[A any, P record.Pointer[A]](ctx context.Context, s *Service, to replica.Proposer, kind command.Kind, payload record.Fields) (A, error) {
+	result, res, err := replica.SubmitFor[A, P](ctx, to, kind, payload)
 	if err == nil && res.Changed {
 		ctx, cancel := context.WithTimeout(ctx, maxFollowWait)
 		defer cancel()

@@ -112,3 +112,17 @@ func TestReadOnlyUserSeesNoForbiddenButtons(t *testing.T) {
 	page.WaitText("JSON Schema")
 	page.WaitGone("Save")
 }
+
+func TestNewRoleKeepsAnExistingOne(t *testing.T) {
+	t.Parallel()
+	page := portaltest.Start(t).Open("/portal/access?show=roles")
+	page.Expect("409")
+	for _, rule := range []string{"allow read key/payroll/*", "allow * key/*"} {
+		page.Click("New role …")
+		page.Fill("Name", "payroll")
+		page.Fill("Rules", rule)
+		page.Click("Save")
+		page.WaitText("allow read key/payroll/*")
+	}
+	page.WaitText("This name is already in use.")
+}

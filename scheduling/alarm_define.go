@@ -13,6 +13,7 @@ import (
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // troubleCodes maps the stored bits of alert conditions to their codes in the API.
@@ -102,7 +103,8 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	if a.Owner, err = s.owners.Caller(ctx); err != nil {
 		return nil, err
 	}
-	stored, _, err := replica.SubmitFor[table.Alarm](ctx, s.replica, table.KindSetAlarm, &a)
+	to := replica.CreateOnly(s.replica, req.New, state.RowByName(table.Alarms, "job alert", req.Alarm))
+	stored, _, err := replica.SubmitFor[table.Alarm](ctx, to, table.KindSetAlarm, &a)
 	return s.alarmToAPI(&stored), err
 }
 

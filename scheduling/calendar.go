@@ -9,6 +9,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 func calendarToAPI(c *table.Calendar) *api.Calendar {
@@ -28,7 +29,8 @@ func (s *Service) SetCalendar(ctx context.Context, req *api.Calendar) (*api.Cale
 	if err != nil {
 		return nil, err
 	}
-	stored, _, err := replica.SubmitFor[table.Calendar](ctx, s.replica, table.KindSetCalendar,
+	to := replica.CreateOnly(s.replica, req.New, state.RowByName(table.Calendars, "calendar", req.Calendar))
+	stored, _, err := replica.SubmitFor[table.Calendar](ctx, to, table.KindSetCalendar,
 		&table.Calendar{Name: req.Calendar, Days: req.Days, Description: req.Description})
 	return calendarToAPI(&stored), err
 }

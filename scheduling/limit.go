@@ -9,6 +9,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 func limitToAPI(l *table.Limit) *api.Limit {
@@ -28,7 +29,8 @@ func (s *Service) SetLimit(ctx context.Context, req *api.Limit) (*api.Limit, err
 	if len(req.Description) > api.MaxText {
 		return nil, errs.Invalid("description", req.Description, "at most 256 bytes")
 	}
-	stored, _, err := replica.SubmitFor[table.Limit](ctx, s.replica, table.KindSetLimit, &table.Limit{
+	to := replica.CreateOnly(s.replica, req.New, state.RowByName(table.Limits, "limit", req.Limit))
+	stored, _, err := replica.SubmitFor[table.Limit](ctx, to, table.KindSetLimit, &table.Limit{
 		Name:        req.Limit,
 		Max:         uint64(req.Most),
 		Description: req.Description,

@@ -30,7 +30,12 @@ func (c cluster) Others() (ids []string) {
 }
 
 // Admit rejects new work while this node is in maintenance.
-func (c cluster) Admit(o *operation.Operation) error { return c.maintenance.Admit(o.Name) }
+func (c cluster) Admit(o *operation.Operation) error {
+	if o.InMaintenance {
+		return nil
+	}
+	return c.maintenance.Admit(o.Name)
+}
 
 func (c cluster) Call(ctx context.Context, node string, m wire.Method, req []byte) ([]byte, error) {
 	if err := c.checkMember(node); err != nil {

@@ -14,8 +14,8 @@ import (
 // listener describes a port on which a service speaks a protocol of its own.
 type listener struct {
 	name    string   // of its lifecycle component
-	setting string   // the key that holds its address
-	address string   // "" disables it
+	setting string   // the key that holds its address; package configs must declare it as a listener
+	address string   // read from the setting; "" disables it
 	toggle  string   // copied from its service
 	needs   []string // other listeners that start before it
 
@@ -23,7 +23,9 @@ type listener struct {
 	needsSockets bool          // it cannot use Deps.Network
 	drainTimeout time.Duration // how long requests in progress may take at shutdown
 
-	start func(ctx context.Context) (runningListener, error)
+	// resolve is set if the address is not simply the value of the setting.
+	resolve func() string
+	start   func(ctx context.Context) (runningListener, error)
 	// ready is set if the listener may not accept clients yet when start returns.
 	ready func(ctx context.Context) error
 	// clients is set if its clients stay connected. It is called only after start.

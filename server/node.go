@@ -161,7 +161,10 @@ func (n *node) initServices() {
 			continue
 		}
 		for _, l := range s.listeners(n) {
-			l.toggle = s.toggle
+			l.toggle, l.address = s.toggle, n.cfg.ListenAddress(l.setting)
+			if l.resolve != nil {
+				l.address = l.resolve()
+			}
 			n.listeners = append(n.listeners, l)
 		}
 	}

@@ -64,15 +64,15 @@ var mqService = service{
 	listeners: func(n *node) []listener {
 		w := mqWiring{n}
 		return []listener{{
-			name: compGRPC, setting: "mq.grpc.listen", address: n.cfg.GRPC.Listen,
+			name: compGRPC, setting: "mq.grpc.listen",
 			start: w.startGRPC, needsPort: true, drainTimeout: grpclistener.DrainTimeout,
 			clients: func() system.Connections { return clientlist.Of(compGRPC, instance[*grpcapi.Listener](n)) },
 		}, {
-			name: compAMQP, setting: "mq.amqp.listen", address: w.amqpAddress(),
+			name: compAMQP, setting: "mq.amqp.listen", resolve: w.amqpAddress,
 			start: w.startAMQP, needsPort: true, drainTimeout: amqp.DrainTimeout,
 			clients: func() system.Connections { return clientlist.Of(compAMQP, instance[*amqp.Listener](n)) },
 		}, {
-			name: compNATS, setting: "mq.nats.listen", address: n.cfg.NATS.Listen,
+			name: compNATS, setting: "mq.nats.listen",
 			start: w.startNATS, needsSockets: true, drainTimeout: n.cfg.NATS.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.OfNATS(instance[*broker.Door](n)) },
@@ -116,7 +116,7 @@ func (w mqWiring) amqpConsumers(fn func(queue, tag string, client api.ConsumerCl
 func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 	deps := amqp.Deps{
 		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Door: w.inbound.Door(compAMQP),
-		Admit: func() error { return w.maintenance.Admit("mq.") },
+		Admit: w.maintenance.AdmitListener,
 		Auth:  w.auth, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 		Logger: w.log, Metrics: w.metrics,
@@ -144,16 +144,16 @@ func (w mqWiring) startMQTTService(messaging *mq.Service) {
 func (w mqWiring) mqttListener() listener {
 	l := listener{name: compMQTT, setting: "mq.mqtt.listen", start: w.startMQTT, needsPort: true, drainTimeout: mqtt.DrainTimeout}
 	if w.cfg.NATS.Listen != "" {
-		l.address, l.needs = w.cfg.MQTT.Listen, []string{compNATS}
-	} else if w.deps.Network != nil {
-		l.address = w.cfg.MQTT.Listen
+		l.needs = []string{compNATS}
+	} else if w.deps.Network == nil {
+		l.resolve = func() string { return "" }
 	}
 	return l
 }
 
 func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
 	return instance[*mqtt.Service](w.node).Listen(mqtt.ListenerDeps{
-		Door: w.inbound.Door(compNATS), TLS: w.certs.TLS, Admit: func() error { return w.maintenance.Admit("mq.") },
+		Door: w.inbound.Door(compNATS), TLS: w.certs.TLS, Admit: w.maintenance.AdmitListener,
 		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 	})

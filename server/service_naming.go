@@ -68,13 +68,13 @@ var namingService = service{
 	listeners: func(n *node) []listener {
 		w := namingWiring{n}
 		return []listener{{
-			name: compDNS, setting: "naming.dns.listen", address: n.cfg.DNS.Listen,
+			name: compDNS, setting: "naming.dns.listen",
 			start: w.startDNS, needsSockets: true, drainTimeout: 2 * time.Second,
 		}, {
-			name: compConsul, setting: "consul.listen", address: n.cfg.Consul.Listen,
+			name: compConsul, setting: "consul.listen",
 			start: w.startConsul, drainTimeout: n.cfg.Consul.DrainTimeout,
 		}, {
-			name: compPush, setting: "naming.push.listen", address: n.cfg.Push.Listen,
+			name: compPush, setting: "naming.push.listen",
 			start: w.startPush, needsSockets: true, drainTimeout: time.Second,
 		}}
 	},
@@ -138,7 +138,7 @@ func (w namingWiring) consulMembers() []consul.Member {
 }
 
 func (w namingWiring) startPush(context.Context) (runningListener, error) {
-	return push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth}, w.cfg.Push)
+	return push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth, Admit: w.maintenance.AdmitListener}, w.cfg.Push)
 }
 
 // dnsDiscovery sends the DNS listener's lookups through the gate, which checks limits and permissions.

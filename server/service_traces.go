@@ -23,7 +23,7 @@ var tracesService = service{
 		s, err := traces.Open(traces.Deps{
 			HostName: hosts.NameOf,
 			Replica:  n.replica, Nodes: n.cluster, Auth: n.auth, Outgoing: n.outgoing, DataDir: n.dir.Path, Disk: n.disk, ClusterID: n.cluster.id,
-			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Admit: n.maintenance.AdmitListener,
 		}, n.cfg.Traces)
 		if err != nil {
 			return running{}, err
@@ -35,7 +35,7 @@ var tracesService = service{
 	},
 	listeners: func(n *node) []listener {
 		return []listener{{
-			name: compOTLP, setting: "traces.grpc_listen", address: n.cfg.Traces.GRPCListen,
+			name: compOTLP, setting: "traces.grpc_listen",
 			needsPort: true, drainTimeout: grpclistener.DrainTimeout,
 			start: func(context.Context) (runningListener, error) {
 				return grpcapi.Start(grpcDeps(n), instance[*traces.Service](n), n.cfg.Traces.GRPCListen)

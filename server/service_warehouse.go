@@ -40,7 +40,7 @@ var warehouseService = service{
 	},
 	listeners: func(n *node) []listener {
 		return []listener{{
-			name: compEtcd, setting: "warehouse.etcd.listen", address: n.cfg.Etcd.Listen,
+			name: compEtcd, setting: "warehouse.etcd.listen",
 			start: etcdWiring{n}.start, drainTimeout: n.cfg.Etcd.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*etcd.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.Of(compEtcd, instance[*etcd.Door](n)) },
@@ -66,7 +66,7 @@ func (w etcdWiring) start(ctx context.Context) (runningListener, error) {
 		Auth: w.authorizer(), Witness: w.access, CertificateUser: w.authn.CertificateUser,
 		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey, SessionKey: w.access.SessionKey,
 		Clock: w.clock, Logger: w.log, Metrics: w.metrics, Gatherer: w.gatherer, AllowMetrics: w.allowMetrics,
-		Admit: func() error { return w.maintenance.Admit("warehouse.") },
+		Admit: w.maintenance.AdmitListener,
 	}, w.cfg.Etcd)
 	if err != nil {
 		return nil, err

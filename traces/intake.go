@@ -15,9 +15,14 @@ import (
 // maxHops limits how often a request may have been forwarded.
 const maxHops = 8
 
-// Admit rejects a sender that may write no service, or that is over the rate limit. A transport calls
-// it before it reads the request, and then calls Receive.
+// Admit rejects a sender that may write no service, or that is over the rate limit, and all senders during
+// maintenance. A transport calls it before it reads the request, and then calls Receive.
 func (s *Service) Admit(ctx context.Context) error {
+	if s.deps.Admit != nil {
+		if err := s.deps.Admit(); err != nil {
+			return err
+		}
+	}
 	if err := s.Authorize(ctx); err != nil {
 		return err
 	}

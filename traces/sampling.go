@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"nekoq/services/auth"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -23,17 +22,16 @@ func (s *Service) SetSampling(ctx context.Context, r *api.Sampling) (*api.Sampli
 			return nil, err
 		}
 	}
-	return r, s.submit(ctx, table.KindSet, &table.Rate{Service: r.Service, Rate: r.Rate})
+
+	to := replica.CreateOnly(s.deps.Replica, r.New, table.RateRow(r.Service))
+	_, err := replica.Submit(ctx, to, table.KindSet, record.Encode(&table.Rate{Service: r.Service, Rate: r.Rate}))
+	return &api.Sampling{SamplingRequest: r.SamplingRequest, Rate: r.Rate}, err
 }
 
 // DeleteSampling removes a sampling rate. It is idempotent.
 func (s *Service) DeleteSampling(ctx context.Context, r *api.SamplingRequest) (*operation.Empty, error) {
-	return &operation.Empty{}, s.submit(ctx, table.KindDelete, &table.Ref{Service: r.Service})
-}
-
-func (s *Service) submit(ctx context.Context, kind command.Kind, payload record.Fields) error {
-	_, err := replica.Submit(ctx, s.deps.Replica, kind, record.Encode(payload))
-	return err
+	_, err := replica.Submit(ctx, s.deps.Replica, table.KindDelete, record.Encode(&table.Ref{Service: r.Service}))
+	return &operation.Empty{}, err
 }
 
 // ListSampling returns the rates that the caller may read.

@@ -56,6 +56,8 @@ type Deps struct {
 	HostName func(auth.Principal) string
 	// ClusterID returns "" in LocalSwitch.
 	ClusterID func() string
+	// Admit fails while the node is in maintenance. It may be nil.
+	Admit func() error
 
 	Clock   clock.Clock
 	Logger  *slog.Logger

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
 )
@@ -123,7 +124,7 @@ func (s *Service) SetQuota(ctx context.Context, q api.Quota) error {
 		}
 	}
 	c := table.QuotaCommand{Prefix: prefix, MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate}
-	_, err := s.propose(ctx, table.KindQuota, c.Encode())
+	_, err := replica.Submit(ctx, replica.CreateOnly(s.replica, q.New, table.QuotaRow(prefix)), table.KindQuota, c.Encode())
 	return err
 }
 

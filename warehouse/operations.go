@@ -194,7 +194,11 @@ func (s *Service) maintenanceOperations() []*operation.Operation {
 			all, err := s.Quotas(ctx, false /* stale */)
 			return toPointer(api.QuotaList{Quotas: all}, err)
 		}),
-		api.SetQuota.Do(func(ctx context.Context, q *api.Quota) (*api.Quota, error) { return q, s.SetQuota(ctx, *q) }),
+		api.SetQuota.Do(func(ctx context.Context, q *api.Quota) (*api.Quota, error) {
+			stored := *q
+			stored.New = false
+			return &stored, s.SetQuota(ctx, *q)
+		}),
 		api.GetSpace.Do(func(ctx context.Context, _ *operation.Empty) (*api.Space, error) { return s.space(ctx) }),
 		api.SetSpaceLimit.Do(func(ctx context.Context, req *api.SpaceLimit) (*api.Space, error) {
 			if err := s.SetStoreLimit(ctx, req.LimitBytes); err != nil {

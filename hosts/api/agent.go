@@ -19,11 +19,13 @@ var (
 	}
 	SendHeartbeat = operation.Call[Heartbeat, HeartbeatAck]{
 		Name: "hosts.agent_heartbeat", Method: 0x0822, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Send a heartbeat",
-		Text: "Fails with no_leader on a node that cannot pass heartbeats on, so that the agent tries another.", Needs: AsAgent[Heartbeat],
+		InMaintenance: true,
+		Text:          "Fails with no_leader on a node that cannot pass heartbeats on, so that the agent tries another.", Needs: AsAgent[Heartbeat],
 	}
 	ReportResult = operation.Call[ResultReport, operation.Empty]{
 		Name: "hosts.agent_result", Method: 0x0823, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Report the outcome of a command",
-		Text: "Succeeds without effect if the host has an outcome already or the command is gone.", Needs: AsAgent[ResultReport],
+		InMaintenance: true,
+		Text:          "Succeeds without effect if the host has an outcome already or the command is gone.", Needs: AsAgent[ResultReport],
 	}
 	ConfirmTask = operation.Call[TaskRef, Permit]{
 		Name: "hosts.agent_confirm", Method: 0x0824, NativeOnly: forAgents,

@@ -10,14 +10,15 @@ import (
 var (
 	ReportInstances = operation.Call[InstanceReports, operation.Empty]{
 		Name: "apps.agent_report", Method: 0x0850, Effect: operation.Repeat, NativeOnly: forAgents, Summary: "Report the state of a host's apps",
-		Text: "Ignores a report whose sequence is not the highest so far, and apps that are not the host's.", Needs: AsAgent[InstanceReports],
+		InMaintenance: true,
+		Text:          "Ignores a report whose sequence is not the highest so far, and apps that are not the host's.", Needs: AsAgent[InstanceReports],
 	}
 	ReportLog = operation.Call[LogReply, operation.Empty]{
-		Name: "apps.agent_log", Method: 0x0851, Effect: operation.Repeat,
+		Name: "apps.agent_log", Method: 0x0851, Effect: operation.Repeat, InMaintenance: true,
 		NativeOnly: forAgents, Summary: "Respond to a log query", Needs: AsAgent[LogReply],
 	}
 	GetAppToken = operation.Call[AppTokenRequest, AppToken]{
-		Name: "apps.agent_token", Method: 0x0852, NativeOnly: forAgents,
+		Name: "apps.agent_token", Method: 0x0852, NativeOnly: forAgents, InMaintenance: true,
 		Summary: "Get the access token with which an app calls a service", Needs: AsAgent[AppTokenRequest],
 	}
 	ConfirmStep = operation.Call[StepRef, Permit]{
@@ -25,7 +26,7 @@ var (
 		Summary: "Ask whether a step of a rollout may still begin", Needs: AsAgent[StepRef],
 	}
 	ReportHook = operation.Call[HookReport, Permit]{
-		Name: "apps.agent_hook", Method: 0x0854, Effect: operation.Repeat, NativeOnly: forAgents,
+		Name: "apps.agent_hook", Method: 0x0854, Effect: operation.Repeat, NativeOnly: forAgents, InMaintenance: true,
 		Summary: "Claim a before_release command, or report its outcome", Needs: AsAgent[HookReport],
 	}
 )

@@ -141,6 +141,7 @@ type UpdateSpec struct {
 type ApplyAppRequest struct {
 	AppRef
 	AppSpec
+	New bool `json:"new,omitempty" in:"query" doc:"Fail if the app already exists."`
 }
 
 // AppliedApp is the response to ApplyApp.

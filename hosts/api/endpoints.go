@@ -5,7 +5,8 @@ import "nekoq/services/operation"
 // GetEndpoints lets an agent follow changes of the cluster's nodes and CAs.
 var GetEndpoints = operation.Call[operation.Empty, Endpoints]{
 	Name: "hosts.agent_endpoints", Method: 0x082f, NativeOnly: forAgents, Summary: "Get the addresses and CA certificates of the client ports",
-	Text: "The certificates are public. Only hosts get the addresses.", Needs: operation.Public[operation.Empty],
+	InMaintenance: true,
+	Text:          "The certificates are public. Only hosts get the addresses.", Needs: operation.Public[operation.Empty],
 }
 
 // Endpoints tell an agent where the nodes are and how to verify them.

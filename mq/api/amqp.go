@@ -9,7 +9,7 @@ import (
 
 // GetAMQP returns the address of a node's AMQP listener.
 var GetAMQP = operation.Call[AMQPRequest, AMQPListener]{
-	Name: "mq.amqp_get", Method: 0x0535, Route: "GET " + route + "/amqp", Summary: "Get the address of the AMQP listener",
+	Name: "mq.amqp_get", Method: 0x0535, Route: "GET " + route + "/amqp", Summary: "Get the address of the AMQP listener", InMaintenance: true,
 	Text: "GET /v1/system/clients lists its connections.",
 	Needs: func(*AMQPRequest) []auth.Demand {
 		return []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "system", Kind: "clients"}}}

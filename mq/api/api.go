@@ -254,6 +254,7 @@ type SetGroupRequest struct {
 	Queue  string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
 	Group  string `json:"group" maxBytes:"128" doc:"Name of the consumer group: letters, digits, _ and -."`
 	Paused *bool  `json:"paused,omitempty" doc:"Set to true to pause delivery, or to false to resume it."`
+	New    bool   `json:"new,omitempty" in:"query" doc:"Fail if the consumer group already exists."`
 }
 
 // DeleteGroupRequest deletes a consumer group and its messages.

@@ -26,7 +26,8 @@ var (
 	}
 	Reply = operation.Call[ReplyRequest, Replied]{
 		Name: "mq.reply", Method: 0x0532, Effect: operation.Repeat, Route: "POST " + route + "/replies", Summary: "Reply to a request",
-		Text: "A message that expects a reply has a reply_to field.", Needs: func(*ReplyRequest) []auth.Demand {
+		InMaintenance: true,
+		Text:          "A message that expects a reply has a reply_to field.", Needs: func(*ReplyRequest) []auth.Demand {
 			return []auth.Demand{{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "reply"}}}
 		},
 	}

@@ -11,7 +11,7 @@ import (
 // part of the paths.
 var (
 	GetMQTT = operation.Call[MQTTRequest, MQTT]{
-		Name: "mq.mqtt_get", Method: 0x0580, Route: "GET " + route + "/mqtt", Summary: "Get the totals of MQTT",
+		Name: "mq.mqtt_get", Method: 0x0580, Route: "GET " + route + "/mqtt", Summary: "Get the totals of MQTT", InMaintenance: true,
 		Needs: func(*MQTTRequest) []auth.Demand { return onListener(auth.Read) },
 	}
 	ListMQTTSessions = operation.Call[ListMQTTSessionsRequest, MQTTSessionList]{

@@ -10,7 +10,7 @@ import (
 // GetNATS returns the status of a node's NATS listener.
 var GetNATS = operation.Call[NATSRequest, NATS]{
 	Name: "mq.nats_get", Method: 0x0530, Route: "GET " + route + "/nats", Summary: "Get the status and connections of the NATS listener",
-	Needs: func(*NATSRequest) []auth.Demand { return onListener(auth.Read) },
+	Needs: func(*NATSRequest) []auth.Demand { return onListener(auth.Read) }, InMaintenance: true,
 }
 
 // NATSRequest names the node whose NATS listener to inspect.

@@ -134,7 +134,7 @@ var (
 		Needs: func(r *TakeRequest) []auth.Demand { return Take.Needs(r) },
 	}
 	Settle = operation.Call[SettleRequest, Settled]{
-		Name: "mq.settle", Joins: true, Method: 0x0512, Effect: operation.Write,
+		Name: "mq.settle", Joins: true, Method: 0x0512, Effect: operation.Write, InMaintenance: true,
 		Route: "POST " + route + "/queues/{queue}/receipts/{action}", Summary: "Acknowledge, retry or reject messages",
 		Text: "ack: the message was processed. retry: redeliver it after delay. return: processing has not started, so the delivery is not counted. extend: the consumer needs more time. reject: the message cannot be processed and becomes a dead letter. " +
 			"release: forget an acknowledged message of an exactly_once topic. " +
@@ -191,7 +191,7 @@ var (
 		Needs: func(r *PublishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}
 	Finish = operation.Call[FinishRequest, Published]{
-		Name: "mq.finish", Joins: true, Method: 0x051c, Effect: operation.Write,
+		Name: "mq.finish", Joins: true, Method: 0x051c, Effect: operation.Write, InMaintenance: true,
 		Route: "POST " + route + "/topics/{topic}/prepared/{outcome}", Summary: "Commit or roll back prepared messages",
 		Text: "The outcome is commit or rollback.", Needs: func(r *FinishRequest) []auth.Demand { return onTopic(auth.Write, r.Topic) },
 	}

@@ -48,6 +48,9 @@ func (r *RegisterRequest) Fields(c *record.Codec) {
 	record.Int(c, (*int64)(&r.UnhealthyAfter))
 	record.Int(c, (*int64)(&r.RemoveAfter))
 	c.Bool(&r.Forever)
+	if c.More(r.New) {
+		c.Bool(&r.New)
+	}
 }
 
 // Fields encodes or decodes the fields of r in wire order.

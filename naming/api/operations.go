@@ -29,23 +29,23 @@ var (
 		},
 	}
 	Heartbeat = operation.Call[HeartbeatRequest, HeartbeatAnswer]{
-		Name: "naming.heartbeat", Method: 0x0301, Effect: operation.Repeat,
+		Name: "naming.heartbeat", Method: 0x0301, Effect: operation.Repeat, InMaintenance: true,
 		Route: "POST " + route + "/clients/{client}/heartbeat", Summary: "Send a heartbeat for a client's instances",
 		Text:  "Any node accepts heartbeats. If the response is register_again (404), the node is missing one of the registrations: register again.",
 		Needs: operation.LoggedIn[HeartbeatRequest], // the handler checks the permission for the client's services
 	}
 	Deregister = operation.Call[DeregisterRequest, Deregistered]{
-		Name: "naming.deregister", Method: 0x0302, Effect: operation.Repeat,
+		Name: "naming.deregister", Method: 0x0302, Effect: operation.Repeat, InMaintenance: true,
 		Status: 200, Route: "DELETE " + instance, Summary: "Deregister an instance",
 		Needs: func(r *DeregisterRequest) []auth.Demand { return onService(auth.Write, r.Area, r.Service) },
 	}
 	DeregisterClient = operation.Call[DeregisterClientRequest, Deregistered]{
-		Name: "naming.client_deregister", Method: 0x0303, Effect: operation.Repeat, Status: 200,
+		Name: "naming.client_deregister", Method: 0x0303, Effect: operation.Repeat, Status: 200, InMaintenance: true,
 		Route: "DELETE " + route + "/clients/{client}", Summary: "Deregister all instances of a client",
 		Needs: operation.LoggedIn[DeregisterClientRequest], // the handler checks the permission for each instance
 	}
 	Report = operation.Call[ReportRequest, operation.Empty]{
-		Name: "naming.report", Method: 0x0304, Effect: operation.Repeat,
+		Name: "naming.report", Method: 0x0304, Effect: operation.Repeat, InMaintenance: true,
 		Route: "POST " + instance + "/report", Summary: "Report the result of a health check",
 		Text:  "For ttl checks, which must be reported within their interval.",
 		Needs: func(r *ReportRequest) []auth.Demand { return onService(auth.Write, r.Area, r.Service) },

@@ -119,6 +119,7 @@ type SetServiceRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ServiceSpec
+	New bool `json:"new,omitempty" in:"query" doc:"Fail if the service already has a definition."`
 }
 
 // Defined is the response to a [SetServiceRequest]: the stored definition.
@@ -163,6 +164,7 @@ type EditRequest struct {
 	ID      string `json:"id" maxBytes:"512" doc:"Instance ID, or address:port if the ID changes at every start."`
 	EditSpec
 	Reason string `json:"reason,omitempty" maxBytes:"256" doc:"Reason for the override, shown to other operators."`
+	New    bool   `json:"new,omitempty" in:"query" doc:"Fail if the instance already has an override."`
 }
 
 // UneditRequest removes an operator override.

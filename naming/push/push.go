@@ -58,6 +58,7 @@ type Finder interface {
 type Deps struct {
 	Service Finder
 	Auth    auth.Authorizer // nil allows everything
+	Admit   func() error    // fails while the node is in maintenance; may be nil
 	Logger  *slog.Logger
 }
 
@@ -100,6 +101,9 @@ func Start(d Deps, cfg Config) (*Door, error) {
 		return nil, errs.New(errs.Unavailable, "naming.push.listen = %q: the port cannot be opened; choose another", cfg.Listen).Wrap(err)
 	}
 
+	if d.Admit == nil {
+		d.Admit = func() error { return nil }
+	}
 	x := &Door{deps: d, cfg: cfg, conn: conn, subs: map[subscriberKey]*subscriber{}, failed: make(chan error, 1)}
 	_, _ = rand.Read(x.key[:]) // never fails (crypto/rand)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
@@ -163,6 +167,10 @@ func (x *Door) handleRequest(from netip.AddrPort, b []byte) {
 	key := subscriberKey{from, req.Service, req.Area}
 	sub := x.subs[key]
 	if sub == nil {
+		if err := x.deps.Admit(); err != nil {
+			x.send(from, message{Error: errs.From(err).Message})
+			return
+		}
 		if len(x.subs) >= x.cfg.MaxSubscribers {
 			return
 		}

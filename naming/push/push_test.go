@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"net"
@@ -116,4 +117,33 @@ func TestSubscriberGetsEachList(t *testing.T) {
 func FuzzRequest(f *testing.F) {
 	f.Add([]byte(`{"service":"web","index":"7"}`))
 	f.Fuzz(func(_ *testing.T, b []byte) { _, _ = readRequest(b) })
+}
+
+func TestMaintenanceRenewsSubscriptionsAndAcceptsNoNewOne(t *testing.T) {
+	f := &finder{}
+	f.list.Store(instances(7, 2))
+	var rejection error
+	deps := Deps{Service: f, Admit: func() error { return rejection }}
+	d, err := Start(deps, Config{Listen: "127.0.0.1:0", MaxSubscribers: 2, KeptFor: time.Hour, Interval: time.Minute})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, d.Stop(t.Context())) }()
+
+	conn, err := net.Dial("udp", d.Addr().String())
+	require.NoError(t, err)
+	defer conn.Close()
+	from := netip.MustParseAddrPort(conn.LocalAddr().String())
+	subscribe := func(service string, index uint64) {
+		b, _ := json.Marshal(request{Service: service, Token: d.token(from), Index: index})
+		d.handleRequest(from, b)
+	}
+
+	subscribe("web", 1)
+	rejection = errors.New("in maintenance")
+	subscribe("web", 7)
+	subscribe("db", 1)
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	require.Len(t, d.subs, 1)
+	require.EqualValues(t, 7, d.subs[subscriberKey{from: from, service: "web"}].ackedIndex)
 }

@@ -73,12 +73,12 @@ var (
 		Needs: func(r *idgen.AcquireRequest) []auth.Demand { return onWorker(auth.Write, r.Holder) },
 	}
 	ExtendWorker = operation.Call[idgen.ExtendRequest, idgen.Grant]{
-		Name: "numgen.extend_worker", Method: 0x0109, Effect: operation.Write,
+		Name: "numgen.extend_worker", Method: 0x0109, Effect: operation.Write, InMaintenance: true,
 		NativeOnly: localGenerationOnly, Summary: "Advance a worker's high-water time",
 		Needs: func(r *idgen.ExtendRequest) []auth.Demand { return onWorker(auth.Write, r.Holder) },
 	}
 	ReleaseWorker = operation.Call[idgen.ReleaseRequest, operation.Empty]{
-		Name: "numgen.release_worker", Method: 0x010a, Effect: operation.Write,
+		Name: "numgen.release_worker", Method: 0x010a, Effect: operation.Write, InMaintenance: true,
 		NativeOnly: localGenerationOnly, Summary: "Release worker numbers",
 		Needs: func(*idgen.ReleaseRequest) []auth.Demand { return onWorker(auth.Write, "") },
 	}
@@ -89,7 +89,7 @@ var (
 	}
 	ReturnSegment = operation.Call[ReturnSegmentRequest, operation.Empty]{
 		Name: "numgen.return_segment", Method: 0x010c, Effect: operation.Write, NativeOnly: localGenerationOnly, Summary: "Return unused numbers",
-		Needs: func(r *ReturnSegmentRequest) []auth.Demand { return onGenerator(auth.Write, r.Name) },
+		Needs: func(r *ReturnSegmentRequest) []auth.Demand { return onGenerator(auth.Write, r.Name) }, InMaintenance: true,
 	}
 	GetLeaseTerms = operation.Call[DeleteRequest, LeaseTerms]{
 		Name: "numgen.lease_terms", Method: 0x010d, Effect: operation.Write,

@@ -39,12 +39,12 @@ var (
 		Needs: func(r *CommitRequest) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
 	}
 	Fail = operation.Call[FailRequest, operation.Empty]{
-		Name: "pipelines.fail", Method: 0x0914, Effect: operation.Write,
+		Name: "pipelines.fail", Method: 0x0914, Effect: operation.Write, InMaintenance: true,
 		NativeOnly: runtimesOnly, Summary: "Store the permanent failure of a task",
 		Needs: func(r *FailRequest) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
 	}
 	ReportProbe = operation.Call[ProbeResult, operation.Empty]{
-		Name: "pipelines.probe_result", Method: 0x0913, Effect: operation.Repeat,
+		Name: "pipelines.probe_result", Method: 0x0913, Effect: operation.Repeat, InMaintenance: true,
 		NativeOnly: runtimesOnly, Summary: "Report the result of a probe",
 		Needs: func(r *ProbeResult) []auth.Demand { return need(auth.Write, RuntimeResource(r.Runtime)) },
 	}

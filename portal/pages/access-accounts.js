@@ -78,11 +78,12 @@ function NewAccount({showSecret, close}) {
 		if (key) showSecret(key);
 	};
 
+	const taken = error?.code === 'already_exists';
 	return html`<${Dialog} kind="box" label=${t`New service account`} close=${close}><form onSubmit=${submit}><h1>${t`New service account`}</h1>
-		<${Field} label=${t`Name`} hint=${t`Usually the application's name, such as orders.`}><input class="mono" value=${account.service} readonly=${created}
-			spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => change({service: e.target.value})} /><//>
+		<${Field} label=${t`Name`} hint=${t`Usually the application's name, such as orders.`} error=${taken && t`This name is already in use.`}>
+			<input class="mono" value=${account.service} readonly=${created} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => change({service: e.target.value})} /><//>
 		<${AccountFields} account=${account} change=${change} />
-		${error && html`<${Problem} error=${error} />`}
+		${error && !taken && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
 			<button class="main" disabled=${busy || !account.service}>${t`Create`}</button></p></form><//>`;
 }

@@ -1,7 +1,7 @@
 // Users, groups and roles.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
-import {Badge, Confirm, Field, Form} from '../ui/parts.js';
+import {Badge, Confirm, Field, Form, NameField} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 
@@ -45,8 +45,8 @@ function EditUser({old, close}) {
 		roles: user.roles, description: user.description, disabled: user.disabled, ...(user.password && {password: user.password}),
 	});
 
-	return html`<${Form} title=${old.name ? t`User ${old.name}` : t`New user`} verb=${t`Save`} ready=${user.name} submit=${submit} close=${close}>
-		${!old.name && html`<${Field} label=${t`Name`}><input class="mono" value=${user.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
+	return html`<${Form} title=${old.name ? t`User ${old.name}` : t`New user`} creates=${!old.name} verb=${t`Save`} ready=${user.name} submit=${submit} close=${close}>
+		${!old.name && html`<${NameField}><input class="mono" value=${user.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
 		<${Field} label=${old.name ? t`New password` : t`Password`} hint=${old.name ? t`Leave empty to keep the current password.` : t`Leave empty to allow only tokens.`}>
 			<input type="password" autocomplete="new-password" value=${user.password} onInput=${(e) => change({password: e.target.value})} /><//>
 		<${Choices} legend=${t`Roles`} kind="roles" chosen=${user.roles} choose=${(roles) => change({roles})} />
@@ -73,8 +73,8 @@ function EditGroup({old, close}) {
 		roles: group.roles, description: group.description, add: without(group.members, before), remove: without(before, group.members),
 	});
 
-	return html`<${Form} title=${old.name ? t`Group ${old.name}` : t`New group`} verb=${t`Save`} ready=${group.name} submit=${submit} close=${close}>
-		${!old.name && html`<${Field} label=${t`Name`}><input class="mono" value=${group.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
+	return html`<${Form} title=${old.name ? t`Group ${old.name}` : t`New group`} creates=${!old.name} verb=${t`Save`} ready=${group.name} submit=${submit} close=${close}>
+		${!old.name && html`<${NameField}><input class="mono" value=${group.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
 		<${Choices} legend=${t`Roles`} kind="roles" chosen=${group.roles} choose=${(roles) => change({roles})} />
 		<${Choices} legend=${t`Members`} kind="users" chosen=${group.members} choose=${(members) => change({members})} />
 		<${Field} label=${t`Description`}><input value=${group.description} onInput=${(e) => change({description: e.target.value})} /><//><//>`;
@@ -93,10 +93,10 @@ export function Roles({url}) {
 function EditRole({old, close}) {
 	const [name, type] = useState(old.name ?? ''), [rules, write] = useState((old.rules ?? []).join('\n')), [description, describe] = useState(old.description ?? '');
 	const lines = rules.split('\n').map((line) => line.trim()).filter(Boolean);
-	const submit = () => call('PUT', path('roles', name), {rules: lines, description});
-	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} verb=${t`Save`} ready=${name && !old.built_in} submit=${submit} close=${close}>
+	const submit = () => call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {rules: lines, description});
+	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} creates=${!old.name} verb=${t`Save`} ready=${name && !old.built_in} submit=${submit} close=${close}>
 		${old.built_in && html`<p class="note">${t`Built-in roles cannot be changed.`}</p>`}
-		${!old.name && html`<${Field} label=${t`Name`}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>`}
+		${!old.name && html`<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>`}
 		<${Field} label=${t`Rules`} hint=${t`One per line, for example: allow read,write key/shop/*`}>
 			<textarea class="mono" rows="8" spellcheck="false" value=${rules} readonly=${old.built_in} onInput=${(e) => write(e.target.value)}></textarea><//>
 		<${Field} label=${t`Description`}><input value=${description} readonly=${old.built_in} onInput=${(e) => describe(e.target.value)} /><//>

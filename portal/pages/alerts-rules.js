@@ -2,7 +2,7 @@
 // Alert rules: list, create, edit, test and delete.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
-import {Confirm, Field, Form, Owner, Problem} from '../ui/parts.js';
+import {Confirm, Field, Form, NameField, Owner, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {refreshMs, useFields} from './hosts-parts.js';
@@ -100,10 +100,7 @@ function RuleForm({rule, saved, close}) {
 
 	const submit = async () => {
 		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked'>} */ field) => fields[field].trim() || undefined;
-		if (!rule && (await call('GET', `${api}/rules`)).rules?.some((/** @type {Rule} */ other) => other.name === name)) {
-			throw new Error(`${t`A rule named ${name} already exists.`}`);
-		}
-		await call('PUT', rulePath(name), {
+		await call('PUT', rulePath(name) + (rule ? '' : '?new=true'), {
 			on: fields.on, target: target ? text('target') : undefined, for: text('for'), repeat: text('repeat'),
 			...isWebhook ? {url: text('url'), secret: text('secret')} : isEmail ? {email: text('email')} : {topic: text('topic')},
 			...Boolean(unit) && {above: Number(fields.above) / scale}, ...ofSpans && {operation: text('operation'), window: text('window')},
@@ -111,8 +108,8 @@ function RuleForm({rule, saved, close}) {
 		saved();
 	};
 
-	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
-		<${Field} label=${t`Name`}><input class="mono" required disabled=${Boolean(rule)} ...${input('name')} /><//>
+	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} creates=${!rule} verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
+		<${NameField}><input class="mono" required disabled=${Boolean(rule)} ...${input('name')} /><//>
 		<${Field} label=${t`Condition`}><select value=${fields.on} onChange=${input('on').onInput}>
 			${Object.entries(conditions()).map(([on, {name}]) => html`<option value=${on}>${name}</option>`)}</select><//>
 		${target && html`<${Field} label=${target} hint=${t`Leave empty to watch each one.`}><input class="mono" ...${input('target')} /><//>`}

@@ -2,7 +2,7 @@
 // Silences: list, create and delete.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
-import {Confirm, Field, Form, When} from '../ui/parts.js';
+import {Confirm, Field, Form, NameField, When} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {t} from '../ui/text.js';
 import {api} from './alerts-rules.js';
@@ -53,19 +53,15 @@ export function SilenceForm({preset, saved, close}) {
 	const hint = t`A final * matches any ending.`;
 
 	const submit = async () => {
-		const name = fields.name.trim(), {silences} = await call('GET', path);
-		if (silences?.some((/** @type {Silence} */ other) => other.name === name && other.state !== 'expired')) {
-			throw new Error(`${t`A silence named ${name} already exists.`}`);
-		}
-		await call('PUT', `${path}/${encodeURIComponent(name)}`, {
+		await call('PUT', `${path}/${encodeURIComponent(fields.name.trim())}?new=true`, {
 			rule: fields.rule.trim(), target: fields.target.trim(), job: fields.job.trim(), comment: fields.comment,
 			starts: fields.starts ? new Date(fields.starts).toISOString() : undefined, for: fields.for.trim(),
 		});
 		saved();
 	};
 
-	return html`<${Form} kind="drawer" title=${t`New silence`} verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
-		<${Field} label=${t`Name`}><input class="mono" required ...${input('name')} /><//>
+	return html`<${Form} kind="drawer" title=${t`New silence`} creates verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
+		<${NameField}><input class="mono" required ...${input('name')} /><//>
 		<${Field} label=${t`Rule`} hint=${hint}><input class="mono" ...${input('rule')} /><//>
 		<${Field} label=${t`Watched item`} hint=${hint}><input class="mono" ...${input('target')} /><//>
 		<${Field} label=${t`Job`} hint=${hint}><input class="mono" ...${input('job')} /><//>

@@ -28,7 +28,7 @@ export default function Scopes({areas}) {
 
 function Make({areas, taken, done, close}) {
 	const first = areas.find((a) => a.parent)?.name ?? 'default', [now, set] = useState({name: '', percent: '', ips: '', labels: '', area: first});
-	const make = () => call('PUT', path(now.name), {area: now.area, rule: ruleOf(now)}).then(done);
+	const make = () => call('PUT', path(now.name) + '?new=true', {area: now.area, rule: ruleOf(now)}).then(done);
 	const isTaken = taken.some((s) => s.name === now.name);
 	return html`<${Confirm} title=${t`New rule`} verb=${t`Create`} ready=${!isTaken} action=${make} close=${close}>
 		<${RuleFields} of=${now} change=${set} />${isTaken && html`<div class="note warn">${t`A rule with this name already exists.`}</div>`}

@@ -1,6 +1,6 @@
 // What jobs share: calendars, limits, and who is told when something goes wrong.
 import {html, useState} from '../lib/preact.js';
-import {Answer, Confirm, Field, Form, Owner, Table} from '../ui/parts.js';
+import {Answer, Confirm, Field, Form, NameField, Owner, Table} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
 import {api} from './jobs-data.js';
@@ -40,13 +40,13 @@ function EditThing({of, one, close, saved}) {
 	const submit = () => {
 		const next = {...now};
 		for (const [field, , , , write] of of.fields) if (field in typed) next[field] = typed[field] === '' ? undefined : write(typed[field]);
-		return call('PUT', `${api}${of.path}/${encodeURIComponent(name)}`, next).then((done) => { saved(); return done; });
+		return call('PUT', `${api}${of.path}/${encodeURIComponent(name)}${before ? '' : '?new=true'}`, next).then((done) => { saved(); return done; });
 	};
 	const input = ([field, label, hint, read, , long]) => {
 		const props = {class: 'mono', spellcheck: false, value: typed[field] ?? (now[field] === undefined ? '' : read(now[field])), onInput: (e) => type({...typed, [field]: e.target.value})};
 		return html`<${Field} label=${label} hint=${hint}>${long ? html`<textarea rows="6" ...${props}></textarea>` : html`<input ...${props} />`}<//>`;
 	};
-	return html`<${Form} title=${before ?? of.add.replace(' …', '')} verb=${t`Save`} ready=${name} submit=${submit} close=${close}>
-		${!before && html`<${Field} label=${t`Name`}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => rename(e.target.value)} /><//>`}
+	return html`<${Form} title=${before ?? of.add.replace(' …', '')} creates=${!before} verb=${t`Save`} ready=${name} submit=${submit} close=${close}>
+		${!before && html`<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => rename(e.target.value)} /><//>`}
 		${of.fields.map(input)}<//>`;
 }

@@ -100,7 +100,7 @@ function Quota({quota, all, close}) {
 	const [now, set] = useState(quota), {busy, error, run} = useAction();
 	const change = (name) => (e) => set({...now, [name]: name === 'prefix' ? e.target.value : Number(e.target.value) || 0});
 	const put = async (limits) => {
-		if (await run(() => call('PUT', '/v1/warehouse/quotas', {prefix: now.prefix, ...limits}))) close();
+		if (await run(() => call('PUT', '/v1/warehouse/quotas' + (quota.isNew ? '?new=true' : ''), {prefix: now.prefix, ...limits}))) close();
 	};
 	const submit = (e) => {
 		e.preventDefault();

@@ -2,7 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {segmentOf, setQuery} from '../ui/address.js';
 import {List} from '../ui/list.js';
-import {Answer, Confirm, Field, Form, Table, When} from '../ui/parts.js';
+import {Answer, Confirm, Field, Form, NameField, Table, When} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {bytes, num, t} from '../ui/text.js';
 import {AMQPConnections} from './messages-amqp.js';
@@ -49,9 +49,9 @@ function NewWebhook({close}) {
 	const [hook, set] = useState({queue: '', group: '', url: '', secret: '', headers: '', origin: ''}), queues = useGet('/v1/mq/queues?limit=1000', {of: 'messages'}).data?.queues ?? [];
 	const groups = queues.find((q) => q.name === hook.queue)?.groups.map((g) => g.name).filter(Boolean) ?? [];
 	const input = (name) => (e) => set({...hook, [name]: e.target.value});
-	const submit = () => call('PUT', `/v1/mq/queues/${segmentOf(hook.queue)}/webhook`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
-	return html`<${Form} title=${t`New webhook`} verb=${t`Create`} ready=${hook.queue && hook.url} submit=${submit} close=${close}>
-		<${Field} label=${t`Queue`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
+	const submit = () => call('PUT', `/v1/mq/queues/${segmentOf(hook.queue)}/webhook?new=true`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
+	return html`<${Form} title=${t`New webhook`} creates verb=${t`Create`} ready=${hook.queue && hook.url} submit=${submit} close=${close}>
+		<${NameField} label=${t`Queue`} taken=${t`This consumer group already has a webhook.`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
 			${queues.map((q) => html`<option value=${q.name}>${q.name}</option>`)}</select><//>
 		${groups.length > 0 && html`<${Field} label=${t`Consumer group`}><select value=${hook.group} onChange=${input('group')}><option value="">${t`(default)`}</option>
 			${groups.map((name) => html`<option>${name}</option>`)}</select><//>`}

@@ -1,15 +1,15 @@
 // New topics and queues: a name, and what most people choose. The rest has good defaults.
 import {html, useState} from '../lib/preact.js';
 import {go, segmentOf} from '../ui/address.js';
-import {Field, Form} from '../ui/parts.js';
+import {Field, Form, NameField} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
 
 export function NewTopic({close}) {
 	const [name, type] = useState(''), [level, choose] = useState('at_least_once');
 	const submit = () => call('PUT', '/v1/mq/topics/' + segmentOf(name) + '?if_revision=0', {level}).then((topic) => { go('/portal/messages/topics/' + segmentOf(name)); return topic; });
-	return html`<${Form} title=${t`New topic`} verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
-		<${Field} label=${t`Name`} hint=${t`Such as orders. NATS and MQTT clients need letters, digits, _ and - only.`}>
+	return html`<${Form} title=${t`New topic`} creates verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
+		<${NameField} hint=${t`Such as orders. NATS and MQTT clients need letters, digits, _ and - only.`}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
 		<${Field} label=${t`Delivery guarantee`} hint=${t`At least once: a message is redelivered until a consumer acknowledges it.`}>
 			<select value=${level} onChange=${(e) => choose(e.target.value)}><option value="at_least_once">${t`at least once`}</option>
@@ -26,8 +26,8 @@ export function NewQueue({close}) {
 		go('/portal/messages/queues/' + segmentOf(name));
 		return queue;
 	};
-	return html`<${Form} title=${t`New queue`} verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
-		<${Field} label=${t`Name`} hint=${t`Such as mail. NATS clients need letters, digits, _ and - only.`}>
+	return html`<${Form} title=${t`New queue`} creates verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
+		<${NameField} hint=${t`Such as mail. NATS clients need letters, digits, _ and - only.`}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
 		<${Field} label=${t`Bind to topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}>
 			<option value="">${t`none`}</option>${topics.map((one) => html`<option value=${one.name}>${one.name}</option>`)}</select><//>

@@ -90,7 +90,7 @@ function Sampling({service}) {
 function SamplingForm({service, rate, saved, close}) {
 	const {fields, input} = useFields({percent: rate === undefined ? '' : String(percentOf(rate))});
 	const submit = async () => {
-		if (fields.percent !== '') await call('PUT', `${api}/sampling`, {service, rate: Number(fields.percent) / 100});
+		if (fields.percent !== '') await call('PUT', `${api}/sampling${rate === undefined ? '?new=true' : ''}`, {service, rate: Number(fields.percent) / 100});
 		else if (rate !== undefined) await call('DELETE', linkTo(`${api}/sampling`, {service}));
 		saved();
 	};

@@ -1,5 +1,5 @@
 // The parts that every page is made of.
-import {html, useEffect, useErrorBoundary, useRef, useState} from '../lib/preact.js';
+import {createContext, html, useContext, useEffect, useErrorBoundary, useRef, useState} from '../lib/preact.js';
 import {ago, moment, t} from './text.js';
 import {useAction} from './server.js';
 
@@ -83,15 +83,20 @@ export function Confirm({title, action, verb, word, danger, ready: may = true, c
 	</form><//>`;
 }
 
-// Form is a dialog with fields and one action.
-export function Form({title, verb, ready = true, danger, kind = 'box', submit, close, children}) {
+// NameTaken tells the fields of a Form that its create-only request found the name in use.
+const NameTaken = createContext(false);
+
+// Form is a dialog with fields and one action. With creates, the action is a create-only request and one field is a NameField.
+export function Form({title, verb, ready = true, danger, creates, kind = 'box', submit, close, children}) {
 	const {busy, error, run} = useAction();
+	const taken = Boolean(creates) && ['already_exists', 'revision_mismatch'].includes(error?.code);
 	const send = async (e) => {
 		e.preventDefault();
 		if (await run(submit)) close();
 	};
-	return html`<${Dialog} kind=${kind} label=${title} close=${close}><form onSubmit=${send}><h1>${title}</h1>${children}
-		${error && html`<${Problem} error=${error} />`}
+	return html`<${Dialog} kind=${kind} label=${title} close=${close}><form onSubmit=${send}><h1>${title}</h1>
+		<${NameTaken.Provider} value=${taken}>${children}<//>
+		${error && !taken && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
 			<button data-writes class=${danger ? 'main danger' : 'main'} disabled=${busy || !ready}>${verb}</button></p></form><//>`;
 }
@@ -103,3 +108,8 @@ export const Tabs = ({tabs, at, label}) => html`<div class="tabs" role="navigati
 // Field is a labelled input. hint says what may be typed, error what was wrong with it.
 export const Field = ({label, hint, error, children}) => html`<label class="field"><span>${label}</span>${children}
 	${hint && html`<span class="soft">${hint}</span>`}${error && html`<span class="bad" role="alert">${error}</span>`}</label>`;
+
+// NameField is the Field that identifies what a Form creates. It shows the text taken if that already exists.
+export function NameField({label = t`Name`, hint, taken = t`This name is already in use.`, children}) {
+	return html`<${Field} label=${label} hint=${hint} error=${useContext(NameTaken) && taken}>${children}<//>`;
+}

@@ -21,6 +21,7 @@ type Alarm struct {
 	Email    string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
 	Repeat   operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders until the job recovers, 1m to 720h. By default there are none."`
 	Changed
+	New bool `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the job alert already exists."`
 
 	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
 	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why it sends no notifications, if its owner is gone or lacks a permission."`

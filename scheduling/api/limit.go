@@ -8,6 +8,7 @@ type Limit struct {
 	Running     int    `json:"running,omitempty" readOnly:"true" doc:"Number of runs that currently count towards the limit."`
 	Description string `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 	Changed
+	New bool `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the limit already exists."`
 }
 
 // LimitList holds all concurrency limits.

@@ -109,7 +109,7 @@ var (
 		Needs: func(r *KillRequest) []auth.Demand { return onRun(auth.Write, r.Run) },
 	}
 	CompleteRun = operation.Call[CompleteRequest, Run]{
-		Name: "scheduling.run_complete", Method: 0x0416, Effect: operation.Write,
+		Name: "scheduling.run_complete", Method: 0x0416, Effect: operation.Write, InMaintenance: true,
 		Route: "POST " + route + "/runs/{run}/complete", Summary: "Report the outcome of a run",
 		Text:  "The request is idempotent: repeating it returns the first response.",
 		Needs: operation.LoggedIn[CompleteRequest], // the handler checks the permission for the run's job or its workers
@@ -150,7 +150,7 @@ var (
 		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
 	}
 	Leave = operation.Call[WorkerRequest, Deleted]{
-		Name: "scheduling.worker_leave", Method: 0x0423, Effect: operation.Write,
+		Name: "scheduling.worker_leave", Method: 0x0423, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + route + "/workers/{worker}", Summary: "Deregister a worker",
 		Text:  "The worker's active runs are immediately marked as lost.",
 		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },

@@ -16,6 +16,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, error) {
@@ -359,7 +360,8 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 	for i := range rules {
 		texts[i] = rules[i].Text
 	}
-	role, _, err := replica.SubmitFor[accesstable.Role](ctx, *s.replica.Load(), accesstable.KindRoleSet, &accesstable.RoleRules{
+	to := replica.CreateOnly(*s.replica.Load(), req.New, state.RowByName(accesstable.Roles, "role", req.Role))
+	role, _, err := replica.SubmitFor[accesstable.Role](ctx, to, accesstable.KindRoleSet, &accesstable.RoleRules{
 		Name: req.Role, Rules: texts, Description: req.Description,
 	})
 	if err != nil {

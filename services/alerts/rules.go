@@ -50,7 +50,8 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	if set.Destination, err = s.sealDestination(ctx, &r); err != nil {
 		return nil, err
 	}
-	if _, err := replica.Submit(ctx, s.deps.Replica, table.KindSetRule, record.Encode(&set)); err != nil {
+	to := replica.CreateOnly(s.deps.Replica, r.New, state.RowByName(table.Rules, "alert rule", r.Name))
+	if _, err := replica.Submit(ctx, to, table.KindSetRule, record.Encode(&set)); err != nil {
 		return nil, err
 	}
 	return s.describeRule(&set.Definition, &table.Receiver{Destination: set.Destination, Owner: set.Owner, Watched: set.Definition}), nil

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"bytes"
 	"context"
 	"strings"
 	"time"
@@ -36,8 +37,30 @@ func (s *Service) SetSilence(ctx context.Context, r *api.Silence) (*api.Silence,
 	if err := s.authorize(ctx, append(writeDemands(api.RuleResource(""), silence.Rule), writeDemands(jobs, silence.Job)...)); err != nil {
 		return nil, err
 	}
-	stored, _, err := replica.SubmitFor[table.Silence](ctx, s.deps.Replica, table.KindSetSilence, &silence)
+
+	row, err := s.silenceRow(ctx, r.Name, now)
+	if err != nil {
+		return nil, err
+	}
+	stored, _, err := replica.SubmitFor[table.Silence](ctx, replica.CreateOnly(s.deps.Replica, r.New, row), table.KindSetSilence, &silence)
 	return describeSilence(&stored, now), err
+}
+
+// silenceRow returns the row of a silence. An expired one is only kept for display, so its name is free.
+func (s *Service) silenceRow(ctx context.Context, name string, now time.Time) (state.NamedRow, error) {
+	row := state.RowByName(table.Silences, "silence", name)
+	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
+		value, exists := view.Get(row.Table, row.Key)
+		if !exists {
+			return nil
+		}
+		old, err := record.Decode[table.Silence](value)
+		if old.State(now) == api.SilenceExpired {
+			row.Obsolete = bytes.Clone(value)
+		}
+		return err
+	})
+	return row, err
 }
 
 func setMatchers(s *table.Silence, r *api.Silence) error {

@@ -275,7 +275,7 @@ func FormWith[Q, A, R, B any](call *operation.Call[Q, A], toRequest func(r *R) (
 		do := operation.Typed(g, call, op)
 		adapted := operation.Call[R, B]{
 			Name: call.Name, Method: call.Method, Route: call.Route, Also: call.Also, Status: call.Status, Effect: call.Effect,
-			Needs: operation.Public[R], // do checks the permissions
+			InMaintenance: call.InMaintenance, Needs: operation.Public[R], // do checks the permissions
 		}
 		return adapted.Do(func(ctx context.Context, r *R) (*B, error) {
 			req, err := toRequest(r)

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -56,7 +57,7 @@ type Deps struct {
 type Service struct {
 	Deps
 	attached  atomic.Bool
-	rejection atomic.Pointer[errs.Error] // the error for new work; nil unless this node is in maintenance
+	rejection atomic.Pointer[rejection] // nil unless this node is in maintenance
 
 	notified bool // Rest was last called with true; owned by watchLoop
 	cancel   context.CancelFunc
@@ -70,7 +71,7 @@ func (s *Service) Attach(ctx context.Context, d Deps) {
 	s.attached.Store(true)
 	inMaintenance, err := s.nodesInMaintenance(ctx)
 	if _, ok := inMaintenance[d.Replica.NodeID()]; err == nil && ok {
-		s.rejection.Store(rejectionError(d.Replica.NodeID(), nil))
+		s.rejection.Store(newRejection(d.Replica.NodeID(), nil))
 	}
 }
 
@@ -134,7 +135,7 @@ func (s *Service) refresh(ctx context.Context) {
 		return
 	}
 
-	s.rejection.Store(rejectionError(id, s.servingNodes(ctx, inMaintenance)))
+	s.rejection.Store(newRejection(id, s.servingNodes(ctx, inMaintenance)))
 	if !s.notified {
 		s.notified = true
 		s.Log.Warn("this node is in maintenance and accepts no new work",
@@ -144,7 +145,19 @@ func (s *Service) refresh(ctx context.Context) {
 	s.transferLeadership(ctx, inMaintenance)
 }
 
-// rejectionError returns the error for new work. others lists the nodes to try instead.
+// rejection is the error for new work. It names the nodes to try instead, with or without their HTTP ports.
+type rejection struct{ withPorts, withHosts *errs.Error }
+
+func newRejection(id string, others []peer.Node) *rejection {
+	var addresses, hosts []string
+	for _, n := range others {
+		host, _, _ := net.SplitHostPort(n.HTTPAddress)
+		addresses = append(addresses, fmt.Sprintf("%s (%s)", n.ID, n.HTTPAddress))
+		hosts = append(hosts, fmt.Sprintf("%s (%s)", n.ID, host))
+	}
+	return &rejection{withPorts: rejectionError(id, addresses), withHosts: rejectionError(id, hosts)}
+}
+
 func rejectionError(id string, others []string) *errs.Error {
 	advice := "no other node is available"
 	if len(others) > 0 {
@@ -174,18 +187,18 @@ func (s *Service) nodesInMaintenance(ctx context.Context) (map[string]peer.Maint
 	return all, nil
 }
 
-// servingNodes returns the other live nodes that accept work, each as "ID (HTTP address)".
-func (s *Service) servingNodes(ctx context.Context, inMaintenance map[string]peer.Maintenance) (names []string) {
+// servingNodes returns the other live nodes that accept work.
+func (s *Service) servingNodes(ctx context.Context, inMaintenance map[string]peer.Maintenance) (nodes []peer.Node) {
 	status, err := s.Cluster.Status(ctx)
 	if err != nil {
 		return nil
 	}
 	for _, n := range status.Nodes {
 		if _, excluded := inMaintenance[n.ID]; !excluded && n.Alive && n.ID != s.Replica.NodeID() {
-			names = append(names, fmt.Sprintf("%s (%s)", n.ID, n.HTTPAddress))
+			nodes = append(nodes, n)
 		}
 	}
-	return names
+	return nodes
 }
 
 // transferLeadership transfers leadership to a live voter that is not in maintenance. It runs on every
@@ -212,37 +225,23 @@ func (s *Service) transferLeadership(ctx context.Context, inMaintenance map[stri
 // Resting reports whether this node is in maintenance.
 func (s *Service) Resting() bool { return s.rejection.Load() != nil }
 
-// rejectedPrefixes lists the name prefixes of the operations that a node in maintenance rejects.
-// Administrative operations keep working.
-var rejectedPrefixes = []string{
-	"alerts.", "apps.", "areas.", "config.", "hosts.", "mq.", "naming.", "numgen.", "pipelines.", "scheduling.", "warehouse.", "system.txn",
-}
+// Admit returns an error if this node is in maintenance. The caller has found that the named operation is
+// new work; see operation.Call.InMaintenance.
+func (s *Service) Admit(string) error { return s.Ready(context.Background()) }
 
-// drainOperations lists the exceptions to rejectedPrefixes: operations that continue or finish running work.
-var drainOperations = []string{
-	"hosts.agent_result", "mq.settle", "mq.reply", "mq.finish", "naming.heartbeat",
-	"naming.deregister", "naming.client_deregister", "numgen.release_worker", "numgen.return_segment",
-	"pipelines.fail", "pipelines.probe_result", "scheduling.run_complete", "scheduling.worker_leave", "warehouse.lease_keepalive",
-	"warehouse.lease_revoke", "warehouse.lock_release", "warehouse.election_release",
-}
-
-// Admit returns an error if this node is in maintenance and the named operation is new work.
-func (s *Service) Admit(operation string) error {
-	rejection := s.rejection.Load()
-	if rejection == nil {
-		return nil
+// AdmitListener is Admit for the listeners of other protocols. Its error names no ports, because this node
+// knows only the HTTP ports of the others.
+func (s *Service) AdmitListener() error {
+	if r := s.rejection.Load(); r != nil {
+		return r.withHosts
 	}
-	isWork := slices.ContainsFunc(rejectedPrefixes, func(prefix string) bool { return strings.HasPrefix(operation, prefix) })
-	if !isWork || slices.Contains(drainOperations, operation) {
-		return nil
-	}
-	return rejection
+	return nil
 }
 
 // Ready fails while this node is in maintenance, so that load balancers stop routing to it.
 func (s *Service) Ready(context.Context) error {
-	if rejection := s.rejection.Load(); rejection != nil {
-		return rejection
+	if r := s.rejection.Load(); r != nil {
+		return r.withPorts
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ type declaration struct {
 	status               int
 	effect               Effect
 	long, joins, partial bool
+	inMaintenance        bool
 	auditVerb            string
 	credentials          Credentials
 	response             any // a nil pointer to the response type
@@ -35,7 +36,7 @@ func (d *declaration) newOperation(newRequest func() any, needs func(req any) []
 	op := &Operation{
 		Name: d.name, Method: d.method, Routes: d.routes(), NativeOnly: d.nativeOnly,
 		Status: d.status, Effect: d.effect, Long: d.long, Joins: d.joins, Noted: d.auditVerb, Partial: d.partial,
-		Credentials: d.credentials, Summary: d.summary, Text: d.text,
+		InMaintenance: d.inMaintenance, Credentials: d.credentials, Summary: d.summary, Text: d.text,
 		Request: reflect.TypeOf(request).Elem(), Answer: reflect.TypeOf(d.response).Elem(),
 		newRequest: newRequest, needs: needs,
 	}

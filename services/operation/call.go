@@ -63,6 +63,9 @@ type Call[Q, A any] struct {
 	// Partial makes a list return the items that the caller may read instead of rejecting the request.
 	// The handler must filter by auth.SightOf(ctx), and the response must embed Next or Part.
 	Partial bool
+	// InMaintenance lets a node in maintenance serve the operation, because it administers the cluster, or
+	// continues or finishes running work. All other operations are new work, which such a node rejects.
+	InMaintenance bool
 	// Credentials says what a Public operation does with the caller's credentials.
 	Credentials Credentials
 	// Summary (a few words) and Text (whole sentences) describe the operation in the OpenAPI document.
@@ -88,7 +91,7 @@ func (c *Call[Q, A]) Do(do func(ctx context.Context, req *Q) (*A, error)) *Opera
 	d := declaration{
 		name: c.Name, method: c.Method, route: c.Route, extraRoutes: c.Also, nativeOnly: c.NativeOnly,
 		status: c.Status, effect: c.Effect, long: c.Long, joins: c.Joins, auditVerb: c.Noted, partial: c.Partial,
-		credentials: c.Credentials, summary: c.Summary, text: c.Text, response: (*A)(nil),
+		inMaintenance: c.InMaintenance, credentials: c.Credentials, summary: c.Summary, text: c.Text, response: (*A)(nil),
 	}
 	return d.bindCall(func() any { return new(Q) }, untypedNeeds(c.Needs), untypedDo(do))
 }
@@ -111,6 +114,7 @@ type Stream[Q, M any] struct {
 	NativeOnly    string
 	Long          bool
 	Noted         string
+	InMaintenance bool
 	Summary, Text string
 	Needs         func(req *Q) []auth.Demand
 
@@ -136,7 +140,7 @@ type Source[M any] interface {
 func (s *Stream[Q, M]) Open(open func(ctx context.Context, req *Q) (Source[M], error)) *Operation {
 	d := declaration{
 		name: s.Name, method: s.Method, route: s.Route, extraRoutes: s.Also, nativeOnly: s.NativeOnly,
-		long: s.Long, auditVerb: s.Noted, summary: s.Summary, text: s.Text, response: (*M)(nil),
+		long: s.Long, auditVerb: s.Noted, inMaintenance: s.InMaintenance, summary: s.Summary, text: s.Text, response: (*M)(nil),
 	}
 	op := d.newOperation(func() any { return new(Q) }, untypedNeeds(s.Needs))
 	op.Streams = true
@@ -254,7 +258,8 @@ type Operation struct {
 	Noted   string
 	Partial bool
 
-	Credentials Credentials
+	InMaintenance bool
+	Credentials   Credentials
 
 	shape      *shape.Shape // the limits of Request
 	newRequest func() any

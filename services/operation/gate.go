@@ -35,13 +35,19 @@ func NewGate(authz auth.Authorizer, pages Pages) *Gate {
 	return &Gate{authz: authz, policy: policy, authn: authn, pages: pages}
 }
 
-// Allow checks every permission that req, a pointer to op.Request, requires.
-func (g *Gate) Allow(ctx context.Context, op *Operation, req any) error {
+// accept rejects a request that this node does not admit, or that exceeds its declared limits. It runs
+// once, before anything else, so a request that has begun outlasts the start of maintenance.
+func (g *Gate) accept(op *Operation, req any) error {
 	if g.admit != nil {
 		if err := g.admit.Admit(op); err != nil {
 			return err
 		}
 	}
+	return op.shape.Check(req)
+}
+
+// Allow checks every permission that req, a pointer to op.Request, requires.
+func (g *Gate) Allow(ctx context.Context, op *Operation, req any) error {
 	if g.authz == nil || g.policy != nil && g.policy.IsOff() {
 		return nil
 	}
@@ -104,7 +110,7 @@ func (g *Gate) visibleNames(ctx context.Context, demands []auth.Demand) (visible
 // runAuthorized validates and authorizes a request, and calls do. filtered is true if the caller may see
 // only part of a list.
 func (g *Gate) runAuthorized(ctx context.Context, op *Operation, req any, do func(ctx context.Context, filtered bool) error) error {
-	if err := op.shape.Check(req); err != nil {
+	if err := g.accept(op, req); err != nil {
 		return err
 	}
 
@@ -225,7 +231,7 @@ func (g *Gate) dispatch(ctx context.Context, op *Operation, req any) (any, error
 
 // Open validates and authorizes a request, and opens its stream.
 func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, error) {
-	if err := op.shape.Check(req); err != nil {
+	if err := g.accept(op, req); err != nil {
 		return nil, err
 	}
 

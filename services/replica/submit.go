@@ -18,6 +18,9 @@ import (
 // nothing behind. Submit therefore rejects a request's second command. Join the two with Atomically, or
 // see Continued.
 func Submit(ctx context.Context, p Proposer, kind command.Kind, payload []byte) (Result, error) {
+	if c, ok := p.(*createOnly); ok {
+		return c.submit(ctx, kind, payload)
+	}
 	if s, _ := ctx.Value(stepKey{}).(*runningStep); s != nil {
 		return s.submit(kind, payload)
 	}

@@ -36,6 +36,8 @@ func registerBuiltins(r *Registry) {
 	r.Unaudited("it changes nothing", KindCheckContent)
 	r.Unaudited("each step is audited separately", KindSteps)
 	registerIdempotency(r)
+	r.Handle(KindAbsent, "absent", AbsentSince, applyAbsent)
+	r.Unaudited("it changes nothing", KindAbsent)
 }
 
 // OpenSession returns a command that creates a client session. SessionID decodes its result, which is the

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
 	"nekoq/services/watch"
@@ -56,5 +57,7 @@ func TestFormats(t *testing.T) {
 		sample(state.Idempotent(command.Command{Kind: kindTell, RequestID: command.RequestID{Key: key}})),
 		sample(state.KeepResponse(key, []byte("response"), false)),
 		sample(state.ExpireResponses(time.Unix(1_900_000_000, 0), 1)),
+		sample(state.SetClusterVersion(state.AbsentSince)),
+		{Kind: state.KindAbsent, Payload: record.Encode(&state.Absent{{Table: 1, Key: []byte("key"), Noun: "noun", Name: "name", Obsolete: []byte("old")}})},
 	})
 }

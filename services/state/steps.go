@@ -110,10 +110,10 @@ func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
 }
 
 // CanBeStep reports whether k is allowed as a step. Guards, quiet kinds and the built-in kinds of this
-// package are not.
+// package other than KindAbsent are not.
 func (r *Registry) CanBeStep(k command.Kind) bool {
 	h := r.kinds[k]
-	return h != nil && !h.guard && !h.quiet && k >= firstServiceKind
+	return h != nil && !h.guard && !h.quiet && (k >= firstServiceKind || k == KindAbsent)
 }
 
 // runStep applies one step, and advances the store revision if the step wrote anything.

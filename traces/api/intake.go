@@ -71,6 +71,7 @@ type SamplingRequest struct {
 type Sampling struct {
 	SamplingRequest
 	Rate float64 `json:"rate" minimum:"0" maximum:"1" doc:"Probability with which a trace is recorded, from 0 to 1."`
+	New  bool    `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the service already has a rate."`
 }
 
 // SamplingList is the response to ListSampling.

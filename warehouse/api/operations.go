@@ -17,10 +17,10 @@ var (
 	}
 	KeepLease = operation.Call[LeaseRequest, Lease]{
 		Name: "warehouse.lease_keepalive", Method: 0x020b, Effect: operation.Repeat, Route: "POST " + route + "/leases/{id}/keepalive",
-		Summary: "Keep a lease alive", Text: "Resets the lease to its full TTL.", Needs: onLeases[LeaseRequest](auth.Write),
+		Summary: "Keep a lease alive", Text: "Resets the lease to its full TTL.", Needs: onLeases[LeaseRequest](auth.Write), InMaintenance: true,
 	}
 	RevokeLease = operation.Call[LeaseRequest, Changed]{
-		Name: "warehouse.lease_revoke", Method: 0x020c, Effect: operation.Write, Route: "DELETE " + route + "/leases/{id}",
+		Name: "warehouse.lease_revoke", Method: 0x020c, Effect: operation.Write, Route: "DELETE " + route + "/leases/{id}", InMaintenance: true,
 		Summary: "Revoke a lease", Text: "Deletes the attached keys in one revision.", Needs: onLeases[LeaseRequest](auth.Write),
 	}
 	GetLease = operation.Call[GetLeaseRequest, Lease]{
@@ -75,7 +75,7 @@ func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSum
 			Needs: func(r *ClaimRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
 		Release: operation.Call[ReleaseRequest, Changed]{
-			Name: "warehouse." + noun + "_release", Method: firstMethod + 1,
+			Name: "warehouse." + noun + "_release", Method: firstMethod + 1, InMaintenance: true,
 			Effect: operation.Write, Route: "DELETE " + path, Summary: "Release a claim",
 			Text:  "Releases the claim of the given lease and, if given, token. Returns not_leader if there is no such claim.",
 			Needs: func(r *ReleaseRequest) []auth.Demand { return on(auth.Write, r.Name) },
@@ -101,7 +101,7 @@ var (
 		Needs: onAllKeys[CompactRequest](auth.Admin),
 	}
 	GetStatus = operation.Call[StatusRequest, Status]{
-		Name: "warehouse.status", Method: 0x0207, Route: "GET " + route + "/status",
+		Name: "warehouse.status", Method: 0x0207, Route: "GET " + route + "/status", InMaintenance: true,
 		Summary: "Get the status of the key-value store", Needs: onAllKeys[StatusRequest](auth.Read),
 	}
 	Diff = operation.Call[DiffRequest, Differences]{
@@ -146,7 +146,7 @@ var (
 		Needs: onAllKeys[SpaceLimit](auth.Admin),
 	}
 	Defragment = operation.Call[operation.Empty, Space]{
-		Name: "warehouse.defrag", Long: true, Method: 0x021c, Effect: operation.Repeat,
+		Name: "warehouse.defrag", Long: true, Method: 0x021c, Effect: operation.Repeat, InMaintenance: true,
 		Route: "POST " + route + "/defrag", Summary: "Defragment this node's state file",
 		Text: "Returns free space to the file system. The node keeps serving requests.", Needs: onAllKeys[operation.Empty](auth.Admin),
 	}

@@ -7,6 +7,7 @@ type Quota struct {
 	MaxKeys    uint64 `json:"max_keys,omitempty" doc:"Maximum number of keys."`
 	MaxWatches uint64 `json:"max_watches,omitempty" doc:"Maximum open watches per node."`
 	WriteRate  uint64 `json:"write_rate,omitempty" doc:"Maximum puts per second."`
+	New        bool   `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the prefix already has a quota."`
 }
 
 // QuotaUse is a quota with its current usage.

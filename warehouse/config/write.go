@@ -539,7 +539,8 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 	}
 
 	g.Stamp = api.Stamp{}
-	stored, _, err := replica.SubmitFor[table.Group](ctx, s.replica, table.KindGroupPut, (*table.Group)(&g))
+	to := replica.CreateOnly(s.replica, g.New, state.RowByName(table.Groups, "group", g.Name))
+	stored, _, err := replica.SubmitFor[table.Group](ctx, to, table.KindGroupPut, (*table.Group)(&g))
 	return (*api.Group)(&stored), err
 }
 
@@ -555,6 +556,7 @@ func (s *Service) ScopePut(ctx context.Context, scope api.Scope) (*api.Scope, er
 		return nil, err
 	}
 	scope.Stamp = api.Stamp{}
-	stored, _, err := replica.SubmitFor[table.Scope](ctx, s.replica, table.KindScopePut, (*table.Scope)(&scope))
+	to := replica.CreateOnly(s.replica, scope.New, state.RowByName(table.Scopes, "scope", scope.Name))
+	stored, _, err := replica.SubmitFor[table.Scope](ctx, to, table.KindScopePut, (*table.Scope)(&scope))
 	return (*api.Scope)(&stored), err
 }

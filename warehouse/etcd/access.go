@@ -62,10 +62,8 @@ type access struct {
 // disabled it costs one local read. Otherwise final selects a linearizable read of users and roles, which
 // sees every revocation that preceded the request.
 func (s *Door) resolveAccess(ctx context.Context, final bool) (access, error) {
-	if s.deps.Admit != nil {
-		if err := s.deps.Admit(); err != nil {
-			return access{}, grpcError(ctx, err)
-		}
+	if err := s.admitWork(ctx); err != nil {
+		return access{}, err
 	}
 	users := s.localAuth()
 	if !users.Enabled {

@@ -22,6 +22,17 @@ import (
 	"nekoq/services/memory"
 )
 
+// admitWork rejects new work while the node is in maintenance. A keep-alive continues running work.
+func (s *Door) admitWork(ctx context.Context) error {
+	if s.deps.Admit == nil {
+		return nil
+	}
+	if err := s.deps.Admit(); err != nil && ctx.Value(keepAliveKey{}) == nil {
+		return grpcError(ctx, err)
+	}
+	return nil
+}
+
 // authenticateLargeRequest rejects a large request of an unauthenticated caller. No public method needs
 // large requests.
 func (s *Door) authenticateLargeRequest(ctx context.Context) error {

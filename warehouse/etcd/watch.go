@@ -79,6 +79,10 @@ func (s *Door) Watch(stream pb.Watch_WatchServer) error {
 		return err
 	}
 
+	if err := s.admitWork(ctx); err != nil {
+		return err
+	}
+
 	w := &watchStream{listener: s, stream: stream, ctx: ctx, cancelStream: cancel, set: s.store.NewWatches(), watches: map[int64]*watchState{}}
 	defer w.closeAll()
 	var wg sync.WaitGroup

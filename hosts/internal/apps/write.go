@@ -61,7 +61,8 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		return nil, err
 	}
 
-	applied, _, err := replica.SubmitFor[table.AppApplied](ctx, s.Replica, table.KindAppApply, payload)
+	to := replica.CreateOnly(s.Replica, r.New, state.RowByName(table.Apps, "app", r.AppRef.String()))
+	applied, _, err := replica.SubmitFor[table.AppApplied](ctx, to, table.KindAppApply, payload)
 	if err != nil {
 		return nil, err
 	}

@@ -73,6 +73,14 @@ func (n *Name) serviceKey() []byte {
 
 func (n *Name) instanceKey() []byte { return append(append(n.serviceKey(), 0), n.ID...) }
 
+// Row returns the row of n in Services, Instances or Edits.
+func (n *Name) Row(t state.TableID, noun string) state.NamedRow {
+	if t == Services {
+		return state.NamedRow{Table: t, Key: n.serviceKey(), Noun: noun, Name: n.Service}
+	}
+	return state.NamedRow{Table: t, Key: n.instanceKey(), Noun: noun, Name: n.ID}
+}
+
 // Check is a health check. Durations are in milliseconds.
 type Check struct {
 	Name, Type, Target, Method, Body, Initial string

@@ -21,34 +21,34 @@ func accountPermission(a auth.Action, service string) []auth.Demand {
 var (
 	ListAccounts = operation.Call[operation.Empty, AccountList]{
 		Name: "auth.account_list", Method: 0x0620, Route: "GET " + accountsRoute, Summary: "List service accounts with their keys", Partial: true,
-		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") }, InMaintenance: true,
 	}
 	SetAccount = operation.Call[SetAccountRequest, Account]{
-		Name: "auth.account_set", Method: 0x0621, Effect: operation.Write,
+		Name: "auth.account_set", Method: 0x0621, Effect: operation.Write, InMaintenance: true,
 		Route: "PUT " + accountRoute, Summary: "Create or update a service account",
 		Text:  "Omitted fields are unchanged. In rules, tokens and the user list, the account appears as service/NAME.",
 		Needs: func(r *SetAccountRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 	DeleteAccount = operation.Call[AccountRequest, operation.Empty]{
-		Name: "auth.account_delete", Method: 0x0622, Effect: operation.Write,
+		Name: "auth.account_delete", Method: 0x0622, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + accountRoute, Summary: "Delete a service account",
 		Text:  "Also deletes its keys and tokens.",
 		Needs: func(r *AccountRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 	RegisterAccount = operation.Call[AccountRequest, NewKey]{
-		Name: "auth.account_register", Method: 0x0623, Effect: operation.Write, Status: 201,
+		Name: "auth.account_register", Method: 0x0623, Effect: operation.Write, Status: 201, InMaintenance: true,
 		Route: "POST " + accountRoute + "/register", Summary: "Self-register a service account",
 		Text:  "For applications that have no credentials yet; requires auth.self_registration. The secret is returned only once.",
 		Needs: operation.Public[AccountRequest],
 	}
 	CreateKey = operation.Call[CreateKeyRequest, NewKey]{
-		Name: "auth.key_create", Method: 0x0624, Effect: operation.Write, Status: 201,
+		Name: "auth.key_create", Method: 0x0624, Effect: operation.Write, Status: 201, InMaintenance: true,
 		Route: "POST " + accountRoute + "/keys", Summary: "Create a service account key",
 		Text:  "An account can have two keys, so that the old one stays valid until all applications use the new one. The secret is returned only once.",
 		Needs: func(r *CreateKeyRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
 	}
 	DeleteKey = operation.Call[KeyRequest, operation.Empty]{
-		Name: "auth.key_delete", Method: 0x0625, Effect: operation.Write,
+		Name: "auth.key_delete", Method: 0x0625, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + accountRoute + "/keys/{key}", Summary: "Delete a service account key",
 		Text:  "Tokens issued for the key become invalid on all listeners. Other applications, which verify access tokens themselves, accept them until they expire.",
 		Needs: func(r *KeyRequest) []auth.Demand { return accountPermission(auth.Admin, r.Service) },
@@ -58,7 +58,7 @@ var (
 // The operations on access tokens.
 var (
 	GetAccessToken = operation.Call[AccessTokenRequest, AccessToken]{
-		Name: "auth.access_token", Method: 0x0626, Effect: operation.Repeat,
+		Name: "auth.access_token", Method: 0x0626, Effect: operation.Repeat, InMaintenance: true,
 		Status: 200, Route: "POST " + route + "/token", Summary: "Get an access token",
 		Text: "Authenticate with a service account key and its secret or a proof of the secret, with a refresh token, or with the request's own credentials. The token is a JWT that other applications verify " +
 			"with the keys from /.well-known/jwks.json, even when no server is reachable. OAuth clients may send the form of RFC 6749, section 4.4, with client_id and client_secret.",
@@ -66,11 +66,11 @@ var (
 		Credentials: operation.CredentialsOptional,
 	}
 	GetPublicKeys = operation.Call[operation.Empty, PublicKeys]{
-		Name: "auth.public_keys", Method: 0x0627, Route: "GET /.well-known/jwks.json",
+		Name: "auth.public_keys", Method: 0x0627, Route: "GET /.well-known/jwks.json", InMaintenance: true,
 		Summary: "Get the public keys that verify access tokens", Needs: operation.Public[operation.Empty],
 	}
 	RotateSigningKey = operation.Call[RotateRequest, PublicKeys]{
-		Name: "auth.rotate", Method: 0x0628, Effect: operation.Write,
+		Name: "auth.rotate", Method: 0x0628, Effect: operation.Write, InMaintenance: true,
 		Route: "POST " + route + "/rotate", Summary: "Rotate the signing key for access tokens",
 		Text:  "The new key takes over after one day, so that verifiers can fetch it first. If a key was stolen, set now: the new key takes over immediately, and the old keys, all sessions and all refresh tokens become invalid.",
 		Needs: func(*RotateRequest) []auth.Demand { return permission(auth.Admin, "signing_keys", "") },

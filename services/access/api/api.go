@@ -15,30 +15,32 @@ const route = "/v1/auth"
 var (
 	GetSelf = operation.Call[operation.Empty, Self]{
 		Name: "auth.self", Method: 0x0600, Route: "GET " + route, Summary: "Get the caller's identity and the authentication status",
-		Needs:       operation.Public[operation.Empty],
+		Needs: operation.Public[operation.Empty], InMaintenance: true,
 		Credentials: operation.CredentialsOptional,
 	}
 	LogIn = operation.Call[LogInRequest, Session]{
-		Name: "auth.login", Method: 0x0601, Effect: operation.Repeat, Status: 200,
+		Name: "auth.login", Method: 0x0601, Effect: operation.Repeat, Status: 200, InMaintenance: true,
 		Route: "POST " + route + "/login", Summary: "Log in with a password",
 		Text: "Returns a session token that is valid on all listeners: Authorization: Bearer TOKEN. Browsers also receive it as a cookie. " +
 			"After ten different wrong passwords for one user or from one address, further attempts are blocked for an increasing time.",
 		Needs: operation.Public[LogInRequest],
 	}
 	LogOut = operation.Call[operation.Empty, operation.Empty]{
-		Name: "auth.logout", Method: 0x0602, Effect: operation.Repeat, Route: "POST " + route + "/logout", Summary: "Log out",
+		Name: "auth.logout", Method: 0x0602, Effect: operation.Repeat, Route: "POST " + route + "/logout", Summary: "Log out", InMaintenance: true,
 		Text:        "Ends the session that the request was sent with and clears the browser's cookie.",
 		Needs:       operation.Public[operation.Empty],
 		Credentials: operation.CredentialsOptional,
 	}
 	ChangePassword = operation.Call[PasswordRequest, operation.Empty]{
 		Name: "auth.password", Method: 0x0603, Effect: operation.Write, Route: "POST " + route + "/password", Summary: "Change your own password",
-		Text: "Ends all sessions of the user.", Needs: operation.Public[PasswordRequest],
+		InMaintenance: true,
+		Text:          "Ends all sessions of the user.", Needs: operation.Public[PasswordRequest],
 		Credentials: operation.CredentialsRequired,
 	}
 	Can = operation.Call[CanRequest, Verdict]{
 		Name: "auth.can", Method: 0x0604, Route: "GET " + route + "/can", Summary: "Check a permission and show the deciding rule",
-		Text: "Any caller may check their own permissions.",
+		InMaintenance: true,
+		Text:          "Any caller may check their own permissions.",
 		Needs: func(r *CanRequest) []auth.Demand {
 			if r.User == "" {
 				return nil
@@ -54,19 +56,19 @@ var (
 	Enable = operation.Call[EnableRequest, Self]{
 		Name: "auth.enable", Method: 0x0610, Effect: operation.Write, Route: "POST " + route + "/enable", Summary: "Enable authentication",
 		Text:  "Applies to all listeners. Without credentials, only health checks and login work. User root has all permissions; a password is required if root does not exist yet.",
-		Needs: func(*EnableRequest) []auth.Demand { return permission(auth.Admin, "enabled", "") },
+		Needs: func(*EnableRequest) []auth.Demand { return permission(auth.Admin, "enabled", "") }, InMaintenance: true,
 	}
 	Disable = operation.Call[operation.Empty, Self]{
 		Name: "auth.disable", Method: 0x0611, Effect: operation.Write, Route: "POST " + route + "/disable", Summary: "Disable authentication",
 		Text:  "All requests are then allowed. Users and roles are kept; sessions end.",
-		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Admin, "enabled", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Admin, "enabled", "") }, InMaintenance: true,
 	}
 	ListUsers = operation.Call[operation.Empty, UserList]{
 		Name: "auth.user_list", Method: 0x0612, Noted: "read", Partial: true, Route: "GET " + route + "/users", Summary: "List users",
-		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") },
+		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "users", "") }, InMaintenance: true,
 	}
 	SetUser = operation.Call[SetUserRequest, User]{
-		Name: "auth.user_set", Method: 0x0613, Effect: operation.Write,
+		Name: "auth.user_set", Method: 0x0613, Effect: operation.Write, InMaintenance: true,
 		Route: "PUT " + route + "/users/{user}", Summary: "Create or update a user",
 		Text:  "Omitted fields are unchanged. The etcd API uses the same users.",
 		Needs: func(r *SetUserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
@@ -74,15 +76,15 @@ var (
 	DeleteUser = operation.Call[UserRequest, operation.Empty]{
 		Name: "auth.user_delete", Method: 0x0614, Effect: operation.Write, Route: "DELETE " + route + "/users/{user}", Summary: "Delete a user",
 		Text:  "Also revokes the user's tokens and ends their sessions.",
-		Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
+		Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) }, InMaintenance: true,
 	}
 	ListRoles = operation.Call[operation.Empty, RoleList]{
-		Name: "auth.role_list", Method: 0x0615, Noted: "read", Partial: true,
+		Name: "auth.role_list", Method: 0x0615, Noted: "read", Partial: true, InMaintenance: true,
 		Route: "GET " + route + "/roles", Summary: "List roles with their rules",
 		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "roles", "") },
 	}
 	SetRole = operation.Call[SetRoleRequest, Role]{
-		Name: "auth.role_set", Method: 0x0616, Effect: operation.Write,
+		Name: "auth.role_set", Method: 0x0616, Effect: operation.Write, InMaintenance: true,
 		Route: "PUT " + route + "/roles/{role}", Summary: "Create or update a role",
 		Text:  "A rule is one line, such as allow read,write key/app/*. Deny overrides allow, and anything that no rule allows is denied. Permissions granted through the etcd API are kept in addition to the rules.",
 		Needs: func(r *SetRoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
@@ -90,15 +92,15 @@ var (
 	DeleteRole = operation.Call[RoleRequest, operation.Empty]{
 		Name: "auth.role_delete", Method: 0x0617, Effect: operation.Write, Route: "DELETE " + route + "/roles/{role}", Summary: "Delete a role",
 		Text:  "The role is removed from everyone who has it.",
-		Needs: func(r *RoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) },
+		Needs: func(r *RoleRequest) []auth.Demand { return permission(auth.Admin, "roles", r.Role) }, InMaintenance: true,
 	}
 	ListTokens = operation.Call[operation.Empty, TokenList]{
-		Name: "auth.token_list", Method: 0x0618, Route: "GET " + route + "/tokens", Summary: "List API tokens",
+		Name: "auth.token_list", Method: 0x0618, Route: "GET " + route + "/tokens", Summary: "List API tokens", InMaintenance: true,
 		Text: "A caller without permission to read all users' tokens sees only their own.", Needs: operation.Public[operation.Empty],
 		Credentials: operation.CredentialsRequired,
 	}
 	CreateToken = operation.Call[CreateTokenRequest, NewToken]{
-		Name: "auth.token_create", Method: 0x0619, Effect: operation.Write, Status: 201,
+		Name: "auth.token_create", Method: 0x0619, Effect: operation.Write, Status: 201, InMaintenance: true,
 		Route: "POST " + route + "/tokens", Summary: "Create an API token",
 		Text: "The token is returned only once. Any user may create tokens for themselves. Rules restrict a token to a subset of its user's permissions.",
 		Needs: func(r *CreateTokenRequest) []auth.Demand {
@@ -110,7 +112,7 @@ var (
 		Credentials: operation.CredentialsRequired,
 	}
 	DeleteToken = operation.Call[TokenRequest, operation.Empty]{
-		Name: "auth.token_delete", Method: 0x061a, Effect: operation.Write,
+		Name: "auth.token_delete", Method: 0x061a, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + route + "/tokens/{id}", Summary: "Revoke an API token",
 		Text: "The token becomes invalid on all listeners, and the jobs, webhooks, alert rules, pipelines and apps that were applied with it are blocked. Any user may revoke their own tokens.", Needs: operation.LoggedIn[TokenRequest],
 	}
@@ -236,6 +238,7 @@ type SetRoleRequest struct {
 	Role        string   `json:"role" maxBytes:"1024" doc:"Role name."`
 	Rules       []string `json:"rules" maxCount:"1000" maxBytes:"4096" doc:"The role's rules, such as allow read,write key/app/*"`
 	Description string   `json:"description,omitempty" maxBytes:"256" doc:"Description of the role, up to 256 bytes."`
+	New         bool     `json:"new,omitempty" in:"query" doc:"Fail if the role already exists."`
 }
 
 // RoleRequest names a role.

@@ -9,7 +9,7 @@ import (
 
 // CreateCertificate issues a client certificate that is signed by the cluster's CA.
 var CreateCertificate = operation.Call[CertificateRequest, Certificate]{
-	Name: "auth.certificate_create", Method: 0x0640, Effect: operation.Repeat, Status: 201, Noted: "certify",
+	Name: "auth.certificate_create", Method: 0x0640, Effect: operation.Repeat, Status: 201, Noted: "certify", InMaintenance: true,
 	Route: "POST " + route + "/users/{user}/certificate", Summary: "Sign a client certificate for a user",
 	Text:  "The certificate authenticates its holder as that user on TLS listeners. The private key never leaves the caller. Requires tls.client_name and a cluster with certificates.",
 	Needs: func(r *CertificateRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },

@@ -8,18 +8,18 @@ import (
 // The operations on groups.
 var (
 	ListGroups = operation.Call[operation.Empty, UserGroupList]{
-		Name: "auth.group_list", Method: 0x061b, Noted: "read", Partial: true,
+		Name: "auth.group_list", Method: 0x061b, Noted: "read", Partial: true, InMaintenance: true,
 		Route: "GET " + route + "/groups", Summary: "List groups with their members and roles",
 		Needs: func(*operation.Empty) []auth.Demand { return permission(auth.Read, "groups", "") },
 	}
 	SetGroup = operation.Call[SetUserGroupRequest, UserGroup]{
-		Name: "auth.group_set", Method: 0x061c, Effect: operation.Write,
+		Name: "auth.group_set", Method: 0x061c, Effect: operation.Write, InMaintenance: true,
 		Route: "PUT " + route + "/groups/{group}", Summary: "Create or update a user group",
 		Text:  "Members have the group's roles in addition to their own, on all listeners. Omitted fields are unchanged.",
 		Needs: func(r *SetUserGroupRequest) []auth.Demand { return permission(auth.Admin, "groups", r.Group) },
 	}
 	DeleteGroup = operation.Call[UserGroupRequest, operation.Empty]{
-		Name: "auth.group_delete", Method: 0x061d, Effect: operation.Write,
+		Name: "auth.group_delete", Method: 0x061d, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + route + "/groups/{group}", Summary: "Delete a user group",
 		Text:  "The members are kept, but lose the roles inherited from the group.",
 		Needs: func(r *UserGroupRequest) []auth.Demand { return permission(auth.Admin, "groups", r.Group) },

@@ -10,18 +10,19 @@ import (
 // The operations on sessions.
 var (
 	ListSessions = operation.Call[SessionsRequest, SessionList]{
-		Name: "auth.session_list", Method: 0x0630, Route: "GET " + route + "/sessions", Summary: "List sessions",
+		Name: "auth.session_list", Method: 0x0630, Route: "GET " + route + "/sessions", Summary: "List sessions", InMaintenance: true,
 		Text:        "Lists active login sessions. A caller without permission to read all users' sessions sees only their own.",
 		Needs:       operation.Public[SessionsRequest],
 		Credentials: operation.CredentialsRequired,
 	}
 	EndSession = operation.Call[SessionRequest, operation.Empty]{
 		Name: "auth.session_end", Method: 0x0631, Effect: operation.Write, Route: "DELETE " + route + "/sessions/{id}", Summary: "End a session",
-		Text: "The session becomes invalid on all listeners. Any user may end their own sessions.", Needs: operation.Public[SessionRequest],
+		InMaintenance: true,
+		Text:          "The session becomes invalid on all listeners. Any user may end their own sessions.", Needs: operation.Public[SessionRequest],
 		Credentials: operation.CredentialsRequired,
 	}
 	EndSessions = operation.Call[UserRequest, operation.Empty]{
-		Name: "auth.user_sessions_end", Method: 0x0632, Effect: operation.Write,
+		Name: "auth.user_sessions_end", Method: 0x0632, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + route + "/users/{user}/sessions", Summary: "End all sessions of a user",
 		Text:  "Also invalidates the user's access tokens. API tokens and keys stay valid.",
 		Needs: func(r *UserRequest) []auth.Demand { return permission(auth.Admin, "users", r.User) },
@@ -32,22 +33,23 @@ var (
 var (
 	BeginOIDC = operation.Call[OIDCRequest, OIDCBegin]{
 		Name: "auth.oidc", Method: 0x0633, Effect: operation.Repeat, Route: "GET " + route + "/oidc", Summary: "Start an OpenID Connect login",
-		Text: "Redirects the browser to the provider configured in auth.oidc.", Needs: operation.Public[OIDCRequest],
+		InMaintenance: true,
+		Text:          "Redirects the browser to the provider configured in auth.oidc.", Needs: operation.Public[OIDCRequest],
 	}
 	FinishOIDC = operation.Call[OIDCAnswer, Session]{
-		Name: "auth.oidc_callback", Method: 0x0634, Effect: operation.Repeat,
+		Name: "auth.oidc_callback", Method: 0x0634, Effect: operation.Repeat, InMaintenance: true,
 		Route: "GET " + route + "/oidc/callback", Summary: "Complete an OpenID Connect login",
 		Text:  "The redirect URI to register with the provider. The browser receives its session and returns to the page it came from.",
 		Needs: operation.Public[OIDCAnswer],
 	}
 	BeginDevice = operation.Call[operation.Empty, Device]{
-		Name: "auth.device", Method: 0x0635, Effect: operation.Repeat, Status: 200,
+		Name: "auth.device", Method: 0x0635, Effect: operation.Repeat, Status: 200, InMaintenance: true,
 		Route: "POST " + route + "/device", Summary: "Start a device login",
 		Text:  "Logs in at the OpenID Connect provider without a local browser. Returns a URL to open on any device and the code to enter there.",
 		Needs: operation.Public[operation.Empty],
 	}
 	FinishDevice = operation.Call[DeviceRequest, DeviceSession]{
-		Name: "auth.device_session", Method: 0x0636, Effect: operation.Repeat, Status: 200,
+		Name: "auth.device_session", Method: 0x0636, Effect: operation.Repeat, Status: 200, InMaintenance: true,
 		Route: "POST " + route + "/device/session", Summary: "Wait for a device login to complete",
 		Text: "Returns pending after 20 s if the code has not been entered; repeat the request then.", Needs: operation.Public[DeviceRequest],
 	}

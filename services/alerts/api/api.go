@@ -97,6 +97,7 @@ type Rule struct {
 	Topic     string             `json:"topic,omitempty" maxBytes:"255" doc:"Topic that receives each notification as a message, with the state as its routing key."`
 	Email     string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
 	Repeat    operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders while an alert fires, 1s to 720h. By default there are none."`
+	New       bool               `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the rule already exists."`
 
 	Owner   string `json:"owner,omitempty" maxBytes:"1024" doc:"In responses: the user who set it last, and whose permissions it needs."`
 	Blocked string `json:"blocked,omitempty" maxBytes:"4096" doc:"In responses: why it is not evaluated, if its owner is gone or lacks a permission."`

@@ -51,6 +51,7 @@ type Silence struct {
 	Ends    time.Time          `json:"ends,omitzero" doc:"End of the silence, at most 366 days from now."`
 	For     operation.Duration `json:"for,omitempty" doc:"In requests: the length of the silence, instead of ends."`
 	Comment string             `json:"comment,omitempty" maxBytes:"512" doc:"Reason for the silence."`
+	New     bool               `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the silence already exists and has not expired."`
 
 	State string `json:"state,omitempty" enum:"pending,active,expired" doc:"In responses: whether it applies now."`
 	Actor string `json:"actor,omitempty" maxBytes:"1024" doc:"In responses: its last author, as listener:principal."`

@@ -14,12 +14,12 @@ const route = "/v1/audit"
 // The operations of the audit log.
 var (
 	List = operation.Call[ListRequest, Lines]{
-		Name: "audit.list", Method: 0x0700, Route: "GET " + route, Summary: "List audit log entries",
+		Name: "audit.list", Method: 0x0700, Route: "GET " + route, Summary: "List audit log entries", InMaintenance: true,
 		Text:  "Newest first. A change is recorded atomically with the change itself. Rejected requests, exports and reads of users and tokens are batched for one second.",
 		Needs: func(*ListRequest) []auth.Demand { return auditPermission(auth.Read) },
 	}
 	Verify = operation.Call[VerifyRequest, Verdict]{
-		Name: "audit.verify", Method: 0x0701, Effect: operation.ReadMuch, Long: true,
+		Name: "audit.verify", Method: 0x0701, Effect: operation.ReadMuch, Long: true, InMaintenance: true,
 		Route: "GET " + route + "/verify", Summary: "Verify the integrity of the audit log",
 		Text:  "Entries are chained with SHA-256. The response names the first broken link and gives the head hash, which covers all entries so far. Store it elsewhere and pass it as head next time.",
 		Needs: func(*VerifyRequest) []auth.Demand { return auditPermission(auth.Read) },
@@ -27,7 +27,7 @@ var (
 	Export = operation.Stream[ExportRequest, Line]{
 		Name: "audit.export", Method: 0x0702, Long: true, Route: "GET " + route + "/export", Summary: "Export the audit log as JSON lines",
 		Text: "Oldest first. Set after to continue from the previous export.", Noted: "export",
-		Needs: func(*ExportRequest) []auth.Demand { return auditPermission(auth.Read) },
+		Needs: func(*ExportRequest) []auth.Demand { return auditPermission(auth.Read) }, InMaintenance: true,
 	}
 )
 

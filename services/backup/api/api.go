@@ -13,19 +13,19 @@ import (
 // Take downloads a backup. List and Save work on a node's backup directory.
 var (
 	Take = operation.Stream[TakeRequest, Chunk]{
-		Name: "backup.take", Method: 0x0d00, Noted: "backup", Route: "GET /v1/system/backup",
+		Name: "backup.take", Method: 0x0d00, Noted: "backup", Route: "GET /v1/system/backup", InMaintenance: true,
 		Summary: "Download an online backup",
 		Text: "The response is a single file with the whole state at one store revision, and the JetStream streams as they were immediately afterwards. " +
 			"`nekoq backup verify` checks the file and detects truncation.",
 		Needs: needsBackup[TakeRequest](auth.Admin),
 	}
 	List = operation.Call[ListRequest, Backups]{
-		Name: "backup.list", Method: 0x0d01, Route: "GET /v1/system/backups",
+		Name: "backup.list", Method: 0x0d01, Route: "GET /v1/system/backups", InMaintenance: true,
 		Summary: "List a node's backups and the result of the last one", Needs: needsBackup[ListRequest](auth.Read),
 	}
 	Save = operation.Call[SaveRequest, File]{
 		Name: "backup.save", Method: 0x0d02, Noted: "backup", Effect: operation.Repeat, Long: true, Route: "POST /v1/system/backups", Status: 201,
-		Summary: "Write a backup to a node's backup directory", Needs: needsBackup[SaveRequest](auth.Admin),
+		Summary: "Write a backup to a node's backup directory", Needs: needsBackup[SaveRequest](auth.Admin), InMaintenance: true,
 	}
 )
 

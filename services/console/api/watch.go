@@ -10,7 +10,7 @@ import (
 
 // Watch reports the changes of several subjects in one stream.
 var Watch = operation.Stream[WatchRequest, Message]{
-	Name: "system.watch", Method: 0x0040, Route: "GET /v1/watch", Summary: "Watch changes of any kind in one stream",
+	Name: "system.watch", Method: 0x0040, Route: "GET /v1/watch", Summary: "Watch changes of any kind in one stream", InMaintenance: true,
 	Text: "Reports the names of changed resources, not their contents. Changes within 100 ms are combined into one event. " +
 		"An event's ID is the store revision up to which all changes have been reported. After a disconnect, the stream resumes from Last-Event-ID or revision.",
 	Needs: systemPermission[WatchRequest](auth.Watch, "changes"),

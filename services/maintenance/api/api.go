@@ -9,7 +9,7 @@ import (
 // Set puts a node into maintenance or takes it out.
 var Set = operation.Call[SetRequest, operation.Empty]{
 	Name: "system.maintenance", Method: 0x0d10, Effect: operation.Repeat, Route: "PUT /v1/system/cluster/members/{id}/maintenance",
-	Summary: "Turn a node's maintenance mode on or off",
+	Summary: "Turn a node's maintenance mode on or off", InMaintenance: true,
 	Text: "A node in maintenance rejects new requests and refers clients to other nodes, drains running work, transfers leadership and leaves discovery. " +
 		"It continues to replicate and vote, and stays in maintenance across restarts.",
 	Needs: func(r *SetRequest) []auth.Demand {

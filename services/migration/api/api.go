@@ -49,7 +49,7 @@ func Needs[Request any](*Request) []auth.Demand { return Permission() }
 var (
 	List = operation.Call[operation.Empty, Migrations]{
 		Name: "migration.list", Method: 0x0d20, Route: "GET /v1/system/migrations", Summary: "List the migrations from other systems",
-		Needs: func(*operation.Empty) []auth.Demand { return []auth.Demand{{Action: auth.Read, Resource: resource}} },
+		Needs: func(*operation.Empty) []auth.Demand { return []auth.Demand{{Action: auth.Read, Resource: resource}} }, InMaintenance: true,
 	}
 	Begin = operation.Call[BeginRequest, Migration]{
 		Name: "migration.begin", Method: 0x0d21, Effect: operation.Write, Route: "PUT /v1/system/migrations/{system}",
@@ -57,15 +57,15 @@ var (
 		Text: "The response has a new fencing token. A migration from etcd or Consul makes keys, locks and leases read-only until it is open or deleted.",
 	}
 	Update = operation.Call[UpdateRequest, operation.Empty]{
-		Name: "migration.update", Method: 0x0d22, Effect: operation.Write, Route: "POST /v1/system/migrations",
+		Name: "migration.update", Method: 0x0d22, Effect: operation.Write, Route: "POST /v1/system/migrations", InMaintenance: true,
 		Summary: "Change a migration's phase, position or tracked objects", Needs: Needs[UpdateRequest],
 	}
 	Delete = operation.Call[DeleteRequest, operation.Empty]{
-		Name: "migration.delete", Method: 0x0d23, Effect: operation.Write, Route: "DELETE /v1/system/migrations/{system}",
+		Name: "migration.delete", Method: 0x0d23, Effect: operation.Write, Route: "DELETE /v1/system/migrations/{system}", InMaintenance: true,
 		Summary: "Delete the record of a migration that is open or aborting", Needs: Needs[DeleteRequest],
 	}
 	Objects = operation.Call[ObjectsRequest, MigrationObjects]{
-		Name: "migration.objects", Method: 0x0d24, Route: "GET /v1/system/migrations/{system}/objects",
+		Name: "migration.objects", Method: 0x0d24, Route: "GET /v1/system/migrations/{system}/objects", InMaintenance: true,
 		Summary: "List the objects that a migration tracks", Needs: Needs[ObjectsRequest],
 	}
 )

@@ -10,7 +10,7 @@ import (
 
 // GetAttention returns the active alerts.
 var GetAttention = operation.Call[NodeRequest, Attention]{
-	Name: "system.attention", Method: wire.MethodAttention, Route: "GET /v1/system/attention",
+	Name: "system.attention", Method: wire.MethodAttention, Route: "GET /v1/system/attention", InMaintenance: true,
 	Summary: "List active alerts with their remedies, most severe first",
 	Text:    "Covers the whole cluster. With node, returns only that node's own alerts.",
 	Needs:   needsSystem[NodeRequest](auth.Read, "attention"),

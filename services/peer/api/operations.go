@@ -13,35 +13,35 @@ import (
 // Operations on client sessions, the node and the cluster.
 var (
 	OpenSession = operation.Call[operation.Empty, Session]{
-		Name: "system.session_open", Method: wire.MethodSessionOpen, Effect: operation.Repeat,
+		Name: "system.session_open", Method: wire.MethodSessionOpen, Effect: operation.Repeat, InMaintenance: true,
 		NativeOnly: "a session numbers one client's writes, and HTTP has no lasting client",
 		Summary:    "Open a client session", Needs: needsSystem[operation.Empty](auth.Write, "session"),
 	}
 	CloseSession = operation.Call[Session, operation.Empty]{
-		Name: "system.session_close", Method: wire.MethodSessionClose, Effect: operation.Repeat,
+		Name: "system.session_close", Method: wire.MethodSessionClose, Effect: operation.Repeat, InMaintenance: true,
 		NativeOnly: "it closes a session opened by system.session_open",
 		Summary:    "Close a client session", Needs: needsSystem[Session](auth.Write, "session"),
 	}
 	Ping = operation.Call[Payload, Payload]{
-		Name: "system.ping", Method: wire.MethodPing, NativeOnly: "the HTTP equivalent is /healthz",
+		Name: "system.ping", Method: wire.MethodPing, NativeOnly: "the HTTP equivalent is /healthz", InMaintenance: true,
 		Summary: "Echo the request", Needs: operation.Public[Payload],
 	}
 	Hello = operation.Call[operation.Empty, wire.ServerInfo]{
-		Name: "system.hello", Method: wire.MethodHello,
+		Name: "system.hello", Method: wire.MethodHello, InMaintenance: true,
 		NativeOnly: "it is for clients that follow the leader; the HTTP equivalent is GET /v1/system/cluster",
 		Summary:    "Identify the responding node and the leader", Needs: operation.LoggedIn[operation.Empty],
 	}
 
 	GetNode = operation.Call[NodeRequest, Self]{
-		Name: "system.node", Method: wire.MethodNode, Route: "GET /v1/system/node",
+		Name: "system.node", Method: wire.MethodNode, Route: "GET /v1/system/node", InMaintenance: true,
 		Summary: "Get a node's status", Needs: needsSystem[NodeRequest](auth.Read, "node"),
 	}
 	GetServices = operation.Call[NodeRequest, Services]{
-		Name: "system.services", Method: wire.MethodServices, Route: "GET /v1/system/services",
+		Name: "system.services", Method: wire.MethodServices, Route: "GET /v1/system/services", InMaintenance: true,
 		Summary: "List a node's components with their dependencies and states", Needs: needsSystem[NodeRequest](auth.Read, "services"),
 	}
 	GetCluster = operation.Call[operation.Empty, Cluster]{
-		Name: "system.cluster", Method: wire.MethodClusterStatus, Route: "GET /v1/system/cluster",
+		Name: "system.cluster", Method: wire.MethodClusterStatus, Route: "GET /v1/system/cluster", InMaintenance: true,
 		Summary: "Get the cluster's nodes, leader, quorum and lag as this node sees them",
 		Needs:   needsSystem[operation.Empty](auth.Read, "cluster"),
 	}
@@ -51,21 +51,21 @@ var (
 
 	RemoveMember = operation.Call[RemoveRequest, Done]{
 		Name: "system.member_remove", Method: wire.MethodMemberRemove, Effect: operation.Repeat, Route: "DELETE /v1/system/cluster/members/{id}",
-		Summary: "Remove a node permanently", Needs: func(r *RemoveRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
+		Summary: "Remove a node permanently", Needs: func(r *RemoveRequest) []auth.Demand { return needsMemberAdmin(r.ID) }, InMaintenance: true,
 	}
 	PromoteMember = operation.Call[PromoteRequest, Done]{
-		Name: "system.member_promote", Method: wire.MethodMemberPromote,
+		Name: "system.member_promote", Method: wire.MethodMemberPromote, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/cluster/members/{id}/promote",
 		Summary: "Promote a joining node to voter without waiting for cluster.catch_up_hold",
 		Needs:   func(r *PromoteRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	TransferLeadership = operation.Call[TransferRequest, Done]{
-		Name: "system.leader_transfer", Method: wire.MethodLeaderTransfer,
+		Name: "system.leader_transfer", Method: wire.MethodLeaderTransfer, InMaintenance: true,
 		Effect: operation.Repeat, Noted: "transfer", Route: "POST /v1/system/cluster/leader",
 		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: needsSystem[TransferRequest](auth.Admin, "leader"),
 	}
 	CompareHashes = operation.Call[HashRequest, HashReport]{
-		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes,
+		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/cluster/hashes",
 		Summary: "Compare the state hashes of all nodes", Needs: needsSystem[HashRequest](auth.Admin, "hashes"),
 	}

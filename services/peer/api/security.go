@@ -12,21 +12,21 @@ import (
 var (
 	Invite = operation.Call[InviteRequest, Invitation]{
 		Name: "system.invite", Method: wire.MethodInvite, Effect: operation.Repeat, Status: 201, Route: "POST /v1/system/cluster/invitations",
-		Summary: "Invite a new node and get its join command",
+		Summary: "Invite a new node and get its join command", InMaintenance: true,
 		Text: "In a secure cluster, the command contains a single-use join token that is returned only once. Any earlier invitation for the same node is revoked. " +
 			"An insecure cluster has no join tokens: the command starts a node that asks to join.",
 		Needs: func(r *InviteRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	GetSecurity = operation.Call[operation.Empty, Security]{
-		Name: "system.security", Method: wire.MethodSecurity, Route: "GET /v1/system/cluster/security",
+		Name: "system.security", Method: wire.MethodSecurity, Route: "GET /v1/system/cluster/security", InMaintenance: true,
 		Summary: "Get the cluster's CAs, keys, invitations and rotation progress",
 		Needs:   needsSystem[operation.Empty](auth.Read, "cluster"),
 	}
 	ChangeSecurity = operation.Call[SecurityRequest, Security]{
 		Name: "system.security_change", Method: wire.MethodSecurityChange, Effect: operation.Repeat, Route: "POST /v1/system/cluster/security",
-		Summary: "Start securing the cluster, or rotating its CA or cluster key",
-		Text:    "The change proceeds in steps without downtime; each step waits until all nodes have completed the previous one.",
-		Needs:   (*SecurityRequest).needs,
+		Summary: "Start securing the cluster, or rotating its CA or cluster key", InMaintenance: true,
+		Text:  "The change proceeds in steps without downtime; each step waits until all nodes have completed the previous one.",
+		Needs: (*SecurityRequest).needs,
 	}
 )
 

@@ -8,7 +8,7 @@ import (
 
 // GetSettings returns a node's effective settings.
 var GetSettings = operation.Call[NodeRequest, Settings]{
-	Name: "system.settings", Method: wire.MethodSettings, Route: "GET /v1/system/settings",
+	Name: "system.settings", Method: wire.MethodSettings, Route: "GET /v1/system/settings", InMaintenance: true,
 	Summary: "List a node's effective settings and their origins", Text: "Secrets are hidden.",
 	Needs: needsSystem[NodeRequest](auth.Read, "settings"),
 }

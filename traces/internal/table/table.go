@@ -51,6 +51,11 @@ func (r *Ref) Fields(c *record.Codec) { c.String(&r.Service) }
 
 func key(service string) []byte { return append([]byte{0}, service...) }
 
+// RateRow returns the row of a service's sampling rate.
+func RateRow(service string) state.NamedRow {
+	return state.NamedRow{Table: Rates, Key: key(service), Noun: "the sampling rate of", Name: service}
+}
+
 func applySet(tx *state.Tx, r Rate) ([]byte, error) {
 	if _, exists := tx.Get(Rates, key(r.Service)); !exists && r.Service != "" && countServices(tx) >= api.MaxServices {
 		return nil, errs.New(errs.Exhausted,

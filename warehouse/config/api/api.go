@@ -490,6 +490,7 @@ type Group struct {
 	Description string   `json:"description,omitempty" maxBytes:"256" doc:"Free-text description."`
 	Quotes      []string `json:"quotes,omitempty" maxCount:"32" maxBytes:"512" doc:"Groups to include. A key that this group lacks is taken from the first included group that has it."`
 	Stamp       Stamp    `json:"changed" required:"false" doc:"Revision, time and author of the last change."`
+	New         bool     `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the group already has settings."`
 }
 
 // Scope assigns an area to the clients that match its rule and specify no area themselves.
@@ -499,6 +500,7 @@ type Scope struct {
 	Rule     Rule   `json:"rule" doc:"Rule that selects the clients of the scope."`
 	Area     string `json:"area" maxBytes:"128" doc:"Area assigned to matching clients."`
 	Stamp    Stamp  `json:"changed" required:"false" doc:"Revision, time and author of the last change."`
+	New      bool   `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the scope already exists."`
 }
 
 // NameRequest names a group or scope.

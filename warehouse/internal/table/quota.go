@@ -40,6 +40,11 @@ type Quota struct {
 
 func quotaKey(prefix []byte) []byte { return append([]byte{'q'}, prefix...) }
 
+// QuotaRow returns the row of a prefix's quota.
+func QuotaRow(prefix []byte) state.NamedRow {
+	return state.NamedRow{Table: TableQuota, Key: quotaKey(prefix), Noun: "the quota of", Name: string(prefix)}
+}
+
 func (q *Quota) write(tx *state.Tx) {
 	tx.Put(TableQuota, quotaKey(q.Prefix), record.AppendUints(make([]byte, 0, 48),
 		q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate, q.Bytes, q.Keys, q.tokens, uint64(q.refilledAt)))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"time"
 
 	"nekoq/internal/statetable"
@@ -110,6 +111,11 @@ func ReadExisting[T any, P record.Pointer[T]](r state.Reader, t state.TableID, k
 
 func NotFound(kind, name string) error {
 	return errs.New(errs.NotFound, "%s %q not found", kind, name).With(errs.Detail{Field: kind, Value: name})
+}
+
+// GroupRow returns a consumer group's row in a table whose keys are GroupKeys.
+func GroupRow(t state.TableID, noun, queue, group string) state.NamedRow {
+	return state.NamedRow{Table: t, Key: GroupKey(queue, group), Noun: noun, Name: strings.TrimSuffix(queue+"/"+group, "/")}
 }
 
 // FindGroup returns a group and its queue, with the consumer's overrides applied.

@@ -117,7 +117,7 @@ var (
 		Text: "The token becomes invalid on all listeners, and the jobs, webhooks, alert rules, pipelines and apps that were applied with it are blocked. Any user may revoke their own tokens.", Needs: operation.LoggedIn[TokenRequest],
 	}
 	RevokeToken = operation.Call[TokenRequest, Revocation]{
-		Name: "auth.token_revoke", Method: 0x061e, Effect: operation.Write, Status: 200,
+		Name: "auth.token_revoke", Method: 0x061e, Effect: operation.Write, Status: 200, InMaintenance: true,
 		Route: "POST " + route + "/tokens/{id}/revoke", Summary: "Revoke an API token, and list the credentials that it created",
 		Needs: operation.LoggedIn[TokenRequest],
 	}

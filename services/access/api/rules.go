@@ -4,7 +4,7 @@ import "nekoq/services/operation"
 
 // ExplainRules is the operation that takes rules apart.
 var ExplainRules = operation.Call[ExplainRequest, Explanations]{
-	Name: "auth.rules_explain", Method: 0x0605, Status: 200, Route: "POST " + route + "/rules/explain", Summary: "Show what rules cover, without saving them",
+	Name: "auth.rules_explain", Method: 0x0605, Status: 200, Route: "POST " + route + "/rules/explain", Summary: "Show what rules cover, without saving them", InMaintenance: true,
 	Needs: operation.LoggedIn[ExplainRequest],
 }
 

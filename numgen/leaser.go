@@ -2,11 +2,13 @@ package numgen
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"nekoq/numgen/api"
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -72,16 +74,21 @@ func (l *blockLeaser) Return(ctx context.Context, unused []idgen.Block, nonce ui
 // clientHolderPrefix separates the holder names of clients from those of nodes.
 const clientHolderPrefix = "client:"
 
-// clientHolderName validates a client's holder name and returns it with its prefix. It fails if client
-// leases are disabled.
-func (s *Service) clientHolderName(holder string) (string, error) {
+// clientHolderName validates a client's holder name and returns it with its prefix and its owner. It
+// fails if client leases are disabled.
+func (s *Service) clientHolderName(ctx context.Context, holder string) (string, error) {
 	if !s.cfg.Load().ClientLeases {
 		return "", errs.New(errs.Forbidden, "client leases are disabled (numgen.client_leases = false)")
 	}
 	if err := api.CheckName("holder", holder); err != nil {
 		return "", err
 	}
-	return clientHolderPrefix + strings.TrimPrefix(holder, clientHolderPrefix), nil
+
+	holder = clientHolderPrefix + strings.TrimPrefix(holder, clientHolderPrefix)
+	if auth.AllowsAll(s.auth) {
+		return holder, nil
+	}
+	return holder + table.OwnerSeparator + auth.FromContext(ctx).Name, nil
 }
 
 // Terms returns the generator and the settings that a client needs to generate IDs locally. Like Append,
@@ -105,7 +112,7 @@ func (s *Service) Terms(ctx context.Context, name string) (*api.LeaseTerms, erro
 // AcquireWorker leases a worker number to a client. The server's settings override the requested TTL and
 // drift, and cap the reserve.
 func (s *Service) AcquireWorker(ctx context.Context, req idgen.AcquireRequest) (*idgen.Grant, error) {
-	holder, err := s.clientHolderName(req.Holder)
+	holder, err := s.clientHolderName(ctx, req.Holder)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +125,7 @@ func (s *Service) AcquireWorker(ctx context.Context, req idgen.AcquireRequest) (
 
 // ExtendWorker advances a client's high-water time.
 func (s *Service) ExtendWorker(ctx context.Context, req idgen.ExtendRequest) (*idgen.Grant, error) {
-	holder, err := s.clientHolderName(req.Holder)
+	holder, err := s.clientHolderName(ctx, req.Holder)
 	if err != nil {
 		return nil, err
 	}
@@ -129,17 +136,29 @@ func (s *Service) ExtendWorker(ctx context.Context, req idgen.ExtendRequest) (*i
 	return &g, err
 }
 
-// ReleaseWorker releases a client's worker numbers.
+// ReleaseWorker releases a client's worker numbers. They keep their high-water time, because the request
+// does not prove that it comes from the process that generates the IDs.
 func (s *Service) ReleaseWorker(ctx context.Context, req idgen.ReleaseRequest) error {
 	v, _, err := s.replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return err
 	}
-	err = table.CheckClientToken(v, req.Token)
+	holder, err := table.ClientWithToken(v, req.Token)
 	v.Release()
 	if err != nil {
 		return err
 	}
+
+	name, user, owned := strings.Cut(strings.TrimPrefix(holder, clientHolderPrefix), table.OwnerSeparator)
+	if owned && user != auth.FromContext(ctx).Name && !auth.AllowsAll(s.auth) {
+		needs := api.AcquireWorker.Needs(&idgen.AcquireRequest{Holder: name})
+		needs[0].Action = auth.Admin
+		if err := auth.Ask(ctx, s.auth, needs); err != nil {
+			return err
+		}
+	}
+
+	req.LastMS = math.MaxInt64
 	return workerLeaser{s.replica, asCaller}.Release(ctx, req)
 }
 
@@ -169,7 +188,7 @@ func (s *Service) ReturnSegment(ctx context.Context, req api.ReturnSegmentReques
 // clientBlockLeaser returns a client's leaser for a segment generator, and the generator's handle. A non-zero
 // element must match, which detects a generator that was deleted and recreated.
 func (s *Service) clientBlockLeaser(ctx context.Context, holder, name string, element uint32) (*blockLeaser, *handle, error) {
-	holder, err := s.clientHolderName(holder)
+	holder, err := s.clientHolderName(ctx, holder)
 	if err != nil {
 		return nil, nil, err
 	}

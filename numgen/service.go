@@ -22,6 +22,7 @@ import (
 
 	"nekoq/numgen/idgen"
 	"nekoq/numgen/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -43,6 +44,7 @@ type Deps struct {
 	Clock   clock.Clock
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer
+	Auth    auth.Authorizer // nil gives the leases of clients no owner
 }
 
 // Register declares numgen's tables and commands. Every node calls it, even if it does not serve IDs.
@@ -53,6 +55,7 @@ type Service struct {
 	cfg     atomic.Pointer[Config]
 	replica Replica
 	events  watch.Source
+	auth    auth.Authorizer
 	clock   clock.Clock
 	log     *slog.Logger
 	metrics *metrics
@@ -73,7 +76,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	s := &Service{
-		replica: d.Replica, events: d.Events, clock: d.Clock, log: d.Logger,
+		replica: d.Replica, events: d.Events, auth: d.Auth, clock: d.Clock, log: d.Logger,
 		handles: make(map[string]*handle), workers: make(map[uint]*idgen.Worker),
 	}
 	s.cfg.Store(&cfg)

@@ -24,6 +24,10 @@ func commands(n int, seed uint64) []command.Command {
 	}
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	for i := range n {
+		if i == n/4 {
+			upgrade := state.SetClusterVersion(ownersSince)
+			add(upgrade.Kind, upgrade.Payload)
+		}
 		if i == n/2 {
 			end := state.Restored(now.Add(-time.Minute), 1000)
 			add(end.Kind, end.Payload)
@@ -98,5 +102,9 @@ func TestFormats(t *testing.T) {
 		{Kind: KindDelete, Payload: record.Encode(&Delete{Name: "orders"})},
 		{Kind: KindAcquireWorker, Payload: record.Encode(&AcquireWorker{Holder: "node:a", Min: 2, Max: 9, NowMS: ms - 3_600_000, ReserveMS: 5000, DriftMS: 9000, TTL: time.Second})},
 		{Kind: state.KindRestored, Payload: state.Restored(time.UnixMilli(ms), 1000).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(4).Payload},
+		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "bills", Kind: "segment", Options: Options{Start: 1, MinStep: 5, MaxStep: 50}})},
+		{Kind: KindLeaseSegment, Payload: record.Encode(&LeaseSegment{Element: 1002, Holder: "client:b@ann", Ephemeral: true, Step: 20, Nonce: 8})},
+		{Kind: KindLeaseSegment, Payload: record.Encode(&LeaseSegment{Element: 1002, Holder: "client:b@ann", Ephemeral: true, Step: 30, Nonce: 9})},
 	})
 }

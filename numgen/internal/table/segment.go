@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"nekoq/internal/statetable"
@@ -51,7 +52,8 @@ type segmentHolder struct {
 	nonce    uint64 // identifies the latest lease; 0 after a ReturnSegment
 	block    Block
 	last     uint64
-	leasedAt int64 // Unix seconds
+	leasedAt int64   // Unix seconds
+	earlier  []Block // a client's leases before block, with adjacent ones merged
 }
 
 // Fields defines the binary encoding.
@@ -60,6 +62,25 @@ func (h *segmentHolder) Fields(c *record.Codec) {
 	h.block.Fields(c)
 	c.Uint(&h.last)
 	c.Int(&h.leasedAt)
+	if c.More(len(h.earlier) > 0) {
+		record.List(c, &h.earlier, record.Struct)
+	}
+}
+
+// maxLeasesKept bounds segmentHolder.earlier. A client uses its blocks in order, so older ones are used up.
+const maxLeasesKept = 16
+
+// leases returns the latest ranges that the holder has leased.
+func (h *segmentHolder) leases() []Block {
+	list, latest := slices.Clone(h.earlier), Block{Lo: h.block.Lo, Hi: h.block.Hi}
+	if n := len(list); n > 0 && list[n-1].Hi == latest.Lo {
+		list, latest.Lo = list[:n-1], list[n-1].Lo
+	}
+	return append(list[max(len(list)+1-maxLeasesKept, 0):], latest)
+}
+
+func (h *segmentHolder) hasLeased(b Block) bool {
+	return slices.ContainsFunc(h.leases(), func(l Block) bool { return l.Lo <= b.Lo && b.Hi <= l.Hi })
 }
 
 // holderKey returns a key of SegmentHolders. Ephemeral holders sort after the others, so that
@@ -117,7 +138,10 @@ func applyLeaseSegment(tx *state.Tx, p LeaseSegment) ([]byte, error) {
 	for _, k := range stale {
 		tx.Delete(SegmentHolders, k)
 	}
-	h = segmentHolder{nonce: p.Nonce, block: blk, last: blk.Hi - 1, leasedAt: tx.Time() / int64(time.Second)}
+	if known && p.Ephemeral && tx.AtLeastVersion(ownersSince) {
+		h.earlier = h.leases()
+	}
+	h.nonce, h.block, h.last, h.leasedAt = p.Nonce, blk, blk.Hi-1, tx.Time()/int64(time.Second)
 	tx.Put(SegmentHolders, key, record.Encode(&h))
 	return record.Encode(&blk), nil
 }
@@ -183,6 +207,11 @@ func applyReturnSegment(tx *state.Tx, p ReturnSegment) ([]byte, error) {
 
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)
 	row, ok := tx.Get(SegmentHolders, key)
+	checksLeases := p.Ephemeral && tx.AtLeastVersion(ownersSince)
+	if !ok && checksLeases {
+		key = holderKey(p.Element, unowned(p.Holder), p.Ephemeral)
+		row, ok = tx.Get(SegmentHolders, key)
+	}
 	if !ok {
 		return nil, errs.New(errs.StaleToken, "%s holds no segment of this generator", p.Holder)
 	}
@@ -197,6 +226,10 @@ func applyReturnSegment(tx *state.Tx, p ReturnSegment) ([]byte, error) {
 	for _, b := range p.Blocks {
 		if b.Lo >= b.Hi || b.Lo < low || b.Lo < c.start || b.Hi > h.block.Hi {
 			return nil, errs.Invalid("blocks", itoa(b.Lo)+" to "+itoa(b.Hi), "parts of the leased blocks, in ascending order")
+		}
+		// Clients ignore StaleToken, so a lease that the row does not remember only leaves a gap.
+		if checksLeases && !h.hasLeased(b) {
+			return nil, errs.New(errs.StaleToken, "%s holds no lease of %d to %d; return only parts of its latest blocks", p.Holder, b.Lo, b.Hi)
 		}
 		low = b.Hi
 	}

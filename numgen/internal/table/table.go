@@ -8,6 +8,7 @@ package table
 
 import (
 	"encoding/binary"
+	"strings"
 
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
@@ -39,6 +40,19 @@ const (
 	KindReturnSegment command.Kind = 0x1007 // ReturnSegment → nothing
 	KindAllocate      command.Kind = 0x1008 // Allocation → AllocationResult
 )
+
+// ownersSince is the cluster version from which appliers compare a client's claim with what it has leased.
+const ownersSince = 4
+
+// OwnerSeparator precedes the user in the holder name of an authenticated client, so that no user can name
+// another's lease. A client cannot put it into a name.
+const OwnerSeparator = "@"
+
+// unowned returns the name that a holder had before the upgrade, or while authentication was off.
+func unowned(holder string) string {
+	name, _, _ := strings.Cut(holder, OwnerSeparator)
+	return name
+}
 
 // Register declares the tables and appliers. Every node calls it, even if it does not serve IDs.
 func Register(reg *state.Registry) {

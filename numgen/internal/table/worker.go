@@ -327,20 +327,25 @@ func heldRows(tx *state.Tx, numbers []uint16, token uint64) ([]workerEntry, erro
 	return entries, nil
 }
 
-// CheckClientToken rejects the token of a node's lease. Tokens are listed, so knowing one proves nothing.
-func CheckClientToken(v *state.View, token uint64) error {
-	if token > v.Revision() { // a node could still get this token
-		return errs.New(errs.StaleToken, "no worker is held under token %d", token)
+// ClientWithToken returns the client that holds worker numbers under token, or "". It rejects the token of
+// a node. Tokens are listed, so knowing one proves nothing.
+func ClientWithToken(v *state.View, token uint64) (holder string, err error) {
+	if token > v.Revision() { // anybody could still get this token
+		return "", errs.New(errs.StaleToken, "no worker is held under token %d", token)
 	}
 
 	var denied error
-	err := ScanWorkers(v, 0, MaxWorkers, func(n int, w Worker) bool {
-		if token != 0 && w.Token == token && !w.Ephemeral {
+	err = ScanWorkers(v, 0, MaxWorkers, func(n int, w Worker) bool {
+		if token == 0 || w.Token != token {
+			return true
+		}
+		holder = w.Holder
+		if !w.Ephemeral {
 			denied = errLeasedByNode(n)
 		}
-		return denied == nil
+		return false
 	})
-	return cmp.Or(err, denied)
+	return holder, cmp.Or(err, denied)
 }
 
 func errLeasedByNode(number int) error {
@@ -358,6 +363,10 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 
 	if r.Ephemeral && !rows[0].row.Ephemeral && tx.AtLeastVersion(3) {
 		return nil, errLeasedByNode(rows[0].number)
+	}
+	holder := rows[0].row.Holder
+	if r.Ephemeral && holder != r.Holder && holder != unowned(r.Holder) && tx.AtLeastVersion(ownersSince) {
+		return nil, errs.New(errs.StaleToken, "worker %d is not held by %s; acquire a worker number", rows[0].number, r.Holder)
 	}
 
 	high := r.NowMS + r.ReserveMS

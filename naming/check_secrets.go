@@ -1,13 +1,23 @@
 package naming
 
 import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
+	"nekoq/naming/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/outgoing"
+	"nekoq/services/record"
+	"nekoq/services/seal"
+	"nekoq/services/state"
 )
 
 // redactCheck returns a check as it appears in responses, with secret headers and the secrets in its URL redacted.
@@ -16,9 +26,6 @@ func redactCheck(c api.Check) api.Check {
 		return c
 	}
 	c.Target = outgoing.RedactURL(c.Target)
-	if len(c.Headers) == 0 {
-		return c
-	}
 
 	headers := make(map[string][]string, len(c.Headers))
 	for name, values := range c.Headers {
@@ -27,6 +34,7 @@ func redactCheck(c api.Check) api.Check {
 			headers[name] = []string{outgoing.Hidden}
 		}
 	}
+	delete(headers, secretsHeader)
 	c.Headers = headers
 	return c
 }
@@ -53,33 +61,45 @@ func hasRedactedSecrets(c api.Check) bool {
 	return strings.Contains(c.Target, outgoing.Hidden)
 }
 
+func hasSecrets(c api.Check) bool {
+	return c.Type == "http" && (hasRedactedSecrets(c) || hasPlainSecrets(c))
+}
+
+func hasPlainSecrets(c api.Check) bool { return !sameSecrets(c, redactCheck(c)) }
+
+func sameSecrets(a, b api.Check) bool {
+	return a.Target == b.Target && maps.EqualFunc(a.Headers, b.Headers, slices.Equal)
+}
+
+// sameDestination reports whether c sends its secrets where the stored check old does.
+func sameDestination(old, c *api.Check) bool {
+	verifies := func(c *api.Check) bool { return c.TLSVerify == nil || *c.TLSVerify }
+	return old.Name == c.Name && old.Type == c.Type && redactCheck(*old).Target == c.Target && old.Method == c.Method &&
+		verifies(old) == verifies(c) && maps.EqualFunc(routingHeaders(old), routingHeaders(c), slices.Equal) &&
+		old.Localhost == c.Localhost && old.TLSServerName == c.TLSServerName && old.FollowRedirects == c.FollowRedirects
+}
+
 // restoreCheck lets a client send back a check that it has read. It replaces the redacted secrets with
-// those of a stored check, which must have the same destination.
-func restoreCheck(field string, c *api.Check, stored []api.Check) error {
+// those of old, a decrypted check that must have the same destination.
+func restoreCheck(field string, c, old *api.Check) error {
 	if !hasRedactedSecrets(*c) {
 		return nil
 	}
-
-	verifies := func(c *api.Check) bool { return c.TLSVerify == nil || *c.TLSVerify }
-	i := slices.IndexFunc(stored, func(old api.Check) bool {
-		return old.Name == c.Name && old.Type == c.Type && redactCheck(old).Target == c.Target && old.Method == c.Method &&
-			verifies(&old) == verifies(c) && maps.EqualFunc(routingHeaders(&old), routingHeaders(c), slices.Equal) &&
-			old.Localhost == c.Localhost && old.TLSServerName == c.TLSServerName && old.FollowRedirects == c.FollowRedirects
-	})
-	if i < 0 {
+	if !sameDestination(old, c) {
 		return outgoing.ErrSecretNeeded(field, "the check's name, address or method")
 	}
 
 	headers := make(map[string][]string, len(c.Headers))
 	for name, values := range c.Headers {
 		if isRedactedHeader(name, values) {
-			if values = stored[i].Headers[name]; values == nil {
+			values = old.Headers[name]
+			if values == nil {
 				return outgoing.ErrSecretNeeded(field, "header "+name)
 			}
 		}
 		headers[name] = values
 	}
-	c.Target, c.Headers = stored[i].Target, headers
+	c.Target, c.Headers = old.Target, headers
 	return nil
 }
 
@@ -89,10 +109,38 @@ func routingHeaders(c *api.Check) map[string][]string {
 	return routing
 }
 
-// restoreChecks applies restoreCheck to a registration. Its secrets come from the instance that it
+// sealCheck converts a check of a request to its stored form. stored are the checks that it may replace.
+// With authentication, sending a secret always counts as a change, so that the result confirms no guess.
+func (s *Service) sealCheck(field string, c *api.Check, stored []api.Check) error {
+	if !hasSecrets(*c) {
+		return nil
+	}
+	var old api.Check
+	if i := slices.IndexFunc(stored, func(x api.Check) bool { return sameDestination(&x, new(redactCheck(*c))) }); i >= 0 {
+		old = stored[i]
+	}
+
+	opened, err := s.openCheck(old)
+	if err != nil && hasRedactedSecrets(*c) { // new secrets can replace those whose key is lost
+		return err
+	}
+	mayCompare := !hasPlainSecrets(*c) || auth.AllowsAll(s.deps.Auth)
+	if err := restoreCheck(field, c, &opened); err != nil || !s.isUpgraded() {
+		return err
+	}
+
+	if mayCompare && old.Headers[secretsHeader] != nil && sameSecrets(*c, opened) {
+		c.Target, c.Headers = old.Target, old.Headers
+		return nil
+	}
+	*c, err = s.encryptCheck(*c)
+	return err
+}
+
+// sealChecks applies sealCheck to a registration. Its redacted secrets come from the instance that it
 // replaces, or from the check of its service.
-func (s *Service) restoreChecks(x *registry.Registration) error {
-	if !slices.ContainsFunc(x.Spec.Checks, hasRedactedSecrets) {
+func (s *Service) sealChecks(x *registry.Registration) error {
+	if !slices.ContainsFunc(x.Spec.Checks, hasSecrets) {
 		return nil
 	}
 
@@ -105,7 +153,7 @@ func (s *Service) restoreChecks(x *registry.Registration) error {
 	stored = append(stored, s.serviceChecks(x.Area, lower)...)
 
 	for i := range x.Spec.Checks {
-		if err := restoreCheck("checks", &x.Spec.Checks[i], stored); err != nil {
+		if err := s.sealCheck("checks", &x.Spec.Checks[i], stored); err != nil {
 			return err
 		}
 	}
@@ -118,4 +166,92 @@ func (s *Service) serviceChecks(area, lower string) []api.Check {
 		return []api.Check{apiCheck(x.Check)}
 	}
 	return nil
+}
+
+// A check is stored redacted, with its checkSecrets under secretsHeader, which is no valid header name and
+// fits every format that holds a check. They are encrypted if the cluster has a key, and otherwise JSON.
+const secretsHeader, secretsPurpose = ":secrets", "naming/check"
+
+type checkSecrets struct {
+	Target  string
+	Headers map[string][]string
+	Salt    string // makes equal secrets differ even without a key
+}
+
+func (s *Service) encryptCheck(c api.Check) (api.Check, error) {
+	plain, _ := json.Marshal(checkSecrets{c.Target, c.Headers, rand.Text()}) // cannot fail for strings
+	text, err := s.deps.Keys.SealText(secretsPurpose, string(plain), "")
+	if errors.Is(err, seal.ErrNoKey) {
+		text, err = string(plain), nil
+	}
+
+	c = redactCheck(c)
+	c.Headers[secretsHeader] = []string{text}
+	return c, err
+}
+
+// secretsOf returns the value of secretsHeader, or "".
+func secretsOf(c *api.Check) (text string, encrypted bool) {
+	text = strings.Join(c.Headers[secretsHeader], "")
+	return text, text != "" && text[0] != '{'
+}
+
+// openCheck returns a stored check with its secrets.
+func (s *Service) openCheck(c api.Check) (_ api.Check, err error) {
+	text, encrypted := secretsOf(&c)
+	if encrypted {
+		text, err = s.deps.Keys.OpenText(secretsPurpose, text)
+	}
+	if err != nil || text == "" {
+		return c, err
+	}
+
+	var secrets checkSecrets
+	err = json.Unmarshal([]byte(text), &secrets)
+	c.Target, c.Headers = secrets.Target, secrets.Headers
+	return c, err
+}
+
+// resealCheck encrypts a stored check's secrets with the newest key, if they are plain or use an older one.
+func (s *Service) resealCheck(c *api.Check) (changed bool, err error) {
+	if text, encrypted := secretsOf(c); encrypted {
+		if renewed, err := s.deps.Keys.RenewText(secretsPurpose, text); err != nil || renewed == text {
+			return false, err
+		}
+	} else if !hasPlainSecrets(*c) || len(s.deps.Keys.Keys()) == 0 || !s.isUpgraded() {
+		return false, nil
+	}
+
+	*c, err = s.openCheck(*c)
+	if err == nil {
+		*c, err = s.encryptCheck(*c)
+	}
+	return err == nil, err
+}
+
+// Reseal yields the definitions and persistent instances with secrets that the newest cluster key has not encrypted.
+func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
+	more, failed := true, error(nil)
+	renew := func(stored *table.Check) bool {
+		c := apiCheck(stored)
+		changed, err := s.resealCheck(&c)
+		*stored, failed = storedCheck(&c), cmp.Or(failed, err)
+		return changed
+	}
+
+	err := statetable.Scan(v, table.Services, nil, nil, func(key []byte, x table.Service) bool {
+		more = x.Check == nil || !renew(x.Check) || yield(table.Services, key, record.Encode(&x))
+		return more
+	})
+	if err != nil || !more {
+		return err
+	}
+	err = statetable.Scan(v, table.Instances, nil, nil, func(key []byte, x table.Instance) bool {
+		changed := false
+		for i := range x.Checks {
+			changed = renew(&x.Checks[i]) || changed
+		}
+		return !changed || yield(table.Instances, key, record.Encode(&x))
+	})
+	return cmp.Or(err, failed)
 }

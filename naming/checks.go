@@ -220,8 +220,10 @@ func (c *checkScheduler) upsertTask(key checkKey, spec *checkSpec, r *api.CheckR
 // check has been critical for RemoveAfter.
 func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	status, output := api.Critical, "node "+spec.lostNode+" is down, and only it can reach this loopback address"
-	if spec.lostNode == "" {
-		status, output = c.runner.Run(s.ctx, &spec.check, spec.addr)
+	if opened, err := s.openCheck(spec.check); err != nil {
+		output = err.Error()
+	} else if spec.lostNode == "" {
+		status, output = c.runner.Run(s.ctx, &opened, spec.addr)
 	}
 	if s.ctx.Err() != nil {
 		return
@@ -231,9 +233,16 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	if !decided {
 		return
 	}
-	if _, exists := s.findInstance(t.key.area, t.key.service, t.key.id); !exists {
+	in, exists := s.findInstance(t.key.area, t.key.service, t.key.id)
+	if !exists {
 		return // deregistered meanwhile
 	}
+	for i := range in.Checks { // Reseal does not reach ephemeral instances
+		if changed, _ := s.resealCheck(&in.Checks[i]); changed && !in.Persistent {
+			s.registry.SetChecks(&in)
+		}
+	}
+
 	initial := registry.StatusOf(initialStatus(&spec.check, spec.persistent))
 	s.registry.SetResult(t.key.area, spec.displayName, t.key.id, registry.Result{
 		Check: t.key.check, Status: registry.StatusOf(status), Output: output, Since: now.UTC(), Node: s.deps.NodeID,

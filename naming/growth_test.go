@@ -13,9 +13,11 @@ import (
 	"nekoq/naming/api"
 	"nekoq/naming/internal/table"
 	"nekoq/services/clock"
+	"nekoq/services/outgoing"
 	"nekoq/services/replica/local"
 	"nekoq/services/state"
 	"nekoq/services/testkit/growth"
+	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/watch"
 )
@@ -28,7 +30,9 @@ func startService(t *testing.T) *Service {
 	require.NoError(t, err)
 	r, err := local.New(local.Options{NodeID: "a", Machine: m, Clock: clock.System(), Logger: slog.Default(), Config: local.DefaultConfig()})
 	require.NoError(t, err)
-	s, err := New(Deps{NodeID: "a", Replica: r, Events: hub, Folder: t.TempDir()}, DefaultConfig())
+	guard := outgoing.New(outgoing.DefaultConfig())
+	guard.Connect = loopback.For(t).Dial
+	s, err := New(Deps{NodeID: "a", Replica: r, Events: hub, Folder: t.TempDir(), Outgoing: guard}, DefaultConfig())
 	require.NoError(t, err)
 
 	r.Start()

@@ -39,7 +39,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 
 	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times}
 	list := make([]registry.Registration, len(req.Instances))
-	persistent := 0
+	persistent, owner := 0, s.ownerFor(ctx, client)
 	for i := range req.Instances {
 		var err error
 		list[i], err = c.normalize("", &req.Instances[i])
@@ -49,7 +49,8 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		if err != nil {
 			return nil, err
 		}
-		if err := s.restoreChecks(&list[i]); err != nil {
+		list[i].Owner = owner
+		if err := cmp.Or(s.authorizeRegistration(ctx, client, &list[i]), s.sealChecks(&list[i])); err != nil {
 			return nil, err
 		}
 		if list[i].Spec.Persistent {
@@ -169,11 +170,11 @@ func (s *Service) heartbeatInterval(t registry.Timeouts) time.Duration {
 // Heartbeat keeps the instances of a client alive. It returns errs.RegisterAgain if this node does not
 // know the client or one of its tokens.
 func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*api.HeartbeatAnswer, error) {
-	client := req.Client
-	if host := s.callingHost(ctx); host != "" {
-		client = host.client(client)
-		s.deregisterForbidden(ctx, host, client)
+	host := s.callingHost(ctx)
+	if host != "" {
+		s.deregisterForbidden(ctx, host, host.client(req.Client))
 	}
+	client := s.registry.FindClient(host.client(req.Client), auth.FromContext(ctx).Name)
 	if err := s.authorizeHeartbeat(ctx, client); err != nil {
 		return nil, err
 	}
@@ -204,22 +205,19 @@ func (s *Service) Heartbeat(ctx context.Context, req *api.HeartbeatRequest) (*ap
 	return &api.HeartbeatAnswer{Instances: beat.Instances, Interval: operation.Duration(interval)}, nil
 }
 
-// authorizeHeartbeat requires write permission on one of the client's services. If it required all,
-// anybody could make a client's instances expire by registering another service under its ID.
-func (s *Service) authorizeHeartbeat(ctx context.Context, client string) error {
+// authorizeHeartbeat requires permission on one of the client's services, because anybody may have added
+// a service to a client without an owner. The caller's own client may have expired while another user has
+// one with the same ID, so that denial tells it to register again.
+func (s *Service) authorizeHeartbeat(ctx context.Context, key string) error {
 	if auth.AllowsAll(s.deps.Auth) {
 		return nil
 	}
 
-	return auth.AskAny(ctx, s.deps.Auth, s.clientDemands(client))
-}
-
-// clientDemands returns the permissions to change the instances of each service that a client has registered.
-func (s *Service) clientDemands(client string) (demands []auth.Demand) {
-	for _, x := range s.registry.ServicesOf(client) {
-		demands = append(demands, api.Deregister.Needs(&api.DeregisterRequest{Area: x.Area, Service: x.Service})...)
+	err := auth.AskAny(ctx, s.deps.Auth, s.clientDemands(ctx, key))
+	if client, owner := registry.SplitKey(key); err != nil && isForeign(ctx, owner) {
+		return errRegisterAgain(client)
 	}
-	return demands
+	return err
 }
 
 func errRegisterAgain(client string) error {
@@ -240,6 +238,9 @@ func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*
 	if s.directory().Instance(area, lower, req.ID) != nil {
 		return s.deregisterPersistent(ctx, area, lower, req.ID)
 	}
+	if _, err := s.authorizeInstance(ctx, area, lower, req.ID); err != nil {
+		return nil, err
+	}
 	return &api.Deregistered{Instances: s.deregisterEphemeral(ctx, area, lower, req.ID)}, nil
 }
 
@@ -249,26 +250,16 @@ func (s *Service) deregisterEphemeral(ctx context.Context, area, lower, id strin
 	return removed
 }
 
-// DeregisterClient removes all instances of a client.
+// DeregisterClient removes all instances of a client. Knowing its ID proves nothing, because queries return it.
 func (s *Service) DeregisterClient(ctx context.Context, req *api.DeregisterClientRequest) (*api.Deregistered, error) {
-	client := s.callingHost(ctx).client(req.Client)
-	if err := s.authorizeDeregister(ctx, client); err != nil {
+	client := s.registry.FindClient(s.callingHost(ctx).client(req.Client), auth.FromContext(ctx).Name)
+	if err := s.ask(ctx, s.clientDemands(ctx, client)); err != nil {
 		return nil, err
 	}
 
 	chunk, removed := s.registry.DeregisterClient(client)
 	s.pushTombstones(ctx, chunk)
 	return &api.Deregistered{Instances: removed}, nil
-}
-
-// authorizeDeregister requires permission to deregister every instance of a client. Knowing the client ID
-// proves nothing, because queries return it and it can be guessed.
-func (s *Service) authorizeDeregister(ctx context.Context, client string) error {
-	if s.deps.Auth == nil {
-		return nil
-	}
-
-	return auth.Ask(ctx, s.deps.Auth, s.clientDemands(client))
 }
 
 // maxOutputBytes is the length to which a reported check output is truncated.
@@ -287,6 +278,10 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 
 	area, lower := cmp.Or(req.Area, rootArea), strings.ToLower(req.Service)
 	if err := s.checkOwnInstance(s.callingHost(ctx), area, lower, req.ID); err != nil {
+		return nil, err
+	}
+	owner, err := s.authorizeInstance(ctx, area, lower, req.ID)
+	if err != nil {
 		return nil, err
 	}
 	x, ok := s.findInstance(area, lower, req.ID)
@@ -308,7 +303,7 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 		return nil, errs.New(errs.Conflict, "check: %q is static; register the instance again with another initial status", name)
 	}
 	if check.Type == "ttl" && !x.Persistent {
-		if beat := s.registry.Heartbeat(x.Client, nil); beat.Instances == 0 {
+		if beat := s.registry.Heartbeat(registry.ClientKey(x.Client, owner), nil); beat.Instances == 0 {
 			return nil, errRegisterAgain(x.Client)
 		}
 		s.ttls.renew(checkKey{area, lower, req.ID, check.Name}, check, s.clock.Now())

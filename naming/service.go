@@ -33,6 +33,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/replica"
+	"nekoq/services/seal"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 	"nekoq/services/wire"
@@ -60,6 +61,7 @@ type Deps struct {
 	// IsNewCluster reports that no client can have registered before this start. It may be nil.
 	IsNewCluster func() bool
 	Auth         auth.Authorizer       // nil allows everything
+	Keys         *seal.Keyring         // encrypts the secrets of checks; nil has no key
 	Hosts        Hosts                 // nil if no caller has a host key
 	Outgoing     *outgoing.Guard       // restricts the targets of checks; nil applies the default rules
 	Clock        clock.Clock           // nil selects the system clock
@@ -106,7 +108,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	d.Clock = cmp.Or(d.Clock, clock.System())
+	d.Clock, d.Keys = cmp.Or(d.Clock, clock.System()), cmp.Or(d.Keys, seal.NewKeyring())
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 
 	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), pinned: map[string]*registry.Name{}}

@@ -278,6 +278,9 @@ func normalizeCheck(prefix string, x *api.Check) error {
 	default:
 		return errs.Invalid(prefix+"type", x.Type, "http, tcp, grpc, ttl or static")
 	}
+	if _, ok := x.Headers[secretsHeader]; ok {
+		return errs.Invalid(prefix+"headers", secretsHeader, "valid header names")
+	}
 	x.Name = cmp.Or(x.Name, x.Type)
 	if err := checkID(prefix+"name", x.Name); err != nil {
 		return err

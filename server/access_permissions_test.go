@@ -71,7 +71,8 @@ func TestPermissionsForDeregisteringAClient(t *testing.T) {
 		alice := n.aliceWith("allow read service", "allow write service/default/shop")
 		for service, process := range map[string]string{"shop": "hers", "bank": "theirs", "alone": ""} {
 			spec := naming.InstanceSpec{ID: "a", Addresses: []string{"10.0.0.1"}, Port: 80}
-			asRoot(n, &naming.Register, &naming.RegisterRequest{Client: process, Instances: []naming.Registration{{Service: service, InstanceSpec: spec}}})
+			c := map[bool]*client.Client{true: alice, false: n.root}[process == "hers"]
+			call(n, c, &naming.Register, &naming.RegisterRequest{Client: process, Instances: []naming.Registration{{Service: service, InstanceSpec: spec}}})
 		}
 
 		res, text := n.ask("DELETE", "/v1/naming/clients/theirs", "")

@@ -45,7 +45,7 @@ var namingService = service{
 			NodeID: n.cfg.Node.ID, Replica: n.replica, Events: n.hub, Clock: n.clock, Logger: n.log, Metrics: n.metrics,
 			Folder: n.dir.Path, Disk: n.disk,
 			Levels: func(area string) []string { return areas.Present(n.replica).Levels(area) }, AreaTopic: areas.Topic,
-			Outgoing: n.outgoing, Auth: n.auth,
+			Outgoing: n.outgoing, Auth: n.auth, Keys: n.keys,
 			Hosts: hostsForDiscovery{n},
 		}
 		if n.peers != nil {
@@ -60,7 +60,7 @@ var namingService = service{
 		}
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Naming) }, operations: s.Operations(),
-			forms: rest.Forms(), drain: s.Drain,
+			forms: rest.Forms(), drain: s.Drain, reseal: s.Reseal,
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
 		}, s.Start(ctx)
 	},

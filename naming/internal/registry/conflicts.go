@@ -31,6 +31,7 @@ func (r *Registry) recordConflict(old *entry, client string) {
 func (r *Registry) replacedBy(versions []Version) string {
 	for _, v := range versions {
 		if client, ok := r.sessions.conflicts.byVersion[v.hash()]; ok && r.sessions.slotOf(client) != 0 {
+			client, _ = SplitKey(client)
 			return client
 		}
 	}

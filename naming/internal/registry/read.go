@@ -121,7 +121,8 @@ func (l *Listing) Read(i int, out *api.Instance) {
 		l.headText = x.head
 	}
 	l.head.decodeInstance(x.rec, &out.InstanceSpec)
-	out.Service, out.Area, out.Node, out.Client = l.DisplayName, l.Area, l.head.node, x.client
+	out.Service, out.Area, out.Node = l.DisplayName, l.Area, l.head.node
+	out.Client, _ = SplitKey(x.client)
 	out.Registered, out.Token = TimeOf(x.version.Clock), x.version.String()
 	if out.Client == "" {
 		out.Client = OwnClient(l.Area, l.DisplayName, out.ID)
@@ -195,27 +196,17 @@ func (r *Registry) EachClientInstance(client string, exact bool, f func(area, se
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 
-	each := func(client string, slot uint32) {
+	r.sessions.byClient.Ascend(client, func(key string, slot uint32) bool {
+		name, _ := SplitKey(key)
+		if !strings.HasPrefix(name, client) || exact && name != client {
+			return false
+		}
 		r.eachInSession(slot, func(s *set, i int) {
 			if e := &s.entries[i]; r.isVisible(e) {
-				f(s.area, s.displayName, e.id(), client)
+				f(s.area, s.displayName, e.id(), name)
 			}
 		})
-	}
-
-	if exact {
-		if slot := r.sessions.slotOf(client); slot != 0 {
-			each(client, slot)
-		}
-		return
-	}
-
-	r.sessions.byClient.Ascend(client, func(name string, slot uint32) bool {
-		matches := strings.HasPrefix(name, client)
-		if matches {
-			each(name, slot)
-		}
-		return matches
+		return true
 	})
 }
 

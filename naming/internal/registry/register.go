@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"time"
 
 	"nekoq/naming/api"
@@ -11,6 +12,7 @@ type Registration struct {
 	Area, Service string
 	Spec          *api.InstanceSpec
 	Times         Timeouts
+	Owner         string // the user who owns the client, or ""
 	// ForceNewVersion forces a new version even if nothing has changed, so that the registration wins against a
 	// tombstone that has not reached this node yet.
 	ForceNewVersion bool
@@ -36,6 +38,9 @@ func (r *Registry) Register(client string, list []Registration) []Version {
 }
 
 func (r *Registry) register(client string, x *Registration, enc *encoded) Version {
+	if x.Owner != "" {
+		client = ClientKey(cmp.Or(client, OwnClient(x.Area, x.Service, x.Spec.ID)), x.Owner)
+	}
 	s := r.getOrCreateSet(x.Area, x.Service)
 	i, found := s.seek(x.Spec.ID, kindInstance)
 	alive := found && !s.entries[i].dead
@@ -70,6 +75,23 @@ func (r *Registry) isUnchanged(e *entry, client string, x *Registration) bool {
 	}
 	reencoded := encode(x.Spec, stored.node, x.Times, text, stored.shares)
 	return reencoded.head == text && reencoded.rec == e.rec
+}
+
+// SetChecks stores other checks for an instance that was read from a Listing, unless it has changed since.
+// The new version directly follows the old one, so that it loses against any later registration.
+func (r *Registry) SetChecks(in *api.Instance) {
+	r.lock()
+	defer r.mu.Unlock()
+	s, i := r.seekAlive(in.Area, lower(in.Service), in.ID)
+	if s == nil || r.version(&s.entries[i]).String() != in.Token {
+		return
+	}
+
+	e := s.entries[i]
+	old, _ := readHead(r.heads.list[e.head].text)
+	enc := encode(&in.InstanceSpec, old.node, old.timeouts, "", old.shares)
+	e.rec, e.head, e.clock, e.run = enc.rec, r.heads.intern(enc.head), e.clock+1, self
+	r.put(s, i, true /* found */, e, source{})
 }
 
 // recordHeartbeat restarts a session's timeout. Its instances that are homed on this node and were

@@ -24,7 +24,7 @@ type sessions struct {
 
 // session is the state of one client.
 type session struct {
-	client string // empty for an instance that is its own client
+	client string // see ClientKey; empty for an instance that is its own client and has no owner
 	live   uint32 // live instances
 	remote uint32 // live instances homed on another node
 	// versionSum is the sum of the hashes of the instances' versions. A heartbeat lists all versions, so
@@ -176,4 +176,52 @@ func (r *Registry) eachInSession(slot uint32, f func(s *set, i int)) {
 		i, _ := s.seek(m.id, kindInstance)
 		f(s, i)
 	}
+}
+
+const ownerSeparator = "\x00" // no client ID contains it
+
+// ClientKey returns the key of a client's session. owner may be "". Two users who choose the same ID have
+// two sessions, so that nodes need not agree on who was first.
+func ClientKey(client, owner string) string {
+	if owner == "" {
+		return client
+	}
+	return client + ownerSeparator + owner
+}
+
+// SplitKey is the inverse of ClientKey.
+func SplitKey(key string) (client, owner string) {
+	client, owner, _ = strings.Cut(key, ownerSeparator)
+	return client, owner
+}
+
+// FindClient returns the key of a session with a client ID: that of user, or else one without an owner, or
+// else another user's. If there is none, it returns the key for user.
+func (r *Registry) FindClient(client, user string) string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+
+	found := ClientKey(client, user)
+	for _, key := range []string{found, client} {
+		if r.clientSlot(key) != 0 {
+			return key
+		}
+	}
+	r.sessions.byClient.Ascend(client+ownerSeparator, func(key string, _ uint32) bool {
+		if strings.HasPrefix(key, client+ownerSeparator) {
+			found = key
+		}
+		return false
+	})
+	return found
+}
+
+// OwnerOf returns the owner of an instance's client, or "".
+func (r *Registry) OwnerOf(area, lower, id string) (owner string) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if s, i := r.seekAlive(area, lower, id); s != nil {
+		_, owner = SplitKey(r.sessions.list[s.entries[i].slot].client)
+	}
+	return owner
 }

@@ -373,17 +373,17 @@ func (s *Door) groupByNode(r *request, all []entry) [][]entry {
 			continue
 		}
 
-		i, ok := indexByNode[e.Node.Node]
+		name := strings.ToLower(e.Node.Node)
+		i, ok := indexByNode[name]
 		if !ok {
 			i = len(out)
-			indexByNode[e.Node.Node] = i
+			indexByNode[name] = i
 			out = append(out, nil)
 		}
-		if e.isNode() { // the first entry describes the node, and those of services have only copies
-			out[i] = slices.Insert(out[i], 0, e)
-		} else {
-			out[i] = append(out[i], e)
-		}
+		out[i] = append(out[i], e)
+	}
+	for _, entries := range out { // the first entry describes the node
+		slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.nodeSource, b.nodeSource) })
 	}
 
 	slices.SortFunc(out, func(a, b []entry) int { return strings.Compare(a[0].Node.Node, b[0].Node.Node) })
@@ -470,19 +470,20 @@ func (s *Door) listNodeChecks(r *request) error {
 	})
 }
 
-// checksOf returns the checks of the entries. Each node-level check appears only once.
-func checksOf(list []entry) []check {
-	out, known := []check{}, map[[2]string]bool{}
-	for i := range list {
-		for _, c := range list[i].Checks {
-			if c.ServiceID == "" {
-				key := [2]string{c.Node, c.CheckID}
-				if known[key] {
-					continue
+// checksOf returns the checks of the nodes, as groupByNode returns them. Whoever may write a service can
+// put a node-level check into its entry, so one counts only if all entries of the best source have it.
+func checksOf(nodes ...[]entry) []check {
+	out := []check{}
+	for _, list := range nodes {
+		for i := range list {
+			for _, c := range list[i].Checks {
+				disputes := func(e entry) bool {
+					return e.nodeSource == list[0].nodeSource && !slices.ContainsFunc(e.Checks, func(x check) bool { return x.CheckID == c.CheckID })
 				}
-				known[key] = true
+				if c.ServiceID != "" || i == 0 && !slices.ContainsFunc(list, disputes) {
+					out = append(out, c)
+				}
 			}
-			out = append(out, c)
 		}
 	}
 	return out
@@ -499,7 +500,7 @@ func (s *Door) listChecksByState(r *request) error {
 		if err != nil {
 			return nil, err
 		}
-		checks := checksOf(slices.Concat(nodeGroups...))
+		checks := checksOf(nodeGroups...)
 		checks = slices.DeleteFunc(checks, func(c check) bool { return r.pathArg != "any" && c.Status != r.pathArg })
 		return applyFilter(r, checks)
 	})

@@ -51,7 +51,20 @@ func (s *Door) toEntry(in *api.Instance) entry {
 	for _, p := range in.Ports {
 		svc.Ports = append(svc.Ports, servicePort{p.Name, p.Port, p.Name == data.Default || data.Default == "" && p.Port == in.Port})
 	}
-	return entry{Node: n, Service: svc, Checks: toChecks(in, data, svc, index)}
+	return entry{Node: n, Service: svc, Checks: toChecks(in, data, svc, index), nodeSource: sourceOfNode(in, data)}
+}
+
+// sourceOfNode ranks how far an instance can be believed about its catalog node. The lowest rank is the best.
+func sourceOfNode(in *api.Instance, data *consulData) int {
+	switch {
+	case data.External != nil && in.Service == nodeService:
+		return 0
+	case data.External != nil:
+		return 1 // a copy of the node
+	case data.Agent != data.Host && data.Agent == nodeName(data.Host):
+		return 2 // the node is named after its IP address
+	}
+	return 3 // the caller chose the name
 }
 
 // toNode returns the catalog node of an instance, without its datacenter and indexes.
@@ -141,7 +154,7 @@ func toChecks(in *api.Instance, data *consulData, svc *service, index uint64) []
 		if isMaintenance(r.Name) {
 			c.Type, c.Output, c.Definition = "maintenance", "", checkDetails{}
 		}
-		if r.Name == nodeMaintenance {
+		if r.Name == nodeMaintenance && data.External == nil {
 			c.CreateIndex, c.ModifyIndex = agentIndex, agentIndex
 			c.ServiceID, c.ServiceName, c.ServiceTags = "", "", []string{}
 		}

@@ -52,16 +52,15 @@ func (s *Door) registerInCatalog(r *request) error {
 		return err
 	}
 
-	if x := req.Service; x != nil {
-		if err := s.authorize(r.Context(), api.Deregister.Needs(&api.DeregisterRequest{Area: r.area, Service: x.Service})); err != nil {
+	err := s.changeNode(r, req.Node, func(n *externalNode) error {
+		if err := s.authorize(r.Context(), api.Deregister.Needs(&api.DeregisterRequest{Area: r.area, Service: req.subject(n)})); err != nil {
 			return err
 		}
-		if id := cmp.Or(x.ID, x.Service); len(s.agentInstanceRefs(r, id)) > 0 {
-			return errs.New(errs.Conflict, "service %q belongs to agent %s; change it at agent/service/register, or deregister it first", id, req.Node)
+		if x := req.Service; x != nil {
+			if id := cmp.Or(x.ID, x.Service); len(s.agentInstanceRefs(r, id)) > 0 {
+				return errs.New(errs.Conflict, "service %q belongs to agent %s; change it at agent/service/register, or deregister it first", id, req.Node)
+			}
 		}
-	}
-
-	err := s.changeNode(r, req.Node, func(n *externalNode) error {
 		if req.ID != "" && (n.info == nil || n.info.ID != req.ID && !req.SkipNodeUpdate) {
 			if err := s.checkNodeIDUnused(r, &req); err != nil {
 				return err
@@ -70,6 +69,20 @@ func (s *Door) registerInCatalog(r *request) error {
 		return n.register(&req, s.clock.Now())
 	})
 	return r.respondCatalogChanged(err)
+}
+
+// subject returns the service that the caller must be allowed to write, even if the request changes nothing.
+func (c *catalogRegistration) subject(n *externalNode) string {
+	if c.Service != nil {
+		return c.Service.Service
+	}
+	checks := c.checks()
+	for _, x := range n.services {
+		if slices.ContainsFunc(checks, func(check *externalCheck) bool { return x.hasID(check.ServiceID) }) {
+			return x.spec.Service
+		}
+	}
+	return nodeService
 }
 
 // checkNodeIDUnused rejects the ID of another node. Consul would delete that node with its services.
@@ -168,6 +181,10 @@ func (s *Door) changeNode(r *request, name string, change func(n *externalNode) 
 			return err
 		}
 		n := newExternalNode(group.Area, stored)
+		before, err := n.registrations() // not stored, where one service's wrong copy of the node would block the others
+		if err != nil {
+			return err
+		}
 		if err := change(n); err != nil {
 			return err
 		}
@@ -177,7 +194,8 @@ func (s *Door) changeNode(r *request, name string, change func(n *externalNode) 
 		}
 
 		c := &naming.GroupChange{Group: group, Revision: revision}
-		if c.Register, c.Deregister = diffGroup(stored, wanted); len(c.Register)+len(c.Deregister) == 0 {
+		c.Register, c.Deregister = diffGroup(before, wanted)
+		if len(c.Register)+len(c.Deregister) == 0 {
 			return nil
 		}
 		if _, err := s.changeGroup(ctx, c); !errs.Has(err, errs.RevisionMismatch) {
@@ -187,8 +205,8 @@ func (s *Door) changeNode(r *request, name string, change func(n *externalNode) 
 }
 
 // diffGroup returns the changes that turn the stored instances of an external node into the wanted ones.
-func diffGroup(stored []api.Instance, wanted []api.Registration) (register []api.Registration, deregister []api.DeregisterRequest) {
-	rest := map[[2]string]*api.Instance{}
+func diffGroup(stored, wanted []api.Registration) (register []api.Registration, deregister []api.DeregisterRequest) {
+	rest := map[[2]string]*api.Registration{}
 	for i := range stored {
 		rest[[2]string{stored[i].Service, stored[i].ID}] = &stored[i]
 	}
@@ -202,9 +220,7 @@ func diffGroup(stored []api.Instance, wanted []api.Registration) (register []api
 	}
 
 	for _, in := range rest {
-		if data := decodeConsulData(in); data != nil && data.External != nil {
-			deregister = append(deregister, api.DeregisterRequest{Area: in.Area, Service: in.Service, ID: in.ID})
-		}
+		deregister = append(deregister, api.DeregisterRequest{Area: in.Area, Service: in.Service, ID: in.ID})
 	}
 	return register, deregister
 }

@@ -161,7 +161,7 @@ func (s *Door) readSessions(ctx context.Context, sp keys.Span, stale bool) (list
 }
 
 func (s *Door) destroySession(r *request) error {
-	if err := s.checkWritable(r.Context()); err != nil {
+	if err := cmp.Or(s.authorize(r.Context(), keys.RevokeLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
 		return err
 	}
 
@@ -179,7 +179,7 @@ func (s *Door) destroySession(r *request) error {
 }
 
 func (s *Door) renewSession(r *request) error {
-	if err := s.checkWritable(r.Context()); err != nil {
+	if err := cmp.Or(s.authorize(r.Context(), keys.KeepLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
 		return err
 	}
 

@@ -127,6 +127,8 @@ type entry struct {
 	Node    *node
 	Service *service
 	Checks  []check
+
+	nodeSource int // see sourceOfNode
 }
 
 // serviceChecks returns the checks of the service, without the node-level checks.

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/consulkv"
 	"nekoq/internal/sleep"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -71,7 +72,7 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 			results = append(results, pairs...)
 		}
 		if len(failed) > 0 {
-			return nil, failed, a.revision, nil
+			return nil, failed, a.revision, s.authorize(ctx, writeDemands(ops))
 		}
 
 		// A single read is consistent without comparisons, of which a large tree would need too many.
@@ -98,6 +99,25 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 		}
 	}
 	return nil, nil, 0, errs.New(errs.Unavailable, "the same keys were modified concurrently %d times in a row; try again", maxTxnAttempts)
+}
+
+// writeDemands returns the permissions that ops need if their conditions hold. A caller without them must
+// get a denial and not false, after which it would retry for ever.
+func writeDemands(ops []keyOp) (needs []auth.Demand) {
+	for _, op := range ops {
+		key := []byte(op.Key)
+		switch op.Verb {
+		case "set", "cas":
+			needs = append(needs, keys.OnKey(auth.Write, key))
+		case "lock", "unlock":
+			needs = append(needs, keys.OnKey(auth.Write, key), keys.OnKey(auth.Delete, key))
+		case "delete", "delete-cas":
+			needs = append(needs, keys.OnKey(auth.Delete, key))
+		case "delete-tree":
+			needs = append(needs, keys.OnKeys(auth.Delete, keys.Prefix(key)))
+		}
+	}
+	return needs
 }
 
 // txnAttempt is the state of one attempt of changeKeys.

@@ -59,7 +59,7 @@ func TestServiceAccounts(t *testing.T) {
 
 	page.Expect("409")
 	create()
-	page.WaitText("already_exists")
+	page.WaitText("This name is already in use.")
 	page.Click("Cancel")
 	page.WaitFor("!document.querySelector('dialog')")
 

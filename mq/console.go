@@ -128,6 +128,10 @@ func (s *Service) Rules() []console.Rule {
 }
 
 // groupSubject names a consumer group. Notices with the same code and subject are merged, so each group needs its own.
+func queueSource(queue string) auth.Resource {
+	return auth.Resource{Service: "mq", Kind: "queue", Name: queue}
+}
+
 func groupSubject(queue, group string) string {
 	if group == "" {
 		return "queue " + queue
@@ -151,7 +155,7 @@ func (s *Service) fullQueueNotices(ctx context.Context) (notices []console.Notic
 
 		subject := groupSubject(g.Queue, g.Name)
 		notice := console.Notice{
-			Code: "queue_nearly_full", Severity: console.Warn, Subject: subject, Link: groupLink(g, url.Values{}),
+			Code: "queue_nearly_full", Severity: console.Warn, Subject: subject, Link: groupLink(g, url.Values{}), Source: queueSource(g.Queue),
 			Text:   fmt.Sprintf("The %s is at %.0f%% of its limit and will reject messages when it is full", subject, 100*usage),
 			Remedy: "Start more consumers, purge unneeded messages, or raise the limit",
 		}
@@ -202,7 +206,7 @@ func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Noti
 		}
 		notices = append(notices, console.Notice{
 			Code: "dead_letters", Severity: console.Warn, Subject: subject, Link: groupLink(g, url.Values{"show": {"dead"}}),
-			Text: "The " + subject + " has " + letters, Remedy: "Inspect the dead letters, then redeliver or delete them",
+			Text: "The " + subject + " has " + letters, Remedy: "Inspect the dead letters, then redeliver or delete them", Source: queueSource(g.Queue),
 		})
 	})
 	return notices
@@ -212,7 +216,7 @@ func (s *Service) failingWebhookNotices(ctx context.Context) (notices []console.
 	s.webhooks.forEach(ctx, func(queue, group string, hook topology.Webhook) {
 		subject := groupSubject(queue, group)
 		notice := console.Notice{
-			Code: "webhook_failing", Severity: console.Warn, Subject: subject, Link: "/portal/messages/webhooks",
+			Code: "webhook_failing", Severity: console.Warn, Subject: subject, Link: "/portal/messages/webhooks", Source: queueSource(queue),
 			Text: "The webhook of " + subject + " is failing", Remedy: "Read the webhook's error, and fix the endpoint",
 		}
 		if hook.Status.Disabled {

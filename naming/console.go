@@ -125,7 +125,7 @@ func (s *Service) serviceDownNotices(ctx context.Context) (found []console.Notic
 func (s *Service) downNotice(x *api.Service) console.Notice {
 	n := console.Notice{
 		Code: "service_down", Severity: console.Bad, Subject: "service " + x.Name + " in " + x.Area, Link: serviceLink(x.Name, x.Area),
-		Text: serviceTitle(x.Name, x.Area), Remedy: "Check the status and the history of its instances",
+		Text: serviceTitle(x.Name, x.Area), Remedy: "Check the status and the history of its instances", Source: serviceSource(x.Name, x.Area),
 	}
 
 	switch x.Instances {
@@ -146,6 +146,10 @@ func (s *Service) downNotice(x *api.Service) console.Notice {
 	return n
 }
 
+func serviceSource(name, area string) auth.Resource {
+	return auth.Resource{Service: "naming", Kind: "service", Name: api.ResourceOf(area, name)}
+}
+
 func serviceTitle(name, area string) string {
 	if area == rootArea {
 		return "Service " + name
@@ -164,6 +168,7 @@ func (s *Service) protectionNotices(context.Context) (found []console.Notice) {
 				found = append(found, console.Notice{
 					Code: "service_protected", Severity: console.Warn, Subject: "service " + n.Lower() + " in " + area, Link: serviceLink(n.Lower(), area),
 					Text:   serviceTitle(n.Lower(), area) + " has too few healthy instances, so callers get the last good list",
+					Source: serviceSource(n.Lower(), area),
 					Since:  g.since.UTC().Truncate(time.Second),
 					Remedy: "Find out why the instances are missing or critical; after naming.protect_for, callers get the actual list",
 				})

@@ -1,7 +1,9 @@
 package pipelines
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	mqapi "nekoq/mq/api"
@@ -9,6 +11,7 @@ import (
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -45,19 +48,55 @@ func (s *Service) blockingRecords(ctx context.Context, name string) (records []a
 	return records, err
 }
 
+// withheld replaces a runtime's text, which may quote a record or name a table or a file.
+const withheld = "(hidden) The details need permission to read the pipeline's source"
+
+// withholdTexts hides what runtimes have said about a pipeline, unless the caller may read its source.
+func (s *Service) withholdTexts(ctx context.Context, d *described, o *observation) {
+	var texts []*string
+	for i := range d.rows {
+		texts = append(texts, &d.rows[i].Failure.Reason)
+		for j := range o.Reports[i] {
+			status := &o.Reports[i][j].Status
+			texts = append(texts, &status.Reason, &status.LastError, &status.Waiting)
+		}
+	}
+
+	texts = slices.DeleteFunc(texts, func(text *string) bool { return *text == "" || *text == api.WaitingForRate })
+	if len(texts) > 0 && !s.mayReadSource(ctx, d.Name) {
+		for _, text := range texts {
+			*text = withheld
+		}
+	}
+}
+
+// mayReadSource reports whether the caller, or the owner of the alert rule that asks, may read a pipeline's records.
+func (s *Service) mayReadSource(ctx context.Context, name string) bool {
+	allow := func(d auth.Demand) error {
+		return cmp.Or(s.deps.Auth.Allow(auth.Unconfirmed(ctx), auth.FromContext(ctx), d.Action, d.Resource), s.deps.Owners.Check(owner.FromContext(ctx), d))
+	}
+	return auth.AllowsAll(s.deps.Auth) || s.readPipeline(ctx, replica.Stale, name, func(view *state.View, e *table.Entry) error {
+		return s.checkSourceAccess(ctx, view, &e.Pipeline, allow)
+	}) == nil
+}
+
 func (s *Service) requireSourceAccess(ctx context.Context, view *state.View, p *table.Pipeline) error {
+	return s.checkSourceAccess(ctx, view, p, func(d auth.Demand) error { return s.require(ctx, d) })
+}
+
+// checkSourceAccess calls allow for each permission that reading the records of a pipeline needs.
+func (s *Service) checkSourceAccess(ctx context.Context, view *state.View, p *table.Pipeline, allow func(auth.Demand) error) error {
 	spec, err := storedSpec(p)
 	switch {
 	case err != nil:
 		return err
 	case spec.Source.Queue != "":
-		return s.require(ctx, mqapi.Peek.Needs(&mqapi.PeekRequest{Queue: spec.Source.Queue})...)
+		return allow(mqapi.Peek.Needs(&mqapi.PeekRequest{Queue: spec.Source.Queue})[0])
 	case spec.Source.Topic != "":
-		return s.require(ctx, mqapi.GetTopic.Needs(&mqapi.GetTopicRequest{Topic: spec.Source.Topic})...)
+		return allow(mqapi.GetTopic.Needs(&mqapi.GetTopicRequest{Topic: spec.Source.Topic})[0])
 	}
 
 	// Other systems have no permissions here. Their data is open to the users who could give the pipeline another sink.
-	allow := func(d auth.Demand) error { return s.require(ctx, d) }
 	if err := allow(auth.Demand{Action: auth.Write, Resource: api.PipelineResource(p.Name)}); err != nil {
 		return err
 	}

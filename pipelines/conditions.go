@@ -16,8 +16,8 @@ import (
 func (s *Service) Conditions() []alerts.Condition {
 	needs := func(r *alertsapi.Rule) []auth.Demand { return api.Get.Needs(&api.Ref{Name: r.Target}) }
 	return []alerts.Condition{
-		{On: alertsapi.PipelineFailed, Measure: s.measureFailures, Needs: needs},
-		{On: alertsapi.PipelineStalled, Measure: s.measureStalls, Needs: needs},
+		{On: alertsapi.PipelineFailed, Measure: s.measureFailures, Needs: needs, MayQuote: s.mayReadSource},
+		{On: alertsapi.PipelineStalled, Measure: s.measureStalls, Needs: needs, MayQuote: s.mayReadSource},
 	}
 }
 

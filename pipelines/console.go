@@ -95,7 +95,7 @@ func (s *Service) rule(code string, severity peerapi.Severity, judge func(*descr
 			if text, remedy := judge(d); text != "" {
 				notices = append(notices, console.Notice{
 					Code: code, Severity: severity, Subject: "pipeline " + d.Name,
-					Text: "Pipeline " + d.Name + " " + text, Remedy: remedy, Link: console.Link("pipelines", d.Name),
+					Text: "Pipeline " + d.Name + " " + text, Remedy: remedy, Link: console.Link("pipelines", d.Name), Source: api.PipelineResource(d.Name),
 				})
 			}
 		}
@@ -106,7 +106,7 @@ func (s *Service) rule(code string, severity peerapi.Severity, judge func(*descr
 func (s *Service) ownerNotices(ctx context.Context) (notices []console.Notice) {
 	for _, d := range s.overview(ctx) {
 		if errs.Has(d.blocked, errs.Forbidden) {
-			notices = append(notices, owner.Notice("pipeline "+d.Name, console.Link("pipelines", d.Name), d.blocked))
+			notices = append(notices, owner.Notice("pipeline "+d.Name, console.Link("pipelines", d.Name), d.blocked).About(api.PipelineResource(d.Name)))
 		}
 	}
 	return notices

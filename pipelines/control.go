@@ -181,6 +181,11 @@ func (s *Service) Try(ctx context.Context, r *api.TryRequest) (*api.Tried, error
 // probeTask returns a pipeline as a probe carries it.
 func (s *Service) probeTask(ctx context.Context, name, kind string) (task *api.Task, err error) {
 	err = s.readPipeline(ctx, replica.Linearizable, name, func(view *state.View, e *table.Entry) error {
+		if kind == api.ProbeVerify || kind == api.ProbeSchema { // their results have keys and columns
+			if err := s.requireSourceAccess(ctx, view, &e.Pipeline); err != nil {
+				return err
+			}
+		}
 		r, err := s.resolveStored(ctx, view, &e.Pipeline)
 		if err != nil {
 			return err

@@ -93,11 +93,14 @@ func (s *Service) addStatus(ctx context.Context, all ...*described) {
 	observed, err := callObserve.on(observing, s, &q)
 
 	for _, d := range all {
+		o := &observation{}
 		if err != nil {
-			d.setStatus(&observation{Blocked: "the leader has not reported the state: " + errs.From(err).Message})
+			o.Blocked = "the leader has not reported the state: " + errs.From(err).Message
 		} else {
-			d.setStatus((*observed)[d.Name])
+			o = (*observed)[d.Name]
 		}
+		s.withholdTexts(ctx, d, o)
+		d.setStatus(o)
 		s.measureQueue(ctx, d)
 	}
 }

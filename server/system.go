@@ -40,7 +40,7 @@ func (w systemWiring) start(context.Context) error {
 	w.system = system.New(system.Deps{
 		NodeID: w.cfg.Node.ID, Mode: w.cfg.Mode, Version: version, Insecure: w.certs.Insecure, Started: w.started, Clock: w.clock,
 		Graph: w.graph, Replica: w.replica, Cluster: members, State: w.machine, Nodes: w.cluster, Past: system.NewHistory(w.metrics, w.clock),
-		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules,
+		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules, Auth: w.auth,
 		Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates,
 	})
 	w.system.Start()
@@ -137,5 +137,6 @@ func attentionSubject(s *system.Service) console.Subject {
 		Needs:    func(string) []auth.Demand { return api.GetAttention.Needs(&api.NodeRequest{}) },
 		State:    func(ctx context.Context) (any, error) { return s.Attention(ctx, &api.NodeRequest{}) },
 		Interval: 5 * time.Second,
+		Filtered: true,
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/warehouse/api"
 )
@@ -50,6 +51,7 @@ func (s *Service) quotaNotices(ctx context.Context) (notices []console.Notice) {
 			Code: "quota_nearly_used", Severity: console.Warn,
 			Subject: "keys with prefix " + q.Prefix,
 			Remedy:  "Delete unused keys, or raise the quota", Link: "/portal/keys?show=quotas",
+			Source: auth.Resource{Service: "warehouse", Kind: "kv"}.StartingWith(q.Prefix),
 		}
 		if q.Prefix == "" {
 			n.Subject = "all keys"

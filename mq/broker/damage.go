@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/datafile"
 )
@@ -58,7 +59,8 @@ func (s *supervisor) damageRule() console.Rule {
 		add := func(stream, text, remedy string) {
 			notices = append(notices, console.Notice{
 				Code: "streams_damaged", Severity: console.Bad, Subject: "stream " + stream + " on " + node, Link: console.Link("cluster", node+"/log"),
-				Text: "Stream " + stream + " on node " + node + text, Remedy: remedy,
+				Source: streamsSource,
+				Text:   "Stream " + stream + " on node " + node + text, Remedy: remedy,
 			})
 		}
 
@@ -74,3 +76,6 @@ func (s *supervisor) damageRule() console.Rule {
 		return notices
 	}}
 }
+
+// streamsSource limits the notices that name a stream to the users who may list all streams.
+var streamsSource = auth.Resource{Service: "mq", Kind: "nats"}

@@ -36,6 +36,14 @@ type recordFailure struct {
 	record api.BadRecord
 }
 
+// withoutRecord returns an error for the log, whose readers may lack the permission to read records.
+func withoutRecord(err error) error {
+	if errors.As(err, &recordFailure{}) || errors.As(err, &storedFailure{}) {
+		return errors.New("see the pipeline's status, because the reason may quote a record")
+	}
+	return err
+}
+
 // failOn returns the error of a pipeline without on_error that meets bad records, or nil if users have skipped them all.
 func (a *attempt) failOn(bad ...connector.Record) error {
 	for i := range bad {

@@ -188,7 +188,7 @@ func (t *task) run() {
 			t.idle(time.After(pendingInterval))
 
 		case connector.IsPermanent(err):
-			log.Error("the task has failed, and waits for a change or a restart", "error", err)
+			log.Error("the task has failed, and waits for a change or a restart", "error", withoutRecord(err))
 			t.fail(err, revision)
 
 		default:

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
@@ -77,7 +78,7 @@ func callPeers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q
 	wg.Wait()
 }
 
-// localNotices evaluates nodeRules and the services' rules on this node.
+// localNotices evaluates nodeRules and the services' rules on this node, and returns what the caller may read.
 func (s *Service) localNotices(ctx context.Context) []api.Notice {
 	notices := []api.Notice{}
 	for _, rule := range nodeRules {
@@ -89,7 +90,9 @@ func (s *Service) localNotices(ctx context.Context) []api.Notice {
 	for _, rule := range s.Rules() {
 		notices = append(notices, rule.Judge(ctx)...)
 	}
-	return s.localTracker.fillSince(punctuate(notices), s.Clock.Now())
+	return slices.DeleteFunc(s.localTracker.fillSince(punctuate(notices), s.Clock.Now()), func(n api.Notice) bool {
+		return n.Source != auth.Resource{} && !auth.May(auth.Unconfirmed(ctx), s.Auth, []auth.Demand{{Action: auth.Read, Resource: n.Source}})
+	})
 }
 
 // clusterNotices evaluates clusterRules on this node's view of the cluster, and warns if the cluster has

@@ -68,6 +68,7 @@ type Deps struct {
 	Settings func() []configs.Setting
 	// Rules returns the services' rules for this node's notices.
 	Rules func() []console.Rule
+	Auth  auth.Authorizer // filters the notices
 	// Disk returns the free bytes on the disk of the data directory, and the size of the reserve.
 	Disk func() (free, reserve int64, err error)
 	// Doors returns the listeners that keep client connections. Rates is the rate limiter that all listeners share.

@@ -15,8 +15,10 @@ type Condition struct {
 	// Needs returns the permissions that the author of a rule must have.
 	Needs func(*api.Rule) []auth.Demand
 	// Measure evaluates a rule. It is called on the leader, for several rules at once.
-	// After an error, no alert of the rule fires or is resolved.
+	// After an error, no alert of the rule fires or is resolved. The context has the rule's owner.
 	Measure func(context.Context, *api.Rule) (Reading, error)
+	// MayQuote is set if the text of an alert can quote data after a colon. It reports whether the caller may read that.
+	MayQuote func(ctx context.Context, target string) bool
 }
 
 // Reading is the result of one evaluation of a rule.

@@ -104,7 +104,7 @@ func ruleLink(rule string) string { return page + "/rules?filter=" + url.QueryEs
 func notice(code, rule, predicate, remedy string) console.Notice {
 	return console.Notice{
 		Code: code, Severity: console.Warn, Subject: "alert " + rule,
-		Text: "Alert rule " + rule + " " + predicate, Remedy: remedy, Link: ruleLink(rule),
+		Text: "Alert rule " + rule + " " + predicate, Remedy: remedy, Link: ruleLink(rule), Source: api.RuleResource(rule),
 	}
 }
 

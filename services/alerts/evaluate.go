@@ -11,6 +11,7 @@ import (
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -104,6 +105,7 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 		if err != nil {
 			return err
 		}
+		ctx = owner.NewContext(ctx, receiver.Owner)
 		return s.checkOwner(receiver)
 	})
 	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // The owner lacks a permission, or the rule was just deleted.

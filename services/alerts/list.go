@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
+	"nekoq/services/outgoing"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -60,9 +62,24 @@ func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList,
 		case a.Undelivered != "":
 			alert.DeliveryError = "given up: " + a.Undelivered
 		}
+		s.hideUnreadable(auth.Unconfirmed(ctx), &alert)
 		list.Alerts = append(list.Alerts, alert)
 	}
 	return list, nil
+}
+
+// hideUnreadable removes from an alert what the caller may not read at its source.
+func (s *Service) hideUnreadable(ctx context.Context, a *api.Alert) {
+	if auth.AllowsAll(s.deps.Auth) {
+		return
+	}
+	condition, err := s.condition(a.On)
+	switch {
+	case err != nil || !auth.May(ctx, s.deps.Auth, condition.Needs(&api.Rule{On: a.On, Target: a.Target})):
+		a.Target, a.Value, a.Text = outgoing.Hidden, 0, "The details need permission to read what the rule watches"
+	case condition.MayQuote != nil && !condition.MayQuote(ctx, a.Target):
+		a.Text, _, _ = strings.Cut(a.Text, ": ")
+	}
 }
 
 // retryErrors returns the last error of each failing receiver, by the IDs of the alerts that are pending there.

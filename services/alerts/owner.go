@@ -50,7 +50,7 @@ func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice)
 		receivers, err := table.ListReceivers(view)
 		for _, r := range receivers {
 			if err := s.checkOwner(&r); errs.Has(err, errs.Forbidden) && !isRetired(view, &r) {
-				notices = append(notices, owner.Notice("alert "+r.Rule, ruleLink(r.Rule), err))
+				notices = append(notices, owner.Notice("alert "+r.Rule, ruleLink(r.Rule), err).About(api.RuleResource(r.Rule)))
 			}
 		}
 		return err

@@ -31,6 +31,8 @@ type Subject struct {
 	// is sent when its JSON changes.
 	State    func(ctx context.Context) (any, error)
 	Interval time.Duration
+	// Filtered says that State depends on the caller of its context. Only readers with one credential share it then.
+	Filtered bool
 }
 
 // Events describes how to obtain the changes of one subject.

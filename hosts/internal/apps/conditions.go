@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/alerts"
 	alertsapi "nekoq/services/alerts/api"
@@ -26,9 +25,7 @@ func (s *Service) Conditions() []alerts.Condition {
 }
 
 func watchNeeds(r *alertsapi.Rule) []auth.Demand {
-	resource := api.AppResource("", "")
-	resource.Name = r.Target
-	return []auth.Demand{{Action: auth.Read, Resource: resource}}
+	return []auth.Demand{{Action: auth.Read, Resource: appSource(r.Target)}}
 }
 
 // measureEach measures the apps that a rule watches.

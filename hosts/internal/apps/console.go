@@ -64,7 +64,12 @@ func notice(code, app, predicate, remedy string) console.Notice {
 		Text:     "App " + app + " " + predicate,
 		Remedy:   remedy,
 		Link:     console.Link("hosts/apps", app),
+		Source:   appSource(app),
 	}
+}
+
+func appSource(key string) auth.Resource {
+	return auth.Resource{Service: "hosts", Kind: "app", Name: key}
 }
 
 func (s *Service) blockedNotices(context.Context) (notices []console.Notice) {
@@ -129,7 +134,7 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 			return false, err
 		}
 		if err := a.checkOwner(release); err != nil && stateOf(app) != api.AppStopped {
-			notices = append(notices, owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err))
+			notices = append(notices, owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err).About(appSource(app.Key)))
 		}
 
 		instances, err := a.instances(crashing[app.Key])

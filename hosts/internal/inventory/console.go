@@ -18,7 +18,7 @@ import (
 // census counts the hosts in this node's state.
 type census struct {
 	online, offline, maintenance int
-	firstOffline                 string
+	firstOffline, firstArea      string
 }
 
 func (s *Service) scan(ctx context.Context, fn func(*table.Host) bool) error {
@@ -35,7 +35,7 @@ func (s *Service) count(ctx context.Context) (c census, err error) {
 			c.online++
 		default:
 			if c.offline++; c.offline == 1 {
-				c.firstOffline = h.Name
+				c.firstOffline, c.firstArea = h.Name, h.Area
 			}
 		}
 		return true
@@ -80,7 +80,7 @@ func (s *Service) Rules() []console.Rule {
 			text, link = "Host "+n.firstOffline+" is offline", console.Link("hosts/hosts", n.firstOffline)
 		}
 		return []console.Notice{{
-			Code: "hosts_offline", Severity: console.Warn, Subject: "hosts", Text: text, Link: link,
+			Code: "hosts_offline", Severity: console.Warn, Subject: "hosts", Text: text, Link: link, Source: api.HostResource(n.firstArea, n.firstOffline),
 			Remedy: "Check the machine and its agent, or put the host into maintenance mode or remove it",
 		}}
 	}}}

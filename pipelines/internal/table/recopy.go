@@ -55,8 +55,8 @@ func applyRecopy(tx *state.Tx, r Recopy) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f := e.Tasks[0].Failure; f.NeedsReset {
-		return nil, errs.New(errs.FailedPrecond, "pipeline %q cannot continue: %s", r.Name, f.Reason)
+	if e.Tasks[0].Failure.NeedsReset {
+		return nil, errs.New(errs.FailedPrecond, "pipeline %q cannot continue until it is reset; its status has the reason", r.Name)
 	}
 
 	all := e.TableChanges.Recopies

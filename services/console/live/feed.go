@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/console/api"
 	"nekoq/services/watch"
@@ -27,6 +28,8 @@ const (
 type feed struct {
 	stream  *Stream
 	name    string
+	key     string          // in Stream.feeds
+	caller  *auth.Principal // for a filtered subject
 	subject *console.Subject
 	readers map[*Reader]struct{}
 
@@ -50,6 +53,9 @@ func (f *feed) start() {
 	}
 	ctx, stop := context.WithCancel(f.stream.ctx)
 	f.stop = stop
+	if f.caller != nil {
+		ctx = auth.NewContext(ctx, *f.caller)
+	}
 	f.stream.wg.Go(func() { f.pollState(ctx) })
 }
 
@@ -59,7 +65,7 @@ func (f *feed) removeReader(r *Reader) {
 	if len(f.readers) > 0 {
 		return
 	}
-	delete(f.stream.feeds, f.name)
+	delete(f.stream.feeds, f.key)
 	if f.follower != nil {
 		f.follower.Close()
 		f.follower = nil

@@ -11,6 +11,7 @@ package live
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -175,9 +176,14 @@ func (s *Stream) newFeeds(ctx context.Context, names []string) ([]*feed, error) 
 			return nil, errs.Invalid("of", text, "one of "+strings.Join(kindsOf(subjects), ", ")+", followed by :NAME if the subject has names")
 		}
 
-		f := &feed{stream: s, name: text, subject: &subjects[i], readers: map[*Reader]struct{}{}}
+		f := &feed{stream: s, name: text, key: text, subject: &subjects[i], readers: map[*Reader]struct{}{}}
 		if err := auth.Ask(ctx, s.Auth, f.subject.Needs(name)); err != nil {
 			return nil, err
+		}
+		if f.subject.Filtered {
+			p := auth.FromContext(ctx)
+			f.caller = &auth.Principal{Name: p.Name, Door: p.Door, Addr: p.Addr, Shown: p.Shown}
+			f.key = fmt.Sprintf("%q %q %q %v", text, p.Actor(), p.Host(), p.Shown)
 		}
 		if f.subject.Events != nil {
 			var err error
@@ -198,7 +204,7 @@ func kindsOf(subjects []console.Subject) (kinds []string) {
 	return kinds
 }
 
-// addReader creates a reader of feeds. It shares a running feed with the same name if there is one, and
+// addReader creates a reader of feeds. It shares a running feed with the same key if there is one, and
 // starts the others.
 func (s *Stream) addReader(feeds []*feed) (*Reader, error) {
 	s.mu.Lock()
@@ -209,10 +215,10 @@ func (s *Stream) addReader(feeds []*feed) (*Reader, error) {
 
 	r := &Reader{stream: s, wake: leader.NewSignal(), nextKeepAlive: time.Now().Add(keepAliveInterval)}
 	for _, f := range feeds {
-		if shared := s.feeds[f.name]; shared != nil {
+		if shared := s.feeds[f.key]; shared != nil {
 			f = shared
 		} else {
-			s.feeds[f.name] = f
+			s.feeds[f.key] = f
 			f.start()
 		}
 		f.readers[r] = struct{}{}

@@ -12,7 +12,7 @@ import (
 var GetAttention = operation.Call[NodeRequest, Attention]{
 	Name: "system.attention", Method: wire.MethodAttention, Route: "GET /v1/system/attention", InMaintenance: true,
 	Summary: "List active alerts with their remedies, most severe first",
-	Text:    "Covers the whole cluster. With node, returns only that node's own alerts.",
+	Text:    "Covers the whole cluster. With node, returns only that node's own alerts. An alert about a resource needs read on that resource too.",
 	Needs:   needsSystem[NodeRequest](auth.Read, "attention"),
 }
 
@@ -30,6 +30,15 @@ type Notice struct {
 	Since    time.Time `json:"since" doc:"When the problem started, as far as is known."`
 	Remedy   string    `json:"remedy" doc:"How to fix the problem."`
 	Link     string    `json:"link,omitempty" doc:"Portal page on which the problem can be fixed."`
+
+	// Source is the resource that the notice names. If it is set, only its readers get the notice.
+	Source auth.Resource `json:"-"`
+}
+
+// About returns the notice with a Source.
+func (n Notice) About(source auth.Resource) Notice {
+	n.Source = source
+	return n
 }
 
 // Severity is the severity of an alert.

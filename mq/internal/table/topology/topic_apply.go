@@ -140,8 +140,8 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 		return errs.New(errs.FailedPrecond, "topic %q is a built-in AMQP exchange, which cannot be deleted", p.Name).
 			With(errs.Detail{Field: "name", Value: p.Name})
 	}
-	if referrer := t.topicWithAlternate(p.Name); referrer != "" {
-		return errs.New(errs.Conflict, "topic %q is the alternate of %q; change that topic first", p.Name, referrer).
+	if t.topicWithAlternate(p.Name) != "" {
+		return errs.New(errs.Conflict, "topic %q is the alternate of another topic; change that topic first", p.Name).
 			With(errs.Detail{Field: "name", Value: p.Name})
 	}
 	return nil

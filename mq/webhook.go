@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/sealed"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
@@ -114,7 +115,7 @@ func (h *webhooks) parse(req *api.Webhook) (*topology.Webhook, error) {
 // toAPI converts a stored webhook and redacts its secrets.
 func (h *webhooks) toAPI(queue, group string, w *topology.Webhook) *api.Webhook {
 	resp := &api.Webhook{
-		Queue: queue, Group: group, URL: outgoing.RedactURL(w.URL), Signed: w.Secret != "",
+		Queue: queue, Group: group, URL: sealed.RedactURL(w.URL), Signed: w.Secret != "",
 		Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
 		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: toAPIChanged(&w.Stamp),
 		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(h.checkOwner(queue, w)),
@@ -176,7 +177,7 @@ func (h *webhooks) forEach(ctx context.Context, fn func(queue, group string, hoo
 func (h *webhooks) blockedNotices(ctx context.Context) (notices []console.Notice) {
 	h.forEach(ctx, func(queue, group string, hook topology.Webhook) {
 		if err := h.checkOwner(queue, &hook); err != nil {
-			notices = append(notices, owner.Notice("webhook "+groupLabel(queue, group), "/portal/messages/webhooks", err))
+			notices = append(notices, owner.Notice("webhook "+groupLabel(queue, group), "/portal/messages/webhooks", err).About(queueSource(queue)))
 		}
 	})
 	return notices

@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -8,8 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/sealed"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/mq/webhook"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/outgoing"
@@ -17,13 +20,16 @@ import (
 	"nekoq/services/state"
 )
 
+func webhookPurpose(id groupKey) string {
+	return "webhook/" + url.PathEscape(id.queue) + "/" + id.group
+}
+
 // transformWebhookSecrets replaces each signing key and header value of hook with the result of
 // transform. purpose binds a ciphertext to its webhook and field.
 func transformWebhookSecrets(id groupKey, hook *topology.Webhook, transform func(purpose, text string) (string, error)) (err error) {
-	purpose := "webhook/" + url.PathEscape(id.queue) + "/" + id.group
 	apply := func(field, text string) string {
 		if err == nil {
-			text, err = transform(purpose+field, text)
+			text, err = transform(webhookPurpose(id)+field, text)
 		}
 		return text
 	}
@@ -46,12 +52,29 @@ func (h *webhooks) encryptSecrets(ctx context.Context, req *api.Webhook, hook *t
 		return err
 	}
 
+	view, err := h.view(ctx, false /* stale */)
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+	if err := h.restoreSecrets(view, req, hook, sent); err != nil {
+		return err
+	}
+	hook.URL, err = sealed.Sealer{Keys: h.keys, ClusterVersion: view.ClusterVersion()}.URL(webhookPurpose(id)+"/url", hook.URL, "")
+	return err
+}
+
+// restoreSecrets puts the stored secrets in place of redacted ones. sent has the headers of the request.
+func (h *webhooks) restoreSecrets(view *state.View, req *api.Webhook, hook *topology.Webhook, sent map[string]string) error {
 	keepsKeys := req.Signed && req.Secret == ""
 	hidden := slices.DeleteFunc(slices.Sorted(maps.Keys(sent)), func(name string) bool { return sent[name] != outgoing.Hidden })
 	if !keepsKeys && len(hidden) == 0 && !strings.Contains(req.URL, outgoing.Hidden) {
 		return nil
 	}
-	stored, err := h.read(ctx, id)
+	stored, err := topology.ReadWebhook(view, req.Queue, req.Group)
+	if err == nil {
+		stored.URL, err = sealed.Open(h.keys, webhookPurpose(groupKey{req.Queue, req.Group})+"/url", stored.URL)
+	}
 	if err != nil {
 		return err
 	}
@@ -97,23 +120,15 @@ func changedDestination(url string, headers map[string]string, stored *topology.
 	return ""
 }
 
-func (h *webhooks) read(ctx context.Context, id groupKey) (topology.Webhook, error) {
-	view, err := h.view(ctx, false /* stale */)
-	if err != nil {
-		return topology.Webhook{}, err
-	}
-	defer view.Release()
-	return topology.ReadWebhook(view, id.queue, id.group)
-}
-
-// decryptSecrets decrypts the signing keys and headers of a webhook.
-func (h *webhooks) decryptSecrets(id groupKey, hook *topology.Webhook) (keys []notify.Key, headers map[string]string, err error) {
-	plain := *hook
-	if err := transformWebhookSecrets(id, &plain, h.keys.OpenText); err != nil {
-		return nil, nil, err
+// decryptSecrets gives an endpoint the URL, headers and signing keys of its webhook.
+func (h *webhooks) decryptSecrets(id groupKey, hook topology.Webhook, to *webhook.Endpoint) (err error) {
+	to.URL, err = sealed.Open(h.keys, webhookPurpose(id)+"/url", hook.URL)
+	if err := cmp.Or(err, transformWebhookSecrets(id, &hook, h.keys.OpenText)); err != nil {
+		return err
 	}
 
-	for _, secret := range []string{plain.Secret, plain.PreviousSecret} {
+	to.Headers, to.Keys = hook.Headers, nil
+	for _, secret := range []string{hook.Secret, hook.PreviousSecret} {
 		if secret == "" {
 			continue
 		}
@@ -121,21 +136,22 @@ func (h *webhooks) decryptSecrets(id groupKey, hook *topology.Webhook) (keys []n
 		if err != nil {
 			key = notify.HMACKey([]byte(secret)) // an older release accepted it as plain text
 		}
-		keys = append(keys, key)
+		to.Keys = append(to.Keys, key)
 	}
-	return keys, plain.Headers, nil
+	return nil
 }
 
-// Reseal re-encrypts the webhook secrets that use an older key, and yields each changed row.
+// Reseal re-encrypts the webhook secrets that use an older key or none, and yields each changed row.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
-	more := true
+	sealer, more := sealed.Sealer{Keys: s.webhooks.keys, ClusterVersion: v.ClusterVersion()}, true
 	scanErr := topology.ScanWebhooks(v, func(queue, group string, old topology.Webhook) {
 		if err != nil || !more {
 			return
 		}
 
-		renewed := old
-		err = transformWebhookSecrets(groupKey{queue, group}, &renewed, s.webhooks.keys.RenewText)
+		id, renewed := groupKey{queue, group}, old
+		renewed.URL, err = sealer.Renew(webhookPurpose(id)+"/url", old.URL, sealer.URL)
+		err = cmp.Or(err, transformWebhookSecrets(id, &renewed, s.webhooks.keys.RenewText))
 		if row := record.Encode(&renewed); err == nil && !slices.Equal(row, record.Encode(&old)) {
 			more = yield(topology.Webhooks, topology.GroupKey(queue, group), row)
 		}

@@ -50,7 +50,7 @@ func newSender(ctx context.Context, hooks *webhooks, key groupKey, hook topology
 	w.inFlight, w.abort = context.WithCancel(replica.AsNode(ctx, "webhook"))
 	w.ctx, w.stop = context.WithCancel(w.inFlight)
 	w.endpoint = webhook.Endpoint{
-		URL: hook.URL, Origin: hook.Origin, Structured: hook.Events, Now: hooks.clock.Now,
+		Origin: hook.Origin, Structured: hook.Events, Now: hooks.clock.Now,
 		Client: webhook.NewClient(hooks.outgoing, int(hook.Parallel), duration(hook.Timeout)),
 	}
 
@@ -126,7 +126,7 @@ func (w *sender) run(replaced *sender) {
 // origin has only the host of the URL, because the rest may hold secrets.
 func (w *sender) origin() origin {
 	o := origin{protocol: protocolWebhook}
-	if target, err := url.Parse(w.hook.URL); err == nil {
+	if target, err := url.Parse(w.endpoint.URL); err == nil {
 		o.address = target.Host
 	}
 	return o
@@ -137,7 +137,7 @@ func (w *sender) origin() origin {
 func (w *sender) prepare() (ready bool) {
 	var resp webhook.Response
 	rate := int(w.hook.Rate)
-	w.endpoint.Keys, w.endpoint.Headers, resp.Err = w.hooks.decryptSecrets(w.key, &w.hook)
+	resp.Err = w.hooks.decryptSecrets(w.key, w.hook, &w.endpoint)
 	if resp.Err == nil && w.hook.Origin != "" {
 		rate, resp = w.endpoint.Validate(w.ctx, rate)
 	}

@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/sealed"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
@@ -167,12 +169,13 @@ func (s *Service) alarmDestination(a *table.Alarm) (notify.Destination, error) {
 	if a.URL == "" {
 		return notify.Destination{Topic: a.Topic, Email: a.Email}, nil
 	}
-	secret, err := s.keys.OpenText(alarmPurpose(a.Name), a.Secret)
-	if err != nil {
+	url, urlErr := sealed.Open(s.keys, alarmURLPurpose(a.Name), a.URL)
+	secret, secretErr := s.keys.OpenText(alarmPurpose(a.Name), a.Secret)
+	if err := cmp.Or(urlErr, secretErr); err != nil {
 		return notify.Destination{}, err
 	}
 	keys, err := signingKeys(secret)
-	return notify.Destination{URL: a.URL, Keys: keys}, err
+	return notify.Destination{URL: url, Keys: keys}, err
 }
 
 func (s *Service) publishNotice(ctx context.Context, topic string, n notify.Notification) error {

@@ -5,12 +5,12 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/sealed"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/operation"
-	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -28,7 +28,7 @@ func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
 		Area:     a.Area,
 		Failures: int(a.Failures),
 		Silence:  durationOf(a.Silence),
-		URL:      outgoing.RedactURL(a.URL),
+		URL:      sealed.RedactURL(a.URL),
 		Topic:    a.Topic,
 		Email:    a.Email,
 		Repeat:   durationOf(a.Repeat),

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"nekoq/internal/sealed"
 	"nekoq/scheduling/api"
 	"nekoq/services/errs"
 )
@@ -49,7 +50,7 @@ func marshalSpec(spec *api.JobSpec, before []byte) ([]byte, error) {
 func urlAndBody(spec *api.JobSpec) [2]string {
 	switch t := &spec.Target; {
 	case t.HTTP != nil:
-		return [2]string{t.HTTP.URL, t.HTTP.Body}
+		return [2]string{sealed.RedactURL(t.HTTP.URL), t.HTTP.Body}
 	case t.Message != nil:
 		return [2]string{"", t.Message.Content}
 	case t.Worker != nil:

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/sealed"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	"nekoq/services/record"
-	"nekoq/services/seal"
 	"nekoq/services/state"
 )
 
@@ -55,6 +55,33 @@ func mapSecrets(spec *api.JobSpec, transform func(name, text string) (string, er
 	return &changed, err
 }
 
+// mapSealed is mapSecrets for the fields of package sealed: "url", and the "message header NAME" with a secret.
+func mapSealed(spec *api.JobSpec, transform func(name, text string) (string, error)) (_ *api.JobSpec, err error) {
+	changed := *spec
+	if spec.Target.HTTP != nil {
+		changed.Target.HTTP = new(*spec.Target.HTTP)
+		changed.Target.HTTP.URL, err = transform("url", spec.Target.HTTP.URL)
+	}
+	if spec.Target.Message != nil {
+		target := new(*spec.Target.Message)
+		changed.Target.Message, target.Headers = target, maps.Clone(target.Headers)
+		for name, value := range target.Headers {
+			if err == nil && value != "" && outgoing.IsSecretName(name) {
+				target.Headers[name], err = transform("message header "+name, value)
+			}
+		}
+	}
+	return &changed, err
+}
+
+// encrypterOf returns the method that encrypts a field of mapSealed.
+func encrypterOf(s sealed.Sealer, name string) func(purpose, plain, old string) (string, error) {
+	if name == "url" {
+		return s.URL
+	}
+	return s.Text
+}
+
 // secretPurpose returns the encryption context that binds a secret to its job and field.
 func secretPurpose(area, job, name string) string { return "job/" + area + "/" + job + "/" + name }
 
@@ -78,11 +105,25 @@ func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job stri
 
 	isAdmin := s.isSecretAdmin(ctx, area)
 	sendsSecrets := !reflect.DeepEqual(spec, hideSecrets(spec))
-	if spec, err = restorePlainSecrets(spec, stored, isAdmin); err != nil {
+	encrypted := secretTexts(stored)
+	opened, err := mapSealed(stored, func(name, text string) (string, error) {
+		encrypted[name] = text
+		return sealed.Open(s.keys, secretPurpose(area, job, name), text)
+	})
+	if err != nil && firstHidden(spec) != "" { // secrets whose key is lost can still be replaced
+		return nil, err
+	}
+	if spec, err = restoreSealed(spec, opened, isAdmin); err != nil {
 		return nil, err
 	}
 
-	encrypted := secretTexts(stored)
+	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: r.ClusterVersion()}
+	spec, err = mapSealed(spec, func(name, text string) (string, error) {
+		return encrypterOf(sealer, name)(secretPurpose(area, job, name), text, encrypted[name])
+	})
+	if err != nil {
+		return nil, err
+	}
 	spec, err = mapSecrets(spec, func(name, text string) (string, error) {
 		switch {
 		case text == hidden && encrypted[name] == "":
@@ -111,9 +152,9 @@ func (s *Service) encodeSpec(ctx context.Context, r state.Reader, area, job stri
 	return encoded, err
 }
 
-// restorePlainSecrets checks that hidden secrets keep their destination, and puts back those that are
-// stored unencrypted: the parts of a URL and the headers of a message.
-func restorePlainSecrets(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error) {
+// restoreSealed checks that hidden secrets keep their destination, and puts back the parts of a URL and
+// the headers of a message, which are decrypted in stored.
+func restoreSealed(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error) {
 	field := firstHidden(spec)
 	if field == "" {
 		return spec, nil
@@ -173,19 +214,12 @@ func secretTexts(spec *api.JobSpec) map[string]string {
 // hideSecrets returns a definition as responses show it.
 func hideSecrets(spec *api.JobSpec) *api.JobSpec {
 	redacted, _ := mapSecrets(spec, func(string, string) (string, error) { return hidden, nil })
-	if redacted.Target.HTTP != nil {
-		redacted.Target.HTTP.URL = outgoing.RedactURL(redacted.Target.HTTP.URL)
-	}
-	if redacted.Target.Message != nil {
-		target := *redacted.Target.Message
-		target.Headers = maps.Clone(target.Headers)
-		for name, value := range target.Headers {
-			if value != "" && outgoing.IsSecretName(name) {
-				target.Headers[name] = hidden
-			}
+	redacted, _ = mapSealed(redacted, func(name, text string) (string, error) {
+		if name == "url" {
+			return sealed.RedactURL(text), nil
 		}
-		redacted.Target.Message = &target
-	}
+		return hidden, nil
+	})
 	return redacted
 }
 
@@ -219,14 +253,18 @@ func (s *Service) decryptSpec(area, job string, definition []byte) (*api.JobSpec
 	if err != nil {
 		return nil, err
 	}
-	return mapSecrets(spec, func(name, text string) (string, error) {
-		plain, err := s.keys.OpenText(secretPurpose(area, job, name), text)
-		if err != nil {
-			e := errs.From(err)
-			return "", errs.New(e.Code, "cannot decrypt the secrets of job %s/%s: %s", area, job, e.Message).Wrap(err)
-		}
-		return plain, nil
-	})
+
+	spec, err = mapSecrets(spec, func(name, text string) (string, error) { return s.keys.OpenText(secretPurpose(area, job, name), text) })
+	if err == nil {
+		spec, err = mapSealed(spec, func(name, text string) (string, error) {
+			return sealed.Open(s.keys, secretPurpose(area, job, name), text)
+		})
+	}
+	if err != nil {
+		e := errs.From(err)
+		return nil, errs.New(e.Code, "cannot decrypt the secrets of job %s/%s: %s", area, job, e.Message).Wrap(err)
+	}
+	return spec, nil
 }
 
 // decodeRedactedSpec decodes a stored definition for a response, with its secrets hidden.
@@ -238,9 +276,10 @@ func decodeRedactedSpec(definition []byte) (*api.JobSpec, error) {
 	return hideSecrets(spec), nil
 }
 
-func alarmPurpose(name string) string { return "alarm/" + name }
+func alarmPurpose(name string) string    { return "alarm/" + name }
+func alarmURLPurpose(name string) string { return "alarm/" + name + "/url" }
 
-// encryptAlarm encrypts an alarm's signing secret, and replaces placeholders with the stored secrets.
+// encryptAlarm encrypts an alarm's URL and signing secret, and replaces placeholders with the stored secrets.
 func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
@@ -252,10 +291,15 @@ func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 		return err
 	}
 
+	old.URL, _ = sealed.Open(s.keys, alarmURLPurpose(a.Name), old.URL) // a URL whose key is lost can still be replaced
 	if a.Secret == hidden && (old.Secret == "" || a.URL != outgoing.RedactURL(old.URL)) {
 		return outgoing.ErrSecretNeeded("secret", "url")
 	}
 	if a.URL, err = outgoing.RestoreURL("url", a.URL, old.URL); err != nil {
+		return err
+	}
+	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: view.ClusterVersion()}
+	if a.URL, err = sealer.URL(alarmURLPurpose(a.Name), a.URL, ""); err != nil {
 		return err
 	}
 
@@ -267,13 +311,14 @@ func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 	return err
 }
 
-// Reseal supports key rotation. It yields each row that has secrets under an older key, re-encrypted with
-// the current key.
+// Reseal supports key rotation. It yields each row that has secrets under an older key or in plain text,
+// encrypted with the current key.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
+	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: v.ClusterVersion()}
 	more, err := true, error(nil)
 	scanErr := table.ScanVersions(v, func(key []byte, head *table.Head, version *table.Version) bool {
 		var changed bool
-		if changed, err = s.reencryptVersion(head, version); changed && err == nil {
+		if changed, err = reencryptVersion(sealer, head, version); changed && err == nil {
 			more = yield(table.Versions, key, record.Encode(version))
 		}
 		return more && err == nil
@@ -284,31 +329,32 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed
 
 	scanErr = table.EachNamed(v, table.Alarms, func(alarm *table.Alarm) {
 		encrypted, e := s.keys.RenewText(alarmPurpose(alarm.Name), alarm.Secret)
-		if err = errors.Join(err, e); err != nil || !more || encrypted == alarm.Secret {
+		url, urlErr := sealer.Renew(alarmURLPurpose(alarm.Name), alarm.URL, sealer.URL)
+		err = errors.Join(err, e, urlErr)
+		if err != nil || !more || encrypted == alarm.Secret && url == alarm.URL {
 			return
 		}
-		alarm.Secret = encrypted
+		alarm.Secret, alarm.URL = encrypted, url
 		more = yield(table.Alarms, []byte(alarm.Name), record.Encode(alarm))
 	})
 	return errors.Join(err, scanErr)
 }
 
-// reencryptVersion re-encrypts the secrets of a version in place, and reports whether any used an older key.
-func (s *Service) reencryptVersion(head *table.Head, version *table.Version) (changed bool, err error) {
-	if !seal.MayHoldText(version.Definition) {
-		return false, nil
-	}
-
-	spec, err := decodeSpec(version.Definition)
+// reencryptVersion encrypts the secrets of a version with the current key, in place, and reports whether any has changed.
+func reencryptVersion(sealer sealed.Sealer, head *table.Head, version *table.Version) (changed bool, err error) {
+	old, err := decodeSpec(version.Definition)
 	if err != nil {
 		return false, err
 	}
-	spec, err = mapSecrets(spec, func(name, text string) (string, error) {
-		encrypted, err := s.keys.RenewText(secretPurpose(head.Area, head.Name, name), text)
-		changed = changed || encrypted != text
-		return encrypted, err
-	})
-	if err != nil || !changed {
+
+	purpose := func(name string) string { return secretPurpose(head.Area, head.Name, name) }
+	spec, err := mapSecrets(old, func(name, text string) (string, error) { return sealer.Keys.RenewText(purpose(name), text) })
+	if err == nil {
+		spec, err = mapSealed(spec, func(name, text string) (string, error) {
+			return sealer.Renew(purpose(name), text, encrypterOf(sealer, name))
+		})
+	}
+	if err != nil || reflect.DeepEqual(spec, old) {
 		return false, err
 	}
 	version.Definition, err = marshalSpec(spec, version.Definition)

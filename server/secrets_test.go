@@ -62,7 +62,7 @@ func (b *syncBuffer) text() string {
 }
 
 // secrets are the values that must not leak. plain is a public value that is stored beside them.
-var secrets = []string{"s3cret-of-config", "s3cret-of-header", "s3cret-of-job", "s3cret-of-variable", "s3cret-of-alarm", "s3cret-of-webhook", "s3cret-of-old-key", "s3cret-of-shop"}
+var secrets = []string{"s3cret-of-config", "s3cret-of-header", "s3cret-of-job", "s3cret-of-variable", "s3cret-of-alarm", "s3cret-of-webhook", "s3cret-of-old-key", "s3cret-of-shop", "s3cret-of-url", "s3cret-of-message"}
 
 const (
 	plain    = "what everybody may read"
@@ -93,7 +93,7 @@ var secretItem = client.ConfAddress{Area: "default", Group: "a", Key: "a"}
 
 // storeSecrets stores one of each kind, all under the name a.
 func (g *guarded) storeSecrets() {
-	yes, url := true, "http://"+g.denied.Addr().String()
+	yes, url := true, "http://"+g.denied.Addr().String()+"?key="+secrets[8]
 	_, err := g.c.Conf().Publish(g.t.Context(), client.ConfPublish{Address: secretItem, Bytes: []byte(secrets[0]), Secret: &yes, Comment: plain})
 	require.NoError(g.t, err)
 
@@ -103,6 +103,9 @@ func (g *guarded) storeSecrets() {
 	}})
 	call(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "b", JobSpec: jobs.JobSpec{
 		Target: jobs.Target{Command: &jobs.CommandTarget{Program: "/bin/true", Env: map[string]string{"DB_PASSWORD": secrets[3]}}},
+	}})
+	call(g.t, g.c, &jobs.SetJob, &jobs.SetJobRequest{Job: "c", JobSpec: jobs.JobSpec{
+		Target: jobs.Target{Message: &jobs.MessageTarget{Topic: "a", Headers: map[string]string{"Token": secrets[9]}}},
 	}})
 	call(g.t, g.c, &jobs.SetAlarm, &jobs.Alarm{Alarm: "a", URL: url, Secret: secrets[4]})
 

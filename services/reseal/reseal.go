@@ -1,4 +1,5 @@
-// Package reseal re-encrypts secrets with the newest cluster key after a key rotation.
+// Package reseal re-encrypts secrets with the newest cluster key after a key rotation. After an upgrade, it
+// encrypts those that earlier releases stored in plain text.
 //
 // It owns the leader's re-encryption loop and the command that replaces the rows. Each service that
 // stores secrets supplies a [Source]. Completion is logged; from then on, older keys are needed only for
@@ -9,11 +10,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/sealed"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -42,6 +45,7 @@ type Deps struct {
 type Loop struct {
 	deps      Deps
 	doneKeyID string // the last key for which this node saw re-encryption complete
+	upgraded  bool   // the cluster had reached sealed.Since by then
 
 	readable bool // a check found no missing key
 	missing  atomic.Pointer[errs.Error]
@@ -66,20 +70,32 @@ func (l *Loop) runLeader(ctx context.Context, _ uint64) {
 			l.deps.Logger.Warn("cannot re-encrypt secrets with the newest cluster key; retrying", "error", err)
 			return leader.WaitAtMost(retryDelay)
 		}
+		if !l.upgraded { // the cluster version rises without an event
+			return leader.WaitAtMost(retryDelay)
+		}
 		return leader.Wait()
 	})
 }
 
 // reencryptAll repeats reencryptOnce until no secret uses an older key.
 func (l *Loop) reencryptAll(ctx context.Context) error {
-	keys := l.deps.Keys.Keys()
-	if len(keys) < 2 || l.doneKeyID == keys[len(keys)-1].ID() {
-		return nil // every readable secret already uses the newest key
+	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
+	if err != nil {
+		return err
+	}
+	keys, upgraded := l.deps.Keys.Keys(), view.ClusterVersion() >= sealed.Since
+	view.Release()
+	if len(keys) == 0 || l.doneKeyID == keys[len(keys)-1].ID() && l.upgraded == upgraded {
+		return nil
 	}
 	newest := keys[len(keys)-1].ID()
 
 	for total := 0; ; {
-		rows, err := l.reencryptOnce(ctx, newest)
+		rows, err := l.reencryptOnce(ctx, newest, len(keys) > 1)
+		if len(keys) == 1 && errors.Is(err, seal.ErrNoKey) {
+			l.upgraded = upgraded
+			return nil // watchForMissingKey reports it
+		}
 		if err != nil {
 			return err
 		}
@@ -87,7 +103,7 @@ func (l *Loop) reencryptAll(ctx context.Context) error {
 		if rows > 0 {
 			continue
 		}
-		l.doneKeyID = newest
+		l.doneKeyID, l.upgraded = newest, upgraded
 		if total > 0 {
 			l.deps.Logger.Info("all secrets are encrypted with the newest cluster key", "key", newest, "rows", total)
 		}
@@ -99,16 +115,13 @@ func (l *Loop) reencryptAll(ctx context.Context) error {
 const batchBytes = 512 << 10
 
 // reencryptOnce makes one pass over all secrets, and returns the number of rows that needed
-// re-encryption. If there were none, it records the completion in the state.
-func (l *Loop) reencryptOnce(ctx context.Context, newest string) (rows int, err error) {
+// re-encryption. If there were none, it records the completion of a rotation in the state.
+func (l *Loop) reencryptOnce(ctx context.Context, newest string, rotated bool) (rows int, err error) {
 	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return 0, err
 	}
 	defer view.Release()
-	if table.Done(view) == newest {
-		return 0, nil
-	}
 
 	var batch table.Renewal
 	size := 0
@@ -136,6 +149,9 @@ func (l *Loop) reencryptOnce(ctx context.Context, newest string) (rows int, err 
 	}
 
 	if rows == 0 {
+		if !rotated || table.Done(view) == newest {
+			return 0, nil
+		}
 		batch.DoneKeyID = newest
 	}
 	return rows, propose()

@@ -88,7 +88,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 	// Leave the check to the applier in a transaction, where an earlier step may create what the jobs need.
 	if req.DryRun || !replica.IsStep(ctx) {
 		if job, err := set.Check(view, s.hasArea, view.ClusterVersion() >= 2); err != nil {
-			return nil, withJobIndex(err, job)
+			return nil, withJobIndex(s.hideJobs(ctx, err), job)
 		}
 	}
 	if err := expectJSON(ctx, int(memory.SizeOf(applied))); err != nil {
@@ -100,7 +100,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 
 	outcome, res, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set)
 	if err != nil {
-		return nil, err
+		return nil, s.hideJobs(ctx, err)
 	}
 	for i, b := range outcome.Jobs {
 		applied.Changes[i].Action, applied.Changes[i].Version = []string{"unchanged", "created", "changed"}[b.Action], b.Version

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -94,11 +95,11 @@ func (s *Service) failingJobNotices(ctx context.Context) []console.Notice {
 		return nil
 	}
 
-	name := ""
+	name, source := "", auth.Resource{}
 	_ = s.withView(ctx, func(v *state.View) error {
 		return eachJob(v, &api.Choice{}, nil, func(_ []byte, _ uint32, head *table.Head, plan *table.Plan) bool {
 			if plan.Failures > 0 {
-				name = head.Area + "/" + head.Name
+				name, source = head.Area+"/"+head.Name, api.JobResource(head.Area, head.Name)
 			}
 			return name == ""
 		})
@@ -112,7 +113,7 @@ func (s *Service) failingJobNotices(ctx context.Context) []console.Notice {
 		text, link = "The last run of job "+name+" failed", console.Link("jobs", name)
 	}
 	return []console.Notice{{
-		Code: "jobs_failing", Severity: console.Warn, Subject: "jobs", Link: link,
+		Code: "jobs_failing", Severity: console.Warn, Subject: "jobs", Link: link, Source: source,
 		Text: text, Remedy: "Check the run's log, fix the job or its target, and run it again",
 	}}
 }
@@ -131,6 +132,7 @@ func (s *Service) noWorkerNotices(ctx context.Context) (notices []console.Notice
 			notices = append(notices, console.Notice{
 				Code: "no_worker", Severity: console.Bad, Subject: "queue " + q.Area + "/" + q.Queue, Link: "/portal/jobs/workers",
 				Text: fmt.Sprintf("The job queue %s/%s has no worker, and %s waiting", q.Area, q.Queue, runs), Remedy: "Start a worker for this queue",
+				Source: api.NeedsOfArea(q.Area)[0].Resource,
 			})
 		}
 	}

@@ -101,7 +101,7 @@ func (s *Service) jobToAPI(v *state.View, runs *runCounter, job uint32, head *ta
 		Changed: stampToAPI(&head.Stamp),
 	}
 	out.State.Owner, out.State.Blocked = stored.EffectiveOwner().User, owner.Reason(s.checkJobOwner(head.Area,
-		head.Name, &stored, &spec.Target))
+		head.Name, &stored, spec))
 
 	// The leader computes the next due time shortly after a change. Until then, compute the same value here.
 	if plan.Replan && !plan.Paused {
@@ -148,7 +148,7 @@ func (s *Service) SetJob(ctx context.Context, req *api.SetJobRequest) (*api.Job,
 		return nil, err
 	}
 	if _, _, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set); err != nil {
-		return nil, err
+		return nil, s.hideJobs(ctx, err)
 	}
 	return s.GetJob(ctx, &api.JobRequest{Area: area, Job: req.Job, Stale: true})
 }
@@ -164,7 +164,7 @@ func expectJSON(ctx context.Context, n int) error {
 func (s *Service) DeleteJob(ctx context.Context, req *api.DeleteJobRequest) (*api.Deleted, error) {
 	set := table.Set{Delete: []table.Deletion{{Area: api.AreaOf(req.Area), Name: req.Job, IfRevision: req.IfRevision}}}
 	_, res, err := replica.SubmitFor[table.SetResult](ctx, s.replica, table.KindSet, &set)
-	return &api.Deleted{Revision: res.Revision}, err
+	return &api.Deleted{Revision: res.Revision}, s.hideJobs(ctx, err)
 }
 
 // parseLabels turns a list of NAME=VALUE into a map, which is nil for an empty list.
@@ -352,7 +352,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 		return nil, err
 	}
 
-	if err := auth.Ask(ctx, s.auth, api.NeedsOfTarget(&spec.Target)); err != nil {
+	if err := auth.Ask(ctx, s.auth, append(api.NeedsOfTarget(&spec.Target), api.NeedsOfReferences(area, spec)...)); err != nil {
 		return nil, err
 	}
 	if err := s.authorizeSecretRollback(ctx, area, req.Job, spec); err != nil {

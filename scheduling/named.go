@@ -24,5 +24,5 @@ func listNamed[T any, P record.Pointer[T]](ctx context.Context, s *Service, t st
 // deleteNamed submits the command that deletes a calendar, limit or alarm.
 func (s *Service) deleteNamed(ctx context.Context, kind command.Kind, name string) (*api.Deleted, error) {
 	res, err := replica.Submit(ctx, s.replica, kind, record.Encode(&table.Named{Name: name}))
-	return &api.Deleted{Revision: res.Revision}, err
+	return &api.Deleted{Revision: res.Revision}, s.hideJobs(ctx, err)
 }

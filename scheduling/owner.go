@@ -15,10 +15,12 @@ import (
 	"nekoq/services/state"
 )
 
-// checkJobOwner returns an error unless the owner of a version could apply it now.
-func (s *Service) checkJobOwner(area, name string, version *table.Version, target *api.Target) error {
+// checkJobOwner returns an error unless the owner of a version could apply it now. Earlier releases
+// required no permission for a job's references, so only a deny rule withdraws it.
+func (s *Service) checkJobOwner(area, name string, version *table.Version, spec *api.JobSpec) error {
 	write := auth.Demand{Action: auth.Write, Resource: api.JobResource(area, name)}
-	return s.owners.Check(version.EffectiveOwner(), append(s.targetDemands(target), write)...)
+	return cmp.Or(s.owners.Check(version.EffectiveOwner(), append(s.targetDemands(&spec.Target), write)...),
+		s.owners.CheckDenyRules(version.EffectiveOwner(), api.NeedsOfReferences(area, spec)...))
 }
 
 // checkRunOwner checks the owner's permissions before each attempt. A run belongs to the owner of its own
@@ -32,7 +34,7 @@ func (s *Service) checkRunOwner(v *state.View, a *assignment) error {
 		return err
 	}
 	a.owner = version.EffectiveOwner()
-	return s.checkJobOwner(a.vars.Area, a.vars.Job, &version, &a.spec.Target)
+	return s.checkJobOwner(a.vars.Area, a.vars.Job, &version, a.spec)
 }
 
 // maxBlockedNotices limits the blocked jobs that are listed by name. One user may own thousands.
@@ -78,16 +80,16 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 		if err != nil {
 			return true // the runs of a damaged job fail, and say why
 		}
-		if err := s.checkJobOwner(head.Area, head.Name, &version, &spec.Target); err != nil {
+		if err := s.checkJobOwner(head.Area, head.Name, &version, spec); err != nil {
 			if blocked++; blocked <= maxBlockedNotices {
 				name := head.Area + "/" + head.Name
-				notices = append(notices, owner.Notice("job "+name, console.Link("jobs", name), err))
+				notices = append(notices, owner.Notice("job "+name, console.Link("jobs", name), err).About(api.JobResource(head.Area, head.Name)))
 			}
 		}
 		return true
 	})
 	if blocked > maxBlockedNotices {
-		rest := notices[0]
+		rest := notices[0].About(api.NeedsOfArea("")[0].Resource)
 		rest.Subject, rest.Link, rest.Text = "jobs", "/portal/jobs", fmt.Sprintf("More jobs are blocked because of their owners: %d",
 			blocked-maxBlockedNotices)
 		notices = append(notices, rest)
@@ -95,7 +97,8 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 
 	alarmsErr := table.EachNamed(v, table.Alarms, func(a *table.Alarm) {
 		if err := s.alerts.CheckOwner(s.alarmReceiver(a)); err != nil {
-			notices = append(notices, owner.Notice("job alert "+a.Name, "/portal/jobs/rules", err))
+			alarm := api.DeleteAlarm.Needs(&api.AlarmRequest{Alarm: a.Name})[0].Resource
+			notices = append(notices, owner.Notice("job alert "+a.Name, "/portal/jobs/rules", err).About(alarm))
 		}
 	})
 	return notices, cmp.Or(jobsErr, alarmsErr, v.Cut())

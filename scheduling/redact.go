@@ -1,9 +1,32 @@
 package scheduling
 
 import (
+	"context"
+	"regexp"
+	"strings"
+
 	"nekoq/scheduling/api"
+	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 )
+
+var jobName = regexp.MustCompile(`[\w.-]+/[\w.-]+`)
+
+// hideJobs removes the names of jobs that the caller may not read from the rejection of a command. An
+// applier knows no permissions, and names the jobs that block a deletion or form a cycle.
+func (s *Service) hideJobs(ctx context.Context, err error) error {
+	if !errs.Has(err, errs.Conflict) && !errs.Has(err, errs.InvalidArgument) {
+		return err
+	}
+	e := *errs.From(err)
+	e.Message = jobName.ReplaceAllStringFunc(e.Message, func(job string) string {
+		if area, name, _ := strings.Cut(job, "/"); !s.mayReadJob(ctx, area, name) {
+			return hidden
+		}
+		return job
+	})
+	return &e
+}
 
 // redactorOf returns a redactor that removes a run's secrets from its log, output and reason.
 func redactorOf(spec *api.JobSpec, texts *rendered) *outgoing.Redactor {

@@ -191,7 +191,7 @@ func findRun(v *state.View, id string, k table.RunKey, isPart bool) (*api.Run, e
 
 // checkRunParams validates and authorizes the parameters of a manual run or backfill. They become part of
 // what the job sends, so the caller needs the permissions of the job's target.
-func (s *Service) checkRunParams(ctx context.Context, area, name string, params map[string]string) error {
+func (s *Service) checkRunParams(ctx context.Context, start *table.Start, params map[string]string) error {
 	if err := checkParams(params); err != nil || len(params) == 0 {
 		return err
 	}
@@ -202,7 +202,8 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 	}
 	defer view.Release()
 
-	job, head, _, err := findJob(view, api.AreaOf(area), name)
+	s.pinDefinition(start, view)
+	job, head, _, err := findJob(view, start.Area, start.Name)
 	if errs.Has(err, errs.NotFound) && replica.IsStep(ctx) {
 		return nil // an earlier step may create the job, which requires the same permissions
 	}
@@ -236,12 +237,19 @@ func (s *Service) checkRunParams(ctx context.Context, area, name string, params 
 	return d.checkParamNames(params)
 }
 
+// pinDefinition makes start fail if its job changes after the first view in which the job is authorized.
+func (s *Service) pinDefinition(start *table.Start, v *state.View) {
+	if start.Authorized == 0 && !auth.AllowsAll(s.auth) && v.ClusterVersion() >= table.UsersSince {
+		start.Authorized = v.Revision()
+	}
+}
+
 // RunJob runs a job now.
 func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run, error) {
-	if err := s.checkRunParams(ctx, req.Area, req.Job, req.Params); err != nil {
+	start := table.Start{Area: api.AreaOf(req.Area), Name: req.Job, Cause: table.ByHand, Params: encodeParams(req.Params)}
+	if err := s.checkRunParams(ctx, &start, req.Params); err != nil {
 		return nil, err
 	}
-	start := table.Start{Area: api.AreaOf(req.Area), Name: req.Job, Cause: table.ByHand, Params: encodeParams(req.Params)}
 	if err := expectJSON(ctx, len(start.Params)); err != nil {
 		return nil, err
 	}
@@ -257,7 +265,7 @@ func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run,
 
 // startRun submits a manual run. It drops the trace while the cluster has nodes that cannot store it.
 func (s *Service) startRun(ctx context.Context, start *table.Start, trace tracecontext.Trace) (started table.Started, err error) {
-	if trace.IsZero() || !s.storesTraces(ctx) {
+	if trace.IsZero() || !s.hasVersion(ctx, table.TracedSince) {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, start)
 	} else {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStartTraced, &table.StartTraced{Start: *start, Trace: trace})
@@ -265,30 +273,32 @@ func (s *Service) startRun(ctx context.Context, start *table.Start, trace tracec
 	return started, err
 }
 
-func (s *Service) storesTraces(ctx context.Context) (stores bool) {
+func (s *Service) hasVersion(ctx context.Context, clusterVersion uint32) (has bool) {
 	_ = s.withView(ctx, func(v *state.View) error {
-		stores = v.ClusterVersion() >= table.TracedSince
+		has = v.ClusterVersion() >= clusterVersion
 		return nil
 	})
-	return stores
+	return has
 }
 
 // Backfill starts a run for each of a job's scheduled times in a past period.
 func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.Backfill, error) {
-	if err := s.checkRunParams(ctx, req.Area, req.Job, req.Params); err != nil {
+	area := api.AreaOf(req.Area)
+	start := table.Start{Area: area, Name: req.Job, Cause: table.ByBackfill, Params: encodeParams(req.Params)}
+	if err := s.checkRunParams(ctx, &start, req.Params); err != nil {
 		return nil, err
 	}
 	now := s.clock.Now()
 	if req.From.IsZero() || req.Until.IsZero() || !req.From.Before(req.Until) || req.Until.After(now) {
 		return nil, errs.Invalid("until", req.Until.Format(time.RFC3339), "a time after from that is not in the future")
 	}
-	area := api.AreaOf(req.Area)
 	resp := &api.Backfill{}
 	err := s.withView(ctx, func(v *state.View) error {
 		job, head, plan, err := findJob(v, area, req.Job)
 		if err != nil {
 			return err
 		}
+		s.pinDefinition(&start, v)
 		if err := s.authorizeHostsBackfill(ctx, v, job, head); err != nil {
 			return err
 		}
@@ -320,7 +330,6 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 		return resp, nil
 	}
 
-	start := table.Start{Area: area, Name: req.Job, Cause: table.ByBackfill, Params: encodeParams(req.Params)}
 	for _, t := range resp.Times {
 		start.Runs = append(start.Runs, table.DueRun{Due: millis(t.At), Moved: t.Moved})
 	}
@@ -354,7 +363,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	if err := s.authorizeComplete(ctx, req.Run, end.Key); err != nil {
+	if err := s.authorizeComplete(ctx, req.Run, &end); err != nil {
 		return nil, err
 	}
 
@@ -366,13 +375,15 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, errs.New(errs.Code(rejected.Code), "run %s: %s", req.Run, rejected.Message).
 			With(errs.Detail{Field: "token", Value: strconv.FormatUint(req.Token, 10)})
 	}
-	s.appendLog(end.Key, 0, req.Output)
+	if statuses[0] == table.Accepted {
+		s.appendLog(end.Key, 0, req.Output)
+	}
 	return s.GetRun(ctx, &api.RunRequest{Run: req.Run, Stale: true})
 }
 
 // authorizeComplete requires write permission on the run's job or, if a worker executes the run, on the
-// workers of the job's area.
-func (s *Service) authorizeComplete(ctx context.Context, id string, k table.RunKey) error {
+// job's queue. The run of a worker also belongs to the worker's user.
+func (s *Service) authorizeComplete(ctx context.Context, id string, end *table.AttemptResult) error {
 	if auth.AllowsAll(s.auth) {
 		return nil
 	}
@@ -382,24 +393,27 @@ func (s *Service) authorizeComplete(ctx context.Context, id string, k table.RunK
 	}
 	defer view.Release()
 
-	head, ok, err := table.ReadHead(view, k.Job)
+	head, ok, err := table.ReadHead(view, end.Key.Job)
 	if err != nil || !ok {
 		return cmp.Or(err, notFound("run", id))
 	}
-	run, _, err := table.ReadRun(view, k)
+	holder, err := s.findHolder(ctx, end)
 	if err != nil {
 		return err
 	}
-	_, _, byWorker := parseWorkerLane(head.Rules.Lane)
-	if holder := table.GetHolder(view, run.Holder); holder != nil { // the job's target may have changed since the dispatch
-		byWorker = holder.Node == ""
+	lane := head.Rules.Lane
+	if holder != nil && !slices.Contains(holder.Lanes, lane) { // the job's target has changed since the dispatch
+		lane = holder.Lanes[0]
 	}
 
 	demands := []auth.Demand{{Action: auth.Write, Resource: api.JobResource(head.Area, head.Name)}}
-	if byWorker {
-		demands = append(api.Register.Needs(&api.RegisterRequest{Area: head.Area}), demands...)
+	if _, _, byWorker := parseWorkerLane(lane); byWorker {
+		demands = append(laneDemands(auth.Write, lane), demands...)
 	}
-	return auth.AskAny(ctx, s.auth, demands)
+	if err := auth.AskAny(ctx, s.auth, demands); err != nil || holder == nil {
+		return err
+	}
+	return s.requireOwner(ctx, holder)
 }
 
 // runFilter selects runs by state and due time.

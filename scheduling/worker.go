@@ -43,6 +43,14 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	h.Lanes = sortedUnique(h.Lanes)
 	h.Name = cmp.Or(h.Name, "worker for "+req.Queues[0])
 
+	caller, err := s.owners.Caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.hasVersion(ctx, table.UsersSince) {
+		h.User = caller.User
+	}
+
 	lease := s.cfg.Load().WorkerLease
 	joined, _, err := replica.SubmitFor[table.Joined](ctx, s.replica,
 		table.KindJoin, &table.Join{Holder: h, TTL: uint64(lease.Milliseconds())})
@@ -52,12 +60,12 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	return &api.Registered{
 		Worker:       api.FormatWorker(joined.Holder, area),
 		Lease:        operation.Duration(lease),
-		TraceContext: s.storesTraces(ctx),
+		TraceContext: s.hasVersion(ctx, table.TracedSince),
 	}, nil
 }
 
-// findWorker resolves a worker ID to its holder ID, the key of its registration in table.Holders. The area
-// in the worker ID must match the registration.
+// findWorker resolves a worker ID to its holder ID, the key of its registration in table.Holders, and
+// checks that the caller may act as the worker. The area in the worker ID must match the registration.
 func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 	number, area := api.SplitWorker(id)
 	worker, err := strconv.ParseUint(number, 10, 63)
@@ -74,7 +82,7 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 		h := table.GetHolder(view, worker)
 		view.Release()
 		if h != nil && h.Node == "" && h.Area == area {
-			return worker, nil
+			return worker, s.authorizeWorker(ctx, h)
 		}
 	}
 	return 0, errUnknownWorker(id)
@@ -224,10 +232,6 @@ func (s *Service) retire(ctx context.Context, id uint64) error {
 // processReport records the logs, progress and results in a poll. Logs are written first, so that they
 // are complete when a run ends.
 func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp *api.Polled) error {
-	if err := s.withView(ctx, func(v *state.View) error { return rejectForeignRuns(v, req) }); err != nil {
-		return err
-	}
-
 	var ends []table.AttemptResult
 	for i := range req.Done {
 		end, err := endingFromReport(&req.Done[i])
@@ -252,13 +256,25 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		}
 	}
 
-	// The log is written once the report is known to be valid.
+	for i := range ends {
+		if _, err := s.authorizeReport(ctx, &ends[i]); err != nil {
+			return err
+		}
+	}
+
+	// The log is written once the results are known to be valid.
 	for _, l := range req.Log {
 		k, _, err := parseRunID(l.Run)
 		if err != nil {
 			return err
 		}
-		s.appendLog(k, 0, l.Text)
+		held, err := s.authorizeReport(ctx, &table.AttemptResult{Key: k, Token: l.Token})
+		if err != nil {
+			return err
+		}
+		if held {
+			s.appendLog(k, 0, l.Text)
+		}
 	}
 
 	if len(ends) == 0 {
@@ -274,34 +290,6 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		}
 	}
 	return nil
-}
-
-// rejectForeignRuns prevents a worker from reporting on runs of other areas, whose IDs and tokens can be guessed.
-func rejectForeignRuns(v *state.View, req *api.PollRequest) (denied error) {
-	_, area := api.SplitWorker(req.Worker)
-	check := func(run string) {
-		k, _, err := parseRunID(run)
-		if err != nil {
-			denied = err
-			return
-		}
-		if jobArea, known := table.ReadArea(v, k.Job); known && jobArea != area {
-			denied = errs.New(errs.Forbidden, "run: %s is not in the worker's area, %s", run, area).With(errs.Detail{Field: "run", Value: run})
-		}
-	}
-
-	for _, line := range req.Log {
-		check(line.Run)
-	}
-	for _, done := range req.Done {
-		check(done.Run)
-	}
-	for _, running := range req.Running {
-		if running.Progress != 0 {
-			check(running.Run)
-		}
-	}
-	return denied
 }
 
 // isNewProgress reports whether percent differs from the stored progress of the attempt with this token.

@@ -49,7 +49,7 @@ This page lists the permission that each operation requires. Put ~allow~ before 
 var permissionSections = []permissionSection{
 	{"Key-value store", []string{"warehouse"}, `- A transaction requires the permissions of every operation in both branches, and ~read~ on the keys in its conditions. A fencing token requires ~read~ on its lock, election or key.
 - A dry run requires ~read~ on the keys that it names. Copying a key that has a lease or a TTL requires ~delete~ on the target.
-- Revoking a lease also requires ~delete~ on its keys and ~write~ on its locks and elections. The lease of a job worker requires ~write worker~.
+- Revoking a lease also requires ~delete~ on its keys and ~write~ on its locks and elections. The lease of a job worker requires ~admin worker~.
 - Keeping a lease alive also requires ~write~ on everything attached to it. The user who granted the lease needs ~write~ on only one of those, so others cannot make it expire by attaching or copying keys.`},
 	{"Areas", []string{"areas"}, `Moving an area also requires ~admin~ on every area that it leaves. A user with a deny rule on an area cannot move another area out of it, or delete one below it.`},
 	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item. Reading a key that begins with ~_~ requires ~admin~.`},

@@ -81,8 +81,8 @@ func (s *Service) authorizeKeepAlive(ctx context.Context, id uint64) error {
 func forEachAttached(r state.Reader, id uint64, keyAction auth.Action, fn func(auth.Demand) bool) {
 	leasetable.Keys(r, id, func(owner leasetable.Owner, key []byte) bool {
 		switch {
-		case owner == leasetable.OwnerScheduling: // a job worker, whose area is not known here
-			return fn(auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "scheduling", Kind: "worker"}})
+		case owner == leasetable.OwnerScheduling: // a job worker, whose queues and user are not known here
+			return fn(auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "scheduling", Kind: "worker"}})
 		case owner == leasetable.OwnerMQ: // an AMQP listener, whose end deletes the exclusive queues of all its clients
 			return fn(auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "queue"}.StartingWith("")})
 		case owner != leasetable.OwnerWarehouse:

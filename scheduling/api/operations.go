@@ -2,6 +2,8 @@ package api
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"nekoq/services/auth"
 	"nekoq/services/operation"
@@ -135,29 +137,29 @@ var (
 	Register = operation.Call[RegisterRequest, Registered]{
 		Name: "scheduling.worker_register", Method: 0x0420, Effect: operation.Write,
 		Status: 201, Route: "POST " + route + "/workers", Summary: "Register a worker",
-		Needs: func(r *RegisterRequest) []auth.Demand { return onWorkers(auth.Write, AreaOf(r.Area)) },
+		Text: "The worker and its runs belong to the caller. Other users need admin on its queues to act for it.", Needs: needsOfRegister,
 	}
 	Poll = operation.Call[PollRequest, Polled]{
 		Name: "scheduling.worker_poll", Method: 0x0421, Effect: operation.Repeat,
 		Route: "POST " + route + "/workers/{worker}/poll", Summary: "Report progress and poll for runs",
 		Text:  "An expired worker gets lease_not_found: its runs have been reassigned, and it must register again.",
-		Needs: func(r *PollRequest) []auth.Demand { return onWorker(r.Worker) },
+		Needs: operation.LoggedIn[PollRequest], // the handler checks the worker's user and queues
 	}
 	Follow = operation.Stream[WorkerRequest, Polled]{
 		Name: "scheduling.worker_follow", Method: 0x0422,
 		NativeOnly: "HTTP workers poll instead", Summary: "Stream the runs assigned to a worker",
 		Text:  "The stream does not renew the worker's lease; the worker must still poll.",
-		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
+		Needs: operation.LoggedIn[WorkerRequest],
 	}
 	Leave = operation.Call[WorkerRequest, Deleted]{
 		Name: "scheduling.worker_leave", Method: 0x0423, Effect: operation.Write, InMaintenance: true,
 		Route: "DELETE " + route + "/workers/{worker}", Summary: "Deregister a worker",
 		Text:  "The worker's active runs are immediately marked as lost.",
-		Needs: func(r *WorkerRequest) []auth.Demand { return onWorker(r.Worker) },
+		Needs: operation.LoggedIn[WorkerRequest],
 	}
 	ListWorkers = operation.Call[ListWorkersRequest, WorkerList]{
 		Name: "scheduling.worker_list", Method: 0x0424, Route: "GET " + route + "/workers", Summary: "List workers",
-		Needs: func(r *ListWorkersRequest) []auth.Demand { return onWorkers(auth.Read, r.Area) },
+		Needs: func(r *ListWorkersRequest) []auth.Demand { return onArea(auth.Read, "worker", r.Area) },
 	}
 )
 
@@ -211,9 +213,21 @@ var (
 
 // onSpec returns the permissions required to write a job definition.
 func onSpec(area, name string, s *JobSpec) []auth.Demand {
-	needs := append(onJob(auth.Write, area, name), NeedsOfTarget(&s.Target)...)
+	needs := slices.Concat(onJob(auth.Write, area, name), NeedsOfTarget(&s.Target), NeedsOfReferences(area, s))
 	if s.Email != nil { // Email contains the log.
 		needs = append(needs, onJob(auth.Read, area, name)...)
+	}
+	return needs
+}
+
+// NeedsOfReferences returns the permissions to read the jobs that a job depends on, and the service that it calls.
+func NeedsOfReferences(area string, s *JobSpec) (needs []auth.Demand) {
+	for _, d := range s.After {
+		needs = append(needs, onJob(auth.Read, cmp.Or(d.Area, area), d.Job)...)
+	}
+	if t := s.Target.HTTP; t != nil && t.Service != "" {
+		service := auth.Resource{Service: "naming", Kind: "service", Name: AreaOf(area) + "/" + strings.ToLower(t.Service)}
+		needs = append(needs, auth.Demand{Action: auth.Read, Resource: service})
 	}
 	return needs
 }
@@ -269,8 +283,10 @@ func onJob(a auth.Action, area, name string) []auth.Demand {
 }
 
 // onJobs returns the permission required for an action on all jobs of an area, or of all areas if area is empty.
-func onJobs(a auth.Action, area string) []auth.Demand {
-	r := auth.Resource{Service: "scheduling", Kind: "job"}
+func onJobs(a auth.Action, area string) []auth.Demand { return onArea(a, "job", area) }
+
+func onArea(a auth.Action, kind, area string) []auth.Demand {
+	r := auth.Resource{Service: "scheduling", Kind: kind}
 	if area != "" {
 		r.Name, r.End = area+"/", area+"0" // '0' is the byte after '/'
 	}
@@ -284,14 +300,19 @@ func JobResource(area, name string) auth.Resource { return onJob(auth.Read, area
 // begins with the number of its job.
 func onRun(a auth.Action, run string) []auth.Demand { return onResource(a, "run", run) }
 
-// onWorkers returns the permission required for an action on the workers of an area.
-func onWorkers(a auth.Action, area string) []auth.Demand { return onResource(a, "worker", area) }
+// WorkerResource returns the resource that represents a queue of workers in access rules.
+func WorkerResource(area, queue string) auth.Resource {
+	return auth.Resource{Service: "scheduling", Kind: "worker", Name: AreaOf(area) + "/" + queue}
+}
 
-// onWorker returns the permission required to act as a worker. It takes the area from the worker ID; the
-// handler verifies that the worker belongs to that area.
-func onWorker(id string) []auth.Demand {
-	_, area := SplitWorker(id)
-	return onWorkers(auth.Write, area)
+func needsOfRegister(r *RegisterRequest) (needs []auth.Demand) {
+	if len(r.Queues) == 0 {
+		return onArea(auth.Write, "worker", AreaOf(r.Area))
+	}
+	for _, queue := range r.Queues {
+		needs = append(needs, auth.Demand{Action: auth.Write, Resource: WorkerResource(r.Area, queue)})
+	}
+	return needs
 }
 
 // NeedsOfArea returns the permissions required to watch the jobs of an area, or of all areas if area is empty.

@@ -25,10 +25,19 @@ type Holder struct {
 	Since  uint64 // registration time, in Unix milliseconds
 	Busy   uint64
 	Gone   bool // its lease has ended, and its runs are lost
+
+	User string // who registered the worker; "" without authentication, or before UsersSince
 }
 
 // Fields defines the stored encoding.
 func (h *Holder) Fields(c *record.Codec) {
+	h.fields(c)
+	if c.More(h.User != "") {
+		c.String(&h.User)
+	}
+}
+
+func (h *Holder) fields(c *record.Codec) {
 	c.String(&h.Node)
 	c.String(&h.Name)
 	c.String(&h.Area)
@@ -110,8 +119,11 @@ type Join struct {
 
 // Fields defines the stored encoding.
 func (j *Join) Fields(c *record.Codec) {
-	j.Holder.Fields(c)
+	j.Holder.fields(c)
 	c.Uint(&j.TTL)
+	if c.Since(UsersSince, j.Holder.User != "") {
+		c.String(&j.Holder.User)
+	}
 }
 
 // Joined is the result of KindJoin: the holder's ID, which is also its lease ID.

@@ -239,10 +239,24 @@ type Start struct {
 	Cause      uint8
 	Params     []byte
 	Runs       []DueRun // without Picks; empty starts one run that is due now
+
+	// Authorized is the store revision at which the caller's permissions for the job's target were checked, or 0.
+	Authorized uint64
 }
 
 // Fields defines the stored encoding.
 func (s *Start) Fields(c *record.Codec) {
+	s.fields(c)
+	s.laterFields(c)
+}
+
+func (s *Start) laterFields(c *record.Codec) {
+	if c.Since(UsersSince, s.Authorized != 0) {
+		c.Uint(&s.Authorized)
+	}
+}
+
+func (s *Start) fields(c *record.Codec) {
 	c.String(&s.Area)
 	c.String(&s.Name)
 	record.Uint(c, &s.Cause)
@@ -264,9 +278,10 @@ type StartTraced struct {
 
 // Fields defines the stored encoding.
 func (s *StartTraced) Fields(c *record.Codec) {
-	s.Start.Fields(c)
+	s.fields(c)
 	c.String(&s.Trace.Parent)
 	c.String(&s.Trace.State)
+	s.laterFields(c)
 }
 
 // Started identifies the new runs, which have consecutive numbers.
@@ -309,6 +324,11 @@ func startRuns(tx *state.Tx, p *Start, trace tracecontext.Trace) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
+	changed := head.Stamp.Revision // tx.Next() if an earlier step of the caller's transaction has set the job
+	if p.Authorized != 0 && changed > p.Authorized && changed != tx.Next() {
+		return nil, errs.New(errs.Conflict, "job: %s/%s was changed during the request; start it again", p.Area, p.Name)
+	}
+
 	rt := newRunTx(tx)
 	if p.Cause == ByHand && head.Rules.Concurrency == Forbid && plan.Active > 0 {
 		return nil, errs.New(errs.Conflict,

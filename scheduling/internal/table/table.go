@@ -92,6 +92,9 @@ const (
 // EmailSince is the first cluster version that has email, reminders and silences.
 const EmailSince = 3
 
+// UsersSince is the first cluster version that has Holder.User and Start.Authorized.
+const UsersSince = 4
+
 // The topics of events.
 const (
 	TopicJobs watch.Topic = watch.Topic(Jobs)    // key: area/name; data: JobEvent
@@ -194,6 +197,9 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, statetable.Decoded(applyEmailed))
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
+	state.Payload[Join](reg, KindJoin)
+	state.Payload[Start](reg, KindStart)
+	state.Payload[StartTraced](reg, KindStartTraced)
 	state.Payload[Alarm](reg, KindSetAlarm)
 
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,

@@ -3,12 +3,15 @@ package table
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
+	"nekoq/services/testkit/meter"
 	"nekoq/services/tracecontext"
 )
 
@@ -97,5 +100,27 @@ func TestFormats(t *testing.T) {
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "d", Cause: ByHand})},
 		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []CancelItem{{Key: RunKey{4, 1, 0}, Whole: true, Outcome: Killed}}})},
 		{Kind: KindEmailed, Payload: record.Encode(&RunKey{4, 1, 0})},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(UsersSince).Payload},
+		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Name: "w", Area: "default", Slots: 1, User: "ann"}, TTL: 1000})},
+		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20})},
+		{Kind: KindStartTraced, Payload: record.Encode(&StartTraced{
+			Start: Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20}, Trace: tracecontext.Trace{Parent: "parent"},
+		})},
 	})
+}
+
+func TestStartFailsIfTheJobHasChangedSinceItsAuthorization(t *testing.T) {
+	m := meter.Open(t, register, Runs)
+	m.Upgrade()
+	set := func(definition string) uint64 {
+		job := Definition{Area: "default", Name: "a", Definition: []byte(definition), Rules: rulesOf(nil)}
+		result, _ := m.Try(KindSet, record.Encode(&Set{Jobs: []Definition{job}}))
+		return result.Revision
+	}
+
+	before, after := set("old"), set("new")
+	m.Try(KindStart, record.Encode(&Start{Area: "default", Name: "a", Cause: ByHand, Authorized: before}))
+	require.Zero(t, m.Rows(Runs))
+	m.Apply(KindStart, record.Encode(&Start{Area: "default", Name: "a", Cause: ByHand, Authorized: after}))
+	require.Equal(t, 1, m.Rows(Runs))
 }

@@ -15,7 +15,7 @@ type Areas interface {
 // areaSeparators maps each resource kind whose names begin with an area to the separator that follows the
 // area. An empty separator means that the whole name is an area.
 var areaSeparators = map[string]string{
-	"config": "/", "secret": "/", "service": "/", "job": "/", "host": "/", "app": "/", "package": "/", "area": "", "worker": "",
+	"config": "/", "secret": "/", "service": "/", "job": "/", "host": "/", "app": "/", "package": "/", "area": "", "worker": "/",
 }
 
 // HasAreas reports whether the names of a resource kind begin with an area.

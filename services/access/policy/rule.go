@@ -203,6 +203,8 @@ func (r *Rule) parseResource(word string) string {
 		return "names with * only at the end"
 	case names == "":
 		return "a name after the /, or * for all"
+	case kind == "worker" && !strings.Contains(names, "/"): // an area stands for all of its queues
+		r.Names = PrefixSpan(names + "/")
 	default:
 		r.Names = NameSpan(unescape(kind, names))
 	}

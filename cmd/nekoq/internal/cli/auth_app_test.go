@@ -35,6 +35,8 @@ func TestAuthAppChangesOnlyWhatItOwns(t *testing.T) {
 		s.has("auth app shop --area eu --config-group db", "+ allow read secret/eu/db/*", "+ allow write worker/eu.shop.jobs")
 		s.has("auth app shop --job-area batch --subscribe news", "+ allow write worker/batch", "+ allow read topic/news")
 
+		s.has("auth app shop --work reports", "allow write worker/default/shop.*", "+ allow write worker/default/reports")
+
 		s.has("auth role set ops")
 		s.has("auth service set ops --role shop")
 		s.fails("auth app ops", exit.Conflict, "--force")
@@ -45,7 +47,7 @@ func TestAuthAppChangesOnlyWhatItOwns(t *testing.T) {
 		for _, name := range []string{"*", "shop*", "a..z", "shop.eu", "shop/eu", "Shop", "nekoq", "global"} {
 			s.fails("auth app "+name, exit.Usage, "NAME")
 		}
-		for _, flag := range []string{"--publish", "--subscribe", "--consume", "--call", "--config-group", "--area", "--job-area", "--rule"} {
+		for _, flag := range []string{"--publish", "--subscribe", "--consume", "--call", "--config-group", "--area", "--job-area", "--work", "--rule"} {
 			for _, name := range []string{"a*", "a..z", "a/b", "%2A", "a,"} {
 				s.fails("auth app shop --dry-run "+flag+" "+name, exit.Usage, flag)
 			}

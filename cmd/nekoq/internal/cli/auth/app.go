@@ -25,7 +25,7 @@ const appHelp = `Create a role and a service account for one application. The ap
   - create and use the ID generators NAME and NAME.*
   - read the configuration group NAME, with its secrets
   - register the service NAME, and send its traces and logs
-  - work on jobs in the area NAME.jobs, which you create with "nekoq area create"
+  - work on the job queues NAME and NAME.*, and on all jobs in the area NAME.jobs
 
 Flags add what it shares with others. Running the command again replaces the rules, so repeat all
 flags. It changes no existing service account, and no role that was set in another way.`
@@ -44,7 +44,8 @@ func (a *app) authApp() *cobra.Command {
 	f.BoolVar(&n.declare, "declare", false, "allow declaring, changing and binding the named topics and queues, as AMQP clients do")
 	f.StringSliceVar(&n.call, "call", nil, "allow looking up these `SERVICES`")
 	f.StringSliceVar(&n.groups, "config-group", nil, "allow reading these configuration `GROUPS` too, with their secrets")
-	f.StringVar(&n.area, "area", areas.Root, "limit configuration and services to this `AREA` and those below it")
+	f.StringSliceVar(&n.work, "work", nil, "allow working on the jobs of these worker `QUEUES` too")
+	f.StringVar(&n.area, "area", areas.Root, "limit configuration, services and worker queues to this `AREA` and those below it")
 	f.StringVar(&n.jobArea, "job-area", "", "allow working on all jobs in this `AREA` and below (default: NAME.jobs, or AREA.NAME.jobs with --area)")
 	f.BoolVar(&n.jobs, "manage-jobs", false, "allow defining and starting jobs in the job area")
 	f.StringArrayVar(&n.extra, "rule", nil, "additional permission rule (repeatable)")

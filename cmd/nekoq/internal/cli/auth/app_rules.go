@@ -22,10 +22,10 @@ var (
 
 // appNeeds describes what an application uses.
 type appNeeds struct {
-	name, area, jobArea                       string
-	publish, subscribe, consume, call, groups []string
-	declare, jobs                             bool
-	extra                                     []string // rules
+	name, area, jobArea                             string
+	publish, subscribe, consume, call, groups, work []string
+	declare, jobs                                   bool
+	extra                                           []string // rules
 }
 
 // rules validates the needs and returns the rules that meet them.
@@ -54,6 +54,7 @@ func (n *appNeeds) rules() ([]string, error) {
 	r.allow("read,write service/"+n.area+"/", n.name)
 	r.allow("read service/"+n.area+"/", n.call...)
 
+	r.allow("write worker/"+n.area+"/", append([]string{n.name, n.name + ".*"}, n.work...)...)
 	r.allow("write worker/", n.areaOfJobs())
 	if n.jobs {
 		r.allow("read,write job/", n.areaOfJobs()+"/*")
@@ -80,7 +81,7 @@ func (n *appNeeds) addMessaging(r *ruleList) {
 	}
 }
 
-// areaOfJobs defaults to an area of the application's own, because a worker can take any run in its area.
+// areaOfJobs defaults to an area of the application's own, because its rules cover all jobs there.
 func (n *appNeeds) areaOfJobs() string {
 	own := n.name + ".jobs"
 	if n.area != areas.Root {
@@ -102,7 +103,7 @@ func (n *appNeeds) validate() error {
 	return cmp.Or(
 		areas.CheckName("--area", n.area), areas.CheckName("--job-area", n.areaOfJobs()),
 		checkLiteral("--publish", n.publish), checkLiteral("--subscribe", n.subscribe), checkLiteral("--consume", n.consume),
-		checkLiteral("--call", n.call), checkLiteral("--config-group", n.groups),
+		checkLiteral("--call", n.call), checkLiteral("--config-group", n.groups), checkLiteral("--work", n.work),
 	)
 }
 

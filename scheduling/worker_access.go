@@ -1,0 +1,79 @@
+package scheduling
+
+import (
+	"context"
+	"math"
+
+	"nekoq/scheduling/api"
+	"nekoq/scheduling/internal/table"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+)
+
+// laneDemands returns the permissions for an action on the queues of workers' lanes.
+func laneDemands(a auth.Action, lanes ...string) (needs []auth.Demand) {
+	for _, lane := range lanes {
+		area, queue, _ := parseWorkerLane(lane)
+		needs = append(needs, auth.Demand{Action: a, Resource: api.WorkerResource(area, queue)})
+	}
+	return needs
+}
+
+// requireOwner admits the user who registered a holder, and the administrators of its queues.
+func (s *Service) requireOwner(ctx context.Context, h *table.Holder) error {
+	if h.User == "" || h.User == auth.FromContext(ctx).Name || auth.May(ctx, s.auth, laneDemands(auth.Admin, h.Lanes...)) {
+		return nil
+	}
+	return errs.New(errs.Forbidden, "worker: it belongs to another user; acting for it needs admin on worker/%s", h.Area)
+}
+
+// authorizeWorker checks that the caller may act as a holder.
+func (s *Service) authorizeWorker(ctx context.Context, h *table.Holder) error {
+	if auth.AllowsAll(s.auth) {
+		return nil
+	}
+	if h.Node != "" {
+		return errs.New(errs.Forbidden, "run: a node executes it, so no worker can report on it")
+	}
+	if err := s.requireOwner(ctx, h); err != nil {
+		return err
+	}
+	return auth.Ask(ctx, s.auth, laneDemands(auth.Write, h.Lanes...))
+}
+
+// authorizeReport rejects a report on the attempt of another user. held is false if the attempt is not running.
+func (s *Service) authorizeReport(ctx context.Context, r *table.AttemptResult) (held bool, err error) {
+	if auth.AllowsAll(s.auth) {
+		return true, nil
+	}
+	h, err := s.findHolder(ctx, r)
+	if h == nil {
+		return false, err
+	}
+	return true, s.authorizeWorker(ctx, h)
+}
+
+// findHolder returns the holder of the attempt that r reports on, or nil if the attempt is not running.
+//
+// An attempt never changes its holder, and an old token never becomes valid again, so the result stays true
+// until r is applied. A token that has yet to be issued could become valid, so findHolder voids it.
+func (s *Service) findHolder(ctx context.Context, r *table.AttemptResult) (*table.Holder, error) {
+	for _, stale := range []bool{true, false} {
+		view, err := s.view(ctx, stale)
+		if err != nil {
+			return nil, err
+		}
+		run, _, err := table.ReadRun(view, r.Key)
+		holder, issued := table.GetHolder(view, run.Holder), r.Token <= view.Revision()
+		view.Release()
+
+		if run.State == table.Running && (run.Token == r.Token || r.Token == 0) { // log text needs no token
+			return holder, err
+		}
+		if issued || err != nil {
+			return nil, err
+		}
+	}
+	r.Token = math.MaxUint64
+	return nil, nil
+}

@@ -167,9 +167,8 @@ func (s *Service) protectionNotices(context.Context) (found []console.Notice) {
 			if !g.since.IsZero() && len(found) < maxNotices {
 				found = append(found, console.Notice{
 					Code: "service_protected", Severity: console.Warn, Subject: "service " + n.Lower() + " in " + area, Link: serviceLink(n.Lower(), area),
-					Text:   serviceTitle(n.Lower(), area) + " has too few healthy instances, so callers get the last good list",
-					Source: serviceSource(n.Lower(), area),
-					Since:  g.since.UTC().Truncate(time.Second),
+					Text:  serviceTitle(n.Lower(), area) + " has too few healthy instances, so callers get the last good list",
+					Since: g.since.UTC().Truncate(time.Second), Source: serviceSource(n.Lower(), area),
 					Remedy: "Find out why the instances are missing or critical; after naming.protect_for, callers get the actual list",
 				})
 			}

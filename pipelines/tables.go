@@ -80,5 +80,8 @@ func (s *Service) checkRecopy(ctx context.Context, view *state.View, e *table.En
 			return errs.New(errs.InvalidArgument, "tables: %v", err).With(errs.Detail{Field: "tables", Value: name})
 		}
 	}
+	if f := e.Tasks[0].Failure; f.NeedsReset && s.mayReadSource(ctx, r.Name) { // the applier tells others no reason
+		return errs.New(errs.FailedPrecond, "pipeline %q cannot continue: %s", r.Name, f.Reason)
+	}
 	return nil
 }

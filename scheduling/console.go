@@ -130,9 +130,8 @@ func (s *Service) noWorkerNotices(ctx context.Context) (notices []console.Notice
 				runs = "1 run is"
 			}
 			notices = append(notices, console.Notice{
-				Code: "no_worker", Severity: console.Bad, Subject: "queue " + q.Area + "/" + q.Queue, Link: "/portal/jobs/workers",
+				Code: "no_worker", Severity: console.Bad, Subject: "queue " + q.Area + "/" + q.Queue, Link: "/portal/jobs/workers", Source: api.NeedsOfArea(q.Area)[0].Resource,
 				Text: fmt.Sprintf("The job queue %s/%s has no worker, and %s waiting", q.Area, q.Queue, runs), Remedy: "Start a worker for this queue",
-				Source: api.NeedsOfArea(q.Area)[0].Resource,
 			})
 		}
 	}

@@ -253,7 +253,6 @@ func (s *Service) decryptSpec(area, job string, definition []byte) (*api.JobSpec
 	if err != nil {
 		return nil, err
 	}
-
 	spec, err = mapSecrets(spec, func(name, text string) (string, error) { return s.keys.OpenText(secretPurpose(area, job, name), text) })
 	if err == nil {
 		spec, err = mapSealed(spec, func(name, text string) (string, error) {

@@ -49,9 +49,8 @@ func (s *Service) quotaNotices(ctx context.Context) (notices []console.Notice) {
 
 		n := console.Notice{
 			Code: "quota_nearly_used", Severity: console.Warn,
-			Subject: "keys with prefix " + q.Prefix,
-			Remedy:  "Delete unused keys, or raise the quota", Link: "/portal/keys?show=quotas",
-			Source: auth.Resource{Service: "warehouse", Kind: "kv"}.StartingWith(q.Prefix),
+			Subject: "keys with prefix " + q.Prefix, Source: auth.Resource{Service: "warehouse", Kind: "kv"}.StartingWith(q.Prefix),
+			Remedy: "Delete unused keys, or raise the quota", Link: "/portal/keys?show=quotas",
 		}
 		if q.Prefix == "" {
 			n.Subject = "all keys"

@@ -88,9 +88,8 @@ func (d *damageWatch) report(name, leader string, damaged int) error {
 	}
 	d.notices.Store(name, console.Notice{
 		Code: "streams_damaged", Severity: console.Bad, Subject: "stream " + name, Link: console.Link("cluster", ""),
-		Source: streamsSource,
 		Text:   fmt.Sprintf("%s has damaged files. Consumers and backups lack %d of its messages", copyOf, damaged),
-		Remedy: damageRemedy,
+		Remedy: damageRemedy, Source: streamsSource,
 	})
 	return errs.New(errs.Corrupt, "%d of the messages of stream %s are damaged", damaged, name)
 }

@@ -59,8 +59,7 @@ func (s *supervisor) damageRule() console.Rule {
 		add := func(stream, text, remedy string) {
 			notices = append(notices, console.Notice{
 				Code: "streams_damaged", Severity: console.Bad, Subject: "stream " + stream + " on " + node, Link: console.Link("cluster", node+"/log"),
-				Source: streamsSource,
-				Text:   "Stream " + stream + " on node " + node + text, Remedy: remedy,
+				Text: "Stream " + stream + " on node " + node + text, Remedy: remedy, Source: streamsSource,
 			})
 		}
 

@@ -58,13 +58,12 @@ func (s *Service) Rules() []console.Rule {
 
 func notice(code, app, predicate, remedy string) console.Notice {
 	return console.Notice{
-		Code:     code,
+		Code: code, Source: appSource(app),
 		Severity: console.Bad,
 		Subject:  "app " + app,
 		Text:     "App " + app + " " + predicate,
 		Remedy:   remedy,
 		Link:     console.Link("hosts/apps", app),
-		Source:   appSource(app),
 	}
 }
 

@@ -117,7 +117,7 @@ func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 	deps := amqp.Deps{
 		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Door: w.inbound.Door(compAMQP),
 		Admit: w.maintenance.AdmitListener,
-		Auth:  w.auth, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
+		Auth:  w.auth, Owners: w.owners, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 		Logger: w.log, Metrics: w.metrics,
 	}
@@ -161,7 +161,7 @@ func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
 
 func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 	deps := broker.Deps{
-		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth,
+		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth, Owners: w.owners,
 		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
 		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary,
 		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,

@@ -17,6 +17,11 @@ func onQueue(action auth.Action, name string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "queue", Name: name}}
 }
 
+// toEnqueue is write on a queue. Unlike its other uses, that also reaches other users' server-named queues.
+func toEnqueue(name string) auth.Demand {
+	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "queue_input", Name: name}}
+}
+
 func onExchange(action auth.Action, name string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: name}}
 }
@@ -33,7 +38,7 @@ func (c *connection) authorize(demands ...auth.Demand) error {
 		return nil
 	}
 	for i, d := range demands {
-		if err := auth.Ask(c.ctx, c.listener.deps.Auth, demands[i:i+1]); err != nil {
+		if err := auth.Ask(c.ctx, c.listener.deps.Auth, c.resolve(demands[i:i+1], "")); err != nil {
 			return c.denial(d.Resource, err)
 		}
 	}
@@ -43,6 +48,9 @@ func (c *connection) authorize(demands ...auth.Demand) error {
 // authorizeAny checks that the client has some permission on a name. on is onQueue or onExchange.
 func (c *connection) authorizeAny(on func(auth.Action, string) auth.Demand, name string) error {
 	demands := []auth.Demand{on(auth.Read, name), on(auth.Write, name), on(auth.Watch, name), on(auth.Delete, name), on(auth.Admin, name)}
+	if len(c.resolve(demands[:1], "")) > 1 { // its substitutes are allowed
+		return c.authorize(demands[0])
+	}
 	return c.denial(demands[0].Resource, auth.AskAny(c.ctx, c.listener.deps.Auth, demands))
 }
 
@@ -51,8 +59,8 @@ func (c *connection) denial(r auth.Resource, err error) error {
 	if !errs.Has(err, errs.Forbidden) {
 		return err
 	}
-	kind := r.Kind
-	if kind == "topic" || r == onDefaultExchange().Resource {
+	kind := "queue"
+	if r.Kind == "topic" || r == onDefaultExchange().Resource {
 		kind = "exchange"
 	}
 	return frame.AccessRefused.Errorf("access to %s refused for user '%s': %s", describe(kind, r.Name), c.user, errs.From(err).Message)
@@ -102,7 +110,7 @@ func (c *connection) follow(revoked func(denial error), demands ...auth.Demand) 
 		return func() {}
 	}
 
-	ctx, unfollow := c.listener.policy.Follow(context.WithoutCancel(c.ctx), demands)
+	ctx, unfollow := c.listener.policy.Follow(context.WithoutCancel(c.ctx), c.resolve(demands, ""))
 	detach := context.AfterFunc(ctx, func() { revoked(context.Cause(ctx)) })
 	return func() {
 		detach()

@@ -24,6 +24,7 @@ import (
 	"nekoq/mq/internal/session"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/watch"
 )
@@ -51,7 +52,8 @@ type Deps struct {
 	Door    *doors.Door
 	Admit   func() error // fails while the node is in maintenance
 
-	Auth auth.Authorizer
+	Auth   auth.Authorizer
+	Owners owner.Checker
 	// Identify authenticates the value of an Authorization header.
 	Identify func(ctx context.Context, credentials, addr string) (auth.Principal, error)
 	// ByCertificate authenticates the user that a client certificate names. Without one, the result has no name.

@@ -178,7 +178,7 @@ func (c *connection) authorizePublish(pub *publication) error {
 	}
 
 	for _, queue := range pub.RoutingKeys() {
-		if err := c.authorize(onQueue(auth.Write, queue)); err != nil {
+		if err := c.authorize(toEnqueue(queue)); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/queueowner"
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
@@ -20,9 +21,6 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
-
-// generatedPrefix starts the names that the server chooses. Permissions apply to them as to any name.
-const generatedPrefix = "amq.gen-"
 
 // closeQueues runs once, after all channels have closed and before the client gets close-ok.
 func (c *connection) closeQueues() {
@@ -79,9 +77,6 @@ func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
 	case strings.HasPrefix(m.Queue, "amq."):
 		err = frame.AccessRefused.Errorf("queue name '%s' contains reserved prefix 'amq.*'", m.Queue)
 	default:
-		if m.Queue == "" {
-			m.Queue = generatedPrefix + rand.Text()
-		}
 		status, err = ch.conn.declareQueue(m)
 	}
 	if err != nil {
@@ -117,6 +112,14 @@ func (c *connection) useQueue(name string) (amqptable.QueueStatus, error) {
 }
 
 func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.QueueStatus, err error) {
+	if m.Queue == "" {
+		o, err := c.listener.deps.Owners.Caller(c.ctx)
+		if err != nil {
+			return status, err
+		}
+		m.Queue = queueowner.Prefix(o.User, o.Created) + rand.Text()
+	}
+
 	queue := declaration.Queue{Name: m.Queue, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments}
 	d, err := queue.Parse(c.session.Client())
 	if err != nil {
@@ -135,6 +138,9 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.Queue
 // ensureQueue creates a queue unless it exists.
 func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.QueueStatus, err error) {
 	demands := declarationDemands(d.Name, d.Definition)
+	if d.Definition.AutoDelete || d.Definition.Owner == d.Client {
+		demands = c.resolve(demands, d.Name)
+	}
 
 	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
 	if _, exists := c.listener.localTopology().GetQueue(d.Name); exists {
@@ -172,7 +178,7 @@ func declarationDemands(name string, q *topology.AMQPQueue) []auth.Demand {
 	case q.DeadLetterKey != nil:
 		destination = onQueue(auth.Write, *q.DeadLetterKey)
 	default: // a message's own routing key can name any queue
-		destination = onQueue(auth.Write, "")
+		destination = toEnqueue("")
 		destination.Resource = destination.Resource.StartingWith("")
 	}
 

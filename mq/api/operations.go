@@ -2,7 +2,9 @@ package api
 
 import (
 	"slices"
+	"strings"
 
+	"nekoq/internal/queueowner"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
 )
@@ -116,8 +118,14 @@ var (
 	Enqueue = operation.Call[EnqueueRequest, Published]{
 		Name: "mq.enqueue", Joins: true, Method: 0x0526, Effect: operation.Write, Status: 201,
 		Route: "POST " + route + "/queues/{queue}/messages", Summary: "Publish messages straight to a queue",
-		Text:  "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. Deduplication and delays need a topic.",
-		Needs: func(r *EnqueueRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
+		Text: "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. Deduplication and delays need a topic.",
+		Needs: func(r *EnqueueRequest) []auth.Demand {
+			needs := onQueue(auth.Write, r.Queue)
+			if strings.HasPrefix(r.Queue, queueowner.Owned) {
+				needs[0].Resource.Kind = "queue_input" // others may reply to it
+			}
+			return needs
+		},
 	}
 	Take = operation.Call[TakeRequest, Taken]{
 		Name: "mq.take", Method: 0x0511, Effect: operation.Repeat, Route: "POST " + route + "/queues/{queue}/take", Summary: "Receive messages",

@@ -36,6 +36,7 @@ import (
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/watch"
 )
@@ -59,6 +60,7 @@ type Deps struct {
 	Service *mq.Service
 	Events  watch.Source
 	Auth    auth.Authorizer
+	Owners  owner.Checker
 	// Identify authenticates a credential in the format of an Authorization header. If it is nil, the
 	// client's user name is trusted.
 	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)

@@ -155,7 +155,7 @@ func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a 
 		}
 	}
 
-	q := accesstable.Question{Action: a, Door: p.Door}
+	q := accesstable.Question{Action: a, Door: p.Door, Publishes: r.Kind == "queue_input"}
 	if perms.HasConditions() {
 		q.From = policy.AddressOf(p.Addr)
 	}
@@ -165,6 +165,8 @@ func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a 
 	}
 	return q
 }
+
+const foreignQueueHint = "another user owns it, so that needs admin on all queues"
 
 // authorize checks one permission against d. The error of a denial names the deciding rule.
 func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.Action, r auth.Resource) error {
@@ -190,10 +192,6 @@ func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.
 	if isOneKey && s.resourceMappers[p.Door] == nil && perms.AlwaysAllowsKey(a, r.Name) {
 		return nil
 	}
-	isDefaultExchange := r.Service == "mq" && r.Kind == "default_exchange"
-	if isDefaultExchange {
-		r.Kind = "topic"
-	}
 	q := s.buildQuestion(perms, p, a, r)
 	if perms.Allows(&q) {
 		return nil
@@ -203,13 +201,15 @@ func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.
 	if rule == nil && r.Service == "system" && r.Kind == "session" && p.Name != auth.Anonymous {
 		return nil // the Go SDK needs a retry session for any write
 	}
-	if rule == nil && isDefaultExchange {
-		return nil // its queues are checked too, so only a deny rule matters
+	if r.Service == "mq" && (r.Kind == "default_exchange" || r.Kind == "private_queue") && (rule == nil || !rule.Deny) {
+		return nil // the AMQP listener demands another permission with it, so only a deny rule matters
 	}
 
 	reason := "no rule allows it"
 	if rule != nil && rule.Deny {
 		reason = "denied by " + rule.Text
+	} else if rule != nil && len(perms.ForeignQueues(&q)) > 0 {
+		reason = foreignQueueHint
 	} else if rule != nil {
 		reason = rule.Text + " covers only part of it"
 	}

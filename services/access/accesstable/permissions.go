@@ -33,6 +33,8 @@ type Question struct {
 	From   netip.Addr
 	// Areas makes rules that name an area apply to its descendants. It may be nil for kinds without areas.
 	Areas policy.Areas
+	// Publishes marks a write to a queue that only adds a message, which the queue's owner cannot reserve.
+	Publishes bool
 }
 
 // newRights returns a user's permissions. roles holds all stored roles and must not change afterwards,
@@ -116,7 +118,9 @@ func (r *Rights) FromUnknownAddress() *Rights {
 }
 
 // Allows reports whether the action is allowed on all names of q.
-func (r *Rights) Allows(q *Question) bool {
+func (r *Rights) Allows(q *Question) bool { return r.rulesAllow(q) && len(r.ForeignQueues(q)) == 0 }
+
+func (r *Rights) rulesAllow(q *Question) bool {
 	return r.Root || r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) &&
 		(r.tokenRules == nil || r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
 }
@@ -136,7 +140,7 @@ func (r *Rights) Within(q *Question) []policy.Span {
 	if r.tokenRules != nil {
 		spans = policy.Intersect(spans, r.tokenRules.setFor(q).Within(q.Action, q.Kind, q.Names, q.Door, q.From))
 	}
-	return spans
+	return policy.Subtract(spans, r.ForeignQueues(q))
 }
 
 // AllowsAnything reports whether any request through a listener from an address is allowed.
@@ -180,10 +184,11 @@ func (r *Rights) Deciding(q *Question) *policy.Rule {
 	if r.Root { // root overrides the deny rules of other roles
 		return &rulesOf([]string{Root}, nil)[0]
 	}
-	if r.TokenRefuses(q) {
+	rule := r.rules.setFor(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
+	if r.TokenRefuses(q) && (rule == nil || !rule.Deny) {
 		return r.tokenRules.setFor(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
 	}
-	return r.rules.setFor(q).Deciding(q.Action, q.Kind, q.Names, q.Door, q.From)
+	return rule
 }
 
 // MayComeFrom reports whether the user may connect from addr, given as host:port.

@@ -84,6 +84,14 @@ func isSingle(r auth.Resource) bool {
 
 // kindAndPrefix returns the rule keyword for a resource, and the prefix that its names have in rules.
 func kindAndPrefix(r auth.Resource) (kind, prefix string) {
+	switch {
+	case r.Service != "mq":
+	case r.Kind == "default_exchange":
+		return "topic", ""
+	case r.Kind == "queue_input", r.Kind == "private_queue":
+		return "queue", ""
+	}
+
 	for i := range kinds {
 		if k := &kinds[i]; k.service == r.Service && k.kind == r.Kind {
 			return k.word, ""

@@ -72,6 +72,8 @@ func (q *AMQPQueue) Fields(c *record.Codec) {
 
 func (q *Queue) Exclusive() bool { return q.AMQP != nil && q.AMQP.Owner != Client{} }
 
+func (q *Queue) IsTemporary() bool { return q.Exclusive() || q.AMQP != nil && q.AMQP.AutoDelete }
+
 func (q *Queue) SingleActive() bool { return q.AMQP != nil && q.AMQP.SingleActive }
 
 func (q *Queue) Forwards() bool { return q.AMQP != nil && q.AMQP.DeadLetterExchange != nil }

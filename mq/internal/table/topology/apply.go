@@ -75,7 +75,7 @@ func EmitGroup(tx *state.Tx, kind, queue, group, action string) {
 // isTemporary reports whether a queue is exclusive or auto-delete. Clients may declare one for each request.
 func (t *Topology) isTemporary(queue string) bool {
 	q, _ := t.GetQueue(queue)
-	return q.Exclusive() || q.AMQP != nil && q.AMQP.AutoDelete
+	return q.IsTemporary()
 }
 
 // GroupNote returns the audit record of an action on a group. Its name is QUEUE/GROUP if the queue has a plain

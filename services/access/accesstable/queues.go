@@ -1,0 +1,28 @@
+package accesstable
+
+import (
+	"nekoq/internal/queueowner"
+	"nekoq/services/access/policy"
+	"nekoq/services/auth"
+)
+
+var ownedQueues = policy.PrefixSpan(queueowner.Owned)
+
+// ForeignQueues returns the names in q that are closed because they are server-named queues of other users.
+// Those need admin on all queues besides the permission itself, or for a read, that on all queues.
+func (r *Rights) ForeignQueues(q *Question) []policy.Span {
+	if q.Kind != "queue" || q.Publishes || q.Names.From >= ownedQueues.To || q.Names.To != "" && q.Names.To <= ownedQueues.From {
+		return nil
+	}
+
+	all := *q
+	all.Names = policy.Span{}
+	readsAll := (q.Action == auth.Read || q.Action == auth.Watch) && r.rulesAllow(&all)
+	all.Action = auth.Admin
+	if readsAll || r.rulesAllow(&all) {
+		return nil
+	}
+
+	owned := policy.Intersect([]policy.Span{q.Names}, []policy.Span{ownedQueues})
+	return policy.Subtract(owned, []policy.Span{policy.PrefixSpan(queueowner.Prefix(r.Name, r.Created))})
+}

@@ -47,11 +47,15 @@ func TestAuthAppChangesOnlyWhatItOwns(t *testing.T) {
 		for _, name := range []string{"*", "shop*", "a..z", "shop.eu", "shop/eu", "Shop", "nekoq", "global"} {
 			s.fails("auth app "+name, exit.Usage, "NAME")
 		}
-		for _, flag := range []string{"--publish", "--subscribe", "--consume", "--call", "--config-group", "--area", "--job-area", "--work", "--rule"} {
+		for _, flag := range []string{"--publish", "--subscribe", "--consume", "--enqueue", "--call", "--config-group", "--area", "--job-area", "--work", "--rule"} {
 			for _, name := range []string{"a*", "a..z", "a/b", "%2A", "a,"} {
 				s.fails("auth app shop --dry-run "+flag+" "+name, exit.Usage, flag)
 			}
 		}
+		s.has("auth app shop --enqueue mail --declare", "+ allow write queue/mail", "+ allow * queue/amq.gen-*", "+ allow admin reply")
+		s.has("auth app shop --celery", "+ allow read,write queue/celery", "+ allow read,admin topic/reply.celery.pidbox")
+		s.has("auth app shop --celery=shop", "+ allow write topic/shopev", "- allow write topic/celeryev")
+		s.fails("auth app shop --celery=a.b", exit.Usage, "--celery")
 		s.fails("auth app shop --declare", exit.Usage, "--consume")
 	})
 }

@@ -41,7 +41,10 @@ func (a *app) authApp() *cobra.Command {
 	f.StringSliceVar(&n.publish, "publish", nil, "allow publishing to these `TOPICS`")
 	f.StringSliceVar(&n.subscribe, "subscribe", nil, "allow reading these `TOPICS`: as event logs, over NATS or MQTT, or to bind a queue")
 	f.StringSliceVar(&n.consume, "consume", nil, "allow consuming from these `QUEUES`, and replying to requests")
-	f.BoolVar(&n.declare, "declare", false, "allow declaring, changing and binding the named topics and queues, as AMQP clients do")
+	f.BoolVar(&n.declare, "declare", false, "allow declaring, changing and binding the named topics and queues and its own temporary queues, as AMQP clients do")
+	f.StringSliceVar(&n.enqueue, "enqueue", nil, "allow publishing straight to these `QUEUES`, as AMQP's default exchange does")
+	f.StringVar(&n.celery, "celery", "", "allow Celery's tasks, results, remote control and events under this `NAME`")
+	f.Lookup("celery").NoOptDefVal = "celery"
 	f.StringSliceVar(&n.call, "call", nil, "allow looking up these `SERVICES`")
 	f.StringSliceVar(&n.groups, "config-group", nil, "allow reading these configuration `GROUPS` too, with their secrets")
 	f.StringSliceVar(&n.work, "work", nil, "allow working on the jobs of these worker `QUEUES` too")

@@ -22,14 +22,18 @@ var (
 
 // appNeeds describes what an application uses.
 type appNeeds struct {
-	name, area, jobArea                             string
-	publish, subscribe, consume, call, groups, work []string
-	declare, jobs                                   bool
-	extra                                           []string // rules
+	name, area, jobArea, celery                              string
+	publish, subscribe, enqueue, consume, call, groups, work []string
+	declare, jobs                                            bool
+	extra                                                    []string // rules
 }
 
 // rules validates the needs and returns the rules that meet them.
 func (n *appNeeds) rules() ([]string, error) {
+	if c := n.celery; c != "" {
+		n.publish, n.consume = append(n.publish, c, c+".pidbox", "reply."+c+".pidbox", c+"ev"), append(n.consume, c)
+		n.declare = true
+	}
 	if err := n.validate(); err != nil {
 		return nil, err
 	}
@@ -70,6 +74,7 @@ func (n *appNeeds) rules() ([]string, error) {
 func (n *appNeeds) addMessaging(r *ruleList) {
 	r.allow("write topic/", n.publish...)
 	r.allow("read topic/", n.subscribe...)
+	r.allow("write queue/", n.enqueue...)
 	r.allow("read,write queue/", n.consume...)
 	if len(n.consume) > 0 {
 		r.add("allow write reply")
@@ -77,7 +82,9 @@ func (n *appNeeds) addMessaging(r *ruleList) {
 
 	if n.declare {
 		r.allow("read,admin topic/", slices.Concat(n.publish, n.subscribe)...) // binding needs read
-		r.allow("admin queue/", n.consume...)
+		r.allow("admin queue/", slices.Concat(n.enqueue, n.consume)...)
+		r.add("allow * queue/amq.gen-*") // each belongs to the user who declared it
+		r.add("allow admin reply")
 	}
 }
 
@@ -96,14 +103,16 @@ func (n *appNeeds) validate() error {
 		return errs.Invalid("NAME", n.name, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	case n.name == "nekoq" || n.name == config.GlobalGroup:
 		return errs.Invalid("NAME", n.name, "a name other than nekoq (the service of the nodes) and global (the shared configuration)")
-	case n.declare && len(n.publish)+len(n.subscribe)+len(n.consume) == 0:
-		return errs.New(errs.InvalidArgument, "--declare needs --publish, --subscribe or --consume")
+	case n.declare && len(n.publish)+len(n.subscribe)+len(n.enqueue)+len(n.consume) == 0:
+		return errs.New(errs.InvalidArgument, "--declare needs --publish, --subscribe, --enqueue or --consume")
+	case n.celery != "" && !appName.MatchString(n.celery):
+		return errs.Invalid("--celery", n.celery, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	}
 
 	return cmp.Or(
 		areas.CheckName("--area", n.area), areas.CheckName("--job-area", n.areaOfJobs()),
 		checkLiteral("--publish", n.publish), checkLiteral("--subscribe", n.subscribe), checkLiteral("--consume", n.consume),
-		checkLiteral("--call", n.call), checkLiteral("--config-group", n.groups), checkLiteral("--work", n.work),
+		checkLiteral("--enqueue", n.enqueue), checkLiteral("--call", n.call), checkLiteral("--config-group", n.groups), checkLiteral("--work", n.work),
 	)
 }
 

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
@@ -99,6 +101,32 @@ func (c *connection) check(demands ...auth.Demand) error {
 		}
 	}
 	return nil
+}
+
+// authorizeAdoption keeps a session from before authentication from a user who may use none of its
+// subscriptions. That user would discard the backlog, and lock the session's own client out.
+func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connect) error {
+	if op.Owner == "" || op.AnyOwner {
+		return nil
+	}
+
+	s := c.listener.service
+	var denial error
+	err := s.read(ctx, replica.Stale, func(view *state.View) error { // it follows lookUp
+		session, _, err := statetable.Read[mqtttable.Session](view, mqtttable.Sessions, []byte(op.ClientID))
+		if session.Owner != "" || session.Backlog == 0 {
+			return err
+		}
+		return mqtttable.ScanSubscriptions(view, session.Backlog, nil, func(_ []byte, _ uint64, filter string, _ mqtttable.Subscription) bool {
+			denial = c.check(s.toSubscribe(filter)...)
+			return denial != nil
+		})
+	})
+	if errs.Has(denial, errs.Forbidden) {
+		denial = errs.New(errs.Forbidden, "%s may use no subscription of the MQTT session %.100q; grant one, or delete the session", op.Owner, op.ClientID)
+		auth.Note(s.deps.Auth, c.caller, onOtherSubjects, denial)
+	}
+	return cmp.Or(err, denial)
 }
 
 // identify authenticates the client by its password or token or, if it sent neither, by its certificate.

@@ -134,6 +134,28 @@ func TestClientIDsHaveOwners(t *testing.T) {
 	})
 }
 
+func TestSessionFromBeforeAuthentication(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		for _, topic := range []string{"open", "secret"} {
+			call(b, &api.SetTopic, &api.SetTopicRequest{Topic: topic})
+		}
+		b.connect(lasting("meter", mqtt.Options{})).subscribe("open/#", 1).subscribe("secret/#", 1).leave()
+		sender := b.connect(mqtt.Options{})
+		sender.publish("secret/a", "hidden")
+		sender.publish("open/a", "visible")
+
+		ann, bob := b.addUser("ann", "allow read topic/open"), b.addUser("bob")
+		require.Equal(t, notAuthorized, b.try(lasting("meter", bob)).connAck.Code)
+		bob.ID = "meter"
+		require.Equal(t, notAuthorized, b.try(bob).connAck.Code, "a clean start would end the session")
+
+		d := b.connect(lasting("meter", ann))
+		require.Equal(t, "visible", d.receive().Payload)
+		d.expectNothing(time.Second)
+	})
+}
+
 func TestRateLimitSlowsAClientDown(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t, func(cfg *configs.Config) { cfg.Limits.Rules = []string{"10/s burst 10 via mqtt"} })

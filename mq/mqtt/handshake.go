@@ -64,6 +64,9 @@ func (c *connection) handshake() error {
 	if err := c.addCaller(op, p.Will); err != nil {
 		return err
 	}
+	if err := c.authorizeAdoption(ctx, op); err != nil {
+		return err
+	}
 
 	result, err := c.takeSession(ctx, op, old)
 	if err != nil {

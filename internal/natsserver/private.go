@@ -138,6 +138,12 @@ func HasOtherSubscribers(subscriptions *server.Sublist, subject, group string) b
 	return match.FieldByIndex(plainSubs.Index).Len() > 0
 }
 
+// MatchesSubscription reports whether a pattern matches the subject of any subscription.
+func MatchesSubscription(subscriptions *server.Sublist, pattern string) bool {
+	match := reflect.ValueOf(subscriptions.ReverseMatch(pattern)).Elem()
+	return match.FieldByIndex(plainSubs.Index).Len()+match.FieldByIndex(queueSubs.Index).Len() > 0
+}
+
 // QueueGroups returns the queue groups that subscribe to a subject.
 func QueueGroups(subscriptions *server.Sublist, subject string) (names []string) {
 	for _, members := range reflect.ValueOf(subscriptions.Match(subject)).Elem().FieldByIndex(queueSubs.Index).Seq2() {

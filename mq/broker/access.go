@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"net"
 	"reflect"
 	"slices"
@@ -53,6 +55,7 @@ type clientState struct {
 	conn          server.ClientAuthentication
 	principal     auth.Principal
 	origin        origin
+	holder        string // of its inboxes
 	grant         *grant // nil while authentication is off
 	policyVersion any    // read before grant was computed
 	stopWatching  func() // see watchCredentials
@@ -174,10 +177,23 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 
 	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.version()}
 	if enforced {
-		client.grant = a.computeGrant(ctx, p)
+		client.grant, client.holder = a.computeGrant(ctx, p), a.inboxHolder(ctx, p)
 	}
 	a.admit(client)
 	return nil
+}
+
+// inboxHolder returns the name under which a client claims inboxes. Tokens of one user share them only if
+// they have the same rules.
+func (a *accessControl) inboxHolder(ctx context.Context, p auth.Principal) string {
+	o, _ := a.deps.Owners.Caller(auth.NewContext(ctx, p))
+	switch {
+	case o.IsZero() && p.Shown.Token != "": // its rules are unknown
+		return p.Name + "\x00" + p.Shown.Token
+	case len(o.Rules) > 0:
+		return fmt.Sprintf("%s\x00%x", p.Name, sha256.Sum256(fmt.Appendf(nil, "%q", o.Rules)))
+	}
+	return p.Name
 }
 
 func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
@@ -205,7 +221,7 @@ func (a *accessControl) admit(client *clientState) {
 
 	client.applyGrant()
 	if f := client.origin.filter; f != nil {
-		f.admit(newLocalClient(client), client.grant)
+		f.admit(newLocalClient(client), client.grant, client.holder)
 	}
 	if a.allowAll {
 		return

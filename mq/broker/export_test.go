@@ -47,6 +47,13 @@ func (d *Door) ClaimedInboxes() int {
 	return len(d.listener.inboxes.claims)
 }
 
+// ReservedInboxes is how many inboxes this node keeps for their users.
+func (d *Door) ReservedInboxes() int {
+	d.listener.inboxes.mu.Lock()
+	defer d.listener.inboxes.mu.Unlock()
+	return len(d.listener.inboxes.reserved)
+}
+
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
 func (d *Door) InboxPeers() int { return d.currentServer().SystemAccount().Interest(conflictSubject) }
 

@@ -79,9 +79,9 @@ func (l *listener) newFilter(source io.Reader) *filter {
 
 // admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *filter) admit(client *localClient, g *grant) {
+func (f *filter) admit(client *localClient, g *grant, holder string) {
 	if !f.isAdmitted() {
-		f.handoff.client = client
+		f.handoff.client, f.inboxes.holder = client, holder
 		f.grant.Store(g)
 		close(f.admitted)
 	}
@@ -384,7 +384,7 @@ func (f *filter) maySendTo(subject string) bool {
 		return false
 	}
 
-	taken, err := f.inboxes.isTaken(g.user, subject)
+	taken, err := f.inboxes.isTaken(subject)
 	return !taken && err == nil
 }
 
@@ -395,17 +395,15 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && string(args[1]) == bridgeGroup:
-		allowed = false // a member of the bridge's group would intercept messages for queues
-	case strings.HasPrefix(subject, defaultInboxes):
+	case len(args) == 3 && isReservedGroup(string(args[1])):
+		allowed = false
+	case strings.HasPrefix(subject, defaultInboxes), g.ownsPrefix(subject):
 		var err error
-		if allowed, err = f.inboxes.subscribe(g.user, subject, sid); err != nil {
+		if allowed, err = f.inboxes.subscribe(subject, sid); err != nil {
 			f.err = err // the client reconnects and subscribes again
 			return false
 		}
-	case strings.HasPrefix(subject, userInboxes):
-		allowed = g.ownsPrefix(subject)
-	case matchesInboxes(subject) && g.wide:
+	case matchesInboxes(subject) && !isInbox(subject) && g.wide:
 		group := rand.Text()
 		if len(args) == 3 {
 			group = hex.EncodeToString(args[1])
@@ -422,6 +420,12 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 		f.handoff.client.subscribe(subject, sid)
 	}
 	return f.pass(line)
+}
+
+// isReservedGroup reports whether a member of a queue group would intercept messages for queues. The groups
+// mq.QUEUE.GROUP receive those of at_most_once topics.
+func isReservedGroup(group string) bool {
+	return group == bridgeGroup || strings.HasPrefix(group, "mq.") && strings.Count(group, ".") >= 2
 }
 
 // maxFields is the length of the longest operation: HPUB with a reply subject.

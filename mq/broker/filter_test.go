@@ -174,6 +174,64 @@ func TestInboxesArePrivateInACluster(t *testing.T) {
 	for _, n := range nodes {
 		wait.For(t, "the claims have ended", func() bool { return server.Find[*broker.Door](n.app).ClaimedInboxes() == 0 })
 	}
+
+	// A random inbox waits for its user on every node.
+	inbox := nats.NewInbox()
+	alice = connectAs(t, nodes[0].app.NATSAddr().String(), token)
+	subscribe(t, alice, inbox+".*", "")
+	alice.Close()
+	for _, n := range nodes {
+		door := server.Find[*broker.Door](n.app)
+		wait.For(t, "only the reservation remains", func() bool { return door.ClaimedInboxes() == 0 && door.ReservedInboxes() == 1 })
+		for _, subject := range []string{inbox + ".*", inbox + ".1"} {
+			other := connectAs(t, n.app.NATSAddr().String(), guest)
+			subscribe(t, other, subject, "")
+			requireViolation(t, other, subject)
+		}
+	}
+	again = connectAs(t, nodes[2].app.NATSAddr().String(), token)
+	subscribe(t, again, inbox+".*", "")
+	require.NoError(t, again.LastError())
+}
+
+func TestTokensShareInboxesOnlyIfTheirRulesAreEqual(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	url, full := n.app.NATSAddr().String(), n.enableAuth("allow read,write topic")
+	narrowed := func(rule string) string {
+		return call(n, &access.CreateToken, &access.CreateTokenRequest{User: "alice", Rules: []string{rule}}).Text
+	}
+	first, second, other := narrowed("allow read topic/a"), narrowed("allow read topic/a"), narrowed("allow read topic/b")
+	requireAllowed := func(token, subject string) {
+		nc := connectAs(t, url, token)
+		subscribe(t, nc, subject, "")
+		require.NoError(t, nc.LastError(), subject)
+	}
+
+	for _, prefix := range []string{"_INBOX.", "_INBOX_.alice."} {
+		requireAllowed(full, prefix+"full.*")
+		requireAllowed(first, prefix+"narrow.*")
+		requireAllowed(second, prefix+"narrow.*")
+		for _, rest := range []string{"full.*", "full.1", "narrow.>", ">", "*.*"} {
+			nc := connectAs(t, url, other)
+			subscribe(t, nc, prefix+rest, "")
+			requireViolation(t, nc, prefix+rest)
+		}
+	}
+	requireAllowed(full, "_INBOX_.alice.>")
+}
+
+func TestQueueGroupsOfQueuesAreReserved(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "calls", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
+	url, token := n.app.NATSAddr().String(), n.enableAuth("allow read topic/calls")
+
+	for group, reserved := range map[string]bool{"nekoq": true, "mq.work.": true, "mq.work.audit": true, "mq.workers": false} {
+		nc := connectAs(t, url, token)
+		subscribe(t, nc, "calls.>", group)
+		require.Equal(t, reserved, nc.LastError() != nil, group)
+	}
 }
 
 func TestResponsesGoOnlyWhereTheClientMayPublish(t *testing.T) {

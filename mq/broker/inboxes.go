@@ -10,11 +10,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"nekoq/internal/natsserver"
 )
 
 // Clients choose inboxes of the form _INBOX.<random>, with or without further tokens. Two rules keep them
 // private. The second token of a subscription must be literal, so that no wildcard matches other clients'
-// inboxes. And since every responder learns the token, subscriptions of different users must not overlap.
+// inboxes. And since every responder learns the token, subscriptions of different holders must not overlap.
+// A holder is a user, or its tokens with equal rules. The same goes for tokens below the user's own prefix.
 
 const (
 	defaultInboxes  = "_INBOX."
@@ -36,16 +39,31 @@ func matchesInboxes(pattern string) bool {
 	return isInbox(pattern) || pattern == ">" || strings.HasPrefix(pattern, "*.")
 }
 
-// inboxClaim is a user's subscription below _INBOX.
+// inboxClaim is a subscription to inboxes.
 type inboxClaim struct {
-	User    string `json:"user"`
+	User    string `json:"user"` // the holder
 	Subject string `json:"subject"`
 }
 
-// token returns the second token of the subject.
+// token returns the token that follows _INBOX, or the user's own prefix.
 func (c inboxClaim) token() string {
-	token, _ := cutTopic(strings.TrimPrefix(c.Subject, defaultInboxes))
-	return token
+	root := c.root()
+	return root[strings.LastIndexByte(root, '.')+1:]
+}
+
+// root returns the subject up to the end of its token.
+func (c inboxClaim) root() string {
+	_, rest := cutTopic(c.Subject)
+	if strings.HasPrefix(c.Subject, userInboxes) {
+		_, rest = cutTopic(rest)
+	}
+	token, _ := cutTopic(rest)
+	return c.Subject[:len(c.Subject)-len(rest)+len(token)]
+}
+
+// isUnchecked reports whether a user with all its permissions subscribes below its own prefix.
+func (c inboxClaim) isUnchecked() bool {
+	return strings.HasPrefix(c.Subject, userInboxes) && !strings.Contains(c.User, "\x00")
 }
 
 // inboxKey returns the subject of a subscription without a final wildcard *.
@@ -63,13 +81,17 @@ type inboxRegistry struct {
 
 	mu     sync.Mutex
 	claims map[string]map[string]map[string]int // by token, user and subject
+	// reserved keeps the random token of a wildcard inbox for its holder after the connection has ended.
+	// Every responder knows the token, and the client uses it again when it reconnects, to any node.
+	reserved map[string]string   // holders by root
+	ages     map[string][]string // reserved roots by user, oldest first
 }
 
 // add records a claim, unless it conflicts.
 func (r *inboxRegistry) add(c inboxClaim) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.conflictsLocked(c) {
+	if !c.isUnchecked() && r.conflictsLocked(c) {
 		return false
 	}
 
@@ -112,6 +134,9 @@ func (r *inboxRegistry) conflicts(c inboxClaim) bool {
 }
 
 func (r *inboxRegistry) conflictsLocked(c inboxClaim) bool {
+	if holder := r.reserved[c.root()]; holder != "" && holder != c.User {
+		return true
+	}
 	for user, subjects := range r.claims[c.token()] {
 		if user == c.User {
 			continue
@@ -126,7 +151,31 @@ func (r *inboxRegistry) conflictsLocked(c inboxClaim) bool {
 }
 
 const (
+	randomTokenBytes = 22   // as client libraries generate them
+	maxReserved      = 4096 // for each user, so that none can displace the tokens of another
+)
+
+// reserve reserves the token of a granted claim on this node, and reports whether that is new.
+func (r *inboxRegistry) reserve(c inboxClaim) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	root := c.root()
+	if len(c.token()) != randomTokenBytes || c.Subject != root+".*" || r.reserved[root] != "" {
+		return false
+	}
+
+	user, _, _ := strings.Cut(c.User, "\x00")
+	r.reserved[root], r.ages[user] = c.User, append(r.ages[user], root)
+	if len(r.ages[user]) > maxReserved {
+		delete(r.reserved, r.ages[user][0])
+		r.ages[user] = r.ages[user][1:]
+	}
+	return true
+}
+
+const (
 	// conflictSubject is where nodes ask each other whether a claim conflicts, in the system account.
+	// A claim without a reply subject has been granted.
 	conflictSubject = "$NEKOQ.inbox"
 	conflictTimeout = time.Second
 )
@@ -137,26 +186,28 @@ func (b *bridge) serveConflict(m *nats.Msg) {
 	var response []byte
 	if json.Unmarshal(m.Data, &c) != nil || b.inboxes.conflicts(c) {
 		response = []byte("conflict")
+	} else if m.Reply == "" {
+		b.inboxes.reserve(c)
 	}
-	_ = m.Respond(response) // fails only if the connection is closed
+	_ = m.Respond(response) // fails only if the connection is closed, or nobody asked
 }
 
 // conflictsRemotely reports whether a claim conflicts on another node.
 func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 	srv := r.running.started.Load()
-	if srv == nil || !r.inCluster {
+	if srv == nil || !r.inCluster || c.isUnchecked() {
 		return false, nil
 	}
 
 	// Routes carry a subscription before any message that could reveal its subject. So a new inbox
-	// needs no round trip. The server cannot tell which subscriptions a wildcard would match, though.
+	// needs no round trip. Two wildcards can overlap although neither matches the other, though.
 	inUse := srv.GlobalAccount().SubscriptionInterest(c.Subject)
 	if !inUse && server.IsValidLiteralSubject(c.Subject) {
 		return false, nil
 	}
 
 	conflicts, err := r.queryConflict(c)
-	if err != nil && !inUse {
+	if err != nil && !inUse && !natsserver.MatchesSubscription(natsserver.SubscriptionsOf(srv), c.Subject) {
 		return false, nil // one unresponsive node must not block the clients of other nodes
 	}
 	return conflicts, err
@@ -180,6 +231,7 @@ func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
 // inboxSet holds the claims of one connection.
 type inboxSet struct {
 	registry *inboxRegistry
+	holder   string // set when the client is admitted
 
 	mu       sync.Mutex
 	bySID    map[string]inboxClaim // nil after close
@@ -199,9 +251,9 @@ func (r *inboxRegistry) newSet() *inboxSet {
 }
 
 // subscribe claims a subject for a subscription, and reports whether the user may have it.
-func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
-	c := inboxClaim{User: user, Subject: subject}
-	if token := c.token(); token == "*" || token == ">" || !server.IsValidSubject(subject) {
+func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
+	c := inboxClaim{User: s.holder, Subject: subject}
+	if token := c.token(); (token == "*" || token == ">") && !c.isUnchecked() || !server.IsValidSubject(subject) {
 		return false, nil
 	}
 
@@ -214,6 +266,11 @@ func (s *inboxSet) subscribe(user, subject, sid string) (bool, error) {
 		s.registry.remove(c)
 		s.deny(subject)
 		return false, err
+	}
+	isNew, b := s.registry.reserve(c), s.registry.running.currentBridge()
+	if isNew && b != nil && b.systemConn != nil {
+		granted, _ := json.Marshal(c)                      // strings always encode
+		_ = b.systemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
 	}
 
 	s.mu.Lock()
@@ -290,8 +347,8 @@ func (s *inboxSet) wasDenied(subject string) bool {
 }
 
 // isTaken reports whether another user subscribes to an inbox, on any node.
-func (s *inboxSet) isTaken(user, subject string) (bool, error) {
-	c := inboxClaim{User: user, Subject: subject}
+func (s *inboxSet) isTaken(subject string) (bool, error) {
+	c := inboxClaim{User: s.holder, Subject: subject}
 	if s.registry.conflicts(c) {
 		return true, nil
 	}

@@ -52,7 +52,9 @@ func newListener(ctx context.Context, d Deps, addr string, r *running, m *metric
 		running: r, ctx: ctx, log: d.Logger,
 		addr: addr, webSocketAddr: d.WebSocket.Listen, origins: d.WebSocket.Origins, servesMQTT: d.MQTT.Listen != "", maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
 		limits: d.Door, certificates: d.TLS, metrics: m,
-		inboxes: inboxRegistry{running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}},
+		inboxes: inboxRegistry{
+			running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}, reserved: map[string]string{}, ages: map[string][]string{},
+		},
 	}
 }
 

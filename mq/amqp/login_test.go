@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -53,8 +54,8 @@ func TestLogin(t *testing.T) {
 		require.Equal(t, slices.Repeat([]string{"ann"}, 4), b.clients())
 
 		b.rawSocket().logIn("", "").expectClose(frame.AccessRefused, "not valid")
-		for range 10 {
-			b.rawSocket().logIn("guest", "guest").expectClose(frame.AccessRefused, "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN")
+		for i := range 10 {
+			b.rawSocket().logIn("guest", "guess"+strconv.Itoa(i)).expectClose(frame.AccessRefused, "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN")
 		}
 		b.rawSocket().logIn("guest", "guest").expectClose(frame.ResourceError, "too many")
 		wait.For(t, "the audit record", func() bool {

@@ -7,6 +7,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -88,23 +89,35 @@ func (s *Service) Transact(ctx context.Context, req *api.Request) (*api.Answer, 
 	resp := &api.Answer{Answers: make([]json.RawMessage, len(req.Steps))}
 	steps := make([]func(context.Context) error, len(req.Steps))
 	sizeLimit := operation.NewResponseLimit(state.MaxStepAnswer, req.Steps[0].Native)
+
+	// A step's failure is held back until all steps are authorized, so that a false condition hides no denial.
+	var failure error
+	authorized := false
 	for i := range req.Steps {
 		steps[i] = func(ctx context.Context) (err error) {
 			resp.Answers[i], err = s.runStep(ctx, &req.Steps[i])
-			if err != nil {
+			switch {
+			case err == nil:
+				return sizeLimit.Add(len(resp.Answers[i])) // a step without a command responds before the commit
+			case authorized, errs.Has(err, errs.Forbidden), errs.Has(err, errs.Unauthenticated):
 				return err
 			}
-			return sizeLimit.Add(len(resp.Answers[i])) // a step without a command responds before the commit
+			failure = cmp.Or[error](failure, state.StepRefused(i, errs.From(err)))
+			return nil
 		}
 	}
 
 	// This extra step submits no command. It runs once every other step has submitted its command or returned.
 	steps = append(steps, func(context.Context) error {
 		sizeLimit.Finish()
-		return nil
+		authorized = true
+		return failure
 	})
 
 	res, err := replica.Together(sizeLimit.NewContext(ctx), s.deps.Replica, steps)
+	if authorized && failure != nil {
+		return nil, failure
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -28,16 +28,18 @@ func startConsole(_ context.Context, n *node) (running, error) {
 	})
 
 	search := console.NewSearch(n.catalog.searchFinders, n.auth)
+	listTasks := console.GuardList(n.auth, n.tasks)
 	tasks := console.Subject{
 		Kind:     "tasks",
 		Needs:    func(string) []auth.Demand { return api.ListTasks.Needs(&console.TasksRequest{}) },
-		State:    func(ctx context.Context) (any, error) { return n.tasks.List(ctx, nil) },
+		State:    func(ctx context.Context) (any, error) { return listTasks(ctx, nil) },
+		Filtered: true,
 		Interval: 500 * time.Millisecond,
 	}
 
 	return running{
 		operations: []*operation.Operation{
-			watch, api.Search.Do(search.Find), api.ListTasks.Do(n.tasks.List),
+			watch, api.Search.Do(search.Find), api.ListTasks.Do(listTasks),
 			api.GetTask.Do(console.GuardResult(n.auth, n.tasks.Get)), api.CancelTask.Do(console.GuardResult(n.auth, n.tasks.Cancel)),
 		},
 		watchSubjects: []console.Subject{tasks},

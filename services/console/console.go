@@ -22,6 +22,8 @@ type Subject struct {
 	Kind string
 	// Needs returns the required permissions. name is the part after the colon.
 	Needs func(name string) []auth.Demand
+	// ChangeNeeds, if set, returns the permissions to see one changed name. Without them, a reader gets a reset.
+	ChangeNeeds func(changed string) []auth.Demand
 
 	// Events selects the events for a name, and rejects an invalid name. A subject without names accepts only "".
 	Events func(name string) (Events, error)

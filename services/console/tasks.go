@@ -35,7 +35,7 @@ type Task struct {
 	ID        string     `json:"id" doc:"Task ID, which begins with the ID of its node."`
 	Operation string     `json:"operation" doc:"Name of the operation, such as warehouse.delete_range."`
 	Summary   string     `json:"summary" doc:"Human-readable description of the operation."`
-	Subject   string     `json:"subject" doc:"Request that started the task."`
+	Subject   string     `json:"subject" doc:"Request that started the task. Empty for a user who may not make it."`
 	Actor     string     `json:"actor" doc:"User who started the task, as listener:name."`
 	State     string     `json:"state" enum:"running,done,failed,cancelled"`
 	Done      int64      `json:"done" doc:"Units of work completed, such as keys."`
@@ -48,15 +48,37 @@ type Task struct {
 	needs []auth.Demand // the permissions that the task's request required
 }
 
-// GuardResult wraps Tasks.Get or Tasks.Cancel. It omits the result if the caller lacks the permissions of
-// the task's request.
+// redact removes all that can name a resource, unless the caller has the permissions of the task's request.
+func (t *Task) redact(ctx context.Context, authz auth.Authorizer) {
+	if auth.May(ctx, authz, t.needs) {
+		return
+	}
+	t.Subject, t.Result = "", nil
+	if t.Error != nil {
+		t.Error = &TaskError{Code: t.Error.Code, Detail: "the details require the permissions of the task's request"}
+	}
+}
+
+// GuardList returns Tasks.List with the omissions of GuardResult.
+func GuardList(authz auth.Authorizer, tasks *Tasks) func(context.Context, *TasksRequest) (*TaskList, error) {
+	return func(ctx context.Context, req *TasksRequest) (*TaskList, error) {
+		list, _ := tasks.List(ctx, req) // it cannot fail
+		for i := range list.Tasks {
+			list.Tasks[i].redact(auth.Unconfirmed(ctx), authz)
+		}
+		return list, nil
+	}
+}
+
+// GuardResult wraps Tasks.Get or Tasks.Cancel. It omits the subject, the result and the error's message if
+// the caller lacks the permissions of the task's request.
 func GuardResult(
 	authz auth.Authorizer, find func(context.Context, *TaskRequest) (*Task, error),
 ) func(context.Context, *TaskRequest) (*Task, error) {
 	return func(ctx context.Context, req *TaskRequest) (*Task, error) {
 		found, err := find(ctx, req)
-		if err == nil && found.Result != nil && !auth.May(ctx, authz, found.needs) {
-			found.Result = nil
+		if err == nil {
+			found.redact(ctx, authz)
 		}
 		return found, err
 	}

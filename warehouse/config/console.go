@@ -28,6 +28,12 @@ func (s *Service) Subjects() []console.Subject {
 			group, area, _ := strings.Cut(name, "@")
 			return api.ListItems.Needs(&api.ItemsRequest{Area: area, Group: group})
 		},
+		ChangeNeeds: func(path string) []auth.Demand {
+			if parts := strings.SplitN(path, "/", 3); len(parts) == 3 {
+				return []auth.Demand{{Action: auth.Read, Resource: api.Resource(parts[0], parts[1], parts[2])}}
+			}
+			return nil
+		},
 		Events: func(name string) (console.Events, error) {
 			group, area, _ := strings.Cut(name, "@")
 			if group != "" {

@@ -106,6 +106,7 @@ func (s *Stream) Open(ctx context.Context, req *api.WatchRequest) (*Reader, erro
 	if err != nil {
 		return nil, err
 	}
+	r.caller = auth.FromContext(ctx)
 	current, err := s.Revision(ctx, false /* fresh */)
 	if err == nil && req.Revision != nil && *req.Revision > current {
 		current = s.freshRevision(ctx, current)

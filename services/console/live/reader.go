@@ -10,6 +10,7 @@ import (
 	"nekoq/internal/longpoll"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/console"
 	"nekoq/services/console/api"
 	"nekoq/services/watch"
 )
@@ -20,6 +21,7 @@ const maxQueue = 64
 // Reader is one client's subscription to the stream. Stream.mu guards its fields.
 type Reader struct {
 	stream        *Stream
+	caller        auth.Principal
 	feeds         []*feed
 	queue         []api.Message
 	unstamped     bool   // the last queued message has no revision yet
@@ -89,11 +91,30 @@ func (r *Reader) stampRevision() {
 func (r *Reader) Next(ctx context.Context) (*api.Message, error) {
 	return longpoll.Until(ctx, func(context.Context) (*api.Message, longpoll.Wait, error) {
 		m, untilKeepAlive, err := r.poll()
+		if m != nil {
+			r.redact(ctx, m)
+		}
 		if m != nil || err != nil {
 			return m, nil, err
 		}
 		return nil, longpoll.SignalOrAfter(r.wake, clock.System(), untilKeepAlive), nil
 	})
+}
+
+// redact turns a message into a Reset if it has a name that this reader may not see.
+func (r *Reader) redact(ctx context.Context, m *api.Message) {
+	i := slices.IndexFunc(r.feeds, func(f *feed) bool { return f.name == m.Of })
+	if i < 0 || r.feeds[i].subject.ChangeNeeds == nil {
+		return
+	}
+
+	ctx = auth.Unconfirmed(auth.NewContext(ctx, r.caller))
+	hidden := func(c console.NamedChange) bool {
+		return !auth.May(ctx, r.stream.Auth, r.feeds[i].subject.ChangeNeeds(c.Name))
+	}
+	if slices.ContainsFunc(m.Changes, hidden) {
+		m.Kind, m.Changes = api.Reset, nil
+	}
 }
 
 // poll returns the next message, or else the time until the next keep-alive.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 
 	"nekoq/services/command"
@@ -66,12 +67,12 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 	}
 	defer v.Release()
 
-	drafts := candidates{}
+	drafts, future := candidates{}, checkNotFuture(v, ops...)
 	for i := range ops {
 		addr := ops[i].Address
 		row, err := existingRow(v, addr)
 		if err != nil {
-			return err
+			return cmp.Or(future, err)
 		}
 		c, b, err := draftOf(v, &row)
 		if err == nil && c.Secret { // decrypting makes one copy
@@ -81,7 +82,7 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 			b, err = s.decrypt(addr, &c, b)
 		}
 		if err != nil {
-			return err
+			return cmp.Or(future, err)
 		}
 		drafts[addr] = &candidate{address: addr, content: c, bytes: b}
 	}
@@ -91,5 +92,5 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 			return itemError(&api.Archived{Address: addr}, err)
 		}
 	}
-	return nil
+	return future
 }

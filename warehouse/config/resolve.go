@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/seal"
@@ -493,6 +494,11 @@ func (s *Service) checkWithSchema(
 	res := s.newResolver(ctx, v, &api.Client{})
 	if !c.Refs {
 		return validateContent(ctx, c.Type, b, schema)
+	}
+
+	// The gate has not seen a stored content, whose references may have been written by another user.
+	if err := auth.Ask(ctx, s.auth, api.NeedsOfReferences(a, b)); err != nil {
+		return err
 	}
 
 	defer res.scratch.Release()

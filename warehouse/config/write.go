@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -230,7 +231,7 @@ func (s *Service) publishStored(
 
 	ifRevision := op.IfRevision
 	for attempt := 0; ; attempt++ {
-		rev, err := s.checkStored(ctx, op.Address, find)
+		rev, err := s.checkStored(ctx, op, find)
 		if ifRevision == nil {
 			op.IfRevision = &rev
 		}
@@ -265,7 +266,7 @@ func (s *Service) replayIfRetried(ctx context.Context, op table.Op, checkErr err
 // checkStored validates the content that find returns. It returns the item's revision, which is 0 for a
 // deleted item, even if validation fails.
 func (s *Service) checkStored(
-	ctx context.Context, a api.Address, find func(v *state.View, row *table.Row) (api.Content, []byte, error),
+	ctx context.Context, op table.Op, find func(v *state.View, row *table.Row) (api.Content, []byte, error),
 ) (uint64, error) {
 	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
@@ -273,9 +274,10 @@ func (s *Service) checkStored(
 	}
 	defer v.Release()
 
+	a, future := op.Address, checkNotFuture(v, op)
 	row, err := existingRow(v, a)
 	if err != nil {
-		return 0, err
+		return 0, cmp.Or(future, err)
 	}
 
 	rev := row.Revision
@@ -288,9 +290,21 @@ func (s *Service) checkStored(
 		b, err = s.decrypt(a, &c, b)
 	}
 	if err != nil {
-		return rev, err
+		return rev, cmp.Or(future, err)
 	}
-	return rev, s.checkContent(ctx, v, a, c, b, nil)
+	return rev, cmp.Or(s.checkContent(ctx, v, a, c, b, nil), future)
+}
+
+// checkNotFuture rejects a condition that names a revision after v. A concurrent write could meet it,
+// with a content that was not checked.
+func checkNotFuture(v *state.View, ops ...table.Op) error {
+	for i := range ops {
+		if op := &ops[i]; op.IfRevision != nil && *op.IfRevision > v.Revision() {
+			row, live := indexOf(v).Item(op.Address)
+			return table.CheckCondition(op, cmp.Or(row, &table.Row{}), live)
+		}
+	}
+	return nil
 }
 
 // draftOf reads the draft of an item.

@@ -117,7 +117,7 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 		return row, false, err
 	}
 	live := known && !row.Deleted
-	if err := checkCondition(o, &row, live); err != nil {
+	if err := CheckCondition(o, &row, live); err != nil {
 		return row, false, err
 	}
 	if o.Verb != DoSettings && live && row.ReadOnly {
@@ -175,8 +175,8 @@ func (w *writer) audit(o *Op, before, after *api.Release) {
 	w.tx.Note(n)
 }
 
-// checkCondition enforces the op's if_revision. An unknown or deleted item is at revision 0.
-func checkCondition(o *Op, row *Row, live bool) error {
+// CheckCondition enforces the op's if_revision. An unknown or deleted item is at revision 0.
+func CheckCondition(o *Op, row *Row, live bool) error {
 	if o.IfRevision == nil {
 		return nil
 	}

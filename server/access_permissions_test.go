@@ -62,6 +62,7 @@ func TestPermissionsForLeases(t *testing.T) {
 		worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
 		require.NoError(t, err)
 		assertForbidden(n, alice, &keys.RevokeLease, &keys.LeaseRequest{ID: worker})
+		assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: worker})
 	})
 }
 
@@ -193,32 +194,6 @@ func TestPermissionsForOwnCredentials(t *testing.T) {
 	asRoot(n, &api.SetUser, &api.SetUserRequest{User: "anonymous"})
 	res, text := n.ask("POST", "/v1/auth/tokens", "{}", "Content-Type", "application/json")
 	assert.Equal(t, 401, res.StatusCode, text)
-}
-
-func TestPermissionsForKeepingALeaseAlive(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		n := newShopNode(t)
-		alice := n.aliceWith("allow read,write key/shop/*", "allow read,write lease")
-		grant := &keys.GrantRequest{TTL: operation.Duration(time.Hour)}
-		roots, hers := asRoot(n, &keys.GrantLease, grant).ID, call(n, alice, &keys.GrantLease, grant).ID
-
-		for _, lease := range []uint64{roots, hers} {
-			call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: lease})
-			asRoot(n, &keys.Put, &keys.PutOp{Key: []byte("shop/" + strconv.FormatUint(lease, 10)), Lease: lease})
-			call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: lease})
-			asRoot(n, &keys.Locks.Acquire, &keys.ClaimRequest{Name: strconv.FormatUint(lease, 10), Holder: "root", Lease: lease})
-		}
-		assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: roots})
-
-		// The user who granted a lease keeps control of it when others attach resources, but not after
-		// losing the permission.
-		call(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: hers})
-		assertForbidden(n, n.aliceWith("allow read,write lease"), &keys.KeepLease, &keys.LeaseRequest{ID: hers})
-
-		worker, err := strconv.ParseUint(asRoot(n, &jobs.Register, &jobs.RegisterRequest{Queues: []string{"q"}}).Worker, 10, 64)
-		require.NoError(t, err)
-		assertForbidden(n, alice, &keys.KeepLease, &keys.LeaseRequest{ID: worker})
-	})
 }
 
 func TestPermissionsForLeavingAnArea(t *testing.T) {

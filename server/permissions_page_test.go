@@ -50,9 +50,10 @@ var permissionSections = []permissionSection{
 	{"Key-value store", []string{"warehouse"}, `- A transaction requires the permissions of every operation in both branches, and ~read~ on the keys in its conditions. A fencing token requires ~read~ on its lock, election or key.
 - A dry run requires ~read~ on the keys that it names. Copying a key that has a lease or a TTL requires ~delete~ on the target.
 - Revoking a lease also requires ~delete~ on its keys and ~write~ on its locks and elections. The lease of a job worker requires ~admin worker~.
-- Keeping a lease alive also requires ~write~ on everything attached to it. The user who granted the lease needs ~write~ on only one of those, so others cannot make it expire by attaching or copying keys.`},
+- Keeping a lease alive also requires ~write~ on everything attached to it. Its holder, the user who granted it, needs none on what others have attached.
+- Until the holder has attached something, other users need ~admin lease~ to renew or revoke the lease.`},
 	{"Areas", []string{"areas"}, `Moving an area also requires ~admin~ on every area that it leaves. A user with a deny rule on an area cannot move another area out of it, or delete one below it.`},
-	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item. Reading a key that begins with ~_~ requires ~admin~.`},
+	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item, and so does publishing, promoting, validating or rolling back to a stored content that has one. Reading a key that begins with ~_~ requires ~admin~.`},
 	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them.`},
 	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](nats-mqtt.md) and [MQTT](mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~.
 

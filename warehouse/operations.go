@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/services/auth"
 	"nekoq/services/operation"
 	"nekoq/warehouse/api"
 )
@@ -82,16 +83,13 @@ func (s *Service) leaseOperations() []*operation.Operation {
 			return leaseResponse(s.GrantLease(ctx, req.ID, time.Duration(req.TTL)))
 		}),
 		api.KeepLease.Do(func(ctx context.Context, req *api.LeaseRequest) (*api.Lease, error) {
-			if err := s.authorizeKeepAlive(ctx, req.ID); err != nil {
+			if err := s.authorizeLease(ctx, req.ID, auth.Write); err != nil {
 				return nil, err
 			}
 			return leaseResponse(s.KeepLease(ctx, req.ID))
 		}),
 		api.RevokeLease.Do(func(ctx context.Context, req *api.LeaseRequest) (*api.Changed, error) {
-			if err := s.authorizeRevoke(ctx, req.ID); err != nil {
-				return nil, err
-			}
-			return changedAt(s.RevokeLease(ctx, req.ID))
+			return changedAt(s.RevokeLease(s.withRevokeCheck(ctx, req.ID), req.ID))
 		}),
 		api.GetLease.Do(func(ctx context.Context, req *api.GetLeaseRequest) (*api.Lease, error) {
 			resp, err := leaseResponse(s.LeaseTTL(ctx, req.ID, req.Keys))
@@ -140,9 +138,10 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 		}),
 		c.Release.Do(func(ctx context.Context, req *api.ReleaseRequest) (*api.Changed, error) {
 			if req.Revoke {
-				if err := s.authorizeRevoke(ctx, req.Lease); err != nil {
+				if err := s.authorizeLease(ctx, req.Lease, auth.Delete); err != nil {
 					return nil, err
 				}
+				ctx = s.withRevokeCheck(ctx, req.Lease, api.OnLeases(auth.Admin)) // the release may leave the lease empty
 			}
 			req.Kind = c.Kind
 			h, err := s.Release(ctx, req)

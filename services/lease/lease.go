@@ -145,7 +145,7 @@ func (s *Service) Grant(ctx context.Context, id uint64, ttl time.Duration, meta 
 
 // Revoke ends a lease and deletes its attached keys, which may take several commands.
 func (s *Service) Revoke(ctx context.Context, id uint64) (revision uint64, err error) {
-	res, err := replica.Submit(ctx, s.replica, leasetable.KindRevoke, leasetable.EncodeID(id))
+	res, err := s.beginRevoke(ctx, id)
 	for err == nil && leasetable.KeysLeft(res.Data) {
 		revision = res.Revision
 		res, err = replica.Submit(replica.Continued(ctx), s.replica, leasetable.KindRevoke, leasetable.EncodeID(id))
@@ -154,6 +154,41 @@ func (s *Service) Revoke(ctx context.Context, id uint64) (revision uint64, err e
 		}
 	}
 	return res.Revision, err
+}
+
+type revokeCheckKey struct{}
+
+// WithRevokeCheck returns a context in which Revoke requires check to accept the very keys that it deletes.
+func WithRevokeCheck(ctx context.Context, check func(state.Reader) error) context.Context {
+	return context.WithValue(ctx, revokeCheckKey{}, check)
+}
+
+// beginRevoke submits the first command of a revocation, after which no key can be attached.
+func (s *Service) beginRevoke(ctx context.Context, id uint64) (replica.Result, error) {
+	const maxAttempts = 10 // while the lease's keys keep changing
+	check, ok := ctx.Value(revokeCheckKey{}).(func(state.Reader) error)
+	if !ok {
+		return replica.Submit(ctx, s.replica, leasetable.KindRevoke, leasetable.EncodeID(id))
+	}
+
+	for attempt := 1; ; attempt++ {
+		v, _, err := s.replica.View(ctx, replica.Linearizable)
+		if err != nil {
+			return replica.Result{}, err
+		}
+		err = check(v)
+		kind, payload := leasetable.RevokeIfUnchanged(v, id)
+		v.Release()
+		if err != nil {
+			return replica.Result{}, err
+		}
+
+		res, err := replica.Submit(ctx, s.replica, kind, payload)
+		if attempt == maxAttempts || !errs.Has(err, errs.RevisionMismatch) {
+			return res, err
+		}
+		ctx = replica.Continued(ctx) // the request ID would only return the rejection again
+	}
 }
 
 // ttlMillis validates a TTL and converts it to milliseconds. It rounds up, so that a lease never expires early.

@@ -115,6 +115,7 @@ var writesTwice = map[string]string{
 	"services/backup.Service.save":                  retry,
 	"mq/broker.setStream":                           retry,
 	"services/peer.Service.changeSecurityAsLeader":  retry,
+	"services/lease.Service.beginRevoke":            retry,
 	"services/reseal.ChangeRow":                     retry,
 	"warehouse/etcd.Door.DeleteRange":               retry,
 	"warehouse/etcd.Door.LeaseRevoke":               retry,

@@ -191,6 +191,12 @@ func (acc access) requireOnKeys(action auth.Action, key, end []byte) error {
 	return err
 }
 
+// question translates a permission into the terms of rules.
+func (acc access) question(d auth.Demand) *accesstable.Question {
+	kind, names := policy.Of(d.Resource)
+	return &accesstable.Question{Action: d.Action, Kind: kind, Names: names, Door: "etcd", From: acc.addr}
+}
+
 // requireRoot rejects all callers but root, if authentication is enabled. It protects membership changes,
 // user management and most maintenance methods.
 func (acc access) requireRoot() error {

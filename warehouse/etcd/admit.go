@@ -33,9 +33,8 @@ func (s *Door) admitWork(ctx context.Context) error {
 	return nil
 }
 
-// authenticateLargeRequest rejects a large request of an unauthenticated caller. No public method needs
-// large requests.
-func (s *Door) authenticateLargeRequest(ctx context.Context) error {
+// requireLogin rejects an unauthenticated caller, who needs neither large requests nor idle streams.
+func (s *Door) requireLogin(ctx context.Context) error {
 	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
@@ -111,7 +110,7 @@ func (c *partCounter) fits(b []byte, desc protoreflect.MessageDescriptor, depth 
 	return true
 }
 
-// admitJSON does for the JSON gateway what authenticateLargeRequest and checkMessage do for gRPC. The
+// admitJSON does for the JSON gateway what requireLogin and checkMessage do for gRPC. The
 // gateway needs its own checks because it decodes a request before it calls the server.
 func (s *Door) admitJSON(api *runtime.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -150,7 +149,7 @@ func (s *Door) readJSON(api *runtime.ServeMux, r *http.Request, src io.Reader) (
 	defer cancel()
 	ctx, err := runtime.AnnotateIncomingContext(ctx, api, r, r.URL.Path)
 	if err == nil {
-		err = s.authenticateLargeRequest(ctx)
+		err = s.requireLogin(ctx)
 	}
 	if err != nil {
 		return nil, err

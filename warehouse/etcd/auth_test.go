@@ -134,8 +134,8 @@ func TestPermissions(t *testing.T) {
 		_, err = alice.Txn(ctx).If(clientv3.Compare(clientv3.Version("alice/3"), "=", 7)).Then(clientv3.OpPut("alice/3", "x", clientv3.WithLease(l.ID))).Commit()
 		wants(t, "another's lease in a branch that is not taken", err, denied)
 
-		// Any authenticated user may use a lease without keys.
-		empty, err := root.Grant(ctx, 100)
+		// A user without rules on leases may use her own.
+		empty, err := alice.Grant(ctx, 100)
 		wants(t, "grant", err, nil)
 		_, err = alice.KeepAliveOnce(ctx, empty.ID)
 		wants(t, "keep alive", err, nil)

@@ -102,8 +102,8 @@ func withUser(ctx context.Context, user string) context.Context {
 // Authentication cannot be enabled before the first user exists, so the writes of a cluster that never
 // used it carry no guard.
 //
-// leases lists the leases that the write uses (0 means none). A user other than root must be allowed to
-// write every key that is attached to them when the write is applied.
+// leases lists the leases that the write uses (0 means none). A user other than root must hold them, or be
+// allowed to write every key that is attached to them when the write is applied.
 func withAuthGuard(ctx context.Context, acc *access, leases ...uint64) context.Context {
 	if !acc.authEnabled && acc.authRevision <= accesstable.FirstRevision {
 		return ctx

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -13,14 +14,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/grpcserver"
+	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/warehouse"
 	"nekoq/warehouse/api"
-	"nekoq/warehouse/etcd/internal/table"
+	"nekoq/warehouse/internal/leaseaccess"
 )
 
 // The limits of a lease's TTL, in seconds. A shorter TTL is raised to minTTL, as etcd raises a TTL below
@@ -36,7 +40,7 @@ func (s *Door) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.Lea
 	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
 		if err == nil {
-			err = s.authorizeLeases(ctx, acc)
+			err = s.authorizeLeases(ctx, acc, auth.Write)
 		}
 		if err == nil {
 			err = checkGrant(r)
@@ -71,69 +75,63 @@ func checkGrant(r *pb.LeaseGrantRequest) error {
 	return nil
 }
 
-// requireLeaseUser is authorizeLeases with the latest users and roles.
+// requireLeaseUser is authorizeLeases for a read, with the latest users and roles.
 func (s *Door) requireLeaseUser(ctx context.Context) (access, error) {
 	acc, err := s.resolveAccess(ctx, true /* final */)
 	if err != nil {
 		return acc, err
 	}
-	return acc, s.authorizeLeases(ctx, acc)
+	return acc, s.authorizeLeases(ctx, acc, auth.Read)
 }
 
-// authorizeLeases rejects anonymous callers if authentication is enabled, and asks the authorizer for
-// write permission on leases.
-func (s *Door) authorizeLeases(ctx context.Context, acc access) error {
-	if acc.authEnabled && acc.user == "" {
-		return rpctypes.ErrGRPCUserEmpty
+// authorizeLeases rejects anonymous callers if authentication is enabled, and users with a deny rule on
+// leases. It requires no allow rule, because etcd's roles have only permissions on keys.
+func (s *Door) authorizeLeases(ctx context.Context, acc access, action auth.Action) error {
+	if err := acc.requireUser(); err != nil {
+		return err
+	}
+	if acc.authEnabled && !acc.isRoot() {
+		user, _ := s.localAuth().User(acc.user) // a token that has no rule on leases hides those of its user
+		for _, permissions := range []*accesstable.Rights{acc.permissions, cmp.Or(user, acc.permissions)} {
+			if rule := permissions.Deciding(acc.question(api.OnLeases(action))); rule != nil && rule.Deny {
+				acc.auditDenial(api.OnLeases(action))
+				return rpctypes.ErrGRPCPermissionDenied
+			}
+		}
 	}
 	return s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
 }
 
-// LeaseRevoke implements etcd's Lease. The caller must be allowed to delete every key attached to the lease.
+// requireOnLease checks the permissions to renew or revoke a lease.
+func (acc access) requireOnLease(r state.Reader, id uint64, action auth.Action) error {
+	missing := leaseaccess.Missing(r, id, acc.user, action, func(d auth.Demand) bool { return acc.permissions.Allows(acc.question(d)) })
+	if len(missing) == 0 {
+		return nil
+	}
+	acc.auditDenial(missing[0])
+	return rpctypes.ErrGRPCPermissionDenied
+}
+
+// LeaseRevoke implements etcd's Lease.
 func (s *Door) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	var rev uint64
+	id, rev := uint64(r.ID), uint64(0)
 	acc, err := s.resolveAccess(ctx, false /* final */)
 	for retry := true; retry; retry = s.retryIfAuthChanged(ctx, &acc, &err) {
-		if err == nil {
-			err = acc.requireUser()
+		checked := ctx
+		if acc.authEnabled && !acc.isRoot() {
+			checked = lease.WithRevokeCheck(ctx, func(r state.Reader) error { return acc.requireOnLease(r, id, auth.Delete) })
 		}
 		if err == nil {
-			err = s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
+			err = s.authorizeLeases(ctx, acc, auth.Write)
 		}
 		if err == nil {
-			err = s.authorizeRevoke(ctx, acc, uint64(r.ID))
-		}
-		if err == nil {
-			rev, err = s.store.RevokeLease(withAuthGuard(ctx, &acc, uint64(r.ID)), uint64(r.ID))
+			rev, err = s.store.RevokeLease(withAuthGuard(checked, &acc, id), id)
 		}
 	}
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
 	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
-}
-
-// authorizeRevoke requires delete permission on every key of a lease. The guard of the revocation checks
-// write permission, which is equivalent unless a rule denies only deletion, so the keys are read only in
-// that case.
-func (s *Door) authorizeRevoke(ctx context.Context, acc access, id uint64) error {
-	if !acc.authEnabled || acc.isRoot() || acc.permissions.MayDeleteWhatItWrites(acc.addr) {
-		return nil
-	}
-
-	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
-	if err != nil {
-		return err
-	}
-	defer v.Release()
-
-	leasetable.Keys(v, id, func(o leasetable.Owner, key []byte) bool {
-		if o == leasetable.OwnerWarehouse {
-			err = acc.requireOnKeys(auth.Delete, key, nil)
-		}
-		return err == nil
-	})
-	return err
 }
 
 // LeaseKeepAlive implements etcd's Lease. It renews the requests that are already waiting as one batch,
@@ -149,13 +147,13 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	// Identify the caller once for the whole stream, which may outlive an etcd login.
 	acc, err := s.resolveAccess(context.WithValue(ctx, keepAliveKey{}, true), false /* final */)
 	if err == nil {
-		err = acc.requireUser()
-	}
-	if err == nil {
-		err = s.authorize(ctx, acc.user, api.OnLeases(auth.Write))
+		err = s.authorizeLeases(ctx, acc, auth.Write)
 	}
 	if err != nil {
-		_, _ = stream.Recv() // etcd's client mistakes an error before its first message for a lost connection
+		// etcd's client mistakes an error before its first message for a lost connection.
+		first, stop := context.WithTimeout(ctx, requestTimeout)
+		defer stop()
+		_ = grpcserver.Receive(first, stream, &pb.LeaseKeepAliveRequest{})
 		return err
 	}
 
@@ -230,21 +228,21 @@ func (ka *keepAliveStream) handleBatch(ctx context.Context) error {
 	return denied
 }
 
-// authorizedPrefix returns the batch's leases before the first lease with a key that the caller may not
-// write, and the error for that lease. As in etcd, it reads the keys from this node's state.
+// authorizedPrefix returns the batch's leases before the first that the caller may not renew, and the
+// error for that lease.
 func (ka *keepAliveStream) authorizedPrefix(ctx context.Context) ([]uint64, error) {
 	if !ka.caller.authEnabled || ka.caller.isRoot() {
 		return ka.ids, nil
 	}
 
-	v, _, err := ka.listener.deps.Replica.View(ctx, replica.Stale)
+	v, err := leaseaccess.View(ctx, ka.listener.deps.Replica, ka.caller.user, ka.ids...)
 	if err != nil {
 		return nil, grpcError(ctx, err)
 	}
 	defer v.Release()
 	for i, id := range ka.ids {
-		if !table.MayWriteLease(ka.caller.permissions, ka.caller.addr, v, id) {
-			return ka.ids[:i], rpctypes.ErrGRPCPermissionDenied
+		if err := ka.caller.requireOnLease(v, id, auth.Write); err != nil {
+			return ka.ids[:i], err
 		}
 	}
 	return ka.ids, nil
@@ -265,9 +263,9 @@ func (ka *keepAliveStream) renew(ctx context.Context, ids []uint64) error {
 		return grpcError(ctx, err)
 	}
 	for i := range ka.renewed {
-		lease := &ka.renewed[i] // a lease that does not exist has a TTL of 0
+		l := &ka.renewed[i] // a lease that does not exist has a TTL of 0
 		if err := grpcserver.SendHeld(ka.stream,
-			&pb.LeaseKeepAliveResponse{Header: h, ID: int64(lease.ID), TTL: ceilSeconds(lease.TTL)}); err != nil {
+			&pb.LeaseKeepAliveResponse{Header: h, ID: int64(l.ID), TTL: ceilSeconds(l.TTL)}); err != nil {
 			return err
 		}
 	}
@@ -295,7 +293,7 @@ func (ka *keepAliveStream) checkUser(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return ka.caller.requireUser()
+	return ka.listener.authorizeLeases(ctx, ka.caller, auth.Write)
 }
 
 // LeaseTimeToLive implements etcd's Lease. It returns a TTL of -1 for a lease that does not exist.

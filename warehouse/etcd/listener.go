@@ -195,7 +195,7 @@ func (s *Door) options() grpcserver.Options {
 		Room:     s.deps.Door.Memory,
 		Requests: s.deps.Door.Requests,
 		Caller:   s.rateLimiterFor,
-		Admit:    s.authenticateLargeRequest,
+		Admit:    s.requireLogin,
 		Check:    s.checkMessage,
 		Decode:   decodeFast,
 		Encode:   encodeFast,

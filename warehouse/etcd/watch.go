@@ -91,6 +91,7 @@ func (s *Door) Watch(stream pb.Watch_WatchServer) error {
 
 	wg.Go(func() { cancel(w.sendLoop()) })
 	wg.Go(func() { w.progressLoop() })
+	wg.Go(func() { leader.Every(ctx, s.clock, requestTimeout, w.endIfUnauthenticated) })
 	recvErr := make(chan error, 1)
 	go func() { // not in wg: Recv may block until Watch has returned
 		if err := w.receiveLoop(); !errors.Is(err, io.EOF) {
@@ -103,6 +104,16 @@ func (s *Door) Watch(stream pb.Watch_WatchServer) error {
 		return w.streamError(err)
 	case <-ctx.Done():
 		return w.streamError(context.Cause(ctx))
+	}
+}
+
+// endIfUnauthenticated ends a stream without watches whose client could not create one.
+func (w *watchStream) endIfUnauthenticated() {
+	w.mu.Lock()
+	unused := len(w.watches) == 0 && w.caller.user == ""
+	w.mu.Unlock()
+	if unused && isDenied(w.listener.requireLogin(w.ctx)) {
+		w.cancelStream(rpctypes.ErrGRPCUserEmpty)
 	}
 }
 

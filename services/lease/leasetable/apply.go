@@ -1,6 +1,8 @@
 package leasetable
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -16,11 +18,14 @@ import (
 
 // Kinds of commands.
 const (
-	KindStep   command.Kind = 0x0200
-	KindExpire command.Kind = 0x0201
-	KindGrant  command.Kind = 0x0202
-	KindRenew  command.Kind = 0x0203
-	KindRevoke command.Kind = 0x0204
+	KindStep            command.Kind = 0x0200
+	KindExpire          command.Kind = 0x0201
+	KindGrant           command.Kind = 0x0202
+	KindRenew           command.Kind = 0x0203
+	KindRevoke          command.Kind = 0x0204
+	KindRevokeUnchanged command.Kind = 0x0205
+
+	revokeUnchangedSince = 4 // cluster version
 )
 
 // End notifies an owner that a lease has ended.
@@ -67,7 +72,9 @@ func Register(reg *state.Registry) *Owners {
 	reg.Handle(KindGrant, "lease_grant", 1, applyGrant)
 	reg.Handle(KindRenew, "lease_renew", 1, o.applyRenew)
 	reg.Handle(KindRevoke, "lease_revoke", 1, o.applyRevoke)
-	reg.Unaudited("leases are short-lived, and the deletion of their keys is audited", KindStep, KindExpire, KindGrant, KindRenew, KindRevoke)
+	reg.Handle(KindRevokeUnchanged, "lease_revoke_unchanged", revokeUnchangedSince, o.applyRevokeUnchanged)
+	reg.Unaudited("leases are short-lived, and the deletion of their keys is audited",
+		KindStep, KindExpire, KindGrant, KindRenew, KindRevoke, KindRevokeUnchanged)
 	reg.OnRestored(renewAll)
 	return o
 }
@@ -177,6 +184,10 @@ func (o *Owners) applyRevoke(tx *state.Tx, cmd *command.Command) ([]byte, error)
 	if err := record.DecodeUints("a lease revocation", cmd.Payload, &id); err != nil {
 		return nil, err
 	}
+	return o.revokeForUser(tx, id, cmd)
+}
+
+func (o *Owners) revokeForUser(tx *state.Tx, id uint64, cmd *command.Command) ([]byte, error) {
 	if err := CheckWritable(tx, id); err != nil {
 		return nil, err
 	}
@@ -188,6 +199,39 @@ func (o *Owners) applyRevoke(tx *state.Tx, cmd *command.Command) ([]byte, error)
 		return record.AppendBool(nil, true), nil
 	}
 	return nil, nil
+}
+
+// RevokeIfUnchanged returns a command that revokes a lease only if it is still the grant, with the keys,
+// that v shows. It fails with revision_mismatch otherwise. In an older cluster it has no condition.
+func RevokeIfUnchanged(v *state.View, id uint64) (command.Kind, []byte) {
+	if v.ClusterVersion() < revokeUnchangedSince {
+		return KindRevoke, EncodeID(id)
+	}
+	return KindRevokeUnchanged, record.AppendBytes(EncodeID(id), fingerprint(v, id))
+}
+
+func fingerprint(r state.Reader, id uint64) []byte {
+	l, _ := getLease(r, id)
+	h, b := sha256.New(), record.AppendUints(nil, l.Granted)
+	h.Write(b)
+	l.forEachKey(r, func(_ []byte, a attachment) bool {
+		b = record.AppendBytes(append(b[:0], byte(a.Owner)), a.Key)
+		h.Write(b)
+		return true
+	})
+	return h.Sum(nil)
+}
+
+func (o *Owners) applyRevokeUnchanged(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	r := record.NewReader(cmd.Payload)
+	id, want := r.Uint(), r.Bytes()
+	if err := r.Err("a conditional lease revocation"); err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(fingerprint(tx, id), want) {
+		return nil, errs.New(errs.RevisionMismatch, "the keys of lease %d changed while its revocation was being authorized; try again", id)
+	}
+	return o.revokeForUser(tx, id, cmd)
 }
 
 // KeysLeft decodes the result of KindRevoke, and reports whether the lease still has keys.

@@ -59,7 +59,7 @@ type Lease struct {
 	Auto bool
 	// Granted is the store revision of the grant: a fencing token.
 	Granted uint64
-	// Meta is opaque to this package. After a read it points into the state and must not be modified.
+	// Meta names the user who granted the lease, if any. After a read it points into the state and must not be modified.
 	Meta []byte
 
 	// inline is the attached key that is stored in the lease's row; its Key is nil if there is none. Most
@@ -86,6 +86,9 @@ func (l Lease) Remaining(now uint64) uint64 {
 	}
 	return min(l.Deadline-now-Slack, l.TTL)
 }
+
+// HeldBy reports whether user granted the lease.
+func (l Lease) HeldBy(user string) bool { return len(l.Meta) > 0 && string(l.Meta) == user }
 
 // Grant is a request for a new lease.
 type Grant struct {

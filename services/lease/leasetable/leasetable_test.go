@@ -1,16 +1,19 @@
 package leasetable
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
 )
@@ -62,6 +65,30 @@ func (k *machine) clock() (step, now uint64) {
 	v := k.m.View()
 	defer v.Release()
 	return Clock(v)
+}
+
+func TestRevokeIfUnchanged(t *testing.T) {
+	k := open(t, t.TempDir())
+	defer k.m.Close()
+	checked := func() (command.Kind, []byte) {
+		v := k.m.View()
+		defer v.Release()
+		return RevokeIfUnchanged(v, 7)
+	}
+	grant := (&Grant{ID: 7, TTL: 1000}).Encode()
+
+	k.do(KindGrant, grant)
+	require.NoError(t, k.do(checked()).Err, "before the upgrade")
+	upgrade := state.SetClusterVersion(revokeUnchangedSince)
+	k.do(upgrade.Kind, upgrade.Payload)
+
+	for _, change := range []command.Command{{Kind: KindGrant, Payload: grant}, {Kind: 0x3000, Payload: []byte("\x07key")}} {
+		kind, payload := checked()
+		require.NoError(t, k.do(change.Kind, change.Payload).Err)
+		require.Equal(t, errs.RevisionMismatch, errs.CodeOf(k.do(kind, payload).Err))
+	}
+	require.NoError(t, k.do(checked()).Err)
+	require.Equal(t, []uint64{7}, k.ended)
 }
 
 // A lease never ends early, and always ends at the first expiry after its deadline, under any sequence of
@@ -274,6 +301,7 @@ func TestFormats(t *testing.T) {
 		})
 		reg.Unaudited("a test", 0x3000)
 	}
+	upgrade, grantedAt3 := state.SetClusterVersion(revokeUnchangedSince), sha256.Sum256([]byte{3})
 	formats.Check(t, register, []formats.Command{
 		{Kind: KindStep, Payload: EncodeStep(0, 300)},
 		{Kind: KindGrant, Payload: (&Grant{ID: 7, TTL: 2000, Owner: OwnerWarehouse, Auto: true, Meta: []byte("meta")}).Encode()},
@@ -282,6 +310,8 @@ func TestFormats(t *testing.T) {
 		{Kind: KindRenew, Payload: EncodeRenew(7, 9)},
 		{Kind: KindRevoke, Payload: EncodeID(7)},
 		{Kind: KindExpire, Payload: EncodeExpire(3)},
+		{Kind: upgrade.Kind, Payload: upgrade.Payload},
+		{Kind: KindRevokeUnchanged, Payload: record.AppendBytes(EncodeID(8), grantedAt3[:])},
 	})
 }
 

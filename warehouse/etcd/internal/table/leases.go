@@ -16,9 +16,9 @@ import (
 const KindLeaseGuard command.Kind = 0x20b6
 
 // LeaseGuard returns a guard with two conditions: users and roles are still at revision (as in
-// accesstable.Guard), and user may write every key of the leases from the given address. token is the ID
-// of the token that the user sent, or "". The guard is checked when the command is applied, so it covers
-// keys that were attached after the request was authorized.
+// accesstable.Guard), and user holds the leases or may write all their keys from the given address. token
+// is the ID of the token that the user sent, or "". The guard is checked when the command is applied, so it
+// covers keys that were attached after the request was authorized.
 func LeaseGuard(revision uint64, user, token string, from netip.Addr, leases []uint64) *command.Guard {
 	b := record.AppendBytes(nil, accesstable.Guard(revision).Condition)
 	b = record.AppendBytes(record.AppendBytes(b, user), token)
@@ -44,14 +44,16 @@ func checkLeaseGuard(tx *state.Tx, condition []byte) error {
 	}
 	permissions, ok := tx.Index(accesstable.IndexName).Freeze().(*accesstable.Directory).ByToken(user, token)
 	for _, id := range leases {
-		if !ok || !MayWriteLease(permissions, from, tx, id) {
+		l, _ := leasetable.Present(tx, id)
+		holds := l.HeldBy(user) && tx.ClusterVersion() >= 4
+		if !ok || !holds && !MayWriteLease(permissions, from, tx, id) {
 			return errs.New(errs.Forbidden, "user %q lacks write permission on some keys of lease %x", user, id)
 		}
 	}
 	return nil
 }
 
-// MayWriteLease reports whether a user may write every key of a lease, which revoking or renewing it
+// MayWriteLease reports whether a user may write every key of a lease, which attaching a key to it
 // requires. It is true for a lease that does not exist. If a service other than the key-value store has
 // attached anything to the lease, it is true only for root.
 func MayWriteLease(r *accesstable.Rights, from netip.Addr, v state.Reader, id uint64) bool {

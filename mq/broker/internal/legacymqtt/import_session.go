@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/legacymqtt/mqttfilter"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
@@ -36,7 +37,7 @@ const parentSuffix = " fwc"
 // decodeSession returns nil for a record that nats-server would not resume.
 func (im *importer) decodeSession(m *jetstream.RawStreamMsg) *storedSession {
 	var s storedSession
-	if m == nil || json.Unmarshal(m.Data, &s) != nil || s.Clean || m.Subject != sessionsPrefix+sessionKey(s.ID) || !im.fits(s.ID) {
+	if m == nil || json.Unmarshal(m.Data, &s) != nil || s.Clean || m.Subject != sessionsPrefix+natsserver.Hash(s.ID) || !im.fits(s.ID) {
 		return nil
 	}
 	return &s
@@ -44,7 +45,7 @@ func (im *importer) decodeSession(m *jetstream.RawStreamMsg) *storedSession {
 
 // ownerOf returns "" for a client ID that was used without authentication.
 func (im *importer) ownerOf(id string) (user string) {
-	if m := im.get(ownersStream, ownersPrefix+sessionKey(id), 1); m != nil {
+	if m := im.get(ownersStream, ownersPrefix+natsserver.Hash(id), 1); m != nil {
 		user, _ = url.QueryUnescape(m.Header.Get(ownerHeader))
 	}
 	return user
@@ -76,7 +77,7 @@ func (im *importer) addSubscriptions(s *storedSession) {
 }
 
 func (im *importer) addReleases(id string) {
-	subject := releasesPrefix + sessionKey(id)
+	subject := releasesPrefix + natsserver.Hash(id)
 	for m := im.get(releasesStream, subject, 1); m != nil; m = im.get(releasesStream, subject, m.Sequence+1) {
 		packetID, _ := strconv.ParseUint(m.Header.Get("Nmqtt-PubRel"), 10, 16)
 		im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Received: uint16(packetID)}, len(id))

@@ -2,7 +2,6 @@ package legacymqtt
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"net/url"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -32,18 +32,6 @@ const claimGracePeriod = time.Minute
 
 var asAdmin = auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "nats"}}
 
-// sessionKey returns the subject token under which nats-server stores the session of a client ID. The
-// hash is an internal of nats-server; TestMQTTClientIDsHaveOwners fails if it changes.
-func sessionKey(clientID string) string {
-	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-	sum := sha256.Sum256([]byte(clientID))
-	key := sum[:8]
-	for i, b := range key {
-		key[i] = digits[int(b)%len(digits)]
-	}
-	return string(key)
-}
-
 // claimClientID records p as the owner of a client ID, or returns errs.Forbidden if another user holds
 // it. An administrator of mq/nats may take over any ID, such as that of a deleted user.
 func (b *Server) claimClientID(ctx context.Context, clientID string, p auth.Principal) error {
@@ -57,7 +45,7 @@ func (b *Server) claimClientID(ctx context.Context, clientID string, p auth.Prin
 		return err
 	}
 
-	key := sessionKey(clientID)
+	key := natsserver.Hash(clientID)
 	record, err := owners.GetLastMsgForSubject(ctx, ownersPrefix+key)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		record = &jetstream.RawStreamMsg{}

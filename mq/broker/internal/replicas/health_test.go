@@ -265,4 +265,7 @@ func TestFormerPeers(t *testing.T) {
 
 	require.Empty(t, former(threeNodes("n1", "n2"), "n2", "nameless"), "it may be n3")
 	require.Equal(t, []string{"nameless"}, former(threeNodes("n1", "n2"), "n2", "n3", "nameless"))
+
+	n2 := &server.PeerInfo{Name: "nameless", Peer: "44jzkV9D"} // the ID that nats-server gives it
+	require.Empty(t, threeNodes("n1", "n2", "n3").formerPeers([]*server.PeerInfo{n2}), "it has just joined")
 }

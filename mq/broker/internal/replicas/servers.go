@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/peer/api"
 )
 
@@ -51,7 +52,7 @@ func (r *roster) isFormer(name string) bool {
 func (r *roster) isUnknown(name string) bool { return !r.isMember(name) && !r.isFormer(name) }
 
 // formerPeers returns the peers that no longer belong to the cluster. These include the unknown ones if
-// every member is accounted for.
+// every member is accounted for. A new server may respond before JetStream has learnt its name.
 func (r *roster) formerPeers(peers []*server.PeerInfo) (former []*server.PeerInfo) {
 	accounted := map[string]bool{}
 	for name := range r.responded {
@@ -66,7 +67,8 @@ func (r *roster) formerPeers(peers []*server.PeerInfo) (former []*server.PeerInf
 	}
 
 	for _, p := range peers {
-		if r.isFormer(p.Name) || r.isUnknown(p.Name) && len(accounted) == len(r.members) {
+		isNew := slices.ContainsFunc(r.members, func(m api.Member) bool { return natsserver.Hash(ServerName(m)) == p.Peer })
+		if r.isFormer(p.Name) || r.isUnknown(p.Name) && !isNew && len(accounted) == len(r.members) {
 			former = append(former, p)
 		}
 	}

@@ -22,7 +22,7 @@ function describeNames({kind, match, name, end}) {
 	if (match === 'name') return t`only the ${kind} named “${name}”`;
 	if (match === 'prefix') return t`every ${kind} whose name begins with “${name}”`;
 	if (match === 'range') return t`every ${kind} from “${name}” to before “${end}”`;
-	return t`every ${kind}`;
+	return t`every ${kind}, whatever its name`;
 }
 
 /** @param {Explanation} rule */

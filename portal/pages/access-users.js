@@ -1,9 +1,10 @@
 // Users, groups and roles.
 import {html, useState} from '../lib/preact.js';
 import {List} from '../ui/list.js';
-import {Badge, Confirm, Field, Form, NameField} from '../ui/parts.js';
+import {Badge, Confirm, Dialog, Field, Form, NameField} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
-import {many, t} from '../ui/text.js';
+import {t} from '../ui/text.js';
+import {RuleMeanings} from './access-rules.js';
 
 const path = (kind, name) => `/v1/auth/${kind}/${encodeURIComponent(name)}`;
 
@@ -93,12 +94,18 @@ export function Roles({url}) {
 function EditRole({old, close}) {
 	const [name, type] = useState(old.name ?? ''), [rules, write] = useState((old.rules ?? []).join('\n')), [description, describe] = useState(old.description ?? '');
 	const lines = rules.split('\n').map((line) => line.trim()).filter(Boolean);
-	const submit = () => call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {rules: lines, description});
-	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} creates=${!old.name} verb=${t`Save`} ready=${name && !old.built_in} submit=${submit} close=${close}>
+	const [warnings, warn] = useState(null);
+	let saved;
+	const submit = async () => saved = await call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {rules: lines, description});
+	const finish = () => saved?.warnings ? warn(saved.warnings) : close();
+	if (warnings) return html`<${Dialog} kind="box" label=${t`Role ${name}`} close=${close}><h1>${t`The role was saved with warnings`}</h1>
+		${warnings.map((warning) => html`<p class="note warn">${warning}</p>`)}
+		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;
+	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} creates=${!old.name} verb=${t`Save`} ready=${name && !old.built_in} submit=${submit} close=${finish}>
 		${old.built_in && html`<p class="note">${t`Built-in roles cannot be changed.`}</p>`}
 		${!old.name && html`<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>`}
 		<${Field} label=${t`Rules`} hint=${t`One per line, for example: allow read,write key/shop/*`}>
 			<textarea class="mono" rows="8" spellcheck="false" value=${rules} readonly=${old.built_in} onInput=${(e) => write(e.target.value)}></textarea><//>
 		<${Field} label=${t`Description`}><input value=${description} readonly=${old.built_in} onInput=${(e) => describe(e.target.value)} /><//>
-		<p class="soft">${many(lines.length, '1 rule', '{} rules')}</p><//>`;
+		<${RuleMeanings} rules=${lines} /><//>`;
 }

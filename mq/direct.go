@@ -146,6 +146,10 @@ func (r *directReceivers) receive(queue string, recv *directReceiver, m *api.Mes
 	}
 
 	r.nats.stampDirect(m, r.clock.Now())
+	recv.offer(m)
+}
+
+func (recv *directReceiver) offer(m *api.Message) {
 	select {
 	case recv.messages <- m:
 	default: // the buffer is full, so the message is dropped

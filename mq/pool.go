@@ -11,6 +11,8 @@ import (
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/watch"
@@ -102,6 +104,7 @@ type groupKey struct{ queue, group string }
 // waiter is one pending Take call.
 type waiter struct {
 	session  *session
+	permit   *auth.Permit
 	worker   queuetable.Worker
 	deadline time.Time // zero for a non-blocking call
 	result   chan delivery
@@ -357,7 +360,15 @@ func (p *pool) anyNonBlocking(waiting []*waiter) bool {
 // take submits one KindTake command with the requests of the first waiters, and distributes the messages.
 // more reports that messages may remain, so that no waiter may get an empty result yet.
 func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queuetable.TurnChange) (more bool, err error) {
-	taken, err := p.submit(&queuetable.Take{Queue: p.key.queue, Group: p.key.group, Workers: workers, Turn: turn})
+	guard, permitted := p.authorize(waiting[:len(workers)])
+	if !permitted {
+		return true, nil
+	}
+
+	taken, err := p.submit(guard, &queuetable.Take{Queue: p.key.queue, Group: p.key.group, Workers: workers, Turn: turn})
+	if err != nil && slices.ContainsFunc(waiting, func(w *waiter) bool { return w.permit.Outdated(err) }) {
+		return true, nil
+	}
 	if err != nil {
 		return false, err
 	}
@@ -390,10 +401,26 @@ func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queueta
 	return taken.More || servedLast && len(workers) < len(waiting), nil
 }
 
+// authorize fails the waiters that have lost their access. If there are none, it returns the guard for their take.
+func (p *pool) authorize(waiting []*waiter) (guard *command.Guard, permitted bool) {
+	permitted = true
+	for i, w := range waiting {
+		if guard == nil {
+			guard = w.permit.Guard()
+		}
+		if err := w.permit.Check(); err != nil {
+			p.fail(waiting[i:i+1], err)
+			permitted = false
+		}
+	}
+	return guard, permitted
+}
+
 // submit applies a take. An outage that outlasts an election fails the waiters, but the pool still waits
 // for the result, because it must return the messages.
-func (p *pool) submit(take *queuetable.Take) (queuetable.Taken, error) {
-	result, err := p.set.client.submitOnce(queuetable.KindTake, record.Encode(take), func(err error) bool {
+func (p *pool) submit(guard *command.Guard, take *queuetable.Take) (queuetable.Taken, error) {
+	cmd := guard.Over(command.Command{Kind: queuetable.KindTake, Payload: record.Encode(take)})
+	result, err := p.set.client.submitOnce(cmd.Kind, cmd.Payload, func(err error) bool {
 		p.fail(p.activeWaiters(), err)
 		return true
 	})

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -25,12 +26,13 @@ func (s *Service) Subscribe(ctx context.Context, req *api.SubscribeRequest) (ope
 		return nil, errs.Invalid("prefetch", req.Prefetch, "1 to "+itoa(queuetable.MaxTake))
 	}
 	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, originOf(ctx))
-	return &subscription{s: s, session: c, req: *req, prefetch: cmp.Or(req.Prefetch, defaultPrefetch)}, nil
+	return &subscription{s: s, caller: auth.FromContext(ctx), session: c, req: *req, prefetch: cmp.Or(req.Prefetch, defaultPrefetch)}, nil
 }
 
 // subscription is the stream of one subscriber. held has the receipts that count toward prefetch.
 type subscription struct {
 	s        *Service
+	caller   auth.Principal // has the permit, which the context of Next lacks
 	req      api.SubscribeRequest
 	prefetch int
 	held     []queuetable.Receipt
@@ -99,7 +101,7 @@ func (sub *subscription) hasReady(ctx context.Context) bool {
 
 // take receives up to n messages and remembers their receipts. It returns nil if none came in time.
 func (sub *subscription) take(ctx context.Context, n int, wait time.Duration) (*api.Taken, error) {
-	taken, err := sub.s.take(ctx, sub.session, &api.TakeRequest{
+	taken, err := sub.s.take(auth.NewContext(ctx, sub.caller), sub.session, &api.TakeRequest{
 		Queue: sub.req.Queue, Group: sub.req.Group, Max: n, Wait: operation.Duration(wait), AckWait: sub.req.AckWait, Member: sub.req.Member,
 	})
 	if err != nil || len(taken.Messages) == 0 {
@@ -122,6 +124,7 @@ func (sub *subscription) forgetSettled(ctx context.Context) error {
 	}
 
 	if sub.req.AutoAck { // calling Next again means that the subscriber got the previous batch
+		ctx = auth.NewContext(ctx, sub.caller)
 		_, _, err := replica.SubmitFor[queuetable.Settled](ctx, sub.s.replica, queuetable.KindSettle, &queuetable.Settle{Action: queuetable.Ack, Receipts: sub.held})
 		if err == nil {
 			sub.held = nil

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -60,7 +61,7 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 		defer account.Budget.RemoveWaiter()
 	}
 
-	w := &waiter{session: c, result: make(chan delivery, 1), worker: queuetable.Worker{
+	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{
 		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}
 	if req.Wait > 0 {
@@ -87,6 +88,10 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 			}
 			return s.pools.deliver(ctx, req.Queue, &d)
 		case m := <-direct.incoming():
+			if err := w.permit.Check(); err != nil {
+				direct.offer(m) // to the other consumers
+				return nil, s.pools.abandon(req.Queue, w, err)
+			}
 			return s.takeDirect(ctx, req.Queue, w, direct, m, cmp.Or(req.Max, 1))
 		case m := <-groupRequests:
 			return s.takeDirect(ctx, req.Queue, w, nil, m, cmp.Or(req.Max, 1))
@@ -94,22 +99,30 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 			s.receivers.release(key, direct)
 			direct, bindingsChanged = s.receivers.acquire(key)
 		case <-ctx.Done():
-			// If the pool has already assigned messages to this caller, return them now instead of after ack_wait.
-			if !w.claim() {
-				go s.pools.returnMessages(req.Queue, <-w.result)
-			}
-			return nil, ctx.Err()
+			return nil, s.pools.abandon(req.Queue, w, ctx.Err())
 		}
 	}
 }
 
+// abandon ends a wait and returns cause. Messages that the pool has already assigned go back now, instead
+// of after ack_wait.
+func (ps *poolSet) abandon(queue string, w *waiter, cause error) error {
+	if !w.claim() {
+		go ps.returnMessages(queue, <-w.result)
+	}
+	return cause
+}
+
 // deliver builds the response for a delivery. It requeues the messages if the caller has disconnected or
-// the node is overloaded. The latter happens before the caller can retry, so that no later message
-// overtakes them.
+// lost its access, or the node is overloaded. The last happens before the caller can retry, so that no
+// later message overtakes them.
 func (ps *poolSet) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
 	taken, err := ps.readDelivery(ctx, d)
 	assigned := *d
-	switch {
+	switch denied := auth.FromContext(ctx).Permit.Check(); {
+	case denied != nil:
+		ps.returnMessages(queue, assigned)
+		return nil, denied
 	case err == nil:
 		memory.FromContext(ctx).OnDiscard(func() { ps.returnMessages(queue, assigned) })
 	case ctx.Err() != nil:

@@ -11,6 +11,7 @@ import (
 	"nekoq/internal/longpoll"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -209,6 +210,9 @@ func (s *Service) awaitRuns(
 		}
 		return resp, longpoll.Event(updates), nil
 	})
+	if len(running) == 0 && auth.FromContext(ctx).Permit.Check() != nil {
+		_, _ = s.leases.Revoke(replica.AsNode(s.stopped, "jobs"), id) // or it is assigned runs until its lease expires
+	}
 	if polled != nil && (errs.Has(err, errs.DeadlineExceeded) || s.stopped.Err() != nil) {
 		return polled, nil // the worker must learn that its report was accepted
 	}

@@ -1,6 +1,13 @@
 package server
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"nekoq/services/access"
+)
+
+// Access returns the authorizer, for a gate of a test's own.
+func (a *App) Access() *access.Service { return a.node.access }
 
 // DescribeMetrics describes all registered metrics, also those that have no sample yet, and closes ch.
 func (a *App) DescribeMetrics(ch chan<- *prometheus.Desc) {

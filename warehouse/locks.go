@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/internal/longpoll"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/warehouse/api"
@@ -112,6 +113,11 @@ func (s *Service) Claim(ctx context.Context, req *api.ClaimRequest) (api.Claim, 
 	}
 
 	c, err := q.acquire(ctx, req, lease, granted)
+	if denied := auth.FromContext(ctx).Permit.Check(); denied != nil && (granted || c.Own != 0 && !c.Held) {
+		q.withdraw(replica.AsNode(ctx, "kv"), lease, granted) // the caller no longer can
+		return api.Claim{}, denied
+	}
+
 	// A caller that sets Stay and supplies its own lease keeps its place even if the connection breaks,
 	// because it will retry, possibly on another node.
 	if (!c.Held && !req.Stay) || (err != nil && granted) {

@@ -179,13 +179,18 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 // followPermissions closes the channel when the client may no longer consume from the queue. After a
 // denial it checks again, because the client may have replaced the credential that expired.
 func (c *consumer) followPermissions() {
-	conn, demands := c.ch.conn, consumeDemands(c.queue)
-	unfollow := conn.follow(func(error) { c.followPermissions() }, demands...)
+	unfollow := c.ch.conn.follow(func(error) { c.followPermissions() }, consumeDemands(c.queue)...)
 	context.AfterFunc(c.ctx, unfollow)
+	c.failIfDenied()
+}
 
-	if err := conn.authorize(demands...); err != nil {
+// failIfDenied closes the channel if the client may not consume from the queue, and reports whether it did.
+func (c *consumer) failIfDenied() bool {
+	err := c.ch.conn.authorize(consumeDemands(c.queue)...)
+	if err != nil {
 		c.fail(err)
 	}
+	return err != nil
 }
 
 // basicCancel leaves the consumer's deliveries with the channel.

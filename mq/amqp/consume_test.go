@@ -316,6 +316,23 @@ func TestLostPermissionEndsConsumer(t *testing.T) {
 	})
 }
 
+func TestConsumerGetsNothingAfterARevocation(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		token := b.addUser("ann", "allow read,write queue/q")
+		ch := b.queueOfNumbers(0, nil)
+		deliveries, err := openChannel(t, b.dialAs("ann", token)).Consume("q", "", true /* autoAck */, false, false, false, nil)
+		require.NoError(t, err)
+
+		b.setRules("ann")
+		require.NoError(t, ch.Publish("", "q", false, false, amqp091.Publishing{Body: []byte("secret")}))
+		for d := range deliveries {
+			t.Errorf("the consumer got %s", d.Body)
+		}
+		require.Equal(t, []string{"secret"}, drainQueue(t, ch, "q"))
+	})
+}
+
 func TestConsumerFollowsPausesOrderingKeysAndOtherProtocols(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

@@ -12,6 +12,7 @@ import (
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -192,7 +193,7 @@ func (d *dispatcher) takeAndSend() error {
 		}
 	}()
 
-	result, err := d.submit(take)
+	result, err := d.submit(take, receivers)
 	if err != nil {
 		return err
 	}
@@ -207,15 +208,29 @@ func (d *dispatcher) takeAndSend() error {
 	return d.send(&result.Taken, func(slot queuetable.Delivery) *consumer { return receivers[slot.Worker] })
 }
 
-// submit applies a take and the buffered acknowledgements, in one command if they fit.
-func (d *dispatcher) submit(take *amqptable.Deliver) (result queuetable.Delivered, err error) {
+// submit applies a take and the buffered acknowledgements, in one command if they fit. It takes nothing
+// if a receiver has lost its access, or the rules change meanwhile.
+func (d *dispatcher) submit(take *amqptable.Deliver, receivers []*consumer) (result queuetable.Delivered, err error) {
+	ctx, policy := d.listener.asNode(), d.listener.policy
+	if policy != nil {
+		node := auth.FromContext(ctx)
+		node.Guard = policy.Guard() // before the checks, which hold as long as it does
+		ctx = auth.NewContext(ctx, node)
+	}
+	if slices.ContainsFunc(receivers, (*consumer).failIfDenied) {
+		return result, nil
+	}
+
 	d.acks.drain(func(receipts []queuetable.Receipt) {
 		take.Acks = receipts[:min(len(receipts), queuetable.MaxSettle)]
-		if result, err = session.SubmitFor[queuetable.Delivered](d.listener.asNode(), d.session, amqptable.KindDeliver, take); err == nil {
+		if result, err = session.SubmitFor[queuetable.Delivered](ctx, d.session, amqptable.KindDeliver, take); err == nil {
 			receipts = receipts[len(take.Acks):]
 		}
 		d.ack(receipts)
 	})
+	if policy != nil && policy.Outdated(err) {
+		return result, nil
+	}
 	return result, err
 }
 
@@ -351,7 +366,7 @@ func assign(take *amqptable.Deliver, candidates []*consumer, ready uint64) (rece
 
 // resume sends the messages that a consumer's connection had no room for.
 func (d *dispatcher) resume(c *consumer) error {
-	if len(c.unsent.Slots) == 0 || c.ctx.Err() != nil || c.room() == 0 {
+	if len(c.unsent.Slots) == 0 || c.ctx.Err() != nil || c.room() == 0 || c.failIfDenied() {
 		return nil
 	}
 	defer c.trimReservation()

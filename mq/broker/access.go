@@ -18,11 +18,13 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -48,6 +50,9 @@ type accessControl struct {
 
 	mu      sync.Mutex
 	clients map[uint64]*clientState
+
+	catchingUp clock.Mutex
+	caughtUp   atomic.Value // the policy's version that all grants reflect
 }
 
 // clientState is an authenticated connection and its current permissions.
@@ -61,8 +66,9 @@ type clientState struct {
 	stopWatching  func() // see watchCredentials
 }
 
+// applyGrant must follow the client's registration.
 func (c *clientState) applyGrant() {
-	c.conn.RegisterUser(&server.User{Username: c.principal.Name, Permissions: c.grant.permissions(c.origin.mqtt)})
+	natsserver.ClientOf(c.conn).SetPermissions(c.grant.permissions(c.origin.mqtt), len(c.grant.unreadable) > 0)
 }
 
 // identity holds everything about a client that its permissions depend on.
@@ -219,7 +225,10 @@ func (a *accessControl) admit(client *clientState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	client.applyGrant()
+	client.conn.RegisterUser(&server.User{Username: client.principal.Name, Permissions: client.grant.permissions(client.origin.mqtt)})
+	if client.grant != nil {
+		client.applyGrant()
+	}
 	if f := client.origin.filter; f != nil {
 		f.admit(newLocalClient(client), client.grant, client.holder)
 	}
@@ -316,14 +325,28 @@ const (
 
 // watchPermissions keeps the permissions of connected clients up to date until the broker drains.
 func (a *accessControl) watchPermissions() {
-	var version any
 	var lastCheck time.Time
 	for sleep.On(a.ctx, a.deps.Clock, policyPollInterval) {
-		now, current := a.deps.Clock.Now(), a.version()
-		if a.policy == nil || current != version || now.Sub(lastCheck) >= reauthorizeInterval {
-			version, lastCheck = current, now
+		a.catchUp()
+		if now := a.deps.Clock.Now(); a.policy == nil || now.Sub(lastCheck) >= reauthorizeInterval {
+			lastCheck = now
 			a.reauthorizeAll()
 		}
+	}
+}
+
+// catchUp returns when the grants reflect the present policy. It precedes the messages that enter the server
+// on this node, so that none reaches a subscription that has just lost its permission.
+func (a *accessControl) catchUp() {
+	if a.version() == a.caughtUp.Load() {
+		return
+	}
+
+	a.catchingUp.Lock()
+	defer a.catchingUp.Unlock()
+	if version := a.version(); version != a.caughtUp.Load() {
+		a.reauthorizeAll()
+		a.caughtUp.Store(version)
 	}
 }
 
@@ -448,7 +471,23 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	if r.receivesRequests {
 		r.set(r.publish, true /* allowed */, "_INBOX.>", userInboxes+">")
 	}
-	return &grant{user: p.Name, publish: r.publish, subscribe: r.subscribe, wide: r.defaultAllow && !r.hasUnreadableQueue}
+	return &grant{
+		user: p.Name, publish: r.publish, subscribe: r.subscribe, unreadable: r.unreadableStreams(topo), wide: r.defaultAllow && !r.hasUnreadableQueue,
+	}
+}
+
+// unreadableStreams returns the subjects of the event logs and buckets that the client may not read.
+func (r *subjectRules) unreadableStreams(topo *topology.Topology) (subjects []string) {
+	if !r.defaultAllow {
+		subjects = []string{"$KV.>", "$O.>"}
+	}
+	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+		if topic.Log && !isInbox(name+".") && !r.may(auth.Read, "topic", name) {
+			subjects = append(subjects, subjectsOf(name)...)
+		}
+		return true
+	})
+	return subjects
 }
 
 // mayAdministerAny reports whether the principal might be allowed to create or delete some resource of

@@ -126,6 +126,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 		service: deps.Service, cluster: deps.Cluster, encoder: d.encoder, log: deps.Logger, holds: &d.listener.holds,
 	}
 	d.access = newAccessControl(ctx, deps, d.running)
+	d.listener.catchUp = d.access.catchUp
 	d.legacy = d.newLegacyMQTT(ctx)
 	d.access.originOf, d.access.prepare = d.listener.originOf, d.legacy.Prepare
 

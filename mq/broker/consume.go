@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -62,6 +63,11 @@ func (b *bridge) servePull(p *pull) (status string) {
 	account := &memory.Account{Budget: b.limits.Requests}
 	defer account.Close()
 	ctx := memory.NewContext(b.ctx, account)
+	if p.from != nil {
+		caller, needs := p.from.principal, api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
+		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), b.access.policy, needs)
+		ctx = auth.NewContext(ctx, caller)
+	}
 
 	for limitsBytes := p.MaxBytes > 0; ; account.Release() {
 		taken, err := b.takeFor(ctx, p, c)

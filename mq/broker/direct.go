@@ -20,6 +20,7 @@ func (d *Door) Send(root string, m *api.NewMessage) error {
 	if b == nil {
 		return errNotStarted
 	}
+	d.access.catchUp()
 	return sendError(b.conn.PublishMsg(d.encoder.encode(root, m)))
 }
 
@@ -74,6 +75,7 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxR
 	if b == nil {
 		return nil, errNotStarted
 	}
+	d.access.catchUp()
 	request := natsMessage(root, m)
 	var replies []api.Answer
 	if maxReplies == 1 {

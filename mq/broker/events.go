@@ -81,6 +81,7 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 	out := d.encoder.encode(topic, m)
 	out.Reply = ""
 	if isStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
+		d.access.catchUp()
 		_ = b.conn.PublishMsg(out) // subscribers get it at most once
 	}
 }

@@ -31,6 +31,7 @@ type filter struct {
 	inboxes    *inboxSet
 	maxPayload int
 	checkHeap  func() error
+	catchUp    func()
 	throttle   func(input []byte, closed <-chan struct{})
 	holds      *replicas.Holds
 	// beforeUpdate is called with a permitted request to update a stream.
@@ -71,7 +72,7 @@ const minReadBytes, maxReadBytes = 512, 64 << 10
 
 func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
+		source: source, catchUp: l.catchUp, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
 		checkHeap: l.checkHeap, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
 		holds: &l.holds, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
@@ -150,6 +151,7 @@ func (f *filter) fill() (int, error) {
 func (f *filter) readSource(p []byte) (int, error) {
 	n, err := f.source.Read(p)
 	f.throttle(p[:n], f.closed)
+	f.catchUp()
 	if n < memory.Small {
 		return n, err
 	}

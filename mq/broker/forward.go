@@ -16,6 +16,7 @@ func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.log
 
 // Append implements mq.Network.
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
+	d.access.catchUp()
 	return d.logs.publish(ctx, topic, messages)
 }
 

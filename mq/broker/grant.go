@@ -16,6 +16,9 @@ import (
 type grant struct {
 	user               string
 	publish, subscribe *server.SubjectPermission // nil allows every subject
+	// unreadable are the stored subjects that no consumer may deliver to the client's inboxes. The server
+	// keeps push consumers and waiting pulls, so a client could reconnect and go on receiving.
+	unreadable []string
 	// wide allows subscriptions that start with a wildcard and therefore match inboxes. The server hides
 	// replies from such subscriptions, but not the messages that consumers deliver to inboxes, which it
 	// checks by their stored subject. So wide requires permission to read every queue.
@@ -44,7 +47,7 @@ func (g *grant) permissions(mqtt bool) *server.Permissions {
 	if mqtt {
 		group = ""
 	}
-	subscribe.Deny = slices.Concat(subscribe.Deny, []string{defaultInboxes + ">" + group, userInboxes + ">" + group})
+	subscribe.Deny = slices.Concat(subscribe.Deny, g.unreadable, []string{defaultInboxes + ">" + group, userInboxes + ">" + group})
 	return &server.Permissions{Publish: g.publish, Subscribe: &subscribe}
 }
 

@@ -36,6 +36,7 @@ type listener struct {
 	certificates *tlsdoor.Keeper
 	tls          *tls.Config // nil without TLS
 	metrics      *metrics
+	catchUp      func() // see accessControl
 
 	web      webSocketProxy
 	mqtt     atomic.Pointer[mqttlink.Listener]

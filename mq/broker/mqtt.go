@@ -23,6 +23,7 @@ func (l mqttLink) InProcessConn() (net.Conn, error) { return l.door.Dial(context
 func (l mqttLink) Login() nats.Option { return nats.UserInfo(internalUser, l.door.access.secret) }
 
 func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
+	l.door.access.catchUp()
 	l.door.listener.holds.Wait(ctx.Done(), []byte(subject))
 }
 

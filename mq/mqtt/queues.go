@@ -50,7 +50,8 @@ func (c *connection) startConsumer(s *subscription, queue string) (stop func()) 
 		c.listener.serving.Go(c.keepHolds)
 	}
 
-	ctx, stop := context.WithCancel(c.asConsumer(c.ctx))
+	permit := auth.NewPermit(c.unconfirmed, c.listener.service.policy, toConsume(queue))
+	ctx, stop := context.WithCancel(c.asConsumer(c.ctx, permit))
 	c.listener.serving.Go(func() {
 		for pace := (consumerPace{batch: 1}); ctx.Err() == nil; {
 			if err := c.consume(ctx, s, queue, &pace); err != nil && sleep.For(ctx, retryDelay) { // the queue may be created again
@@ -61,8 +62,8 @@ func (c *connection) startConsumer(s *subscription, queue string) (stop func()) 
 	return stop
 }
 
-func (c *connection) asConsumer(ctx context.Context) context.Context {
-	return auth.NewContext(ctx, auth.Principal{Name: c.caller.Name, Door: Name, Addr: c.caller.Addr})
+func (c *connection) asConsumer(ctx context.Context, permit *auth.Permit) context.Context {
+	return auth.NewContext(ctx, auth.Principal{Name: c.caller.Name, Door: Name, Addr: c.caller.Addr, Permit: permit})
 }
 
 // consumerPace keeps a consumer from loading more than its connection can take.
@@ -83,7 +84,7 @@ func (c *connection) consume(ctx context.Context, s *subscription, queue string,
 	}
 
 	var unsent []string
-	err = cmp.Or(ctx.Err(), c.check(toConsume(queue)...))
+	err = ctx.Err()
 	for i := range taken.Messages {
 		m := &taken.Messages[i]
 		p := s.publishOf(m)
@@ -224,7 +225,7 @@ func (c *connection) keepHolds() {
 
 // settle tries until the node has lost its lease, after which the holds expire.
 func (c *connection) settle(s settlement, receipts []string) {
-	ctx := replica.Essential(c.asConsumer(c.session.Context()))
+	ctx := replica.Essential(c.asConsumer(c.session.Context(), nil /* permit */))
 	for part := range slices.Chunk(receipts, queuetable.MaxSettle) {
 		req := &api.SettleRequest{Queue: s.queue, Action: s.action, Reason: s.reason, Receipts: part}
 		if s.action == api.Extend {

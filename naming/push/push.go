@@ -208,12 +208,12 @@ type delivery struct {
 	list *api.Instances
 }
 
-// dueDeliveries removes expired subscriptions, and returns the lists to send now.
+// dueDeliveries removes the subscriptions that have expired or lost their permission, and returns the lists to send now.
 func (x *Door) dueDeliveries(now time.Time) (out []delivery) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for key, sub := range x.subs {
-		if now.After(sub.expires) {
+		if now.After(sub.expires) || x.authorize(key.from, request{Service: key.service, Area: key.area}) != nil {
 			delete(x.subs, key)
 			continue
 		}

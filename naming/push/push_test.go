@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/naming/api"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/wait"
 )
@@ -54,6 +56,26 @@ func TestSubscriptionEndsUnlessRefreshed(t *testing.T) {
 	b, _ := json.Marshal(request{Service: "web", Token: d.token(from)})
 	d.handleRequest(from, b)
 	wait.For(t, "the subscription ends", func() bool { return count() == 0 })
+}
+
+type revocable struct{ revoked atomic.Bool }
+
+func (r *revocable) Allow(context.Context, auth.Principal, auth.Action, auth.Resource) error {
+	if r.revoked.Load() {
+		return errs.New(errs.Forbidden, "revoked")
+	}
+	return nil
+}
+
+func TestSubscriptionEndsWithItsPermission(t *testing.T) {
+	f, rules, now := &finder{}, &revocable{}, time.Now()
+	f.list.Store(instances(7, 1))
+	d := &Door{deps: Deps{Service: f, Auth: rules}, ctx: t.Context(), subs: map[subscriberKey]*subscriber{{service: "web"}: {expires: now}}}
+	require.Len(t, d.dueDeliveries(now), 1)
+
+	rules.revoked.Store(true)
+	require.Empty(t, d.dueDeliveries(now))
+	require.Empty(t, d.subs)
 }
 
 // A subscriber gets the whole list after each change, also one above 64 KiB, and again until it has acknowledged

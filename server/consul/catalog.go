@@ -348,12 +348,16 @@ func indexByNodeName(list []entry) map[string][]entry {
 }
 
 // cachePrincipal returns the principal for which the catalog is cached. With authentication disabled, all
-// callers share the zero principal.
+// callers share the zero principal. Otherwise its guard makes it differ after each change of the rules.
 func (s *Door) cachePrincipal(ctx context.Context) auth.Principal {
-	if policy, ok := s.deps.Auth.(auth.Policy); s.deps.Auth == nil || ok && policy.IsOff() {
+	if auth.AllowsAll(s.deps.Auth) {
 		return auth.Principal{}
 	}
-	return auth.FromContext(ctx)
+	p := auth.FromContext(ctx)
+	if policy, ok := s.deps.Auth.(auth.Policy); ok {
+		p.Guard = policy.Guard()
+	}
+	return p
 }
 
 // minCacheTTL is the shortest expiry of the catalog cache.

@@ -8,7 +8,6 @@ import (
 	"nekoq/internal/leader"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
-	"nekoq/services/errs"
 )
 
 // streamSet holds the requests that are registered with Follow.
@@ -21,8 +20,10 @@ type streamSet struct {
 type trackedStream struct {
 	principal auth.Principal
 	demands   []auth.Demand
-	expires   int64 // expiry of the credential in Unix nanoseconds; 0 for never
 	cancel    context.CancelCauseFunc
+	// checked is set by the first check. That needs no change of the policy, which may have come between
+	// the request's authorization and Follow.
+	checked bool
 }
 
 // reauthorizeInterval limits how long a stream may outlive its caller's permissions.
@@ -36,12 +37,6 @@ func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Co
 		return ctx, func() { stream.cancel(nil) }
 	}
 
-	stream.expires = stream.principal.Shown.Until
-	if d := s.directory(); d != nil && stream.principal.Shown.Token != "" {
-		if t, ok := d.Token(stream.principal.Shown.Token); ok {
-			stream.expires = t.Token.Expires
-		}
-	}
 	s.streams.mu.Lock()
 	s.streams.open[stream] = struct{}{}
 	s.streams.mu.Unlock()
@@ -107,28 +102,27 @@ func (s *Service) recordLeaderContact() {
 }
 
 // cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
-// policy changed, and otherwise only those whose credential has expired.
+// policy changed, and otherwise only the new ones and those whose credential has expired.
 func (s *Service) cancelUnauthorized(d *accesstable.Directory, changed bool) {
-	now := s.clock.Now().UnixNano()
+	now := s.clock.Now()
 	s.streams.mu.Lock()
 	var due []*trackedStream
 	for stream := range s.streams.open {
-		if changed || stream.expires != 0 && now >= stream.expires {
+		p := &stream.principal
+		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || !valid && !s.isHost(p) {
+			stream.checked = true
 			due = append(due, stream)
 		}
 	}
 	s.streams.mu.Unlock()
 
+	d = s.directory() // no older than the one that admitted a new stream
 	for _, stream := range due {
-		if len(stream.demands) == 0 && stream.expires != 0 && now >= stream.expires {
-			stream.cancel(errs.New(errs.Unauthenticated, "the token or session of %s has expired", stream.principal.Name))
+		demands := append(stream.principal.Granted.Demands(), stream.demands...)
+		if name := stream.principal.Name; len(demands) == 0 && name != "" && name != auth.Anonymous {
+			demands = append(demands, auth.LoggedIn())
 		}
-		if len(stream.demands) == 0 && stream.principal.Shown.IsSigned() {
-			if _, err := s.permissionsOf(d, &stream.principal); err != nil {
-				stream.cancel(err)
-			}
-		}
-		for _, demand := range stream.demands {
+		for _, demand := range demands {
 			if err := s.authorize(d, &stream.principal, demand.Action, demand.Resource); err != nil {
 				stream.cancel(err)
 				break

@@ -25,6 +25,8 @@ type Principal struct {
 	Guard *command.Guard
 	// Granted, if not nil, collects the permissions that the authorizer grants to the request.
 	Granted *Grants
+	// Permit is set for a request that can wait.
+	Permit *Permit
 }
 
 // Anonymous is the user name of an unauthenticated caller.
@@ -102,8 +104,8 @@ type Policy interface {
 	// Version returns a comparable value that changes whenever permissions may have changed.
 	Version() any
 	// Follow returns a context for a long-lived request, such as a watch. The context is canceled, with
-	// the denial as its cause, when the caller loses one of the permissions in demands. Without demands,
-	// it is canceled when the caller's login ends. stop cancels it and frees its resources.
+	// the denial as its cause, when the caller loses its login, one of the permissions in demands, or
+	// one that its Granted has collected. stop cancels it and frees its resources.
 	Follow(ctx context.Context, demands []Demand) (followed context.Context, stop func())
 	// See returns the ranges of names that p may access within a demand that was denied as a whole.
 	See(p Principal, d Demand) []Names

@@ -25,8 +25,11 @@ func (g *Grants) Add(a Action, r Resource) {
 	g.set[Demand{a, r}] = struct{}{}
 }
 
-// Demands returns the permissions in no order.
+// Demands returns the permissions in no order, and none for nil.
 func (g *Grants) Demands() []Demand {
+	if g == nil {
+		return nil
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.Collect(maps.Keys(g.set))

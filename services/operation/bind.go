@@ -50,7 +50,8 @@ func (d *declaration) newOperation(newRequest func() any, needs func(req any) []
 		panic("operation " + d.name + ": it needs either a route or a reason in NativeOnly, not both")
 	}
 
-	_, op.waits = op.Request.FieldByName("Wait")
+	_, hasWait := op.Request.FieldByName("Wait")
+	op.waits = hasWait || reflect.TypeOf(request).Implements(reflect.TypeFor[waiter]())
 	_, op.onNode = request.(nodeAddressed)
 	op.shape = shape.Of(op.Request)
 	return op

@@ -269,7 +269,7 @@ type Operation struct {
 	receive    func(from *remoteStream) Messages // decodes a stream forwarded from another node
 	hasBacklog func(ctx context.Context, nodes Nodes, req any) (bool, error)
 	onNode     bool // the request embeds OnNode
-	waits      bool // the request has a field Wait
+	waits      bool // the request has a method Waits or a field Wait
 
 	// AppendTo sets these: the appending handler, a pool of requests, and the function that clears one.
 	append   func(ctx context.Context, req any, dst []byte) ([]byte, error)

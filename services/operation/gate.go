@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"nekoq/internal/latency"
@@ -117,9 +116,6 @@ func (g *Gate) runAuthorized(ctx context.Context, op *Operation, req any, do fun
 	if asksToWait(req) {
 		latency.BeginWait(ctx)
 	}
-	if g.waitsOnLogin(ctx, op) {
-		return g.whileLoggedIn(ctx, op, req, func(ctx context.Context) error { return g.authorizeAndRun(ctx, op, req, do) })
-	}
 	return g.authorizeAndRun(ctx, op, req, do)
 }
 
@@ -136,7 +132,12 @@ func (g *Gate) authorizeAndRun(ctx context.Context, op *Operation, req any, do f
 		if op.Effect == Write {
 			granted.ctx = command.WithOnce(granted.ctx)
 		}
-		err = do(granted.ctx, granted.filtered)
+		if op.waits && g.policy != nil {
+			err = g.whilePermitted(granted.ctx, op, req, func(ctx context.Context) error { return do(ctx, granted.filtered) })
+			granted.version = nil // it has checked again, and a second attempt would restart the wait
+		} else {
+			err = do(granted.ctx, granted.filtered)
+		}
 
 		switch {
 		case granted.guarded:
@@ -235,10 +236,6 @@ func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, erro
 		return nil, err
 	}
 
-	var version any // read before authorizing, so that a concurrent change is detected
-	if g.policy != nil {
-		version = g.policy.Version()
-	}
 	if err := g.Allow(ctx, op, req); err != nil {
 		return nil, err
 	}
@@ -254,19 +251,20 @@ func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, erro
 	g.audit(ctx, op, req)
 
 	// Permissions can be revoked while the stream is open, so watch them.
-	f := &authorizedStream{gate: g, openCtx: ctx, version: version, demands: op.needs(req)}
-	f.permissionCtx, f.stop = g.policy.Follow(ctx, f.demands)
-	m, err := open(ctx, req)
+	ctx, demands := g.withPermit(ctx, op, req)
+	f := &authorizedStream{openCtx: ctx}
+	f.permissionCtx, f.stop = g.policy.Follow(ctx, demands)
+	m, err := open(f.permissionCtx, req)
 	if err != nil {
 		f.stop()
 		return nil, err
 	}
 	f.Messages = m
 
-	if s, ok := m.(extraDemander); ok && len(s.Demands()) > 0 {
-		f.stop()
-		f.demands = slices.Concat(f.demands, s.Demands())
-		f.permissionCtx, f.stop = g.policy.Follow(ctx, f.demands)
+	if s, ok := m.(extraDemander); ok {
+		for _, d := range s.Demands() {
+			auth.FromContext(ctx).Granted.Add(d.Action, d.Resource)
+		}
 	}
 	return f, nil
 }
@@ -274,10 +272,7 @@ func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, erro
 // authorizedStream is a stream that ends when its reader loses a required permission.
 type authorizedStream struct {
 	Messages
-	gate          *Gate
-	openCtx       context.Context // identifies the caller
-	demands       []auth.Demand
-	version       any             // the policy version of the last check
+	openCtx       context.Context // has the permit
 	permissionCtx context.Context // ends within half a second after a permission is lost
 	stop          func()
 
@@ -306,24 +301,8 @@ func (f *authorizedStream) Next(ctx context.Context) (any, error) {
 	return m, err
 }
 
-// reauthorize returns an error if the reader has lost a permission. It costs one comparison unless the
-// policy has changed.
-func (f *authorizedStream) reauthorize() error {
-	if f.permissionCtx.Err() != nil && f.openCtx.Err() == nil {
-		return errs.From(context.Cause(f.permissionCtx))
-	}
-	version := f.gate.policy.Version()
-	if version == f.version {
-		return nil
-	}
-	if !f.gate.policy.IsOff() {
-		if err := auth.Ask(f.openCtx, f.gate.authz, f.demands); err != nil {
-			return err
-		}
-	}
-	f.version = version
-	return nil
-}
+// reauthorize returns an error if the reader has lost a permission.
+func (f *authorizedStream) reauthorize() error { return denialOf(f.openCtx, f.permissionCtx) }
 
 func (f *authorizedStream) release() {
 	if f.cancel != nil {

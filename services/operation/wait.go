@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,32 +9,58 @@ import (
 	"nekoq/services/errs"
 )
 
-// asksToWait reports whether a request may block on purpose, as for a lock or a message.
+// waiter is a request that can block on purpose, as for a lock or a message.
+type waiter interface{ Waits() time.Duration }
+
+// asksToWait reports whether a request may block.
 func asksToWait(req any) bool {
-	w, ok := req.(interface{ Waits() time.Duration })
+	w, ok := req.(waiter)
 	return ok && w.Waits() > 0
 }
 
-// waitsOnLogin reports whether a request may wait for long on behalf of a session or an access token.
-func (g *Gate) waitsOnLogin(ctx context.Context, op *Operation) bool {
-	return op.waits && g.policy != nil && auth.FromContext(ctx).Shown.IsSigned()
+// withPermit gives an authorized request its auth.Permit, and returns the permissions that it declares.
+// Those that its handler checks are added through Granted.
+func (g *Gate) withPermit(ctx context.Context, op *Operation, req any) (context.Context, []auth.Demand) {
+	p, demands := auth.FromContext(ctx), visibleDemands(ctx, op.needs(req))
+	p.Granted = cmp.Or(p.Granted, &auth.Grants{})
+	p.Permit = auth.NewPermit(auth.NewContext(ctx, p), g.policy, demands)
+	return auth.NewContext(ctx, p), demands
 }
 
-// whileLoggedIn runs a call that may wait, such as a long poll. It cancels the call when the
-// caller's login ends, and withholds a result that came after that.
-func (g *Gate) whileLoggedIn(ctx context.Context, op *Operation, req any, call func(context.Context) error) error {
-	version := g.policy.Version()
-	loginCtx, stop := g.policy.Follow(ctx, nil)
-	defer stop()
-
-	err := call(loginCtx)
-	if loginCtx.Err() != nil && ctx.Err() == nil {
-		return errs.From(context.Cause(loginCtx))
-	}
-	if version != g.policy.Version() {
-		if rejected := g.Allow(ctx, op, req); errs.Has(rejected, errs.Unauthenticated) {
-			return rejected
+// visibleDemands narrows the permissions of a filtered list to the names that it shows.
+func visibleDemands(ctx context.Context, demands []auth.Demand) (visible []auth.Demand) {
+	for _, d := range demands {
+		sight := auth.SightOf(ctx, d.Resource.Service, d.Resource.Kind)
+		if sight == nil {
+			visible = append(visible, d)
+			continue
+		}
+		for _, names := range sight.Names {
+			d.Resource.Name, d.Resource.End = names.From, cmp.Or(names.To, "\xff")
+			visible = append(visible, d)
 		}
 	}
-	return err
+	return visible
+}
+
+// whilePermitted runs a call that can wait. It cancels the wait when the caller loses a permission or its
+// login, and withholds a result that came after that.
+func (g *Gate) whilePermitted(ctx context.Context, op *Operation, req any, call func(context.Context) error) error {
+	ctx, demands := g.withPermit(ctx, op, req)
+	if w, ok := req.(waiter); ok && w.Waits() <= 0 {
+		return call(ctx)
+	}
+
+	followed, stop := g.policy.Follow(ctx, demands)
+	defer stop()
+	err := call(followed)
+	return cmp.Or(denialOf(ctx, followed), err)
+}
+
+// denialOf returns why the caller of a request may get nothing more, or nil. followed is from Policy.Follow.
+func denialOf(request, followed context.Context) error {
+	if followed.Err() != nil && request.Err() == nil {
+		return errs.From(context.Cause(followed))
+	}
+	return auth.FromContext(request).Permit.Check()
 }

@@ -34,12 +34,16 @@ func Submit(ctx context.Context, p Proposer, kind command.Kind, payload []byte) 
 	caller := auth.FromContext(ctx)
 	cmd := command.Command{Kind: kind, RequestID: command.RequestIDFrom(ctx), Payload: payload}
 	caller.Sign(&cmd)
-	cmd = caller.Guard.Over(cmd)
-	if cmd.Key != nil {
-		cmd = state.Idempotent(cmd)
-	}
 
-	res, err := p.Propose(ctx, cmd)
+	var res Result
+	err := caller.Permit.Submit(caller.Guard, func(guard *command.Guard) (err error) {
+		guarded := guard.Over(cmd)
+		if guarded.Key != nil {
+			guarded = state.Idempotent(guarded)
+		}
+		res, err = p.Propose(ctx, guarded)
+		return err
+	})
 	if err == nil && res.Changed {
 		once.Use(kind)
 	}

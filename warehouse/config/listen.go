@@ -278,6 +278,7 @@ func (s *Service) Listen(ctx context.Context, req api.EffectiveRequest) (*Listen
 	}
 	query.authorizeArea = s.scopeAuthorizer(ctx, query)
 	l := &Listening{s: s, query: query, principal: auth.FromContext(ctx), hash: req.Hash, minRevision: req.Revision, first: true, open: true}
+	l.principal.Granted = nil // the loss of a secret withholds it, and does not end the watch
 	l.lastRead = api.Effective{Area: req.Area, Group: req.Group, Hash: req.Hash, Revision: req.Revision}
 	l.entry, err = s.listeners.register(s, query, from)
 	if err != nil {

@@ -157,7 +157,7 @@ func (s *Door) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		return err
 	}
 
-	s.cancelOnInvalidToken(ctx, acc, cancel)
+	s.cancelWhenDenied(ctx, acc, cancel, access.requireUser)
 	ka := keepAliveStream{listener: s, stream: stream, caller: acc}
 	err = ka.serve(ctx)
 	switch {

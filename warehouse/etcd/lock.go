@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/etcd/electionpb"
 	"nekoq/warehouse/etcd/lockpb"
@@ -129,6 +131,9 @@ func (s *Door) enqueue(ctx context.Context, key string, value []byte, lease int6
 // waitForPredecessors waits until no key under prefix has a create revision below rev. On an error or
 // cancellation it withdraws the caller's key.
 func (s *Door) waitForPredecessors(ctx context.Context, prefix, key string, rev int64) error {
+	mayWait := func(acc access) error {
+		return cmp.Or(acc.requireOnKeys(auth.Write, []byte(key), nil), acc.requireRead([]byte(prefix), api.PrefixEnd([]byte(prefix))))
+	}
 	for {
 		predecessor, err := s.Range(ctx, &pb.RangeRequest{
 			Key: []byte(prefix), RangeEnd: api.PrefixEnd([]byte(prefix)), Limit: 1, KeysOnly: true, MaxCreateRevision: rev - 1,
@@ -139,7 +144,7 @@ func (s *Door) waitForPredecessors(ctx context.Context, prefix, key string, rev 
 		}
 
 		if err == nil {
-			err = s.waitForDelete(ctx, predecessor.Kvs[0].Key, predecessor.Header.Revision+1)
+			err = s.waitForDelete(ctx, mayWait, predecessor.Kvs[0].Key, predecessor.Header.Revision+1)
 		}
 		if err != nil {
 			s.withdraw(ctx, key, rev)
@@ -149,11 +154,17 @@ func (s *Door) waitForPredecessors(ctx context.Context, prefix, key string, rev 
 }
 
 // waitForDelete waits until key is deleted at or after the revision from. It also returns nil if that
-// revision is compacted.
-func (s *Door) waitForDelete(ctx context.Context, key []byte, from int64) error {
+// revision is compacted. It fails when the caller no longer passes mayWait.
+func (s *Door) waitForDelete(ctx context.Context, mayWait func(access) error, key []byte, from int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(s.ctx, func() { cancel(rpctypes.ErrGRPCStopped) })()
+
+	acc, err := s.resolveAccess(ctx, false /* final */)
+	if err != nil {
+		return err
+	}
+	s.cancelWhenDenied(ctx, acc, cancel, mayWait)
 
 	w, err := s.store.Watch(ctx, &api.WatchRequest{Start: key, Exact: true, From: uint64(from), NoPut: true})
 	if errs.Has(err, errs.Compacted) {
@@ -163,20 +174,22 @@ func (s *Door) waitForDelete(ctx context.Context, key []byte, from int64) error 
 		return grpcError(ctx, err)
 	}
 	defer w.Close()
-	if _, err = w.NextEvents(ctx); errs.Has(err, errs.Compacted) {
-		return nil
+
+	if _, err := w.NextEvents(ctx); err != nil && !errs.Has(err, errs.Compacted) {
+		return s.waitError(ctx, err)
 	}
-	if s.ctx.Err() != nil {
-		return rpctypes.ErrGRPCStopped
-	}
-	return grpcError(ctx, err)
+	return mayWait(acc.refreshed(s.localAuth(), s.clock.Now()))
 }
 
-// withdraw deletes the key of a failed or cancelled call, so that it does not block other waiters.
+// withdraw deletes the key of a failed or cancelled call, so that it does not block other waiters. The node
+// does that itself, because the caller may have lost its access.
 func (s *Door) withdraw(ctx context.Context, key string, rev int64) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	ctx, cancel := context.WithTimeout(replica.AsNode(context.WithoutCancel(ctx), "etcd"), cleanupTimeout)
 	defer cancel()
-	if _, err := s.deleteIfCreatedAt(ctx, key, rev); err != nil {
+
+	own := api.One([]byte(key))
+	unchanged := api.Compare{Span: own, Target: api.CompareCreate, Result: api.Equal, Number: rev}
+	if _, err := s.store.Txn(ctx, &api.Txn{If: []api.Compare{unchanged}, Then: []api.Op{{Delete: &api.DeleteOp{Span: own}}}}); err != nil {
 		s.log.Debug("etcd: failed to delete the key of an abandoned lock; it remains until its lease expires", "error", err)
 	}
 }
@@ -307,14 +320,14 @@ func (s *Door) Observe(r *electionpb.LeaderRequest, stream electionpb.Election_O
 	if err != nil {
 		return err
 	}
-	s.cancelOnInvalidToken(ctx, acc, cancel)
-
 	prefix := append(append([]byte(nil), r.Name...), '/')
+	s.cancelWhenDenied(ctx, acc, cancel, func(acc access) error { return acc.requireRead(prefix, api.PrefixEnd(prefix)) })
+
 	var sent proclamation
 	for {
 		res, err := s.leaderOf(ctx, r.Name)
 		if err != nil {
-			return s.observeError(ctx, err)
+			return s.waitError(ctx, err)
 		}
 		if len(res.Kvs) > 0 && sent != proclamationOf(res.Kvs[0]) {
 			if err := stream.Send(&electionpb.LeaderResponse{Header: res.Header, Kv: res.Kvs[0]}); err != nil {
@@ -347,7 +360,7 @@ func (s *Door) forwardProclamations(
 		return nil
 	}
 	if err != nil {
-		return s.observeError(ctx, err)
+		return s.waitError(ctx, err)
 	}
 	defer w.Close()
 
@@ -357,7 +370,7 @@ func (s *Door) forwardProclamations(
 			return nil
 		}
 		if err != nil {
-			return s.observeError(ctx, err)
+			return s.waitError(ctx, err)
 		}
 		if err := s.authorizeObserve(ctx, r); err != nil {
 			return err
@@ -388,9 +401,9 @@ func (s *Door) authorizeObserve(ctx context.Context, r *api.WatchRequest) error 
 	return s.authorize(ctx, acc.user, api.Watch.Needs(r)...)
 }
 
-// observeError returns the status with which an Observe stream ends. A shutdown, or the cause of a
+// waitError returns the status with which a wait ends. A shutdown, or the cause of a
 // cancellation, takes precedence over err.
-func (s *Door) observeError(ctx context.Context, err error) error {
+func (s *Door) waitError(ctx context.Context, err error) error {
 	if s.ctx.Err() != nil {
 		return rpctypes.ErrGRPCStopped
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"nekoq/internal/leader"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -132,31 +133,26 @@ func (s *Door) checkToken(acc *access) error {
 	return rpctypes.ErrGRPCInvalidAuthToken
 }
 
-// tokenCheckInterval is how often the token of an idle stream is checked.
-const tokenCheckInterval = time.Second
+// accessCheckInterval is how often the caller of an idle stream or a waiting call is checked.
+const accessCheckInterval = 500 * time.Millisecond
 
-// cancelOnInvalidToken starts a goroutine that cancels a stream as soon as checkToken fails. The
-// goroutine ends with ctx.
-func (s *Door) cancelOnInvalidToken(ctx context.Context, acc access, cancel context.CancelCauseFunc) {
-	if !acc.endsWithToken() && !acc.credential.IsSigned() {
+// cancelWhenDenied starts a goroutine that cancels a wait as soon as checkToken fails, or check does after
+// a change of users or roles. The goroutine ends with ctx.
+func (s *Door) cancelWhenDenied(ctx context.Context, acc access, cancel context.CancelCauseFunc, check func(access) error) {
+	if acc.user == "" {
 		return
 	}
 
-	tick := s.clock.NewTicker(tokenCheckInterval)
-	go func() {
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C():
-			}
-
-			if err := s.checkToken(&acc); err != nil {
-				cancel(err)
-			}
+	go leader.Every(ctx, s.clock, accessCheckInterval, func() {
+		err := s.checkToken(&acc)
+		if users := s.localAuth(); err == nil && users.Revision != acc.authRevision {
+			acc = acc.refreshed(users, s.clock.Now())
+			err = check(acc)
 		}
-	}()
+		if err != nil {
+			cancel(err)
+		}
+	})
 }
 
 // sessionKey returns the key that signs login tokens.

@@ -257,7 +257,7 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.D
 			return 0, err.Error()
 		}
 		w.caller, w.identified = acc, true
-		w.listener.cancelOnInvalidToken(w.ctx, acc, w.cancelStream)
+		w.listener.cancelWhenDenied(w.ctx, acc, w.cancelStream, w.endDenied)
 	}
 
 	acc.markFinal(w.ctx, w.listener)
@@ -434,8 +434,8 @@ func (w *watchStream) send(step *warehouse.Step) error {
 		return w.forwardProgress(step.ID, watch, step.Batch.Revision)
 	}
 
-	if reason := w.reauthorize(watch); reason != "" {
-		return w.endWatch(step.ID, status.Error(status.Code(rpctypes.ErrGRPCPermissionDenied), reason))
+	if denied := w.reauthorize(watch); denied != nil {
+		return w.endWatch(step.ID, denied)
 	}
 
 	watch.idle = false
@@ -447,20 +447,31 @@ func (w *watchStream) send(step *warehouse.Step) error {
 	return grpcserver.SendHeld(w.stream, out)
 }
 
-// reauthorize checks a watch again if users or roles have changed. It returns the reason for a denial, or
-// "". The caller holds w.mu.
-func (w *watchStream) reauthorize(watch *watchState) (reason string) {
+// endDenied ends the watches that the caller may no longer have.
+func (w *watchStream) endDenied(access) (err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, watch := range w.watches {
+		if denied := w.reauthorize(watch); denied != nil && err == nil {
+			err = w.endWatch(id, denied)
+		}
+	}
+	return err
+}
+
+// reauthorize checks a watch again if users or roles have changed. The caller holds w.mu.
+func (w *watchStream) reauthorize(watch *watchState) error {
 	users := w.listener.localAuth()
 	if users.Revision == watch.authRevision && users.Enabled == w.caller.authEnabled {
-		return ""
+		return nil
 	}
 	acc := w.caller.refreshed(users, w.listener.clock.Now())
 	acc.markFinal(w.ctx, w.listener)
 	if err := acc.requireOnKeys(auth.Watch, watch.key, watch.end); err != nil {
-		return rpctypes.ErrorDesc(err)
+		return status.Error(status.Code(rpctypes.ErrGRPCPermissionDenied), rpctypes.ErrorDesc(err))
 	}
 	watch.authRevision, w.caller = users.Revision, acc
-	return ""
+	return nil
 }
 
 // endWatch cancels a watch because of err, and notifies the client. The caller holds w.mu.

@@ -151,7 +151,10 @@ func (s *Service) Follow(ctx context.Context, r *api.CommandRequest) (operation.
 		return nil, err
 	}
 	changes := watch.Follow(s.Events, watch.Filter{Topic: table.TopicResults, Start: table.CommandKey(c.ID)}, 1)
-	return &progress{service: s, opened: ctx, id: c.ID, resource: api.CommandResource(c.Name()), changes: changes}, nil
+
+	reader := auth.FromContext(ctx)
+	reader.Granted = nil // the loss of a host hides its result, and does not end the stream
+	return &progress{service: s, opened: auth.NewContext(ctx, reader), id: c.ID, resource: api.CommandResource(c.Name()), changes: changes}, nil
 }
 
 // maxProgressBytes is the size after which a message takes no further result.

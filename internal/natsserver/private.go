@@ -28,12 +28,6 @@ func clientIsClosed(client unsafe.Pointer) bool
 //go:linkname clientMayPublish github.com/nats-io/nats-server/v2/server.(*client).pubAllowedFullCheck
 func clientMayPublish(client unsafe.Pointer, subject string, fullCheck, hasLock bool) bool
 
-//go:linkname clientSetPermissions github.com/nats-io/nats-server/v2/server.(*client).setPermissions
-func clientSetPermissions(client unsafe.Pointer, permissions *server.Permissions)
-
-//go:linkname clientLoadDenyFilter github.com/nats-io/nats-server/v2/server.(*client).loadMsgDenyFilter
-func clientLoadDenyFilter(client unsafe.Pointer)
-
 // privateField returns a field, possibly nested, of the struct that owner points to. It returns nil if there
 // is none of that name and type.
 func privateField[T any](owner any, path ...string) *T {
@@ -108,17 +102,6 @@ func (c Client) MayPublish(subject string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !clientIsClosed(c.client) && clientMayPublish(c.client, subject, true /* fullCheck */, true /* hasLock */)
-}
-
-// SetPermissions replaces the client's permissions. With eachDelivery, the denied subjects apply to all its
-// messages. By itself, the server checks deliveries only once a wildcard subscription overlaps one of them.
-func (c Client) SetPermissions(permissions *server.Permissions, eachDelivery bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	clientSetPermissions(c.client, permissions)
-	if eachDelivery {
-		clientLoadDenyFilter(c.client)
-	}
 }
 
 // CountInbound adds a message to the connection's statistics.

@@ -18,7 +18,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
@@ -66,9 +65,10 @@ type clientState struct {
 	stopWatching  func() // see watchCredentials
 }
 
-// applyGrant must follow the client's registration.
-func (c *clientState) applyGrant() {
-	natsserver.ClientOf(c.conn).SetPermissions(c.grant.permissions(c.origin.mqtt), len(c.grant.unreadable) > 0)
+// applier returns a function that gives the server the client's present grant.
+func (c *clientState) applier() func() {
+	user := &server.User{Username: c.principal.Name, Permissions: c.grant.permissions(c.origin.mqtt)}
+	return func() { c.conn.RegisterUser(user) }
 }
 
 // identity holds everything about a client that its permissions depend on.
@@ -225,10 +225,7 @@ func (a *accessControl) admit(client *clientState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	client.conn.RegisterUser(&server.User{Username: client.principal.Name, Permissions: client.grant.permissions(client.origin.mqtt)})
-	if client.grant != nil {
-		client.applyGrant()
-	}
+	client.applier()()
 	if f := client.origin.filter; f != nil {
 		f.admit(newLocalClient(client), client.grant, client.holder)
 	}
@@ -400,8 +397,10 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 			client.grant = next
 			if f := client.origin.filter; f != nil {
 				f.grant.Store(next)
+				f.applyGrant.Store(new(client.applier()))
+			} else {
+				client.applier()()
 			}
-			client.applyGrant()
 			if extends || !subscribesTo(srv, id, lostSubjects(prev.subscribe, next.subscribe)) {
 				continue
 			}

@@ -37,11 +37,14 @@ type filter struct {
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
 
-	grant    atomic.Pointer[grant] // nil allows everything
-	admitted chan struct{}         // closed when CONNECT was accepted
-	closed   chan struct{}
-	closing  sync.Once
-	forget   atomic.Pointer[func()] // drops our references to the client, and so to its buffers
+	grant atomic.Pointer[grant] // nil allows everything
+	// applyGrant gives the server a new grant. That waits for the client's next operation, because it turns off
+	// the check of deliveries until the filter can insert one.
+	applyGrant atomic.Pointer[func()]
+	admitted   chan struct{} // closed when CONNECT was accepted
+	closed     chan struct{}
+	closing    sync.Once
+	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
 	handoff     handoff // its client is set before admitted is closed
@@ -51,6 +54,8 @@ type filter struct {
 	in, out     bytes.Buffer
 	payloadLeft int   // bytes of the current message that are still to be passed on
 	err         error // returned once out is drained
+
+	hasSubscribed, checksDeliveries bool
 }
 
 type filterState int
@@ -212,6 +217,12 @@ func (f *filter) step() bool {
 		f.state = awaitingAdmission
 		f.pass(line)
 		return false
+	}
+
+	if f.applyGrant.Load() != nil {
+		(*f.applyGrant.Swap(nil))()
+		f.checksDeliveries = false
+		f.checkDeliveries()
 	}
 
 	var buffer [maxFields][]byte
@@ -393,6 +404,8 @@ func (f *filter) maySendTo(subject string) bool {
 // subscribe handles SUB. args are the subject, the optional queue group, and the subscription ID.
 func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	g, subject, sid := f.grant.Load(), string(args[0]), string(args[len(args)-1])
+	f.hasSubscribed = true
+	f.checkDeliveries()
 
 	allowed := true
 	switch {
@@ -422,6 +435,15 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 		f.handoff.client.subscribe(subject, sid)
 	}
 	return f.pass(line)
+}
+
+// checkDeliveries makes the server check each message for a subscriber against grant.unreadable. It begins to
+// do so at the first wildcard subscription that overlaps a denied subject, as one to inboxes does.
+func (f *filter) checkDeliveries() {
+	if g := f.grant.Load(); f.hasSubscribed && !f.checksDeliveries && g != nil && len(g.unreadable) > 0 {
+		f.checksDeliveries = true
+		fmt.Fprintf(&f.out, "SUB %s%s.* %[2]s\r\nUNSUB %[2]s\r\n", defaultInboxes, rand.Text())
+	}
 }
 
 // isReservedGroup reports whether a member of a queue group would intercept messages for queues. The groups

@@ -191,7 +191,7 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 
 	result, isRepeat := skipped, sequence < d.unsent
 	if isRepeat || !e.IsExpired(s.now) {
-		result = s.send(&e.Content, &e.Options, id, isRepeat)
+		result = s.send(e, id, isRepeat)
 	}
 	switch {
 	case result == postponed:
@@ -217,13 +217,15 @@ const (
 	postponed            // the output lacks room
 )
 
-func (s *sender) send(content *mqtttable.Content, options *mqtttable.Options, id uint16, isRepeat bool) sendResult {
-	service := s.listener.service
+func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
+	service, content, options := s.listener.service, &e.Content, &e.Options
 	m, err := content.Read(s.view)
 	if err == nil && service.isEnforced() {
 		err = s.check(onTopic(auth.Read, service.topicOf(mqtttopic.Subject(m.Topic))))
 	}
-	if errs.Has(err, errs.Forbidden) {
+
+	// A member that has lost the topic of its shared subscription is disconnected, so that another gets the message.
+	if errs.Has(err, errs.Forbidden) && (e.Loan == nil || s.check(onOtherSubjects) == nil) {
 		service.metrics.drop(droppedForbidden, m.Topic, err)
 		return skipped
 	}
@@ -252,7 +254,7 @@ func (s *sender) sendRetained() error {
 		scan, hasRoom := &d.retained[0], true
 		rows, err := scan.Next(s.view, budget, s.now, func(_ string, m *mqtttable.RetainedMessage) bool {
 			if options := scan.subscription.ForRetained(m); options.QoS == 0 {
-				hasRoom = s.send(&m.Content, &options, 0, false /* isRepeat */) != postponed
+				hasRoom = s.send(&mqtttable.Entry{Content: m.Content, Options: options}, 0, false /* isRepeat */) != postponed
 			}
 			return hasRoom
 		})

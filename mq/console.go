@@ -127,11 +127,11 @@ func (s *Service) Rules() []console.Rule {
 	}
 }
 
-// groupSubject names a consumer group. Notices with the same code and subject are merged, so each group needs its own.
 func queueSource(queue string) auth.Resource {
 	return auth.Resource{Service: "mq", Kind: "queue", Name: queue}
 }
 
+// groupSubject names a consumer group. Notices with the same code and subject are merged, so each group needs its own.
 func groupSubject(queue, group string) string {
 	if group == "" {
 		return "queue " + queue

@@ -11,7 +11,7 @@ import (
 )
 
 // maxAuthorizeAttempts limits how often a command is tried while users or roles keep changing.
-const maxAuthorizeAttempts = 5
+const maxAuthorizeAttempts = 50
 
 func onQueue(action auth.Action, name string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "queue", Name: name}}

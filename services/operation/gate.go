@@ -54,7 +54,8 @@ func (g *Gate) Allow(ctx context.Context, op *Operation, req any) error {
 }
 
 // maxAuthorizeAttempts limits how often a request is tried when users or roles keep changing while it runs.
-const maxAuthorizeAttempts = 5
+// Concurrent changes, such as many revocations at once, each restart the others.
+const maxAuthorizeAttempts = 50
 
 // authorization records the policy under which a request was allowed.
 type authorization struct {

@@ -48,7 +48,10 @@ func visibleDemands(ctx context.Context, demands []auth.Demand) (visible []auth.
 func (g *Gate) whilePermitted(ctx context.Context, op *Operation, req any, call func(context.Context) error) error {
 	ctx, demands := g.withPermit(ctx, op, req)
 	if w, ok := req.(waiter); ok && w.Waits() <= 0 {
-		return call(ctx)
+		if err := call(ctx); err != nil || op.Effect >= Write {
+			return err
+		}
+		return denialOf(ctx, ctx)
 	}
 
 	followed, stop := g.policy.Follow(ctx, demands)

@@ -55,10 +55,10 @@ type candidate struct {
 	index  uint64 // 1-based index in router.holders; 0 until picked
 }
 
-func newRouter(v *state.View) (*router, error) {
+func newRouter(v *state.View, mayWork func(*table.Holder) bool) (*router, error) {
 	r := &router{lanes: map[string][]*candidate{}, limits: map[string]int64{}, parts: map[uint32]int{}}
 	table.EachHolder(v, 0, func(id uint64, h *table.Holder) bool {
-		if !h.Gone && h.Slots > 0 { // a retired holder has no slots
+		if !h.Gone && h.Slots > 0 && mayWork(h) { // a retired holder has no slots
 			c := &candidate{id: id, free: int64(h.Slots) - int64(h.Busy), slots: int64(h.Slots), weight: max(h.Weight, 1)}
 			for _, lane := range h.Lanes {
 				r.lanes[lane] = append(r.lanes[lane], c)

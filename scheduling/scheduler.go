@@ -154,7 +154,7 @@ func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
 	}
 	payload := table.Fire{Now: now}
 	err := sc.withView(ctx, func(v *state.View) error {
-		route, err := newRouter(v)
+		route, err := newRouter(v, sc.mayWork)
 		if err != nil {
 			return err
 		}
@@ -283,7 +283,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 
 	sc.waiting = false
 	err := sc.withView(ctx, func(v *state.View) error {
-		route, err := newRouter(v)
+		route, err := newRouter(v, sc.mayWork)
 		if err != nil {
 			return err
 		}

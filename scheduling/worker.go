@@ -49,7 +49,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 		return nil, err
 	}
 	if s.hasVersion(ctx, table.UsersSince) {
-		h.User = caller.User
+		h.Owner = caller
 	}
 
 	lease := s.cfg.Load().WorkerLease
@@ -83,7 +83,10 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 		h := table.GetHolder(view, worker)
 		view.Release()
 		if h != nil && h.Node == "" && h.Area == area {
-			return worker, s.authorizeWorker(ctx, h)
+			if err := s.authorizeWorker(ctx, h); err != nil || h.Busy > 0 || s.mayWork(h) {
+				return worker, err
+			}
+			break // it has a new credential, and must register with that
 		}
 	}
 	return 0, errUnknownWorker(id)

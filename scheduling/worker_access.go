@@ -21,10 +21,15 @@ func laneDemands(a auth.Action, lanes ...string) (needs []auth.Demand) {
 
 // requireOwner admits the user who registered a holder, and the administrators of its queues.
 func (s *Service) requireOwner(ctx context.Context, h *table.Holder) error {
-	if h.User == "" || h.User == auth.FromContext(ctx).Name || auth.May(ctx, s.auth, laneDemands(auth.Admin, h.Lanes...)) {
+	if h.Owner.IsZero() || h.Owner.User == auth.FromContext(ctx).Name || auth.May(ctx, s.auth, laneDemands(auth.Admin, h.Lanes...)) {
 		return nil
 	}
 	return errs.New(errs.Forbidden, "worker: it belongs to another user; acting for it needs admin on worker/%s", h.Area)
+}
+
+// mayWork reports whether a holder may be given runs. One that has lost its access would never receive them.
+func (s *Service) mayWork(h *table.Holder) bool {
+	return h.Owner.IsZero() || s.owners.Check(h.Owner, laneDemands(auth.Write, h.Lanes...)...) == nil
 }
 
 // authorizeWorker checks that the caller may act as a holder.

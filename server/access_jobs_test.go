@@ -14,6 +14,7 @@ import (
 	"nekoq/client"
 	mqapi "nekoq/mq/api"
 	jobs "nekoq/scheduling/api"
+	"nekoq/services/access/api"
 	consoleapi "nekoq/services/console/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -67,6 +68,25 @@ func TestRunsBelongToTheUserOfTheirWorker(t *testing.T) {
 		lines := asRoot(n, &jobs.GetLog, &jobs.LogRequest{Run: run.Run}).Lines
 		require.Len(t, lines, 1)
 		assert.Contains(t, lines[0].Text, "real")
+	})
+}
+
+func TestAWorkerWithoutAccessIsGivenNoRun(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		n := newShopNode(t)
+		alice := n.aliceWith("allow write worker")
+		token := asRoot(n, &api.CreateToken, &api.CreateTokenRequest{User: "alice"})
+		register := &jobs.RegisterRequest{Queues: []string{"q"}}
+		revoked := call(n, n.as("Bearer "+token.Text), &jobs.Register, register).Worker
+		asRoot(n, &api.DeleteToken, &api.TokenRequest{ID: token.ID})
+		asRoot(n, &jobs.SetJob, &jobs.SetJobRequest{Job: "a", JobSpec: workerJob("q")})
+		asRoot(n, &jobs.RunJob, &jobs.RunJobRequest{Job: "a"})
+		time.Sleep(time.Second)
+
+		_, err := client.Call(t.Context(), alice, &jobs.Poll, &jobs.PollRequest{Worker: revoked})
+		require.ErrorContains(t, err, "register")
+		poll := &jobs.PollRequest{Worker: call(n, alice, &jobs.Register, register).Worker, Wait: operation.Duration(5 * time.Second)}
+		require.Len(t, call(n, alice, &jobs.Poll, poll).Runs, 1)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -26,14 +27,14 @@ type Holder struct {
 	Busy   uint64
 	Gone   bool // its lease has ended, and its runs are lost
 
-	User string // who registered the worker; "" without authentication, or before UsersSince
+	Owner owner.Owner // who registered the worker; zero without authentication, or before UsersSince
 }
 
 // Fields defines the stored encoding.
 func (h *Holder) Fields(c *record.Codec) {
 	h.fields(c)
-	if c.More(h.User != "") {
-		c.String(&h.User)
+	if c.More(!h.Owner.IsZero()) {
+		h.Owner.Fields(c)
 	}
 }
 
@@ -121,8 +122,8 @@ type Join struct {
 func (j *Join) Fields(c *record.Codec) {
 	j.Holder.fields(c)
 	c.Uint(&j.TTL)
-	if c.Since(UsersSince, j.Holder.User != "") {
-		c.String(&j.Holder.User)
+	if c.Since(UsersSince, !j.Holder.Owner.IsZero()) {
+		j.Holder.Owner.Fields(c)
 	}
 }
 

@@ -92,7 +92,7 @@ const (
 // EmailSince is the first cluster version that has email, reminders and silences.
 const EmailSince = 3
 
-// UsersSince is the first cluster version that has Holder.User and Start.Authorized.
+// UsersSince is the first cluster version that has Holder.Owner and Start.Authorized.
 const UsersSince = 4
 
 // The topics of events.

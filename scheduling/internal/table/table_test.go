@@ -101,7 +101,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []CancelItem{{Key: RunKey{4, 1, 0}, Whole: true, Outcome: Killed}}})},
 		{Kind: KindEmailed, Payload: record.Encode(&RunKey{4, 1, 0})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(UsersSince).Payload},
-		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Name: "w", Area: "default", Slots: 1, User: "ann"}, TTL: 1000})},
+		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Name: "w", Area: "default", Slots: 1, Owner: owner.Owner{User: "ann", Created: 7, Credential: "token/t"}}, TTL: 1000})},
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20})},
 		{Kind: KindStartTraced, Payload: record.Encode(&StartTraced{
 			Start: Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20}, Trace: tracecontext.Trace{Parent: "parent"},

@@ -246,6 +246,8 @@ export interface Alarm {
   failures?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
   labels?: string[];
+  /** Fail if the job alert already exists. */
+  new?: boolean;
   /** Conditions to alert on: failed, late, skipped or missing. Defaults to all. */
   on?: string[];
   /** In responses: the user who set it last, and whose permissions it needs. */
@@ -318,6 +320,8 @@ export interface AlertsRule {
   for?: string;
   /** Name of the alert rule. */
   name: string;
+  /** Fail if the rule already exists. */
+  new?: boolean;
   /** Condition to watch. */
   on: "error_rate" | "p99" | "backlog" | "dead_letters" | "pipeline_failed" | "pipeline_stalled" | "host_offline" | "disk" | "crash_loop" | "rollback" | "backup_failed";
   /** For error_rate and p99: the operation to watch. Defaults to the service's requests. */
@@ -749,6 +753,11 @@ export interface AuthRoleSetBody {
   rules: string[];
 }
 
+export interface AuthTokenRevokeBody {
+  /** Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already. */
+  cascade?: boolean;
+}
+
 export interface AuthUserSetBody {
   /** Description of the user, up to 256 bytes. */
   description?: string;
@@ -864,6 +873,8 @@ export interface Calendar {
   days: string[];
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Fail if the calendar already exists. */
+  new?: boolean;
   /** Store revision of the last change. */
   revision?: number;
   /** Time of the last change. */
@@ -1436,24 +1447,28 @@ export interface CreateTokenRequest {
   name?: string;
   /** Rules that restrict the token. Default: all permissions of its user. */
   rules?: string[];
-  /** Lifetime of the token. Default: no expiry. */
+  /** Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user. */
   ttl?: string;
   /** User whose permissions the token has. Default: the caller. */
   user?: string;
 }
 
 export interface Credential {
-  /** Secret or configuration item that holds the text, as AREA/GROUP/KEY. */
-  secret?: string;
-  /** The text itself. Responses show confidential parts as (hidden). */
-  value?: string;
+  /** ID of the token or key. */
+  id: string;
+  /** Kind of the credential. */
+  kind: "token" | "key";
+  /** Label of the token. */
+  name?: string;
+  /** User whose permissions it has. */
+  user: string;
 }
 
 export interface DatabaseSink {
   /** Table to write to. Defaults to the table that a change comes from. */
   table?: string;
   /** Connection URL. */
-  url: Credential;
+  url: PipelinesCredential;
 }
 
 export interface DatabaseSource {
@@ -1462,7 +1477,7 @@ export interface DatabaseSource {
   /** Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key. */
   tables: string[];
   /** Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database. */
-  url: Credential;
+  url: PipelinesCredential;
 }
 
 export interface Death {
@@ -1847,6 +1862,41 @@ export interface Exchange {
   type: string;
 }
 
+export interface ExplainRequest {
+  /** Rules, such as allow read,write key/app/* */
+  rules: string[];
+}
+
+export interface Explanation {
+  /** The actions: read, watch, write, delete and admin. read includes watch, and write includes delete. */
+  actions?: string[];
+  /** The area that the rule names. It also applies to that area's descendants. */
+  area?: string;
+  /** Whether the rule denies. */
+  deny?: boolean;
+  /** The first name after the range. */
+  end?: string;
+  /** Why the rule is invalid. The other fields are then empty. */
+  error?: string;
+  /** The networks to which the rule is limited. */
+  from?: string[];
+  /** The kind of resource, or * for all. */
+  kind?: string;
+  /** Which names the rule covers: all, name, prefix or range. */
+  match?: string;
+  /** The name, the prefix, or the start of the range. */
+  name?: string;
+  /** The listeners to which the rule is limited. */
+  via?: string[];
+  /** Why the rule probably matches nothing, with the likely correction. */
+  warning?: string;
+}
+
+export interface Explanations {
+  /** One item for each rule of the request. */
+  rules: Explanation[];
+}
+
 export interface Facts {
   /** Address under which the host's apps are registered in discovery. */
   address?: string;
@@ -2052,6 +2102,8 @@ export interface Group {
   description?: string;
   /** Name of the group. */
   name: string;
+  /** Fail if the group already has settings. */
+  new?: boolean;
   /** Groups to include. A key that this group lacks is taken from the first included group that has it. */
   quotes?: string[];
 }
@@ -2086,17 +2138,17 @@ export interface HTTPSink {
   /** Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order. */
   concurrency?: number;
   /** Additional request headers. */
-  headers?: Record<string, Credential>;
+  headers?: Record<string, PipelinesCredential>;
   /** Maximum requests per minute of the whole pipeline. Default 0 (no limit). */
   rate?: number;
   /** Standard Webhooks signing key. */
-  secret?: Credential;
+  secret?: PipelinesCredential;
   /** Time limit of a request, 100ms to 10m. Defaults to 30s. */
   timeout?: string;
   /** Also send records of one key concurrently. Requires a concurrency above 1. */
   unordered?: boolean;
   /** URL to post to. */
-  url: Credential;
+  url: PipelinesCredential;
 }
 
 export interface HTTPTarget {
@@ -2907,7 +2959,7 @@ export interface Kafka {
   /** Bootstrap servers, as HOST:PORT. */
   brokers: string[];
   /** CA certificates in PEM for TLS. Defaults to the system's. */
-  ca?: Credential;
+  ca?: PipelinesCredential;
   /** Authentication. */
   sasl?: SASL;
   /** Connect with TLS. */
@@ -3195,6 +3247,8 @@ export interface Limit {
   limit: string;
   /** Maximum concurrent runs. 0 blocks all runs. */
   most: number;
+  /** Fail if the limit already exists. */
+  new?: boolean;
   /** Store revision of the last change. */
   revision?: number;
   /** Number of runs that currently count towards the limit. */
@@ -4086,6 +4140,8 @@ export interface Multiline {
 export interface NATS {
   /** Address that clients connect to. */
   address?: string;
+  /** Whether the node has joined JetStream's cluster. */
+  clustered?: boolean;
   /** Client connections. At most 1,000 are listed. */
   connections: NATSConnection[];
   /** ID of the node. */
@@ -4315,6 +4371,8 @@ export interface NewToken {
   token: string;
   /** User whose permissions the token has. */
   user: string;
+  /** The rules that probably match nothing, with the likely corrections. */
+  warnings?: string[];
 }
 
 export interface NextBody {
@@ -4689,6 +4747,13 @@ export interface PipelinesApplyBody {
   steps?: PipelinesStep[];
 }
 
+export interface PipelinesCredential {
+  /** Secret or configuration item that holds the text, as AREA/GROUP/KEY. */
+  secret?: string;
+  /** The text itself. Responses show confidential parts as (hidden). */
+  value?: string;
+}
+
 export interface PipelinesDeleted {
   /** What could not be removed from databases, and how to remove it. */
   leftovers?: string[];
@@ -4750,7 +4815,7 @@ export interface Plugin {
   /** Name that the runtime gives the plug-in. */
   name: string;
   /** Confidential settings for the plug-in. */
-  secrets?: Record<string, Credential>;
+  secrets?: Record<string, PipelinesCredential>;
 }
 
 export interface Point {
@@ -4986,6 +5051,8 @@ export interface Quota {
   max_keys?: number;
   /** Maximum open watches per node. */
   max_watches?: number;
+  /** Fail if the prefix already has a quota. */
+  new?: boolean;
   /** Key prefix that the quota applies to. Empty means all keys. */
   prefix: string;
   /** Maximum puts per second. */
@@ -5008,6 +5075,8 @@ export interface QuotaUse {
   max_keys?: number;
   /** Maximum open watches per node. */
   max_watches?: number;
+  /** Fail if the prefix already has a quota. */
+  new?: boolean;
   /** Key prefix that the quota applies to. Empty means all keys. */
   prefix: string;
   /** Number of watches open on this node. */
@@ -5123,6 +5192,8 @@ export interface RegisterRequest {
   forever?: boolean;
   /** Instances to register, 1 to 1,000. */
   instances: Registration[];
+  /** Fail if one of the instances already exists. Only for persistent instances. */
+  new?: boolean;
   /** Time without a heartbeat after which the client's instances are removed. Default: 30s. */
   remove_after?: string;
   /** Time without a heartbeat after which the client's instances become critical. Default: 15s. */
@@ -5272,6 +5343,13 @@ export interface Retry {
   wait?: string;
 }
 
+export interface Revocation {
+  /** Whether they were revoked too. */
+  cascade: boolean;
+  /** The credentials that the token created, directly or through others. Only an administrator of all users sees those of other users. */
+  created: Credential[];
+}
+
 export interface Role {
   /** Whether the role is built in and so cannot be changed. */
   built_in?: boolean;
@@ -5281,6 +5359,8 @@ export interface Role {
   name: string;
   /** The role's rules, including permissions granted through the etcd API. */
   rules: string[];
+  /** After a change: the rules that probably match nothing, with the likely corrections. */
+  warnings?: string[];
 }
 
 export interface RoleList {
@@ -5470,7 +5550,7 @@ export interface SASL {
   /** SASL mechanism. */
   mechanism: "plain" | "scram-sha-256" | "scram-sha-512";
   /** Password. */
-  password: Credential;
+  password: PipelinesCredential;
   /** User name. */
   user: string;
 }
@@ -5493,6 +5573,8 @@ export interface Sample {
 }
 
 export interface Sampling {
+  /** Fail if the service already has a rate. */
+  new?: boolean;
   /** Probability with which a trace is recorded, from 0 to 1. */
   rate: number;
   /** Name of the service. Omit it for the default of all services. */
@@ -5810,6 +5892,8 @@ export interface Scope {
   changed?: Stamp;
   /** Name of the scope. */
   name: string;
+  /** Fail if the scope already exists. */
+  new?: boolean;
   /** Evaluation order: highest priority first, then by name. */
   priority?: number;
   /** Rule that selects the clients of the scope. */
@@ -6022,6 +6106,8 @@ export interface Silence {
   job?: string;
   /** Name of the silence. */
   name: string;
+  /** Fail if the silence already exists and has not expired. */
+  new?: boolean;
   /** Alert rule to silence. A final * matches any ending. Defaults to * if there is a target. */
   rule?: string;
   /** Start of the silence. Defaults to now. */
@@ -6387,7 +6473,7 @@ export interface Task {
   result?: unknown;
   started: string;
   state: "running" | "done" | "failed" | "cancelled";
-  /** Request that started the task. */
+  /** Request that started the task. Empty for a user who may not make it. */
   subject: string;
   /** Human-readable description of the operation. */
   summary: string;
@@ -6571,6 +6657,13 @@ export interface TraceMatch {
   start: string;
   /** ID of the trace. */
   trace_id: string;
+}
+
+export interface TracesSamplingSetBody {
+  /** Probability with which a trace is recorded, from 0 to 1. */
+  rate: number;
+  /** Name of the service. Omit it for the default of all services. */
+  service?: string;
 }
 
 export interface TracesServiceList {
@@ -6900,6 +6993,19 @@ export interface WarehouseLockAcquireBody {
   wait?: string;
 }
 
+export interface WarehouseQuotaSetBody {
+  /** Maximum total size of the keys and their current values, in bytes. */
+  max_bytes?: number;
+  /** Maximum number of keys. */
+  max_keys?: number;
+  /** Maximum open watches per node. */
+  max_watches?: number;
+  /** Key prefix that the quota applies to. Empty means all keys. */
+  prefix: string;
+  /** Maximum puts per second. */
+  write_rate?: number;
+}
+
 export interface WarehouseStatus {
   /** Total size of the keys and their current values, in bytes. */
   bytes: number;
@@ -6942,6 +7048,8 @@ export interface Webhook {
   group?: string;
   /** Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged. */
   headers?: Record<string, string>;
+  /** Fail if the consumer group already has a webhook. */
+  new?: boolean;
   /** DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake. */
   origin?: string;
   /** In responses: the user who set it last, and whose permissions it needs. */
@@ -7078,6 +7186,8 @@ export type AlertsRuleListOutput = RuleList;
 export interface AlertsRuleSetInput {
   /** Name of the alert rule. */
   name: string;
+  /** Fail if the rule already exists. */
+  new?: boolean;
   /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
@@ -7133,6 +7243,8 @@ export type AlertsSilenceListOutput = SilenceList;
 export interface AlertsSilenceSetInput {
   /** Name of the silence. */
   name: string;
+  /** Fail if the silence already exists and has not expired. */
+  new?: boolean;
   /** In responses: its last author, as listener:principal. */
   actor?: string;
   /** Reason for the silence. */
@@ -7161,6 +7273,8 @@ export interface AppsApplyInput {
   area?: string;
   /** Name of the app, which is also its name in discovery. */
   name: string;
+  /** Fail if the app already exists. */
+  new?: boolean;
   /** A command that runs once before each release, such as a database migration. */
   before_release?: HookSpec;
   /** Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar. */
@@ -7746,6 +7860,8 @@ export type AuthRoleListOutput = RoleList;
 export interface AuthRoleSetInput {
   /** Role name. */
   role: string;
+  /** Fail if the role already exists. */
+  new?: boolean;
   /** Description of the role, up to 256 bytes. */
   description?: string;
   /** The role's rules, such as allow read,write key/app/* */
@@ -7761,6 +7877,14 @@ export interface AuthRotateInput {
 }
 
 export type AuthRotateOutput = PublicKeys;
+
+/** Show what rules cover, without saving them. */
+export interface AuthRulesExplainInput {
+  /** Rules, such as allow read,write key/app/* */
+  rules: string[];
+}
+
+export type AuthRulesExplainOutput = Explanations;
 
 /** Get the caller's identity and the authentication status. */
 export type AuthSelfInput = Record<string, never>;
@@ -7793,7 +7917,7 @@ export interface AuthTokenCreateInput {
   name?: string;
   /** Rules that restrict the token. Default: all permissions of its user. */
   rules?: string[];
-  /** Lifetime of the token. Default: no expiry. */
+  /** Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user. */
   ttl?: string;
   /** User whose permissions the token has. Default: the caller. */
   user?: string;
@@ -7805,6 +7929,8 @@ export type AuthTokenCreateOutput = NewToken;
 export interface AuthTokenDeleteInput {
   /** Token ID: the part after nqt_. */
   id: string;
+  /** Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already. */
+  cascade?: boolean;
 }
 
 export type AuthTokenDeleteOutput = undefined;
@@ -7813,6 +7939,16 @@ export type AuthTokenDeleteOutput = undefined;
 export type AuthTokenListInput = Record<string, never>;
 
 export type AuthTokenListOutput = TokenList;
+
+/** Revoke an API token, and list the credentials that it created. */
+export interface AuthTokenRevokeInput {
+  /** Token ID: the part after nqt_. */
+  id: string;
+  /** Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already. */
+  cascade?: boolean;
+}
+
+export type AuthTokenRevokeOutput = Revocation;
 
 /** Delete a user. */
 export interface AuthUserDeleteInput {
@@ -8160,6 +8296,8 @@ export type ConfigGroupDeleteOutput = WarehouseDone;
 export interface ConfigGroupPutInput {
   /** Name of the group. */
   name: string;
+  /** Fail if the group already has settings. */
+  new?: boolean;
   /** Revision, time and author of the last change. */
   changed?: Stamp;
   /** Free-text description. */
@@ -8364,6 +8502,8 @@ export type ConfigScopeDeleteOutput = WarehouseDone;
 export interface ConfigScopePutInput {
   /** Name of the scope. */
   name: string;
+  /** Fail if the scope already exists. */
+  new?: boolean;
   /** Area assigned to matching clients. */
   area: string;
   /** Revision, time and author of the last change. */
@@ -8969,6 +9109,8 @@ export interface MqGroupSetInput {
   queue: string;
   /** Name of the consumer group: letters, digits, _ and -. */
   group: string;
+  /** Fail if the consumer group already exists. */
+  new?: boolean;
   /** Set to true to pause delivery, or to false to resume it. */
   paused?: boolean;
 }
@@ -9561,6 +9703,8 @@ export type MqWebhookListOutput = WebhookList;
 export interface MqWebhookSetInput {
   /** Name of the queue. */
   queue: string;
+  /** Fail if the consumer group already has a webhook. */
+  new?: boolean;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** In responses: why its messages wait, if its owner is gone or lacks a permission. */
@@ -9631,6 +9775,8 @@ export interface NamingEditInput {
   area?: string;
   /** Instance ID, or address:port if the ID changes at every start. */
   id: string;
+  /** Fail if the instance already has an override. */
+  new?: boolean;
   /** Drain the instance: it gets no new requests and finishes those in progress. */
   drain?: boolean;
   /** Metadata keys to set; an empty value removes the key. */
@@ -9765,6 +9911,8 @@ export interface NamingRegisterInput {
   forever?: boolean;
   /** Instances to register, 1 to 1,000. */
   instances: Registration[];
+  /** Fail if one of the instances already exists. Only for persistent instances. */
+  new?: boolean;
   /** Time without a heartbeat after which the client's instances are removed. Default: 30s. */
   remove_after?: string;
   /** Time without a heartbeat after which the client's instances become critical. Default: 15s. */
@@ -9807,6 +9955,8 @@ export interface NamingServiceSetInput {
   service: string;
   /** Area of the service. Default: the area named default. */
   area?: string;
+  /** Fail if the service already has a definition. */
+  new?: boolean;
   /** Load-balancing hint for clients. Default: weighted. */
   balance?: "weighted" | "round_robin" | "least_busy" | "hash";
   /** Default health check for instances that register without one. */
@@ -10316,6 +10466,8 @@ export type SchedulingAlarmListOutput = AlarmList;
 export interface SchedulingAlarmSetInput {
   /** Name of the alert rule. */
   alarm: string;
+  /** Fail if the job alert already exists. */
+  new?: boolean;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Alert only on jobs in this area. Defaults to all areas. */
@@ -10397,6 +10549,8 @@ export type SchedulingCalendarListOutput = CalendarList;
 export interface SchedulingCalendarSetInput {
   /** Name of the calendar. */
   calendar: string;
+  /** Fail if the calendar already exists. */
+  new?: boolean;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Up to 1000 entries, each a date (2027-12-24), an annual date (12-25), a weekday (sat) or a range of these (2027-08-01/2027-08-15). */
@@ -10540,6 +10694,8 @@ export type SchedulingLimitListOutput = LimitList;
 export interface SchedulingLimitSetInput {
   /** Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue. */
   limit: string;
+  /** Fail if the limit already exists. */
+  new?: boolean;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Free-text description. Maximum 256 bytes. */
@@ -11154,6 +11310,8 @@ export type TracesSamplingListOutput = SamplingList;
 
 /** Set the sampling rate of a service. */
 export interface TracesSamplingSetInput {
+  /** Fail if the service already has a rate. */
+  new?: boolean;
   /** Probability with which a trace is recorded, from 0 to 1. */
   rate: number;
   /** Name of the service. Omit it for the default of all services. */
@@ -11553,6 +11711,8 @@ export type WarehouseQuotaListOutput = QuotaList;
 
 /** Set the quota of a prefix. */
 export interface WarehouseQuotaSetInput {
+  /** Fail if the prefix already has a quota. */
+  new?: boolean;
   /** Maximum total size of the keys and their current values, in bytes. */
   max_bytes?: number;
   /** Maximum number of keys. */
@@ -11740,12 +11900,14 @@ export interface Operations {
   "auth-role-list": { request: AuthRoleListInput; response: AuthRoleListOutput };
   "auth-role-set": { request: AuthRoleSetInput; response: AuthRoleSetOutput };
   "auth-rotate": { request: AuthRotateInput; response: AuthRotateOutput };
+  "auth-rules-explain": { request: AuthRulesExplainInput; response: AuthRulesExplainOutput };
   "auth-self": { request: AuthSelfInput; response: AuthSelfOutput };
   "auth-session-end": { request: AuthSessionEndInput; response: AuthSessionEndOutput };
   "auth-session-list": { request: AuthSessionListInput; response: AuthSessionListOutput };
   "auth-token-create": { request: AuthTokenCreateInput; response: AuthTokenCreateOutput };
   "auth-token-delete": { request: AuthTokenDeleteInput; response: AuthTokenDeleteOutput };
   "auth-token-list": { request: AuthTokenListInput; response: AuthTokenListOutput };
+  "auth-token-revoke": { request: AuthTokenRevokeInput; response: AuthTokenRevokeOutput };
   "auth-user-delete": { request: AuthUserDeleteInput; response: AuthUserDeleteOutput };
   "auth-user-list": { request: AuthUserListInput; response: AuthUserListOutput };
   "auth-user-sessions-end": { request: AuthUserSessionsEndInput; response: AuthUserSessionsEndOutput };
@@ -12035,12 +12197,12 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "alerts-rule-delete": { method: "DELETE", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-rule-get": { method: "GET", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "alerts-rule-list": { method: "GET", path: "/v1/alerts/rules", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "alerts-rule-set": { method: "PUT", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "alerts-rule-set": { method: "PUT", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "alerts-rule-test": { method: "POST", path: "/v1/alerts/rules/{name}/test", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-silence-delete": { method: "DELETE", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-silence-list": { method: "GET", path: "/v1/alerts/silences", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "alerts-silence-set": { method: "PUT", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "apps-apply": { method: "PUT", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
+  "alerts-silence-set": { method: "PUT", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "apps-apply": { method: "PUT", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area", "new"], body: "json", idempotencyKey: true, streams: false },
   "apps-delete": { method: "DELETE", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
   "apps-get": { method: "GET", path: "/v1/hosts/apps/{name}", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: false, streams: false },
   "apps-list": { method: "GET", path: "/v1/hosts/apps", pathParams: [], queryParams: ["limit", "page_token", "area", "host"], body: null, idempotencyKey: false, streams: false },
@@ -12087,14 +12249,16 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "auth-public-keys": { method: "GET", path: "/.well-known/jwks.json", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "auth-role-delete": { method: "DELETE", path: "/v1/auth/roles/{role}", pathParams: ["role"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-role-list": { method: "GET", path: "/v1/auth/roles", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "auth-role-set": { method: "PUT", path: "/v1/auth/roles/{role}", pathParams: ["role"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "auth-role-set": { method: "PUT", path: "/v1/auth/roles/{role}", pathParams: ["role"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "auth-rotate": { method: "POST", path: "/v1/auth/rotate", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "auth-rules-explain": { method: "POST", path: "/v1/auth/rules/explain", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
   "auth-self": { method: "GET", path: "/v1/auth", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "auth-session-end": { method: "DELETE", path: "/v1/auth/sessions/{id}", pathParams: ["id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-session-list": { method: "GET", path: "/v1/auth/sessions", pathParams: [], queryParams: ["limit", "page_token", "user"], body: null, idempotencyKey: false, streams: false },
   "auth-token-create": { method: "POST", path: "/v1/auth/tokens", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "auth-token-delete": { method: "DELETE", path: "/v1/auth/tokens/{id}", pathParams: ["id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
+  "auth-token-delete": { method: "DELETE", path: "/v1/auth/tokens/{id}", pathParams: ["id"], queryParams: ["cascade"], body: null, idempotencyKey: true, streams: false },
   "auth-token-list": { method: "GET", path: "/v1/auth/tokens", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "auth-token-revoke": { method: "POST", path: "/v1/auth/tokens/{id}/revoke", pathParams: ["id"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "auth-user-delete": { method: "DELETE", path: "/v1/auth/users/{user}", pathParams: ["user"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "auth-user-list": { method: "GET", path: "/v1/auth/users", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "auth-user-sessions-end": { method: "DELETE", path: "/v1/auth/users/{user}/sessions", pathParams: ["user"], queryParams: [], body: null, idempotencyKey: true, streams: false },
@@ -12116,7 +12280,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "config-gray-drop": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", pathParams: ["area", "group", "key", "name"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "config-gray-promote": { method: "POST", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", pathParams: ["area", "group", "key", "name"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "config-group-delete": { method: "DELETE", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "config-group-put": { method: "PUT", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "config-group-put": { method: "PUT", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "config-groups": { method: "GET", path: "/v1/warehouse/config/groups", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-history": { method: "GET", path: "/v1/warehouse/config/items/{area}/{group}/{key}/history", pathParams: ["area", "group", "key"], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-import": { method: "POST", path: "/v1/warehouse/config/import", pathParams: [], queryParams: ["area", "group", "if_exists", "draft", "dry_run", "comment"], body: "raw", idempotencyKey: true, streams: false },
@@ -12128,7 +12292,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "config-publish-drafts": { method: "POST", path: "/v1/warehouse/config/publish", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-rollback": { method: "POST", path: "/v1/warehouse/config/items/{area}/{group}/{key}/rollback", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-scope-delete": { method: "DELETE", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "config-scope-put": { method: "PUT", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "config-scope-put": { method: "PUT", path: "/v1/warehouse/config/scopes/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "config-scopes": { method: "GET", path: "/v1/warehouse/config/scopes", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-settings": { method: "PATCH", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-unschedule": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
@@ -12177,7 +12341,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-enqueue": { method: "POST", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-finish": { method: "POST", path: "/v1/mq/topics/{topic}/prepared/{outcome}", pathParams: ["topic", "outcome"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-group-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "mq-group-set": { method: "PUT", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-group-set": { method: "PUT", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "mq-import-compare": { method: "POST", path: "/v1/mq/import/compare", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
   "mq-import-definitions": { method: "POST", path: "/v1/mq/import/definitions", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-import-messages": { method: "POST", path: "/v1/mq/import/messages", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12219,10 +12383,10 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-unbind": { method: "DELETE", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue"], body: null, idempotencyKey: false, streams: false },
-  "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "naming-client-deregister": { method: "DELETE", path: "/v1/naming/clients/{client}", pathParams: ["client"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "naming-deregister": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}", pathParams: ["service", "id"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
-  "naming-edit": { method: "PUT", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
+  "naming-edit": { method: "PUT", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area", "new"], body: "json", idempotencyKey: true, streams: false },
   "naming-heartbeat": { method: "POST", path: "/v1/naming/clients/{client}/heartbeat", pathParams: ["client"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-history": { method: "GET", path: "/v1/naming/services/{service}/history", pathParams: ["service"], queryParams: ["area", "id"], body: null, idempotencyKey: false, streams: false },
   "naming-list": { method: "GET", path: "/v1/naming/services", pathParams: [], queryParams: ["limit", "page_token", "area", "prefix", "search", "tag", "index", "wait"], body: null, idempotencyKey: false, streams: true },
@@ -12231,7 +12395,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "naming-register": { method: "POST", path: "/v1/naming/instances", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-report": { method: "POST", path: "/v1/naming/services/{service}/instances/{id}/report", pathParams: ["service", "id"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-service-delete": { method: "DELETE", path: "/v1/naming/services/{service}", pathParams: ["service"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
-  "naming-service-set": { method: "PUT", path: "/v1/naming/services/{service}", pathParams: ["service"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
+  "naming-service-set": { method: "PUT", path: "/v1/naming/services/{service}", pathParams: ["service"], queryParams: ["area", "new"], body: "json", idempotencyKey: true, streams: false },
   "naming-subscribers": { method: "GET", path: "/v1/naming/subscribers", pathParams: [], queryParams: ["limit", "page_token", "service", "subscriber"], body: null, idempotencyKey: false, streams: false },
   "naming-targets": { method: "GET", path: "/v1/naming/prometheus", pathParams: [], queryParams: ["service", "area", "tag", "port"], body: null, idempotencyKey: false, streams: false },
   "naming-unedit": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
@@ -12277,12 +12441,12 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "readyz": { method: "GET", path: "/readyz", pathParams: [], queryParams: ["verbose", "service"], body: null, idempotencyKey: false, streams: false },
   "scheduling-alarm-delete": { method: "DELETE", path: "/v1/scheduling/alarms/{alarm}", pathParams: ["alarm"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-alarm-list": { method: "GET", path: "/v1/scheduling/alarms", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "scheduling-alarm-set": { method: "PUT", path: "/v1/scheduling/alarms/{alarm}", pathParams: ["alarm"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "scheduling-alarm-set": { method: "PUT", path: "/v1/scheduling/alarms/{alarm}", pathParams: ["alarm"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-apply": { method: "POST", path: "/v1/scheduling/apply", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "scheduling-backfill": { method: "POST", path: "/v1/scheduling/jobs/{job}/backfill", pathParams: ["job"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-calendar-delete": { method: "DELETE", path: "/v1/scheduling/calendars/{calendar}", pathParams: ["calendar"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-calendar-list": { method: "GET", path: "/v1/scheduling/calendars", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "scheduling-calendar-set": { method: "PUT", path: "/v1/scheduling/calendars/{calendar}", pathParams: ["calendar"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "scheduling-calendar-set": { method: "PUT", path: "/v1/scheduling/calendars/{calendar}", pathParams: ["calendar"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-graph": { method: "GET", path: "/v1/scheduling/graph", pathParams: [], queryParams: ["area", "labels", "prefix", "job", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "scheduling-job-delete": { method: "DELETE", path: "/v1/scheduling/jobs/{job}", pathParams: ["job"], queryParams: ["area", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "scheduling-job-get": { method: "GET", path: "/v1/scheduling/jobs/{job}", pathParams: ["job"], queryParams: ["area", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
@@ -12290,7 +12454,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "scheduling-job-set": { method: "PUT", path: "/v1/scheduling/jobs/{job}", pathParams: ["job"], queryParams: ["area", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-limit-delete": { method: "DELETE", path: "/v1/scheduling/limits/{limit}", pathParams: ["limit"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-limit-list": { method: "GET", path: "/v1/scheduling/limits", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "scheduling-limit-set": { method: "PUT", path: "/v1/scheduling/limits/{limit}", pathParams: ["limit"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "scheduling-limit-set": { method: "PUT", path: "/v1/scheduling/limits/{limit}", pathParams: ["limit"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-log": { method: "GET", path: "/v1/scheduling/runs/{run}/log", pathParams: ["run"], queryParams: ["after", "tail", "wait"], body: null, idempotencyKey: false, streams: true },
   "scheduling-overview": { method: "GET", path: "/v1/scheduling", pathParams: [], queryParams: ["area", "labels", "prefix"], body: null, idempotencyKey: false, streams: false },
   "scheduling-pause": { method: "POST", path: "/v1/scheduling/pause", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12339,7 +12503,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "traces-otlp": { method: "POST", path: "/v1/traces", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
   "traces-sampling-delete": { method: "DELETE", path: "/v1/traces/sampling", pathParams: [], queryParams: ["service"], body: null, idempotencyKey: true, streams: false },
   "traces-sampling-list": { method: "GET", path: "/v1/traces/sampling", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "traces-sampling-set": { method: "PUT", path: "/v1/traces/sampling", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "traces-sampling-set": { method: "PUT", path: "/v1/traces/sampling", pathParams: [], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "traces-services": { method: "GET", path: "/v1/traces/services", pathParams: [], queryParams: ["since", "from", "to"], body: null, idempotencyKey: false, streams: false },
   "warehouse-compact": { method: "POST", path: "/v1/warehouse/compact", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "warehouse-copy": { method: "POST", path: "/v1/warehouse/copy", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12369,7 +12533,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "warehouse-lock-release": { method: "DELETE", path: "/v1/warehouse/locks/{name}", pathParams: ["name"], queryParams: ["lease", "token", "revoke"], body: null, idempotencyKey: true, streams: false },
   "warehouse-put": { method: "PUT", path: "/v1/warehouse/kv/{key}", pathParams: ["key"], queryParams: ["if_revision", "ttl", "lease", "if_lock", "if_election", "token"], body: "raw", idempotencyKey: true, streams: false },
   "warehouse-quota-list": { method: "GET", path: "/v1/warehouse/quotas", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "warehouse-quota-set": { method: "PUT", path: "/v1/warehouse/quotas", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "warehouse-quota-set": { method: "PUT", path: "/v1/warehouse/quotas", pathParams: [], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
   "warehouse-range": { method: "GET", path: "/v1/warehouse/kv", pathParams: [], queryParams: ["prefix", "start", "end", "revision", "stale", "keys_only", "count", "limit", "page_token", "consistency"], body: null, idempotencyKey: false, streams: false },
   "warehouse-rollback": { method: "POST", path: "/v1/warehouse/rollback", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "warehouse-space": { method: "GET", path: "/v1/warehouse/space", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },

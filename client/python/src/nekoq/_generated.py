@@ -259,6 +259,8 @@ class Alarm(TypedDict):
     """Number of consecutive failed runs that triggers the alert. Default 1."""
     labels: NotRequired[list[str]]
     """Alert only on jobs with all of these labels, such as team=shop."""
+    new: NotRequired[bool]
+    """Fail if the job alert already exists."""
     on: NotRequired[list[str]]
     """Conditions to alert on: failed, late, skipped or missing. Defaults to all."""
     owner: NotRequired[str]
@@ -326,6 +328,7 @@ AlertsRule = TypedDict("AlertsRule", {  # noqa: RUF100, UP013
     "email": "NotRequired[str]",
     "for": "NotRequired[str]",
     "name": "str",
+    "new": "NotRequired[bool]",
     "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
@@ -705,6 +708,11 @@ class AuthRoleSetBody(TypedDict):
     """The role's rules, such as allow read,write key/app/*"""
 
 
+class AuthTokenRevokeBody(TypedDict):
+    cascade: NotRequired[bool]
+    """Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."""
+
+
 class AuthUserSetBody(TypedDict):
     description: NotRequired[str]
     """Description of the user, up to 256 bytes."""
@@ -814,6 +822,8 @@ class Calendar(TypedDict):
     """Up to 1000 entries, each a date (2027-12-24), an annual date (12-25), a weekday (sat) or a range of these (2027-08-01/2027-08-15)."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    new: NotRequired[bool]
+    """Fail if the calendar already exists."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     updated: NotRequired[str]
@@ -1371,22 +1381,26 @@ class CreateTokenRequest(TypedDict):
     rules: NotRequired[list[str]]
     """Rules that restrict the token. Default: all permissions of its user."""
     ttl: NotRequired[str]
-    """Lifetime of the token. Default: no expiry."""
+    """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
     user: NotRequired[str]
     """User whose permissions the token has. Default: the caller."""
 
 
 class Credential(TypedDict):
-    secret: NotRequired[str]
-    """Secret or configuration item that holds the text, as AREA/GROUP/KEY."""
-    value: NotRequired[str]
-    """The text itself. Responses show confidential parts as (hidden)."""
+    id: str
+    """ID of the token or key."""
+    kind: Literal["token", "key"]
+    """Kind of the credential."""
+    name: NotRequired[str]
+    """Label of the token."""
+    user: str
+    """User whose permissions it has."""
 
 
 class DatabaseSink(TypedDict):
     table: NotRequired[str]
     """Table to write to. Defaults to the table that a change comes from."""
-    url: Credential
+    url: PipelinesCredential
     """Connection URL."""
 
 
@@ -1395,7 +1409,7 @@ class DatabaseSource(TypedDict):
     """Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."""
     tables: list[str]
     """Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."""
-    url: Credential
+    url: PipelinesCredential
     """Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database."""
 
 
@@ -1771,6 +1785,31 @@ class Exchange(TypedDict):
     """Exchange type: direct, fanout, topic or headers."""
 
 
+class ExplainRequest(TypedDict):
+    rules: list[str]
+    """Rules, such as allow read,write key/app/*"""
+
+
+Explanation = TypedDict("Explanation", {  # noqa: RUF100, UP013
+    "actions": "NotRequired[list[str]]",
+    "area": "NotRequired[str]",
+    "deny": "NotRequired[bool]",
+    "end": "NotRequired[str]",
+    "error": "NotRequired[str]",
+    "from": "NotRequired[list[str]]",
+    "kind": "NotRequired[str]",
+    "match": "NotRequired[str]",
+    "name": "NotRequired[str]",
+    "via": "NotRequired[list[str]]",
+    "warning": "NotRequired[str]",
+})
+
+
+class Explanations(TypedDict):
+    rules: list[Explanation]
+    """One item for each rule of the request."""
+
+
 class Facts(TypedDict):
     address: NotRequired[str]
     """Address under which the host's apps are registered in discovery."""
@@ -1970,6 +2009,8 @@ class Group(TypedDict):
     """Free-text description."""
     name: str
     """Name of the group."""
+    new: NotRequired[bool]
+    """Fail if the group already has settings."""
     quotes: NotRequired[list[str]]
     """Groups to include. A key that this group lacks is taken from the first included group that has it."""
 
@@ -2003,17 +2044,17 @@ class HTTPSink(TypedDict):
     """Send each batch as one request in the CloudEvents batch format, instead of one request for each record."""
     concurrency: NotRequired[int]
     """Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order."""
-    headers: NotRequired[dict[str, Credential]]
+    headers: NotRequired[dict[str, PipelinesCredential]]
     """Additional request headers."""
     rate: NotRequired[int]
     """Maximum requests per minute of the whole pipeline. Default 0 (no limit)."""
-    secret: NotRequired[Credential]
+    secret: NotRequired[PipelinesCredential]
     """Standard Webhooks signing key."""
     timeout: NotRequired[str]
     """Time limit of a request, 100ms to 10m. Defaults to 30s."""
     unordered: NotRequired[bool]
     """Also send records of one key concurrently. Requires a concurrency above 1."""
-    url: Credential
+    url: PipelinesCredential
     """URL to post to."""
 
 
@@ -2824,7 +2865,7 @@ class JobState(TypedDict):
 class Kafka(TypedDict):
     brokers: list[str]
     """Bootstrap servers, as HOST:PORT."""
-    ca: NotRequired[Credential]
+    ca: NotRequired[PipelinesCredential]
     """CA certificates in PEM for TLS. Defaults to the system's."""
     sasl: NotRequired[SASL]
     """Authentication."""
@@ -3110,6 +3151,8 @@ class Limit(TypedDict):
     """Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue."""
     most: int
     """Maximum concurrent runs. 0 blocks all runs."""
+    new: NotRequired[bool]
+    """Fail if the limit already exists."""
     revision: NotRequired[int]
     """Store revision of the last change."""
     running: NotRequired[int]
@@ -3972,6 +4015,8 @@ class Multiline(TypedDict):
 class NATS(TypedDict):
     address: NotRequired[str]
     """Address that clients connect to."""
+    clustered: NotRequired[bool]
+    """Whether the node has joined JetStream's cluster."""
     connections: list[NATSConnection]
     """Client connections. At most 1,000 are listed."""
     node: str
@@ -4190,6 +4235,8 @@ class NewToken(TypedDict):
     """The API token. Send it as Authorization: Bearer TOKEN. It cannot be retrieved again."""
     user: str
     """User whose permissions the token has."""
+    warnings: NotRequired[list[str]]
+    """The rules that probably match nothing, with the likely corrections."""
 
 
 class NextBody(TypedDict):
@@ -4562,6 +4609,13 @@ class PipelinesApplyBody(TypedDict):
     """Steps that each record passes, in order."""
 
 
+class PipelinesCredential(TypedDict):
+    secret: NotRequired[str]
+    """Secret or configuration item that holds the text, as AREA/GROUP/KEY."""
+    value: NotRequired[str]
+    """The text itself. Responses show confidential parts as (hidden)."""
+
+
 class PipelinesDeleted(TypedDict):
     leftovers: NotRequired[list[str]]
     """What could not be removed from databases, and how to remove it."""
@@ -4622,7 +4676,7 @@ class Plugin(TypedDict):
     """Settings for the plug-in, as any JSON value."""
     name: str
     """Name that the runtime gives the plug-in."""
-    secrets: NotRequired[dict[str, Credential]]
+    secrets: NotRequired[dict[str, PipelinesCredential]]
     """Confidential settings for the plug-in."""
 
 
@@ -4854,6 +4908,8 @@ class Quota(TypedDict):
     """Maximum number of keys."""
     max_watches: NotRequired[int]
     """Maximum open watches per node."""
+    new: NotRequired[bool]
+    """Fail if the prefix already has a quota."""
     prefix: str
     """Key prefix that the quota applies to. Empty means all keys."""
     write_rate: NotRequired[int]
@@ -4871,6 +4927,7 @@ QuotaUse = TypedDict("QuotaUse", {  # noqa: RUF100, UP013
     "max_bytes": "NotRequired[int]",
     "max_keys": "NotRequired[int]",
     "max_watches": "NotRequired[int]",
+    "new": "NotRequired[bool]",
     "prefix": "str",
     "watches": "int",
     "write_rate": "NotRequired[int]",
@@ -4981,6 +5038,8 @@ class RegisterRequest(TypedDict):
     """Require no heartbeats: the instances stay until they are deregistered or a health check removes them."""
     instances: list[Registration]
     """Instances to register, 1 to 1,000."""
+    new: NotRequired[bool]
+    """Fail if one of the instances already exists. Only for persistent instances."""
     remove_after: NotRequired[str]
     """Time without a heartbeat after which the client's instances are removed. Default: 30s."""
     unhealthy_after: NotRequired[str]
@@ -5117,6 +5176,13 @@ class Retry(TypedDict):
     """Delay before the first retry. It doubles with each further retry, plus up to 25% random jitter. Default 10s."""
 
 
+class Revocation(TypedDict):
+    cascade: bool
+    """Whether they were revoked too."""
+    created: list[Credential]
+    """The credentials that the token created, directly or through others. Only an administrator of all users sees those of other users."""
+
+
 class Role(TypedDict):
     built_in: NotRequired[bool]
     """Whether the role is built in and so cannot be changed."""
@@ -5126,6 +5192,8 @@ class Role(TypedDict):
     """Role name."""
     rules: list[str]
     """The role's rules, including permissions granted through the etcd API."""
+    warnings: NotRequired[list[str]]
+    """After a change: the rules that probably match nothing, with the likely corrections."""
 
 
 class RoleList(TypedDict):
@@ -5314,7 +5382,7 @@ class RuntimeStatus(TypedDict):
 class SASL(TypedDict):
     mechanism: Literal["plain", "scram-sha-256", "scram-sha-512"]
     """SASL mechanism."""
-    password: Credential
+    password: PipelinesCredential
     """Password."""
     user: str
     """User name."""
@@ -5338,6 +5406,8 @@ class Sample(TypedDict):
 
 
 class Sampling(TypedDict):
+    new: NotRequired[bool]
+    """Fail if the service already has a rate."""
     rate: float
     """Probability with which a trace is recorded, from 0 to 1."""
     service: NotRequired[str]
@@ -5652,6 +5722,8 @@ class Scope(TypedDict):
     """Revision, time and author of the last change."""
     name: str
     """Name of the scope."""
+    new: NotRequired[bool]
+    """Fail if the scope already exists."""
     priority: NotRequired[int]
     """Evaluation order: highest priority first, then by name."""
     rule: Rule
@@ -5854,6 +5926,7 @@ Silence = TypedDict("Silence", {  # noqa: RUF100, UP013
     "for": "NotRequired[str]",
     "job": "NotRequired[str]",
     "name": "str",
+    "new": "NotRequired[bool]",
     "rule": "NotRequired[str]",
     "starts": "NotRequired[str]",
     "state": "NotRequired[Literal['pending', 'active', 'expired']]",
@@ -6216,7 +6289,7 @@ class Task(TypedDict):
     started: str
     state: Literal["running", "done", "failed", "cancelled"]
     subject: str
-    """Request that started the task."""
+    """Request that started the task. Empty for a user who may not make it."""
     summary: str
     """Human-readable description of the operation."""
     total: NotRequired[int]
@@ -6399,6 +6472,13 @@ class TraceMatch(TypedDict):
     """Start time of the span."""
     trace_id: str
     """ID of the trace."""
+
+
+class TracesSamplingSetBody(TypedDict):
+    rate: float
+    """Probability with which a trace is recorded, from 0 to 1."""
+    service: NotRequired[str]
+    """Name of the service. Omit it for the default of all services."""
 
 
 class TracesServiceList(TypedDict):
@@ -6725,6 +6805,19 @@ class WarehouseLockAcquireBody(TypedDict):
     """Maximum time to wait in the queue, up to 1h. If omitted, the request returns immediately."""
 
 
+class WarehouseQuotaSetBody(TypedDict):
+    max_bytes: NotRequired[int]
+    """Maximum total size of the keys and their current values, in bytes."""
+    max_keys: NotRequired[int]
+    """Maximum number of keys."""
+    max_watches: NotRequired[int]
+    """Maximum open watches per node."""
+    prefix: str
+    """Key prefix that the quota applies to. Empty means all keys."""
+    write_rate: NotRequired[int]
+    """Maximum puts per second."""
+
+
 WarehouseStatus = TypedDict("WarehouseStatus", {  # noqa: RUF100, UP013
     "bytes": "int",
     "compact_revision": "int",
@@ -6763,6 +6856,8 @@ class Webhook(TypedDict):
     """Consumer group. Omit it for the queue's default group."""
     headers: NotRequired[dict[str, str]]
     """Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."""
+    new: NotRequired[bool]
+    """Fail if the consumer group already has a webhook."""
     origin: NotRequired[str]
     """DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake."""
     owner: NotRequired[str]
@@ -6903,6 +6998,7 @@ AlertsRuleListOutput: TypeAlias = RuleList
 
 AlertsRuleSetInput = TypedDict("AlertsRuleSetInput", {  # noqa: RUF100, UP013
     "name": "str",
+    "new": "NotRequired[bool]",
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
     "email": "NotRequired[str]",
@@ -6949,6 +7045,7 @@ AlertsSilenceListOutput: TypeAlias = SilenceList
 
 AlertsSilenceSetInput = TypedDict("AlertsSilenceSetInput", {  # noqa: RUF100, UP013
     "name": "str",
+    "new": "NotRequired[bool]",
     "actor": "NotRequired[str]",
     "comment": "NotRequired[str]",
     "ends": "NotRequired[str]",
@@ -6970,6 +7067,8 @@ class AppsApplyInput(TypedDict):
     """Area of the app. Defaults to default."""
     name: str
     """Name of the app, which is also its name in discovery."""
+    new: NotRequired[bool]
+    """Fail if the app already exists."""
     before_release: NotRequired[HookSpec]
     """A command that runs once before each release, such as a database migration."""
     command: NotRequired[list[str]]
@@ -7574,6 +7673,8 @@ class AuthRoleSetInput(TypedDict):
     """Create or update a role."""
     role: str
     """Role name."""
+    new: NotRequired[bool]
+    """Fail if the role already exists."""
     description: NotRequired[str]
     """Description of the role, up to 256 bytes."""
     rules: list[str]
@@ -7590,6 +7691,15 @@ class AuthRotateInput(TypedDict):
 
 
 AuthRotateOutput: TypeAlias = PublicKeys
+
+
+class AuthRulesExplainInput(TypedDict):
+    """Show what rules cover, without saving them."""
+    rules: list[str]
+    """Rules, such as allow read,write key/app/*"""
+
+
+AuthRulesExplainOutput: TypeAlias = Explanations
 
 
 class AuthSelfInput(TypedDict):
@@ -7628,7 +7738,7 @@ class AuthTokenCreateInput(TypedDict):
     rules: NotRequired[list[str]]
     """Rules that restrict the token. Default: all permissions of its user."""
     ttl: NotRequired[str]
-    """Lifetime of the token. Default: no expiry."""
+    """Lifetime of the token. Default: no expiry. It ends with the token or key that creates it, unless the caller is an administrator of the user."""
     user: NotRequired[str]
     """User whose permissions the token has. Default: the caller."""
 
@@ -7640,6 +7750,8 @@ class AuthTokenDeleteInput(TypedDict):
     """Revoke an API token."""
     id: str
     """Token ID: the part after nqt_."""
+    cascade: NotRequired[bool]
+    """Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."""
 
 
 AuthTokenDeleteOutput: TypeAlias = None
@@ -7650,6 +7762,17 @@ class AuthTokenListInput(TypedDict):
 
 
 AuthTokenListOutput: TypeAlias = TokenList
+
+
+class AuthTokenRevokeInput(TypedDict):
+    """Revoke an API token, and list the credentials that it created."""
+    id: str
+    """Token ID: the part after nqt_."""
+    cascade: NotRequired[bool]
+    """Also revoke the API tokens and service account keys that the token created, directly or through others. The token may be revoked already."""
+
+
+AuthTokenRevokeOutput: TypeAlias = Revocation
 
 
 class AuthUserDeleteInput(TypedDict):
@@ -8011,6 +8134,8 @@ class ConfigGroupPutInput(TypedDict):
     """Set the settings of a group."""
     name: str
     """Name of the group."""
+    new: NotRequired[bool]
+    """Fail if the group already has settings."""
     changed: NotRequired[Stamp]
     """Revision, time and author of the last change."""
     description: NotRequired[str]
@@ -8227,6 +8352,8 @@ class ConfigScopePutInput(TypedDict):
     """Create or update a scope."""
     name: str
     """Name of the scope."""
+    new: NotRequired[bool]
+    """Fail if the scope already exists."""
     area: str
     """Area assigned to matching clients."""
     changed: NotRequired[Stamp]
@@ -8875,6 +9002,8 @@ class MqGroupSetInput(TypedDict):
     """Name of the queue."""
     group: str
     """Name of the consumer group: letters, digits, _ and -."""
+    new: NotRequired[bool]
+    """Fail if the consumer group already exists."""
     paused: NotRequired[bool]
     """Set to true to pause delivery, or to false to resume it."""
 
@@ -9505,6 +9634,8 @@ class MqWebhookSetInput(TypedDict):
     """Create or update a webhook."""
     queue: str
     """Name of the queue."""
+    new: NotRequired[bool]
+    """Fail if the consumer group already has a webhook."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     blocked: NotRequired[str]
@@ -9578,6 +9709,8 @@ class NamingEditInput(TypedDict):
     """Area of the service. Default: the area named default."""
     id: str
     """Instance ID, or address:port if the ID changes at every start."""
+    new: NotRequired[bool]
+    """Fail if the instance already has an override."""
     drain: NotRequired[bool]
     """Drain the instance: it gets no new requests and finishes those in progress."""
     metadata: NotRequired[dict[str, str]]
@@ -9718,6 +9851,8 @@ class NamingRegisterInput(TypedDict):
     """Require no heartbeats: the instances stay until they are deregistered or a health check removes them."""
     instances: list[Registration]
     """Instances to register, 1 to 1,000."""
+    new: NotRequired[bool]
+    """Fail if one of the instances already exists. Only for persistent instances."""
     remove_after: NotRequired[str]
     """Time without a heartbeat after which the client's instances are removed. Default: 30s."""
     unhealthy_after: NotRequired[str]
@@ -9763,6 +9898,8 @@ class NamingServiceSetInput(TypedDict):
     """Service name."""
     area: NotRequired[str]
     """Area of the service. Default: the area named default."""
+    new: NotRequired[bool]
+    """Fail if the service already has a definition."""
     balance: NotRequired[Literal["weighted", "round_robin", "least_busy", "hash"]]
     """Load-balancing hint for clients. Default: weighted."""
     check: NotRequired[Check]
@@ -10321,6 +10458,8 @@ class SchedulingAlarmSetInput(TypedDict):
     """Create or update an alert rule."""
     alarm: str
     """Name of the alert rule."""
+    new: NotRequired[bool]
+    """Fail if the job alert already exists."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     area: NotRequired[str]
@@ -10402,6 +10541,8 @@ class SchedulingCalendarSetInput(TypedDict):
     """Create or update a calendar."""
     calendar: str
     """Name of the calendar."""
+    new: NotRequired[bool]
+    """Fail if the calendar already exists."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     days: list[str]
@@ -10554,6 +10695,8 @@ class SchedulingLimitSetInput(TypedDict):
     """Create or update a concurrency limit."""
     limit: str
     """Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue."""
+    new: NotRequired[bool]
+    """Fail if the limit already exists."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     description: NotRequired[str]
@@ -11190,6 +11333,8 @@ TracesSamplingListOutput: TypeAlias = SamplingList
 
 class TracesSamplingSetInput(TypedDict):
     """Set the sampling rate of a service."""
+    new: NotRequired[bool]
+    """Fail if the service already has a rate."""
     rate: float
     """Probability with which a trace is recorded, from 0 to 1."""
     service: NotRequired[str]
@@ -11605,6 +11750,8 @@ WarehouseQuotaListOutput: TypeAlias = QuotaList
 
 class WarehouseQuotaSetInput(TypedDict):
     """Set the quota of a prefix."""
+    new: NotRequired[bool]
+    """Fail if the prefix already has a quota."""
     max_bytes: NotRequired[int]
     """Maximum total size of the keys and their current values, in bytes."""
     max_keys: NotRequired[int]
@@ -11742,12 +11889,12 @@ OPERATIONS: dict[str, OperationInfo] = {
     "alerts-rule-delete": OperationInfo("DELETE", "/v1/alerts/rules/{name}", ("name",), (), None, True, False),
     "alerts-rule-get": OperationInfo("GET", "/v1/alerts/rules/{name}", ("name",), (), None, False, False),
     "alerts-rule-list": OperationInfo("GET", "/v1/alerts/rules", (), (), None, False, False),
-    "alerts-rule-set": OperationInfo("PUT", "/v1/alerts/rules/{name}", ("name",), (), "json", True, False),
+    "alerts-rule-set": OperationInfo("PUT", "/v1/alerts/rules/{name}", ("name",), ("new",), "json", True, False),
     "alerts-rule-test": OperationInfo("POST", "/v1/alerts/rules/{name}/test", ("name",), (), None, True, False),
     "alerts-silence-delete": OperationInfo("DELETE", "/v1/alerts/silences/{name}", ("name",), (), None, True, False),
     "alerts-silence-list": OperationInfo("GET", "/v1/alerts/silences", (), (), None, False, False),
-    "alerts-silence-set": OperationInfo("PUT", "/v1/alerts/silences/{name}", ("name",), (), "json", True, False),
-    "apps-apply": OperationInfo("PUT", "/v1/hosts/apps/{name}", ("name",), ("area",), "json", True, False),
+    "alerts-silence-set": OperationInfo("PUT", "/v1/alerts/silences/{name}", ("name",), ("new",), "json", True, False),
+    "apps-apply": OperationInfo("PUT", "/v1/hosts/apps/{name}", ("name",), ("area", "new"), "json", True, False),
     "apps-delete": OperationInfo("DELETE", "/v1/hosts/apps/{name}", ("name",), ("area",), None, True, False),
     "apps-get": OperationInfo("GET", "/v1/hosts/apps/{name}", ("name",), ("area",), None, False, False),
     "apps-list": OperationInfo("GET", "/v1/hosts/apps", (), ("limit", "page_token", "area", "host"), None, False, False),
@@ -11794,14 +11941,16 @@ OPERATIONS: dict[str, OperationInfo] = {
     "auth-public-keys": OperationInfo("GET", "/.well-known/jwks.json", (), (), None, False, False),
     "auth-role-delete": OperationInfo("DELETE", "/v1/auth/roles/{role}", ("role",), (), None, True, False),
     "auth-role-list": OperationInfo("GET", "/v1/auth/roles", (), (), None, False, False),
-    "auth-role-set": OperationInfo("PUT", "/v1/auth/roles/{role}", ("role",), (), "json", True, False),
+    "auth-role-set": OperationInfo("PUT", "/v1/auth/roles/{role}", ("role",), ("new",), "json", True, False),
     "auth-rotate": OperationInfo("POST", "/v1/auth/rotate", (), (), "json", True, False),
+    "auth-rules-explain": OperationInfo("POST", "/v1/auth/rules/explain", (), (), "json", False, False),
     "auth-self": OperationInfo("GET", "/v1/auth", (), (), None, False, False),
     "auth-session-end": OperationInfo("DELETE", "/v1/auth/sessions/{id}", ("id",), (), None, True, False),
     "auth-session-list": OperationInfo("GET", "/v1/auth/sessions", (), ("limit", "page_token", "user"), None, False, False),
     "auth-token-create": OperationInfo("POST", "/v1/auth/tokens", (), (), "json", True, False),
-    "auth-token-delete": OperationInfo("DELETE", "/v1/auth/tokens/{id}", ("id",), (), None, True, False),
+    "auth-token-delete": OperationInfo("DELETE", "/v1/auth/tokens/{id}", ("id",), ("cascade",), None, True, False),
     "auth-token-list": OperationInfo("GET", "/v1/auth/tokens", (), (), None, False, False),
+    "auth-token-revoke": OperationInfo("POST", "/v1/auth/tokens/{id}/revoke", ("id",), (), "json", True, False),
     "auth-user-delete": OperationInfo("DELETE", "/v1/auth/users/{user}", ("user",), (), None, True, False),
     "auth-user-list": OperationInfo("GET", "/v1/auth/users", (), (), None, False, False),
     "auth-user-sessions-end": OperationInfo("DELETE", "/v1/auth/users/{user}/sessions", ("user",), (), None, True, False),
@@ -11823,7 +11972,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "config-gray-drop": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", ("area", "group", "key", "name"), ("comment", "if_revision"), None, True, False),
     "config-gray-promote": OperationInfo("POST", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", ("area", "group", "key", "name"), ("comment", "if_revision"), None, True, False),
     "config-group-delete": OperationInfo("DELETE", "/v1/warehouse/config/groups/{name}", ("name",), (), None, True, False),
-    "config-group-put": OperationInfo("PUT", "/v1/warehouse/config/groups/{name}", ("name",), (), "json", True, False),
+    "config-group-put": OperationInfo("PUT", "/v1/warehouse/config/groups/{name}", ("name",), ("new",), "json", True, False),
     "config-groups": OperationInfo("GET", "/v1/warehouse/config/groups", (), ("stale", "consistency"), None, False, False),
     "config-history": OperationInfo("GET", "/v1/warehouse/config/items/{area}/{group}/{key}/history", ("area", "group", "key"), ("limit", "page_token", "stale", "consistency"), None, False, False),
     "config-import": OperationInfo("POST", "/v1/warehouse/config/import", (), ("area", "group", "if_exists", "draft", "dry_run", "comment"), "raw", True, False),
@@ -11835,7 +11984,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "config-publish-drafts": OperationInfo("POST", "/v1/warehouse/config/publish", (), (), "json", True, False),
     "config-rollback": OperationInfo("POST", "/v1/warehouse/config/items/{area}/{group}/{key}/rollback", ("area", "group", "key"), ("if_revision",), "json", True, False),
     "config-scope-delete": OperationInfo("DELETE", "/v1/warehouse/config/scopes/{name}", ("name",), (), None, True, False),
-    "config-scope-put": OperationInfo("PUT", "/v1/warehouse/config/scopes/{name}", ("name",), (), "json", True, False),
+    "config-scope-put": OperationInfo("PUT", "/v1/warehouse/config/scopes/{name}", ("name",), ("new",), "json", True, False),
     "config-scopes": OperationInfo("GET", "/v1/warehouse/config/scopes", (), ("stale", "consistency"), None, False, False),
     "config-settings": OperationInfo("PATCH", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("if_revision",), "json", True, False),
     "config-unschedule": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/schedule", ("area", "group", "key"), ("comment", "if_revision"), None, True, False),
@@ -11884,7 +12033,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-enqueue": OperationInfo("POST", "/v1/mq/queues/{queue}/messages", ("queue",), (), "json", True, False),
     "mq-finish": OperationInfo("POST", "/v1/mq/topics/{topic}/prepared/{outcome}", ("topic", "outcome"), (), "json", True, False),
     "mq-group-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), (), None, True, False),
-    "mq-group-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), (), "json", True, False),
+    "mq-group-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), ("new",), "json", True, False),
     "mq-import-compare": OperationInfo("POST", "/v1/mq/import/compare", (), (), "json", False, False),
     "mq-import-definitions": OperationInfo("POST", "/v1/mq/import/definitions", (), (), "json", True, False),
     "mq-import-messages": OperationInfo("POST", "/v1/mq/import/messages", (), (), "json", True, False),
@@ -11926,10 +12075,10 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-unbind": OperationInfo("DELETE", "/v1/mq/bindings", (), ("topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"), None, True, False),
     "mq-webhook-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/webhook", ("queue",), ("group",), None, True, False),
     "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue",), None, False, False),
-    "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), (), "json", True, False),
+    "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), ("new",), "json", True, False),
     "naming-client-deregister": OperationInfo("DELETE", "/v1/naming/clients/{client}", ("client",), (), None, True, False),
     "naming-deregister": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}", ("service", "id"), ("area",), None, True, False),
-    "naming-edit": OperationInfo("PUT", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area",), "json", True, False),
+    "naming-edit": OperationInfo("PUT", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area", "new"), "json", True, False),
     "naming-heartbeat": OperationInfo("POST", "/v1/naming/clients/{client}/heartbeat", ("client",), (), "json", True, False),
     "naming-history": OperationInfo("GET", "/v1/naming/services/{service}/history", ("service",), ("area", "id"), None, False, False),
     "naming-list": OperationInfo("GET", "/v1/naming/services", (), ("limit", "page_token", "area", "prefix", "search", "tag", "index", "wait"), None, False, True),
@@ -11938,7 +12087,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "naming-register": OperationInfo("POST", "/v1/naming/instances", (), (), "json", True, False),
     "naming-report": OperationInfo("POST", "/v1/naming/services/{service}/instances/{id}/report", ("service", "id"), (), "json", True, False),
     "naming-service-delete": OperationInfo("DELETE", "/v1/naming/services/{service}", ("service",), ("area",), None, True, False),
-    "naming-service-set": OperationInfo("PUT", "/v1/naming/services/{service}", ("service",), ("area",), "json", True, False),
+    "naming-service-set": OperationInfo("PUT", "/v1/naming/services/{service}", ("service",), ("area", "new"), "json", True, False),
     "naming-subscribers": OperationInfo("GET", "/v1/naming/subscribers", (), ("limit", "page_token", "service", "subscriber"), None, False, False),
     "naming-targets": OperationInfo("GET", "/v1/naming/prometheus", (), ("service", "area", "tag", "port"), None, False, False),
     "naming-unedit": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area",), None, True, False),
@@ -11984,12 +12133,12 @@ OPERATIONS: dict[str, OperationInfo] = {
     "readyz": OperationInfo("GET", "/readyz", (), ("verbose", "service"), None, False, False),
     "scheduling-alarm-delete": OperationInfo("DELETE", "/v1/scheduling/alarms/{alarm}", ("alarm",), (), None, True, False),
     "scheduling-alarm-list": OperationInfo("GET", "/v1/scheduling/alarms", (), (), None, False, False),
-    "scheduling-alarm-set": OperationInfo("PUT", "/v1/scheduling/alarms/{alarm}", ("alarm",), (), "json", True, False),
+    "scheduling-alarm-set": OperationInfo("PUT", "/v1/scheduling/alarms/{alarm}", ("alarm",), ("new",), "json", True, False),
     "scheduling-apply": OperationInfo("POST", "/v1/scheduling/apply", (), (), "json", True, False),
     "scheduling-backfill": OperationInfo("POST", "/v1/scheduling/jobs/{job}/backfill", ("job",), ("area",), "json", True, False),
     "scheduling-calendar-delete": OperationInfo("DELETE", "/v1/scheduling/calendars/{calendar}", ("calendar",), (), None, True, False),
     "scheduling-calendar-list": OperationInfo("GET", "/v1/scheduling/calendars", (), (), None, False, False),
-    "scheduling-calendar-set": OperationInfo("PUT", "/v1/scheduling/calendars/{calendar}", ("calendar",), (), "json", True, False),
+    "scheduling-calendar-set": OperationInfo("PUT", "/v1/scheduling/calendars/{calendar}", ("calendar",), ("new",), "json", True, False),
     "scheduling-graph": OperationInfo("GET", "/v1/scheduling/graph", (), ("area", "labels", "prefix", "job", "stale", "consistency"), None, False, False),
     "scheduling-job-delete": OperationInfo("DELETE", "/v1/scheduling/jobs/{job}", ("job",), ("area", "if_revision"), None, True, False),
     "scheduling-job-get": OperationInfo("GET", "/v1/scheduling/jobs/{job}", ("job",), ("area", "stale", "consistency"), None, False, False),
@@ -11997,7 +12146,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "scheduling-job-set": OperationInfo("PUT", "/v1/scheduling/jobs/{job}", ("job",), ("area", "if_revision"), "json", True, False),
     "scheduling-limit-delete": OperationInfo("DELETE", "/v1/scheduling/limits/{limit}", ("limit",), (), None, True, False),
     "scheduling-limit-list": OperationInfo("GET", "/v1/scheduling/limits", (), (), None, False, False),
-    "scheduling-limit-set": OperationInfo("PUT", "/v1/scheduling/limits/{limit}", ("limit",), (), "json", True, False),
+    "scheduling-limit-set": OperationInfo("PUT", "/v1/scheduling/limits/{limit}", ("limit",), ("new",), "json", True, False),
     "scheduling-log": OperationInfo("GET", "/v1/scheduling/runs/{run}/log", ("run",), ("after", "tail", "wait"), None, False, True),
     "scheduling-overview": OperationInfo("GET", "/v1/scheduling", (), ("area", "labels", "prefix"), None, False, False),
     "scheduling-pause": OperationInfo("POST", "/v1/scheduling/pause", (), (), "json", True, False),
@@ -12046,7 +12195,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "traces-otlp": OperationInfo("POST", "/v1/traces", (), (), "json", False, False),
     "traces-sampling-delete": OperationInfo("DELETE", "/v1/traces/sampling", (), ("service",), None, True, False),
     "traces-sampling-list": OperationInfo("GET", "/v1/traces/sampling", (), (), None, False, False),
-    "traces-sampling-set": OperationInfo("PUT", "/v1/traces/sampling", (), (), "json", True, False),
+    "traces-sampling-set": OperationInfo("PUT", "/v1/traces/sampling", (), ("new",), "json", True, False),
     "traces-services": OperationInfo("GET", "/v1/traces/services", (), ("since", "from", "to"), None, False, False),
     "warehouse-compact": OperationInfo("POST", "/v1/warehouse/compact", (), (), "json", True, False),
     "warehouse-copy": OperationInfo("POST", "/v1/warehouse/copy", (), (), "json", True, False),
@@ -12076,7 +12225,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "warehouse-lock-release": OperationInfo("DELETE", "/v1/warehouse/locks/{name}", ("name",), ("lease", "token", "revoke"), None, True, False),
     "warehouse-put": OperationInfo("PUT", "/v1/warehouse/kv/{key}", ("key",), ("if_revision", "ttl", "lease", "if_lock", "if_election", "token"), "raw", True, False),
     "warehouse-quota-list": OperationInfo("GET", "/v1/warehouse/quotas", (), (), None, False, False),
-    "warehouse-quota-set": OperationInfo("PUT", "/v1/warehouse/quotas", (), (), "json", True, False),
+    "warehouse-quota-set": OperationInfo("PUT", "/v1/warehouse/quotas", (), ("new",), "json", True, False),
     "warehouse-range": OperationInfo("GET", "/v1/warehouse/kv", (), ("prefix", "start", "end", "revision", "stale", "keys_only", "count", "limit", "page_token", "consistency"), None, False, False),
     "warehouse-rollback": OperationInfo("POST", "/v1/warehouse/rollback", (), (), "json", True, False),
     "warehouse-space": OperationInfo("GET", "/v1/warehouse/space", (), (), None, False, False),

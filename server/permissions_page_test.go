@@ -54,7 +54,7 @@ var permissionSections = []permissionSection{
 - Until the holder has attached something, other users need ~admin lease~ to renew or revoke the lease.`},
 	{"Areas", []string{"areas"}, `Moving an area also requires ~admin~ on every area that it leaves. A user with a deny rule on an area cannot move another area out of it, or delete one below it.`},
 	{"Configuration centre", []string{"config"}, `Writing a reference requires ~read~ on the referenced item, and so does publishing, promoting, validating or rolling back to a stored content that has one. Reading a key that begins with ~_~ requires ~admin~.`},
-	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them.`},
+	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them. Another user's client or ephemeral instance requires ~admin~ on the service.`},
 	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](nats-mqtt.md) and [MQTT](mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~.
 
 Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/*~, and changing them ~admin system/mq/*~. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},

@@ -26,6 +26,7 @@ func TestAccess(t *testing.T) {
 	page.Fill("Name", "shop")
 	page.Fill("Rules", "allow read key/shop/*\ndeny read key/shop/secret/*\ndeny * secret/billing/*")
 	page.WaitText("Allows reading: every key whose name begins with “shop/”.")
+	page.WaitGone("Only through")
 	page.CheckAccess()
 	page.Click("Save")
 	page.WaitText("The role was saved with warnings")

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
@@ -109,6 +110,14 @@ func TestNewNeverReplaces(t *testing.T) {
 			assert.Contains(t, text, `"already_exists"`, c.request)
 
 			succeeds(strings.TrimSuffix(c.request, "?new=true"), strings.Replace(c.body, `"new":true,`, "", 1))
+		}
+
+		bodies := map[string]string{"/v1/auth/roles/a": `{"rules":[]}`, "/v1/pipelines/a": `{"source":{"queue":"work"},"sink":{"topic":"alerts"}}`}
+		for path, want := range map[string]int{"/v1/auth/roles/a": http.StatusConflict, "/v1/pipelines/a": http.StatusBadRequest} {
+			r, rec := httptest.NewRequest("PUT", path, strings.NewReader(bodies[path])), httptest.NewRecorder()
+			r.Header.Set("If-None-Match", "*")
+			a.Handler().ServeHTTP(rec, r)
+			assert.Equal(t, want, rec.Code, rec.Body.String())
 		}
 
 		// The name of an expired silence is free.

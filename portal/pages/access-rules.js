@@ -31,8 +31,8 @@ function describe(rule) {
 	return [
 		rule.deny ? t`Denies ${actions}: ${names}.` : t`Allows ${actions}: ${names}.`,
 		rule.area && t`It also applies in the areas below ${rule.area}.`,
-		rule.via && t`Only through ${rule.via.join(', ')}.`,
-		rule.from && t`Only from ${rule.from.join(', ')}.`,
+		rule.via?.length && t`Only through ${rule.via.join(', ')}.`,
+		rule.from?.length && t`Only from ${rule.from.join(', ')}.`,
 	].filter(Boolean).join(' ');
 }
 

@@ -97,7 +97,7 @@ function EditRole({old, close}) {
 	const [warnings, warn] = useState(null);
 	let saved;
 	const submit = async () => saved = await call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {rules: lines, description});
-	const finish = () => saved?.warnings ? warn(saved.warnings) : close();
+	const finish = () => saved?.warnings?.length ? warn(saved.warnings) : close();
 	if (warnings) return html`<${Dialog} kind="box" label=${t`Role ${name}`} close=${close}><h1>${t`The role was saved with warnings`}</h1>
 		${warnings.map((warning) => html`<p class="note warn">${warning}</p>`)}
 		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;

@@ -47,12 +47,7 @@ func mayUseArea(perms *accesstable.Rights, p *auth.Principal, tree Areas, area s
 	return false
 }
 
-// warningsOf returns the warnings for rules that are about to be saved.
-func (s *Service) warningsOf(ctx context.Context, rules []policy.Rule) (warnings []string) {
-	if len(rules) == 0 {
-		return nil
-	}
-	areas := s.knownAreas(ctx)
+func warningsOf(rules []policy.Rule, areas []string) (warnings []string) {
 	for i := range rules {
 		if warning := rules[i].Warning(areas); warning != "" {
 			warnings = append(warnings, warning)

@@ -104,7 +104,7 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if created.ID != id {
 		return nil, errLostSecret(created.ID)
 	}
-	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: s.warningsOf(ctx, rules)}, nil
+	return &api.NewToken{Text: text, Token: toAPIToken(&created), Warnings: warningsOf(rules, s.knownAreas(ctx))}, nil
 }
 
 // credentialOf returns the API token or key behind the caller's login, as token/ID or key/ID. It is "" for

@@ -338,12 +338,16 @@ func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleL
 		}
 	}
 
+	areas := s.knownAreas(ctx)
 	for _, name := range d.RoleNames() {
 		if _, builtIn := accesstable.BuiltInRoles()[name]; builtIn || !visible.Shows(name) {
 			continue // etcd clients create a role root, which duplicates the built-in one
 		}
 		r, _ := d.Role(name)
-		out.Roles = append(out.Roles, *toAPIRole(&r))
+		role := toAPIRole(&r)
+		rules, _ := policy.ParseAll("rules", r.Rules) // validated when they were stored
+		role.Warnings = warningsOf(rules, areas)
+		out.Roles = append(out.Roles, *role)
 	}
 
 	slices.SortFunc(out.Roles, func(a, b api.Role) int { return strings.Compare(a.Name, b.Name) })
@@ -371,7 +375,7 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 		return nil, err
 	}
 	out := toAPIRole(&role)
-	out.Warnings = s.warningsOf(ctx, rules)
+	out.Warnings = warningsOf(rules, s.knownAreas(ctx))
 	return out, nil
 }
 

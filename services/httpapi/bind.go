@@ -246,6 +246,11 @@ func CheckWait(c *gin.Context, inBody operation.Duration) error {
 // readParams sets the fields of dst from the path and the query. It collects schema violations, and stops
 // at any other error.
 func (b *binding) readParams(c *gin.Context, dst reflect.Value) (violations []error, err error) {
+	condition := cmp.Or(c.GetHeader(ifMatch), c.GetHeader(ifNoneMatch))
+	if condition != "" && b.ifRevision == nil && dst.FieldByName("IfRevision").IsValid() {
+		return nil, errs.Invalid(ifRevision, truncate(condition), "it in the body, because this request takes no If-Match or If-None-Match")
+	}
+
 	for i := range b.params {
 		p := &b.params[i]
 		text, given := "", p.path
@@ -258,6 +263,9 @@ func (b *binding) readParams(c *gin.Context, dst reflect.Value) (violations []er
 			}
 		}
 
+		if p.name == "new" && c.GetHeader(ifNoneMatch) == "*" {
+			text, given = "true", true
+		}
 		if p.isResumePoint && b.op.Streams {
 			switch resume, err := lastEventID(c); {
 			case err != nil:

@@ -5359,7 +5359,7 @@ export interface Role {
   name: string;
   /** The role's rules, including permissions granted through the etcd API. */
   rules: string[];
-  /** After a change: the rules that probably match nothing, with the likely corrections. */
+  /** The rules that probably match nothing, with the likely corrections. */
   warnings?: string[];
 }
 

@@ -224,7 +224,7 @@ type Role struct {
 	Rules       []string `json:"rules" doc:"The role's rules, including permissions granted through the etcd API."`
 	BuiltIn     bool     `json:"built_in,omitempty" doc:"Whether the role is built in and so cannot be changed."`
 	Description string   `json:"description,omitempty" doc:"Description of the role."`
-	Warnings    []string `json:"warnings,omitempty" doc:"After a change: the rules that probably match nothing, with the likely corrections."`
+	Warnings    []string `json:"warnings,omitempty" doc:"The rules that probably match nothing, with the likely corrections."`
 }
 
 // RoleList is the response of ListRoles.

@@ -20,7 +20,7 @@ var listenerKinds = map[string]string{
 }
 
 // nameParts is the number of parts in the full names of a kind that begins with an area.
-var nameParts = map[string]int{"config": 3, "secret": 3, "service": 2, "job": 2, "host": 2, "app": 2, "package": 2}
+var nameParts = map[string]int{"config": 3, "secret": 3, "service": 2, "job": 2, "host": 2, "app": 2, "package": 2, "worker": 2}
 
 // Name returns the name or prefix that the rule covers, and how: "all", "name", "prefix" or "range".
 func (r *Rule) Name() (name, match string) {
@@ -71,6 +71,8 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	switch {
 	case len(r.Doors) > 0 && !slices.ContainsFunc(r.Doors, servesKind):
 		return "matches nothing, because no " + r.Kind + " is served via " + strings.Join(r.Doors, ","), ""
+	case r.Kind == "secret" && r.Actions&(canRead|canAdmin) == 0:
+		return "matches nothing, because the rules on config decide who may change a secret", "config/" + r.Names.String()
 	case match == "all":
 	case r.Kind == "lease":
 		return "cannot select leases, which have no names", "lease"
@@ -106,14 +108,19 @@ func (r *Rule) findAreaSlip(name string, areas []string) (problem, corrected str
 	area, _, _ := strings.Cut(name, "/")
 	problem, names := fmt.Sprintf("matches nothing, because %q is no known area", area), r.Names.String()
 	similar := slices.IndexFunc(areas, func(a string) bool { return strings.EqualFold(a, area) })
+	parts := strings.Count(name, "/") + 1
 
 	switch isWhole := areaSeparators[r.Kind] == ""; {
 	case isWhole && similar >= 0:
 		return "matches nothing, because it must name an area exactly, which includes its descendants", r.Kind + "/" + areas[similar]
 	case similar >= 0:
 		return problem, r.Kind + "/" + areas[similar] + names[len(area):]
-	case isWhole || strings.Count(name, "/")+1 >= nameParts[r.Kind]:
+	case r.Kind == "worker" && names == area+"/*":
+		names = area
+	case isWhole || parts >= nameParts[r.Kind]:
 		return problem, ""
+	case parts+1 < nameParts[r.Kind] && !strings.HasSuffix(names, "*"):
+		names += "/*"
 	}
 	return problem + ", and a name of this kind begins with one", r.Kind + "/default/" + names
 }

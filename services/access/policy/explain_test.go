@@ -27,8 +27,9 @@ func TestWarnings(t *testing.T) {
 		"secret/billing/*": "secret/default/billing/*", "config/billing/db": "config/default/billing/db", "job/report": "job/default/report",
 		"job/rep*": "job/default/rep*", "service/web": "service/default/web", "host/EU/a": "host/eu/a", "area/eu/*": "area/eu", "job/eu": "job/eu/*",
 		"secret/eu/billing": "secret/eu/billing/*", "key/private/": "key/private/*", "lease/7": "lease", "auth/users": "auth/users/*",
-		"system/mq": "system/mq/*", "topic/orders.>": "topic/orders.*",
-		"app/us/shop": "", "worker/us": "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
+		"system/mq": "system/mq/*", "topic/orders.>": "topic/orders.*", "worker/mail": "worker/default/mail",
+		"config/billing": "config/default/billing/*",
+		"app/us/shop": "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
 	} {
 		if meant == "" {
 			require.Contains(t, warning(slip), "matches nothing", slip)
@@ -38,4 +39,8 @@ func TestWarnings(t *testing.T) {
 			require.Empty(t, warning(meant), meant)
 		}
 	}
+
+	r, err := Parse("rule", "deny write secret/eu/*")
+	require.NoError(t, err)
+	require.Contains(t, r.Warning(areas), `did you mean "config/eu/*"`)
 }

@@ -5193,7 +5193,7 @@ class Role(TypedDict):
     rules: list[str]
     """The role's rules, including permissions granted through the etcd API."""
     warnings: NotRequired[list[str]]
-    """After a change: the rules that probably match nothing, with the likely corrections."""
+    """The rules that probably match nothing, with the likely corrections."""
 
 
 class RoleList(TypedDict):

@@ -73,6 +73,7 @@ func (a *app) authApp() *cobra.Command {
 			if err := plan.apply(ctx, c); err != nil {
 				return err
 			}
+			a.warnOfRules(ctx, c, n.extra)
 			return a.printAppPlan(&plan)
 		})
 	}
@@ -167,6 +168,15 @@ func (p *appPlan) apply(ctx context.Context, c *client.Client) error {
 	}
 	_, err := client.Call(ctx, c, &api.SetAccount, &api.SetAccountRequest{Service: p.Name, Roles: &p.accountRoles, New: true})
 	return err
+}
+
+// warnOfRules is silent if the server cannot explain rules.
+func (a *app) warnOfRules(ctx context.Context, c *client.Client, rules []string) {
+	if explained, err := client.Call(ctx, c, &api.ExplainRules, &api.ExplainRequest{Rules: rules}); err == nil {
+		for _, rule := range explained.Rules {
+			a.warn(rule.Warning)
+		}
+	}
 }
 
 func (a *app) printAppPlan(p *appPlan) error {

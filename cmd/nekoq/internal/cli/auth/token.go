@@ -23,7 +23,7 @@ func (a *app) authToken() *cobra.Command {
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			token, err := client.Call(ctx, c, &api.CreateToken, &req)
 			if err == nil {
-				a.warn(token.Warnings)
+				a.warn(token.Warnings...)
 			}
 			return a.PrintResponse(err, token, func(t *output.Table) { t.Row(token.Text) })
 		}),
@@ -49,9 +49,11 @@ func (a *app) authToken() *cobra.Command {
 	return cmd
 }
 
-func (a *app) warn(warnings []string) {
+func (a *app) warn(warnings ...string) {
 	for _, warning := range warnings {
-		a.Notef("warning: %s", warning)
+		if warning != "" {
+			a.Notef("warning: %s", warning)
+		}
 	}
 }
 

@@ -136,7 +136,7 @@ and anything that no rule allows is denied.`,
 			req.Role = args[0]
 			role, err := client.Call(ctx, c, &api.SetRole, &req)
 			if err == nil {
-				a.warn(role.Warnings)
+				a.warn(role.Warnings...)
 			}
 			return a.PrintResponse(err, role, func(t *output.Table) {
 				for _, rule := range role.Rules {

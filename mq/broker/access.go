@@ -50,8 +50,9 @@ type accessControl struct {
 	mu      sync.Mutex
 	clients map[uint64]*clientState
 
-	catchingUp clock.Mutex
-	caughtUp   atomic.Value // the policy's version that all grants reflect
+	pushInboxes pushInboxes
+	catchingUp  clock.Mutex
+	caughtUp    atomic.Value // the policy's version that all grants reflect
 }
 
 // clientState is an authenticated connection and its current permissions.
@@ -471,7 +472,8 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 		r.set(r.publish, true /* allowed */, "_INBOX.>", userInboxes+">")
 	}
 	return &grant{
-		user: p.Name, publish: r.publish, subscribe: r.subscribe, unreadable: r.unreadableStreams(topo), wide: r.defaultAllow && !r.hasUnreadableQueue,
+		user: p.Name, publish: r.publish, subscribe: r.subscribe, unreadable: r.unreadableStreams(topo),
+		onlyTopics: !r.defaultAllow, wide: r.defaultAllow && !r.hasUnreadableQueue,
 	}
 }
 

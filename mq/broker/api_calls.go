@@ -75,6 +75,7 @@ func (b *bridge) serveCalls() (err error) {
 		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
 		replicas.HoldSubject:       b.holds.Serve,
 		replicas.SnapshotSubject:   func(m *nats.Msg) { replicas.ServeSnapshot(b.server, m) },
+		pushSubject:                b.servePushInboxes,
 		replicas.ConsumersSubject:  func(m *nats.Msg) { replicas.ServeConsumers(b.server, m) },
 	})
 }
@@ -86,7 +87,10 @@ func (b *bridge) askNodes(subject string, request []byte, timeout time.Duration)
 	if nodes <= 1 {
 		return nil, nil
 	}
+	return b.ask(nodes, subject, request, timeout)
+}
 
+func (b *bridge) ask(nodes int, subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
 	inbox, err := b.systemConn.SubscribeSync(b.systemConn.NewInbox())
 	if err != nil {
 		return nil, err

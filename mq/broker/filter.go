@@ -27,13 +27,14 @@ import (
 //
 // It also removes the operations that its handoff takes.
 type filter struct {
-	source     io.Reader
-	inboxes    *inboxSet
-	maxPayload int
-	checkHeap  func() error
-	catchUp    func()
-	throttle   func(input []byte, closed <-chan struct{})
-	holds      *replicas.Holds
+	source      io.Reader
+	inboxes     *inboxSet
+	maxPayload  int
+	checkHeap   func() error
+	catchUp     func()
+	isPushInbox func(subject string) bool
+	throttle    func(input []byte, closed <-chan struct{})
+	holds       *replicas.Holds
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
 
@@ -77,7 +78,7 @@ const minReadBytes, maxReadBytes = 512, 64 << 10
 
 func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, catchUp: l.catchUp, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
+		source: source, catchUp: l.catchUp, isPushInbox: l.isPushInbox, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
 		checkHeap: l.checkHeap, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
 		holds: &l.holds, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
@@ -410,7 +411,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && isReservedGroup(string(args[1])):
+	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && isInbox(subject) && f.isPushInbox(subject):
 		allowed = false
 	case strings.HasPrefix(subject, defaultInboxes), g.ownsPrefix(subject):
 		var err error

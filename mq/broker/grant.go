@@ -19,6 +19,7 @@ type grant struct {
 	// unreadable are the stored subjects that no consumer may deliver to the client's inboxes. The server
 	// keeps push consumers and waiting pulls, so a client could reconnect and go on receiving.
 	unreadable []string
+	onlyTopics bool // the client may use no stream outside topics
 	// wide allows subscriptions that start with a wildcard and therefore match inboxes. The server hides
 	// replies from such subscriptions, but not the messages that consumers deliver to inboxes, which it
 	// checks by their stored subject. So wide requires permission to read every queue.

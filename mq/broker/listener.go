@@ -37,6 +37,7 @@ type listener struct {
 	tls          *tls.Config // nil without TLS
 	metrics      *metrics
 	catchUp      func() // see accessControl
+	isPushInbox  func(subject string) bool
 
 	web      webSocketProxy
 	mqtt     atomic.Pointer[mqttlink.Listener]

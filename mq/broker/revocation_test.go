@@ -81,6 +81,36 @@ func TestConsumersOfALogDeliverNothingAfterARevocation(t *testing.T) {
 	require.Equal(t, "kept.open", next(t, inbox).Subject)
 }
 
+func TestPushConsumersOutsideTopicsDeliverNothingAfterARevocation(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.enableAuth()
+	url, token := n.app.NATSAddr().String(), n.addUser("clerk", "allow admin system/mq/*")
+
+	before := connectAs(t, url, token, nats.NoReconnect())
+	js, err := before.JetStream(nats.MaxWait(wait.Timeout))
+	require.NoError(t, err)
+	_, err = js.AddStream(&nats.StreamConfig{Name: "PLAIN"})
+	require.NoError(t, err)
+	subscribe(t, before, "_INBOX.mine", "")
+	_, err = js.AddConsumer("PLAIN", &nats.ConsumerConfig{Durable: "push", DeliverSubject: "_INBOX.mine"})
+	require.NoError(t, err)
+
+	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow read key/a"}})
+	wait.For(t, "the client is disconnected", before.IsClosed)
+	after := connectAs(t, url, token)
+	_, err = after.SubscribeSync("_INBOX.mine")
+	require.NoError(t, err)
+	require.NoError(t, after.FlushTimeout(wait.Timeout))
+	require.ErrorIs(t, after.LastError(), nats.ErrPermissionViolation)
+
+	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow admin system/mq/*"}})
+	restored := connectAs(t, url, token)
+	inbox := subscribe(t, restored, "_INBOX.mine", "")
+	require.NoError(t, restored.Publish("PLAIN", []byte("open")))
+	require.Equal(t, "open", string(next(t, inbox).Data))
+}
+
 func TestGRPCSubscriptionEndsWithItsPermission(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, withGRPC)

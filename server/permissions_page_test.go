@@ -57,6 +57,8 @@ var permissionSections = []permissionSection{
 	{"Discovery", []string{"naming"}, `A heartbeat requires the permission for one of the client's services. Deregistering a client requires it for all of them. Another user's client or ephemeral instance requires ~admin~ on the service.`},
 	{"Messaging", []string{"mq"}, `Updating a queue with ~when_full: drop_oldest~, ~dead_letters: drop~ or a dead-letter limit requires ~delete~, as ~ttl~ does. The default dead-letter limits follow ~max_messages~ and ~max_bytes~, which ~admin~ may change. The same rules apply to [NATS](nats-mqtt.md) and [MQTT](mqtt.md) clients. Subjects, streams and buckets outside topics require ~admin system/mq/*~.
 
+Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~admin reply~ allows [temporary queues](amqp.md#queues-with-generated-names) whose names a client makes up.
+
 Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/*~, and changing them ~admin system/mq/*~. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},
 	{"Hosts and commands", []string{"hosts"}, `- "host key" marks the operations of agents. No rule allows them, and a host key allows nothing else but what the host's own apps need.
@@ -66,7 +68,7 @@ Listing MQTT sessions, subscriptions and retained messages requires ~read system
 	{"Pipelines", []string{"pipelines"}, `Applying a pipeline also requires ~write~ on the topics that it publishes to, ~read~ and ~write~ on its source queue, ~read~ on its source topic, and ~read~ on the configuration items and secrets that it names. Missing topics are created if the user may create them. ~write~ on a runtime gives it the credentials of the pipelines that are assigned to it; the role ~system:runtime~ has all that a runtime needs.`},
 	{"Traces and logs", []string{"traces", "logs"}, `OTLP over HTTP (~POST /v1/traces~, ~POST /v1/logs~) and gRPC requires ~write telemetry/SERVICE~. The records of other services in a request are rejected, and the rest is accepted. The default sampling rate requires ~admin telemetry/*~.`},
 	{"Alerts", []string{"alerts"}, `Setting a rule also requires ~read~ on what it watches (on all of that kind, if it has no target). Setting and testing it require ~write~ on its topic. Setting a silence also requires ~write~ on the rules and jobs that it matches. ~read~ on a rule shows its alerts.`},
-	{"IDs", []string{"numgen"}, ""},
+	{"IDs", []string{"numgen"}, `Releasing another user's worker number requires ~admin system/numgen/worker/HOLDER~.`},
 	{"Users, roles and audit log", []string{"auth", "audit"}, `Listing other users' tokens and sessions requires ~read auth/users/*~. Revoking them requires ~admin auth/users/*~.`},
 	{"System", []string{"system", "backup", "migration"}, `Each transaction step, watched subject and search result also requires its own permission. ~/metrics~ requires ~read system/metrics~, on both the HTTP and the etcd listener. ~/debug/pprof~ requires ~admin system/pprof~.`},
 }

@@ -70,7 +70,9 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 		}
 	}
 	if !valid {
-		s.failureLog.Do(func() { s.log.Info("service account key authentication failed", "key", id, "from", addr) })
+		s.failureLog.Do(func() {
+			s.log.Info("service account key authentication failed", "key", id[:min(len(id), 64)], "from", addr)
+		})
 		account := ""
 		if known {
 			account = key.Account

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"sync"
@@ -153,13 +152,8 @@ func TokenInQuery(u *url.URL) string {
 // with each request, and a check costs 75 ms.
 type basicAuthCache struct {
 	mu       sync.Mutex
-	entries  map[[sha256.Size]byte]checkedPassword
+	entries  map[[sha256.Size]byte]time.Time
 	inFlight singleflight.Group
-}
-
-type checkedPassword struct {
-	expires time.Time
-	from    netip.Addr
 }
 
 const (
@@ -183,12 +177,11 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 		// The cache key includes the stored hash, so a password change invalidates the entry.
 		key := sha256.Sum256([]byte(user + "\x00" + string(u.Hash) + "\x00" + password))
 		s.basic.mu.Lock()
-		checked, cached := s.basic.entries[key]
+		expires, cached := s.basic.entries[key]
 		s.basic.mu.Unlock()
 
-		// Otherwise an address could go on guessing against the cache during its pause.
-		cached = cached && (checked.from == policy.AddressOf(addr) || s.passwords.Guesses.Check(user, addr, now) == nil)
-		if cached && now.Before(checked.expires) && u.MayComeFrom(addr) {
+		// A paused address must not go on guessing against the cache.
+		if cached && now.Before(expires) && u.MayComeFrom(addr) && s.passwords.Guesses.Check(user, addr, now) == nil {
 			p.Name, p.Shown = user, auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
@@ -199,9 +192,9 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 			s.basic.mu.Lock()
 			defer s.basic.mu.Unlock()
 			if s.basic.entries == nil || len(s.basic.entries) >= maxBasicAuthEntries {
-				s.basic.entries = map[[sha256.Size]byte]checkedPassword{}
+				s.basic.entries = map[[sha256.Size]byte]time.Time{}
 			}
-			s.basic.entries[key] = checkedPassword{now.Add(basicAuthTTL), policy.AddressOf(addr)}
+			s.basic.entries[key] = now.Add(basicAuthTTL)
 		}()
 	}
 

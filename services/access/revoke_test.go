@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -134,6 +136,18 @@ func TestATokenCreatesNoneThatOutlivesIt(t *testing.T) {
 			require.Equal(t, isLimited, child.Expires.Equal(parent.Expires), "%s, %s", user, ttl)
 		}
 	}
+}
+
+func TestAUsersOwnTokensAreLimited(t *testing.T) {
+	f := newRevokeFixture(t)
+	f.setRules("allow * key")
+	large := api.CreateTokenRequest{Rules: slices.Repeat([]string{"allow read key/" + strings.Repeat("k", 4000)}, 200)}
+	f.token(f.request("ann", ""), large)
+	_, err := f.service.createToken(f.request("ann", ""), &large)
+	require.Equal(t, errs.Exhausted, errs.CodeOf(err))
+
+	large.User = "ann"
+	f.token(f.request("root", ""), large)
 }
 
 func TestEndingACredentialStopsItsWritesInFlight(t *testing.T) {

@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"nekoq/services/access/accesstable"
@@ -90,8 +91,10 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 	if req.TTL > 0 {
 		t.Expires = s.clock.Now().Add(time.Duration(req.TTL)).UnixNano()
 	}
-	if limit := s.expiryOf(p.Shown); limit != 0 && !auth.May(ctx, s, api.SetUser.Needs(&api.SetUserRequest{User: user})) {
-		t.Expires = min(cmp.Or(t.Expires, limit), limit)
+	if !auth.May(ctx, s, api.SetUser.Needs(&api.SetUserRequest{User: user})) {
+		if err := s.limitOwnToken(&t, p.Shown); err != nil {
+			return nil, err
+		}
 	}
 	if t.Creator, err = s.credentialOf(ctx); err != nil {
 		return nil, err
@@ -122,6 +125,28 @@ func (s *Service) credentialOf(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return shown.By, nil
+}
+
+// The share of a user without admin permission in the tokens, which every node keeps in memory.
+const maxOwnTokens, maxOwnRuleBytes = accesstable.MaxTokens / 4, 1 << 20
+
+// limitOwnToken keeps a token that users create for themselves within their share and their credential's lifetime.
+func (s *Service) limitOwnToken(t *accesstable.Token, shown auth.Shown) error {
+	if limit := s.expiryOf(shown); limit != 0 {
+		t.Expires = min(cmp.Or(t.Expires, limit), limit)
+	}
+
+	d, count, size := s.directory(), 1, len(strings.Join(t.Rules, ""))
+	for _, id := range d.TokenIDs() {
+		if own, valid := d.Who(t.User, id, s.clock.Now()); valid {
+			count, size = count+1, size+len(strings.Join(own.Token.Rules, ""))
+		}
+	}
+	if count > maxOwnTokens || size > maxOwnRuleBytes {
+		return errs.New(errs.Exhausted, "%s would have %d tokens with %d bytes of rules, and the limits are %d and %d; revoke some, or ask an administrator",
+			t.User, count, size, maxOwnTokens, maxOwnRuleBytes)
+	}
+	return nil
 }
 
 // expiryOf returns when the caller's API token or key expires, or 0.

@@ -29,7 +29,7 @@ func TestWarnings(t *testing.T) {
 		"secret/eu/billing": "secret/eu/billing/*", "key/private/": "key/private/*", "lease/7": "lease", "auth/users": "auth/users/*",
 		"system/mq": "system/mq/*", "topic/orders.>": "topic/orders.*", "worker/mail": "worker/default/mail",
 		"config/billing": "config/default/billing/*",
-		"app/us/shop": "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
+		"app/us/shop":    "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
 	} {
 		if meant == "" {
 			require.Contains(t, warning(slip), "matches nothing", slip)

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -229,7 +230,7 @@ func splitWords(text string) (words []string, err error) {
 		if quote := strings.IndexByte(rest, '"'); quote >= 0 && (end < 0 || quote < end) {
 			quoted, err := strconv.QuotedPrefix(rest[quote:])
 			if err != nil {
-				return nil, errs.New(errs.InvalidArgument, "a closing quote")
+				return nil, errors.New("a closing quote")
 			}
 			unquoted, _ := strconv.Unquote(quoted)
 			words = append(words, rest[:quote]+unquoted)

@@ -85,7 +85,7 @@ func TestPushConsumersOutsideTopicsDeliverNothingAfterARevocation(t *testing.T) 
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	n.enableAuth()
-	url, token := n.app.NATSAddr().String(), n.addUser("clerk", "allow admin system/mq/*")
+	url, token := n.app.NATSAddr().String(), n.addUser("clerk", "allow admin system/mq/*", "allow read,write topic")
 
 	before := connectAs(t, url, token, nats.NoReconnect())
 	js, err := before.JetStream(nats.MaxWait(wait.Timeout))

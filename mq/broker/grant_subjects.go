@@ -1,0 +1,273 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+)
+
+// computeGrant translates a principal's permissions into NATS subjects. Subjects that belong to no topic
+// require the admin permission on mq/nats.
+func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *grant {
+	// A principal that is no longer authenticated loses even the subjects that all users have, which ends
+	// its connection.
+	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unauthenticated) {
+		none := &server.SubjectPermission{Deny: []string{">"}}
+		return &grant{user: p.Name, publish: none, subscribe: none}
+	}
+
+	// Check against the local state. If this node is behind, watchPermissions corrects the permissions
+	// when it has caught up.
+	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
+	r := subjectRules{
+		may: func(action auth.Action, kind, name string) bool {
+			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
+		},
+		publish: &server.SubjectPermission{}, subscribe: &server.SubjectPermission{},
+	}
+	if a.policy != nil && r.allowsEverything() { // a policy that allows all names allows each of them
+		return &grant{user: p.Name, wide: true} // covers future topics too, so a new topic changes nothing
+	}
+
+	// A stream can capture and republish any subject, regardless of its creator's permissions. Creating
+	// one therefore requires access to all topics.
+	r.mayCreateStreams = r.may(auth.Read, "topic", "") && r.may(auth.Write, "topic", "")
+	if r.defaultAllow = r.may(auth.Admin, "nats", ""); r.defaultAllow {
+		r.publish.Allow, r.subscribe.Allow = []string{">"}, []string{">"}
+		r.set(r.publish, r.mayCreateStreams, subjectsToCreate("*")...)
+	} else {
+		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
+	}
+	topo := a.deps.Service.Streams().Topology()
+	if r.defaultAllow || a.policy == nil {
+		r.addTopology(topo)
+	} else {
+		r.addVisible(topo, func(action auth.Action, kind string) []auth.Names {
+			return a.policy.See(p, auth.Demand{Action: action, Resource: resourceOf(kind, "")})
+		})
+	}
+
+	// API calls are authorized individually (api_calls.go). In addition, a client that may administer
+	// nothing cannot send the calls that make changes.
+	r.set(r.publish, true /* allowed */, apiPrefix+rejectedCall, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
+	r.set(r.publish, true /* allowed */, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
+	r.set(r.publish, true /* allowed */, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
+	r.set(r.publish, a.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
+		apiPrefix+"STREAM.PURGE.*", apiPrefix+"STREAM.MSG.DELETE.*")
+	r.set(r.publish, a.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>",
+		apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
+
+	// A responder must be able to publish to inboxes. nats-server's response permission is not used,
+	// because a client could write anywhere by sending a request to itself.
+	if r.receivesRequests {
+		r.set(r.publish, true /* allowed */, "_INBOX.>", userInboxes+">")
+	}
+	return &grant{
+		user: p.Name, publish: r.publish, subscribe: r.subscribe, unreadable: r.unreadableStreams(topo),
+		onlyTopics: !r.defaultAllow, wide: r.defaultAllow && !r.hasUnreadableQueue,
+	}
+}
+
+// unreadableStreams returns the subjects of the event logs and buckets that the client may not read.
+func (r *subjectRules) unreadableStreams(topo *topology.Topology) (subjects []string) {
+	if !r.defaultAllow {
+		subjects = []string{"$KV.>", "$O.>"}
+	}
+	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+		if topic.Log && !isInbox(name+".") && !r.may(auth.Read, "topic", name) {
+			subjects = append(subjects, subjectsOf(name)...)
+		}
+		return true
+	})
+	return subjects
+}
+
+// mayAdministerAny reports whether the principal might be allowed to create or delete some resource of
+// the kind, "topic" or "queue".
+func (a *accessControl) mayAdministerAny(p auth.Principal, kind string) bool {
+	return a.policy == nil || len(a.policy.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
+}
+
+// subjectsToConsume returns the subjects that a client publishes to in order to read a stream. Verbs and
+// the number of tokens in an acknowledgement are spelled out. With wildcards there, a stream named NEXT,
+// CREATE or mq would match the subjects of other streams.
+func subjectsToConsume(stream string) []string {
+	const consumer = "$JS.API.CONSUMER."
+	subjects := []string{
+		"$JS.API.STREAM.INFO." + stream, "$JS.API.STREAM.MSG.GET." + stream,
+		consumer + "CREATE." + stream, consumer + "NAMES." + stream, consumer + "LIST." + stream,
+		"$JS.ACK." + stream + ".*.*.*.*.*.*", "$JS.ACK._.*." + stream + ".*.*.*.*.*.>",
+		"$JS.FC." + stream + ".*.*", "$JS.FC._.*." + stream + ".*.*",
+	}
+	for _, verb := range []string{"CREATE", "DURABLE.CREATE", "INFO", "DELETE", "PAUSE", "RESET", "UNPIN", "MSG.NEXT"} {
+		subjects = append(subjects, consumer+verb+"."+stream+".>")
+	}
+	return subjects
+}
+
+func subjectsToCreate(stream string) []string {
+	return []string{"$JS.API.STREAM.CREATE." + stream, "$JS.API.STREAM.UPDATE." + stream, "$JS.API.STREAM.RESTORE." + stream}
+}
+
+// subjectRules accumulates the allowed or denied subjects of one client.
+type subjectRules struct {
+	may                func(action auth.Action, kind, name string) bool
+	publish, subscribe *server.SubjectPermission
+
+	defaultAllow       bool // list the denied subjects instead of the allowed ones
+	mayCreateStreams   bool
+	receivesRequests   bool // the client may subscribe to some topic
+	hasUnreadableQueue bool
+}
+
+// allowsEverything reports whether the client has every relevant permission, as it does while authentication is off.
+func (r *subjectRules) allowsEverything() bool {
+	for _, kind := range []string{"nats", "topic", "queue"} {
+		for _, action := range []auth.Action{auth.Admin, auth.Read, auth.Write} {
+			if !r.may(action, kind, "") {
+				return false
+			}
+		}
+	}
+	return r.may(auth.Delete, "topic", "")
+}
+
+// set adds subjects to p's allow or deny list, unless the default already has that effect.
+func (r *subjectRules) set(p *server.SubjectPermission, allowed bool, subjects ...string) {
+	if allowed && !r.defaultAllow {
+		p.Allow = append(p.Allow, subjects...)
+	} else if !allowed && r.defaultAllow {
+		p.Deny = append(p.Deny, subjects...)
+	}
+}
+
+// addTopology adds the subjects of all topics, and those of their consumers.
+func (r *subjectRules) addTopology(topo *topology.Topology) {
+	mayConsume, bound := map[string]bool{}, map[string]bool{}
+	topo.AscendQueues("", func(name string, _ topology.Queue) bool {
+		if !topo.InJetStream(name) {
+			return true
+		}
+		read := r.may(auth.Read, "queue", name)
+		r.hasUnreadableQueue = r.hasUnreadableQueue || !read
+		mayConsume[name] = read && r.may(auth.Write, "queue", name)
+		return true
+	})
+
+	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+		if !topology.IsPlainName(name) {
+			return true
+		}
+		if !isInbox(name + ".") {
+			r.addTopic(name, topic.Subjects(name))
+		}
+		for _, g := range topo.ConsumersOf(name) {
+			bound[g.Queue] = true
+			r.set(r.publish, mayConsume[g.Queue], subjectsToPull(name, g.ConsumerName(name))...)
+		}
+		return true
+	})
+
+	// Deny a queue even before it is bound, so that the rule is in place before the queue has messages.
+	topo.AscendGroups(func(g topology.NamedGroup) bool {
+		if !bound[g.Queue] && !mayConsume[g.Queue] && topo.InJetStream(g.Queue) {
+			r.set(r.publish, false /* allowed */, subjectsToPull("*", g.ConsumerName(""))...)
+		}
+		return true
+	})
+}
+
+// addVisible is addTopology for a list without deny rules. It visits only the names in the ranges that
+// see returns, so its cost does not grow with the topics and queues of other users.
+func (r *subjectRules) addVisible(topo *topology.Topology, see func(auth.Action, string) []auth.Names) {
+	added := map[string]bool{}
+	for _, names := range slices.Concat(see(auth.Read, "topic"), see(auth.Write, "topic"), see(auth.Admin, "topic")) {
+		topo.AscendTopics(names.From, func(name string, topic topology.Topic) bool {
+			inRange := names.To == "" || name < names.To
+			if inRange && !added[name] && topology.IsPlainName(name) && !isInbox(name+".") {
+				added[name] = true
+				r.addTopic(name, topic.Subjects(name))
+			}
+			return inRange
+		})
+	}
+
+	for _, names := range see(auth.Read, "queue") {
+		topo.AscendQueues(names.From, func(name string, _ topology.Queue) bool {
+			inRange := names.To == "" || name < names.To
+			if inRange && topo.InJetStream(name) && r.may(auth.Read, "queue", name) && r.may(auth.Write, "queue", name) {
+				r.allowPulls(topo, name)
+			}
+			return inRange
+		})
+	}
+}
+
+// allowPulls allows consuming a queue through each topic that it is bound to.
+func (r *subjectRules) allowPulls(topo *topology.Topology, queue string) {
+	previous := ""
+	for b := range topo.BindingsOfQueue(queue) { // sorted by topic
+		if _, exists := topo.GetTopic(b.Topic); !exists || b.Topic == previous || !topology.IsPlainName(b.Topic) {
+			continue
+		}
+		previous = b.Topic
+
+		for _, g := range topo.GroupsOf(queue) {
+			r.set(r.publish, true /* allowed */, subjectsToPull(b.Topic, g.ConsumerName(b.Topic))...)
+		}
+	}
+}
+
+// subjectsToPull returns the subjects on which a client pulls and acknowledges the messages of a consumer
+// in the domain mq.
+func subjectsToPull(stream, consumer string) []string {
+	return []string{nextPrefix + stream + "." + consumer, ackPrefix + "*." + stream + "." + consumer + ".>"}
+}
+
+func (r *subjectRules) addTopic(name string, subjects []string) {
+	var mqttSubjects []string
+	for _, subject := range subjects {
+		mqttSubjects = append(mqttSubjects, legacymqtt.MessagesPrefix+subject)
+	}
+
+	write := r.may(auth.Write, "topic", name)
+	r.set(r.publish, write, subjects...)
+	if !write { // the MQTT stream is relayed into topics too
+		r.set(r.publish, false /* allowed */, mqttSubjects...)
+	}
+
+	read := r.may(auth.Read, "topic", name)
+	r.receivesRequests = r.receivesRequests || read
+	r.set(r.subscribe, read, subjects...)
+	if !read {
+		r.set(r.subscribe, false /* allowed */, mqttSubjects...)
+	}
+
+	// An event log is a stream with the name of its topic, outside the domain mq.
+	r.set(r.publish, read, subjectsToConsume(name)...)
+
+	// The response to a direct get is the bare message, sent to any reply subject. It is
+	// indistinguishable from a publish, so it requires access to all topics.
+	r.set(r.publish, read && r.mayCreateStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
+
+	admin := r.may(auth.Admin, "topic", name)
+	r.set(r.publish, admin && r.may(auth.Delete, "topic", name), "$JS.API.STREAM.DELETE."+name,
+		"$JS.API.STREAM.PURGE."+name, "$JS.API.STREAM.MSG.DELETE."+name)
+	r.set(r.publish, admin && read, "$JS.API.STREAM.SNAPSHOT."+name)
+	r.set(r.publish, admin && r.mayCreateStreams, subjectsToCreate(name)...)
+}
+
+// The JetStream domain that exposes NekoQ's topics and queues, and the prefixes of its API and
+// acknowledgement subjects.
+const (
+	Domain    = jsapi.Domain
+	apiPrefix = "$JS." + Domain + ".API."
+	ackPrefix = "$JS.ACK." + Domain + "."
+)

@@ -262,7 +262,8 @@ func newWaitSite(t *testing.T, changes ...func(*configs.Config)) *waitSite {
 	enableAuth(t, s.app)
 	for _, step := range waitSetup {
 		request, field, wanted := strings.Cut(step, " => ")
-		if response := s.send(s.root, request); wanted {
+		response := s.send(s.root, request)
+		if wanted {
 			s.values[field] = firstField(t, response, field)
 		}
 	}

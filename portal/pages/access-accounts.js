@@ -78,7 +78,7 @@ function NewAccount({showSecret, close}) {
 		if (key) showSecret(key);
 	};
 
-	const taken = error?.code === 'already_exists';
+	const taken = /** @type {{code?: string} | null} */ (error)?.code === 'already_exists';
 	return html`<${Dialog} kind="box" label=${t`New service account`} close=${close}><form onSubmit=${submit}><h1>${t`New service account`}</h1>
 		<${Field} label=${t`Name`} hint=${t`Usually the application's name, such as orders.`} error=${taken && t`This name is already in use.`}>
 			<input class="mono" value=${account.service} readonly=${created} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => change({service: e.target.value})} /><//>

@@ -70,12 +70,11 @@ func readCredentials(r state.Reader) credentialSet {
 	return all
 }
 
-// descendantsOf returns sorted sources.
 func (all credentialSet) descendantsOf(ancestor string) []string {
 	children := map[string][]string{}
-	for source, c := range all {
-		creator := c.Creator
-		if c.Survived == ancestor {
+	for _, source := range slices.Sorted(maps.Keys(all)) {
+		creator := all[source].Creator
+		if all[source].Survived == ancestor {
 			creator = ancestor
 		}
 		children[creator] = append(children[creator], source)
@@ -85,7 +84,6 @@ func (all credentialSet) descendantsOf(ancestor string) []string {
 	for i := 0; i < len(found); i++ {
 		found = append(found, children[found[i]]...)
 	}
-	slices.Sort(found)
 	return found
 }
 

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
-	"nekoq/internal/sealed"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -45,7 +44,7 @@ type Deps struct {
 type Loop struct {
 	deps      Deps
 	doneKeyID string // the last key for which this node saw re-encryption complete
-	upgraded  bool   // the cluster had reached sealed.Since by then
+	upgraded  bool   // the cluster had reached upgradedSince by then
 
 	readable bool // a check found no missing key
 	missing  atomic.Pointer[errs.Error]
@@ -77,13 +76,16 @@ func (l *Loop) runLeader(ctx context.Context, _ uint64) {
 	})
 }
 
+// upgradedSince is the latest cluster version from which sources encrypt more fields than before.
+const upgradedSince = 4
+
 // reencryptAll repeats reencryptOnce until no secret uses an older key.
 func (l *Loop) reencryptAll(ctx context.Context) error {
 	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
 	if err != nil {
 		return err
 	}
-	keys, upgraded := l.deps.Keys.Keys(), view.ClusterVersion() >= sealed.Since
+	keys, upgraded := l.deps.Keys.Keys(), view.ClusterVersion() >= upgradedSince
 	view.Release()
 	if len(keys) == 0 || l.doneKeyID == keys[len(keys)-1].ID() && l.upgraded == upgraded {
 		return nil

@@ -98,7 +98,8 @@ test-external:
 
 # `make test` runs these, and they cost minutes with the race detector. One seed of the simulation has every workload
 # and fault, TestSoakEverythingOverFaults is the same test on the real clock, and the diffs use one goroutine.
-WITHOUT_RACE := ^TestSimulation$$/seed=[23]|^TestAMQPSurvives50|^TestEverythingOverFaults|^TestApplyOmitsDiffs
+# The test of tombstones needs a sync interval so short that nats-server's timer races with the opening of the store.
+WITHOUT_RACE := ^TestSimulation$$/seed=[23]|^TestAMQPSurvives50|^TestEverythingOverFaults|^TestApplyOmitsDiffs|^TestTheLastMessageOutlivesTheFiles
 test-race:
 	$(GO_TEST_RACE) -skip '$(WITHOUT_RACE)' -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
 

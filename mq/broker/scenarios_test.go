@@ -190,6 +190,9 @@ func pullReachesAQueueSubscription(p *peer, s string) {
 	for _, inbox := range []string{"_INBOX.shared", "shared"} {
 		member := subscribe(p.t, p.node.connect(), inbox, "workers")
 		p.publish(&nats.Msg{Subject: s, Data: []byte(inbox)})
+		wait.For(p.t, "the consumer has the message", func() bool { // nats-server tells it after the PubAck
+			return p.call("CONSUMER.INFO."+s+".work", nil)["num_pending"] == 1.0
+		})
 		require.NoError(p.t, p.nc.PublishRequest(p.prefix+"CONSUMER.MSG.NEXT."+s+".work", inbox, []byte(`{"batch":2,"no_wait":true}`)))
 
 		m := next(p.t, member)

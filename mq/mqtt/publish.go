@@ -277,10 +277,8 @@ func (c *connection) release(id uint16, reserved int) {
 		case err != nil:
 		case result.Outcome == mqtttable.Stale:
 			c.fail(errTakenOver)
-		case result.Outcome == mqtttable.Existed:
+		default: // an unknown ID means that PUBCOMP was lost, and clients would report 0x92 as a failed publish
 			c.out.send(c.peer.Ack(packet.TypePubComp, id, packet.Reason{}))
-		default:
-			c.out.send(c.peer.Ack(packet.TypePubComp, id, packet.Reason{Code: packet.IDNotFound}))
 		}
 	}
 	c.listener.batcher.add(c, &request{op: mqtttable.Op{Backlog: c.backlog, Release: id}, reserved: reserved, done: done})

@@ -55,13 +55,6 @@ var differences = map[string]struct {
 		},
 		"closed", "DISCONNECT 0x8e",
 	},
-	"PUBREL of an unknown ID": {
-		func(b *broker) {
-			d := b.connect()
-			b.note(describe(d.response(d.Ack(mqtt.PubRel, 9, 0))))
-		},
-		"PUBCOMP 0x00", "PUBCOMP 0x92",
-	},
 	"overlapping subscriptions": {
 		func(b *broker) {
 			d := b.connect()

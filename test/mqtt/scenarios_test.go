@@ -148,6 +148,15 @@ var commonScenarios = map[string]scenario{
 		b.note(describe(d.response(d.Publish(7, message(name, "same ID", 2)))), describe(d.response(d.Ack(mqtt.PubRel, 7, 0))))
 		b.note(reader.receiveAll())
 	},
+	"PUBREL is repeated after a lost PUBCOMP": func(b *broker) {
+		name := b.own("released")
+		reader, d := b.subscriber(name, 2), b.resume(name)
+		b.note(d.publish(message(name, "once", 2)))
+		d.drop()
+
+		again := b.resume(name)
+		b.note(describe(again.response(again.Ack(mqtt.PubRel, d.lastID, 0))), reader.receiveAll())
+	},
 	"outgoing QoS 2 survives a reconnect": func(b *broker) {
 		name := b.own("outgoing")
 		d := b.resume(name)

@@ -190,8 +190,11 @@ func TestDeadPublisherAtAFullQueueLeavesItsWill(t *testing.T) {
 	})
 }
 
-func TestPublishToAQueueFilterIsRefused(t *testing.T) {
+func TestPublishToAQueueOrSharedFilterIsRefused(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		require.Equal(t, byte(0x90), startBroker(t).connect(mqtt.Options{}).publish("$queue/work", "x"))
+		client := startBroker(t).connect(mqtt.Options{})
+		for _, topic := range []string{"$queue/work", "$share/group/work"} {
+			require.Equal(t, byte(0x90), client.publish(topic, "x"), topic)
+		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -102,8 +101,8 @@ func (c *connection) prepare(r *request) error {
 	} else if err != nil {
 		return err
 	}
-	if strings.HasPrefix(p.Topic, mqtttopic.QueuePrefix) {
-		p.refusal = packet.InvalidTopic.Errorf("%.60q is only for subscriptions; publish to a topic that the queue is bound to", p.Topic)
+	if mqtttopic.IsDivided(p.Topic) {
+		p.refusal = packet.InvalidTopic.Errorf("%.60q is only for subscriptions; publish to a topic that the filter matches, or that the queue is bound to", p.Topic)
 		return nil
 	}
 

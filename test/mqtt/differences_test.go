@@ -29,6 +29,10 @@ var differences = map[string]struct {
 		func(b *broker) { b.note(b.connect().publish(message("$SYS/mine", "", 1))) },
 		"PUBACK 0x87", "PUBACK 0x00",
 	},
+	"publish to $share": {
+		func(b *broker) { b.note(b.connect().publish(message("$share/g/mine", "", 1))) },
+		"PUBACK 0x87", "PUBACK 0x90",
+	},
 	"$queue names a queue": {
 		func(b *broker) { b.note(b.connect().subscribe("$queue/missing", 1)) },
 		"SUBACK 0x01", "SUBACK 0x8f",
@@ -54,6 +58,14 @@ var differences = map[string]struct {
 			b.note(describe(old.next()))
 		},
 		"closed", "DISCONNECT 0x8e",
+	},
+	"reason for a malformed CONNECT": {
+		func(b *broker) { b.note(describe(b.open(mqtt.Options{ID: "a\x00"}).connAck)) },
+		"closed", "CONNACK 0x81",
+	},
+	"undefined payload format": {
+		func(b *broker) { b.note(b.connect().publish(message("format", "", 1, number(mqtt.PayloadFormat, 2)))) },
+		"PUBACK 0x00", "DISCONNECT 0x82",
 	},
 	"overlapping subscriptions": {
 		func(b *broker) {

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,7 +14,40 @@ import (
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
+	areas "nekoq/warehouse/areas/api"
 )
+
+// Otherwise a message that is not in the log could overtake the change on its way to a subscriber.
+func TestAChangeOfAccessReturnsWhenAllNodesHaveIt(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{Secure: true})
+		near, far := c.Client(c.Followers()[0]), c.Followers()[1]
+		for _, name := range []string{"a", "b"} {
+			_, err := client.Call(t.Context(), near, &areas.Create, &areas.CreateRequest{Name: name})
+			require.NoError(t, err)
+		}
+		require.NoError(t, errorOf(client.Call(t.Context(), near, &api.SetRole, &api.SetRoleRequest{Role: "team", Rules: []string{"allow * *"}})))
+		c.Slow(far, 20*time.Millisecond)
+
+		for name, change := range map[string]func() error{
+			"role": func() error {
+				return errorOf(client.Call(t.Context(), near, &api.SetRole, &api.SetRoleRequest{Role: "team"}))
+			},
+			"user": func() error {
+				return errorOf(client.Call(t.Context(), near, &api.SetUser, &api.SetUserRequest{User: "ann"}))
+			},
+			"area": func() error {
+				return errorOf(client.Call(t.Context(), near, &areas.Update, &areas.UpdateRequest{Name: "a", Parent: new("b")}))
+			},
+		} {
+			before := far.App.Access().Version()
+			require.NoError(t, change(), name)
+			require.NotSame(t, before, far.App.Access().Version(), name)
+		}
+	})
+}
+
+func errorOf[T any](_ T, err error) error { return err }
 
 // All listeners check passwords this way, and their clients give up if one is called wrong.
 func TestNodeThatIsBehindCallsNoPasswordWrong(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"nekoq/services/access"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
 	"nekoq/services/operation"
@@ -12,6 +14,7 @@ import (
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica/local"
 	"nekoq/services/replica/raftnode"
+	"nekoq/warehouse/areas"
 )
 
 // replication wires the replica: a local one in LocalSwitch, or Raft and the node-to-node port in a cluster.
@@ -73,7 +76,7 @@ func (r *replication) createRaft() error {
 
 	raft, err := raftnode.New(raftnode.Options{
 		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
-		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim,
+		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim, Everywhere: changesAccess,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
@@ -85,6 +88,10 @@ func (r *replication) createRaft() error {
 	r.access.Attach(raft)
 	return nil
 }
+
+// changesAccess reports whether a command can take a permission away. A message that is not in the log could
+// overtake it on the way to a subscriber's node.
+func changesAccess(kind command.Kind) bool { return access.IsCommand(kind) || areas.CanMove(kind) }
 
 // firstStart stores the root credentials of a new cluster in its state.
 func (r *replication) firstStart(ctx context.Context, f *trust.FirstStart) error {

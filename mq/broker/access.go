@@ -46,9 +46,9 @@ type accessControl struct {
 	mu      sync.Mutex
 	clients map[uint64]*clientState
 
-	pushInboxes pushInboxes
-	catchingUp  clock.Mutex
-	caughtUp    atomic.Value // the policy's version that all grants reflect
+	streamInboxes streamInboxCache
+	catchingUp    clock.Mutex
+	caughtUp      atomic.Value // the policy's version that all grants reflect
 }
 
 // clientState is an authenticated connection and its current permissions.
@@ -329,8 +329,8 @@ func (a *accessControl) watchPermissions() {
 	}
 }
 
-// catchUp returns when the grants reflect the present policy. It precedes the messages that enter the server
-// on this node, so that none reaches a subscription that has just lost its permission.
+// catchUp returns when the grants reflect the present policy. It precedes the input and output of clients,
+// and other listeners' messages, so that a queue group does not choose a member that has lost its permission.
 func (a *accessControl) catchUp() {
 	if a.version() == a.caughtUp.Load() {
 		return
@@ -403,6 +403,9 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 			}
 		}
 
+		if f := client.origin.filter; f != nil {
+			f.revoked.Store(true)
+		}
 		client.stopWatching()
 		delete(a.clients, id)
 		if err := srv.DisconnectClientByID(id); err != nil {

@@ -75,7 +75,7 @@ func (b *bridge) serveCalls() (err error) {
 		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
 		replicas.HoldSubject:       b.holds.Serve,
 		replicas.SnapshotSubject:   func(m *nats.Msg) { replicas.ServeSnapshot(b.server, m) },
-		pushSubject:                b.servePushInboxes,
+		streamInboxSubject:         b.serveStreamInboxes,
 		replicas.ConsumersSubject:  func(m *nats.Msg) { replicas.ServeConsumers(b.server, m) },
 	})
 }

@@ -126,7 +126,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 		service: deps.Service, cluster: deps.Cluster, encoder: d.encoder, log: deps.Logger, holds: &d.listener.holds,
 	}
 	d.access = newAccessControl(ctx, deps, d.running)
-	d.listener.catchUp, d.listener.isPushInbox = d.access.catchUp, d.access.isPushInbox
+	d.listener.catchUp, d.listener.isStreamInbox = d.access.catchUp, d.access.isStreamInbox
 	d.legacy = d.newLegacyMQTT(ctx)
 	d.access.originOf, d.access.prepare = d.listener.originOf, d.legacy.Prepare
 

@@ -27,14 +27,14 @@ import (
 //
 // It also removes the operations that its handoff takes.
 type filter struct {
-	source      io.Reader
-	inboxes     *inboxSet
-	maxPayload  int
-	checkHeap   func() error
-	catchUp     func()
-	isPushInbox func(subject string) bool
-	throttle    func(input []byte, closed <-chan struct{})
-	holds       *replicas.Holds
+	source        io.Reader
+	inboxes       *inboxSet
+	maxPayload    int
+	checkHeap     func() error
+	catchUp       func()
+	isStreamInbox func(subject string) bool
+	throttle      func(input []byte, closed <-chan struct{})
+	holds         *replicas.Holds
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
 
@@ -45,6 +45,7 @@ type filter struct {
 	admitted   chan struct{} // closed when CONNECT was accepted
 	closed     chan struct{}
 	closing    sync.Once
+	revoked    atomic.Bool            // the grant no longer holds, so the client must get no more output
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
@@ -78,7 +79,7 @@ const minReadBytes, maxReadBytes = 512, 64 << 10
 
 func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, catchUp: l.catchUp, isPushInbox: l.isPushInbox, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
+		source: source, catchUp: l.catchUp, isStreamInbox: l.isStreamInbox, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
 		checkHeap: l.checkHeap, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
 		holds: &l.holds, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
@@ -101,6 +102,17 @@ func (f *filter) close() {
 		close(f.closed)
 		f.inboxes.close()
 	})
+}
+
+// checkOutput precedes each write to the client, because messages also arrive over routes and from streams.
+func (f *filter) checkOutput() error {
+	if f.isAdmitted() && !f.revoked.Load() {
+		f.catchUp()
+	}
+	if f.revoked.Load() {
+		return net.ErrClosed
+	}
+	return nil
 }
 
 // Read returns the filtered input. It may be called again after an error from the source.
@@ -310,6 +322,13 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		}
 	}
 
+	if g := f.grant.Load(); bytes.HasPrefix(subjects[0], streamPullPrefix) && (g == nil || !g.onlyTopics) {
+		if f.in.Len() < len(line)+size {
+			return false
+		}
+		f.inboxes.recordPull(string(subjects[0]), string(reply), f.in.Bytes()[len(line)+headerBytes:len(line)+size])
+	}
+
 	// Both of these block, so the server gets the earlier operations first.
 	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.holds.Covers(subjects[0]) {
 		if f.out.Len() > 0 || isUpdate && f.in.Len() < len(line)+size {
@@ -411,7 +430,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && isInbox(subject) && f.isPushInbox(subject):
+	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && isInbox(subject) && f.isStreamInbox(subject):
 		allowed = false
 	case strings.HasPrefix(subject, defaultInboxes), g.ownsPrefix(subject):
 		var err error

@@ -73,6 +73,13 @@ func (w *filteredWebSocket) Read(p []byte) (int, error) {
 	return w.out.Read(p)
 }
 
+func (w *filteredWebSocket) Write(p []byte) (int, error) {
+	if err := w.filter.checkOutput(); err != nil {
+		return 0, err
+	}
+	return w.Conn.Write(p)
+}
+
 func (w *filteredWebSocket) CloseWrite() error {
 	closeWrite(w.Conn)
 	return nil

@@ -78,6 +78,7 @@ func inboxKey(subject string) string {
 type inboxRegistry struct {
 	running   *running
 	inCluster bool
+	pullers   sync.Map // the *inboxSet of each connection that has pulled from a stream
 
 	mu     sync.Mutex
 	claims map[string]map[string]map[string]int // by token, user and subject
@@ -234,10 +235,11 @@ type inboxSet struct {
 	holder   string // set when the client is admitted
 
 	mu       sync.Mutex
-	bySID    map[string]inboxClaim // nil after close
-	subjects map[string]int        // the number of claims by inboxKey
-	expiring []string              // IDs of auto-unsubscribing subscriptions, oldest first
-	denied   []string              // subjects that another user had claimed, oldest first
+	bySID    map[string]inboxClaim  // nil after close
+	subjects map[string]int         // the number of claims by inboxKey
+	expiring []string               // IDs of auto-unsubscribing subscriptions, oldest first
+	denied   []string               // subjects that another user had claimed, oldest first
+	pulls    map[string]streamInbox // by the subject of the subscription
 }
 
 // The server does not report the end of an expiring subscription, so the newest ones keep their claims.
@@ -318,16 +320,22 @@ func (s *inboxSet) release(sid string) {
 		delete(s.bySID, sid)
 		decrement(s.subjects, inboxKey(c.Subject))
 		s.registry.remove(c)
+		if s.subjects[inboxKey(c.Subject)] == 0 {
+			delete(s.pulls, c.Subject)
+		}
 	}
 }
 
 func (s *inboxSet) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for sid := range s.bySID {
-		s.release(sid)
+	for _, c := range s.bySID {
+		s.registry.remove(c)
 	}
-	s.bySID = nil
+	s.bySID, s.subjects = nil, nil
+	if s.pulls != nil {
+		time.AfterFunc(s.longestPull(), func() { s.registry.pullers.Delete(s) })
+	}
 }
 
 // has reports whether the connection subscribes to a subject, literally or with a final *.

@@ -32,12 +32,12 @@ type listener struct {
 	servesMQTT          bool
 	maxMessageBytes     int // including headers
 
-	limits       *doors.Door
-	certificates *tlsdoor.Keeper
-	tls          *tls.Config // nil without TLS
-	metrics      *metrics
-	catchUp      func() // see accessControl
-	isPushInbox  func(subject string) bool
+	limits        *doors.Door
+	certificates  *tlsdoor.Keeper
+	tls           *tls.Config // nil without TLS
+	metrics       *metrics
+	catchUp       func() // see accessControl
+	isStreamInbox func(subject string) bool
 
 	web      webSocketProxy
 	mqtt     atomic.Pointer[mqttlink.Listener]
@@ -110,6 +110,14 @@ type plainConn struct {
 }
 
 func (c *plainConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
+
+// SetWriteDeadline checks the output. The server calls it before each write, and vectored writes bypass Write.
+func (c *plainConn) SetWriteDeadline(t time.Time) error {
+	if !t.IsZero() && c.filter.checkOutput() != nil {
+		return c.CloseWrite()
+	}
+	return c.TCPConn.SetWriteDeadline(t)
+}
 
 func (c *plainConn) RemoteAddr() net.Addr {
 	return clientAddr{Addr: c.TCPConn.RemoteAddr(), filter: c.filter}
@@ -197,6 +205,9 @@ type upgradingConn struct {
 func (c *upgradingConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
 
 func (c *upgradingConn) Write(p []byte) (int, error) {
+	if err := c.filter.checkOutput(); err != nil {
+		return 0, err
+	}
 	if c.secured.Load() != nil || c.announced.Swap(true) {
 		return c.optionalTLSConn.Write(p)
 	}

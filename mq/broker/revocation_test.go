@@ -1,6 +1,9 @@
 package broker_test
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -10,10 +13,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker"
 	pb "nekoq/mq/eventspb"
 	"nekoq/server"
+	accessservice "nekoq/services/access"
 	access "nekoq/services/access/api"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 func TestSubscriptionsGetNothingAfterARevocation(t *testing.T) {
@@ -40,6 +46,46 @@ func TestSubscriptionsGetNothingAfterARevocation(t *testing.T) {
 		publish()
 		wait.For(t, "the client is disconnected", clerk.IsClosed)
 		require.Empty(t, received)
+	}
+}
+
+func TestSubscriptionsGetNothingFromOtherNodesAfterARevocation(t *testing.T) {
+	for _, secure := range []bool{false, true} {
+		t.Run(fmt.Sprint("secure=", secure), func(t *testing.T) {
+			t.Parallel()
+			c := nodes.NewCluster(t, nodes.Options{Nodes: 2, Secure: secure, Setup: func(n *nodes.Node) {
+				enableNATS(&n.Config)
+				nodes.TolerateStalls(&n.Config)
+				n.Config.WebSocket.Listen = freeAddr(t)
+			}})
+			near, far := &node{t, c.Nodes[0].App, c.Client(c.Nodes[0])}, c.Nodes[1]
+			call(near, &api.SetTopic, &api.SetTopicRequest{Topic: "ticks", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
+
+			policy := server.Find[*accessservice.Service](far.App)
+			scheme, options := "ws://", []nats.Option{nats.NoReconnect()}
+			if secure {
+				scheme, options = "wss://", append(options, nats.Secure(c.TLS))
+			} else {
+				near.enableAuth()
+			}
+			root := connectAs(t, near.app.NATSAddr().String(), near.rootToken(), options...)
+
+			for i, url := range slices.Repeat([]string{far.App.NATSAddr().String(), scheme + far.Config.WebSocket.Listen}, 2) {
+				subject, received := fmt.Sprint("ticks.", i), make(chan *nats.Msg, 1)
+				token := near.addUser(fmt.Sprint("clerk", i), "allow read topic/ticks")
+				clerk := connectAs(t, url, token, options...)
+				_, err := clerk.ChanSubscribe(subject, received)
+				require.NoError(t, err)
+				wait.For(t, "the publisher's node knows the subscription", func() bool { return server.Find[*broker.Door](near.app).HasInterest(subject) })
+
+				before := policy.Version()
+				call(near, &access.SetRole, &access.SetRoleRequest{Role: fmt.Sprint("clerk", i)})
+				wait.For(t, "also a stalled node has the change", func() bool { return policy.Version() != before })
+				require.NoError(t, root.Publish(subject, nil))
+				wait.For(t, "the client is disconnected", clerk.IsClosed)
+				require.Empty(t, received, url)
+			}
+		})
 	}
 }
 
@@ -81,7 +127,7 @@ func TestConsumersOfALogDeliverNothingAfterARevocation(t *testing.T) {
 	require.Equal(t, "kept.open", next(t, inbox).Subject)
 }
 
-func TestPushConsumersOutsideTopicsDeliverNothingAfterARevocation(t *testing.T) {
+func TestConsumersOutsideTopicsDeliverNothingAfterARevocation(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, server.Deps{}, nil)
 	n.enableAuth()
@@ -92,23 +138,51 @@ func TestPushConsumersOutsideTopicsDeliverNothingAfterARevocation(t *testing.T) 
 	require.NoError(t, err)
 	_, err = js.AddStream(&nats.StreamConfig{Name: "PLAIN"})
 	require.NoError(t, err)
-	subscribe(t, before, "_INBOX.mine", "")
-	_, err = js.AddConsumer("PLAIN", &nats.ConsumerConfig{Durable: "push", DeliverSubject: "_INBOX.mine"})
+	subscribe(t, before, "_INBOX.push", "")
+	_, err = js.AddConsumer("PLAIN", &nats.ConsumerConfig{Durable: "push", DeliverSubject: "_INBOX.push"})
 	require.NoError(t, err)
+	_, err = js.AddConsumer("PLAIN", &nats.ConsumerConfig{Durable: "pull", AckPolicy: nats.AckExplicitPolicy})
+	require.NoError(t, err)
+
+	pulls := []struct {
+		subscription, reply, body string
+		waits                     bool
+	}{
+		{"_INBOX.a", "_INBOX.a", "1", true},
+		{"_INBOX.b.*", "_INBOX.b.1", `{"batch": 5, "expires": 3600000000000}`, true},
+		{"_INBOX.b.*", "_INBOX.b.2", `{"batch": 5, "no_wait": true}`, true},
+		{"_INBOX.c.>", "_INBOX.c.1.1", "", true},
+		{"_INBOX.d", "_INBOX.d", `{"batch": 5, "no_wait": true}`, false},
+		{"_INBOX.e", "_INBOX.e", `{"batch": 5, "expires": 1}`, false},
+	}
+	for _, p := range pulls {
+		subscribe(t, before, p.subscription, "")
+		require.NoError(t, before.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.PLAIN.pull", p.reply, []byte(p.body)))
+	}
+	require.NoError(t, before.FlushTimeout(wait.Timeout))
 
 	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow read key/a"}})
 	wait.For(t, "the client is disconnected", before.IsClosed)
-	after := connectAs(t, url, token)
-	_, err = after.SubscribeSync("_INBOX.mine")
+	isDenied := func(subject string) bool {
+		after := connectAs(t, url, token)
+		defer after.Close()
+		subscribe(t, after, subject, "")
+		return errors.Is(after.LastError(), nats.ErrPermissionViolation)
+	}
+	require.True(t, isDenied("_INBOX.push"))
+	require.False(t, isDenied("_INBOX.a.other"))
+	for _, p := range pulls {
+		require.Equal(t, p.waits, isDenied(p.subscription), p.subscription)
+		require.Equal(t, p.waits, isDenied(p.reply), p.reply)
+	}
+
+	root := connectAs(t, url, n.rootToken())
+	_, err = root.Request("$JS.API.CONSUMER.DELETE.PLAIN.push", nil, wait.Timeout)
 	require.NoError(t, err)
-	require.NoError(t, after.FlushTimeout(wait.Timeout))
-	require.ErrorIs(t, after.LastError(), nats.ErrPermissionViolation)
+	wait.For(t, "the deleted consumer's inbox is free", func() bool { return !isDenied("_INBOX.push") })
 
 	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow admin system/mq/*"}})
-	restored := connectAs(t, url, token)
-	inbox := subscribe(t, restored, "_INBOX.mine", "")
-	require.NoError(t, restored.Publish("PLAIN", []byte("open")))
-	require.Equal(t, "open", string(next(t, inbox).Data))
+	require.False(t, isDenied("_INBOX.a"))
 }
 
 func TestGRPCSubscriptionEndsWithItsPermission(t *testing.T) {

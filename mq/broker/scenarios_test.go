@@ -27,6 +27,7 @@ var scenarios = map[string]func(p *peer, stream string){
 	"malformed-headers": malformedHeaderLineKeepsTheMessageID,
 	"max-payload":       messageOfMaxPayloadIsReadable,
 	"deleted-last":      deliverLastAfterTheLastMessageIsGone,
+	"request":           requestGetsThePubAckAndTheReply,
 	"two-filters":       messageOfTwoFiltersIsDeliveredOnce,
 }
 
@@ -201,6 +202,16 @@ func pullReachesAQueueSubscription(p *peer, s string) {
 		require.True(p.t, p.settle(m, "+ACK"))
 	}
 	p.awaitStored(s, 0)
+}
+
+func requestGetsThePubAckAndTheReply(p *peer, s string) {
+	p.createWorkQueue(s, object{})
+	requests, replies := subscribe(p.t, p.node.connect(), s, ""), subscribe(p.t, p.nc, "_INBOX.replies", "")
+	require.NoError(p.t, p.nc.PublishRequest(s, replies.Subject, nil))
+
+	require.Contains(p.t, string(next(p.t, replies).Data), `"seq":`)
+	require.NoError(p.t, next(p.t, requests).Respond([]byte("reply")))
+	require.Equal(p.t, "reply", string(next(p.t, replies).Data))
 }
 
 func malformedHeaderLineKeepsTheMessageID(p *peer, s string) {

@@ -1,60 +1,154 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
+	"nekoq/services/replica"
 )
 
-// A push consumer outlives its creator's permission, and delivers to whoever subscribes to its inbox. So the
-// inboxes of consumers on streams outside topics are closed to clients that may not use such streams.
+// A push consumer or a waiting pull outlives its client's permission, and delivers to whoever subscribes to its
+// inbox. So the inboxes of streams outside topics are closed to clients that may not use such streams.
 
-// pushSubject is where each node is asked for those inboxes, in the system account.
-const pushSubject = "$NEKOQ.push"
+// streamInboxSubject is where each node is asked for those inboxes, in the system account.
+const streamInboxSubject = "$NEKOQ.stream-inboxes"
 
-func (b *bridge) servePushInboxes(m *nats.Msg) {
-	var roots []string
+// streamInbox is an inbox to which a stream may deliver.
+type streamInbox struct {
+	Subject string `json:"subject"`
+	stream  string
+	until   time.Time // when its last pull ends; zero if one has no expiry
+}
+
+var streamPullPrefix = []byte("$JS.API.CONSUMER.MSG.NEXT.")
+
+// recordPull notes that a stream may deliver to a subscription of the connection. The server does not reveal that.
+func (s *inboxSet) recordPull(subject, reply string, body []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	subscription := s.subscriptionOf(reply)
+	if subscription == "" {
+		return
+	}
+
+	var p server.JSApiConsumerGetNextRequest
+	_ = json.Unmarshal(body, &p) // any other body means no expiry
+	inbox := streamInbox{Subject: subscription}
+	inbox.stream, _ = cutTopic(subject[len(streamPullPrefix):])
+	if p.Expires > 0 || p.NoWait {
+		inbox.until = time.Now().Add(p.Expires)
+	}
+	if prev, found := s.pulls[subscription]; found && !inbox.until.IsZero() && (prev.until.IsZero() || prev.until.After(inbox.until)) {
+		inbox.until = prev.until
+	}
+
+	if s.pulls == nil {
+		s.pulls = map[string]streamInbox{}
+		s.registry.pullers.Store(s, nil)
+	}
+	s.pulls[subscription] = inbox
+}
+
+// subscriptionOf returns the subject of a subscription that receives an inbox, or "". The caller holds the lock.
+func (s *inboxSet) subscriptionOf(inbox string) string {
+	if s.subjects[inbox] > 0 {
+		return inbox
+	}
+	if parent := inbox[:strings.LastIndexByte(inbox, '.')+1]; s.subjects[parent] > 0 {
+		return parent + "*"
+	}
+	for _, c := range s.bySID {
+		if server.SubjectMatchesFilter(inbox, c.Subject) {
+			return c.Subject
+		}
+	}
+	return ""
+}
+
+// longestPull returns how long the pulls of a closed connection may go on waiting. The caller holds the lock.
+func (s *inboxSet) longestPull() (left time.Duration) {
+	const limit = time.Hour // the server drops a pull when it finds no subscriber
+	for _, inbox := range s.pulls {
+		if inbox.until.IsZero() {
+			return limit
+		}
+		left = max(left, time.Until(inbox.until))
+	}
+	return min(left, limit)
+}
+
+func (b *bridge) serveStreamInboxes(m *nats.Msg) {
+	// Clients that have lost their permission on the asking node must not pull after this response.
+	ctx, cancel := context.WithTimeout(b.ctx, conflictTimeout/4)
+	defer cancel()
+	if view, _, err := b.streams.View(ctx, replica.Linearizable); err == nil {
+		view.Release()
+	}
+	b.access.catchUp()
+
+	var inboxes []streamInbox
+	for key := range b.inboxes.pullers.Range {
+		s := key.(*inboxSet)
+		s.mu.Lock()
+		inboxes = slices.AppendSeq(inboxes, maps.Values(s.pulls))
+		s.mu.Unlock()
+	}
 	for _, stream := range replicas.LocalStreams(b.server, server.JSzOptions{Consumer: true}) {
-		topic, _ := b.service.Streams().Topology().GetTopic(stream.Name)
 		for _, c := range stream.Consumer {
-			if !topic.Log && isInbox(c.Config.DeliverSubject) {
-				roots = append(roots, inboxClaim{Subject: c.Config.DeliverSubject}.root())
-			}
+			inboxes = append(inboxes, streamInbox{Subject: c.Config.DeliverSubject, stream: stream.Name})
 		}
 	}
 
-	data, _ := json.Marshal(roots) // strings always encode
-	_ = m.Respond(data)            // fails only if the connection is closed
+	data, _ := json.Marshal(slices.DeleteFunc(inboxes, func(inbox streamInbox) bool { // strings always encode
+		topic, _ := b.streams.Topology().GetTopic(inbox.stream)
+		return topic.Log || !isInbox(inbox.Subject) || !inbox.until.IsZero() && time.Now().After(inbox.until)
+	}))
+	_ = m.Respond(data) // fails only if the connection is closed
 }
 
-// pushInboxes caches the responses. Only a change of the policy takes a permission away.
-type pushInboxes struct {
-	mu      clock.Mutex
-	version any
-	remotes int
-	roots   map[string]bool
+// streamInboxCache holds the nodes' responses. Only a change of the policy takes a permission away.
+type streamInboxCache struct {
+	mu       clock.Mutex
+	version  any
+	remotes  int
+	loaded   time.Time
+	subjects map[string][]string // by root
 }
 
-// isPushInbox reports whether a subscription could receive from a push consumer of a stream outside topics.
-func (a *accessControl) isPushInbox(subject string) bool {
-	p, b := &a.pushInboxes, a.currentBridge()
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (c *streamInboxCache) overlaps(subject string) bool {
+	return slices.ContainsFunc(c.subjects[inboxClaim{Subject: subject}.root()], func(inbox string) bool { return server.SubjectsCollide(inbox, subject) })
+}
 
-	if version := a.version(); b != nil && (p.roots == nil || version != p.version || b.server.NumRemotes() != p.remotes) {
-		p.version, p.remotes, p.roots = version, b.server.NumRemotes(), map[string]bool{}
-		responses, _ := b.ask(b.server.SystemAccount().Interest(pushSubject), pushSubject, nil, conflictTimeout) // a silent node must not block clients
-		for _, data := range responses {
-			var roots []string
-			_ = json.Unmarshal(data, &roots) // servePushInboxes has encoded it
-			for _, root := range roots {
-				p.roots[root] = true
-			}
+// isStreamInbox reports whether a subscription could receive from a stream outside topics.
+func (a *accessControl) isStreamInbox(subject string) bool {
+	c, b := &a.streamInboxes, a.currentBridge()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	version, mayHaveEnded := a.version(), time.Since(c.loaded) > time.Second && c.overlaps(subject)
+	if b == nil || c.subjects != nil && version == c.version && b.server.NumRemotes() == c.remotes && !mayHaveEnded {
+		return c.overlaps(subject)
+	}
+
+	c.version, c.remotes, c.subjects = version, b.server.NumRemotes(), map[string][]string{}
+	responses, _ := b.ask(b.server.SystemAccount().Interest(streamInboxSubject), streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
+	for _, data := range responses {
+		var inboxes []streamInbox
+		_ = json.Unmarshal(data, &inboxes) // serveStreamInboxes has encoded it
+		for _, inbox := range inboxes {
+			root := inboxClaim{Subject: inbox.Subject}.root()
+			c.subjects[root] = append(c.subjects[root], inbox.Subject)
 		}
 	}
-	return p.roots[inboxClaim{Subject: subject}.root()]
+	c.loaded = time.Now()
+	return c.overlaps(subject)
 }

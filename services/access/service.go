@@ -22,6 +22,7 @@ import (
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -69,6 +70,9 @@ func (c Config) Validate() []error {
 
 // Register declares the tables and commands.
 func Register(reg *state.Registry) { accesstable.Register(reg) }
+
+// IsCommand reports whether a command belongs to this service.
+func IsCommand(kind command.Kind) bool { return kind>>8 == accesstable.KindEnable>>8 }
 
 // AreasReshaped is called by the appliers that create, move or delete an area. That can change inherited
 // permissions, so writes in flight must be authorized again.

@@ -51,6 +51,9 @@ func (r *Registered) AddUser(name string, uses func(r state.Reader, area string)
 // OnShape sets the function that appliers call after an area is created, moved or deleted.
 func (r *Registered) OnShape(f func(tx *state.Tx) error) { r.hooks.OnTreeChange(f) }
 
+// CanMove reports whether a command can give an area another parent.
+func CanMove(kind command.Kind) bool { return kind == table.KindUpdate }
+
 // Exists reports whether an area exists. Appliers may call it.
 func (r *Registered) Exists(s state.Reader, area string) bool { return table.Exists(s, area) }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/services/clock"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/replica/internal/group"
@@ -44,6 +45,9 @@ type Options struct {
 	FreeBytes func(dir string) (int64, error)
 	// BeforeLog, if set, runs before each write to the log. Tests use it to simulate a slow disk.
 	BeforeLog func()
+	// Everywhere selects the commands whose Propose also waits for the other members to apply them, for up
+	// to a second. It may be nil.
+	Everywhere func(command.Kind) bool
 }
 
 // Node is one member of the Raft group.
@@ -85,6 +89,8 @@ type Node struct {
 	configChanges         configChanges
 	reachability          reachability
 	progress              sync.Map // node ID → the applied index that it last reported
+	everywhere            func(command.Kind) bool
+	lagging               sync.Map // node ID → when awaitMembers last gave up on it
 
 	ctx               context.Context // canceled during Shutdown
 	cancel            context.CancelFunc
@@ -117,7 +123,7 @@ func New(opts Options) (*Node, error) {
 
 	n := &Node{
 		id: opts.NodeID, addr: opts.Addr, dir: dir, cfg: opts.Config,
-		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger,
+		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger, everywhere: opts.Everywhere,
 		hclog: &hclogger{log: opts.Logger}, m: newMetrics(),
 		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
 		unregister: func() {},

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"nekoq/services/clock"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 	"nekoq/services/replica/raftnode"
@@ -54,8 +55,10 @@ type Options struct {
 	Down func(m *Member)
 	// FreeBytes replaces the measurement of free disk space.
 	FreeBytes func(id string) (int64, error)
-	State     state.Config
-	Verbose   bool // write the nodes' logs to the test's output
+	// Everywhere is passed to raftnode.
+	Everywhere func(command.Kind) bool
+	State      state.Config
+	Verbose    bool // write the nodes' logs to the test's output
 }
 
 // Cluster holds the nodes of one test.
@@ -214,7 +217,7 @@ func (m *Member) run(bootstrap []raftnode.Server) (err error) {
 	}
 	opts := raftnode.Options{
 		NodeID: m.ID, Addr: m.ID, DataDir: m.Dir, Machine: m.Machine, Peers: m.port,
-		Clock: clock.System(), Logger: m.logger(), Config: cfg, BeforeLog: m.disk.Sync,
+		Clock: clock.System(), Logger: m.logger(), Config: cfg, BeforeLog: m.disk.Sync, Everywhere: m.c.opts.Everywhere,
 	}
 	if free := m.c.opts.FreeBytes; free != nil {
 		opts.FreeBytes = func(string) (int64, error) { return free(m.ID) }

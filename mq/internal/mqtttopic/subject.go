@@ -1,12 +1,14 @@
 package mqtttopic
 
-import (
-	"fmt"
-	"strings"
-)
+import "strings"
 
 // As in nats-server, a level is a token of the subject, an empty level is "/", and a dot is "//". What the
 // other protocol cannot express is percent-encoded.
+
+var (
+	tokenOfLevel = strings.NewReplacer(".", "//", " ", "%20", "\t", "%09", "\n", "%0A", "\r", "%0D", "\f", "%0C", "\x7f", "%7F")
+	levelOfToken = strings.NewReplacer("//", ".", "/", "%2F", "+", "%2B", "#", "%23", "\x00", "%00")
+)
 
 // Subject returns the NATS subject of a topic name, or the pattern of a filter.
 func Subject(topic string) string {
@@ -19,31 +21,17 @@ func Subject(topic string) string {
 			subject = append(subject, '*')
 		case "#":
 			subject = append(subject, '>')
-		case "*", ">":
-			subject = appendEscaped(subject, level[0])
+		case "*":
+			subject = append(subject, "%2A"...)
+		case ">":
+			subject = append(subject, "%3E"...)
 		default:
-			subject = appendToken(subject, level)
+			subject = append(subject, tokenOfLevel.Replace(level)...)
 		}
 		subject = append(subject, '.')
 	}
 	return string(subject[:len(subject)-1])
 }
-
-func appendToken(b []byte, level string) []byte {
-	for _, c := range []byte(level) {
-		switch c {
-		case '.':
-			b = append(b, "//"...)
-		case ' ', '\t', '\n', '\r', '\f', 0x7f:
-			b = appendEscaped(b, c)
-		default:
-			b = append(b, c)
-		}
-	}
-	return b
-}
-
-func appendEscaped(b []byte, c byte) []byte { return fmt.Appendf(b, "%%%02X", c) }
 
 // Patterns returns the NATS patterns that together match the subjects of a filter. Unlike ">", "#" also
 // matches its parent.
@@ -53,8 +41,6 @@ func Patterns(filter string) []string {
 	}
 	return []string{Subject(filter)}
 }
-
-var levelOfToken = strings.NewReplacer("//", ".", "/", "%2F", "+", "%2B", "#", "%23", "\x00", "%00")
 
 // NameOf returns the topic name of a NATS subject.
 func NameOf(subject string) string { return topicOf(subject, nil) }

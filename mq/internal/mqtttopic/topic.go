@@ -40,6 +40,14 @@ func IsFilter(text string) bool {
 	return text != ""
 }
 
+// IsStatistic reports whether a filter asks for the statistics that other brokers publish. Bridges publish the
+// state of their connection there themselves.
+func IsStatistic(filter string) bool {
+	rest, found := strings.CutPrefix(filter, "$SYS/broker/")
+	level, _, _ := strings.Cut(rest, "/")
+	return found && level != "connection" && level != "+" && level != "#"
+}
+
 // Levels returns the number of levels of a name or filter.
 func Levels(text string) int { return strings.Count(text, "/") + 1 }
 

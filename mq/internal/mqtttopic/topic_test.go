@@ -41,6 +41,7 @@ func TestSubjects(t *testing.T) {
 	}
 
 	require.Equal(t, "a%20b.%2A.%3E", Subject("a b/*/>"))
+	require.Equal(t, "%09%0A%0D%0C%7F\v", Subject("\t\n\r\f\x7f\v"))
 	require.Equal(t, "a%2Fb/%2B/%23/\uFFFD", NameOf("a/b.+.#.\xff"))
 	require.Equal(t, "a.b/+/#", FilterOf("a//b.*.>"))
 }

@@ -22,7 +22,7 @@ func (t *Tree[V]) Delete(filter, subscriber string) { t.entries.Delete(filter + 
 func (t *Tree[V]) Len() int { return t.entries.Len() }
 
 // Copy returns a copy that shares the nodes until they change.
-func (t *Tree[V]) Copy() *Tree[V] { return &Tree[V]{entries: *t.entries.Copy()} }
+func (t *Tree[V]) Copy() Tree[V] { return Tree[V]{entries: *t.entries.Copy()} }
 
 // Match calls fn for each subscription that matches a name, in an order that depends only on the
 // subscriptions. It returns the bytes that it compared.

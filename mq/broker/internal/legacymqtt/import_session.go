@@ -34,15 +34,6 @@ type storedSession struct {
 // parentSuffix marks the second consumer of a filter that ends in /#, which gets the messages of the parent.
 const parentSuffix = " fwc"
 
-// decodeSession returns nil for a record that nats-server would not resume.
-func (im *importer) decodeSession(m *jetstream.RawStreamMsg) *storedSession {
-	var s storedSession
-	if m == nil || json.Unmarshal(m.Data, &s) != nil || s.Clean || m.Subject != sessionsPrefix+natsserver.Hash(s.ID) || !im.fits(s.ID) {
-		return nil
-	}
-	return &s
-}
-
 // ownerOf returns "" for a client ID that was used without authentication.
 func (im *importer) ownerOf(id string) (user string) {
 	if m := im.get(ownersStream, ownersPrefix+natsserver.Hash(id), 1); m != nil {
@@ -52,9 +43,9 @@ func (im *importer) ownerOf(id string) (user string) {
 }
 
 func (im *importer) addSession(m *jetstream.RawStreamMsg) {
-	s := im.decodeSession(m)
-	if s == nil {
-		return
+	s := new(storedSession)
+	if json.Unmarshal(m.Data, s) != nil || s.Clean || m.Subject != sessionsPrefix+natsserver.Hash(s.ID) || !im.fits(s.ID) {
+		return // nats-server would not resume it
 	}
 
 	if im.next.To.Message == 0 {
@@ -68,7 +59,7 @@ func (im *importer) addSubscriptions(s *storedSession) {
 	session, size := &mqtttable.ImportedSession{Owner: im.ownerOf(s.ID)}, len(s.ID)
 	for _, pattern := range slices.Sorted(maps.Keys(s.QoS)) {
 		filter := mqtttopic.FilterOf(pattern)
-		if _, shared := mqtttopic.CutShare(filter); !shared && !strings.HasPrefix(filter, mqtttopic.QueuePrefix) && mqtttopic.IsFilter(filter) && im.fits(filter) {
+		if !mqtttopic.IsDivided(filter) && mqtttopic.IsFilter(filter) && im.fits(filter) {
 			session.Subscriptions = append(session.Subscriptions, mqtttable.Change{Filter: filter, Subscription: &mqtttable.Subscription{QoS: min(s.QoS[pattern], 2)}})
 			size += len(filter)
 		}

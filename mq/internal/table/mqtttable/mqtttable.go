@@ -84,7 +84,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Groups, "mqtt_groups")
 	reg.Table(Ready, "mqtt_ready")
 	reg.Table(Fanouts, "mqtt_fanouts")
-	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups}, func() state.Index { return newFilters() })
+	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups}, func() state.Index { return new(Filters) })
 	reg.Current(IndexFilters)
 
 	reg.Handle(KindBatch, "mqtt_batch", stored.MQTTVersion, statetable.Decoded(applyBatch))
@@ -112,12 +112,8 @@ const IndexFilters = "mqtt_filters"
 
 // Filters is the index of the subscriptions by their filters.
 type Filters struct {
-	sessions *mqtttopic.Tree[target]
-	groups   *mqtttopic.Tree[uint64] // backlogs of shared subscriptions
-}
-
-func newFilters() *Filters {
-	return &Filters{sessions: new(mqtttopic.Tree[target]), groups: new(mqtttopic.Tree[uint64])}
+	sessions mqtttopic.Tree[target]
+	groups   mqtttopic.Tree[uint64] // backlogs of shared subscriptions
 }
 
 // target is a subscription with the backlog of its session.
@@ -134,7 +130,7 @@ func (f *Filters) IsShared(topic string) (found bool) {
 
 // Rebuild implements state.Index.
 func (f *Filters) Rebuild(r state.Reader) {
-	*f = *newFilters()
+	*f = Filters{}
 	state.FeedIndex(f, r, Subscriptions, Groups)
 }
 

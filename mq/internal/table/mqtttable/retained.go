@@ -67,10 +67,7 @@ func (u *update) feed(b *backlog) {
 }
 
 func (u *update) endFeed(b *backlog, key []byte) {
-	if b.Feeds == 0 {
-		return
-	}
-	if _, exists := u.tx.Get(Feeds, key); exists {
+	if b.Feeds > 0 && u.has(Feeds, key) {
 		u.tx.DeleteFound(Feeds, key)
 		b.Feeds--
 		b.changed = true

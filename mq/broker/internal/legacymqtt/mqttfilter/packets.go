@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"nekoq/mq/internal/mqtttopic"
 )
 
 // The protocol name and level at the start of a CONNECT.
@@ -69,11 +71,10 @@ func rewriteSubscribe(body []byte) ([]byte, error) {
 			return nil, errMalformed
 		}
 
-		levels := strings.Split(filter, "/")
-		if !hasValidWildcards(levels) {
+		if filter != "" && !mqtttopic.IsFilter(filter) {
 			return nil, fmt.Errorf("the MQTT topic filter %.100q has a misplaced wildcard", filter)
 		}
-		if !isSupported(levels) {
+		if !isSupported(filter) {
 			filter = rejectedFilter
 		}
 		out, body = append(appendString(out, filter), rest[0]), rest[1:]
@@ -81,24 +82,16 @@ func rewriteSubscribe(body []byte) ([]byte, error) {
 	return out, nil
 }
 
-func hasValidWildcards(levels []string) bool {
-	for i, level := range levels {
-		if len(level) > 1 && strings.ContainsAny(level, "+#") || level == "#" && i < len(levels)-1 {
-			return false
-		}
-	}
-	return true
-}
-
 // isSupported reports whether a subscription would get the messages that its client expects, and no others.
-func isSupported(levels []string) bool {
+func isSupported(filter string) bool {
+	levels := strings.Split(filter, "/")
 	switch {
 	case levels[0] == "$share" || levels[0] == "$queue": // shared subscriptions
 		return false
 	case len(levels) > 1 && (levels[0] == "$NRG" || levels[0] == "_GR_"): // the server drops what clients publish there
 		return false
-	case len(levels) > 2 && levels[0] == "$SYS" && levels[1] == "broker" && !slices.Contains([]string{"connection", "+", "#"}, levels[2]):
-		return false // the broker's statistics; bridges publish the state of their connection themselves
+	case mqtttopic.IsStatistic(filter):
+		return false
 	}
 
 	// A subject has no white space, and other wildcards.

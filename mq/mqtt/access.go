@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"maps"
 	"slices"
 	"strings"
 
@@ -179,10 +180,7 @@ func (c *connection) followPermissions() {
 		return
 	}
 
-	demands := []auth.Demand{auth.LoggedIn()}
-	for d := range c.granted {
-		demands = append(demands, d)
-	}
+	demands := slices.AppendSeq([]auth.Demand{auth.LoggedIn()}, maps.Keys(c.granted))
 	ctx, unfollow := policy.Follow(c.unconfirmed, demands)
 	detach := context.AfterFunc(ctx, func() { c.fail(context.Cause(ctx)) })
 

@@ -194,9 +194,6 @@ func (l *lane) take(limit int) (taken []*request) {
 	return taken
 }
 
-// errStorageFull also matches the error of a follower with a full disk, which wraps that code.
-var errStorageFull = &errs.Error{Code: errs.StorageFull}
-
 // errBehindFailure refuses a publish that would overtake one that the client has yet to repeat.
 var errBehindFailure = errs.New(errs.Unavailable, "an earlier request of the connection has failed; connect again")
 
@@ -229,7 +226,7 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 
 	ctx := auth.NewContext(context.Background(), caller)
 	results, err := session.SubmitFor[mqtttable.Results](ctx, lease, mqtttable.KindBatch, &batch)
-	if errors.Is(err, errStorageFull) {
+	if errors.Is(err, session.ErrStorageFull) {
 		results, err = submitWithoutPublishes(ctx, lease, batch)
 	}
 	if err != nil && s.policy != nil && s.policy.Outdated(err) {

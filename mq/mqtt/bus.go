@@ -33,15 +33,15 @@ const (
 // listener, it carries nothing.
 type bus struct {
 	metrics *metrics
-	broker  atomic.Pointer[mqttlink.Broker]
+	broker  atomic.Value                     // mqttlink.Broker
 	receive func(filter string, m *nats.Msg) // set before the first subscribe
+	opening sync.Once
 	conn    atomic.Pointer[nats.Conn]
 	inbox   chan *nats.Msg
 	filters sync.Map // *nats.Subscription → its filter
 
 	mu        sync.Mutex
 	interests map[string]*interest // by filter
-	closed    bool
 }
 
 // interest is the node's subscription for all its clients with one filter.
@@ -50,35 +50,27 @@ type interest struct {
 	subscriptions []*nats.Subscription
 }
 
-func newBus(m *metrics) *bus { return &bus{metrics: m, interests: map[string]*interest{}} }
-
 // link returns nil without a NATS listener.
 func (b *bus) link() mqttlink.Broker {
-	if broker := b.broker.Load(); broker != nil {
-		return *broker
-	}
-	return nil
+	broker, _ := b.broker.Load().(mqttlink.Broker)
+	return broker
 }
 
 // open returns nil without a NATS listener.
 func (b *bus) open() *nats.Conn {
-	if conn := b.conn.Load(); conn != nil || b.link() == nil {
-		return conn
+	if b.link() != nil {
+		b.opening.Do(b.connect)
 	}
+	return b.conn.Load()
+}
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.conn.Load() != nil || b.closed {
-		return b.conn.Load()
-	}
-
+func (b *bus) connect() {
 	b.inbox = make(chan *nats.Msg, inboxSize)
 	conn, _ := nats.Connect("", nats.InProcessServer(b), b.link().Login(), nats.Name("nekoq-mqtt"), nats.NoEcho(), // it retries instead of failing
 		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(busReconnectDelay),
 		nats.ReconnectJitter(0, 0), nats.FlusherTimeout(busTimeout), nats.Timeout(busTimeout),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // instead of printing
 	b.conn.Store(conn)
-	return conn
 }
 
 // InProcessConn implements nats.InProcessConnProvider.
@@ -211,10 +203,7 @@ func (b *bus) publish(ctx context.Context, out *nats.Msg) {
 }
 
 func (b *bus) close() {
-	b.mu.Lock()
-	b.closed = true
-	b.mu.Unlock()
-
+	b.opening.Do(func() {}) // so that it stays closed
 	if conn := b.conn.Load(); conn != nil {
 		conn.Close()
 	}

@@ -54,7 +54,6 @@ type connection struct {
 	isBridge    bool
 	session     *session.Session
 	backlog     uint64
-	revision    uint64 // orders the connections of a session
 
 	// Only the reader uses these fields.
 	accepted      bool // CONNACK was sent
@@ -73,7 +72,10 @@ type connection struct {
 }
 
 func newConnection(l *Listener, socket net.Conn) *connection {
-	c := &connection{listener: l, socket: socket, since: time.Now(), done: make(chan struct{}), unfollow: func() {}}
+	c := &connection{
+		listener: l, socket: socket, since: time.Now(), done: make(chan struct{}), unfollow: func() {},
+		aliases: map[uint32]string{}, subscriptions: map[string]*subscription{}, granted: map[auth.Demand]int{},
+	}
 	c.caller = auth.Principal{Name: auth.Anonymous, Door: accessName, Addr: socket.RemoteAddr().String()}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.delivery.paused = true
@@ -214,9 +216,9 @@ func (c *connection) sayGoodbye(cause error) {
 	case cause == errLeft:
 		c.out.close(nil)
 	case c.accepted:
-		c.out.close(c.peer.Disconnect(forDisconnect(*reason)))
+		c.out.close(c.peer.Disconnect(*reason))
 	case c.peer.Version != 0:
-		c.out.close(c.peer.ConnAck(false /* sessionPresent */, forConnAck(*reason), nil))
+		c.out.close(c.peer.ConnAck(false /* sessionPresent */, *reason, nil))
 	}
 
 	// Closing a socket with unread input would reset it, and the client could miss the reason.
@@ -241,24 +243,4 @@ func reasonOf(err error) *packet.Reason {
 		code = packet.ImplementationSpecific
 	}
 	return &packet.Reason{Code: code, Text: failure.Message}
-}
-
-// forDisconnect replaces the codes that only CONNACK may have.
-func forDisconnect(r packet.Reason) packet.Reason {
-	switch r.Code {
-	case packet.ServerUnavailable:
-		r.Code = packet.ServerBusy
-	case packet.Banned:
-		r.Code = packet.NotAuthorized
-	}
-	return r
-}
-
-// forConnAck replaces the codes that only DISCONNECT may have.
-func forConnAck(r packet.Reason) packet.Reason {
-	switch r.Code {
-	case packet.ShuttingDown, packet.SessionTakenOver, packet.AdministrativeAction:
-		r.Code = packet.ServerUnavailable
-	}
-	return r
 }

@@ -249,7 +249,7 @@ func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAc
 		if session.Client != c.session.Client() {
 			return cmp.Or[error](err, errTakenOver)
 		}
-		c.backlog, c.revision = result.Backlog, session.Revision
+		c.backlog = result.Backlog
 
 		if wills, err = mqtttable.ReadEarlierWills(view, c.clientID); err != nil {
 			return err
@@ -272,7 +272,6 @@ func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAc
 	if err := s.publishWills(ctx, wills); err != nil {
 		return err
 	}
-	c.listener.watch(c)
 	if err := c.restoreSubscriptions(ctx, stored, connAck); err != nil {
 		return err
 	}

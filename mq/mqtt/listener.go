@@ -75,12 +75,11 @@ type Listener struct {
 	isOpen      atomic.Bool // the state of MQTT has been imported
 	lastReclaim atomic.Int64
 
-	mu        sync.Mutex
-	lastID    uint64
-	open      map[uint64]*connection
-	byClient  map[topology.Client]*connection // those that have logged in
-	byBacklog map[uint64]*connection          // those that have a session
-	draining  bool
+	mu       sync.Mutex
+	lastID   uint64
+	open     map[uint64]*connection
+	byClient map[topology.Client]*connection // those that have logged in
+	draining bool
 }
 
 // Listen opens the port and serves it. UseBroker must have been called, if the node has a NATS listener.
@@ -93,7 +92,7 @@ func (s *Service) Listen(d ListenerDeps) (*Listener, error) {
 	l := &Listener{
 		service: s, deps: d, port: port, live: newLiveSubscriptions(s), lastID: firstConnectionID,
 		sessions: session.New(session.Deps{Replica: s.deps.Replica, Logger: s.deps.Logger, Standalone: d.Standalone, Protocol: Name}),
-		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{}, byBacklog: map[uint64]*connection{},
+		open:     map[uint64]*connection{}, byClient: map[topology.Client]*connection{},
 	}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.batcher = startBatcher(l)
@@ -177,9 +176,6 @@ func (l *Listener) remove(c *connection) {
 	if c.session != nil {
 		delete(l.byClient, c.session.Client())
 	}
-	if l.byBacklog[c.backlog] == c {
-		delete(l.byBacklog, c.backlog)
-	}
 	l.service.metrics.connections.Dec()
 	l.serving.Done()
 }
@@ -201,15 +197,6 @@ func (l *Listener) find(client topology.Client) *connection {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.byClient[client]
-}
-
-// watch passes the changes of its backlog to a connection.
-func (l *Listener) watch(c *connection) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if other := l.byBacklog[c.backlog]; other == nil || other.revision < c.revision {
-		l.byBacklog[c.backlog] = c
-	}
 }
 
 func (l *Listener) connections() []*connection {
@@ -249,8 +236,8 @@ func (l *Listener) apply(changes *mqtttable.Changes) {
 	}
 
 	l.mu.Lock()
-	for _, backlog := range changes.Sendable {
-		if c := l.byBacklog[backlog]; c != nil {
+	for _, client := range changes.Sendable {
+		if c := l.byClient[client]; c != nil {
 			c.out.wake()
 		}
 	}
@@ -282,12 +269,15 @@ func (l *Listener) reclaimMemory() {
 // Addr returns the listen address.
 func (l *Listener) Addr() net.Addr { return l.port.Addr() }
 
-// Connections describes the clients that have a session.
+// Connections describes the clients that have logged in.
 func (l *Listener) Connections() (all []api.NATSConnection) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	for _, c := range l.byBacklog {
+	for _, c := range l.byClient {
+		if c.ctx.Err() != nil { // its successor may be here already
+			continue
+		}
 		all = append(all, api.NATSConnection{
 			ID: c.id, Kind: Name, Address: c.caller.Addr, Name: c.clientID, User: c.caller.Name, Since: c.since.UTC(),
 			Subscriptions: int(c.subscribed.Load()), In: c.received.Load(), Out: c.sent.Load(), Pending: c.out.pendingBytes(),

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
 // Values of the label "reason" of dropped messages.
@@ -24,28 +22,24 @@ const (
 
 type metrics struct {
 	service        *Service
-	log            *slog.Logger
 	connections    prometheus.Gauge
 	received, sent prometheus.Counter
 	dropped        *prometheus.CounterVec
 	lastLog        map[string]*atomic.Int64 // Unix seconds, by reason
 }
 
-// totalMetrics are read from the state, so they are the same on all nodes.
-var totalMetrics = []struct {
-	desc  *prometheus.Desc
-	kind  prometheus.ValueType
-	value func(*mqtttable.Totals) uint64
-}{
-	{describe("sessions", "MQTT sessions of the cluster."), prometheus.GaugeValue, func(t *mqtttable.Totals) uint64 { return t.Sessions }},
-	{describe("retained_messages", "Retained MQTT messages."), prometheus.GaugeValue, func(t *mqtttable.Totals) uint64 { return t.Retained }},
-	{describe("backlog_messages", "Messages in all MQTT backlogs."), prometheus.GaugeValue, func(t *mqtttable.Totals) uint64 { return t.Messages }},
-	{describe("backlog_bytes", "Size of all MQTT backlogs."), prometheus.GaugeValue, func(t *mqtttable.Totals) uint64 { return t.Bytes }},
-	{describe("backlog_dropped_total", "Messages that full MQTT backlogs have dropped."), prometheus.CounterValue, func(t *mqtttable.Totals) uint64 { return t.Dropped }},
-}
-
-func describe(name, help string) *prometheus.Desc {
-	return prometheus.NewDesc("nekoq_mqtt_"+name, help, nil, nil)
+// totalMetrics come from the state, so they are the same on all nodes.
+func totalMetrics(t mqtttable.Totals) []prometheus.Metric {
+	metric := func(name, help string, kind prometheus.ValueType, value uint64) prometheus.Metric {
+		return prometheus.MustNewConstMetric(prometheus.NewDesc("nekoq_mqtt_"+name, help, nil, nil), kind, float64(value))
+	}
+	return []prometheus.Metric{
+		metric("sessions", "MQTT sessions of the cluster.", prometheus.GaugeValue, t.Sessions),
+		metric("retained_messages", "Retained MQTT messages.", prometheus.GaugeValue, t.Retained),
+		metric("backlog_messages", "Messages in all MQTT backlogs.", prometheus.GaugeValue, t.Messages),
+		metric("backlog_bytes", "Size of all MQTT backlogs.", prometheus.GaugeValue, t.Bytes),
+		metric("backlog_dropped_total", "Messages that full MQTT backlogs have dropped.", prometheus.CounterValue, t.Dropped),
+	}
 }
 
 func newMetrics(s *Service) *metrics {
@@ -53,7 +47,7 @@ func newMetrics(s *Service) *metrics {
 		Name: "nekoq_mqtt_messages_total", Help: "Messages received from and sent to MQTT clients.",
 	}, []string{"direction"})
 	m := &metrics{
-		service: s, log: s.deps.Logger, lastLog: map[string]*atomic.Int64{},
+		service: s, lastLog: map[string]*atomic.Int64{},
 		connections: prometheus.NewGauge(prometheus.GaugeOpts{Name: "nekoq_mqtt_connections", Help: "Open MQTT connections."}),
 		received:    messages.WithLabelValues("received"), sent: messages.WithLabelValues("sent"),
 		dropped: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -73,33 +67,24 @@ func newMetrics(s *Service) *metrics {
 func (m *metrics) drop(reason, topic string, cause error) {
 	m.dropped.WithLabelValues(reason).Inc()
 	if period := time.Now().Unix() / 10; m.lastLog[reason].Swap(period) != period {
-		m.log.Warn("mqtt: a message was dropped; see nekoq_mqtt_dropped_total for the total", "reason", reason, "topic", topic, "error", cause)
+		m.service.deps.Logger.Warn("mqtt: a message was dropped; see nekoq_mqtt_dropped_total for the total", "reason", reason, "topic", topic, "error", cause)
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (m *metrics) Describe(descs chan<- *prometheus.Desc) {
-	for _, total := range totalMetrics {
-		descs <- total.desc
+	for _, total := range totalMetrics(mqtttable.Totals{}) {
+		descs <- total.Desc()
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (m *metrics) Collect(values chan<- prometheus.Metric) {
-	totals, err := m.service.totals(context.Background())
+	totals, _, err := m.service.overview(context.Background(), replica.Stale)
 	if err != nil {
 		return // the node is starting or stopping
 	}
-	for _, total := range totalMetrics {
-		values <- prometheus.MustNewConstMetric(total.desc, total.kind, float64(total.value(&totals)))
+	for _, total := range totalMetrics(totals) {
+		values <- total
 	}
-}
-
-// totals returns the totals as this node knows them.
-func (s *Service) totals(ctx context.Context) (totals mqtttable.Totals, err error) {
-	err = s.read(ctx, replica.Stale, func(view *state.View) error {
-		totals, err = mqtttable.ReadTotals(view)
-		return err
-	})
-	return totals, err
 }

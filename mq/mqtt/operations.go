@@ -41,17 +41,24 @@ func (s *Service) Operations() []*operation.Operation {
 	}
 }
 
-func (s *Service) get(ctx context.Context, _ *api.MQTTRequest) (*api.MQTT, error) {
-	var out api.MQTT
-	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
-		t, err := mqtttable.ReadTotals(view)
-		progress, progressErr := mqtttable.ReadProgress(view)
-		out = api.MQTT{
-			Import: *describeImport(&progress), Sessions: t.Sessions, Connected: t.Connected, Subscriptions: t.Subscriptions, Retained: t.Retained,
-			Backlog: api.MQTTBacklog{Messages: t.Messages, Bytes: t.Bytes, Dropped: t.Dropped},
+// overview returns the totals and the state of the import.
+func (s *Service) overview(ctx context.Context, c replica.Consistency) (totals mqtttable.Totals, progress mqtttable.Progress, err error) {
+	err = s.read(ctx, c, func(view *state.View) error {
+		totals, err = mqtttable.ReadTotals(view)
+		if err == nil {
+			progress, err = mqtttable.ReadProgress(view)
 		}
-		return cmp.Or(err, progressErr)
+		return err
 	})
+	return totals, progress, err
+}
+
+func (s *Service) get(ctx context.Context, _ *api.MQTTRequest) (*api.MQTT, error) {
+	t, progress, err := s.overview(ctx, replica.Linearizable)
+	out := api.MQTT{
+		Import: *describeImport(&progress), Sessions: t.Sessions, Connected: t.Connected, Subscriptions: t.Subscriptions, Retained: t.Retained,
+		Backlog: api.MQTTBacklog{Messages: t.Messages, Bytes: t.Bytes, Dropped: t.Dropped},
+	}
 	if l := s.listener.Load(); l != nil {
 		out.Address = l.Addr().String()
 	}
@@ -247,7 +254,7 @@ func (s *Service) Rules() []console.Rule {
 }
 
 func (s *Service) droppingNotices(ctx context.Context) []console.Notice {
-	t, err := s.totals(ctx)
+	t, _, err := s.overview(ctx, replica.Stale)
 	if err != nil || s.deps.Clock.Now().Sub(timeOf(t.DroppedAt)) > droppingNoticeFor {
 		return nil
 	}
@@ -258,17 +265,14 @@ func (s *Service) droppingNotices(ctx context.Context) []console.Notice {
 	}}
 }
 
-func (s *Service) importNotices(ctx context.Context) (notices []console.Notice) {
-	_ = s.read(ctx, replica.Stale, func(view *state.View) error { // the node is starting or stopping
-		progress, err := mqtttable.ReadProgress(view)
-		if progress.Problem != "" {
-			notices = append(notices, console.Notice{
-				Code: "mqtt_import_failed", Severity: console.Bad, Subject: "MQTT", Link: "/portal/messages/mqtt",
-				Text:   "MQTT clients cannot connect, because their sessions and retained messages are not imported yet: " + progress.Problem,
-				Remedy: "Start the nodes that have the stream, or skip it",
-			})
-		}
-		return err
-	})
-	return notices
+func (s *Service) importNotices(ctx context.Context) []console.Notice {
+	_, progress, err := s.overview(ctx, replica.Stale)
+	if err != nil || progress.Problem == "" {
+		return nil
+	}
+	return []console.Notice{{
+		Code: "mqtt_import_failed", Severity: console.Bad, Subject: "MQTT", Link: "/portal/messages/mqtt",
+		Text:   "MQTT clients cannot connect, because their sessions and retained messages are not imported yet: " + progress.Problem,
+		Remedy: "Start the nodes that have the stream, or skip it",
+	}}
 }

@@ -76,8 +76,6 @@ func (c *connection) resolveTopic(p *packet.Publish) error {
 		if err := c.in.reserve(3 * len(p.Topic)); err != nil { // as the message, its subject and its key
 			return err
 		}
-	case c.aliases == nil:
-		c.aliases = map[uint32]string{alias.Number: p.Topic}
 	default:
 		c.aliases[alias.Number] = p.Topic
 	}

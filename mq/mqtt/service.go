@@ -58,13 +58,13 @@ func New(d Deps, cfg Config) *Service {
 	s := &Service{deps: d, cfg: cfg.withDefaults()}
 	s.policy, _ = d.Auth.(auth.Policy)
 	s.metrics = newMetrics(s)
-	s.bus = newBus(s.metrics)
+	s.bus = &bus{metrics: s.metrics, interests: map[string]*interest{}}
 	d.Replica.OnLeader("mqtt", s.lead)
 	return s
 }
 
 // UseBroker connects MQTT with the clients and streams of this node's NATS listener.
-func (s *Service) UseBroker(b mqttlink.Broker) { s.bus.broker.Store(&b) }
+func (s *Service) UseBroker(b mqttlink.Broker) { s.bus.broker.Store(b) }
 
 // Stop closes the connection to the NATS listener.
 func (s *Service) Stop(context.Context) error {

@@ -150,13 +150,11 @@ func (c *connection) authorizeSubscription(s *subscription) error {
 func checkFilter(text string) error {
 	filter, shared := mqtttopic.CutShare(text)
 	group, _, _ := strings.Cut(strings.TrimPrefix(text, mqtttopic.SharePrefix), "/")
-	statistic, isStatistic := strings.CutPrefix(filter, "$SYS/broker/")
-	statistic, _, _ = strings.Cut(statistic, "/")
 
 	switch {
 	case shared && (filter == "" || !mqtttopic.IsName(group)):
 		return errs.New(errs.InvalidArgument, "the shared subscription %.60q lacks its name or filter; use $share/NAME/FILTER", text)
-	case isStatistic && statistic != "connection" && statistic != "+" && statistic != "#": // bridges publish their connection's state
+	case mqtttopic.IsStatistic(filter):
 		return errs.New(errs.InvalidArgument, "there are no statistics in $SYS/broker; read /metrics instead")
 	}
 	return mqtttopic.CheckSize(text)
@@ -242,9 +240,6 @@ func (c *connection) addSubscriptions(added []*subscription, response []byte) {
 	c.listener.live.add(added, func() { c.out.send(response) })
 
 	for _, s := range added {
-		if c.subscriptions == nil {
-			c.subscriptions = map[string]*subscription{}
-		}
 		if old := c.subscriptions[s.filter]; old != nil {
 			c.count(old, -1)
 			old.stop()
@@ -305,9 +300,6 @@ func (c *connection) announce(all []*subscription) (end func(), err error) {
 func (c *connection) count(s *subscription, delta int) {
 	c.levels += delta * mqtttopic.Levels(s.filter)
 	for _, d := range s.granted {
-		if c.granted == nil {
-			c.granted = map[auth.Demand]int{}
-		}
 		c.granted[d] += delta
 		if c.granted[d] == 0 {
 			delete(c.granted, d)

@@ -172,8 +172,8 @@ func (l *lease) revoke() {
 // retryTimeout bounds the retries of one command while others succeed.
 const retryTimeout = 30 * time.Second
 
-// errStorageFull also matches the error of a follower with a full disk, which wraps that code.
-var errStorageFull = &errs.Error{Code: errs.StorageFull}
+// ErrStorageFull also matches the error of a follower with a full disk, which wraps that code.
+var ErrStorageFull = &errs.Error{Code: errs.StorageFull}
 
 func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte) ([]byte, error) {
 	id, ok := l.requests.Begin(l.ctx)
@@ -202,7 +202,7 @@ func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte
 			l.lose(err)
 		case failure.Code != errs.OutcomeUnknown && !failure.Retryable():
 			return nil, err
-		case !maybeApplied && (timedOut || errors.Is(err, errStorageFull)):
+		case !maybeApplied && (timedOut || errors.Is(err, ErrStorageFull)):
 			return nil, err
 		case timedOut: // only the end of the lease releases what the command may have acquired
 			l.lose(err)

@@ -10,7 +10,7 @@ import (
 
 // Changes is what one command asks of the nodes that have connections.
 type Changes struct {
-	Sendable []uint64 // the backlogs that have new open entries, or a feed to continue
+	Sendable []topology.Client // those that have new open entries, or a feed to continue
 	Closed   []Closed
 	Live     []Live
 }
@@ -117,7 +117,7 @@ func (u *update) finish() {
 			u.tx.Put(Backlogs, numberKey(b.number), encoder.Append(make([]byte, 0, 48+len(b.Name)), &b.Backlog))
 		}
 		if b.sendable {
-			u.changes.Sendable = append(u.changes.Sendable, b.number)
+			u.changes.Sendable = append(u.changes.Sendable, b.Client)
 		}
 	}
 	u.bodies.write()

@@ -44,6 +44,10 @@ func (p Peer) build(t Type, head []byte, properties Properties, text string, tai
 
 // ConnAck returns a CONNACK, or nil if MQTT 3.1.1 has no return code for the reason.
 func (p Peer) ConnAck(sessionPresent bool, r Reason, properties Properties) []byte {
+	if r.Code == ShuttingDown || r.Code == SessionTakenOver || r.Code == AdministrativeAction { // only DISCONNECT may have these
+		r.Code = ServerUnavailable
+	}
+
 	head := []byte{0, byte(r.Code)}
 	if sessionPresent {
 		head[0] = 1
@@ -93,6 +97,13 @@ func (p Peer) SubAck(t Type, id uint16, codes []Code, text string) []byte {
 func (p Peer) Disconnect(r Reason) []byte {
 	if p.Version != V5 {
 		return nil
+	}
+
+	switch r.Code { // only CONNACK may have these
+	case ServerUnavailable:
+		r.Code = ServerBusy
+	case Banned:
+		r.Code = NotAuthorized
 	}
 	return p.build(TypeDisconnect, []byte{byte(r.Code)}, nil, r.Text, nil)
 }

@@ -101,6 +101,15 @@ func TestReasonStringsRespectTheClient(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestReasonCodesFitThePacket(t *testing.T) {
+	peer := Peer{Version: V5}
+	for _, code := range []Code{ShuttingDown, SessionTakenOver, AdministrativeAction} {
+		require.Equal(t, "\x20\x03\x00\x88\x00", string(peer.ConnAck(false /* sessionPresent */, Reason{Code: code}, nil)))
+	}
+	require.Equal(t, "\xe0\x01\x89", string(peer.Disconnect(Reason{Code: ServerUnavailable})))
+	require.Equal(t, "\xe0\x01\x87", string(peer.Disconnect(Reason{Code: Banned})))
+}
+
 // No input panics, and a PUBLISH that decodes can be passed on as it came.
 func FuzzDecode(f *testing.F) {
 	for data := range valid {

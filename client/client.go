@@ -91,7 +91,7 @@ type Config struct {
 	// MaxFrameBytes limits the size of one request or response. Default 16 MiB.
 	MaxFrameBytes int64
 	// Logger receives background events, such as endpoints that fail and recover. By default only panics of
-	// handlers and unrouted messages are logged, to [slog.Default].
+	// handlers, unrouted messages and denials are logged, to [slog.Default].
 	Logger *slog.Logger
 	// OnNewGenerator is called when a request for IDs has implicitly created its generator, which may
 	// mean that the name is mistyped. The default logs a warning.
@@ -99,6 +99,9 @@ type Config struct {
 	// OnUnrouted is called for each published message that reached no queue; see also Published.Unrouted. key is
 	// empty for a prepared message. The default logs a warning, at most once a minute for each topic.
 	OnUnrouted func(topic, key string)
+	// OnDenied is called, perhaps concurrently, whenever a server denies the background work of a registration, session,
+	// configuration listener, consumer or worker; see [IsDenied]. The default logs a warning, at most once a minute for each reason.
+	OnDenied func(err error)
 	// OnPartialList, if set, makes the client accept lists that the server has filtered by the caller's
 	// permissions, and is called for each of them. If it is nil, such a list fails with the code
 	// forbidden, because a program could mistake the hidden items for deleted ones.
@@ -185,6 +188,7 @@ type Client struct {
 	sess sessions
 
 	generatorKinds sync.Map // generator name -> idgen.Kind; see Numgen
+	denialLog      logLimit
 
 	registrar *registrar
 	lookups   *lookups

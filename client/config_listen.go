@@ -166,6 +166,7 @@ func (l *ConfListener) run() {
 			break
 		}
 		l.fail(err)
+		l.c.reportDenial(err)
 		l.c.cfg.Logger.Debug("watching the configuration failed; retrying", "group", l.sub.Group, "error", err)
 		sleep.For(l.ctx, backoff.Jitter(retry.Next()))
 	}

@@ -233,6 +233,7 @@ func (s *workSession) serve(ctx context.Context) error {
 		case err == nil:
 			lastContact = time.Now()
 		case errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err):
+			s.c.reportDenial(err) // Work returns only when the runs have ended
 			return err
 		case time.Since(lastContact) > s.lease:
 			return errs.New(errs.LeaseNotFound, "no server was reachable for %v, so the runs have passed to other workers", s.lease)
@@ -265,8 +266,10 @@ func (s *workSession) streamAssignments(ctx, runCtx context.Context) {
 		if stream != nil {
 			stream.Close()
 		}
-		_ = s.c.sleep(ctx, backoff.Jitter(s.lease/10))
-		if s.c.closed.Load() {
+		if IsDenied(err) {
+			wake.Notify(s.reportNow) // a report that is denied too ends the worker
+		}
+		if s.c.sleep(ctx, backoff.Jitter(s.lease/10)) != nil {
 			return
 		}
 	}

@@ -145,6 +145,7 @@ func (s *Session) keepAlive(ctx context.Context, lastRenewal time.Time) {
 	tick := time.NewTicker(s.ttl / 3)
 	defer tick.Stop()
 
+	var cause error
 	for {
 		select {
 		case <-ctx.Done():
@@ -156,13 +157,18 @@ func (s *Session) keepAlive(ctx context.Context, lastRenewal time.Time) {
 		attemptCtx, stop := context.WithDeadline(ctx, lastRenewal.Add(s.ttl))
 		_, err := s.leases.KeepAlive(attemptCtx, s.id)
 		stop()
+		(*Client)(s.leases).reportDenial(err)
+		if !IsDenied(cause) || !isTransient(err) { // the last attempt times out at once, which must not hide a denial
+			cause = err
+		}
+
 		switch {
 		case err == nil:
 			lastRenewal = sent
 		case ctx.Err() != nil:
 			return
 		case errs.Has(err, errs.LeaseNotFound), time.Since(lastRenewal) >= s.ttl:
-			s.end(errs.New(errs.LeaseNotFound, "lease %d could not be kept alive: %s", s.id, errs.From(err).Message).Wrap(err))
+			s.end(errs.New(errs.LeaseNotFound, "lease %d could not be kept alive: %s", s.id, errs.From(cause).Message).Wrap(cause))
 			return
 		}
 	}

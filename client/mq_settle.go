@@ -152,6 +152,7 @@ func (c *consumer) extendAll(ctx context.Context, extension operation.Duration, 
 		rejected, err = []RefusedReceipt{{Receipt: r.Receipts[0]}}, nil
 	}
 	if err != nil {
+		c.mq.c.reportDenial(err)
 		at = at.Add(-time.Duration(extension) * 2 / 5) // retry after a tenth of the ack wait
 	}
 

@@ -183,6 +183,7 @@ func (c *consumer) receiveLoop(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case !errs.From(err).Retryable() && !isTransient(err):
+			c.mq.c.reportDenial(err) // Subscribe returns only when the handlers have ended
 			return err
 		default:
 			c.mq.c.cfg.Logger.Debug("cannot receive messages; retrying", "queue", c.sub.Queue, "error", err)

@@ -210,6 +210,7 @@ func (reg *registrar) heartbeat() bool {
 	if errs.Has(err, errs.RegisterAgain) {
 		err = reg.registerAgain(ctx)
 	}
+	reg.c.reportDenial(err)
 
 	reg.mu.Lock()
 	defer reg.mu.Unlock()

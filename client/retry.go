@@ -255,6 +255,12 @@ func ReachedNoServer(err error) bool {
 	return errs.Has(err, errs.Unavailable) && slices.Contains(errs.From(err).Details, noServerDetail)
 }
 
+// IsDenied reports whether err has the code unauthenticated or forbidden. A server that cannot check a
+// credential for now returns a retryable code instead.
+func IsDenied(err error) bool {
+	return errs.Has(err, errs.Unauthenticated) || errs.Has(err, errs.Forbidden)
+}
+
 func (r *retrier) cause(err error) error {
 	if err == errDeadline {
 		return r.lastErr

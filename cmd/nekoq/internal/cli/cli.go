@@ -9,6 +9,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -102,8 +103,23 @@ func Main(ctx context.Context, args []string, env invocation.Env) int {
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
+
+	// A denial stops the command as an interrupt does. It is printed first, because a child process may be slow to end.
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var denied atomic.Bool
+	a.OnDenied = func(err error) {
+		if !denied.Swap(true) {
+			a.reportError(root, err)
+			stop(err)
+		}
+	}
+
 	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
+	switch {
+	case denied.Load():
+		return exit.Denied
+	case err == nil:
 		return exit.OK
 	}
 	return a.reportError(cmd, err)

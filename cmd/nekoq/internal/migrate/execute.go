@@ -153,8 +153,8 @@ func (r *Run) reconnect(ctx context.Context, s Source, outage error) error {
 	})
 }
 
-// whileOwner runs a step, and cancels it when another process takes over. The fence already rejects its
-// writes, but an idle step would not notice.
+// whileOwner runs a step, and cancels it when another process takes over or access ends. Its writes are
+// rejected anyway, but an idle step would not notice.
 func (r *Run) whileOwner(ctx context.Context, step func(context.Context, *Run) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -163,7 +163,10 @@ func (r *Run) whileOwner(ctx context.Context, step func(context.Context, *Run) e
 	checkOwner := func() {
 		ctx, stop := context.WithTimeout(ctx, ownerCheckTimeout)
 		defer stop()
-		if record, err := r.ReadRecord(ctx); err == nil && (record == nil || record.Token != token) {
+		switch record, err := r.ReadRecord(ctx); {
+		case client.IsDenied(err):
+			cancel(err)
+		case err == nil && (record == nil || record.Token != token):
 			cancel(errTakenOver)
 		}
 	}
@@ -177,8 +180,8 @@ func (r *Run) whileOwner(ctx context.Context, step func(context.Context, *Run) e
 	if err != nil && r.phase() == api.Copying { // the cause may be a successor's freeze
 		checkOwner()
 	}
-	if err != nil && errors.Is(context.Cause(ctx), errTakenOver) {
-		return errTakenOver
+	if cause := context.Cause(ctx); err != nil && (errors.Is(cause, errTakenOver) || client.IsDenied(cause)) {
+		return cause
 	}
 	return err
 }

@@ -208,7 +208,7 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	c, err := s.Connect(client.Config{
 		OnPartialList: func(string) { warnPartialList() },
 		DialTimeout:   s.dialTimeout(failFast),
-		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout,
+		Endpoints:     s.conn.Endpoints, TLS: tlsConfig, Token: token, Timeout: s.Timeout, OnDenied: s.OnDenied,
 		FailFast: failFast, Name: "nekoq-cli", Naming: client.NamingConfig{Program: "nekoq-cli"},
 		OnUnrouted: func(_, _ string) {}, // commands report it themselves
 		OnNewGenerator: func(name, kind string) {

@@ -54,6 +54,8 @@ type State struct {
 
 	// SuppressPartialListWarning omits the warning about filtered lists, for a command that lists only to look up a name.
 	SuppressPartialListWarning bool
+	// OnDenied ends the command with this error, after a server has denied its background work.
+	OnDenied func(err error)
 
 	context string              // --context
 	flags   contextfile.Context // the other connection flags

@@ -175,8 +175,6 @@ func keepAliveLoop(ctx context.Context, l *client.Leases, id uint64, timeout tim
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errs.Has(err, errs.LeaseNotFound):
-			return err
 		case err != nil && !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown):
 			return err
 		}

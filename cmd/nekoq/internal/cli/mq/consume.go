@@ -72,10 +72,17 @@ NEKOQ_MESSAGE_TOPIC and NEKOQ_MESSAGE_ATTEMPT in its environment.`,
 			if received.Add(1) == int64(count) {
 				stop()
 			}
-			if len(args) > 1 {
-				return a.runHandler(ctx, m, args[1:])
+			if len(args) == 1 {
+				return a.printMessage(m, *raw)
 			}
-			return a.printMessage(m, *raw)
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			defer context.AfterFunc(cmd.Context(), func() {
+				if client.IsDenied(context.Cause(cmd.Context())) { // no grace period: the message cannot be acknowledged
+					cancel()
+				}
+			})()
+			return a.runHandler(ctx, m, args[1:])
 		}
 		return a.WithRetryingClient(func(c *client.Client) error { return c.MQ().Subscribe(ctx, sub) })
 	}

@@ -50,17 +50,15 @@ func (s *source) Linger(ctx context.Context, run *migrate.Run) error {
 	if s.snapshot != nil {
 		l.alive.Store(new(s.snapshot.leases()))
 	}
-	var renewer sync.WaitGroup
-	defer renewer.Wait()
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	renewer.Go(func() { l.renew(ctx) })
-
-	return l.watch(ctx)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return l.renew(ctx) })
+	group.Go(func() error { defer cancel(); return l.watch(ctx) })
+	return group.Wait()
 }
 
-// renew renews each live lease four times in its TTL.
-func (l *lingerer) renew(ctx context.Context) {
+// renew renews each live lease four times in its TTL, until ctx ends or NekoQ denies it.
+func (l *lingerer) renew(ctx context.Context) error {
 	var due sync.Map // of lease IDs to times
 
 	for ; ctx.Err() == nil; sleep.For(ctx, minLeaseTTL/4) {
@@ -82,10 +80,13 @@ func (l *lingerer) renew(ctx context.Context) {
 			})
 		}
 
-		if err := group.Wait(); err != nil && ctx.Err() == nil {
+		if err := group.Wait(); sdk.IsDenied(err) {
+			return err
+		} else if err != nil && ctx.Err() == nil {
 			l.run.Progress("cannot renew sessions in NekoQ; retrying: %s", errs.From(err).Message)
 		}
 	}
+	return nil
 }
 
 // watch polls Consul until it has stopped.

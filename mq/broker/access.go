@@ -224,7 +224,8 @@ func (a *accessControl) admit(client *clientState) {
 
 	client.applier()()
 	if f := client.origin.filter; f != nil {
-		f.admit(newLocalClient(client), client.grant, client.holder)
+		login := auth.NewPermit(auth.NewContext(context.Background(), client.principal), a.policy, []auth.Demand{auth.LoggedIn()})
+		f.admit(newLocalClient(client), client.grant, client.holder, login)
 	}
 	if a.allowAll {
 		return

@@ -18,6 +18,8 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
 
@@ -43,9 +45,10 @@ type filter struct {
 	// the check of deliveries until the filter can insert one.
 	applyGrant atomic.Pointer[func()]
 	admitted   chan struct{} // closed when CONNECT was accepted
+	login      *auth.Permit  // set before admitted is closed
 	closed     chan struct{}
 	closing    sync.Once
-	revoked    atomic.Bool            // the grant no longer holds, so the client must get no more output
+	revoked    atomic.Bool            // the grant no longer holds
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
@@ -87,9 +90,9 @@ func (l *listener) newFilter(source io.Reader) *filter {
 
 // admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *filter) admit(client *localClient, g *grant, holder string) {
+func (f *filter) admit(client *localClient, g *grant, holder string, login *auth.Permit) {
 	if !f.isAdmitted() {
-		f.handoff.client, f.inboxes.holder = client, holder
+		f.handoff.client, f.inboxes.holder, f.login = client, holder, login
 		f.grant.Store(g)
 		close(f.admitted)
 	}
@@ -104,12 +107,16 @@ func (f *filter) close() {
 	})
 }
 
-// checkOutput precedes each write to the client, because messages also arrive over routes and from streams.
-func (f *filter) checkOutput() error {
-	if f.isAdmitted() && !f.revoked.Load() {
+// checkAccess returns an error once the client's grant or login has ended. It follows each read from the client.
+// It also precedes each write, because messages arrive over routes and from streams too.
+func (f *filter) checkAccess() error {
+	if !f.isAdmitted() {
+		return nil
+	}
+	if !f.revoked.Load() {
 		f.catchUp()
 	}
-	if f.revoked.Load() {
+	if f.revoked.Load() || errs.Has(f.login.Check(), errs.Unauthenticated) {
 		return net.ErrClosed
 	}
 	return nil
@@ -169,7 +176,9 @@ func (f *filter) fill() (int, error) {
 func (f *filter) readSource(p []byte) (int, error) {
 	n, err := f.source.Read(p)
 	f.throttle(p[:n], f.closed)
-	f.catchUp()
+	if err := f.checkAccess(); err != nil {
+		return 0, err
+	}
 	if n < memory.Small {
 		return n, err
 	}

@@ -74,7 +74,7 @@ func (w *filteredWebSocket) Read(p []byte) (int, error) {
 }
 
 func (w *filteredWebSocket) Write(p []byte) (int, error) {
-	if err := w.filter.checkOutput(); err != nil {
+	if err := w.filter.checkAccess(); err != nil {
 		return 0, err
 	}
 	return w.Conn.Write(p)

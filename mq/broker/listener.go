@@ -111,9 +111,9 @@ type plainConn struct {
 
 func (c *plainConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
 
-// SetWriteDeadline checks the output. The server calls it before each write, and vectored writes bypass Write.
+// SetWriteDeadline checks the access. The server calls it before each write, and vectored writes bypass Write.
 func (c *plainConn) SetWriteDeadline(t time.Time) error {
-	if !t.IsZero() && c.filter.checkOutput() != nil {
+	if !t.IsZero() && c.filter.checkAccess() != nil {
 		return c.CloseWrite()
 	}
 	return c.TCPConn.SetWriteDeadline(t)
@@ -205,7 +205,7 @@ type upgradingConn struct {
 func (c *upgradingConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
 
 func (c *upgradingConn) Write(p []byte) (int, error) {
-	if err := c.filter.checkOutput(); err != nil {
+	if err := c.filter.checkAccess(); err != nil {
 		return 0, err
 	}
 	if c.secured.Load() != nil || c.announced.Swap(true) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
@@ -18,6 +19,8 @@ import (
 	"nekoq/server"
 	accessservice "nekoq/services/access"
 	access "nekoq/services/access/api"
+	"nekoq/services/clock"
+	"nekoq/services/operation"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -47,6 +50,31 @@ func TestSubscriptionsGetNothingAfterARevocation(t *testing.T) {
 		wait.For(t, "the client is disconnected", clerk.IsClosed)
 		require.Empty(t, received)
 	}
+}
+
+func TestAnExpiredTokenNeitherReceivesNorPublishes(t *testing.T) {
+	t.Parallel()
+	ahead := &clockAhead{Clock: clock.System()}
+	n := startNode(t, server.Deps{Clock: ahead}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "ticks", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
+	n.enableAuth("allow read,write topic/ticks")
+	url := n.app.NATSAddr().String()
+	token := call(n, &access.CreateToken, &access.CreateTokenRequest{User: "alice", TTL: operation.Duration(time.Hour)}).Text
+
+	root, reader, writer := connectAs(t, url, n.rootToken()), connectAs(t, url, token, nats.NoReconnect()), connectAs(t, url, token, nats.NoReconnect())
+	all, received := subscribe(t, root, "ticks.>", ""), make(chan *nats.Msg, 2)
+	_, err := reader.ChanSubscribe("ticks.>", received)
+	require.NoError(t, err)
+	require.NoError(t, reader.FlushTimeout(wait.Timeout))
+
+	ahead.by.Store(int64(time.Hour))
+	_ = writer.Publish("ticks.late", nil) // it may be disconnected already
+	require.NoError(t, root.Publish("ticks.first", nil))
+	wait.For(t, "both are disconnected", func() bool { return reader.IsClosed() && writer.IsClosed() })
+	require.NoError(t, root.Publish("ticks.second", nil))
+
+	require.Empty(t, received)
+	require.Equal(t, []string{"ticks.first", "ticks.second"}, []string{next(t, all).Subject, next(t, all).Subject})
 }
 
 func TestSubscriptionsGetNothingFromOtherNodesAfterARevocation(t *testing.T) {

@@ -44,6 +44,11 @@ func (n *node) enableAuth(rules ...string) string {
 	return tokens["alice"]
 }
 
+func TestTheFirstCallsDoNotRaceWithTheServersSubscription(t *testing.T) {
+	t.Parallel()
+	require.True(t, server.Find[*broker.Door](startNode(t, server.Deps{}, nil).app).RoutesAPIResponses())
+}
+
 func TestJetStreamCallsAreAuthorized(t *testing.T) {
 	t.Parallel()
 	n, ctx := startNode(t, server.Deps{}, nil), t.Context()

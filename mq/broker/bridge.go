@@ -140,6 +140,11 @@ func (b *bridge) subscribe() error {
 		return err
 	}
 
+	// The server subscribes to the responses of its APIs during the first call, and can lose that of a simultaneous one.
+	if err := b.conn.PublishRequest(apiPrefix+rejectedCall, b.conn.NewInbox(), nil); err != nil {
+		return err
+	}
+
 	b.syncAllTopics()
 	return b.conn.Flush()
 }

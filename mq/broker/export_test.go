@@ -2,9 +2,12 @@ package broker
 
 import (
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
@@ -52,6 +55,12 @@ func (d *Door) ReservedInboxes() int {
 	d.listener.inboxes.mu.Lock()
 	defer d.listener.inboxes.mu.Unlock()
 	return len(d.listener.inboxes.reserved)
+}
+
+// RoutesAPIResponses reports whether the server subscribes to the responses of its APIs.
+func (d *Door) RoutesAPIResponses() bool {
+	subs, _ := d.currentServer().Subsz(&server.SubszOptions{Subscriptions: true, Account: server.DEFAULT_SYSTEM_ACCOUNT})
+	return slices.ContainsFunc(subs.Subs, func(s server.SubDetail) bool { return strings.HasPrefix(s.Subject, "_R_.") })
 }
 
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.

@@ -56,8 +56,6 @@ type Options struct {
 	// Dial opens the connections of connectors. The default applies the fixed rules of package outgoing.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
-	// OnDenied, if set, replaces the warning when the cluster denies a poll after the first. Run keeps polling.
-	OnDenied func(err error)
 }
 
 type taskKey struct {
@@ -67,14 +65,13 @@ type taskKey struct {
 
 // runtime holds the tasks and probes of one process. Only the polling goroutine uses its maps.
 type runtime struct {
-	client   *client.Client
-	onDenied func(error)
-	self     api.Runtime
-	env      connector.Env // without a task
-	drivers  func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
-	news     leader.Signal // makes the runtime send its reports now
-	input    *quota.Budget
-	output   *quota.Pool
+	client  *client.Client
+	self    api.Runtime
+	env     connector.Env // without a task
+	drivers func(*api.Spec) (connector.SourceDriver, connector.SinkDriver)
+	news    leader.Signal // makes the runtime send its reports now
+	input   *quota.Budget
+	output  *quota.Pool
 
 	protocol atomic.Int32 // the version that the cluster has offered
 
@@ -108,7 +105,7 @@ func newRuntime(o Options) *runtime {
 		o.Dial = outgoing.New(outgoing.DefaultConfig()).Dial
 	}
 	return &runtime{
-		client: o.Client, onDenied: o.OnDenied,
+		client: o.Client,
 		self: api.Runtime{
 			Name: o.Name, Instance: rand.Text(), Labels: o.Labels, Plugins: slices.Sorted(maps.Keys(o.Plugins)), Files: o.Dir != "",
 		},
@@ -145,9 +142,7 @@ func (r *runtime) run(ctx context.Context) error {
 			return err
 
 		default:
-			if r.onDenied != nil && client.IsDenied(err) {
-				r.onDenied(err)
-			} else if err.Error() != lastFailure {
+			if err.Error() != lastFailure {
 				r.env.Logger.Warn("cannot reach the cluster; retrying", "error", err)
 			}
 			if errs.Has(err, errs.UnknownField) { // the cluster was restored with an earlier release

@@ -79,7 +79,7 @@ func (a *app) run(cmd *cobra.Command, _ []string) error {
 
 	return runUntilSignalled(cmd.Context(), signals, a.options.Logger, func(ctx context.Context) error {
 		return a.WithRetryingClient(func(c *client.Client) error {
-			a.options.Client, a.options.OnDenied = c, a.OnDenied
+			a.options.Client = c
 			return connect.Run(ctx, a.options)
 		})
 	})

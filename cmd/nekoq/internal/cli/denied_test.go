@@ -58,7 +58,6 @@ func TestLongRunningCommandsEndWithTheirAccess(t *testing.T) {
 		{"area watch", 0},
 		{"cluster log --follow", 0},
 		{"config watch group", 0},
-		{"connect --name runtime", 0},
 		{"elect election me", renewal},
 		{"job logs queued --follow", 0},
 		{"job work idle -- true", 0},
@@ -72,7 +71,6 @@ func TestLongRunningCommandsEndWithTheirAccess(t *testing.T) {
 		{"logs --follow", 0},
 		{"mq pull queue --wait 50s", 0},
 		{"mq sub queue", 0},
-		{"svc register shop --port 80", renewal},
 		{"svc watch shop", 0},
 	}
 
@@ -133,7 +131,7 @@ func TestChildProcessesEndWithTheirAccess(t *testing.T) {
 	s.ok(t, "", "job run job")
 
 	running := map[string]*background{}
-	for _, line := range []string{"job work busy", "lock lock --ttl 15s", "mq sub queue --ack-wait 2s", "svc register shop --port 80 --linger 0s"} {
+	for _, line := range []string{"job work busy", "lock lock --ttl 15s", "mq sub queue --ack-wait 2s"} {
 		started := filepath.Join(t.TempDir(), "started")
 		running[line] = s.start("", append(withToken(line, token), "--", "sh", "-c", `: > "$0"; exec sleep 600`, started)...)
 		wait.NoError(t, line+" has started its child", func() error { _, err := os.Stat(started); return err })
@@ -143,6 +141,31 @@ func TestChildProcessesEndWithTheirAccess(t *testing.T) {
 	for line, b := range running {
 		requireDenied(t, s.end(b), errs.Unauthenticated, line)
 	}
+}
+
+func TestServicesOutlastADenial(t *testing.T) {
+	_, stop := signal.NotifyContext(t.Context(), os.Interrupt) // as above
+	stop()
+
+	virtual.Test(t, func(t *testing.T) {
+		s, token := newAccessTerminal(t)
+		running := []*background{
+			s.start("", withToken("svc register shop --port 80", token)...),
+			s.start("", withToken("connect --name runtime", token)...),
+		}
+		time.Sleep(time.Second)
+
+		s.ok(t, "", "auth user set app --role=")
+		time.Sleep(time.Minute)
+		for _, b := range running {
+			require.Empty(t, b.code, b.errOut.String())
+			require.Contains(t, b.errOut.String(), "app may not")
+		}
+
+		s.ok(t, "", "auth user set app --role system:operator")
+		time.Sleep(time.Minute)
+		require.Contains(t, s.svc("show", "shop"), ":80")
+	})
 }
 
 // idleSource has nothing to copy, so its migration writes nothing that could be denied.

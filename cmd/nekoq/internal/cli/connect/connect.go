@@ -77,6 +77,7 @@ func (a *app) run(cmd *cobra.Command, _ []string) error {
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE)
 	defer signal.Stop(signals)
 
+	a.RetryDenials()
 	return runUntilSignalled(cmd.Context(), signals, a.options.Logger, func(ctx context.Context) error {
 		return a.WithRetryingClient(func(c *client.Client) error {
 			a.options.Client = c

@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"nekoq/cmd/nekoq/internal/cli/output"
 )
@@ -41,6 +44,12 @@ func (s *State) PrintResponse(err error, v any, printTable func(t *output.Table)
 
 // Notef prints a notice or warning to standard error.
 func (s *State) Notef(text string, args ...any) { fmt.Fprintf(s.Stderr, "nekoq: "+text+"\n", args...) }
+
+// RetryDenials makes a denial of background work a warning. A slip in a role must not stop a service.
+func (s *State) RetryDenials() {
+	warnings := rate.Sometimes{Interval: time.Minute}
+	s.OnDenied = func(err error) { warnings.Do(func() { s.Notef("retrying: %v", err) }) }
+}
 
 // Progressf prints a progress message to standard error if s.Terminal is set.
 func (s *State) Progressf(text string, args ...any) {

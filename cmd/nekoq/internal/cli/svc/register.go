@@ -169,6 +169,8 @@ func (a *app) registerWhileRunning(cmd *cobra.Command, f *registerFlags, command
 	}
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
+
+	a.RetryDenials()
 	return a.WithRetryingClient(func(c *client.Client) error {
 		registerCtx, cancel := context.WithTimeout(ctx, a.Timeout)
 		instance, err := c.Naming().Register(registerCtx, f.registration)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -27,9 +28,7 @@ func (p *pool) followLeader() {
 	for {
 		p.preferLeader(&info)
 		for idle := true; idle; idle = !p.used.Swap(false) { // an idle client does not poll
-			select {
-			case <-t.C:
-			case <-p.c.ctx.Done():
+			if !wake.Wait(p.c.ctx, t.C) {
 				return
 			}
 		}

@@ -209,9 +209,7 @@ func (c *consumer) awaitCapacity(ctx context.Context) int {
 		if free > 0 && (idle || 2*free >= window) {
 			return free
 		}
-		select {
-		case <-c.capacityFreed:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, c.capacityFreed) {
 			return 0
 		}
 	}

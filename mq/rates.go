@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/replica"
@@ -102,14 +103,9 @@ func (s *Service) SampleRates() {
 	ticker := s.clock.NewTicker(rateInterval)
 	s.running.Go(func() {
 		defer ticker.Stop()
-		for readAt := uint64(math.MaxUint64); ; {
-			select {
-			case <-ticker.C():
-				readAt = s.sampleRates(readAt)
-				s.sweepSessions()
-			case <-s.stopCtx.Done():
-				return
-			}
+		for readAt := uint64(math.MaxUint64); wake.Wait(s.stopCtx, ticker.C()); {
+			readAt = s.sampleRates(readAt)
+			s.sweepSessions()
 		}
 	})
 }

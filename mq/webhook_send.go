@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
@@ -175,10 +176,7 @@ func (w *sender) awaitOwner() bool {
 		if w.hooks.checkOwner(w.key.queue, &w.hook) == nil {
 			return true
 		}
-		select {
-		case <-changed:
-		case <-w.ctx.Done():
-		}
+		wake.Wait(w.ctx, changed)
 	}
 	return false
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"nekoq/internal/wake"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/check"
 	"nekoq/naming/internal/registry"
@@ -104,10 +105,7 @@ func (c *checkScheduler) runUntilTick(
 		})
 	}
 
-	select {
-	case <-tick:
-	case <-ctx.Done():
-	}
+	wake.Wait(ctx, tick)
 }
 
 // checkPlan caches which of a service's checks this node runs. It is valid until the service or

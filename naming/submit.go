@@ -50,9 +50,6 @@ func (p *progress) await(ctx context.Context, revision uint64) {
 			return
 		}
 
-		select {
-		case <-advanced:
-		case <-ctx.Done():
-		}
+		wake.Wait(ctx, advanced)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/errs"
@@ -88,12 +89,7 @@ func (s *Service) expireTTLs() {
 	ticker := s.clock.NewTicker(ttlTick)
 	defer ticker.Stop()
 
-	for last := s.clock.Now(); ; last = s.clock.Now() {
-		select {
-		case <-s.ctx.Done():
-			return
-		case <-ticker.C():
-		}
+	for last := s.clock.Now(); wake.Wait(s.ctx, ticker.C()); last = s.clock.Now() {
 
 		now := s.clock.Now()
 		var suspended time.Duration

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/wake"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -67,12 +68,7 @@ func (s *Service) submitResults(ctx context.Context, items []table.AttemptResult
 }
 
 func (b *resultBatcher) run() {
-	for {
-		select {
-		case <-b.wake:
-		case <-b.s.stopped.Done():
-			return
-		}
+	for wake.Wait(b.s.stopped, b.wake) {
 		for batch := b.nextBatch(); len(batch) > 0; batch = b.nextBatch() {
 			b.propose(batch)
 			if len(batch) > 1 {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"nekoq/configs"
+	"nekoq/internal/wake"
 	"nekoq/services/audit"
 	"nekoq/services/audit/rest"
 	"nekoq/services/state"
@@ -28,10 +29,7 @@ var auditService = service{
 			reload: func(c *configs.Config) { s.SetConfig(c.Audit) },
 			drain: func(ctx context.Context) error {
 				cancel()
-				select {
-				case <-done:
-				case <-ctx.Done():
-				}
+				wake.Wait(ctx, done)
 				return nil
 			},
 		}, nil

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"nekoq/internal/latency"
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
@@ -78,10 +79,8 @@ func withWaitOn(request context.Context, c clock.Clock, d time.Duration) (contex
 	ctx, cancel := context.WithCancel(ctx)
 	timer := c.NewTimer(d)
 	go func() {
-		select {
-		case <-timer.C():
+		if wake.Wait(ctx, timer.C()) {
 			cancel()
-		case <-ctx.Done():
 		}
 	}()
 	return ctx, func() {

@@ -1,7 +1,10 @@
 // Package wake lets goroutines wake each other through channels that carry no values.
 package wake
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // Notify wakes the receiver of c, which has a capacity of 1. It never blocks: a pending signal is enough.
 func Notify(c chan<- struct{}) {
@@ -9,6 +12,30 @@ func Notify(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
+}
+
+// Wait receives from c. It returns false if ctx ends first.
+func Wait[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// WaitGroup waits for wg. It returns ctx.Err() if ctx ends first.
+func WaitGroup(ctx context.Context, wg *sync.WaitGroup) error {
+	done := make(chan struct{})
+	go func() {
+		wg.Wait()
+		close(done)
+	}()
+
+	if !Wait(ctx, done) {
+		return ctx.Err()
+	}
+	return nil
 }
 
 // IsClosed reports whether c, on which nothing is ever sent, is closed.

@@ -53,9 +53,7 @@ func (c *connection) openChannel(number uint16, previous *channel) error {
 		return errNotReading
 	}
 	if previous != nil {
-		select {
-		case <-previous.done:
-		case <-c.reading.Done():
+		if !wake.Wait(c.reading, previous.done) {
 			return context.Cause(c.reading)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 )
 
@@ -46,10 +47,7 @@ func (c *consumer) room() int {
 	n, drained := c.ch.conn.out.room()
 	if n == 0 && c.blocked.CompareAndSwap(false, true) {
 		go func() {
-			select {
-			case <-drained:
-			case <-c.ctx.Done():
-			}
+			wake.Wait(c.ctx, drained)
 			c.blocked.Store(false)
 			c.dispatcher.wake()
 		}()

@@ -19,6 +19,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
@@ -110,9 +111,7 @@ func (s *Door) Start(context.Context) error {
 				case s.failed <- err:
 				default:
 				}
-				select {
-				case <-started:
-				default:
+				if !wake.IsClosed(started) {
 					close(started)
 				}
 			}

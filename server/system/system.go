@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"nekoq/configs"
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
@@ -116,12 +117,7 @@ func (s *Service) Stop(context.Context) error {
 // is recorded even if no client asks for it.
 func (s *Service) sampleLoop(ctx context.Context, ticker clock.Ticker) {
 	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C():
-		}
+	for wake.Wait(ctx, ticker.C()) {
 		s.Past.sample()
 		s.localNotices(ctx)
 		s.clusterNotices(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/audit/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -139,10 +140,7 @@ func (b *batch) requeue(lines map[mergeKey]*table.RequestLine) {
 // Run writes the entries from Note in batches. When ctx ends, it makes a last attempt and returns.
 func (s *Service) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		select {
-		case <-s.pending.wake:
-		case <-ctx.Done():
-		}
+		wake.Wait(ctx, s.pending.wake)
 		sleep.On(ctx, s.deps.Clock, batchDelay)
 		s.flush()
 	}

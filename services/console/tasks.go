@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -300,15 +301,5 @@ func (t *Tasks) Close(ctx context.Context) error {
 	t.cancel()
 	t.mu.Unlock()
 
-	ended := make(chan struct{})
-	go func() {
-		t.wg.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return wake.WaitGroup(ctx, &t.wg)
 }

@@ -322,9 +322,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	go func() { closed <- s.eachPort(func(p port) error { return p.Shutdown(ctx) }) }()
 
 	for s.active.Load()+s.waiting.Load() > 0 {
-		select {
-		case <-s.requestDone:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, s.requestDone) {
 			<-closed
 			return s.drainTimeoutError(ctx.Err())
 		}
@@ -365,12 +363,10 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.drainCancel(errStopping)
 	return s.eachPort(func(p port) error {
 		err := p.Close()
-		select {
-		case <-p.done:
-			return err
-		case <-ctx.Done():
+		if !wake.Wait(ctx, p.done) {
 			return ctx.Err()
 		}
+		return err
 	})
 }
 

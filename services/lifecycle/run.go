@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -264,12 +265,10 @@ func (g *Graph) Stop(ctx context.Context) error {
 	g.mu.Lock()
 	if g.stopping {
 		g.mu.Unlock()
-		select {
-		case <-g.done:
-			return g.stopError()
-		case <-ctx.Done():
+		if !wake.Wait(ctx, g.done) {
 			return ctx.Err()
 		}
+		return g.stopError()
 	}
 	if g.started == nil { // never started
 		g.stopping = true

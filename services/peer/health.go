@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
 )
@@ -187,9 +188,7 @@ func (s *Service) pingLoop() {
 				return
 			}
 		}
-		select {
-		case <-t.C():
-		case <-s.ctx.Done():
+		if !wake.Wait(s.ctx, t.C()) {
 			return
 		}
 	}

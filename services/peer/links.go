@@ -169,9 +169,7 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 
 		wait := l.dialing
 		l.mu.Unlock()
-		select {
-		case <-wait:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, wait) {
 			return nil, errs.From(ctx.Err())
 		}
 
@@ -223,10 +221,7 @@ func (s *Service) dialLink(l *link, done chan struct{}) {
 // watchConn detaches c from the link and closes it when the connection ends or the service stops.
 func (s *Service) watchConn(l *link, c *wire.Conn) {
 	if !s.spawn(func() {
-		select {
-		case <-c.Done():
-		case <-s.ctx.Done():
-		}
+		wake.Wait(s.ctx, c.Done())
 		l.conn.CompareAndSwap(c, nil)
 		c.Close()
 	}) {

@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/handoff"
 	"nekoq/internal/leader"
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
@@ -218,12 +219,10 @@ func (s *Service) Drain(ctx context.Context) error {
 	if !s.started.Load() {
 		return nil
 	}
-	select {
-	case <-s.formDone:
-		return nil
-	case <-ctx.Done():
+	if !wake.Wait(ctx, s.formDone) {
 		return errs.From(ctx.Err())
 	}
+	return nil
 }
 
 // Stop closes the port and all connections, and waits for the background goroutines. Calls in progress

@@ -489,9 +489,7 @@ func (s *Sub) Next(ctx context.Context) ([]Event, error) {
 		if events, err := s.Poll(); len(events) > 0 || err != nil {
 			return events, err
 		}
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, s.wake) {
 			return nil, ctx.Err()
 		}
 	}

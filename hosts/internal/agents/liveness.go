@@ -14,6 +14,7 @@ import (
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/heartbeat"
 	"nekoq/internal/leader"
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -88,13 +89,7 @@ func (r *Registry) setPresence(ctx context.Context, host string, online bool) er
 // forwardHeartbeats passes heartbeats on once in each period, and sleeps while there are none.
 func (r *Registry) forwardHeartbeats(ctx context.Context) {
 	l := &r.liveness
-	for {
-		select {
-		case <-l.wake:
-		case <-ctx.Done():
-			return
-		}
-
+	for wake.Wait(ctx, l.wake) {
 		l.mu.Lock()
 		hosts := slices.Collect(maps.Keys(l.pending))
 		clear(l.pending)

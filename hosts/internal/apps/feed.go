@@ -8,6 +8,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/wake"
 	"nekoq/services/owner"
 	"nekoq/services/state"
 )
@@ -92,10 +93,8 @@ func (f *feed) wakeAfter(ctx context.Context, permissions <-chan struct{}, host 
 	}
 	f.awaited = permissions
 	go func() {
-		select {
-		case <-permissions:
+		if wake.Wait(ctx, permissions) {
 			f.service.streams.Wake(host)
-		case <-ctx.Done():
 		}
 	}()
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/record"
 	"nekoq/services/wire"
@@ -75,9 +76,7 @@ func (m *Mesh) sendChanges(ctx context.Context, payload []byte, send func(msg []
 		}
 
 		sent := time.Now()
-		select {
-		case <-m.reg.Wait(pos):
-		case <-ctx.Done():
+		if !wake.Wait(ctx, m.reg.Wait(pos)) {
 			return ctx.Err()
 		}
 		if !sleep.For(ctx, batchInterval-time.Since(sent)) {

@@ -75,9 +75,7 @@ func (p *Pool) Run(ctx context.Context, owner string, exempt int, work func(cont
 		want := min(2*c.denied, p.size) // so that repetitions are few
 		for freed := c.resize(want); freed != nil; freed = c.resize(want) {
 			waiting()
-			select {
-			case <-freed:
-			case <-ctx.Done():
+			if !wake.Wait(ctx, freed) {
 				return nil, ctx.Err()
 			}
 		}

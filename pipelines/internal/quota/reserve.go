@@ -38,9 +38,7 @@ type Reservation struct {
 func (b *Budget) Reserve(ctx context.Context, owner string, n int) (*Reservation, error) {
 	r := &Reservation{budget: b, owner: owner}
 	for freed := r.acquire(n); freed != nil; freed = r.acquire(n) {
-		select {
-		case <-freed:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, freed) {
 			return nil, ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/console/api"
@@ -151,10 +152,8 @@ func (f *feed) pollState(ctx context.Context) {
 			f.setState(state)
 		}
 
-		select {
-		case <-ctx.Done():
+		if !wake.Wait(ctx, ticker.C) {
 			return
-		case <-ticker.C:
 		}
 	}
 }

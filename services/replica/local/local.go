@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -129,12 +130,10 @@ func (r *Replica) Shutdown(ctx context.Context) error {
 	if !r.started.Swap(true) {
 		close(r.stopped) // never started
 	}
-	select {
-	case <-r.stopped:
-		return err
-	case <-ctx.Done():
+	if !wake.Wait(ctx, r.stopped) {
 		return errs.From(ctx.Err())
 	}
+	return err
 }
 
 // Failed returns a channel that is closed when the state machine has halted. Err returns the cause.
@@ -142,12 +141,10 @@ func (r *Replica) Failed() <-chan struct{} { return r.failed }
 
 // Err returns the error that halted the replica, or nil.
 func (r *Replica) Err() error {
-	select {
-	case <-r.failed:
+	if wake.IsClosed(r.failed) {
 		return r.err
-	default:
-		return nil
 	}
+	return nil
 }
 
 // runWriter applies batches of queued commands until the queue is closed or the state machine halts.

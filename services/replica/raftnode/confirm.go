@@ -225,13 +225,7 @@ type confirmRequest struct {
 }
 
 func (n *Node) runConfirmer(id string, c *confirmer) {
-	for {
-		select {
-		case <-c.wake:
-		case <-n.ctx.Done():
-			return
-		}
-
+	for wake.Wait(n.ctx, c.wake) {
 		n.confirmers.mu.Lock()
 		req := c.pending
 		c.pending = nil

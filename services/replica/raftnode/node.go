@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -380,12 +381,10 @@ func (n *Node) Failed() <-chan struct{} { return n.failed }
 
 // Err returns the node's fatal error, or nil.
 func (n *Node) Err() error {
-	select {
-	case <-n.failed:
+	if wake.IsClosed(n.failed) {
 		return n.err
-	default:
-		return nil
 	}
+	return nil
 }
 
 // WaitReady returns when a linearizable read succeeds.

@@ -60,10 +60,7 @@ func (p *pipeline) run() {
 		}
 
 		if req == nil {
-			select {
-			case <-p.sendable:
-			case <-p.ctx.Done():
-			}
+			wake.Wait(p.ctx, p.sendable)
 		} else if _, err := conn.AppendEntries(req, new(raft.AppendEntriesResponse)); err != nil {
 			return
 		}
@@ -147,10 +144,7 @@ func (p *pipeline) awaitStored(index uint64) (stored uint64, ok bool) {
 		if stored := p.stored.Load(); stored >= index {
 			return stored, true
 		}
-		select {
-		case <-p.progress:
-		case <-p.ctx.Done():
-		}
+		wake.Wait(p.ctx, p.progress)
 	}
 	return 0, false
 }

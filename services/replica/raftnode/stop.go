@@ -2,11 +2,11 @@ package raftnode
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -35,7 +35,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		if r != nil {
 			// Give in-flight commands a moment to complete.
 			drainCtx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
-			_ = waitGroup(drainCtx, &n.workers)
+			_ = wake.WaitGroup(drainCtx, &n.workers)
 			cancel()
 		}
 
@@ -52,7 +52,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 
 			graceCtx, cancel := context.WithTimeout(context.Background(), stopGrace)
 			defer cancel()
-			if waitGroup(graceCtx, &n.workers) != nil || waitGroup(graceCtx, &n.helpers) != nil {
+			if wake.WaitGroup(graceCtx, &n.workers) != nil || wake.WaitGroup(graceCtx, &n.helpers) != nil {
 				n.log.Warn("background work is still running after Raft has stopped")
 			}
 
@@ -61,12 +61,10 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		}()
 	})
 
-	select {
-	case <-n.closed:
-		return nil
-	case <-ctx.Done():
+	if !wake.Wait(ctx, n.closed) {
 		return errs.New(errs.DeadlineExceeded, "the Raft node did not stop in time").Wrap(ctx.Err())
 	}
+	return nil
 }
 
 // Abort stops the node without transferring leadership or applying further entries, and closes its files.
@@ -85,19 +83,4 @@ func (n *Node) otherVoters() int {
 		return len(ids) - 1
 	}
 	return len(ids)
-}
-
-func waitGroup(ctx context.Context, wg *sync.WaitGroup) error {
-	done := make(chan struct{})
-	go func() {
-		wg.Wait()
-		close(done)
-	}()
-
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

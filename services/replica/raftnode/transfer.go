@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -58,9 +59,7 @@ func (n *Node) transferTo(ctx context.Context, r *raft.Raft, to Server) error {
 			return err
 		}
 
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, tick.C) {
 			return err
 		}
 	}

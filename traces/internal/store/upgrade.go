@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"nekoq/internal/wake"
 	"nekoq/services/disk"
 )
 
@@ -21,12 +22,10 @@ func (s *Store) upgradeIndexes() {
 		outdated = slices.DeleteFunc(outdated, func(seg segmentView) bool { return !lacksFilters(seg.indexPath()) })
 		s.background.Go(func() {
 			for i := range outdated {
-				select {
-				case <-s.closing:
+				if wake.IsClosed(s.closing) {
 					return
-				default:
-					s.warn("cannot index the attributes of spans or logs", s.upgradeIndex(st, &outdated[i]))
 				}
+				s.warn("cannot index the attributes of spans or logs", s.upgradeIndex(st, &outdated[i]))
 			}
 		})
 	}

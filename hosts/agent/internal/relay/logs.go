@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/traces/api"
 )
 
@@ -65,10 +66,7 @@ func (s *shipper) run() {
 			failures, pause = 0, 2*s.relay.batch
 		default:
 			failures = 0
-			select {
-			case <-s.output.Stored():
-			case <-s.ctx.Done():
-			}
+			wake.Wait(s.ctx, s.output.Stored())
 		}
 		if !sleep.For(s.ctx, pause) {
 			return

@@ -9,6 +9,8 @@ import (
 	"net/textproto"
 	"sync"
 	"time"
+
+	"nekoq/internal/wake"
 )
 
 // headerDelay is how long the header of a response waits to be written together with the body.
@@ -103,10 +105,7 @@ func respond(w http.ResponseWriter, req *http.Request, res *http.Response) {
 	// for that, because it ends only when the handler returns.
 	if upload != nil && res.StatusCode < http.StatusMultipleChoices && res.ContentLength >= 0 {
 		_, _ = control.Flush(), appConnOf(req).CloseWrite()
-		select {
-		case <-upload.closed:
-		case <-req.Context().Done():
-		}
+		wake.Wait(req.Context(), upload.closed)
 	}
 }
 

@@ -209,10 +209,7 @@ func (l *latch) fail(err error) { l.err.Store(&err) }
 func (l *latch) isOpen() bool { return wake.IsClosed(l.opened) }
 
 func (l *latch) wait(ctx context.Context) error {
-	select {
-	case <-l.opened:
-	case <-ctx.Done():
-	}
+	wake.Wait(ctx, l.opened)
 	if l.isOpen() {
 		return nil
 	}

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"runtime/pprof"
 	"sync"
+
+	"nekoq/internal/wake"
 )
 
 type loop struct {
@@ -60,17 +62,11 @@ func (s *Set) Cancel() {
 // End cancels the running functions and waits for them. If ctx ends first, it logs a warning and returns ctx.Err().
 func (s *Set) End(ctx context.Context, log *slog.Logger) error {
 	s.Cancel()
-	done := make(chan struct{})
-	go func() {
-		s.wg.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-	case <-ctx.Done():
+	if err := wake.WaitGroup(ctx, &s.wg); err != nil {
 		log.Warn("leader tasks did not stop in time")
-		return ctx.Err()
+		return err
 	}
+
 	s.mu.Lock()
 	s.cancel = nil
 	s.mu.Unlock()

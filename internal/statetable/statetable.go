@@ -2,6 +2,8 @@
 package statetable
 
 import (
+	"bytes"
+
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -69,4 +71,21 @@ func Any(r state.Reader, t state.TableID, start, end []byte) (found bool) {
 		return false
 	})
 	return found
+}
+
+// Keys returns the keys from start up to end, each converted by decode.
+func Keys[K any](r state.Reader, t state.TableID, start, end []byte, decode func(key []byte) K) (keys []K) {
+	r.Scan(t, start, end, func(key, _ []byte) bool {
+		keys = append(keys, decode(key))
+		return true
+	})
+	return keys
+}
+
+// DeleteRange deletes the rows from start up to end.
+func DeleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
+	tx.Scan(t, start, end, func(key, _ []byte) bool {
+		tx.DeleteFound(t, bytes.Clone(key))
+		return true
+	})
 }

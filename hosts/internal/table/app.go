@@ -284,14 +284,11 @@ func ScanApps(r state.Reader, area, from string, fn func(*App) (bool, error)) (e
 	if area != "" {
 		from, end = max(from, area+"/"), []byte(area+"0") // 0 follows /
 	}
-	r.Scan(Apps, []byte(from), end, func(_, row []byte) (more bool) {
-		var app App
-		if app, err = record.Decode[App](row); err == nil {
-			more, err = fn(&app)
-		}
+	scanErr := statetable.Scan(r, Apps, []byte(from), end, func(_ []byte, app App) (more bool) {
+		more, err = fn(&app)
 		return more && err == nil
 	})
-	return err
+	return cmp.Or(err, scanErr)
 }
 
 // GetRelease returns a release of an app, or not_found. Its bytes are valid as long as r is.

@@ -319,7 +319,7 @@ func applyPrune(tx *state.Tx, p CommandRef) ([]byte, error) {
 	}
 
 	for _, t := range []state.TableID{Specs, Commands, Results, Outcomes} {
-		deleteRange(tx, t, numberKey(p.ID), numberKey(p.ID+1))
+		statetable.DeleteRange(tx, t, numberKey(p.ID), numberKey(p.ID+1))
 	}
 	if e.spec.DedupeKey != "" {
 		tx.Delete(CommandKeys, []byte(e.spec.DedupeKey))

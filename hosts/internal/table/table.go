@@ -5,6 +5,7 @@ package table
 import (
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
@@ -44,14 +45,6 @@ func WakeAgent(tx *state.Tx, host string) { tx.Emit(TopicAgents, []byte(host), n
 // WakeAgents is WakeAgent for all hosts.
 func WakeAgents(tx *state.Tx) { tx.Emit(TopicAgents, nil, nil) }
 
-// deleteRange deletes the rows from start up to end.
-func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
-	tx.Scan(t, start, end, func(key, _ []byte) bool {
-		tx.DeleteFound(t, append([]byte(nil), key...))
-		return true
-	})
-}
-
 // numberKey encodes a number so that keys sort by it.
 func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
@@ -74,5 +67,5 @@ func scanOwned(r state.Reader, t state.TableID, owner string, fn func(key, row [
 
 func deleteOwned(tx *state.Tx, t state.TableID, owner string) {
 	start, end := ownedRange(owner)
-	deleteRange(tx, t, start, end)
+	statetable.DeleteRange(tx, t, start, end)
 }

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -39,12 +40,8 @@ func applySetCalendar(tx *state.Tx, cmd *command.Command, p Calendar) ([]byte, e
 	return row, nil
 }
 
-func jobsUsingCalendar(tx *state.Tx, calendar string) (jobs []uint32) {
-	tx.Scan(Uses, prefixStart(calendar), prefixEnd(calendar), func(k, _ []byte) bool {
-		jobs = append(jobs, decodeKey32(k[len(k)-4:]))
-		return true
-	})
-	return jobs
+func jobsUsingCalendar(tx *state.Tx, calendar string) []uint32 {
+	return statetable.Keys(tx, Uses, prefixStart(calendar), prefixEnd(calendar), func(k []byte) uint32 { return decodeKey32(k[len(k)-4:]) })
 }
 
 func applyDeleteCalendar(tx *state.Tx, p Named) ([]byte, error) {

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -23,7 +24,7 @@ func (e *Email) Fields(c *record.Codec) {
 
 func queueEmail(tx *state.Tx, job uint32, run uint64, result *Result) {
 	if run > maxPendingEmails {
-		deleteRange(tx, Emails, key32(job), RunKey{Job: job, Run: run - maxPendingEmails + 1}.bytes())
+		statetable.DeleteRange(tx, Emails, key32(job), RunKey{Job: job, Run: run - maxPendingEmails + 1}.bytes())
 	}
 	e := Email{Key: RunKey{Job: job, Run: run}, Result: *result}
 	tx.Put(Emails, e.Key.bytes(), record.Encode(&e))

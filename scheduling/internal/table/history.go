@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -32,8 +33,8 @@ func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 
 	current, keep := e.Run/runsPerBlock, keepRuns/runsPerBlock+1
 	if !exists && current > keep {
-		deleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(current-keep)))
-		deleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (current-keep)*runsPerBlock))
+		statetable.DeleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(current-keep)))
+		statetable.DeleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (current-keep)*runsPerBlock))
 	}
 }
 

@@ -91,15 +91,3 @@ func nextNumber(tx *state.Tx, counter string) uint64 {
 	tx.Put(Numbers, []byte(counter), key64(last+1))
 	return last + 1
 }
-
-// deleteRange deletes the rows in [start, end).
-func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
-	var keys [][]byte
-	tx.Scan(t, start, end, func(k, _ []byte) bool {
-		keys = append(keys, k)
-		return true
-	})
-	for _, k := range keys {
-		tx.DeleteFound(t, k)
-	}
-}

@@ -18,13 +18,6 @@ func ReadJob(r state.Reader, job uint32) (head *Head, plan *Plan, ok bool, err e
 	return head, &stored, err == nil, err
 }
 
-// ReadArea returns the area of a job. It decodes only the first field of the Head.
-func ReadArea(r state.Reader, job uint32) (string, bool) {
-	stored, ok := r.Get(Heads, key32(job))
-	head := record.NewReader(stored)
-	return string(head.Bytes()), ok
-}
-
 // ReadHead is ReadJob without the plan.
 func ReadHead(r state.Reader, job uint32) (*Head, bool, error) {
 	head, ok, err := statetable.Read[Head](r, Heads, key32(job))

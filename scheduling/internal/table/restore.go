@@ -16,12 +16,7 @@ func resetAfterRestore(tx *state.Tx, _ *state.Restoration) error {
 		markGone(tx, h.id)
 	}
 
-	var jobs []uint32
-	tx.Scan(Plans, nil, nil, func(k, _ []byte) bool {
-		jobs = append(jobs, decodeKey32(k))
-		return true
-	})
-	for _, job := range jobs {
+	for _, job := range statetable.Keys(tx, Plans, nil, nil, decodeKey32) {
 		head, plan, err := readExistingJob(tx, job)
 		if err != nil {
 			return err

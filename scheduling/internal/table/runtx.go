@@ -285,16 +285,12 @@ func (rt *runTx) cancelOpenRuns(head *Head, plan *Plan, job uint32) error {
 }
 
 // partKeys returns the keys of all parts of an open run or, with wholeJob, of all open runs of its job.
-func partKeys(tx *state.Tx, k RunKey, wholeJob bool) (keys []RunKey) {
+func partKeys(tx *state.Tx, k RunKey, wholeJob bool) []RunKey {
 	start, end := k.bytes(), RunKey{k.Job, k.Run + 1, 0}.bytes()
 	if wholeJob {
 		start, end = key32(k.Job), keyAfter(k.Job)
 	}
-	tx.Scan(Runs, start, end, func(k, _ []byte) bool {
-		keys = append(keys, readRunKey(k))
-		return true
-	})
-	return keys
+	return statetable.Keys(tx, Runs, start, end, readRunKey)
 }
 
 // cancel ends a waiting run at once. For a running one it only asks the holder to stop, unless force is

@@ -485,7 +485,7 @@ func (rt *runTx) deleteJob(area, name string) error {
 	rt.updateReferences(job, &head.Rules, &Rules{})
 	setNextDue(tx, job, plan, 0)
 	for _, t := range []state.TableID{Versions, History, Parts} {
-		deleteRange(tx, t, key32(job), keyAfter(job))
+		statetable.DeleteRange(tx, t, key32(job), keyAfter(job))
 	}
 	tx.DeleteFound(Heads, key32(job))
 	tx.Delete(Plans, key32(job))

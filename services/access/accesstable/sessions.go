@@ -72,12 +72,8 @@ func countSessions(r state.Reader) (count uint64, err error) {
 }
 
 // sessionsBefore returns the session IDs in table t that sort before end.
-func sessionsBefore(tx *state.Tx, t state.TableID, end string) (ids [][]byte) {
-	tx.Scan(t, []byte{1}, []byte(end), func(key, _ []byte) bool {
-		ids = append(ids, bytes.Clone(key))
-		return true
-	})
-	return ids
+func sessionsBefore(tx *state.Tx, t state.TableID, end string) [][]byte {
+	return statetable.Keys(tx, t, []byte{1}, []byte(end), bytes.Clone)
 }
 
 // applySessionEnd revokes a session on all listeners, and prunes the revocations of sessions that have expired.

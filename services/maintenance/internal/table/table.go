@@ -84,14 +84,7 @@ func applySet(tx *state.Tx, cmd *command.Command, p Set) ([]byte, error) {
 
 // clearNodes empties the table after a restore, because the restored state runs on different nodes.
 func clearNodes(tx *state.Tx, _ *state.Restoration) error {
-	var ids [][]byte
-	tx.Scan(Nodes, nil, nil, func(id, _ []byte) bool {
-		ids = append(ids, id)
-		return true
-	})
-	for _, id := range ids {
-		tx.DeleteFound(Nodes, id)
-	}
+	statetable.DeleteRange(tx, Nodes, nil, nil)
 	return nil
 }
 

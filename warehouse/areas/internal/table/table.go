@@ -194,14 +194,8 @@ func childKey(parent, name string) []byte {
 
 // children returns the names of parent's direct children.
 func children(r state.Reader, parent string) []string {
-	var names []string
-	start := childKey(parent, "")
-	end := append([]byte(parent), 1)
-	r.Scan(Children, start, end, func(k, _ []byte) bool {
-		names = append(names, string(k[len(start):]))
-		return true
-	})
-	return names
+	start, end := childKey(parent, ""), append([]byte(parent), 1)
+	return statetable.Keys(r, Children, start, end, func(k []byte) string { return string(k[len(start):]) })
 }
 
 // height returns the number of levels in the subtree of name, including name. It descends at most maxLevels levels.

@@ -3,6 +3,7 @@ package table
 import (
 	"encoding/binary"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 )
@@ -41,12 +42,8 @@ func applyPrune(tx *state.Tx, p Prune) ([]byte, error) {
 }
 
 func pruneItem(tx *state.Tx, item PruneItem, row *Row) {
-	var numbers []uint64
-	tx.Scan(History, idKey(row.ID), historyKey(row.ID, item.Through+1), func(k, _ []byte) bool {
-		numbers = append(numbers, binary.BigEndian.Uint64(k[8:]))
-		return true
-	})
-	for _, n := range numbers {
+	numberOf := func(k []byte) uint64 { return binary.BigEndian.Uint64(k[8:]) }
+	for _, n := range statetable.Keys(tx, History, idKey(row.ID), historyKey(row.ID, item.Through+1), numberOf) {
 		if row.Release == nil || row.Release.Number != n {
 			tx.Delete(History, historyKey(row.ID, n))
 			tx.Delete(Contents, ReleaseKey(row.ID, n))

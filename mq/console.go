@@ -50,25 +50,15 @@ func (s *Service) Finders() []console.Finder {
 	}
 }
 
-func (s *Service) findTopics(ctx context.Context, q *console.Query) error {
-	view, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
+func (s *Service) findTopics(_ context.Context, q *console.Query) error {
+	s.topology().AscendTopics("", func(name string, topic topology.Topic) bool {
 		return matchDefinition(q, "topics", name, topic.Description, api.GetTopic.Needs(&api.GetTopicRequest{Topic: name}))
 	})
 	return nil
 }
 
-func (s *Service) findQueues(ctx context.Context, q *console.Query) error {
-	view, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	topology.Read(view).AscendQueues("", func(name string, queue topology.Queue) bool {
+func (s *Service) findQueues(_ context.Context, q *console.Query) error {
+	s.topology().AscendQueues("", func(name string, queue topology.Queue) bool {
 		return matchDefinition(q, "queues", name, queue.Description, api.GetQueue.Needs(&api.GetQueueRequest{Queue: name}))
 	})
 	return nil

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -39,17 +40,12 @@ func (s *Service) checkNameSupported(ctx context.Context, name string) error {
 
 // requireAMQPVersion rejects a feature until all nodes are upgraded. The version never decreases, so only
 // a rejection needs a linearizable read.
-func (s *Service) requireAMQPVersion(ctx context.Context, feature string) error {
+func (s *Service) requireAMQPVersion(ctx context.Context, feature string) (err error) {
 	var version uint32
-	for _, stale := range []bool{true, false} {
-		view, err := s.view(ctx, stale)
-		if err != nil {
+	for _, c := range []replica.Consistency{replica.Stale, replica.Linearizable} {
+		version, err = replica.Read(ctx, s.replica, c, (*state.View).ClusterVersion)
+		if err != nil || version >= stored.AMQPVersion {
 			return err
-		}
-		version = view.ClusterVersion()
-		view.Release()
-		if version >= stored.AMQPVersion {
-			return nil
 		}
 	}
 	return state.ErrVersionTooOld(feature, stored.AMQPVersion, version)

@@ -57,12 +57,7 @@ func (s *Service) submitTopic(ctx context.Context, set *topology.SetTopic) (*api
 
 // linearizableTopology returns the topology from a linearizable read.
 func (s *Service) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
-	view, err := s.view(ctx, false /* stale */)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Release()
-	return topology.Read(view), nil
+	return replica.Read(ctx, s.replica, replica.Linearizable, topology.Read)
 }
 
 var levelNames = []string{topology.AtLeastOnce: api.AtLeastOnce, topology.AtMostOnce: api.AtMostOnce, topology.ExactlyOnce: api.ExactlyOnce}

@@ -8,6 +8,7 @@ import (
 	"nekoq/naming/internal/registry"
 	"nekoq/services/auth"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // consulClientPrefix starts the client IDs of Consul's agent API. They have no owner: as in Consul, any
@@ -16,12 +17,8 @@ const consulClientPrefix = "consul/"
 
 // isUpgraded reports whether every node can read owners and encrypted checks.
 func (s *Service) isUpgraded() bool {
-	v, _, err := s.deps.Replica.View(context.Background(), replica.Stale)
-	if err != nil {
-		return false
-	}
-	defer v.Release()
-	return v.ClusterVersion() >= 4
+	version, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
+	return err == nil && version >= 4
 }
 
 // ownerFor returns the owner of the client under which the caller registers. A client from before the

@@ -108,7 +108,7 @@ func (s *Service) validate(ctx context.Context, r *api.ApplyRequest) (*change, e
 	}
 
 	c := &change{Apply: table.Apply{Name: r.Name, ID: randomID(6), Reset: r.Reset}, spec: spec, ifRevision: r.IfRevision}
-	if err := s.read(ctx, replica.Linearizable, func(view *state.View) error { return s.prepare(ctx, view, c) }); err != nil {
+	if err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error { return s.prepare(ctx, view, c) }); err != nil {
 		return nil, err
 	}
 	if err := steps.ValidateContext(withCallersTurn(ctx), c.spec.Steps); err != nil { // may wait, so it holds no view

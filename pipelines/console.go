@@ -42,7 +42,7 @@ func (s *Service) Subjects() []console.Subject {
 // Finders adds pipelines to the search, by name.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "pipelines", Find: func(ctx context.Context, q *console.Query) error {
-		return s.read(ctx, replica.Stale, func(view *state.View) error {
+		return replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
 			return table.Scan(view, "", func(e *table.Entry) bool {
 				if !q.Go([]byte(e.Name)) {
 					return false

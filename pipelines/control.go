@@ -43,7 +43,7 @@ func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) 
 	spec := new(api.Spec)
 	var id string
 	var hasSlot bool
-	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		e, err := table.Get(view, r.Name)
 		if err != nil {
 			return ignore(err, errs.NotFound) // the applier tells a retry from a mistake

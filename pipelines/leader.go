@@ -194,7 +194,7 @@ func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assign
 
 	// A response extends the lease, which a deposed leader must not do.
 	var protocol int
-	err = l.read(ctx, replica.Linearizable, func(view *state.View) error {
+	err = replica.WithView(ctx, l.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		protocol = protocolOf(view)
 		return nil
 	})

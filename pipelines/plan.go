@@ -152,7 +152,7 @@ func (p *planner) run(ctx context.Context) (again bool) {
 	var failure error
 	for {
 		var next *plan
-		err := p.read(ctx, replica.Stale, func(view *state.View) (err error) {
+		err := replica.WithView(ctx, p.deps.Replica, replica.Stale, func(view *state.View) (err error) {
 			next, err = p.plan(ctx, view, failure == nil)
 			return err
 		})

@@ -43,7 +43,7 @@ func (s *Service) Poll(ctx context.Context, r *api.PollRequest) (*api.Assignment
 func (s *Service) Resume(ctx context.Context, r *api.Lease) (*api.Checkpoint, error) {
 	var checkpoint api.Checkpoint
 	var spec *api.Spec
-	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		t, err := table.Leased(view, r)
 		if err != nil {
 			return err

@@ -25,7 +25,7 @@ func (s *Service) Schema(ctx context.Context, r *api.Ref) (*api.TargetSchema, er
 	if err := checkCopiesTables(&task.Spec); err != nil {
 		return nil, err
 	}
-	if err := s.read(ctx, replica.Stale, func(view *state.View) error { return requireProtocol(view, schemaFeature) }); err != nil {
+	if err := replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error { return requireProtocol(view, schemaFeature) }); err != nil {
 		return nil, err
 	}
 

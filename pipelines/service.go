@@ -114,7 +114,7 @@ func (s *Service) AwaitUse(ctx context.Context) error {
 
 	for {
 		exists := false
-		_ = s.read(ctx, replica.Stale, func(view *state.View) error { // a failed read counts as no pipeline
+		_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error { // a failed read counts as no pipeline
 			exists = table.Count(view) > 0
 			return nil
 		})
@@ -135,19 +135,9 @@ func (s *Service) AwaitUse(ctx context.Context) error {
 	}
 }
 
-// read calls fn with a view. Byte slices of rows are valid only until fn returns.
-func (s *Service) read(ctx context.Context, c replica.Consistency, fn func(view *state.View) error) error {
-	view, _, err := s.deps.Replica.View(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	return fn(view)
-}
-
 // readPipeline is read with a pipeline. It fails with not_found if there is none.
 func (s *Service) readPipeline(ctx context.Context, c replica.Consistency, name string, fn func(*state.View, *table.Entry) error) error {
-	return s.read(ctx, c, func(view *state.View) error {
+	return replica.WithView(ctx, s.deps.Replica, c, func(view *state.View) error {
 		e, err := table.Get(view, name)
 		if err != nil {
 			return err

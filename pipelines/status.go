@@ -68,7 +68,7 @@ func (s *Service) loadOne(ctx context.Context, c replica.Consistency, name strin
 
 // loadEach calls fn for the pipelines from a name on, until it returns false.
 func (s *Service) loadEach(ctx context.Context, c replica.Consistency, from string, fn func(*described) bool) error {
-	return s.read(ctx, c, func(view *state.View) (failure error) {
+	return replica.WithView(ctx, s.deps.Replica, c, func(view *state.View) (failure error) {
 		err := table.Scan(view, from, func(e *table.Entry) bool {
 			var d *described
 			d, failure = s.load(e)

@@ -273,12 +273,9 @@ func (s *Service) startRun(ctx context.Context, start *table.Start, trace tracec
 	return started, err
 }
 
-func (s *Service) hasVersion(ctx context.Context, clusterVersion uint32) (has bool) {
-	_ = s.withView(ctx, func(v *state.View) error {
-		has = v.ClusterVersion() >= clusterVersion
-		return nil
-	})
-	return has
+func (s *Service) hasVersion(ctx context.Context, want uint32) bool {
+	version, err := replica.Read(ctx, s.replica, replica.Stale, (*state.View).ClusterVersion)
+	return err == nil && version >= want
 }
 
 // Backfill starts a run for each of a job's scheduled times in a past period.

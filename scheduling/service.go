@@ -238,10 +238,5 @@ func (s *Service) view(ctx context.Context, stale bool) (*state.View, error) {
 
 // withView calls fn with a view of this node's possibly stale state.
 func (s *Service) withView(ctx context.Context, fn func(v *state.View) error) error {
-	view, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	return fn(view)
+	return replica.WithView(ctx, s.replica, replica.Stale, fn)
 }

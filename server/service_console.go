@@ -10,6 +10,7 @@ import (
 	"nekoq/services/console/live"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // consoleService serves the change stream, the search and background tasks, which span all services.
@@ -54,10 +55,5 @@ type consoleWiring struct{ *node }
 
 // revision returns the store revision on this node. With fresh, it covers every acknowledged write.
 func (w consoleWiring) revision(ctx context.Context, fresh bool) (uint64, error) {
-	v, _, err := w.replica.View(ctx, replica.ConsistencyOf(!fresh))
-	if err != nil {
-		return 0, err
-	}
-	defer v.Release()
-	return v.Revision(), nil
+	return replica.Read(ctx, w.replica, replica.ConsistencyOf(!fresh), (*state.View).Revision)
 }

@@ -43,12 +43,7 @@ func (c *connection) view() (*state.View, error) {
 
 // topology returns the topology of a linearizable view.
 func (c *connection) topology() (*topology.Topology, error) {
-	view, err := c.view()
-	if err != nil {
-		return nil, err
-	}
-	defer view.Release()
-	return topology.Read(view), nil
+	return replica.Read(c.ctx, c.listener.deps.Replica, replica.Linearizable, topology.Read)
 }
 
 // stripNewlines cleans a name as RabbitMQ does in methods that change the topology.

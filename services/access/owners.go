@@ -13,6 +13,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // maxOwnerRuleBytes bounds the rules of a token, because every definition that it applies stores a copy.
@@ -60,14 +61,13 @@ func (s *Service) hasVersion(ctx context.Context, c replica.Consistency, version
 	if s.clusterVersion.Load() >= version {
 		return true, nil
 	}
-	view, _, err := (*s.replica.Load()).View(ctx, c)
+	current, err := replica.Read(ctx, *s.replica.Load(), c, (*state.View).ClusterVersion)
 	if err != nil {
 		return false, err
 	}
-	defer view.Release()
 
-	s.clusterVersion.Store(view.ClusterVersion())
-	return view.ClusterVersion() >= version, nil
+	s.clusterVersion.Store(current)
+	return current >= version, nil
 }
 
 // denyCredential returns why work that was applied with a credential is blocked, or "".

@@ -43,7 +43,7 @@ func (s *Service) Subjects() []console.Subject {
 // Finders adds rules to the search, by name.
 func (s *Service) Finders() []console.Finder {
 	return []console.Finder{{Kind: "alerts", Find: func(ctx context.Context, q *console.Query) error {
-		return s.read(ctx, replica.Stale, func(view *state.View) error {
+		return replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
 			rules, err := table.ListRules(view)
 			for i := 0; err == nil && i < len(rules) && q.Go([]byte(rules[i].Name)); i++ {
 				ref := api.Ref{Name: rules[i].Name}
@@ -66,7 +66,7 @@ type summary struct {
 // summarize reads the summary. It ignores errors, because reading fails only while the node stops.
 func (s *Service) summarize(ctx context.Context) summary {
 	sum := summary{firing: map[string]int{}, failing: map[string]string{}}
-	_ = s.read(ctx, replica.Stale, func(view *state.View) error {
+	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
 		receivers, err := table.ListReceivers(view)
 		for _, r := range receivers {
 			pending := table.CountPending(view, r.ID)
@@ -124,7 +124,7 @@ var symptoms = map[string][2]string{
 }
 
 func (s *Service) firingNotices(ctx context.Context) (notices []console.Notice) {
-	_ = s.read(ctx, replica.Stale, func(view *state.View) error { // it fails only while the node stops
+	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error { // it fails only while the node stops
 		rules, err := table.ListRules(view)
 		for i := 0; err == nil && i < len(rules); i++ {
 			var firing []table.Alert

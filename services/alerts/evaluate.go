@@ -100,7 +100,7 @@ func (s *Service) evaluateAll(ctx context.Context, trackers map[string]*tracker)
 
 // evaluate updates the alerts of one rule and queues its reminders, unless its owner is blocked.
 func (s *Service) evaluate(ctx context.Context, t *tracker) error {
-	err := s.read(ctx, replica.Stale, func(view *state.View) error {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
 		_, receiver, err := table.GetRule(view, t.Name)
 		if err != nil {
 			return err
@@ -122,7 +122,7 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 // remind queues the notifications of alerts whose silence has ended or whose reminder is due.
 func (s *Service) remind(ctx context.Context, rule string) error {
 	var due []table.Alert
-	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {
 		due, err = table.ListDue(view, rule, s.deps.Clock.Now())
 		return err
 	})
@@ -147,7 +147,7 @@ func (s *Service) measure(ctx context.Context, t *tracker) error {
 	}
 
 	var firing []table.Alert
-	err = s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+	err = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {
 		firing, err = table.ListFiring(view, t.Name)
 		return err
 	})

@@ -22,7 +22,7 @@ func (s *Service) List(ctx context.Context, _ *operation.Empty) (*api.AlertList,
 	var firing, resolved []table.Alert
 	var silences table.ActiveSilences
 	var retrying map[table.Sequence]string
-	err := s.read(ctx, replica.Linearizable, func(view *state.View) (err error) {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) (err error) {
 		if firing, err = table.ListAlerts(view, table.Firing); err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (s *Service) checkOwner(row *table.Receiver) error {
 
 // blockedNotices reports the rules that their owners may no longer run. Reading fails only while the node stops.
 func (s *Service) blockedNotices(ctx context.Context) (notices []console.Notice) {
-	_ = s.read(ctx, replica.Stale, func(view *state.View) error {
+	_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error {
 		receivers, err := table.ListReceivers(view)
 		for _, r := range receivers {
 			if err := s.checkOwner(&r); errs.Has(err, errs.Forbidden) && !isRetired(view, &r) {
@@ -67,7 +67,7 @@ func isRetired(view *state.View, r *table.Receiver) bool {
 // adoptRules gives each rule from before cluster version 3 to the user whom the audit log names as its author.
 func (s *Service) adoptRules(ctx context.Context) error {
 	var rules, actors map[uint64]string // by revision
-	err := s.read(ctx, replica.Stale, func(view *state.View) (err error) {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) (err error) {
 		if rules, err = findUnadopted(view); err == nil && len(rules) > 0 {
 			actors, err = audit.Actors(view, "alert", slices.Collect(maps.Keys(rules)))
 		}

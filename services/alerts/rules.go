@@ -59,7 +59,7 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 
 // checkVersion rejects a condition that an older node could not evaluate as the leader.
 func (s *Service) checkVersion(ctx context.Context, on string) error {
-	return s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	return replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		if since := conditionSpecs[on].since; view.ClusterVersion() < since {
 			return state.ErrVersionTooOld("the condition "+on, since, view.ClusterVersion())
 		}
@@ -112,7 +112,7 @@ func (s *Service) getRule(ctx context.Context, name string) (rule *table.Rule, r
 	if err := checkName(name); err != nil {
 		return nil, nil, err
 	}
-	err = s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	err = replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		rule, receiver, err = table.GetRule(view, name)
 		return err
 	})
@@ -122,7 +122,7 @@ func (s *Service) getRule(ctx context.Context, name string) (rule *table.Rule, r
 // ListRules returns the rules that the caller may read.
 func (s *Service) ListRules(ctx context.Context, _ *operation.Empty) (*api.RuleList, error) {
 	list, visible := &api.RuleList{Rules: []api.Rule{}}, auth.SightOf(ctx, "alerts", "alert")
-	return list, s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	return list, replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		rules, err := table.ListRules(view)
 		if err != nil {
 			return err

@@ -121,15 +121,6 @@ func (s *Service) condition(on string) (Condition, error) {
 		With(errs.Detail{Field: "on", Value: on})
 }
 
-func (s *Service) read(ctx context.Context, c replica.Consistency, fn func(view *state.View) error) error {
-	view, _, err := s.deps.Replica.View(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	return fn(view)
-}
-
 // maxTextBytes bounds the texts and errors that are stored.
 const maxTextBytes = 512
 

@@ -49,7 +49,7 @@ func (s *Service) SetSilence(ctx context.Context, r *api.Silence) (*api.Silence,
 // silenceRow returns the row of a silence. An expired one is only kept for display, so its name is free.
 func (s *Service) silenceRow(ctx context.Context, name string, now time.Time) (state.NamedRow, error) {
 	row := state.RowByName(table.Silences, "silence", name)
-	err := s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		value, exists := view.Get(row.Table, row.Key)
 		if !exists {
 			return nil
@@ -121,7 +121,7 @@ func writeDemands(kind auth.Resource, pattern string) []auth.Demand {
 // ListSilences returns the silences that the caller may read.
 func (s *Service) ListSilences(ctx context.Context, _ *operation.Empty) (*api.SilenceList, error) {
 	list, visible := &api.SilenceList{Silences: []api.Silence{}}, auth.SightOf(ctx, "alerts", "alert")
-	return list, s.read(ctx, replica.Linearizable, func(view *state.View) error {
+	return list, replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
 		silences, err := table.ListSilences(view)
 		for i := range silences {
 			if visible.Shows(silences[i].Name) {

@@ -82,6 +82,26 @@ type Viewer interface {
 	Written(tables ...state.TableID) (at, revision uint64)
 }
 
+// WithView calls fn with a view. Byte slices of rows are valid only until fn returns.
+func WithView(ctx context.Context, r Viewer, c Consistency, fn func(*state.View) error) error {
+	view, _, err := r.View(ctx, c)
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+	return fn(view)
+}
+
+// Read returns what get takes from a view, such as an index or the cluster version. It must outlive the view.
+func Read[T any](ctx context.Context, r Viewer, c Consistency, get func(*state.View) T) (value T, err error) {
+	view, _, err := r.View(ctx, c)
+	if err != nil {
+		return value, err
+	}
+	defer view.Release()
+	return get(view), nil
+}
+
 // Leadership identifies the leader and runs leader-only work.
 type Leadership interface {
 	// Leader returns the leader's node ID and term as known to this node. id is empty if no leader is known.

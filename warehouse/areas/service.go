@@ -109,12 +109,7 @@ func (s *Service) Operations() []*operation.Operation {
 
 // Tree returns all areas. If stale is set, it returns this node's local tree without waiting.
 func (s *Service) Tree(ctx context.Context, stale bool) (*Tree, error) {
-	v, _, err := s.replica.View(ctx, replica.ConsistencyOf(stale))
-	if err != nil {
-		return nil, err
-	}
-	defer v.Release()
-	return TreeOf(v), nil
+	return replica.Read(ctx, s.replica, replica.ConsistencyOf(stale), TreeOf)
 }
 
 // Create creates an area. It fails with already_exists if the name is taken.

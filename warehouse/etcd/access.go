@@ -33,12 +33,8 @@ func (s *Door) localAuth() *accesstable.Directory {
 
 // linearizableAuth returns the users and roles, including every change that completed before the call.
 func (s *Door) linearizableAuth(ctx context.Context) (*accesstable.Directory, error) {
-	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
-	if err != nil {
-		return nil, grpcError(ctx, err)
-	}
-	defer v.Release()
-	return authInView(v), nil
+	users, err := replica.Read(ctx, s.deps.Replica, replica.Linearizable, authInView)
+	return users, grpcError(ctx, err)
 }
 
 // access holds a caller's identity and permissions. It allows everything if authEnabled is false.

@@ -85,12 +85,8 @@ func (s *Door) localRoster() *table.Roster {
 
 // linearizableRoster returns the member rows, including every change that completed before the call.
 func (s *Door) linearizableRoster(ctx context.Context) (*table.Roster, error) {
-	v, _, err := s.deps.Replica.View(ctx, replica.Linearizable)
-	if err != nil {
-		return nil, grpcError(ctx, err)
-	}
-	defer v.Release()
-	return rosterInView(v), nil
+	roster, err := replica.Read(ctx, s.deps.Replica, replica.Linearizable, rosterInView)
+	return roster, grpcError(ctx, err)
 }
 
 // clusterMembers merges roster with this node's list of nodes. That list is read after the roster, so it

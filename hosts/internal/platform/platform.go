@@ -65,12 +65,7 @@ func (d *Deps) CheckArea(area string) error {
 
 // Read calls fn with a view. Byte slices of rows are valid only until fn returns.
 func (d *Deps) Read(ctx context.Context, c replica.Consistency, fn func(view *state.View) error) error {
-	view, _, err := d.Replica.View(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	return fn(view)
+	return replica.WithView(ctx, d.Replica, c, fn)
 }
 
 // ReadHost returns a host, or not_found.

@@ -63,14 +63,7 @@ func (s *Service) authorizeInstance(ctx context.Context, area, lower, id string)
 	if !isForeign(ctx, owner) {
 		return owner, nil
 	}
-	return owner, s.ask(ctx, demandOn(ctx, area, lower, owner))
-}
-
-func (s *Service) ask(ctx context.Context, demands []auth.Demand) error {
-	if auth.AllowsAll(s.deps.Auth) {
-		return nil
-	}
-	return auth.Ask(ctx, s.deps.Auth, demands)
+	return owner, auth.Require(ctx, s.deps.Auth, demandOn(ctx, area, lower, owner))
 }
 
 // authorizeRegistration checks what a registration replaces and claims. The Consul listener reads an
@@ -85,5 +78,5 @@ func (s *Service) authorizeRegistration(ctx context.Context, client string, x *r
 	if old, _ := s.findInstance(x.Area, lower, x.Spec.ID); old.Data == x.Spec.Data && (!namesAgent || old.Client == client) {
 		return nil
 	}
-	return s.ask(ctx, demandOn(ctx, x.Area, consulNodes, ""))
+	return auth.Require(ctx, s.deps.Auth, demandOn(ctx, x.Area, consulNodes, ""))
 }

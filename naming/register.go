@@ -253,7 +253,7 @@ func (s *Service) deregisterEphemeral(ctx context.Context, area, lower, id strin
 // DeregisterClient removes all instances of a client. Knowing its ID proves nothing, because queries return it.
 func (s *Service) DeregisterClient(ctx context.Context, req *api.DeregisterClientRequest) (*api.Deregistered, error) {
 	client := s.registry.FindClient(s.callingHost(ctx).client(req.Client), auth.FromContext(ctx).Name)
-	if err := s.ask(ctx, s.clientDemands(ctx, client)); err != nil {
+	if err := auth.Require(ctx, s.deps.Auth, s.clientDemands(ctx, client)); err != nil {
 		return nil, err
 	}
 

@@ -150,10 +150,10 @@ func (s *Service) ReleaseWorker(ctx context.Context, req idgen.ReleaseRequest) e
 	}
 
 	name, user, owned := strings.Cut(strings.TrimPrefix(holder, clientHolderPrefix), table.OwnerSeparator)
-	if owned && user != auth.FromContext(ctx).Name && !auth.AllowsAll(s.auth) {
+	if owned && user != auth.FromContext(ctx).Name {
 		needs := api.AcquireWorker.Needs(&idgen.AcquireRequest{Holder: name})
 		needs[0].Action = auth.Admin
-		if err := auth.Ask(ctx, s.auth, needs); err != nil {
+		if err := auth.Require(ctx, s.auth, needs); err != nil {
 			return err
 		}
 	}

@@ -148,8 +148,5 @@ func (s *Service) readPipeline(ctx context.Context, c replica.Consistency, name 
 
 // require checks permissions that the declaration of an operation does not list.
 func (s *Service) require(ctx context.Context, demands ...auth.Demand) error {
-	if auth.AllowsAll(s.deps.Auth) {
-		return nil
-	}
-	return auth.Ask(ctx, s.deps.Auth, demands)
+	return auth.Require(ctx, s.deps.Auth, demands)
 }

@@ -1,7 +1,6 @@
 package consul
 
 import (
-	"context"
 	"slices"
 	"strings"
 
@@ -79,12 +78,4 @@ func (cs *changeSet) apply() error {
 		}
 	}
 	return nil
-}
-
-// authorize checks the permissions of later operations in advance.
-func (s *Door) authorize(ctx context.Context, needs []auth.Demand) error {
-	if auth.AllowsAll(s.deps.Auth) {
-		return nil
-	}
-	return auth.Ask(ctx, s.deps.Auth, needs)
 }

@@ -53,7 +53,7 @@ func (s *Door) registerInCatalog(r *request) error {
 	}
 
 	err := s.changeNode(r, req.Node, func(n *externalNode) error {
-		if err := s.authorize(r.Context(), api.Deregister.Needs(&api.DeregisterRequest{Area: r.area, Service: req.subject(n)})); err != nil {
+		if err := auth.Require(r.Context(), s.deps.Auth, api.Deregister.Needs(&api.DeregisterRequest{Area: r.area, Service: req.subject(n)})); err != nil {
 			return err
 		}
 		if x := req.Service; x != nil {

@@ -226,7 +226,7 @@ func (s *Door) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 
 func (s *Door) serve(r *request, path string) error {
 	// Check the login before every route, because some routes respond without passing through the gate.
-	if err := s.authorize(r.Context(), []auth.Demand{auth.LoggedIn()}); err != nil {
+	if err := auth.Require(r.Context(), s.deps.Auth, []auth.Demand{auth.LoggedIn()}); err != nil {
 		return err
 	}
 	if err := s.resolveAgent(r); err != nil {

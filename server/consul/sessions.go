@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"nekoq/internal/consulkv"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -92,7 +93,7 @@ func (s *Door) createSession(r *request) error {
 func (s *Door) storeSession(ctx context.Context, sess *session) error {
 	stored := sess.Entry()
 	put := &keys.Txn{Then: []keys.Op{{Put: &keys.PutOp{Key: []byte(stored.Key), Value: stored.Value, Lease: stored.Lease}}}}
-	if err := s.authorize(ctx, keys.Transact.Needs(put)); err != nil {
+	if err := auth.Require(ctx, s.deps.Auth, keys.Transact.Needs(put)); err != nil {
 		return err
 	}
 
@@ -161,7 +162,7 @@ func (s *Door) readSessions(ctx context.Context, sp keys.Span, stale bool) (list
 }
 
 func (s *Door) destroySession(r *request) error {
-	if err := cmp.Or(s.authorize(r.Context(), keys.RevokeLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
+	if err := cmp.Or(auth.Require(r.Context(), s.deps.Auth, keys.RevokeLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
 		return err
 	}
 
@@ -179,7 +180,7 @@ func (s *Door) destroySession(r *request) error {
 }
 
 func (s *Door) renewSession(r *request) error {
-	if err := cmp.Or(s.authorize(r.Context(), keys.KeepLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
+	if err := cmp.Or(auth.Require(r.Context(), s.deps.Auth, keys.KeepLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
 		return err
 	}
 

@@ -72,7 +72,7 @@ func (s *Door) changeKeys(ctx context.Context, area string, ops []keyOp) (result
 			results = append(results, pairs...)
 		}
 		if len(failed) > 0 {
-			return nil, failed, a.revision, s.authorize(ctx, writeDemands(ops))
+			return nil, failed, a.revision, auth.Require(ctx, s.deps.Auth, writeDemands(ops))
 		}
 
 		// A single read is consistent without comparisons, of which a large tree would need too many.

@@ -33,7 +33,7 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	if err := s.checkVersion(ctx, r.On); err != nil {
 		return nil, err
 	}
-	if err := s.authorize(ctx, append(condition.Needs(&r), publishDemands(r.Topic)...)); err != nil {
+	if err := auth.Require(ctx, s.deps.Auth, append(condition.Needs(&r), publishDemands(r.Topic)...)); err != nil {
 		return nil, err
 	}
 	if err := s.checkReachable(ctx, &r); err != nil {
@@ -65,14 +65,6 @@ func (s *Service) checkVersion(ctx context.Context, on string) error {
 		}
 		return nil
 	})
-}
-
-// authorize checks permissions that the declaration of an operation does not list.
-func (s *Service) authorize(ctx context.Context, demands []auth.Demand) error {
-	if auth.AllowsAll(s.deps.Auth) {
-		return nil
-	}
-	return auth.Ask(ctx, s.deps.Auth, demands)
 }
 
 func publishDemands(topic string) []auth.Demand {
@@ -178,7 +170,7 @@ func (s *Service) TestRule(ctx context.Context, r *api.Ref) (*operation.Empty, e
 	if err != nil {
 		return nil, err
 	}
-	if err := s.authorize(ctx, publishDemands(row.Topic)); err != nil {
+	if err := auth.Require(ctx, s.deps.Auth, publishDemands(row.Topic)); err != nil {
 		return nil, err
 	}
 

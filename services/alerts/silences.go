@@ -34,7 +34,7 @@ func (s *Service) SetSilence(ctx context.Context, r *api.Silence) (*api.Silence,
 	}
 
 	jobs := auth.Resource{Service: "scheduling", Kind: "job"}
-	if err := s.authorize(ctx, append(writeDemands(api.RuleResource(""), silence.Rule), writeDemands(jobs, silence.Job)...)); err != nil {
+	if err := auth.Require(ctx, s.deps.Auth, append(writeDemands(api.RuleResource(""), silence.Rule), writeDemands(jobs, silence.Job)...)); err != nil {
 		return nil, err
 	}
 

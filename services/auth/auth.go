@@ -142,6 +142,14 @@ func Ask(ctx context.Context, a Authorizer, demands []Demand) error {
 	return nil
 }
 
+// Require is Ask for the checks that a handler makes itself. It skips them if a allows all.
+func Require(ctx context.Context, a Authorizer, demands []Demand) error {
+	if AllowsAll(a) {
+		return nil
+	}
+	return Ask(ctx, a, demands)
+}
+
 // AllowAll allows everything.
 type AllowAll struct{}
 

@@ -178,9 +178,7 @@ func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
 		Kind: "apps",
 		Needs: func(name string) []auth.Demand {
-			resource := api.AppResource("", "")
-			resource.Name = name
-			return []auth.Demand{{Action: auth.Read, Resource: resource}}
+			return []auth.Demand{{Action: auth.Read, Resource: appSource(name)}}
 		},
 		Events: func(name string) (console.Events, error) {
 			if ref := parseRef(name); name != "" && (ref.Area == "" || checkRef(&ref) != nil) {

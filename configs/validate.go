@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net"
 	"reflect"
-	"strings"
 	"time"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
@@ -128,9 +128,7 @@ func isHost(host string) bool {
 	if ip := net.ParseIP(host); ip != nil {
 		return !ip.IsUnspecified()
 	}
-	return len(host) <= 253 && !strings.ContainsFunc(host, func(r rune) bool {
-		return r != '-' && r != '.' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
-	})
+	return len(host) <= 253 && ascii.IsAlnumOr(host, "-._")
 }
 
 // Warnings returns the warnings to show to the operator at every start.

@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/ascii"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/auth"
@@ -196,9 +197,7 @@ func isHost(name string) bool {
 }
 
 func isLabel(name string) bool {
-	return name != "" && len(name) <= 63 && !strings.ContainsFunc(name, func(r rune) bool {
-		return r != '-' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
-	})
+	return name != "" && len(name) <= 63 && ascii.IsAlnumOr(name, "-")
 }
 
 func (n *normalizer) checkAttributes(prefix string, in *api.InstanceSpec) error {

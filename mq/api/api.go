@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -39,14 +40,8 @@ const nameRule = "1 to 128 letters, digits, _ or -"
 // CheckName validates a plain name, which can be a token of a NATS subject. Consumer groups, producer
 // groups, at_most_once topics and event logs need one. field names the request field in the error.
 func CheckName(field, name string) error {
-	if name == "" || len(name) > MaxName {
+	if name == "" || len(name) > MaxName || !ascii.IsAlnumOr(name, "_-") {
 		return errs.Invalid(field, name, nameRule)
-	}
-	for i := range len(name) {
-		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-') {
-			return errs.Invalid(field, name, nameRule)
-		}
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -35,14 +36,8 @@ const serviceRule = "1 to 255 letters, digits, . _ - : or $, starting with a let
 // CheckService validates a service name. Names may contain the characters that Dubbo and Spring use, and
 // are case-insensitive. field names the request field in the error.
 func CheckService(field, name string) error {
-	if name == "" || len(name) > MaxName || strings.IndexByte(".-:$", name[0]) >= 0 {
+	if name == "" || len(name) > MaxName || strings.IndexByte(".-:$", name[0]) >= 0 || !ascii.IsAlnumOr(name, "._-:$") {
 		return errs.Invalid(field, name, serviceRule)
-	}
-	for i := range len(name) {
-		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("._-:$", c) >= 0) {
-			return errs.Invalid(field, name, serviceRule)
-		}
 	}
 	return nil
 }

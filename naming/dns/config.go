@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 )
 
@@ -72,7 +73,5 @@ func isDomain(name string) bool {
 
 // isHostLabel reports whether label is valid in a host name. Underscores are allowed.
 func isHostLabel(label string) bool {
-	return label != "" && len(label) <= 63 && !strings.ContainsFunc(label, func(r rune) bool {
-		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
-	})
+	return label != "" && len(label) <= 63 && ascii.IsAlnumOr(label, "-_")
 }

@@ -12,6 +12,7 @@ package api
 import (
 	"time"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -43,19 +44,10 @@ const nameRule = "1 to 128 letters, digits, _, - or ., beginning with a letter o
 
 // CheckName validates a name, such as that of a job or a worker queue. field names the request field in the error.
 func CheckName(field, name string) error {
-	if name == "" || len(name) > MaxName || !isAlphanumeric(name[0]) {
+	if name == "" || len(name) > MaxName || !ascii.IsAlnumOr(name[:1], "") || !ascii.IsAlnumOr(name, "_-.") {
 		return errs.Invalid(field, name, nameRule)
 	}
-	for i := range len(name) {
-		if c := name[i]; !isAlphanumeric(c) && c != '_' && c != '-' && c != '.' {
-			return errs.Invalid(field, name, nameRule)
-		}
-	}
 	return nil
-}
-
-func isAlphanumeric(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
 // Changed describes the last change to a job, calendar, concurrency limit or alert rule.

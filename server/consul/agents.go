@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/ascii"
 	"nekoq/naming/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -41,9 +42,7 @@ func (s *Door) resolveAgent(r *request) error {
 
 	r.agent = agent{name: nodeName(host), host: host}
 	if name := r.Header.Get(AgentHeader); name != "" {
-		if len(name) > 63 || strings.ContainsFunc(name, func(c rune) bool {
-			return c != '-' && c != '_' && c != '.' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z')
-		}) {
+		if len(name) > 63 || !ascii.IsAlnumOr(name, "-_.") {
 			return errs.Invalid(AgentHeader, name, "1 to 63 letters, digits, -, _ and .")
 		}
 		r.agent.name = nodeName(name)

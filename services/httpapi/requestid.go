@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 	"sync/atomic"
+
+	"nekoq/internal/ascii"
 )
 
 // maxRequestIDBytes limits the length of a client-supplied request ID.
@@ -39,16 +41,5 @@ func (s *Server) requestID(h http.Header) string {
 }
 
 func isValidRequestID(id string) bool {
-	if id == "" || len(id) > maxRequestIDBytes {
-		return false
-	}
-	for i := range len(id) {
-		switch c := id[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
-		case c == '-', c == '_', c == '.', c == ':', c == '/', c == '+', c == '=', c == '@':
-		default:
-			return false
-		}
-	}
-	return true
+	return id != "" && len(id) <= maxRequestIDBytes && ascii.IsAlnumOr(id, "-_.:/+=@")
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -34,14 +35,8 @@ func CheckName(field, name string) error {
 		return errs.Invalid(field, name, nameRule)
 	}
 	for part := range strings.SplitSeq(name, ".") {
-		if part == "" || len(part) > MaxPart {
+		if part == "" || len(part) > MaxPart || !ascii.IsAlnumOr(part, "_-") {
 			return errs.Invalid(field, name, nameRule)
-		}
-		for i := range len(part) {
-			c := part[i]
-			if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-') {
-				return errs.Invalid(field, name, nameRule)
-			}
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	areas "nekoq/warehouse/areas/api"
@@ -54,12 +55,7 @@ func Types() []string { return []string{Text, JSON, YAML, TOML, Properties} }
 const GlobalGroup = "global"
 
 func checkName(field, name string, maxLen int, rule string) error {
-	ok := name != "" && len(name) <= maxLen && name != "." && name != ".."
-	for i := 0; ok && i < len(name); i++ {
-		c := name[i]
-		ok = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-' || c == '.'
-	}
-	if !ok {
+	if name == "" || len(name) > maxLen || name == "." || name == ".." || !ascii.IsAlnumOr(name, "_-.") {
 		return errs.Invalid(field, name, rule)
 	}
 	return nil

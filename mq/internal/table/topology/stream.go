@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/ascii"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 )
@@ -66,8 +67,7 @@ func (t *Topic) Keeps() bool { return t.Stream != nil || t.TopicSpec.Keeps() }
 // IsPlainName reports whether a topic or queue of that name is available over NATS. Otherwise topic a.b
 // would receive the key b of topic a. It accepts the same names as api.CheckName.
 func IsPlainName(name string) bool {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
-	return name != "" && len(name) <= 128 && strings.TrimLeft(name, plain) == ""
+	return name != "" && len(name) <= 128 && ascii.IsAlnumOr(name, "_-")
 }
 
 // Subjects returns the subjects on which the topic of that name receives messages.

@@ -147,18 +147,7 @@ func (s *Service) save(ctx context.Context, cfg *Config, allowIncomplete bool, r
 	}
 
 	err = s.writeBackup(ctx, s.Disk.Writer("backups", disk.Durable, out), &api.TakeRequest{AllowIncomplete: allowIncomplete}, report)
-	if err == nil {
-		err = out.Sync()
-	}
-	err = errors.Join(err, out.Close())
-	if err == nil {
-		err = os.Rename(out.Name(), path)
-	}
-	if err == nil {
-		err = datafile.SyncDir(cfg.Dir)
-	}
-	if err != nil {
-		_ = os.Remove(out.Name())
+	if err := datafile.Commit(out, path, err); err != nil {
 		if allowIncomplete && api.IsIncomplete(err) { // it has found damage
 			return s.save(ctx, cfg, allowIncomplete, report)
 		}

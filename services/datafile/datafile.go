@@ -31,16 +31,20 @@ func ReplaceFunc(path string, write func(*os.File) error) error {
 	if err != nil {
 		return err
 	}
-	err = write(f)
+	return Commit(f, path, write(f))
+}
+
+// Commit syncs and closes the temporary file f, and durably renames it to path. err is the result of
+// writing f. After any error, f is removed, because the disk may be full.
+func Commit(f *os.File, path string, err error) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		_ = os.Remove(f.Name()) // the disk may be full
-		return err
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
 	}
-
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err != nil {
+		_ = os.Remove(f.Name())
 		return err
 	}
 	return SyncDir(filepath.Dir(path))

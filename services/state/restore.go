@@ -9,6 +9,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/services/datafile"
 	"nekoq/services/errs"
 )
 
@@ -84,7 +85,7 @@ func (m *Machine) installFile(h *handle, mt meta, tmp string) error {
 	// After the rename, changes written to the old file would be lost, so every failure halts the machine.
 	err := m.injectFault("sync folder")
 	if err == nil && m.opts.Mode != Volatile {
-		err = syncDir(filepath.Dir(m.opts.Path))
+		err = datafile.SyncDir(filepath.Dir(m.opts.Path))
 	}
 	if err == nil {
 		err = m.injectFault("swap")
@@ -160,13 +161,4 @@ func writeError(path string, err error) error {
 		return errs.New(errs.StorageFull, "the disk of %s is full; free some space and try again", path).Wrap(err)
 	}
 	return errs.New(errs.Unavailable, "restoring to %s: %v", path, err).Wrap(err)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = d.Close() }()
-	return d.Sync()
 }

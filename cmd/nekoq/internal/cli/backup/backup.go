@@ -83,24 +83,12 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 		return err
 	}
 
-	tempPath := path + ".part"
-	out, err := os.OpenFile(tempPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	out, err := os.OpenFile(path+".part", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	m, err := a.download(ctx, c, req, out)
-	if err == nil {
-		err = out.Sync()
-	}
-	err = errors.Join(err, out.Close())
-	if err == nil {
-		err = os.Rename(tempPath, path)
-	}
-	if err == nil {
-		err = datafile.SyncDir(filepath.Dir(path))
-	}
-	if err != nil {
-		_ = os.Remove(tempPath)
+	if err := datafile.Commit(out, path, err); err != nil {
 		if req.AllowIncomplete && api.IsIncomplete(err) { // it has found damage, which the next manifest declares
 			return a.takeBackup(ctx, c, req, path, force)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -340,9 +341,7 @@ func (s *Service) reconcileWorker(id uint64, workerID string, running map[string
 		}
 		return assignErr == nil
 	})
-	for name := range unassigned {
-		resp.Cancel = append(resp.Cancel, name)
-	}
+	resp.Cancel = slices.AppendSeq(resp.Cancel, maps.Keys(unassigned))
 	return cmp.Or(err, assignErr)
 }
 

@@ -177,7 +177,7 @@ func (s *SegmentSource) fetch(ctx context.Context, n uint64) error {
 		if err != nil {
 			// The lease may have been committed despite the error. The next attempt uses the same nonce
 			// and then gets that block.
-			return segmentError(err)
+			return explainNoLeader(err, "the leased segment is used up and the next one cannot be leased")
 		}
 		s.addBlock(b)
 	}
@@ -216,16 +216,6 @@ func (s *SegmentSource) nextStep(missing uint64) uint64 {
 	}
 	s.step = min(max(s.step, s.cfg.MinStep), s.cfg.MaxStep)
 	return max(s.step, missing)
-}
-
-// segmentError converts a failure to reach the leader into a NoLeader error that explains the effect on the segment.
-func segmentError(err error) error {
-	e := errs.From(err)
-	switch e.Code {
-	case errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable:
-		return errs.New(errs.NoLeader, "the leased segment is used up and the next one cannot be leased: %s", e.Message).Wrap(err)
-	}
-	return err
 }
 
 // Close stops the source and returns its unused numbers to the leaser. It first retries an unconfirmed

@@ -357,7 +357,7 @@ func (w *Worker) replaceGrant(ctx context.Context, old *grant, get func(ctx cont
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.Timeout)
 	defer cancel()
-	return leaseError(get(ctx))
+	return explainNoLeader(get(ctx), "the worker lease has reached its high-water time and cannot be extended")
 }
 
 func (w *Worker) extend(ctx context.Context, old *grant, now int64) error {
@@ -421,15 +421,15 @@ func (w *Worker) setGrant(g *grant) {
 	}
 }
 
-// leaseError converts a failure to reach the leader into a NoLeader error that explains the effect on the lease.
-func leaseError(err error) error {
+// explainNoLeader converts a failure to reach the leader into a NoLeader error that begins with its effect.
+func explainNoLeader(err error, effect string) error {
 	if err == nil {
 		return nil
 	}
 	e := errs.From(err)
 	switch e.Code {
 	case errs.NoLeader, errs.OutcomeUnknown, errs.DeadlineExceeded, errs.Unavailable:
-		return errs.New(errs.NoLeader, "the worker lease has reached its high-water time and cannot be extended: %s", e.Message).Wrap(err)
+		return errs.New(errs.NoLeader, "%s: %s", effect, e.Message).Wrap(err)
 	}
 	return err
 }

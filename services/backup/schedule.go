@@ -204,8 +204,7 @@ func (s *Service) List(context.Context, *api.ListRequest) (*api.Backups, error) 
 		out.Error = errs.From(f.err).Message
 	}
 	if s.isBackupNode(cfg) {
-		next := lastDueTime(cfg, s.Clock.Now().UTC()).Add(cfg.Every)
-		out.Next = &next
+		out.Next = new(lastDueTime(cfg, s.Clock.Now().UTC()).Add(cfg.Every))
 	}
 
 	list, err := s.listFiles(cfg.Dir)

@@ -1,6 +1,7 @@
 package accesstable
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -68,7 +69,7 @@ func (d *Directory) AccountKeys(account string) (keys []*AccountKey) {
 			keys = append(keys, k)
 		}
 	}
-	slices.SortFunc(keys, func(a, b *AccountKey) int { return int(min(max(a.Created-b.Created, -1), 1)) })
+	slices.SortFunc(keys, func(a, b *AccountKey) int { return cmp.Compare(a.Created, b.Created) })
 	return keys
 }
 

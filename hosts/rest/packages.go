@@ -32,8 +32,8 @@ const (
 // Forms returns the forms of the operations that have their own.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{
-		httpapi.FormOf(&api.UploadPackage, documentUpload, upload, httpapi.Streamed(), httpapi.MaxBody(api.MaxPackageBytes), httpapi.Timeout(0)),
-		httpapi.FormOfStream(&api.DownloadPackage, documentDownload, download, httpapi.Timeout(0)),
+		httpapi.FormOf(&api.UploadPackage, documentUpload, httpapi.OrFail(upload), httpapi.Streamed(), httpapi.MaxBody(api.MaxPackageBytes), httpapi.Timeout(0)),
+		httpapi.FormOfStream(&api.DownloadPackage, documentDownload, httpapi.OrFail(download), httpapi.Timeout(0)),
 	}
 }
 
@@ -89,19 +89,19 @@ func bytesParam(c *gin.Context, name string, fallback int64) (int64, error) {
 
 type sendPart = func(context.Context, *api.PackagePart) (*api.Upload, error)
 
-func upload(c *gin.Context, send sendPart) {
+func upload(c *gin.Context, send sendPart) error {
 	part, err := readUpload(c)
-	var progress *api.Upload
-	if err == nil {
-		latency.BeginWait(c.Request.Context()) // the sender sets the pace
-		progress, err = sendBody(c.Request.Context(), part, c.Request.Body, send)
+	if err != nil {
+		return err
 	}
 
+	latency.BeginWait(c.Request.Context()) // the sender sets the pace
+	progress, err := sendBody(c.Request.Context(), part, c.Request.Body, send)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	httpapi.WriteJSON(c, http.StatusOK, progress)
+	return nil
 }
 
 func readUpload(c *gin.Context) (part *api.PackagePart, err error) {
@@ -148,31 +148,28 @@ func sendBody(ctx context.Context, part *api.PackagePart, body io.Reader, send s
 	}
 }
 
-func download(c *gin.Context, open func(context.Context, *api.DownloadRequest) (operation.Source[api.PackageChunk], error)) {
+func download(c *gin.Context, open func(context.Context, *api.DownloadRequest) (operation.Source[api.PackageChunk], error)) error {
 	ctx := c.Request.Context()
 	q, err := readDownload(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	chunks, err := open(ctx, q)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer chunks.Close()
 
 	chunk, err := chunks.Next(ctx)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	c.Header("Content-Type", fileType)
 	c.Header("Content-Disposition", `attachment; filename="`+q.Hash+`"`)
 	c.Header("Content-Length", strconv.FormatInt(chunk.Size-q.Offset, 10))
 	c.Status(http.StatusOK)
 	if c.Request.Method == http.MethodHead {
-		return
+		return nil
 	}
 
 	// After an error the body is shorter than Content-Length, which clients report.
@@ -181,13 +178,14 @@ func download(c *gin.Context, open func(context.Context, *api.DownloadRequest) (
 	for err == nil {
 		_ = out.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if _, err := c.Writer.Write(chunk.Data); err != nil {
-			return
+			return nil
 		}
 		chunk, err = chunks.Next(ctx)
 	}
 	if !errors.Is(err, io.EOF) {
 		_ = c.Error(err)
 	}
+	return nil
 }
 
 func readDownload(c *gin.Context) (q *api.DownloadRequest, err error) {

@@ -28,7 +28,7 @@ import (
 
 // Forms returns the HTTP handlers and OpenAPI descriptions of api.Send and api.Next.
 func Forms() []httpapi.Form {
-	return []httpapi.Form{httpapi.FormOf(&api.Send, documentSend, handleSend), httpapi.FormOf(&api.Next, documentNext, handleNext)}
+	return []httpapi.Form{httpapi.FormOf(&api.Send, documentSend, httpapi.OrFail(handleSend)), httpapi.FormOf(&api.Next, documentNext, httpapi.OrFail(handleNext))}
 }
 
 func param(in, name, text string) *huma.Param {
@@ -95,7 +95,7 @@ func (p *queryParser) time(name string) (at time.Time) {
 	return at
 }
 
-func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Published, error)) {
+func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Published, error)) error {
 	p := queryParser{c: c}
 	req := api.PublishRequest{Topic: httpapi.Param(c, "topic"), Producer: c.Query("producer"), Delay: p.duration("delay"), At: p.time("at")}
 	template := api.NewMessage{
@@ -110,16 +110,15 @@ func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*
 		req.Messages, err = readMessages(c.Request, &template)
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	published, err := do(c.Request.Context(), &req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	httpapi.WriteJSON(c, http.StatusCreated, published)
+	return nil
 }
 
 // readMessages converts a request body into one message, or one for each event in it. Each message starts
@@ -206,25 +205,23 @@ func documentNext(s *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["204"] = &huma.Response{Description: "No message is available"}
 }
 
-func handleNext(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api.Taken, error)) {
+func handleNext(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api.Taken, error)) error {
 	p := queryParser{c: c}
 	req := api.TakeRequest{
 		Queue: httpapi.Param(c, "queue"), Group: c.Query("group"), Max: 1,
 		Wait: p.wait(), AckWait: p.duration("ack_wait"), Member: c.Query("member"),
 	}
 	if p.err != nil {
-		httpapi.Fail(c, p.err)
-		return
+		return p.err
 	}
 	taken, err := httpapi.Waiting(c.Request.Context(), &req, do)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	if len(taken.Messages) == 0 {
 		c.Status(http.StatusNoContent)
 		c.Writer.WriteHeaderNow()
-		return
+		return nil
 	}
 
 	accept := strings.ToLower(strings.Join(c.Request.Header.Values("Accept"), ","))
@@ -240,4 +237,5 @@ func handleNext(c *gin.Context, do func(context.Context, *api.TakeRequest) (*api
 	c.Header("Content-Length", strconv.Itoa(len(content)))
 	c.Status(http.StatusOK)
 	_, _ = c.Writer.Write(content) // a disconnected client will not acknowledge the message
+	return nil
 }

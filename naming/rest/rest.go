@@ -15,7 +15,7 @@ import (
 
 // Forms returns the custom HTTP handlers of discovery.
 func Forms() []httpapi.Form {
-	return []httpapi.Form{httpapi.FormOf(&api.GetTargets, documentTargets, getTargets)}
+	return []httpapi.Form{httpapi.FormOf(&api.GetTargets, documentTargets, httpapi.OrFail(getTargets))}
 }
 
 func documentTargets(s *httpapi.Server, doc *huma.Operation) {
@@ -39,13 +39,13 @@ func documentTargets(s *httpapi.Server, doc *huma.Operation) {
 
 // getTargets responds with a bare JSON array. Prometheus accepts only status 200 with the JSON content
 // type, and drops all targets if the array is empty.
-func getTargets(c *gin.Context, do func(context.Context, *api.TargetsRequest) (*api.Targets, error)) {
+func getTargets(c *gin.Context, do func(context.Context, *api.TargetsRequest) (*api.Targets, error)) error {
 	resp, err := do(c.Request.Context(), &api.TargetsRequest{
 		Services: c.QueryArray("service"), Area: c.Query("area"), Tags: c.QueryArray("tag"), Port: c.Query("port"),
 	})
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	httpapi.WriteJSON(c, http.StatusOK, resp.Groups)
+	return nil
 }

@@ -41,7 +41,7 @@ func Forms(maxBatch int) []httpapi.Form {
 // ReloadableForms is Forms for a limit that can change. It calls maxBatch for each request.
 func ReloadableForms(maxBatch func() int) []httpapi.Form {
 	f := &issueForm{maxBatch: maxBatch}
-	return []httpapi.Form{httpapi.FormOf(&api.Issue, f.document, f.serve, httpapi.NoHead())}
+	return []httpapi.Form{httpapi.FormOf(&api.Issue, f.document, httpapi.OrFail(f.serve), httpapi.NoHead())}
 }
 
 // StepForms returns the JSON format of a request for IDs as a step of a transaction.
@@ -126,40 +126,35 @@ var (
 	noStore   = []string{"no-store"}
 )
 
-func (f *issueForm) serve(c *gin.Context, do issueFunc) {
+func (f *issueForm) serve(c *gin.Context, do issueFunc) error {
 	if c.Request.Method == http.MethodGet {
 		n, err := f.parseCount(httpapi.Param(c, "n"))
 		if err != nil {
-			httpapi.Fail(c, err)
-			return
+			return err
 		}
-		writeIDs(c, do, n, true /* plain */)
-		return
+		return writeIDs(c, do, n, true /* plain */)
 	}
 
 	n, err := f.requestedCount(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	plain, ok := wantsPlain(c.Request.Header["Accept"])
 	if !ok {
-		httpapi.Fail(c, errs.New(errs.NotAcceptable, "Accept: want application/json or text/plain").
-			With(errs.Detail{Field: "Accept", Value: strings.Join(c.Request.Header["Accept"], ", "), Limit: "application/json, text/plain"}))
-		return
+		return errs.New(errs.NotAcceptable, "Accept: want application/json or text/plain").
+			With(errs.Detail{Field: "Accept", Value: strings.Join(c.Request.Header["Accept"], ", "), Limit: "application/json, text/plain"})
 	}
-	writeIDs(c, do, n, plain)
+	return writeIDs(c, do, n, plain)
 }
 
 // writeIDs generates n IDs and writes the response: lines if plain is set, and JSON otherwise.
-func writeIDs(c *gin.Context, do issueFunc, n int, plain bool) {
+func writeIDs(c *gin.Context, do issueFunc, n int, plain bool) error {
 	packed, text := buffers.Get().(*[]byte), buffers.Get().(*[]byte)
 	defer putBuffer(packed)
 	defer putBuffer(text)
 	ids, err := do(c.Request.Context(), &api.IDsRequest{Name: httpapi.Param(c, "name"), Count: n, Into: (*packed)[:0]})
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	h := c.Writer.Header()
@@ -179,6 +174,7 @@ func writeIDs(c *gin.Context, do issueFunc, n int, plain bool) {
 	h["Content-Length"] = []string{strconv.Itoa(len(out))}
 	c.Writer.WriteHeader(http.StatusOK)
 	_, _ = c.Writer.Write(out) // an error means that the client has disconnected
+	return nil
 }
 
 func putBuffer(b *[]byte) {

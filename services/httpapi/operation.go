@@ -303,6 +303,15 @@ func FormOf[Q, A any](call *operation.Call[Q, A], document func(s *Server, doc *
 	}}
 }
 
+// OrFail adapts a handler that returns its error to FormOf and FormOfStream.
+func OrFail[Do any](h func(c *gin.Context, do Do) error) func(*gin.Context, Do) {
+	return func(c *gin.Context, do Do) {
+		if err := h(c, do); err != nil {
+			Fail(c, err)
+		}
+	}
+}
+
 // FormOfStream is FormOf for a stream.
 func FormOfStream[Q, M any](stream *operation.Stream[Q, M], document func(s *Server, doc *huma.Operation),
 	h func(c *gin.Context, open func(ctx context.Context, req *Q) (operation.Source[M], error)), opts ...Option,

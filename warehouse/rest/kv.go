@@ -19,7 +19,7 @@ import (
 	"nekoq/warehouse/form"
 )
 
-func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, error)) {
+func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, error)) error {
 	q := query{c: c}
 	op := api.PutOp{Key: q.key(), TTL: uint64(q.ttl().Milliseconds()), If: q.condition()}
 	if lease, ok := q.uint("lease"); ok {
@@ -33,21 +33,18 @@ func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, e
 	}
 	op.Holding = q.holding()
 	if q.err != nil {
-		httpapi.Fail(c, q.err)
-		return
+		return q.err
 	}
 
 	value, err := readBody(c.Request)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer value.free()
 	op.Value = value.b
 	res, err := do(c.Request.Context(), &op)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	httpapi.SetETag(c.Request.Context(), strconv.FormatUint(res.Revision, 10))
@@ -61,20 +58,15 @@ func put(c *gin.Context, do func(context.Context, *api.PutOp) (*api.PutResult, e
 	b.lease(res.Lease)
 	b.uint("store_revision", res.StoreRevision)
 	b.send(c)
+	return nil
 }
 
-// invoke calls do with the request that was parsed from q. If parsing or the call failed, it sends the
-// error response and returns nil.
-func invoke[Q, A any](q *query, do func(context.Context, *Q) (*A, error), req *Q) *A {
-	err := q.err
-	if err == nil {
-		var resp *A
-		if resp, err = do(q.c.Request.Context(), req); err == nil {
-			return resp
-		}
+// invoke calls do with the request that was parsed from q, unless parsing failed.
+func invoke[Q, A any](q *query, do func(context.Context, *Q) (*A, error), req *Q) (*A, error) {
+	if q.err != nil {
+		return nil, q.err
 	}
-	httpapi.Fail(q.c, err)
-	return nil
+	return do(q.c.Request.Context(), req)
 }
 
 // holding parses the fencing parameters if_lock, if_election and token.
@@ -134,12 +126,12 @@ func readBody(req *http.Request) (*buffer, error) {
 	}
 }
 
-func deleteKey(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) {
+func deleteKey(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) error {
 	q := query{c: c}
 	op := api.DeleteOp{Span: api.One(q.key()), If: q.condition(), Holding: q.holding()}
-	res := invoke(&q, do, &op)
-	if res == nil {
-		return
+	res, err := invoke(&q, do, &op)
+	if err != nil {
+		return err
 	}
 
 	b := newObjectBuffer()
@@ -149,11 +141,12 @@ func deleteKey(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.Del
 	b.uint("prev_revision", res.PrevRevision)
 	b.uint("store_revision", res.StoreRevision)
 	b.send(c)
+	return nil
 }
 
 // deleteRange deletes the keys of a prefix or range. It rejects an empty prefix or start, which a script
 // might send by mistake and which would select all keys.
-func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) {
+func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.DeleteResult, error)) error {
 	q := query{c: c}
 	span := q.span()
 	if len(span.Key) == 0 {
@@ -165,9 +158,9 @@ func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.D
 		}
 	}
 	op := api.DeleteOp{Span: span, Holding: q.holding(), DryRun: q.bool("dry_run")}
-	res := invoke(&q, do, &op)
-	if res == nil {
-		return
+	res, err := invoke(&q, do, &op)
+	if err != nil {
+		return err
 	}
 
 	b := newObjectBuffer()
@@ -178,9 +171,10 @@ func deleteRange(c *gin.Context, do func(context.Context, *api.DeleteOp) (*api.D
 	b.uint("revision", res.Revision)
 	b.uint("store_revision", res.StoreRevision)
 	b.send(c)
+	return nil
 }
 
-func get(c *gin.Context, do func(context.Context, *api.GetRequest) (*api.GetResult, error)) {
+func get(c *gin.Context, do func(context.Context, *api.GetRequest) (*api.GetResult, error)) error {
 	q := query{c: c}
 	req := api.GetRequest{Key: q.key(), Stale: q.stale()}
 	raw := q.bool("raw")
@@ -192,44 +186,42 @@ func get(c *gin.Context, do func(context.Context, *api.GetRequest) (*api.GetResu
 	if has && rev == 0 && !isPoll {
 		q.fail("revision", "0", "1 or more")
 	}
-	res := invoke(&q, do, &req)
-	if res == nil {
-		return
+	res, err := invoke(&q, do, &req)
+	if err != nil {
+		return err
 	}
 
 	var changed *bool
 	if isPoll {
 		changed = new(has && res.KV.ModRevision > rev)
 	}
-	sendKey(c, req.Key, res, raw, changed)
+	return sendKey(c, req.Key, res, raw, changed)
 }
 
 // sendKey responds with a key as JSON or as its raw value. changed is nil unless the request is a poll.
-func sendKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed *bool) {
+func sendKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed *bool) error {
 	h := c.Writer.Header()
 	setRevisionHeaders(h, &res.Header)
 	if changed != nil {
 		h["Nekoq-Changed"] = []string{strconv.FormatBool(*changed)}
 	}
 	if !res.Found {
-		httpapi.Fail(c, errs.New(errs.NotFound, "key %q not found at revision %d", key, res.Revision).
-			With(errs.Detail{Field: "key", Value: string(key)}))
-		return
+		return errs.New(errs.NotFound, "key %q not found at revision %d", key, res.Revision).
+			With(errs.Detail{Field: "key", Value: string(key)})
 	}
 
 	notModified, err := httpapi.NotModified(c.Request.Context(), strconv.FormatUint(res.KV.ModRevision, 10))
 	switch {
 	case err != nil:
-		httpapi.Fail(c, err)
-		return
+		return err
 	case notModified:
 		c.Status(http.StatusNotModified)
 		c.Writer.WriteHeaderNow()
-		return
+		return nil
 	case raw:
 		setKVHeaders(h, &res.KV)
 		sendRaw(c, res.KV.Value)
-		return
+		return nil
 	}
 
 	b := newObjectBuffer()
@@ -240,34 +232,31 @@ func sendKey(c *gin.Context, key []byte, res *api.GetResult, raw bool, changed *
 	}
 	b.lag(&res.Header)
 	b.send(c)
+	return nil
 }
 
 // watchKey serves a long poll for the next change of a key, or streams its changes as server-sent events.
-func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (operation.Source[api.GetResult], error)) {
+func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (operation.Source[api.GetResult], error)) error {
 	q := query{c: c}
 	req := api.WatchKeyRequest{Key: q.key()}
 	raw := q.bool("raw")
 	if q.err != nil {
-		httpapi.Fail(c, q.err)
-		return
+		return q.err
 	}
 	w, err := httpapi.WaitOf(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	after, resumes, err := httpapi.ResumeFrom(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	if resumes {
 		req.Revision = &after
 	}
 	src, err := open(c.Request.Context(), &req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer src.Close()
 
@@ -284,7 +273,7 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 				{ID: res.KV.ModRevision, Type: "put", Data: eventData(func(b *buffer) { b.kv(&res.KV, true /* withValue */) })},
 			}, nil
 		})
-		return
+		return nil
 	}
 
 	// The key is read after the wait, under the request's own deadline.
@@ -295,8 +284,7 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 	if !changed && w.For > 0 {
 		timedOut, err := httpapi.LongPoll(owned.Context, w.For, key.Wait)
 		if err != nil {
-			httpapi.Fail(c, err)
-			return
+			return err
 		}
 		changed = !timedOut
 	}
@@ -305,14 +293,13 @@ func watchKey(c *gin.Context, open func(context.Context, *api.WatchKeyRequest) (
 		err = owned.Check()
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
-	sendKey(c, req.Key, res, raw, &changed)
+	return sendKey(c, req.Key, res, raw, &changed)
 }
 
-func list(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) {
-	return func(c *gin.Context, do func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) {
+func list(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) error {
+	return func(c *gin.Context, do func(context.Context, *api.RangeRequest) (*api.RangeResult, error)) error {
 		q, cfg := query{c: c}, limits()
 		wantCount := q.bool("count")
 		req := api.RangeRequest{
@@ -325,9 +312,9 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 			q.fail("revision", "0", "1 or more")
 		}
 		page := q.page(&req)
-		res := invoke(&q, do, &req)
-		if res == nil {
-			return
+		res, err := invoke(&q, do, &req)
+		if err != nil {
+			return err
 		}
 
 		res.Revision = cmp.Or(req.Revision, res.Revision)
@@ -344,17 +331,18 @@ func list(limits func() warehouse.Config) func(*gin.Context, func(context.Contex
 		}
 		b.lag(&res.Header)
 		b.send(c)
+		return nil
 	}
 }
 
-func history(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.HistoryRequest) (*api.HistoryResult, error)) {
-	return func(c *gin.Context, do func(context.Context, *api.HistoryRequest) (*api.HistoryResult, error)) {
+func history(limits func() warehouse.Config) func(*gin.Context, func(context.Context, *api.HistoryRequest) (*api.HistoryResult, error)) error {
+	return func(c *gin.Context, do func(context.Context, *api.HistoryRequest) (*api.HistoryResult, error)) error {
 		q, cfg := query{c: c}, limits()
 		req := api.HistoryRequest{Key: q.key(), Stale: q.stale(), KeysOnly: q.keysOnly(), Limit: q.limit(&cfg)}
 		req.Before, _ = q.uint("before")
-		res := invoke(&q, do, &req)
-		if res == nil {
-			return
+		res, err := invoke(&q, do, &req)
+		if err != nil {
+			return err
 		}
 
 		setRevisionHeaders(c.Writer.Header(), &res.Header)
@@ -365,6 +353,7 @@ func history(limits func() warehouse.Config) func(*gin.Context, func(context.Con
 		b.uint("compact_revision", res.CompactRevision)
 		b.lag(&res.Header)
 		b.send(c)
+		return nil
 	}
 }
 

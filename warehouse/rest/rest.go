@@ -22,15 +22,15 @@ import (
 // at run time.
 func Forms(limits func() warehouse.Config) []httpapi.Form {
 	return []httpapi.Form{
-		httpapi.FormOf(&api.Put, documentPut, put),
-		httpapi.FormOf(&api.Get, documentKey[keyAnswer]("raw", "revision", "stale"), get),
-		httpapi.FormOfStream(&api.WatchKey, documentKey[keyAnswer]("raw", "revision", "wait"), watchKey),
-		httpapi.FormOf(&api.Delete, documentDelete, deleteKey),
-		httpapi.FormOf(&api.DeleteRange, document[deletedKeys](rangeParams, "dry_run", fencingParams), deleteRange),
-		httpapi.FormOf(&api.Range, document[keyList](rangeParams, listParams), list(limits)),
-		httpapi.FormOf(&api.GetHistory, documentKey[keyHistory]("stale", "before", "limit", "values"), history(limits)),
-		httpapi.FormOfStream(&api.Watch, document[keyEvents](rangeParams, "key", "revision", "wait", "prev", "values"), watch),
-		httpapi.FormOfStream(&api.WatchFolder, documentFolder, watchFolder),
+		httpapi.FormOf(&api.Put, documentPut, httpapi.OrFail(put)),
+		httpapi.FormOf(&api.Get, documentKey[keyAnswer]("raw", "revision", "stale"), httpapi.OrFail(get)),
+		httpapi.FormOfStream(&api.WatchKey, documentKey[keyAnswer]("raw", "revision", "wait"), httpapi.OrFail(watchKey)),
+		httpapi.FormOf(&api.Delete, documentDelete, httpapi.OrFail(deleteKey)),
+		httpapi.FormOf(&api.DeleteRange, document[deletedKeys](rangeParams, "dry_run", fencingParams), httpapi.OrFail(deleteRange)),
+		httpapi.FormOf(&api.Range, document[keyList](rangeParams, listParams), httpapi.OrFail(list(limits))),
+		httpapi.FormOf(&api.GetHistory, documentKey[keyHistory]("stale", "before", "limit", "values"), httpapi.OrFail(history(limits))),
+		httpapi.FormOfStream(&api.Watch, document[keyEvents](rangeParams, "key", "revision", "wait", "prev", "values"), httpapi.OrFail(watch)),
+		httpapi.FormOfStream(&api.WatchFolder, documentFolder, httpapi.OrFail(watchFolder)),
 
 		httpapi.FormWith(&api.Transact, (*form.Txn).Txn, func(_ *form.Txn, resp *api.TxnResult) *form.Result { return form.ResultOf(resp) }),
 		httpapi.FormWith(&api.Diff, diffRequest, func(_ *form.DiffRequest, resp *api.Differences) *form.Differences {

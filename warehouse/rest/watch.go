@@ -14,7 +14,7 @@ import (
 )
 
 // watch serves a watch on a key or range, as server-sent events or as a long poll.
-func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operation.Source[api.WatchBatch], error)) {
+func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operation.Source[api.WatchBatch], error)) error {
 	q := query{c: c}
 	req := api.WatchRequest{Prev: q.bool("prev"), KeysOnly: q.keysOnly()}
 	if key, ok := q.get("key"); ok {
@@ -31,19 +31,17 @@ func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operat
 	req.After, req.Now = after, !resumes
 	q.err = cmp.Or(q.err, err)
 	if q.err != nil {
-		httpapi.Fail(c, q.err)
-		return
+		return q.err
 	}
 	src, err := open(c.Request.Context(), &req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer src.Close()
 	if httpapi.WantsStream(c) {
 		s := &eventStream{next: src.Next, withValues: !req.KeysOnly}
 		httpapi.Stream(c, s.nextEvents)
-		return
+		return nil
 	}
 
 	// A long poll returns the pending changes, or waits for the first.
@@ -63,13 +61,13 @@ func watch(c *gin.Context, open func(context.Context, *api.WatchRequest) (operat
 		err = owned.Check()
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	b := newObjectBuffer()
 	b.uint("revision", w.From())
 	b.array("events", len(batch.Events), func(i int) { b.event(&batch.Events[i], !req.KeysOnly) })
 	b.send(c)
+	return nil
 }
 
 // parseWatchParams returns the revision, if any, after which a stream or long poll resumes, and the poll's wait.

@@ -16,19 +16,17 @@ import (
 // with a list event for the existing keys, unless it resumes, and continues with created, modified and
 // deleted events. A poll without a revision returns the existing keys. With a revision it returns the
 // later changes, and waits for them if wait is set.
-func watchFolder(c *gin.Context, open func(context.Context, *api.WatchFolderRequest) (operation.Source[api.FolderStep], error)) {
+func watchFolder(c *gin.Context, open func(context.Context, *api.WatchFolderRequest) (operation.Source[api.FolderStep], error)) error {
 	after, resumes, wait, err := parseWatchParams(c)
 	if err == nil && resumes && after == 0 && !httpapi.WantsStream(c) {
 		err = errs.Invalid("revision", 0, "1 or more; omit it to list the existing keys")
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	src, err := open(c.Request.Context(), &api.WatchFolderRequest{Path: httpapi.Param(c, "path"), Revision: after})
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer src.Close()
 	if httpapi.WantsStream(c) {
@@ -41,7 +39,7 @@ func watchFolder(c *gin.Context, open func(context.Context, *api.WatchFolderRequ
 			defer func() { listing = false }()
 			return folderEvents(step, listing), nil
 		})
-		return
+		return nil
 	}
 
 	owned := operation.Own[*warehouse.Folder](c.Request.Context(), src)
@@ -69,13 +67,13 @@ func watchFolder(c *gin.Context, open func(context.Context, *api.WatchFolderRequ
 		err = owned.Check()
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	step.Revision = f.Revision()
 	b := newObjectBuffer()
 	b.step(step, !resumes)
 	b.send(c)
+	return nil
 }
 
 func (b *buffer) step(step *api.FolderStep, listing bool) {

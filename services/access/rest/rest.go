@@ -19,9 +19,9 @@ import (
 // Forms returns the custom handlers with their OpenAPI documentation.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{
-		httpapi.FormOf(&api.LogIn, documentLogIn, logIn), httpapi.FormOf(&api.LogOut, documentLogOut, logOut),
-		httpapi.FormOf(&api.BeginOIDC, documentBegin, beginOIDC), httpapi.FormOf(&api.FinishOIDC, documentFinish, finishOIDC, httpapi.AnyQuery()),
-		httpapi.FormOf(&api.GetAccessToken, documentToken, getToken),
+		httpapi.FormOf(&api.LogIn, documentLogIn, httpapi.OrFail(logIn)), httpapi.FormOf(&api.LogOut, documentLogOut, httpapi.OrFail(logOut)),
+		httpapi.FormOf(&api.BeginOIDC, documentBegin, httpapi.OrFail(beginOIDC)), httpapi.FormOf(&api.FinishOIDC, documentFinish, httpapi.OrFail(finishOIDC), httpapi.AnyQuery()),
+		httpapi.FormOf(&api.GetAccessToken, documentToken, httpapi.OrFail(getToken)),
 	}
 }
 
@@ -30,32 +30,31 @@ func documentLogIn(s *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["200"] = httpapi.JSON[api.Session](s, "The session; the cookie "+access.CookieName+" is also set")
 }
 
-func logIn(c *gin.Context, do func(ctx context.Context, req *api.LogInRequest) (*api.Session, error)) {
+func logIn(c *gin.Context, do func(ctx context.Context, req *api.LogInRequest) (*api.Session, error)) error {
 	var req api.LogInRequest
 	if err := httpapi.ReadJSON(c, &req); err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	session, err := do(c.Request.Context(), &req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	setCookie(c, session.Token, session.Until)
 	httpapi.WriteJSON(c, http.StatusOK, session)
+	return nil
 }
 
 func documentLogOut(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["204"] = &huma.Response{Description: "Forgotten"}
 }
 
-func logOut(c *gin.Context, do func(ctx context.Context, req *operation.Empty) (*operation.Empty, error)) {
+func logOut(c *gin.Context, do func(ctx context.Context, req *operation.Empty) (*operation.Empty, error)) error {
 	if _, err := do(c.Request.Context(), &operation.Empty{}); err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	setCookie(c, "", time.Unix(1, 0))
 	c.Status(http.StatusNoContent)
+	return nil
 }
 
 // setCookie sets the session cookie, which is hidden from scripts and not sent with cross-site requests.
@@ -80,21 +79,21 @@ func documentBegin(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the provider"}
 }
 
-func beginOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCRequest) (*api.OIDCBegin, error)) {
+func beginOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCRequest) (*api.OIDCBegin, error)) error {
 	scheme := "http://"
 	if c.Request.TLS != nil {
 		scheme = "https://"
 	}
 	resp, err := do(c.Request.Context(), &api.OIDCRequest{Return: c.Query("return"), At: scheme + c.Request.Host})
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	http.SetCookie(c.Writer, &http.Cookie{
 		Name: flowCookie, Value: resp.Flow, Path: access.CallbackPath, MaxAge: int(time.Hour / time.Second),
 		HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.Request.TLS != nil,
 	})
 	c.Redirect(http.StatusSeeOther, resp.URL)
+	return nil
 }
 
 func documentFinish(_ *httpapi.Server, doc *huma.Operation) {
@@ -109,7 +108,7 @@ func documentFinish(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the original page, with the cookie " + access.CookieName}
 }
 
-func finishOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error)) {
+func finishOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error)) error {
 	req := api.OIDCAnswer{Code: c.Query("code"), State: c.Query("state"), Error: c.Query("error"), Description: c.Query("error_description")}
 	if cookie, err := c.Request.Cookie(flowCookie); err == nil {
 		req.Flow = cookie.Value
@@ -118,11 +117,11 @@ func finishOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCAnswer
 
 	session, err := do(c.Request.Context(), &req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	setCookie(c, session.Token, session.Until)
 	c.Redirect(http.StatusSeeOther, session.Return)
+	return nil
 }
 
 func documentToken(s *httpapi.Server, doc *huma.Operation) {
@@ -140,7 +139,7 @@ func documentToken(s *httpapi.Server, doc *huma.Operation) {
 const formType = "application/x-www-form-urlencoded"
 
 // getToken accepts JSON, or the RFC 6749 form that OAuth libraries send.
-func getToken(c *gin.Context, do func(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error)) {
+func getToken(c *gin.Context, do func(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error)) error {
 	var req api.AccessTokenRequest
 	switch {
 	case c.ContentType() == formType:
@@ -153,16 +152,15 @@ func getToken(c *gin.Context, do func(ctx context.Context, req *api.AccessTokenR
 		}
 	case c.Request.ContentLength != 0:
 		if err := httpapi.ReadJSON(c, &req); err != nil {
-			httpapi.Fail(c, err)
-			return
+			return err
 		}
 	}
 
 	token, err := do(c.Request.Context(), &req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	c.Header("Cache-Control", "no-store")
 	httpapi.WriteJSON(c, http.StatusOK, token)
+	return nil
 }

@@ -28,7 +28,7 @@ const linesType = "application/x-ndjson"
 
 // Forms returns the custom HTTP handler of the export with its OpenAPI documentation.
 func Forms() []httpapi.Form {
-	return []httpapi.Form{httpapi.FormOfStream(&api.Export, documentExport, serveExport)}
+	return []httpapi.Form{httpapi.FormOfStream(&api.Export, documentExport, httpapi.OrFail(serveExport))}
 }
 
 // queryParam describes the query parameter for a field of api.ExportRequest.
@@ -90,23 +90,20 @@ const writeTimeout = 10 * time.Second
 
 // serveExport streams the entries. It reads the first one before it sends the header, so that an early
 // error still gets a regular error response.
-func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) (operation.Source[api.Line], error)) {
+func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) (operation.Source[api.Line], error)) error {
 	req, err := readRequest(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	ctx := c.Request.Context()
 	lines, err := open(ctx, req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer lines.Close()
 	line, err := lines.Next(ctx)
 	if err != nil && !errors.Is(err, io.EOF) {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	c.Header("Content-Type", linesType)
@@ -128,6 +125,7 @@ func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) 
 		_ = c.Error(err)
 		panic(http.ErrAbortHandler) // a truncated export must not look complete
 	}
+	return nil
 }
 
 // deadlineWriter applies writeTimeout to each write.

@@ -27,7 +27,7 @@ const contentType = "application/octet-stream"
 
 // Forms returns the custom HTTP formats of the backup operations.
 func Forms() []httpapi.Form {
-	return []httpapi.Form{httpapi.FormOfStream(&api.Take, document, serve, httpapi.Timeout(0))}
+	return []httpapi.Form{httpapi.FormOfStream(&api.Take, document, httpapi.OrFail(serve), httpapi.Timeout(0))}
 }
 
 func document(_ *httpapi.Server, doc *huma.Operation) {
@@ -66,17 +66,15 @@ func readRequest(c *gin.Context) (req *api.TakeRequest, err error) {
 	return req, err
 }
 
-func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operation.Source[api.Chunk], error)) {
+func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operation.Source[api.Chunk], error)) error {
 	req, err := readRequest(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	ctx := c.Request.Context()
 	chunks, err := open(ctx, req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer chunks.Close()
 
@@ -87,10 +85,9 @@ func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operati
 		chunk, err := chunks.Next(ctx)
 		switch {
 		case errors.Is(err, io.EOF):
-			return
+			return nil
 		case err != nil && !begun:
-			httpapi.Fail(c, err)
-			return
+			return err
 		case err != nil:
 			_ = c.Error(err)
 			panic(http.ErrAbortHandler) // a truncated file must not look complete
@@ -106,7 +103,7 @@ func serve(c *gin.Context, open func(context.Context, *api.TakeRequest) (operati
 		}
 		_ = controller.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if _, err := c.Writer.Write(chunk.Bytes); err != nil {
-			return // the client has disconnected
+			return nil // the client has disconnected
 		}
 	}
 }

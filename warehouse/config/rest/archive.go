@@ -36,7 +36,7 @@ func documentImport(s *httpapi.Server, doc *huma.Operation) {
 	doc.Responses["200"] = httpapi.JSON[api.Outcome](s, "Outcome for each item")
 }
 
-func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*api.Outcome, error)) {
+func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*api.Outcome, error)) error {
 	req := &api.ImportRequest{Area: c.Query("area"), Group: c.Query("group"), IfExists: c.Query("if_exists"), Comment: c.Query("comment")}
 	for name, to := range map[string]*bool{"draft": &req.Draft, "dry_run": &req.DryRun} {
 		v, ok := c.GetQuery(name)
@@ -45,23 +45,21 @@ func serveImport(c *gin.Context, do func(context.Context, *api.ImportRequest) (*
 		}
 		b, err := strconv.ParseBool(v)
 		if err != nil {
-			httpapi.Fail(c, errs.Invalid(name, v, "true or false"))
-			return
+			return errs.Invalid(name, v, "true or false")
 		}
 		*to = b
 	}
 
 	var err error
 	if req.Archive, err = io.ReadAll(c.Request.Body); err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	out, err := do(c.Request.Context(), req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	httpapi.WriteJSON(c, http.StatusOK, out)
+	return nil
 }
 
 func documentExport(_ *httpapi.Server, doc *huma.Operation) {
@@ -77,29 +75,25 @@ func documentExport(_ *httpapi.Server, doc *huma.Operation) {
 // serveExport streams the archive. It delays the response header until the first write, so that an
 // earlier error still gets a regular error response. A slow client is disconnected, because it would keep
 // a view open.
-func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) (operation.Source[api.Archived], error)) {
+func serveExport(c *gin.Context, open func(context.Context, *api.ExportRequest) (operation.Source[api.Archived], error)) error {
 	req := &api.ExportRequest{Area: c.Query("area"), Group: c.Query("group")}
 	if v := c.Query("with"); v != "" {
 		req.With = strings.Split(v, ",")
 	}
 	items, err := open(c.Request.Context(), req)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 	defer items.Close()
 
 	w := &exportWriter{c: c}
 	defer func() { _ = http.NewResponseController(c.Writer).SetWriteDeadline(time.Time{}) }()
 	err = api.WriteArchive(w, func() (*api.Archived, error) { return items.Next(c.Request.Context()) })
-	switch {
-	case err == nil:
-	case !w.wroteHeader:
-		httpapi.Fail(c, err)
-	default:
+	if err != nil && w.wroteHeader {
 		_ = c.Error(err)
 		panic(http.ErrAbortHandler) // a truncated archive must not look complete
 	}
+	return err
 }
 
 // exportWriteTimeout limits each write of an export.

@@ -23,10 +23,10 @@ import (
 // Forms returns the custom HTTP handlers with their OpenAPI documentation.
 func Forms() []httpapi.Form {
 	return []httpapi.Form{
-		httpapi.FormOf(&api.GetEffective, documentEffective, serveEffective),
-		httpapi.FormOfStream(&api.Listen, documentListen, serveListen),
-		httpapi.FormOf(&api.Import, documentImport, serveImport),
-		httpapi.FormOfStream(&api.Export, documentExport, serveExport),
+		httpapi.FormOf(&api.GetEffective, documentEffective, httpapi.OrFail(serveEffective)),
+		httpapi.FormOfStream(&api.Listen, documentListen, httpapi.OrFail(serveListen)),
+		httpapi.FormOf(&api.Import, documentImport, httpapi.OrFail(serveImport)),
+		httpapi.FormOfStream(&api.Export, documentExport, httpapi.OrFail(serveExport)),
 	}
 }
 
@@ -113,11 +113,10 @@ func parseIfNoneMatch(c *gin.Context, req *api.EffectiveRequest, waits bool) (co
 	return true, nil
 }
 
-func serveEffective(c *gin.Context, do func(context.Context, *api.EffectiveRequest) (*api.Effective, error)) {
+func serveEffective(c *gin.Context, do func(context.Context, *api.EffectiveRequest) (*api.Effective, error)) error {
 	req, err := parseEffectiveRequest(c)
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	conditional := false
@@ -125,8 +124,7 @@ func serveEffective(c *gin.Context, do func(context.Context, *api.EffectiveReque
 		conditional, err = parseIfNoneMatch(c, req, false /* waits */)
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	e, err := do(c.Request.Context(), req)
@@ -135,49 +133,48 @@ func serveEffective(c *gin.Context, do func(context.Context, *api.EffectiveReque
 			With(errs.Detail{Field: "key", Value: req.Key})
 	}
 	if err != nil {
-		httpapi.Fail(c, err)
-		return
+		return err
 	}
 
 	if req.Explain {
 		httpapi.WriteJSON(c, http.StatusOK, e)
-		return
+		return nil
 	}
-	writeEffective(c, e, conditional)
+	return writeEffective(c, e, conditional)
 }
 
 // writeEffective writes e, or 304 Not Modified if its hash matches If-None-Match.
-func writeEffective(c *gin.Context, e *api.Effective, conditional bool) {
+func writeEffective(c *gin.Context, e *api.Effective, conditional bool) error {
 	if e.Changed || conditional {
 		notModified, err := httpapi.NotModified(c.Request.Context(), e.Hash)
 		if err != nil {
-			httpapi.Fail(c, err)
-			return
+			return err
 		}
 		if notModified {
 			c.Status(http.StatusNotModified)
 			c.Writer.WriteHeaderNow()
-			return
+			return nil
 		}
 	}
 	httpapi.WriteJSON(c, http.StatusOK, e)
+	return nil
 }
 
 type openListening = func(context.Context, *api.EffectiveRequest) (operation.Source[api.Effective], error)
 
-func serveListen(c *gin.Context, open openListening) {
+func serveListen(c *gin.Context, open openListening) error {
 	req, err := parseEffectiveRequest(c)
-	if err == nil {
-		err = parseResumePoint(c, req)
-	}
-	if err == nil && httpapi.WantsStream(c) {
-		err = serveEvents(c, req, open)
-	} else if err == nil {
-		err = serveLongPoll(c, req, open)
-	}
 	if err != nil {
-		httpapi.Fail(c, err)
+		return err
 	}
+	if err := parseResumePoint(c, req); err != nil {
+		return err
+	}
+
+	if httpapi.WantsStream(c) {
+		return serveEvents(c, req, open)
+	}
+	return serveLongPoll(c, req, open)
 }
 
 // watchSource is the service's watch. Unchanged returns the response for a long poll that timed out.
@@ -217,8 +214,7 @@ func serveLongPoll(c *gin.Context, req *api.EffectiveRequest, open openListening
 	if timedOut {
 		e = own.Source.Unchanged()
 	}
-	writeEffective(c, e, conditional)
-	return nil
+	return writeEffective(c, e, conditional)
 }
 
 // serveEvents sends each new configuration as a server-sent event.

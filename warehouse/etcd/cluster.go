@@ -253,12 +253,10 @@ func (s *Door) announceLoop() {
 // If a node is removed through another API before its join is recorded, its row remains as an unstarted
 // member. MemberRemove deletes such a row.
 func (s *Door) reconcileMemberRows() {
-	v, _, err := s.deps.Replica.View(s.ctx, replica.Stale)
+	roster, err := replica.Read(s.ctx, s.deps.Replica, replica.Stale, rosterInView)
 	if err != nil {
 		return // this node is stopping
 	}
-	roster := rosterInView(v)
-	v.Release()
 
 	nodes := s.deps.Cluster.Members()
 	for _, m := range mergeMembers(nodes, roster.AddedMembers()) {

@@ -33,32 +33,12 @@ const cleanupTimeout = 5 * time.Second
 var errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 
 // Lock blocks until the caller holds the lock.
-func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (_ *lockpb.LockResponse, err error) {
-	lease, err := s.ensureLease(ctx, r.Lease)
+func (s *Door) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
+	won, err := s.contend(ctx, &electionpb.CampaignRequest{Name: r.Name, Lease: r.Lease}, false /* proclaims */, errSessionExpired)
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil && r.Lease == 0 {
-			s.revokeUnused(ctx, lease)
-		}
-	}()
-
-	prefix := string(r.Name) + "/"
-	key := fmt.Sprintf("%s%x", prefix, uint64(lease))
-	ownKV, _, err := s.enqueue(ctx, key, nil, lease)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.waitForPredecessors(ctx, prefix, key, ownKV.CreateRevision); err != nil {
-		return nil, err
-	}
-
-	h, err := s.confirmKey(ctx, key, ownKV.CreateRevision, errSessionExpired)
-	if err != nil {
-		return nil, err
-	}
-	return &lockpb.LockResponse{Header: h, Key: []byte(key)}, nil
+	return &lockpb.LockResponse{Header: won.Header, Key: won.Leader.Key}, nil
 }
 
 // confirmKey returns errLost unless key still has the create revision rev. The key's lease may have
@@ -209,7 +189,12 @@ var (
 )
 
 // Campaign blocks until the caller is the leader of the election.
-func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *electionpb.CampaignResponse, err error) {
+func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
+	return s.contend(ctx, r, true /* proclaims */, errNotLeader)
+}
+
+// contend waits until the caller's key is the first under its name. A lock is an election that proclaims no value.
+func (s *Door) contend(ctx context.Context, r *electionpb.CampaignRequest, proclaims bool, errLost error) (_ *electionpb.CampaignResponse, err error) {
 	lease, err := s.ensureLease(ctx, r.Lease)
 	if err != nil {
 		return nil, err
@@ -229,7 +214,7 @@ func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *
 
 	// A repeated campaign with the same lease may have a different value.
 	leader := &electionpb.LeaderKey{Name: r.Name, Key: []byte(key), Rev: ownKV.CreateRevision, Lease: lease}
-	if !created && string(ownKV.Value) != string(r.Value) {
+	if proclaims && !created && string(ownKV.Value) != string(r.Value) {
 		if _, err := s.Proclaim(ctx, &electionpb.ProclaimRequest{Leader: leader, Value: r.Value}); err != nil {
 			s.withdraw(ctx, key, ownKV.CreateRevision)
 			return nil, err
@@ -239,7 +224,7 @@ func (s *Door) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (_ *
 	if err := s.waitForPredecessors(ctx, prefix, key, ownKV.CreateRevision); err != nil {
 		return nil, err
 	}
-	h, err := s.confirmKey(ctx, key, ownKV.CreateRevision, errNotLeader)
+	h, err := s.confirmKey(ctx, key, ownKV.CreateRevision, errLost)
 	if err != nil {
 		return nil, err
 	}

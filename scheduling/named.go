@@ -13,12 +13,7 @@ import (
 
 // listNamed calls add for each calendar, limit or alarm in table t, with a linearizable read.
 func listNamed[T any, P record.Pointer[T]](ctx context.Context, s *Service, t state.TableID, add func(row *T)) error {
-	view, err := s.view(ctx, false /* stale */)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-	return table.EachNamed[T, P](view, t, add)
+	return replica.WithView(ctx, s.replica, replica.Linearizable, func(v *state.View) error { return table.EachNamed[T, P](v, t, add) })
 }
 
 // deleteNamed submits the command that deletes a calendar, limit or alarm.

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // writeBackup writes a backup to out, and calls report with the progress in bytes.
@@ -28,12 +29,10 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 
 	// The snapshot holds what this node has applied. After a linearizable read, that includes every
 	// acknowledged write.
-	view, _, err := s.Replica.View(ctx, replica.ConsistencyOf(req.Stale))
+	version, err := replica.Read(ctx, s.Replica, replica.ConsistencyOf(req.Stale), (*state.View).ClusterVersion)
 	if err != nil {
 		return err
 	}
-	version := view.ClusterVersion()
-	view.Release()
 
 	packages := newPackageSet(s.Packages)
 	if err := packages.addRecent(ctx); err != nil {

@@ -322,12 +322,8 @@ func (s *Service) expireInParallel(ctx context.Context) {
 }
 
 func (s *Service) anyDue(ctx context.Context) bool {
-	v, _, err := s.replica.View(ctx, replica.Stale)
-	if err != nil {
-		return false
-	}
-	defer v.Release()
-	return leasetable.Due(v)
+	due, err := replica.Read(ctx, s.replica, replica.Stale, leasetable.Due)
+	return err == nil && due
 }
 
 func (s *Service) expireOnce(ctx context.Context) leasetable.Expired {

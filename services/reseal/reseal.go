@@ -81,12 +81,11 @@ const upgradedSince = 4
 
 // reencryptAll repeats reencryptOnce until no secret uses an older key.
 func (l *Loop) reencryptAll(ctx context.Context) error {
-	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
+	version, err := replica.Read(ctx, l.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
 	if err != nil {
 		return err
 	}
-	keys, upgraded := l.deps.Keys.Keys(), view.ClusterVersion() >= upgradedSince
-	view.Release()
+	keys, upgraded := l.deps.Keys.Keys(), version >= upgradedSince
 	if len(keys) == 0 || l.doneKeyID == keys[len(keys)-1].ID() && l.upgraded == upgraded {
 		return nil
 	}

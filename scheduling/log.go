@@ -78,16 +78,11 @@ func (s *Service) GetLog(ctx context.Context, req *api.LogRequest) (*api.Log, er
 	return log, nil
 }
 
-func (s *Service) otherNodes() (ids []string) {
+func (s *Service) otherNodes() []string {
 	if s.nodes == nil || s.members == nil {
 		return nil
 	}
-	for _, id := range s.members() {
-		if id != s.nodes.Self() {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+	return slices.DeleteFunc(slices.Clone(s.members()), func(id string) bool { return id == s.nodes.Self() })
 }
 
 // logPollInterval is how often a logFollower polls the other nodes. Local writes wake it at once.

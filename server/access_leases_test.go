@@ -105,16 +105,16 @@ func TestLeasesBelongToTheirHolders(t *testing.T) {
 				admin := connect(n, n.tokenFor("admin", "allow write,admin lease"))
 
 				empty := ann.grant()
-				assert.False(t, bob.renew(empty) || bob.revoke(empty), "a stranger controls an empty lease")
+				assert.False(t, bob.renew(empty) || bob.revoke(empty), "another user controls an empty lease")
 				assert.True(t, ann.renew(empty) && admin.renew(empty) && admin.revoke(empty))
 
 				taken := ann.grant()
 				require.True(t, bob.attach(taken, "bob/a"))
 				assert.False(t, bob.renew(taken) || bob.revoke(taken), "attaching a key takes the lease over")
-				assert.True(t, ann.renew(taken) && ann.attach(taken, "ann/a"), "a stranger's key blocks the holder")
+				assert.True(t, ann.renew(taken) && ann.attach(taken, "ann/a"), "another user's key blocks the holder")
 				call(n, n.as(bobToken), &keys.Copy, &keys.CopyRequest{From: []byte("ann/a"), To: []byte("bob/copy")})
-				assert.True(t, ann.renew(taken), "a stranger's copy blocks the holder")
-				assert.False(t, ann.revoke(taken), "the holder deletes a stranger's key")
+				assert.True(t, ann.renew(taken), "another user's copy blocks the holder")
+				assert.False(t, ann.revoke(taken), "the holder deletes another user's key")
 				assert.True(t, writer.renew(taken) && writer.revoke(taken))
 
 				locked := ann.grant()

@@ -132,10 +132,12 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 			req.Kind = c.Kind
 			return s.ListClaims(ctx, req)
 		}),
+
 		c.Acquire.Do(func(ctx context.Context, req *api.ClaimRequest) (*api.Claim, error) {
 			req.Kind = c.Kind
 			return toPointer(s.Claim(ctx, req))
 		}),
+
 		c.Release.Do(func(ctx context.Context, req *api.ReleaseRequest) (*api.Changed, error) {
 			if req.Revoke {
 				if err := s.authorizeLease(ctx, req.Lease, auth.Delete); err != nil {
@@ -143,14 +145,17 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 				}
 				ctx = s.withRevokeCheck(ctx, req.Lease, api.OnLeases(auth.Admin)) // the release may leave the lease empty
 			}
+
 			req.Kind = c.Kind
 			h, err := s.Release(ctx, req)
 			return changedAt(h.Revision, err)
 		}),
+
 		c.Get.Do(func(ctx context.Context, req *api.GetClaimRequest) (*api.Claim, error) {
 			req.Kind = c.Kind
 			return toPointer(s.GetClaim(ctx, req))
 		}),
+
 		c.Watch.Open(func(ctx context.Context, req *api.WatchClaimRequest) (operation.Source[api.Claim], error) {
 			req.Kind = c.Kind
 			o, err := s.WatchClaim(ctx, req)
@@ -187,8 +192,10 @@ func (s *Service) maintenanceOperations() []*operation.Operation {
 		api.GetStatus.Do(func(ctx context.Context, req *api.StatusRequest) (*api.Status, error) {
 			return toPointer(s.Status(ctx, req.Stale))
 		}),
+
 		api.Diff.Do(pointerHandler(s.Diff)),
 		api.RollBack.Do(pointerHandler(s.RollBack)),
+
 		api.ListQuotas.Do(func(ctx context.Context, _ *operation.Empty) (*api.QuotaList, error) {
 			all, err := s.Quotas(ctx, false /* stale */)
 			return toPointer(api.QuotaList{Quotas: all}, err)
@@ -198,6 +205,7 @@ func (s *Service) maintenanceOperations() []*operation.Operation {
 			stored.New = false
 			return &stored, s.SetQuota(ctx, *q)
 		}),
+
 		api.GetSpace.Do(func(ctx context.Context, _ *operation.Empty) (*api.Space, error) { return s.space(ctx) }),
 		api.SetSpaceLimit.Do(func(ctx context.Context, req *api.SpaceLimit) (*api.Space, error) {
 			if err := s.SetStoreLimit(ctx, req.LimitBytes); err != nil {

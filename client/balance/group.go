@@ -223,12 +223,7 @@ func (t *tier) pick(eligible func(*Target) bool) *Target {
 	}
 
 	// Neither is eligible, so draw among the eligible targets only.
-	var candidates []*Target
-	for _, target := range t.targets {
-		if eligible(target) {
-			candidates = append(candidates, target)
-		}
-	}
+	candidates := slices.DeleteFunc(slices.Clone(t.targets), func(target *Target) bool { return !eligible(target) })
 	if len(candidates) == 0 {
 		return nil
 	}

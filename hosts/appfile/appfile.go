@@ -13,7 +13,6 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
 )
@@ -43,7 +42,7 @@ func Parse(name string, b []byte) (*File, error) {
 
 	var r api.ApplyAppRequest
 	doc = normalize(doc)
-	lines, err := bind.Decode(name, doc, &r, decodeDuration)
+	lines, err := bind.Decode(name, doc, &r, bind.PositiveDuration)
 	if err != nil {
 		return nil, err
 	}
@@ -134,15 +133,6 @@ func normalize(doc *format.Node) *format.Node {
 		out.Fields = append(out.Fields, f)
 	}
 	return out
-}
-
-// decodeDuration rejects 0, which a request would take for the default.
-func decodeDuration(to any, text, _ string) (want string) {
-	d := to.(*operation.Duration)
-	if d.UnmarshalText([]byte(text)) != nil || *d <= 0 {
-		return "a duration above 0, such as 500ms, 10s or 5m"
-	}
-	return ""
 }
 
 func (f *File) errorAt(field, problem string, args ...any) error {

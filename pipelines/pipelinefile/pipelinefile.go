@@ -136,7 +136,7 @@ func checkLimits(spec *api.Spec) error {
 
 func (d *Definition) decode(file string, doc *format.Node) (err error) {
 	d.file = file
-	d.lines, err = bind.Options{Scalar: decodeDuration, Expand: expand}.Decode(file, doc, &d.Pipeline)
+	d.lines, err = bind.Options{Scalar: bind.PositiveDuration, Expand: expand}.Decode(file, doc, &d.Pipeline)
 	return err
 }
 
@@ -248,13 +248,4 @@ func expand(t reflect.Type, n *format.Node) *format.Node {
 		return only("original", &format.Node{Kind: format.Scalar, Line: n.Line, Text: "true"})
 	}
 	return n
-}
-
-// decodeDuration rejects 0, which a request would take for the default.
-func decodeDuration(to any, text, _ string) (want string) {
-	d := to.(*operation.Duration)
-	if d.UnmarshalText([]byte(text)) != nil || *d <= 0 {
-		return "a duration above 0, such as 500ms, 10s or 5m"
-	}
-	return ""
 }

@@ -154,12 +154,7 @@ func (s *Service) Others() []string {
 	}
 
 	snap := s.members()
-	var out []string
-	for _, id := range snap.Order {
-		if id != s.nodeID {
-			out = append(out, id)
-		}
-	}
+	out := slices.DeleteFunc(slices.Clone(snap.Order), func(id string) bool { return id == s.nodeID })
 
 	if snap.ClusterID == "" {
 		out = slices.AppendSeq(out, maps.Keys(s.staticPeers))

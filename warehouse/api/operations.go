@@ -56,8 +56,10 @@ var (
 func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSummary, acquireSummary string) Claims {
 	path := route + "/" + noun + "s/{name}"
 	on := func(a auth.Action, name string) []auth.Demand { return []auth.Demand{OnToken(a, kind, name)} }
+
 	return Claims{
 		Kind: kind,
+
 		List: operation.Call[ListClaimsRequest, ClaimList]{
 			Name: "warehouse." + noun + "_list", Method: listMethod, Effect: operation.ReadMuch,
 			Route: "GET " + route + "/" + noun + "s", Summary: "List " + noun + "s",
@@ -68,23 +70,27 @@ func newClaims(kind TokenKind, firstMethod, listMethod wire.Method, noun, getSum
 				return []auth.Demand{all}
 			},
 		},
+
 		Acquire: operation.Call[ClaimRequest, Claim]{
 			Name: "warehouse." + noun + "_acquire", Method: firstMethod, Effect: operation.Repeat, Route: "PUT " + path, Summary: acquireSummary,
 			Text: "Returns the current holder; held reports whether that is the caller. The token is a fencing token that increases with each new holder. " +
 				"The claim lasts as long as its lease, which the caller must keep alive. Repeating the request with the same lease is idempotent.",
 			Needs: func(r *ClaimRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
+
 		Release: operation.Call[ReleaseRequest, Changed]{
 			Name: "warehouse." + noun + "_release", Method: firstMethod + 1, InMaintenance: true,
 			Effect: operation.Write, Route: "DELETE " + path, Summary: "Release a claim",
 			Text:  "Releases the claim of the given lease and, if given, token. Returns not_leader if there is no such claim.",
 			Needs: func(r *ReleaseRequest) []auth.Demand { return on(auth.Write, r.Name) },
 		},
+
 		Get: operation.Call[GetClaimRequest, Claim]{
 			Name: "warehouse." + noun + "_get", Method: firstMethod + 2, Route: "GET " + path,
 			Summary: getSummary, Text: "Returns the holder, its fencing token and the waiters.",
 			Needs: func(r *GetClaimRequest) []auth.Demand { return on(auth.Read, r.Name) },
 		},
+
 		Watch: operation.Stream[WatchClaimRequest, Claim]{
 			Name: "warehouse." + noun + "_watch", Method: firstMethod + 3, Route: "GET " + path, Summary: "Watch the holder",
 			Text:  "With wait, this is a long poll that returns when the holder's fencing token differs from token or the wait expires. With Accept: text/event-stream, it streams every change of holder.",

@@ -72,8 +72,8 @@ func grpcError(ctx context.Context, err error, overrides ...errorOverride) error
 	}
 
 	// Prefer an errs.Error to a context error that it wraps, because it is more specific.
-	var e *errs.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*errs.Error](err)
+	if !ok {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 			return status.FromContextError(err).Err()
 		}

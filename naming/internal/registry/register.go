@@ -2,6 +2,7 @@ package registry
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"nekoq/naming/api"
@@ -186,13 +187,7 @@ func (r *Registry) missingVersions(slot uint32, versions []Version) []Version {
 
 	stored := make(map[Version]bool, len(versions))
 	r.eachInSession(slot, func(s *set, i int) { stored[r.version(&s.entries[i])] = true })
-	var out []Version
-	for _, v := range versions {
-		if !stored[v] {
-			out = append(out, v)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(versions), func(v Version) bool { return stored[v] })
 }
 
 // clientSlot returns the session of a client, or 0. The name may also have the form area/service/id (see OwnClient).

@@ -16,12 +16,22 @@ import (
 	"time"
 
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 	"nekoq/warehouse/config/format"
 )
 
 // ScalarFunc decodes text into the pointer dst, for a field that is not a string, int or bool. It returns
 // "" on success, and otherwise a description of the valid values.
 type ScalarFunc func(dst any, text, path string) (want string)
+
+// PositiveDuration is the ScalarFunc for an operation.Duration. It rejects 0, which a request would take for the default.
+func PositiveDuration(dst any, text, _ string) (want string) {
+	d := dst.(*operation.Duration)
+	if d.UnmarshalText([]byte(text)) != nil || *d <= 0 {
+		return "a duration above 0, such as 500ms, 10s or 5m"
+	}
+	return ""
+}
 
 // Decode decodes n into the struct that dst points to, and returns the line numbers of its fields. file
 // is the name used in errors.

@@ -10,10 +10,8 @@ import (
 // GetAMQP returns the address of a node's AMQP listener.
 var GetAMQP = operation.Call[AMQPRequest, AMQPListener]{
 	Name: "mq.amqp_get", Method: 0x0535, Route: "GET " + route + "/amqp", Summary: "Get the address of the AMQP listener", InMaintenance: true,
-	Text: "GET /v1/system/clients lists its connections.",
-	Needs: func(*AMQPRequest) []auth.Demand {
-		return []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "system", Kind: "clients"}}}
-	},
+	Text:  "GET /v1/system/clients lists its connections.",
+	Needs: operation.OnSystem[AMQPRequest](auth.Read, "clients"),
 }
 
 // AMQPRequest names the node whose AMQP listener to inspect.

@@ -84,6 +84,13 @@ func Public[Q any](*Q) []auth.Demand { return nil }
 // depends on stored data, so the service checks it.
 func LoggedIn[Q any](*Q) []auth.Demand { return []auth.Demand{auth.LoggedIn()} }
 
+// OnSystem returns the Needs function of an operation on a part of the system, such as "cluster".
+func OnSystem[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
+	return func(*Q) []auth.Demand {
+		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: kind}}}
+	}
+}
+
 // Do binds the declaration to its handler.
 //
 //go:noinline

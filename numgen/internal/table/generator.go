@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"cmp"
 	"math"
 
@@ -279,16 +278,9 @@ func applyDelete(tx *state.Tx, p Delete) ([]byte, error) {
 
 	tx.Delete(Generators, []byte(p.Name))
 	tx.Delete(Counters, elementKey(g.Element))
-	deleteRange(tx, FreeBlocks, elementKey(g.Element), elementKey(g.Element+1))
-	deleteRange(tx, SegmentHolders, elementKey(g.Element), elementKey(g.Element+1))
+	statetable.DeleteRange(tx, FreeBlocks, elementKey(g.Element), elementKey(g.Element+1))
+	statetable.DeleteRange(tx, SegmentHolders, elementKey(g.Element), elementKey(g.Element+1))
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))
 	emit(tx, g, true /* deleted */)
 	return record.Encode(&g), nil
-}
-
-func deleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
-	tx.Scan(t, start, end, func(k, _ []byte) bool {
-		tx.Delete(t, bytes.Clone(k))
-		return true
-	})
 }

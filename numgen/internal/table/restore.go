@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -61,8 +62,8 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	tx.Put(Meta, elementsKey, record.Encode(&e))
 
 	// Free blocks may have been leased since the backup, and the holders' leases are no longer valid.
-	deleteRange(tx, FreeBlocks, nil, nil)
-	deleteRange(tx, SegmentHolders, nil, nil)
+	statetable.DeleteRange(tx, FreeBlocks, nil, nil)
+	statetable.DeleteRange(tx, SegmentHolders, nil, nil)
 
 	var all []Generator
 	if err := List(tx, "", "", func(g Generator) bool { all = append(all, g); return true }); err != nil {

@@ -17,23 +17,17 @@ var (
 		Summary: "Download an online backup",
 		Text: "The response is a single file with the whole state at one store revision, and the JetStream streams as they were immediately afterwards. " +
 			"`nekoq backup verify` checks the file and detects truncation.",
-		Needs: needsBackup[TakeRequest](auth.Admin),
+		Needs: operation.OnSystem[TakeRequest](auth.Admin, "backup"),
 	}
 	List = operation.Call[ListRequest, Backups]{
 		Name: "backup.list", Method: 0x0d01, Route: "GET /v1/system/backups", InMaintenance: true,
-		Summary: "List a node's backups and the result of the last one", Needs: needsBackup[ListRequest](auth.Read),
+		Summary: "List a node's backups and the result of the last one", Needs: operation.OnSystem[ListRequest](auth.Read, "backup"),
 	}
 	Save = operation.Call[SaveRequest, File]{
 		Name: "backup.save", Method: 0x0d02, Noted: "backup", Effect: operation.Repeat, Long: true, Route: "POST /v1/system/backups", Status: 201,
-		Summary: "Write a backup to a node's backup directory", Needs: needsBackup[SaveRequest](auth.Admin), InMaintenance: true,
+		Summary: "Write a backup to a node's backup directory", Needs: operation.OnSystem[SaveRequest](auth.Admin, "backup"), InMaintenance: true,
 	}
 )
-
-func needsBackup[Q any](a auth.Action) func(*Q) []auth.Demand {
-	return func(*Q) []auth.Demand {
-		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: "backup"}}}
-	}
-}
 
 // TakeRequest holds the options of a backup download.
 type TakeRequest struct {

@@ -13,13 +13,7 @@ var Watch = operation.Stream[WatchRequest, Message]{
 	Name: "system.watch", Method: 0x0040, Route: "GET /v1/watch", Summary: "Watch changes of any kind in one stream", InMaintenance: true,
 	Text: "Reports the names of changed resources, not their contents. Changes within 100 ms are combined into one event. " +
 		"An event's ID is the store revision up to which all changes have been reported. After a disconnect, the stream resumes from Last-Event-ID or revision.",
-	Needs: systemPermission[WatchRequest](auth.Watch, "changes"),
-}
-
-func systemPermission[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
-	return func(*Q) []auth.Demand {
-		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: kind}}}
-	}
+	Needs: operation.OnSystem[WatchRequest](auth.Watch, "changes"),
 }
 
 // WatchRequest lists the subjects to watch.

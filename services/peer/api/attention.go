@@ -13,7 +13,7 @@ var GetAttention = operation.Call[NodeRequest, Attention]{
 	Name: "system.attention", Method: wire.MethodAttention, Route: "GET /v1/system/attention", InMaintenance: true,
 	Summary: "List active alerts with their remedies, most severe first",
 	Text:    "Covers the whole cluster. With node, returns only that node's own alerts. An alert about a resource needs read on that resource too.",
-	Needs:   needsSystem[NodeRequest](auth.Read, "attention"),
+	Needs:   operation.OnSystem[NodeRequest](auth.Read, "attention"),
 }
 
 // Attention lists the active alerts.

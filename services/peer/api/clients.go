@@ -14,21 +14,21 @@ var (
 		Name: "system.clients", Method: wire.MethodClients, Route: "GET /v1/system/clients", InMaintenance: true,
 		Summary: "List connected and blocked clients",
 		Text:    "Lists Go client, etcd, gRPC, NATS and AMQP connections to all nodes, or to the one given as node. HTTP clients are not listed, because they have no lasting connection.",
-		Needs:   needsSystem[ClientsRequest](auth.Read, "clients"),
+		Needs:   operation.OnSystem[ClientsRequest](auth.Read, "clients"),
 	}
 	RedirectClients = operation.Call[RedirectRequest, Redirected]{
 		Name: "system.clients_redirect", Method: wire.MethodClientsRedirect, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/clients/redirect", Noted: "redirect",
 		Summary: "Make clients reconnect, to another node if they know one",
 		Text:    "Requests in progress complete first, except over NATS and AMQP. Without name and address it applies to all clients, for example before a node is stopped.",
-		Needs:   needsSystem[RedirectRequest](auth.Admin, "clients"),
+		Needs:   operation.OnSystem[RedirectRequest](auth.Admin, "clients"),
 	}
 	RefuseClients = operation.Call[RefuseRequest, ClientList]{
 		Name: "system.clients_refuse", Method: wire.MethodClientsRefuse, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/clients/refuse", Noted: "refuse",
 		Summary: "Block a client temporarily",
 		Text:    "Rejects the client's requests on all nodes, or on the one given as node. The block does not survive a restart; for a permanent one, disable the user or set limits.rules.",
-		Needs:   needsSystem[RefuseRequest](auth.Admin, "clients"),
+		Needs:   operation.OnSystem[RefuseRequest](auth.Admin, "clients"),
 	}
 )
 

@@ -9,7 +9,7 @@ import (
 // GetHistory returns a node's recent metrics.
 var GetHistory = operation.Call[HistoryRequest, History]{
 	Name: "system.history", Method: wire.MethodHistory, Route: "GET /v1/system/history", InMaintenance: true,
-	Summary: "Get a node's metrics for the last hour", Needs: needsSystem[HistoryRequest](auth.Read, "history"),
+	Summary: "Get a node's metrics for the last hour", Needs: operation.OnSystem[HistoryRequest](auth.Read, "history"),
 }
 
 // HistoryRequest selects the series, time range and resolution of [GetHistory].

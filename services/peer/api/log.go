@@ -14,13 +14,13 @@ var (
 	GetLog = operation.Call[LogRequest, Log]{
 		Name: "system.log", Method: wire.MethodLog, Route: "GET /v1/system/log", InMaintenance: true,
 		Summary: "Get a node's recent log lines", Text: "A node keeps half a megabyte of log lines in memory.",
-		Needs: needsSystem[LogRequest](auth.Read, "log"),
+		Needs: operation.OnSystem[LogRequest](auth.Read, "log"),
 	}
 	FollowLog = operation.Stream[LogRequest, LogLine]{
 		Name: "system.log_follow", Method: wire.MethodLogFollow, Route: "GET /v1/system/log", InMaintenance: true,
 		Summary: "Follow a node's log",
 		Text:    "The event stream starts with the last limit lines, or after line number after, and continues with each new line.",
-		Needs:   needsSystem[LogRequest](auth.Read, "log"), HasBacklog: hasLogLines,
+		Needs:   operation.OnSystem[LogRequest](auth.Read, "log"), HasBacklog: hasLogLines,
 	}
 )
 

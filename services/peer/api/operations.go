@@ -15,12 +15,12 @@ var (
 	OpenSession = operation.Call[operation.Empty, Session]{
 		Name: "system.session_open", Method: wire.MethodSessionOpen, Effect: operation.Repeat, InMaintenance: true,
 		NativeOnly: "a session numbers one client's writes, and HTTP has no lasting client",
-		Summary:    "Open a client session", Needs: needsSystem[operation.Empty](auth.Write, "session"),
+		Summary:    "Open a client session", Needs: operation.OnSystem[operation.Empty](auth.Write, "session"),
 	}
 	CloseSession = operation.Call[Session, operation.Empty]{
 		Name: "system.session_close", Method: wire.MethodSessionClose, Effect: operation.Repeat, InMaintenance: true,
 		NativeOnly: "it closes a session opened by system.session_open",
-		Summary:    "Close a client session", Needs: needsSystem[Session](auth.Write, "session"),
+		Summary:    "Close a client session", Needs: operation.OnSystem[Session](auth.Write, "session"),
 	}
 	Ping = operation.Call[Payload, Payload]{
 		Name: "system.ping", Method: wire.MethodPing, NativeOnly: "the HTTP equivalent is /healthz", InMaintenance: true,
@@ -34,16 +34,16 @@ var (
 
 	GetNode = operation.Call[NodeRequest, Self]{
 		Name: "system.node", Method: wire.MethodNode, Route: "GET /v1/system/node", InMaintenance: true,
-		Summary: "Get a node's status", Needs: needsSystem[NodeRequest](auth.Read, "node"),
+		Summary: "Get a node's status", Needs: operation.OnSystem[NodeRequest](auth.Read, "node"),
 	}
 	GetServices = operation.Call[NodeRequest, Services]{
 		Name: "system.services", Method: wire.MethodServices, Route: "GET /v1/system/services", InMaintenance: true,
-		Summary: "List a node's components with their dependencies and states", Needs: needsSystem[NodeRequest](auth.Read, "services"),
+		Summary: "List a node's components with their dependencies and states", Needs: operation.OnSystem[NodeRequest](auth.Read, "services"),
 	}
 	GetCluster = operation.Call[operation.Empty, Cluster]{
 		Name: "system.cluster", Method: wire.MethodClusterStatus, Route: "GET /v1/system/cluster", InMaintenance: true,
 		Summary: "Get the cluster's nodes, leader, quorum and lag as this node sees them",
-		Needs:   needsSystem[operation.Empty](auth.Read, "cluster"),
+		Needs:   operation.OnSystem[operation.Empty](auth.Read, "cluster"),
 	}
 
 	// Membership changes are idempotent and have no request ID. That would need a session, which a leader
@@ -62,20 +62,14 @@ var (
 	TransferLeadership = operation.Call[TransferRequest, Done]{
 		Name: "system.leader_transfer", Method: wire.MethodLeaderTransfer, InMaintenance: true,
 		Effect: operation.Repeat, Noted: "transfer", Route: "POST /v1/system/cluster/leader",
-		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: needsSystem[TransferRequest](auth.Admin, "leader"),
+		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: operation.OnSystem[TransferRequest](auth.Admin, "leader"),
 	}
 	CompareHashes = operation.Call[HashRequest, HashReport]{
 		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/cluster/hashes",
-		Summary: "Compare the state hashes of all nodes", Needs: needsSystem[HashRequest](auth.Admin, "hashes"),
+		Summary: "Compare the state hashes of all nodes", Needs: operation.OnSystem[HashRequest](auth.Admin, "hashes"),
 	}
 )
-
-func needsSystem[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
-	return func(*Q) []auth.Demand {
-		return []auth.Demand{{Action: a, Resource: auth.Resource{Service: "system", Kind: kind}}}
-	}
-}
 
 func needsMemberAdmin(id string) []auth.Demand {
 	return []auth.Demand{{Action: auth.Admin, Resource: auth.Resource{Service: "system", Kind: "member", Name: id}}}

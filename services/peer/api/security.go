@@ -20,7 +20,7 @@ var (
 	GetSecurity = operation.Call[operation.Empty, Security]{
 		Name: "system.security", Method: wire.MethodSecurity, Route: "GET /v1/system/cluster/security", InMaintenance: true,
 		Summary: "Get the cluster's CAs, keys, invitations and rotation progress",
-		Needs:   needsSystem[operation.Empty](auth.Read, "cluster"),
+		Needs:   operation.OnSystem[operation.Empty](auth.Read, "cluster"),
 	}
 	ChangeSecurity = operation.Call[SecurityRequest, Security]{
 		Name: "system.security_change", Method: wire.MethodSecurityChange, Effect: operation.Repeat, Route: "POST /v1/system/cluster/security",
@@ -96,7 +96,7 @@ func (r *SecurityRequest) HasAuthority() bool { return r.Certificate != "" || r.
 // needs returns the required permissions. Supplying a CA also requires permission to administer users,
 // because the CA's owner can sign a client certificate for any user.
 func (r *SecurityRequest) needs() []auth.Demand {
-	demands := needsSystem[SecurityRequest](auth.Admin, "security")(r)
+	demands := operation.OnSystem[SecurityRequest](auth.Admin, "security")(r)
 	if r.HasAuthority() {
 		demands = append(demands, auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "auth", Kind: "users"}})
 	}

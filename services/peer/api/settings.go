@@ -10,7 +10,7 @@ import (
 var GetSettings = operation.Call[NodeRequest, Settings]{
 	Name: "system.settings", Method: wire.MethodSettings, Route: "GET /v1/system/settings", InMaintenance: true,
 	Summary: "List a node's effective settings and their origins", Text: "Secrets are hidden.",
-	Needs: needsSystem[NodeRequest](auth.Read, "settings"),
+	Needs: operation.OnSystem[NodeRequest](auth.Read, "settings"),
 }
 
 // Setting is one key of the configuration.

@@ -243,3 +243,36 @@ func TestOneClientCannotLockOutAnother(t *testing.T) {
 	f.logIn("ann", token.Text)
 	f.logIn(key.ID, key.Secret)
 }
+
+func TestALaterCascadeReachesPastOtherRevocations(t *testing.T) {
+	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 0, 2}} {
+		for _, ancestor := range order {
+			f := newRevokeFixture(t)
+			root := f.request("root", "")
+			chain := []*api.NewToken{f.token(root, api.CreateTokenRequest{User: "ann"})}
+			for i := range order {
+				chain = append(chain, f.token(f.logIn("", chain[i].Text), api.CreateTokenRequest{}))
+			}
+			for _, i := range order {
+				f.revoke(root, chain[i].ID, false)
+			}
+
+			require.Equal(t, []string{chain[3].ID}, f.revoke(root, chain[ancestor].ID, true), "order %v, cascade from %d", order, ancestor)
+			require.Empty(t, f.service.directory().TokenIDs())
+		}
+	}
+}
+
+func TestACredentialRemembersItsFirstAndLatestRevokedAncestors(t *testing.T) {
+	const rotations = 40
+	for ancestor, isRemembered := range map[int]bool{0: true, rotations / 2: false, rotations - 1: true} {
+		f := newRevokeFixture(t)
+		root := f.request("root", "")
+		chain := []*api.NewToken{f.token(root, api.CreateTokenRequest{User: "ann"})}
+		for i := range rotations {
+			chain = append(chain, f.token(f.logIn("", chain[i].Text), api.CreateTokenRequest{}))
+			f.revoke(root, chain[i].ID, false)
+		}
+		require.Equal(t, isRemembered, slices.Contains(f.revoke(root, chain[ancestor].ID, true), chain[rotations].ID), ancestor)
+	}
+}

@@ -19,8 +19,30 @@ const RevokeSince = 4
 type Lineage struct {
 	// Creator exists: when a credential is deleted, those that it created pass to its own creator.
 	Creator string
-	// Survived is the last creator that was revoked, so that a cascade can still follow.
+	// Survived lists the ancestors below Creator that were revoked, oldest first, so that a cascade can still
+	// follow. It is a string, which keeps a Lineage comparable.
 	Survived string
+}
+
+// maxSurvived bounds Lineage.Survived for a token that keeps replacing itself. The first and the latest half stay.
+const maxSurvived = 32
+
+func (l *Lineage) survived() []string {
+	return strings.FieldsFunc(l.Survived, func(r rune) bool { return r == 0 })
+}
+
+// bypass takes a deleted creator out of the lineage.
+func (l *Lineage) bypass(creator *Lineage, wasRevoked bool) {
+	survived := creator.survived()
+	if wasRevoked {
+		survived = append(survived, l.Creator)
+	}
+	survived = append(survived, l.survived()...)
+
+	if n := len(survived); n > maxSurvived {
+		survived = slices.Delete(survived, maxSurvived/2, n-maxSurvived/2)
+	}
+	l.Creator, l.Survived = creator.Creator, strings.Join(survived, "\x00")
 }
 
 // Revoke is the payload of KindTokenRevoke.
@@ -74,7 +96,7 @@ func (all credentialSet) descendantsOf(ancestor string) []string {
 	children := map[string][]string{}
 	for _, source := range slices.Sorted(maps.Keys(all)) {
 		creator := all[source].Creator
-		if all[source].Survived == ancestor {
+		if slices.Contains(all[source].survived(), ancestor) {
 			creator = ancestor
 		}
 		children[creator] = append(children[creator], source)
@@ -103,12 +125,7 @@ func deleteCredentials(tx *state.Tx, sources ...string) {
 		c := all[source]
 		before := *c.Lineage
 		for creator, found := deleted[c.Creator]; found; creator, found = deleted[c.Creator] {
-			if IsRevoked(tx, c.Creator) {
-				c.Survived = c.Creator
-			} else if creator.Survived != "" {
-				c.Survived = creator.Survived
-			}
-			c.Creator = creator.Creator
+			c.bypass(creator.Lineage, IsRevoked(tx, c.Creator))
 		}
 		if *c.Lineage != before {
 			tx.Put(c.table, []byte(c.id), record.Encode(c.row))

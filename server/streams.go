@@ -23,10 +23,12 @@ func (h streamHealth) list(ctx context.Context, fresh bool) (streams []peerapi.S
 		return d.Streams(ctx, fresh)
 	}
 
-	known, err := replica.Read(ctx, h.replica, replica.Stale, broker.KnowsStreams)
+	view, _, err := h.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return nil, err
 	}
+	known := broker.KnowsStreams(view)
+	view.Release()
 	if !known {
 		return nil, nil
 	}

@@ -67,7 +67,7 @@ func (cs *changeSet) deregister(id, exceptService string) {
 // apply authorizes all changes and applies them in order. It reports a failure after the first change as
 // a partial result.
 func (cs *changeSet) apply() error {
-	if err := cs.s.authorize(cs.r.Context(), cs.needs); err != nil {
+	if err := auth.Require(cs.r.Context(), cs.s.deps.Auth, cs.needs); err != nil {
 		return err
 	}
 	for i, change := range cs.changes {

@@ -64,7 +64,7 @@ func (s *Service) newDelivery(receiverID uint64, n *table.Notification) engine.D
 // a deposed leader sends nothing.
 func (d *delivery) readReceiver(ctx context.Context) (*engine.Receiver, error) {
 	var row *table.Receiver
-	err := d.read(ctx, replica.Linearizable, func(view *state.View) (err error) {
+	err := replica.WithView(ctx, d.deps.Replica, replica.Linearizable, func(view *state.View) (err error) {
 		if table.IsPending(view, d.receiverID, d.sequence) {
 			row, err = table.FindReceiver(view, d.receiverID)
 			d.retired = row != nil && isRetired(view, row)

@@ -41,7 +41,7 @@ func (e *evaluator) evaluateRules(ctx context.Context) (idle bool) {
 	}
 
 	var rules []table.Rule
-	err := e.read(ctx, replica.Stale, func(view *state.View) (err error) {
+	err := replica.WithView(ctx, e.deps.Replica, replica.Stale, func(view *state.View) (err error) {
 		rules, err = table.ListRules(view)
 		return err
 	})

@@ -284,6 +284,7 @@ func TestErrorNamesFullServer(t *testing.T) {
 		_, err = d.read(t.Context(), mRead, nil)
 		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
 		require.Contains(t, err.Error(), "a: the server has reached its limit of 1 connections")
+		require.False(t, ReachedNoServer(err))
 	})
 }
 

@@ -233,8 +233,8 @@ func (r *retrier) finalError(err error) error {
 
 // isServerReason reports whether err is a server's own explanation of why it cannot serve requests.
 func (r *retrier) isServerReason(err error) bool {
-	code := errs.CodeOf(err)
-	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || err != nil && err == r.unavailableErr
+	code, isThrottled := errs.CodeOf(err), errs.Has(errors.Unwrap(err), errs.TooManyRequests) // at the handshake
+	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || isThrottled || err != nil && err == r.unavailableErr
 }
 
 // noResponseError returns the error for a request to which no server responded.

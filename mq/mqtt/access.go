@@ -91,7 +91,13 @@ func (c *connection) authorize(demands func() []auth.Demand) error {
 	if err := s.read(ctx, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
 		return err
 	}
-	return auth.Ask(c.unconfirmed, s.deps.Auth, demands())
+
+	needed := demands()
+	err := auth.Ask(c.unconfirmed, s.deps.Auth, needed)
+	if errs.Has(err, errs.Forbidden) && needed[0] == onOtherSubjects {
+		return errs.New(errs.Forbidden, "the first level names no existing topic (`nekoq mq topics create`), and %s", errs.From(err).Message)
+	}
+	return err
 }
 
 // check checks permissions against this node's copy of the rules.

@@ -49,7 +49,10 @@ func TestPermissionsOfTopics(t *testing.T) {
 			require.Equal(t, notAuthorized, d.trySubscribe(filter, 1), filter)
 		}
 		require.Equal(t, notAuthorized, d.publish("secret", "refused"))
-		require.Equal(t, notAuthorized, d.publish("other", "refused"))
+		d.send(mqtt.Message{Topic: "other", Payload: "refused", QoS: 1})
+		refusal := d.expect(mqtt.PubAck)
+		require.Equal(t, notAuthorized, refusal.Code)
+		require.Contains(t, reasonIn(refusal), "no existing topic")
 		ann.Will = &mqtt.Message{Topic: "secret", Payload: "will"}
 		require.Equal(t, notAuthorized, b.try(ann).connAck.Code)
 

@@ -143,7 +143,7 @@ func (r *runtime) run(ctx context.Context) error {
 
 		default:
 			if err.Error() != lastFailure {
-				r.env.Logger.Warn("cannot reach the cluster; retrying", "error", err)
+				r.env.Logger.Warn("cannot poll the cluster for tasks; retrying", "error", err)
 			}
 			if errs.Has(err, errs.UnknownField) { // the cluster was restored with an earlier release
 				r.protocol.Store(0)

@@ -78,16 +78,27 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 		return "cannot select leases, which have no names", "lease"
 	case HasAreas(r.Kind) && !r.isInAny(areas):
 		return r.findAreaSlip(name, areas)
+	case r.Kind == "topic" && (strings.Contains(name, "/") || strings.HasSuffix(name, ".>")):
+		return findTopicSlip(name)
 	case isName && strings.HasSuffix(name, "/"):
 		return "matches only this exact name, and nothing below it", resource + "*"
 	case isName && (strings.Count(name, "/")+1 < nameParts[r.Kind] || slices.Contains(known, name+"/")):
 		return "matches nothing, because the name is incomplete", resource + "/*"
-	case isName && (r.Kind == "topic" || r.Kind == "queue") && strings.HasSuffix(name, ".>"), isName && strings.HasSuffix(name, ".#"):
+	case isName && r.Kind == "queue" && strings.HasSuffix(name, ".>"), isName && strings.HasSuffix(name, ".#"):
 		return "matches only this exact name, because * is the only wildcard", resource[:len(resource)-1] + "*"
 	case hasFixedNames && !slices.ContainsFunc(known, r.coversFixed):
 		return "matches nothing; the names of this kind are " + strings.ReplaceAll(strings.Join(known, ", "), "/", "/…"), ""
 	}
 	return "", ""
+}
+
+// findTopicSlip explains a name that looks like an MQTT topic or a NATS subject.
+func findTopicSlip(name string) (problem, corrected string) {
+	problem = "matches nothing in MQTT or NATS, where the first level alone names the topic"
+	if at := strings.IndexAny(name, "/."); at > 0 && strings.Trim(name[at+1:], "#>") == "" {
+		return problem, "topic/" + name[:at]
+	}
+	return problem + "; give this part a topic of its own", ""
 }
 
 func (r *Rule) coversFixed(name string) bool {

@@ -27,7 +27,9 @@ func TestWarnings(t *testing.T) {
 		"secret/billing/*": "secret/default/billing/*", "config/billing/db": "config/default/billing/db", "job/report": "job/default/report",
 		"job/rep*": "job/default/rep*", "service/web": "service/default/web", "host/EU/a": "host/eu/a", "area/eu/*": "area/eu", "job/eu": "job/eu/*",
 		"secret/eu/billing": "secret/eu/billing/*", "key/private/": "key/private/*", "lease/7": "lease", "auth/users": "auth/users/*",
-		"system/mq": "system/mq/*", "topic/orders.>": "topic/orders.*", "worker/mail": "worker/default/mail",
+		"system/mq": "system/mq/*", "queue/orders.>": "queue/orders.*", "worker/mail": "worker/default/mail",
+		"topic/orders.>": "topic/orders", "topic/orders/#": "topic/orders", "topic/orders/*": "topic/orders",
+		"topic/orders/private/*": "", "topic/orders/+/eu": "", "topic/orders.private.>": "",
 		"config/billing": "config/default/billing/*",
 		"app/us/shop":    "", "auth/user/ann": "", "system/backups": "", "key via dns": "",
 	} {

@@ -73,9 +73,11 @@ func (r *Registry) checkVersion(version uint32, k command.Kind, payload []byte) 
 	return nil
 }
 
-// ServiceOf returns the start of the range of kinds that cmd belongs to; see command.Kind. It looks
-// through guards and idempotency keys. A transaction belongs to the service of its first step.
-func (m *Machine) ServiceOf(cmd *command.Command) command.Kind {
+// ServiceOf returns the start of the range of kinds that cmd belongs to; see command.Kind.
+func (m *Machine) ServiceOf(cmd *command.Command) command.Kind { return m.KindOf(cmd) &^ 0xff }
+
+// KindOf returns the kind of cmd under its guards and idempotency key. A transaction has that of its first step.
+func (m *Machine) KindOf(cmd *command.Command) command.Kind {
 	step := Step{cmd.Kind, cmd.Payload}
 	for h := m.reg.kinds[step.Kind]; h != nil; h = m.reg.kinds[step.Kind] {
 		nested, err := h.nestedCommands(step.Payload)
@@ -84,7 +86,7 @@ func (m *Machine) ServiceOf(cmd *command.Command) command.Kind {
 		}
 		step = nested[0]
 	}
-	return step.Kind &^ 0xff
+	return step.Kind
 }
 
 // nestedCommands returns the commands under a guard, under an idempotency key, or in a transaction.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,6 +50,8 @@ type accessControl struct {
 	streamInboxes streamInboxCache
 	catchingUp    clock.Mutex
 	caughtUp      atomic.Value // the policy's version that all grants reflect
+	created       time.Time
+	lastRunning   atomic.Int64 // since created; see recoverFromStall
 }
 
 // clientState is an authenticated connection and its current permissions.
@@ -85,7 +88,9 @@ const internalUser = "nekoq-door"
 func newAccessControl(ctx context.Context, d Deps, r *running) *accessControl {
 	_, allowAll := d.Auth.(auth.AllowAll)
 	policy, _ := d.Auth.(auth.Policy)
-	return &accessControl{running: r, ctx: ctx, deps: d, secret: rand.Text(), policy: policy, allowAll: allowAll, clients: map[uint64]*clientState{}}
+	return &accessControl{
+		running: r, ctx: ctx, deps: d, secret: rand.Text(), policy: policy, allowAll: allowAll, clients: map[uint64]*clientState{}, created: time.Now(),
+	}
 }
 
 // disconnect closes a client's connection.
@@ -333,6 +338,7 @@ func (a *accessControl) watchPermissions() {
 // catchUp returns when the grants reflect the present policy. It precedes the input and output of clients,
 // and other listeners' messages, so that a queue group does not choose a member that has lost its permission.
 func (a *accessControl) catchUp() {
+	a.recoverFromStall()
 	if a.version() == a.caughtUp.Load() {
 		return
 	}
@@ -396,6 +402,9 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 			if f := client.origin.filter; f != nil {
 				f.grant.Store(next)
 				f.applyGrant.Store(new(client.applier()))
+				if !slices.Equal(prev.unreadable, next.unreadable) { // a push consumer's client may send nothing for minutes
+					f.handoff.client.Write([]byte("PING\r\n"), 0)
+				}
 			} else {
 				client.applier()()
 			}

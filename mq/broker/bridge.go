@@ -93,7 +93,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 
 	var err error
 	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.access.secret), nats.Name("nekoq"),
-		nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
+		nats.InProcessServer(heldDialer{srv, b.access}), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()

@@ -205,7 +205,7 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 	if srv == nil {
 		return nil, errNotStarted
 	}
-	return srv.InProcessConn()
+	return heldDialer{srv, d.access}.InProcessConn()
 }
 
 var errNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")

@@ -61,6 +61,7 @@ type filter struct {
 	err         error // returned once out is drained
 
 	hasSubscribed, checksDeliveries bool
+	uncheckedBytes                  int // see reserveSubscription
 }
 
 type filterState int
@@ -179,24 +180,41 @@ func (f *filter) readSource(p []byte) (int, error) {
 	if err := f.checkAccess(); err != nil {
 		return 0, err
 	}
-	if n < memory.Small {
-		return n, err
+	if n >= memory.Small && f.endIfHeapIsFull() {
+		return 0, f.err
 	}
-	if f.err = f.checkHeap(); f.err == nil {
-		return n, err
-	}
+	return n, err
+}
 
-	if forget := f.forget.Load(); forget != nil {
+func (f *filter) endIfHeapIsFull() bool {
+	f.err = f.checkHeap()
+	if forget := f.forget.Load(); f.err != nil && forget != nil {
 		(*forget)()
 	}
-	return 0, f.err
+	return f.err != nil
+}
+
+// reserveSubscription checks the heap whenever new subscriptions add up to a large read. It returns false if
+// the connection ends, or if the server must first process the earlier ones, so that they count.
+func (f *filter) reserveSubscription(subject []byte) bool {
+	const bytesPerToken = 400 // in the server's tree of subscriptions
+	f.uncheckedBytes += bytesPerToken * (bytes.Count(subject, []byte(".")) + 2)
+	if f.uncheckedBytes < memory.Small {
+		return true
+	}
+	if f.out.Len() > 0 || f.endIfHeapIsFull() {
+		return false
+	}
+
+	f.uncheckedBytes = 0
+	return true
 }
 
 // checkHeap returns an error if the heap is full, and logs it at most every 10 s.
 func (l *listener) checkHeap() error {
 	err := memory.CheckHeap()
 	if err != nil && l.fullHeapLog.allow(1, 10*time.Second) {
-		l.log.Warn("nats: memory is low; closing connections that send large amounts of data", "error", err)
+		l.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
 	}
 	return err
 }
@@ -255,7 +273,7 @@ func (f *filter) step() bool {
 	case isOperation(fields, "HPUB", 3):
 		return f.publish(line, fields[1:len(fields)-2], fields[len(fields)-2], fields[len(fields)-1])
 	case isOperation(fields, "SUB", 2):
-		return f.subscribe(line, fields[1:])
+		return f.reserveSubscription(fields[1]) && f.subscribe(line, fields[1:])
 	case isOperation(fields, "UNSUB", 1):
 		f.handoff.client.unsubscribe(string(fields[1]))
 		f.inboxes.unsubscribe(string(fields[1]), len(fields) == 3 && parseSize(fields[2]) > 0)

@@ -142,7 +142,7 @@ func TestConsumersOfALogDeliverNothingAfterARevocation(t *testing.T) {
 
 	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow read topic/kept"}})
 	wait.For(t, "the client is disconnected", before.IsClosed)
-	inbox := subscribe(t, connectAs(t, url, token), "_INBOX.mine", "")
+	inbox := subscribe(t, connectAs(t, url, token, nats.PingInterval(time.Hour)), "_INBOX.mine", "")
 
 	call(n, &api.Publish, publication("lost", "secret"))
 	admin, err := connectAs(t, url, n.rootToken()).JetStream(nats.MaxWait(wait.Timeout))
@@ -153,6 +153,14 @@ func TestConsumersOfALogDeliverNothingAfterARevocation(t *testing.T) {
 	})
 	call(n, &api.Publish, publication("kept", "open"))
 	require.Equal(t, "kept.open", next(t, inbox).Subject)
+
+	// The permission returns while the client sends nothing.
+	call(n, &access.SetRole, &access.SetRoleRequest{Role: "clerk", Rules: []string{"allow read topic/lost", "allow read topic/kept"}})
+	wait.For(t, "the log's consumers deliver again", func() bool {
+		call(n, &api.Publish, publication("lost", "open"))
+		pending, _, _ := inbox.Pending()
+		return pending > 0
+	})
 }
 
 func TestConsumersOutsideTopicsDeliverNothingAfterARevocation(t *testing.T) {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -13,7 +12,6 @@ import (
 
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
-	"nekoq/services/replica"
 )
 
 // A push consumer or a waiting pull outlives its client's permission, and delivers to whoever subscribes to its
@@ -88,11 +86,7 @@ func (s *inboxSet) longestPull() (left time.Duration) {
 
 func (b *bridge) serveStreamInboxes(m *nats.Msg) {
 	// Clients that have lost their permission on the asking node must not pull after this response.
-	ctx, cancel := context.WithTimeout(b.ctx, conflictTimeout/4)
-	defer cancel()
-	if view, _, err := b.streams.View(ctx, replica.Linearizable); err == nil {
-		view.Release()
-	}
+	b.access.syncPolicy(conflictTimeout / 4)
 	b.access.catchUp()
 
 	var inboxes []streamInbox

@@ -2,6 +2,7 @@ package binary_test
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"net"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/wait"
@@ -70,5 +72,19 @@ func TestIncompleteNATSMessagesDoNotCrashANode(t *testing.T) {
 		}
 		_, _ = conn.Write(message) // the node may close the connection
 	}
+	mustCall(t, n, "PUT", "/v1/warehouse/kv/alive", "yes")
+}
+
+func TestNATSSubscriptionsDoNotCrashANode(t *testing.T) {
+	n := startWithMemory(t, 0, 512).nodes[0]
+	conn, err := nats.Connect(n.NATS, nats.NoReconnect(), nats.Timeout(wait.Timeout))
+	require.NoError(t, err)
+	defer conn.Close()
+
+	for i := 0; i < 2000 && err == nil; i++ { // over 1 GB in the server
+		_, err = conn.SubscribeSync(fmt.Sprint(i, strings.Repeat(".a", 1500)))
+		err = cmp.Or(err, conn.FlushTimeout(wait.Timeout))
+	}
+	require.ErrorIs(t, err, nats.ErrConnectionClosed)
 	mustCall(t, n, "PUT", "/v1/warehouse/kv/alive", "yes")
 }

@@ -70,7 +70,7 @@ type bridge struct {
 
 // connectInProcess opens a connection that does not reconnect, unless opts say otherwise.
 func connectInProcess(srv *server.Server, opts ...nats.Option) (*nats.Conn, error) {
-	defaults := []nats.Option{nats.InProcessServer(srv), nats.NoReconnect()}
+	defaults := []nats.Option{nats.InProcessServer(srv), nats.NoReconnect(), nats.Timeout(2 * stallRecovery)}
 	return nats.Connect("", append(defaults, opts...)...)
 }
 

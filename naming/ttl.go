@@ -90,7 +90,6 @@ func (s *Service) expireTTLs() {
 	defer ticker.Stop()
 
 	for last := s.clock.Now(); wake.Wait(s.ctx, ticker.C()); last = s.clock.Now() {
-
 		now := s.clock.Now()
 		var suspended time.Duration
 		if gap := now.Sub(last); gap > pauseThreshold {

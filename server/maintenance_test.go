@@ -54,7 +54,15 @@ func TestMaintenanceRejectsAllNewWork(t *testing.T) {
 		}
 		req, err := operation.Encode(nil, filledRequest(o))
 		require.NoError(t, err)
-		assert.Equal(t, errs.ShuttingDown, errs.CodeOf(callNative(t, conn, o, req)), o.Name)
+
+		// The start of the maintenance redirects clients in the background, and then the error is not the operation's.
+		err = callNative(t, conn, o, req)
+		for conn.Draining() {
+			conn = dialNative(t, a)
+			err = callNative(t, conn, o, req)
+		}
+		assert.Equal(t, errs.ShuttingDown, errs.CodeOf(err), o.Name)
+		assert.ErrorContains(t, err, "is in maintenance", o.Name)
 	}
 	assert.Equal(t, http.StatusServiceUnavailable, serveBody(a, "POST", "/v1/traces", nil).Code, "OTLP")
 

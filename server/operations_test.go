@@ -131,7 +131,9 @@ func callNative(t *testing.T, conn *wire.Conn, o *operation.Operation, req []byt
 		return err
 	}
 	s, err := conn.Stream(t.Context(), o.Method, req)
-	require.NoError(t, err)
+	if err != nil {
+		return err
+	}
 	defer s.Close()
 	_, err = s.Recv(t.Context())
 	return err

@@ -76,6 +76,23 @@ func TestDamageFoundAfterACrashNeedsAttentionUntilItIsAcknowledged(t *testing.T)
 	wait.For(t, "the notice ends", func() bool { return contains(noticesOf(t, sw), "streams_damaged") != nil })
 }
 
+// An interrupted move leaves a copy whose consumers are ahead of its messages. The original is whole.
+func TestAStagedCopyIsNotReportedAsDamaged(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	stream := damageOrders(t, dir, "msgs/1.blk", "second", "secund")
+	require.NoError(t, os.Remove(filepath.Join(stream, "msgs", "index.db")))
+
+	meta, err := os.ReadFile(filepath.Join(stream, "meta.inf"))
+	require.NoError(t, err)
+	staged := strings.NewReplacer(`["orders"]`, `["nekoq-moving-orders"]`, `"metadata":{`, `"metadata":{"nekoq-moving":"true",`).Replace(string(meta))
+	require.NoError(t, os.WriteFile(filepath.Join(stream, "meta.inf"), []byte(staged), 0o600))
+
+	sw, _ := startSwitch(t, dir, nil)
+	requireOrders(t, sw, 2)
+	require.NoDirExists(t, filepath.Join(dir, "nats", "damaged"))
+}
+
 func contains(text, part string) error {
 	if !strings.Contains(text, part) {
 		return fmt.Errorf("%q is not in %s", part, text)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/services/datafile"
 )
@@ -52,6 +53,13 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = errors.Join(err, r.decompressEnd(r.snapshotSequence(isOutdated)))
 	}
 	return r.hasLive && changed.After(indexed), err
+}
+
+// StoredConfig returns the configuration in the files of a stream, or none if it is unreadable.
+func StoredConfig(store, stream string) (config jetstream.StreamConfig) {
+	meta, _ := os.ReadFile(filepath.Join(StreamDir(store, stream), server.JetStreamMetaFile))
+	_ = json.Unmarshal(meta, &config)
+	return config
 }
 
 func modTime(path string) time.Time {

@@ -3,14 +3,12 @@ package broker
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
@@ -27,9 +25,10 @@ func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 	var uncertain []string
 	for _, stream := range natsserver.StoredStreams(o.StoreDir) {
 		mayRegain, err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
-			if isStoredAsStaged(o.StoreDir, stream) { // a crash has interrupted its move, which starts again
-				return nil
+			if config := natsserver.StoredConfig(o.StoreDir, stream); isStaged(&config) {
+				return nil // a crash has interrupted its move, which starts again
 			}
+
 			kept := filepath.Join(filepath.Dir(o.StoreDir), damagedDir, stream, file)
 			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
 			return cmp.Or(os.MkdirAll(filepath.Dir(kept), 0o700), datafile.Replace(kept, content))
@@ -46,12 +45,6 @@ func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 		log.Warn("nats: streams with one replica were in use at a crash, and may regain messages that were removed just before it", "streams", uncertain)
 	}
 	return server.NewServer(o)
-}
-
-func isStoredAsStaged(store, stream string) bool {
-	var config jetstream.StreamConfig
-	meta, err := os.ReadFile(filepath.Join(natsserver.StreamDir(store, stream), server.JetStreamMetaFile))
-	return err == nil && json.Unmarshal(meta, &config) == nil && isStaged(&config)
 }
 
 // notLoaded returns those of the stored streams that srv lacks. A standalone server only logs that it skips one.

@@ -26,6 +26,7 @@ func (s *Service) GetNodeLog(_ context.Context, req *api.NodeLogRequest) (*api.L
 	if err != nil {
 		return nil, err
 	}
+
 	log := &api.Log{Lines: []api.LogLine{}}
 	size := 0
 	for _, l := range lines {

@@ -235,12 +235,14 @@ func (ch *channel) handle(m frame.Method) error {
 		return ch.txCommit()
 	case *frame.TxRollback:
 		return ch.txRollback()
+
 	case *frame.BasicAck:
 		return ch.settle(m.DeliveryTag, m.Multiple, queuetable.Ack)
 	case *frame.BasicNack:
 		return ch.settle(m.DeliveryTag, m.Multiple, rejectAction(m.Requeue))
 	case *frame.BasicReject:
 		return ch.settle(m.DeliveryTag, false /* multiple */, rejectAction(m.Requeue))
+
 	case *frame.BasicQos:
 		return ch.basicQos(m)
 	case *frame.BasicConsume:
@@ -253,6 +255,7 @@ func (ch *channel) handle(m frame.Method) error {
 		return ch.basicRecover(m)
 	case *frame.BasicRecoverAsync:
 		return ch.basicRecoverAsync(m)
+
 	case *frame.QueueDeclare:
 		return ch.queueDeclare(m)
 	case *frame.QueueDelete:

@@ -104,7 +104,7 @@ func TestSubscriptionsGetNothingFromOtherNodesAfterARevocation(t *testing.T) {
 				clerk := connectAs(t, url, token, options...)
 				_, err := clerk.ChanSubscribe(subject, received)
 				require.NoError(t, err)
-				wait.For(t, "the publisher's node knows the subscription", func() bool { return server.Find[*broker.Door](near.app).HasInterest(subject) })
+				wait.For(t, "the subscription has reached the publisher's node", func() bool { return server.Find[*broker.Door](near.app).HasInterest(subject) })
 
 				before := policy.Version()
 				call(near, &access.SetRole, &access.SetRoleRequest{Role: fmt.Sprint("clerk", i)})

@@ -17,6 +17,7 @@ func sessionsComponent(n *node) lifecycle.Component {
 	return lifecycle.Component{Name: compSessions, Needs: []string{compReplica}, Start: func(context.Context) error {
 		n.idempotency = idempotency.Store{Replica: n.replica, Keys: n.keys, Clock: n.clock}
 		n.replica.OnLeader(compSessions, func(ctx context.Context, _ uint64) { expireSessions(ctx, n) })
+		n.replica.OnLeader("clock", func(ctx context.Context, _ uint64) { keepTime(ctx, n) })
 		return nil
 	}}
 }

@@ -141,7 +141,7 @@ func (m *Machine) refreezeIndex(i int) {
 // applyCommand applies one command, or returns the cached result if the command is a retry. A rejection
 // is returned in the Result; an error halts the machine.
 func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
-	m.meta.time = max(m.meta.time, cmd.Time)
+	m.tx.advanceTime(cmd.Time)
 	h := m.reg.kinds[cmd.Kind]
 	if h == nil {
 		return Result{}, fmt.Errorf("command kind %#x is unknown to this binary; install the version that the cluster runs", uint16(cmd.Kind))

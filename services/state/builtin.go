@@ -36,6 +36,7 @@ func registerBuiltins(r *Registry) {
 	r.Unaudited("it changes nothing", KindCheckContent)
 	r.Unaudited("each step is audited separately", KindSteps)
 	registerIdempotency(r)
+	registerClock(r)
 	r.Handle(KindAbsent, "absent", AbsentSince, applyAbsent)
 	r.Unaudited("it changes nothing", KindAbsent)
 }

@@ -41,7 +41,8 @@ type Registry struct {
 	current []int // positions in indexes of those declared with Current
 	auditor Auditor
 
-	restoreHooks []func(*Tx, *Restoration) error
+	restoreHooks   []func(*Tx, *Restoration) error
+	clockBackHooks []func(tx *Tx, from int64)
 }
 
 type table struct {

@@ -71,7 +71,7 @@ func (tx *Tx) layers(t TableID) tableLayers {
 // Revision returns the store revision after the last finished command.
 func (tx *Tx) Revision() uint64 { return tx.m.meta.revision }
 
-// Time returns the command's time in Unix nanoseconds. It never decreases.
+// Time returns the command's time in Unix nanoseconds. Only ClockBack decreases it.
 func (tx *Tx) Time() int64 { return tx.m.meta.time }
 
 // ClusterVersion returns the replicated cluster version.

@@ -1,0 +1,55 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"nekoq/internal/leader"
+	"nekoq/services/command"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const (
+	// timeCheckInterval is how often the leader compares its clock with the replicated time.
+	timeCheckInterval = time.Second
+	// idleTickInterval keeps an idle period from looking like a step of the clock.
+	idleTickInterval = state.LargeStep / 3
+	// holdTickInterval is how much running time is counted at once while retention waits.
+	holdTickInterval = time.Minute
+)
+
+// keepTime is the leader loop that keeps the replicated time near the clock, in both directions.
+func keepTime(ctx context.Context, n *node) {
+	var held time.Duration // counted in ticks, which neither a step nor a suspend can hasten
+	loop := leader.Loop{Clock: n.clock, Interval: timeCheckInterval}
+	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
+		v, _, err := n.replica.View(ctx, replica.Stale)
+		if err != nil {
+			return leader.Wait()
+		}
+		step, recorded := state.LastClockStep(v)
+		gap, version := time.Duration(n.clock.Now().UnixNano()-v.Time()), v.ClusterVersion()
+		v.Release()
+		if step.Hold > 0 && w.Timer {
+			held += timeCheckInterval
+		}
+
+		var cmd command.Command
+		switch {
+		case version < state.ClockSince:
+			return leader.Wait()
+		case gap < -state.BackStep:
+			cmd = state.ClockBack()
+		case !recorded || gap > idleTickInterval || held >= holdTickInterval:
+			cmd, held = state.ClockTick(held), 0
+		default:
+			return leader.Wait()
+		}
+
+		if _, err := n.replica.Propose(ctx, cmd); err != nil && ctx.Err() == nil {
+			n.log.Debug("failed to record the time; will retry", "error", err)
+		}
+		return leader.Wait()
+	})
+}

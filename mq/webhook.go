@@ -123,7 +123,7 @@ func (h *webhooks) toAPI(queue, group string, w *topology.Webhook) *api.Webhook 
 	if w.Events {
 		resp.Format = "cloudevents"
 	}
-	if until := fromUnixMillis(w.Status.PausedUntil); time.Until(until) > 0 {
+	if until := fromUnixMillis(w.Status.PausedUntil); until.After(h.clock.Now()) {
 		resp.PausedUntil = until
 	}
 

@@ -21,6 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/clustertime"
 	"nekoq/internal/leader"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/mesh"
@@ -129,7 +130,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	})
 	if d.Peers != nil {
 		s.mesh = mesh.New(mesh.Options{
-			Registry: s.registry, Peers: d.Peers, Clock: d.Clock, Logger: s.log,
+			Registry: s.registry, Peers: d.Peers, Clock: clustertime.Machine(d.Clock), Logger: s.log,
 			ReadyAfter: cfg.ReadyAfter, IsNewCluster: d.IsNewCluster, LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
 		})
 		s.mesh.Serve(d.PeerCalls)

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/configs"
+	"nekoq/internal/clustertime"
 	"nekoq/internal/idempotency"
 	"nekoq/server/consul"
 	"nekoq/server/internal/authn"
@@ -49,7 +50,7 @@ type node struct {
 	cfg      configs.Config // as it was at the start; settings has the current one
 	deps     Deps
 	settings *settings
-	clock    clock.Clock
+	clock    clock.Clock // in a cluster, a *clustertime.Clock
 
 	services    []service  // the built-in ones and deps.Extra
 	listeners   []listener // those of the services, enabled or not
@@ -103,6 +104,9 @@ func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	}
 	n.settings = &settings{node: n, current: cmp.Or(deps.Loaded, &configs.Loaded{Config: cfg})}
 	n.cluster = cluster{n}
+	if n.isCluster() {
+		n.clock = clustertime.New(n.clock)
+	}
 
 	if err := n.initTelemetry(); err != nil {
 		return nil, err

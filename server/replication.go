@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"nekoq/internal/clustertime"
 	"nekoq/services/access"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -35,12 +36,12 @@ func (r *replication) consensusComponent(needs []string) lifecycle.Component {
 	}
 }
 
-func (r *replication) create(context.Context) error {
+func (r *replication) create(ctx context.Context) error {
 	if err := r.dir.CheckMode(&r.cfg, r.machine); err != nil {
 		return err
 	}
 	if r.isCluster() {
-		return r.createRaft()
+		return r.createRaft(ctx)
 	}
 	return r.createLocal()
 }
@@ -58,7 +59,7 @@ func (r *replication) createLocal() error {
 	return nil
 }
 
-func (r *replication) createRaft() error {
+func (r *replication) createRaft(ctx context.Context) error {
 	keeper, err := r.certs.OpenTrust(r.dir.Path, r.keys)
 	if err != nil {
 		return err
@@ -76,7 +77,8 @@ func (r *replication) createRaft() error {
 
 	raft, err := raftnode.New(raftnode.Options{
 		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
-		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim, Everywhere: changesAccess,
+		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim,
+		Everywhere: changesAccess, ClockKnown: r.clock.(*clustertime.Clock).Known,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
@@ -86,6 +88,8 @@ func (r *replication) createRaft() error {
 	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
 	r.peers, r.raft, r.replica = p, raft, raft
 	r.access.Attach(raft)
+	r.background.run(func(ctx context.Context) { <-ctx.Done(); _ = p.Stop(ctx) }) // for a start that fails before the consensus runs
+	p.LearnTime(ctx)
 	return nil
 }
 

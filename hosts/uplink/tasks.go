@@ -113,7 +113,7 @@ func (s *session) begin(ctx context.Context, task *api.Task, r *api.DispatchRequ
 
 	left := deadline.Sub(s.Clock.Now())
 	if !response.Deadline.IsZero() {
-		left = time.Until(response.Deadline)
+		left = response.Deadline.Sub(s.Clock.Now())
 	}
 	r.Timeout = operation.Duration(max(left-hopTime, time.Nanosecond))
 	return s.Commands.Dispatch(ctx, r)

@@ -13,6 +13,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/clustertime"
 	"nekoq/internal/latency"
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
@@ -71,7 +72,7 @@ func WithWait(request context.Context, d time.Duration) (context.Context, contex
 
 func withWaitOn(request context.Context, c clock.Clock, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx := context.WithValue(request, requestKey{}, request)
-	if c == clock.System() || d <= 0 {
+	if clustertime.Machine(c) == clock.System() || d <= 0 {
 		return context.WithTimeout(ctx, d)
 	}
 

@@ -140,7 +140,7 @@ func (s *subscription) publishOf(in *api.Message) *packet.Publish {
 	options.Add(s.Subscription, 1 /* qos */, false /* retain */)
 	expiry := uint32(0)
 	if in.Expires != nil {
-		expiry = secondsUntil(uint64(in.Expires.UnixMilli()), uint64(time.Now().UnixMilli()))
+		expiry = secondsUntil(uint64(in.Expires.UnixMilli()), uint64(s.conn.listener.service.deps.Clock.Now().UnixMilli()))
 	}
 	return &packet.Publish{Topic: m.Topic, QoS: options.QoS, Payload: m.Payload, Properties: propertiesFor(m.Properties, expiry, options.IDs)}
 }

@@ -191,7 +191,7 @@ func checkClocks(c *api.Cluster) (notices []api.Notice) {
 		return nil
 	}
 	slices.Sort(offsets)
-	median := offsets[len(offsets)/2]
+	median := min(max(0, offsets[(len(offsets)-1)/2]), offsets[len(offsets)/2]) // of two, the one nearer to the cluster's time
 
 	for _, m := range c.Nodes {
 		skew := time.Duration(m.ClockAhead) - median

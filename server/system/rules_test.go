@@ -65,6 +65,13 @@ func TestClusterRules(t *testing.T) {
 	require.Equal(t, []string{"clock_off n1 warn"}, evaluate(func(c *api.Cluster) {
 		c.Nodes[1].ClockAhead, c.Nodes[2].ClockAhead = operation.Duration(-time.Minute), operation.Duration(-time.Minute)
 	}))
+
+	// Of two nodes, the one that is off the cluster's time is reported.
+	for _, offset := range []time.Duration{time.Minute, -time.Minute} {
+		notices := checkClocks(&api.Cluster{Nodes: []api.Node{{ID: "n1", Alive: true}, {ID: "n2", Alive: true, ClockAhead: operation.Duration(offset)}}})
+		require.Len(t, notices, 1)
+		require.Equal(t, "n2", notices[0].Subject)
+	}
 }
 
 // A notice keeps its start time while it is active, and gets a new start time if it recurs.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clustertime"
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/command"
@@ -148,6 +149,15 @@ func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Do
 	return out, err
 }
 
+func (s *Service) voters() (ids []string) {
+	for _, srv := range s.attached.Raft.Servers() {
+		if srv.Voter {
+			ids = append(ids, srv.ID)
+		}
+	}
+	return ids
+}
+
 func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
 	if err := s.checkLeader(); err != nil {
@@ -157,13 +167,7 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 		return out, nil
 	}
 
-	var voters []string
-	for _, srv := range s.attached.Raft.Servers() {
-		if srv.Voter {
-			voters = append(voters, srv.ID)
-		}
-	}
-
+	voters := s.voters()
 	switch {
 	case len(voters) < 2:
 		return out, errs.New(errs.Conflict, "cannot transfer leadership: node %s is the only voter", s.nodeID)
@@ -171,6 +175,14 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 		return out, errs.Invalid("to", req.To, "a voter: "+strings.Join(voters, ", "))
 	case req.To != "" && !s.alive(req.To):
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: it is not responding", req.To)
+	case req.To == "" && slices.ContainsFunc(voters, s.hasFarClock): // Raft would choose without regard to clocks
+		req.To, _ = s.successor(0)
+	case req.To != "":
+		s.pingOnce(req.To) // its clock may have just been set
+	}
+	if s.hasFarClock(req.To) {
+		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: its clock is %s off the cluster's time, and the limit is %s; correct it first",
+			req.To, s.clockOffset(req.To).Abs().Round(time.Second), clustertime.Far)
 	}
 	if err := s.attached.Raft.TransferLeadership(ctx, req.To); err != nil {
 		return out, err
@@ -345,12 +357,12 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 
 	n.Alive = r.ID != ""
 	if at, ok := s.lastSeen(m.ID); ok {
-		n.LastSeen = &at
+		n.LastSeen = new(s.time.Now().Add(at.Sub(s.clock.Now())))
 	}
 
 	if n.Alive {
 		n.Ready, n.Reason, n.AppliedIndex, n.Disk = r.Ready, r.Reason, r.AppliedIndex, r.Disk
-		n.ClockAhead = operation.Duration(s.health.get(m.ID).clockAhead.Round(100 * time.Millisecond))
+		n.ClockAhead = operation.Duration(s.clockOffset(m.ID).Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason
 		}

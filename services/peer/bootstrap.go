@@ -73,6 +73,7 @@ func (s *Service) formCluster() {
 		return
 	}
 
+	s.compareClocks()
 	s.formed.Store(true)
 }
 

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,11 +18,12 @@ import (
 // diskTransferRetryDelay is the maximum wait after a failed leadership transfer.
 const diskTransferRetryDelay = 5 * time.Second
 
-// candidate is a voter that might take over from a leader with a full disk.
+// candidate is a voter that might take over from a leader with a full disk or a wrong clock.
 type candidate struct {
-	id     string
-	alive  bool
-	report *api.Report // nil before the first ping response
+	id       string
+	alive    bool
+	report   *api.Report // nil before the first ping response
+	farClock bool
 }
 
 // pickSuccessor returns the eligible voter with the most free space ("" for none), and the reason why
@@ -46,6 +48,8 @@ func (c candidate) ineligibleReason(applied, maxLag uint64) string {
 	switch {
 	case !c.alive || c.report == nil:
 		return "is not responding"
+	case c.farClock:
+		return "has a wrong clock"
 	case c.report.Disk == nil:
 		return "does not report its free space"
 	case c.report.Disk.Full:
@@ -102,21 +106,23 @@ func (s *Service) monitorDisk(ctx context.Context) {
 	}
 }
 
+// successor is pickSuccessor for the other voters, as of their latest reports.
+func (s *Service) successor(applied uint64) (id string, reasons []string) {
+	var voters []candidate
+	for _, id := range slices.DeleteFunc(s.voters(), func(id string) bool { return id == s.nodeID }) {
+		voters = append(voters, candidate{id, s.alive(id), s.health.get(id).report, s.hasFarClock(id)})
+	}
+	return pickSuccessor(voters, applied, uint64(s.cfg.CatchUpEntries))
+}
+
 // transferOnFullDisk transfers leadership to a voter with free space, and reports whether it succeeded.
 // If no voter is eligible, it records and logs why.
 func (s *Service) transferOnFullDisk(ctx context.Context, d *api.Disk) bool {
-	var voters []candidate
-	for _, srv := range s.attached.Raft.Servers() {
-		if srv.Voter && srv.ID != s.nodeID {
-			voters = append(voters, candidate{srv.ID, s.alive(srv.ID), s.health.get(srv.ID).report})
-		}
-	}
-
 	applied, _ := s.attached.Store.Applied()
-	id, reasons := pickSuccessor(voters, applied, uint64(s.cfg.CatchUpEntries))
+	id, reasons := s.successor(applied)
 	if id == "" {
 		note := "; no other voter can take over: " + strings.Join(reasons, ", ")
-		if len(voters) == 0 {
+		if len(reasons) == 0 {
 			note = "; there is no other voter"
 		}
 		s.noSuccessorReason.Store(&note)

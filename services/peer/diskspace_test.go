@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clustertime"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/virtual"
@@ -18,7 +19,7 @@ import (
 
 func TestPickSuccessor(t *testing.T) {
 	with := func(id string, applied uint64, d *api.Disk) candidate {
-		return candidate{id, true, &api.Report{ID: id, AppliedIndex: applied, Disk: d}}
+		return candidate{id, true, &api.Report{ID: id, AppliedIndex: applied, Disk: d}, false}
 	}
 	room := func(free int64) *api.Disk { return &api.Disk{FreeBytes: free, ReserveBytes: 100} }
 	for name, c := range map[string]struct {
@@ -29,10 +30,11 @@ func TestPickSuccessor(t *testing.T) {
 		"the one with the most": {[]candidate{with("n2", 50, room(500)), with("n3", 50, room(600))}, "n3", ""},
 		"caught up":             {[]candidate{with("n2", 45, room(500)), with("n3", 44, room(600))}, "n2", "n3 lags by 6 entries"},
 		"nothing kept back":     {[]candidate{with("n2", 50, &api.Disk{FreeBytes: 1})}, "n2", ""},
+		"wrong clock":           {[]candidate{{"n2", true, &api.Report{Disk: room(900), AppliedIndex: 50}, true}}, "", "n2 has a wrong clock"},
 		"nobody": {
 			[]candidate{
-				{"n2", false, &api.Report{Disk: room(900), AppliedIndex: 50}},
-				{"n3", true, nil},
+				{"n2", false, &api.Report{Disk: room(900), AppliedIndex: 50}, false},
+				{"n3", true, nil, false},
 				with("n4", 50, nil),
 				with("n5", 50, &api.Disk{FreeBytes: 900, ReserveBytes: 100, Full: true}), with("n6", 50, room(124)),
 			},
@@ -139,7 +141,7 @@ func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 	var log bytes.Buffer
 	l := stuckLeader{servers: []Server{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
 	clk := fakeclock.New(time.Unix(1e9, 0))
-	s := &Service{nodeID: "n1", clock: clk, cfg: testConfig(), log: slog.New(slog.NewTextHandler(&log, nil)), attached: Attached{Raft: l, Store: l}}
+	s := &Service{nodeID: "n1", clock: clk, time: clustertime.New(clk), cfg: testConfig(), log: slog.New(slog.NewTextHandler(&log, nil)), attached: Attached{Raft: l, Store: l}}
 	s.metrics = newMetrics(nil, s)
 	for i := range int64(20) {
 		s.links.get("n2").lastHeard.Store(clk.Now().UnixNano())

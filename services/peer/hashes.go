@@ -200,7 +200,7 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 		index = res.Index
 	}
 
-	rep := api.HashReport{At: s.clock.Now(), LeaderID: s.nodeID, Index: index, Content: part}
+	rep := api.HashReport{At: s.time.Now(), LeaderID: s.nodeID, Index: index, Content: part}
 	ids := s.refresh().Order
 	responses := make([]hashResponse, len(ids))
 	failures := make([]error, len(ids))

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/clustertime"
 	"nekoq/internal/wake"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
@@ -19,7 +20,8 @@ type peerHealth struct {
 	hello        *handshake.Hello
 	report       *api.Report
 	reportedAt   time.Time
-	clockAhead   time.Duration      // how far the node's clock is ahead of ours
+	machineClock clustertime.Offset // of report.Now
+	clusterTime  clustertime.Offset // of report.ClusterTime
 	rejection    *handshake.Verdict // set while the node rejects our connections
 	alive        bool               // as of the last ping, for logging changes
 	aliveKnown   bool               // alive has been set
@@ -176,6 +178,9 @@ func (s *Service) pingLoop() {
 	for {
 		s.refreshIfChanged()
 		s.syncTrust()
+		if len(s.Others()) == 0 { // otherwise each ping does it
+			s.compareClocks()
+		}
 		for _, id := range s.Others() {
 			start := false
 			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
@@ -239,21 +244,23 @@ func (s *Service) awaitsFirstStart(id string) bool {
 	return true
 }
 
-// ping fetches and records a node's report, and estimates its clock offset.
+// ping fetches and records a node's report, and compares the clocks again.
 func (s *Service) ping(ctx context.Context, id string) (api.Report, error) {
 	sentAt := s.clock.Now()
 	r, err := callJSON[api.Done, api.Report](ctx, s, id, methodPing, api.Done{})
-	if err != nil {
-		return r, err
+	if err == nil {
+		s.recordReport(id, r, s.clock.Now().Sub(sentAt))
 	}
+	s.compareClocks()
+	return r, err
+}
 
-	now := s.clock.Now()
-	var clockAhead time.Duration
-	if !r.Now.IsZero() { // older versions do not send their time
-		clockAhead = r.Now.Sub(sentAt.Add(now.Sub(sentAt) / 2))
-	}
-	s.health.update(id, func(n *peerHealth) { n.report, n.reportedAt, n.rejection, n.clockAhead = &r, now, nil, clockAhead })
-	return r, nil
+func (s *Service) recordReport(id string, r api.Report, roundTrip time.Duration) {
+	r.Now = cmp.Or(r.Now, s.time.Now()) // older versions do not send their time
+	s.health.update(id, func(n *peerHealth) {
+		n.report, n.reportedAt, n.rejection = &r, s.clock.Now(), nil
+		n.machineClock, n.clusterTime = s.time.Measure(r.Now, roundTrip), s.time.Measure(r.ClusterTime, roundTrip)
+	})
 }
 
 // NeverHeard is the result of Silence for a node from which no node has heard.

@@ -256,6 +256,9 @@ func (s *Service) markReachable(h handshake.Hello) {
 	l.mu.Lock()
 	l.failures, l.retryAt = 0, time.Time{}
 	l.mu.Unlock()
+	if !s.knowsTime() { // writes wait for it
+		s.spawn(func() { s.pingOnce(h.NodeID) })
+	}
 }
 
 // DialRaft opens a Raft stream to a node. addr is a node ID, as in the Raft configuration, or a network address.

@@ -113,12 +113,11 @@ func (c *raftConn) Close() error {
 	return c.Conn.Close()
 }
 
-func (s *Service) listen() error {
-	if s.ln != nil {
-		return nil
+func (s *Service) listen() (err error) {
+	if s.ln == nil {
+		s.ln, err = s.deps.Door.Listen("cluster.listen", s.cfg.Listen)
 	}
-	ln, err := s.deps.Door.Listen("cluster.listen", s.cfg.Listen)
-	s.ln = ln
+	s.listening.Store(err == nil)
 	return err
 }
 

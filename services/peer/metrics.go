@@ -65,6 +65,9 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 
 	m.all = []prometheus.Collector{
 		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Namespace: ns, Subsystem: sub, Name: "clock_offset_seconds", Help: "How far this node's clock is ahead of the cluster's time.",
+		}, func() float64 { return s.clockOffset(s.nodeID).Seconds() }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes", Help: "Other nodes that this node monitors."},
 			func() float64 { return float64(len(s.Others())) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -21,7 +21,7 @@ import (
 )
 
 // runLeader runs while this node is the leader. It reconciles the member table with the Raft
-// configuration, compares state hashes and monitors disk space. Each round rereads the table and the
+// configuration, compares state hashes and monitors its disk and clock. Each round rereads the table and the
 // configuration, so the next leader completes any unfinished change.
 func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -35,6 +35,7 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 		wg.Go(func() { s.hashLoop(ctx) })
 	}
 	wg.Go(func() { s.monitorDisk(ctx) })
+	wg.Go(func() { s.monitorClock(ctx) })
 
 	r := reconciler{Service: s, caughtUpSince: map[string]time.Time{}}
 	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.reconcileSignal}

@@ -32,14 +32,14 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 		snap = r.refresh()
 	}
 
-	next, changed, _ := trust.Next(snap.Trust, r.trustStatuses(snap), r.clock.Now())
+	next, changed, _ := trust.Next(snap.Trust, r.trustStatuses(snap), r.time.Now())
 	if t := snap.Trust; !changed && len(t.Authorities) > 0 && t.NextKey == "" && trust.SealingKey(r.trust.Keys()) == t.Key {
 		var err error
 		if next, changed, err = r.trust.Reseal(snap.ClusterID, t); err != nil {
 			return err
 		}
 	}
-	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && r.countVoters() >= int(initialVoters) {
+	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && len(r.voters()) >= int(initialVoters) {
 		next, changed = snap.Trust, true
 		next.First = 0
 	}
@@ -70,7 +70,7 @@ func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error 
 		if err != nil {
 			return err
 		}
-		if _, known := snap.Invitations[i.ID]; known || i.Expires <= r.clock.Now().UnixNano() {
+		if _, known := snap.Invitations[i.ID]; known || i.Expires <= r.time.Now().UnixNano() {
 			continue
 		}
 		if err := r.propose(ctx, table.Invite(i)); err != nil {
@@ -112,15 +112,6 @@ func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 	return out
 }
 
-func (s *Service) countVoters() (n int) {
-	for _, srv := range s.attached.Raft.Servers() {
-		if srv.Voter {
-			n++
-		}
-	}
-	return n
-}
-
 // mayPromoteNow applies mayPromote to the current Raft configuration.
 func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
 	initialVoters := int(r.refreshIfChanged().Trust.First)
@@ -133,7 +124,7 @@ func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
 			ready++
 		}
 	}
-	return mayPromote(initialVoters, r.countVoters(), ready)
+	return mayPromote(initialVoters, len(r.voters()), ready)
 }
 
 // mayPromote reports whether one of the ready (caught-up) nodes may become a voter. Two voters are less
@@ -181,7 +172,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 		return out, err
 	}
 	secret := pki.Pin(sha256.Sum256(req.Secret))
-	if err := invitation.Check(secret, m.Key, s.clock.Now().UnixNano()); err != nil {
+	if err := invitation.Check(secret, m.Key, s.time.Now().UnixNano()); err != nil {
 		return out, err
 	}
 	if err := checkAddress("cluster.advertise", req.Address, false /* listen */); err != nil {
@@ -270,7 +261,7 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 	}
 	req.ID = cmp.Or(req.ID, nextFreeID(snap))
 
-	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), req.ID, s.clock.Now().Add(ttl), s.tokenAddresses(snap)...)
+	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), req.ID, s.time.Now().Add(ttl), s.tokenAddresses(snap)...)
 	if err != nil {
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
@@ -331,7 +322,7 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		return out, err
 	}
 	next, secured := snap.Trust, len(snap.Trust.Authorities) > 0
-	_, _, waitingFor := trust.Next(snap.Trust, s.trustStatuses(snap), s.clock.Now())
+	_, _, waitingFor := trust.Next(snap.Trust, s.trustStatuses(snap), s.time.Now())
 
 	switch {
 	case req.Change != changeSecure && req.Change != changeCA && req.Change != changeKey:
@@ -414,7 +405,7 @@ func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 	}
 
 	trustStatuses := s.trustStatuses(snap)
-	_, _, out.WaitsFor = trust.Next(t, trustStatuses, s.clock.Now())
+	_, _, out.WaitsFor = trust.Next(t, trustStatuses, s.time.Now())
 	for _, id := range snap.Order {
 		if status := trustStatuses[id]; status != nil && !status.Until.IsZero() {
 			out.Nodes = append(out.Nodes, api.NodeCertificate{
@@ -427,7 +418,7 @@ func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 	}
 
 	for _, i := range snap.Invitations {
-		if i.Expires > s.clock.Now().UnixNano() {
+		if i.Expires > s.time.Now().UnixNano() {
 			out.Invitations = append(out.Invitations, api.Invitation{ID: i.Node, Expires: time.Unix(0, i.Expires).UTC(), Used: !i.Used.IsZero()})
 		}
 	}

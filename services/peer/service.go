@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clustertime"
 	"nekoq/internal/handoff"
 	"nekoq/internal/leader"
 	"nekoq/internal/wake"
@@ -36,7 +37,8 @@ type Service struct {
 	cfg         Config
 	deps        Deps
 	nodeID      string
-	clock       clock.Clock
+	clock       clock.Clock        // steady, for intervals only
+	time        *clustertime.Clock // for times that are stored or shown
 	log         *slog.Logger
 	metrics     *metrics
 	identity    *identity.Store
@@ -59,6 +61,8 @@ type Service struct {
 	learnedAddrs sync.Map // node ID -> address, from handshakes and the join response; not persisted
 	health       health
 	hashes       hashState
+	timeMu       sync.Mutex // serializes compareClocks
+	clockIsWrong atomic.Bool
 
 	attached          Attached
 	listening         atomic.Bool // ln is set
@@ -95,7 +99,10 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		return nil, problems[0]
 	}
 
-	deps.Clock = cmp.Or(deps.Clock, clock.System())
+	clusterTime, ok := deps.Clock.(*clustertime.Clock)
+	if !ok {
+		clusterTime = clustertime.New(cmp.Or(deps.Clock, clock.System()))
+	}
 	deps.Logger = cmp.Or(deps.Logger, slog.New(slog.DiscardHandler))
 	if deps.Door == nil {
 		deps.Door = (*doors.Guard)(nil).Door("cluster")
@@ -110,7 +117,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		if deps.Trust, err = trust.Open(trust.Deps{
 			NodeID: deps.NodeID,
 			Keys:   seal.NewKeyring(),
-			Clock:  deps.Clock,
+			Clock:  clusterTime,
 			Logger: deps.Logger,
 		}); err != nil {
 			return nil, err
@@ -122,7 +129,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	peers, _ := ParsePeers(cfg.Peers)
 
 	s := &Service{
-		cfg: cfg, deps: deps, nodeID: deps.NodeID, clock: deps.Clock,
+		cfg: cfg, deps: deps, nodeID: deps.NodeID, clock: clusterTime.Steady, time: clusterTime,
 		log: deps.Logger.With("component", "peer"), identity: id, peers: peers, staticPeers: map[string]string{},
 		mux: wire.NewMux(), guestMux: wire.NewMux(), raftLn: handoff.NewListener(nodeAddr(deps.NodeID)), ln: deps.Listener,
 		failed: make(chan error, 1), reconcileSignal: leader.NewSignal(),
@@ -188,7 +195,6 @@ func (s *Service) Start(context.Context) error {
 	if err := s.listen(); err != nil {
 		return err
 	}
-	s.listening.Store(true)
 
 	s.initServers()
 	s.spawn(s.acceptLoop)
@@ -504,6 +510,8 @@ func (s *Service) notReadyReason() string {
 		if r := s.health.rejectionMessage(); r != "" {
 			return r
 		}
+	} else if !s.knowsTime() {
+		return "this node's clock has not been compared with the other voters' yet"
 	}
 	return ""
 }
@@ -514,7 +522,8 @@ func (s *Service) report() api.Report {
 	r := api.Report{
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
 		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
-		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.diskStatus(), Now: s.clock.Now(),
+		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.diskStatus(),
+		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime(),
 	}
 	r.Ready = r.Reason == ""
 	r.AppliedIndex, _ = s.attached.Store.Applied()

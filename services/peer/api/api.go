@@ -65,7 +65,7 @@ type Node struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Disk is the node's disk space, or nil if unknown.
 	Disk *Disk `json:"disk,omitempty"`
-	// ClockAhead is how far the node's clock is ahead of the responding node's, accurate to one round trip.
+	// ClockAhead is how far the node's clock is ahead of the cluster's time, accurate to one round trip.
 	ClockAhead operation.Duration `json:"clock_ahead,omitzero"`
 }
 
@@ -116,7 +116,9 @@ type Report struct {
 	Reason        string      `json:"reason,omitempty"`
 	Hashes        *HashReport `json:"hashes,omitempty"`
 	Disk          *Disk       `json:"disk,omitempty"`
-	Now           time.Time   `json:"now"`
+	Now           time.Time   `json:"now"` // of the node's machine
+	ClusterTime   time.Time   `json:"cluster_time,omitzero"`
+	KnowsTime     bool        `json:"knows_time,omitempty"` // ClusterTime rests on a comparison with the voters
 	// Silence maps node IDs to the milliseconds since this node last heard from them.
 	Silence map[string]int64 `json:"silence,omitempty"`
 	// Trust is the node's certificate and key status, or nil in an insecure cluster.

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/clock"
 )
 
@@ -175,6 +176,9 @@ func (n *Node) lead(ctx context.Context, r *raft.Raft) {
 		sleep.On(ctx, n.clock, 20*time.Millisecond)
 	}
 
+	if n.clockKnown != nil {
+		wake.Wait(ctx, n.clockKnown)
+	}
 	if ctx.Err() != nil || r.State() != raft.Leader || r.CurrentTerm() != term {
 		return
 	}

@@ -49,19 +49,22 @@ type Options struct {
 	// Everywhere selects the commands whose Propose also waits for the other members to apply them, for up
 	// to a second. It may be nil.
 	Everywhere func(command.Kind) bool
+	// ClockKnown is closed once Clock can be trusted. Until then no entry is stamped, and no leader loop runs. It may be nil.
+	ClockKnown <-chan struct{}
 }
 
 // Node is one member of the Raft group.
 type Node struct {
-	id      string
-	addr    string
-	dir     string
-	cfg     Config
-	machine *state.Machine
-	peers   Peers
-	clock   clock.Clock
-	log     *slog.Logger
-	hclog   *hclogger
+	id         string
+	addr       string
+	dir        string
+	cfg        Config
+	machine    *state.Machine
+	peers      Peers
+	clock      clock.Clock
+	clockKnown <-chan struct{}
+	log        *slog.Logger
+	hclog      *hclogger
 
 	m          *metrics
 	collectors []prometheus.Collector
@@ -125,7 +128,7 @@ func New(opts Options) (*Node, error) {
 	n := &Node{
 		id: opts.NodeID, addr: opts.Addr, dir: dir, cfg: opts.Config,
 		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger, everywhere: opts.Everywhere,
-		hclog: &hclogger{log: opts.Logger}, m: newMetrics(),
+		hclog: &hclogger{log: opts.Logger}, m: newMetrics(), clockKnown: opts.ClockKnown,
 		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
 		unregister: func() {},
 	}

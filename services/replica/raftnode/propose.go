@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/wake"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -241,6 +242,10 @@ func (n *Node) checkWritable() error {
 // Config.MaxInflight of these goroutines run concurrently. While all of them are waiting for raft,
 // commands accumulate for the next entry.
 func (n *Node) runProposer() {
+	if n.clockKnown != nil && !wake.Wait(n.ctx, n.clockKnown) {
+		n.queue.FailWaiting(errStopping())
+		return
+	}
 	now := func() int64 { return n.clock.Now().UnixNano() }
 	for {
 		batch := n.queue.Take(now)

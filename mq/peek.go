@@ -237,7 +237,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Time}, d.Message); err != nil {
 			return false
 		}
-		message.Due = new(fromUnixMillis(d.At))
+		message.Due = new(fromUnixMillis(d.DueAt(view)))
 		list.Messages = append(list.Messages, *message)
 		return true
 	})

@@ -252,7 +252,7 @@ func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
 		if s.Ready(ctx) != nil {
 			return // This node may not know all instances yet.
 		}
-		p := s.classifyOverrides()
+		p := s.classifyOverrides(replica.RetentionTime(ctx, s.deps.Replica, s.clock.Now()))
 		if len(p.Lost)+len(p.Found)+len(p.Drop) == 0 {
 			return
 		}
@@ -266,10 +266,10 @@ func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
 
 // classifyOverrides returns the overrides that have stopped matching an instance (Lost), that match again
 // (Found), and that have expired (Drop).
-func (s *Service) classifyOverrides() *table.SweepEdits {
+func (s *Service) classifyOverrides(now time.Time) *table.SweepEdits {
 	p := &table.SweepEdits{}
 	d := s.directory()
-	cutoff := s.clock.Now().Add(-s.cfg.Load().EditsKept).UnixNano()
+	cutoff := now.Add(-s.cfg.Load().EditsKept).UnixNano()
 	addresses := map[[2]string]map[string]bool{}
 	d.AllEdits(func(name table.Name, e *table.Edit) {
 		matches := s.overrideHasInstance(name, d, addresses)

@@ -169,10 +169,11 @@ func New(d Deps, cfg Config) (*Service, error) {
 
 	var err error
 	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{
-		MaxBytes: cfg.LogBytes,
-		MaxAge:   cfg.LogAge,
-		Disk:     d.Disk,
-		Clock:    s.clock,
+		MaxBytes:      cfg.LogBytes,
+		MaxAge:        cfg.LogAge,
+		Disk:          d.Disk,
+		Clock:         s.clock,
+		RetentionTime: func() time.Time { return replica.RetentionTime(context.Background(), s.replica, s.clock.Now()) },
 	})
 	if err != nil {
 		return nil, err

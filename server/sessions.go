@@ -7,6 +7,7 @@ import (
 	"nekoq/internal/idempotency"
 	"nekoq/internal/leader"
 	"nekoq/services/lifecycle"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -33,7 +34,7 @@ func expireSessions(ctx context.Context, n *node) {
 			return
 		}
 
-		cutoff := n.clock.Now().Add(-n.cfg.Native.SessionTTL)
+		cutoff := replica.RetentionTime(ctx, n.replica, n.clock.Now()).Add(-n.cfg.Native.SessionTTL)
 		if _, err := n.replica.Propose(ctx, state.ExpireSessions(cutoff)); err != nil && ctx.Err() == nil {
 			n.log.Warn("failed to expire idle client sessions; will retry", "error", err, "pause", sessionSweep)
 		}

@@ -21,6 +21,7 @@ const (
 
 // keepTime is the leader loop that keeps the replicated time near the clock, in both directions.
 func keepTime(ctx context.Context, n *node) {
+	var logged int64       // the target of the last step that was logged
 	var held time.Duration // counted in ticks, which neither a step nor a suspend can hasten
 	loop := leader.Loop{Clock: n.clock, Interval: timeCheckInterval}
 	loop.Run(ctx, func(w leader.Wakeup) leader.Next {
@@ -31,6 +32,11 @@ func keepTime(ctx context.Context, n *node) {
 		step, recorded := state.LastClockStep(v)
 		gap, version := time.Duration(n.clock.Now().UnixNano()-v.Time()), v.ClusterVersion()
 		v.Release()
+		if n.clock.Now().Sub(time.Unix(0, step.To)).Abs() < state.LargeStep && step.To != logged {
+			logged = step.To
+			n.log.Warn("the clock has stepped, or no node was running", "from", time.Unix(0, step.From).UTC(),
+				"to", time.Unix(0, step.To).UTC(), "retention_waits", step.Hold)
+		}
 		if step.Hold > 0 && w.Timer {
 			held += timeCheckInterval
 		}
@@ -47,7 +53,7 @@ func keepTime(ctx context.Context, n *node) {
 			return leader.Wait()
 		}
 
-		if _, err := n.replica.Propose(ctx, cmd); err != nil && ctx.Err() == nil {
+		if _, err := replica.Submit(replica.Essential(replica.AsNode(ctx, "clock")), n.replica, cmd.Kind, cmd.Payload); err != nil && ctx.Err() == nil {
 			n.log.Debug("failed to record the time; will retry", "error", err)
 		}
 		return leader.Wait()

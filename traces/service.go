@@ -97,10 +97,11 @@ func Open(d Deps, cfg Config) (_ *Service, err error) {
 
 	// Metrics may take a quarter of the budget. The store gets what they do not use.
 	s.stats, err = stats.Open(filepath.Join(dir, "stats"), stats.Config{
-		MaxBytes: cfg.MaxDiskBytes / 4,
-		Disk:     d.Disk,
-		Clock:    d.Clock,
-		Logger:   d.Logger,
+		MaxBytes:      cfg.MaxDiskBytes / 4,
+		RetentionTime: func() time.Time { return replica.RetentionTime(context.Background(), d.Replica, d.Clock.Now()) },
+		Disk:          d.Disk,
+		Clock:         d.Clock,
+		Logger:        d.Logger,
 	})
 	if err != nil {
 		return nil, err

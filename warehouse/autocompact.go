@@ -8,6 +8,7 @@ import (
 	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/warehouse/internal/table"
 )
 
@@ -59,14 +60,14 @@ func (s *Service) compactTarget(ctx context.Context) (uint64, error) {
 		return m.Revision - keep, nil
 	}
 	// Revisions are ordered by time, so a binary search finds the newest revision that is old enough.
-	cutoff := s.clock.Now().Add(-s.cfg.Load().CompactRetention).UnixNano()
+	cutoff := state.RetentionTime(v.View, s.clock.Now().UnixNano()) - int64(s.cfg.Load().CompactRetention)
 	var searchErr error
 	n := sort.Search(int(m.Revision-low), func(i int) bool {
 		at, err := table.TimeOf(v.View, low+uint64(i)+1)
 		if err != nil {
 			searchErr = err
 		}
-		return err != nil || at > cutoff
+		return err != nil || state.AgesFrom(v.View, at) > cutoff
 	})
 	if searchErr != nil {
 		return 0, searchErr

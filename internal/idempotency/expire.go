@@ -30,12 +30,12 @@ func (s *Store) expiry(ctx context.Context) (cutoff time.Time, keepBytes uint64,
 	defer view.Release()
 
 	oldest, found := state.OldestIdempotent(view)
-	now := s.Clock.Now()
-	if cutoff = now.Add(-Retention); !found || oldest.Before(cutoff) {
+	cutoff = time.Unix(0, state.RetentionTime(view, s.Clock.Now().UnixNano())).Add(-Retention)
+	if !found || oldest.Before(cutoff) {
 		return cutoff, 0, found, nil
 	}
 
 	_, used := state.IdempotencyUsage(view, [8]byte{})
-	cutoff = now.Add(-MinRetention)
+	cutoff = s.Clock.Now().Add(-MinRetention)
 	return cutoff, softLimitBytes, used > softLimitBytes && oldest.Before(cutoff), nil
 }

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/mqtttable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -190,7 +191,7 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 	}
 
 	result, isRepeat := skipped, sequence < d.unsent
-	if isRepeat || !e.IsExpired(s.now) {
+	if isRepeat || !e.IsExpired(s.view, s.now) {
 		result = s.send(e, id, isRepeat)
 	}
 	switch {
@@ -236,7 +237,7 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 
 	p := &packet.Publish{
 		Topic: m.Topic, QoS: options.QoS, Retain: options.Retain, Dup: isRepeat && options.QoS > 0, ID: id, Payload: m.Payload,
-		Properties: propertiesFor(m.Properties, secondsUntil(content.Expires, s.now), options.IDs),
+		Properties: propertiesFor(m.Properties, secondsUntil(stored.DueAt(s.view, content.Since, content.Expires), s.now), options.IDs),
 	}
 	switch size := s.peer.PublishSize(p); {
 	case !s.peer.Accepts(size):

@@ -255,7 +255,7 @@ func (s *Service) Rules() []console.Rule {
 
 func (s *Service) droppingNotices(ctx context.Context) []console.Notice {
 	t, _, err := s.overview(ctx, replica.Stale)
-	if err != nil || s.deps.Clock.Now().Sub(timeOf(t.DroppedAt)) > droppingNoticeFor {
+	if err != nil || s.deps.Clock.Now().Sub(timeOf(t.DroppedAt)).Abs() > droppingNoticeFor {
 		return nil
 	}
 	return []console.Notice{{

@@ -73,6 +73,9 @@ type Policy struct {
 
 // NewPolicy returns a policy for up to parallel concurrent requests that resumes from a stored status.
 func NewPolicy(parallel int, status Status) *Policy {
+	if time.Until(status.PausedUntil) > maxRetryAfter { // the clock has gone back
+		status.PausedUntil = time.Time{}
+	}
 	return &Policy{
 		parallel:  parallel,
 		status:    status,

@@ -83,7 +83,7 @@ func (s *Service) localNotices(ctx context.Context) []api.Notice {
 	notices := []api.Notice{}
 	for _, rule := range nodeRules {
 		if n := rule(s, ctx); n != nil {
-			n.Subject = s.NodeID
+			n.Subject = cmp.Or(n.Subject, s.NodeID)
 			notices = append(notices, *n)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"nekoq/internal/bytesize"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // Portal pages that notices link to.
@@ -27,9 +29,9 @@ const (
 	maxClockSkew     = time.Second
 )
 
-// nodeRules check the local node. Each returns a notice or nil, and localNotices sets the node as its subject.
+// nodeRules check the local node. Each returns a notice or nil, and localNotices makes the node its default subject.
 var nodeRules = []func(s *Service, ctx context.Context) *api.Notice{
-	checkReadiness, checkDiskSpace, checkFileDescriptors, checkSyncLatency,
+	checkReadiness, checkDiskSpace, checkFileDescriptors, checkSyncLatency, checkClockStep,
 }
 
 func checkReadiness(s *Service, ctx context.Context) *api.Notice {
@@ -93,6 +95,26 @@ func checkSyncLatency(s *Service, _ context.Context) *api.Notice {
 		Text:   fmt.Sprintf("Disk syncs on node %s take %.0f ms or more, which delays every write", s.NodeID, 1000*slices.Min(latencies)),
 		Remedy: "Put the data directory on a dedicated disk, preferably a local SSD", Link: linkNode + s.NodeID,
 	}
+}
+
+// checkClockStep reports a step forward while retention waits, and a step back for as long.
+func checkClockStep(s *Service, ctx context.Context) *api.Notice {
+	step, _ := replica.Read(ctx, s.Replica, replica.Stale, func(v *state.View) state.ClockStep {
+		step, _ := state.LastClockStep(v)
+		return step
+	})
+	from, to := time.Unix(0, step.From).UTC(), time.Unix(0, step.To).UTC()
+	n := &api.Notice{
+		Code: "clock_stepped", Severity: api.Warn, Subject: clusterSubject, Since: to.Truncate(time.Second), Link: linkCluster,
+		Text:   fmt.Sprintf("The clock has stepped from %s to %s", from.Format(time.RFC3339), to.Format(time.RFC3339)),
+		Remedy: "If the time is right, do nothing. Otherwise correct the clock now, and timers resume automatically",
+	}
+	if step.Hold > 0 {
+		n.Text += fmt.Sprintf(". Downtime looks the same. Nothing is deleted for its age for %.0f more minutes", max(step.Hold.Minutes(), 1))
+	} else if !to.Before(from) || s.Clock.Now().Sub(to) > state.RetentionHold {
+		return nil
+	}
+	return n
 }
 
 // clusterRules check the cluster's status.

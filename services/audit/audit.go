@@ -126,8 +126,8 @@ func (s *Service) findTrimPoint(ctx context.Context) (keep uint64, err error) {
 		return 0, err
 	}
 	defer view.Release()
-	cfg := s.cfg.Load()
-	return table.FindTrimPoint(view, uint64(cfg.MaxBytes), s.deps.Clock.Now().Add(-cfg.MaxAge).UnixMilli())
+	cfg, now := s.cfg.Load(), time.Unix(0, state.RetentionTime(view, s.deps.Clock.Now().UnixNano()))
+	return table.FindTrimPoint(view, uint64(cfg.MaxBytes), now.Add(-cfg.MaxAge).UnixMilli())
 }
 
 // Subjects returns the change stream's subject "audit", whose state is the number of the last entry.

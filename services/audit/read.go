@@ -49,8 +49,9 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 	}
 
 	filter := newMatcher(&req.Filter)
+	step, _ := state.LastClockStep(view) // times are in order only above its peak
 	err = table.ScanNewestFirst(view, below, func(l *table.Line) bool {
-		if filter.isBefore(l) {
+		if filter.isBefore(l) && filter.since > step.Peak/1e6 {
 			return false
 		}
 		if !filter.match(l) {
@@ -94,8 +95,9 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 			return err
 		}
 		more = false
+		step, _ := state.LastClockStep(view)
 		err = table.ScanOldestFirst(view, after, func(l *table.Line) bool {
-			if more = len(lines) == exportBatchSize; more || filter.isAfter(l) {
+			if more = len(lines) == exportBatchSize; more || filter.isAfter(l) && l.Time > step.Peak/1e6 {
 				return false
 			}
 			after = l.Number

@@ -92,6 +92,13 @@ func WithView(ctx context.Context, r Viewer, c Consistency, fn func(*state.View)
 	return fn(view)
 }
 
+// RetentionTime is state.RetentionTime for a loop without a view. If the state cannot be read, it returns a
+// time at which nothing is old.
+func RetentionTime(ctx context.Context, r Viewer, now time.Time) time.Time {
+	at, _ := Read(ctx, r, Stale, func(v *state.View) int64 { return state.RetentionTime(v, now.UnixNano()) })
+	return time.Unix(0, at)
+}
+
 // Read returns what get takes from a view, such as an index or the cluster version. It must outlive the view.
 func Read[T any](ctx context.Context, r Viewer, c Consistency, get func(*state.View) T) (value T, err error) {
 	view, _, err := r.View(ctx, c)

@@ -33,6 +33,8 @@ type ClockStep struct {
 	// Hold is the running time for which retention still waits, and HeldAt the time at which it stopped.
 	Hold   time.Duration
 	HeldAt int64
+	// BackAt is the time to which the clock last went back, and Peak the highest from which it ever did.
+	BackAt, Peak int64
 }
 
 // Fields implements record.Fields.
@@ -41,6 +43,8 @@ func (s *ClockStep) Fields(c *record.Codec) {
 	c.Int(&s.To)
 	record.Int(c, &s.Hold)
 	c.Int(&s.HeldAt)
+	c.Int(&s.BackAt)
+	c.Int(&s.Peak)
 }
 
 // LastClockStep returns the latest step, which is zero if there was none. Steps are recorded from the
@@ -64,6 +68,17 @@ func RetentionTime(r Reader, now int64) int64 {
 		return r.Time()
 	}
 	return now
+}
+
+// AgesFrom returns the time from which data with a stamp ages. A stamp in the future counts from the step
+// back, which is never too early. Rows keep their stamps, because that step may be the wrong one.
+func AgesFrom(r Reader, stamp int64) int64 {
+	if stamp > r.Time() {
+		if step, _ := LastClockStep(r); step.Peak != 0 {
+			return step.BackAt
+		}
+	}
+	return stamp
 }
 
 // OnClockBack registers a hook that adjusts the times in a service's tables when the replicated time goes
@@ -124,8 +139,8 @@ func applyClockTick(tx *Tx, cmd *command.Command) ([]byte, error) {
 
 func applyClockBack(tx *Tx, cmd *command.Command) ([]byte, error) {
 	from := tx.Time()
-	if from-cmd.Time <= int64(BackStep) {
-		return nil, nil
+	if err := record.DecodeUints("a step back of the clock", cmd.Payload); err != nil || from-cmd.Time <= int64(BackStep) {
+		return nil, err
 	}
 	tx.m.meta.time = cmd.Time
 	tx.Note(Note{Kind: "system", Name: []byte("clock"), Action: Changed, Detail: "back from " + time.Unix(0, from).UTC().Format(time.RFC3339)})
@@ -134,7 +149,7 @@ func applyClockBack(tx *Tx, cmd *command.Command) ([]byte, error) {
 	if ran := RetentionHold - step.Hold; cmd.Time-step.HeldAt <= int64(ran+LargeStep) {
 		step.Hold = 0 // the step forward is undone
 	}
-	step.From, step.To = from, cmd.Time
+	step.From, step.To, step.BackAt, step.Peak = from, cmd.Time, cmd.Time, max(step.Peak, from)
 	tx.Put(tableSystem, keyClock, record.Encode(&step))
 
 	for _, f := range tx.m.reg.clockBackHooks {

@@ -9,12 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/server"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
+	"nekoq/services/state"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
@@ -148,6 +151,14 @@ func TestScheduledPublishNotifiesClients(t *testing.T) {
 	})
 }
 
+// runFor advances the clock, and ends the hold on retention, because the node takes the jump for a step.
+func runFor(t *testing.T, sw *localswitch.Switch, clk *fakeclock.Clock, d time.Duration) {
+	synctest.Wait()
+	clk.Advance(d)
+	_, err := sw.App().Replica().Propose(t.Context(), state.ClockTick(d))
+	require.NoError(t, err)
+}
+
 func TestRetention(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		clk := fakeclock.New(time.Time{})
@@ -173,7 +184,7 @@ func TestRetention(t *testing.T) {
 		if _, err := f.conf.History(f.ctx, at("default/app/gone"), 0); err != nil {
 			t.Fatal(err)
 		}
-		clk.Advance(25 * time.Hour)
+		runFor(t, f.sw, clk, 25*time.Hour)
 		wait.For(t, "the age is kept", func() bool { clk.Advance(30 * time.Second); return numbers() == "6 " })
 		wait.For(t, "a deleted item is forgotten", func() bool {
 			_, err := f.conf.History(f.ctx, at("default/app/gone"), 0)
@@ -190,7 +201,7 @@ func TestRetention(t *testing.T) {
 		if got := numbers(); got != "7 6 " {
 			t.Fatalf("releases %s, want 7 and 6", got)
 		}
-		clk.Advance(25 * time.Hour)
+		runFor(t, f.sw, clk, 25*time.Hour)
 		wait.For(t, "the superseded release expires", func() bool { clk.Advance(30 * time.Second); return numbers() == "7 " })
 	})
 }

@@ -38,7 +38,7 @@ func TestUnusedOverridesExpire(t *testing.T) {
 		}
 		for _, age := range []time.Duration{2 * time.Minute, 8 * 24 * time.Hour} { // noted, then dropped
 			before := written()
-			clk.Advance(age)
+			runFor(t, sw, clk, age)
 			wait.For(t, "the sweeper writes", func() bool {
 				if written() > before {
 					return true

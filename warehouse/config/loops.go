@@ -93,7 +93,7 @@ const (
 
 // prune deletes the expired releases of all items.
 func (s *Service) prune(ctx context.Context) error {
-	cutoff := s.clock.Now().Add(-s.cfg.Load().HistoryAge)
+	cutoff := replica.RetentionTime(ctx, s.replica, s.clock.Now()).Add(-s.cfg.Load().HistoryAge)
 	for from, more := "", true; more; {
 		v, _, err := s.replica.View(ctx, replica.Stale)
 		if err != nil {

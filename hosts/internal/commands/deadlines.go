@@ -80,8 +80,9 @@ func (s *Service) findDue(ctx context.Context, elected time.Time) (*dueWork, err
 			return err
 		}
 
+		held := time.Duration(now.UnixNano() - state.RetentionTime(view, now.UnixNano()))
 		oldest, err := table.OldestFinished(view)
-		if oldest != nil && (table.Load(view) > api.MaxResults || isDue(time.Unix(0, oldest.Finished).Add(api.KeepCommands))) {
+		if oldest != nil && (table.Load(view) > api.MaxResults || isDue(time.Unix(0, oldest.Finished).Add(api.KeepCommands+held))) {
 			due.prune = oldest.ID
 		}
 		return err

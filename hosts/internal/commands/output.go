@@ -124,7 +124,7 @@ func (o *outputFiles) put(key, host string, out *api.Output, now time.Time) erro
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.makeRoom(int64(len(content)), now)
+	o.makeRoom(int64(len(content)), time.Time{}) // Run deletes by age
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (o *outputFiles) get(key, host string) (*api.Output, error) {
 func (s *Service) Run(ctx context.Context) {
 	for s.Sleep(ctx, time.Hour) {
 		s.outputs.mu.Lock()
-		s.outputs.makeRoom(0, s.Clock.Now())
+		s.outputs.makeRoom(0, replica.RetentionTime(ctx, s.Replica, s.Clock.Now()))
 		s.outputs.mu.Unlock()
 	}
 }

@@ -33,7 +33,7 @@ func (s *Service) maintain() {
 	}
 
 	loop.Run(s.ctx, func(leader.Wakeup) leader.Next {
-		idle, err := s.reconcile(s.Clock.Now().Add(-s.opts.Grace))
+		idle, err := s.reconcile(replica.RetentionTime(s.ctx, s.Replica, s.Clock.Now()).Add(-s.opts.Grace))
 		if err != nil {
 			s.Logger.Debug("package maintenance is incomplete", "error", err)
 			return leader.WaitAtMost(retry.Next())

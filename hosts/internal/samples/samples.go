@@ -89,7 +89,7 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) prune(ctx context.Context) error {
 	s.disks.prune(s.Clock.Now().Add(-retention))
 	return s.Read(ctx, replica.Stale, func(view *state.View) error {
-		return s.store.prune(s.Clock.Now().Add(-retention), func(e enrolment) bool {
+		return s.store.prune(time.Unix(0, state.RetentionTime(view, s.Clock.Now().UnixNano())).Add(-retention), func(e enrolment) bool {
 			if e.revision > view.Revision() {
 				return false // this view is older than the enrolment
 			}

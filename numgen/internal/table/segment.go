@@ -171,7 +171,7 @@ func staleHolders(tx *state.Tx, element uint32) (keys [][]byte, err error) {
 	scanned := 0
 	from, to := holderKey(element, "", true /* ephemeral */), elementKey(element+1)
 	err = statetable.Scan(tx, SegmentHolders, from, to, func(k []byte, h segmentHolder) bool {
-		if h.leasedAt < tx.Time()/int64(time.Second)-int64(holderRetention/time.Second) {
+		if h.leasedAt < state.RetentionTime(tx, tx.Time())/int64(time.Second)-int64(holderRetention/time.Second) {
 			keys = append(keys, bytes.Clone(k))
 		}
 		scanned++

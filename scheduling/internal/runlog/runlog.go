@@ -52,10 +52,11 @@ type Line struct {
 
 // Config holds the retention limits and the dependencies of a Store.
 type Config struct {
-	MaxBytes int64
-	MaxAge   time.Duration
-	Disk     *disk.Account
-	Clock    clock.Clock
+	MaxBytes      int64
+	MaxAge        time.Duration
+	Disk          *disk.Account
+	Clock         clock.Clock
+	RetentionTime func() time.Time // if set, the time by which logs are deleted for their age
 }
 
 // Store holds the run logs of one node.
@@ -288,7 +289,11 @@ func (s *Store) trim() error {
 	for _, seg := range s.segments {
 		total += seg.size
 	}
-	cutoff := uint64(max(s.cfg.Clock.Now().Add(-s.cfg.MaxAge).UnixMicro(), 0))
+	now := s.cfg.Clock.Now()
+	if s.cfg.RetentionTime != nil {
+		now = s.cfg.RetentionTime()
+	}
+	cutoff := uint64(max(now.Add(-s.cfg.MaxAge).UnixMicro(), 0))
 	for len(s.segments) > 0 && (total > s.cfg.MaxBytes || s.segments[0].last < cutoff) {
 		total -= s.segments[0].size
 		if err := s.removeOldest(); err != nil {

@@ -69,6 +69,21 @@ func TestLinesSurviveRotationAndReopen(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
+func TestOldLinesStayWhileRetentionWaits(t *testing.T) {
+	clock := fakeclock.New(time.Time{})
+	s, err := Open(t.TempDir(), Config{MaxBytes: 4 * segmentBytes, MaxAge: time.Hour, Clock: clock, RetentionTime: fakeclock.New(time.Time{}).Now})
+	require.NoError(t, err)
+	defer s.Close()
+
+	for range 2 {
+		require.NoError(t, s.Append(Run{1, 1}, Line{Text: "line"}))
+		clock.Step(24 * time.Hour)
+	}
+	lines, err := s.Read(Run{1, 1}, 0, 10)
+	require.NoError(t, err)
+	require.Len(t, lines, 2)
+}
+
 func TestOldLinesExpireAlthoughNoSegmentFills(t *testing.T) {
 	clock := fakeclock.New(time.Time{})
 	s, err := Open(t.TempDir(), Config{MaxBytes: 4 * segmentBytes, MaxAge: time.Hour, Clock: clock})

@@ -481,8 +481,12 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 	}
 
 	// Delete expired tokens before checking the limit. The creator may have expired while its request was in flight.
+	cutoff := state.RetentionTime(tx, cmd.Time)
+	if cutoff < cmd.Time && statetable.Count(tx, Tokens, nil, nil) >= MaxTokens {
+		cutoff = cmd.Time
+	}
 	deleteTokens(tx, func(old *Token) bool {
-		return old.Expires != 0 && old.Expires <= cmd.Time && TokenSource(old.ID) != t.Creator
+		return old.Expires != 0 && old.Expires <= cutoff && TokenSource(old.ID) != t.Creator
 	})
 	if count := statetable.Count(tx, Tokens, nil, nil); count >= MaxTokens {
 		return nil, errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", count)

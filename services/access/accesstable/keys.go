@@ -52,9 +52,9 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byt
 	var expired, active []string
 	eachKey(tx, func(old *AccountKey) {
 		switch {
-		case old.Expires != 0 && old.Expires <= cmd.Time:
+		case old.Expires != 0 && old.Expires <= state.RetentionTime(tx, cmd.Time):
 			expired = append(expired, keySource(old.ID))
-		case old.Account == k.Account:
+		case old.Account == k.Account && (old.Expires == 0 || old.Expires > cmd.Time):
 			active = append(active, old.ID)
 		}
 	})
@@ -134,7 +134,7 @@ func applySigningKeyAdd(tx *state.Tx, cmd *command.Command, p NewSigningKey) ([]
 
 	keys = append(keys, p.Key)
 	for i := range keys[:len(keys)-1] {
-		if p.Alone || keys[i+1].From+int64(LongestToken) <= cmd.Time {
+		if p.Alone || keys[i+1].From+int64(LongestToken) <= state.RetentionTime(tx, cmd.Time) {
 			tx.Delete(SigningKeys, []byte(keys[i].ID))
 		}
 	}

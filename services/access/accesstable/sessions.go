@@ -47,7 +47,7 @@ func applySessionAdd(tx *state.Tx, cmd *command.Command, s Session) ([]byte, err
 	}
 
 	// Evict expired sessions. If there are none and the table is full, evict the next to expire.
-	evicted := sessionsBefore(tx, Sessions, SessionID(cmd.Time, ""))
+	evicted := sessionsBefore(tx, Sessions, SessionID(state.RetentionTime(tx, cmd.Time), ""))
 	if len(evicted) == 0 && count >= maxSessions {
 		tx.Scan(Sessions, []byte{1}, nil, func(key, _ []byte) bool {
 			evicted = append(evicted, bytes.Clone(key))
@@ -91,7 +91,7 @@ func applySessionEnd(tx *state.Tx, cmd *command.Command, p Name) ([]byte, error)
 		return nil, err
 	}
 
-	for _, id := range sessionsBefore(tx, Ended, SessionID(cmd.Time, "")) {
+	for _, id := range sessionsBefore(tx, Ended, SessionID(state.RetentionTime(tx, cmd.Time), "")) {
 		tx.Delete(Ended, id)
 	}
 	tx.Put(Ended, []byte(p.Name), []byte{1})

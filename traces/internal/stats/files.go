@@ -184,11 +184,11 @@ func (f *files) replace(b bucket, data []byte) error {
 }
 
 // maintain deletes expired files, compacts those of past buckets, and enforces the budget.
-func (f *files) maintain(now time.Time, maxBytes int64) (err error) {
+func (f *files) maintain(now time.Time, retentionTime func() time.Time, maxBytes int64) (err error) {
 	overBudget := func() bool { return maxBytes > 0 && f.bytes.Load() > maxBytes }
 	for b, info := range f.index {
 		switch age := b.age(now); {
-		case age > b.step.Retention():
+		case age > b.step.Retention() && (retentionTime == nil || b.age(retentionTime()) > b.step.Retention()):
 			err = cmp.Or(f.remove(b), err)
 		case (age > settleTime || overBudget()) && info.size > info.compactedSize+info.compactedSize/4:
 			err = cmp.Or(f.compact(b), err)

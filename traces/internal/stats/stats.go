@@ -36,10 +36,11 @@ const (
 
 // Config configures Stats.
 type Config struct {
-	MaxBytes int64 // on disk; 0 is no limit
-	Disk     *disk.Account
-	Clock    clock.Clock
-	Logger   *slog.Logger
+	MaxBytes      int64 // on disk; 0 is no limit
+	Disk          *disk.Account
+	Clock         clock.Clock
+	Logger        *slog.Logger
+	RetentionTime func() time.Time // if set, the time by which files are deleted for their age
 }
 
 // Stats is the span metrics of one node.
@@ -212,5 +213,5 @@ func (s *Stats) writePending() error {
 		total.absorb(key.series, summary)
 	}
 	s.exported.add(total, now)
-	return cmp.Or(s.files.maintain(now, s.cfg.MaxBytes), err)
+	return cmp.Or(s.files.maintain(now, s.cfg.RetentionTime, s.cfg.MaxBytes), err)
 }

@@ -42,7 +42,7 @@ func (u *update) dropOldest(b *backlog, size uint64) {
 	u.scanWaiting(b, func(sequence uint64, e *Entry) bool {
 		u.remove(b, sequence, e)
 		b.Head = sequence + 1
-		if !e.IsExpired(u.now) {
+		if !e.IsExpired(u.tx, u.now) {
 			b.Dropped++
 			u.totals.Dropped++
 			u.totals.DroppedAt, u.totals.DroppedFrom = u.now, b.Name

@@ -38,7 +38,7 @@ type body struct {
 func (u *update) newContent(p *Publication, number uint64) Content {
 	content := Content{Size: uint64(len(p.Message)), Inline: p.Message}
 	if p.Expiry > 0 {
-		content.Expires = u.now + uint64(p.Expiry)*1000
+		content.Since, content.Expires = u.now, u.now+uint64(p.Expiry)*1000
 	}
 	if len(p.Message) <= maxInlineBytes {
 		return content

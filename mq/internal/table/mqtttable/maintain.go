@@ -12,10 +12,12 @@ import (
 
 // The kinds of timer.
 const (
-	timerSession  byte = iota // a session expires, or its owner is forgotten; key: the client ID
-	timerRetained             // key: the topic
-	timerLease                // take the sessions of an ended lease offline
-	timerClear                // delete the rest of a backlog
+	timerSession     byte = iota // a session expires, or its owner is forgotten; key: the client ID
+	timerRetained                // key: the topic
+	timerLease                   // take the sessions of an ended lease offline
+	timerClear                   // delete the rest of a backlog
+	timerReview                  // review the timers after the clock went back; key: the timer below which it continues
+	timerReviewWills             // the same for DueWills
 )
 
 func timerKey(at uint64, kind byte, key []byte) []byte {
@@ -66,7 +68,7 @@ func applyMaintain(tx *state.Tx, limits Limits) ([]byte, error) {
 	u.continueFanout()
 
 	tx.Scan(Timers, nil, numberKey(u.now+1), func(key, _ []byte) bool {
-		if u.fire(numberIn(key), key[8], key[9:]) {
+		if u.fire(key[8], key[9:]) {
 			tx.Delete(Timers, key)
 		}
 		u.rows++
@@ -76,19 +78,28 @@ func applyMaintain(tx *state.Tx, limits Limits) ([]byte, error) {
 	return nil, nil
 }
 
-// fire reports whether the timer's work is done.
-func (u *update) fire(at uint64, kind byte, key []byte) (done bool) {
+// fire reports whether the timer's work is done. A timer that fires early sets a new one.
+func (u *update) fire(kind byte, key []byte) (done bool) {
 	switch kind {
 	case timerSession:
 		s := u.session(string(key))
-		if s.EndsAt == at && s.Backlog != 0 {
+		if s.EndsAt == 0 || u.postpone(s.Since, s.EndsAt, kind, key) {
+			break
+		}
+		if s.Backlog != 0 {
 			s.end()
-		} else if s.EndsAt == at {
+		} else {
 			s.setEnd(0)
 		}
 		s.save()
 	case timerRetained:
-		u.deleteRetained(string(key))
+		if m := stored.MustRead[RetainedMessage](u.tx, Retained, key); m.Expires != 0 && !u.postpone(m.Since, m.Expires, kind, key) {
+			u.deleteRetained(string(key))
+		}
+	case timerReview:
+		u.review(Timers, kind, key, func(timer []byte) { u.setTimer(u.now, timer[8], timer[9:]) })
+	case timerReviewWills:
+		u.review(DueWills, kind, key, func(timer []byte) { u.reviewWill(timer[8:]) })
 	case timerClear:
 		return u.clear(numberIn(key))
 	case timerLease:
@@ -103,6 +114,39 @@ func (u *update) fire(at uint64, kind byte, key []byte) (done bool) {
 		return done
 	}
 	return true
+}
+
+// postpone reports whether a lifetime has yet to end, and then sets a timer for that.
+func (u *update) postpone(since, until uint64, kind byte, key []byte) bool {
+	at := stored.KeptUntil(u.tx, since, until, u.now)
+	if at > u.now {
+		u.setTimer(at, kind, key)
+	}
+	return at > u.now
+}
+
+func onClockBack(tx *state.Tx, _ int64) {
+	tx.Put(Timers, timerKey(1, timerReview, numberKey(Never)), nil)
+	tx.Put(Timers, timerKey(1, timerReviewWills, numberKey(Never)), nil)
+	tx.Emit(TopicDue, nil, nil)
+}
+
+func (u *update) review(t state.TableID, kind byte, below []byte, fn func(timer []byte)) {
+	if next := stored.ReviewTimers(u.tx, t, below, maxRows, fn); next != nil {
+		u.setTimer(1, kind, next)
+	}
+}
+
+// reviewWill makes a will wait no longer than its delay. It may be that of an earlier connection.
+func (u *update) reviewWill(key []byte) {
+	s, number := u.session(string(key[:len(key)-9])), numberIn(key[len(key)-8:])
+	isLatest := s.Will == number
+	s.Will = number
+	will := s.will()
+	s.scheduleWill(will, min(will.DueAt, u.now+uint64(will.Delay)*1000))
+	if isLatest {
+		s.save()
+	}
 }
 
 // Remove is the payload of KindRemove.

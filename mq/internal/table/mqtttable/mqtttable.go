@@ -86,6 +86,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Fanouts, "mqtt_fanouts")
 	reg.AddIndex(IndexFilters, []state.TableID{Subscriptions, Groups}, func() state.Index { return new(Filters) })
 	reg.Current(IndexFilters)
+	reg.OnClockBack(onClockBack)
 
 	reg.Handle(KindBatch, "mqtt_batch", stored.MQTTVersion, statetable.Decoded(applyBatch))
 	reg.Handle(KindMaintain, "mqtt_maintain", stored.MQTTVersion, statetable.Decoded(applyMaintain))

@@ -168,6 +168,9 @@ func (f *fanout) Fields(c *record.Codec) {
 		c.Bool(&r.isGroup)
 		r.Options.Fields(c)
 	})
+	if c.More(f.content.Since != 0) {
+		c.Uint(&f.content.Since)
+	}
 }
 
 func (u *update) queueFanout(content Content, recipients []recipient) {

@@ -119,7 +119,7 @@ func (s *RetainedScan) Next(r state.Reader, maxRows int, now uint64, fn func(top
 		if s.Done && (s.Filter == "" || mqtttopic.Matches(s.Filter, s.From)) {
 			var m RetainedMessage
 			m, err = record.Decode[RetainedMessage](row)
-			s.Done = err == nil && (m.IsExpired(now) || fn(s.From, &m))
+			s.Done = err == nil && (m.IsExpired(r, now) || fn(s.From, &m))
 		}
 		return s.Done
 	})

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"math"
 
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/owner"
 	"nekoq/services/record"
+	"nekoq/services/state"
 )
 
 // Forever is the expiry interval of a session that does not end.
@@ -112,6 +114,7 @@ type Content struct {
 	Body, Size uint64
 	Inline     []byte
 	Expires    uint64 // 0 for never
+	Since      uint64 // the time from which Expires counts; the rows that hold a Content store it
 }
 
 // Fields defines the stored encoding.
@@ -123,7 +126,9 @@ func (m *Content) Fields(c *record.Codec) {
 }
 
 // IsExpired reports whether the message has expired at a time.
-func (m *Content) IsExpired(now uint64) bool { return m.Expires != 0 && m.Expires <= now }
+func (m *Content) IsExpired(r state.Reader, now uint64) bool {
+	return m.Expires != 0 && stored.KeptUntil(r, m.Since, m.Expires, now) <= now
+}
 
 // Options say how one subscriber gets a message.
 type Options struct {
@@ -164,6 +169,9 @@ func (e *Entry) Fields(c *record.Codec) {
 	c.Bool(&e.Received)
 	record.Uint(c, &e.ID)
 	record.Optional(c, &e.Loan, record.Struct[loan])
+	if c.More(e.Since != 0) {
+		c.Uint(&e.Since)
+	}
 }
 
 // bytes is what the entry counts towards the limits of its backlog.
@@ -212,6 +220,7 @@ func (m *RetainedMessage) Fields(c *record.Codec) {
 	m.Content.Fields(c)
 	record.Uint(c, &m.QoS)
 	c.Uint(&m.Time)
+	m.Since = min(m.Time, m.Expires)
 }
 
 // Publication is a message with the flags of its publisher.

@@ -86,7 +86,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	}
 
 	s.kick(false /* byOperator */)
-	if s.Backlog != 0 && (p.CleanStart || s.EndsAt != 0 && s.EndsAt <= u.now) {
+	if s.Backlog != 0 && (p.CleanStart || s.EndsAt != 0 && stored.KeptUntil(u.tx, s.Since, s.EndsAt, u.now) <= u.now) {
 		s.end()
 	}
 	if s.WillAt > u.now {
@@ -174,7 +174,7 @@ func (s *session) end() {
 	s.totals.Sessions--
 
 	s.setEnd(0)
-	s.Session = Session{Login: Login{Owner: s.Owner}, Revision: s.Revision}
+	s.Session = Session{Login: Login{Owner: s.Owner}, Revision: s.Revision, Since: s.now}
 	if s.Owner != "" {
 		s.setEnd(s.now + ownerGrace)
 	}

@@ -375,11 +375,11 @@ func deadOverLimit(q *topology.Queue, count *Count) bool {
 }
 
 // deadExpires returns when a dead letter is deleted, or Forever.
-func deadExpires(q *topology.Queue, deadSince uint64) uint64 {
+func deadExpires(tx *state.Tx, q *topology.Queue, deadSince, now uint64) uint64 {
 	if q.DeadRetention == Forever {
 		return Forever
 	}
-	return deadSince + cmp.Or(q.DeadRetention, DefaultDeadRetention)
+	return stored.KeptUntil(tx, deadSince, deadSince+cmp.Or(q.DeadRetention, DefaultDeadRetention), now)
 }
 
 func deadOrderKey(group, deadSince uint64, id stored.ID) []byte {
@@ -393,7 +393,7 @@ func indexDead(tx *state.Tx, group uint64, count *Count, id stored.ID, deadSince
 	count.DeadBytes += size
 
 	queue := topology.QueueOf(tx, group)
-	count.scheduleDead(tx, group, deadExpires(&queue, deadSince))
+	count.scheduleDead(tx, group, deadExpires(tx, &queue, deadSince, deadSince))
 }
 
 // unindexDead removes a dead letter from DeadOrder and returns its size, or 0 if it was not indexed.
@@ -435,7 +435,7 @@ func trimDead(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, n
 	next = Forever
 	tx.Scan(DeadOrder, prefix, stored.PrefixEnd(prefix), func(k, _ []byte) bool {
 		deadSince, id := binary.BigEndian.Uint64(k[stored.PrefixBytes:]), stored.ReadID(k[stored.PrefixBytes+8:])
-		if expires := deadExpires(queue, deadSince); expires > now && !deadOverLimit(queue, count) {
+		if expires := deadExpires(tx, queue, deadSince, now); expires > now && !deadOverLimit(queue, count) {
 			next = expires
 			return false
 		}

@@ -9,8 +9,8 @@ import (
 // A hold's deadline uses two clocks. The lease clock never ends a hold early, but it advances in steps
 // and so is about a second late. The wall clock is precise, but it may jump, and it keeps running while
 // there is no leader to accept acknowledgements. A hold therefore ends at its wall-clock deadline if its
-// lease-clock deadline is near too, and otherwise by the lease clock. Neither clock goes back, so an
-// expired hold stays expired regardless of when the index was built.
+// lease-clock deadline is near too, and otherwise by the lease clock. An expired hold stays expired
+// regardless of when the index was built, because every node rebuilds it when the wall clock goes back.
 
 // All values are in milliseconds.
 const (

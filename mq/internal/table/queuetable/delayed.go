@@ -110,6 +110,15 @@ type DelayedMessage struct {
 	Groups   []uint64
 	Message  []byte
 	Listed   bool // DelayedFor records which of Groups still wait for the message
+	Relative bool // At results from a delay
+}
+
+// DueAt returns when the message is delivered. A time that its producer chose does not follow the clock back.
+func (d *DelayedMessage) DueAt(r state.Reader) uint64 {
+	if d.Relative {
+		return stored.DueAt(r, d.Time, d.At)
+	}
+	return d.At
 }
 
 // Fields defines the stored encoding.
@@ -124,6 +133,9 @@ func (d *DelayedMessage) Fields(c *record.Codec) {
 	c.Bytes(&d.Message)
 	if c.More(d.Listed) {
 		c.Bool(&d.Listed)
+	}
+	if c.More(d.Relative) {
+		c.Bool(&d.Relative)
 	}
 }
 
@@ -141,7 +153,7 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 
 	d := DelayedMessage{
 		At: p.due, Topic: m.topic, Number: p.topic.Number, Time: p.wall, Order: m.message.OrderingHash(p.topic.OrderBy),
-		Priority: uint64(m.message.Priority), Message: m.bytes, Listed: listed,
+		Priority: uint64(m.message.Priority), Message: m.bytes, Listed: listed, Relative: p.relative,
 	}
 	for _, to := range m.targets {
 		d.Groups = append(d.Groups, to.group)
@@ -161,7 +173,7 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 // retained messages if its topic retains any.
 func (r *dueRunner) deliverDelayed(id stored.ID) error {
 	d, present, err := statetable.Read[DelayedMessage](r.tx, Delayed, id.Append(nil))
-	if err != nil || !present {
+	if err != nil || !present || Postpone(r.tx, d.DueAt(r.tx), r.now, dueDelivery, id.Append(nil)) {
 		return err
 	}
 	r.tx.DeleteFound(Delayed, id.Append(nil))

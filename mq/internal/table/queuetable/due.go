@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -26,6 +27,7 @@ const (
 	dueMessage               // expire a message; key: its key in Messages
 	dueDead                  // trim a group's dead letters
 	dueAlias                 // delete a row of Aliases
+	dueReview                // review the timers after the clock went back; key: the timer below which it continues
 )
 
 // The kinds of timer for streams.
@@ -71,6 +73,9 @@ func (c *FireTimers) Fields(codec *record.Codec) { codec.Uint(&c.Now) }
 type TimerHook func(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error)
 
 func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerHook) ([]byte, error) {
+	if _, recorded := state.LastClockStep(tx); recorded {
+		p.Now = min(p.Now, stored.WallOf(tx)) // the clock may have gone back since the leader read it
+	}
 	due := dueRunner{tx: tx, cmd: cmd, now: p.Now, fireAMQP: fireAMQP}
 	rows, more := stored.FirstKeys(tx, Due, nil, DueKey(p.Now+1, 0, nil), MaxRowsPerCommand)
 	moved := BatchResult{More: more}
@@ -79,7 +84,7 @@ func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerH
 			moved.More = true
 			break
 		}
-		done, err := due.handle(row[8], row[9:])
+		done, err := due.handle(binary.BigEndian.Uint64(row), row[8], row[9:])
 		if err != nil {
 			return nil, err
 		}
@@ -128,8 +133,16 @@ func (r *dueRunner) flush() error {
 	return nil
 }
 
+func onlyFreesSpace(kind byte) bool {
+	return kind == dueSeen || kind == dueAckedHold || kind == dueAlias
+}
+
 // handle fires one timer. If done is false, the timer stays and the next command continues its work.
-func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
+func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err error) {
+	if onlyFreesSpace(kind) && Postpone(r.tx, stored.KeptUntil(r.tx, at, at, r.now), r.now, kind, key) {
+		return true, nil
+	}
+
 	switch kind {
 	case dueDelivery:
 		return true, r.deliverDelayed(stored.ReadID(key))
@@ -163,6 +176,8 @@ func (r *dueRunner) handle(kind byte, key []byte) (done bool, err error) {
 			return false, err
 		}
 		return r.fireAMQP(r.tx, kind, key, r.now)
+	case dueReview:
+		return true, r.review(key)
 	case dueForward:
 		return true, nil // the command ends with forwardDeadLetters
 	case dueOverflow:
@@ -177,6 +192,44 @@ func (r *dueRunner) markForEviction(queue *topology.Queue, group uint64) {
 	if queue.Evicts() && !slices.Contains(r.evictGroups, group) {
 		r.evictGroups = append(r.evictGroups, group)
 	}
+}
+
+// Postpone reports whether the time at is after now, and then sets a timer for it. A timer fires too early only
+// after a step of the clock, so below state.ClockSince it still has one.
+func Postpone(tx *state.Tx, at, now uint64, kind byte, key []byte) bool {
+	if at > now && tx.AtLeastVersion(state.ClockSince) {
+		tx.Put(Due, DueKey(at, kind, key), nil)
+	}
+	return at > now
+}
+
+func onClockBack(tx *state.Tx, _ int64) {
+	workIndexOf(tx).Rebuild(tx) // a hold that the wall clock has ended may be running again
+	tx.Put(Due, DueKey(0, dueReview, DueKey(Forever, 0, nil)), nil)
+	tx.Emit(TopicDue, nil, nil)
+}
+
+// review fires a batch of timers early. Each finds in its row when it is really due, and sets a timer for then.
+func (r *dueRunner) review(below []byte) (err error) {
+	next := stored.ReviewTimers(r.tx, Due, below, MaxRowsPerCommand, func(timer []byte) {
+		kind, key := timer[8], timer[9:]
+		if onlyFreesSpace(kind) || kind == dueExpiry {
+			return // that may happen late, and takes check a TTL themselves
+		}
+		if kind == dueCheckBack || kind == dueDelivery {
+			r.tx.Delete(Due, timer) // the others are deleted with their rows, or repeat harmlessly
+		}
+
+		done, fireErr := r.handle(r.now, kind, key)
+		err = cmp.Or(err, fireErr)
+		if !done {
+			r.tx.Put(Due, DueKey(r.now, kind, key), nil)
+		}
+	})
+	if next != nil {
+		r.tx.Put(Due, DueKey(0, dueReview, next), nil)
+	}
+	return err
 }
 
 // Sweep is the payload of KindSweep.

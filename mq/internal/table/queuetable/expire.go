@@ -15,8 +15,10 @@ const ExpiryStep = 20
 
 // expiryKey returns the key in Due for the expiry of a message.
 func expiryKey(expires uint64, key []byte) []byte {
-	return DueKey((expires+ExpiryStep-1)/ExpiryStep*ExpiryStep, dueMessage, key)
+	return DueKey(roundExpiry(expires), dueMessage, key)
 }
+
+func roundExpiry(at uint64) uint64 { return (at + ExpiryStep - 1) / ExpiryStep * ExpiryStep }
 
 // DeliveryGrace is how long a consumer may need to take a new message, in milliseconds. RabbitMQ gives a
 // message to a waiting consumer before a TTL or a length limit applies, but here that takes a second command.
@@ -54,6 +56,18 @@ func (p *publishPlan) expirePromptly(to target, at slot, entry *Entry) {
 	}
 }
 
+// expiresAt returns when the TTL of a message ends. One that forwards the message is a delay, and deletes nothing.
+func (e *Entry) expiresAt(tx *state.Tx, group, now uint64) uint64 {
+	if queue := topology.QueueOf(tx, group); queue.Forwards() {
+		return stored.DueAt(tx, e.Time, e.Expires)
+	}
+	return stored.KeptUntil(tx, e.Time, e.Expires, now)
+}
+
+func (e *Entry) isExpired(tx *state.Tx, group, now uint64) bool {
+	return e.Expires != 0 && e.Expires <= now && e.expiresAt(tx, group, now) <= now
+}
+
 // expire dead-letters a message whose TTL has passed, wherever it is in its group. For a message in
 // flight, expiry is postponed until the hold ends, so that the consumer can finish.
 func (r *dueRunner) expire(key []byte) error {
@@ -63,8 +77,12 @@ func (r *dueRunner) expire(key []byte) error {
 		return nil
 	}
 	entry, err := DecodeEntry(row)
-	if err != nil || entry.Expires == 0 || entry.Expires > r.now { // a redrive has renewed the TTL
+	if err != nil || entry.Expires == 0 {
 		return err
+	}
+	if due := entry.expiresAt(r.tx, at.group, r.now); due > r.now { // a redrive has renewed the TTL, or the clock has stepped
+		Postpone(r.tx, roundExpiry(due), r.now, dueMessage, key)
+		return nil
 	}
 
 	hold, held, err := statetable.Read[Hold](r.tx, Held, key)

@@ -35,7 +35,7 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 	}
 
 	scanReady(tx, group, func(_ slot, entry *Entry, _ *Hold) bool {
-		l.recent = entry.Time+DeliveryGrace > stored.WallOf(tx)
+		l.recent = stored.DueAt(tx, entry.Time, entry.Time+DeliveryGrace) > stored.WallOf(tx)
 		if !l.recent && prefetch >= UnlimitedPrefetch { // a consumer without a limit has stalled
 			l.credit = 0
 			return false

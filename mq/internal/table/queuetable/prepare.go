@@ -144,12 +144,12 @@ func (r *dueRunner) checkBack(id stored.ID) error {
 	if err != nil || !present {
 		return err
 	}
-	if r.now >= p.Time+PreparedFor {
+	next := stored.KeptUntil(r.tx, p.Time, p.Time+PreparedFor, r.now)
+	if r.now >= next {
 		p.unreserve(r.tx, &r.counts)
 		return p.remove(r.tx, id)
 	}
 
-	next := p.Time + PreparedFor
 	if p.CheckBacks < MaxAsked {
 		p.CheckBacks++
 		next = r.now + AskAfter

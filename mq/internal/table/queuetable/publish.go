@@ -123,6 +123,7 @@ type publishBatch struct {
 type publishPlan struct {
 	*publishBatch
 	due      uint64 // delivery time in Unix milliseconds, 0 for now
+	relative bool   // due results from a delay
 	topic    topology.Topic
 	name     string
 	messages []routedMessage
@@ -169,7 +170,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 
 	plan.phase, plan.messages = phase, make([]routedMessage, 0, len(p.Messages))
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
-		plan.due = due
+		plan.due, plan.relative = due, due > p.At && tx.AtLeastVersion(state.ClockSince)
 	}
 	targetCount := 0
 	var m routedMessage

@@ -152,6 +152,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(Forwards, "mq_forwards")
 	reg.Table(ForwardTotals, "mq_forward_totals")
 	reg.AddIndex(IndexWork, []state.TableID{Held}, newWorkIndex)
+	reg.OnClockBack(onClockBack)
 
 	reg.Handle(topology.KindSetQueue, "mq_set_queue", 1, statetable.WithCommand(applySetQueue))
 	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", 2, statetable.WithCommand(applySetQueueV2))

@@ -51,9 +51,11 @@ func (p *publishPlan) appendToLog(m *routedMessage) {
 	l.Bytes += uint64(len(m.bytes))
 	p.tx.Put(Logs, stored.TopicKey(p.topic.Number), record.Encode(&l))
 	if age := p.topic.KeepAge; age > 0 {
-		p.tx.Put(Due, DueKey((p.wall+age)/60_000*60_000+60_000, dueLog, stored.TopicKey(p.topic.Number)), nil)
+		p.tx.Put(Due, DueKey(nextMinute(p.wall+age), dueLog, stored.TopicKey(p.topic.Number)), nil)
 	}
 }
+
+func nextMinute(at uint64) uint64 { return at/60_000*60_000 + 60_000 }
 
 // trimLog drops the retained messages that exceed the topic's limits. Unless the topic is a stream, it
 // drops at most twice as many as were published, so that lowering a limit does not slow down the next
@@ -130,7 +132,10 @@ func trimAge(tx *state.Tx, number, now uint64) (done bool) {
 	topic, _ := topology.Of(tx).TopicByNumber(number)
 	age := topic.KeepAge
 	return age == 0 || topic.Stream != nil ||
-		trimRetained(tx, number, batchLimit(tx), func(_ *Log, keptSince uint64) bool { return keptSince+age <= now })
+		trimRetained(tx, number, batchLimit(tx), func(_ *Log, keptSince uint64) bool {
+			at := stored.KeptUntil(tx, keptSince, keptSince+age, now)
+			return at <= now || !Postpone(tx, nextMinute(at), now, dueLog, stored.TopicKey(number))
+		})
 }
 
 // Seek is the payload of KindSeek, which replays a topic's retained messages into a group, starting at an

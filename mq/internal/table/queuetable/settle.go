@@ -392,7 +392,7 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 		return s.deadLetter(at, entry, reason)
 	}
 
-	if hold.Lease != 0 && entry.Expires != 0 && entry.Expires <= s.wall && topology.GroupExists(s.tx, at.group) {
+	if hold.Lease != 0 && entry.isExpired(s.tx, at.group, s.wall) && topology.GroupExists(s.tx, at.group) {
 		s.count(at.group).Expired++ // at once, because AMQP clients expect exact message counts
 		return s.deadLetter(at, entry, reasonExpired)
 	}

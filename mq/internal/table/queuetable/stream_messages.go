@@ -302,7 +302,8 @@ func (s *StreamTx) enforceLimits(now uint64) (done bool) {
 			if t.KeepAge == 0 {
 				return true
 			}
-			if expires := stored.MustRead[Ref](s.tx, Refs, stored.BodyKey(t.Number, l.First)).Time + t.KeepAge; expires > now {
+			since := stored.MustRead[Ref](s.tx, Refs, stored.BodyKey(t.Number, l.First)).Time
+			if expires := stored.KeptUntil(s.tx, since, since+t.KeepAge, now); expires > now {
 				s.scheduleCheck(expires, now)
 				return true
 			}
@@ -348,7 +349,11 @@ func (r *dueRunner) handleStream(kind byte, key []byte) (done bool, err error) {
 		}
 	case dueStreamMessage:
 		if s := FindStream(r.tx, string(key[stored.IdBytes:])); s != nil {
-			s.Remove(stored.ReadID(key))
+			m, ref, _ := s.Read(stored.ReadID(key))
+			at := stored.KeptUntil(r.tx, ref.keptSince(), ref.keptSince()+m.TTL, r.now)
+			if !r.tx.AtLeastVersion(state.ClockSince) || !Postpone(r.tx, at, r.now, kind, key) {
+				s.Remove(stored.ReadID(key))
+			}
 		}
 	}
 	return true, nil

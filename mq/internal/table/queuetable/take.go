@@ -310,7 +310,7 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 			continue
 		}
 
-		if entry.Expires != 0 && entry.Expires <= t.wall {
+		if entry.isExpired(t.tx, t.group, t.wall) {
 			if err := t.expire(at, entry); err != nil {
 				return false, err
 			}

@@ -119,5 +119,41 @@ func Intact[T any](row T, err error) T {
 	return row
 }
 
-// WallOf returns the replicated time in Unix milliseconds. It never goes back.
+// WallOf returns the replicated time in Unix milliseconds, the unit of the times below.
 func WallOf(r state.Reader) uint64 { return uint64(r.Time()) / 1e6 }
+
+// DueAt returns the end of a wait from since to until. It starts over if the clock has gone back before since.
+func DueAt(r state.Reader, since, until uint64) uint64 {
+	if since <= WallOf(r) || until < since {
+		return until
+	}
+	return until - since + uint64(state.AgesFrom(r, int64(since)*1e6))/1e6
+}
+
+// KeptUntil is DueAt for a wait that ends in a deletion. If a step of the clock has ended it, it returns when
+// retention may resume. What was stored after the step ages normally.
+func KeptUntil(r state.Reader, since, until, now uint64) uint64 {
+	at := DueAt(r, since, until)
+	if at > now {
+		return at
+	}
+	step, _ := state.LastClockStep(r)
+	if step.Hold > 0 && at > uint64(step.HeldAt)/1e6 && DueAt(r, since, since) < uint64(step.To)/1e6 {
+		return now + uint64(step.Hold.Milliseconds()) + 1
+	}
+	return at
+}
+
+// ReviewTimers calls fn for a batch of the timers that are not yet due, and returns the key below which the next
+// batch starts, or nil. It begins with the latest, so that it ends although fn sets new timers.
+func ReviewTimers(tx *state.Tx, t state.TableID, below []byte, limit int, fn func(key []byte)) (next []byte) {
+	tx.ScanReverse(t, binary.BigEndian.AppendUint64(nil, WallOf(tx)+1), below, func(key, _ []byte) bool {
+		fn(key)
+		limit--
+		if limit == 0 || tx.OverBudget() {
+			next = key
+		}
+		return next == nil
+	})
+	return next
+}

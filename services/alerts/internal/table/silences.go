@@ -92,7 +92,7 @@ func applySetSilence(tx *state.Tx, cmd *command.Command, p Silence) ([]byte, err
 	_, exists := tx.Get(Silences, []byte(p.Name))
 	full, cutoff := !exists && len(all) >= api.MaxSilences, time.Unix(0, tx.Time())
 	if !full {
-		cutoff = cutoff.Add(-silenceRetention)
+		cutoff = time.Unix(0, state.RetentionTime(tx, tx.Time())).Add(-silenceRetention)
 	}
 	expired := slices.DeleteFunc(all, func(s Silence) bool { return s.Ends.After(cutoff) })
 	if full && len(expired) == 0 {

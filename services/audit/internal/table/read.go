@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -110,7 +111,7 @@ func FindTrimPoint(r state.Reader, maxBytes uint64, cutoff int64) (keep uint64, 
 
 		keep = b.First
 		tooLarge := extent.Bytes-(b.EarlierBytes-start) > maxBytes
-		tooOld := b.Lines[len(b.Lines)-1].Time < cutoff
+		tooOld := !slices.ContainsFunc(b.Lines, func(l Line) bool { return state.AgesFrom(r, l.Time*1e6)/1e6 >= cutoff })
 		scanned++
 		return (tooLarge || tooOld) && scanned <= MaxTrimBlocks
 	})

@@ -223,9 +223,9 @@ func applyInvite(tx *state.Tx, cmd *command.Command, i Invitation) ([]byte, erro
 	var obsolete [][]byte
 	open := 0
 	err := eachInvitation(tx, func(other Invitation) {
-		if other.Expires <= tx.Time() || other.Node == i.Node {
+		if other.Expires <= state.RetentionTime(tx, tx.Time()) || other.Node == i.Node {
 			obsolete = append(obsolete, other.ID[:])
-		} else {
+		} else if other.Expires > tx.Time() {
 			open++
 		}
 	})

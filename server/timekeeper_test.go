@@ -45,6 +45,7 @@ func startSteppedNode(t *testing.T) *steppedNode {
 	n := &steppedNode{t: t, clock: &wrongClock{Clock: clock.System()}}
 	n.App = startInProcess(t, server.Deps{Log: testLog{t}, Clock: n.clock}, func(cfg *configs.Config) {
 		cfg.Warehouse.CompactMode = warehouse.CompactPeriodic
+		cfg.Config.HistoryAge, cfg.Config.RetentionInterval = time.Hour, time.Minute
 	})
 	n.client = dial(t, n.App, "")
 	time.Sleep(time.Second)

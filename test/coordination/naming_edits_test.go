@@ -2,6 +2,7 @@ package coordination
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,10 +12,8 @@ import (
 	"nekoq/server"
 	"nekoq/services/errs"
 	"nekoq/services/localswitch"
-	"nekoq/services/state"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/virtual"
-	"nekoq/services/testkit/wait"
 )
 
 // An override that has matched no instance for 7 days is deleted, and one that matches is kept.
@@ -31,21 +30,12 @@ func TestUnusedOverridesExpire(t *testing.T) {
 		_, err := s.Register(t.Context(), &api.RegisterRequest{Times: api.Times{Forever: true}, Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{ID: "here"}}}})
 		require.NoError(t, err)
 
-		const edits state.TableID = 0xc1
-		written := func() uint64 {
-			at, _ := sw.App().Machine().Written(edits)
-			return at
-		}
 		for _, age := range []time.Duration{2 * time.Minute, 8 * 24 * time.Hour} { // noted, then dropped
-			before := written()
 			runFor(t, sw, clk, age)
-			wait.For(t, "the sweeper writes", func() bool {
-				if written() > before {
-					return true
-				}
-				clk.Advance(time.Minute) // the sweeper may have started its ticker only now
-				return false
-			})
+			for range 3 { // the sweeper may have started its ticker only now
+				clk.Advance(time.Minute)
+				synctest.Wait()
+			}
 		}
 		_, err = s.DeleteEdit(t.Context(), &api.UneditRequest{Service: "web", ID: "gone"})
 		require.Equal(t, errs.NotFound, errs.CodeOf(err))

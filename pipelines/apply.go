@@ -24,6 +24,7 @@ import (
 const (
 	maxSpecBytes       = 512 << 10 // as JSON, with secrets resolved
 	maxCredentialBytes = 64 << 10
+	acceptSince        = 4 // the first cluster version whose nodes know Spec.Accept
 )
 
 // randomID returns 2n hexadecimal digits.
@@ -156,6 +157,10 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 
+	if len(c.spec.Accept) > 0 && view.ClusterVersion() < acceptSince {
+		return errs.New(errs.VersionTooOld, "accept needs cluster version %d; upgrade all nodes first", acceptSince)
+	}
+
 	if view.ClusterVersion() >= owner.Since {
 		caller, err := s.deps.Owners.Caller(ctx)
 		if err != nil {
@@ -168,7 +173,8 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	c.HoldsLog = holdsLog(c.spec)
 	if old != nil {
 		c.ReplacedTables = c.replacedTables()
-		c.Restart = c.Parallel != old.Parallel || !sameJSON(c.spec.Source, c.old.Source) || !sameJSON(c.spec.Sink, c.old.Sink)
+		c.Restart = c.Parallel != old.Parallel || !sameJSON(c.spec.Source, c.old.Source) || !sameJSON(c.spec.Sink, c.old.Sink) ||
+			!slices.Equal(c.spec.Accept, c.old.Accept)
 		if err := cmp.Or(checkRestored(restored, resolved, old), s.checkSourceChange(ctx, view, c, resolved.spec, old)); err != nil {
 			return err
 		}

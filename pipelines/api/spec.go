@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 )
 
 // The values of Spec.Mode.
@@ -10,6 +11,16 @@ const (
 	ModeCopy          = "copy"
 	ModeFollow        = "follow"
 	ModeCopyAndFollow = "copy_and_follow"
+)
+
+// The values of Spec.Accept. Each names a finding that otherwise stops a pipeline.
+const (
+	AcceptSkippedRows    = "skipped_rows"    // the target has left a row as it was
+	AcceptDifferentKey   = "different_key"   // the target tells rows apart in another way than the source
+	AcceptCascades       = "cascades"        // a cascade that the log lacks may have run during a copy
+	AcceptRenames        = "renames"         // a column or an enum label was renamed in the source
+	AcceptRestoredTarget = "restored_target" // the target may lack records that were written to it
+	AcceptLostFiles      = "lost_files"      // a log was rotated out of reach while the task was not running
 )
 
 // Spec defines a pipeline. A pipeline file has the same fields, and a name.
@@ -21,7 +32,12 @@ type Spec struct {
 	OnError  *OnError          `json:"on_error,omitempty" doc:"Where bad records go. By default a bad record fails the task."`
 	Labels   map[string]string `json:"labels,omitempty" maxCount:"64" maxKeyBytes:"63" maxBytes:"256" doc:"The pipeline runs only on runtimes that have all of these labels."`
 	Parallel int               `json:"parallel,omitempty" doc:"Number of tasks for a queue source, 1 to 64. Defaults to 1."`
+
+	Accept []string `json:"accept,omitempty" maxCount:"16" maxBytes:"32" doc:"Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."`
 }
+
+// Accepts reports whether a finding only causes a warning.
+func (s *Spec) Accepts(finding string) bool { return slices.Contains(s.Accept, finding) }
 
 // Copies reports whether the pipeline reads what exists at its first start.
 func (s *Spec) Copies() bool { return s.Mode != ModeFollow }

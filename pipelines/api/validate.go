@@ -103,6 +103,12 @@ func (s *Spec) Validate() error {
 			return err
 		}
 	}
+	findings := []string{AcceptSkippedRows, AcceptDifferentKey, AcceptCascades, AcceptRenames, AcceptRestoredTarget, AcceptLostFiles}
+	for i, finding := range s.Accept {
+		if !slices.Contains(findings, finding) {
+			return errs.Invalid(fmt.Sprintf("accept[%d]", i), finding, "one of "+strings.Join(findings, ", "))
+		}
+	}
 	if s.OnError != nil {
 		if err := mqapi.CheckResourceName("on_error.topic", s.OnError.Topic); err != nil {
 			return err

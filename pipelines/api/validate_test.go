@@ -43,6 +43,7 @@ func TestValidate(t *testing.T) {
 		{"steps[0].plugin.name", `"steps":[{"plugin":{"name":"../sh"}}]`},
 		{"on_error.topic", `"on_error":{}`},
 		{"labels.zone", `"labels":{"zone":""}`},
+		{"accept[1]", `"accept":["renames","all"]`},
 		{"parallel", `"parallel":65`},
 		{"parallel", orders + `,"parallel":2`},
 		{"parallel", `"parallel":2,"sink":{"file":{"path":"f"}}`},

@@ -53,6 +53,16 @@ func (e *Env) Warn(err error) {
 	}
 }
 
+// Doubt returns the error for a finding that records may be lost, with the option that accepts it. If the
+// pipeline has that option, Doubt warns instead and returns nil.
+func (e *Env) Doubt(finding string, err error) error {
+	if e.Task.Spec.Accepts(finding) {
+		e.Warn(err)
+		return nil
+	}
+	return fmt.Errorf("%w; to go on regardless, add `accept: [%s]` to the pipeline", err, finding)
+}
+
 // NeedsReset returns a permanent error that only a reset ends. It is for a gap whose evidence may vanish,
 // as when a restored server writes past the position. If a check stays reliable, prefer Permanent.
 func (e *Env) NeedsReset(format string, args ...any) error {
@@ -130,6 +140,8 @@ type TransactionalSink interface {
 	Sink
 	// Resume fences off all smaller tokens and returns the stored position of the task's epoch, or nil.
 	Resume(ctx context.Context) ([]byte, error)
+	// Skipped returns how many records of the last successful Write the target has ignored.
+	Skipped() int
 }
 
 // Inspector describes a sink's content as entries: a key that names a row or event for users, and its
@@ -185,8 +197,13 @@ func (p permanent) Unwrap() error { return p.error }
 
 // Permanent marks an error after which the task must not restart by itself, such as a bad record.
 // The cluster stores it until a user restarts or changes the pipeline.
-// What can be fixed in the other system, such as a missing table or privilege, is not permanent.
-func Permanent(err error) error { return permanent{err} }
+// What can be fixed in the other system, such as a missing table or privilege, is not permanent. Nil stays nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return permanent{err}
+}
 
 // IsPermanent reports whether Permanent has marked an error.
 func IsPermanent(err error) bool { return errors.As(err, &permanent{}) }

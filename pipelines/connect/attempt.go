@@ -95,6 +95,7 @@ func (a *attempt) open(ctx context.Context) error {
 		return errEnd
 	}
 	a.restore(checkpoint)
+	a.keepReleasedLeniency()
 	position := checkpoint.Position
 
 	if source.Open == nil || sink.Open == nil && spec.Sink.Topic == "" {
@@ -119,15 +120,10 @@ func (a *attempt) open(ctx context.Context) error {
 	}
 
 	defer a.explainDelay(cmp.Or(source.SlowOpen, "waiting for the source to open")).Stop()
-	opened, err := source.Open(ctx, a.env, position)
-	if connector.IsPermanent(err) && a.sinkState.behind {
-		err = fmt.Errorf("cannot repeat the batches that the sink's database has lost in a restore or a failover: %w", err)
+	if err := a.openSource(ctx, source, position, checkpoint.Position); err != nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("source: %w", err)
-	}
-	a.source = opened
-	a.status.setSource(opened)
+	a.status.setSource(a.source)
 	if a.queue != nil && a.queue.isEmpty(ctx) {
 		a.next = forecast{}
 	}

@@ -140,6 +140,8 @@ func (d *delivery) write(ctx context.Context) error {
 	n, err := d.writeSink(ctx, connector.Batch{Records: d.good, Position: d.mark})
 	if err == nil {
 		d.noteMark(d.mark, d.committed+1)
+		skipped := min(d.sink.(connector.TransactionalSink).Skipped(), n)
+		d.written, d.counts.Filtered = d.written-skipped, d.counts.Filtered+uint64(skipped)
 	}
 	d.good, d.written = d.good[n:], d.written+n
 	return err

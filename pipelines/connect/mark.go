@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,8 @@ func parseMark(stored []byte) (mark, error) {
 type lastWrite struct {
 	Target uint64 // see targetOf
 	Batch  uint64
+	// StrictFrom is the first revision of the definition that must accept findings itself. Earlier releases store none.
+	StrictFrom uint64
 }
 
 // lastWriteTag tells a lastWrite from other deliveries.
@@ -58,6 +61,9 @@ const lastWriteTag = "S"
 func (w *lastWrite) Fields(c *record.Codec) {
 	c.Uint(&w.Target)
 	c.Uint(&w.Batch)
+	if c.More(w.StrictFrom > 0) {
+		c.Uint(&w.StrictFrom)
+	}
 }
 
 // parseLastWrite returns zero for any other delivery.
@@ -82,13 +88,29 @@ type sinkState struct {
 	target uint64
 	mark   []byte // that it has stored, or nil
 	behind bool   // the source was opened at an older position than the cluster's
+
+	strictFrom uint64 // see lastWrite
+}
+
+// keepReleasedLeniency accepts what the target of a pipeline may have done on purpose under an earlier release,
+// until the definition changes.
+func (a *attempt) keepReleasedLeniency() {
+	last, task := parseLastWrite(a.stored), &a.env.Task
+	a.sinkState.strictFrom = max(last.StrictFrom, 1)
+	if last.Target != 0 && last.StrictFrom == 0 {
+		a.sinkState.strictFrom = task.Revision + 1
+	}
+	if task.Revision < a.sinkState.strictFrom {
+		task.Spec.Accept = append(slices.Clip(task.Spec.Accept), api.AcceptSkippedRows, api.AcceptDifferentKey)
+	}
 }
 
 // noteMark records what the sink has stored, for the next commit and the checks of an idle task.
 func (a *attempt) noteMark(stored []byte, batch uint64) {
 	a.sinkState.mark = stored
 	if a.keepsDelivery {
-		a.stored = append([]byte(lastWriteTag), record.Encode(&lastWrite{Target: a.sinkState.target, Batch: batch})...)
+		last := lastWrite{Target: a.sinkState.target, Batch: batch, StrictFrom: a.sinkState.strictFrom}
+		a.stored = record.Append([]byte(lastWriteTag), &last)
 	}
 }
 
@@ -115,8 +137,13 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 	}
 	ahead := mark.Batch > a.committed
 	if !ahead && (mark.Batch < last.Batch || a.queue == nil && !bytes.Equal(mark.Position, position)) {
-		a.sinkState.mark, a.sinkState.behind = stored, true
-		return mark.Position, a.acceptReplay()
+		a.sinkState.mark = stored
+		if !canReplay(&a.env.Task.Spec.Source) {
+			return position, a.lostWrites("lacks the last batches, which the source cannot repeat")
+		}
+		a.sinkState.behind = true
+		a.env.Warn(errors.New("the sink's database lacks the last batches, as after a restore or a failover, so the source goes back to them"))
+		return mark.Position, nil
 	}
 
 	a.noteMark(stored, mark.Batch)
@@ -133,10 +160,11 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 	return mark.Position, err
 }
 
-// acceptNewTarget lets a database without a position start at the cluster's, unless it once had one.
+// acceptNewTarget lets a database without a position start at the cluster's, unless the pipeline has written to one before.
+// A restore may have another address than the original.
 func (a *attempt) acceptNewTarget(last lastWrite) error {
-	if last.Target == a.sinkState.target {
-		return a.lostWrites("has lost the pipeline's position")
+	if last.Target != 0 {
+		return a.lostWrites("has lost the pipeline's position, or never had it")
 	}
 	if a.committed > 0 {
 		a.env.Warn(fmt.Errorf("the sink's database has no position of this pipeline, so it gets only the records from now on; "+
@@ -145,19 +173,32 @@ func (a *attempt) acceptNewTarget(last lastWrite) error {
 	return nil
 }
 
-// acceptReplay lets a source go back if it would notice that records are gone. A queue has dropped them, files may
-// have been removed, and a plug-in was told that it can forget them.
-func (a *attempt) acceptReplay() error {
-	if source := &a.env.Task.Spec.Source; source.Postgres == nil && source.MySQL == nil && source.Kafka == nil {
+// canReplay reports whether a source that goes back would notice that records are gone. A queue has dropped them,
+// files may have been removed, and a plug-in was told that it can forget them.
+func canReplay(s *api.Source) bool { return s.Database() != nil || s.Kafka != nil }
+
+// openSource opens the source at the sink's position. If that is behind and out of reach, it tries the cluster's.
+func (a *attempt) openSource(ctx context.Context, driver connector.SourceDriver, position, committed []byte) error {
+	opened, err := driver.Open(ctx, a.env, position)
+	tooOld := connector.IsPermanent(err) && a.sinkState.behind
+	if tooOld {
+		opened, err = driver.Open(ctx, a.env, committed)
+	}
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+
+	a.source = opened
+	if tooOld {
 		return a.lostWrites("lacks the last batches, which the source cannot repeat")
 	}
-	a.env.Warn(errors.New("the sink's database lacks the last batches, as after a restore or a failover, so the source goes back to them"))
 	return nil
 }
 
 func (a *attempt) lostWrites(finding string) error {
-	return connector.Permanent(fmt.Errorf("sink: the database %s; it was restored, failed over or replaced. "+
-		"Bring back a current one and restart the pipeline, or start over with `nekoq pipeline reset %s`", finding, a.lease.Pipeline))
+	return connector.Permanent(a.env.Doubt(api.AcceptRestoredTarget, fmt.Errorf(
+		"sink: the database %s; it was restored, failed over or replaced. "+
+			"Bring back a current one and restart the pipeline, or start over with `nekoq pipeline reset %s`", finding, a.lease.Pipeline)))
 }
 
 // writeSink writes to a transactional sink. After ErrRestored the next attempt decides how to go on, if it can know

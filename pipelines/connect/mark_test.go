@@ -22,6 +22,8 @@ type restoredSink struct {
 
 func (s restoredSink) Resume(context.Context) ([]byte, error) { return s.position, nil }
 
+func (restoredSink) Skipped() int { return 0 }
+
 func (restoredSink) Write(context.Context, connector.Batch) (int, error) {
 	return 0, connector.ErrRestored
 }
@@ -45,7 +47,8 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 		"older, standby":  {source: queue, url: "postgres://user@b/shop", stored: releasedMark, written: 9, failure: "cannot repeat"},
 		"older, upgraded": {source: file, url: url, stored: releasedMark, failure: "cannot repeat"},
 		"missing":         {source: database, url: "postgresql://user:new@a,b/shop?sslmode=require", written: 9, failure: "has lost"},
-		"another":         {source: database, url: url + "2", written: 9, position: "p9", warning: "from now on"},
+		"another":         {source: database, url: url + "2", written: 9, failure: "accept: [restored_target]"},
+		"first":           {source: database, url: url, position: "p9", warning: "from now on"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sink := restoredSink{position: append([]byte(nil), test.stored...)}
@@ -65,7 +68,9 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 			if test.failure != "" {
 				require.ErrorContains(t, err, test.failure)
 				require.True(t, connector.IsPermanent(err))
-				return
+
+				a.env.Task.Spec.Accept, test.position, test.warning = []string{api.AcceptRestoredTarget}, "p9", "it was restored"
+				position, err = a.resumeSink(t.Context(), []byte("p9"))
 			}
 			require.NoError(t, err)
 			require.Equal(t, test.position, string(position))
@@ -73,6 +78,40 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 			require.Equal(t, test.warning == "", warning == "")
 		})
 	}
+}
+
+func TestSourceThatCannotGoBackNeedsAcceptance(t *testing.T) {
+	a := &attempt{task: &task{}, sinkState: sinkState{behind: true}}
+	driver := connector.SourceDriver{Open: func(_ context.Context, env connector.Env, position []byte) (connector.Source, error) {
+		if string(position) != "p9" {
+			return nil, env.NeedsReset("the log is gone")
+		}
+		return &queueSource{}, nil
+	}}
+	require.True(t, connector.NeedsReset(a.openSource(t.Context(), driver, []byte("p7"), []byte("p8"))))
+
+	err := a.openSource(t.Context(), driver, []byte("p7"), []byte("p9"))
+	require.ErrorContains(t, err, "accept: [restored_target]")
+	require.False(t, connector.NeedsReset(err))
+
+	a.env.Task.Spec.Accept = []string{api.AcceptRestoredTarget}
+	require.NoError(t, a.openSource(t.Context(), driver, []byte("p7"), []byte("p9")))
+}
+
+func TestReleasedPipelineIsLenientUntilItChanges(t *testing.T) {
+	var stored []byte
+	lenientAt := func(revision uint64) bool {
+		a := &attempt{task: &task{}, stored: stored, keepsDelivery: true, sinkState: sinkState{target: 1}}
+		a.env.Task.Revision = revision
+		a.keepReleasedLeniency()
+		a.noteMark(nil, 7)
+		stored = a.stored
+		return a.env.Task.Spec.Accepts(api.AcceptDifferentKey)
+	}
+	require.Equal(t, []bool{false, false}, []bool{lenientAt(5), lenientAt(5)})
+
+	stored = []byte("S\x01\x07") // as the release stored it
+	require.Equal(t, []bool{true, true, false}, []bool{lenientAt(5), lenientAt(5), lenientAt(6)})
 }
 
 func TestIdleTaskNoticesARestoredSink(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlsink"
@@ -75,11 +76,15 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 			if err != nil {
 				return nil, nil, err
 			}
-			t = d.examineKey(ctx, loaded, &changes[i])
+			if t, err = d.examineKey(ctx, loaded, &changes[i]); err != nil {
+				return nil, nil, err
+			}
 			current[target] = t
 		}
 
-		t.keyCheck.Compare(&d.env, &changes[i])
+		if err := t.keyCheck.Compare(&d.env, &changes[i]); err != nil {
+			return nil, nil, err
+		}
 		row, err := t.row(&changes[i])
 		if from := changes[i].From; from != nil && err == nil {
 			row.from = new(sinkRow)
@@ -110,12 +115,14 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table,
 }
 
 // examineKey looks at the key of a change's target, once for each definition.
-func (d *rowDecoder) examineKey(ctx context.Context, t *table, c *sqlsink.Change) *keyedTable {
+func (d *rowDecoder) examineKey(ctx context.Context, t *table, c *sqlsink.Change) (*keyedTable, error) {
 	if known := d.keys[c.Target]; known != nil && known.table == t {
-		return known
+		return known, nil
 	}
 	if problem := d.collationProblem(ctx, t, c.Origin); problem.Message != "" {
-		d.env.Warn(problemError(problem))
+		if err := d.env.Doubt(api.AcceptDifferentKey, problemError(problem)); err != nil {
+			return nil, err
+		}
 	}
 
 	keyed := &keyedTable{table: t, keyCheck: sqlsink.KeyCheck{Table: t.String()}}
@@ -123,7 +130,7 @@ func (d *rowDecoder) examineKey(ctx context.Context, t *table, c *sqlsink.Change
 		keyed.keyCheck.Columns = append(keyed.keyCheck.Columns, t.columns[i].name)
 	}
 	d.keys[c.Target] = keyed
-	return keyed
+	return keyed, nil
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.

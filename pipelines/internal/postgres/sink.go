@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,6 +37,8 @@ type sinkSession struct {
 	keys     map[uint64]struct{} // for distinctPrefix
 	// copyPause counts the batches that are written without COPY after it met an existing row.
 	copyPause int
+	careful   bool // see sqlsink.Session
+	fellShort bool // a statement has affected fewer rows than it was given
 }
 
 func openSink(_ context.Context, env connector.Env) (connector.Sink, error) {
@@ -94,8 +97,22 @@ func (s *sinkSession) Resolve(ctx context.Context, target sqlsink.Name) (sqlsink
 	return sqlsink.Name{Schema: t.name.schema, Table: t.name.name}, nil
 }
 
+// identifySQL needs no privilege on the schema. Like rowDecoder.table, it falls back to public.
+const identifySQL = `SELECT c.oid::text, concat(nspname, to_regclass('nekoq_positions')::oid)
+	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+	WHERE relname = $2::text::name AND nspname IN ($1::text::name, 'public') ORDER BY nspname = 'public' LIMIT 1`
+
+func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (id, scope string, _ error) {
+	result, err := s.run(ctx, identifySQL, textParams(target.Schema, target.Table))
+	if err != nil || len(result.Rows) == 0 {
+		return "", "", err
+	}
+	return string(result.Rows[0][0]), string(result.Rows[0][1]), nil
+}
+
 func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, careful bool) (connector.Rejected, error) {
 	defer s.decoder.release()
+	s.careful = careful
 	if careful || len(s.prepared) > maxPrepared {
 		if err := s.forgetTables(ctx); err != nil {
 			return nil, err
@@ -176,16 +193,19 @@ func (s *sinkSession) applyOrReject(ctx context.Context, rows []sinkRow, rejecte
 	if err := s.exec(ctx, "ROLLBACK TO batch"); err != nil {
 		return nil, err
 	}
-	return s.findBadRows(ctx, rows, checkDeferred, "RELEASE part")
+	return s.findBadRows(ctx, rows, checkDeferred+"; RELEASE part")
 }
 
 // findBadRows applies the good rows in order, so that each row meets the state that it depends on.
-func (s *sinkSession) findBadRows(ctx context.Context, rows []sinkRow, final ...string) (rejected connector.Rejected, _ error) {
+func (s *sinkSession) findBadRows(ctx context.Context, rows []sinkRow, final string) (rejected connector.Rejected, _ error) {
 	try := func(rows []sinkRow) error {
 		if err := s.exec(ctx, "SAVEPOINT part; SET CONSTRAINTS ALL DEFERRED"); err != nil {
 			return err
 		}
-		err := s.apply(ctx, rows, false, final...)
+		err := s.apply(ctx, rows, false)
+		if err == nil { // a skipped row is no error of the server, which would run the final statements regardless
+			err = s.exec(ctx, final)
+		}
 		if isDataError(err) {
 			if err := s.exec(ctx, "ROLLBACK TO part; RELEASE part"); err != nil {
 				return err
@@ -213,7 +233,7 @@ func (s *sinkSession) findBadRows(ctx context.Context, rows []sinkRow, final ...
 // a privilege or the schema.
 func isDataError(err error) bool {
 	code := sqlState(err)
-	return slices.ContainsFunc([]string{
+	return errors.Is(err, errSkipped) || slices.ContainsFunc([]string{
 		"21",    // one key in two spellings within a statement
 		"22",    // invalid value
 		"23",    // violated constraint

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"nekoq/pipelines/internal/change"
@@ -76,8 +75,8 @@ func (s *sinkSession) distinctPrefix(rows []sinkRow) int {
 	return len(rows)
 }
 
-// apply writes rows within the open transaction, and then runs the final statements.
-func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool, final ...string) error {
+// apply writes rows within the open transaction.
+func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool) error {
 	replica := false
 	setReplica := func(on bool) {
 		if on && !replica {
@@ -94,6 +93,11 @@ func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool, f
 			setReplica(slices.ContainsFunc(run, func(r sinkRow) bool { return r.shape.table.replica }) &&
 				!slices.ContainsFunc(run, func(r sinkRow) bool { return r.shape.table.ordered && !r.shape.table.replica }))
 			s.queue.command(truncateStatement(run))
+			for _, row := range run {
+				if err := s.checkEmptied(ctx, row.shape.table); err != nil {
+					return err
+				}
+			}
 			continue
 		}
 		if shape.table.ordered { // other tables do not care, and each switch discards the server's plans
@@ -110,9 +114,6 @@ func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool, f
 	}
 
 	setReplica(false)
-	for _, sql := range final {
-		s.queue.command(sql)
-	}
 	return s.flush(ctx)
 }
 
@@ -133,22 +134,10 @@ func (s *sinkSession) enqueue(ctx context.Context, run []sinkRow) (err error) {
 			err = s.renumber(ctx, shape, params)
 		}
 		if err == nil && !moved {
-			err = s.add(ctx, shape.sql, params, s.warnOfSkipped(rows))
+			err = s.write(ctx, rows, params)
 		}
 	}
 	return err
-}
-
-func (s *sinkSession) warnOfSkipped(rows []sinkRow) resultHandler {
-	if rows[0].shape.action != sqlsink.Update {
-		return nil
-	}
-	return func(r *pgconn.Result) error {
-		if r.CommandTag.RowsAffected() < int64(len(rows)) {
-			sqlsink.WarnSkipped(&s.env, rows[0].shape.table.name)
-		}
-		return nil
-	}
 }
 
 // columnArrays encodes rows of one shape as a text[] in binary format for each column.
@@ -193,7 +182,10 @@ func (s *sinkSession) copyRows(ctx context.Context, rows []sinkRow) error {
 	s.buffer = b
 
 	sql := "COPY " + shape.table.name.quoted() + " (" + shape.list("%[1]s", ", ", (*sinkColumn).stored) + ") FROM STDIN"
-	_, err := s.conn.CopyFrom(ctx, bytes.NewReader(b), sql)
+	copied, err := s.conn.CopyFrom(ctx, bytes.NewReader(b), sql)
+	if err == nil && copied.RowsAffected() < int64(len(rows)) {
+		err = errShortfall
+	}
 	if err != nil {
 		s.copyPause = copyPauseBatches
 	}

@@ -90,9 +90,6 @@ func (d *rowDecoder) table(ctx context.Context, target sqlsink.Name) (*sinkTable
 	if t.denied != nil {
 		d.env.Warn(problemError(*t.denied))
 	}
-	if t.filtered {
-		d.env.Warn(fmt.Errorf("row-level security may hide rows of %s from updates and deletes: give the sink's role BYPASSRLS", name))
-	}
 	d.tables[target] = t
 	return t, nil
 }
@@ -115,7 +112,9 @@ func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ [
 			return nil, nil, t.cascade
 		}
 
-		t.keyCheck.Compare(&d.env, c)
+		if err := t.keyCheck.Compare(&d.env, c); err != nil {
+			return nil, nil, err
+		}
 		if err := d.appendRows(t, c); err != nil {
 			rejected = append(rejected, connector.Rejection{Index: c.Index, Err: t.wrap(err)})
 		}

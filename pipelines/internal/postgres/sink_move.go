@@ -34,10 +34,13 @@ func (s *sinkSession) move(ctx context.Context, row sinkRow) (moved bool, err er
 	}
 
 	params, _ = columnArrays(nil, []sinkRow{*row.from})
-	if deleted, err := s.affects(ctx, row.from.shape.sql, params); !deleted {
+	switch deleted, err := s.affects(ctx, row.from.shape.sql, params); {
+	case deleted:
+		return false, t.cascade
+	case err != nil || !t.maySkip:
 		return false, err
 	}
-	return false, t.cascade
+	return false, s.write(ctx, []sinkRow{*row.from}, params) // finds out whether the old key was missing or skipped
 }
 
 // renumber writes the changed values of GENERATED ALWAYS columns outside the key.

@@ -25,6 +25,7 @@ type sinkTable struct {
 	partitioned bool
 	// filtered is set if row-level security applies to the sink's role.
 	filtered bool
+	maySkip  bool
 	// required has the columns without which even the upsert of an existing row may violate a constraint.
 	required []string
 	version  string // see tableVersion
@@ -43,15 +44,16 @@ type sinkColumn struct {
 	generated, identity bool
 }
 
-// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes.
-const tableVersion = `concat(to_regclass($1)::oid,
+// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes,
+// or it starts to skip rows.
+const tableVersion = `concat(to_regclass($1)::oid, row_security_active(to_regclass($1)), ` + maySkip + `,
 	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 ORDER BY attnum),
 	ARRAY(SELECT xmin FROM pg_constraint WHERE conrelid = to_regclass($1) ORDER BY oid),
 	ARRAY(SELECT xmin FROM pg_trigger WHERE tgrelid = to_regclass($1) ORDER BY tgname))`
 
 // The name is compared too, because to_regclass cuts a long one short.
 const describeSinkTable = `SELECT c.oid, c.relhastriggers OR c.relhasrules OR c.relhassubclass, k.condeferrable,
-		c.relkind = 'p', row_security_active(c.oid), ` + tableVersion + `
+		c.relkind = 'p', row_security_active(c.oid), ` + tableVersion + `, ` + maySkip + `
 	FROM pg_class c LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'
 	WHERE c.oid = to_regclass($1) AND c.relname = $2::text AND c.relkind IN ('r', 'p')`
 
@@ -99,6 +101,7 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 	}
 	t.keyCheck.Table = name.String()
 	t.partitioned, t.filtered, t.version = found[0][3] == "t", found[0][4] == "t", found[0][5]
+	t.maySkip = found[0][6] == "t"
 
 	rows, err = query(ctx, conn, describeRequiredColumns, found[0][0])
 	for _, r := range rows {
@@ -241,13 +244,21 @@ func (s *rowShape) statement() string {
 		return insert
 	}
 	if s.incomplete { // PostgreSQL checks the constraints of the new row before it looks for a conflict
-		insert = "WITH updated AS (" + s.update(updatable, s.match()) + ") " + insert +
-			" WHERE NOT EXISTS (SELECT FROM " + s.table.only() + " t WHERE " + s.match() + ")"
+		insert += " WHERE NOT EXISTS (SELECT FROM " + s.table.only() + " t WHERE " + s.match() + ")"
 	}
 
 	insert += " ON CONFLICT (" + s.list("%[1]s", ", ", s.inKey) + ") DO "
+	action, returning := "NOTHING", ""
 	if set := s.list("%[1]s = excluded.%[1]s", ", ", updatable); set != "" {
-		return insert + "UPDATE SET " + set
+		action, returning = "UPDATE SET "+set, " RETURNING 1"
 	}
-	return insert + "NOTHING"
+	switch update := s.update(updatable, s.match()); {
+	case !s.incomplete:
+		return insert + action
+	case !s.table.maySkip:
+		return "WITH updated AS (" + update + ") " + insert + action
+	default: // both kinds of rows must be counted
+		return "WITH updated AS (" + update + returning + "), inserted AS (" + insert + action + " RETURNING 1) " +
+			"SELECT FROM updated UNION ALL SELECT FROM inserted"
+	}
 }

@@ -44,6 +44,8 @@ type Decoder struct {
 	routing
 	parser  change.Parser
 	changes []Change
+	// Skipped counts the last changes that the target has ignored. A Session adds to it.
+	Skipped int
 }
 
 // Release drops the references to the last records. Their changes become invalid.
@@ -56,6 +58,7 @@ func (d *Decoder) Release() {
 // Decode returns the changes of the good records, which are valid until the next call, and the bad records.
 func (d *Decoder) Decode(records []connector.Record) (_ []Change, rejected connector.Rejected) {
 	d.Release()
+	d.Skipped = 0
 	for i := range records {
 		c := Change{Index: i}
 		if err := d.decode(&records[i], &c); err != nil {

@@ -81,6 +81,9 @@ func TestAlteredTablesAreReadAgain(t *testing.T) {
 		db.write(c("t.update", 2, `"m":2`), c("t.update", 1, `"m":1`))
 		db.has("t", "1,1.5,1 2,1.5,2")
 
+		db.env.Task.Spec.Accept = []string{api.AcceptRestoredTarget}
+		db.restart()
+		db.write(c("t.insert", 5))
 		db.sql("DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, n decimal(5,0))")
 		db.rejects([]int{0}, c("t.insert", 1, `"n":1.5`))
 	})
@@ -200,6 +203,7 @@ func TestForeignKeysOfTheTargetAloneApply(t *testing.T) {
 func TestAnotherKeyThanTheSourcesIsReported(t *testing.T) {
 	onEachEngine(t, "CREATE TABLE t (id int, n int, m int, PRIMARY KEY (n, id))", func(db *target) {
 		const row = `{"key":{%s},"before":null,"after":{"id":1,"n":2,"m":3}}`
+		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
 		same := record("public.t.insert", row, `"id":1,"n":2`)
 		db.write(same, db.change("t.truncate", 0))
 		require.Nil(db, db.warning.Load())
@@ -221,9 +225,9 @@ func TestKeyThatIgnoresCaseOnlyInTheTargetIsReported(t *testing.T) {
 		db.readFrom(tables+" COLLATE utf8mb4_bin", "t", "u")
 		db.write(db.change("t.insert", 1))
 		require.Nil(db, db.warning.Load())
-		db.write(db.change("u.insert", 1))
-		require.Contains(db, db.warning.Load(), "u is case-insensitive")
+		db.fails("u is case-insensitive", db.change("u.insert", 1))
 
+		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
 		db.env.Task.Spec.Source = api.Source{Postgres: &api.DatabaseSource{Tables: []string{"t"}}}
 		db.restart()
 		db.write(db.change("t.insert", 1))

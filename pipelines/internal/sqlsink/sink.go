@@ -40,6 +40,9 @@ type Session interface {
 	Lock(ctx context.Context, task int) (Position, error)
 	// Resolve returns the table that the changes for a target are written to.
 	Resolve(ctx context.Context, target Name) (Name, error)
+	// Identify returns an ID that changes if the table for a target is created again, or "" if there is none.
+	// The scope changes with whatever else may change the ID, and if PositionsTable is created again.
+	Identify(ctx context.Context, target Name) (id, scope string, err error)
 	// Apply writes changes in order, and returns the bad records. Unless careful is set, it may rely on
 	// cached table definitions, and may report a bad record as an error of the whole batch.
 	Apply(ctx context.Context, changes []Change, careful bool) (connector.Rejected, error)
@@ -71,12 +74,21 @@ type sink struct {
 	session  Session // nil after an error
 	position []byte  // that the target must have
 	recorded map[route]bool
+
+	targets   map[Name]bool // see checkInstances
+	nextCheck time.Time
 }
 
 // New returns a sink that connects on first use.
 func New(env connector.Env, database Database, decoder *Decoder) connector.TransactionalSink {
-	return &sink{env: env, database: database, decoder: decoder, recorded: map[route]bool{}}
+	s := &sink{env: env, database: database, decoder: decoder, recorded: map[route]bool{}, targets: map[Name]bool{}}
+	for _, target := range decoder.KnownTargets() {
+		s.targets[target] = true
+	}
+	return s
 }
+
+func (s *sink) Skipped() int { return s.decoder.Skipped }
 
 func (s *sink) Close() error {
 	if s.session != nil {
@@ -148,6 +160,7 @@ func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
 }
 
 func (s *sink) rollback(ctx context.Context) {
+	s.nextCheck = time.Time{} // what it has found is not stored
 	if s.session.Rollback(ctx) != nil {
 		_ = s.Close()
 	}
@@ -155,17 +168,24 @@ func (s *sink) rollback(ctx context.Context) {
 
 // write commits a batch. After an error, the caller ends the transaction.
 func (s *sink) write(ctx context.Context, b connector.Batch, careful bool) error {
+	values := map[int][]byte{}
 	switch stored, err := s.begin(ctx); {
 	case err != nil:
 		return err
 	case bytes.Equal(stored, b.Position):
-		return s.session.Rollback(ctx)
+		if err := s.checkInstances(ctx, nil, values); err != nil {
+			return err
+		}
+		return s.session.Commit(ctx, values)
 	case !bytes.Equal(stored, s.position):
 		return connector.ErrRestored
 	}
 
 	changes, malformed := s.decoder.Decode(b.Records)
-	values := map[int][]byte{s.env.Task.Index: b.Position}
+	values[s.env.Task.Index] = b.Position
+	if err := s.checkInstances(ctx, changes, values); err != nil {
+		return err
+	}
 	routes, err := s.checkOrigins(ctx, b.Records, changes, values)
 	if err != nil {
 		return err

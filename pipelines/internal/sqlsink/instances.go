@@ -1,0 +1,71 @@
+package sqlsink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
+)
+
+const (
+	// instancesTask numbers the row of PositionsTable that has the instance of each target, for all tasks of a pipeline.
+	instancesTask = -2
+	// The targets are compared with that row after instancesInterval, and less often the more there are.
+	instancesInterval, intervalPerInstance = 4 * time.Second, 100 * time.Millisecond
+)
+
+// instance tells a table from an earlier one of the same name. IDs can be compared only within one scope.
+type instance struct {
+	ID    string `json:"id"`
+	Scope uint32 `json:"scope"`
+}
+
+// checkInstances notices a table that was dropped and restored while PositionsTable stayed. It adds the row of
+// the instances to values if that must be stored.
+func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[int][]byte) error {
+	for i := range changes {
+		if target := changes[i].Target; (i == 0 || target != changes[i-1].Target) && !s.targets[target] {
+			s.targets[target], s.nextCheck = true, time.Time{}
+		}
+	}
+	if time.Now().Before(s.nextCheck) {
+		return nil
+	}
+	row, err := s.session.Lock(ctx, instancesTask)
+	if err != nil {
+		return err
+	}
+	task, known := &s.env.Task, map[string]instance{}
+	_ = json.Unmarshal(row.in(task.Epoch), &known) // it starts empty
+
+	for target := range s.targets {
+		id, scope, err := s.session.Identify(ctx, target)
+		if err != nil {
+			return err
+		}
+		// A table that the user has asked to fill again may be a new one.
+		was, now := known[target.String()], instance{id, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed))}
+		if id == "" || was == now {
+			continue
+		}
+		if was.Scope == now.Scope {
+			err := fmt.Errorf("the table %s was restored, replaced or rebuilt without the table %s, so it may lack rows: "+
+				"recopy it, or start over with `nekoq pipeline reset %s`", target, PositionsTable, task.Pipeline)
+			if err := s.env.Doubt(api.AcceptRestoredTarget, err); err != nil {
+				return connector.Permanent(err)
+			}
+		}
+		known[target.String()] = now
+		values[instancesTask] = nil
+	}
+
+	s.nextCheck = time.Now().Add(instancesInterval + time.Duration(len(s.targets))*intervalPerInstance)
+	if _, changed := values[instancesTask]; changed {
+		values[instancesTask], err = json.Marshal(known)
+	}
+	return err
+}

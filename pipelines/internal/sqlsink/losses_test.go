@@ -1,0 +1,103 @@
+package sqlsink_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/wait"
+)
+
+// skipNegative has PostgreSQL skip the writes of rows with a negative n, and the deletes of those with n = 7.
+const skipNegative = `CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
+		IF TG_OP = ''DELETE'' THEN RETURN CASE WHEN OLD.n <> 7 THEN OLD END; END IF;
+		RETURN CASE WHEN NEW.n >= 0 THEN NEW END;
+	END';
+	CREATE TRIGGER skip BEFORE INSERT OR UPDATE OR DELETE ON t FOR EACH ROW EXECUTE FUNCTION skip();
+	CREATE TRIGGER same BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()`
+
+func TestSkippedChangesAreBadUnlessAccepted(t *testing.T) {
+	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL, m numeric(4,2))", func(db *target) {
+		if db.mysql {
+			db.Skip("its triggers cannot skip a row")
+		}
+		db.write(db.change("t.read", 1, `"n":1`, `"m":1.5`), db.change("t.read", 2, `"n":7`, `"m":2`))
+		db.sql(skipNegative)
+
+		// Repeated changes affect no rows either.
+		db.write(db.change("t.insert", 1, `"n":1`, `"m":1.5`), db.change("t.delete", 3), db.change("t.update", 2, `"m":3`))
+		require.Zero(db, db.sink.Skipped())
+
+		var copied []connector.Record
+		for id := 10; id < 50; id++ {
+			copied = append(copied, db.change("t.read", id, `"n":1`))
+		}
+		db.rejects([]int{40}, append(copied, db.change("t.read", 50, `"n":-1`))...)
+		db.rejects([]int{0}, db.change("t.truncate", 0))
+		db.rejects([]int{0, 1}, db.keyChange("t", 2, 4, `"n":-1`)...)
+
+		changes := []connector.Record{db.change("t.update", 1, `"n":-1`), db.change("t.insert", 3, `"n":3`), db.change("t.delete", 2)}
+		require.ErrorContains(db, db.rejects([]int{0, 2}, changes...), "accept: [skipped_rows]")
+
+		db.env.Task.Spec.Accept = []string{api.AcceptSkippedRows}
+		db.restart()
+		db.write(changes...)
+		require.Equal(db, 2, db.sink.Skipped())
+		db.has("t", "1,1,1.50 2,7,3.00 3,3,NULL")
+	})
+}
+
+func TestRulesAndPoliciesSkipNoDeleteInSilence(t *testing.T) {
+	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY)", func(db *target) {
+		if db.mysql || db.pooled {
+			db.Skip("it needs a PostgreSQL session with another role")
+		}
+		name := db.sql("SELECT current_database()")
+		db.sql(`INSERT INTO t VALUES (1); INSERT INTO u VALUES (1); CREATE RULE keep AS ON DELETE TO t DO INSTEAD NOTHING;
+			ALTER TABLE u ENABLE ROW LEVEL SECURITY; CREATE POLICY hide ON u USING (id > 1);
+			CREATE ROLE ` + name + `; GRANT ALL ON SCHEMA public TO ` + name + `; GRANT ALL ON t, u TO ` + name + `;
+			ALTER DATABASE ` + name + ` SET role = ` + name)
+		db.rejects([]int{0, 3}, db.change("t.delete", 1), db.change("t.delete", 2), db.change("u.insert", 2), db.change("u.delete", 1))
+	})
+}
+
+func TestDifferentKeyFailsUnlessAccepted(t *testing.T) {
+	onEachEngine(t, "CREATE TABLE t (shop int, id int PRIMARY KEY)", func(db *target) {
+		row := record("public.t.read", `{"key":{"shop":1,"id":2},"before":null,"after":{"shop":1,"id":2}}`)
+		db.fails("accept: [different_key]", row)
+		db.has("t", "")
+
+		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
+		db.restart()
+		db.write(row)
+		require.Contains(db, db.warning.Load(), "may overwrite")
+	})
+}
+
+func TestTableThatIsRestoredAloneFailsUntilItIsRecopied(t *testing.T) {
+	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY)", func(db *target) {
+		db.write(db.change("t.insert", 1))
+		db.sql("ALTER TABLE t ADD n int")
+		db.restart()
+		db.write(db.change("t.insert", 2))
+
+		// MySQL's times of creation have whole seconds.
+		instance := choose(db, "SELECT 't'::regclass::oid",
+			"SELECT create_time FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = 't'")
+		before := db.sql(instance)
+		wait.For(db, "the table is another one", func() bool {
+			db.sql("DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, n int)")
+			return db.sql(instance) != before
+		})
+		db.restart()
+		err := db.try(db.change("t.insert", 3))
+		require.ErrorContains(db, err, "accept: [restored_target]")
+		require.True(db, connector.IsPermanent(err))
+
+		db.env.Task.Recopies = []api.TableRecopy{{Table: "t", Revision: 9}}
+		db.restart()
+		db.write(db.change("t.read", 1))
+	})
+}

@@ -159,7 +159,7 @@ func (s *scenario) follow(tables []*table) {
 	require.NoError(s.t, err)
 
 	s.note("follow " + string(list))
-	s.cluster.apply(`{name: %s, source: {%s: {url: %q, tables: %s}}, sink: {%[2]s: {url: %[5]q}}}`,
+	s.cluster.apply(`{name: %s, source: {%s: {url: %q, tables: %s}}, sink: {%[2]s: {url: %[5]q}}, accept: [renames]}`,
 		scenarioPipeline, s.db.connector, s.db.source, list, s.db.target)
 }
 

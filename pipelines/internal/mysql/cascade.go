@@ -1,13 +1,17 @@
 package mysql
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 )
@@ -48,41 +52,90 @@ func (s *source) parentsFirst(tables []*table) (ordered []*table) {
 	return ordered
 }
 
-// keyOrigins returns the tables whose changes of keys can cascade into a table's primary key.
-func (s *source) keyOrigins(t *table, found []tableName) []tableName {
-	inKey := func(name string) bool { return slices.Contains(t.key, t.find(unquote(name))) }
-	for _, r := range t.foreignKeys {
-		parent := s.selection.fold(r.parent)
-		if r.onUpdate == "" || slices.Contains(found, parent) || !slices.ContainsFunc(quotedName.FindAllString(r.columns, -1), inKey) {
-			continue
-		}
-		if i := slices.IndexFunc(s.tables, func(t *table) bool { return s.selection.fold(t.tableName) == parent }); i >= 0 {
-			found = s.keyOrigins(s.tables[i], append(found, parent))
+// riskyReferences returns the foreign keys whose actions the target cannot repeat while the current table is copied.
+func (s *source) riskyReferences() (risky []reference) {
+	index := map[tableName]int{}
+	for i, t := range s.tables {
+		index[s.selection.fold(t.tableName)] = i
+	}
+
+	// add takes the actions that can reach a table. With columns, it takes only the updates of those.
+	var add func(t *table, columns string)
+	add = func(t *table, columns string) {
+		changes := func(name string) bool { return strings.Contains(columns, name) }
+		for _, r := range t.foreignKeys {
+			if columns != "" {
+				r.onDelete = ""
+			}
+			parent, read := index[s.selection.fold(r.parent)]
+			if !read || r.onDelete+r.onUpdate == "" || slices.Contains(risky, r) {
+				continue
+			}
+			if columns == "" {
+				risky = append(risky, r)
+				add(s.tables[parent], "")
+			} else if slices.ContainsFunc(quotedName.FindAllString(r.columns, -1), changes) {
+				risky = append(risky, r)
+				add(s.tables[parent], r.parentColumns)
+			}
 		}
 	}
-	return found
+
+	// A cascade into the primary key can move rows behind the cursor.
+	copied := s.position.Plan.Current()
+	current := copied
+	if t := s.tables[current]; s.position.Copy.After != nil {
+		add(t, t.join(t.key, ", ", func(c *column) string { return quote(c.name) }))
+		copied++
+	}
+	// In a cycle of foreign keys, a cascade can pass through rows that the target lacks to rows that it has.
+	for _, t := range s.tables[:copied] {
+		if slices.ContainsFunc(s.cascadingParents(t), func(parent tableName) bool { return index[parent] >= current }) {
+			add(t, "")
+		}
+	}
+	return risky
 }
 
-// warnOfMovedRows looks for a change whose cascade can move rows behind the cursor of the copy. Starting that over
-// would never end under constant writes.
-func (s *source) warnOfMovedRows(changes []connector.Record) {
-	if s.position.Copy == nil || s.position.Copy.After == nil {
-		return
+// checkCascades fails on a change that may set off a risky foreign key. Starting the copy over would never end
+// under constant writes.
+func (s *source) checkCascades(changes []connector.Record) error {
+	if s.position.Copy == nil {
+		return nil
 	}
-	t := s.tables[s.position.Plan.Current()]
-	origins := s.keyOrigins(t, nil)
+	risky := s.riskyReferences()
 
 	var parser change.Parser
-	for i := 0; i < len(changes) && len(origins) > 0; i++ {
-		if !change.IsKeyChange(&changes[i]) {
-			continue
-		}
-		if c, err := parser.Parse(&changes[i]); err == nil && slices.Contains(origins, s.selection.fold(tableName{c.Schema, c.Table})) {
-			s.env.Warn(fmt.Errorf("the copy of table %s may lack rows, because a changed key of %s has cascaded into its primary key: "+
-				"run `nekoq pipeline recopy %s %[1]s`", t, c.Table, s.env.Task.Pipeline))
-			return
+	for i := 0; i < len(changes) && len(risky) > 0; i++ {
+		c, err := parser.Parse(&changes[i])
+		for _, r := range risky {
+			if err != nil || s.selection.fold(r.parent) != s.selection.fold(tableName{c.Schema, c.Table}) || !r.isSetOffBy(&changes[i], c.Op) {
+				continue
+			}
+			return connector.Permanent(s.env.Doubt(api.AcceptCascades, fmt.Errorf(
+				"the copy of table %s may be wrong, because a change of %s may have cascaded through rows that were not copied yet: "+
+					"pause such changes, empty the target's table and run `nekoq pipeline recopy %s %[1]s`",
+				s.tables[s.position.Plan.Current()], c.Table, s.env.Task.Pipeline)))
 		}
 	}
+	return nil
+}
+
+// isSetOffBy reports whether a change of the parent table runs an action.
+func (r *reference) isSetOffBy(record *connector.Record, op change.Op) bool {
+	switch {
+	case change.IsKeyChange(record):
+		return r.onUpdate != ""
+	case op == change.Delete:
+		return r.onDelete != ""
+	case op != change.Update || r.onUpdate == "":
+		return false
+	}
+	var row struct{ Before, After map[string]json.RawMessage }
+	_ = json.Unmarshal(record.Data, &row) // it has been parsed before
+	return slices.ContainsFunc(quotedName.FindAllString(r.parentColumns, -1), func(name string) bool {
+		return !bytes.Equal(row.Before[unquote(name)], row.After[unquote(name)])
+	})
 }
 
 // barrier stops the changes at the snapshot of a chunk. The log may lack the effects of cascades, so the target runs them

@@ -2,8 +2,10 @@ package mysql
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 )
 
@@ -82,6 +84,7 @@ func TestCopyWarnsOfCascadesIntoItsKey(t *testing.T) {
 		petSchema+"; CREATE TABLE toys (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES pets (id) ON UPDATE CASCADE)",
 		petRows+"; INSERT INTO toys SELECT id FROM pets", "owners", "pets", "toys")
 	var warning error
+	r.env.Task.Spec.Accept = []string{api.AcceptCascades}
 	r.env.BatchRecords, r.env.OnWarning = 2, func(err error) { warning = err }
 	r.reopen()
 	r.take(10) // up to the second toy
@@ -92,6 +95,53 @@ func TestCopyWarnsOfCascadesIntoItsKey(t *testing.T) {
 	r.db.must(warning)
 	r.copyWhile(func() {})
 	wantError(t, warning, "nekoq pipeline recopy shop "+r.db.name+".toys")
+}
+
+func TestCopyStopsAtCascadesThatMayMissRows(t *testing.T) {
+	for name, c := range map[string]struct{ schema, rows, harmless, risky string }{
+		"through a cycle": {
+			"CREATE TABLE t (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES t (id) ON DELETE CASCADE)",
+			"INSERT INTO t VALUES (9, NULL), (8, 9), (1, 8), (2, NULL), (3, NULL), (4, NULL), (5, NULL), (6, NULL)",
+			"UPDATE t SET up = 2 WHERE id = 3", "DELETE FROM t WHERE id = 9",
+		},
+		"from a unique column into the key": {
+			"CREATE TABLE t (id INT PRIMARY KEY, code INT NOT NULL UNIQUE, n INT);" +
+				"CREATE TABLE u (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES t (code) ON UPDATE CASCADE)",
+			"INSERT INTO t (id, code) VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6); INSERT INTO u SELECT code FROM t",
+			"UPDATE t SET n = 1 WHERE id = 1", "UPDATE t SET code = 0 WHERE id = 6",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := newDatabase(t)
+			db.exec(c.schema + ";" + c.rows)
+			r := db.read("", "*")
+			r.env.BatchRecords = 1
+			r.reopen()
+			r.take(1 + 6*(strings.Count(c.schema, "CREATE")-1)) // up to the first row of the last table
+
+			db.exec(c.harmless)
+			r.take(2)
+			db.exec(c.risky)
+			var err error
+			for err == nil && r.Progress().Copying {
+				_, err = r.next()
+			}
+			wantError(t, err, "accept: [cascades]")
+		})
+	}
+}
+
+func TestRenamedColumnIsABadRecordUnlessAccepted(t *testing.T) {
+	db := newDatabase(t)
+	db.exec("CREATE TABLE t (id INT PRIMARY KEY, a INT)")
+	r := db.read(api.ModeFollow, "t")
+	db.exec("ALTER TABLE t RENAME COLUMN a TO b")
+	r.wantBad("accept: [renames]")
+
+	r.env.Task.Spec.Accept = []string{api.AcceptRenames}
+	r.reopen()
+	db.exec("ALTER TABLE t CHANGE b c INT; INSERT INTO t VALUES (1, 1)")
+	r.wantKeys("t.insert:1")
 }
 
 func TestBarrierDoubtsRecentXACommits(t *testing.T) {

@@ -160,8 +160,8 @@ func (s *source) takeChanges(ctx context.Context, f *follower) (changes logBatch
 	}
 
 	s.position.logPosition = changes.position
-	s.warnOfMovedRows(changes.records)
-	if len(changes.redefined) > 0 {
+	err = s.checkCascades(changes.records)
+	if err == nil && len(changes.redefined) > 0 {
 		err = s.review(ctx, changes.redefined)
 	}
 	return changes, true, err

@@ -12,6 +12,7 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/mysql/statement"
 )
@@ -62,10 +63,16 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 			f.redefine(name, needsCopy)
 		}
 
+		var bad error
 		if reason != "" {
+			bad = fmt.Errorf("the changes of %s are unknown, because %s%s", subject, reason, f.recopyAdvice())
+		} else if w.Effect == statement.Renamed {
+			bad = f.env.Doubt(api.AcceptRenames, fmt.Errorf("a column of %s was renamed by %s, which makes no records: "+
+				"rename it in the target too, and skip this record%s", name, subject, f.recopyAdvice()))
+		}
+		if bad != nil {
 			reported[name] = true
-			err = f.emitFor(ctx, name, change.Update,
-				fmt.Errorf("the changes of %s are unknown, because %s%s", subject, reason, f.recopyAdvice()))
+			err = f.emitFor(ctx, name, change.Update, bad)
 		} else if w.Effect == statement.Truncated {
 			err = f.emitFor(ctx, name, change.Truncate, nil)
 		}

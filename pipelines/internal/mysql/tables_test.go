@@ -133,7 +133,7 @@ func TestExcludedColumnsNeverLeave(t *testing.T) {
 	source := r.env.Task.Spec.Source.MySQL
 	source.ExcludeColumns = []string{"t.id"}
 	wantProblems(t, Source.Check(db.ctx, r.env), "primary key")
-	source.ExcludeColumns = []string{"t.PIN"}
+	source.ExcludeColumns, r.env.Task.Spec.Accept = []string{"t.PIN"}, []string{api.AcceptRenames}
 	r.reopen()
 	r.want(`t.read {"key":{"id":1},"before":null,"after":{"id":1,"v":1}}`)
 	db.exec("UPDATE t SET v = 2")

@@ -43,6 +43,8 @@ type sourceColumn struct {
 	Filled    bool   // whether it gets a value in rows that give it none
 	Constant  bool   // whether rows from before it was added have such a value without storing it
 
+	Labels []string // of the enums in its type, oldest first
+
 	excluded bool
 }
 
@@ -70,8 +72,14 @@ SELECT coalesce(json_agg(json_build_object(
 	'Columns', (
 		SELECT json_agg(json_build_object('Name', attname, 'Type', atttypid::int8,
 			'TypeName', format_type(atttypid, atttypmod), 'Generated', attgenerated <> '', 'Number', attnum,
-			'Altered', xmin::text::int8, 'Filled', atthasdef OR attnotnull, 'Constant', atthasmissing) ORDER BY attnum)
-		FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
+			'Altered', xmin::text::int8, 'Filled', atthasdef OR attnotnull, 'Constant', atthasmissing,
+			'Labels', CASE WHEN atttypid >= 16384 /* not built in */ THEN (
+				WITH RECURSIVE used(oid) AS (
+					SELECT a.atttypid
+					UNION SELECT unnest(ARRAY[typbasetype, typelem] || ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid))
+					FROM used JOIN pg_type USING (oid))
+				SELECT json_agg(enumlabel ORDER BY e.oid) FROM used JOIN pg_enum e ON enumtypid = used.oid) END) ORDER BY attnum)
+		FROM pg_attribute a WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
 	'Key', (
 		SELECT json_agg(attname ORDER BY place)
 		FROM unnest(k.indkey) WITH ORDINALITY u(number, place)

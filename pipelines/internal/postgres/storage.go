@@ -7,10 +7,12 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // maxStorageBytes limits the part of a position that has the tables' storage. A partition takes about 15 bytes.
@@ -31,6 +33,43 @@ type fingerprint struct {
 	Columns  []uint32 // by column number, the transaction that last altered it; 0 if it is dropped
 	Files    uint32   `json:",omitempty"` // a checksum of the files that have replaced the original ones
 	Attached uint32   `json:",omitempty"` // a checksum of the partitions
+
+	Names  uint32           `json:",omitempty"` // a checksum of the columns' names; earlier releases store none
+	Labels map[int]labelSum `json:",omitempty"` // by column number
+}
+
+// labelSum describes the labels of an enum. New ones come after these.
+type labelSum struct {
+	Count int
+	Sum   uint32
+}
+
+func checksum(texts []string) uint32 { return crc32.ChecksumIEEE([]byte(strings.Join(texts, "\x00"))) }
+
+// namesUpTo returns the checksum of the names of the columns up to a number.
+func (t *sourceTable) namesUpTo(number int) uint32 {
+	var names []string
+	for _, c := range t.Columns {
+		if c.Number <= number {
+			names = append(names, c.Name)
+		}
+	}
+	return checksum(names)
+}
+
+// renamed returns a clause about a column or an enum label that has another name now, or "".
+// After a column was dropped, the checksum cannot clear one that was altered.
+func (f fingerprint) renamed(t *sourceTable) string {
+	sameNames := f.Names == 0 || f.Names == t.namesUpTo(len(f.Columns))
+	for _, c := range t.published() {
+		if !sameNames && c.Number <= len(f.Columns) && f.Columns[c.Number-1] != c.Altered {
+			return "a column seems to have been renamed to " + c.Name
+		}
+		if old, ok := f.Labels[c.Number]; ok && checksum(c.Labels[:min(old.Count, len(c.Labels))]) != old.Sum {
+			return "an enum label of column " + c.Name + " was renamed"
+		}
+	}
+	return ""
 }
 
 // partStorage has File and Attached as in tablePart, or FirstWrite if only the stream has shown the partition so far.
@@ -42,9 +81,16 @@ type partStorage struct {
 }
 
 func fingerprintOf(t *sourceTable, member uint32) fingerprint {
-	f := fingerprint{OID: t.OID, Member: member}
+	f := fingerprint{OID: t.OID, Member: member, Names: t.namesUpTo(maxColumnNumber)}
 	for _, c := range t.Columns {
 		f.Columns = append(append(f.Columns, make([]uint32, max(0, c.Number-1-len(f.Columns)))...), c.Altered)
+		if len(c.Labels) == 0 {
+			continue
+		}
+		if f.Labels == nil { // as it is when an empty one was stored
+			f.Labels = map[int]labelSum{}
+		}
+		f.Labels[c.Number] = labelSum{len(c.Labels), checksum(c.Labels)}
 	}
 	for _, p := range t.Parts {
 		f.Files += p.File - p.OID // a table's first file is named after its OID

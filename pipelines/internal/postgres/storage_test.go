@@ -84,6 +84,28 @@ func TestSourceRepeatsAGapUntilItIsCommittedOrRecopied(t *testing.T) {
 	require.Equal(t, []string{"items.update 1", "items.read 1"}, summaries(f.settle()))
 }
 
+func TestSourceNoticesRenames(t *testing.T) {
+	t.Parallel()
+	f := newSourceFixture(t, api.ModeFollow, `CREATE TYPE mood AS ENUM ('sad', 'ok'); CREATE DOMAIN moods AS mood[];
+		CREATE TABLE items (id int PRIMARY KEY, name text, m moods)`, "items")
+	f.start()
+	f.exec("ALTER TYPE mood ADD VALUE 'low' BEFORE 'sad'; ALTER TABLE items ALTER name SET DEFAULT '', ADD n int")
+	require.Empty(t, f.settle())
+
+	f.exec("ALTER TABLE items RENAME n TO count")
+	require.ErrorContains(t, f.take(1)[0].Err, "renamed to count")
+
+	f.close()
+	before := f.position
+	f.exec("ALTER TYPE mood RENAME VALUE 'low' TO 'blue'")
+	f.open(before)
+	require.ErrorContains(t, f.take(1)[0].Err, "an enum label of column m was renamed")
+
+	f.env.Task.Spec.Accept = []string{api.AcceptRenames}
+	f.open(before)
+	require.Empty(t, f.settle())
+}
+
 func TestSourceHandlesPartitionsWithAnotherReplicaIdentity(t *testing.T) {
 	t.Parallel()
 	f := newSourceFixture(t, api.ModeFollow, `CREATE TABLE items (id int PRIMARY KEY, name text NOT NULL) PARTITION BY LIST (id);

@@ -227,7 +227,7 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 		env.Warn(fmt.Errorf("copying table %s again, because %s; rows that only the sink has are not deleted", name, found.written))
 	} else if found.dropped {
 		env.Warn(fmt.Errorf("in table %s, a column was dropped, which makes no records; alter the target in the same way, "+
-			"and run %s if columns were also added or renamed", name, t.recopyCommand(name)))
+			"and run %s if columns were also added", name, t.recopyCommand(name)))
 	} else if found.filled != "" {
 		env.Warn(fmt.Errorf("in table %s, %s, which makes no records; give the target's column the same default, or run %s",
 			name, found.filled, t.recopyCommand(name)))
@@ -238,6 +238,14 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 			gap.Err = connector.Notice{Err: gap.Err}
 		}
 		t.gaps = append(t.gaps, gap)
+	}
+	if what := s.renamed(table); what != "" && found.written == "" {
+		gap := t.gap(s, what)
+		gap.Err = env.Doubt(api.AcceptRenames, fmt.Errorf("in table %s, %s, which makes no records: "+
+			"rename it in the target too and skip this record, or run %s", name, what, t.recopyCommand(name)))
+		if gap.Err != nil {
+			t.gaps = append(t.gaps, gap)
+		}
 	}
 	*s, t.changed = *next, true
 	return nil

@@ -2,6 +2,7 @@ package statement
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/pingcap/tidb/pkg/parser/ast"
 )
@@ -109,6 +110,8 @@ func (a *analysis) approximateClause(name *ast.TableName, t tokens) {
 		_, t = t.cut("TABLE")
 		a.write(name, Replaced)
 		a.write(t.tableName(), effect)
+	case renamesColumn(t):
+		a.write(name, Renamed)
 	case t.skip("MODIFY", "CHANGE"), t.startsWith("DROP", "COLUMN"),
 		t.startsWith("ADD") && (t.contains("DEFAULT") || t.contains("NOT", "NULL") || t.contains("AS")):
 		a.write(name, Converted)
@@ -122,13 +125,23 @@ func (a *analysis) approximateClause(name *ast.TableName, t tokens) {
 	}
 }
 
+func renamesColumn(t tokens) bool {
+	if !t.accept("CHANGE") {
+		return t.startsWith("RENAME", "COLUMN")
+	}
+	t.skip("COLUMN")
+	t.accept("IF", "EXISTS")
+	from, to := t.name(), t.name()
+	return !strings.EqualFold(from, to)
+}
+
 // keepsRows reports whether a clause of ALTER TABLE is about a column, an index or an option.
 func keepsRows(t tokens) bool {
 	switch {
 	case t.startsWith("DROP", "PARTITION"), t.contains("SYSTEM", "VERSIONING"), t.contains("BLACKHOLE"):
 		return false
 	case t.accept("RENAME"):
-		return t.skip("COLUMN", "INDEX", "KEY")
+		return t.skip("INDEX", "KEY")
 	}
 	option := len(t) > 1 && t[1] == "="
 	return option || t.skip("ADD", "DROP", "ALTER", "CONVERT", "DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "ALGORITHM",

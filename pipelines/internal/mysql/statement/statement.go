@@ -25,6 +25,7 @@ type Effect uint8
 const (
 	Altered         Effect = iota // only its definition changes
 	Converted                     // a column is redefined, dropped, or added with values
+	Renamed                       // a column gets another name
 	Shadowed                      // a temporary table hides it in one session
 	Created                       // it starts empty
 	Truncated                     // it becomes empty
@@ -200,6 +201,9 @@ func (a *analysis) alter(name *ast.TableName, spec *ast.AlterTableSpec) {
 		a.write(spec.NewTable, Replaced)
 	case replacesRows(spec):
 		a.write(name, Replaced)
+	case spec.Tp == ast.AlterTableRenameColumn,
+		spec.Tp == ast.AlterTableChangeColumn && spec.OldColumnName.Name.L != spec.NewColumns[0].Name.Name.L:
+		a.write(name, Renamed)
 	case spec.Tp == ast.AlterTableModifyColumn, spec.Tp == ast.AlterTableChangeColumn, spec.Tp == ast.AlterTableDropColumn,
 		spec.Tp == ast.AlterTableAddColumns && slices.ContainsFunc(spec.NewColumns, startsWithValues):
 		a.write(name, Converted)

@@ -8,7 +8,7 @@ import (
 
 // effects lists the writes of the tables t, u and 表, and of whole databases.
 func effects(s Session, sql string) string {
-	names := [...]string{"altered", "converted", "shadowed", "created", "truncated", "dropped", "dropped?", "filled", "replaced", "modified", "unknown"}
+	names := [...]string{"altered", "converted", "renamed", "shadowed", "created", "truncated", "dropped", "dropped?", "filled", "replaced", "modified", "unknown"}
 	var all []string
 	s.Database = "d"
 	s.Writes(sql, func(w Write) {
@@ -63,7 +63,10 @@ var examples = []struct{ sql, want string }{
 	{"ALTER TABLE t CONVERT TO CHARACTER SET koi8r", "altered t"},
 	{"ALTER TABLE e.t ADD a INET6, RENAME u", "altered e.t, dropped e.t, filled u"},
 	{"ALTER TABLE t RENAME TO rank", "dropped t"},
-	{"ALTER TABLE t MODIFY a DECIMAL(5, 1), CHANGE b c UUID", "converted t"},
+	{"ALTER TABLE t MODIFY a DECIMAL(5, 1), CHANGE b B UUID", "converted t"},
+	{"ALTER TABLE t RENAME COLUMN a TO b", "renamed t"},
+	{"ALTER TABLE t CHANGE a b INT", "renamed t"},
+	{"ALTER TABLE t CHANGE COLUMN IF EXISTS b c UUID, RENAME COLUMN IF EXISTS a TO b", "renamed t"},
 	{"ALTER TABLE t DROP a", "converted t"},
 	{"ALTER TABLE t ADD a INT DEFAULT 1", "converted t"},
 	{"ALTER TABLE t ADD a INT NOT NULL", "converted t"},

@@ -38,7 +38,7 @@ func newFixture(t testing.TB, pattern, mode string) *fixture {
 
 	spec := api.Spec{
 		Mode: mode, Source: api.Source{File: &api.FileSource{Path: pattern}},
-		Sink: api.Sink{File: &api.FileSink{Path: "out/events.jsonl"}},
+		Sink: api.Sink{File: &api.FileSink{Path: "out/events.jsonl"}}, Accept: []string{api.AcceptLostFiles},
 	}
 	task := api.Task{Pipeline: "p", Token: 1, Spec: spec}
 	f := &fixture{TB: t, env: connector.Env{Task: task, Dir: dir, Logger: slog.New(slog.DiscardHandler)}}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -202,6 +203,31 @@ func TestRotationsThatCannotBeFollowedAreReported(t *testing.T) {
 	}
 }
 
+func TestLogThatMovedToAnotherDirectoryStopsTheSource(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, "*.log", "")
+		f.env.Task.Spec.Accept = nil
+		f.append("done.log", "old\n")
+		f.expectOnly("old")
+		f.append("app.log", "one\n")
+		f.expectOnly("one")
+
+		f.stop()
+		f.remove("done.log") // by a cleanup, which is no reason to stop
+		f.append("app.log", "two\n")
+		f.append("old/app.log.1", "three\n")
+		f.rename("app.log", "old/app.log.2")
+		f.append("app.log", "four\n")
+		err := f.open()
+		require.ErrorContains(t, err, "accept: [lost_files]")
+		require.True(t, connector.IsPermanent(err))
+
+		f.rename("old/app.log.1", "app.log.1")
+		f.rename("old/app.log.2", "app.log.2")
+		f.expectOnly("two", "three", "four")
+	})
+}
+
 func TestDateBeforeTheExtension(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFixture(t, "app.log", "")
@@ -231,6 +257,9 @@ func TestReusedInode(t *testing.T) {
 				require.NoError(t, err)
 				p.marks[0].Birth = birth
 				f.position = p.encode()
+				if text == "" {
+					f.env.Task.Spec.Accept = nil
+				}
 				f.rename("app.log", "audit.txt")
 				f.append("audit.txt", "foreign\n")
 				f.expectOnly()

@@ -109,8 +109,10 @@ func (s *scan) reopen() error {
 		}
 	}
 
+	s.reused = map[uint64]bool{}
 	for _, f := range files {
 		for _, r := range byInode[inodeOf(f.info)] {
+			s.reused[r.Inode] = f.base == ""
 			if r.file != nil {
 				continue
 			}

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
 )
 
 // scan is one comparison of the tracked files with the directories.
@@ -15,6 +18,7 @@ type scan struct {
 
 	owners map[fileID]*reader
 	seen   map[fileID]sighting
+	reused map[uint64]bool // inodes of the position that files outside the pattern have
 	left   backlog
 	// undecided holds the watermark back, so that the next scan looks at the same rotated files.
 	undecided bool
@@ -29,7 +33,9 @@ func (s *scan) run() error {
 		}
 	}
 
-	s.dropOrphans()
+	if err := s.dropOrphans(); err != nil {
+		return err
+	}
 	s.advanceWatermark()
 	s.forgetRotated()
 	for _, r := range s.files {
@@ -77,9 +83,9 @@ func (s *scan) locate() {
 }
 
 // dropOrphans forgets the files that are gone, and reports what is lost with them.
-func (s *scan) dropOrphans() {
-	var losses []string
-	s.files = slices.DeleteFunc(s.files, func(r *reader) bool {
+func (s *scan) dropOrphans() error {
+	var losses, rotated []string
+	kept := slices.DeleteFunc(slices.Clone(s.files), func(r *reader) bool {
 		switch {
 		case r.file != nil:
 			return false
@@ -91,10 +97,32 @@ func (s *scan) dropOrphans() {
 		case r.restored && !r.is(finished|ignored|departed) && (r.Size > 0 || !s.hasRotationOf(r)):
 			losses = append(losses, fmt.Sprintf("%s was removed, replaced or truncated while the task was not running, "+
 				"so anything after its first %d lines is lost", s.nameOf(r), r.At.Lines))
+		default:
+			return true
+		}
+		if s.wasRotatedAway(r) {
+			rotated = append(rotated, losses[len(losses)-1])
 		}
 		return true
 	})
+
+	if len(rotated) > 0 && !s.env.Task.Spec.Accepts(api.AcceptLostFiles) {
+		return connector.Permanent(s.env.Doubt(api.AcceptLostFiles, fmt.Errorf("%s. If it was rotated into another directory, "+
+			"as by logrotate's olddir, move all rotated files back beside it and restart the pipeline", summarize(rotated))))
+	}
+	s.files = kept
 	s.report(losses...)
+	return nil
+}
+
+// wasRotatedAway tells a log that has vanished during an outage from an old file that was cleaned up, from an empty
+// one that was removed, and from a table that was delivered again.
+func (s *scan) wasRotatedAway(r *reader) bool {
+	if task := &s.env.Task; !r.restored || !task.Spec.Follows() || task.Token == 0 || s.drop != nil || r.Format == formatCSV {
+		return false
+	}
+	wasCurrent := r.Path == r.Base && (s.named(r.Name) != nil || r.Modified >= s.watermark)
+	return r.unread() > 0 || wasCurrent && (r.Size > 0 || !s.reused[r.Inode])
 }
 
 // hasRotationOf reports whether a rotated file may have what was written to an empty one.

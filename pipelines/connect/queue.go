@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -26,6 +27,9 @@ const takeWait = 500 * time.Millisecond
 // takeTimeout lets a take outlast an election.
 const takeTimeout = 10 * time.Second
 
+// lostTakePause lets a take whose connection was lost end, and the server return what it could not deliver.
+const lostTakePause = 2 * takeWait
+
 // errQueueIdle ends a Read that has found no messages, so that the task can give up its reservation.
 var errQueueIdle = errors.New("the queue has no messages")
 
@@ -38,6 +42,8 @@ type queueSource struct {
 	ordered bool // the pipeline has one task, so it keeps the queue's order
 	// mayHaveOrphans says that the queue may hold messages for this task that the task does not have.
 	mayHaveOrphans bool
+	// lostAt is when a take last ended without a response. The server may carry it out later.
+	lostAt time.Time
 
 	ctx      context.Context // until the source is closed
 	stop     context.CancelFunc
@@ -101,17 +107,9 @@ func (q *queueSource) Read(ctx context.Context) (connector.Batch, error) {
 // takeInOrder takes nothing while there are orphans, because later messages would overtake them.
 func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error) {
 	if q.ordered && q.mayHaveOrphans {
-		found, err := q.findOrphans(ctx)
-		if err != nil {
+		sleep.For(ctx, lostTakePause-time.Since(q.lostAt))
+		if found, err := q.awaitOrphans(ctx, nil); found || err != nil {
 			return nil, err
-		}
-
-		q.mu.Lock()
-		q.orphaned = found
-		q.mu.Unlock()
-		if found {
-			sleep.For(ctx, takeWait)
-			return nil, nil
 		}
 	}
 
@@ -124,15 +122,42 @@ func (q *queueSource) takeInOrder(ctx context.Context) ([]client.Message, error)
 	taken, err := client.Call(call, q.client, &once, &q.take)
 	q.mayHaveOrphans = err != nil
 	if err != nil {
+		q.lostAt = time.Now()
 		return nil, err
 	}
-	return taken.Messages, nil
+	if !q.ordered || len(taken.Messages) == 0 || time.Since(q.lostAt) > time.Duration(q.take.AckWait)+takeTimeout {
+		return taken.Messages, nil
+	}
+
+	// The lost take may have been slower still, and have got the messages before these.
+	found, err := q.awaitOrphans(ctx, taken.Messages)
+	if !found && err == nil {
+		return taken.Messages, nil
+	}
+	q.mayHaveOrphans = true
+	q.hold(taken.Messages)
+	return nil, cmp.Or(q.unread(ctx), err)
+}
+
+// awaitOrphans is findOrphans with a reason in the status and a pause, if there are any.
+func (q *queueSource) awaitOrphans(ctx context.Context, taken []client.Message) (bool, error) {
+	found, err := q.findOrphans(ctx, taken)
+	q.mu.Lock()
+	q.orphaned = found
+	q.mu.Unlock()
+	if found {
+		sleep.For(ctx, takeWait)
+	}
+	return found, err
 }
 
 // findOrphans reports whether messages are held in this task's name after a lost response or a crash. Their receipts
 // are unknown, so they stay held until their time ends.
-func (q *queueSource) findOrphans(ctx context.Context) (bool, error) {
+func (q *queueSource) findOrphans(ctx context.Context, taken []client.Message) (bool, error) {
 	own := map[string]bool{}
+	for i := range taken {
+		own[taken[i].ID] = true
+	}
 	for _, b := range q.heldBatches() {
 		for _, id := range b.ids {
 			own[id] = true

@@ -1,8 +1,10 @@
 package workloads_test
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -10,14 +12,17 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/connect"
 	"nekoq/services/operation"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
@@ -179,6 +184,49 @@ func TestPipelineWaitsForTheMessagesOfALostTake(t *testing.T) {
 		s.await("p", api.Running, "to redeliver")
 		s.awaitRead(5)
 		require.Equal(t, s.records, s.received())
+	})
+}
+
+func TestPipelineKeepsTheOrderIfALostTakeRunsLate(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startDelivery(t, 0, 2)
+		var connection atomic.Pointer[net.Conn]
+		own := s.connectWith(client.Config{Dialer: func(ctx context.Context, endpoint string) (net.Conn, error) {
+			conn, err := loopback.For(t).Dial(ctx, endpoint)
+			connection.Store(&conn)
+			return conn, err
+		}})
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		running.Go(func() {
+			assert.NoError(t, connect.Run(ctx, connect.Options{
+				Client: own, Name: "own", Labels: map[string]string{"own": "yes"},
+				Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+					return loopback.For(t).Dial(ctx, address)
+				},
+			}))
+		})
+		s.post(fromQueue+`,"labels":{"own":"yes"}`, "", func(http.ResponseWriter, int) {})
+		s.await("p", api.Running, "")
+
+		time.Sleep(1200 * time.Millisecond) // into a take
+		require.NoError(t, (*connection.Load()).Close())
+		running.Go(func() {
+			_, err := s.root.MQ().Take(ctx, client.TakeMessages{
+				Queue: "in", Max: 1, Member: "pipeline p/0", Wait: operation.Duration(10 * time.Second), AckWait: operation.Duration(15 * time.Second),
+			})
+			assert.NoError(t, err)
+		})
+		time.Sleep(3 * time.Second)
+
+		records := []string{"0", "1", "2"}
+		for _, record := range records {
+			s.publish("in", record)
+		}
+		s.awaitRead(3)
+		require.Equal(t, records, s.received())
 	})
 }
 

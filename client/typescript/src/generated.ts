@@ -4725,6 +4725,8 @@ export interface PipelinesApplied {
 }
 
 export interface PipelinesApplyBody {
+  /** Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files. */
+  accept?: string[];
   /** Validate the definition and report the outcome without storing it. */
   dry_run?: boolean;
   /** Apply only if the pipeline is at this revision. 0 requires that it does not exist. */
@@ -6273,6 +6275,8 @@ export interface SpanLink {
 }
 
 export interface Spec {
+  /** Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files. */
+  accept?: string[];
   /** The pipeline runs only on runtimes that have all of these labels. */
   labels?: Record<string, string>;
   /** copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both. */
@@ -10245,6 +10249,8 @@ export type PackagesUploadOutput = Upload;
 export interface PipelinesApplyInput {
   /** Name of the pipeline. */
   name: string;
+  /** Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files. */
+  accept?: string[];
   /** Validate the definition and report the outcome without storing it. */
   dry_run?: boolean;
   /** Apply only if the pipeline is at this revision. 0 requires that it does not exist. */

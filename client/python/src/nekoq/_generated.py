@@ -4587,6 +4587,8 @@ class PipelinesApplied(TypedDict):
 
 
 class PipelinesApplyBody(TypedDict):
+    accept: NotRequired[list[str]]
+    """Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."""
     dry_run: NotRequired[bool]
     """Validate the definition and report the outcome without storing it."""
     if_revision: NotRequired[int]
@@ -6089,6 +6091,8 @@ class SpanLink(TypedDict):
 
 
 class Spec(TypedDict):
+    accept: NotRequired[list[str]]
+    """Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."""
     labels: NotRequired[dict[str, str]]
     """The pipeline runs only on runtimes that have all of these labels."""
     mode: NotRequired[Literal["copy", "follow", "copy_and_follow"]]
@@ -10211,6 +10215,8 @@ class PipelinesApplyInput(TypedDict):
     """Create or update a pipeline."""
     name: str
     """Name of the pipeline."""
+    accept: NotRequired[list[str]]
+    """Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."""
     dry_run: NotRequired[bool]
     """Validate the definition and report the outcome without storing it."""
     if_revision: NotRequired[int]

@@ -158,9 +158,15 @@ func (s *scenario) follow(tables []*table) {
 	list, err := json.Marshal(append(names, "progress"))
 	require.NoError(s.t, err)
 
+	// Migrations run on both sides. In MySQL, a table that one has rebuilt looks like a restored one.
+	accept := "renames"
+	if s.db.connector == "mysql" {
+		accept += ", restored_target, cascades"
+	}
+
 	s.note("follow " + string(list))
-	s.cluster.apply(`{name: %s, source: {%s: {url: %q, tables: %s}}, sink: {%[2]s: {url: %[5]q}}, accept: [renames]}`,
-		scenarioPipeline, s.db.connector, s.db.source, list, s.db.target)
+	s.cluster.apply(`{name: %s, source: {%s: {url: %q, tables: %s}}, sink: {%[2]s: {url: %[5]q}}, accept: [%[6]s]}`,
+		scenarioPipeline, s.db.connector, s.db.source, list, s.db.target, accept)
 }
 
 func (s *scenario) step() {

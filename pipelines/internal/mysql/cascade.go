@@ -82,9 +82,9 @@ func (s *source) riskyReferences() (risky []reference) {
 	}
 
 	// A cascade into the primary key can move rows behind the cursor.
-	copied := s.position.Plan.Current()
-	current := copied
-	if t := s.tables[current]; s.position.Copy.After != nil {
+	current := s.position.Plan.Current()
+	t, copied := s.tables[current], current
+	if s.position.Copy.After != nil {
 		add(t, t.join(t.key, ", ", func(c *column) string { return quote(c.name) }))
 		copied++
 	}

@@ -25,7 +25,7 @@ type sinkTable struct {
 	partitioned bool
 	// filtered is set if row-level security applies to the sink's role.
 	filtered bool
-	maySkip  bool
+	maySkip  bool // see the constant
 	// required has the columns without which even the upsert of an existing row may violate a constraint.
 	required []string
 	version  string // see tableVersion
@@ -44,8 +44,7 @@ type sinkColumn struct {
 	generated, identity bool
 }
 
-// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes,
-// or it starts to skip rows.
+// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes, or it starts to skip rows.
 const tableVersion = `concat(to_regclass($1)::oid, row_security_active(to_regclass($1)), ` + maySkip + `,
 	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 ORDER BY attnum),
 	ARRAY(SELECT xmin FROM pg_constraint WHERE conrelid = to_regclass($1) ORDER BY oid),
@@ -100,8 +99,7 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 		}
 	}
 	t.keyCheck.Table = name.String()
-	t.partitioned, t.filtered, t.version = found[0][3] == "t", found[0][4] == "t", found[0][5]
-	t.maySkip = found[0][6] == "t"
+	t.partitioned, t.filtered, t.version, t.maySkip = found[0][3] == "t", found[0][4] == "t", found[0][5], found[0][6] == "t"
 
 	rows, err = query(ctx, conn, describeRequiredColumns, found[0][0])
 	for _, r := range rows {
@@ -252,7 +250,8 @@ func (s *rowShape) statement() string {
 	if set := s.list("%[1]s = excluded.%[1]s", ", ", updatable); set != "" {
 		action, returning = "UPDATE SET "+set, " RETURNING 1"
 	}
-	switch update := s.update(updatable, s.match()); {
+	update := s.update(updatable, s.match())
+	switch {
 	case !s.incomplete:
 		return insert + action
 	case !s.table.maySkip:

@@ -113,7 +113,8 @@ type waiter struct {
 	seen           bool
 	takenElsewhere uint64
 
-	claimed atomic.Bool // see claim
+	claimed  atomic.Bool                   // see claim
+	lastTake atomic.Pointer[chan struct{}] // closed when the messages of its last take are delivered or returned
 }
 
 // delivery is the result of a waiter, which gets at most one.
@@ -360,6 +361,19 @@ func (p *pool) anyNonBlocking(waiting []*waiter) bool {
 // take submits one KindTake command with the requests of the first waiters, and distributes the messages.
 // more reports that messages may remain, so that no waiter may get an empty result yet.
 func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queuetable.TurnChange) (more bool, err error) {
+	done := make(chan struct{})
+	defer close(done)
+	var returns sync.WaitGroup
+	defer returns.Wait()
+
+	// A waiter that leaves from now on waits for done. For one that has left, nothing may be taken.
+	for _, w := range waiting[:len(workers)] {
+		w.lastTake.Store(&done)
+		if !w.isWaiting() {
+			return true, nil
+		}
+	}
+
 	guard, permitted := p.authorize(waiting[:len(workers)])
 	if !permitted {
 		return true, nil
@@ -393,7 +407,7 @@ func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queueta
 			p.set.sessions.record(w.session, d)
 			w.result <- d
 		} else {
-			go p.set.returnMessages(p.key.queue, d)
+			returns.Go(func() { p.set.returnMessages(p.key.queue, d) })
 		}
 	}
 

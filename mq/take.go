@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/auth"
@@ -104,17 +105,22 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 	}
 }
 
-// abandon ends a wait and returns cause. Messages that the pool has already assigned go back now, instead
-// of after ack_wait.
+// abandonTimeout limits the wait for a take, which takes longer without a leader.
+const abandonTimeout = 2 * time.Second
+
+// abandon ends a wait and returns cause. Messages that were taken for the waiter go back first, so that no
+// later message overtakes them when the caller retries, and a node that stops does not leave them held.
 func (ps *poolSet) abandon(queue string, w *waiter, cause error) error {
 	if !w.claim() {
-		go ps.returnMessages(queue, <-w.result)
+		ps.returnMessages(queue, <-w.result)
+	} else if done := w.lastTake.Load(); done != nil {
+		sleep.Unless(*done, abandonTimeout)
 	}
 	return cause
 }
 
 // deliver builds the response for a delivery. It requeues the messages if the caller has disconnected or
-// lost its access, or the node is overloaded. The last happens before the caller can retry, so that no
+// lost its access, or the node is overloaded. That happens before the caller can retry, so that no
 // later message overtakes them.
 func (ps *poolSet) deliver(ctx context.Context, queue string, d *delivery) (*api.Taken, error) {
 	taken, err := ps.readDelivery(ctx, d)
@@ -125,9 +131,7 @@ func (ps *poolSet) deliver(ctx context.Context, queue string, d *delivery) (*api
 		return nil, denied
 	case err == nil:
 		memory.FromContext(ctx).OnDiscard(func() { ps.returnMessages(queue, assigned) })
-	case ctx.Err() != nil:
-		go ps.returnMessages(queue, assigned)
-	case errs.From(err).Retryable():
+	case ctx.Err() != nil, errs.From(err).Retryable():
 		ps.returnMessages(queue, assigned)
 	}
 	return taken, err

@@ -1,18 +1,26 @@
 package mq_test
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/services/memory"
+	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 )
 
 // startQueue returns a leader whose queue "work" has the large messages "first" and "second".
 func startQueue(t *testing.T) *mq.Service {
+	_, s := startQueueIn(t)
+	return s
+}
+
+func startQueueIn(t *testing.T) (*group, *mq.Service) {
 	g := startGroup(t)
 	s, ctx := g.of(g.WaitLeader()), t.Context()
 	_, err := s.SetTopic(ctx, &api.SetTopicRequest{Topic: "orders"})
@@ -25,7 +33,7 @@ func startQueue(t *testing.T) *mq.Service {
 	content := api.Content{Data: make([]byte, 2*memory.Small)}
 	_, err = s.Publish(ctx, &api.PublishRequest{Topic: "orders", Messages: []api.NewMessage{{Key: "first", Content: content}, {Key: "second", Content: content}}})
 	require.NoError(t, err)
-	return s
+	return g, s
 }
 
 func requireFirstDelivery(t *testing.T, s *mq.Service) {
@@ -57,5 +65,29 @@ func TestDiscardedTakeKeepsTheOrder(t *testing.T) {
 
 		account.Discard()
 		requireFirstDelivery(t, s)
+	})
+}
+
+func TestCancelledTakeKeepsTheOrder(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g, leader := startQueueIn(t)
+		follower := g.Followers()[0]
+		g.Slow(follower, 50*time.Millisecond)
+
+		// Each round is cancelled at another step of the take.
+		for patience := 10 * time.Millisecond; ; patience += 20 * time.Millisecond {
+			time.Sleep(time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			_, err := g.of(follower).Take(ctx, &api.TakeRequest{Queue: "work", Wait: operation.Duration(time.Minute)})
+			cancel()
+			if err == nil {
+				require.Greater(t, patience, 50*time.Millisecond)
+				return
+			}
+
+			held, err := leader.Peek(t.Context(), &api.PeekRequest{Queue: "work", Held: new(true)})
+			require.NoError(t, err)
+			require.Empty(t, held.Messages, "a retry after %s would get the second message", patience)
+		}
 	})
 }

@@ -47,6 +47,7 @@ func run() int {
 
 func serve(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error {
 	surviveBrokenPipes()
+	proctree.KillOrphans() // of the previous process, even if their jobs never run again
 
 	node, err := server.New(loaded.Config, server.Deps{Loaded: loaded, Settings: reload})
 	if err != nil {

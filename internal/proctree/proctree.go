@@ -47,18 +47,29 @@ type Identity struct {
 
 // Tree is a program with all the processes that it has started. It is not safe for concurrent use.
 type Tree struct {
-	id Identity
+	id           Identity
+	removeRecord func() // nil unless the tree is owned
 	tracking
 }
 
 // Start starts cmd as the leader of a new session. If cmd has a context, its end kills the whole tree
 // before cmd.Wait returns. The tag must be unique on this machine, and safe as a file name.
-func Start(cmd *exec.Cmd, tag string) (*Tree, error) { return start(cmd, tag, 0) }
+func Start(cmd *exec.Cmd, tag string) (*Tree, error) {
+	return start(cmd, &Tree{id: Identity{Tag: tag}}, 0)
+}
+
+// StartOwned is like Start, for a program that must not outlive the caller. If the caller dies before it
+// stops or releases the tree, the next KillOrphans on this machine kills it. StartOwned calls that first.
+func StartOwned(cmd *exec.Cmd, grace time.Duration) (*Tree, error) {
+	KillOrphans()
+	tag := "run-" + rand.Text()
+	return start(cmd, &Tree{id: Identity{Tag: tag}, removeRecord: record(tag)}, grace)
+}
 
 // Run is like cmd.Run, but the end of cmd's context ends the whole tree: with SIGTERM and, after the grace
-// period, with SIGKILL. Otherwise, what the program leaves behind keeps running.
+// period, with SIGKILL. Otherwise, what the program leaves behind keeps running. See also StartOwned.
 func Run(cmd *exec.Cmd, grace time.Duration) error {
-	t, err := start(cmd, "run-"+rand.Text(), grace)
+	t, err := StartOwned(cmd, grace)
 	if err != nil {
 		return err
 	}
@@ -66,8 +77,7 @@ func Run(cmd *exec.Cmd, grace time.Duration) error {
 	return cmd.Wait()
 }
 
-func start(cmd *exec.Cmd, tag string, grace time.Duration) (*Tree, error) {
-	t := &Tree{id: Identity{Tag: tag}}
+func start(cmd *exec.Cmd, t *Tree, grace time.Duration) (*Tree, error) {
 	started := make(chan struct{})
 	defer close(started)
 
@@ -78,7 +88,7 @@ func start(cmd *exec.Cmd, tag string, grace time.Duration) (*Tree, error) {
 			return nil
 		}
 	}
-	cmd.Env = append(cmd.Environ(), tagVariable+"="+strings.TrimSpace(os.Getenv(tagVariable)+" "+tag))
+	cmd.Env = append(cmd.Environ(), tagVariable+"="+strings.TrimSpace(os.Getenv(tagVariable)+" "+t.id.Tag))
 	if err := t.start(cmd); err != nil {
 		t.Release()
 		return nil, err

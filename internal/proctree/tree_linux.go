@@ -99,5 +99,10 @@ func (p process) signal(signal syscall.Signal) bool {
 	return p.isRunning() && handle.Signal(signal) == nil
 }
 
-// Release removes the tree's cgroup, and leaves the remaining processes running.
-func (t *Tree) Release() { removeCgroup(t.id.Cgroup) }
+// Release removes the tree's cgroup and record, and leaves the remaining processes running.
+func (t *Tree) Release() {
+	removeCgroup(t.id.Cgroup)
+	if t.removeRecord != nil {
+		t.removeRecord()
+	}
+}

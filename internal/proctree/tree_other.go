@@ -15,6 +15,11 @@ type tracking struct{ leader *os.Process }
 // Find returns an empty tree, because only Linux can tell whether a PID has been reused.
 func Find(id Identity) *Tree { return &Tree{id: id} }
 
+// KillOrphans does nothing, because Find finds nothing.
+func KillOrphans() {}
+
+func record(string) (remove func()) { return nil }
+
 func (t *Tree) start(cmd *exec.Cmd) error {
 	setSession(cmd)
 	err := cmd.Start()

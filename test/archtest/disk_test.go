@@ -27,7 +27,7 @@ var unaccounted = map[string]string{
 	"internal/natsserver": "the recovery of a stopped node",
 
 	"services/sandbox":  "it writes to /proc",
-	"internal/proctree": "it writes to /sys/fs/cgroup",
+	"internal/proctree": "it writes to /sys/fs/cgroup, and empty files to the temporary directory",
 
 	"services/datafile":               "its callers are checked",
 	"warehouse/etcd/internal/backend": "its caller claims each step",

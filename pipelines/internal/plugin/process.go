@@ -3,7 +3,6 @@ package plugin
 import (
 	"bufio"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"log/slog"
@@ -88,7 +87,7 @@ func (p *process) start() (err error) {
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return err
 	}
-	p.tree, err = proctree.Start(p.cmd, "plugin-"+rand.Text())
+	p.tree, err = proctree.StartOwned(p.cmd, 0)
 	return err
 }
 

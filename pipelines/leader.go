@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +37,7 @@ type coordinator struct {
 	mu        sync.Mutex
 	runtimes  map[table.Holder]*runtime
 	leases    *heartbeat.Tracker[table.Holder] // has the same keys as runtimes
+	builtIn   map[string]string                // the instance of each node's built-in runtime that polled last
 	probes    []*probe
 	losses    map[lossKey]losses
 	blocked   map[string]blockage           // pipelines with a task that cannot be assigned
@@ -93,7 +95,7 @@ func (s *Service) checkInterval() time.Duration {
 func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = replica.AsNode(ctx, "pipelines")
 	l := &coordinator{Service: s, term: ctx, wake: leader.NewSignal(), runtimes: map[table.Holder]*runtime{}}
-	l.losses = map[lossKey]losses{}
+	l.losses, l.builtIn = map[lossKey]losses{}, map[string]string{}
 	l.leases = heartbeat.NewTracker[table.Holder](s.deps.Clock, s.cfg.Lease, s.checkInterval()+s.cfg.Lease/2)
 	s.leader.Store(l)
 	defer s.leader.Store(nil)
@@ -243,6 +245,9 @@ func (l *coordinator) heartbeat(q *api.PollRequest) (*runtime, error) {
 		l.wake.Notify()
 	}
 	l.leases.Record(holder)
+	if strings.HasPrefix(q.Instance, api.BuiltInPrefix) {
+		l.builtIn[q.Name] = q.Instance
+	}
 	protocol := max(r.Protocol, q.Protocol) // the first poll may arrive late
 	r.Runtime, r.presence, r.leaving = q.Runtime, connected, q.Leaving
 	r.Protocol = protocol

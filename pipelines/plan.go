@@ -255,7 +255,8 @@ func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.
 	return d
 }
 
-// candidates returns all runtimes. A holder that this leader has not heard from gets a full lease.
+// candidates returns all runtimes. A holder that this leader has not heard from gets a full lease, unless
+// it was built into a node that has restarted since.
 func (l *coordinator) candidates(entries []*table.Entry) map[table.Holder]*candidate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -271,6 +272,11 @@ func (l *coordinator) candidates(entries []*table.Entry) map[table.Holder]*candi
 
 	all := make(map[table.Holder]*candidate, len(l.runtimes))
 	for holder, r := range l.runtimes {
+		latest := cmp.Or(l.builtIn[r.Name], r.Instance)
+		if r.presence != departed && r.Instance != latest && strings.HasPrefix(r.Instance, api.BuiltInPrefix) {
+			l.noteLoss(r, l.deps.Clock.Now())
+			l.depart(r)
+		}
 		all[holder] = &candidate{Runtime: r.Runtime, presence: r.presence}
 	}
 	return all

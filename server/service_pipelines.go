@@ -8,6 +8,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/pipelines"
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connect"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -121,6 +122,6 @@ func (w pipelinesWiring) runPipelines(ctx context.Context) error {
 	cfg := &w.cfg.Pipelines
 	return connect.Run(ctx, connect.Options{
 		Client: c, Name: w.cfg.Node.ID, Labels: cfg.Labels(), Plugins: cfg.Plugins(), Dir: cfg.RuntimeDir, Disk: w.disk,
-		Dial: w.outgoing.Dial, Logger: w.log,
+		InstancePrefix: api.BuiltInPrefix, Dial: w.outgoing.Dial, Logger: w.log,
 	})
 }

@@ -60,6 +60,9 @@ type Runtime struct {
 	Protocol int               `json:"protocol,omitempty" doc:"Version of the runtime protocol that it uses."`
 }
 
+// BuiltInPrefix begins the Instance of a runtime that is built into a node. A node has only one at a time.
+const BuiltInPrefix = "node-"
+
 // PollRequest is a heartbeat.
 type PollRequest struct {
 	Runtime

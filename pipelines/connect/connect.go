@@ -53,6 +53,8 @@ type Options struct {
 	Dir string
 	// Disk is the account of the node that the runtime is built into, and otherwise nil.
 	Disk *disk.Account
+	// InstancePrefix is api.BuiltInPrefix for the runtime of the node with the ID Name, and otherwise empty.
+	InstancePrefix string
 	// Dial opens the connections of connectors. The default applies the fixed rules of package outgoing.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
@@ -107,7 +109,8 @@ func newRuntime(o Options) *runtime {
 	return &runtime{
 		client: o.Client,
 		self: api.Runtime{
-			Name: o.Name, Instance: rand.Text(), Labels: o.Labels, Plugins: slices.Sorted(maps.Keys(o.Plugins)), Files: o.Dir != "",
+			Name: o.Name, Instance: o.InstancePrefix + rand.Text(),
+			Labels: o.Labels, Plugins: slices.Sorted(maps.Keys(o.Plugins)), Files: o.Dir != "",
 		},
 		env:     connector.Env{Dial: o.Dial, Plugins: o.Plugins, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))},
 		drivers: driversOf,

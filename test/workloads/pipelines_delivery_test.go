@@ -256,3 +256,20 @@ func TestPipelineRepeatsNothingWhileOnErrorIsFull(t *testing.T) {
 		require.Equal(t, s.records, s.received())
 	})
 }
+
+func TestPipelineResumesAtOnceAfterARestart(t *testing.T) {
+	for name, end := range map[string]func(*nodes.Node){"stop": (*nodes.Node).Stop, "kill": (*nodes.Node).Kill} {
+		virtual.Run(t, name, func(t *testing.T) {
+			s := startDelivery(t, 1, 5)
+			s.post(fromQueue, "", func(http.ResponseWriter, int) {})
+			s.awaitRead(1)
+
+			end(s.node)
+			s.node.Start()
+			start := time.Now()
+			s.publish("in", "1")
+			wait.For(t, "the second record", func() bool { return len(s.received()) == 2 })
+			require.Less(t, time.Since(start), 3*time.Second)
+		})
+	}
+}

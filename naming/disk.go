@@ -24,6 +24,7 @@ import (
 
 const (
 	instancesFile  = "instances"
+	unsavedFile    = "instances.unsaved"    // has registry.UnsavedSum
 	saveInterval   = 200 * time.Millisecond // how often saveLoop checks for changes
 	saveChunkBytes = 1 << 20
 	// savePauseFactor bounds the cost of large files: after a save that took 1 s, the next starts 20 s
@@ -66,6 +67,28 @@ func (s *Service) loadInstances() (deferredMerge func(), lastComplete time.Time)
 	return nil, info.ModTime()
 }
 
+type unsavedSum struct{ Sum uint64 }
+
+// loadUnsavedSum returns a function that reports whether the clients have restored the instances that the
+// previous run could not save. Without the file, that stays unknown.
+func (s *Service) loadUnsavedSum() (isRestored func() bool) {
+	var saved unsavedSum
+	err := datafile.LoadJSON(filepath.Join(s.deps.Folder, unsavedFile), &saved)
+	return func() bool {
+		knowsMembers := len(s.deps.Peers.Others()) > 0 || s.deps.Replica.IsLeader()
+		return err == nil && knowsMembers && (saved.Sum == 0 || saved.Sum == s.registry.UnsavedSum())
+	}
+}
+
+// saveUnsavedSum writes the current sum unless it is the last one, which may be nil, and returns it.
+func (s *Service) saveUnsavedSum(last *uint64) *uint64 {
+	path, sum := filepath.Join(s.deps.Folder, unsavedFile), s.registry.UnsavedSum()
+	if (last == nil || *last != sum) && datafile.SaveJSON(path, unsavedSum{sum}) != nil {
+		_ = os.Remove(path) // an outdated sum could end the wait for clients too early
+	}
+	return &sum
+}
+
 func readChunks(path string) (chunks [][]byte, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -87,6 +110,7 @@ func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 	path := filepath.Join(s.deps.Folder, instancesFile)
 	written, failed := s.registry.SavedChanges(), false
 	var next, touched time.Time
+	var unsaved *uint64
 	ticker := s.clock.NewTicker(saveInterval)
 	defer ticker.Stop()
 	for stopping := false; !stopping; {
@@ -96,6 +120,9 @@ func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 		case <-ticker.C():
 		}
 		now, ready := s.clock.Now(), s.Ready(s.ctx) == nil
+		if ready && s.mesh != nil {
+			unsaved = s.saveUnsavedSum(unsaved)
+		}
 		if now.Before(next) && !stopping || mergeDeferred && !ready {
 			continue
 		}

@@ -131,7 +131,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if d.Peers != nil {
 		s.mesh = mesh.New(mesh.Options{
 			Registry: s.registry, Peers: d.Peers, Clock: clustertime.Machine(d.Clock), Logger: s.log,
-			ReadyAfter: cfg.ReadyAfter, IsNewCluster: d.IsNewCluster, LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
+			ReadyAfter: cfg.ReadyAfter, IsNewCluster: d.IsNewCluster, IsRestored: s.loadUnsavedSum(),
+			LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
 		})
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)

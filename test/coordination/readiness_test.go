@@ -27,14 +27,41 @@ func TestReadyNodesServeDiscovery(t *testing.T) {
 		requireServing()
 		require.Less(t, time.Since(start), readyAfter, "a new cluster has no clients to wait for")
 
-		for _, n := range c.Nodes {
-			n.Stop()
+		restart := func() time.Duration {
+			time.Sleep(time.Second) // the nodes replicate and save the instances
+			for _, n := range c.Nodes {
+				n.Stop()
+			}
+			start = time.Now()
+			for _, n := range c.Nodes {
+				n.Start()
+			}
+			requireServing()
+			return time.Since(start)
 		}
-		start = time.Now()
-		for _, n := range c.Nodes {
-			n.Start()
+		requireInstance := func(service string) {
+			for _, n := range c.Nodes {
+				found, err := server.Find[*naming.Service](n.App).Query(t.Context(), &api.QueryRequest{Service: service})
+				require.NoError(t, err)
+				require.Len(t, found.Instances, 1, service)
+			}
 		}
-		requireServing()
-		require.GreaterOrEqual(t, time.Since(start), readyAfter)
+		register := func(service string, times api.Times) {
+			instances := []api.Registration{{Service: service, InstanceSpec: api.InstanceSpec{ID: "a", Addresses: []string{"127.0.0.1"}, Port: 1}}}
+			_, err := server.Find[*naming.Service](c.Nodes[0].App).Register(t.Context(), &api.RegisterRequest{Times: times, Instances: instances})
+			require.NoError(t, err)
+		}
+
+		register("saved", api.Times{Forever: true})
+		require.Less(t, restart(), readyAfter/3, "no instance depends on a client")
+		requireInstance("saved")
+
+		_, err := c.Client().Naming().Register(t.Context(), api.Registration{Service: "alive", InstanceSpec: api.InstanceSpec{Port: 1}})
+		require.NoError(t, err)
+		require.Less(t, restart(), readyAfter, "the wait ends when the clients are back")
+		requireInstance("alive")
+
+		register("silent", api.Times{})
+		require.GreaterOrEqual(t, restart(), readyAfter, "a client may still come back")
 	})
 }

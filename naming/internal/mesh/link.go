@@ -34,6 +34,7 @@ type link struct {
 	prevDigests   digests   // from the previous round
 	mismatches    [registry.Buckets]uint8
 	copying       atomic.Bool // a copy is in progress
+	restored      atomic.Bool // a copy has succeeded after the peer was restored; see Options.IsRestored
 }
 
 type digests struct{ local, remote registry.Digest }
@@ -196,7 +197,7 @@ func (l *link) compareDigests(ctx context.Context) {
 
 	l.prevDigests = current
 	if anyWanted || incomplete {
-		l.startCopy(ctx, wanted, remote.state)
+		l.startCopy(ctx, wanted, &remote)
 	}
 }
 
@@ -211,11 +212,12 @@ func (l *link) repairGap(ctx context.Context) {
 	for i := range wanted {
 		wanted[i] = local[i] != remote.digest[i]
 	}
-	l.startCopy(ctx, wanted, remote.state)
+	l.startCopy(ctx, wanted, &remote)
 }
 
 // startCopy copies buckets in the background, unless the peer's table is outdated or this link is already copying.
-func (l *link) startCopy(ctx context.Context, wanted *[registry.Buckets]bool, state int32) {
+func (l *link) startCopy(ctx context.Context, wanted *[registry.Buckets]bool, remote *digestResponse) {
+	state := remote.state
 	if state == stateOutdated || l.copying.Swap(true) {
 		return
 	}
@@ -228,6 +230,7 @@ func (l *link) startCopy(ctx context.Context, wanted *[registry.Buckets]bool, st
 		if state == stateComplete {
 			l.m.completeCopies.Add(-1)
 		}
+		l.restored.Store(err == nil && remote.restored)
 		if err != nil && ctx.Err() == nil {
 			l.m.log.Info("cannot copy the instances from a node; retrying", "node", l.peer, "error", err)
 		}

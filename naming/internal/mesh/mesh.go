@@ -44,6 +44,9 @@ type Options struct {
 	ReadyAfter time.Duration
 	// IsNewCluster ends that wait if it returns true. It may be nil.
 	IsNewCluster func() bool
+	// IsRestored reports that the registry has again what this node knew before it started. The wait also ends
+	// when that holds for all nodes. It may be nil.
+	IsRestored func() bool
 	// LostAfter is the time without contact after which a node's instances are hidden. TombstoneRetention is how
 	// long tombstones are kept.
 	LostAfter, TombstoneRetention time.Duration
@@ -149,8 +152,8 @@ func (m *Mesh) Run(ctx context.Context, onNoCopy func()) {
 // updateState ends the wait for a complete copy after ReadyAfter, and detects a long isolation. m.mu must be held.
 func (m *Mesh) updateState(others []string, onNoCopy func()) {
 	now := m.opts.Clock.Now()
-	isNew := !m.ready.Load() && m.opts.IsNewCluster != nil && m.opts.IsNewCluster()
-	if m.state.Load() != stateComplete && (isNew || now.Sub(m.syncStarted) >= m.opts.ReadyAfter) && m.completeCopies.Load() == 0 {
+	lacksNothing := !m.ready.Load() && (m.opts.IsNewCluster != nil && m.opts.IsNewCluster() || m.areAllRestored(others))
+	if m.state.Load() != stateComplete && (lacksNothing || now.Sub(m.syncStarted) >= m.opts.ReadyAfter) && m.completeCopies.Load() == 0 {
 		if onNoCopy != nil && !m.ready.Load() {
 			onNoCopy()
 		}
@@ -163,6 +166,13 @@ func (m *Mesh) updateState(others []string, onNoCopy func()) {
 		m.log.Warn("this node has had no contact with other nodes for a long time; it will copy their instances again when they return",
 			"since", m.lastContact)
 	}
+}
+
+func (m *Mesh) isRestored() bool { return m.opts.IsRestored != nil && m.opts.IsRestored() }
+
+// areAllRestored reports whether this node has all that any node knew before they restarted. m.mu must be held.
+func (m *Mesh) areAllRestored(others []string) bool {
+	return m.isRestored() && !slices.ContainsFunc(others, func(id string) bool { return !m.links[id].restored.Load() })
 }
 
 // markComplete marks the table complete and the node ready. m.mu must be held.

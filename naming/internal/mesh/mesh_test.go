@@ -21,7 +21,7 @@ type digestPeer struct {
 }
 
 func (p *digestPeer) Call(context.Context, string, wire.Method, []byte) ([]byte, error) {
-	return digestResponse{stateComplete, p.digest}.append(nil), nil
+	return digestResponse{state: stateComplete, digest: p.digest}.append(nil), nil
 }
 
 func (*digestPeer) StreamBulk(context.Context, string, wire.Method, []byte) (*wire.Stream, error) {

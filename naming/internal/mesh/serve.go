@@ -17,7 +17,7 @@ func (m *Mesh) Serve(mux *wire.Mux) {
 	mux.Streaming(methodChanges, "naming.changes", m.sendChanges)
 	mux.Streaming(methodCopy, "naming.copy", m.sendCopy)
 	mux.Unary(methodDigest, "naming.digest", func(_ context.Context, _, dst []byte) ([]byte, error) {
-		return digestResponse{m.advertisedState(), m.reg.Digest()}.append(dst), nil
+		return digestResponse{m.advertisedState(), m.isRestored(), m.reg.Digest()}.append(dst), nil
 	})
 	mux.Unary(methodPush, "naming.tell", func(_ context.Context, payload, dst []byte) ([]byte, error) {
 		r := record.NewReader(payload)
@@ -156,8 +156,9 @@ func readChanges(b []byte) (c changesMessage, err error) {
 }
 
 type digestResponse struct {
-	state  int32
-	digest registry.Digest
+	state    int32
+	restored bool // it follows the digest, where older nodes send nothing
+	digest   registry.Digest
 }
 
 func (resp digestResponse) append(b []byte) []byte {
@@ -165,7 +166,7 @@ func (resp digestResponse) append(b []byte) []byte {
 	for _, v := range resp.digest {
 		b = binary.BigEndian.AppendUint64(b, v)
 	}
-	return b
+	return record.AppendBool(b, resp.restored)
 }
 
 func readDigest(b []byte) (resp digestResponse, err error) {
@@ -176,6 +177,7 @@ func readDigest(b []byte) (resp digestResponse, err error) {
 			resp.digest[i] = binary.BigEndian.Uint64(v)
 		}
 	}
+	resp.restored = r.Len() > 0 && r.Bool()
 	r.Rest()
 	return resp, r.Err("the digest from another node")
 }

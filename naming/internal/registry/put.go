@@ -51,6 +51,12 @@ func (r *Registry) put(s *set, i int, found bool, e entry, from source) {
 		}
 	}
 	e.saved = r.shouldSave(s, &e, found && old.saved)
+	if wasAlive && needsClient(s, &old) {
+		r.unsavedSum.Add(-key)
+	}
+	if isAlive && needsClient(s, &e) {
+		r.unsavedSum.Add(key)
+	}
 	if found {
 		s.entries[i] = e
 	} else {
@@ -155,6 +161,9 @@ func (r *Registry) releaseEntry(s *set, old *entry) {
 	}
 	if old.saved {
 		r.savedChanges.Add(1)
+	}
+	if needsClient(s, old) {
+		r.unsavedSum.Add(-key)
 	}
 
 	s.summary = nil

@@ -68,7 +68,8 @@ type Registry struct {
 	changeLog    changeLog
 	history      history
 	counts       Counts
-	sweeps       int // counts sweeps, and so selects the sets for sweepSets
+	sweeps       int           // counts sweeps, and so selects the sets for sweepSets
+	unsavedSum   atomic.Uint64 // of the key hashes; see UnsavedSum
 	savedChanges atomic.Uint64
 	sweptAt      uint32  // in tenths of a second since start
 	now          instant // set by lock

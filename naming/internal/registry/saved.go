@@ -25,6 +25,14 @@ func (s *set) syncResultsSaved(owner *entry) {
 	}
 }
 
+// needsClient reports whether only a client can restore a live entry after a restart of all nodes.
+func needsClient(s *set, e *entry) bool {
+	return e.kind == kindInstance && !e.saved && s.name.lower != "nekoq" // the nodes register themselves
+}
+
+// UnsavedSum identifies the set of instances that only their clients can restore. It is 0 for none.
+func (r *Registry) UnsavedSum() uint64 { return r.unsavedSum.Load() }
+
 // SavedChanges returns a counter that increases when the saved entries need to be written again.
 func (r *Registry) SavedChanges() uint64 { return r.savedChanges.Load() }
 

@@ -97,3 +97,23 @@ func TestLargeDeliveriesWaitForMemory(t *testing.T) {
 		expect[*frame.BasicGetOk](getter)
 	})
 }
+
+func TestABlockedPublishClosesItsChannelAtShutdown(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		b := brokerOn(t, c.Followers()[0])
+		declareQueue(t, b.channel(), "q", nil)
+		b.Stop()
+		b.Config.Cluster.Raft.DiskReserveBytes = 1 << 60
+		b.Start()
+		time.Sleep(5 * time.Second)
+
+		r := b.raw()
+		r.send(1, rawPublish("q", ""))
+		expect[*frame.ConnectionBlocked](r)
+		b.Stop()
+		expect[*frame.ConnectionUnblocked](r)
+		require.Equal(t, frame.ResourceError, expect[*frame.ChannelClose](r).ReplyCode)
+		r.expectClose(frame.ConnectionForced, "shutdown")
+	})
+}

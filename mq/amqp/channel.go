@@ -187,7 +187,10 @@ func (ch *channel) raise(err error, cause frame.Method) {
 	ch.shutDown()
 
 	e := ch.conn.exception(err, cause)
-	if e.Code.IsHard() {
+	if shortage(err) != "" && ch.conn.ctx.Err() != nil {
+		// The connection closes for another reason, which would not tell the client of the loss.
+		ch.conn.listener.deps.Logger.Warn("amqp: dropping the blocked publishes of a closing connection", "from", ch.conn.caller.Load().Addr, "reason", e)
+	} else if e.Code.IsHard() {
 		ch.conn.fail(e)
 		return
 	}

@@ -10,9 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
 	"nekoq/server"
 	"nekoq/services/auth"
+	"nekoq/services/operation"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -239,5 +241,19 @@ func TestLostLeaseAndShutdownCloseConnections(t *testing.T) {
 		c.Isolate(stopped.Node) // the shutdown cannot delete the queue
 		stopped.Stop()
 		r.expectClose(frame.ConnectionForced, "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'")
+	})
+}
+
+func TestDeliveriesOfAKilledNodeReturnAtItsRestart(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		declareQueue(t, b.channel(), "q", nil)
+		r := b.raw()
+		r.send(1, rawPublish("q", "held"), &frame.BasicGet{Queue: "q"})
+		expect[*frame.BasicGetOk](r)
+
+		b.Kill()
+		b.Start()
+		require.Len(t, call(b, &api.Take, &api.TakeRequest{Queue: "q", Wait: operation.Duration(time.Second)}).Messages, 1)
 	})
 }

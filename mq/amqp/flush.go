@@ -133,7 +133,9 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 			outcome, result.Outcomes = result.Outcomes[0], result.Outcomes[1:]
 		}
 
-		ch.reportOutcome(pub, outcome)
+		if lost := ch.reportOutcome(pub, outcome); lost && ch.publishing.mode == modeUnconfirmed {
+			err = frame.PreconditionFailed.Errorf("a direct reply may be lost, because the node of its requester cannot be reached")
+		}
 		if outcome == queuetable.OutcomeFull && ch.publishing.mode != modeConfirm {
 			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, or raise its max_messages or max_bytes",
 				describe("queue", result.FullQueue))
@@ -143,7 +145,8 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 }
 
 // reportOutcome passes a message to the receivers that are not queues, and then returns and confirms it.
-func (ch *channel) reportOutcome(pub *publication, outcome queuetable.Outcome) {
+// It reports whether a direct reply may be lost.
+func (ch *channel) reportOutcome(pub *publication, outcome queuetable.Outcome) (lost bool) {
 	accepted := outcome == queuetable.OutcomeRouted || outcome == queuetable.OutcomeUnrouted
 	if accepted {
 		ch.conn.listener.deps.Service.ForwardCloudEvent(ch.conn.ctx, &pub.Message)
@@ -157,6 +160,7 @@ func (ch *channel) reportOutcome(pub *publication, outcome queuetable.Outcome) {
 		})
 	}
 	ch.confirm(accepted && !failed)
+	return failed
 }
 
 // confirm records the outcome of the next publish. An ack waits for sendAcks, so that one covers many.

@@ -22,10 +22,12 @@ import (
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
 	"nekoq/mq/internal/session"
+	"nekoq/mq/internal/table/amqptable"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -106,7 +108,18 @@ func Start(d Deps, cfg Config) (*Listener, error) {
 	l.consuming.dispatchers = map[dispatcherKey]*dispatcher{}
 
 	l.serving.Go(l.accept)
+	l.running.Go(l.replaceLease)
 	return l, nil
+}
+
+// replaceLease ends the lease of a killed predecessor, so that its deliveries need not wait for the expiry.
+func (l *Listener) replaceLease() {
+	nodes, _ := replica.Read(l.ctx, l.deps.Replica, replica.Linearizable, func(v *state.View) map[uint64]string { return amqptable.ListenerNodes(v) })
+	if slices.Contains(slices.Collect(maps.Values(nodes)), l.deps.Replica.NodeID()) {
+		if s, err := l.sessions.Join(l.ctx); err == nil { // otherwise the lease expires
+			s.Leave()
+		}
+	}
 }
 
 func (l *Listener) accept() {

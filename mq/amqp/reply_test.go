@@ -109,3 +109,15 @@ func TestAnUnreachableRequesterDelaysItsResponderOnce(t *testing.T) {
 		require.Less(t, time.Since(start), 7*time.Second)
 	})
 }
+
+func TestALostReplyWithoutConfirmsClosesItsChannel(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		lost, responder := c.Followers()[0], brokerOn(t, c.Leader()).raw()
+		_, address := brokerOn(t, lost).requester()
+		c.Cut(lost)
+
+		responder.send(1, rawPublish(address, ""))
+		require.Contains(t, expect[*frame.ChannelClose](responder).ReplyText, "cannot be reached")
+	})
+}

@@ -43,8 +43,25 @@ func isFirstCatchUp(msg string, args []any) bool {
 	return msg == "appendEntries rejected, sending older logs" && last > 0 && args[last-1] == "next" && args[last] == uint64(1)
 }
 
+// peerErrorLevels demotes raft's errors about other nodes, which every clean stop causes on all nodes. The
+// sender of a request warns, so its receiver need not. Package peer reports a node that stays away.
+var peerErrorLevels = map[string]slog.Level{
+	"failed to accept connection":               slog.LevelWarn,
+	"failed to appendEntries to":                slog.LevelWarn,
+	"failed to heartbeat to":                    slog.LevelWarn,
+	"failed to make requestVote RPC":            slog.LevelWarn,
+	"failed to pipeline appendEntries":          slog.LevelWarn,
+	"failed to start pipeline replication to":   slog.LevelWarn,
+	"peer has newer term, stopping replication": slog.LevelInfo, // after a transfer of leadership
+	"failed to decode incoming command":         slog.LevelDebug,
+	"failed to flush response":                  slog.LevelDebug,
+}
+
 func (l *hclogger) Log(level hclog.Level, msg string, args ...any) {
-	lv := slogLevel(level)
+	lv, demoted := peerErrorLevels[msg]
+	if !demoted {
+		lv = slogLevel(level)
+	}
 	if msg == missingPrevLogMessage || isFirstCatchUp(msg, args) {
 		lv = slog.LevelDebug
 	}

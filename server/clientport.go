@@ -37,7 +37,11 @@ func newClientPort(n *node) *clientport.Listener {
 func clientPortComponent(n *node, needs []string) lifecycle.Component {
 	return lifecycle.Component{
 		Name: compNative, Needs: append([]string{compHTTP}, needs...),
-		Drain: n.clientPort.Drain, Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(),
+		Stop: n.clientPort.Stop, Failed: n.clientPort.Failed(),
+		Drain: func(ctx context.Context) error {
+			n.beginStop() // not earlier, because the built-in runtime polls to hand its tasks over
+			return n.clientPort.Drain(ctx)
+		},
 		Start: func(context.Context) error {
 			operation.Serve(n.clientMux, n.newGate(), n.catalog.operations())
 			if n.deps.InProcess || n.cfg.Native.Listen == "" {

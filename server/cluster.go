@@ -29,8 +29,11 @@ func (c cluster) Others() (ids []string) {
 	return ids
 }
 
-// Admit rejects new work while this node is in maintenance.
+// Admit rejects new work while this node is in maintenance, and nearly everything once it was removed.
 func (c cluster) Admit(o *operation.Operation) error {
+	if err := c.checkNotRemoved(); err != nil && !isServedWhenRemoved(o) {
+		return err
+	}
 	if o.InMaintenance {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/server/system"
 	"nekoq/services/grpclistener"
 	"nekoq/services/lifecycle"
@@ -21,6 +22,7 @@ type listener struct {
 
 	needsPort    bool          // it has no in-process mode, so Deps.InProcess disables it
 	needsSockets bool          // it cannot use Deps.Network
+	knowsRemoval bool          // it turns clients away once the node was removed; any other listener is drained then
 	drainTimeout time.Duration // how long requests in progress may take at shutdown
 
 	// resolve is set if the address is not simply the value of the setting.
@@ -55,6 +57,7 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 
 	var run runningListener
 	failed := make(chan error, 1)
+	drained, preventEarlyDrain := make(chan struct{}), func() bool { return true }
 	return lifecycle.Component{
 		Name: l.name, Needs: slices.Concat(needs, l.needs), Off: off, Setting: l.setting, Ready: l.ready, Failed: failed, DrainTimeout: l.drainTimeout + time.Second,
 		Start: func(ctx context.Context) (err error) {
@@ -63,10 +66,22 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 			}
 			n.catalog.addListener(l.name, run)
 			n.background.forward(failed, run.Failed())
+			if !l.knowsRemoval {
+				preventEarlyDrain = context.AfterFunc(n.removed, func() {
+					defer close(drained)
+					_ = run.Drain(n.background.ctx) // Stop closes what remains
+				})
+			}
 			return nil
 		},
-		Drain: func(ctx context.Context) error { return run.Drain(ctx) },
-		Stop:  func(ctx context.Context) error { return run.Stop(ctx) },
+		Drain: func(ctx context.Context) error {
+			if preventEarlyDrain() {
+				return run.Drain(ctx)
+			}
+			wake.Wait(ctx, drained)
+			return ctx.Err()
+		},
+		Stop: func(ctx context.Context) error { return run.Stop(ctx) },
 	}
 }
 

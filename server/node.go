@@ -52,11 +52,12 @@ type node struct {
 	settings *settings
 	clock    clock.Clock // in a cluster, a *clustertime.Clock
 
-	services    []service  // the built-in ones and deps.Extra
-	listeners   []listener // those of the services, enabled or not
-	catalog     catalog
-	graph       *lifecycle.Graph
-	background  *background
+	services   []service  // the built-in ones and deps.Extra
+	listeners  []listener // those of the services, enabled or not
+	catalog    catalog
+	graph      *lifecycle.Graph
+	background *background
+	lifetime
 	started     time.Time // set by App.Start and App.Run
 	ownsProcess bool      // set by App.Run
 
@@ -98,7 +99,7 @@ type node struct {
 // newNode creates the parts of the platform that need neither the data directory nor a port.
 func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	n := &node{
-		cfg: cfg, deps: deps, clock: cmp.Or(deps.Clock, clock.System()), background: newBackground(),
+		cfg: cfg, deps: deps, clock: cmp.Or(deps.Clock, clock.System()), background: newBackground(), lifetime: newLifetime(cfg.Node.ID),
 		catalog: catalog{instances: byType{}, listeners: map[string]runningListener{}},
 		tasks:   console.NewTasks(cfg.Node.ID), maintenance: &maintenance.Service{}, clientMux: wire.NewMux(),
 	}

@@ -69,7 +69,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	p, err := peer.New(peer.Deps{
 		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.inbound.Door("cluster"),
 		Software: version, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Trust: keeper, FirstStart: r.firstStart, Dial: r.deps.DialPeer,
-		Version: r.deps.ClusterVersion,
+		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved,
 	}, r.cfg.Cluster.Peer)
 	if err != nil {
 		return err
@@ -122,7 +122,10 @@ func (r *replication) start(ctx context.Context) error {
 // servePeers serves the requests that other nodes forward to this one.
 func (r *replication) servePeers() {
 	// The wrapper hides cluster.Admit from the gate, so these requests are served during maintenance too.
-	gate := r.newGateFor(struct{ operation.Nodes }{r.cluster})
+	gate := r.newGateFor(struct {
+		operation.Nodes
+		lifetime
+	}{r.cluster, r.lifetime})
 	operation.ServeNodes(r.peers.Mux(), gate, r.catalog.operations())
 
 	for _, s := range r.catalog.all() {

@@ -73,7 +73,7 @@ var mqService = service{
 			clients: func() system.Connections { return clientlist.Of(compAMQP, instance[*amqp.Listener](n)) },
 		}, {
 			name: compNATS, setting: "mq.nats.listen",
-			start: w.startNATS, needsSockets: true, drainTimeout: n.cfg.NATS.DrainTimeout,
+			start: w.startNATS, needsSockets: true, knowsRemoval: true, drainTimeout: n.cfg.NATS.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.OfNATS(instance[*broker.Door](n)) },
 		}, w.mqttListener()}

@@ -69,10 +69,10 @@ var namingService = service{
 		w := namingWiring{n}
 		return []listener{{
 			name: compDNS, setting: "naming.dns.listen",
-			start: w.startDNS, needsSockets: true, drainTimeout: 2 * time.Second,
+			start: w.startDNS, needsSockets: true, knowsRemoval: true, drainTimeout: 2 * time.Second,
 		}, {
 			name: compConsul, setting: "consul.listen",
-			start: w.startConsul, drainTimeout: n.cfg.Consul.DrainTimeout,
+			start: w.startConsul, knowsRemoval: true, drainTimeout: n.cfg.Consul.DrainTimeout,
 		}, {
 			name: compPush, setting: "naming.push.listen",
 			start: w.startPush, needsSockets: true, drainTimeout: time.Second,
@@ -92,7 +92,7 @@ func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
 			list:    operation.Typed(gate, &api.List, operationOf(all, api.List.Name)),
 		},
 		Datacenter: w.cfg.Consul.Datacenter, Areas: w.areaNames, Auth: w.auth, Door: w.inbound.Door("dns"), Clock: w.clock,
-		Logger: w.log, Metrics: w.metrics,
+		Logger: w.log, Metrics: w.metrics, Admit: w.checkNotRemoved,
 	}, w.cfg.DNS)
 	if err != nil || w.deps.InProcess {
 		return d, err
@@ -113,7 +113,7 @@ func (w namingWiring) startConsul(ctx context.Context) (runningListener, error) 
 	d, err := consul.New(consul.Deps{
 		Gate: w.newGate(), Operations: w.catalog.operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea,
 		Members: w.consulMembers, Replica: w.replica, Groups: discovery, Instance: discovery.QueryInstance,
-		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth,
+		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth, Admit: w.checkNotRemoved,
 		Version: version, Door: w.inbound.Door("consul"), History: history, Clock: w.clock, Logger: w.log, Metrics: w.metrics,
 	}, w.cfg.Consul)
 	if err != nil || w.deps.InProcess {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"nekoq/hosts"
@@ -23,7 +24,8 @@ var tracesService = service{
 		s, err := traces.Open(traces.Deps{
 			HostName: hosts.NameOf,
 			Replica:  n.replica, Nodes: n.cluster, Auth: n.auth, Outgoing: n.outgoing, DataDir: n.dir.Path, Disk: n.disk, ClusterID: n.cluster.id,
-			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Admit: n.maintenance.AdmitListener,
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
+			Admit: func() error { return cmp.Or(n.checkNotRemoved(), n.maintenance.AdmitListener()) },
 		}, n.cfg.Traces)
 		if err != nil {
 			return running{}, err

@@ -32,6 +32,7 @@ type Deps struct {
 	Datacenter string
 	Areas      iter.Seq[string]      // the current names of all areas; nil means only the default area
 	Auth       auth.Authorizer       // nil allows everything
+	Admit      func() error          // fails if the node serves nothing; may be nil
 	Door       *doors.Door           // the listener's connection and memory limits; nil means unlimited
 	Clock      clock.Clock           // nil selects the system clock
 	Logger     *slog.Logger          // nil discards
@@ -164,6 +165,8 @@ func (s *Door) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	out, handled := s.responder.appendResponse(ctx, (*buf)[:0], req, tcp)
 	if !handled {
 		out = s.responder.upstream.appendResponse(s.ctx, out, req, tcp)
+	} else if s.deps.Admit != nil && s.deps.Admit() != nil { // the response may come from the cache
+		out = appendError(out[:0], req, dns.RcodeServerFailure, s.deps.Admit())
 	}
 	if cap(out) <= 16<<10 {
 		*buf = out[:0]

@@ -118,8 +118,11 @@ func (x *Door) Addr() net.Addr { return x.conn.LocalAddr() }
 // Failed returns the channel for fatal errors, of which this listener has none.
 func (x *Door) Failed() <-chan error { return x.failed }
 
-// Drain does nothing, because there are no requests to wait for.
-func (x *Door) Drain(context.Context) error { return nil }
+// Drain stops responding and pushing. There are no requests to wait for.
+func (x *Door) Drain(context.Context) error {
+	x.cancel()
+	return nil
+}
 
 // Stop closes the port.
 func (x *Door) Stop(context.Context) error {

@@ -67,6 +67,7 @@ type Deps struct {
 	// a name means an anonymous caller. If it is nil, certificates are ignored.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
 	Auth          auth.Authorizer // the gate's authorizer; nil allows everything
+	Admit         func() error    // fails if the node serves nothing; may be nil
 	Version       string
 	Door          *doors.Door           // the connection, memory and rate limits; nil means none
 	Clock         clock.Clock           // nil selects the system clock
@@ -228,6 +229,9 @@ func (s *Door) serve(r *request, path string) error {
 	// Check the login before every route, because some routes respond without passing through the gate.
 	if err := auth.Require(r.Context(), s.deps.Auth, []auth.Demand{auth.LoggedIn()}); err != nil {
 		return err
+	}
+	if s.deps.Admit != nil && s.deps.Admit() != nil {
+		return s.deps.Admit()
 	}
 	if err := s.resolveAgent(r); err != nil {
 		return err

@@ -40,6 +40,9 @@ type Nodes interface {
 func (g *Gate) Reach(nodes Nodes) *Gate {
 	g.nodes = nodes
 	g.admit, _ = nodes.(admission)
+	if life, ok := nodes.(lifetime); ok {
+		g.stopping, g.removed = life.Lifetime()
+	}
 	return g
 }
 

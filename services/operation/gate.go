@@ -19,6 +19,9 @@ type Gate struct {
 	pages  Pages
 	nodes  Nodes // nil serves every request locally
 	admit  admission
+
+	stopping context.Context // ends the calls that wait; a listener ends its streams itself when it drains
+	removed  context.Context // ends the streams, which would never see another change
 }
 
 // admission is an optional interface of Nodes. It rejects operations that this node does not accept at the moment.
@@ -31,7 +34,7 @@ func NewGate(authz auth.Authorizer, pages Pages) *Gate {
 	}
 	policy, _ := authz.(auth.Policy)
 	authn, _ := authz.(auth.Authenticator)
-	return &Gate{authz: authz, policy: policy, authn: authn, pages: pages}
+	return &Gate{authz: authz, policy: policy, authn: authn, pages: pages, stopping: context.Background(), removed: context.Background()}
 }
 
 // accept rejects a request that this node does not admit, or that exceeds its declared limits. It runs
@@ -114,10 +117,19 @@ func (g *Gate) runAuthorized(ctx context.Context, op *Operation, req any, do fun
 		return err
 	}
 
-	if asksToWait(req) {
-		latency.BeginWait(ctx)
+	if !asksToWait(req) {
+		return g.authorizeAndRun(ctx, op, req, do)
 	}
-	return g.authorizeAndRun(ctx, op, req, do)
+
+	// A result that is ready when the node stops is still returned, because it may hold messages or a lock.
+	latency.BeginWait(ctx)
+	ctx, cancel := until(ctx, g.stopping)
+	defer cancel()
+	err := g.authorizeAndRun(ctx, op, req, do)
+	if g.stopping.Err() != nil && errs.CodeOf(err) == errs.Canceled {
+		return context.Cause(g.stopping)
+	}
+	return err
 }
 
 // authorizeAndRun returns the result of do only if the policy that allowed the request still holds: for a
@@ -253,8 +265,9 @@ func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, erro
 
 	// Permissions can be revoked while the stream is open, so watch them.
 	ctx, demands := g.withPermit(ctx, op, req)
-	f := &authorizedStream{openCtx: ctx}
-	f.permissionCtx, f.stop = g.policy.Follow(ctx, demands)
+	asMember, cancel := until(ctx, g.removed)
+	permitted, unfollow := g.policy.Follow(asMember, demands)
+	f := &authorizedStream{openCtx: ctx, permissionCtx: permitted, stop: func() { unfollow(); cancel() }}
 	m, err := open(f.permissionCtx, req)
 	if err != nil {
 		f.stop()
@@ -274,7 +287,7 @@ func (g *Gate) Open(ctx context.Context, op *Operation, req any) (Messages, erro
 type authorizedStream struct {
 	Messages
 	openCtx       context.Context // has the permit
-	permissionCtx context.Context // ends within half a second after a permission is lost
+	permissionCtx context.Context // ends within half a second after a permission is lost, or the node is removed
 	stop          func()
 
 	// mergedCtx ends with readerCtx or permissionCtx. It is cached, because a reader usually passes the

@@ -18,6 +18,18 @@ func asksToWait(req any) bool {
 	return ok && w.Waits() > 0
 }
 
+// lifetime is an optional interface of Nodes. The cause of each context is the error for the caller.
+type lifetime interface {
+	Lifetime() (stopping, removed context.Context)
+}
+
+// until returns a context that also ends with end, and then has its cause.
+func until(ctx, end context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	detach := context.AfterFunc(end, func() { cancel(context.Cause(end)) })
+	return ctx, func() { detach(); cancel(nil) }
+}
+
 // withPermit gives an authorized request its auth.Permit, and returns the permissions that it declares.
 // Those that its handler checks are added through Granted.
 func (g *Gate) withPermit(ctx context.Context, op *Operation, req any) (context.Context, []auth.Demand) {

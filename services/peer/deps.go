@@ -38,6 +38,8 @@ type Deps struct {
 	Trust *trust.Keeper
 	// FirstStart stores the root user of a new cluster in the state. It must be idempotent.
 	FirstStart func(ctx context.Context, f *trust.FirstStart) error
+	// OnRemoved, if set, is called once when this node learns that it was removed. It must not block.
+	OnRemoved func()
 	// Version overrides SupportedVersion in tests.
 	Version uint32
 }

@@ -124,6 +124,10 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 func (s *Service) markRemoved(reason string) {
 	if s.removedReason.CompareAndSwap(nil, &reason) {
 		s.log.Error("this node was removed from the cluster and has stopped serving", "reason", reason)
+		if s.deps.OnRemoved != nil {
+			s.deps.OnRemoved()
+		}
+
 		// Nodes that were removed together may be a majority of their last known configuration. They must
 		// not continue as a cluster of their own.
 		s.conns.closeIf(func(connInfo) bool { return true })

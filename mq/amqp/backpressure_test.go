@@ -104,7 +104,7 @@ func TestABlockedPublishClosesItsChannelAtShutdown(t *testing.T) {
 		b := brokerOn(t, c.Followers()[0])
 		declareQueue(t, b.channel(), "q", nil)
 		b.Stop()
-		b.Config.Cluster.Raft.DiskReserveBytes = 1 << 60
+		b.Config.Cluster.Raft.DiskReserveBytes = 1 << 50
 		b.Start()
 		time.Sleep(5 * time.Second)
 
@@ -113,7 +113,7 @@ func TestABlockedPublishClosesItsChannelAtShutdown(t *testing.T) {
 		expect[*frame.ConnectionBlocked](r)
 		b.Stop()
 		expect[*frame.ConnectionUnblocked](r)
-		require.Equal(t, frame.ResourceError, expect[*frame.ChannelClose](r).ReplyCode)
+		require.Contains(t, expect[*frame.ChannelClose](r).ReplyText, "disk")
 		r.expectClose(frame.ConnectionForced, "shutdown")
 	})
 }

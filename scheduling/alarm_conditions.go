@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -66,7 +67,7 @@ func findMissingJobs(v *state.View, now uint64) (jobs []uint32, err error) {
 
 	err = eachJob(v, &api.Choice{}, nil, func(_ []byte, job uint32, head *table.Head, plan *table.Plan) bool {
 		isOverdue := func(a table.Alarm) bool {
-			return max(plan.LastSuccess, head.Created)+a.Silence < now && watchesJob(&a, head.Area, head.Rules.Labels)
+			return cmp.Or(plan.LastSuccess, head.Created)+a.Silence < now && watchesJob(&a, head.Area, head.Rules.Labels)
 		}
 		if !plan.Paused && plan.Trouble&table.TroubleMissing == 0 && slices.ContainsFunc(alarms, isOverdue) {
 			jobs = append(jobs, job)

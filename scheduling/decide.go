@@ -23,7 +23,7 @@ func decide(now uint64, head *table.Head, plan *table.Plan, scheduleOf func(vers
 	if plan.Next == 0 || plan.Next > now && !plan.Replan {
 		return f, false
 	}
-	for _, span := range plan.Past { // the state's time is monotonic, but the leader's clock may be behind it
+	for _, span := range plan.Past { // the leader's clock may be behind the state's time
 		now = max(now, span.Until)
 	}
 	f = table.Firing{Cursor: plan.Cursor, Edit: plan.Generation, To: max(now, plan.Cursor)}
@@ -32,9 +32,14 @@ func decide(now uint64, head *table.Head, plan *table.Plan, scheduleOf func(vers
 		return f, true
 	}
 
-	current := scheduleOf(head.Version)
+	current := scheduleOf(head.Version).ExtendedTo(timeOf(plan.Cursor))
 	periods := make([]period, 0, len(plan.Past)+1)
 	after := plan.Cursor
+	for _, r := range plan.Ran {
+		if r.From <= f.To { // a due time that has run supersedes those before it
+			after = max(after, r.Until)
+		}
+	}
 	for _, span := range append(slices.Clone(plan.Past), table.Span{Until: f.To, Version: head.Version, Paused: plan.Paused}) {
 		p := period{Span: span, after: after, schedule: current}
 		if span.Version != head.Version {
@@ -55,11 +60,20 @@ func decide(now uint64, head *table.Head, plan *table.Plan, scheduleOf func(vers
 		return n
 	}))
 	if current != nil && !plan.Paused {
-		if next, more := current.Next(timeOf(f.To)); more {
-			f.Next, f.Moved = millis(next.At), next.Moved
-		}
+		f.Next, f.Moved = nextDue(current, f.To, plan.Ran)
 	}
 	return f, true
+}
+
+// nextDue returns the first due time after a time that has not run yet, or 0.
+func nextDue(s *schedule.Schedule, after uint64, ran []table.Range) (at uint64, moved bool) {
+	next, ok := s.Next(timeOf(after))
+	for _, r := range ran {
+		if at := millis(next.At); ok && r.From <= at && at <= r.Until {
+			next, ok = s.Next(timeOf(r.Until))
+		}
+	}
+	return millis(next.At), next.Moved
 }
 
 // period is an interval during which a job's schedule and pause state did not change.
@@ -134,9 +148,7 @@ func decideAfterEnd(now uint64, head *table.Head, plan *table.Plan, s *schedule.
 	if plan.Replan {
 		f.To = plan.Cursor
 		if idle {
-			if next, ok := s.Next(timeOf(plan.Cursor)); ok {
-				f.Next = millis(next.At)
-			}
+			f.Next, _ = nextDue(s, plan.Cursor, plan.Ran)
 		}
 		return
 	}
@@ -156,8 +168,6 @@ func decideAfterEnd(now uint64, head *table.Head, plan *table.Plan, s *schedule.
 	f.To = now
 	f.Missed = []table.Missed{{From: plan.Next, Until: plan.Next, Count: 1, Version: head.Version}}
 	if idle {
-		if next, ok := s.Next(timeOf(now)); ok {
-			f.Next = millis(next.At)
-		}
+		f.Next, _ = nextDue(s, now, plan.Ran)
 	}
 }

@@ -162,7 +162,7 @@ func (e *runEmail) readOutput(ctx context.Context) (output string, incomplete bo
 }
 
 func (e *runEmail) onFailure(f engine.Failure) (retry bool) {
-	if f.Blocked || f.Permanent || e.clock.Now().Sub(timeOf(e.Result.Ended)) >= emailRetryPeriod {
+	if f.Blocked || f.Permanent || e.clock.Now().Sub(timeOf(e.Result.Ended)).Abs() >= emailRetryPeriod {
 		e.log.Error("jobs: gave up on the email of a run", "job", e.job, "run", e.run, "error", f.Err)
 		return false
 	}

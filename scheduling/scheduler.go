@@ -83,7 +83,7 @@ func (sc *scheduler) step(ctx context.Context) (more bool) {
 		sc.dispatchNeeded = false
 		gone := sc.reapHolders(ctx)
 		dispatched := sc.dispatchWaiting(ctx, now)
-		sc.dispatchNeeded = gone || dispatched
+		sc.dispatchNeeded = sc.rewindJobs(ctx) || gone || dispatched
 	}
 	if since := sc.clock.Now().Sub(sc.lastTimeoutCheck); since < 0 || since >= max(sc.timeoutCheckDelay, time.Second) {
 		sc.enforceTimeouts(ctx)
@@ -245,6 +245,19 @@ func (sc *scheduler) hashKey(v *state.View, job uint32, head *table.Head, number
 	return key, nil
 }
 
+// rewindJobs rewinds a batch of jobs, if the clock went back.
+func (sc *scheduler) rewindJobs(ctx context.Context) (more bool) {
+	err := sc.withView(ctx, func(v *state.View) error { _, more = v.Get(table.Numbers, table.RewindKey); return nil })
+	if more {
+		_, err = replica.Submit(replica.AsNode(ctx, "jobs"), sc.replica, table.KindRewind, nil)
+	}
+	if err != nil {
+		sc.waiting = true // retry on the next tick
+		sc.warnRetry(ctx, "failed to follow the clock back", err)
+	}
+	return more && err == nil
+}
+
 // reapHolders ends the attempts of dead holders as lost.
 func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 	var gone []uint64
@@ -276,7 +289,7 @@ func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool) {
 	var payload table.Dispatch
 	var orphans table.Cancel // parts that are pinned to a dead holder
-	scanOrphans := sc.lastOrphanScan+1000 < now
+	scanOrphans := sc.lastOrphanScan+1000 < now || now < sc.lastOrphanScan
 	if scanOrphans {
 		sc.lastOrphanScan = now
 	}

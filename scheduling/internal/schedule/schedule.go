@@ -201,6 +201,16 @@ func (s *Schedule) Next(after time.Time) (Due, bool) {
 	return due, true
 }
 
+// ExtendedTo returns s with an interval that also counts back from its anchor to t. s may be nil.
+func (s *Schedule) ExtendedTo(t time.Time) *Schedule {
+	if s == nil || s.kind != byInterval || !t.Before(s.first) || !s.start.IsZero() {
+		return s
+	}
+	extended := *s
+	extended.first = t.Add(s.first.Sub(t)%s.step - s.step)
+	return &extended
+}
+
 // maxYear is the last year that RFC 3339 can represent.
 const maxYear = 9999
 

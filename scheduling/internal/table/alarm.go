@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -192,7 +193,7 @@ func applyMissing(tx *state.Tx, p Missing) ([]byte, error) {
 			return nil, err
 		}
 		rt.reportTrouble(head, plan, TroubleMissing, job, plan.LastRun,
-			0, fmt.Sprintf("no run has succeeded since %s", formatMillis(max(plan.LastSuccess, head.Created))))
+			0, fmt.Sprintf("no run has succeeded since %s", formatMillis(cmp.Or(plan.LastSuccess, head.Created))))
 		putPlan(tx, job, plan)
 	}
 	rt.flush()

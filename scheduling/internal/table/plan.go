@@ -195,6 +195,9 @@ func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 		rt.recordMissed(&head, &plan, f.Job, m)
 	}
 	for _, r := range f.Runs {
+		if rt.tx.AtLeastVersion(state.ClockSince) {
+			plan.Ran = addRun(plan.Ran, r.Due)
+		}
 		run := Run{Due: r.Due, Moved: r.Moved, Cause: BySchedule, Version: r.Version}
 		// With MissedAll, the runs queue behind each other. Otherwise the concurrency policy would skip
 		// all but the first.

@@ -213,6 +213,7 @@ type Plan struct {
 	LastEnded   uint64
 	LastSuccess uint64
 	Met         []uint32 // upstream jobs whose condition was met since dependencies last started a run
+	Ran         []Range  // the due times that have run, in case the clock goes back
 }
 
 // Fields defines the stored encoding.
@@ -233,6 +234,9 @@ func (p *Plan) Fields(c *record.Codec) {
 	c.Uint(&p.LastEnded)
 	c.Uint(&p.LastSuccess)
 	record.List(c, &p.Met, record.Uint)
+	if c.More(len(p.Ran) > 0) {
+		record.List(c, &p.Ran, record.Struct)
+	}
 }
 
 func packBits(flags ...bool) (b uint8) {

@@ -58,7 +58,7 @@ const (
 	Limits    state.TableID = 0x10e // name → Limit
 	Alarms    state.TableID = 0x10f // name → Alarm
 	Notices   state.TableID = 0x110 // number → Notice that is yet to be sent
-	Numbers   state.TableID = 0x111 // "job", "notice" → the last number
+	Numbers   state.TableID = 0x111 // "job", "notice" → the last number; RewindKey
 
 	OpenAlerts state.TableID = 0x112 // job, alarm → OpenAlert
 	Emails     state.TableID = 0x113 // job, run, 0 → Email
@@ -87,6 +87,7 @@ const (
 	KindStartTraced    command.Kind = 0x4018 // KindStart with a trace
 	KindRemind         command.Kind = 0x4019 // repeats the notices of open alerts
 	KindEmailed        command.Kind = 0x401a // deletes the Email of a RunKey
+	KindRewind         command.Kind = 0x401b // follows the clock back; no payload
 )
 
 // EmailSince is the first cluster version that has email, reminders and silences.
@@ -195,6 +196,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, statetable.Decoded(applyStartTraced))
 	reg.Handle(KindRemind, "jobs_remind", EmailSince, statetable.Decoded(applyRemind))
 	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, statetable.Decoded(applyEmailed))
+	reg.Handle(KindRewind, "jobs_rewind", state.ClockSince, applyRewind)
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Join](reg, KindJoin)
@@ -205,11 +207,12 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Audited(KindSet, KindPause, KindStart, KindStartTraced, KindCancel, KindSetCalendar,
 		KindDeleteCalendar, KindSetLimit, KindDeleteLimit, KindSetAlarm, KindDeleteAlarm)
 	reg.Unaudited("runs are recorded in the history of their job", KindFire, KindGive, KindEnd, KindLose, KindSent, KindMissing)
-	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed)
+	reg.Unaudited("the leader only carries out a definition", KindRemind, KindEmailed, KindRewind)
 	reg.Unaudited("worker registrations are routine and temporary", KindJoin, KindRetire)
 
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
 	reg.OnRestored(resetAfterRestore)
+	reg.OnClockBack(beginRewind)
 	areas.AddUser("jobs", func(r state.Reader, area string) bool {
 		return statetable.Any(r, Jobs, prefixStart(area), prefixEnd(area))
 	})

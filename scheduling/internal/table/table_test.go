@@ -106,6 +106,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindStartTraced, Payload: record.Encode(&StartTraced{
 			Start: Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20}, Trace: tracecontext.Trace{Parent: "parent"},
 		})},
+		{Kind: KindRewind},
 	})
 }
 

@@ -89,3 +89,19 @@ func DeleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
 		return true
 	})
 }
+
+// OnClockBack calls rewind for each row of a bounded table when the replicated time goes back from from to
+// now, and stores what it changes. A clock that has lost its date must not end any lifetime, and is ignored.
+func OnClockBack[T any, P record.Pointer[T]](reg *state.Registry, t state.TableID, rewind func(row *T, from, now int64)) {
+	const earliest = 1_767_225_600e9 // 2026, which precedes this code
+	reg.OnClockBack(func(tx *state.Tx, from int64) {
+		_ = Scan[T, P](tx, t, nil, nil, func(key []byte, row T) bool { // its readers report a corrupt row
+			before := record.Encode(P(&row))
+			rewind(&row, from, tx.Time())
+			if after := record.Encode(P(&row)); tx.Time() >= earliest && !bytes.Equal(before, after) {
+				tx.Put(t, bytes.Clone(key), after)
+			}
+			return true
+		})
+	})
+}

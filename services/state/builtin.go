@@ -37,6 +37,7 @@ func registerBuiltins(r *Registry) {
 	r.Unaudited("each step is audited separately", KindSteps)
 	registerIdempotency(r)
 	registerClock(r)
+	r.OnClockBack(rewindRetries)
 	r.Handle(KindAbsent, "absent", AbsentSince, applyAbsent)
 	r.Unaudited("it changes nothing", KindAbsent)
 }

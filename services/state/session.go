@@ -351,3 +351,19 @@ func readOutcome(r *record.Reader) outcome {
 
 // Sessions returns the number of client sessions.
 func (m *Machine) Sessions() int { return int(m.sessionCount.Load()) }
+
+// rewindRetries dates the sessions and idempotency keys of the future to the present, so that they expire.
+func rewindRetries(tx *Tx, _ int64) {
+	t := &tx.m.sessions
+	t.lru = nil // its order relies on the time not going back
+	for _, id := range slices.Sorted(maps.Keys(t.byID)) {
+		t.byID[id].lastUse = min(t.byID[id].lastUse, tx.Time())
+		t.markDirty(t.byID[id])
+	}
+	now := binary.BigEndian.AppendUint64(nil, uint64(tx.Time()))
+	tx.Scan(tableIdempotencyAge, binary.BigEndian.AppendUint64(nil, uint64(tx.Time()+1)), nil, func(key, _ []byte) bool {
+		tx.Put(tableIdempotencyAge, slices.Concat(now, key[8:]), nil)
+		tx.DeleteFound(tableIdempotencyAge, slices.Clone(key))
+		return true
+	})
+}

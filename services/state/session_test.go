@@ -257,3 +257,26 @@ func TestSessionResultsAreBoundedTogether(t *testing.T) {
 	require.Equal(t, first, f.apply(with(put("a", "1"), small, 1, 1)))
 	require.Less(t, f.sessions.bytes, 1<<10)
 }
+
+func TestSessionsAndKeysOfTheFutureExpire(t *testing.T) {
+	at := func(c command.Command, d time.Duration) command.Command {
+		c.Time = int64(d)
+		return c
+	}
+	f := open(t, Options{Mode: Volatile})
+	f.apply(SetClusterVersion(ClockSince), at(OpenSession(0), 100*time.Hour), KeepResponse(keyOf(1, 0), []byte("response"), false))
+	f.apply(OpenSession(0))
+	f.sessions.leastRecentlyUsed(int64(101 * time.Hour))
+
+	f.apply(at(ClockBack(), time.Hour))
+	require.Empty(t, f.sessions.lru, "a restarted node would evict another session")
+	f.reopen()
+
+	cutoff := time.Unix(0, int64(2*time.Hour))
+	f.apply(ExpireSessions(cutoff), ExpireResponses(cutoff, 0))
+	require.Zero(t, f.Sessions())
+	v := f.View()
+	defer v.Release()
+	_, found := OldestIdempotent(v)
+	require.False(t, found)
+}

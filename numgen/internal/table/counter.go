@@ -94,7 +94,7 @@ func errClockAhead(by time.Duration) error {
 		by.Round(time.Second), maxAheadOfCluster)
 }
 
-// applyAllocate allocates the next numbers of a sequence. The period never moves back: a node whose clock
+// applyAllocate allocates the next numbers of a sequence. Only rewindCounters moves the period back: a node whose clock
 // is behind gets numbers of the newer period, which the result names.
 func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	a, err := decodeAllocation(cmd.Payload)
@@ -106,6 +106,7 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, err
 	}
 
+	before := c
 	if a.Period > c.period {
 		if ahead := int64(a.PeriodStart) - tx.Time()/int64(time.Second); ahead > int64(maxAheadOfCluster/time.Second) {
 			return nil, errClockAhead(time.Duration(min(ahead, math.MaxInt32)) * time.Second)
@@ -115,14 +116,40 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			return nil, err
 		}
 		c.period, c.next = a.Period, c.start+skip
+		if next, used := tx.Get(Periods, freeKey(a.Element, a.Period)); used {
+			c.next = binary.BigEndian.Uint64(next) + skip
+		}
 	}
 	if c.next > MaxNumber || a.N > MaxNumber-c.next+1 {
 		return nil, errs.New(errs.Exhausted, "the sequence has %d numbers left before %d",
 			uint64(MaxNumber)+1-min(c.next, MaxNumber+1), uint64(MaxNumber))
 	}
 
+	if c.period != before.period && tx.AtLeastVersion(state.ClockSince) {
+		before.leavePeriod(tx, a.Element)
+	}
 	first := c.next
 	c.next += a.N
 	c.put(tx, a.Element)
 	return record.AppendUints(make([]byte, 0, 3*binary.MaxVarintLen64), first, c.period, a.AtMS), nil
+}
+
+func (c counter) leavePeriod(tx *state.Tx, element uint32) {
+	tx.Put(Periods, freeKey(element, c.period), binary.BigEndian.AppendUint64(nil, c.next))
+}
+
+// rewindCounters moves each counter to its first recorded period, from which the next allocation advances
+// to the present one. The numbers that were issued in earlier periods are unknown.
+func rewindCounters(tx *state.Tx, _ int64) {
+	_ = List(tx, "", "", func(g Generator) bool { // its readers report a corrupt row
+		if c, err := getCounter(tx, g.Element); err == nil && c.period != 0 {
+			c.leavePeriod(tx, g.Element)
+			tx.Scan(Periods, elementKey(g.Element), nil, func(key, next []byte) bool {
+				c.period, c.next = binary.BigEndian.Uint64(key[4:]), binary.BigEndian.Uint64(next)
+				return false
+			})
+			c.put(tx, g.Element)
+		}
+		return true
+	})
 }

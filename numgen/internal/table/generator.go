@@ -278,6 +278,7 @@ func applyDelete(tx *state.Tx, p Delete) ([]byte, error) {
 
 	tx.Delete(Generators, []byte(p.Name))
 	tx.Delete(Counters, elementKey(g.Element))
+	statetable.DeleteRange(tx, Periods, elementKey(g.Element), elementKey(g.Element+1))
 	statetable.DeleteRange(tx, FreeBlocks, elementKey(g.Element), elementKey(g.Element+1))
 	statetable.DeleteRange(tx, SegmentHolders, elementKey(g.Element), elementKey(g.Element+1))
 	tx.Put(Meta, elementsKey, record.Encode(&elementCounts{last: e.last, count: e.count - 1}))

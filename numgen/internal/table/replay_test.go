@@ -106,5 +106,6 @@ func TestFormats(t *testing.T) {
 		{Kind: KindCreate, Payload: record.Encode(&Create{Name: "bills", Kind: "segment", Options: Options{Start: 1, MinStep: 5, MaxStep: 50}})},
 		{Kind: KindLeaseSegment, Payload: record.Encode(&LeaseSegment{Element: 1002, Holder: "client:b@ann", Ephemeral: true, Step: 20, Nonce: 8})},
 		{Kind: KindLeaseSegment, Payload: record.Encode(&LeaseSegment{Element: 1002, Holder: "client:b@ann", Ephemeral: true, Step: 30, Nonce: 9})},
+		{Kind: KindAllocate, Payload: (&Allocation{Element: 1002, N: 3, Period: 20_000, PeriodStart: ms / 1000, AtMS: ms + 5}).Encode()},
 	})
 }

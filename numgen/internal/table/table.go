@@ -26,6 +26,7 @@ const (
 	FreeBlocks     state.TableID = 0x44 // element, lo → hi of a returned block
 	SegmentHolders state.TableID = 0x45 // element, holder → segmentHolder
 	Meta           state.TableID = 0x46 // "elements" → elementCounts, "restored" → restoreRecord
+	Periods        state.TableID = 0x47 // element, reset period that the counter has left → its next number
 )
 
 // The commands, with their payloads and results.
@@ -63,6 +64,7 @@ func Register(reg *state.Registry) {
 	reg.Table(FreeBlocks, "numgen_free_blocks")
 	reg.Table(SegmentHolders, "numgen_segment_holders")
 	reg.Table(Meta, "numgen_meta")
+	reg.Table(Periods, "numgen_periods")
 
 	reg.Handle(KindCreate, "numgen_create", 1, statetable.Decoded(applyCreate))
 	reg.Handle(KindUpdate, "numgen_update", 1, statetable.Decoded(applyUpdate))
@@ -79,6 +81,8 @@ func Register(reg *state.Registry) {
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
 
 	reg.OnRestored(skipAfterRestore)
+	reg.OnClockBack(rewindCounters)
+	statetable.OnClockBack(reg, Workers, func(w *Worker, from, now int64) { w.Expires = max(w.Expires-(from-now)/1e6, 0) })
 }
 
 // Event describes a change of a generator to watchers. Its key is the generator's name.

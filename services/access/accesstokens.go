@@ -92,7 +92,7 @@ func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant 
 		}
 	}
 	session, ok := credentials.Open(s.SessionKey(d), credentials.ForRefresh, token, now)
-	credential := auth.Shown{Revision: session.Revision, By: session.By}
+	credential := auth.Shown{Revision: session.Revision, Until: session.Until.UnixNano(), By: session.By}
 	var perms *accesstable.Rights
 	if ok {
 		perms, ok = d.Again(session.User, credential, now)
@@ -152,7 +152,7 @@ func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audie
 
 	d := s.directory()
 	claims := accesstoken.New(grant.user, audience, now, ttl)
-	claims.Revision, claims.By = grant.credential.Revision, grant.credential.By
+	claims.Revision, claims.By = max(grant.credential.Revision, d.TimedFrom), grant.credential.By
 	if u, ok := d.User(grant.user); ok {
 		claims.Roles = u.AllRoles()
 	}

@@ -270,7 +270,7 @@ func (s *Service) checkPolicyAge(service string) error {
 	if s.cfg.MaxPolicyAge == 0 || !servesWithoutLeader(service) {
 		return nil
 	}
-	age := time.Duration(s.clock.Now().UnixNano() - s.lastLeaderContact.Load())
+	age := time.Duration(s.clock.Now().UnixNano() - s.lastLeaderContact.Load()).Abs()
 	if age <= s.cfg.MaxPolicyAge {
 		return nil
 	}

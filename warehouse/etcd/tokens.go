@@ -94,7 +94,7 @@ func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, 
 	}
 
 	permissions, ok := users.Again(l.user, l.credential, now)
-	return permissions, l.credential, ok && (s.logins.renew(token, l, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+	return permissions, l.credential, ok && (l.credential.Revision >= users.TimedFrom && s.logins.renew(token, l, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
 }
 
 // endsWithToken reports whether the caller's streams end when its credential becomes invalid. That is so

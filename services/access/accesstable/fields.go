@@ -45,6 +45,9 @@ func (m *AuthMeta) Fields(c *record.Codec) {
 	if c.More(m.OwnersSince != 0) {
 		c.Uint(&m.OwnersSince)
 	}
+	if c.More(m.TimedFrom != 0) { // raiseRevision has set OwnersSince
+		c.Uint(&m.TimedFrom)
+	}
 }
 
 func (t *Token) Fields(c *record.Codec) {

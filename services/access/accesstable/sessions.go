@@ -148,3 +148,27 @@ func deleteSessionsOf(tx *state.Tx, user string) error {
 func EachSession(r state.Reader, fn func(s *Session) bool) error {
 	return statetable.Scan(r, Sessions, []byte{1}, nil, func(_ []byte, s Session) bool { return fn(&s) })
 }
+
+// registerClockBack keeps the credentials that were issued by a clock that was ahead from living longer.
+func registerClockBack(reg *state.Registry) {
+	restart := func(created, expires *int64, now int64) {
+		if *created > now && *expires != 0 {
+			*created, *expires = now, now+*expires-*created
+		}
+	}
+	statetable.OnClockBack(reg, AccountKeys, func(k *AccountKey, _, now int64) { restart(&k.Created, &k.Expires, now) })
+	statetable.OnClockBack(reg, Tokens, func(t *Token, _, now int64) { restart(&t.Created, &t.Expires, now) })
+	statetable.OnClockBack(reg, SigningKeys, func(k *SigningKey, from, now int64) {
+		if k.From > now+int64(LongestToken) {
+			k.From -= from - now
+		}
+	})
+
+	reg.OnClockBack(func(tx *state.Tx, from int64) {
+		if m, err := ReadMeta(tx); err == nil && m.Enabled && from-tx.Time() > int64(state.LargeStep) {
+			m.TimedFrom = m.Revision + 1
+			raiseRevision(tx, m)
+			statetable.DeleteRange(tx, Sessions, nil, nil)
+		}
+	})
+}

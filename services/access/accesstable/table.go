@@ -129,6 +129,7 @@ type AuthMeta struct {
 	// OwnersSince is the first auth revision at cluster version 3, or 0. A user who was created from then on
 	// is not the actor of a definition that was stored without an owner.
 	OwnersSince uint64
+	TimedFrom   uint64 // ends the earlier logins that carry their own expiry, after the clock went back
 }
 
 // Token is an API token, which an application sends instead of a password.
@@ -315,6 +316,7 @@ func Register(reg *state.Registry) {
 	)
 	reg.Audited(KindImport, KindTokenRevoke)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
+	registerClockBack(reg)
 	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
 	reg.Current(IndexName) // requests read it without a view
 }

@@ -117,7 +117,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	template := &x509.Certificate{
 		SerialNumber: serialNumber(uint64(now.Unix())),
 		Subject:      pkix.Name{CommonName: "NekoQ cluster " + cluster},
-		NotBefore:    now.Add(-Before), NotAfter: now.Add(AuthorityLife),
+		NotBefore:    now.Add(-AuthorityLife), NotAfter: now.Add(AuthorityLife), // the clock may be ahead
 		IsCA: true, MaxPathLenZero: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	c, err := sign(template, template, &key.PublicKey, key)

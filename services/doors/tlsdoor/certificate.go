@@ -209,15 +209,15 @@ func (k *Keeper) setCertificate(c *tls.Certificate, source string) {
 	k.log.Info("TLS: listener certificate loaded", "from", source, "names", pki.NamesOf(c.Leaf), "until", c.Leaf.NotAfter)
 }
 
-// isRenewalDue reports whether the certificate is missing or past two thirds of its lifetime. It returns
-// false during the retry delay.
+// isRenewalDue reports whether the certificate is missing, not valid yet, or past two thirds of its
+// lifetime. It returns false during the retry delay.
 func (k *Keeper) isRenewalDue() bool {
 	now := k.deps.Clock.Now()
 	if now.Before(k.nextRenewal) {
 		return false
 	}
 	c := k.certificate.Load()
-	return c == nil || now.After(c.Leaf.NotBefore.Add(c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)*2/3))
+	return c == nil || now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotBefore.Add(c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)*2/3))
 }
 
 // renewRetryDelay is the wait after a failed renewal of an existing certificate.

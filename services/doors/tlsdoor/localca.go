@@ -63,7 +63,7 @@ func (a *OwnAuthority) create(certPath, keyPath string) (err error) {
 	now := a.clock.Now()
 	template := x509.Certificate{
 		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "NekoQ on " + host},
-		NotBefore: now.Add(-pki.Before), NotAfter: now.Add(pki.AuthorityLife),
+		NotBefore: now.Add(-pki.AuthorityLife), NotAfter: now.Add(pki.AuthorityLife), // the clock may be ahead
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, &template, a.key.Public(), a.key)

@@ -266,6 +266,11 @@ func TestOwnAuthority(t *testing.T) {
 	_, err = f.dial(&tls.Config{RootCAs: pki.Bundle(own.Bundle()).Pool()})
 	require.NoError(t, err)
 
+	f.clock.Step(-161 * 24 * time.Hour) // before the CA was created
+	f.advanceUntil("a certificate of the present", func() bool { return f.k.Ends().Before(ends) })
+	_, err = f.dial(&tls.Config{RootCAs: pki.Bundle(own.Bundle()).Pool(), Time: f.clock.Now})
+	require.NoError(t, err)
+
 	require.NoError(t, os.Remove(filepath.Join(f.dir, "tls", caKeyFile)))
 	_, _, err = OpenOwn(filepath.Join(f.dir, "tls"), f.clock)
 	require.ErrorContains(t, err, OwnFile)

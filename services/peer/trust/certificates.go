@@ -120,13 +120,13 @@ func appendChain(c *tls.Certificate, chain []*x509.Certificate) {
 	}
 }
 
-// Renew reissues the node certificate after two thirds of its lifetime, or picks up a newly installed one.
+// Renew reissues the node certificate outside the first two thirds of its lifetime, or picks up a newly installed one.
 func (k *Keeper) Renew() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	snap := *k.current.Load()
-	if snap.nodeCert == nil || snap.signer == nil || k.deps.Clock.Now().Sub(snap.nodeCert.Leaf.NotBefore) < pki.Before+pki.RenewAfter {
+	snap, now := *k.current.Load(), k.deps.Clock.Now()
+	if c := snap.nodeCert; c == nil || snap.signer == nil || now.After(c.Leaf.NotBefore) && now.Sub(c.Leaf.NotBefore) < pki.Before+pki.RenewAfter {
 		return k.reloadInstalled()
 	}
 

@@ -49,4 +49,10 @@ func TestNodeRestartsAfterAYear(t *testing.T) {
 	require.NoError(t, k.Renew())
 	clock.Advance(pki.RenewAfter)
 	require.NoError(t, datesOf(k))
+
+	// It replaces one from the future.
+	clock.Step(-100 * 24 * time.Hour)
+	require.Error(t, datesOf(k))
+	require.NoError(t, k.Renew())
+	require.NoError(t, datesOf(k))
 }

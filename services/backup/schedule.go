@@ -29,6 +29,7 @@ const (
 const (
 	pollInterval = 10 * time.Second
 	retryAfter   = 5 * time.Minute
+	maxSkew      = time.Minute // between nodes that share the directory
 )
 
 // runSchedule writes a backup whenever one is due and this node is responsible for it.
@@ -70,7 +71,7 @@ func lastDueTime(cfg *Config, now time.Time) time.Time {
 // complete backup, unless allow_incomplete is set.
 func (s *Service) saveIfDue(cfg *Config, now time.Time) error {
 	files, err := s.listFiles(cfg.Dir)
-	firstOfPeriod := err != nil || len(files) == 0 || files[0].takenAt.Before(lastDueTime(cfg, now))
+	firstOfPeriod := err != nil || len(files) == 0 || files[0].takenAt.Before(lastDueTime(cfg, now)) || files[0].takenAt.Sub(now) > maxSkew
 	if !firstOfPeriod && s.lastFailure() == nil && cfg.accepts(readFileInfo(cfg.Dir, files[0].name)) {
 		return nil
 	}
@@ -130,7 +131,9 @@ func (s *Service) listFiles(dir string) (list []backupFile, err error) {
 		}
 	}
 	slices.SortFunc(list, func(a, b backupFile) int { return b.takenAt.Compare(a.takenAt) })
-	return list, nil
+	// Those that a wrong clock has dated in the future count as the oldest.
+	first := max(slices.IndexFunc(list, func(f backupFile) bool { return f.takenAt.Sub(s.Clock.Now()) <= maxSkew }), 0)
+	return slices.Concat(list[first:], list[:first]), nil
 }
 
 // save writes a backup to the backup directory and removes old ones. The file gets its final name only
@@ -187,7 +190,7 @@ func (s *Service) removeOld(cfg *Config) {
 
 	parts, _ := filepath.Glob(filepath.Join(cfg.Dir, namePrefix+"*-"+s.clusterTag()+nameSuffix+partialSuffix))
 	for _, part := range parts {
-		if info, err := os.Stat(part); err == nil && s.Clock.Now().Sub(info.ModTime()) > time.Hour {
+		if info, err := os.Stat(part); err == nil && s.Clock.Now().Sub(info.ModTime()).Abs() > time.Hour {
 			_ = os.Remove(part)
 		}
 	}

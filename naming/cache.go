@@ -34,7 +34,7 @@ const maxFilters = 64
 // cachedResponse is the response to one filter.
 type cachedResponse struct {
 	version serviceVersion
-	expires int64 // Unix nanoseconds; 0 means never
+	expires time.Time // zero means never
 	index   uint64
 	hash    uint64
 	resp    *api.Instances // nil after eviction, which keeps only index and hash
@@ -56,7 +56,7 @@ func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) 
 
 func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
 	return entry != nil && entry.resp != nil && entry.version == s.versionOf(n, s.directory()) &&
-		(entry.expires == 0 || entry.expires > s.clock.Now().UnixNano())
+		(entry.expires.IsZero() || entry.expires.After(s.clock.Now()))
 }
 
 // responseFor returns the instances of a service that match a filter, from the cache if possible.
@@ -261,14 +261,14 @@ type lastGoodList struct {
 
 // applyProtection enforces a service's protection threshold. If too few instances are healthy, it merges
 // the last good list into list, for at most Config.ProtectFor. Deregistered instances are not restored.
-// expires is the end of the protection in Unix nanoseconds. cache.mu must be held.
+// expires is the end of the protection. cache.mu must be held.
 func (s *Service) applyProtection(
 	n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory,
-) (out []candidate, protected bool, expires int64) {
+) (out []candidate, protected bool, expires time.Time) {
 	definition := d.Service(area, n.Lower())
 	if definition == nil || definition.Protect == 0 {
 		delete(cache.lastGood, area)
-		return list, false, 0
+		return list, false, time.Time{}
 	}
 
 	healthy := 0
@@ -291,7 +291,7 @@ func (s *Service) applyProtection(
 		cache.lastGood[area] = &lastGoodList{
 			list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.acceptsTraffic() }),
 		}
-		return list, false, 0
+		return list, false, time.Time{}
 	}
 
 	now := s.clock.Now()
@@ -300,7 +300,7 @@ func (s *Service) applyProtection(
 	}
 	end := g.since.Add(s.cfg.Load().ProtectFor)
 	if !now.Before(end) {
-		return list, false, 0 // protection has expired; serve the actual list
+		return list, false, time.Time{} // protection has expired; serve the actual list
 	}
 	s.protected.Inc()
 	s.protectionDeadlines.add(n.Lower(), end)
@@ -313,7 +313,7 @@ func (s *Service) applyProtection(
 		}
 	}
 	sortByID(merged)
-	return merged, true, end.UnixNano()
+	return merged, true, end
 }
 
 // protectionDeadlines records when the protection of each service expires, so that its watchers are then

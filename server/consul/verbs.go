@@ -341,7 +341,7 @@ func (s *Door) inLockDelay(ctx context.Context, ks *keyState) (bool, error) {
 		return false, err // a deletion that is no longer in the history counts as old
 	}
 	ended := time.Unix(0, history.Items[0].Modified)
-	return s.clock.Now().Before(ended.Add(time.Duration(ks.meta.Delay) * time.Millisecond)), nil
+	return s.clock.Now().Sub(ended).Abs() < time.Duration(ks.meta.Delay)*time.Millisecond, nil
 }
 
 func (a *txnAttempt) applyTree(ctx context.Context, op *keyOp) (out []*pair, failure string, err error) {

@@ -304,7 +304,7 @@ func (s *Service) silences() map[string]int64 {
 // alive reports whether node id was heard from within dead_after. This node is always alive.
 func (s *Service) alive(id string) bool {
 	at, ok := s.lastSeen(id)
-	return ok && s.clock.Now().Sub(at) < s.cfg.DeadAfter
+	return ok && s.clock.Now().Sub(at).Abs() < s.cfg.DeadAfter
 }
 
 func (s *Service) lastSeen(id string) (time.Time, bool) {

@@ -99,7 +99,7 @@ func measureRollback(app *table.App, now time.Time) alerts.Measurement {
 		return alerts.Measurement{Holds: true, Value: 1, Text: "App " + app.Key + ": " + stuckRollback + app.Rollout.Stuck}
 	case app.Failure == "":
 		return alerts.Measurement{Text: "App " + app.Key + " has changed since its rollout failed"}
-	case now.Sub(app.FailedAt) > failureAlertFor:
+	case now.Sub(app.FailedAt).Abs() > failureAlertFor:
 		return alerts.Measurement{Text: "The rollout of app " + app.Key + " failed more than a day ago"}
 	case app.Current == 0 || app.Stopped:
 		return alerts.Measurement{Holds: true, Value: 1, Text: "App " + app.Key + " has no running release: " + app.Failure}

@@ -20,13 +20,13 @@ type disks struct {
 	byHost map[string]api.DiskUsage
 }
 
-func (d *disks) add(host string, usage api.DiskUsage) {
+func (d *disks) add(host string, usage api.DiskUsage, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.byHost == nil {
 		d.byHost = map[string]api.DiskUsage{}
 	}
-	if !usage.Time.Before(d.byHost[host].Time) {
+	if now.Sub(usage.Time).Abs() <= now.Sub(d.byHost[host].Time).Abs() { // the clock may have gone back
 		d.byHost[host] = usage
 	}
 }
@@ -63,7 +63,7 @@ func (s *Service) Conditions(maxAge time.Duration) []alerts.Condition {
 				usage := byHost[h.Name]
 				reading.Targets = append(reading.Targets, alerts.Measurement{
 					Target: h.Name, Value: usage.Used, Holds: usage.Used > r.Above,
-					Unknown: usage.Enrolment != h.Revision || s.Clock.Now().Sub(usage.Time) > maxAge,
+					Unknown: usage.Enrolment != h.Revision || s.Clock.Now().Sub(usage.Time).Abs() > maxAge,
 					Text:    fmt.Sprintf("The disk of host %s is %.1f%% full", h.Name, 100*usage.Used),
 				})
 			}
@@ -83,7 +83,7 @@ func (s *Service) collectDisks(ctx context.Context) {
 			if other, err := operation.CallNode(ctx, s.Nodes, node, &api.ListDisks,
 				&api.DisksRequest{OnNode: operation.OnNode{Node: node}}); err == nil {
 				for host, usage := range other.Hosts {
-					s.disks.add(host, usage)
+					s.disks.add(host, usage, s.Clock.Now())
 				}
 			}
 		})

@@ -69,7 +69,7 @@ func (s *Service) Record(name string, sample api.Sample) {
 			Enrolment: host.Revision,
 			Time:      sample.Time,
 			Used:      float64(sample.DiskUsedBytes) / float64(sample.DiskBytes),
-		})
+		}, s.Clock.Now())
 	}
 	err = s.store.append(enrolment{host.Name, host.Revision}, sample)
 	if wasFailing := s.failing.Swap(err != nil); err != nil && !wasFailing {

@@ -51,6 +51,11 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Handle(KindAppRevoke, "app_revoke", owner.Since, statetable.Decoded(applyRevoke))
 	reg.Handle(KindAppHook, "app_hook", ProtocolSince, statetable.Decoded(applyUpdateHook))
 	reg.Handle(KindAppAdvanceV3, "app_advance_v3", ProtocolSince, statetable.Decoded(applyAdvance))
+	statetable.OnClockBack(reg, AppReleases, func(r *Release, _, now int64) {
+		if h := r.Hook; h != nil && h.State == api.Running && h.Started.UnixNano() > now {
+			h.Started = time.Unix(0, now).UTC()
+		}
+	})
 	state.Payload[ApplyApp](reg, KindAppApply)
 	state.Payload[RollBackApp](reg, KindAppRollBack)
 	reg.Audited(KindAppApply, KindAppPromote, KindAppRollBack, KindAppRestart, KindAppStop, KindAppDelete)

@@ -86,6 +86,7 @@ type Command struct {
 	NextHost          string // no result before this name is queued
 	Weight            int    // for retention, in results; large inputs and nested results count as several
 	Cancelled         string // why it was cancelled, if hosts were running then
+	Rewound           int64  // replaces a Created that lay in the future, as the start of its expiry
 }
 
 // Fields is the stored form.
@@ -99,8 +100,11 @@ func (m *Command) Fields(c *record.Codec) {
 	}
 	record.Map(c, &m.Outcomes, record.Int[int])
 	c.String(&m.NextHost)
-	if c.More(m.Cancelled != "") {
+	if c.More(m.Cancelled != "" || m.Rewound != 0) {
 		c.String(&m.Cancelled)
+	}
+	if c.More(m.Rewound != 0) {
+		c.Int(&m.Rewound)
 	}
 }
 

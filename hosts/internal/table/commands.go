@@ -101,6 +101,7 @@ func registerCommands(reg *state.Registry) {
 	reg.Audited(KindDispatch, KindCancel)
 	reg.Unaudited("the results of a command are its record", KindResult, KindExpire, KindPrune)
 	reg.OnRestored(endUnfinished)
+	reg.OnClockBack(rewindDeadlines)
 }
 
 func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {

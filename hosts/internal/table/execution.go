@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"nekoq/hosts/api"
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
@@ -37,7 +38,7 @@ func loadOpen(tx *state.Tx, id uint64, host string) (*execution, *Result, error)
 }
 
 // expires is when the command stops waiting for offline hosts.
-func (e *execution) expires() int64 { return e.Created + e.spec.Expire }
+func (e *execution) expires() int64 { return cmp.Or(e.Rewound, e.Created) + e.spec.Expire }
 
 func (e *execution) expired() bool { return e.tx.Time() >= e.expires() }
 
@@ -194,4 +195,20 @@ func (e *execution) advance() (stored []byte, err error) {
 	stored = record.Encode(e.Command)
 	e.tx.Put(Commands, numberKey(e.ID), stored)
 	return stored, nil
+}
+
+// rewindDeadlines restarts the timeouts and expiries that began in the future. MaxResults bounds its work.
+func rewindDeadlines(tx *state.Tx, _ int64) {
+	_ = ScanOpen(tx, "", func(d *Deadline) bool { // its readers report a corrupt row
+		if e, res, err := loadOpen(tx, d.Command, d.Host); err == nil && res != nil {
+			e.Rewound, res.Started = min(cmp.Or(e.Rewound, e.Created), tx.Time()), min(res.Started, tx.Time())
+			tx.Put(Commands, numberKey(e.ID), record.Encode(e.Command))
+			if d.Running {
+				e.open(res, api.Running, res.Started+e.spec.Timeout)
+			} else {
+				e.wait(res)
+			}
+		}
+		return true
+	})
 }

@@ -72,6 +72,7 @@ func registerInvites(reg *state.Registry, areas Areas) {
 		return applyEnrol(tx, p, areas)
 	}))
 	reg.Audited(KindInviteCreate, KindInviteDelete, KindEnrol)
+	statetable.OnClockBack(reg, Invites, func(i *Invite, from, now int64) { i.Expires -= from - now })
 }
 
 // GetInvite returns an enrolment token, or not_found.

@@ -53,6 +53,7 @@ func Register(reg *state.Registry) {
 	state.Payload[RegisterAll](reg, KindRegister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister, KindChangeGroup)
 	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindNoteEdits)
+	statetable.OnClockBack(reg, Edits, func(e *Edit, _, now int64) { e.Unmatched = min(e.Unmatched, now) })
 	reg.AddIndex(IndexName, []state.TableID{Services, Edits, Instances}, func() state.Index { return newIndex() })
 	reg.Current(IndexName) // requests read it without a view
 }

@@ -72,6 +72,11 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, statetable.WithCommand(applySetSilence))
 	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
+	statetable.OnClockBack(reg, Silences, func(s *Silence, from, now int64) {
+		if back := time.Duration(now - from); now < s.Starts.UnixNano() && s.Starts.UnixNano() <= from && from < s.Ends.UnixNano() {
+			s.Starts, s.Ends = s.Starts.Add(back), s.Ends.Add(back) // it was active, and stays so
+		}
+	})
 }
 
 // Definition is what a rule watches.

@@ -15,3 +15,11 @@ func (a *App) DescribeMetrics(ch chan<- *prometheus.Desc) {
 	a.node.metrics.Describe(ch)
 	a.node.scrapeMetrics.Describe(ch)
 }
+
+// ServiceNames returns the names of the built-in services.
+func ServiceNames() (names []string) {
+	for _, s := range services {
+		names = append(names, s.name)
+	}
+	return names
+}

@@ -265,7 +265,8 @@ func (s *clockSite) useHosts() func() {
 			require.WithinDuration(s.t, time.Now().Add(time.Hour), invite.Expires, 2*time.Minute)
 		}
 		wait.Within(s.t, 2*time.Minute, "the command for an offline host expires", func() error {
-			if s.do(fmt.Sprint("GET /v1/hosts/commands/", command.ID), &command); command.Finished.IsZero() {
+			s.do(fmt.Sprint("GET /v1/hosts/commands/", command.ID), &command)
+			if command.Finished.IsZero() {
 				return fmt.Errorf("outcomes: %v", command.Outcomes)
 			}
 			return nil

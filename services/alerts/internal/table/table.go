@@ -73,8 +73,8 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
 	statetable.OnClockBack(reg, Silences, func(s *Silence, from, now int64) {
-		if back := time.Duration(now - from); now < s.Starts.UnixNano() && s.Starts.UnixNano() <= from && from < s.Ends.UnixNano() {
-			s.Starts, s.Ends = s.Starts.Add(back), s.Ends.Add(back) // it was active, and stays so
+		if now < s.Starts.UnixNano() && s.Starts.UnixNano() <= from && from < s.Ends.UnixNano() {
+			s.Starts, s.Ends = s.Starts.Add(time.Duration(now-from)), s.Ends.Add(time.Duration(now-from)) // it was active, and stays so
 		}
 	})
 }

@@ -105,3 +105,11 @@ func OnClockBack[T any, P record.Pointer[T]](reg *state.Registry, t state.TableI
 		})
 	})
 }
+
+// Versioned is state.Registry.Versioned for rows of the type T.
+func Versioned[T any, P record.Pointer[T]](reg *state.Registry, t state.TableID, versionOf func(*T) any) {
+	reg.Versioned(t, func(b []byte) (any, error) {
+		row, err := record.Decode[T, P](b)
+		return versionOf(&row), err
+	})
+}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"fmt"
 
 	"nekoq/services/command"
 	"nekoq/services/state"
@@ -14,6 +15,21 @@ func CreateOnly(r Replica, isNew bool, rows ...state.NamedRow) Proposer {
 		return r
 	}
 	return &createOnly{Replica: r, absent: rows}
+}
+
+// Conditional is CreateOnly for a request that also has a parameter such as if_revision. Unless version is nil,
+// Submit fails with revision_mismatch if the row has another one. Its table must be state.Registry.Versioned.
+func Conditional[V any](r Replica, isNew bool, version *V, row state.NamedRow) Proposer {
+	if version == nil {
+		return CreateOnly(r, isNew, row)
+	}
+
+	atVersion := row
+	atVersion.Version = fmt.Sprint(*version)
+	if isNew {
+		return CreateOnly(r, true, row, atVersion)
+	}
+	return CreateOnly(r, true, atVersion)
 }
 
 type createOnly struct {
@@ -38,7 +54,7 @@ func (c *createOnly) submit(ctx context.Context, kind command.Kind, payload []by
 }
 
 // checkUnlessAtomic reports whether all nodes can apply the condition with the command. During an upgrade they
-// cannot, so it checks the condition itself, which misses only a concurrent creation.
+// cannot, so it checks the condition itself, which misses only a simultaneous change.
 func (c *createOnly) checkUnlessAtomic(ctx context.Context) (atomic bool, err error) {
 	view, _, err := c.View(ctx, Linearizable)
 	if err != nil {

@@ -2,13 +2,14 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 )
 
-// KindAbsent is the kind of Absent. As the first of several Steps, it makes the others create-only.
+// KindAbsent is the kind of Absent. As the first of several Steps, it makes the others conditional.
 const KindAbsent command.Kind = 0x000a
 
 // AbsentSince is the first cluster version that has KindAbsent.
@@ -22,6 +23,8 @@ type NamedRow struct {
 	Noun, Name string
 	// Obsolete, if not empty, is a value of the row that counts as absent, such as an expired one.
 	Obsolete []byte
+	// Version, if not empty, is the version that the row must have instead of being absent. See Registry.Versioned.
+	Version string
 }
 
 // RowByName returns the NamedRow of a resource whose name is its key.
@@ -36,20 +39,40 @@ func (n *NamedRow) Fields(c *record.Codec) {
 	c.String(&n.Noun)
 	c.String(&n.Name)
 	c.Bytes(&n.Obsolete)
+	c.String(&n.Version)
 }
 
-// Absent is the condition that none of the rows exists, and the payload of KindAbsent.
+// Versioned lets conditions name a version of the rows of t: usually their revision, or else the fields that
+// a request replaces. Versions are compared as fmt.Sprint formats them. That of a missing row is 0.
+func (r *Registry) Versioned(t TableID, versionOf func(row []byte) (any, error)) {
+	r.tables[r.slot(t)].versionOf = versionOf
+}
+
+// Absent is the condition that none of the rows exists, except at its Version, and the payload of KindAbsent.
 type Absent []NamedRow
 
 // Fields implements record.Fields.
 func (a *Absent) Fields(c *record.Codec) { record.List(c, (*[]NamedRow)(a), record.Struct[NamedRow]) }
 
-// Check returns already_exists for the first row that exists.
-func (a Absent) Check(r Reader) error {
+// Check returns already_exists or revision_mismatch for the first row that violates the condition.
+func (a Absent) Check(v *View) error { return a.check(v, v.gen().reg) }
+
+func (a Absent) check(r Reader, reg *Registry) (err error) {
 	for _, row := range a {
 		value, exists := r.Get(row.Table, row.Key)
-		if exists && (len(row.Obsolete) == 0 || !bytes.Equal(value, row.Obsolete)) {
+		if row.Version == "" && exists && (len(row.Obsolete) == 0 || !bytes.Equal(value, row.Obsolete)) {
 			return row.ErrExists()
+		}
+
+		var version any = 0
+		if row.Version != "" && exists {
+			if version, err = reg.tables[reg.slot(row.Table)].versionOf(value); err != nil {
+				return err
+			}
+		}
+		if row.Version != "" && row.Version != fmt.Sprint(version) {
+			return errs.New(errs.RevisionMismatch, "%s %q has changed since it was read; read it again, and repeat the change", row.Noun, row.Name).
+				With(errs.Detail{Field: "name", Value: row.Name})
 		}
 	}
 	return nil
@@ -66,5 +89,5 @@ func applyAbsent(tx *Tx, cmd *command.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, rows.Check(tx)
+	return nil, rows.check(tx, tx.m.reg)
 }

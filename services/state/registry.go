@@ -50,6 +50,8 @@ type table struct {
 	name    string
 	bucket  []byte
 	indexes []int // positions in Registry.indexes of the indexes over this table
+
+	versionOf func(row []byte) (any, error) // set by Versioned
 }
 
 // kind is the registration of one command kind.

@@ -60,7 +60,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 			return nil, withJobIndex(&e, i)
 		}
 		set.Jobs = append(set.Jobs, *d)
-		change, err := s.describeChange(ctx, view, d)
+		change, err := s.describeChange(ctx, view, d, set.Owner.User)
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +140,7 @@ func jobsToPrune(v *state.View, choice *api.Choice, keep []table.Definition) (de
 }
 
 // describeChange compares a definition with the job's newest stored version.
-func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.Definition) (*api.JobChange, error) {
+func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.Definition, caller string) (*api.JobChange, error) {
 	change := &api.JobChange{Area: d.Area, Name: d.Name, Action: "created"}
 	job, exists := table.FindJob(v, d.Area, d.Name)
 	if !exists {
@@ -153,6 +153,9 @@ func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.De
 	}
 	change.Action, change.Version = "unchanged", version
 	if string(old.Definition) == string(d.Definition) {
+		if old.EffectiveOwner().User != caller {
+			change.NewOwner = caller
+		}
 		return change, nil
 	}
 

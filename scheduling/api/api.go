@@ -283,7 +283,8 @@ type JobChange struct {
 	Version uint64 `json:"version,omitempty" doc:"Version of the job after the change."`
 	Diff    []Line `json:"diff,omitempty" doc:"Changes to the job's definition."`
 
-	DiffOmitted bool `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
+	DiffOmitted bool   `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
+	NewOwner    string `json:"new_owner,omitempty" doc:"User who takes over a job whose definition is unchanged."`
 }
 
 // Line is one line of a diff between two job definitions formatted as JSON.

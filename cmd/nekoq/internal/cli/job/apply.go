@@ -109,6 +109,9 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 		}
 		counts := map[string]int{}
 		for _, change := range resp.Changes {
+			if change.Action == "unchanged" && change.NewOwner != "" {
+				change.Action, change.Diff = "changed", []api.Line{{Sign: "added", Text: "owner " + change.NewOwner}}
+			}
 			counts[change.Action]++
 			if change.Action == "unchanged" {
 				continue
@@ -137,14 +140,21 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 	})
 }
 
-// showDiff writes the changed lines of a definition.
+// showDiff writes the changed lines of a definition, below the fields that enclose them.
 func showDiff(t *output.Table, lines []api.Line) {
+	signs := map[string]string{"same": "    ", "added": "  + ", "removed": "  - "}
+	var enclosing []api.Line // not written yet
 	for _, line := range lines {
-		switch line.Sign {
-		case "added":
-			t.Text("  + " + output.Printable([]byte(line.Text), 0) + "\n")
-		case "removed":
-			t.Text("  - " + output.Printable([]byte(line.Text), 0) + "\n")
+		switch {
+		case line.Sign != "same":
+			for _, l := range append(enclosing, line) {
+				t.Text(signs[l.Sign] + output.Printable([]byte(l.Text), 0) + "\n")
+			}
+			enclosing = nil
+		case strings.HasSuffix(line.Text, ": {"), strings.HasSuffix(line.Text, ": ["), strings.HasSuffix(line.Text, "  {"):
+			enclosing = append(enclosing, line)
+		case len(enclosing) > 0 && strings.Trim(line.Text, " }]") == "":
+			enclosing = enclosing[:len(enclosing)-1]
 		}
 	}
 }

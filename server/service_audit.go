@@ -8,13 +8,14 @@ import (
 	"nekoq/services/audit"
 	"nekoq/services/audit/rest"
 	"nekoq/services/state"
+	"nekoq/warehouse"
 )
 
 var auditService = service{
 	name:     "audit",
 	register: func(reg *state.Registry, _ byType) { audit.Register(reg) },
 	start: func(_ context.Context, n *node) (running, error) {
-		s := audit.New(audit.Deps{Replica: n.replica, Clock: n.clock, Logger: n.log}, n.cfg.Audit)
+		s := audit.New(audit.Deps{Replica: n.replica, Clock: n.clock, Logger: n.log, KeyRevisionAt: warehouse.KeyRevisionAt}, n.cfg.Audit)
 		n.access.OnNoted(s.Note)
 
 		// The loop ends in the drain, while the replica can still store the last records.

@@ -11,6 +11,7 @@ import (
 	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
 )
@@ -124,7 +125,7 @@ func (s *Service) SetQuota(ctx context.Context, q api.Quota) error {
 		}
 	}
 	c := table.QuotaCommand{Prefix: prefix, MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate}
-	_, err := replica.Submit(ctx, replica.CreateOnly(s.replica, q.New, table.QuotaRow(prefix)), table.KindQuota, c.Encode())
+	_, err := replica.Submit(ctx, replica.Conditional(s.replica, q.New, q.IfLimits, table.QuotaRow(prefix)), table.KindQuota, c.Encode())
 	return err
 }
 
@@ -168,15 +169,18 @@ func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.R
 	if err := s.checkSpan(&req.Span); err != nil {
 		return api.Rollback{}, err
 	}
-	if req.Revision == 0 {
-		return api.Rollback{}, errs.Invalid("revision", 0, "a revision of 1 or greater")
+	if (req.Revision == 0) == (req.StoreRevision == 0) {
+		return api.Rollback{}, errs.Invalid("revision", req.Revision, "a revision of 1 or greater, in either revision or store_revision")
+	}
+	c, err := s.revertCommand(ctx, req)
+	if err != nil {
+		return api.Rollback{}, err
 	}
 	if req.DryRun {
-		return s.planRollBack(ctx, req)
+		return s.planRollBack(ctx, c)
 	}
 
 	s.reportProgressTotal(ctx, req.Span)
-	c := table.RevertCommand{Span: req.Span, Revision: req.Revision}
 	res, err := s.propose(ctx, table.KindRevert, c.Encode())
 	if err != nil {
 		return api.Rollback{}, err
@@ -190,6 +194,22 @@ func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.R
 		Put:     result.Put,
 		Deleted: result.Deleted,
 	}, nil
+}
+
+// revertCommand converts a store revision to a key revision. During an upgrade, it also checks the condition
+// in place of the applier, which misses only a simultaneous change.
+func (s *Service) revertCommand(ctx context.Context, req *api.RollbackRequest) (*table.RevertCommand, error) {
+	c := &table.RevertCommand{Span: req.Span, Revision: req.Revision, UnchangedSince: req.IfUnchangedSince}
+	return c, replica.WithView(ctx, s.replica, replica.Linearizable, func(v *state.View) (err error) {
+		if req.StoreRevision != 0 {
+			c.Revision, err = table.KeyRevisionAt(v, req.StoreRevision)
+		}
+		if err == nil && c.UnchangedSince != 0 && v.ClusterVersion() < table.RevertConditionSince {
+			_, err = c.DryRun(v)
+			c.UnchangedSince = 0
+		}
+		return err
+	})
 }
 
 // Diff returns the keys of a span that differ between two revisions.

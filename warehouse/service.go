@@ -42,6 +42,11 @@ var systemPrefix, systemEnd = []byte(SystemPrefix), api.PrefixEnd([]byte(SystemP
 // Register declares the store's part of the replicated state. leases is the result of lease.Register.
 func Register(reg *state.Registry, leases *leasetable.Owners) { table.Register(reg, leases) }
 
+// KeyRevisionAt returns the key revision that was current at a store revision, unless it has been compacted.
+func KeyRevisionAt(v *state.View, storeRevision uint64) (uint64, error) {
+	return table.KeyRevisionAt(v, storeRevision)
+}
+
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	Replica replica.Replica

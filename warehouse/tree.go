@@ -71,6 +71,12 @@ func (s *Service) Copy(ctx context.Context, req *api.CopyRequest) (out api.Copie
 	if err := s.authorizeLeasedCopies(ctx, req, c); err != nil {
 		return out, err
 	}
+	if req.IfUnchangedSince != 0 { // every key would satisfy a future revision, such as a store revision
+		_, err := s.readRange(ctx, &api.RangeRequest{Span: api.One(req.From), Revision: req.IfUnchangedSince, KeysOnly: true})
+		if errs.Has(err, errs.FutureRevision) {
+			return out, err
+		}
+	}
 	if req.DryRun {
 		return s.planCopy(ctx, c)
 	}
@@ -192,7 +198,7 @@ func (s *Service) planDelete(ctx context.Context, op *api.DeleteOp) (api.DeleteR
 }
 
 // planRollBack implements the dry run of a rollback.
-func (s *Service) planRollBack(ctx context.Context, req *api.RollbackRequest) (out api.Rollback, err error) {
+func (s *Service) planRollBack(ctx context.Context, c *table.RevertCommand) (out api.Rollback, err error) {
 	v, err := s.view(ctx, false /* stale */)
 	if err != nil {
 		return out, err
@@ -200,7 +206,6 @@ func (s *Service) planRollBack(ctx context.Context, req *api.RollbackRequest) (o
 	defer v.Release()
 	v.Until(ctx)
 
-	c := table.RevertCommand{Span: req.Span, Revision: req.Revision}
 	differences, err := c.DryRun(v.View)
 	if err := v.scanErr(err); err != nil {
 		return out, err

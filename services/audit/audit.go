@@ -37,6 +37,8 @@ type Deps struct {
 	Replica replica.Replica
 	Clock   clock.Clock
 	Logger  *slog.Logger
+	// KeyRevisionAt converts a store revision to a key revision. It may be nil.
+	KeyRevisionAt func(v *state.View, storeRevision uint64) (uint64, error)
 }
 
 // Service serves the audit log on one node.

@@ -43,6 +43,9 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 	if err != nil {
 		return nil, err
 	}
+	if req.Revision > view.Revision() && !req.Stale {
+		return nil, errs.New(errs.FutureRevision, "revision: %d is ahead of the store, which is at store revision %d", req.Revision, view.Revision())
+	}
 	out.Off = settings.Disabled
 	if extent.First > 0 {
 		out.Since = time.UnixMilli(extent.Since).UTC()
@@ -61,7 +64,7 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 			out.GoOnAt(binary.BigEndian.AppendUint64(nil, out.Lines[len(out.Lines)-1].Number))
 			return false
 		}
-		line := toAPILine(l)
+		line := s.toAPILine(view, l)
 		line.Text = line.Say()
 		out.Lines = append(out.Lines, line)
 		return true
@@ -94,6 +97,11 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 		if err != nil {
 			return err
 		}
+		if extent, err := table.Measure(view); err == nil && view.Cut() == nil && after > extent.Last {
+			view.Release()
+			return errs.Invalid("after", after, fmt.Sprintf("the number of an entry, not a revision; the last is %d", extent.Last))
+		}
+
 		more = false
 		step, _ := state.LastClockStep(view)
 		err = table.ScanOldestFirst(view, after, func(l *table.Line) bool {
@@ -102,7 +110,7 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 			}
 			after = l.Number
 			if filter.match(l) {
-				lines = append(lines, toAPILine(l))
+				lines = append(lines, s.toAPILine(view, l))
 			}
 			return true
 		})
@@ -252,7 +260,7 @@ func splitActor(actor string) (listener, principal string) {
 	return listener, principal
 }
 
-func toAPILine(l *table.Line) api.Line {
+func (s *Service) toAPILine(v *state.View, l *table.Line) api.Line {
 	out := api.Line{
 		Number: l.Number, Time: time.UnixMilli(l.Time).UTC(), From: l.From, Action: l.Action, Kind: l.Kind, Name: l.Name, Detail: l.Detail,
 		Before: hex.EncodeToString(l.Before), After: hex.EncodeToString(l.After), Revision: l.Revision, RequestID: l.Request,
@@ -261,6 +269,11 @@ func toAPILine(l *table.Line) api.Line {
 	out.Door, out.Who = splitActor(l.Actor)
 	if !utf8.ValidString(l.Name) {
 		out.Name = strconv.Quote(l.Name)
+	}
+	if l.Kind == "key" && l.Node == "" && s.deps.KeyRevisionAt != nil {
+		if rev, err := s.deps.KeyRevisionAt(v, l.Revision); err == nil {
+			out.KeyRevision = rev
+		}
 	}
 	return out
 }

@@ -18,8 +18,10 @@ type Compacted struct {
 // RollbackRequest restores the keys of a span to their state at a revision.
 type RollbackRequest struct {
 	Span
-	Revision uint64 `json:"revision"`
-	DryRun   bool   `json:"dry_run,omitempty"`
+	Revision         uint64 `json:"revision"`
+	StoreRevision    uint64 `json:"store_revision,omitempty"`     // instead of Revision, which is a key revision
+	IfUnchangedSince uint64 `json:"if_unchanged_since,omitempty"` // reject keys that changed after this key revision
+	DryRun           bool   `json:"dry_run,omitempty"`
 }
 
 // Rollback is the response to a [RollbackRequest]. The operation is [RollBack].

@@ -2,12 +2,13 @@ package api
 
 // Quota limits the keys with a prefix. A limit of 0 means unlimited.
 type Quota struct {
-	Prefix     string `json:"prefix" maxBytes:"8192" doc:"Key prefix that the quota applies to. Empty means all keys."`
-	MaxBytes   uint64 `json:"max_bytes,omitempty" doc:"Maximum total size of the keys and their current values, in bytes."`
-	MaxKeys    uint64 `json:"max_keys,omitempty" doc:"Maximum number of keys."`
-	MaxWatches uint64 `json:"max_watches,omitempty" doc:"Maximum open watches per node."`
-	WriteRate  uint64 `json:"write_rate,omitempty" doc:"Maximum puts per second."`
-	New        bool   `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the prefix already has a quota."`
+	Prefix     string    `json:"prefix" maxBytes:"8192" doc:"Key prefix that the quota applies to. Empty means all keys."`
+	MaxBytes   uint64    `json:"max_bytes,omitempty" doc:"Maximum total size of the keys and their current values, in bytes."`
+	MaxKeys    uint64    `json:"max_keys,omitempty" doc:"Maximum number of keys."`
+	MaxWatches uint64    `json:"max_watches,omitempty" doc:"Maximum open watches per node."`
+	WriteRate  uint64    `json:"write_rate,omitempty" doc:"Maximum puts per second."`
+	New        bool      `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the prefix already has a quota."`
+	IfLimits   *[]uint64 `json:"if_limits,omitempty" maxCount:"4" writeOnly:"true" doc:"Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit."`
 }
 
 // QuotaUse is a quota with its current usage.

@@ -5,8 +5,10 @@ import "nekoq/warehouse/api"
 // RollbackRequest restores keys to their values at a revision.
 type RollbackRequest struct {
 	Span
-	Revision uint64 `json:"revision" minimum:"1" doc:"Revision to restore the keys to."`
-	DryRun   bool   `json:"dry_run,omitempty" doc:"Return the number of keys that would change, and the first of them, without changing anything."`
+	Revision         uint64 `json:"revision,omitempty" doc:"Key revision to restore the keys to."`
+	StoreRevision    uint64 `json:"store_revision,omitempty" doc:"Store revision to restore the keys to, instead of revision."`
+	IfUnchangedSince uint64 `json:"if_unchanged_since,omitempty" doc:"Fail if one of the keys changed after this key revision, such as that of a dry run."`
+	DryRun           bool   `json:"dry_run,omitempty" doc:"Return the number of keys that would change, and the first of them, without changing anything."`
 }
 
 // DiffRequest asks for the keys that differ between two revisions.

@@ -38,7 +38,9 @@ func Forms(limits func() warehouse.Config) []httpapi.Form {
 		}),
 		httpapi.FormWith(&api.RollBack, func(req *form.RollbackRequest) (*api.RollbackRequest, error) {
 			span, err := req.Span.Span("key")
-			return &api.RollbackRequest{Span: span, Revision: req.Revision, DryRun: req.DryRun}, err
+			return &api.RollbackRequest{
+				Span: span, Revision: req.Revision, StoreRevision: req.StoreRevision, IfUnchangedSince: req.IfUnchangedSince, DryRun: req.DryRun,
+			}, err
 		}, func(_ *form.RollbackRequest, resp *api.Rollback) *api.Rollback { return resp }),
 		httpapi.FormWith(&api.Tree, (*form.TreeRequest).Tree, func(req *form.TreeRequest, resp *api.TreeLevel) *form.TreeLevel {
 			return form.LevelOf(req.Prefix, resp)

@@ -69,23 +69,24 @@ type Lines struct {
 
 // Line is an audit log entry: one action by one actor.
 type Line struct {
-	Number    uint64    `json:"number" doc:"Sequence number of the entry."`
-	Time      time.Time `json:"time" doc:"Time of the action."`
-	Text      string    `json:"text,omitempty" doc:"The entry as a sentence."`
-	Who       string    `json:"who" doc:"Who performed the action."`
-	Door      string    `json:"door,omitempty" doc:"Listener on which the request arrived; internal means the server itself."`
-	From      string    `json:"from,omitempty" doc:"Client address."`
-	Action    string    `json:"action" doc:"Action performed."`
-	Kind      string    `json:"kind" doc:"Resource kind, as named in rules."`
-	Name      string    `json:"name,omitempty" doc:"Resource name, quoted if it is not text. Empty means all resources of the kind."`
-	Detail    string    `json:"detail,omitempty" doc:"Additional details of the action."`
-	Before    string    `json:"before,omitempty" doc:"Fingerprint of the previous value. Equal values have the same fingerprint; it does not reveal the value."`
-	After     string    `json:"after,omitempty" doc:"Fingerprint of the new value."`
-	Revision  uint64    `json:"revision" doc:"Store revision of the change; for other entries, the store revision at that time."`
-	RequestID string    `json:"request_id,omitempty" doc:"Request ID."`
-	Refused   string    `json:"refused,omitempty" doc:"Error code if the request was rejected; empty if it succeeded."`
-	Node      string    `json:"node,omitempty" doc:"Node that recorded the entry, if the request changed nothing."`
-	Count     uint64    `json:"count,omitempty" doc:"Number of identical requests within the same second."`
+	Number      uint64    `json:"number" doc:"Sequence number of the entry."`
+	Time        time.Time `json:"time" doc:"Time of the action."`
+	Text        string    `json:"text,omitempty" doc:"The entry as a sentence."`
+	Who         string    `json:"who" doc:"Who performed the action."`
+	Door        string    `json:"door,omitempty" doc:"Listener on which the request arrived; internal means the server itself."`
+	From        string    `json:"from,omitempty" doc:"Client address."`
+	Action      string    `json:"action" doc:"Action performed."`
+	Kind        string    `json:"kind" doc:"Resource kind, as named in rules."`
+	Name        string    `json:"name,omitempty" doc:"Resource name, quoted if it is not text. Empty means all resources of the kind."`
+	Detail      string    `json:"detail,omitempty" doc:"Additional details of the action."`
+	Before      string    `json:"before,omitempty" doc:"Fingerprint of the previous value. Equal values have the same fingerprint; it does not reveal the value."`
+	After       string    `json:"after,omitempty" doc:"Fingerprint of the new value."`
+	Revision    uint64    `json:"revision" doc:"Store revision of the change; for other entries, the store revision at that time."`
+	KeyRevision uint64    `json:"key_revision,omitempty" doc:"Key revision of a change of keys, until their history is compacted."`
+	RequestID   string    `json:"request_id,omitempty" doc:"Request ID."`
+	Refused     string    `json:"refused,omitempty" doc:"Error code if the request was rejected; empty if it succeeded."`
+	Node        string    `json:"node,omitempty" doc:"Node that recorded the entry, if the request changed nothing."`
+	Count       uint64    `json:"count,omitempty" doc:"Number of identical requests within the same second."`
 }
 
 // VerifyRequest asks a node to verify the hash chain of its copy of the audit log.

@@ -35,6 +35,10 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 	reg.Table(TableLog, "warehouse_log")
 	reg.Table(TableMeta, "warehouse_meta")
 	reg.Table(TableQuota, "warehouse_quota")
+	reg.Versioned(TableQuota, func(row []byte) (any, error) {
+		q, err := decodeQuota(quotaKey(nil), row)
+		return []uint64{q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate}, err
+	})
 	reg.AddIndex(IndexCount, []state.TableID{TableKV}, newCountIndex)
 	reg.Handle(KindPut, "warehouse_put", 1, applyPut)
 	reg.Handle(KindDelete, "warehouse_delete", 1, applyDelete)
@@ -45,7 +49,8 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 	reg.JudgeStep(KindTxn, requireSucceeded)
 	reg.Handle(KindQuota, "warehouse_quota", 1, applyQuota)
 	reg.Handle(KindLimit, "warehouse_limit", 1, applyLimit)
-	reg.Handle(KindRevert, "warehouse_revert", 1, applyRevert)
+	reg.Handle(KindRevert, "warehouse_revert", 1, statetable.WithCommand(applyRevert))
+	state.Payload[RevertCommand](reg, KindRevert)
 	reg.Handle(KindCopy, "warehouse_copy", 1, statetable.WithCommand(applyCopy))
 	reg.Handle(KindImport, "warehouse_import", migrationtable.Version, statetable.WithCommand(applyImport))
 	leases.OnRevoke(leasetable.OwnerWarehouse, deleteLeasedKeys)

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 
 	"nekoq/services/command"
@@ -18,13 +19,25 @@ const MaxRevert = 100_000
 // Revision, by writing one ordinary new revision.
 type RevertCommand struct {
 	api.Span
-	Revision uint64
+	Revision       uint64
+	UnchangedSince uint64 // if not 0, no key of the span may have changed after this revision
+}
+
+// RevertConditionSince is the first cluster version that has RevertCommand.UnchangedSince.
+const RevertConditionSince = 4
+
+// Fields defines the stored format.
+func (c *RevertCommand) Fields(f *record.Codec) {
+	f.Uint(&c.Revision)
+	f.Bytes(&c.Key)
+	f.Bytes(&c.End)
+	if f.Since(RevertConditionSince, c.UnchangedSince != 0) {
+		f.Uint(&c.UnchangedSince)
+	}
 }
 
 // Encode returns the payload.
-func (c *RevertCommand) Encode() []byte {
-	return record.AppendBytes(record.AppendBytes(record.AppendUints(nil, c.Revision), c.Key), c.End)
-}
+func (c *RevertCommand) Encode() []byte { return record.Encode(c) }
 
 // Reverted is the result of KindRevert.
 type Reverted struct {
@@ -90,14 +103,7 @@ func TooManyToRevert(prefix []byte) error {
 		With(errs.Detail{Field: "prefix", Value: string(prefix), Limit: strconv.Itoa(MaxRevert) + " keys"})
 }
 
-func applyRevert(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	payload := record.NewReader(cmd.Payload)
-	c := RevertCommand{Revision: payload.Uint()}
-	c.Key, c.End = payload.Bytes(), payload.Bytes()
-	if err := payload.Err("a rollback"); err != nil {
-		return nil, err
-	}
-
+func applyRevert(tx *state.Tx, cmd *command.Command, c RevertCommand) ([]byte, error) {
 	w, err := newWriter(tx, cmd.Time, cmd.Actor)
 	if err != nil {
 		return nil, err
@@ -128,11 +134,29 @@ func applyRevert(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	return out.encode(), nil
 }
 
+// checkUnchanged rejects a span in which a key was written or deleted after c.UnchangedSince.
+func (c *RevertCommand) checkUnchanged(r state.Reader, m Meta) error {
+	if c.UnchangedSince == 0 || c.UnchangedSince == m.Revision {
+		return nil
+	}
+	if err := m.CheckRevision(c.UnchangedSince); err != nil {
+		return err
+	}
+
+	start, end := c.Bounds()
+	return forEachVisible(start, end, func(start, end []byte) error {
+		return forEachPair(r, start, end, c.UnchangedSince, m.Revision, func(k *versionPair) (bool, error) {
+			return false, errs.New(errs.RevisionMismatch, "if_unchanged_since: %q changed after revision %d; review the change and try again",
+				k.key, c.UnchangedSince).With(errs.Detail{Field: "if_unchanged_since", Value: strconv.FormatUint(c.UnchangedSince, 10)})
+		})
+	})
+}
+
 // differences returns what a rollback changes, unless that exceeds a limit or a quota.
 func (c *RevertCommand) differences(w *writer) ([]Difference, error) {
 	m := w.meta
 	m.Revision--
-	if err := m.CheckRevision(c.Revision); err != nil {
+	if err := cmp.Or(m.CheckRevision(c.Revision), c.checkUnchanged(w.reader(), m)); err != nil {
 		return nil, err
 	}
 

@@ -42,6 +42,7 @@ func (filter *filterFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&filter.since, "since", "", "start of the time range, such as 2h (ago) or 2026-12-31T08:00:00Z")
 	f.StringVar(&filter.until, "until", "", "end of the time range, such as 1h (ago) or 2026-12-31T09:00:00Z")
 	f.Uint64Var(&filter.Revision, "revision", 0, "filter by the store revision of the change")
+	syntax.Alias(f, "revision", "store-revision")
 	f.StringVar(&filter.RequestID, "request", "", "filter by request ID")
 	f.BoolVar(&filter.refused, "refused", false, "only rejected requests; --refused=false shows only accepted ones")
 }
@@ -98,7 +99,11 @@ entries include the request ID and fingerprints of the old and new value.`,
 			return a.PrintResponse(err, page, func(t *output.Table) {
 				for i := range page.Lines {
 					l := &page.Lines[i]
-					t.Row(output.Time(l.Time), l.Say(), "store revision "+strconv.FormatUint(l.Revision, 10))
+					revisions := "store revision " + strconv.FormatUint(l.Revision, 10)
+					if l.KeyRevision != 0 {
+						revisions = "key revision " + strconv.FormatUint(l.KeyRevision, 10) + ", " + revisions
+					}
+					t.Row(output.Time(l.Time), l.Say(), revisions)
 				}
 				switch {
 				case page.Off:

@@ -64,29 +64,35 @@ func valueOrDash(kv *client.KeyValue) string {
 }
 
 func (a *app) kvRollback() *cobra.Command {
-	var rev uint64
-	var dryRun bool
+	var req keys.RollbackRequest
 	cmd := &cobra.Command{
 		Use: "rollback KEY", Short: "Restore keys to an earlier revision, atomically", Args: cobra.ExactArgs(1),
-		Example: "  nekoq kv rollback --prefix app/ --revision 120 --dry-run\n  nekoq kv rollback --prefix app/ --revision 120",
+		Example: "  nekoq kv rollback --prefix app/ --key-revision 120 --dry-run\n  nekoq kv rollback app/db --store-revision 4711",
 	}
 
 	span := addPrefixFlag(cmd)
-	cmd.Flags().Uint64Var(&rev, "revision", 0, "revision to restore")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
-	_ = cmd.MarkFlagRequired("revision") // the flag exists
+	cmd.Flags().Uint64Var(&req.Revision, "key-revision", 0, `key revision to restore, as in "nekoq kv history"`)
+	cmd.Flags().Uint64Var(&req.StoreRevision, "store-revision", 0, "store revision to restore, which counts the changes of all services")
+	cmd.Flags().Uint64Var(&req.Revision, "revision", 0, "like --key-revision, but fails if the number has an effect only as a store revision")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the number of affected keys and the first few, without changing them")
+	cmd.MarkFlagsOneRequired("key-revision", "store-revision", "revision")
+	cmd.MarkFlagsMutuallyExclusive("key-revision", "store-revision", "revision")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		var opts []client.KVOption
-		if dryRun {
-			opts = append(opts, client.DryRun())
+		req.Span = span(args[0])
+		res, err := client.Call(ctx, c, &keys.RollBack, &req)
+		if errs.Has(err, errs.FutureRevision) && req.Revision != 0 {
+			a.Notef("if %d is a store revision, pass it as --store-revision", req.Revision)
 		}
-
-		res, err := c.KV().Rollback(ctx, span(args[0]), rev, opts...)
 		if err != nil {
 			return err
 		}
-		if dryRun {
+		if cmd.Flags().Changed("revision") && res.Put+res.Deleted == 0 && mayBeStoreRevision(ctx, c, req.Span, req.Revision) {
+			return errs.New(errs.InvalidArgument, "--revision: %q has not changed since key revision %d, but it has since store revision %[2]d; "+
+				"pass the number as --store-revision or --key-revision", args[0], req.Revision)
+		}
+
+		if req.DryRun {
 			return a.printDryRun(res, fmt.Sprintf("%d would be written, %d deleted", res.Put, res.Deleted),
 				append(res.Keys, res.DeletedKeys...), res.Put+res.Deleted)
 		}
@@ -95,6 +101,12 @@ func (a *app) kvRollback() *cobra.Command {
 		})
 	})
 	return cmd
+}
+
+// mayBeStoreRevision reports whether the keys were last changed before the key revision rev, but after the store revision rev.
+func mayBeStoreRevision(ctx context.Context, c *client.Client, span client.KeySpan, rev uint64) bool {
+	plan, err := client.Call(ctx, c, &keys.RollBack, &keys.RollbackRequest{Span: span, StoreRevision: rev, IfUnchangedSince: rev, DryRun: true})
+	return err == nil && plan.Put+plan.Deleted > 0
 }
 
 func (a *app) kvHistory() *cobra.Command {

@@ -58,7 +58,7 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 		kind = topology.KindSetWebhookWithOptions
 	}
 
-	to := replica.CreateOnly(s.replica, req.New, topology.GroupRow(topology.Webhooks, "the webhook of", req.Queue, req.Group))
+	to := replica.Conditional(s.replica, req.New, req.IfRevision, topology.GroupRow(topology.Webhooks, "the webhook of", req.Queue, req.Group))
 	stored, _, err := replica.SubmitFor[topology.Webhook](ctx, to, kind,
 		&topology.SetWebhook{Queue: req.Queue, Group: req.Group, Webhook: *hook})
 	return s.webhooks.toAPI(req.Queue, req.Group, &stored), err

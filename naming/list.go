@@ -87,6 +87,7 @@ func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service,
 		if area == "" || x.Area == area {
 			svc := add(x.Area, strings.ToLower(x.DisplayName), x.DisplayName)
 			svc.Instances, svc.Healthy, svc.Offline, svc.Tags = x.Instances, x.Healthy, x.Offline, slices.Clone(x.Tags)
+			svc.Digest = x.Digest
 		}
 	}
 	d.AllInstances(func(inArea, lower string, x *table.Instance) {
@@ -96,11 +97,18 @@ func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service,
 		svc := add(inArea, lower, x.Service)
 		svc.Instances++
 		svc.Healthy++
+		svc.Digest += registry.Mix(xxhash.Sum64String(x.ID), x.Revision)
 		svc.Tags = append(svc.Tags, x.Tags...)
 	})
 	d.AllServices(func(inArea, lower string, x *table.Service) {
 		if area == "" || area == inArea {
-			add(inArea, lower, x.Title).ServiceSpec = apiSpec(&x.Spec)
+			svc := add(inArea, lower, x.Title)
+			svc.ServiceSpec, svc.Revision = apiSpec(&x.Spec), x.Revision
+		}
+	})
+	d.AllEdits(func(name table.Name, x *table.Edit) {
+		if svc := byName[[2]string{name.Service, name.Area}]; svc != nil {
+			svc.Digest += x.Revision
 		}
 	})
 

@@ -61,7 +61,7 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 	}
 
 	name := table.Name{Area: area, Service: req.Service}
-	to := replica.CreateOnly(s.deps.Replica, req.New, name.Row(table.Services, "service"))
+	to := replica.Conditional(s.deps.Replica, req.New, req.IfRevision, name.Row(table.Services, "service"))
 	row, err := submitTo[table.Service](ctx, s, to, table.KindSetService, &table.SetService{Area: area, Service: req.Service, Spec: spec})
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (s *Service) SetEdit(ctx context.Context, req *api.EditRequest) (*api.Edit,
 	if req.Priority != nil {
 		p.Priority = new(int64(*req.Priority))
 	}
-	to := replica.CreateOnly(s.deps.Replica, req.New, p.Row(table.Edits, "the override of"))
+	to := replica.Conditional(s.deps.Replica, req.New, req.IfRevision, p.Row(table.Edits, "the override of"))
 	row, err := submitTo[table.Edit](ctx, s, to, table.KindSetEdit, p)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,9 @@ func (s *Service) DeleteEdit(ctx context.Context, req *api.UneditRequest) (*oper
 	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	_, err := submit[table.Edit](ctx, s, table.KindDeleteEdit, &table.Name{Area: cmp.Or(req.Area, rootArea), Service: req.Service, ID: req.ID})
+	name := &table.Name{Area: cmp.Or(req.Area, rootArea), Service: req.Service, ID: req.ID}
+	to := replica.Conditional(s.deps.Replica, false, req.IfRevision, name.Row(table.Edits, "the override of"))
+	_, err := submitTo[table.Edit](ctx, s, to, table.KindDeleteEdit, name)
 	return &operation.Empty{}, err
 }
 

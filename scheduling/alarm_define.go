@@ -103,7 +103,7 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	if a.Owner, err = s.owners.Caller(ctx); err != nil {
 		return nil, err
 	}
-	to := replica.CreateOnly(s.replica, req.New, state.RowByName(table.Alarms, "job alert", req.Alarm))
+	to := replica.Conditional(s.replica, req.New, req.IfRevision, state.RowByName(table.Alarms, "job alert", req.Alarm))
 	stored, _, err := replica.SubmitFor[table.Alarm](ctx, to, table.KindSetAlarm, &a)
 	return s.alarmToAPI(&stored), err
 }

@@ -29,7 +29,7 @@ func (s *Service) SetCalendar(ctx context.Context, req *api.Calendar) (*api.Cale
 	if err != nil {
 		return nil, err
 	}
-	to := replica.CreateOnly(s.replica, req.New, state.RowByName(table.Calendars, "calendar", req.Calendar))
+	to := replica.Conditional(s.replica, req.New, req.IfRevision, state.RowByName(table.Calendars, "calendar", req.Calendar))
 	stored, _, err := replica.SubmitFor[table.Calendar](ctx, to, table.KindSetCalendar,
 		&table.Calendar{Name: req.Calendar, Days: req.Days, Description: req.Description})
 	return calendarToAPI(&stored), err

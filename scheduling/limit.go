@@ -29,7 +29,7 @@ func (s *Service) SetLimit(ctx context.Context, req *api.Limit) (*api.Limit, err
 	if len(req.Description) > api.MaxText {
 		return nil, errs.Invalid("description", req.Description, "at most 256 bytes")
 	}
-	to := replica.CreateOnly(s.replica, req.New, state.RowByName(table.Limits, "limit", req.Limit))
+	to := replica.Conditional(s.replica, req.New, req.IfRevision, state.RowByName(table.Limits, "limit", req.Limit))
 	stored, _, err := replica.SubmitFor[table.Limit](ctx, to, table.KindSetLimit, &table.Limit{
 		Name:        req.Limit,
 		Max:         uint64(req.Most),

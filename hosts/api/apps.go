@@ -173,6 +173,7 @@ type App struct {
 	Instances []Instance `json:"instances,omitzero" doc:"State on each host. Not in lists."`
 	Owner     string     `json:"owner,omitempty" doc:"User with whose permissions the app acts. Absent if it was applied without authentication."`
 	Blocked   string     `json:"blocked,omitempty" doc:"Why the owner could not apply the app now. Its processes keep running, but it gets no new configuration or hosts."`
+	Revision  uint64     `json:"revision,omitempty" doc:"Store revision of the last change, which includes the progress of a rollout."`
 }
 
 // The phases of a Rollout.
@@ -244,7 +245,8 @@ type ReleaseList struct {
 // RollbackRequest rolls an app back.
 type RollbackRequest struct {
 	AppRef
-	Release uint64 `json:"release,omitempty" doc:"Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced."`
+	Release    uint64  `json:"release,omitempty" doc:"Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced."`
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the app is at this revision."`
 }
 
 // LogsRequest reads the logs of an app.

@@ -18,7 +18,8 @@ type Webhook struct {
 	Timeout  operation.Duration `json:"timeout,omitempty" doc:"Request timeout, from 100ms to 10m. Default 10s."`
 	Format   string             `json:"format,omitempty" enum:"raw,cloudevents" doc:"Request format: raw sends the message body with its metadata in headers, and cloudevents sends a CloudEvent in JSON format. Default raw."`
 	Changed
-	New bool `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the consumer group already has a webhook."`
+	New        bool    `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the consumer group already has a webhook."`
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" writeOnly:"true" doc:"Apply only if the webhook is at this revision. 0 requires that there is none."`
 
 	Headers        *WebhookHeaders `json:"headers,omitempty" maxCount:"64" maxKeyBytes:"256" maxBytes:"16384" maxTotalBytes:"65536" doc:"Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."`
 	PreviousSecret string          `json:"previous_secret,omitempty" maxBytes:"4096" doc:"Second signing key for key rotation: requests carry both signatures. It is never returned."`

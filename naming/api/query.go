@@ -102,6 +102,9 @@ type Service struct {
 	Offline   int      `json:"offline,omitempty" doc:"Number of instances that get no requests, whatever their status: they are disabled or draining, or have the weight 0."`
 	Tags      []string `json:"tags,omitempty" doc:"Tags of the service's instances."`
 	ServiceSpec
+	Revision uint64 `json:"revision,omitempty" doc:"Store revision of the definition, if there is one."`
+	// Digest changes with every registration and override of an instance. It is only for listeners.
+	Digest uint64 `json:"-"`
 }
 
 // ServiceSpec is the optional definition of a service. It is replicated, and exists even while the
@@ -119,7 +122,8 @@ type SetServiceRequest struct {
 	Service string `json:"service" maxBytes:"255" doc:"Service name."`
 	Area    string `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ServiceSpec
-	New bool `json:"new,omitempty" in:"query" doc:"Fail if the service already has a definition."`
+	New        bool    `json:"new,omitempty" in:"query" doc:"Fail if the service already has a definition."`
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the definition is at this revision. 0 requires that there is none."`
 }
 
 // Defined is the response to a [SetServiceRequest]: the stored definition.
@@ -163,15 +167,17 @@ type EditRequest struct {
 	Area    string `json:"area,omitempty" in:"query" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
 	ID      string `json:"id" maxBytes:"512" doc:"Instance ID, or address:port if the ID changes at every start."`
 	EditSpec
-	Reason string `json:"reason,omitempty" maxBytes:"256" doc:"Reason for the override, shown to other operators."`
-	New    bool   `json:"new,omitempty" in:"query" doc:"Fail if the instance already has an override."`
+	Reason     string  `json:"reason,omitempty" maxBytes:"256" doc:"Reason for the override, shown to other operators."`
+	New        bool    `json:"new,omitempty" in:"query" doc:"Fail if the instance already has an override."`
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Apply only if the override is at this revision. 0 requires that there is none."`
 }
 
 // UneditRequest removes an operator override.
 type UneditRequest struct {
-	Service string `json:"service" maxBytes:"255" doc:"Service name."`
-	Area    string `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
-	ID      string `json:"id" maxBytes:"512" doc:"Instance ID or address:port for which the override was set."`
+	Service    string  `json:"service" maxBytes:"255" doc:"Service name."`
+	Area       string  `json:"area,omitempty" maxBytes:"128" doc:"Area of the service. Default: the area named default."`
+	ID         string  `json:"id" maxBytes:"512" doc:"Instance ID or address:port for which the override was set."`
+	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Apply only if the override is at this revision."`
 }
 
 // HistoryRequest lists the status changes of a service's instances, newest first.

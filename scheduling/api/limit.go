@@ -8,7 +8,8 @@ type Limit struct {
 	Running     int    `json:"running,omitempty" readOnly:"true" doc:"Number of runs that currently count towards the limit."`
 	Description string `json:"description,omitempty" maxBytes:"256" doc:"Free-text description. Maximum 256 bytes."`
 	Changed
-	New bool `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the limit already exists."`
+	New        bool    `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the limit already exists."`
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" writeOnly:"true" doc:"Apply only if the limit is at this revision. 0 requires that there is none."`
 }
 
 // LimitList holds all concurrency limits.

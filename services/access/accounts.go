@@ -143,7 +143,7 @@ func (s *Service) setAccount(ctx context.Context, req *api.SetAccountRequest) (*
 
 	u, err := s.writeUser(ctx, &api.SetUserRequest{
 		User: accesstable.ServicePrefix + req.Service, Roles: req.Roles, Disabled: req.Disabled,
-		Description: req.Description, Networks: req.Networks, New: req.New,
+		Description: req.Description, Networks: req.Networks, New: req.New, IfRoles: req.IfRoles,
 	})
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 func toAPIGroup(g *accesstable.Group) *api.UserGroup {
@@ -44,7 +45,8 @@ func (s *Service) setGroup(ctx context.Context, req *api.SetUserGroupRequest) (*
 	p.Changes |= setIfGiven(&p.Roles, req.Roles, accesstable.SetRoles)
 	p.Changes |= setIfGiven(&p.Description, req.Description, accesstable.SetDescription)
 
-	g, _, err := replica.SubmitFor[accesstable.Group](ctx, *s.replica.Load(), accesstable.KindGroupSet, &p)
+	to := replica.Conditional(*s.replica.Load(), false, req.IfRoles, state.RowByName(accesstable.Groups, "group", req.Group))
+	g, _, err := replica.SubmitFor[accesstable.Group](ctx, to, accesstable.KindGroupSet, &p)
 	if err != nil {
 		return nil, err
 	}

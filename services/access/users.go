@@ -305,7 +305,8 @@ func (s *Service) writeUser(ctx context.Context, req *api.SetUserRequest) (*acce
 	p.Changes |= setIfGiven(&p.Description, req.Description, accesstable.SetDescription)
 	p.Changes |= setIfGiven(&p.Networks, req.Networks, accesstable.SetNetworks)
 
-	u, _, err := replica.SubmitFor[accesstable.User](ctx, *s.replica.Load(), accesstable.KindUserSet, &p)
+	to := replica.Conditional(*s.replica.Load(), false, req.IfRoles, state.RowByName(accesstable.Users, "user", req.User))
+	u, _, err := replica.SubmitFor[accesstable.User](ctx, to, accesstable.KindUserSet, &p)
 	if err != nil {
 		return nil, err
 	}
@@ -367,7 +368,12 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 	for i := range rules {
 		texts[i] = rules[i].Text
 	}
-	to := replica.CreateOnly(*s.replica.Load(), req.New, state.RowByName(accesstable.Roles, "role", req.Role))
+
+	ifRules := req.IfRules
+	if old, ok := s.directory().Role(req.Role); ok && ifRules != nil { // a response ends with etcd's permissions, which stay
+		ifRules = new((*ifRules)[:max(0, len(*ifRules)-len(old.PermissionRules()))])
+	}
+	to := replica.Conditional(*s.replica.Load(), req.New, ifRules, state.RowByName(accesstable.Roles, "role", req.Role))
 	role, _, err := replica.SubmitFor[accesstable.Role](ctx, to, accesstable.KindRoleSet, &accesstable.RoleRules{
 		Name: req.Role, Rules: texts, Description: req.Description,
 	})

@@ -50,7 +50,7 @@ func (s *Service) SetRule(ctx context.Context, request *api.Rule) (*api.Rule, er
 	if set.Destination, err = s.sealDestination(ctx, &r); err != nil {
 		return nil, err
 	}
-	to := replica.CreateOnly(s.deps.Replica, r.New, state.RowByName(table.Rules, "alert rule", r.Name))
+	to := replica.Conditional(s.deps.Replica, r.New, r.IfRevision, state.RowByName(table.Rules, "alert rule", r.Name))
 	if _, err := replica.Submit(ctx, to, table.KindSetRule, record.Encode(&set)); err != nil {
 		return nil, err
 	}
@@ -126,6 +126,7 @@ func (s *Service) ListRules(ctx context.Context, _ *operation.Empty) (*api.RuleL
 			}
 			if visible.Shows(rules[i].Name) {
 				list.Rules = append(list.Rules, *s.describeRule(&rules[i].Definition, receiver))
+				list.Rules[len(list.Rules)-1].Revision = rules[i].Revision
 			}
 		}
 		return nil

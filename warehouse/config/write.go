@@ -553,7 +553,7 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 	}
 
 	g.Stamp = api.Stamp{}
-	to := replica.CreateOnly(s.replica, g.New, state.RowByName(table.Groups, "group", g.Name))
+	to := replica.Conditional(s.replica, g.New, g.IfRevision, state.RowByName(table.Groups, "group", g.Name))
 	stored, _, err := replica.SubmitFor[table.Group](ctx, to, table.KindGroupPut, (*table.Group)(&g))
 	return (*api.Group)(&stored), err
 }

@@ -148,7 +148,12 @@ func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.Ap
 	if payload.Owner, err = s.Owners.Caller(ctx); err != nil {
 		return nil, err
 	}
-	return s.submit(ctx, table.KindAppRollBack, payload.Key, payload)
+
+	to := replica.Conditional(s.Replica, false, r.IfRevision, state.RowByName(table.Apps, "app", payload.Key))
+	if _, err := replica.Submit(ctx, to, table.KindAppRollBack, record.Encode(payload)); err != nil {
+		return nil, err
+	}
+	return s.status(ctx, replica.Stale, payload.Key)
 }
 
 // rollbackTarget returns the release with a number, or the default for 0.

@@ -33,6 +33,7 @@ const (
 
 func registerApps(reg *state.Registry, areas Areas) {
 	reg.Table(Apps, "apps")
+	statetable.Versioned(reg, Apps, func(x *App) any { return x.Revision })
 	reg.Table(AppReleases, "app_releases")
 	reg.Table(AppPins, "app_pins")
 	reg.Table(AppInstances, "app_instances")

@@ -136,6 +136,7 @@ type Summary struct {
 	Healthy           int // according to heartbeats, ignoring checks
 	Offline           int // disabled or with the weight 0, ignoring overrides; not counted in Healthy
 	Tags              []string
+	Digest            uint64 // of the versions of the instances
 }
 
 // Summaries returns all services with visible instances, sorted by name and area. The summaries are
@@ -179,6 +180,7 @@ func (r *Registry) summarize(s *set) *Summary {
 		}
 
 		sum.Instances++
+		sum.Digest += Mix(s.keyHash(e.id(), e.kind), r.version(e).hash())
 		if offline {
 			sum.Offline++
 		} else if e.status() != Critical {

@@ -41,6 +41,8 @@ const (
 func Register(reg *state.Registry) {
 	reg.Table(Services, "naming_services")
 	reg.Table(Edits, "naming_edits")
+	statetable.Versioned(reg, Services, func(x *Service) any { return x.Revision })
+	statetable.Versioned(reg, Edits, func(x *Edit) any { return x.Revision })
 	reg.Table(Instances, "naming_instances")
 	reg.Handle(KindSetService, "naming_set_service", 1, statetable.WithCommand(applySetService))
 	reg.Handle(KindDeleteService, "naming_delete_service", 1, statetable.Decoded(applyDeleteService))

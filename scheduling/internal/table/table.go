@@ -164,6 +164,9 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	} {
 		reg.Table(t.ID, t.Name)
 	}
+	statetable.Versioned(reg, Calendars, func(x *Calendar) any { return x.Stamp.Revision })
+	statetable.Versioned(reg, Limits, func(x *Limit) any { return x.Stamp.Revision })
+	statetable.Versioned(reg, Alarms, func(x *Alarm) any { return x.Stamp.Revision })
 	reg.AddIndex(IndexHolders, []state.TableID{Holders}, newHolderIndex)
 
 	t := &appliers{areas}

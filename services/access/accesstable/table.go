@@ -258,6 +258,9 @@ func Register(reg *state.Registry) {
 	reg.Table(Ended, "auth_ended_sessions")
 	reg.Table(Recoveries, "auth_recoveries")
 	reg.Table(Groups, "auth_groups")
+	statetable.Versioned(reg, Users, func(x *User) any { return x.Roles })
+	statetable.Versioned(reg, Groups, func(x *Group) any { return x.Roles })
+	statetable.Versioned(reg, Roles, func(x *Role) any { return x.Rules })
 	reg.Table(Revoked, "auth_revoked")
 
 	for _, k := range []struct {

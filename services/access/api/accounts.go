@@ -101,6 +101,7 @@ type SetAccountRequest struct {
 	Description *string   `json:"description,omitempty" maxBytes:"256" doc:"Description of the account, up to 256 bytes."`
 	Networks    *[]string `json:"networks,omitempty" maxCount:"100" maxBytes:"128" doc:"Networks and addresses from which the account may connect; a leading ! denies one. An empty list allows all."`
 	New         bool      `json:"new,omitempty" in:"query" doc:"Fail if the account already exists."`
+	IfRoles     *[]string `json:"if_roles,omitempty" maxCount:"1000" maxBytes:"1024" doc:"Apply only if the account has exactly these roles, in the order of a response."`
 }
 
 // AccountRequest names an account.

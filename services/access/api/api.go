@@ -211,6 +211,7 @@ type SetUserRequest struct {
 	Description *string   `json:"description,omitempty" maxBytes:"256" doc:"Description of the user, up to 256 bytes."`
 	Networks    *[]string `json:"networks,omitempty" maxCount:"100" maxBytes:"128" doc:"Networks and addresses from which the user may connect; a leading ! denies one. An empty list allows all."`
 	New         bool      `json:"new,omitempty" in:"query" doc:"Fail if the user already exists."`
+	IfRoles     *[]string `json:"if_roles,omitempty" maxCount:"1000" maxBytes:"1024" doc:"Apply only if the user has exactly these roles, in the order of a response."`
 }
 
 // UserRequest names a user.
@@ -235,10 +236,11 @@ type RoleList struct {
 
 // SetRoleRequest creates or changes a role.
 type SetRoleRequest struct {
-	Role        string   `json:"role" maxBytes:"1024" doc:"Role name."`
-	Rules       []string `json:"rules" maxCount:"1000" maxBytes:"4096" doc:"The role's rules, such as allow read,write key/app/*"`
-	Description string   `json:"description,omitempty" maxBytes:"256" doc:"Description of the role, up to 256 bytes."`
-	New         bool     `json:"new,omitempty" in:"query" doc:"Fail if the role already exists."`
+	Role        string    `json:"role" maxBytes:"1024" doc:"Role name."`
+	Rules       []string  `json:"rules" maxCount:"1000" maxBytes:"4096" doc:"The role's rules, such as allow read,write key/app/*"`
+	Description string    `json:"description,omitempty" maxBytes:"256" doc:"Description of the role, up to 256 bytes."`
+	New         bool      `json:"new,omitempty" in:"query" doc:"Fail if the role already exists."`
+	IfRules     *[]string `json:"if_rules,omitempty" maxCount:"100000" maxBytes:"65536" doc:"Apply only if the role has exactly these rules, in the order of a response."`
 }
 
 // RoleRequest names a role.

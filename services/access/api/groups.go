@@ -49,6 +49,7 @@ type SetUserGroupRequest struct {
 	Roles       *[]string `json:"roles,omitempty" maxCount:"1000" maxBytes:"1024" doc:"Complete list of the group's roles."`
 	Description *string   `json:"description,omitempty" maxBytes:"256" doc:"Description of the group, up to 256 bytes."`
 	New         bool      `json:"new,omitempty" in:"query" doc:"Fail if the group already exists."`
+	IfRoles     *[]string `json:"if_roles,omitempty" maxCount:"1000" maxBytes:"1024" doc:"Apply only if the group has exactly these roles, in the order of a response."`
 }
 
 // UserGroupRequest names a group.

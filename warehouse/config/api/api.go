@@ -487,6 +487,7 @@ type Group struct {
 	Quotes      []string `json:"quotes,omitempty" maxCount:"32" maxBytes:"512" doc:"Groups to include. A key that this group lacks is taken from the first included group that has it."`
 	Stamp       Stamp    `json:"changed" required:"false" doc:"Revision, time and author of the last change."`
 	New         bool     `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the group already has settings."`
+	IfRevision  *uint64  `json:"if_revision,omitempty" in:"query" writeOnly:"true" doc:"Apply only if the group's settings are at this revision. 0 requires that there are none."`
 }
 
 // Scope assigns an area to the clients that match its rule and specify no area themselves.

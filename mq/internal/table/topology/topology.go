@@ -61,6 +61,7 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.Table(Bindings, "mq_bindings")
 	reg.Table(Numbers, "mq_numbers")
 	reg.Table(Webhooks, "mq_webhooks")
+	statetable.Versioned(reg, Webhooks, func(x *Webhook) any { return x.Revision })
 	reg.Table(Leaving, "mq_leaving")
 	reg.Table(Unrouted, "mq_unrouted")
 	reg.Table(StreamStates, "mq_stream_states")

@@ -50,6 +50,7 @@ const silencesSince = 3
 // Register declares the tables and appliers.
 func Register(reg *state.Registry) {
 	reg.Table(Rules, "alert_rules")
+	statetable.Versioned(reg, Rules, func(x *Rule) any { return x.Revision })
 	reg.Table(Receivers, "alert_receivers")
 	reg.Table(Firing, "alerts_firing")
 	reg.Table(Resolved, "alerts_resolved")

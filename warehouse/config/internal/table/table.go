@@ -69,6 +69,7 @@ func Register(reg *state.Registry, areas Areas) {
 	reg.Table(History, "conf_history")
 	reg.Table(Schedule, "conf_schedule")
 	reg.Table(Groups, "conf_groups")
+	statetable.Versioned(reg, Groups, func(x *Group) any { return x.Stamp.Revision })
 	reg.Table(Scopes, "conf_scopes")
 	reg.Table(Meta, "conf_meta")
 	reg.Table(Listeners, "conf_listeners")

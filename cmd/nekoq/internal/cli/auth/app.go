@@ -98,6 +98,7 @@ type appPlan struct {
 	DryRun  bool     `json:"dry_run,omitempty"`
 
 	accountRoles []string
+	setRole      api.SetRoleRequest // with the condition that the role is as the plan found it
 }
 
 func (p *appPlan) compareRole(ctx context.Context, c *client.Client, force bool) error {
@@ -110,11 +111,12 @@ func (p *appPlan) compareRole(ctx context.Context, c *client.Client, force bool)
 		return errs.New(errs.Forbidden, "cannot tell whether the role %q exists without read on auth/roles/*; --force sets it anyway", p.Name)
 	}
 	if i < 0 {
-		p.Role = created
+		p.Role, p.setRole.New = created, !all.Filtered
 		return nil
 	}
 
 	old := all.Roles[i]
+	p.setRole.IfRules = &old.Rules
 	if old.BuiltIn {
 		return errs.New(errs.Conflict, "the role %q is built in; choose another name", p.Name)
 	}
@@ -153,7 +155,8 @@ func (p *appPlan) apply(ctx context.Context, c *client.Client) error {
 	}
 
 	if p.Role != unchanged {
-		role, err := client.Call(ctx, c, &api.SetRole, &api.SetRoleRequest{Role: p.Name, Rules: p.Rules, Description: appRoleMark})
+		p.setRole.Role, p.setRole.Rules, p.setRole.Description = p.Name, p.Rules, appRoleMark
+		role, err := client.Call(ctx, c, &api.SetRole, &p.setRole)
 		if err != nil {
 			return err
 		}

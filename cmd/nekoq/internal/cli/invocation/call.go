@@ -2,11 +2,15 @@ package invocation
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/backoff"
+	"nekoq/internal/sleep"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
@@ -23,6 +27,20 @@ func RunDelete[Q, A any](s *State, op *operation.Call[Q, A], request func(name s
 	return s.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		_, err := client.Call(ctx, c, op, new(request(args[0])))
 		return s.PrintDeleted(args[0], err)
+	})
+}
+
+// RunUpdate is RunWithClient for a command that reads something, and writes it back with a condition. If another
+// client has changed it in between, the command begins again, a limited number of times.
+func (s *State) RunUpdate(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return s.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		const maxAttempts, pause = 50, 100 * time.Millisecond
+		for attempt := 1; ; attempt++ {
+			err := fn(ctx, c, args)
+			if !errs.Has(err, errs.RevisionMismatch) || attempt == maxAttempts || !sleep.For(ctx, backoff.Jitter(pause)) {
+				return err
+			}
+		}
 	})
 }
 

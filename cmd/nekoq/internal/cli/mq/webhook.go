@@ -83,7 +83,7 @@ func (a *app) webhookEnable() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 	}
 	group := addGroupFlag(cmd)
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
 		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{Queue: args[0]})
 		if err != nil {
 			return err
@@ -93,7 +93,7 @@ func (a *app) webhookEnable() *cobra.Command {
 			return errs.New(errs.NotFound, "queue %q has no webhook for consumer group %q", args[0], *group)
 		}
 
-		all.Webhooks[i].Disabled = false
+		all.Webhooks[i].Disabled, all.Webhooks[i].IfRevision = false, &all.Webhooks[i].Revision
 		stored, err := client.Call(ctx, c, &mqapi.SetWebhook, &all.Webhooks[i])
 		return a.PrintResponse(err, stored, func(t *output.Table) { showWebhooks(t, []mqapi.Webhook{*stored}) })
 	})

@@ -24,23 +24,27 @@ restarts and re-registration, records its author, and expires after matching no 
 // overrideCommand returns a command that applies change to the operator's override of an instance, which
 // the API calls an edit. The other fields of the override keep their values. An override that becomes
 // empty is deleted.
-func (a *app) overrideCommand(use, short, long string, numArgs int, change func(e *naming.EditSpec, args []string) error) *cobra.Command {
+func (a *app) overrideCommand(use, short, long string, numArgs int, change func(e *naming.Edit, args []string) error) *cobra.Command {
 	var area, reason string
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(numArgs), Long: long}
 	addAreaFlag(cmd.Flags(), &area)
-	cmd.Flags().StringVar(&reason, "reason", "", "reason for the override, shown to other operators")
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.Flags().StringVar(&reason, "reason", "", "reason for the override, shown to other operators (default: keep the present one)")
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
 		current, err := getOverride(ctx, c, area, args[0], args[1])
 		if err != nil {
 			return err
 		}
-		edit := current.EditSpec
-		if err := change(&edit, args[2:]); err != nil {
+		if err := change(&current, args[2:]); err != nil {
 			return err
 		}
+		if cmd.Flags().Changed("reason") {
+			current.Reason = reason
+		}
+		edit := current.EditSpec
 
 		if edit.Weight == nil && edit.Offline == nil && edit.Drain == nil && edit.Priority == nil && len(edit.Metadata) == 0 {
-			_, err := client.Call(ctx, c, &naming.DeleteEdit, &naming.UneditRequest{Service: args[0], Area: current.Area, ID: current.ID})
+			req := naming.UneditRequest{Service: args[0], Area: current.Area, ID: current.ID, IfRevision: &current.Revision}
+			_, err := client.Call(ctx, c, &naming.DeleteEdit, &req)
 			if errs.Has(err, errs.NotFound) {
 				err = nil // there was no override
 			}
@@ -49,11 +53,7 @@ func (a *app) overrideCommand(use, short, long string, numArgs int, change func(
 			})
 		}
 		stored, err := client.Call(ctx, c, &naming.SetEdit, &naming.EditRequest{
-			Service:  args[0],
-			Area:     current.Area,
-			ID:       current.ID,
-			EditSpec: edit,
-			Reason:   reason,
+			Service: args[0], Area: current.Area, ID: current.ID, EditSpec: edit, Reason: current.Reason, IfRevision: &current.Revision,
 		})
 		return a.PrintResponse(err, stored, func(t *output.Table) { t.Row(stored.ID + ": " + describeOverride(&stored.EditSpec)) })
 	})
@@ -116,25 +116,25 @@ func describeOverride(e *naming.EditSpec) string {
 func (a *app) svcOffline() *cobra.Command {
 	return a.overrideCommand("offline SERVICE INSTANCE", "Take an instance offline",
 		"Stop routing requests to an instance until \"nekoq svc online\"."+overrideHelp, 2,
-		func(e *naming.EditSpec, _ []string) error { e.Offline = new(true); return nil })
+		func(e *naming.Edit, _ []string) error { e.Offline = new(true); return nil })
 }
 
 func (a *app) svcDrain() *cobra.Command {
 	return a.overrideCommand("drain SERVICE INSTANCE", "Drain an instance",
 		"Let an instance finish its requests, and route no new ones to it until \"nekoq svc online\"."+overrideHelp, 2,
-		func(e *naming.EditSpec, _ []string) error { e.Drain = new(true); return nil })
+		func(e *naming.Edit, _ []string) error { e.Drain = new(true); return nil })
 }
 
 func (a *app) svcOnline() *cobra.Command {
 	return a.overrideCommand("online SERVICE INSTANCE", "Put an offline or drained instance back into service", "", 2,
-		func(e *naming.EditSpec, _ []string) error { e.Offline, e.Drain = nil, nil; return nil })
+		func(e *naming.Edit, _ []string) error { e.Offline, e.Drain, e.Reason = nil, nil, ""; return nil })
 }
 
 func (a *app) svcWeight() *cobra.Command {
 	return a.overrideCommand("weight SERVICE INSTANCE WEIGHT|-", "Override the weight of an instance",
 		"Override the relative weight of an instance: 1 is the default, 0 receives no requests, and -\nrestores the registered weight."+
 			overrideHelp, 3,
-		func(e *naming.EditSpec, args []string) error {
+		func(e *naming.Edit, args []string) error {
 			if args[0] == "-" {
 				e.Weight = nil
 				return nil
@@ -168,7 +168,8 @@ one.`,
 	f.StringVar(&req.Description, "description", "", "description of the service")
 	f.BoolVar(&remove, "delete", false, "delete the definition, keeping the instances")
 
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = a.RunUpdate(func(ctx context.Context, c *client.Client, args []string) error {
+		req := req // each attempt begins with the flags
 		req.Service = args[0]
 		if remove {
 			_, err := client.Call(ctx, c, &naming.DeleteService, &naming.DeleteServiceRequest{Service: req.Service, Area: req.Area})
@@ -179,7 +180,7 @@ one.`,
 			return err
 		}
 		fromFlags := req.ServiceSpec
-		req.ServiceSpec = current
+		req.ServiceSpec, req.IfRevision = current.ServiceSpec, &current.Revision
 		for name, set := range map[string]func(){
 			"protect": func() { req.Protect = fromFlags.Protect },
 			"balance": func() { req.Balance = fromFlags.Balance }, "owner": func() { req.Owner = fromFlags.Owner },
@@ -215,21 +216,21 @@ one.`,
 	return cmd
 }
 
-// getDefinition returns the definition of a service, or the zero value if it has none.
-func getDefinition(ctx context.Context, c *client.Client, area, service string) (naming.ServiceSpec, error) {
+// getDefinition returns a service with its definition, or the zero value if it is unknown.
+func getDefinition(ctx context.Context, c *client.Client, area, service string) (naming.Service, error) {
 	req := naming.ListRequest{Area: cmp.Or(area, "default"), Prefix: service}
 	for {
 		page, err := client.Call(ctx, c, &naming.List, &req)
 		if err != nil {
-			return naming.ServiceSpec{}, err
+			return naming.Service{}, err
 		}
 		for i := range page.Services {
 			if strings.EqualFold(page.Services[i].Name, service) {
-				return page.Services[i].ServiceSpec, nil
+				return page.Services[i], nil
 			}
 		}
 		if req.PageToken = page.NextPageToken; req.PageToken == "" {
-			return naming.ServiceSpec{}, nil
+			return naming.Service{}, nil
 		}
 	}
 }

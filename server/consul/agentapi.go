@@ -40,7 +40,7 @@ func (s *Door) agentServices(r *request) error {
 	for _, v := range list {
 		out[v.ID] = v
 	}
-	return r.respond(1, out)
+	return r.respond(noIndex, out)
 }
 
 // agentService responds with one service. With the parameter hash, it blocks until the service's content
@@ -66,7 +66,7 @@ func (s *Door) agentService(r *request) error {
 		v.ContentHash = strconv.FormatUint(xxh3.Hash(b), 16)
 		if v.ContentHash != r.get("hash") || final {
 			r.w.Header().Set("X-Consul-ContentHash", v.ContentHash)
-			return true, r.respond(1, v)
+			return true, r.respond(noIndex, v)
 		}
 		return false, nil
 	})
@@ -89,7 +89,7 @@ func (s *Door) agentChecks(r *request) error {
 	for _, c := range list {
 		out[c.CheckID] = c
 	}
-	return r.respond(1, out)
+	return r.respond(noIndex, out)
 }
 
 // serviceHealth is a service with its checks and their worst status.
@@ -114,13 +114,13 @@ var healthStatusCodes = map[string]int{api.Passing: http.StatusOK, api.Warning: 
 func (r *request) respondHealth(status string, v any) error {
 	code := cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable)
 	if r.get("format") == "text" || r.get("format") == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain") {
-		r.setQueryHeaders(1)
+		r.setQueryHeaders(noIndex)
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		r.w.WriteHeader(code)
 		_, err := io.WriteString(r.w, status)
 		return err
 	}
-	return r.respondWithStatus(code, 1, v)
+	return r.respondWithStatus(code, noIndex, v)
 }
 
 func (s *Door) agentHealthByID(r *request) error {
@@ -158,7 +158,7 @@ const consulVersion = "1.21.0"
 
 func (s *Door) agentSelf(r *request) error {
 	id := nodeID(r.agent.name)
-	return r.respond(1, map[string]any{
+	return r.respond(noIndex, map[string]any{
 		"Config": map[string]any{
 			"Datacenter": s.cfg.Datacenter, "PrimaryDatacenter": s.cfg.Datacenter, "NodeName": r.agent.name, "NodeID": id,
 			"Server": false, "Version": consulVersion, "VersionMetadata": "nekoq", "Revision": s.deps.Version,
@@ -209,7 +209,7 @@ func (s *Door) agentMembers(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.respond(1, out)
+	return r.respond(noIndex, out)
 }
 
 // raftAddress returns the member's address with the port that clients expect of a server.
@@ -218,10 +218,10 @@ func (m Member) raftAddress() string { return net.JoinHostPort(m.Address, "8300"
 func (s *Door) getLeader(r *request) error {
 	for _, m := range s.deps.Members() {
 		if m.Leads {
-			return r.respond(1, m.raftAddress())
+			return r.respond(noIndex, m.raftAddress())
 		}
 	}
-	return r.respond(1, "")
+	return r.respond(noIndex, "")
 }
 
 func (s *Door) listPeers(r *request) error {
@@ -229,5 +229,5 @@ func (s *Door) listPeers(r *request) error {
 	for _, m := range s.deps.Members() {
 		out = append(out, m.raftAddress())
 	}
-	return r.respond(1, out)
+	return r.respond(noIndex, out)
 }

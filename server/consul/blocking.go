@@ -44,9 +44,14 @@ func (r *request) respondWithStatus(status int, index uint64, v any) error {
 // X-Consul-LastContact as an error. index is where the client's next blocking query resumes. It is raised
 // to 1, because 0 would make clients poll in a busy loop.
 func (r *request) setQueryHeaders(index uint64) {
-	r.w.Header().Set("X-Consul-Index", strconv.FormatUint(max(index, 1), 10))
+	if index != noIndex {
+		r.w.Header().Set("X-Consul-Index", strconv.FormatUint(max(index, 1), 10))
+	}
 	r.setLeaderHeaders()
 }
+
+// noIndex is for the routes that have no blocking queries, and so no X-Consul-Index, as in Consul.
+const noIndex = ^uint64(0)
 
 func encode(v any, pretty bool) ([]byte, error) {
 	b := &bytes.Buffer{}
@@ -120,14 +125,18 @@ func (s *Door) blockingCatalogRead(r *request, query string, read func() (catalo
 }
 
 // respondComputed responds with the result of build, for routes that span several services. Such a result
-// cannot be watched, so a blocking query rebuilds it every pollInterval.
+// cannot be watched, so a blocking query rebuilds it every pollInterval. build returns a body or a catalogResult.
 func (s *Door) respondComputed(r *request, build func(ctx context.Context) (any, error)) error {
 	read := func() (catalogResult, error) {
 		v, err := build(r.Context())
 		if err != nil {
 			return catalogResult{}, err
 		}
-		return catalogResult{body: v, content: v}, memory.FromContext(r.Context()).Cover(memory.SizeOf(v))
+		res, ok := v.(catalogResult)
+		if !ok {
+			res = catalogResult{body: v, content: v}
+		}
+		return res, memory.FromContext(r.Context()).Cover(memory.SizeOf(res.content))
 	}
 	return s.blockingCatalogRead(r, r.queryKey(), read, longpoll.After(s.clock, pollInterval))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -187,8 +188,8 @@ func (s *Door) listServices(r *request) error {
 		return errs.New(errs.Internal, "the watch of the service list has no present state")
 	}
 
-	// Clients expect a new instance to raise the index. The watch reports only names and tags, so the
-	// numbers of instances are polled.
+	// As in Consul, every change of an instance raises the index. The watch reports only names and tags, so
+	// the rest is polled.
 	var list *api.ServiceList
 	wait := func(ctx context.Context) error {
 		for ctx.Err() == nil {
@@ -208,13 +209,42 @@ func (s *Door) listServices(r *request) error {
 	}
 	read := func() (catalogResult, error) {
 		list = state.Present()
-		tags, instances := tagsByName(list.Services), map[string]int{}
-		for i := range list.Services {
-			instances[list.Services[i].Name] = list.Services[i].Instances
-		}
-		return catalogResult{body: tags, content: []any{tags, instances}}, nil
+		tags := tagsByName(list.Services)
+		return catalogResult{body: tags, content: []any{tags, s.digestInstances(r.Context(), area, list.Services)}}, nil
 	}
 	return s.blockingCatalogRead(r, r.queryKey(), read, wait)
+}
+
+// digestInstances hashes the instances of an area's services without their checks. It reads only the services
+// that have changed since its last call.
+func (s *Door) digestInstances(ctx context.Context, area string, services []api.Service) (sum uint64) {
+	stored, _ := s.catalog.digests.Load(area)
+	known, _ := stored.(map[digestKey]uint64)
+	digests := make(map[digestKey]uint64, len(services))
+
+	for i := range services {
+		key := digestKey{services[i].Name, services[i].Digest}
+		digest, ok := known[key]
+		if !ok && key.service != nodeService {
+			found, err := s.calls.query(ctx, &api.QueryRequest{Service: key.service, Filter: api.Filter{Area: area, Exact: true}})
+			if err != nil { // such as a caller who may not read them; then the definitions of checks count too
+				sum += key.version
+				continue
+			}
+			for j := range found.Instances {
+				e := s.toEntry(&found.Instances[j])
+				digest += digestOf([]any{e.Service, e.Node.Node, e.Node.Address})
+			}
+		}
+		digests[key], sum = digest, sum+digest
+	}
+	s.catalog.digests.Store(area, digests)
+	return sum
+}
+
+type digestKey struct {
+	service string
+	version uint64 // api.Service.Digest
 }
 
 func tagsByName(list []api.Service) map[string][]string {
@@ -257,7 +287,7 @@ func (s *Door) filterServices(ctx context.Context, r *request, area string) (any
 		}
 		out[flat[i].ServiceName] = tags
 	}
-	return out, nil
+	return catalogResult{body: out, content: flat}, nil
 }
 
 // catalogCache briefly holds the last result of allEntries. The routes that need all instances are rarely called.
@@ -270,6 +300,8 @@ type catalogCache struct {
 
 	writes        atomic.Uint64 // counts the changes that came through this listener
 	writesAtBuild uint64        // the value of writes when the list was built
+
+	digests sync.Map // by area: the last results of digestInstances, an immutable map[digestKey]uint64
 }
 
 // expire discards the list, whatever its size.
@@ -514,7 +546,7 @@ func (s *Door) listChecksByState(r *request) error {
 func (s *Door) listDatacenters(r *request) error {
 	src, err := s.calls.watchList(r.Context(), &api.WatchListRequest{})
 	if errs.Has(err, errs.Forbidden) {
-		return r.respond(1, []string{s.cfg.Datacenter})
+		return r.respond(noIndex, []string{s.cfg.Datacenter})
 	}
 	if err != nil {
 		return err
@@ -533,5 +565,5 @@ func (s *Door) listDatacenters(r *request) error {
 		}
 	}
 	slices.Sort(out[1:])
-	return r.respond(1, out)
+	return r.respond(noIndex, out)
 }

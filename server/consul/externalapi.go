@@ -158,7 +158,7 @@ func (r *request) respondCatalogChanged(err error) error {
 		return err
 	}
 	r.listener.catalog.expire() // unlike after a write to an agent, clients expect to read this one at once
-	return r.respond(1, true)
+	return r.respond(noIndex, true)
 }
 
 // changeNode applies change to an external node atomically. It starts again if another NekoQ node has

@@ -85,7 +85,7 @@ func (s *Door) createSession(r *request) error {
 	if err := s.storeSession(r.Context(), &sess); err != nil {
 		return err
 	}
-	return r.respond(1, map[string]string{"ID": sess.ID})
+	return r.respond(noIndex, map[string]string{"ID": sess.ID})
 }
 
 // storeSession grants a session's lease and writes its key. If the write fails it revokes the lease,
@@ -176,7 +176,7 @@ func (s *Door) destroySession(r *request) error {
 			return err
 		}
 	}
-	return r.respond(1, true)
+	return r.respond(noIndex, true)
 }
 
 func (s *Door) renewSession(r *request) error {

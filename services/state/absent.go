@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -39,7 +40,6 @@ func (n *NamedRow) Fields(c *record.Codec) {
 	c.String(&n.Noun)
 	c.String(&n.Name)
 	c.Bytes(&n.Obsolete)
-	c.String(&n.Version)
 }
 
 // Versioned lets conditions name a version of the rows of t: usually their revision, or else the fields that
@@ -52,7 +52,14 @@ func (r *Registry) Versioned(t TableID, versionOf func(row []byte) (any, error))
 type Absent []NamedRow
 
 // Fields implements record.Fields.
-func (a *Absent) Fields(c *record.Codec) { record.List(c, (*[]NamedRow)(a), record.Struct[NamedRow]) }
+func (a *Absent) Fields(c *record.Codec) {
+	record.List(c, (*[]NamedRow)(a), record.Struct[NamedRow])
+	if c.More(slices.ContainsFunc(*a, func(row NamedRow) bool { return row.Version != "" })) {
+		for i := range *a {
+			c.String(&(*a)[i].Version)
+		}
+	}
+}
 
 // Check returns already_exists or revision_mismatch for the first row that violates the condition.
 func (a Absent) Check(v *View) error { return a.check(v, v.gen().reg) }

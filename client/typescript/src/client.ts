@@ -7,6 +7,7 @@ import { Jobs } from "./jobs.js";
 import { KV } from "./kv.js";
 import { Lock, type LockOptions } from "./locks.js";
 import { MQ, type Publication } from "./mq.js";
+import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { type ClientOptions, loadSettings } from "./settings.js";
 import type { Committed, Step } from "./step.js";
 import type { Duration } from "./time.js";
@@ -63,9 +64,13 @@ export class Client implements AsyncDisposable {
   }
 
   /** Calls any operation by its OpenAPI ID. */
-  async call<Name extends OperationName>(operation: Name, request: Input<Name>, options: CallOptions = {}): Promise<Output<Name>> {
-    const { idempotencyKey: key, timeout, signal } = options;
-    return this.#supervisor.transport.call(operation, request ?? {}, { key, timeout, signal, pollPool: "polls" });
+  async call<Name extends OperationName>(
+    operation: Name,
+    request: Input<Name> | AnyCase<Input<Name>>,
+    options: CallOptions = {},
+  ): Promise<Output<Name>> {
+    const { idempotencyKey: key, timeout, signal } = checkOptions(options, ["idempotencyKey", "timeout", "signal"]);
+    return this.#supervisor.transport.call(operation, toInput(operation, request ?? {}), { key, timeout, signal, pollPool: "polls" });
   }
 
   /**

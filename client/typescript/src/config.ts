@@ -7,6 +7,7 @@ import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { parseJSON } from "./encoding.js";
 import { describe, ForbiddenError, isTransient, NotFoundError } from "./errors.js";
 import type { Effective } from "./generated.js";
+import { checkOptions } from "./options.js";
 import { race } from "./time.js";
 import { type Abortable, type Input, LONG_POLL, type RequestOptions, type Transport } from "./transport.js";
 
@@ -84,17 +85,18 @@ export class Config {
 
   /** Publishes a content. */
   async set(group: string, key: string, content: string, options: ConfigSetOptions = {}): Promise<void> {
-    const { area = "default", contentType, secret, signal } = options;
+    const { area = "default", contentType, secret, signal } = checkOptions(options, ["area", "contentType", "secret", "signal"]);
     await this.#transport.call("config-publish", { area, group, key, content, content_type: contentType, secret }, { signal });
   }
 
   async get(group: string, options: ConfigOptions = {}): Promise<ConfigValues> {
+    checkOptions(options, ["area", "labels", "allowEmpty", "signal"]);
     return new ConfigValues(await this.#read(this.#query(group, options), options.allowEmpty, { signal: options.signal }));
   }
 
   /** Keeps a group's configuration up to date, and calls `onChange` with each later version. */
   async listen(group: string, onChange?: OnChange, options: ListenOptions = {}): Promise<ConfigListener> {
-    const { cacheFile, allowEmpty, signal } = options;
+    const { cacheFile, allowEmpty, signal } = checkOptions(options, ["area", "labels", "allowEmpty", "cacheFile", "signal"]);
     const { settings } = this.#transport;
     const query = this.#query(group, options);
     const cache = cacheFile ? new Cache(cacheFile, query, settings.warn) : undefined;

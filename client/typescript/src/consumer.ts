@@ -6,6 +6,7 @@ import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, parseJSON } from "./encoding.js";
 import { describe, hasCode } from "./errors.js";
 import type { MqMessage } from "./generated.js";
+import { checkOptions } from "./options.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, milliseconds, parseDuration } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
@@ -35,8 +36,9 @@ export class Retry extends Error {
   override readonly name = "Retry";
   readonly delay: number | undefined;
 
-  constructor(reason = "", { delay }: { delay?: Duration } = {}) {
+  constructor(reason = "", options: { delay?: Duration } = {}) {
     super(reason);
+    const { delay } = checkOptions(options, ["delay"]);
     this.delay = delay === undefined ? undefined : milliseconds("delay", delay);
     // Checked in the handler, because a delay that the server rejects would stop the consumer.
     if ((this.delay ?? 0) > MAX_DELAY) throw new RangeError(`delay is ${this.delay} ms; it must be at most 100 years`);

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { hasCode, NotFoundError } from "./errors.js";
 import type * as api from "./generated.js";
+import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { parseDuration, race, sleep } from "./time.js";
 import { type Abortable, type Input, LONG_POLL } from "./transport.js";
 
@@ -24,7 +25,8 @@ export interface Instance {
 }
 
 export interface RegisterOptions
-  extends Pick<api.Registration, "id" | "area" | "tags" | "metadata" | "version" | "zone" | "weight" | "checks">, Stoppable {
+  extends Pick<api.Registration, "id" | "area" | "tags" | "metadata" | "version" | "zone" | "weight">, Stoppable {
+  checks?: AnyCase<api.Registration["checks"]>;
   /** Default: the address that the request comes from. */
   host?: string;
 }
@@ -57,7 +59,8 @@ export class Discovery {
 
   /** Registers an instance until it is closed. */
   async register(service: string, port: number, { host, signal, ...rest }: RegisterOptions = {}): Promise<Registration> {
-    const registration = new Registration(this.#supervisor, { ...rest, service, port, addresses: host ? [host] : undefined });
+    const { instances } = toInput("naming-register", { instances: [{ ...rest, service, port, ...(host && { addresses: [host] }) }] });
+    const registration = new Registration(this.#supervisor, instances[0] as api.Registration);
     await registration.register(signal);
     return registration.start(signal);
   }
@@ -66,7 +69,8 @@ export class Discovery {
    * Returns the healthy instances. The first call asks a node. Later ones read a list that is kept up to date
    * in the background, and that remains available while no node responds.
    */
-  async lookup(service: string, { area, tags, zone, where, signal }: LookupOptions = {}): Promise<Instance[]> {
+  async lookup(service: string, options: LookupOptions = {}): Promise<Instance[]> {
+    const { area, tags, zone, where, signal } = checkOptions(options, ["area", "tags", "zone", "where", "signal"]);
     const query = { service, area, tag: tags, zone, zone_only: zone ? true : undefined, where, healthy: true };
     const key = JSON.stringify(query);
 

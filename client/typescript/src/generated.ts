@@ -244,6 +244,8 @@ export interface Alarm {
   email?: string;
   /** Number of consecutive failed runs that triggers the alert. Default 1. */
   failures?: number;
+  /** Apply only if the job alert is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Alert only on jobs with all of these labels, such as team=shop. */
   labels?: string[];
   /** Fail if the job alert already exists. */
@@ -318,6 +320,8 @@ export interface AlertsRule {
   email?: string;
   /** How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s. */
   for?: string;
+  /** Apply only if the rule is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Name of the alert rule. */
   name: string;
   /** Fail if the rule already exists. */
@@ -330,6 +334,8 @@ export interface AlertsRule {
   owner?: string;
   /** Interval of reminders while an alert fires, 1s to 720h. By default there are none. */
   repeat?: string;
+  /** In lists: the store revision of the last change. */
+  revision?: number;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -359,6 +365,8 @@ export interface AlertsRuleSetBody {
   owner?: string;
   /** Interval of reminders while an alert fires, 1s to 720h. By default there are none. */
   repeat?: string;
+  /** In lists: the store revision of the last change. */
+  revision?: number;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -420,6 +428,8 @@ export interface App {
   name: string;
   /** User with whose permissions the app acts. Absent if it was applied without authentication. */
   owner?: string;
+  /** Store revision of the last change, which includes the progress of a rollout. */
+  revision?: number;
   /** The rollout that is under way. */
   rollout?: Rollout;
   /** State of the app. */
@@ -498,6 +508,8 @@ export interface AppliedApp {
   name: string;
   /** User with whose permissions the app acts. Absent if it was applied without authentication. */
   owner?: string;
+  /** Store revision of the last change, which includes the progress of a rollout. */
+  revision?: number;
   /** The rollout that is under way. */
   rollout?: Rollout;
   /** State of the app. */
@@ -667,6 +679,8 @@ export interface AuditLine {
   door?: string;
   /** Client address. */
   from?: string;
+  /** Key revision of a change of keys, until their history is compacted. */
+  key_revision?: number;
   /** Resource kind, as named in rules. */
   kind: string;
   /** Resource name, quoted if it is not text. Empty means all resources of the kind. */
@@ -715,6 +729,8 @@ export interface AuthAccountSetBody {
   description?: string;
   /** Disable the account, which then has no permissions. */
   disabled?: boolean;
+  /** Apply only if the account has exactly these roles, in the order of a response. */
+  if_roles?: string[];
   /** Networks and addresses from which the account may connect; a leading ! denies one. An empty list allows all. */
   networks?: string[];
   /** Complete list of the account's roles. */
@@ -733,6 +749,8 @@ export interface AuthGroupSetBody {
   add?: string[];
   /** Description of the group, up to 256 bytes. */
   description?: string;
+  /** Apply only if the group has exactly these roles, in the order of a response. */
+  if_roles?: string[];
   /** Complete list of members, up to 10,000: users, and service accounts as service/NAME. */
   members?: string[];
   /** Members to remove; other members are unchanged. */
@@ -749,6 +767,8 @@ export interface AuthKeyCreateBody {
 export interface AuthRoleSetBody {
   /** Description of the role, up to 256 bytes. */
   description?: string;
+  /** Apply only if the role has exactly these rules, in the order of a response. */
+  if_rules?: string[];
   /** The role's rules, such as allow read,write key/app/* */
   rules: string[];
 }
@@ -763,6 +783,8 @@ export interface AuthUserSetBody {
   description?: string;
   /** Disable the user, who then has no permissions. */
   disabled?: boolean;
+  /** Apply only if the user has exactly these roles, in the order of a response. */
+  if_roles?: string[];
   /** Networks and addresses from which the user may connect; a leading ! denies one. An empty list allows all. */
   networks?: string[];
   /** New password; "" removes it, so that the user can authenticate only with tokens. */
@@ -873,6 +895,8 @@ export interface Calendar {
   days: string[];
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Apply only if the calendar is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Fail if the calendar already exists. */
   new?: boolean;
   /** Store revision of the last change. */
@@ -2100,6 +2124,8 @@ export interface Group {
   changed?: Stamp;
   /** Free-text description. */
   description?: string;
+  /** Apply only if the group's settings are at this revision. 0 requires that there are none. */
+  if_revision?: number;
   /** Name of the group. */
   name: string;
   /** Fail if the group already has settings. */
@@ -2860,6 +2886,8 @@ export interface JobChange {
   diff_omitted?: boolean;
   /** Name of the job. */
   name: string;
+  /** User who takes over a job whose definition is unchanged. */
+  new_owner?: string;
   /** Version of the job after the change. */
   version?: number;
 }
@@ -3243,6 +3271,8 @@ export interface Limit {
   actor?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
+  /** Apply only if the limit is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue. */
   limit: string;
   /** Maximum concurrent runs. 0 blocks all runs. */
@@ -5047,6 +5077,8 @@ export interface Quorum {
 }
 
 export interface Quota {
+  /** Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit. */
+  if_limits?: number[];
   /** Maximum total size of the keys and their current values, in bytes. */
   max_bytes?: number;
   /** Maximum number of keys. */
@@ -5069,6 +5101,8 @@ export interface QuotaList {
 export interface QuotaUse {
   /** Size of the keys and their current values, in bytes. */
   bytes: number;
+  /** Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit. */
+  if_limits?: number[];
   /** Number of keys with the prefix. */
   keys: number;
   /** Maximum total size of the keys and their current values, in bytes. */
@@ -5393,14 +5427,18 @@ export interface RollbackRequest {
   dry_run?: boolean;
   /** End of the range (exclusive). Requires start. */
   end?: string;
+  /** Fail if one of the keys changed after this key revision, such as that of a dry run. */
+  if_unchanged_since?: number;
   /** Select a single key. */
   key?: string;
   /** Select the keys with this prefix. */
   prefix?: string;
-  /** Revision to restore the keys to. */
-  revision: number;
+  /** Key revision to restore the keys to. */
+  revision?: number;
   /** First key of the range (inclusive). */
   start?: string;
+  /** Store revision to restore the keys to, instead of revision. */
+  store_revision?: number;
 }
 
 export interface Rollout {
@@ -5998,6 +6036,8 @@ export interface Service {
   owner?: string;
   /** Protection threshold: while the fraction of healthy instances is below it, callers get the last good list, for at most 5 minutes. Default: 0, disabled. */
   protect?: number;
+  /** Store revision of the definition, if there is one. */
+  revision?: number;
   /** Tags of the service's instances. */
   tags?: string[];
 }
@@ -6998,6 +7038,8 @@ export interface WarehouseLockAcquireBody {
 }
 
 export interface WarehouseQuotaSetBody {
+  /** Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit. */
+  if_limits?: number[];
   /** Maximum total size of the keys and their current values, in bytes. */
   max_bytes?: number;
   /** Maximum number of keys. */
@@ -7052,6 +7094,8 @@ export interface Webhook {
   group?: string;
   /** Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged. */
   headers?: Record<string, string>;
+  /** Apply only if the webhook is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Fail if the consumer group already has a webhook. */
   new?: boolean;
   /** DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake. */
@@ -7192,6 +7236,8 @@ export interface AlertsRuleSetInput {
   name: string;
   /** Fail if the rule already exists. */
   new?: boolean;
+  /** Apply only if the rule is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Threshold: a fraction for error_rate and disk, seconds for p99, and messages for backlog and dead_letters. Defaults to 0.9 for disk, and otherwise to 0; p99 requires it. */
   above?: number;
   /** In responses: why it is not evaluated, if its owner is gone or lacks a permission. */
@@ -7208,6 +7254,8 @@ export interface AlertsRuleSetInput {
   owner?: string;
   /** Interval of reminders while an alert fires, 1s to 720h. By default there are none. */
   repeat?: string;
+  /** In lists: the store revision of the last change. */
+  revision?: number;
   /** Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key. */
   secret?: string;
   /** Service, queue, pipeline, host or app to watch. By default each one is watched, and has its own alert. */
@@ -7399,6 +7447,8 @@ export interface AppsRollbackInput {
   area?: string;
   /** Name of the app, which is also its name in discovery. */
   name: string;
+  /** Apply only if the app is at this revision. */
+  if_revision?: number;
   /** Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced. */
   release?: number;
 }
@@ -7650,6 +7700,8 @@ export interface AuthAccountSetInput {
   description?: string;
   /** Disable the account, which then has no permissions. */
   disabled?: boolean;
+  /** Apply only if the account has exactly these roles, in the order of a response. */
+  if_roles?: string[];
   /** Networks and addresses from which the account may connect; a leading ! denies one. An empty list allows all. */
   networks?: string[];
   /** Complete list of the account's roles. */
@@ -7737,6 +7789,8 @@ export interface AuthGroupSetInput {
   add?: string[];
   /** Description of the group, up to 256 bytes. */
   description?: string;
+  /** Apply only if the group has exactly these roles, in the order of a response. */
+  if_roles?: string[];
   /** Complete list of members, up to 10,000: users, and service accounts as service/NAME. */
   members?: string[];
   /** Members to remove; other members are unchanged. */
@@ -7868,6 +7922,8 @@ export interface AuthRoleSetInput {
   new?: boolean;
   /** Description of the role, up to 256 bytes. */
   description?: string;
+  /** Apply only if the role has exactly these rules, in the order of a response. */
+  if_rules?: string[];
   /** The role's rules, such as allow read,write key/app/* */
   rules: string[];
 }
@@ -7985,6 +8041,8 @@ export interface AuthUserSetInput {
   description?: string;
   /** Disable the user, who then has no permissions. */
   disabled?: boolean;
+  /** Apply only if the user has exactly these roles, in the order of a response. */
+  if_roles?: string[];
   /** Networks and addresses from which the user may connect; a leading ! denies one. An empty list allows all. */
   networks?: string[];
   /** New password; "" removes it, so that the user can authenticate only with tokens. */
@@ -8302,6 +8360,8 @@ export interface ConfigGroupPutInput {
   name: string;
   /** Fail if the group already has settings. */
   new?: boolean;
+  /** Apply only if the group's settings are at this revision. 0 requires that there are none. */
+  if_revision?: number;
   /** Revision, time and author of the last change. */
   changed?: Stamp;
   /** Free-text description. */
@@ -9709,6 +9769,8 @@ export interface MqWebhookSetInput {
   queue: string;
   /** Fail if the consumer group already has a webhook. */
   new?: boolean;
+  /** Apply only if the webhook is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** In responses: why its messages wait, if its owner is gone or lacks a permission. */
@@ -9781,6 +9843,8 @@ export interface NamingEditInput {
   id: string;
   /** Fail if the instance already has an override. */
   new?: boolean;
+  /** Apply only if the override is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Drain the instance: it gets no new requests and finishes those in progress. */
   drain?: boolean;
   /** Metadata keys to set; an empty value removes the key. */
@@ -9961,6 +10025,8 @@ export interface NamingServiceSetInput {
   area?: string;
   /** Fail if the service already has a definition. */
   new?: boolean;
+  /** Apply only if the definition is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Load-balancing hint for clients. Default: weighted. */
   balance?: "weighted" | "round_robin" | "least_busy" | "hash";
   /** Default health check for instances that register without one. */
@@ -10011,6 +10077,8 @@ export interface NamingUneditInput {
   area?: string;
   /** Instance ID or address:port for which the override was set. */
   id: string;
+  /** Apply only if the override is at this revision. */
+  if_revision?: number;
 }
 
 export type NamingUneditOutput = undefined;
@@ -10474,6 +10542,8 @@ export interface SchedulingAlarmSetInput {
   alarm: string;
   /** Fail if the job alert already exists. */
   new?: boolean;
+  /** Apply only if the job alert is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Alert only on jobs in this area. Defaults to all areas. */
@@ -10557,6 +10627,8 @@ export interface SchedulingCalendarSetInput {
   calendar: string;
   /** Fail if the calendar already exists. */
   new?: boolean;
+  /** Apply only if the calendar is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Up to 1000 entries, each a date (2027-12-24), an annual date (12-25), a weekday (sat) or a range of these (2027-08-01/2027-08-15). */
@@ -10702,6 +10774,8 @@ export interface SchedulingLimitSetInput {
   limit: string;
   /** Fail if the limit already exists. */
   new?: boolean;
+  /** Apply only if the limit is at this revision. 0 requires that there is none. */
+  if_revision?: number;
   /** Author of the last change, as listener:principal. */
   actor?: string;
   /** Free-text description. Maximum 256 bytes. */
@@ -11719,6 +11793,8 @@ export type WarehouseQuotaListOutput = QuotaList;
 export interface WarehouseQuotaSetInput {
   /** Fail if the prefix already has a quota. */
   new?: boolean;
+  /** Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit. */
+  if_limits?: number[];
   /** Maximum total size of the keys and their current values, in bytes. */
   max_bytes?: number;
   /** Maximum number of keys. */
@@ -11765,14 +11841,18 @@ export interface WarehouseRollbackInput {
   dry_run?: boolean;
   /** End of the range (exclusive). Requires start. */
   end?: string;
+  /** Fail if one of the keys changed after this key revision, such as that of a dry run. */
+  if_unchanged_since?: number;
   /** Select a single key. */
   key?: string;
   /** Select the keys with this prefix. */
   prefix?: string;
-  /** Revision to restore the keys to. */
-  revision: number;
+  /** Key revision to restore the keys to. */
+  revision?: number;
   /** First key of the range (inclusive). */
   start?: string;
+  /** Store revision to restore the keys to, instead of revision. */
+  store_revision?: number;
 }
 
 export type WarehouseRollbackOutput = Rollback;
@@ -12203,7 +12283,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "alerts-rule-delete": { method: "DELETE", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-rule-get": { method: "GET", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "alerts-rule-list": { method: "GET", path: "/v1/alerts/rules", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "alerts-rule-set": { method: "PUT", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "alerts-rule-set": { method: "PUT", path: "/v1/alerts/rules/{name}", pathParams: ["name"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "alerts-rule-test": { method: "POST", path: "/v1/alerts/rules/{name}/test", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-silence-delete": { method: "DELETE", path: "/v1/alerts/silences/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "alerts-silence-list": { method: "GET", path: "/v1/alerts/silences", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
@@ -12216,7 +12296,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "apps-promote": { method: "POST", path: "/v1/hosts/apps/{name}/promote", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
   "apps-releases": { method: "GET", path: "/v1/hosts/apps/{name}/releases", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: false, streams: false },
   "apps-restart": { method: "POST", path: "/v1/hosts/apps/{name}/restart", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
-  "apps-rollback": { method: "POST", path: "/v1/hosts/apps/{name}/rollback", pathParams: ["name"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
+  "apps-rollback": { method: "POST", path: "/v1/hosts/apps/{name}/rollback", pathParams: ["name"], queryParams: ["area", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "apps-stop": { method: "POST", path: "/v1/hosts/apps/{name}/stop", pathParams: ["name"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
   "apps-watch": { method: "GET", path: "/v1/hosts/apps/{name}/status", pathParams: ["name"], queryParams: ["area", "wait"], body: null, idempotencyKey: false, streams: true },
   "areas-create": { method: "POST", path: "/v1/warehouse/areas", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12286,7 +12366,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "config-gray-drop": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", pathParams: ["area", "group", "key", "name"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "config-gray-promote": { method: "POST", path: "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", pathParams: ["area", "group", "key", "name"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "config-group-delete": { method: "DELETE", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: [], body: null, idempotencyKey: true, streams: false },
-  "config-group-put": { method: "PUT", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "config-group-put": { method: "PUT", path: "/v1/warehouse/config/groups/{name}", pathParams: ["name"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "config-groups": { method: "GET", path: "/v1/warehouse/config/groups", pathParams: [], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-history": { method: "GET", path: "/v1/warehouse/config/items/{area}/{group}/{key}/history", pathParams: ["area", "group", "key"], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-import": { method: "POST", path: "/v1/warehouse/config/import", pathParams: [], queryParams: ["area", "group", "if_exists", "draft", "dry_run", "comment"], body: "raw", idempotencyKey: true, streams: false },
@@ -12389,10 +12469,10 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-unbind": { method: "DELETE", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue"], body: null, idempotencyKey: false, streams: false },
-  "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "naming-client-deregister": { method: "DELETE", path: "/v1/naming/clients/{client}", pathParams: ["client"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "naming-deregister": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}", pathParams: ["service", "id"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
-  "naming-edit": { method: "PUT", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area", "new"], body: "json", idempotencyKey: true, streams: false },
+  "naming-edit": { method: "PUT", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area", "new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "naming-heartbeat": { method: "POST", path: "/v1/naming/clients/{client}/heartbeat", pathParams: ["client"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-history": { method: "GET", path: "/v1/naming/services/{service}/history", pathParams: ["service"], queryParams: ["area", "id"], body: null, idempotencyKey: false, streams: false },
   "naming-list": { method: "GET", path: "/v1/naming/services", pathParams: [], queryParams: ["limit", "page_token", "area", "prefix", "search", "tag", "index", "wait"], body: null, idempotencyKey: false, streams: true },
@@ -12401,10 +12481,10 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "naming-register": { method: "POST", path: "/v1/naming/instances", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-report": { method: "POST", path: "/v1/naming/services/{service}/instances/{id}/report", pathParams: ["service", "id"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "naming-service-delete": { method: "DELETE", path: "/v1/naming/services/{service}", pathParams: ["service"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
-  "naming-service-set": { method: "PUT", path: "/v1/naming/services/{service}", pathParams: ["service"], queryParams: ["area", "new"], body: "json", idempotencyKey: true, streams: false },
+  "naming-service-set": { method: "PUT", path: "/v1/naming/services/{service}", pathParams: ["service"], queryParams: ["area", "new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "naming-subscribers": { method: "GET", path: "/v1/naming/subscribers", pathParams: [], queryParams: ["limit", "page_token", "service", "subscriber"], body: null, idempotencyKey: false, streams: false },
   "naming-targets": { method: "GET", path: "/v1/naming/prometheus", pathParams: [], queryParams: ["service", "area", "tag", "port"], body: null, idempotencyKey: false, streams: false },
-  "naming-unedit": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
+  "naming-unedit": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}/edit", pathParams: ["service", "id"], queryParams: ["area", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "numgen-create": { method: "POST", path: "/v1/numgen/generators", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "numgen-create-put": { method: "PUT", path: "/v1/numgen/generators/{name}", pathParams: ["name"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "numgen-decode": { method: "POST", path: "/v1/numgen/decode", pathParams: [], queryParams: [], body: "json", idempotencyKey: false, streams: false },
@@ -12447,12 +12527,12 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "readyz": { method: "GET", path: "/readyz", pathParams: [], queryParams: ["verbose", "service"], body: null, idempotencyKey: false, streams: false },
   "scheduling-alarm-delete": { method: "DELETE", path: "/v1/scheduling/alarms/{alarm}", pathParams: ["alarm"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-alarm-list": { method: "GET", path: "/v1/scheduling/alarms", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "scheduling-alarm-set": { method: "PUT", path: "/v1/scheduling/alarms/{alarm}", pathParams: ["alarm"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "scheduling-alarm-set": { method: "PUT", path: "/v1/scheduling/alarms/{alarm}", pathParams: ["alarm"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-apply": { method: "POST", path: "/v1/scheduling/apply", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "scheduling-backfill": { method: "POST", path: "/v1/scheduling/jobs/{job}/backfill", pathParams: ["job"], queryParams: ["area"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-calendar-delete": { method: "DELETE", path: "/v1/scheduling/calendars/{calendar}", pathParams: ["calendar"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-calendar-list": { method: "GET", path: "/v1/scheduling/calendars", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "scheduling-calendar-set": { method: "PUT", path: "/v1/scheduling/calendars/{calendar}", pathParams: ["calendar"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "scheduling-calendar-set": { method: "PUT", path: "/v1/scheduling/calendars/{calendar}", pathParams: ["calendar"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-graph": { method: "GET", path: "/v1/scheduling/graph", pathParams: [], queryParams: ["area", "labels", "prefix", "job", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "scheduling-job-delete": { method: "DELETE", path: "/v1/scheduling/jobs/{job}", pathParams: ["job"], queryParams: ["area", "if_revision"], body: null, idempotencyKey: true, streams: false },
   "scheduling-job-get": { method: "GET", path: "/v1/scheduling/jobs/{job}", pathParams: ["job"], queryParams: ["area", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
@@ -12460,7 +12540,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "scheduling-job-set": { method: "PUT", path: "/v1/scheduling/jobs/{job}", pathParams: ["job"], queryParams: ["area", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-limit-delete": { method: "DELETE", path: "/v1/scheduling/limits/{limit}", pathParams: ["limit"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "scheduling-limit-list": { method: "GET", path: "/v1/scheduling/limits", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
-  "scheduling-limit-set": { method: "PUT", path: "/v1/scheduling/limits/{limit}", pathParams: ["limit"], queryParams: ["new"], body: "json", idempotencyKey: true, streams: false },
+  "scheduling-limit-set": { method: "PUT", path: "/v1/scheduling/limits/{limit}", pathParams: ["limit"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-log": { method: "GET", path: "/v1/scheduling/runs/{run}/log", pathParams: ["run"], queryParams: ["after", "tail", "wait"], body: null, idempotencyKey: false, streams: true },
   "scheduling-overview": { method: "GET", path: "/v1/scheduling", pathParams: [], queryParams: ["area", "labels", "prefix"], body: null, idempotencyKey: false, streams: false },
   "scheduling-pause": { method: "POST", path: "/v1/scheduling/pause", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12547,4 +12627,425 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "warehouse-tree": { method: "GET", path: "/v1/warehouse/tree", pathParams: [], queryParams: ["prefix", "delimiter", "after", "limit", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "warehouse-txn": { method: "POST", path: "/v1/warehouse/txn", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "warehouse-watch": { method: "GET", path: "/v1/warehouse/watch", pathParams: [], queryParams: ["prefix", "start", "end", "key", "revision", "wait", "prev", "values"], body: null, idempotencyKey: false, streams: false },
+};
+
+/**
+ * The fields of each operation's input, and of the types that inputs contain. A field names its
+ * type, or that of its elements. "*" precedes the type of a map's values, and "" is any other value.
+ */
+export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  "alerts-list": {  },
+  "alerts-rule-delete": { "name": "" },
+  "alerts-rule-get": { "name": "" },
+  "alerts-rule-list": {  },
+  "alerts-rule-set": { "name": "", "new": "", "if_revision": "", "above": "", "blocked": "", "email": "", "for": "", "on": "", "operation": "", "owner": "", "repeat": "", "revision": "", "secret": "", "target": "", "topic": "", "url": "", "window": "" },
+  "alerts-rule-test": { "name": "" },
+  "alerts-silence-delete": { "name": "" },
+  "alerts-silence-list": {  },
+  "alerts-silence-set": { "name": "", "new": "", "actor": "", "comment": "", "ends": "", "for": "", "job": "", "rule": "", "starts": "", "state": "", "target": "" },
+  "HookSpec": { "command": "", "timeout": "" },
+  "RestartSpec": { "memory": "", "on_change": "", "unhealthy": "" },
+  "CheckSpec": { "command": "", "host": "", "http": "", "https": "", "interval": "", "timeout": "" },
+  "ServiceSpec": { "check": "CheckSpec", "port": "" },
+  "StopSpec": { "grace": "", "signal": "" },
+  "UpdateSpec": { "batch": "", "canary": "", "deadline": "", "healthy_for": "", "promote": "" },
+  "apps-apply": { "area": "", "name": "", "new": "", "before_release": "HookSpec", "command": "", "env": "", "files": "", "handles": "", "hosts": "", "package": "", "package_file": "", "restart": "RestartSpec", "service": "ServiceSpec", "stop": "StopSpec", "update": "UpdateSpec", "user": "", "uses": "" },
+  "apps-delete": { "area": "", "name": "" },
+  "apps-get": { "area": "", "name": "" },
+  "apps-list": { "limit": "", "page_token": "", "area": "", "host": "" },
+  "apps-logs": { "area": "", "name": "", "node": "", "host": "", "lines": "", "after": "" },
+  "apps-promote": { "area": "", "name": "" },
+  "apps-releases": { "area": "", "name": "" },
+  "apps-restart": { "area": "", "name": "" },
+  "apps-rollback": { "area": "", "name": "", "if_revision": "", "release": "" },
+  "apps-stop": { "area": "", "name": "" },
+  "apps-watch": { "area": "", "name": "", "wait": "" },
+  "areas-create": { "description": "", "name": "", "parent": "" },
+  "areas-create-put": { "name": "", "description": "", "parent": "" },
+  "areas-delete": { "name": "", "if_revision": "" },
+  "areas-get": { "name": "", "stale": "", "consistency": "" },
+  "areas-levels": { "name": "", "stale": "", "consistency": "" },
+  "areas-list": { "limit": "", "page_token": "", "parent": "", "stale": "", "revision": "", "wait": "", "consistency": "" },
+  "areas-update": { "name": "", "if_revision": "", "description": "", "parent": "" },
+  "audit-export": { "who": "", "door": "", "from": "", "kind": "", "name": "", "prefix": "", "action": "", "result": "", "since": "", "until": "", "revision": "", "request_id": "", "after": "" },
+  "audit-list": { "who": "", "door": "", "from": "", "kind": "", "name": "", "prefix": "", "action": "", "result": "", "since": "", "until": "", "revision": "", "request_id": "", "stale": "", "limit": "", "page_token": "", "consistency": "" },
+  "audit-verify": { "node": "", "head": "" },
+  "auth-access-token": { "audience": "", "key": "", "nonce": "", "proof": "", "refresh_token": "", "secret": "", "time": "" },
+  "auth-account-delete": { "service": "" },
+  "auth-account-list": {  },
+  "auth-account-register": { "service": "" },
+  "auth-account-set": { "service": "", "new": "", "description": "", "disabled": "", "if_roles": "", "networks": "", "roles": "" },
+  "auth-can": { "user": "", "action": "", "resource": "", "door": "", "from": "" },
+  "auth-certificate-create": { "user": "", "request": "", "ttl": "" },
+  "auth-device": {  },
+  "auth-device-session": { "device_code": "", "interval": "" },
+  "auth-disable": {  },
+  "auth-enable": { "password": "" },
+  "auth-group-delete": { "group": "" },
+  "auth-group-list": {  },
+  "auth-group-set": { "group": "", "new": "", "add": "", "description": "", "if_roles": "", "members": "", "remove": "", "roles": "" },
+  "Fence": { "batch": "", "position": "", "system": "", "token": "" },
+  "ImportedRange": { "end": "", "key": "", "type": "" },
+  "ImportedRole": { "name": "", "ranges": "ImportedRange", "rules": "" },
+  "ImportedToken": { "expires": "", "hash": "", "id": "" },
+  "ImportedUser": { "description": "", "hash": "", "name": "", "networks": "", "roles": "", "token": "ImportedToken" },
+  "auth-import": { "delete_roles": "", "delete_users": "", "fence": "Fence", "origin": "", "roles": "ImportedRole", "users": "ImportedUser" },
+  "auth-import-digests": { "origin": "" },
+  "auth-key-create": { "service": "", "ttl": "" },
+  "auth-key-delete": { "service": "", "key": "" },
+  "auth-login": { "password": "", "token": "", "user": "" },
+  "auth-logout": {  },
+  "auth-oidc": { "return": "" },
+  "auth-oidc-callback": { "code": "", "state": "", "error": "", "error_description": "" },
+  "auth-password": { "new": "", "old": "" },
+  "auth-public-keys": {  },
+  "auth-role-delete": { "role": "" },
+  "auth-role-list": {  },
+  "auth-role-set": { "role": "", "new": "", "description": "", "if_rules": "", "rules": "" },
+  "auth-rotate": { "now": "" },
+  "auth-rules-explain": { "rules": "" },
+  "auth-self": {  },
+  "auth-session-end": { "id": "" },
+  "auth-session-list": { "limit": "", "page_token": "", "user": "" },
+  "auth-token-create": { "name": "", "rules": "", "ttl": "", "user": "" },
+  "auth-token-delete": { "id": "", "cascade": "" },
+  "auth-token-list": {  },
+  "auth-token-revoke": { "id": "", "cascade": "" },
+  "auth-user-delete": { "user": "" },
+  "auth-user-list": {  },
+  "auth-user-sessions-end": { "user": "" },
+  "auth-user-set": { "user": "", "new": "", "description": "", "disabled": "", "if_roles": "", "networks": "", "password": "", "roles": "" },
+  "authorities": {  },
+  "backup-list": { "node": "" },
+  "backup-save": { "allow_incomplete": "", "node": "" },
+  "backup-take": { "node": "", "stale": "", "no_streams": "", "allow_incomplete": "", "consistency": "" },
+  "config-clone": { "comment": "", "draft": "", "dry_run": "", "from_area": "", "from_group": "", "if_exists": "", "keys": "", "to_area": "", "to_group": "" },
+  "config-compare": { "left_area": "", "left_group": "", "right_area": "", "right_group": "", "effective": "", "diff": "", "stale": "", "consistency": "" },
+  "config-delete": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
+  "config-diff": { "area": "", "group": "", "key": "", "from": "", "to": "", "stale": "", "consistency": "" },
+  "config-discard": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
+  "config-draft": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "secret": "" },
+  "config-effective": { "group": "", "area": "", "client": "", "ip": "", "labels": "", "hash": "", "stale": "", "explain": "", "revision": "", "wait": "", "consistency": "" },
+  "config-effective-get": { "group": "", "area": "", "client": "", "ip": "", "labels": "", "hash": "", "stale": "", "explain": "", "key": "", "revision": "", "wait": "", "consistency": "" },
+  "config-export": { "area": "", "group": "", "with": "" },
+  "Rule": { "ips": "", "labels": "", "percent": "" },
+  "config-gray": { "area": "", "group": "", "key": "", "name": "", "if_revision": "", "comment": "", "content": "", "content_type": "", "priority": "", "rule": "Rule", "secret": "" },
+  "config-gray-drop": { "area": "", "group": "", "key": "", "name": "", "comment": "", "if_revision": "" },
+  "config-gray-promote": { "area": "", "group": "", "key": "", "name": "", "comment": "", "if_revision": "" },
+  "config-group-delete": { "name": "" },
+  "Stamp": { "actor": "", "comment": "", "revision": "", "time": "" },
+  "config-group-put": { "name": "", "new": "", "if_revision": "", "changed": "Stamp", "description": "", "quotes": "" },
+  "config-groups": { "stale": "", "consistency": "" },
+  "config-history": { "limit": "", "page_token": "", "area": "", "group": "", "key": "", "stale": "", "consistency": "" },
+  "config-import": { "area": "", "group": "", "if_exists": "", "draft": "", "dry_run": "", "comment": "", "body": "" },
+  "config-item": { "area": "", "group": "", "key": "", "which": "", "reveal": "", "stale": "", "consistency": "" },
+  "config-items": { "limit": "", "page_token": "", "area": "", "group": "", "prefix": "", "has": "", "deleted": "", "latest": "", "stale": "", "consistency": "" },
+  "config-listeners": { "limit": "", "page_token": "", "area": "", "group": "", "key": "", "explain": "" },
+  "config-overview": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
+  "config-publish": { "area": "", "group": "", "key": "", "if_revision": "", "at": "", "comment": "", "content": "", "content_type": "", "secret": "" },
+  "DraftOf": { "area": "", "group": "", "key": "", "revision": "" },
+  "config-publish-drafts": { "at": "", "comment": "", "items": "DraftOf" },
+  "config-rollback": { "area": "", "group": "", "key": "", "if_revision": "", "comment": "", "number": "" },
+  "config-scope-delete": { "name": "" },
+  "config-scope-put": { "name": "", "new": "", "area": "", "changed": "Stamp", "priority": "", "rule": "Rule" },
+  "config-scopes": { "stale": "", "consistency": "" },
+  "config-settings": { "area": "", "group": "", "key": "", "if_revision": "", "description": "", "read_only": "", "schema": "" },
+  "config-unschedule": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
+  "config-validate": { "area": "", "content": "", "content_type": "", "group": "", "key": "", "which": "" },
+  "docs": {  },
+  "docs-file": { "file": "" },
+  "healthz": { "verbose": "" },
+  "hosts-command-cancel": { "command": "" },
+  "hosts-command-follow": { "command": "", "wait": "" },
+  "hosts-command-get": { "command": "" },
+  "hosts-command-list": { "limit": "", "page_token": "", "host": "" },
+  "hosts-command-retry": { "command": "" },
+  "hosts-dispatch": { "all": "", "area": "", "args": "", "batch": "", "command": "", "deep": "", "expire": "", "hosts": "", "input": "", "key": "", "labels": "", "max_failed": "", "timeout": "", "type": "" },
+  "hosts-host-get": { "host": "" },
+  "hosts-host-list": { "limit": "", "page_token": "", "area": "", "label": "" },
+  "hosts-host-maintenance": { "host": "", "on": "" },
+  "hosts-host-metrics": { "host": "", "node": "", "since": "" },
+  "hosts-host-remove": { "host": "" },
+  "hosts-host-update": { "host": "", "area": "", "labels": "", "remove_labels": "" },
+  "hosts-invite-create": { "addresses": "", "area": "", "labels": "", "ttl": "", "uses": "" },
+  "hosts-invite-delete": { "invite": "" },
+  "hosts-invite-list": {  },
+  "hosts-output": { "command": "", "host": "", "node": "" },
+  "hosts-result-list": { "limit": "", "page_token": "", "command": "" },
+  "hosts-uplink-attach": { "name": "", "token": "" },
+  "hosts-uplink-detach": {  },
+  "hosts-uplink-get": { "node": "" },
+  "logs-find": { "service": "", "host": "", "level": "", "q": "", "trace_id": "", "limit": "", "since": "", "from": "", "to": "", "after": "", "wait": "", "attributes": "" },
+  "logs-otlp": {  },
+  "metrics": {  },
+  "migration-begin": { "system": "", "address": "", "source": "" },
+  "migration-delete": { "system": "", "token": "" },
+  "migration-list": {  },
+  "migration-objects": { "limit": "", "page_token": "", "system": "" },
+  "MigrationObject": { "data": "", "deleted": "", "name": "", "type": "" },
+  "migration-update": { "fence": "Fence", "objects": "MigrationObject", "phase": "" },
+  "mq-amqp-get": { "node": "" },
+  "mq-ask": { "queue": "", "data": "", "group": "", "headers": "", "key": "", "text": "", "timeout": "" },
+  "AMQPBinding": { "arguments": "", "type": "" },
+  "mq-bind": { "actor": "", "amqp": "AMQPBinding", "destination": "", "headers": "", "id": "", "key": "", "match": "", "queue": "", "revision": "", "topic": "", "updated": "" },
+  "mq-binding-list": { "topic": "", "queue": "", "stale": "", "consistency": "" },
+  "mq-call": { "topic": "", "answers": "", "data": "", "headers": "", "key": "", "text": "", "timeout": "" },
+  "mq-cancel": { "topic": "", "id": "" },
+  "mq-consumer-list": { "queue": "", "node": "" },
+  "mq-dead-delete": { "queue": "", "group": "", "ids": "" },
+  "mq-dead-list": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "stale": "", "consistency": "" },
+  "mq-delayed-list": { "limit": "", "page_token": "", "topic": "", "stale": "", "consistency": "" },
+  "NewMessage": { "data": "", "headers": "", "id": "", "key": "", "priority": "", "reply_to": "", "text": "", "ttl": "" },
+  "mq-enqueue": { "queue": "", "messages": "NewMessage" },
+  "mq-finish": { "topic": "", "outcome": "", "ids": "" },
+  "mq-group-delete": { "queue": "", "group": "" },
+  "mq-group-set": { "queue": "", "group": "", "new": "", "paused": "" },
+  "Definition": { "arguments": "", "auto_delete": "", "destination": "", "durable": "", "internal": "", "key": "", "kind": "", "name": "", "policy": "", "to_exchange": "", "type": "" },
+  "mq-import-compare": { "definitions": "Definition" },
+  "mq-import-definitions": { "definitions": "Definition", "fence": "Fence", "remove": "" },
+  "AMQPMessage": { "body": "", "exchange": "", "key": "", "properties": "" },
+  "mq-import-messages": { "fence": "Fence", "messages": "AMQPMessage", "queue": "" },
+  "mq-jetstream-get": {  },
+  "mq-jetstream-sync": { "node": "" },
+  "mq-log-read": { "topic": "", "from": "", "since": "", "key": "", "max": "", "wait": "" },
+  "mq-mqtt-disconnect": { "client_id": "" },
+  "mq-mqtt-get": {  },
+  "mq-mqtt-import-skip": { "stream": "" },
+  "mq-mqtt-retained-delete": { "topic": "" },
+  "mq-mqtt-retained-list": { "filter": "", "search": "", "limit": "", "page_token": "" },
+  "mq-mqtt-session-delete": { "client_id": "" },
+  "mq-mqtt-session-list": { "client_id": "", "search": "", "state": "", "limit": "", "page_token": "" },
+  "mq-mqtt-subscription-delete": { "client_id": "", "filter": "" },
+  "mq-mqtt-subscription-list": { "client_id": "", "search": "", "limit": "", "page_token": "" },
+  "mq-nats-get": { "node": "" },
+  "mq-next": { "queue": "", "group": "", "wait": "", "ack_wait": "", "member": "" },
+  "mq-peek": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "held": "", "stale": "", "consistency": "" },
+  "mq-prepare": { "topic": "", "at": "", "delay": "", "messages": "NewMessage", "producer": "" },
+  "mq-prepared-list": { "topic": "", "producer": "", "asked": "", "page_token": "", "wait": "" },
+  "mq-publish": { "topic": "", "at": "", "delay": "", "messages": "NewMessage", "producer": "" },
+  "mq-purge": { "queue": "", "group": "" },
+  "mq-queue-delete": { "queue": "", "if_revision": "" },
+  "mq-queue-get": { "queue": "", "stale": "", "activity": "", "consistency": "" },
+  "mq-queue-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "activity": "", "consistency": "" },
+  "mq-queue-set": { "queue": "", "if_revision": "", "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "ttl": "", "when_full": "" },
+  "mq-rates-get": { "queue": "", "group": "" },
+  "mq-redrive": { "queue": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
+  "mq-reply": { "data": "", "headers": "", "reply_to": "", "text": "" },
+  "mq-seek": { "queue": "", "group": "", "id": "", "time": "", "topic": "" },
+  "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
+  "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
+  "mq-subscribe": { "queue": "", "group": "", "prefetch": "", "ack_wait": "", "member": "", "auto_ack": "", "wait": "" },
+  "mq-take": { "queue": "", "wait": "", "ack_wait": "", "group": "", "max": "", "member": "" },
+  "mq-topic-delete": { "topic": "", "if_revision": "" },
+  "mq-topic-get": { "topic": "", "stale": "", "consistency": "" },
+  "mq-topic-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "consistency": "" },
+  "mq-topic-set": { "topic": "", "if_revision": "", "alternate": "", "dedupe_window": "", "description": "", "keep_age": "", "keep_bytes": "", "keep_messages": "", "kind": "", "level": "", "max_message_bytes": "", "order_by": "", "producers": "" },
+  "mq-unbind": { "topic": "", "queue": "", "key": "", "match": "", "revision": "", "updated": "", "actor": "", "id": "", "destination": "" },
+  "mq-webhook-delete": { "queue": "", "group": "" },
+  "mq-webhook-list": { "queue": "" },
+  "mq-webhook-set": { "queue": "", "new": "", "if_revision": "", "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
+  "naming-client-deregister": { "client": "" },
+  "naming-deregister": { "service": "", "area": "", "id": "" },
+  "naming-edit": { "service": "", "area": "", "id": "", "new": "", "if_revision": "", "drain": "", "metadata": "", "offline": "", "priority": "", "reason": "", "weight": "" },
+  "naming-heartbeat": { "client": "", "tokens": "" },
+  "naming-history": { "service": "", "area": "", "id": "" },
+  "naming-list": { "limit": "", "page_token": "", "area": "", "prefix": "", "search": "", "tag": "", "index": "", "wait": "" },
+  "naming-query": { "service": "", "area": "", "exact": "", "healthy": "", "tag": "", "any_tag": "", "no_tag": "", "versions": "", "zone": "", "zone_only": "", "where": "", "disabled": "", "subscriber": "", "index": "", "wait": "" },
+  "naming-query-many": { "any_tag": "", "area": "", "disabled": "", "exact": "", "healthy": "", "no_tag": "", "services": "", "tag": "", "versions": "", "where": "", "zone": "", "zone_only": "" },
+  "Check": { "body": "", "failures": "", "follow_redirects": "", "headers": "", "initial": "", "interval": "", "localhost": "", "method": "", "name": "", "passes": "", "remove_after": "", "target": "", "timeout": "", "tls": "", "tls_server_name": "", "tls_verify": "", "type": "", "undamped": "", "warn_after": "" },
+  "Port": { "name": "", "port": "" },
+  "Registration": { "addresses": "", "area": "", "checks": "Check", "data": "", "disabled": "", "id": "", "metadata": "", "persistent": "", "port": "", "ports": "Port", "service": "", "tags": "", "version": "", "weight": "", "zone": "" },
+  "naming-register": { "client": "", "forever": "", "instances": "Registration", "new": "", "remove_after": "", "unhealthy_after": "" },
+  "naming-report": { "service": "", "id": "", "area": "", "check": "", "output": "", "status": "" },
+  "naming-service-delete": { "service": "", "area": "" },
+  "naming-service-set": { "service": "", "area": "", "new": "", "if_revision": "", "balance": "", "check": "Check", "description": "", "owner": "", "protect": "" },
+  "naming-subscribers": { "limit": "", "page_token": "", "service": "", "subscriber": "" },
+  "naming-targets": { "service": "", "area": "", "tag": "", "port": "" },
+  "naming-unedit": { "service": "", "area": "", "id": "", "if_revision": "" },
+  "Options": { "epoch": "", "max_step": "", "min_step": "", "of": "", "reset": "", "sequence_bits": "", "start": "", "template": "", "time_bits": "", "time_zone": "", "worker_bits": "" },
+  "numgen-create": { "description": "", "kind": "", "name": "", "options": "Options" },
+  "numgen-create-put": { "name": "", "description": "", "kind": "", "options": "Options" },
+  "numgen-decode": { "id": "", "kind": "", "name": "", "options": "Options" },
+  "numgen-decode-get": { "name": "", "kind": "", "id": "" },
+  "numgen-decode-post": { "name": "", "id": "", "kind": "", "options": "Options" },
+  "numgen-delete": { "name": "" },
+  "numgen-get": { "name": "", "stale": "", "consistency": "" },
+  "numgen-ids": { "name": "", "count": "" },
+  "numgen-ids-get": { "name": "", "n": "" },
+  "numgen-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "consistency": "" },
+  "numgen-update": { "name": "", "description": "", "max_step": "", "min_step": "" },
+  "numgen-workers": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
+  "openapi": {  },
+  "packages-delete": { "area": "", "name": "", "hash": "" },
+  "packages-download": { "name": "", "hash": "", "area": "", "offset": "", "verify": "" },
+  "packages-get": { "area": "", "name": "", "hash": "" },
+  "packages-list": { "area": "", "name": "", "limit": "", "page_token": "" },
+  "packages-upload": { "name": "", "hash": "", "area": "", "size": "", "offset": "", "node": "", "body": "" },
+  "OnError": { "topic": "" },
+  "FileSink": { "content": "", "path": "" },
+  "PipelinesCredential": { "secret": "", "value": "" },
+  "HTTPSink": { "batch": "", "concurrency": "", "headers": "*PipelinesCredential", "rate": "", "secret": "PipelinesCredential", "timeout": "", "unordered": "", "url": "PipelinesCredential" },
+  "SASL": { "mechanism": "", "password": "PipelinesCredential", "user": "" },
+  "Kafka": { "brokers": "", "ca": "PipelinesCredential", "sasl": "SASL", "tls": "", "topic": "" },
+  "DatabaseSink": { "table": "", "url": "PipelinesCredential" },
+  "Plugin": { "config": "", "name": "", "secrets": "*PipelinesCredential" },
+  "Sink": { "file": "FileSink", "http": "HTTPSink", "kafka": "Kafka", "mysql": "DatabaseSink", "plugin": "Plugin", "postgres": "DatabaseSink", "topic": "" },
+  "FileMove": { "settle": "", "to": "" },
+  "Multiline": { "continuation": "", "end": "", "max_lines": "", "start": "", "timeout": "" },
+  "FileSource": { "delimiter": "", "exclude": "", "format": "", "move": "FileMove", "multiline": "Multiline", "path": "" },
+  "DatabaseSource": { "exclude_columns": "", "tables": "", "url": "PipelinesCredential" },
+  "Source": { "file": "FileSource", "group": "", "kafka": "Kafka", "mysql": "DatabaseSource", "plugin": "Plugin", "postgres": "DatabaseSource", "queue": "", "topic": "" },
+  "Route": { "topic": "", "when": "" },
+  "PipelinesStep": { "constant": "", "filter": "", "jq": "", "original": "", "plugin": "Plugin", "route": "Route", "template": "" },
+  "pipelines-apply": { "name": "", "dry_run": "", "if_revision": "", "labels": "", "mode": "", "on_error": "OnError", "parallel": "", "reset": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
+  "pipelines-bad-record": { "name": "" },
+  "pipelines-check": { "name": "" },
+  "pipelines-delete": { "name": "" },
+  "pipelines-demand": { "label": "" },
+  "pipelines-file": { "name": "" },
+  "pipelines-get": { "name": "" },
+  "pipelines-history": { "name": "" },
+  "pipelines-list": { "limit": "", "page_token": "" },
+  "pipelines-preview": { "name": "", "if_revision": "", "text": "" },
+  "pipelines-recopy": { "name": "", "tables": "" },
+  "pipelines-reset": { "name": "" },
+  "pipelines-restart": { "name": "" },
+  "pipelines-runtimes": {  },
+  "pipelines-schema": { "name": "" },
+  "pipelines-skip": { "name": "", "fingerprint": "" },
+  "pipelines-start": { "name": "" },
+  "pipelines-stop": { "name": "" },
+  "pipelines-try": { "events": "", "pipeline": "", "steps": "PipelinesStep" },
+  "pipelines-verify": { "name": "" },
+  "portal": { "path": "" },
+  "readyz": { "verbose": "", "service": "" },
+  "scheduling-alarm-delete": { "alarm": "" },
+  "scheduling-alarm-list": {  },
+  "scheduling-alarm-set": { "alarm": "", "new": "", "if_revision": "", "actor": "", "area": "", "blocked": "", "email": "", "failures": "", "labels": "", "on": "", "owner": "", "repeat": "", "revision": "", "secret": "", "silence": "", "topic": "", "updated": "", "url": "" },
+  "Dependency": { "area": "", "job": "", "on": "" },
+  "Email": { "on": "", "to": "" },
+  "Misfire": { "grace": "", "most": "", "policy": "", "window": "" },
+  "Retry": { "max_wait": "", "most": "", "wait": "" },
+  "Routing": { "key": "", "mode": "", "shards": "" },
+  "Schedule": { "after_end": "", "at": "", "cron": "", "end": "", "every": "", "exclude": "", "include": "", "jitter": "", "start": "", "zone": "" },
+  "CommandTarget": { "args": "", "dir": "", "env": "", "program": "", "stdin": "" },
+  "HostsTarget": { "all": "", "area": "", "args": "", "batch": "", "command": "", "deep": "", "expire": "", "input": "", "labels": "", "max_failed": "", "names": "", "timeout": "", "type": "" },
+  "HTTPTarget": { "addresses": "", "body": "", "contains": "", "headers": "", "method": "", "redirects": "", "secret": "", "service": "", "success": "", "url": "" },
+  "MessageTarget": { "content": "", "headers": "", "key": "", "topic": "" },
+  "WorkerTarget": { "input": "", "queue": "" },
+  "Target": { "command": "CommandTarget", "hosts": "HostsTarget", "http": "HTTPTarget", "message": "MessageTarget", "worker": "WorkerTarget" },
+  "NamedSpec": { "after": "Dependency", "area": "", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "name": "", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "target": "Target", "timeout": "" },
+  "Choice": { "area": "", "labels": "", "prefix": "" },
+  "scheduling-apply": { "dry_run": "", "jobs": "NamedSpec", "prune": "Choice" },
+  "scheduling-backfill": { "area": "", "job": "", "dry_run": "", "from": "", "params": "", "until": "" },
+  "scheduling-calendar-delete": { "calendar": "" },
+  "scheduling-calendar-list": {  },
+  "scheduling-calendar-set": { "calendar": "", "new": "", "if_revision": "", "actor": "", "days": "", "description": "", "revision": "", "updated": "" },
+  "scheduling-graph": { "area": "", "labels": "", "prefix": "", "job": "", "stale": "", "consistency": "" },
+  "scheduling-job-delete": { "area": "", "job": "", "if_revision": "" },
+  "scheduling-job-get": { "area": "", "job": "", "stale": "", "consistency": "" },
+  "scheduling-job-list": { "limit": "", "page_token": "", "area": "", "labels": "", "prefix": "", "only": "", "stale": "", "consistency": "" },
+  "scheduling-job-set": { "area": "", "job": "", "if_revision": "", "after": "Dependency", "concurrency": "", "description": "", "email": "Email", "keep_runs": "", "labels": "", "late_after": "", "limits": "", "misfire": "Misfire", "on_lost": "", "params": "", "queue_most": "", "retry": "Retry", "routing": "Routing", "schedule": "Schedule", "target": "Target", "timeout": "" },
+  "scheduling-limit-delete": { "limit": "" },
+  "scheduling-limit-list": {  },
+  "scheduling-limit-set": { "limit": "", "new": "", "if_revision": "", "actor": "", "description": "", "most": "", "revision": "", "running": "", "updated": "" },
+  "scheduling-log": { "run": "", "after": "", "tail": "", "wait": "" },
+  "scheduling-overview": { "area": "", "labels": "", "prefix": "" },
+  "scheduling-pause": { "area": "", "below": "", "job": "", "labels": "", "paused": "", "prefix": "" },
+  "scheduling-preview": { "area": "", "count": "", "from": "", "job": "", "lang": "", "schedule": "Schedule" },
+  "scheduling-rollback": { "area": "", "job": "", "if_revision": "", "version": "" },
+  "scheduling-run": { "area": "", "job": "", "params": "", "traceparent": "", "tracestate": "" },
+  "scheduling-run-complete": { "run": "", "outcome": "", "output": "", "token": "" },
+  "scheduling-run-get": { "run": "", "stale": "", "consistency": "" },
+  "scheduling-run-kill": { "run": "" },
+  "scheduling-run-list": { "limit": "", "page_token": "", "area": "", "labels": "", "prefix": "", "job": "", "states": "", "since": "", "until": "", "stale": "", "consistency": "" },
+  "scheduling-timeline": { "limit": "", "page_token": "", "area": "", "labels": "", "prefix": "", "since": "", "until": "", "failed": "", "most": "" },
+  "scheduling-version-list": { "limit": "", "page_token": "", "area": "", "job": "" },
+  "scheduling-worker-leave": { "worker": "", "trace_context": "" },
+  "scheduling-worker-list": { "limit": "", "page_token": "", "area": "", "queue": "", "stale": "", "consistency": "" },
+  "DoneRun": { "outcome": "", "output": "", "run": "", "status": "", "token": "" },
+  "LogText": { "run": "", "text": "", "token": "" },
+  "RunningRun": { "progress": "", "run": "", "token": "" },
+  "scheduling-worker-poll": { "worker": "", "wait": "", "done": "DoneRun", "leaving": "", "log": "LogText", "report_only": "", "running": "RunningRun", "trace_context": "" },
+  "scheduling-worker-register": { "area": "", "labels": "", "name": "", "queues": "", "slots": "", "weight": "" },
+  "system-attention": { "node": "" },
+  "system-clients": { "node": "" },
+  "system-clients-redirect": { "address": "", "name": "", "node": "" },
+  "system-clients-refuse": { "address": "", "for": "", "name": "", "node": "" },
+  "system-cluster": {  },
+  "system-compare-hashes": { "content": "" },
+  "system-history": { "node": "", "series": "", "cluster": "", "since": "", "step": "" },
+  "system-invite": { "host": "", "id": "", "ttl": "" },
+  "system-leader-transfer": { "to": "" },
+  "system-log": { "node": "", "level": "", "q": "", "after": "", "limit": "", "wait": "" },
+  "system-maintenance": { "id": "", "force": "", "on": "", "reason": "" },
+  "system-member-promote": { "id": "", "caught_up": "" },
+  "system-member-remove": { "id": "", "force": "" },
+  "system-node": { "node": "" },
+  "system-search": { "q": "", "kinds": "", "names": "", "limit": "" },
+  "system-security": {  },
+  "system-security-change": { "by_hand": "", "certificate": "", "change": "", "keep_old": "", "key": "", "self_signed": "" },
+  "system-services": { "node": "" },
+  "system-settings": { "node": "" },
+  "system-task": { "id": "" },
+  "system-task-cancel": { "id": "" },
+  "system-tasks": { "node": "" },
+  "Step": { "do": "", "with": "" },
+  "system-txn": { "steps": "Step" },
+  "system-watch": { "of": "", "revision": "", "wait": "" },
+  "traces-find": { "service": "", "operation": "", "failed": "", "min_duration": "", "order": "", "limit": "", "since": "", "from": "", "to": "", "attributes": "", "max_duration": "", "succeeded": "" },
+  "traces-get": { "trace_id": "" },
+  "traces-jaeger-sampling": { "service": "" },
+  "traces-map": { "since": "", "from": "", "to": "" },
+  "traces-metrics": { "service": "", "operation": "", "step": "", "since": "", "from": "", "to": "" },
+  "traces-otlp": {  },
+  "traces-sampling-delete": { "service": "" },
+  "traces-sampling-list": {  },
+  "traces-sampling-set": { "new": "", "rate": "", "service": "" },
+  "traces-services": { "since": "", "from": "", "to": "" },
+  "warehouse-compact": { "revision": "" },
+  "warehouse-copy": { "dry_run": "", "from": "", "if_exists": "", "if_unchanged_since": "", "move": "", "to": "" },
+  "warehouse-defrag": {  },
+  "warehouse-delete": { "key": "", "if_revision": "", "if_lock": "", "if_election": "", "token": "" },
+  "warehouse-delete-range": { "prefix": "", "start": "", "end": "", "dry_run": "", "if_lock": "", "if_election": "", "token": "" },
+  "warehouse-diff": { "key": "", "prefix": "", "start": "", "end": "", "from": "", "to": "", "limit": "" },
+  "warehouse-election-acquire": { "name": "", "wait": "", "holder": "", "lease": "", "stay": "", "ttl": "" },
+  "warehouse-election-get": { "name": "", "stale": "", "token": "", "wait": "", "consistency": "" },
+  "warehouse-election-list": { "stale": "", "limit": "", "page_token": "", "consistency": "" },
+  "warehouse-election-release": { "name": "", "lease": "", "token": "", "revoke": "" },
+  "warehouse-folder-watch": { "path": "", "revision": "", "wait": "" },
+  "warehouse-get": { "key": "", "raw": "", "revision": "", "stale": "", "wait": "", "consistency": "" },
+  "warehouse-history": { "key": "", "stale": "", "before": "", "limit": "", "values": "", "consistency": "" },
+  "ImportedKey": { "create_revision": "", "deleted": "", "key": "", "lease": "", "mod_revision": "", "value": "", "version": "" },
+  "ImportedLease": { "id": "", "ttl_ms": "" },
+  "warehouse-import": { "action": "", "fence": "Fence", "keys": "ImportedKey", "leases": "ImportedLease", "more": "", "revision": "" },
+  "warehouse-import-leases": { "from": "" },
+  "warehouse-import-status": {  },
+  "warehouse-lease-get": { "id": "", "keys": "" },
+  "warehouse-lease-grant": { "id": "", "ttl": "" },
+  "warehouse-lease-keepalive": { "id": "" },
+  "warehouse-lease-list": { "detail": "", "stale": "", "limit": "", "page_token": "", "consistency": "" },
+  "warehouse-lease-revoke": { "id": "" },
+  "warehouse-limit-set": { "limit_bytes": "" },
+  "warehouse-lock-acquire": { "name": "", "wait": "", "holder": "", "lease": "", "stay": "", "ttl": "" },
+  "warehouse-lock-get": { "name": "", "stale": "", "token": "", "wait": "", "consistency": "" },
+  "warehouse-lock-list": { "stale": "", "limit": "", "page_token": "", "consistency": "" },
+  "warehouse-lock-release": { "name": "", "lease": "", "token": "", "revoke": "" },
+  "warehouse-put": { "key": "", "if_revision": "", "ttl": "", "lease": "", "if_lock": "", "if_election": "", "token": "", "body": "" },
+  "warehouse-quota-list": {  },
+  "warehouse-quota-set": { "new": "", "if_limits": "", "max_bytes": "", "max_keys": "", "max_watches": "", "prefix": "", "write_rate": "" },
+  "warehouse-range": { "prefix": "", "start": "", "end": "", "revision": "", "stale": "", "keys_only": "", "count": "", "limit": "", "page_token": "", "consistency": "" },
+  "warehouse-rollback": { "dry_run": "", "end": "", "if_unchanged_since": "", "key": "", "prefix": "", "revision": "", "start": "", "store_revision": "" },
+  "warehouse-space": {  },
+  "warehouse-status": { "stale": "", "consistency": "" },
+  "warehouse-tree": { "prefix": "", "delimiter": "", "after": "", "limit": "", "stale": "", "consistency": "" },
+  "DeleteOperation": { "end": "", "key": "", "prefix": "", "prev": "", "start": "" },
+  "PutOperation": { "ignore_lease": "", "ignore_value": "", "key": "", "lease": "", "prev": "", "text": "", "ttl": "", "value": "" },
+  "RangeOperation": { "count_only": "", "end": "", "key": "", "keys_only": "", "limit": "", "order": "", "prefix": "", "revision": "", "sort_by": "", "start": "" },
+  "Condition": { "end": "", "is": "", "key": "", "lease": "", "number": "", "prefix": "", "start": "", "target": "", "text": "", "value": "" },
+  "Held": { "election": "", "key": "", "lock": "", "token": "" },
+  "Txn": { "else": "Operation", "if": "Condition", "if_holding": "Held", "then": "Operation" },
+  "Operation": { "delete": "DeleteOperation", "put": "PutOperation", "range": "RangeOperation", "txn": "Txn" },
+  "warehouse-txn": { "else": "Operation", "if": "Condition", "if_holding": "Held", "then": "Operation" },
+  "warehouse-watch": { "prefix": "", "start": "", "end": "", "key": "", "revision": "", "wait": "", "prev": "", "values": "" },
 };

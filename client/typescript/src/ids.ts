@@ -1,6 +1,9 @@
 import { decodeBody } from "./encoding.js";
 import { ConflictError, ForbiddenError } from "./errors.js";
+import { type AnyCase, checkOptions, toInput } from "./options.js";
 import type { Abortable, Input, Output, Transport } from "./transport.js";
+
+const ID_OPTIONS = ["idempotencyKey", "signal"] as const;
 
 export interface IDOptions extends Abortable {
   /** A call with the same key, such as an order's ID, returns the same result for 24 hours. */
@@ -17,9 +20,9 @@ export class IDs {
   }
 
   /** Creates a generator, unless it exists with the same kind and options. */
-  async create(name: string, kind: string, options: Input<"numgen-create-put">["options"] & Abortable = {}): Promise<void> {
+  async create(name: string, kind: string, options: AnyCase<Input<"numgen-create-put">["options"]> & Abortable = {}): Promise<void> {
     const { signal, ...rest } = options;
-    await this.#transport.call("numgen-create-put", { name, kind, options: rest }, { signal });
+    await this.#transport.call("numgen-create-put", toInput("numgen-create-put", { name, kind, options: rest }), { signal });
   }
 
   async next(name: string, options?: IDOptions): Promise<string> {
@@ -27,7 +30,8 @@ export class IDs {
   }
 
   /** Returns up to 10,000 IDs. An unknown name creates a generator and logs a warning. */
-  async batch(name: string, count: number, { idempotencyKey: key, signal }: IDOptions = {}): Promise<string[]> {
+  async batch(name: string, count: number, options: IDOptions = {}): Promise<string[]> {
+    const { idempotencyKey: key, signal } = checkOptions(options, ID_OPTIONS);
     const response = await this.#transport.request("numgen-ids", { name, count }, { key, signal });
     if (response.headers["nekoq-generator-created"]) {
       this.#transport.settings.warn(`created the generator "${name}" with the default kind; see ids.create`);
@@ -38,7 +42,7 @@ export class IDs {
   /** Returns the next number of an existing generator that leaves no gaps. */
   async invoiceNumber(name: string, options: IDOptions = {}): Promise<string> {
     if (!this.#gapless.has(name)) {
-      await this.#checkGapless(name, options.signal);
+      await this.#checkGapless(name, checkOptions(options, ID_OPTIONS).signal);
       this.#gapless.add(name);
     }
     return this.next(name, options);

@@ -31,6 +31,7 @@ export type { Jobs, Run, Worker, WorkOptions } from "./jobs.js";
 export type { Entry, KV, Transaction, TxnResult, Watch, WatchEvent, WriteOptions } from "./kv.js";
 export type { HeldLock, Lock, LockOptions } from "./locks.js";
 export type { BindOptions, EnqueueOptions, MessageOptions, MQ, NewMessage, PublishOptions, QueueOptions, TopicOptions, UnbindOptions } from "./mq.js";
+export type { AnyCase } from "./options.js";
 export type { ClientOptions } from "./settings.js";
 export * as step from "./step.js";
 export { type Duration, parseDuration } from "./time.js";

@@ -6,6 +6,7 @@ import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, formatJSON } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
+import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
@@ -17,7 +18,7 @@ const MAX_REPORT_ENTRIES = 1000;
 const MAX_POLL_WAIT = 10_000;
 const LOG_PIECES = /[^]{1,8192}/gu; // a character has at most four bytes
 
-type JobOptions<Name extends OperationName> = Omit<WithDurations<Input<Name>>, "job"> & Abortable;
+type JobOptions<Name extends OperationName> = AnyCase<Omit<WithDurations<Input<Name>>, "job">> & Abortable;
 
 export interface WorkOptions extends Stoppable {
   area?: string;
@@ -75,25 +76,25 @@ export class Jobs {
 
   /** Creates a job, or replaces its definition. */
   async set(job: string, { signal, ...spec }: JobOptions<"scheduling-job-set">): Promise<Output<"scheduling-job-set">> {
-    const input = formatDurations<Input<"scheduling-job-set">>({ ...spec, job });
+    const input = formatDurations<Input<"scheduling-job-set">>({ ...toInput("scheduling-job-set", spec), job });
     return this.#supervisor.transport.call("scheduling-job-set", input, { signal });
   }
 
   async get(job: string, { signal, ...rest }: JobOptions<"scheduling-job-get"> = {}): Promise<Output<"scheduling-job-get">> {
-    return this.#supervisor.transport.call("scheduling-job-get", { ...rest, job }, { signal });
+    return this.#supervisor.transport.call("scheduling-job-get", { ...toInput("scheduling-job-get", rest), job }, { signal });
   }
 
   async delete(job: string, { signal, ...rest }: JobOptions<"scheduling-job-delete"> = {}): Promise<Output<"scheduling-job-delete">> {
-    return this.#supervisor.transport.call("scheduling-job-delete", { ...rest, job }, { signal });
+    return this.#supervisor.transport.call("scheduling-job-delete", { ...toInput("scheduling-job-delete", rest), job }, { signal });
   }
 
   /** Starts a run now. `params` override the job's own. */
   async run(job: string, { signal, ...rest }: JobOptions<"scheduling-run"> = {}): Promise<Output<"scheduling-run">> {
-    return this.#supervisor.transport.call("scheduling-run", { ...rest, job }, { signal });
+    return this.#supervisor.transport.call("scheduling-run", { ...toInput("scheduling-run", rest), job }, { signal });
   }
 
-  async getRun(run: string, { signal }: Abortable = {}): Promise<Output<"scheduling-run-get">> {
-    return this.#supervisor.transport.call("scheduling-run-get", { run }, { signal });
+  async getRun(run: string, options?: Abortable): Promise<Output<"scheduling-run-get">> {
+    return this.#supervisor.transport.call("scheduling-run-get", { run }, onlySignal(options));
   }
 
   /**
@@ -101,6 +102,7 @@ export class Jobs {
    * up to 32 KiB and as JSON unless it is a string. An error fails the run.
    */
   async work(queues: string | readonly string[], handler: Handler, options: WorkOptions = {}): Promise<Worker> {
+    checkOptions(options, ["area", "concurrency", "labels", "weight", "grace", "signal"]);
     const { area, concurrency = 1, labels, weight, grace = "10s", signal } = options;
     if (typeof handler !== "function") throw new TypeError("the handler must be a function");
     checkRange("concurrency", concurrency, 1, Number.MAX_SAFE_INTEGER);

@@ -3,6 +3,7 @@ import { type Data, parseJSON, toBuffer } from "./encoding.js";
 import { hasCode } from "./errors.js";
 import type { Condition, KeyVersion, Operation } from "./generated.js";
 import type { HeldLock } from "./locks.js";
+import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
 import { type Duration, formatDuration } from "./time.js";
 import { type Abortable, type Input, LONG_POLL, type Output, type Transport } from "./transport.js";
 
@@ -48,9 +49,9 @@ export interface WriteOptions extends Abortable {
 }
 
 export interface Transaction extends Omit<WriteOptions, "ifRevision"> {
-  when?: Condition[];
-  then?: Operation[];
-  otherwise?: Operation[];
+  when?: AnyCase<Condition>[];
+  then?: AnyCase<Operation>[];
+  otherwise?: AnyCase<Operation>[];
 }
 
 export interface TxnResult {
@@ -65,7 +66,8 @@ function conditions({ ifRevision, holding }: WriteOptions) {
 }
 
 export function encodeTransaction({ when, then, otherwise, holding }: Transaction): Input<"warehouse-txn"> {
-  return { if: when, then, else: otherwise, if_holding: holding && [{ [holding.kind]: holding.name, token: holding.token }] };
+  const ifHolding = holding && [{ [holding.kind]: holding.name, token: holding.token }];
+  return toInput("warehouse-txn", { if: when, then, else: otherwise, ifHolding });
 }
 
 function itemsRead(result: Output<"warehouse-txn">): Item[] {
@@ -93,9 +95,9 @@ export class KV {
   }
 
   /** Returns undefined if the key does not exist. */
-  async get(key: string, { signal }: Abortable = {}): Promise<Entry | undefined> {
+  async get(key: string, options?: Abortable): Promise<Entry | undefined> {
     try {
-      return new Entry(await this.#transport.call("warehouse-get", { key }, { signal }));
+      return new Entry(await this.#transport.call("warehouse-get", { key }, onlySignal(options)));
     } catch (error) {
       if (hasCode(error, "not_found")) return undefined;
       throw error;
@@ -104,15 +106,16 @@ export class KV {
 
   /** Returns the key's new revision. */
   async put(key: string, value: Data, options: WriteOptions & { ttl?: Duration } = {}): Promise<number> {
+    checkOptions(options, ["ifRevision", "holding", "ttl", "signal"]);
     const input = { key, body: toBuffer(value), ttl: formatDuration("ttl", options.ttl), ...conditions(options) };
     return (await this.#transport.call("warehouse-put", input, { signal: options.signal })).revision;
   }
 
   /** Writes only if the key is at this revision; 0 means that it does not exist. */
-  async compareAndSet(key: string, revision: number, value: Data, { signal }: Abortable = {}): Promise<boolean> {
+  async compareAndSet(key: string, revision: number, value: Data, options?: Abortable): Promise<boolean> {
     if (!Number.isInteger(revision)) throw new TypeError(`revision is ${revision}; pass 0 for a key that must not exist`);
     try {
-      await this.put(key, value, { ifRevision: revision, signal });
+      await this.put(key, value, { ...onlySignal(options), ifRevision: revision });
       return true;
     } catch (error) {
       if (hasCode(error, "revision_mismatch")) return false;
@@ -122,24 +125,27 @@ export class KV {
 
   /** Reports whether the key existed. */
   async delete(key: string, options: WriteOptions = {}): Promise<boolean> {
+    checkOptions(options, ["ifRevision", "holding", "signal"]);
     return (await this.#transport.call("warehouse-delete", { key, ...conditions(options) }, { signal: options.signal })).deleted;
   }
 
   /** Returns all keys with a prefix, in byte order and at one revision. */
-  async list(prefix: string, { signal }: Abortable = {}): Promise<Entry[]> {
-    return (await list(this.#transport, prefix, signal)).items.map((item) => new Entry(item));
+  async list(prefix: string, options?: Abortable): Promise<Entry[]> {
+    return (await list(this.#transport, prefix, onlySignal(options).signal)).items.map((item) => new Entry(item));
   }
 
   /** Runs `then` if all conditions hold, or else `otherwise`, atomically. See the module `txn`. */
   async txn(transaction: Transaction): Promise<TxnResult> {
+    checkOptions(transaction, ["when", "then", "otherwise", "holding", "signal"]);
     const result = await this.#transport.call("warehouse-txn", encodeTransaction(transaction), { signal: transaction.signal });
     const entries = new Map(itemsRead(result).map((item) => [item.key, new Entry(item)]));
     return { succeeded: result.succeeded, revision: result.revision, entries };
   }
 
   /** Follows the changes to keys with a prefix: from now on, or after a revision. */
-  async watch(prefix: string, { after, signal }: Stoppable & { after?: number } = {}): Promise<Watch> {
-    after ??= (await this.#transport.call("warehouse-watch", { prefix }, { signal })).revision;
+  async watch(prefix: string, options: Stoppable & { after?: number } = {}): Promise<Watch> {
+    const { signal } = checkOptions(options, ["after", "signal"]);
+    const after = options.after ?? (await this.#transport.call("warehouse-watch", { prefix }, { signal })).revision;
     return new Watch(this.#supervisor, prefix, after).start(signal);
   }
 }

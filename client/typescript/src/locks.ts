@@ -3,6 +3,7 @@
 import { Background, type Supervisor } from "./background.js";
 import { ClosedError, hasCode, LockLostError, NekoQError } from "./errors.js";
 import type { Lease } from "./generated.js";
+import { checkOptions, onlySignal } from "./options.js";
 import { type Duration, formatDuration, milliseconds, parseDuration, sleep, startTimer } from "./time.js";
 import type { Abortable } from "./transport.js";
 
@@ -27,28 +28,30 @@ export class Lock {
     supervisor: Supervisor,
     readonly kind: Kind,
     readonly name: string,
-    { ttl = "10s", holder = supervisor.transport.settings.name }: LockOptions = {},
+    options: LockOptions = {},
   ) {
+    const { ttl = "10s", holder = supervisor.transport.settings.name } = checkOptions(options, ["ttl", "holder"]);
     this.#supervisor = supervisor;
     this.#ttl = formatDuration("ttl", ttl);
     this.#holder = holder;
   }
 
   /** Returns the name of the current holder or leader. */
-  async holder({ signal }: Abortable = {}): Promise<string | undefined> {
-    return (await this.#supervisor.transport.call(`warehouse-${this.kind}-get`, { name: this.name }, { signal })).holder || undefined;
+  async holder(options?: Abortable): Promise<string | undefined> {
+    return (await this.#supervisor.transport.call(`warehouse-${this.kind}-get`, { name: this.name }, onlySignal(options))).holder || undefined;
   }
 
   /** Waits in the queue for as long as it takes. */
-  async acquire({ signal }: Abortable = {}): Promise<HeldLock> {
+  async acquire(options?: Abortable): Promise<HeldLock> {
     for (;;) {
-      const held = await this.#attempt(Infinity, signal);
+      const held = await this.#attempt(Infinity, onlySignal(options).signal);
       if (held) return held;
     }
   }
 
   /** Returns undefined after the timeout. By default it tries once. */
-  async tryAcquire({ timeout = 0, signal }: Abortable & { timeout?: Duration } = {}): Promise<HeldLock | undefined> {
+  async tryAcquire(options: Abortable & { timeout?: Duration } = {}): Promise<HeldLock | undefined> {
+    const { timeout = 0, signal } = checkOptions(options, ["timeout", "signal"]);
     const deadline = performance.now() + milliseconds("timeout", timeout);
     for (;;) {
       const held = await this.#attempt(deadline, signal);

@@ -1,19 +1,22 @@
 import { randomUUID } from "node:crypto";
 
 import type { Supervisor } from "./background.js";
-import { type ConsumeOptions, Consumer, type Message } from "./consumer.js";
+import { type ConsumeOptions, Consumer, Message } from "./consumer.js";
 import { type Data, toBuffer } from "./encoding.js";
 import { UnroutedError } from "./errors.js";
 import type * as api from "./generated.js";
+import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
 import { type Duration, formatDuration, formatDurations, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output } from "./transport.js";
 
 const DEFAULT_DEDUPE_WINDOW = 120_000;
 const UNROUTED_WARNING_INTERVAL = 60_000;
 const MAX_UNROUTED_TOPICS = 1024;
+const PUBLISH_OPTIONS = ["delay", "traceparent", "unrouted", "signal"] as const;
+export const MESSAGE_OPTIONS = ["key", "headers", "id", "priority", "ttl"] as const;
 
-export type TopicOptions = Omit<WithDurations<Input<"mq-topic-set">>, "topic" | "if_revision"> & Abortable;
-export type QueueOptions = Omit<WithDurations<Input<"mq-queue-set">>, "queue" | "if_revision"> & Abortable;
+export type TopicOptions = AnyCase<Omit<WithDurations<Input<"mq-topic-set">>, "topic" | "if_revision">> & Abortable;
+export type QueueOptions = AnyCase<Omit<WithDurations<Input<"mq-queue-set">>, "queue" | "if_revision">> & Abortable;
 export type BindOptions = Pick<Input<"mq-bind">, "key" | "headers" | "match"> & Abortable;
 export type UnbindOptions = Omit<BindOptions, "headers"> & { id?: string };
 export type EnqueueOptions = Omit<MessageOptions, "key" | "id"> & Pick<PublishOptions, "traceparent" | "signal">;
@@ -70,70 +73,73 @@ export class MQ {
 
   /** Creates a topic. It also succeeds if the topic exists with the same settings. */
   async createTopic(topic: string, { signal, ...spec }: TopicOptions = {}): Promise<Output<"mq-topic-set">> {
-    const input = formatDurations<Input<"mq-topic-set">>({ ...spec, topic });
+    const input = formatDurations<Input<"mq-topic-set">>({ ...toInput("mq-topic-set", spec), topic });
     return this.#supervisor.transport.call("mq-topic-set", input, { signal });
   }
 
   /** Replaces the settings of a topic, which must be at the revision. */
   async updateTopic(topic: string, revision: number, { signal, ...spec }: TopicOptions): Promise<Output<"mq-topic-set">> {
-    const input = formatDurations<Input<"mq-topic-set">>({ ...spec, topic, if_revision: revision });
+    const input = formatDurations<Input<"mq-topic-set">>({ ...toInput("mq-topic-set", spec), topic, if_revision: revision });
     return this.#supervisor.transport.call("mq-topic-set", input, { signal });
   }
 
-  async getTopic(topic: string, { signal }: Abortable = {}): Promise<Output<"mq-topic-get">> {
-    return this.#supervisor.transport.call("mq-topic-get", { topic }, { signal });
+  async getTopic(topic: string, options?: Abortable): Promise<Output<"mq-topic-get">> {
+    return this.#supervisor.transport.call("mq-topic-get", { topic }, onlySignal(options));
   }
 
   /** Deletes a topic and its bindings. Queues keep their messages. */
-  async deleteTopic(topic: string, { signal }: Abortable = {}): Promise<Output<"mq-topic-delete">> {
-    return this.#supervisor.transport.call("mq-topic-delete", { topic }, { signal });
+  async deleteTopic(topic: string, options?: Abortable): Promise<Output<"mq-topic-delete">> {
+    return this.#supervisor.transport.call("mq-topic-delete", { topic }, onlySignal(options));
   }
 
   /** Creates a queue. It also succeeds if the queue exists with the same settings. */
   async createQueue(queue: string, { signal, ...spec }: QueueOptions = {}): Promise<Output<"mq-queue-set">> {
-    const input = formatDurations<Input<"mq-queue-set">>({ ...spec, queue });
+    const input = formatDurations<Input<"mq-queue-set">>({ ...toInput("mq-queue-set", spec), queue });
     return this.#supervisor.transport.call("mq-queue-set", input, { signal });
   }
 
   /** Replaces the settings of a queue, which must be at the revision. */
   async updateQueue(queue: string, revision: number, { signal, ...spec }: QueueOptions): Promise<Output<"mq-queue-set">> {
-    const input = formatDurations<Input<"mq-queue-set">>({ ...spec, queue, if_revision: revision });
+    const input = formatDurations<Input<"mq-queue-set">>({ ...toInput("mq-queue-set", spec), queue, if_revision: revision });
     return this.#supervisor.transport.call("mq-queue-set", input, { signal });
   }
 
-  async getQueue(queue: string, { signal }: Abortable = {}): Promise<Output<"mq-queue-get">> {
-    return this.#supervisor.transport.call("mq-queue-get", { queue }, { signal });
+  async getQueue(queue: string, options?: Abortable): Promise<Output<"mq-queue-get">> {
+    return this.#supervisor.transport.call("mq-queue-get", { queue }, onlySignal(options));
   }
 
   /** Deletes a queue with its groups, bindings and messages. */
-  async deleteQueue(queue: string, { signal }: Abortable = {}): Promise<Output<"mq-queue-delete">> {
-    return this.#supervisor.transport.call("mq-queue-delete", { queue }, { signal });
+  async deleteQueue(queue: string, options?: Abortable): Promise<Output<"mq-queue-delete">> {
+    return this.#supervisor.transport.call("mq-queue-delete", { queue }, onlySignal(options));
   }
 
   /** Creates a consumer group, which receives the messages published from now on. */
-  async createGroup(queue: string, group: string, { signal }: Abortable = {}): Promise<Output<"mq-group-set">> {
-    return this.#supervisor.transport.call("mq-group-set", { queue, group }, { signal });
+  async createGroup(queue: string, group: string, options?: Abortable): Promise<Output<"mq-group-set">> {
+    return this.#supervisor.transport.call("mq-group-set", { queue, group }, onlySignal(options));
   }
 
   /** Routes a topic's messages to a queue: all, or those that match. */
   async bind(topic: string, queue: string, { signal, ...filter }: BindOptions = {}): Promise<Output<"mq-bind">> {
-    return this.#supervisor.transport.call("mq-bind", { ...filter, topic, queue }, { signal });
+    return this.#supervisor.transport.call("mq-bind", { ...toInput("mq-bind", filter), topic, queue }, { signal });
   }
 
   /** Removes a binding by its `key`, or by its `id` if it has `headers`. */
   async unbind(topic: string, queue: string, { signal, ...filter }: UnbindOptions = {}): Promise<Output<"mq-unbind">> {
-    return this.#supervisor.transport.call("mq-unbind", { ...filter, topic, queue }, { signal });
+    return this.#supervisor.transport.call("mq-unbind", { ...toInput("mq-unbind", filter), topic, queue }, { signal });
   }
 
   /** Stores a message and returns its ID, which is empty for an at_most_once topic. */
   async publish(topic: string, body: Data, options: MessageOptions & PublishOptions = {}): Promise<string> {
+    checkOptions(options, [...MESSAGE_OPTIONS, ...PUBLISH_OPTIONS]);
     return (await this.#send(topic, [encodeMessage(body, options, options.traceparent)], options)).ids[0] ?? "";
   }
 
   /** Stores up to 1,000 messages, all or none, and returns their IDs. */
   async publishMany(topic: string, messages: readonly (NewMessage | Data)[], options: PublishOptions = {}): Promise<string[]> {
+    checkOptions(options, PUBLISH_OPTIONS);
     const encoded = messages.map((one) => {
-      const message = typeof one === "string" || one instanceof Uint8Array ? { body: one } : one;
+      const message: NewMessage = typeof one === "string" || one instanceof Uint8Array ? { body: one } : one;
+      if (!(message instanceof Message)) checkOptions(message, ["body", ...MESSAGE_OPTIONS]);
       return encodeMessage(message.body, message, options.traceparent);
     });
     if (encoded.length === 0) return [];
@@ -143,7 +149,9 @@ export class MQ {
   }
 
   /** Stores a message straight in a queue, like AMQP's default exchange, and returns its ID. */
-  async enqueue(queue: string, body: Data, { signal, traceparent, ...options }: EnqueueOptions = {}): Promise<string> {
+  async enqueue(queue: string, body: Data, options: EnqueueOptions = {}): Promise<string> {
+    const { signal, traceparent } = checkOptions<EnqueueOptions & MessageOptions>(options, ["key", "headers", "priority", "ttl", "traceparent", "signal"]);
+
     // Only topics deduplicate; the idempotency key makes a retry safe.
     const message = { ...encodeMessage(body, options, traceparent), id: undefined };
     const { ids } = await this.#supervisor.transport.call("mq-enqueue", { queue, messages: [message] }, { signal });
@@ -155,6 +163,7 @@ export class MQ {
    * handler has finished. After an error it is delivered again with the queue's back-off; see also `Retry` and `Reject`.
    */
   async consume(queue: string, handler: (message: Message) => unknown, options: ConsumeOptions = {}): Promise<Consumer> {
+    checkOptions(options, ["group", "concurrency", "prefetch", "ackWait", "grace", "signal"]);
     return new Consumer(this.#supervisor, queue, handler, options).open(options.signal);
   }
 

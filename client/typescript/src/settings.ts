@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { createSecureContext, type SecureContext } from "node:tls";
 
 import { clip } from "./encoding.js";
+import { checkOptions } from "./options.js";
 import { type Duration, milliseconds } from "./time.js";
 
 export interface ClientOptions {
@@ -49,7 +50,7 @@ export interface Settings {
 }
 
 const CREDENTIALS = ["token", "user", "password", "key", "secret"] as const;
-const OPTIONS = ["endpoints", ...CREDENTIALS, "ca", "cert", "certKey", "timeout", "name", "maxConnections", "maxResponseBytes", "logger"];
+const OPTIONS = ["endpoints", ...CREDENTIALS, "ca", "cert", "certKey", "timeout", "name", "maxConnections", "maxResponseBytes", "logger"] as const;
 
 /** An empty variable counts as unset. */
 const env = (name: string) => process.env[name] || undefined;
@@ -57,8 +58,7 @@ const env = (name: string) => process.env[name] || undefined;
 /** Combines options, environment variables and defaults. */
 export function loadSettings(options: ClientOptions): Settings {
   if (typeof options !== "object") throw new TypeError("pass an object of options, such as { endpoints: url }");
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
-  if (unknown) throw new TypeError(`unknown option "${unknown}"; the options are ${OPTIONS.join(", ")}`);
+  checkOptions(options, OPTIONS);
 
   const { ca = env("NEKOQ_CA"), cert = env("NEKOQ_CERT"), certKey = env("NEKOQ_CERT_KEY") ?? cert } = options;
   const given = options.endpoints ?? env("NEKOQ_URL") ?? env("NEKOQ_ENDPOINTS") ?? defaultEndpoint();

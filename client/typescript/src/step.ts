@@ -5,7 +5,8 @@ import type { Message } from "./consumer.js";
 import type { Data } from "./encoding.js";
 import type * as api from "./generated.js";
 import { encodeTransaction, type Transaction } from "./kv.js";
-import { encodeMessage, type MessageOptions, type PublishOptions } from "./mq.js";
+import { encodeMessage, MESSAGE_OPTIONS, type MessageOptions, type PublishOptions } from "./mq.js";
+import { type AnyCase, checkOptions, toInput } from "./options.js";
 import { formatDuration } from "./time.js";
 import type { Input, Output } from "./transport.js";
 
@@ -24,7 +25,7 @@ export interface Committed<Steps extends readonly Step[]> {
 
 /** Runs operations of the module `txn`. A false condition or a lost lock aborts the whole transaction. */
 export function kv(transaction: Pick<Transaction, "when" | "then" | "holding">): Step<Output<"warehouse-txn">> {
-  return { do: "warehouse.txn", with: encodeTransaction(transaction) };
+  return { do: "warehouse.txn", with: encodeTransaction(checkOptions(transaction, ["when", "then", "holding"])) };
 }
 
 export function publish(
@@ -33,6 +34,7 @@ export function publish(
   options: MessageOptions & Pick<PublishOptions, "delay" | "traceparent"> = {},
 ): Step<api.Published> {
   if ("unrouted" in options) throw new TypeError("a step has no option unrouted; read unrouted in its answer");
+  checkOptions(options, [...MESSAGE_OPTIONS, "delay", "traceparent"]);
 
   // A random ID would make a repetition with the same idempotency key a different request.
   const message = { ...encodeMessage(body, options, options.traceparent), id: options.id };
@@ -48,8 +50,9 @@ export function config(
   group: string,
   key: string,
   content: string,
-  { area = "default", contentType, secret }: Omit<ConfigSetOptions, "signal"> = {},
+  options: Omit<ConfigSetOptions, "signal"> = {},
 ): Step<Output<"config-publish">> {
+  const { area = "default", contentType, secret } = checkOptions(options, ["area", "contentType", "secret"]);
   return { do: "config.publish", with: { area, group, key, content, content_type: contentType, secret } };
 }
 
@@ -58,6 +61,6 @@ export function ids(name: string, count = 1): Step<Output<"numgen-ids">> {
   return { do: "numgen.ids", with: { name, count } };
 }
 
-export function runJob(job: string, options: Omit<Input<"scheduling-run">, "job"> = {}): Step<Output<"scheduling-run">> {
-  return { do: "scheduling.run", with: { ...options, job } };
+export function runJob(job: string, options: AnyCase<Omit<Input<"scheduling-run">, "job">> = {}): Step<Output<"scheduling-run">> {
+  return { do: "scheduling.run", with: toInput("scheduling-run", { ...options, job }) };
 }

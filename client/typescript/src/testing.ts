@@ -7,6 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 
+import { checkOptions } from "./options.js";
+
 const PATIENCE = 60_000;
 const LISTENERS = {
   "http.listen": "127.0.0.1:0",
@@ -40,7 +42,7 @@ export class LocalSwitch implements AsyncDisposable {
   }
 
   static async start(options: LocalSwitchOptions = {}): Promise<LocalSwitch> {
-    const server = new LocalSwitch(options);
+    const server = new LocalSwitch(checkOptions(options, ["settings", "binary"]));
     try {
       await server.start();
       return server;

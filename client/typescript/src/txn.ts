@@ -2,6 +2,7 @@
 
 import { type Data, toBuffer } from "./encoding.js";
 import type { Condition, Operation } from "./generated.js";
+import { checkOptions } from "./options.js";
 import { type Duration, formatDuration } from "./time.js";
 
 /** The server takes a missing value as empty. */
@@ -29,7 +30,8 @@ export function get(key: string): Operation {
   return { range: { key } };
 }
 
-export function put(key: string, value: Data, { ttl }: { ttl?: Duration } = {}): Operation {
+export function put(key: string, value: Data, options: { ttl?: Duration } = {}): Operation {
+  const { ttl } = checkOptions(options, ["ttl"]);
   return { put: { key, value: encode(value), ttl: formatDuration("ttl", ttl) } };
 }
 

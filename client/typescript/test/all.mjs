@@ -6,6 +6,7 @@ import "./discovery.mjs";
 import "./jobs.mjs";
 import "./lifecycle.mjs";
 import "./mq.mjs";
+import "./options.mjs";
 import "./security.mjs";
 import "./store.mjs";
 import "./transactions.mjs";

@@ -8,7 +8,7 @@ it("declares, changes and deletes topics, queues and jobs", async ({ client: { m
   await mq.updateTopic(name, (await mq.createTopic(name)).revision, { description: "topic" });
   await mq.updateQueue(name, (await mq.createQueue(name)).revision, { max_deliveries: 2 });
   await assert.rejects(mq.createQueue(name), ConflictError);
-  await assert.rejects(mq.createQueue(name, { ackWait: "1s" }), /ackWait/);
+  await assert.rejects(mq.createQueue(name, { ackWiat: "1s" }), /ackWiat/);
   assert.deepEqual((await mq.createQueue(`${name}-2`, { back_off: [2000, "3s"] })).back_off, ["2s", "3s"]);
   await mq.createGroup(name, "audit");
   assert.deepEqual([(await mq.getTopic(name)).description, (await mq.getQueue(name)).max_deliveries], ["topic", 2]);

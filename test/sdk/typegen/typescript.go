@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"go/token"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -77,7 +78,51 @@ func (a *API) TypeScript() []byte {
 			strings.Join(quoteAll(o.queryParams), ", "), body, o.idempotencyKey, o.streams)
 	}
 	b.WriteString("};\n")
+	a.writeFields(b)
 	return b.Bytes()
+}
+
+// writeFields writes the table by which the SDK checks and renames the fields of requests.
+func (a *API) writeFields(b *bytes.Buffer) {
+	b.WriteString(`
+/**
+ * The fields of each operation's input, and of the types that inputs contain. A field names its
+ * type, or that of its elements. "*" precedes the type of a map's values, and "" is any other value.
+ */
+export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+`)
+	used := map[string]bool{}
+	var write func(name string, fields []field)
+	write = func(name string, fields []field) {
+		pairs := make([]string, len(fields))
+		for i, f := range fields {
+			inner := innerType(f.schema)
+			pairs[i] = fmt.Sprintf("%q: %q", f.name, inner)
+
+			inner = strings.TrimPrefix(inner, "*")
+			if at := slices.IndexFunc(a.objects, func(o object) bool { return o.name == inner }); at >= 0 && !used[inner] {
+				used[inner] = true
+				write(inner, a.objects[at].fields)
+			}
+		}
+		fmt.Fprintf(b, "  %q: { %s },\n", name, strings.Join(pairs, ", "))
+	}
+	for _, o := range a.operations {
+		write(o.id, o.request.fields)
+	}
+	b.WriteString("};\n")
+}
+
+func innerType(s *schema) string {
+	switch {
+	case s == nil:
+		return ""
+	case s.Ref != "":
+		return typeName(s.Ref)
+	case innerType(s.AdditionalProperties) != "":
+		return "*" + innerType(s.AdditionalProperties)
+	}
+	return innerType(s.Items)
 }
 
 func writeInterface(b *bytes.Buffer, o object) {

@@ -257,6 +257,8 @@ class Alarm(TypedDict):
     """Up to 20 comma-separated addresses that receive each notification as an email."""
     failures: NotRequired[int]
     """Number of consecutive failed runs that triggers the alert. Default 1."""
+    if_revision: NotRequired[int]
+    """Apply only if the job alert is at this revision. 0 requires that there is none."""
     labels: NotRequired[list[str]]
     """Alert only on jobs with all of these labels, such as team=shop."""
     new: NotRequired[bool]
@@ -327,12 +329,14 @@ AlertsRule = TypedDict("AlertsRule", {  # noqa: RUF100, UP013
     "blocked": "NotRequired[str]",
     "email": "NotRequired[str]",
     "for": "NotRequired[str]",
+    "if_revision": "NotRequired[int]",
     "name": "str",
     "new": "NotRequired[bool]",
     "on": "Literal['error_rate', 'p99', 'backlog', 'dead_letters', 'pipeline_failed', 'pipeline_stalled', 'host_offline', 'disk', 'crash_loop', 'rollback', 'backup_failed']",
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
     "repeat": "NotRequired[str]",
+    "revision": "NotRequired[int]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -350,6 +354,7 @@ AlertsRuleSetBody = TypedDict("AlertsRuleSetBody", {  # noqa: RUF100, UP013
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
     "repeat": "NotRequired[str]",
+    "revision": "NotRequired[int]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -399,6 +404,8 @@ class App(TypedDict):
     """Name of the app, which is also its name in discovery."""
     owner: NotRequired[str]
     """User with whose permissions the app acts. Absent if it was applied without authentication."""
+    revision: NotRequired[int]
+    """Store revision of the last change, which includes the progress of a rollout."""
     rollout: NotRequired[Rollout]
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
@@ -477,6 +484,8 @@ class AppliedApp(TypedDict):
     """Name of the app, which is also its name in discovery."""
     owner: NotRequired[str]
     """User with whose permissions the app acts. Absent if it was applied without authentication."""
+    revision: NotRequired[int]
+    """Store revision of the last change, which includes the progress of a rollout."""
     rollout: NotRequired[Rollout]
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
@@ -639,6 +648,7 @@ AuditLine = TypedDict("AuditLine", {  # noqa: RUF100, UP013
     "detail": "NotRequired[str]",
     "door": "NotRequired[str]",
     "from": "NotRequired[str]",
+    "key_revision": "NotRequired[int]",
     "kind": "str",
     "name": "NotRequired[str]",
     "node": "NotRequired[str]",
@@ -670,6 +680,8 @@ class AuthAccountSetBody(TypedDict):
     """Description of the account, up to 256 bytes."""
     disabled: NotRequired[bool]
     """Disable the account, which then has no permissions."""
+    if_roles: NotRequired[list[str]]
+    """Apply only if the account has exactly these roles, in the order of a response."""
     networks: NotRequired[list[str]]
     """Networks and addresses from which the account may connect; a leading ! denies one. An empty list allows all."""
     roles: NotRequired[list[str]]
@@ -688,6 +700,8 @@ class AuthGroupSetBody(TypedDict):
     """Members to add; other members are unchanged."""
     description: NotRequired[str]
     """Description of the group, up to 256 bytes."""
+    if_roles: NotRequired[list[str]]
+    """Apply only if the group has exactly these roles, in the order of a response."""
     members: NotRequired[list[str]]
     """Complete list of members, up to 10,000: users, and service accounts as service/NAME."""
     remove: NotRequired[list[str]]
@@ -704,6 +718,8 @@ class AuthKeyCreateBody(TypedDict):
 class AuthRoleSetBody(TypedDict):
     description: NotRequired[str]
     """Description of the role, up to 256 bytes."""
+    if_rules: NotRequired[list[str]]
+    """Apply only if the role has exactly these rules, in the order of a response."""
     rules: list[str]
     """The role's rules, such as allow read,write key/app/*"""
 
@@ -718,6 +734,8 @@ class AuthUserSetBody(TypedDict):
     """Description of the user, up to 256 bytes."""
     disabled: NotRequired[bool]
     """Disable the user, who then has no permissions."""
+    if_roles: NotRequired[list[str]]
+    """Apply only if the user has exactly these roles, in the order of a response."""
     networks: NotRequired[list[str]]
     """Networks and addresses from which the user may connect; a leading ! denies one. An empty list allows all."""
     password: NotRequired[str]
@@ -822,6 +840,8 @@ class Calendar(TypedDict):
     """Up to 1000 entries, each a date (2027-12-24), an annual date (12-25), a weekday (sat) or a range of these (2027-08-01/2027-08-15)."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    if_revision: NotRequired[int]
+    """Apply only if the calendar is at this revision. 0 requires that there is none."""
     new: NotRequired[bool]
     """Fail if the calendar already exists."""
     revision: NotRequired[int]
@@ -2007,6 +2027,8 @@ class Group(TypedDict):
     """Revision, time and author of the last change."""
     description: NotRequired[str]
     """Free-text description."""
+    if_revision: NotRequired[int]
+    """Apply only if the group's settings are at this revision. 0 requires that there are none."""
     name: str
     """Name of the group."""
     new: NotRequired[bool]
@@ -2767,6 +2789,8 @@ class JobChange(TypedDict):
     """Whether the diff was left out because the diffs of one response are limited to 12 MiB."""
     name: str
     """Name of the job."""
+    new_owner: NotRequired[str]
+    """User who takes over a job whose definition is unchanged."""
     version: NotRequired[int]
     """Version of the job after the change."""
 
@@ -3147,6 +3171,8 @@ class Limit(TypedDict):
     """Author of the last change, as listener:principal."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
+    if_revision: NotRequired[int]
+    """Apply only if the limit is at this revision. 0 requires that there is none."""
     limit: str
     """Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue."""
     most: int
@@ -4904,6 +4930,8 @@ class Quorum(TypedDict):
 
 
 class Quota(TypedDict):
+    if_limits: NotRequired[list[int]]
+    """Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit."""
     max_bytes: NotRequired[int]
     """Maximum total size of the keys and their current values, in bytes."""
     max_keys: NotRequired[int]
@@ -4925,6 +4953,7 @@ class QuotaList(TypedDict):
 
 QuotaUse = TypedDict("QuotaUse", {  # noqa: RUF100, UP013
     "bytes": "int",
+    "if_limits": "NotRequired[list[int]]",
     "keys": "int",
     "max_bytes": "NotRequired[int]",
     "max_keys": "NotRequired[int]",
@@ -5226,14 +5255,18 @@ class RollbackRequest(TypedDict):
     """Return the number of keys that would change, and the first of them, without changing anything."""
     end: NotRequired[str]
     """End of the range (exclusive). Requires start."""
+    if_unchanged_since: NotRequired[int]
+    """Fail if one of the keys changed after this key revision, such as that of a dry run."""
     key: NotRequired[str]
     """Select a single key."""
     prefix: NotRequired[str]
     """Select the keys with this prefix."""
-    revision: int
-    """Revision to restore the keys to."""
+    revision: NotRequired[int]
+    """Key revision to restore the keys to."""
     start: NotRequired[str]
     """First key of the range (inclusive)."""
+    store_revision: NotRequired[int]
+    """Store revision to restore the keys to, instead of revision."""
 
 
 class Rollout(TypedDict):
@@ -5828,6 +5861,8 @@ class Service(TypedDict):
     """Person or team that owns the service."""
     protect: NotRequired[float]
     """Protection threshold: while the fraction of healthy instances is below it, callers get the last good list, for at most 5 minutes. Default: 0, disabled."""
+    revision: NotRequired[int]
+    """Store revision of the definition, if there is one."""
     tags: NotRequired[list[str]]
     """Tags of the service's instances."""
 
@@ -6810,6 +6845,8 @@ class WarehouseLockAcquireBody(TypedDict):
 
 
 class WarehouseQuotaSetBody(TypedDict):
+    if_limits: NotRequired[list[int]]
+    """Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit."""
     max_bytes: NotRequired[int]
     """Maximum total size of the keys and their current values, in bytes."""
     max_keys: NotRequired[int]
@@ -6860,6 +6897,8 @@ class Webhook(TypedDict):
     """Consumer group. Omit it for the queue's default group."""
     headers: NotRequired[dict[str, str]]
     """Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."""
+    if_revision: NotRequired[int]
+    """Apply only if the webhook is at this revision. 0 requires that there is none."""
     new: NotRequired[bool]
     """Fail if the consumer group already has a webhook."""
     origin: NotRequired[str]
@@ -7003,6 +7042,7 @@ AlertsRuleListOutput: TypeAlias = RuleList
 AlertsRuleSetInput = TypedDict("AlertsRuleSetInput", {  # noqa: RUF100, UP013
     "name": "str",
     "new": "NotRequired[bool]",
+    "if_revision": "NotRequired[int]",
     "above": "NotRequired[float]",
     "blocked": "NotRequired[str]",
     "email": "NotRequired[str]",
@@ -7011,6 +7051,7 @@ AlertsRuleSetInput = TypedDict("AlertsRuleSetInput", {  # noqa: RUF100, UP013
     "operation": "NotRequired[str]",
     "owner": "NotRequired[str]",
     "repeat": "NotRequired[str]",
+    "revision": "NotRequired[int]",
     "secret": "NotRequired[str]",
     "target": "NotRequired[str]",
     "topic": "NotRequired[str]",
@@ -7201,6 +7242,8 @@ class AppsRollbackInput(TypedDict):
     """Area of the app. Defaults to default."""
     name: str
     """Name of the app, which is also its name in discovery."""
+    if_revision: NotRequired[int]
+    """Apply only if the app is at this revision."""
     release: NotRequired[int]
     """Number of the release to return to. Defaults to the last completed one during a rollout, and else to the one that the current release replaced."""
 
@@ -7441,6 +7484,8 @@ class AuthAccountSetInput(TypedDict):
     """Description of the account, up to 256 bytes."""
     disabled: NotRequired[bool]
     """Disable the account, which then has no permissions."""
+    if_roles: NotRequired[list[str]]
+    """Apply only if the account has exactly these roles, in the order of a response."""
     networks: NotRequired[list[str]]
     """Networks and addresses from which the account may connect; a leading ! denies one. An empty list allows all."""
     roles: NotRequired[list[str]]
@@ -7535,6 +7580,8 @@ class AuthGroupSetInput(TypedDict):
     """Members to add; other members are unchanged."""
     description: NotRequired[str]
     """Description of the group, up to 256 bytes."""
+    if_roles: NotRequired[list[str]]
+    """Apply only if the group has exactly these roles, in the order of a response."""
     members: NotRequired[list[str]]
     """Complete list of members, up to 10,000: users, and service accounts as service/NAME."""
     remove: NotRequired[list[str]]
@@ -7681,6 +7728,8 @@ class AuthRoleSetInput(TypedDict):
     """Fail if the role already exists."""
     description: NotRequired[str]
     """Description of the role, up to 256 bytes."""
+    if_rules: NotRequired[list[str]]
+    """Apply only if the role has exactly these rules, in the order of a response."""
     rules: list[str]
     """The role's rules, such as allow read,write key/app/*"""
 
@@ -7814,6 +7863,8 @@ class AuthUserSetInput(TypedDict):
     """Description of the user, up to 256 bytes."""
     disabled: NotRequired[bool]
     """Disable the user, who then has no permissions."""
+    if_roles: NotRequired[list[str]]
+    """Apply only if the user has exactly these roles, in the order of a response."""
     networks: NotRequired[list[str]]
     """Networks and addresses from which the user may connect; a leading ! denies one. An empty list allows all."""
     password: NotRequired[str]
@@ -8140,6 +8191,8 @@ class ConfigGroupPutInput(TypedDict):
     """Name of the group."""
     new: NotRequired[bool]
     """Fail if the group already has settings."""
+    if_revision: NotRequired[int]
+    """Apply only if the group's settings are at this revision. 0 requires that there are none."""
     changed: NotRequired[Stamp]
     """Revision, time and author of the last change."""
     description: NotRequired[str]
@@ -9640,6 +9693,8 @@ class MqWebhookSetInput(TypedDict):
     """Name of the queue."""
     new: NotRequired[bool]
     """Fail if the consumer group already has a webhook."""
+    if_revision: NotRequired[int]
+    """Apply only if the webhook is at this revision. 0 requires that there is none."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     blocked: NotRequired[str]
@@ -9715,6 +9770,8 @@ class NamingEditInput(TypedDict):
     """Instance ID, or address:port if the ID changes at every start."""
     new: NotRequired[bool]
     """Fail if the instance already has an override."""
+    if_revision: NotRequired[int]
+    """Apply only if the override is at this revision. 0 requires that there is none."""
     drain: NotRequired[bool]
     """Drain the instance: it gets no new requests and finishes those in progress."""
     metadata: NotRequired[dict[str, str]]
@@ -9904,6 +9961,8 @@ class NamingServiceSetInput(TypedDict):
     """Area of the service. Default: the area named default."""
     new: NotRequired[bool]
     """Fail if the service already has a definition."""
+    if_revision: NotRequired[int]
+    """Apply only if the definition is at this revision. 0 requires that there is none."""
     balance: NotRequired[Literal["weighted", "round_robin", "least_busy", "hash"]]
     """Load-balancing hint for clients. Default: weighted."""
     check: NotRequired[Check]
@@ -9957,6 +10016,8 @@ class NamingUneditInput(TypedDict):
     """Area of the service. Default: the area named default."""
     id: str
     """Instance ID or address:port for which the override was set."""
+    if_revision: NotRequired[int]
+    """Apply only if the override is at this revision."""
 
 
 NamingUneditOutput: TypeAlias = None
@@ -10466,6 +10527,8 @@ class SchedulingAlarmSetInput(TypedDict):
     """Name of the alert rule."""
     new: NotRequired[bool]
     """Fail if the job alert already exists."""
+    if_revision: NotRequired[int]
+    """Apply only if the job alert is at this revision. 0 requires that there is none."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     area: NotRequired[str]
@@ -10549,6 +10612,8 @@ class SchedulingCalendarSetInput(TypedDict):
     """Name of the calendar."""
     new: NotRequired[bool]
     """Fail if the calendar already exists."""
+    if_revision: NotRequired[int]
+    """Apply only if the calendar is at this revision. 0 requires that there is none."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     days: list[str]
@@ -10703,6 +10768,8 @@ class SchedulingLimitSetInput(TypedDict):
     """Name of the concurrency limit. The name all applies to every run, and target:NAME to the runs for one host, topic or queue."""
     new: NotRequired[bool]
     """Fail if the limit already exists."""
+    if_revision: NotRequired[int]
+    """Apply only if the limit is at this revision. 0 requires that there is none."""
     actor: NotRequired[str]
     """Author of the last change, as listener:principal."""
     description: NotRequired[str]
@@ -11758,6 +11825,8 @@ class WarehouseQuotaSetInput(TypedDict):
     """Set the quota of a prefix."""
     new: NotRequired[bool]
     """Fail if the prefix already has a quota."""
+    if_limits: NotRequired[list[int]]
+    """Apply only if the quota has these max_bytes, max_keys, max_watches and write_rate, with 0 for no limit."""
     max_bytes: NotRequired[int]
     """Maximum total size of the keys and their current values, in bytes."""
     max_keys: NotRequired[int]
@@ -11806,14 +11875,18 @@ class WarehouseRollbackInput(TypedDict):
     """Return the number of keys that would change, and the first of them, without changing anything."""
     end: NotRequired[str]
     """End of the range (exclusive). Requires start."""
+    if_unchanged_since: NotRequired[int]
+    """Fail if one of the keys changed after this key revision, such as that of a dry run."""
     key: NotRequired[str]
     """Select a single key."""
     prefix: NotRequired[str]
     """Select the keys with this prefix."""
-    revision: int
-    """Revision to restore the keys to."""
+    revision: NotRequired[int]
+    """Key revision to restore the keys to."""
     start: NotRequired[str]
     """First key of the range (inclusive)."""
+    store_revision: NotRequired[int]
+    """Store revision to restore the keys to, instead of revision."""
 
 
 WarehouseRollbackOutput: TypeAlias = Rollback
@@ -11895,7 +11968,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "alerts-rule-delete": OperationInfo("DELETE", "/v1/alerts/rules/{name}", ("name",), (), None, True, False),
     "alerts-rule-get": OperationInfo("GET", "/v1/alerts/rules/{name}", ("name",), (), None, False, False),
     "alerts-rule-list": OperationInfo("GET", "/v1/alerts/rules", (), (), None, False, False),
-    "alerts-rule-set": OperationInfo("PUT", "/v1/alerts/rules/{name}", ("name",), ("new",), "json", True, False),
+    "alerts-rule-set": OperationInfo("PUT", "/v1/alerts/rules/{name}", ("name",), ("new", "if_revision"), "json", True, False),
     "alerts-rule-test": OperationInfo("POST", "/v1/alerts/rules/{name}/test", ("name",), (), None, True, False),
     "alerts-silence-delete": OperationInfo("DELETE", "/v1/alerts/silences/{name}", ("name",), (), None, True, False),
     "alerts-silence-list": OperationInfo("GET", "/v1/alerts/silences", (), (), None, False, False),
@@ -11908,7 +11981,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "apps-promote": OperationInfo("POST", "/v1/hosts/apps/{name}/promote", ("name",), ("area",), None, True, False),
     "apps-releases": OperationInfo("GET", "/v1/hosts/apps/{name}/releases", ("name",), ("area",), None, False, False),
     "apps-restart": OperationInfo("POST", "/v1/hosts/apps/{name}/restart", ("name",), ("area",), None, True, False),
-    "apps-rollback": OperationInfo("POST", "/v1/hosts/apps/{name}/rollback", ("name",), ("area",), "json", True, False),
+    "apps-rollback": OperationInfo("POST", "/v1/hosts/apps/{name}/rollback", ("name",), ("area", "if_revision"), "json", True, False),
     "apps-stop": OperationInfo("POST", "/v1/hosts/apps/{name}/stop", ("name",), ("area",), None, True, False),
     "apps-watch": OperationInfo("GET", "/v1/hosts/apps/{name}/status", ("name",), ("area", "wait"), None, False, True),
     "areas-create": OperationInfo("POST", "/v1/warehouse/areas", (), (), "json", True, False),
@@ -11978,7 +12051,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "config-gray-drop": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}", ("area", "group", "key", "name"), ("comment", "if_revision"), None, True, False),
     "config-gray-promote": OperationInfo("POST", "/v1/warehouse/config/items/{area}/{group}/{key}/gray/{name}/promote", ("area", "group", "key", "name"), ("comment", "if_revision"), None, True, False),
     "config-group-delete": OperationInfo("DELETE", "/v1/warehouse/config/groups/{name}", ("name",), (), None, True, False),
-    "config-group-put": OperationInfo("PUT", "/v1/warehouse/config/groups/{name}", ("name",), ("new",), "json", True, False),
+    "config-group-put": OperationInfo("PUT", "/v1/warehouse/config/groups/{name}", ("name",), ("new", "if_revision"), "json", True, False),
     "config-groups": OperationInfo("GET", "/v1/warehouse/config/groups", (), ("stale", "consistency"), None, False, False),
     "config-history": OperationInfo("GET", "/v1/warehouse/config/items/{area}/{group}/{key}/history", ("area", "group", "key"), ("limit", "page_token", "stale", "consistency"), None, False, False),
     "config-import": OperationInfo("POST", "/v1/warehouse/config/import", (), ("area", "group", "if_exists", "draft", "dry_run", "comment"), "raw", True, False),
@@ -12081,10 +12154,10 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-unbind": OperationInfo("DELETE", "/v1/mq/bindings", (), ("topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"), None, True, False),
     "mq-webhook-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/webhook", ("queue",), ("group",), None, True, False),
     "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue",), None, False, False),
-    "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), ("new",), "json", True, False),
+    "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), ("new", "if_revision"), "json", True, False),
     "naming-client-deregister": OperationInfo("DELETE", "/v1/naming/clients/{client}", ("client",), (), None, True, False),
     "naming-deregister": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}", ("service", "id"), ("area",), None, True, False),
-    "naming-edit": OperationInfo("PUT", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area", "new"), "json", True, False),
+    "naming-edit": OperationInfo("PUT", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area", "new", "if_revision"), "json", True, False),
     "naming-heartbeat": OperationInfo("POST", "/v1/naming/clients/{client}/heartbeat", ("client",), (), "json", True, False),
     "naming-history": OperationInfo("GET", "/v1/naming/services/{service}/history", ("service",), ("area", "id"), None, False, False),
     "naming-list": OperationInfo("GET", "/v1/naming/services", (), ("limit", "page_token", "area", "prefix", "search", "tag", "index", "wait"), None, False, True),
@@ -12093,10 +12166,10 @@ OPERATIONS: dict[str, OperationInfo] = {
     "naming-register": OperationInfo("POST", "/v1/naming/instances", (), (), "json", True, False),
     "naming-report": OperationInfo("POST", "/v1/naming/services/{service}/instances/{id}/report", ("service", "id"), (), "json", True, False),
     "naming-service-delete": OperationInfo("DELETE", "/v1/naming/services/{service}", ("service",), ("area",), None, True, False),
-    "naming-service-set": OperationInfo("PUT", "/v1/naming/services/{service}", ("service",), ("area", "new"), "json", True, False),
+    "naming-service-set": OperationInfo("PUT", "/v1/naming/services/{service}", ("service",), ("area", "new", "if_revision"), "json", True, False),
     "naming-subscribers": OperationInfo("GET", "/v1/naming/subscribers", (), ("limit", "page_token", "service", "subscriber"), None, False, False),
     "naming-targets": OperationInfo("GET", "/v1/naming/prometheus", (), ("service", "area", "tag", "port"), None, False, False),
-    "naming-unedit": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area",), None, True, False),
+    "naming-unedit": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}/edit", ("service", "id"), ("area", "if_revision"), None, True, False),
     "numgen-create": OperationInfo("POST", "/v1/numgen/generators", (), (), "json", True, False),
     "numgen-create-put": OperationInfo("PUT", "/v1/numgen/generators/{name}", ("name",), (), "json", True, False),
     "numgen-decode": OperationInfo("POST", "/v1/numgen/decode", (), (), "json", False, False),
@@ -12139,12 +12212,12 @@ OPERATIONS: dict[str, OperationInfo] = {
     "readyz": OperationInfo("GET", "/readyz", (), ("verbose", "service"), None, False, False),
     "scheduling-alarm-delete": OperationInfo("DELETE", "/v1/scheduling/alarms/{alarm}", ("alarm",), (), None, True, False),
     "scheduling-alarm-list": OperationInfo("GET", "/v1/scheduling/alarms", (), (), None, False, False),
-    "scheduling-alarm-set": OperationInfo("PUT", "/v1/scheduling/alarms/{alarm}", ("alarm",), ("new",), "json", True, False),
+    "scheduling-alarm-set": OperationInfo("PUT", "/v1/scheduling/alarms/{alarm}", ("alarm",), ("new", "if_revision"), "json", True, False),
     "scheduling-apply": OperationInfo("POST", "/v1/scheduling/apply", (), (), "json", True, False),
     "scheduling-backfill": OperationInfo("POST", "/v1/scheduling/jobs/{job}/backfill", ("job",), ("area",), "json", True, False),
     "scheduling-calendar-delete": OperationInfo("DELETE", "/v1/scheduling/calendars/{calendar}", ("calendar",), (), None, True, False),
     "scheduling-calendar-list": OperationInfo("GET", "/v1/scheduling/calendars", (), (), None, False, False),
-    "scheduling-calendar-set": OperationInfo("PUT", "/v1/scheduling/calendars/{calendar}", ("calendar",), ("new",), "json", True, False),
+    "scheduling-calendar-set": OperationInfo("PUT", "/v1/scheduling/calendars/{calendar}", ("calendar",), ("new", "if_revision"), "json", True, False),
     "scheduling-graph": OperationInfo("GET", "/v1/scheduling/graph", (), ("area", "labels", "prefix", "job", "stale", "consistency"), None, False, False),
     "scheduling-job-delete": OperationInfo("DELETE", "/v1/scheduling/jobs/{job}", ("job",), ("area", "if_revision"), None, True, False),
     "scheduling-job-get": OperationInfo("GET", "/v1/scheduling/jobs/{job}", ("job",), ("area", "stale", "consistency"), None, False, False),
@@ -12152,7 +12225,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "scheduling-job-set": OperationInfo("PUT", "/v1/scheduling/jobs/{job}", ("job",), ("area", "if_revision"), "json", True, False),
     "scheduling-limit-delete": OperationInfo("DELETE", "/v1/scheduling/limits/{limit}", ("limit",), (), None, True, False),
     "scheduling-limit-list": OperationInfo("GET", "/v1/scheduling/limits", (), (), None, False, False),
-    "scheduling-limit-set": OperationInfo("PUT", "/v1/scheduling/limits/{limit}", ("limit",), ("new",), "json", True, False),
+    "scheduling-limit-set": OperationInfo("PUT", "/v1/scheduling/limits/{limit}", ("limit",), ("new", "if_revision"), "json", True, False),
     "scheduling-log": OperationInfo("GET", "/v1/scheduling/runs/{run}/log", ("run",), ("after", "tail", "wait"), None, False, True),
     "scheduling-overview": OperationInfo("GET", "/v1/scheduling", (), ("area", "labels", "prefix"), None, False, False),
     "scheduling-pause": OperationInfo("POST", "/v1/scheduling/pause", (), (), "json", True, False),

@@ -7,11 +7,13 @@ import json
 import re
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from functools import cache
+from typing import Any, NamedTuple, cast
 from urllib.parse import quote
 
+from .. import _generated
 from .._generated import OPERATIONS
-from ..errors import Error, UnavailableError, class_of
+from ..errors import Error, InvalidArgumentError, UnavailableError, class_of
 from .http import Response
 
 _UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -108,6 +110,21 @@ class Request(NamedTuple):
     accepts_html: bool
 
 
+@cache
+def _input_type(operation: str) -> type:
+    return cast(type, getattr(_generated, operation.title().replace("-", "") + "Input"))
+
+
+def check_fields(what: str, members: Mapping[str, Any], typed_dict: type) -> None:
+    """Raise the error with which the server would reject an unknown field."""
+    if unknown := members.keys() - typed_dict.__annotations__:
+        known = ", ".join(typed_dict.__annotations__)
+        message = f"{what} has no parameter {min(unknown)!r}; it has: {known}"
+        raise InvalidArgumentError(
+            "unknown_field", message, status=400, fields=[{"field": min(unknown)}]
+        )
+
+
 def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
     """Distribute members over the path, the query and the body. None means absent."""
     info = OPERATIONS.get(operation)
@@ -132,6 +149,7 @@ def encode_request(operation: str, members: Mapping[str, Any]) -> Request:
 
     content_type, body = "", b""
     if info.body == "json":
+        check_fields(operation, rest, _input_type(operation))
         content_type, body, rest = "application/json", _dumps(rest).encode(), {}
     elif info.body == "raw":
         content_type, body = "application/octet-stream", to_bytes(rest.pop("body", b""))

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from .._generated import Options
 from ..errors import ConflictError, ForbiddenError
-from .encoding import decode_body
+from .encoding import check_fields, decode_body
 from .transport import Transport, log
 
 
@@ -18,6 +19,7 @@ class IDs:
 
     async def create(self, /, name: str, kind: str, **options: Any) -> None:
         """Create a generator, unless it exists with the same kind and options."""
+        check_fields("ids.create", options, Options)
         request = {"name": name, "kind": kind, "options": options}
         await self._transport.call("numgen-create-put", request)
 

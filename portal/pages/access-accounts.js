@@ -91,11 +91,12 @@ function NewAccount({showSecret, close}) {
 /** @param {{account: Account, showSecret: (key: NewKey) => void, close: () => void}} props */
 function EditAccount({account: stored, showSecret, close}) {
 	const [changes, setChanges] = useState(/** @type {Partial<Account>} */ ({}));
-	const account = {...stored, ...changes};
+	const account = {...stored, ...changes}, [{roles: seen}] = useState(stored);
+	const save = () => call('PUT', accountPath(account.service), {...changes, if_roles: changes.roles && seen});
 	/** @param {Partial<Account>} fields */
 	const change = (fields) => setChanges({...changes, ...fields});
 
-	return html`<${Form} title=${t`Service account ${account.service}`} verb=${t`Save`} submit=${() => call('PUT', accountPath(account.service), changes)} close=${close}>
+	return html`<${Form} title=${t`Service account ${account.service}`} verb=${t`Save`} submit=${save} close=${close}>
 		<${AccountFields} account=${account} change=${change} />
 		<label class="row"><input type="checkbox" checked=${account.disabled} onChange=${(/** @type {InputEvent} */ e) => change({disabled: e.target.checked})} />
 			${t`Disabled: deny all requests`}</label>

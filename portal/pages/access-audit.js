@@ -38,7 +38,7 @@ function Choose({url}) {
 function Line({line: l, close}) {
 	const pairs = [[t`Time`, html`<${When} at=${l.time} />`], [t`User`, l.who], [t`Protocol`, l.door], [t`Client address`, l.from], [t`Action`, l.action], [t`Resource`, `${l.kind} ${l.name ?? ''}`],
 		[t`Details`, l.detail], [t`Denial reason`, l.refused], [t`Count`, l.count > 1 && num(l.count)], [t`Old value`, l.before], [t`New value`, l.after],
-		[t`Store revision`, l.revision], [t`Request ID`, l.request_id], [t`Node`, l.node]];
+		[t`Key revision`, l.key_revision], [t`Store revision`, l.revision], [t`Request ID`, l.request_id], [t`Node`, l.node]];
 	return html`<${Dialog} label=${t`Audit record`} close=${close}><h1>${l.text || l.action}</h1>
 		<dl class="pairs">${pairs.filter(([, value]) => value).map(([name, value]) => html`<dt>${name}</dt><dd class="mono">${value}</dd>`)}</dl>
 		<p class="soft">${t`Equal values have the same fingerprint. It does not reveal the value.`}</p>

@@ -39,11 +39,17 @@ export function Users({url}) {
 		note=${t`The roles of the user anonymous apply to unauthenticated clients.`} empty=${t`No users yet. Enabling authentication creates root, which has all permissions.`} />`;
 }
 
+// changesOf gives the fields that were edited. A list of roles replaces only the one that was seen.
+const changesOf = (old, now, fields) => ({
+	...Object.fromEntries(fields.filter((field) => String(now[field] || '') !== String(old[field] || '')).map((field) => [field, now[field]])),
+	if_roles: old.roles,
+});
+
 // EditUser makes a user or changes one. An empty password leaves the one that it has.
 function EditUser({old, close}) {
 	const [user, set] = useState({name: '', roles: [], description: '', disabled: false, ...old, password: ''}), change = (part) => set({...user, ...part});
 	const submit = () => call('PUT', path('users', user.name) + (old.name ? '' : '?new=true'), {
-		roles: user.roles, description: user.description, disabled: user.disabled, ...(user.password && {password: user.password}),
+		...changesOf(old, user, ['roles', 'description', 'disabled']), ...(user.password && {password: user.password}),
 	});
 
 	return html`<${Form} title=${old.name ? t`User ${old.name}` : t`New user`} creates=${!old.name} verb=${t`Save`} ready=${user.name} submit=${submit} close=${close}>
@@ -71,7 +77,7 @@ function EditGroup({old, close}) {
 	const [group, set] = useState({name: '', roles: [], members: [], description: '', ...old}), change = (part) => set({...group, ...part});
 	const before = old.members ?? [], without = (names, others) => names.filter((name) => !others.includes(name));
 	const submit = () => call('PUT', path('groups', group.name) + (old.name ? '' : '?new=true'), {
-		roles: group.roles, description: group.description, add: without(group.members, before), remove: without(before, group.members),
+		...changesOf(old, group, ['roles', 'description']), add: without(group.members, before), remove: without(before, group.members),
 	});
 
 	return html`<${Form} title=${old.name ? t`Group ${old.name}` : t`New group`} creates=${!old.name} verb=${t`Save`} ready=${group.name} submit=${submit} close=${close}>
@@ -96,7 +102,7 @@ function EditRole({old, close}) {
 	const lines = rules.split('\n').map((line) => line.trim()).filter(Boolean);
 	const [warnings, warn] = useState(null);
 	let saved;
-	const submit = async () => saved = await call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {rules: lines, description});
+	const submit = async () => saved = await call('PUT', path('roles', name) + (old.name ? '' : '?new=true'), {rules: lines, description, if_rules: old.rules});
 	const finish = () => saved?.warnings?.length ? warn(saved.warnings) : close();
 	if (warnings) return html`<${Dialog} kind="box" label=${t`Role ${name}`} close=${close}><h1>${t`The role was saved with warnings`}</h1>
 		${warnings.map((warning) => html`<p class="note warn">${warning}</p>`)}

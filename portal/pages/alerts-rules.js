@@ -8,7 +8,7 @@ import {t} from '../ui/text.js';
 import {refreshMs, useFields} from './hosts-parts.js';
 
 /** @import {ListColumn} from './hosts-parts.js' */
-/** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string, email?: string, repeat?: string, owner?: string, blocked?: string}} Rule */
+/** @typedef {{name: string, on: string, target?: string, operation?: string, above?: number, window?: string, for?: string, url?: string, secret?: string, topic?: string, email?: string, repeat?: string, owner?: string, blocked?: string, revision?: number}} Rule */
 
 /**
  * @typedef {object} Condition
@@ -99,8 +99,8 @@ function RuleForm({rule, saved, close}) {
 	const {target, unit, scale = 1, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url', isEmail = fields.destination === 'email';
 
 	const submit = async () => {
-		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked'>} */ field) => fields[field].trim() || undefined;
-		await call('PUT', rulePath(name) + (rule ? '' : '?new=true'), {
+		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked' | 'revision'>} */ field) => fields[field].trim() || undefined;
+		await call('PUT', rulePath(name) + (rule ? `?if_revision=${rule.revision}` : '?new=true'), {
 			on: fields.on, target: target ? text('target') : undefined, for: text('for'), repeat: text('repeat'),
 			...isWebhook ? {url: text('url'), secret: text('secret')} : isEmail ? {email: text('email')} : {topic: text('topic')},
 			...Boolean(unit) && {above: Number(fields.above) / scale}, ...ofSpans && {operation: text('operation'), window: text('window')},

@@ -35,7 +35,8 @@ function ItemFields({at, own, schema, reload, close}) {
 export default function GroupSettings({group, close}) {
 	const [now, set] = useState({description: group.description ?? '', quotes: (group.quotes ?? []).join(', ')});
 	const change = (name) => (e) => set({...now, [name]: e.target.value}), name = encodeURIComponent(group.name);
-	const save = () => call('PUT', `${api}/groups/${name}`, {...now, quotes: now.quotes.split(/[\s,]+/).filter(Boolean)});
+	const [revision] = useState(group.changed?.revision ?? 0);
+	const save = () => call('PUT', `${api}/groups/${name}?if_revision=${revision}`, {...now, quotes: now.quotes.split(/[\s,]+/).filter(Boolean)});
 	const link = html`<a href="${api}/export?group=${name}" download>${t`export the group as a zip file`}</a>`;
 
 	return html`<${Confirm} title=${t`Group ${group.name}`} verb=${t`Save`} action=${save} close=${close}>

@@ -13,7 +13,7 @@ import {definitionOf, useReleases} from './hosts-releases.js';
 /** @import {App, Release} from './hosts-apps.js' */
 /** @import {Host, InputEvent} from './hosts-parts.js' */
 
-const maxNamesShown = 12;
+const maxNamesShown = 12, maxAttempts = 5;
 
 /**
  * activeNumber returns the release that the app runs or is moving to.
@@ -57,8 +57,17 @@ function Preview({app, title, releases, candidates, close}) {
 
 	/** @param {{revision: string, release: number}} seen */
 	const rollBack = async ({revision, release}) => {
-		if (revisionOf(await call('GET', appPath(app))) !== revision) throw new Error(`${t`The app has just changed, so nothing was rolled back.`}`);
-		return call('POST', appPath(app, '/rollback'), {release});
+		// The server's revision also changes as a rollout advances, so a mismatch is a reason to look again.
+		for (let attempt = 0; attempt < maxAttempts; attempt++) {
+			const now = await call('GET', appPath(app));
+			if (revisionOf(now) !== revision) break;
+			try {
+				return await call('POST', `${appPath(app, '/rollback')}&if_revision=${now.revision}`, {release});
+			} catch (error) {
+				if (/** @type {{code?: string}} */ (error).code !== 'revision_mismatch') throw error;
+			}
+		}
+		throw new Error(`${t`The app has just changed, so nothing was rolled back.`}`);
 	};
 	const picker = html`<label class="row"><span>${t`Return to`}</span>
 		<select value=${target.number} onChange=${(/** @type {InputEvent} */ e) => setChosen(Number(e.target.value))}>${candidates.map(({number, created}) => html`

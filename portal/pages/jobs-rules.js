@@ -40,7 +40,7 @@ function EditThing({of, one, close, saved}) {
 	const submit = () => {
 		const next = {...now};
 		for (const [field, , , , write] of of.fields) if (field in typed) next[field] = typed[field] === '' ? undefined : write(typed[field]);
-		return call('PUT', `${api}${of.path}/${encodeURIComponent(name)}${before ? '' : '?new=true'}`, next).then((done) => { saved(); return done; });
+		return call('PUT', `${api}${of.path}/${encodeURIComponent(name)}${before ? `?if_revision=${revision}` : '?new=true'}`, next).then((done) => { saved(); return done; });
 	};
 	const input = ([field, label, hint, read, , long]) => {
 		const props = {class: 'mono', spellcheck: false, value: typed[field] ?? (now[field] === undefined ? '' : read(now[field])), onInput: (e) => type({...typed, [field]: e.target.value})};

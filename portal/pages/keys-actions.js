@@ -98,11 +98,20 @@ async function checkUnchanged(folder, plan) {
 	if (first) throw {detail: t`${first.key} has changed in the meantime, so nothing was done. Close this dialog and try again.`};
 }
 
+// deleteAsPlanned deletes a folder unless a key was written after the plan. One that is too large for a transaction goes in parts.
+async function deleteAsPlanned(folder, plan) {
+	const txn = {if: [{prefix: folder, target: 'mod_revision', is: 'less', number: plan.revision + 1}], then: [{delete: {prefix: folder}}]};
+	const answer = await call('POST', '/v1/warehouse/txn', txn).catch((error) => { if (error.code !== 'too_large') throw error; });
+	if (!answer) return callLong('DELETE', pathOfFolder(folder));
+	if (!answer.succeeded) throw {detail: t`Some of these keys have changed in the meantime and were not deleted. Review them and try again.`};
+	return {revision: answer.revision, deleted: answer.results[0].delete.deleted};
+}
+
 // DeleteFolder and RollBack ask with the count of a plan. done gets the revision that undoes it, and how many keys changed.
 export function DeleteFolder({folder, plan, done, close}) {
 	const remove = async () => {
 		await checkUnchanged(folder, plan);
-		const {revision, deleted} = await callLong('DELETE', pathOfFolder(folder));
+		const {revision, deleted} = await deleteAsPlanned(folder, plan);
 		done(revision - 1, deleted);
 	};
 	return html`<${Confirm} danger title=${many(plan.deleted, 'Delete 1 key?', 'Delete {} keys?')} verb=${t`Delete`}
@@ -116,7 +125,7 @@ export function RollBack({folder, plan, done, close}) {
 	const count = plan.put + plan.deleted, where = folder ? html`<code>${folder}</code>` : t`all keys`;
 	const rollBack = async () => {
 		await checkUnchanged(folder, plan);
-		const {revision} = await callLong('POST', '/v1/warehouse/rollback', {...spanOf(folder), revision: plan.to});
+		const {revision} = await callLong('POST', '/v1/warehouse/rollback', {...spanOf(folder), revision: plan.to, if_unchanged_since: plan.revision});
 		done(revision - 1, count);
 	};
 	return html`<${Confirm} title=${t`Roll back to revision ${plan.to}?`} verb=${t`Roll back`} danger=${plan.deleted > 0}

@@ -100,7 +100,8 @@ function Quota({quota, all, close}) {
 	const [now, set] = useState(quota), {busy, error, run} = useAction();
 	const change = (name) => (e) => set({...now, [name]: name === 'prefix' ? e.target.value : Number(e.target.value) || 0});
 	const put = async (limits) => {
-		if (await run(() => call('PUT', '/v1/warehouse/quotas' + (quota.isNew ? '?new=true' : ''), {prefix: now.prefix, ...limits}))) close();
+		const seen = quota.isNew ? undefined : [quota.max_bytes, quota.max_keys, quota.max_watches, quota.write_rate].map((n) => n ?? 0);
+		if (await run(() => call('PUT', '/v1/warehouse/quotas' + (quota.isNew ? '?new=true' : ''), {prefix: now.prefix, ...limits, if_limits: seen}))) close();
 	};
 	const submit = (e) => {
 		e.preventDefault();

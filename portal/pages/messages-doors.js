@@ -31,7 +31,7 @@ export function Webhooks({url}) {
 		{name: 'status', head: t`Status`, value: statusOf, cell: (w) => html`${statusOf(w)} <span class="soft">${w.blocked ?? w.error}</span>`},
 	];
 	const remove = () => Promise.all(doomed.rows.map((w) => call('DELETE', `/v1/mq/queues/${segmentOf(w.queue)}/webhook${groupQuery(w)}`))).then(() => { doomed.done(); return {}; });
-	const enable = () => Promise.all(enabling.rows.map(({queue, ...w}) => call('PUT', `/v1/mq/queues/${segmentOf(queue)}/webhook`, {...w, disabled: false})))
+	const enable = () => Promise.all(enabling.rows.map(({queue, ...w}) => call('PUT', `/v1/mq/queues/${segmentOf(queue)}/webhook?if_revision=${w.revision}`, {...w, disabled: false})))
 		.then(() => { enabling.done(); begin(round + 1); return {}; });
 	return html`<p class="row"><span class="soft">${t`Each message is sent as a POST request. A 2xx response acknowledges it.`}</span>
 			<button data-writes class="push" onClick=${() => ask(true)}>${t`New webhook …`}</button></p>

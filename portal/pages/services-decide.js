@@ -26,8 +26,9 @@ export function Decide({path, of, what, instances, done, close}) {
 	const [reason, say] = useState(''), [weight, weigh] = useState(String(instances[0].weight ?? 1)), [verb, title, effect] = questions()[what];
 	const decide = async (i) => {
 		const next = partsOf(changes[what](i.edited ?? {}, weight)), address = `${path}/instances/${encodeURIComponent(i.edited?.id ?? i.id)}/edit?${of}`;
-		if (Object.keys(next).length) return call('PUT', address, {...next, reason});
-		return i.edited && call('DELETE', address);
+		const asSeen = `${address}&if_revision=${i.edited?.revision ?? 0}`;
+		if (Object.keys(next).length) return call('PUT', asSeen, {...next, reason: what === 'online' ? '' : reason || i.edited?.reason});
+		return i.edited && call('DELETE', asSeen);
 	};
 	const submit = () => Promise.all(instances.map(decide)).then(() => { done(); return {}; });
 

@@ -29,7 +29,7 @@ function Definition({name, area, now, reload}) {
 	const save = async (e) => {
 		e.preventDefault();
 		const next = {owner: value('owner', ''), description: value('description', ''), balance: value('balance', 'weighted'), protect: Number(value('protect', 0)), check: now.check};
-		if (!await run(() => call('PUT', `${path}?${of}`, next))) return;
+		if (!await run(() => call('PUT', `${path}?${of}&if_revision=${now.revision ?? 0}`, next))) return;
 		change({});
 		setSaved(true);
 		reload();

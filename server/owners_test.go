@@ -174,6 +174,7 @@ func TestTakingOverAJob(t *testing.T) {
 			var applied jobs.Applied
 			s.decode(apply, &applied)
 			require.Equal(t, "unchanged", applied.Changes[0].Action)
+			require.Equal(t, writes, applied.Changes[0].NewOwner == "root")
 			require.EqualValues(t, 1, applied.Changes[0].Version)
 			require.Equal(t, writes, applied.Revision != 0)
 		}

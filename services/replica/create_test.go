@@ -29,6 +29,7 @@ type direct struct {
 func newDirect(t *testing.T, version uint32) *direct {
 	reg := state.NewRegistry()
 	reg.Table(tableRoles, "roles")
+	reg.Versioned(tableRoles, func(row []byte) (any, error) { return string(row), nil })
 	reg.Handle(kindSet, "set", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		tx.Put(tableRoles, []byte("payroll"), cmd.Payload)
 		return cmd.Payload, nil
@@ -108,4 +109,26 @@ func TestCreateOnlySeesAConcurrentCreation(t *testing.T) {
 	_, err := d.set(t.Context(), true, "", "loser")
 	require.Equal(t, errs.AlreadyExists, errs.CodeOf(err))
 	require.Equal(t, "winner", d.stored())
+}
+
+func TestConditionalWorksBeforeAndAfterTheUpgrade(t *testing.T) {
+	for _, version := range []uint32{state.AbsentSince - 1, state.AbsentSince} {
+		d := newDirect(t, version)
+		replace := func(old, value string) error {
+			to := replica.Conditional(d, false, &old, state.RowByName(tableRoles, "role", "payroll"))
+			_, err := replica.Submit(t.Context(), to, kindSet, []byte(value))
+			return err
+		}
+
+		require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("1", "2")))
+		require.NoError(t, replace("0", "1"), "a missing row has the version 0")
+		require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("0", "2")))
+		require.NoError(t, replace("1", "2"))
+
+		if version >= state.AbsentSince {
+			d.beforeApply = func() { require.NoError(t, replace("2", "winner")) }
+			require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("2", "loser")))
+			require.Equal(t, "winner", d.stored())
+		}
+	}
 }

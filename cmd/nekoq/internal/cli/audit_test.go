@@ -18,7 +18,7 @@ func TestAuditShowsWhoDeletedAKey(t *testing.T) {
 	}
 	out, code := s.run("audit --key app/db --action delete")
 	require.Zero(t, code, out)
-	require.Regexp(t, regexp.MustCompile(`^2\S+Z  anonymous deleted key app/db over native  store revision \d+\n$`), out)
+	require.Regexp(t, regexp.MustCompile(`^2\S+Z  anonymous deleted key app/db over native  key revision \d+, store revision \d+\n$`), out)
 	s.has("audit --key app/db --limit 3", "changed key app/db", "...")
 	s.has("audit --name key/app/db --action deleted", "deleted key app/db")
 	s.has("audit --action del", `no entry has the action "del"`, "create, delete")

@@ -54,7 +54,7 @@ type Absent []NamedRow
 // Fields implements record.Fields.
 func (a *Absent) Fields(c *record.Codec) {
 	record.List(c, (*[]NamedRow)(a), record.Struct[NamedRow])
-	if c.More(slices.ContainsFunc(*a, func(row NamedRow) bool { return row.Version != "" })) {
+	if c.Since(AbsentSince, slices.ContainsFunc(*a, func(row NamedRow) bool { return row.Version != "" })) {
 		for i := range *a {
 			c.String(&(*a)[i].Version)
 		}

@@ -39,6 +39,7 @@ func registerBuiltins(r *Registry) {
 	registerClock(r)
 	r.OnClockBack(rewindRetries)
 	r.Handle(KindAbsent, "absent", AbsentSince, applyAbsent)
+	Payload[Absent](r, KindAbsent)
 	r.Unaudited("it changes nothing", KindAbsent)
 }
 

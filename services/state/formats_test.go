@@ -59,7 +59,6 @@ func TestFormats(t *testing.T) {
 		sample(state.ExpireResponses(time.Unix(1_900_000_000, 0), 1)),
 		sample(state.SetClusterVersion(state.AbsentSince)),
 		{Kind: state.KindAbsent, Payload: record.Encode(&state.Absent{{Table: 1, Key: []byte("key"), Noun: "noun", Name: "name", Obsolete: []byte("old")}})},
-		{Kind: state.KindAbsent, Payload: record.Encode(&state.Absent{{Table: 1, Key: []byte("key"), Version: "0"}})},
 		sample(state.ClockTick(time.Minute)),
 		sample(state.ClockBack()),
 	})

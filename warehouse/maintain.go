@@ -170,7 +170,8 @@ func (s *Service) RollBack(ctx context.Context, req *api.RollbackRequest) (api.R
 		return api.Rollback{}, err
 	}
 	if (req.Revision == 0) == (req.StoreRevision == 0) {
-		return api.Rollback{}, errs.Invalid("revision", req.Revision, "a revision of 1 or greater, in either revision or store_revision")
+		return api.Rollback{}, errs.New(errs.InvalidArgument, "revision: either it or store_revision is required, and must be 1 or greater").
+			With(errs.Detail{Field: "revision"})
 	}
 	c, err := s.revertCommand(ctx, req)
 	if err != nil {

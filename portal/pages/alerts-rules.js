@@ -94,13 +94,13 @@ export function Rules({url}) {
 function RuleForm({rule, saved, close}) {
 	const {fields, input} = useFields({
 		name: '', on: 'error_rate', target: '', operation: '', window: '', for: '', url: '', secret: '', topic: '', email: '', repeat: '',
-		...rule, above: rule ? String(thresholdOf(rule)) : '', destination: rule?.topic ? 'topic' : rule?.email ? 'email' : 'url',
+		...rule, revision: String(rule?.revision), above: rule ? String(thresholdOf(rule)) : '', destination: rule?.topic ? 'topic' : rule?.email ? 'email' : 'url',
 	});
 	const {target, unit, scale = 1, ofSpans} = conditionOf(fields.on), isWebhook = fields.destination === 'url', isEmail = fields.destination === 'email';
 
 	const submit = async () => {
 		const name = fields.name.trim(), text = (/** @type {Exclude<keyof Rule, 'owner' | 'blocked' | 'revision'>} */ field) => fields[field].trim() || undefined;
-		await call('PUT', rulePath(name) + (rule ? `?if_revision=${rule.revision}` : '?new=true'), {
+		await call('PUT', rulePath(name) + (rule ? `?if_revision=${fields.revision}` : '?new=true'), {
 			on: fields.on, target: target ? text('target') : undefined, for: text('for'), repeat: text('repeat'),
 			...isWebhook ? {url: text('url'), secret: text('secret')} : isEmail ? {email: text('email')} : {topic: text('topic')},
 			...Boolean(unit) && {above: Number(fields.above) / scale}, ...ofSpans && {operation: text('operation'), window: text('window')},

@@ -22,8 +22,12 @@ func stampOffset(t *testing.T, c *nodes.Cluster, via *nodes.Node) time.Duration 
 	defer client.Close()
 	_, err := client.KV().Put(wait.Context(t), "key", []byte("value"))
 	require.NoError(t, err)
+	return replicatedOffset(t, via)
+}
 
-	view, _, err := via.App.Replica().View(wait.Context(t), replica.Stale)
+func replicatedOffset(t *testing.T, n *nodes.Node) time.Duration {
+	t.Helper()
+	view, _, err := n.App.Replica().View(wait.Context(t), replica.Stale)
 	require.NoError(t, err)
 	defer view.Release()
 	return time.Until(time.Unix(0, view.Time())).Round(5 * time.Second)

@@ -10,6 +10,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/services/peer/api"
+	"nekoq/services/state"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -37,8 +38,8 @@ var faultClasses = []faultClass{
 	{"isolate, in one direction,", leader, partitionOneWay},
 	{"cut the link from the leader to", follower, cutOneLink},
 	{"partition all nodes", noNode, partitionAll},
-	{"partition half of the clients", noNode, partitionClients},
-	{"lose all responses", noNode, loseResponses},
+	{"step all clocks, and partition half of the clients", noNode, withAllClocksStepped(partitionClients)},
+	{"lose all responses, and step the clock of", leaderOrFollower, withClockStepped(loseResponses)},
 	{"delay the disk and links of", leaderOrFollower, delay},
 	{"pause", leaderOrFollower, pause},
 	{"stop", leaderOrFollower, stop},
@@ -177,6 +178,35 @@ func loseResponses(s *simulation, f fault) {
 	eachLink(s.cluster.Nodes, s.clientHosts, s.cluster.Network().Drop)
 	time.Sleep(f.length)
 	eachLink(s.cluster.Nodes, s.clientHosts, s.cluster.Network().Cut)
+}
+
+// withClockStepped sets one node's clock far ahead or behind during another fault, so that it takes no time of its own.
+func withClockStepped(run func(*simulation, fault)) func(*simulation, fault) {
+	return func(s *simulation, f fault) {
+		s.setClocks(pick(f.rand, wrongBy, -wrongBy), f.node)
+		run(s, f)
+		s.setClocks(0, f.node)
+	}
+}
+
+// withAllClocksStepped does so for all nodes, which the cluster follows there and back. The step is small,
+// because schedules pause for as long as the time goes back.
+func withAllClocksStepped(run func(*simulation, fault)) func(*simulation, fault) {
+	const step = state.BackStep + 5*time.Second
+	return func(s *simulation, f fault) {
+		s.setClocks(pick(f.rand, step, -step), s.cluster.Nodes...)
+		run(s, f)
+		s.setClocks(0, s.cluster.Nodes...)
+		s.cluster.Heal()
+		wait.For(s.t, "the replicated time is right again", func() bool { return replicatedOffset(s.t, s.cluster.Leader()) == 0 })
+	}
+}
+
+func (s *simulation) setClocks(offset time.Duration, of ...*nodes.Node) {
+	s.logFault("  clock offset %s", offset)
+	for _, n := range of {
+		n.SetClock(offset)
+	}
 }
 
 func delay(s *simulation, f fault) {

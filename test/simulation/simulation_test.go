@@ -4,7 +4,7 @@
 // A seed fixes the schedule and each client's random numbers. It does not fix the order of goroutines or
 // the nodes' own random numbers, so leaders and histories differ, and a failure may take several runs to recur.
 //
-// Not simulated: clock skew, the loss of unsynced data in a power failure, disk errors, the real agent and
+// Not simulated: the drift of clocks, the loss of unsynced data in a power failure, disk errors, the real agent and
 // its processes, sinks other than topics, and the etcd, NATS, DNS and Consul listeners.
 package simulation
 
@@ -168,6 +168,7 @@ func (s *simulation) run(t *testing.T) {
 // a few seconds causes snapshots to be installed and work to be reassigned.
 func (s *simulation) configure(n *nodes.Node) {
 	n.Deps.Log = nodeLog{s.history, n.ID()}
+	n.UseWallClock()
 
 	cfg := &n.Config
 	cfg.AMQP.Listen, cfg.MQTT.Listen = loopback.Addr(s.t), loopback.Addr(s.t)

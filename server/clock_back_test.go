@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"nekoq/server"
 	alerts "nekoq/services/alerts/api"
 	backups "nekoq/services/backup/api"
-	"nekoq/services/clock"
 	"nekoq/services/replica"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -62,10 +60,10 @@ func TestEveryServiceResumesWhenTheClockComesBack(t *testing.T) {
 		"a service that waits for a stored time needs Registry.OnClockBack and an entry in resumesAfterClockBack")
 
 	for name, correct := range map[string]func(*clockSite){
-		"running": func(s *clockSite) { s.clock.offset.Store(0) },
+		"running": func(s *clockSite) { s.node.SetClock(0) },
 		"restart": func(s *clockSite) {
 			s.node.Stop()
-			s.clock.offset.Store(0)
+			s.node.SetClock(0)
 			s.node.Start()
 		},
 		"restore": func(s *clockSite) {
@@ -73,7 +71,7 @@ func TestEveryServiceResumesWhenTheClockComesBack(t *testing.T) {
 			file := takeBackup(s.t, c)
 			c.Close()
 			s.node.Stop()
-			s.clock.offset.Store(0)
+			s.node.SetClock(0)
 			s.node.Config.Node.DataDir = s.t.TempDir()
 			_, err := restoreBackup(s.t, file, s.node.Config.Node.DataDir)
 			require.NoError(s.t, err)
@@ -102,18 +100,9 @@ func TestEveryServiceResumesWhenTheClockComesBack(t *testing.T) {
 	}
 }
 
-// offsetClock is the system's clock with a wrong date.
-type offsetClock struct {
-	clock.Clock
-	offset atomic.Int64
-}
-
-func (c *offsetClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.offset.Load())) }
-
 // clockSite is a node whose clock jumped 100 days ahead after it had issued the first receipt of the day.
 type clockSite struct {
 	t        *testing.T
-	clock    *offsetClock
 	node     *nodes.Node
 	token    string // of root, without expiry
 	receipt  string
@@ -121,10 +110,12 @@ type clockSite struct {
 }
 
 func newClockSite(t *testing.T) *clockSite {
-	s := &clockSite{t: t, clock: &offsetClock{Clock: clock.System()}}
+	s := &clockSite{t: t}
 	cfg := nodes.Config(t)
 	cfg.Backup.Dir = t.TempDir()
-	s.node = nodes.New(t, cfg, server.Deps{Clock: s.clock, Log: testLog{t}}).Start()
+	s.node = nodes.New(t, cfg, server.Deps{Log: testLog{t}})
+	s.node.UseWallClock()
+	s.node.Start()
 
 	var root struct{ Token string }
 	addUser(t, s.node.App, "root", "secret", "root")
@@ -134,7 +125,7 @@ func newClockSite(t *testing.T) *clockSite {
 
 	s.do(`PUT /v1/numgen/generators/receipts {"kind": "format", "options": {"template": "{yyyyMMdd}-{n:4}", "reset": "day"}}`, nil)
 	s.receipt = s.nextID("receipts")
-	s.clock.offset.Store(int64(100 * 24 * time.Hour))
+	s.node.SetClock(100 * 24 * time.Hour)
 	return s
 }
 
@@ -279,7 +270,7 @@ func (s *clockSite) useBackups() func() {
 		wait.For(s.t, "the newest backup is a current one", func() bool {
 			var list backups.Backups
 			s.do(backups.List.Route, &list)
-			return len(list.Files) > 0 && s.clock.Now().Sub(list.Files[0].Manifest.Taken).Abs() < time.Hour
+			return len(list.Files) > 0 && s.node.Deps.Clock.Now().Sub(list.Files[0].Manifest.Taken).Abs() < time.Hour
 		})
 	}
 	awaitCurrent()

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
+	mq "nekoq/mq/api"
 	pipelines "nekoq/pipelines/api"
 	"nekoq/server"
 	"nekoq/server/consul"
@@ -180,7 +181,11 @@ func TestWaitsOnNATSEndWithTheirAccess(t *testing.T) {
 	for name, request := range blockedOnNATS {
 		ann := s.logIn(annsToken)
 		asked := s.start(s.root, `POST /v1/mq/queues/calls/take {"wait": "1m", "member": "`+name+`"}`)
-		wait.For(t, "a consumer waits", func() bool { return strings.Contains(s.send(s.root, "GET /v1/mq/queues/calls/consumers"), name) })
+		wait.For(t, "a consumer waits", func() bool {
+			var list mq.ConsumerList // lists a consumer a moment before it can receive
+			require.NoError(t, json.Unmarshal([]byte(s.send(s.root, "GET /v1/mq/queues/calls/consumers")), &list))
+			return slices.ContainsFunc(list.Consumers, func(c mq.Consumer) bool { return c.Name == name && c.Waiting > 0 })
+		})
 
 		result := s.start(ann, request)
 		if name == "mq.log_read" {

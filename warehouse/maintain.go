@@ -126,6 +126,9 @@ func (s *Service) SetQuota(ctx context.Context, q api.Quota) error {
 	}
 	c := table.QuotaCommand{Prefix: prefix, MaxBytes: q.MaxBytes, MaxKeys: q.MaxKeys, MaxWatches: q.MaxWatches, WriteRate: q.WriteRate}
 	_, err := replica.Submit(ctx, replica.Conditional(s.replica, q.New, q.IfLimits, table.QuotaRow(prefix)), table.KindQuota, c.Encode())
+	if err != nil {
+		s.metrics.rejected.Inc()
+	}
 	return err
 }
 

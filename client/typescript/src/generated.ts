@@ -12897,7 +12897,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Source": { "file": "FileSource", "group": "", "kafka": "Kafka", "mysql": "DatabaseSource", "plugin": "Plugin", "postgres": "DatabaseSource", "queue": "", "topic": "" },
   "Route": { "topic": "", "when": "" },
   "PipelinesStep": { "constant": "", "filter": "", "jq": "", "original": "", "plugin": "Plugin", "route": "Route", "template": "" },
-  "pipelines-apply": { "name": "", "dry_run": "", "if_revision": "", "labels": "", "mode": "", "on_error": "OnError", "parallel": "", "reset": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
+  "pipelines-apply": { "name": "", "accept": "", "dry_run": "", "if_revision": "", "labels": "", "mode": "", "on_error": "OnError", "parallel": "", "reset": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
   "pipelines-bad-record": { "name": "" },
   "pipelines-check": { "name": "" },
   "pipelines-delete": { "name": "" },

@@ -52,16 +52,21 @@ func startJobs(w *workload) (check func()) {
 
 		attempts := executed.all()
 		for _, policy := range policies {
-			accounted := map[int64]int{}
+			accounted, ran := map[int64]int{}, map[int64]int{}
 			for _, run := range listRuns(w, policy) {
 				for i := range max(run.Count, 1) { // consecutive skipped times share a row
 					accounted[run.Due.Unix()+int64(i)]++
 				}
 				if run.State != api.Skipped || policy == "all" {
+					ran[run.Due.Unix()]++
 					assert.True(w, run.State == api.Succeeded && attempts[attemptKey(run.ID, run.Token)], "no worker has completed %+v", run)
 				}
 			}
 			for due := first; due.Before(last); due = due.Add(time.Second) {
+				// A time that a step forward has skipped comes again when the clocks return.
+				if policy != "all" && due.After(w.steppedFrom) && due.Before(w.steppedTo) && accounted[due.Unix()] == 2 && ran[due.Unix()] <= 1 {
+					continue
+				}
 				assert.Equal(w, 1, accounted[due.Unix()], "runs of job %s that were due at %s", policy, due.Sub(virtual.Start))
 			}
 		}

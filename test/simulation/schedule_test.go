@@ -194,6 +194,8 @@ func withClockStepped(run func(*simulation, fault)) func(*simulation, fault) {
 func withAllClocksStepped(run func(*simulation, fault)) func(*simulation, fault) {
 	const step = state.BackStep + 5*time.Second
 	return func(s *simulation, f fault) {
+		s.steppedFrom = time.Now()
+		defer func() { s.steppedTo = time.Now().Add(step) }()
 		s.setClocks(pick(f.rand, step, -step), s.cluster.Nodes...)
 		run(s, f)
 		s.setClocks(0, s.cluster.Nodes...)

@@ -107,6 +107,8 @@ type simulation struct {
 	clientHosts []string
 	// withoutQuorum has the checks that run while no node reaches another.
 	withoutQuorum []func()
+	// steppedFrom and steppedTo enclose the times that a step of all clocks can make the cluster pass twice.
+	steppedFrom, steppedTo time.Time
 
 	stopping       atomic.Bool
 	load, services sync.WaitGroup // see actor.repeat and actor.serve

@@ -167,6 +167,7 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.bridges.followLeader)
 	d.wg.Go(d.bridges.supervise)
 	d.wg.Go(d.legacy.Run)
+	d.wg.Go(func() { d.logs.expireOnLeader(d.deps.Clock, d.supervisor.eventLogs) })
 	if d.logs.external != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -88,6 +89,7 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	if l.external != nil {
 		config.Replicas = 3
 	}
+	l.takeOverAge(ctx, &config)
 	err = setStream(ctx, js, config)
 
 	// JetStream reports an invalid configuration and a lack of storage with the status 500.
@@ -98,11 +100,14 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 }
 
 // setStream creates or updates a stream. An existing one keeps its replica count, which only the supervisor
-// changes safely, and its metadata. A new one gets a single replica if there are too few nodes for more.
+// changes safely, and its other metadata. A new one gets a single replica if there are too few nodes for more.
 func setStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
 	existing, err := js.Stream(ctx, config.Name)
 	if err == nil {
-		config.Replicas, config.Metadata = existing.CachedInfo().Config.Replicas, existing.CachedInfo().Config.Metadata
+		metadata := maps.Collect(maps.All(existing.CachedInfo().Config.Metadata))
+		delete(metadata, keepAgeKey)
+		maps.Copy(metadata, config.Metadata)
+		config.Replicas, config.Metadata = existing.CachedInfo().Config.Replicas, metadata
 	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}

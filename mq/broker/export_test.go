@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/memory"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/services/testkit/wait"
 )
 
@@ -210,3 +212,15 @@ func (d *Door) SlowConsumers() float64 { return d.slowConsumers() }
 
 // Reload makes a standalone server reload its options, as a node does when a member joins.
 func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }
+
+// ExpireLog checks the age of an event log's messages now.
+func (d *Door) ExpireLog(t testing.TB, name string) {
+	require.NoError(t, d.logs.expire(t.Context(), name, d.deps.Clock.Now()))
+}
+
+// EndRetentionHold lets the running time pass for which retention waits after a step of the clock.
+func (d *Door) EndRetentionHold(t testing.TB) {
+	tick := state.ClockTick(state.RetentionHold)
+	_, err := replica.Submit(replica.AsNode(t.Context(), "clock"), d.deps.Service.Streams(), tick.Kind, tick.Payload)
+	require.NoError(t, err)
+}

@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"nekoq/internal/sleep"
+	"nekoq/mq/api"
+	"nekoq/services/clock"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// keepAgeKey is the metadata key that replaces an event log's max_age, which follows each machine's clock.
+const keepAgeKey = "nekoq-keep-age"
+
+// takeOverAge moves max_age into the metadata, and reports whether it did. A leader of an earlier release
+// would ignore it there, and a client may have configured a stream that cannot be scanned or purged.
+func (l *eventLogs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) bool {
+	version, _ := replica.Read(ctx, l.service.Streams(), replica.Stale, (*state.View).ClusterVersion)
+	if c.MaxAge == 0 || l.external != nil || version < state.ClockSince || c.DenyPurge || c.Retention != jetstream.LimitsPolicy {
+		return false
+	}
+
+	c.Metadata = maps.Collect(maps.All(c.Metadata)) // never nil
+	c.Metadata[keepAgeKey] = c.MaxAge.String()
+	c.MaxAge, c.Duplicates = 0, cmp.Or(c.Duplicates, min(c.MaxAge, server.StreamDefaultDuplicatesWindow))
+	return true
+}
+
+// expireOnLeader checks each log ten times per keep_age, at intervals of a second to a minute, while this node leads.
+func (l *eventLogs) expireOnLeader(c clock.Clock, names func() []string) {
+	for second := uint64(0); sleep.On(l.ctx, c, time.Second); second++ {
+		for _, name := range names() {
+			topic, _ := l.service.Streams().Topology().GetTopic(name)
+			interval := cmp.Or(min((topic.KeepAge+9_999)/10_000, 60), 60) // also without keep_age, as a client may set max_age
+			if leads, _ := l.service.Leads(); !leads || second%interval != 0 {
+				continue
+			}
+			if err := l.expire(l.ctx, name, c.Now()); err != nil && l.ctx.Err() == nil {
+				l.log.Debug("nats: cannot delete the old messages of an event log; will retry", "topic", name, "error", err)
+			}
+		}
+	}
+}
+
+// expire purges the old messages at the start of a log. JetStream's client bounds each request.
+func (l *eventLogs) expire(ctx context.Context, name string, now time.Time) error {
+	b := l.currentBridge()
+	if b == nil || isAnnounced(b.server, movingStreams) {
+		return nil
+	}
+	stream, err := b.js.Stream(ctx, name)
+	if err != nil {
+		return err
+	}
+	info := stream.CachedInfo()
+	if l.takeOverAge(ctx, &info.Config) {
+		_, err = b.js.UpdateStream(ctx, info.Config)
+		return err
+	}
+
+	// The stream's leader stamps the messages. If its clock is behind, new ones only look old.
+	now = slices.MinFunc([]time.Time{now, info.TimeStamp}, time.Time.Compare)
+	age, _ := time.ParseDuration(info.Config.Metadata[keepAgeKey])
+	cutoff, future := replica.RetentionTime(ctx, l.service.Streams(), now).Add(-age), now.Add(state.BackStep)
+	isYoung := func(stamp time.Time) bool { return stamp.After(cutoff) && stamp.Before(future) }
+	if age <= 0 || info.Config.MaxAge > 0 || info.State.Msgs == 0 || isYoung(info.State.FirstTime) {
+		return nil
+	}
+
+	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, HeadersOnly: true, MemoryStorage: true, Replicas: 1})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.DeleteConsumer(ctx, consumer.CachedInfo().Name) }() // on failure, it expires soon
+
+	// Wrong clocks leave stamps out of order, so a search by time could skip young messages. A message
+	// from the future is at least as old as those after it, and is purged with them.
+	var lastOld uint64
+	for more := true; more; {
+		var page api.LogPage
+		if err := fetchAvailable(ctx, consumer, defaultReadLimit, &page); err != nil {
+			return err
+		}
+		more = len(page.Messages) == defaultReadLimit && page.Next <= info.State.LastSeq
+		for i := range page.Messages {
+			if m := &page.Messages[i]; !m.Published.After(cutoff) {
+				lastOld, _ = strconv.ParseUint(m.ID, 10, 64) // addToPage has formatted it
+			} else if isYoung(m.Published) {
+				more = false
+				break
+			}
+		}
+	}
+	return stream.Purge(ctx, jetstream.WithPurgeSequence(lastOld+1)) // 1 purges nothing
+}

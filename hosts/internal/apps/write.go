@@ -139,6 +139,9 @@ func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.Ap
 		}
 
 		payload.Incarnation, payload.Release = app.Incarnation, release.Number
+		if r.Release == 0 && app.view.ClusterVersion() >= table.IfLatestSince {
+			payload.IfLatest = app.Latest
+		}
 		payload.Hashes, _ = app.presentHashes(ctx, release) // an item that is gone does not prevent a rollback
 		return nil
 	})

@@ -50,7 +50,11 @@ type RollBackApp struct {
 	Release     uint64
 	Hashes      map[string]string // of the present values of the release's configuration items
 	Owner       owner.Owner       // replaces that of the release, unless it is zero
+	IfLatest    uint64            // unless 0, the app's latest release when Release was chosen as the default
 }
+
+// IfLatestSince is the first cluster version that has RollBackApp.IfLatest.
+const IfLatestSince = 4
 
 // Fields is the stored form.
 func (p *RollBackApp) Fields(c *record.Codec) {
@@ -58,8 +62,11 @@ func (p *RollBackApp) Fields(c *record.Codec) {
 	c.Uint(&p.Incarnation)
 	c.Uint(&p.Release)
 	c.StringMap(&p.Hashes)
-	if c.Since(owner.Since, !p.Owner.IsZero()) {
+	if c.Since(owner.Since, !p.Owner.IsZero() || p.IfLatest != 0) {
 		p.Owner.Fields(c)
+	}
+	if c.Since(IfLatestSince, p.IfLatest != 0) {
+		c.Uint(&p.IfLatest)
 	}
 }
 
@@ -70,6 +77,9 @@ func applyRollBack(tx *state.Tx, p RollBackApp) ([]byte, error) {
 	}
 	if app.Incarnation != p.Incarnation {
 		return nil, errs.New(errs.Conflict, "app %s was deleted and created again during the request", app.Key)
+	}
+	if p.IfLatest != 0 && p.IfLatest != app.Latest {
+		return nil, errs.New(errs.Conflict, "app %s got release %d during the request; check it, and roll back again", app.Key, app.Latest)
 	}
 	release, err := GetRelease(tx, app.Key, p.Release)
 	if err != nil {

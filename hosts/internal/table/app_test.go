@@ -62,6 +62,24 @@ func appSamples(revision uint64) (samples []formats.Command) {
 	return samples
 }
 
+func TestRollbackToTheDefaultFailsAfterANewRelease(t *testing.T) {
+	const key = "prod/shop"
+	commands := []command.Command{state.SetClusterVersion(IfLatestSince)}
+	for _, sample := range []formats.Command{
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "shop"}),
+		sampleOf(KindAppAdvance, &Advance{Key: key, Revision: 1, Action: AdvanceComplete}),
+		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "shop", Definition: Definition{Digest: "second"}}),
+		sampleOf(KindAppRollBack, &RollBackApp{Key: key, Incarnation: 1, Release: 1, IfLatest: 1}),
+		sampleOf(KindAppRollBack, &RollBackApp{Key: key, Incarnation: 1, Release: 1, IfLatest: 2}),
+	} {
+		commands = append(commands, command.Command{Kind: sample.Kind, Payload: sample.Payload, Actor: "test:ann", Time: 1e9})
+	}
+
+	results := replay.Check(t, registerWithEveryArea, commands).Results
+	require.ErrorContains(t, results[4].Err, "got release 2 during the request")
+	require.NoError(t, results[5].Err)
+}
+
 func TestAppsReplay(t *testing.T) {
 	commands := []command.Command{state.SetClusterVersion(since)}
 	for i, sample := range appSamples(0) {

@@ -98,8 +98,8 @@ func TestOverridesByAddressShareOneScanOfTheirService(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	growth.CheckConstant(t, 2, addOverride, func() { s.classifyOverrides() })
-	require.Len(t, s.classifyOverrides().Lost, 19)
+	growth.CheckConstant(t, 2, addOverride, func() { s.classifyOverrides(s.clock.Now()) })
+	require.Len(t, s.classifyOverrides(s.clock.Now()).Lost, 19)
 }
 
 func TestAGroupHasOnlyItsMembers(t *testing.T) {

@@ -90,7 +90,7 @@ func slowHandlerIsOneDeliveryBehind(p *peer, s string) {
 }
 
 func lastDeliveryIsAnnouncedAndSettledLate(p *peer, s string) {
-	p.createWorkQueue(s, object{"ack_wait": 20 * time.Millisecond, "max_deliver": 2})
+	p.createWorkQueue(s, object{"ack_wait": 1500 * time.Millisecond, "max_deliver": 2}) // the last delivery must be sent within it
 	advisories := subscribe(p.t, p.nc, natsserver.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+s+".work", "")
 	first := p.deliverOne(s)
 	p.pullOne(s)

@@ -107,6 +107,16 @@ func TestNoDueTimeRunsTwiceAfterTheClockWentBack(t *testing.T) {
 	}
 }
 
+func TestNoDueTimeFromBeforeAJobRunsWhenTheClockReturns(t *testing.T) {
+	b := newClockBench(t, state.ClockSince)
+	b.setClock(9003)
+	b.set(t, "job", &api.JobSpec{Schedule: &api.Schedule{Cron: "0 * * * *"}})
+	b.back(10)
+	require.Empty(t, b.live(10, 20))
+	require.Empty(t, b.live(9010, 9020))
+	require.Equal(t, []int{10800}, b.live(10799, 10801))
+}
+
 func TestAnIntervalThatBeganInTheFutureKeepsItsPhase(t *testing.T) {
 	b := newClockBench(t, state.ClockSince)
 	b.setClock(9003)

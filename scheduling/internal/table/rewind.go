@@ -111,6 +111,12 @@ func (rt *runTx) rewind(job uint32) error {
 	if max(plan.LastSuccess, head.Created) > rt.now {
 		plan.LastSuccess = rt.now
 	}
+
+	// The due times up to the cursor were decided, so a jump past it must not take them for missed ones.
+	at := sort.Search(len(plan.Ran), func(i int) bool { return plan.Ran[i].Until >= plan.Cursor })
+	if plan.Cursor > rt.now && (at == len(plan.Ran) || plan.Ran[at].From > plan.Cursor) {
+		plan.Ran = slices.Insert(plan.Ran, at, Range{plan.Cursor, plan.Cursor})
+	}
 	plan.Cursor = min(plan.Cursor, rt.now)
 	for i := range plan.Past {
 		plan.Past[i].Until = min(plan.Past[i].Until, rt.now)

@@ -6,6 +6,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -144,7 +145,7 @@ func (a *app) root() *cobra.Command {
 			if err := a.checkGlobalFlags(cmd); err != nil {
 				return err
 			}
-			if err := cmd.ValidateRequiredFlags(); err != nil {
+			if err := cmp.Or(cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups()); err != nil {
 				return err
 			}
 			a.running = true

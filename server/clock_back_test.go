@@ -100,6 +100,22 @@ func TestEveryServiceResumesWhenTheClockComesBack(t *testing.T) {
 	}
 }
 
+func TestATokenOutlastsAClockThatWasBehind(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := newClockSite(t)
+		var made struct{ Token string }
+		s.do(`POST /v1/auth/tokens {"user": "root", "ttl": "1h"}`, &made)
+
+		for _, offset := range []time.Duration{0, 100 * 24 * time.Hour} {
+			s.node.SetClock(offset)
+			time.Sleep(5 * time.Second)
+			require.Equal(t, 200, s.send(made.Token, "GET /v1/auth/users").Code, offset)
+		}
+		s.node.SetClock(100*24*time.Hour + time.Hour)
+		require.Equal(t, 401, s.send(made.Token, "GET /v1/auth/users").Code)
+	})
+}
+
 // clockSite is a node whose clock jumped 100 days ahead after it had issued the first receipt of the day.
 type clockSite struct {
 	t        *testing.T

@@ -95,14 +95,21 @@ func DeleteRange(tx *state.Tx, t state.TableID, start, end []byte) {
 func OnClockBack[T any, P record.Pointer[T]](reg *state.Registry, t state.TableID, rewind func(row *T, from, now int64)) {
 	const earliest = 1_767_225_600e9 // 2026, which precedes this code
 	reg.OnClockBack(func(tx *state.Tx, from int64) {
-		_ = Scan[T, P](tx, t, nil, nil, func(key []byte, row T) bool { // its readers report a corrupt row
-			before := record.Encode(P(&row))
-			rewind(&row, from, tx.Time())
-			if after := record.Encode(P(&row)); tx.Time() >= earliest && !bytes.Equal(before, after) {
-				tx.Put(t, bytes.Clone(key), after)
-			}
-			return true
-		})
+		if tx.Time() >= earliest {
+			Rewrite[T, P](tx, t, func(row *T) { rewind(row, from, tx.Time()) })
+		}
+	})
+}
+
+// Rewrite calls change for each row of a bounded table, and stores what it changes.
+func Rewrite[T any, P record.Pointer[T]](tx *state.Tx, t state.TableID, change func(row *T)) {
+	_ = Scan[T, P](tx, t, nil, nil, func(key []byte, row T) bool { // its readers report a corrupt row
+		before := record.Encode(P(&row))
+		change(&row)
+		if after := record.Encode(P(&row)); !bytes.Equal(before, after) {
+			tx.Put(t, bytes.Clone(key), after)
+		}
+		return true
 	})
 }
 

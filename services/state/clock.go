@@ -87,6 +87,11 @@ func (r *Registry) OnClockBack(f func(tx *Tx, from int64)) {
 	r.clockBackHooks = append(r.clockBackHooks, f)
 }
 
+// OnClockForward is OnClockBack for a large step forward. The hook runs before a command, and may only write rows.
+func (r *Registry) OnClockForward(f func(tx *Tx, from int64)) {
+	r.clockStepHooks = append(r.clockStepHooks, f)
+}
+
 // ClockTick returns a command that advances the replicated time, and shortens the hold on retention by
 // the running time that has elapsed.
 func ClockTick(elapsed time.Duration) command.Command {
@@ -122,6 +127,9 @@ func (tx *Tx) advanceTime(to int64) {
 	}
 	step.From, step.To, step.Hold = from, to, RetentionHold
 	tx.Put(tableSystem, keyClock, record.Encode(&step))
+	for _, f := range tx.m.reg.clockStepHooks {
+		f(tx, from)
+	}
 }
 
 func applyClockTick(tx *Tx, cmd *command.Command) ([]byte, error) {

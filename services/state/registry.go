@@ -43,6 +43,7 @@ type Registry struct {
 
 	restoreHooks   []func(*Tx, *Restoration) error
 	clockBackHooks []func(tx *Tx, from int64)
+	clockStepHooks []func(tx *Tx, from int64)
 }
 
 type table struct {

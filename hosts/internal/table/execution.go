@@ -2,6 +2,7 @@ package table
 
 import (
 	"cmp"
+
 	"nekoq/hosts/api"
 	"nekoq/internal/statetable"
 	"nekoq/services/record"

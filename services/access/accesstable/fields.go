@@ -59,16 +59,20 @@ func (t *Token) Fields(c *record.Codec) {
 	c.Int(&t.Expires)
 	c.Int(&t.Created)
 	c.String(&t.Actor)
-	if c.Since(3, t.Imported || t.Lineage != Lineage{}) {
+	if c.Since(3, t.Imported || t.Lineage != Lineage{} || t.Rewound != 0) {
 		c.Bool(&t.Imported)
 	}
-	t.Lineage.fields(c)
+	t.Lineage.fields(c, &t.Rewound)
 }
 
-func (l *Lineage) fields(c *record.Codec) {
-	if c.Since(RevokeSince, *l != Lineage{}) {
+// fields encodes the end of a token or key.
+func (l *Lineage) fields(c *record.Codec, rewound *int64) {
+	if c.Since(RevokeSince, *l != Lineage{} || *rewound != 0) {
 		c.String(&l.Creator)
 		c.String(&l.Survived)
+	}
+	if c.More(*rewound != 0) {
+		c.Int(rewound)
 	}
 }
 
@@ -135,7 +139,7 @@ func (k *AccountKey) Fields(c *record.Codec) {
 	c.Int(&k.Expires)
 	c.Int(&k.Created)
 	c.String(&k.Actor)
-	k.Lineage.fields(c)
+	k.Lineage.fields(c, &k.Rewound)
 }
 
 func (k *SigningKey) Fields(c *record.Codec) {

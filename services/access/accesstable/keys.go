@@ -32,6 +32,7 @@ type AccountKey struct {
 	Expires int64 // Unix nanoseconds, 0 for never
 	Created int64
 	Actor   string // creator
+	Rewound int64  // as in Token
 	Lineage
 }
 

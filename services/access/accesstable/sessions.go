@@ -150,14 +150,21 @@ func EachSession(r state.Reader, fn func(s *Session) bool) error {
 }
 
 // registerClockBack keeps the credentials that were issued by a clock that was ahead from living longer.
+// If the step back was the wrong one, they get their dates again once the clock has returned.
 func registerClockBack(reg *state.Registry) {
-	restart := func(created, expires *int64, now int64) {
-		if *created > now && *expires != 0 {
-			*created, *expires = now, now+*expires-*created
+	followClock := func(tx *state.Tx, from int64) {
+		follow := func(created, expires, rewound *int64) {
+			if ahead := *created - tx.Time(); ahead > 0 && *expires != 0 {
+				*created, *expires, *rewound = *created-ahead, *expires-ahead, *rewound+ahead
+			} else if *created+*rewound <= tx.Time() && from < *expires {
+				*created, *expires, *rewound = *created+*rewound, *expires+*rewound, 0
+			}
 		}
+		statetable.Rewrite(tx, AccountKeys, func(k *AccountKey) { follow(&k.Created, &k.Expires, &k.Rewound) })
+		statetable.Rewrite(tx, Tokens, func(t *Token) { follow(&t.Created, &t.Expires, &t.Rewound) })
 	}
-	statetable.OnClockBack(reg, AccountKeys, func(k *AccountKey, _, now int64) { restart(&k.Created, &k.Expires, now) })
-	statetable.OnClockBack(reg, Tokens, func(t *Token, _, now int64) { restart(&t.Created, &t.Expires, now) })
+	reg.OnClockForward(followClock)
+	reg.OnClockBack(followClock)
 	statetable.OnClockBack(reg, SigningKeys, func(k *SigningKey, from, now int64) {
 		if k.From > now+int64(LongestToken) {
 			k.From -= from - now

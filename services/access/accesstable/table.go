@@ -142,6 +142,7 @@ type Token struct {
 	Expires int64    // Unix nanoseconds, 0 for never
 	Created int64
 	Actor   string // creator
+	Rewound int64  // how far Created and Expires have followed the clock back
 	// Imported marks a token of another system. Its bearer sends only the secret, so it is found by Hash.
 	Imported bool
 	Lineage

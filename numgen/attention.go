@@ -24,7 +24,7 @@ func (s *Service) checkClock(context.Context) []console.Notice {
 		Code: "clock_behind_ids", Severity: console.Warn, Subject: s.replica.NodeID(),
 		Text: fmt.Sprintf("The clock of node %s is %.0f seconds behind its last ID, so requests for time-based IDs may be rejected",
 			s.replica.NodeID(), behind),
-		Remedy: "Synchronise the clock with NTP (chrony, systemd-timesyncd). ID generation resumes automatically once the clock has caught up",
+		Remedy: "If the clock is wrong, synchronise it with NTP. If it was corrected, the next request takes another worker number",
 		Link:   "/portal/ids",
 	}}
 }

@@ -6,7 +6,7 @@ import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, parseJSON } from "./encoding.js";
 import { describe, hasCode } from "./errors.js";
 import type { MqMessage } from "./generated.js";
-import { checkOptions } from "./options.js";
+import { asContext, checkOptions } from "./options.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, milliseconds, parseDuration } from "./time.js";
 import { type Input, LONG_POLL } from "./transport.js";
@@ -68,6 +68,7 @@ export class Message {
   #lost: AbortController | undefined;
 
   constructor(item: MqMessage) {
+    asContext(this);
     this.id = item.id;
     this.body = item.data === undefined ? Buffer.from(item.text ?? "") : Buffer.from(item.data, "base64");
     this.topic = item.topic;

@@ -6,7 +6,7 @@ import { Background, type Stoppable, type Supervisor } from "./background.js";
 import { clip, formatJSON } from "./encoding.js";
 import { ClosedError, describe, hasCode } from "./errors.js";
 import type { Assignment, DoneRun, OperationName, Polled } from "./generated.js";
-import { type AnyCase, checkOptions, onlySignal, toInput } from "./options.js";
+import { type AnyCase, asContext, checkOptions, onlySignal, toInput } from "./options.js";
 import { checkRange } from "./settings.js";
 import { type Duration, formatDuration, formatDurations, milliseconds, parseDuration, type WithDurations } from "./time.js";
 import type { Abortable, Input, Output, RequestOptions } from "./transport.js";
@@ -230,7 +230,8 @@ export class Worker extends Background {
     let outcome: Report["outcome"] = "succeeded";
     let output: string;
     try {
-      const result = await this.#handler({ id, job, input, params, attempt, due: new Date(due), shard, shards, token, signal, log, progress });
+      const context = asContext({ id, job, input, params, attempt, due: new Date(due), shard, shards, token, signal, log, progress });
+      const result = await this.#handler(context);
       output = this.#outputOf(id, result ?? "");
     } catch (error) {
       outcome = "failed";

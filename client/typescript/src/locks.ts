@@ -3,7 +3,7 @@
 import { Background, type Supervisor } from "./background.js";
 import { ClosedError, hasCode, LockLostError, NekoQError } from "./errors.js";
 import type { Lease } from "./generated.js";
-import { checkOptions, onlySignal } from "./options.js";
+import { asContext, checkOptions, onlySignal } from "./options.js";
 import { type Duration, formatDuration, milliseconds, parseDuration, sleep, startTimer } from "./time.js";
 import type { Abortable } from "./transport.js";
 
@@ -128,6 +128,7 @@ export class HeldLock extends Background {
     requestedAt: number,
   ) {
     super(supervisor, `${kind} "${name}"`);
+    asContext(this);
     this.#lease = lease.id;
     this.#ttl = parseDuration(lease.ttl);
     this.#expires = requestedAt + this.#ttl;

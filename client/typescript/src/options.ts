@@ -17,9 +17,18 @@ export type AnyCase<T> = T extends string | number | boolean | Uint8Array | null
           [Name in keyof T as Name extends `${string}_${string}` ? Name | CamelCase<Name> : never]?: AnyCase<T[Name]>;
         };
 
+const contexts = new WeakSet<object>();
+
+/** Lets a message, a run or a held lock be passed as options, for its signal. */
+export function asContext<T extends object>(context: T): T {
+  contexts.add(context);
+  return context;
+}
+
 /** Returns the options if all of them have one of the names. */
 export function checkOptions<T extends object>(options: T, names: readonly (keyof T & string)[]): T {
   if (typeof options !== "object") throw new TypeError(`pass an object of options: ${names.join(", ")}`);
+  if (contexts.has(options)) return options;
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || names.some((known) => known === name)) continue;
     throw new TypeError(`unknown option "${name}"; the options are ${names.join(", ")}`);

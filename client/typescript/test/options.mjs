@@ -57,6 +57,13 @@ it("every method rejects an unknown option before it sends anything", async ({ p
   assert.equal(requests, 0);
 });
 
+it("a held lock can be passed for its signal", async ({ client, name }) => {
+  const held = await client.lock(name).acquire();
+  await client.kv.put(name, "v", held);
+  await held.release();
+  await assert.rejects(client.kv.get(name, held));
+});
+
 it("fields may be in camelCase, and the keys of maps stay as they are", async ({ client, name }) => {
   const queue = await client.mq.createQueue(name, { maxDeliveries: 3, ackWait: 7000, back_off: [1000] });
   assert.deepEqual([queue.max_deliveries, queue.ack_wait, queue.back_off], [3, "7s", ["1s"]]);

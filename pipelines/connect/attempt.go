@@ -133,7 +133,7 @@ func (a *attempt) open(ctx context.Context) error {
 func (a *attempt) restore(c *api.Checkpoint) {
 	a.committed, a.stored, a.keepsDelivery = c.Batch, c.Delivery, c.KeepsDelivery
 	if l, ok := decodeDelivery[ledger](ledgerTag, c.Delivery); ok {
-		a.ledger, a.stored = l, nil                                               // only an at-least-once sink stores it again
+		a.ledger, a.stored = l, nil // only an at-least-once sink stores it again
 		if left := time.Until(l.Pause.Until); left <= time.Hour || left <= 24*time.Hour && l.Pause.Cause != "" {
 			a.pacer.extend(l.Pause) // a longer one is from a clock that was ahead
 		}

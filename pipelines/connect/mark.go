@@ -128,7 +128,7 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 	a.sinkState.target = targetOf(&a.env.Task.Spec.Sink)
 	last := parseLastWrite(a.stored)
 	if stored == nil {
-		return position, a.acceptNewTarget(last)
+		return position, a.acceptNewTarget(ctx, last, position)
 	}
 
 	mark, err := parseMark(stored)
@@ -139,7 +139,7 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 	if !ahead && (mark.Batch < last.Batch || a.queue == nil && !bytes.Equal(mark.Position, position)) {
 		a.sinkState.mark = stored
 		if !canReplay(&a.env.Task.Spec.Source) {
-			return position, a.lostWrites("lacks the last batches, which the source cannot repeat")
+			return position, a.lostWrites(ctx, position, "lacks the last batches, which the source cannot repeat")
 		}
 		a.sinkState.behind = true
 		a.env.Warn(errors.New("the sink's database lacks the last batches, as after a restore or a failover, so the source goes back to them"))
@@ -162,9 +162,9 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 
 // acceptNewTarget lets a database without a position start at the cluster's, unless the pipeline has written to one before.
 // A restore may have another address than the original.
-func (a *attempt) acceptNewTarget(last lastWrite) error {
+func (a *attempt) acceptNewTarget(ctx context.Context, last lastWrite, position []byte) error {
 	if last.Target != 0 {
-		return a.lostWrites("has lost the pipeline's position, or never had it")
+		return a.lostWrites(ctx, position, "has lost the pipeline's position, or never had it")
 	}
 	if a.committed > 0 {
 		a.env.Warn(fmt.Errorf("the sink's database has no position of this pipeline, so it gets only the records from now on; "+
@@ -190,15 +190,22 @@ func (a *attempt) openSource(ctx context.Context, driver connector.SourceDriver,
 
 	a.source = opened
 	if tooOld {
-		return a.lostWrites("lacks the last batches, which the source cannot repeat")
+		return a.lostWrites(ctx, committed, "lacks the last batches, which the source cannot repeat")
 	}
 	return nil
 }
 
-func (a *attempt) lostWrites(finding string) error {
-	return connector.Permanent(a.env.Doubt(api.AcceptRestoredTarget, fmt.Errorf(
+// lostWrites fails unless the pipeline accepts the loss. Then the sink gets the cluster's position, which ends the finding.
+func (a *attempt) lostWrites(ctx context.Context, position []byte, finding string) error {
+	if err := a.env.Doubt(api.AcceptRestoredTarget, fmt.Errorf(
 		"sink: the database %s; it was restored, failed over or replaced. "+
-			"Bring back a current one and restart the pipeline, or start over with `nekoq pipeline reset %s`", finding, a.lease.Pipeline)))
+			"Bring back a current one and restart the pipeline, or start over with `nekoq pipeline reset %s`", finding, a.lease.Pipeline)); err != nil {
+		return connector.Permanent(err)
+	}
+
+	a.noteMark(record.Encode(&mark{Batch: a.committed, Position: position}), a.committed)
+	_, err := a.writeSink(ctx, connector.Batch{Position: a.sinkState.mark})
+	return err
 }
 
 // writeSink writes to a transactional sink. After ErrRestored the next attempt decides how to go on, if it can know

@@ -28,6 +28,14 @@ func (restoredSink) Write(context.Context, connector.Batch) (int, error) {
 	return 0, connector.ErrRestored
 }
 
+// storingSink keeps the position of each batch.
+type storingSink struct{ restoredSink }
+
+func (s *storingSink) Write(_ context.Context, b connector.Batch) (int, error) {
+	s.position = b.Position
+	return len(b.Records), nil
+}
+
 func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 	const url = "postgres://user:old@a,b/shop"
 	sinkAt := func(url string) *api.Sink {
@@ -51,7 +59,7 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 		"first":           {source: database, url: url, position: "p9", warning: "from now on"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sink := restoredSink{position: append([]byte(nil), test.stored...)}
+			sink := &storingSink{restoredSink{position: append([]byte(nil), test.stored...)}}
 			a := &attempt{task: &task{}, sink: sink, committed: 9, keepsDelivery: true}
 			a.env.Task.Spec = api.Spec{Source: test.source, Sink: *sinkAt(test.url)}
 			if test.source.Queue != "" {
@@ -70,6 +78,10 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 				require.True(t, connector.IsPermanent(err))
 
 				a.env.Task.Spec.Accept, test.position, test.warning = []string{api.AcceptRestoredTarget}, "p9", "it was restored"
+				_, err = a.resumeSink(t.Context(), []byte("p9"))
+				require.NoError(t, err)
+
+				a.env.Task.Spec.Accept = nil // the finding is over, even without another batch
 				position, err = a.resumeSink(t.Context(), []byte("p9"))
 			}
 			require.NoError(t, err)
@@ -81,7 +93,7 @@ func TestSinkThatLostBatchesIsRefilledOrRefused(t *testing.T) {
 }
 
 func TestSourceThatCannotGoBackNeedsAcceptance(t *testing.T) {
-	a := &attempt{task: &task{}, sinkState: sinkState{behind: true}}
+	a := &attempt{task: &task{}, sink: &storingSink{}, sinkState: sinkState{behind: true}}
 	driver := connector.SourceDriver{Open: func(_ context.Context, env connector.Env, position []byte) (connector.Source, error) {
 		if string(position) != "p9" {
 			return nil, env.NeedsReset("the log is gone")

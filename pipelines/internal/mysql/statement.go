@@ -68,7 +68,7 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 			bad = fmt.Errorf("the changes of %s are unknown, because %s%s", subject, reason, f.recopyAdvice())
 		} else if w.Effect == statement.Renamed {
 			bad = f.env.Doubt(api.AcceptRenames, fmt.Errorf("a column of %s was renamed by %s, which makes no records: "+
-				"rename it in the target too, and skip this record%s", name, subject, f.recopyAdvice()))
+				"rename it in the target too, and skip this record, which a recopy does not clear", name, subject))
 		}
 		if bad != nil {
 			reported[name] = true

@@ -128,6 +128,7 @@ func (d *rowDecoder) examineKey(ctx context.Context, t *table, c *sqlsink.Change
 	keyed := &keyedTable{table: t, keyCheck: sqlsink.KeyCheck{Table: t.String()}}
 	for _, i := range t.key {
 		keyed.keyCheck.Columns = append(keyed.keyCheck.Columns, t.columns[i].name)
+		keyed.keyCheck.Types = append(keyed.keyCheck.Types, t.columns[i].value)
 	}
 	d.keys[c.Target] = keyed
 	return keyed, nil

@@ -150,21 +150,21 @@ func (s *sinkSession) Resolve(_ context.Context, target sqlsink.Name) (sqlsink.N
 }
 
 // Identify relies on the time of creation. ALTER TABLE changes that too, so the definition is locked first.
-func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (id, scope string, _ error) {
+func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (ids map[string]string, scope string, _ error) {
 	name := tableName{target.Schema, target.Table}
 	t, err := describe(ctx, s.conn, name, s.decoder.tables[name])
 	if isMissing(err) || errorCode(err) == protocol.ER_TABLEACCESS_DENIED_ERROR {
-		return "", "", nil
+		return nil, "", nil
 	} else if err != nil {
-		return "", "", err
+		return nil, "", err
 	}
 
 	const created = "(SELECT create_time FROM information_schema.tables WHERE table_schema = ? AND table_name = ?)"
 	times, err := s.conn.queryRow(ctx, 2, "SELECT "+created+", "+created, t.schema, t.name, s.database, sqlsink.PositionsTable)
 	if err != nil {
-		return "", "", err
+		return nil, "", err
 	}
-	return times[0], times[1] + t.definition, nil
+	return map[string]string{"": times[0]}, times[1] + t.definition, nil
 }
 
 func (s *sinkSession) Commit(ctx context.Context, values map[int][]byte) error {

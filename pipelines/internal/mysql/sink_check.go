@@ -112,9 +112,9 @@ func probeTable(ctx context.Context, c *conn, name tableName, deletes bool) (*ta
 // collationProblem finds a key that would merge rows which the source keeps apart, such as "a" and "A".
 func (d *rowDecoder) collationProblem(ctx context.Context, t *table, origin sqlsink.Name) api.Problem {
 	for _, i := range t.key {
-		if c := &t.columns[i]; c.ignoresCase() && d.isCaseSensitive(ctx, origin, c.name) {
+		if c := &t.columns[i]; c.isInsensitive() && d.comparesOtherwise(ctx, origin, c) {
 			return api.Problem{
-				Message: fmt.Sprintf("the key column %s of table %s is case-insensitive, so rows with different keys may overwrite each other", c.name, t),
+				Message: fmt.Sprintf("the key column %s of table %s is case-insensitive or accent-insensitive (%s) and differs from the source's, so rows may overwrite each other", c.name, t, c.collation),
 				Fix:     fmt.Sprintf("ALTER TABLE %s MODIFY %s %s COLLATE %s_bin NOT NULL", t.quoted(), quote(c.name), c.fullType, c.charset),
 			}
 		}
@@ -122,13 +122,13 @@ func (d *rowDecoder) collationProblem(ctx context.Context, t *table, origin sqls
 	return api.Problem{}
 }
 
-func (c *column) ignoresCase() bool {
-	return c.kind == kindText && strings.HasSuffix(c.collation, "_ci")
+func (c *column) isInsensitive() bool {
+	return c.kind == kindText && (strings.HasSuffix(c.collation, "_ci") || strings.Contains(c.collation, "_ai_"))
 }
 
-// isCaseSensitive reports whether a column of the source is known to tell "a" from "A". It ignores the errors of the
-// source's server, which the source reports.
-func (d *rowDecoder) isCaseSensitive(ctx context.Context, origin sqlsink.Name, name string) bool {
+// comparesOtherwise reports whether the source is known to have another collation for a column, apart from the
+// character set. It ignores the errors of the source's server, which the source reports.
+func (d *rowDecoder) comparesOtherwise(ctx context.Context, origin sqlsink.Name, target *column) bool {
 	spec := &d.env.Task.Spec.Source
 	if spec.MySQL == nil {
 		return spec.Postgres != nil
@@ -143,8 +143,9 @@ func (d *rowDecoder) isCaseSensitive(ctx context.Context, origin sqlsink.Name, n
 	if t.loadColumns(ctx, c) != nil {
 		return false
 	}
-	i := t.find(name)
-	return i >= 0 && (t.columns[i].kind == kindText || t.columns[i].kind == kindBytes) && !t.columns[i].ignoresCase()
+	i := t.find(target.name)
+	return i >= 0 && (t.columns[i].kind == kindText || t.columns[i].kind == kindBytes) &&
+		strings.TrimPrefix(t.columns[i].collation, t.columns[i].charset) != strings.TrimPrefix(target.collation, target.charset)
 }
 
 func connectToSource(ctx context.Context, env connector.Env) (*conn, error) {

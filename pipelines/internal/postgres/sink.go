@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -98,16 +99,21 @@ func (s *sinkSession) Resolve(ctx context.Context, target sqlsink.Name) (sqlsink
 }
 
 // identifySQL needs no privilege on the schema. Like rowDecoder.table, it falls back to public.
-const identifySQL = `SELECT c.oid::text, concat(nspname, to_regclass('nekoq_positions')::oid)
+// Unlike pg_partition_tree, it locks no partition. A name that is used again for other bounds is another partition.
+const identifySQL = `SELECT concat(nspname, to_regclass('nekoq_positions')::oid), (
+		WITH RECURSIVE tree (oid) AS (SELECT c.oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid)
+		SELECT json_object_agg(concat(relname, ' ', pg_get_expr(relpartbound, 0)), oid::text)
+		FROM tree JOIN pg_class USING (oid) WHERE relispartition OR oid = c.oid)
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 	WHERE relname = $2::text::name AND nspname IN ($1::text::name, 'public') ORDER BY nspname = 'public' LIMIT 1`
 
-func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (id, scope string, _ error) {
+func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (ids map[string]string, scope string, _ error) {
 	result, err := s.run(ctx, identifySQL, textParams(target.Schema, target.Table))
 	if err != nil || len(result.Rows) == 0 {
-		return "", "", err
+		return nil, "", err
 	}
-	return string(result.Rows[0][0]), string(result.Rows[0][1]), nil
+	err = json.Unmarshal(result.Rows[0][1], &ids)
+	return ids, string(result.Rows[0][0]), err
 }
 
 func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, careful bool) (connector.Rejected, error) {

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlsink"
@@ -35,7 +37,7 @@ type rowDecoder struct {
 
 	conn           *pgconn.PgConn
 	tables         map[sqlsink.Name]*sinkTable // by target
-	sourceTriggers map[tableName]map[string]bool
+	sourceTriggers map[tableName][][]string    // rows of triggersSQL
 
 	rows  []sinkRow
 	cells [][]byte
@@ -48,7 +50,7 @@ func newRowDecoder(env connector.Env) (d *rowDecoder, err error) {
 			return nil, err
 		}
 	}
-	d = &rowDecoder{env: env, sourceTriggers: map[tableName]map[string]bool{}}
+	d = &rowDecoder{env: env, sourceTriggers: map[tableName][][]string{}}
 	d.Decoder = sqlsink.NewDecoder(&env.Task.Spec, sqlsink.Name{Schema: table.schema, Table: table.name}, "")
 	return d, nil
 }
@@ -112,7 +114,7 @@ func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ [
 			return nil, nil, t.cascade
 		}
 
-		if err := t.keyCheck.Compare(&d.env, c); err != nil {
+		if err := cmp.Or(t.keyCheck.Compare(&d.env, c), d.checkFolding(ctx, t, c)); err != nil {
 			return nil, nil, err
 		}
 		if err := d.appendRows(t, c); err != nil {
@@ -120,6 +122,29 @@ func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ [
 		}
 	}
 	return d.rows, rejected, nil
+}
+
+// checkFolding finds a key that would merge rows which the source keeps apart, once for each definition.
+func (d *rowDecoder) checkFolding(ctx context.Context, t *sinkTable, c *sqlsink.Change) (err error) {
+	source := &d.env.Task.Spec.Source
+	for _, k := range t.key {
+		if k.folding == "" || c.Plain {
+			continue
+		}
+		var columns [][]string
+		if source.Postgres != nil {
+			columns, err = d.querySource(ctx, describeSinkColumns, tableName{schema: c.Origin.Schema, name: c.Origin.Table})
+		}
+		if source.MySQL != nil || slices.ContainsFunc(columns, func(r []string) bool { return r[0] == k.name && r[9] != k.folding }) {
+			err = d.env.Doubt(api.AcceptDifferentKey, fmt.Errorf("the key column %s of table %s compares by other rules (%s) than the source's, "+
+				"so rows with different keys may overwrite each other: give it the source's type and collation", k.name, t.name, k.folding))
+		}
+		if err != nil {
+			return err
+		}
+		k.folding = ""
+	}
+	return nil
 }
 
 // appendRows converts a change. An error means that the record is bad.

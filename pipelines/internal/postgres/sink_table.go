@@ -39,6 +39,7 @@ type sinkColumn struct {
 	name     string
 	declared string // type
 	base     string // type without domain and length, because a cast to either would cut a value short
+	folding  string // the type or collation by which different texts are equal; checkFolding clears it
 	value    *sqlvalue.Type
 
 	generated, identity bool
@@ -63,14 +64,15 @@ const describeRequiredColumns = `SELECT DISTINCT attname FROM pg_attribute JOIN 
 		OR EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'c' AND attnum = ANY (conkey)))`
 
 const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), format_type(t.oid, -1), t.oid, t.typmod,
-		a.attnotnull, a.attgenerated <> '', a.attidentity = 'a', a.attnum = ANY (k.conkey)
+		a.attnotnull, a.attgenerated <> '', a.attidentity = 'a', a.attnum = ANY (k.conkey),
+		CASE WHEN t.typname = 'citext' THEN 'citext' ELSE (SELECT collname FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic) END
 	FROM pg_attribute a LEFT JOIN pg_constraint k ON k.conrelid = a.attrelid AND k.contype = 'p',
 	LATERAL (
 		WITH RECURSIVE d (oid, typmod) AS (
 			SELECT a.atttypid, a.atttypmod
 			UNION ALL SELECT typbasetype, typtypmod FROM d JOIN pg_type USING (oid) WHERE typtype = 'd')
 		SELECT * FROM d JOIN pg_type USING (oid) WHERE typtype <> 'd') t
-	WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`
+	WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`
 
 // loadSinkTable reads a table's definition. It returns nil if the table does not exist.
 func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*sinkTable, error) {
@@ -81,14 +83,14 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 	if found[0][2] == "t" {
 		return nil, fmt.Errorf("the primary key of %s is deferrable, which PostgreSQL does not support in an upsert: make it NOT DEFERRABLE", name)
 	}
-	rows, err := query(ctx, conn, describeSinkColumns, found[0][0])
+	rows, err := query(ctx, conn, describeSinkColumns, name.quoted())
 	if err != nil {
 		return nil, err
 	}
 
 	t := &sinkTable{name: name, ordered: found[0][1] == "t", columns: map[string]*sinkColumn{}, shapes: map[string]*rowShape{}}
 	for _, r := range rows {
-		c := &sinkColumn{name: r[0], declared: r[1], base: r[2], generated: r[6] == "t", identity: r[7] == "t"}
+		c := &sinkColumn{name: r[0], declared: r[1], base: r[2], folding: r[9], generated: r[6] == "t", identity: r[7] == "t"}
 		if c.value, err = loadValueType(ctx, conn, r[3], r[4], 0); err != nil {
 			return nil, fmt.Errorf("column %s: %w", quoteIdentifier(c.name), err)
 		}
@@ -96,6 +98,7 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 		t.columns[c.name] = c
 		if r[8] == "t" {
 			t.key, t.keyCheck.Columns = append(t.key, c), append(t.keyCheck.Columns, c.name)
+			t.keyCheck.Types = append(t.keyCheck.Types, c.value)
 		}
 	}
 	t.keyCheck.Table = name.String()

@@ -97,26 +97,23 @@ func (d *rowDecoder) mirrorsSource(ctx context.Context, name tableName) (bool, e
 	}
 
 	// Only a match is cached, because a migration may reach the source after the target.
-	missing := func(row []string) bool { return !d.sourceTriggers[name][row[0]] }
+	missing := func(row []string) bool {
+		return !slices.ContainsFunc(d.sourceTriggers[name], func(r []string) bool { return r[0] == row[0] })
+	}
 	if slices.ContainsFunc(own, missing) {
-		if d.sourceTriggers[name], err = d.loadSourceTriggers(ctx, name); err != nil {
+		if d.sourceTriggers[name], err = d.querySource(ctx, triggersSQL, name); err != nil {
 			return false, fmt.Errorf("read its foreign keys and triggers in the source: %w", err)
 		}
 	}
 	return !slices.ContainsFunc(own, missing), nil
 }
 
-func (d *rowDecoder) loadSourceTriggers(ctx context.Context, name tableName) (map[string]bool, error) {
+// querySource runs a query about a table in the source's database.
+func (d *rowDecoder) querySource(ctx context.Context, sql string, name tableName) ([][]string, error) {
 	conn, err := connect(ctx, d.env, d.env.Task.Spec.Source.Postgres.URL.Value, false)
 	if err != nil {
 		return nil, err
 	}
 	defer disconnect(conn)
-
-	rows, err := query(ctx, conn, triggersSQL, name.quoted())
-	definitions := map[string]bool{}
-	for _, row := range rows {
-		definitions[row[0]] = true
-	}
-	return definitions, err
+	return query(ctx, conn, sql, name.quoted())
 }

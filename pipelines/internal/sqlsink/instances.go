@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"maps"
+	"slices"
 	"time"
 
 	"nekoq/pipelines/api"
@@ -20,8 +22,8 @@ const (
 
 // instance tells a table from an earlier one of the same name. IDs can be compared only within one scope.
 type instance struct {
-	ID    string `json:"id"`
-	Scope uint32 `json:"scope"`
+	IDs   map[string]string `json:"ids"`
+	Scope uint32            `json:"scope"`
 }
 
 // checkInstances notices a table that was dropped and restored while PositionsTable stayed. It adds the row of
@@ -43,17 +45,18 @@ func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[
 	_ = json.Unmarshal(row.in(task.Epoch), &known) // it starts empty
 
 	for target := range s.targets {
-		id, scope, err := s.session.Identify(ctx, target)
+		ids, scope, err := s.session.Identify(ctx, target)
 		if err != nil {
 			return err
 		}
 		// A table that the user has asked to fill again may be a new one.
-		was, now := known[target.String()], instance{id, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed))}
-		if id == "" || was == now {
+		was, now := known[target.String()], instance{ids, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed))}
+		if len(ids) == 0 || was.Scope == now.Scope && maps.Equal(was.IDs, ids) {
 			continue
 		}
-		if was.Scope == now.Scope {
-			err := fmt.Errorf("the table %s was restored, replaced or rebuilt without the table %s, so it may lack rows: "+
+		replaced := func(name string) bool { return was.IDs[name] != "" && was.IDs[name] != ids[name] }
+		if was.Scope == now.Scope && slices.ContainsFunc(slices.Collect(maps.Keys(ids)), replaced) {
+			err := fmt.Errorf("the table %s or a partition of it was restored, replaced or rebuilt without the table %s, so it may lack rows: "+
 				"recopy it, or start over with `nekoq pipeline reset %s`", target, PositionsTable, task.Pipeline)
 			if err := s.env.Doubt(api.AcceptRestoredTarget, err); err != nil {
 				return connector.Permanent(err)

@@ -1,6 +1,7 @@
 package sqlsink_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -99,5 +100,52 @@ func TestTableThatIsRestoredAloneFailsUntilItIsRecopied(t *testing.T) {
 		db.env.Task.Recopies = []api.TableRecopy{{Table: "t", Revision: 9}}
 		db.restart()
 		db.write(db.change("t.read", 1))
+	})
+}
+
+func TestTextKeyThatAnIntegerRespellsFails(t *testing.T) {
+	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY)", func(db *target) {
+		const row = `{"key":{"id":%q},"before":null,"after":{"id":%[1]q}}`
+		db.write(record("public.t.read", row, "-10"), record("public.t.read", row, "0"), record("public.t.read", row, "1"))
+		for _, id := range []string{"01", "+1", "1.0", "-0", "1 ", "1e0"} {
+			db.fails("accept: [different_key]", record("public.t.read", row, id))
+		}
+		db.rejects([]int{0}, record("public.t.read", row, "one"))
+	})
+}
+
+func TestKeyThatIsLooserThanTheSourcesFails(t *testing.T) {
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		setup := choose(db, "CREATE EXTENSION citext; CREATE COLLATION ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false);", "")
+		tables := func(a, b, c string) string {
+			return setup + fmt.Sprintf("CREATE TABLE a (id %s PRIMARY KEY); CREATE TABLE b (id %s PRIMARY KEY); CREATE TABLE c (id %s PRIMARY KEY)", a, b, c)
+		}
+		strict := choose(db, "text", "varchar(9) COLLATE utf8mb4_uca1400_as_ci")
+		loose := choose(db, "citext", "varchar(9) COLLATE utf8mb4_general_ci")
+		db.sql(tables(loose, loose, choose(db, "text COLLATE ci", "varchar(9) COLLATE utf8mb4_uca1400_ai_cs")))
+		db.readFrom(tables(loose, strict, strict), "a", "b", "c")
+
+		db.write(db.change("a.read", 1))
+		db.fails("accept: [different_key]", db.change("b.read", 1))
+		db.fails("accept: [different_key]", db.change("c.read", 1))
+	})
+}
+
+func TestPartitionsMayComeAndGoButNotBeReplaced(t *testing.T) {
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		if db.mysql {
+			db.Skip("its partitions are no tables")
+		}
+		const partition = "DROP TABLE IF EXISTS %s; CREATE TABLE %s PARTITION OF t FOR VALUES IN (%d)"
+		db.sql("CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id)")
+		for id, name := range []string{"p", "q", "q"} {
+			db.sql("DROP TABLE IF EXISTS p;" + fmt.Sprintf(partition, name, name, id))
+			db.restart()
+			db.write(db.change("t.insert", id))
+		}
+
+		db.sql(fmt.Sprintf(partition, "q", "q", 2))
+		db.restart()
+		require.ErrorContains(db, db.try(db.change("t.insert", 2)), "accept: [restored_target]")
 	})
 }

@@ -40,9 +40,9 @@ type Session interface {
 	Lock(ctx context.Context, task int) (Position, error)
 	// Resolve returns the table that the changes for a target are written to.
 	Resolve(ctx context.Context, target Name) (Name, error)
-	// Identify returns an ID that changes if the table for a target is created again, or "" if there is none.
-	// The scope changes with whatever else may change the ID, and if PositionsTable is created again.
-	Identify(ctx context.Context, target Name) (id, scope string, err error)
+	// Identify returns IDs by name that change if the table for a target, or a partition, is created again.
+	// The scope changes with whatever else may change them, and if PositionsTable is created again.
+	Identify(ctx context.Context, target Name) (ids map[string]string, scope string, err error)
 	// Apply writes changes in order, and returns the bad records. Unless careful is set, it may rely on
 	// cached table definitions, and may report a bad record as an error of the whole batch.
 	Apply(ctx context.Context, changes []Change, careful bool) (connector.Rejected, error)

@@ -164,14 +164,14 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 }
 
 // ownsCheck reports whether this node runs a check. A loopback target can be reached only from
-// originNode, which received the registration. While that node is lost, ownsCheck sets spec.lostNode, and
-// another node fails the check.
+// originNode, which received the registration. While that node is lost or removed, ownsCheck sets
+// spec.lostNode, and another node fails the check.
 func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, cluster registry.ClusterView) bool {
 	if s.mesh != nil && check.IsNodeLocal(&spec.check, spec.addr) {
 		if originNode == s.deps.NodeID {
 			return true
 		}
-		if cluster.Silent(originNode) <= cluster.LostAfter {
+		if cluster.Silent(originNode) <= cluster.LostAfter && !cluster.Removed(originNode) {
 			return false
 		}
 		spec.lostNode = originNode

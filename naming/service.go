@@ -59,6 +59,8 @@ type Deps struct {
 	// LocalSwitch mode.
 	Peers     Peers
 	PeerCalls *wire.Mux
+	// WasRemoved reports whether a node was removed from the cluster. It may be nil.
+	WasRemoved func(node string) bool
 	// IsNewCluster reports that no client can have registered before this start. It may be nil.
 	IsNewCluster func() bool
 	Auth         auth.Authorizer       // nil allows everything
@@ -111,6 +113,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	d.Clock, d.Keys = cmp.Or(d.Clock, clock.System()), cmp.Or(d.Keys, seal.NewKeyring())
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
+	if d.WasRemoved == nil {
+		d.WasRemoved = func(string) bool { return false }
+	}
 
 	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), pinned: map[string]*registry.Name{}}
 	s.cfg.Store(&cfg)
@@ -296,6 +301,7 @@ func (s *Service) clusterView() registry.ClusterView {
 	if s.mesh != nil {
 		o = s.mesh.Others()
 	}
+	o.Removed = s.deps.WasRemoved
 	o.IsPersistent = func(area, lower, id string) bool { return s.directory().Instance(area, lower, id) != nil }
 	return o
 }

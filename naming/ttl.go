@@ -48,6 +48,7 @@ type ttlTimer struct {
 	next        time.Time // when inspectTTL is next due
 	local       bool      // renewed is the time of a report or registration at this node
 	maybeRemote bool      // another node may have received a later report
+	lastHome    string    // the last other node that was the instance's home
 }
 
 // renew restarts the TTL of a check.
@@ -120,9 +121,9 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 		return false
 	}
 
-	timeouts, isHome, exists := s.registry.Liveness(key.area, key.service, key.id)
-	if exists && !isHome {
-		t.next, t.maybeRemote = now.Add(homePollInterval), true
+	timeouts, home, exists := s.registry.Liveness(key.area, key.service, key.id)
+	if exists && home != s.deps.NodeID {
+		t.next, t.maybeRemote, t.lastHome = now.Add(homePollInterval), true, home
 		return false
 	}
 	in, _ := s.findInstance(key.area, key.service, key.id)
@@ -193,7 +194,7 @@ func later(a, b time.Time) time.Time {
 }
 
 // renewFromPeers moves timers to the last report that any node has received. If a node does not
-// respond, a check that may have been reported there gets one more TTL.
+// respond or was removed, a check that may have been reported there gets one more TTL.
 func (s *Service) renewFromPeers(keys []checkKey) {
 	if s.deps.Peers == nil || len(keys) == 0 {
 		return
@@ -208,7 +209,7 @@ func (s *Service) renewFromPeers(keys []checkKey) {
 		if t == nil {
 			continue
 		}
-		if t.maybeRemote && slices.ContainsFunc(responses, func(ages []time.Duration) bool { return ages == nil }) {
+		if t.maybeRemote && (s.deps.WasRemoved(t.lastHome) || slices.ContainsFunc(responses, func(ages []time.Duration) bool { return ages == nil })) {
 			t.renewed, t.local, t.maybeRemote = now, false, false
 			continue
 		}

@@ -12,6 +12,10 @@ import (
 	"nekoq/services/lifecycle"
 )
 
+// removalDrainTimeout is short, because a removed node is about to lose its leader. Requests would wait in vain,
+// while their clients keep sending.
+const removalDrainTimeout = 400 * time.Millisecond
+
 // listener describes a port on which a service speaks a protocol of its own.
 type listener struct {
 	name    string   // of its lifecycle component
@@ -69,7 +73,9 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 			if !l.knowsRemoval {
 				preventEarlyDrain = context.AfterFunc(n.removed, func() {
 					defer close(drained)
-					_ = run.Drain(n.background.ctx) // Stop closes what remains
+					ctx, cancel := context.WithTimeout(n.background.ctx, removalDrainTimeout)
+					defer cancel()
+					_ = run.Drain(ctx) // Stop closes what remains
 				})
 			}
 			return nil

@@ -49,7 +49,7 @@ var namingService = service{
 			Hosts: hostsForDiscovery{n},
 		}
 		if n.peers != nil {
-			deps.Peers, deps.PeerCalls = n.peers, n.peers.Mux()
+			deps.Peers, deps.PeerCalls, deps.WasRemoved = n.peers, n.peers.Mux(), n.peers.WasRemoved
 			if _, revision := n.machine.Written(); revision == 0 { // a restored cluster has clients
 				deps.IsNewCluster = n.peers.Bootstrapped
 			}
@@ -199,7 +199,7 @@ func announceComponent(n *node, after stages) lifecycle.Component {
 	}
 }
 
-// registrar keeps the node registered in discovery, except during maintenance.
+// registrar keeps the node registered in discovery, except during maintenance and after its removal.
 type registrar struct {
 	*node
 	client string        // the discovery client that owns the instance
@@ -227,9 +227,9 @@ func (r *registrar) drain(ctx context.Context) error {
 func (r *registrar) run(ctx context.Context) {
 	loop := leader.Loop{Clock: r.clock, Interval: r.cfg.Naming.HeartbeatInterval, Signal: r.wake}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if r.maintenance.Resting() {
+		if r.maintenance.Resting() || r.checkNotRemoved() != nil {
 			if err := r.deregister(ctx); err != nil && ctx.Err() == nil {
-				r.log.Warn("failed to deregister this node from discovery for maintenance; retrying", "error", err)
+				r.log.Warn("failed to deregister this node from discovery; retrying", "error", err)
 			}
 		} else if err := r.register(ctx); err != nil && ctx.Err() == nil {
 			r.log.Warn("failed to register this node in discovery; retrying", "error", err)

@@ -111,6 +111,18 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 	}
 }
 
+// leaveGrace is how long the other nodes still listen to a node that has stopped serving. In that time they
+// receive what it confirmed without the log: discovery sends its changes every 20 ms.
+const leaveGrace = 500 * time.Millisecond
+
+func (s *Service) handleLeave(ctx context.Context, _ api.Done) (api.Done, error) {
+	if s.deps.OnRemoved != nil {
+		s.deps.OnRemoved()
+		sleep.On(ctx, s.clock, leaveGrace)
+	}
+	return api.Done{}, nil
+}
+
 // checkRemoval returns an error unless the remaining voters can commit the removal of m and later
 // entries. force skips the quorum check, but the last voter is never removed.
 func (s *Service) checkRemoval(m table.Member, force bool) error {

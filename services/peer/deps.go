@@ -38,7 +38,7 @@ type Deps struct {
 	Trust *trust.Keeper
 	// FirstStart stores the root user of a new cluster in the state. It must be idempotent.
 	FirstStart func(ctx context.Context, f *trust.FirstStart) error
-	// OnRemoved, if set, is called once when this node learns that it was removed. It must not block.
+	// OnRemoved, if set, is called whenever this node learns of its removal, which may still be under way. It must not block.
 	OnRemoved func()
 	// Version overrides SupportedVersion in tests.
 	Version uint32

@@ -27,6 +27,7 @@ const (
 	methodInvite      wire.Method = 0x0f2a // leader: create a join token
 	methodTrust       wire.Method = 0x0f2b // leader: begin a change of certificates or keys
 	methodTrustStatus wire.Method = 0x0f2c // leader: report the progress of that change
+	methodLeave       wire.Method = 0x0f2d // stop serving clients, because the leader is about to remove this node
 )
 
 func (s *Service) registerMethods() {
@@ -41,6 +42,7 @@ func (s *Service) registerMethods() {
 
 	s.mux.Unary(methodJoin, "peer.join", jsonHandler(s.joinAsLeader))
 	s.mux.Unary(methodRemove, "peer.remove", jsonHandler(s.removeAsLeader))
+	s.mux.Unary(methodLeave, "peer.leave", jsonHandler(s.handleLeave))
 	s.mux.Unary(methodTransfer, "peer.transfer", jsonHandler(s.transferAsLeader))
 	s.mux.Unary(methodPromote, "peer.promote", jsonHandler(s.promoteAsLeader))
 	s.mux.Unary(methodCompare, "peer.compare_hashes", jsonHandler(s.handleCompare))

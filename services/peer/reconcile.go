@@ -14,6 +14,7 @@ import (
 	"nekoq/internal/leader"
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/replica"
@@ -179,6 +180,11 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		r.log.Info("this node is being removed; transferring leadership first")
 		return r.attached.Raft.TransferLeadership(ctx, "")
 	case m.State == table.Leaving:
+		if r.alive(m.ID) {
+			leaveCtx, cancel := context.WithTimeout(ctx, 3*leaveGrace)
+			_, _ = callJSON[api.Done, api.Done](leaveCtx, r.Service, m.ID, methodLeave, api.Done{}) // no node can prevent its removal
+			cancel()
+		}
 		if inRaft {
 			if err := r.attached.Raft.Remove(ctx, m.ID); err != nil {
 				return err

@@ -426,8 +426,8 @@ func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	}
 	switch {
 	case !v.OK():
-	case s.removedReason.Load() != nil && kind != handshake.Guest:
-		return reject(handshake.Other, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
+	case s.removedReason.Load() != nil && kind != handshake.Guest: // no fault of the caller, which will soon learn of the removal
+		return reject(handshake.Busy, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
 	case kind == handshake.Guest && s.trust.Secured():
 		return reject(handshake.Other, errs.IdentityRefused,
 			"this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")

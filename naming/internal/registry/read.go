@@ -73,16 +73,16 @@ func (r *Registry) ListOne(area, lower, id string) *Listing {
 	return l
 }
 
-// Liveness returns the heartbeat timeouts of an instance, and whether this node is its home.
-func (r *Registry) Liveness(area, lower, id string) (timeouts Timeouts, isHome, exists bool) {
+// Liveness returns the heartbeat timeouts of an instance, and the ID of its home node.
+func (r *Registry) Liveness(area, lower, id string) (timeouts Timeouts, home string, exists bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	s, i := r.seekAlive(area, lower, id)
 	if s == nil {
-		return Timeouts{}, false, false
+		return Timeouts{}, "", false
 	}
 	e := &s.entries[i]
-	return r.heads.list[e.head].timeouts, e.home == self, true
+	return r.heads.list[e.head].timeouts, r.nodes.list[e.home], true
 }
 
 // listEntry appends e to the listing if it is a visible instance.

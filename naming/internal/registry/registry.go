@@ -58,6 +58,7 @@ type Registry struct {
 	nodes        interner[string]
 	runs         interner[uint64]
 	lost         []bool // by node number; see isHidden
+	removed      []bool // by node number; see takeOver
 	names        map[string]*Name
 	changeBase   uint64
 	sets         []*set // by number; 0 is unused
@@ -139,7 +140,7 @@ func New(o Options) *Registry {
 	r := &Registry{opts: o, start: o.Now(), names: map[string]*Name{}, sets: make([]*set, 1)}
 	r.nodes.intern(o.Node)
 	r.runs.intern(o.Run)
-	r.lost = make([]bool, 1)
+	r.lost, r.removed = make([]bool, 1), make([]bool, 1)
 	r.heads.init()
 	r.sessions.init()
 	r.changeLog.init(o.ChangeLogSize)

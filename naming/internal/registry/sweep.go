@@ -8,6 +8,7 @@ type ClusterView struct {
 	Silent func(node string) time.Duration
 	// LostAfter is the time without contact after which a node is lost, and its instances are hidden.
 	LostAfter time.Duration
+	Removed   func(node string) bool // reports whether a node was removed from the cluster; may be nil
 	// Owns reports whether this node is responsible for a key; all live nodes choose the same node. LiveHash
 	// is a hash of the set of live peers.
 	Owns     func(key uint64) bool
@@ -84,13 +85,13 @@ func (r *Registry) updateLostNodes(peers ClusterView) {
 		if i == self {
 			continue
 		}
-		isLost := peers.Silent(node) > peers.LostAfter
+		isLost, isRemoved := peers.Silent(node) > peers.LostAfter, peers.Removed != nil && peers.Removed(node)
 		if i >= len(r.lost) {
-			r.lost = append(r.lost, false)
+			r.lost, r.removed = append(r.lost, false), append(r.removed, false)
 		}
-		changed = changed || isLost != r.lost[i]
-		anyLost = anyLost || isLost
-		r.lost[i] = isLost
+		changed = changed || isLost != r.lost[i] || isRemoved != r.removed[i]
+		anyLost = anyLost || isLost || isRemoved
+		r.lost[i], r.removed[i] = isLost, isRemoved
 	}
 
 	if anyLost && (changed || r.sweeps%sweepsPerCycle == 0) {
@@ -108,14 +109,16 @@ func (r *Registry) updateLostNodes(peers ClusterView) {
 	}
 }
 
-// takeOver claims this node's share of the instances that never expire and whose home is lost.
+// takeOver claims this node's share of the instances that never expire and whose home is lost. Of a removed
+// node it claims all passing instances, which then time out unless their clients come to another node.
 func (r *Registry) takeOver(s *set, peers ClusterView) {
 	if s == nil {
 		return
 	}
 	for i := range s.entries {
 		e := &s.entries[i]
-		if e.dead || e.kind != kindInstance || !r.lost[e.home] || r.isHidden(e) || !peers.Owns(s.keyHash(e.id(), kindInstance)) {
+		orphaned := r.lost[e.home] || r.removed[e.home] && e.status() == Passing
+		if e.dead || e.kind != kindInstance || !orphaned || r.isHidden(e) || !peers.Owns(s.keyHash(e.id(), kindInstance)) {
 			continue
 		}
 		// Restart the heartbeat timeout, as a registration does.

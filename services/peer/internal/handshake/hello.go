@@ -145,7 +145,7 @@ const (
 	PeersDiffer
 	// StaleDataDir means that the node runs on an older copy of its data directory.
 	StaleDataDir
-	// Busy means that the rejecting node cannot decide yet. The other node should retry.
+	// Busy means that the rejecting node cannot decide yet, or was itself removed. The other node should retry.
 	Busy
 )
 

@@ -72,7 +72,8 @@ func TestEveryWaitEndsWhenTheNodeStops(t *testing.T) {
 		require.NoError(t, s.app.Stop(t.Context()))
 		require.Less(t, time.Since(start), time.Second)
 		for name, result := range results {
-			if response := wait.Receive(t, name, result); !strings.HasPrefix(name, "logs.find") { // it returns an empty page
+			response := wait.Receive(t, name, result)
+			if !strings.HasPrefix(name, "logs.find") { // it returns an empty page
 				assert.Contains(t, response, errs.ShuttingDown, name)
 			}
 		}

@@ -56,6 +56,8 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/cluster.app.replaceSecrets": revocation,
 	"warehouse.Service.Release":                         "revoking a lease can take several commands",
 	"cmd/nekoq/internal/cli/job.app.jobKill":            "each run is a request of its own",
+	"cmd/nekoq/internal/cli/kv.app.kvRollback":          "the second request is a dry run",
+	"internal/proctree.StartOwned":                      "the first write only removes the records of killed orphans",
 
 	// An error says what was done.
 	"cmd/nekoq/internal/cli/job.app.importCronJobs": "a job can be paused only once it exists",

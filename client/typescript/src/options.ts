@@ -1,8 +1,14 @@
 // Checks of what users pass. JavaScript has no types at run time, and a dropped option may have been a condition.
 
 import { InvalidArgumentError } from "./errors.js";
-import { FIELDS, type OperationName, OPERATIONS } from "./generated.js";
-import type { Abortable, Input } from "./transport.js";
+import { FIELDS, type OperationName, type Operations, OPERATIONS } from "./generated.js";
+
+export type Input<Name extends OperationName> = Operations[Name]["request"];
+
+export interface Abortable {
+  /** Makes the call reject with the signal's reason. A write may still take effect. */
+  signal?: AbortSignal;
+}
 
 type CamelCase<Name> = Name extends `${infer Head}_${infer Tail}` ? `${Head}${Capitalize<CamelCase<Tail>>}` : Name;
 

@@ -7,6 +7,7 @@ import { decodeBody, decodeError, type EncodedRequest, encodeRequest, type HttpR
 import { ClosedError, hasCode, isTransient, type NekoQError, OutcomeUnknownError, UnavailableError } from "./errors.js";
 import type { AccessToken, OperationName, Operations, Session } from "./generated.js";
 import { Endpoint, NoResponseError } from "./http.js";
+import type { Abortable, Input } from "./options.js";
 import { headerValue, type Settings } from "./settings.js";
 import { Slots } from "./slots.js";
 import { Backoff, type Duration, milliseconds, race, sleep } from "./time.js";
@@ -26,13 +27,8 @@ const UPKEEP = new Set<OperationName>([
 /** Each pool has `maxConnections` slots. */
 type Pool = "requests" | "upkeep" | "polls";
 
-export type Input<Name extends OperationName> = Operations[Name]["request"];
+export type { Abortable, Input };
 export type Output<Name extends OperationName> = Operations[Name]["response"];
-
-export interface Abortable {
-  /** Makes the call reject with the signal's reason. A write may still take effect. */
-  signal?: AbortSignal;
-}
 
 export interface RequestOptions extends Abortable {
   /** The idempotency key; by default a random one. False saves the server a log entry if repeating is safe. */

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -28,6 +29,8 @@ type listener struct {
 	needsSockets bool          // it cannot use Deps.Network
 	knowsRemoval bool          // it turns clients away once the node was removed; any other listener is drained then
 	drainTimeout time.Duration // how long requests in progress may take at shutdown
+	// removalTimeout replaces removalDrainTimeout, if a request in progress may be the removal itself.
+	removalTimeout time.Duration
 
 	// resolve is set if the address is not simply the value of the setting.
 	resolve func() string
@@ -73,7 +76,7 @@ func (l listener) component(n *node, needs []string) lifecycle.Component {
 			if !l.knowsRemoval {
 				preventEarlyDrain = context.AfterFunc(n.removed, func() {
 					defer close(drained)
-					ctx, cancel := context.WithTimeout(n.background.ctx, removalDrainTimeout)
+					ctx, cancel := context.WithTimeout(n.background.ctx, cmp.Or(l.removalTimeout, removalDrainTimeout))
 					defer cancel()
 					_ = run.Drain(ctx) // Stop closes what remains
 				})

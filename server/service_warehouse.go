@@ -41,7 +41,7 @@ var warehouseService = service{
 	listeners: func(n *node) []listener {
 		return []listener{{
 			name: compEtcd, setting: "warehouse.etcd.listen",
-			start: etcdWiring{n}.start, drainTimeout: n.cfg.Etcd.DrainTimeout,
+			start: etcdWiring{n}.start, drainTimeout: n.cfg.Etcd.DrainTimeout, removalTimeout: n.cfg.Etcd.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*etcd.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.Of(compEtcd, instance[*etcd.Door](n)) },
 		}}

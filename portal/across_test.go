@@ -162,6 +162,7 @@ func TestBackgroundTasksAreShown(t *testing.T) {
 	_, left := server.Try("GET", "/v1/warehouse/kv?prefix=logs/&keys_only=true", "")
 	require.NotContains(t, left, "logs/1")
 
-	server.Do("DELETE", "/v1/warehouse/kv?prefix=logs/", "") // the page does this for a prefix that exceeds a transaction
+	// The page does this for a prefix that exceeds a transaction.
+	portaltest.Eval[bool](page, `import('/portal/ui/tasks.js').then(({callLong}) => callLong('DELETE', '/v1/warehouse/kv?prefix=logs/')).then(() => true)`)
 	require.Contains(t, server.Do("GET", "/v1/system/tasks", ""), "warehouse.delete_range")
 }

@@ -96,10 +96,12 @@ func (u *update) fire(kind byte, key []byte) (done bool) {
 		if m := stored.MustRead[RetainedMessage](u.tx, Retained, key); m.Expires != 0 && !u.postpone(m.Since, m.Expires, kind, key) {
 			u.deleteRetained(string(key))
 		}
+
 	case timerReview:
 		u.review(Timers, kind, key, func(timer []byte) { u.setTimer(u.now, timer[8], timer[9:]) })
 	case timerReviewWills:
 		u.review(DueWills, kind, key, func(timer []byte) { u.reviewWill(timer[8:]) })
+
 	case timerClear:
 		return u.clear(numberIn(key))
 	case timerLease:

@@ -85,6 +85,7 @@ func (a *analysis) parse(t tokens) bool {
 	switch n := parseTree(t).(type) {
 	case nil:
 		return false
+
 	case *ast.InsertStmt:
 		a.modify(n.Table.TableRefs, "")
 	case *ast.LoadDataStmt:
@@ -101,6 +102,7 @@ func (a *analysis) parse(t tokens) bool {
 		for _, target := range n.Tables.Tables {
 			a.modify(n.TableRefs.TableRefs, target.Name.O)
 		}
+
 	case *ast.SelectStmt, *ast.DoStmt: // logged if a stored function writes
 		a.report(Write{Effect: Modified})
 	default:
@@ -152,6 +154,7 @@ func (a *analysis) define(node ast.StmtNode) {
 		} else {
 			a.write(n.Table, Shadowed)
 		}
+
 	case *ast.DropTableStmt:
 		effect := Dropped
 		if n.IfExists {
@@ -164,6 +167,7 @@ func (a *analysis) define(node ast.StmtNode) {
 		}
 	case *ast.DropDatabaseStmt:
 		a.report(Write{Database: n.Name.O, Effect: Dropped})
+
 	case *ast.RenameTableStmt:
 		for _, pair := range n.TableToTables {
 			a.rename(pair.OldTable, pair.NewTable)

@@ -75,6 +75,19 @@ func (m *Machine) ApplyEntry(index, term uint64, entry []byte) ([]Result, error)
 	return results, nil
 }
 
+// ApplyUntil is ApplyEntry for a restore to a moment. It omits the first command for which stop returns true,
+// and all later ones. stop also gets the store revision before the command. After a stop, the rest of the log
+// does not fit the state.
+func (m *Machine) ApplyUntil(index, term uint64, entry []byte, stop func(*command.Command, uint64) bool) (stopped bool, err error) {
+	m.stopBefore = func(cmd *command.Command, revision uint64) bool {
+		stopped = stopped || stop(cmd, revision)
+		return stopped
+	}
+	_, err = m.ApplyEntry(index, term, entry)
+	m.stopBefore = nil
+	return stopped, err
+}
+
 // LastWork returns the bytes that each command of the last applied entry spent, as counted for
 // CommandBudget. Only the goroutine that calls ApplyEntry may call it.
 func (m *Machine) LastWork() []int64 { return m.work }
@@ -107,6 +120,9 @@ func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result
 	results, m.work = make([]Result, 0, n), make([]int64, n)
 	start := m.tx.meter.total
 	err = command.ParseBatch(entry, func(cmd *command.Command) error {
+		if m.stopBefore != nil && m.stopBefore(cmd, m.meta.revision) {
+			return nil
+		}
 		if m.tx.entryFull(start) {
 			results = append(results, Result{Revision: m.meta.revision, Err: errEntryFull})
 			return nil
@@ -158,6 +174,11 @@ func (m *Machine) applyCommand(cmd *command.Command) (Result, error) {
 			r.Err = cached.err
 		}
 		return r, nil
+	}
+
+	// The session does not remember this rejection, so a retry can succeed at the new site.
+	if err := m.checkSite(cmd); err != nil {
+		return Result{Revision: m.meta.revision, Err: err}, nil
 	}
 
 	r, err := m.runApplier(h, cmd)

@@ -37,6 +37,7 @@ func registerBuiltins(r *Registry) {
 	r.Unaudited("each step is audited separately", KindSteps)
 	registerIdempotency(r)
 	registerClock(r)
+	registerSite(r)
 	r.OnClockBack(rewindRetries)
 	r.Handle(KindAbsent, "absent", AbsentSince, applyAbsent)
 	Payload[Absent](r, KindAbsent)

@@ -23,6 +23,7 @@ import (
 
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/watch"
 )
@@ -107,6 +108,7 @@ type Machine struct {
 	mu               sync.Mutex // guards the apply state down to the blank line
 	meta             meta
 	version          uint32
+	site             SiteMode
 	active           *overlay
 	tx               Tx
 	sessions         sessionTable
@@ -119,6 +121,10 @@ type Machine struct {
 	partiallyApplied bool          // an entry failed halfway, so the apply state must not be published
 	work             []int64       // see LastWork
 	dirtyTables      []bool        // by slot: has writes that Written does not report yet
+
+	// Offline tools set these for one entry, on the goroutine that applies it.
+	stopBefore  func(cmd *command.Command, revision uint64) bool // see ApplyUntil
+	restoration Restoration                                      // see FinishRestore
 
 	appliedVersion atomic.Uint32 // version, for readers that do not hold mu
 
@@ -263,7 +269,7 @@ func (m *Machine) adoptFile(h *handle, mt meta) (err error) {
 		frozen[i] = indexes[i].Freeze()
 	}
 
-	m.meta, m.version, m.sessions = mt, g.version, sessions
+	m.meta, m.version, m.site, m.sessions = mt, g.version, SiteOf(v).Mode, sessions
 	m.sessionCount.Store(int64(len(sessions.byID)))
 	m.indexes, m.frozenIndexes = indexes, frozen
 	m.active = newOverlay(tables)

@@ -42,6 +42,7 @@ type Registry struct {
 	auditor Auditor
 
 	restoreHooks   []func(*Tx, *Restoration) error
+	resumeHooks    []func(*Tx) error
 	clockBackHooks []func(tx *Tx, from int64)
 	clockStepHooks []func(tx *Tx, from int64)
 }
@@ -73,6 +74,8 @@ type kind struct {
 	feature string
 	// fieldsSince returns the cluster version that the fields of a payload need. Payload sets it.
 	fieldsSince func(payload []byte) (uint32, error)
+
+	periodic, afterHandover bool // set by the Registry's methods of these names
 }
 
 type indexDef struct {

@@ -18,6 +18,14 @@ type Restoration struct {
 	// Revision is the store revision of the restored state. The Restored command skips far enough ahead
 	// of it to exceed every revision of the lost state.
 	Revision uint64
+
+	// Lossless is set after a handover: the original has stopped, and this state has all its writes.
+	Lossless bool
+	// Held starts the copy in the mode SiteHeld.
+	Held bool
+	// Later is the newest known state of the original, after a restore to an earlier moment, and otherwise nil.
+	// Counters must continue above its values.
+	Later *View
 }
 
 // Gap returns the length of the period whose changes may be lost.
@@ -36,6 +44,28 @@ func Restored(taken time.Time, skip uint64) command.Command {
 	return command.Command{Kind: KindRestored, Payload: record.AppendUints(nil, uint64(taken.UnixNano()), skip)}
 }
 
+// FinishRestore applies Restored as the next entry of a state that no replica uses, and returns the new store
+// revision. The hooks get r, whose Revision it fills in.
+func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, err error) {
+	cmds := []command.Command{Restored(r.Taken, skip)}
+	if r.Held && m.appliedVersion.Load() < SiteSince { // an older binary would ignore the hold
+		cmds = append(cmds, SetClusterVersion(SiteSince))
+	}
+	for i := range cmds {
+		cmds[i].Time, cmds[i].Actor = r.Now.UnixNano(), "internal:restore"
+	}
+
+	m.SetConfiguration(0, nil) // clears the Raft configuration; persisted with the entry
+	m.restoration = r
+	index, _ := m.Applied()
+	results, err := m.ApplyEntry(index+1, 1, command.AppendBatch(nil, cmds))
+	m.restoration = Restoration{}
+	if err != nil {
+		return 0, err
+	}
+	return results[0].Revision, results[0].Err
+}
+
 func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	var taken, skip uint64
 	if err := record.DecodeUints("a command to finish a restore", cmd.Payload, &taken, &skip); err != nil {
@@ -49,7 +79,8 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 		Action: "restore",
 		Detail: "of " + time.Unix(0, int64(taken)).UTC().Format(time.RFC3339),
 	})
-	r := &Restoration{Taken: time.Unix(0, int64(taken)).UTC(), Now: time.Unix(0, tx.Time()).UTC(), Revision: m.meta.revision}
+	r := new(m.restoration)
+	r.Taken, r.Now, r.Revision = time.Unix(0, int64(taken)).UTC(), time.Unix(0, tx.Time()).UTC(), m.meta.revision
 	m.meta.revision += skip
 	for _, f := range m.reg.restoreHooks {
 		if err := f(tx, r); err != nil {
@@ -57,6 +88,11 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 		}
 	}
 
+	mode := SiteActive
+	if r.Held {
+		mode = SiteHeld
+	}
+	tx.setSite(mode)
 	tx.wrote = true // a restore is a change even if no hook wrote anything
 	return nil, nil
 }

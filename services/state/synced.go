@@ -84,6 +84,7 @@ func (m *Machine) rollback(s savepoint, results []Result, cause error) ([]Result
 	// Rebuild the sessions and indexes from the file.
 	v := m.View()
 	defer v.Release()
+	m.site = SiteOf(v).Mode
 	if err := m.sessions.load(v); err != nil {
 		return nil, m.halt(corrupt(m.opts.Path, err))
 	}

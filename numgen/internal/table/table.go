@@ -80,6 +80,7 @@ func Register(reg *state.Registry) {
 	reg.Unaudited("allocating IDs and leasing worker numbers is routine traffic",
 		KindAcquireWorker, KindExtendWorker, KindReleaseWorker, KindLeaseSegment, KindReturnSegment, KindAllocate)
 
+	reg.Periodic(KindExtendWorker, KindReleaseWorker)
 	reg.OnRestored(skipAfterRestore)
 	reg.OnClockBack(rewindCounters)
 	statetable.OnClockBack(reg, Workers, func(w *Worker, from, now int64) { w.Expires = max(w.Expires-(from-now)/1e6, 0) })

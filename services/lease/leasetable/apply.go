@@ -75,6 +75,7 @@ func Register(reg *state.Registry) *Owners {
 	reg.Handle(KindRevokeUnchanged, "lease_revoke_unchanged", revokeUnchangedSince, o.applyRevokeUnchanged)
 	reg.Unaudited("leases are short-lived, and the deletion of their keys is audited",
 		KindStep, KindExpire, KindGrant, KindRenew, KindRevoke, KindRevokeUnchanged)
+	reg.Periodic(KindStep, KindRenew)
 	reg.OnRestored(renewAll)
 	return o
 }

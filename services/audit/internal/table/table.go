@@ -47,4 +47,6 @@ func Register(reg *state.Registry) {
 	reg.Unaudited("trimming only enforces the retention limits", KindTrim)
 	reg.Unaudited("the payload consists of audit records", KindSeen)
 	reg.Quiet(KindSettings, KindTrim, KindSeen)
+	reg.Periodic(KindTrim)
+	reg.AfterHandover(KindSeen)
 }

@@ -63,6 +63,8 @@ func Register(reg *state.Registry) {
 
 	reg.AuditedAs(describe, KindInit, KindJoin, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
 	reg.Unaudited("it stores what nodes report about themselves", KindObserve)
+	reg.Periodic(KindObserve)
+	reg.AfterHandover(KindJoin, KindObserve, KindSetState, KindRemove, KindInvite, KindAdmit)
 	reg.OnRestored(clearMembership)
 	statetable.OnClockBack(reg, Invitations, func(i *Invitation, from, now int64) { i.Expires -= from - now })
 }

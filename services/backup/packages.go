@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"io"
 	"log/slog"
@@ -82,20 +80,4 @@ func (s *packageSet) save(p api.PackageFile, file *archive.Writer, content io.Wr
 		return err
 	}
 	return file.End()
-}
-
-func parsePackageHeader(head []byte) (p api.PackageFile, err error) {
-	if err := json.Unmarshal(head, &p); err != nil {
-		return p, errs.New(errs.Corrupt, "a package description cannot be read: %v", err)
-	}
-	return p, nil
-}
-
-func verifyPackage(p api.PackageFile, content io.Reader) error {
-	sum := sha256.New()
-	size, err := io.Copy(sum, content)
-	if err == nil && (size != p.Size || hex.EncodeToString(sum.Sum(nil)) != p.Hash) {
-		return errs.New(errs.Corrupt, "package %.64s in the backup does not match its hash", p.Hash)
-	}
-	return err
 }

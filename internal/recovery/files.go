@@ -1,7 +1,9 @@
-package backup
+package recovery
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -150,6 +152,22 @@ func parseStreamHeader(head []byte) (api.Stream, error) {
 		return api.Stream{}, errs.New(errs.Corrupt, "a stream description cannot be read: %v", err)
 	}
 	return api.Stream{Name: header.Config.Name, Messages: header.State.Messages, Bytes: header.State.Bytes}, nil
+}
+
+func parsePackageHeader(head []byte) (p api.PackageFile, err error) {
+	if err := json.Unmarshal(head, &p); err != nil {
+		return p, errs.New(errs.Corrupt, "a package description cannot be read: %v", err)
+	}
+	return p, nil
+}
+
+func verifyPackage(p api.PackageFile, content io.Reader) error {
+	sum := sha256.New()
+	size, err := io.Copy(sum, content)
+	if err == nil && (size != p.Size || hex.EncodeToString(sum.Sum(nil)) != p.Hash) {
+		return errs.New(errs.Corrupt, "package %.64s in the backup does not match its hash", p.Hash)
+	}
+	return err
 }
 
 // progressReader calls onRead after every Read.

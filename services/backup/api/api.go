@@ -135,6 +135,8 @@ type Checked struct {
 	Streams  []Stream  `json:"streams"`
 	// Incomplete lists what the backup lacks; see [Manifest.Omissions].
 	Incomplete []string `json:"incomplete,omitempty"`
+	// Periods lists what can be restored from a URL.
+	Periods []Period `json:"periods,omitempty"`
 }
 
 // Service summarizes one service's data in a backup.
@@ -162,4 +164,12 @@ type Restored struct {
 	Streams  []Stream `json:"streams"`
 	// Incomplete lists what the backup lacks; see [Manifest.Omissions].
 	Incomplete []string `json:"incomplete,omitempty"`
+
+	// Moment is the time to which all but the streams have returned, and AtRevision the store revision at that time.
+	Moment     time.Time `json:"moment"`
+	AtRevision uint64    `json:"at_revision"`
+	// Held says that the copy waits for `nekoq cluster resume`.
+	Held bool `json:"held"`
+	// KeptCA says that a cluster created in Dir has the original's CA.
+	KeptCA bool `json:"kept_ca"`
 }

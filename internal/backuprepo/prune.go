@@ -1,0 +1,76 @@
+package backuprepo
+
+import (
+	"context"
+	"path"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// concurrentDeletes lets the segments of a day go in a few minutes.
+const concurrentDeletes = 16
+
+// Expired returns how many of the oldest full backups are not needed to restore any moment since cutoff. The
+// first that stays is complete. A backup that a wrong clock has dated after now expires with the next one.
+func Expired(bases []Base, cutoff, now time.Time) (n int) {
+	for i, b := range bases {
+		switch {
+		case b.Time.After(now.Add(time.Minute)):
+		case b.Time.After(cutoff):
+			return n
+		case !b.Incomplete:
+			n = i
+		}
+	}
+	return n
+}
+
+// Prune deletes the first n of the full backups, and what only they needed. inUse has the packages of the current state.
+func (r *Repo) Prune(ctx context.Context, bases []Base, n int, inUse map[string]int64) error {
+	// The backups go first, so that an interruption leaves none whose log is missing.
+	for _, b := range bases[:n] {
+		if err := r.Store.Delete(ctx, r.Path(b.Name())); err != nil {
+			return err
+		}
+	}
+
+	deletes, deleting := errgroup.WithContext(ctx)
+	deletes.SetLimit(concurrentDeletes)
+	for s, err := range r.Segments(deleting, 0, nil) {
+		if err != nil || s.Last >= bases[n].Index {
+			deletes.Go(func() error { return err })
+			break
+		}
+		deletes.Go(func() error { return r.Store.Delete(deleting, r.Path(s.Name())) })
+	}
+	if err := deletes.Wait(); err != nil {
+		return err
+	}
+	return r.prunePackages(ctx, bases[n], inUse)
+}
+
+// prunePackages keeps the packages of the oldest full backup, and those stored since: a package is stored again
+// when it comes back into use.
+func (r *Repo) prunePackages(ctx context.Context, oldest Base, inUse map[string]int64) error {
+	m, err := r.Manifest(ctx, oldest)
+	if err != nil {
+		return err
+	}
+	needed := map[string]bool{}
+	for _, p := range m.Packages {
+		needed[p.Hash] = true
+	}
+
+	const clockSkew = time.Hour
+	for object, err := range r.Store.List(ctx, r.Path("packages"), "") {
+		hash := path.Base(object.Name)
+		if _, used := inUse[hash]; err == nil && !used && !needed[hash] && object.Modified.Before(oldest.Time.Add(-clockSkew)) {
+			err = r.Store.Delete(ctx, object.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

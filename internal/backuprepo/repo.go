@@ -1,0 +1,230 @@
+// Package backuprepo defines how the backups of a cluster are laid out in an object store.
+//
+//	CLUSTER/base/INDEX-TIME-REVISION       a full backup: a backup file without the content of packages
+//	CLUSTER/log/…/…/LAST-TIME-FIRST-BYTES  a segment: the applied log entries from FIRST to LAST
+//	CLUSTER/packages/HASH                  the package of an app
+//	CLUSTER/promoted                       exists once a standby has taken over
+//
+// Segments are ordered by their last index, so that listing after an index finds all that follows it, even
+// where the segments of two leaders overlap. Its leading digits are directories, which keeps each one small.
+//
+// Every object is an age file. Its file key is encrypted with the cluster key and bound to the object's
+// name, so an object that was altered, renamed or copied from another cluster does not open.
+package backuprepo
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"filippo.io/age"
+
+	"nekoq/internal/objectstore"
+	"nekoq/services/errs"
+	"nekoq/services/seal"
+)
+
+// Repo is the part of a store that belongs to one cluster. It is safe for concurrent use.
+type Repo struct {
+	Store   objectstore.Store
+	Cluster string
+	Keys    *seal.Keyring
+}
+
+// Find returns the Repo of a cluster. Without its ID, the store must have only one, apart from those whose
+// standby was promoted.
+func Find(ctx context.Context, store objectstore.Store, cluster string, keys *seal.Keyring) (*Repo, error) {
+	dirs, err := store.Dirs(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var all, current []*Repo
+	var choices []string
+	for _, dir := range dirs {
+		r := &Repo{store, dir, keys}
+		bases, _, err := r.Bases(ctx)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(bases) == 0:
+			continue
+		case dir == cluster:
+			return r, nil
+		}
+		all, choices = append(all, r), append(choices, dir+" (last full backup at "+FormatTime(bases[len(bases)-1].Time)+")")
+		if standby, _ := r.PromotedStandby(ctx); standby == "" {
+			current = append(current, r)
+		}
+	}
+
+	switch {
+	case len(all) == 0:
+		return nil, errs.New(errs.NotFound, "the URL has no full backup (CLUSTER-ID/base/…), so nothing can be restored; compare it with backup.url")
+	case cluster != "":
+		return nil, errs.New(errs.NotFound, "the URL has no full backup of cluster %.64q, only of %s", cluster, strings.Join(choices, ", "))
+	case len(all) == 1:
+		return all[0], nil
+	case len(current) == 1:
+		return current[0], nil
+	}
+	return nil, errs.New(errs.InvalidArgument, "the URL has the backups of %d clusters; choose one with --cluster: %s", len(all), strings.Join(choices, ", "))
+}
+
+// Path returns the name of an object in the store.
+func (r *Repo) Path(name string) string { return r.Cluster + "/" + name }
+
+// Stream stores what write produces, which is about size bytes.
+func (r *Repo) Stream(ctx context.Context, name string, size int64, write func(io.Writer) error) error {
+	in, out := io.Pipe()
+	stored := make(chan error)
+	go func() {
+		err := r.Store.Put(ctx, r.Path(name), in, size)
+		in.CloseWithError(err)
+		stored <- err
+	}()
+
+	err := r.encrypt(name, out, write)
+	if err != nil {
+		out.CloseWithError(errs.From(err)) // a store could take a bare io.ErrUnexpectedEOF for the end
+		<-stored
+		return err
+	}
+	_ = out.Close()
+	return <-stored
+}
+
+func (r *Repo) encrypt(name string, out io.Writer, write func(io.Writer) error) error {
+	w, err := age.Encrypt(out, clusterKey{r.Keys, r.Path(name)})
+	if err != nil {
+		return err
+	}
+	if err := write(w); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// Read passes the content of an object to read. Its errors name the object.
+func (r *Repo) Read(ctx context.Context, name string, read func(io.Reader) error) error {
+	stored, err := r.Store.Get(ctx, r.Path(name))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stored.Close() }()
+
+	content := &authenticated{ctx: ctx}
+	content.plain, content.err = age.Decrypt(stored, clusterKey{r.Keys, r.Path(name)})
+	if content.err == nil {
+		err = read(content)
+	}
+
+	switch known, ok := errors.AsType[*errs.Error](content.err); {
+	case ok:
+		return known
+	case content.err != nil:
+		return errs.New(errs.Corrupt, "object %s is damaged or truncated, or is no part of a backup", r.Path(name))
+	case errs.Has(err, errs.Corrupt):
+		return errs.New(errs.Corrupt, "object %s: %s", r.Path(name), errs.From(err).Message)
+	}
+	return err
+}
+
+// authenticated remembers why decryption failed, which the readers above it may reword.
+type authenticated struct {
+	ctx   context.Context
+	plain io.Reader
+	err   error
+}
+
+func (a *authenticated) Read(p []byte) (int, error) {
+	n, err := a.plain.Read(p)
+	if a.ctx.Err() != nil {
+		err = errs.From(a.ctx.Err())
+	}
+	if err != nil && err != io.EOF {
+		a.err = err
+	}
+	return n, err
+}
+
+// Check reads a whole object, which proves that it is intact.
+func (r *Repo) Check(ctx context.Context, name string) error {
+	return r.Read(ctx, name, func(content io.Reader) error {
+		_, err := io.Copy(io.Discard, content)
+		return err
+	})
+}
+
+// clusterKey is the age.Recipient and age.Identity of one object.
+type clusterKey struct {
+	keys   *seal.Keyring
+	object string
+}
+
+const stanzaType = "nekoq-cluster-key"
+
+func (k clusterKey) Wrap(fileKey []byte) ([]*age.Stanza, error) {
+	keys := k.keys.Keys()
+	if len(keys) == 0 {
+		return nil, errs.New(errs.FailedPrecond, "backups to backup.url are encrypted, but this cluster has no cluster key: "+
+			"give all nodes the same key (secrets.key_file), or secure the cluster with `nekoq cluster secure`")
+	}
+	active := keys[len(keys)-1]
+	body, err := seal.NewKeyring(active).Seal("backup/"+k.object, fileKey)
+	return []*age.Stanza{{Type: stanzaType, Args: []string{active.ID()}, Body: body}}, err
+}
+
+func (k clusterKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+	if len(stanzas) != 1 || stanzas[0].Type != stanzaType || len(stanzas[0].Args) != 1 {
+		return nil, age.ErrIncorrectIdentity
+	}
+	fileKey, err := k.keys.Open("backup/"+k.object, stanzas[0].Body)
+	switch {
+	case errors.Is(err, seal.ErrNoKey):
+		return nil, errs.New(errs.FailedPrecond, "object %s is encrypted with cluster key %.8s, which the key file lacks: "+
+			"use the current secrets/cluster.key of that cluster", k.object, stanzas[0].Args[0])
+	case err != nil:
+		return nil, errs.New(errs.Corrupt, "object %s is damaged, was renamed, or belongs to another cluster", k.object)
+	}
+	return fileKey, nil
+}
+
+const promotedMarker = "promoted"
+
+// MarkPromoted tells the cluster that the standby with this ID takes over.
+func (r *Repo) MarkPromoted(ctx context.Context, standby string) error {
+	var object bytes.Buffer
+	err := r.encrypt(promotedMarker, &object, func(w io.Writer) error {
+		_, err := io.WriteString(w, standby)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.put(ctx, promotedMarker, object.Bytes())
+}
+
+func (r *Repo) put(ctx context.Context, name string, encrypted []byte) error {
+	return r.Store.Put(ctx, r.Path(name), bytes.NewReader(encrypted), int64(len(encrypted)))
+}
+
+// UnmarkPromoted withdraws a promotion that was not carried out.
+func (r *Repo) UnmarkPromoted(ctx context.Context) error {
+	return r.Store.Delete(ctx, r.Path(promotedMarker))
+}
+
+// PromotedStandby returns the ID of the standby that has taken over, or "".
+func (r *Repo) PromotedStandby(ctx context.Context) (standby string, err error) {
+	err = r.Read(ctx, promotedMarker, func(content io.Reader) error {
+		id, err := io.ReadAll(io.LimitReader(content, 256))
+		standby = string(id)
+		return err
+	})
+	if errs.Has(err, errs.NotFound) {
+		return "", nil
+	}
+	return standby, err
+}

@@ -1,0 +1,69 @@
+package api
+
+import (
+	"time"
+
+	"nekoq/services/auth"
+	"nekoq/services/operation"
+)
+
+// GetStatus, Upload and Handover concern the backups at backup.url. The leader responds to them.
+var (
+	GetStatus = operation.Call[ListRequest, Status]{
+		Name: "backup.status", Method: 0x0d03, Route: "GET /v1/system/backups/status", InMaintenance: true,
+		Summary: "Get the lag of the backups, and the periods that can be restored",
+		Text:    "The leader responds, unless the request names a node.",
+		Needs:   operation.OnSystem[ListRequest](auth.Read, "backup"),
+	}
+	Upload = operation.Call[SaveRequest, File]{
+		Name: "backup.upload", Method: 0x0d04, Route: "POST /v1/system/backups/upload", Status: 201, InMaintenance: true,
+		Noted: "backup", Effect: operation.Repeat, Long: true,
+		Summary: "Upload a full backup to backup.url",
+		Text:    "Only the leader uploads, and other nodes forward the request to it.",
+		Needs:   operation.OnSystem[SaveRequest](auth.Admin, "backup"),
+	}
+	Handover = operation.Call[HandoverRequest, Status]{
+		Name: "system.handover", Method: 0x0d05, Route: "POST /v1/system/cluster/handover", InMaintenance: true,
+		Effect: operation.Repeat, Long: true,
+		Summary: "Hand the cluster over to its standby, or undo that",
+		Text: "The cluster stops serving, also after a restart, and uploads all that the standby lacks. " +
+			"Other nodes forward the request to the leader. After a failure, repeat or undo it.",
+		Needs: operation.OnSystem[HandoverRequest](auth.Admin, "cluster"),
+	}
+)
+
+// HandoverRequest is the request of [Handover].
+type HandoverRequest struct {
+	operation.OnNode
+	Undo  bool `json:"undo,omitempty" doc:"Serve again, unless the standby was promoted."`
+	Force bool `json:"force,omitempty" doc:"With undo: serve again although the store cannot be reached. The standby must not be promoted."`
+}
+
+// MaxPeriods limits Status.Periods to the newest ones.
+const MaxPeriods = 1000
+
+// Status describes the backups of a cluster.
+type Status struct {
+	Node      string `json:"node" doc:"ID of the responding node."`
+	ClusterID string `json:"cluster_id" doc:"ID under which the cluster's backups are stored."`
+	Site      string `json:"site" enum:"active,held,handing_over,handed_over,replaced" doc:"Mode of the cluster. A held cluster takes no backups."`
+	URL       string `json:"url" doc:"The node's backup.url; empty if none is configured."`
+	Dir       string `json:"dir" doc:"The node's backup.dir; empty if none is configured."`
+	Key       string `json:"key,omitempty" doc:"ID of the cluster key that encrypts new uploads."`
+
+	Continuous    bool               `json:"continuous" doc:"Whether the log is uploaded between full backups."`
+	Lag           operation.Duration `json:"lag" doc:"How long the upload of the log has been behind; 0s while it keeps up."`
+	UploadedIndex uint64             `json:"uploaded_index" doc:"Index of the last uploaded log entry."`
+	Gap           bool               `json:"gap" doc:"Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup."`
+
+	LastFull *time.Time `json:"last_full,omitempty" doc:"Time of the last successful full backup."`
+	Periods  []Period   `json:"periods" doc:"Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first."`
+	Error    string     `json:"error,omitempty" doc:"Why the last upload or backup failed."`
+}
+
+// Period is a span of time in which every moment can be restored.
+type Period struct {
+	From        time.Time `json:"from" doc:"First moment."`
+	To          time.Time `json:"to" doc:"Last moment. It equals the first for a full backup without a log."`
+	FullBackups int       `json:"full_backups" doc:"Number of full backups in the period."`
+}

@@ -18,6 +18,15 @@ func (s *Service) Insist() { s.rejectWhileDisabled.Store(true) }
 // for the cluster's creator, given as its ID and the hash of its secret. A cluster restored from a backup
 // keeps its users, and root gets the token. Begin may be retried.
 func (s *Service) Begin(ctx context.Context, tokenID string, tokenHash []byte) error {
+	return s.begin(ctx, tokenID, tokenHash, false /* keepSessions */)
+}
+
+// BeginAsSuccessor is Begin for a restored cluster that replaces the original, whose logins and refresh tokens stay valid.
+func (s *Service) BeginAsSuccessor(ctx context.Context, tokenID string, tokenHash []byte) error {
+	return s.begin(ctx, tokenID, tokenHash, true /* keepSessions */)
+}
+
+func (s *Service) begin(ctx context.Context, tokenID string, tokenHash []byte, keepSessions bool) error {
 	ctx = replica.AsNode(ctx, "auth")
 	user := accesstable.UserSettings{Name: accesstable.Root, Changes: accesstable.SetRoles, Roles: []string{accesstable.Root}}
 	token := accesstable.Token{ID: tokenID, Hash: tokenHash, User: accesstable.Root, Name: "first start of the cluster"}
@@ -33,6 +42,9 @@ func (s *Service) Begin(ctx context.Context, tokenID string, tokenHash []byte) e
 		return err
 	}
 
+	if d.Enabled && keepSessions {
+		return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true })
+	}
 	if d.Enabled { // use a new session key, so that sessions are not shared with the backup's cluster
 		return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret, meta.Stays = newSecret(), true })
 	}

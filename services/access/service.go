@@ -69,7 +69,10 @@ func (c Config) Validate() []error {
 }
 
 // Register declares the tables and commands.
-func Register(reg *state.Registry) { accesstable.Register(reg) }
+func Register(reg *state.Registry) {
+	accesstable.Register(reg)
+	reg.AfterHandover(accesstable.KindSessionAdd) // a session is valid without its row
+}
 
 // IsCommand reports whether a command belongs to this service.
 func IsCommand(kind command.Kind) bool { return kind>>8 == accesstable.KindEnable>>8 }

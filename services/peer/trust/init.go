@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/identity"
@@ -33,6 +34,8 @@ type FirstStart struct {
 	// RootToken is the ID of the root user's token, and RootHash the hash of its secret.
 	RootToken string `json:"root_token"`
 	RootHash  []byte `json:"root_hash"`
+	// KeepSessions keeps the logins of a restored state valid, along with its CA.
+	KeepSessions bool `json:"keep_sessions,omitempty"`
 }
 
 // Founder initializes a new cluster in the data directory of its first node.
@@ -47,7 +50,8 @@ type Founder struct {
 	RootToken string
 	RootHash  []byte
 	Now       time.Time
-	// Authority is an externally issued CA for the cluster. If nil, a CA is generated.
+	// Authority is an externally issued CA for the cluster. If nil, a CA is generated, unless
+	// KeepAuthorities has left some.
 	Authority *pki.Authority
 
 	authEnabled bool // keeps authentication on without a RootToken; set by Refound
@@ -59,8 +63,14 @@ type Invited struct {
 	Token string `json:"token"`
 }
 
-// Check returns an error if the data directory already belongs to a node.
-func (f *Founder) Check() error { return checkUnused(f.DataDir) }
+// Check returns an error if the data directory already belongs to a node, or has kept a CA that Authority would replace.
+func (f *Founder) Check() error {
+	if f.Authority != nil && isFileOrNonEmptyDir(f.keptPath()) {
+		return errs.New(errs.Conflict, "the restore into %s has kept the original's CA; omit --ca-cert, or delete %s to use another CA",
+			f.DataDir, f.keptPath())
+	}
+	return checkUnused(f.DataDir)
+}
 
 // Found initializes the cluster: it writes the CA, the cluster key and invitations for the other nodes.
 // The node can then be started. A LocalSwitch directory keeps its data and its cluster keys.
@@ -84,22 +94,17 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
 	cluster = hex.EncodeToString(id[:])
-	authority, pin, err := NewAuthority(cluster, f.Authority, keys, f.Now)
+	t, kept, err := f.authorities(cluster, keys)
 	if err != nil {
 		return "", nil, err
 	}
-	t := table.Trust{
-		Phase:       table.Secure,
-		Authorities: []table.Authority{authority},
-		Signer:      pin,
-		Key:         SealingKey(keys),
-		Identities:  f.RootToken != "" || f.authEnabled,
-	}
+	t.Phase, t.Key = table.Secure, SealingKey(keys)
+	t.Identities = t.Identities || f.RootToken != "" || f.authEnabled
 	if len(f.Others) > 0 {
 		t.First = uint64(len(f.Others) + 1)
 	}
 
-	first := FirstStart{RootToken: f.RootToken, RootHash: f.RootHash}
+	first := FirstStart{RootToken: f.RootToken, RootHash: f.RootHash, KeepSessions: kept}
 	for _, node := range f.Others {
 		token, i, err := NewInvitation(TokenPin(cluster, t), node, f.Now.Add(InvitationLife), f.Address)
 		if err != nil {
@@ -109,7 +114,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 		first.Invitations = append(first.Invitations, record.Encode(&i))
 	}
 
-	k := &Keeper{deps: Deps{NodeID: f.NodeID, Folder: dir, Keys: keys}}
+	k := &Keeper{deps: Deps{NodeID: f.NodeID, Folder: dir, Keys: keys, Clock: clock.System()}}
 	snap, err := k.newSnapshot(cluster, t)
 	if err == nil {
 		err = errors.Join(saveTrust(dir, snap), os.RemoveAll(filepath.Join(dir, signedFile)),
@@ -118,8 +123,10 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	_, err = identity.Open(f.DataDir, f.NodeID) // written last, since it marks the directory as a node's
-	return cluster, invited, err
+	if _, err := identity.Open(f.DataDir, f.NodeID); err != nil { // written last, since it marks the directory as a node's
+		return "", nil, err
+	}
+	return cluster, invited, os.RemoveAll(f.keptPath())
 }
 
 // Refound turns a node of a secure cluster into the first node of a new cluster. Its Raft log and

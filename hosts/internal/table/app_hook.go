@@ -143,7 +143,11 @@ func skipHook(app *App, release *Release) {
 }
 
 // loseUnfinishedHooks keeps a restored cluster from repeating a hook that ran after its backup was taken.
-func loseUnfinishedHooks(tx *state.Tx, _ *state.Restoration) error {
+func loseUnfinishedHooks(tx *state.Tx, r *state.Restoration) error {
+	if r.Lossless {
+		return nil
+	}
+
 	var apps []*App
 	err := ScanApps(tx, "", "", func(app *App) (bool, error) {
 		if app.Hook != 0 || app.Rollout != nil {

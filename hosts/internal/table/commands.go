@@ -255,7 +255,11 @@ func eachOpenResult(tx *state.Tx, host string, fn func(*execution, *Result) erro
 
 // endUnfinished keeps a restored cluster from continuing the commands in its backup, which may be
 // older than the journals of the hosts.
-func endUnfinished(tx *state.Tx, _ *state.Restoration) error {
+func endUnfinished(tx *state.Tx, r *state.Restoration) error {
+	if r.Lossless {
+		return nil
+	}
+
 	var ids []uint64
 	err := ScanCommands(tx, nil, func(c *Command) bool {
 		if c.Finished == 0 {

@@ -206,7 +206,11 @@ func applyUpdateUplink(tx *state.Tx, p Parent) ([]byte, error) {
 
 // leaveTree detaches a restored cluster and changes its ID. The original may still be running, and
 // the copy has forgotten which of the parent's commands were executed since the backup.
-func leaveTree(tx *state.Tx, _ *state.Restoration) error {
+func leaveTree(tx *state.Tx, r *state.Restoration) error {
+	if r.Lossless {
+		return nil
+	}
+
 	u, err := GetUplink(tx)
 	if err != nil || u.ID == "" {
 		return err

@@ -1,6 +1,9 @@
 package table
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
 	"math"
 	"math/bits"
 	"time"
@@ -51,6 +54,15 @@ func readRestoreRecord(r state.Reader) (rec restoreRecord, ok bool, err error) {
 // skipAfterRestore advances timestamps, element numbers and counters past the values that may have been
 // issued since the backup.
 func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
+	if r.Lossless {
+		return nil
+	}
+	if r.Later != nil {
+		if err := adoptLater(tx, r.Later); err != nil {
+			return err
+		}
+	}
+
 	high := r.Now.Add(restoreTimeMargin).UnixMilli()
 	tx.Put(Meta, restoredKey, record.AppendUints(nil, uint64(r.Now.Unix()), uint64(high)))
 
@@ -77,6 +89,72 @@ func skipAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	return nil
 }
 
+// adoptLater takes the element numbers, worker leases and counters from a later state of the same cluster.
+func adoptLater(tx *state.Tx, later state.Reader) error {
+	e, err := readElementCounts(tx)
+	newest, laterErr := readElementCounts(later)
+	if err := cmp.Or(err, laterErr); err != nil {
+		return err
+	}
+	e.last = max(e.last, newest.last)
+	tx.Put(Meta, elementsKey, record.Encode(&e))
+
+	for _, t := range []state.TableID{Workers, Holders} {
+		later.Scan(t, nil, nil, func(key, row []byte) bool {
+			tx.Put(t, bytes.Clone(key), bytes.Clone(row))
+			return true
+		})
+	}
+
+	listErr := List(later, "", "", func(g Generator) bool {
+		err = adoptCounter(tx, later, &g)
+		return err == nil
+	})
+	return cmp.Or(err, listErr)
+}
+
+// adoptCounter raises a counter, in each of its periods, to that of the later generator with the same name.
+// That may have been deleted and created again, but its users see one series of numbers.
+func adoptCounter(tx *state.Tx, later state.Reader, successor *Generator) error {
+	g, ok, err := Get(tx, successor.Name)
+	if err != nil || !ok {
+		return err
+	}
+	c, err := getCounter(tx, g.Element)
+	newest, laterErr := getCounter(later, successor.Element)
+	if err := cmp.Or(err, laterErr); errs.Has(err, errs.NotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+
+	if g.Options.Reset != successor.Options.Reset { // their periods cannot be compared
+		c.next = max(c.next, newest.next)
+		c.put(tx, g.Element)
+		return nil
+	}
+
+	// raise records that a period has reached at least next, and returns what it has reached.
+	raise := func(period, next uint64) uint64 {
+		if row, ok := tx.Get(Periods, freeKey(g.Element, period)); ok {
+			next = max(next, binary.BigEndian.Uint64(row))
+		}
+		counter{period: period, next: next}.leavePeriod(tx, g.Element)
+		return next
+	}
+	later.Scan(Periods, elementKey(successor.Element), elementKey(successor.Element+1), func(key, next []byte) bool {
+		raise(binary.BigEndian.Uint64(key[4:]), binary.BigEndian.Uint64(next))
+		return true
+	})
+	if newest.period != c.period {
+		raise(c.period, c.next)
+		c.period, c.next = newest.period, raise(newest.period, c.start)
+	}
+	c.next = max(c.next, newest.next)
+	c.put(tx, g.Element)
+	return nil
+}
+
 // skipNumbers advances the counter of g, if it has one, by at most half of its remaining numbers.
 func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
 	c, err := getCounter(tx, g.Element)
@@ -90,8 +168,9 @@ func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
 	// counter that resets is unknown, so its estimate uses only the count of the current period.
 	issued, minSkip, gap, age := c.next-c.start, uint64(minSkipped), uint64(1), uint64(1)
 	if c.period == 0 {
-		gap = uint64(r.Gap()/time.Second) + 1
-		age = uint64(max(r.Taken.Unix()-g.Created/int64(time.Second), 0)) + 1
+		known := counterKnownUntil(g, r)
+		gap = uint64(max(r.Now.Sub(known), 0)/time.Second) + 1
+		age = uint64(max(known.Unix()-g.Created/int64(time.Second), 0)) + 1
 	}
 	if g.underlyingKind() == idgen.Segment { // each node and client leases a block at a time
 		minSkip = 100 * max(uint64(g.Options.MinStep), minSkipped)
@@ -106,6 +185,14 @@ func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
 	}
 	c.put(tx, g.Element)
 	return nil
+}
+
+// counterKnownUntil returns the time of the newest state that has the counter of g.
+func counterKnownUntil(g *Generator, r *state.Restoration) time.Time {
+	if r.Later != nil && NextNumber(r.Later, g.Element) != 0 {
+		return time.Unix(0, r.Later.Time())
+	}
+	return r.Taken
 }
 
 // skipAtPeriodStart returns how many numbers to skip when a counter enters a new period. If the period

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"math"
+
 	"nekoq/internal/statetable"
 	"nekoq/services/state"
 )
@@ -10,7 +12,11 @@ const restoredReason = "the state was restored, and how this run ended is not kn
 
 // resetAfterRestore prevents jobs from repeating work that they may have done since the backup. Due times
 // until now are skipped as if the job had been paused, and open runs end as lost.
-func resetAfterRestore(tx *state.Tx, _ *state.Restoration) error {
+func resetAfterRestore(tx *state.Tx, r *state.Restoration) error {
+	if r.Lossless && !r.Held {
+		return endRunsOfNodes(tx)
+	}
+
 	rt := newRunTx(tx)
 	for _, h := range holderIndexOf(tx).tree.Items() {
 		markGone(tx, h.id)
@@ -24,15 +30,79 @@ func resetAfterRestore(tx *state.Tx, _ *state.Restoration) error {
 		if err := rt.abandonRuns(head, plan, job); err != nil {
 			return err
 		}
-		if head.Rules.AfterEnd { // the delay restarts, as if a run had just ended
-			plan.Cursor = max(plan.Cursor, rt.now)
+		if r.Later != nil { // targets take a run's number as its idempotency key
+			later, _, err := statetable.Read[Plan](r.Later, Plans, key32(job))
+			if err != nil {
+				return err
+			}
+			plan.Seq = max(plan.Seq, later.Seq)
 		}
-		if !plan.Paused {
-			plan.Paused = true
-			endSpan(tx, job, plan, head.Version)
-			plan.Paused = false
+		skipDueTimes(tx, head, plan, job)
+	}
+	rt.flush()
+	return nil
+}
+
+// skipAfterHold skips the times that were due while the cluster was held.
+func skipAfterHold(tx *state.Tx) error {
+	for _, job := range statetable.Keys(tx, Plans, nil, nil, decodeKey32) {
+		head, plan, err := readExistingJob(tx, job)
+		if err != nil {
+			return err
 		}
-		putPlan(tx, job, plan)
+		// No due time was decided during the hold, so it covers all spans, also those of edits.
+		for i := range plan.Past {
+			plan.Past[i].Paused = true
+		}
+		skipDueTimes(tx, head, plan, job)
+	}
+	return nil
+}
+
+// skipDueTimes stores plan as if the job had been paused until now.
+func skipDueTimes(tx *state.Tx, head *Head, plan *Plan, job uint32) {
+	if head.Rules.AfterEnd { // the delay restarts, as if a run had just ended
+		plan.Cursor = max(plan.Cursor, nowMillis(tx))
+	}
+	if !plan.Paused {
+		plan.Paused = true
+		endSpan(tx, job, plan, head.Version)
+		plan.Paused = false
+	}
+	putPlan(tx, job, plan)
+}
+
+// endRunsOfNodes ends the attempts that the old site's nodes were executing at a handover. They may have
+// taken effect, so they are not retried. Workers keep their runs, and report them to the new site.
+func endRunsOfNodes(tx *state.Tx) error {
+	var lost []RunKey
+	for _, h := range holderIndexOf(tx).tree.Items() {
+		if h.Node != "" {
+			markGone(tx, h.id)
+			lost = append(lost, runsHeldBy(tx, h.id, math.MaxInt)...)
+		}
+	}
+
+	rt := newRunTx(tx)
+	for _, k := range lost {
+		run, open, err := statetable.Read[Run](tx, Runs, k.bytes())
+		if err != nil {
+			return err
+		}
+		if !open {
+			continue
+		}
+		head, plan, err := readExistingJob(tx, k.Job)
+		if err != nil {
+			return err
+		}
+
+		once := *head
+		once.Rules.FailLost = true
+		if err := rt.endAttempt(&once, plan, k, &run, Result{Outcome: Lost, Reason: restoredReason}, false /* unresponsive */); err != nil {
+			return err
+		}
+		putPlan(tx, k.Job, plan)
 	}
 	rt.flush()
 	return nil

@@ -215,6 +215,7 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 
 	leases.OnRevoke(leasetable.OwnerScheduling, onLeasesEnded)
 	reg.OnRestored(resetAfterRestore)
+	reg.OnResumed(skipAfterHold)
 	reg.OnClockBack(beginRewind)
 	areas.AddUser("jobs", func(r state.Reader, area string) bool {
 		return statetable.Any(r, Jobs, prefixStart(area), prefixEnd(area))

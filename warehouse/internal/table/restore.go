@@ -26,12 +26,20 @@ type revisionGap struct {
 
 // skipRevisions advances the key revision by as much as the restore advanced the store revision, and records the gap.
 func skipRevisions(tx *state.Tx, r *state.Restoration) error {
+	if r.Lossless {
+		return nil
+	}
+
 	w, err := newHookWriter(tx, tx.Time(), "internal:restore")
 	if err != nil {
 		return err
 	}
 	from := w.meta.Revision - 1
-	w.meta.Revision += tx.Revision() - r.Revision
+	skip, err := revisionsToSkip(tx, r, from)
+	if err != nil {
+		return err
+	}
+	w.meta.Revision += skip
 
 	// A migration's copy keeps the source's revisions, and skips ahead when it is opened.
 	imported, err := ReadImport(tx)
@@ -39,7 +47,7 @@ func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 		return err
 	}
 	if imported.Active() {
-		imported.prior = max(imported.prior, from) + tx.Revision() - r.Revision
+		imported.prior = max(imported.prior, from) + skip
 		imported.write(tx)
 		return nil
 	}
@@ -52,6 +60,18 @@ func skipRevisions(tx *state.Tx, r *state.Restoration) error {
 	w.finish()
 	revisionGap{from, w.meta.Revision, r.Revision, tx.Next()}.write(tx)
 	return nil
+}
+
+// revisionsToSkip returns how far the key revision from must advance. It keeps at least the distance from
+// r.Later that the store revision has, also if a migration has made it grow faster than that.
+func revisionsToSkip(tx *state.Tx, r *state.Restoration, from uint64) (uint64, error) {
+	skip := tx.Revision() - r.Revision
+	if r.Later == nil {
+		return skip, nil
+	}
+	later, err := ReadMeta(r.Later)
+	distance := tx.Revision() - min(r.Later.Revision(), tx.Revision())
+	return max(from+skip, later.Revision+distance) - from, err
 }
 
 func (g revisionGap) write(tx *state.Tx) {
@@ -80,7 +100,7 @@ func findGap(r state.Reader, match func(revisionGap) bool) (g revisionGap, found
 		if parseErr != nil {
 			return true // not written by a restore
 		}
-		skipped := rec.ModRevision - from // the same for both kinds of revision
+		skipped := min(rec.ModRevision-from, rec.StoreRevision) // the store revision skipped no more
 		g = revisionGap{from: from, to: rec.ModRevision, storeFrom: rec.StoreRevision - skipped, storeTo: rec.StoreRevision}
 		found = match(g)
 		return !found

@@ -71,14 +71,14 @@ func (p *pool) preferLeader(info *wire.ServerInfo) {
 	for i, ep := range *p.endpoints.Load() {
 		conn := ep.openConn()
 		switch {
-		case conn != nil && conn.ServerInfo().NodeID != info.Leader:
+		case conn != nil && !reachesLeader(conn, info):
 			continue
 		case conn == nil && (ep.addr != info.LeaderEndpoint || !ep.ready()):
 			continue
 		case conn == nil:
 			var err error
 			deadline, _ := ctx.Deadline()
-			if _, conn, err = ep.getConn(ctx, deadline); err != nil || conn.ServerInfo().NodeID != info.Leader {
+			if _, conn, err = ep.getConn(ctx, deadline); err != nil || !reachesLeader(conn, info) {
 				continue
 			}
 		}
@@ -86,6 +86,13 @@ func (p *pool) preferLeader(info *wire.ServerInfo) {
 		p.current.Store(uint32(i))
 		return
 	}
+}
+
+// reachesLeader reports whether conn goes to the leader that info names. The endpoints may include another
+// site, whose nodes have the same IDs. A cluster that was still forming has named no ID.
+func reachesLeader(conn *wire.Conn, info *wire.ServerInfo) bool {
+	server := conn.ServerInfo()
+	return server.NodeID == info.Leader && (server.ClusterID == info.ClusterID || server.ClusterID == "")
 }
 
 // openConn returns a connection that is already open, to the preferred endpoint if possible, or nil.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"nekoq/server/internal/site"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/telemetry"
 )
@@ -94,8 +95,12 @@ func (b banner) lines() []bannerLine {
 		authentication = "required"
 	}
 
-	return append(b.listenerLines(),
+	lines := append(b.listenerLines(),
 		bannerLine{"Data directory", "data_dir", dir}, bannerLine{"Authentication", "authentication", authentication})
+	if mode := b.site.Mode(); !site.IsActive(mode) {
+		lines = append(lines, bannerLine{"Site", "site", site.Describe(mode)})
+	}
+	return lines
 }
 
 // listenerLines returns one line for each listener that is enabled.

@@ -29,9 +29,13 @@ func (c cluster) Others() (ids []string) {
 	return ids
 }
 
-// Admit rejects new work while this node is in maintenance, and nearly everything once it was removed.
+// Admit rejects new work while this node is in maintenance, and nearly everything once it was removed or its
+// cluster was handed over.
 func (c cluster) Admit(o *operation.Operation) error {
 	if err := c.checkNotRemoved(); err != nil && !isServedWhenRemoved(o) {
+		return err
+	}
+	if err := c.site.Admit(o); err != nil {
 		return err
 	}
 	if o.InMaintenance {

@@ -99,7 +99,7 @@ func secretsComponent(n *node) lifecycle.Component {
 
 func leaseComponent(n *node) lifecycle.Component {
 	return lifecycle.Component{Name: compLease, Needs: []string{compReplica}, Start: func(context.Context) (err error) {
-		n.leases, err = lease.New(lease.Deps{Replica: n.replica, Clock: n.clock, Logger: n.log, Metrics: n.metrics}, n.cfg.Lease)
+		n.leases, err = lease.New(lease.Deps{Replica: n.site.LeaseReplica(), Clock: n.clock, Logger: n.log, Metrics: n.metrics}, n.cfg.Lease)
 		return err
 	}}
 }

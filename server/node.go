@@ -17,6 +17,7 @@ import (
 	"nekoq/server/internal/certs"
 	"nekoq/server/internal/clientport"
 	"nekoq/server/internal/datadir"
+	"nekoq/server/internal/site"
 	"nekoq/server/system"
 	"nekoq/services/access"
 	"nekoq/services/auth"
@@ -82,6 +83,7 @@ type node struct {
 	cluster     cluster
 	tasks       *console.Tasks
 	maintenance *maintenance.Service
+	site        *site.Guard // attached by compReplica
 
 	dir         datadir.Dir       // compData
 	disk        *disk.Account     // compData
@@ -101,7 +103,7 @@ func newNode(cfg configs.Config, deps Deps) (*node, error) {
 	n := &node{
 		cfg: cfg, deps: deps, clock: cmp.Or(deps.Clock, clock.System()), background: newBackground(), lifetime: newLifetime(cfg.Node.ID),
 		catalog: catalog{instances: byType{}, listeners: map[string]runningListener{}},
-		tasks:   console.NewTasks(cfg.Node.ID), maintenance: &maintenance.Service{}, clientMux: wire.NewMux(),
+		tasks:   console.NewTasks(cfg.Node.ID), maintenance: &maintenance.Service{}, site: &site.Guard{}, clientMux: wire.NewMux(),
 	}
 	n.settings = &settings{node: n, current: cmp.Or(deps.Loaded, &configs.Loaded{Config: cfg})}
 	n.cluster = cluster{n}

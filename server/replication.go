@@ -54,7 +54,7 @@ func (r *replication) createLocal() error {
 		return err
 	}
 
-	r.local, r.replica = l, l
+	r.local, r.replica = l, siteWiring{r.node}.guard(l)
 	r.access.Attach(l)
 	return nil
 }
@@ -86,7 +86,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 
 	raft.Register(p.Mux())
 	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
-	r.peers, r.raft, r.replica = p, raft, raft
+	r.peers, r.raft, r.replica = p, raft, siteWiring{r.node}.guard(raft)
 	r.access.Attach(raft)
 	r.background.run(func(ctx context.Context) { <-ctx.Done(); _ = p.Stop(ctx) }) // for a start that fails before the consensus runs
 	p.LearnTime(ctx)
@@ -101,6 +101,9 @@ func changesAccess(kind command.Kind) bool { return access.IsCommand(kind) || ar
 func (r *replication) firstStart(ctx context.Context, f *trust.FirstStart) error {
 	if f.RootToken == "" {
 		return nil // the state already has them after a recovery
+	}
+	if f.KeepSessions {
+		return r.access.BeginAsSuccessor(ctx, f.RootToken, f.RootHash)
 	}
 	return r.access.Begin(ctx, f.RootToken, f.RootHash)
 }

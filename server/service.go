@@ -39,6 +39,7 @@ var services = []service{
 	alertsService,
 	resealService,
 	maintenanceService,
+	siteService,
 	backupService,
 	migrationService,
 	portalService,

@@ -116,7 +116,7 @@ func (w mqWiring) amqpConsumers(fn func(queue, tag string, client api.ConsumerCl
 func (w mqWiring) startAMQP(context.Context) (runningListener, error) {
 	deps := amqp.Deps{
 		Service: instance[*mq.Service](w.node), Replica: w.replica, Events: w.hub, Door: w.inbound.Door(compAMQP),
-		Admit: w.maintenance.AdmitListener,
+		Admit: w.admitListener,
 		Auth:  w.auth, Owners: w.owners, Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), Version: version, MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 		Logger: w.log, Metrics: w.metrics,
@@ -153,7 +153,7 @@ func (w mqWiring) mqttListener() listener {
 
 func (w mqWiring) startMQTT(context.Context) (runningListener, error) {
 	return instance[*mqtt.Service](w.node).Listen(mqtt.ListenerDeps{
-		Door: w.inbound.Door(compNATS), TLS: w.certs.TLS, Admit: w.maintenance.AdmitListener,
+		Door: w.inbound.Door(compNATS), TLS: w.certs.TLS, Admit: w.admitListener,
 		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate,
 		Standalone: !w.isCluster(), MaxMessageBytes: w.cfg.MQ.MaxMessageBytes, MemoryBytes: w.cfg.Doors.MemoryBytes,
 	})
@@ -163,7 +163,7 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 	deps := broker.Deps{
 		NodeID: w.cfg.Node.ID, Service: instance[*mq.Service](w.node), Events: w.hub, Auth: w.auth, Owners: w.owners,
 		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
-		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary,
+		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary, CheckServing: w.site.CheckServing,
 		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,
 		Door: w.inbound.Door("nats"), Clock: w.deps.Clock /* nats-server runs on the machine's */, Logger: w.log, Metrics: w.metrics,
 	}

@@ -92,7 +92,7 @@ func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
 			list:    operation.Typed(gate, &api.List, operationOf(all, api.List.Name)),
 		},
 		Datacenter: w.cfg.Consul.Datacenter, Areas: w.areaNames, Auth: w.auth, Door: w.inbound.Door("dns"), Clock: w.clock,
-		Logger: w.log, Metrics: w.metrics, Admit: w.checkNotRemoved,
+		Logger: w.log, Metrics: w.metrics, Admit: w.checkCurrent,
 	}, w.cfg.DNS)
 	if err != nil || w.deps.InProcess {
 		return d, err
@@ -113,7 +113,7 @@ func (w namingWiring) startConsul(ctx context.Context) (runningListener, error) 
 	d, err := consul.New(consul.Deps{
 		Gate: w.newGate(), Operations: w.catalog.operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea,
 		Members: w.consulMembers, Replica: w.replica, Groups: discovery, Instance: discovery.QueryInstance,
-		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth, Admit: w.checkNotRemoved,
+		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth, Admit: w.checkCurrent,
 		Version: version, Door: w.inbound.Door("consul"), History: history, Clock: w.clock, Logger: w.log, Metrics: w.metrics,
 	}, w.cfg.Consul)
 	if err != nil || w.deps.InProcess {
@@ -138,7 +138,7 @@ func (w namingWiring) consulMembers() []consul.Member {
 }
 
 func (w namingWiring) startPush(context.Context) (runningListener, error) {
-	return push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth, Admit: w.maintenance.AdmitListener}, w.cfg.Push)
+	return push.Start(push.Deps{Service: instance[*naming.Service](w.node), Auth: w.auth, Admit: w.admitListener}, w.cfg.Push)
 }
 
 // dnsDiscovery sends the DNS listener's lookups through the gate, which checks limits and permissions.

@@ -10,6 +10,7 @@ import (
 	"nekoq/pipelines"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connect"
+	"nekoq/server/internal/site"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
@@ -85,11 +86,12 @@ func (w pipelinesWiring) runtimeComponent() lifecycle.Component {
 					return errs.Invalid("pipelines.runtime_dir", dir, "a directory that exists")
 				}
 			}
-			wg.Go(func() {
+			run := func(ctx context.Context) {
 				if err := w.runPipelines(ctx); err != nil && ctx.Err() == nil {
 					w.log.Error("the built-in runtime of pipelines has stopped; fix the cause and restart the node", "error", err)
 				}
-			})
+			}
+			wg.Go(func() { w.site.While(ctx, site.IsActive, run) })
 			return nil
 		},
 		Drain: func(context.Context) error {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"strconv"
+	"sync"
+	"sync/atomic"
 
 	"nekoq/configs"
 	"nekoq/mq"
@@ -13,6 +15,7 @@ import (
 	"nekoq/scheduling"
 	jobs "nekoq/scheduling/api"
 	"nekoq/server/internal/hostjobs"
+	"nekoq/server/internal/site"
 	"nekoq/services/alerts"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -45,12 +48,31 @@ var schedulingService = service{
 		})
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Scheduling) }, operations: s.Operations(), drain: s.Drain,
-			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), reseal: s.Reseal, onMaintenance: s.Rest,
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), reseal: s.Reseal, onMaintenance: w.pauseRuns(s),
 		}, nil
 	},
 }
 
 type schedulingWiring struct{ *node }
+
+// pauseRuns keeps runs away from this node while the cluster is not active, and during the maintenance
+// that the returned function is told of.
+func (w schedulingWiring) pauseRuns(s *scheduling.Service) (onMaintenance func(bool)) {
+	var mu sync.Mutex
+	var inMaintenance atomic.Bool
+	update := func() {
+		mu.Lock()
+		defer mu.Unlock()
+		s.Rest(inMaintenance.Load() || !site.IsActive(w.site.Mode()))
+	}
+
+	w.site.OnChange(func(_, _ state.SiteMode) { update() })
+	update()
+	return func(on bool) {
+		inMaintenance.Store(on)
+		update()
+	}
+}
 
 // publish publishes the message of a job or an alert to a topic.
 func (w schedulingWiring) publish(ctx context.Context, m *scheduling.Message) error {

@@ -25,7 +25,7 @@ var tracesService = service{
 			HostName: hosts.NameOf,
 			Replica:  n.replica, Nodes: n.cluster, Auth: n.auth, Outgoing: n.outgoing, DataDir: n.dir.Path, Disk: n.disk, ClusterID: n.cluster.id,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
-			Admit: func() error { return cmp.Or(n.checkNotRemoved(), n.maintenance.AdmitListener()) },
+			Admit: func() error { return cmp.Or(n.checkNotRemoved(), n.admitListener()) },
 		}, n.cfg.Traces)
 		if err != nil {
 			return running{}, err

@@ -66,7 +66,7 @@ func (w etcdWiring) start(ctx context.Context) (runningListener, error) {
 		Auth: w.authorizer(), Witness: w.access, CertificateUser: w.authn.CertificateUser,
 		Passwords: w.access.Passwords(), CheckKey: w.access.CheckKey, SessionKey: w.access.SessionKey,
 		Clock: w.clock, Logger: w.log, Metrics: w.metrics, Gatherer: w.gatherer, AllowMetrics: w.allowMetrics,
-		Admit: w.maintenance.AdmitListener,
+		Admit: w.admitListener,
 	}, w.cfg.Etcd)
 	if err != nil {
 		return nil, err

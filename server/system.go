@@ -34,7 +34,7 @@ func (w systemWiring) start(context.Context) error {
 			Disk: w.diskSpace,
 		}
 	}
-	members = system.WithStreams{Cluster: withMaintenance{members, w.maintenance}, Streams: streamHealth(w).list}
+	members = system.WithStreams{Cluster: withMaintenance{withSite{members, w.site}, w.maintenance}, Streams: streamHealth(w).list}
 	w.scrapeMetrics.MustRegister(system.StreamSource(streamHealth(w).list))
 
 	w.system = system.New(system.Deps{

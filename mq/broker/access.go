@@ -158,7 +158,7 @@ var errReconnect = errors.New("the client must reconnect")
 func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error {
 	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
 	defer cancel()
-	if !a.awaitServing(ctx) {
+	if !a.awaitServing(ctx) || isStopped(a.deps.CheckServing) {
 		return errReconnect
 	}
 

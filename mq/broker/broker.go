@@ -74,6 +74,8 @@ type Deps struct {
 	Temporary     bool            // Folder does not outlive the process, so nothing is synced
 	MQTT          Port
 	WebSocket     WebSocket
+	// CheckServing returns an error while clients must get no response, as after a handover. It may be nil.
+	CheckServing func() error
 	// MaxPayload is the maximum message size in bytes.
 	MaxPayload int64
 	// InProcess opens no port: connections come from Dial.
@@ -83,6 +85,8 @@ type Deps struct {
 	Logger    *slog.Logger          // nil discards
 	Metrics   prometheus.Registerer // nil registers no metrics
 }
+
+func isStopped(checkServing func() error) bool { return checkServing != nil && checkServing() != nil }
 
 // Door is the NATS broker of one node: a listener with its filter, the bridge to topics and queues, and the
 // supervisor of the embedded server. It is safe for concurrent use.

@@ -33,6 +33,7 @@ type filter struct {
 	inboxes       *inboxSet
 	maxPayload    int
 	checkHeap     func() error
+	checkServing  func() error
 	catchUp       func()
 	isStreamInbox func(subject string) bool
 	throttle      func(input []byte, closed <-chan struct{})
@@ -84,7 +85,7 @@ const minReadBytes, maxReadBytes = 512, 64 << 10
 func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
 		source: source, catchUp: l.catchUp, isStreamInbox: l.isStreamInbox, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
-		checkHeap: l.checkHeap, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
+		checkHeap: l.checkHeap, checkServing: l.checkServing, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
 		holds: &l.holds, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
@@ -117,7 +118,7 @@ func (f *filter) checkAccess() error {
 	if !f.revoked.Load() {
 		f.catchUp()
 	}
-	if f.revoked.Load() || errs.Has(f.login.Check(), errs.Unauthenticated) {
+	if f.revoked.Load() || isStopped(f.checkServing) || errs.Has(f.login.Check(), errs.Unauthenticated) {
 		return net.ErrClosed
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"nekoq/mq/api"
 	backupapi "nekoq/services/backup/api"
+	"nekoq/services/errs"
 )
 
 // SetLog implements mq.Network.
@@ -17,7 +18,11 @@ func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.log
 // Append implements mq.Network.
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
 	d.access.catchUp()
-	return d.logs.publish(ctx, topic, messages)
+	published, err := d.logs.publish(ctx, topic, messages)
+	if err == nil && isStopped(d.deps.CheckServing) {
+		return nil, errs.New(errs.OutcomeUnknown, "the cluster was handed over during the request, so the new site may lack the messages")
+	}
+	return published, err
 }
 
 // ReadLog implements mq.Network.

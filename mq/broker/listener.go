@@ -36,6 +36,7 @@ type listener struct {
 	certificates  *tlsdoor.Keeper
 	tls           *tls.Config // nil without TLS
 	metrics       *metrics
+	checkServing  func() error
 	catchUp       func() // see accessControl
 	isStreamInbox func(subject string) bool
 
@@ -53,7 +54,7 @@ func newListener(ctx context.Context, d Deps, addr string, r *running, m *metric
 	return &listener{
 		running: r, ctx: ctx, log: d.Logger,
 		addr: addr, webSocketAddr: d.WebSocket.Listen, origins: d.WebSocket.Origins, servesMQTT: d.MQTT.Listen != "", maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
-		limits: d.Door, certificates: d.TLS, metrics: m,
+		limits: d.Door, certificates: d.TLS, metrics: m, checkServing: d.CheckServing,
 		inboxes: inboxRegistry{
 			running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}, reserved: map[string]string{}, ages: map[string][]string{},
 		},

@@ -286,6 +286,7 @@ func (w *Worker) scaleOrWait(ctx context.Context, s *Stream, g *grant, d time.Du
 func (w *Worker) keepAlive() {
 	defer w.keepAliveRunning.Store(false)
 
+	var failed *grant // so that a lasting failure is logged once
 	for sleep.On(w.ctx, w.cfg.Clock, w.cfg.Reserve*2/5) {
 		now := w.cfg.Clock.Now().UnixMilli()
 		idle := now - w.lastUse.Load()
@@ -294,7 +295,8 @@ func (w *Worker) keepAlive() {
 		}
 
 		if g := w.cur.Load(); g != nil && g.high-now < w.reserveMS()*4/5 {
-			if err := w.renew(w.ctx, g, now); err != nil && w.ctx.Err() == nil {
+			if err := w.renew(w.ctx, g, now); err != nil && w.ctx.Err() == nil && g != failed {
+				failed = g
 				w.cfg.Logger.Warn("cannot extend the worker lease; IDs are generated until its high-water time",
 					"holder", w.cfg.Holder, "high_water", time.UnixMilli(g.high).UTC(), "err", err)
 			}

@@ -101,6 +101,22 @@ func isContextError(err error) bool {
 	return code == errs.DeadlineExceeded || code == errs.Canceled
 }
 
+// waitScope ends the waits that began in it, at a drain or at the next EndWaits.
+type waitScope struct {
+	ctx context.Context
+	end context.CancelCauseFunc
+}
+
+func (s *Server) newWaitScope() *waitScope {
+	ctx, end := context.WithCancelCause(s.drainCtx)
+	return &waitScope{ctx, end}
+}
+
+// EndWaits ends the current long polls and streams as a drain does, but the server keeps running.
+func (s *Server) EndWaits(reason error) {
+	s.waits.Swap(s.newWaitScope()).end(errs.New(errs.ShuttingDown, "%s", errs.From(reason).Message))
+}
+
 // beginWait parks the request of ctx and suspends the route's timeout. The returned context has the
 // values of ctx, and ends on disconnect, on drain, or at the deadline that the client set. The caller
 // must call the returned function after the wait.
@@ -117,7 +133,8 @@ func beginWait(ctx context.Context) (context.Context, context.CancelFunc, error)
 
 	base, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unhookClient := context.AfterFunc(r.parent, func() { cancel(context.Cause(r.parent)) })
-	unhookDrain := context.AfterFunc(r.srv.drainCtx, func() { cancel(errStopping) })
+	scope := r.srv.waits.Load().ctx
+	unhookDrain := context.AfterFunc(scope, func() { cancel(context.Cause(scope)) })
 	waitCtx, stop := base, context.CancelFunc(func() {})
 	if r.hasClientDeadline {
 		deadline, _ := r.Deadline()

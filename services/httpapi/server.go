@@ -81,6 +81,7 @@ type Server struct {
 	draining        atomic.Bool
 	drainCtx        context.Context // ends waiting requests and streams
 	drainCancel     context.CancelCauseFunc
+	waits           atomic.Pointer[waitScope]
 	requestDone     chan struct{} // signalled when a request ends during the drain
 
 	patched map[string]bool // schemas that patchSchemas has corrected
@@ -126,6 +127,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		s.tracing = deps.Tracing
 	}
 	s.drainCtx, s.drainCancel = context.WithCancelCause(context.Background())
+	s.waits.Store(s.newWaitScope())
 	s.ids = newIDSource()
 	s.metrics = telemetry.NewHTTP(deps.Metrics)
 	s.metrics.Gauge("active", "Requests in progress.", &s.active)

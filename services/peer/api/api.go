@@ -25,6 +25,8 @@ type Cluster struct {
 	Hashes *HashReport `json:"hashes,omitempty"`
 	// Streams is nil if there are no JetStream streams.
 	Streams *Streams `json:"streams,omitempty"`
+	// Site is empty in the response of an earlier release.
+	Site string `json:"site,omitempty" enum:"active,held,handing_over,handed_over,replaced" doc:"Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients."`
 }
 
 // Quorum reports whether writes are possible, and how many more nodes may fail.

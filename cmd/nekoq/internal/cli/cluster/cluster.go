@@ -36,7 +36,7 @@ func Command(state *invocation.State) *cobra.Command {
 		a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(),
 		a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(),
 		a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())
-	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink())
+	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink(), a.clusterResume())
 	a.CompleteSubcommands(cmd, invocation.NodeNames, "join", "invite", "maintenance", "sign", "install", "attach")
 	return cmd
 }
@@ -63,6 +63,9 @@ func printCluster(t *output.Table, s api.Cluster) {
 	t.Row(fmt.Sprintf("cluster %s seen from %s: leader %s, term %d, version %d", s.ClusterID, s.SeenFrom, leader, s.Term, s.Version))
 	t.Row(fmt.Sprintf("quorum %s: %d of %d voters live, %d needed, %d more may fail%s",
 		s.Quorum.State, s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed, s.Quorum.MayFail, exceptions(s)))
+	if note := siteNotes[s.Site]; note != "" {
+		t.Row(note)
+	}
 	if c := s.Streams; c != nil {
 		t.Row(fmt.Sprintf("streams: %d in all, %d under-replicated, %d without a leader, %d lost", c.Total, c.UnderReplicated, c.NoLeader, c.Lost))
 	}

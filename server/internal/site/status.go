@@ -1,0 +1,73 @@
+package site
+
+import (
+	"context"
+	"time"
+
+	"nekoq/services/console"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+	"nekoq/services/peer/api"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const heldText = "this cluster is a restored copy and is held: it runs no jobs, webhooks, pipelines, rollouts or alerts until `nekoq cluster resume`"
+
+// Describe explains a mode other than state.SiteActive.
+func Describe(m state.SiteMode) string {
+	if err := m.CheckWritable(); err != nil {
+		return errs.From(err).Message
+	}
+	return heldText
+}
+
+// Resume ends the hold of a restored copy.
+func (g *Guard) Resume(ctx context.Context, _ *operation.Empty) (*api.Resumed, error) {
+	if _, err := replica.Read(ctx, g.deps.Replica, replica.Linearizable, (*state.View).Index); err != nil {
+		return nil, err
+	}
+	switch m := g.refresh().Mode; {
+	case IsActive(m):
+		return &api.Resumed{}, nil
+	case !IsServing(m):
+		return nil, errs.New(errs.FailedPrecond, "%s", Describe(m))
+	}
+
+	cmd := state.SetSite(state.SiteHeld, state.SiteActive)
+	if _, err := replica.Submit(ctx, g.deps.Replica, cmd.Kind, cmd.Payload); err != nil {
+		return nil, err
+	}
+	g.refresh() // for the caller's next request
+	return &api.Resumed{WasHeld: true}, nil
+}
+
+// Rules returns the console rules that report a cluster that is not active.
+func (g *Guard) Rules() []console.Rule {
+	return []console.Rule{
+		g.rule(func(m state.SiteMode) bool { return m == state.SiteHeld }, console.Notice{
+			Code: "cluster_held", Severity: console.Warn,
+			Text:   "This cluster is a restored copy, and runs no jobs, webhooks, pipelines, rollouts, alerts or uploads",
+			Remedy: "Stop the original cluster, and then run nekoq cluster resume",
+		}),
+		g.rule(func(m state.SiteMode) bool { return !IsServing(m) }, console.Notice{
+			Code: "cluster_handed_over", Severity: console.Bad,
+			Text:   "This cluster has given way to its standby, and serves no clients",
+			Remedy: "Use the new site. If the standby was not promoted, nekoq cluster handover --undo makes this cluster serve again",
+		}),
+	}
+}
+
+func (g *Guard) rule(applies func(state.SiteMode) bool, notice console.Notice) console.Rule {
+	notice.Subject, notice.Link = "cluster", console.Link("cluster", "")
+	return console.Rule{Code: notice.Code, Judge: func(context.Context) []console.Notice {
+		site, n := g.refresh(), notice
+		if !applies(site.Mode) {
+			return nil
+		}
+		if site.Since != 0 {
+			n.Since = time.Unix(0, site.Since).UTC().Truncate(time.Second)
+		}
+		return []console.Notice{n}
+	}}
+}

@@ -1,0 +1,73 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"nekoq/server/internal/site"
+	"nekoq/server/system"
+	"nekoq/services/lifecycle"
+	"nekoq/services/operation"
+	"nekoq/services/peer/api"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// siteService holds a restored copy, and turns away the clients of a cluster that was handed over.
+var siteService = service{
+	name: "site",
+	start: func(_ context.Context, n *node) (running, error) {
+		return running{
+			operations: []*operation.Operation{api.Resume.Do(n.site.Resume)}, attentionRules: n.site.Rules(), peerCalls: n.site.ServePeers,
+		}, nil
+	},
+	late: func(n *node, _ stages) lifecycle.Component {
+		return lifecycle.Component{
+			Name: "site-mode", Needs: []string{compConsensus}, Ready: func(context.Context) error { return n.site.CheckServing() },
+		}
+	},
+}
+
+type siteWiring struct{ *node }
+
+// guard starts to enforce the mode, and returns the replica that the services must use in place of r.
+func (w siteWiring) guard(r replica.Replica) replica.Replica {
+	w.site.Attach(site.Deps{
+		Replica: r, Machine: w.machine, Events: w.hub, Nodes: w.cluster, Others: w.cluster.Others, Clock: w.clock, Log: w.log,
+		IsDown: func(node string) bool { return w.peers.Silence(node) > w.cfg.Cluster.Peer.DeadAfter },
+	})
+	w.site.OnChange(w.redirectClients)
+	w.background.run(w.site.Run)
+	return w.site.Replica()
+}
+
+// redirectClients ends the connections and streams of a cluster that stops serving, which would never see another change.
+func (w siteWiring) redirectClients(from, to state.SiteMode) {
+	if !site.IsServing(from) || site.IsServing(to) {
+		return
+	}
+	w.http.EndWaits(to.CheckWritable())
+	for _, c := range systemWiring(w).connections() {
+		c.Redirect(func(*api.Client) bool { return true })
+	}
+}
+
+// admitListener rejects new work on the listeners that have no gate.
+func (n *node) admitListener() error {
+	return cmp.Or(n.site.CheckServing(), n.maintenance.AdmitListener())
+}
+
+// checkCurrent returns an error if this node no longer learns of changes, so that even its stale reads must end.
+func (n *node) checkCurrent() error { return cmp.Or(n.checkNotRemoved(), n.site.CheckServing()) }
+
+// withSite adds the mode to the cluster's status.
+type withSite struct {
+	system.Cluster
+	site *site.Guard
+}
+
+func (s withSite) Status(ctx context.Context) (api.Cluster, error) {
+	status, err := s.Cluster.Status(ctx)
+	status.Site = s.site.Mode().String()
+	return status, err
+}

@@ -157,6 +157,29 @@ func TestLogIsCompactedInSteps(t *testing.T) {
 	})
 }
 
+func TestLogIsRetainedWithinItsLimits(t *testing.T) {
+	eachStore(t, func(t *testing.T, cfg Config) {
+		cfg.TrailingLogBytes = 0
+		for limit, reach := range map[string]func(*logStore){
+			"upload": func(s *logStore) { s.retainAfter.Store(2000) },
+			"disk":   func(s *logStore) { s.disk.lastFree.Store(retainMargin - 1) },
+			"size":   func(s *logStore) { s.written.Add(maxRetainedBytes) },
+		} {
+			s := mustOpen(t, t.TempDir(), cfg)
+			s.disk.lastFree.Store(retainMargin)
+			s.retainAfter.Store(0)
+			for i := uint64(1); i <= 2000; i += 100 {
+				require.NoError(t, s.StoreLogs(entries(i, i+99, 1)))
+			}
+			require.NoError(t, s.DeleteRange(1, 1999))
+			require.False(t, s.trimOnce())
+			reach(s)
+			require.True(t, s.trimOnce(), limit)
+			require.NoError(t, s.Close())
+		}
+	})
+}
+
 func TestLogRejectsDamagedEntries(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		s := mustOpen(t, t.TempDir(), cfg)

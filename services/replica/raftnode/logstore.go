@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"log/slog"
+	"math"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -59,6 +60,7 @@ type logStore struct {
 	trailingBytes     int64
 	trimMu            sync.Mutex    // one deletion at a time
 	trimTo            atomic.Uint64 // entries up to this index may be compacted
+	retainAfter       atomic.Uint64 // see Node.RetainAfter
 	trimWake          chan struct{}
 	snapshotDue       chan struct{} // signaled when sinceSnapshot reaches snapshotThreshold
 	snapshotThreshold int64
@@ -98,6 +100,8 @@ func openLog(engine logEngine, cfg Config, disk *diskGuard, log *slog.Logger, m 
 		trimWake: make(chan struct{}, 1), snapshotDue: make(chan struct{}, 1),
 		snapshot: func() (index, term uint64) { return 0, 0 },
 	}
+
+	s.retainAfter.Store(math.MaxUint64)
 
 	if err := s.verifyEntries(); err != nil {
 		_ = raw.Close()

@@ -34,7 +34,7 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	case hi >= last:
 		return s.truncateTail(max(lo, first), last)
 	case lo <= first:
-		if upto := min(hi, s.trailingIndex()); upto > s.trimTo.Load() {
+		if upto := min(hi, s.indexBefore(s.trailingBytes)); upto > s.trimTo.Load() {
 			s.trimTo.Store(upto)
 			wake.Notify(s.trimWake)
 		}
@@ -83,21 +83,20 @@ func (s *logStore) truncateTail(lo, last uint64) error {
 	return nil
 }
 
-// trailingIndex returns the last marked index that is at least trailingBytes before the end of the log.
-func (s *logStore) trailingIndex() uint64 {
+// indexBefore returns the last marked index that is at least the given bytes before the end of the log.
+func (s *logStore) indexBefore(bytes int64) (index uint64) {
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
 
-	var index uint64
-	cutoff := s.written.Load() - s.trailingBytes
-	n := 0
-	for ; n < len(s.marks) && s.marks[n].bytes <= cutoff; n++ {
-		index = s.marks[n].index
+	written := s.written.Load()
+	for len(s.marks) > 1 && s.marks[1].bytes <= written-max(s.trailingBytes, maxRetainedBytes) {
+		s.marks = s.marks[1:] // no caller looks back that far
 	}
-
-	// Earlier marks are no longer needed.
-	if n > 1 {
-		s.marks = append(s.marks[:0], s.marks[n-1:]...)
+	for _, m := range s.marks {
+		if m.bytes > written-bytes {
+			break
+		}
+		index = m.index
 	}
 	return index
 }
@@ -133,7 +132,7 @@ func (s *logStore) trimOnce() bool {
 	defer s.mu.RUnlock()
 
 	first, err := s.raw.FirstIndex()
-	upto := min(s.trimTo.Load(), s.last.Load())
+	upto := min(s.trimLimit(), s.last.Load())
 	if err != nil || first == 0 || first > upto || s.broken != nil {
 		return false
 	}

@@ -24,6 +24,9 @@ func HasRecentPackages(view *state.View) bool {
 	return len(recent) > 0
 }
 
+// RecentPackages returns the sizes, by hash, of the packages that belong in a backup.
+func RecentPackages(view *state.View) (map[string]int64, error) { return packages.Recent(view) }
+
 // RestorePackage adds a package from a backup to a data directory that no server uses.
 func RestorePackage(dataDir, hash string, size int64, content io.Reader) error {
 	return packages.Restore(Dir(dataDir), api.Package{Hash: hash, Size: size}, content)

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/hosts"
+	"nekoq/internal/recovery"
 	"nekoq/mq/broker"
 	"nekoq/server/internal/offline"
 	"nekoq/services/backup"
@@ -65,6 +66,11 @@ func RestoreBackup(
 	ctx context.Context, in io.Reader, dataDir string, log io.Writer, report func(done, total int64),
 ) (*api.Restored, error) {
 	return backupFiles(log, report).Restore(ctx, in, dataDir)
+}
+
+// Recovery returns the machinery of the commands that work on backups. log and report are as for VerifyBackup.
+func Recovery(log io.Writer, report func(done, total int64), warnf func(format string, args ...any)) *recovery.Tool {
+	return &recovery.Tool{Files: *backupFiles(log, report), RecentPackages: hosts.RecentPackages, Warnf: warnf}
 }
 
 func backupFiles(log io.Writer, report func(done, total int64)) *backup.Files {

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/hosts"
+	"nekoq/internal/objectstore"
 	"nekoq/mq/broker"
 	"nekoq/services/backup"
 	"nekoq/services/backup/api"
@@ -20,12 +21,20 @@ import (
 // backupService takes backups of this node. VerifyBackup and RestoreBackup work without a running node.
 var backupService = service{
 	name: "backup",
-	start: func(_ context.Context, n *node) (running, error) {
+	start: func(ctx context.Context, n *node) (running, error) {
 		sources := backupSources{n}
 		s := backup.New(backup.Deps{
 			Replica: n.replica, Machine: n.machine, Disk: n.disk, Clock: n.clock, Logger: n.log, Describe: sources.describe,
-			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: n.cluster,
+			Streams: sources.streams, Packages: sources.packages, OutOfReach: sources.outOfReach, Nodes: n.cluster, Expected: n.isCluster(),
 		}, n.cfg.Backup)
+		if n.cfg.Backup.URL != "" {
+			remote, err := sources.remote()
+			if err != nil {
+				return running{}, err
+			}
+			s.UploadTo(ctx, remote)
+		}
+
 		n.scrapeMetrics.MustRegister(s.Collector())
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Backup) }, operations: s.Operations(), forms: rest.Forms(),
@@ -52,6 +61,24 @@ func (s backupSources) describe(m *api.Manifest) {
 	for _, k := range s.keys.Keys() {
 		m.ClusterKeys = append(m.ClusterKeys, k.ID())
 	}
+}
+
+func (s backupSources) remote() (r backup.Remote, err error) {
+	r = backup.Remote{ClusterID: s.cluster.id, Keys: s.keys, Machine: s.machine, Site: s.site}
+	switch secrets := s.cfg.Secrets; {
+	case s.dir.Temporary && secrets.Key == "" && secrets.KeyFile == "" && len(secrets.KeyCommand) == 0:
+		return r, errs.Invalid("backup.url", s.cfg.Backup.URL, `"" without node.data_dir or secrets.key_file, because the key of the backups would be lost`)
+	case !s.isCluster():
+		id, err := s.dir.BackupID()
+		if err != nil {
+			return r, err
+		}
+		r.ClusterID = func() string { return id }
+	case s.cfg.Backup.Continuous:
+		r.Log = s.raft
+	}
+	r.Store, err = objectstore.Open(s.cfg.Backup.URL, s.disk)
+	return r, err
 }
 
 // natsOff names the setting that disables the NATS listener, or returns "".

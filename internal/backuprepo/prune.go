@@ -12,16 +12,19 @@ import (
 const concurrentDeletes = 16
 
 // Expired returns how many of the oldest full backups are not needed to restore any moment since cutoff. The
-// first that stays is complete. A backup that a wrong clock has dated after now expires with the next one.
+// first that stays is complete. A backup that a wrong clock has dated after now, or out of order, expires with the next one.
 func Expired(bases []Base, cutoff, now time.Time) (n int) {
+	var latest time.Time
 	for i, b := range bases {
 		switch {
-		case b.Time.After(now.Add(time.Minute)):
+		case b.Time.After(now.Add(time.Minute)) || b.Time.Before(latest):
+			continue
 		case b.Time.After(cutoff):
 			return n
 		case !b.Incomplete:
 			n = i
 		}
+		latest = b.Time
 	}
 	return n
 }

@@ -1,6 +1,12 @@
+// Package recovery verifies and restores backups, and runs a standby. It needs no server.
+//
+// A restore from a URL loads a full backup into a state.Machine, and applies the uploaded log to it, without
+// Raft and without services (replay.go). A standby keeps doing that (standby.go). Both end by making the state
+// that of a new cluster (restore.go).
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -15,8 +21,6 @@ import (
 
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
-	"nekoq/services/command"
-	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
@@ -44,27 +48,59 @@ type StreamFolder interface {
 // Verify reads a whole backup and summarizes its contents. It loads the state into a temporary directory
 // under scratch, which it removes afterwards.
 func (f *Files) Verify(ctx context.Context, in io.Reader, scratch string) (*api.Checked, error) {
-	dir, err := os.MkdirTemp(scratch, "nekoq-verify-")
-	if err != nil {
-		return nil, errs.File("the temporary directory for verification "+scratch, err, "")
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-
 	out := &api.Checked{}
-	out.Manifest, out.Streams, err = f.readSections(in, func(content io.Reader) error {
-		m, err := f.openState(filepath.Join(dir, stateFile), state.Volatile, content)
-		if err != nil {
+	err := f.withScratchState(scratch, func(m *state.Machine) (err error) {
+		if out.Manifest, out.Streams, err = f.readSections(ctx, in, sections{state: m.Restore, pkg: verifyPackage}); err != nil {
 			return err
 		}
-		tables, err := m.Contents(ctx)
-		out.Services = f.groupByService(tables)
-		return errors.Join(err, m.Close())
-	}, func([]byte, io.Reader) error { return ctx.Err() }, verifyPackage)
+		return f.summarize(ctx, m, out)
+	})
 	if err != nil {
 		return nil, err
 	}
-	out.Incomplete = out.Manifest.Omissions()
 	return out, nil
+}
+
+// withScratchState calls fn with an empty state in a temporary directory under scratch.
+func (f *Files) withScratchState(scratch string, fn func(*state.Machine) error) error {
+	dir, err := os.MkdirTemp(scratch, "nekoq-verify-")
+	if err != nil {
+		return errs.File("the temporary directory for verification "+scratch, err, "")
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	return f.withState(dir, state.Volatile, fn)
+}
+
+// withState calls fn with the state in dir, which it creates if necessary.
+func (f *Files) withState(dir string, mode state.Mode, fn func(*state.Machine) error) error {
+	// On a full disk, applying would wait for space for ever, unless the state is closed.
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	m, err := state.Open(state.Options{
+		Path: filepath.Join(dir, stateFile), Registry: f.Registry, Mode: mode, Config: state.Config{CloseTimeout: time.Minute}, OnStorage: cancel,
+	})
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = m.Close() })()
+
+	err = cmp.Or(fn(m), m.Close())
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func withView(m *state.Machine, fn func(*state.View) error) error {
+	view := m.View()
+	if view == nil {
+		return m.Err()
+	}
+	defer view.Release()
+	return fn(view)
+}
+
+func (f *Files) summarize(ctx context.Context, m *state.Machine, out *api.Checked) error {
+	tables, err := m.Contents(ctx)
+	out.Services, out.Incomplete = f.groupByService(tables), out.Manifest.Omissions()
+	return err
 }
 
 func (f *Files) groupByService(tables []state.TableContents) (all []api.Service) {
@@ -83,11 +119,15 @@ func (f *Files) groupByService(tables []state.TableContents) (all []api.Service)
 	return all
 }
 
-// readSections passes each section of a backup to the callback for its kind. It returns the manifest and
-// the streams that it found.
-func (f *Files) readSections(in io.Reader, onState func(content io.Reader) error, onStream func(head []byte, content io.Reader) error,
-	onPackage func(p api.PackageFile, content io.Reader) error,
-) (m api.Manifest, streams []api.Stream, err error) {
+// sections says where the sections of a backup go. Without a destination, they are only checked.
+type sections struct {
+	state      func(content io.Reader) error
+	streamsDir string
+	pkg        func(p api.PackageFile, content io.Reader) error
+}
+
+// readSections reads a whole backup. It returns the manifest and the streams that it found.
+func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m api.Manifest, streams []api.Stream, err error) {
 	r, err := archive.NewReader(in)
 	if err != nil {
 		return m, nil, err
@@ -101,29 +141,34 @@ func (f *Files) readSections(in io.Reader, onState func(content io.Reader) error
 	}
 
 	content := &progressReader{r, func() { f.Report(r.Done(), max(m.Bytes(), r.Done())) }}
+	folder := lazyFolder{open: f.OpenStreams, dir: to.streamsDir}
+	defer folder.close()
 	hasState := false
 	for {
 		section, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return m, nil, err
 		}
+
 		switch section.Name {
 		case archive.State:
 			hasState = true
-			err = onState(content)
+			if to.state != nil {
+				err = to.state(content)
+			}
 		case archive.Stream:
 			var s api.Stream
 			if s, err = parseStreamHeader(section.Head); err == nil {
 				streams = append(streams, s)
-				err = onStream(section.Head, content)
+				err = folder.restore(ctx, section.Head, content)
 			}
 		case archive.Package:
 			var p api.PackageFile
-			if p, err = parsePackageHeader(section.Head); err == nil {
-				err = onPackage(p, content)
+			if p, err = parsePackageHeader(section.Head); err == nil && to.pkg != nil {
+				err = to.pkg(p, content)
 			}
 		default:
 			err = errs.New(errs.VersionTooOld, "the backup has a section %q that this binary does not support; use the version that created it, %s",
@@ -137,6 +182,31 @@ func (f *Files) readSections(in io.Reader, onState func(content io.Reader) error
 		return m, nil, errs.New(errs.Corrupt, "the backup contains no state")
 	}
 	return m, streams, nil
+}
+
+// lazyFolder opens a StreamFolder at the first stream. Without a directory, it ignores streams.
+type lazyFolder struct {
+	open   func(dataDir string) (StreamFolder, error)
+	dir    string
+	folder StreamFolder
+}
+
+func (l *lazyFolder) restore(ctx context.Context, head []byte, content io.Reader) (err error) {
+	if l.dir == "" {
+		return nil
+	}
+	if l.folder == nil {
+		if l.folder, err = l.open(l.dir); err != nil {
+			return err
+		}
+	}
+	return l.folder.RestoreStream(ctx, head, content)
+}
+
+func (l *lazyFolder) close() {
+	if l.folder != nil {
+		l.folder.Close()
+	}
 }
 
 // parseStreamHeader decodes the header of a stream section, which is the NATS request that restores the stream.
@@ -180,144 +250,4 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	r.onRead()
 	return n, err
-}
-
-// openState creates a state file at path from a snapshot.
-func (f *Files) openState(path string, mode state.Mode, snapshot io.Reader) (*state.Machine, error) {
-	m, err := state.Open(state.Options{Path: path, Registry: f.Registry, Mode: mode})
-	if err != nil {
-		return nil, err
-	}
-	if err := m.Restore(snapshot); err != nil {
-		return nil, errors.Join(err, m.Close())
-	}
-	return m, nil
-}
-
-const (
-	stateFile = "state.db"
-	// Unfinished is the staging directory of a restore. A data directory that contains it is not usable yet.
-	Unfinished = "restore.part"
-)
-
-// allowedEntries lists the entries that a data directory may contain and still count as empty.
-var allowedEntries = []string{"secrets", "nekoq.toml", "lost+found", Unfinished}
-
-// Restore restores a backup into an empty data directory. The restored state belongs to no cluster, and
-// its revisions and IDs continue above any that the original can have reached by now. The staging
-// directory of an interrupted restore is discarded.
-func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Restored, error) {
-	if err := checkEmpty(dir); err != nil {
-		return nil, err
-	}
-	stagingDir := filepath.Join(dir, Unfinished)
-	if err := errors.Join(os.RemoveAll(stagingDir), os.MkdirAll(stagingDir, 0o700)); err != nil {
-		return nil, errs.File("the data directory "+dir, err, "")
-	}
-
-	out := &api.Restored{Dir: dir}
-	var streams StreamFolder
-	var err error
-	out.Manifest, out.Streams, err = f.readSections(in, func(content io.Reader) error {
-		m, err := f.openState(filepath.Join(stagingDir, stateFile), state.Synced, content)
-		if err != nil {
-			return err
-		}
-		out.Revision, err = MakeNew(ctx, m, time.Now())
-		return errors.Join(err, m.Close())
-	}, func(head []byte, content io.Reader) (err error) {
-		if streams == nil {
-			if streams, err = f.OpenStreams(stagingDir); err != nil {
-				return err
-			}
-		}
-		return streams.RestoreStream(ctx, head, content)
-	}, func(p api.PackageFile, content io.Reader) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		return f.RestorePackage(stagingDir, p.Hash, p.Size, content)
-	})
-	if streams != nil {
-		streams.Close()
-	}
-	if err == nil {
-		err = moveIntoPlace(dir, stagingDir)
-	}
-	if err != nil {
-		_ = os.RemoveAll(stagingDir)
-		return nil, errs.From(err)
-	}
-	out.Incomplete = out.Manifest.Omissions()
-	return out, nil
-}
-
-func checkEmpty(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return errs.File("the data directory "+dir, err, "")
-	}
-	for _, e := range entries {
-		if !slices.Contains(allowedEntries, e.Name()) {
-			return errs.New(errs.Conflict,
-				"directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, e.Name())
-		}
-	}
-	return nil
-}
-
-// moveIntoPlace moves the restored files from stagingDir to dir. The state file goes last, so that its
-// presence implies that of all other files.
-func moveIntoPlace(dir, stagingDir string) error {
-	if err := datafile.SyncDir(stagingDir); err != nil {
-		return err
-	}
-
-	entries, err := os.ReadDir(stagingDir)
-	if err != nil {
-		return err
-	}
-	names := []string{}
-	for _, e := range entries {
-		if e.Name() != stateFile {
-			names = append(names, e.Name())
-		}
-	}
-
-	for _, name := range append(names, stateFile) {
-		if err := os.Rename(filepath.Join(stagingDir, name), filepath.Join(dir, name)); err != nil {
-			return err
-		}
-	}
-	return errors.Join(os.Remove(stagingDir), datafile.SyncDir(dir))
-}
-
-// A restored state skips more revisions than the original cluster can have used since the backup:
-// revisionSkipPerSecond for each second of the backup's age, and at least minRevisionSkip.
-const (
-	minRevisionSkip       = 1_000_000_000
-	revisionSkipPerSecond = 1_000_000
-)
-
-// MakeNew completes a restore. It runs the services' restore hooks, so that no ID or revision is issued
-// twice, and converts the state to a LocalSwitch state, from which a new cluster can start. It returns
-// the new store revision.
-func MakeNew(ctx context.Context, m *state.Machine, now time.Time) (revision uint64, err error) {
-	view := m.View()
-	taken := time.Unix(0, view.Time())
-	view.Release()
-	age := max(now.Sub(taken), 0)
-	cmd := state.Restored(taken, max(minRevisionSkip, uint64(age/time.Second)*revisionSkipPerSecond))
-	cmd.Time, cmd.Actor = now.UnixNano(), "internal:restore"
-
-	m.SetConfiguration(0, nil) // clears the Raft configuration; persisted with the next entry
-	index, _ := m.Applied()
-	results, err := m.ApplyEntry(index+1, 1, command.AppendBatch(nil, []command.Command{cmd}))
-	if err != nil {
-		return 0, err
-	}
-	if err := results[0].Err; err != nil {
-		return 0, err
-	}
-	return results[0].Revision, m.Flush(ctx)
 }

@@ -21,5 +21,5 @@ const Unfinished = recovery.Unfinished
 // twice, and converts the state to a LocalSwitch state, from which a new cluster can start. It returns
 // the new store revision.
 func MakeNew(ctx context.Context, m *state.Machine, now time.Time) (revision uint64, err error) {
-	return recovery.MakeNew(ctx, m, now)
+	return recovery.MakeNew(ctx, m, state.Restoration{Now: now})
 }

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/datafile"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
+	"nekoq/services/state"
 )
 
 // A backup's file name contains its time and its cluster, so the schedule needs no other state: the
@@ -40,7 +41,7 @@ func (s *Service) runSchedule() {
 		now := s.Clock.Now().UTC()
 		cfg := s.cfg.Load()
 		switch {
-		case !s.isBackupNode(cfg):
+		case !s.isBackupNode(cfg) || s.mode(s.ctx) == state.SiteHeld:
 			s.recordOutcome(nil) // the node that has taken over reports its own failures
 			failedAt = time.Time{}
 		case s.clusterTag() != "" && now.Sub(failedAt).Abs() >= retryAfter: // a cluster without its ID has not formed yet
@@ -99,6 +100,16 @@ func (c *Config) outcome(file *api.File, err error) error {
 }
 
 func (c *Config) accepts(file *api.File) bool { return c.outcome(file, nil) == nil }
+
+// lastSuccess returns the time of the newest backup that counts as a success, or nil.
+func (c *Config) lastSuccess(list *api.Backups) *time.Time {
+	for _, file := range list.Files {
+		if c.accepts(&file) {
+			return &file.Manifest.Taken
+		}
+	}
+	return nil
+}
 
 // backupFile is one of this cluster's files in the backup directory.
 type backupFile struct {

@@ -4,8 +4,9 @@
 // (state.Snapshot). That is followed by each JetStream stream as it was immediately afterwards, and the
 // packages of recent releases. Package archive defines the file format.
 //
-// A [Service] takes backups on request (take.go) and on a schedule (schedule.go). It is safe for
-// concurrent use, and package server creates it. [Files] verifies and restores backups offline.
+// A [Service] takes backups on request (take.go) and on a schedule (schedule.go), and uploads them with the
+// log (upload.go). It is safe for concurrent use, and package server creates it.
+// [Files] verifies and restores backups offline.
 package backup
 
 import (
@@ -15,8 +16,11 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/backup/api"
+	"nekoq/services/backup/internal/upload"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
 	"nekoq/services/operation"
@@ -54,6 +58,8 @@ type Deps struct {
 	Nodes operation.Nodes
 	// Describe fills in the manifest's cluster ID, node ID, software version and cluster key IDs.
 	Describe func(m *api.Manifest)
+	// Expected says that having no backups needs attention, as in a cluster.
+	Expected bool
 	Clock    clock.Clock  // nil means the system clock
 	Logger   *slog.Logger // nil discards
 }
@@ -68,8 +74,11 @@ type Service struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
+	uploader *upload.Uploader // nil without backup.url
+
 	mu     sync.Mutex // guards failed
 	failed *failure
+	watch  atomic.Pointer[leaderWatch] // nil unless this node leads an active cluster
 
 	damaged sync.Map // the names of streams; damage shows only after the manifest, so the next backup declares it
 }
@@ -91,21 +100,40 @@ func New(d Deps, cfg Config) *Service {
 // SetConfig replaces the settings at run time. Only fields with the "live" tag may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
-// Start starts the scheduled backups if a directory is configured.
+// Start starts the scheduled backups and the uploads, as far as they are configured.
 func (s *Service) Start() {
 	if s.cfg.Load().Dir != "" {
 		s.wg.Go(s.runSchedule)
 	}
+	if s.uploader != nil {
+		s.wg.Go(func() { s.uploader.Run(s.ctx) })
+	}
+	if s.uploader != nil || s.cfg.Load().Dir != "" {
+		s.wg.Go(s.watchSuccesses)
+	}
 }
 
-// Drain cancels downloads and scheduled backups, and waits for the schedule to stop.
-func (s *Service) Drain(context.Context) error {
+// flushTimeout is how long a store that is down can delay a stop.
+const flushTimeout = 2 * time.Second
+
+// Drain uploads the last writes, cancels downloads and scheduled backups, and waits for them to stop.
+func (s *Service) Drain(ctx context.Context) error {
+	if s.uploader != nil {
+		flushing, done := context.WithTimeout(ctx, flushTimeout)
+		s.wg.Go(func() {
+			defer done()
+			s.uploader.Flush(flushing)
+		})
+		<-flushing.Done()
+	}
 	s.cancel()
-	s.wg.Wait()
-	return nil
+	return wake.WaitGroup(ctx, &s.wg)
 }
 
 // Operations returns the operations that the listeners serve.
 func (s *Service) Operations() []*operation.Operation {
-	return []*operation.Operation{api.Take.Open(s.Take), api.List.Do(s.List), api.Save.Do(s.Save)}
+	return []*operation.Operation{
+		api.Take.Open(s.Take), api.List.Do(s.List), api.Save.Do(s.Save),
+		api.GetStatus.Do(s.status), api.Upload.Do(s.upload), api.Handover.Do(s.handover),
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
+	"nekoq/services/backup/internal/upload"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -20,6 +21,18 @@ import (
 
 // writeBackup writes a backup to out, and calls report with the progress in bytes.
 func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeRequest, report func(done, total int64)) error {
+	o := fileOptions{withPackages: true, perSecond: s.cfg.Load().BytesPerSecond, report: report}
+	return s.take(ctx, req, o, func(_ *api.Manifest, _ uint64, write func(io.Writer) error) error { return write(out) })
+}
+
+type fileOptions struct {
+	withPackages bool  // otherwise only the manifest names them
+	perSecond    int64 // 0 means no limit
+	report       func(done, total int64)
+}
+
+// take takes a snapshot and lists the other contents of a backup, which sink may then write.
+func (s *Service) take(ctx context.Context, req *api.TakeRequest, o fileOptions, sink upload.Sink) error {
 	select {
 	case s.slots <- struct{}{}:
 		defer func() { <-s.slots }()
@@ -63,12 +76,18 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 		return err
 	}
 
-	report(0, m.Bytes())
+	return sink(m, snapshot.Index(), func(out io.Writer) error { return s.writeFile(ctx, out, o, m, snapshot, streams, packages) })
+}
+
+func (s *Service) writeFile(
+	ctx context.Context, out io.Writer, o fileOptions, m *api.Manifest, snapshot *state.Snapshot, streams Streams, packages *packageSet,
+) error {
+	o.report(0, m.Bytes())
 	file, err := archive.NewWriter(out, m)
 	if err != nil {
 		return err
 	}
-	paced := &pacer{ctx: ctx, dst: file, perSecond: s.cfg.Load().BytesPerSecond, total: m.Bytes(), report: report, start: time.Now()}
+	paced := &pacer{ctx: ctx, dst: file, perSecond: o.perSecond, total: m.Bytes(), report: o.report, start: time.Now()}
 	if err := file.Begin(archive.Section{Name: archive.State, Packed: true}); err != nil {
 		return err
 	}
@@ -86,12 +105,14 @@ func (s *Service) writeBackup(ctx context.Context, out io.Writer, req *api.TakeR
 			return err
 		}
 	}
-	for _, p := range m.Packages {
-		if err := packages.save(p, file, paced); err != nil {
-			return err
+	if o.withPackages {
+		for _, p := range m.Packages {
+			if err := packages.save(p, file, paced); err != nil {
+				return err
+			}
 		}
 	}
-	report(paced.done, paced.done)
+	o.report(paced.done, paced.done)
 	return file.Close()
 }
 
@@ -316,9 +337,12 @@ func (d *download) Close() {
 	<-d.done
 }
 
-// Save writes a backup to the backup directory immediately.
+// Save writes a backup to the backup directory immediately. With only a URL, it uploads one.
 func (s *Service) Save(ctx context.Context, req *api.SaveRequest) (*api.File, error) {
 	cfg := s.cfg.Load()
+	if cfg.Dir == "" && cfg.URL != "" {
+		return s.upload(ctx, req)
+	}
 	if cfg.Dir == "" {
 		return nil, errs.New(errs.FailedPrecond,
 			"this node has no backup directory; set backup.dir, or download a backup with `nekoq backup FILE`")

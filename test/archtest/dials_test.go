@@ -20,6 +20,7 @@ var own = map[string]string{
 	"hosts/agent":       "the agent is a client, and checks the apps of its own host",
 
 	"internal/natsserver":  "to the embedded server",
+	"internal/objectstore": "to the store that the settings name",
 	"services/access/oidc": "to the provider that the settings name",
 }
 

@@ -21,9 +21,10 @@ var unaccounted = map[string]string{
 	"services/state":            "the reserve is kept for it",
 	"services/replica/raftnode": "the reserve is kept for it",
 	"server/internal/format3":   "it migrates the state before the node starts",
-	"server/internal/datadir":   "the directory itself and an empty marker",
+	"server/internal/datadir":   "the directory itself, an empty marker and an ID",
 	"server/internal/offline":   "the recovery of a stopped node",
 
+	"internal/recovery":   "no node runs on the directory yet",
 	"internal/natsserver": "the recovery of a stopped node",
 
 	"services/sandbox":  "it writes to /proc",

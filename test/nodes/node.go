@@ -36,6 +36,7 @@ func Config(t testing.TB) configs.Config {
 	cfg.HTTP.Listen, cfg.Native.Listen = loopback.Addr(t), loopback.Addr(t)
 	cfg.Etcd.Listen, cfg.NATS.Listen, cfg.DNS.Listen = "", "", ""
 	cfg.Naming.ReadyAfter = time.Second
+	cfg.Backup.External = true
 	cfg.State.MmapBytes = 1 << 30
 	cfg.Cluster.Raft.SegmentBytes, cfg.Cluster.Raft.DiskReserveBytes = 1<<20, 0
 	return cfg

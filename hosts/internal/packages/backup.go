@@ -15,16 +15,23 @@ import (
 )
 
 // Recent returns the sizes, by hash, of the packages of current, previous and rolling releases.
-func (s *Service) Recent(ctx context.Context) (map[string]int64, error) {
+func (s *Service) Recent(ctx context.Context) (sizes map[string]int64, err error) {
+	err = s.Read(ctx, replica.Stale, func(view *state.View) (err error) {
+		sizes, err = Recent(view)
+		return err
+	})
+	return sizes, err
+}
+
+// Recent is Service.Recent for any state.
+func Recent(view *state.View) (map[string]int64, error) {
 	sizes := map[string]int64{}
-	return sizes, s.Read(ctx, replica.Stale, func(view *state.View) error {
-		_, recent := table.PackagesInUse(view)
-		return table.ScanPackages(view, "", func(row *table.Package) bool {
-			if recent[row.Hash] {
-				sizes[row.Hash] = row.Size
-			}
-			return true
-		})
+	_, recent := table.PackagesInUse(view)
+	return sizes, table.ScanPackages(view, "", func(row *table.Package) bool {
+		if recent[row.Hash] {
+			sizes[row.Hash] = row.Size
+		}
+		return true
 	})
 }
 

@@ -3,13 +3,18 @@
 package datadir
 
 import (
+	"crypto/rand"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"nekoq/configs"
-	"nekoq/services/backup"
+	"nekoq/internal/recovery"
+	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
 	"nekoq/services/peer/trust"
@@ -68,9 +73,12 @@ func (d Dir) Has(name string) bool {
 
 // checkFinished rejects a directory in which a restore or a recovery was interrupted.
 func (d Dir) checkFinished() error {
-	if d.Has(backup.Unfinished) {
+	if d.Has(recovery.Unfinished) {
 		return errs.New(errs.Conflict, "%[1]s contains an unfinished restore: "+
-			"run `nekoq restore FILE --data-dir %[1]s` again, or remove %[2]s to start with an empty directory", d.Path, backup.Unfinished)
+			"run `nekoq restore FILE --data-dir %[1]s` again, or remove %[2]s to start with an empty directory", d.Path, recovery.Unfinished)
+	}
+	if d.Has(recovery.Unpromoted) {
+		return errs.New(errs.Conflict, "%[1]s contains a standby: run `nekoq standby promote --data-dir %[1]s` to its end first", d.Path)
 	}
 	if d.Has(RecoveryFile) {
 		return errs.New(errs.Conflict, "%s contains an unfinished recovery: run `nekoq cluster recover` again with the same settings", d.Path)
@@ -108,6 +116,23 @@ func (d Dir) CheckMode(cfg *configs.Config, m *state.Machine) error {
 			"start it with mode = cluster, or set node.data_dir to another directory for LocalSwitch", d.Path)
 	}
 	return nil
+}
+
+// BackupID returns what a LocalSwitch uses in place of a cluster ID at backup.url. A restored copy gets its own.
+func (d Dir) BackupID() (string, error) {
+	stored := struct {
+		ID string `json:"id"`
+	}{"localswitch-" + strings.ToLower(rand.Text()[:12])}
+
+	path := d.Join("backup.json")
+	err := datafile.LoadJSON(path, &stored)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = datafile.SaveJSON(path, stored)
+	}
+	if err != nil {
+		return "", errs.File(path, err, "delete it, and the backups continue under a new ID")
+	}
+	return stored.ID, nil
 }
 
 // Secrets returns the directory of the cluster keys, or "" if they are not stored.

@@ -1,0 +1,238 @@
+package recovery
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"math"
+	"time"
+
+	"nekoq/internal/backuprepo"
+	"nekoq/services/backup/api"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/state"
+)
+
+// replayer brings a state forward with a cluster's full backups and log.
+type replayer struct {
+	*Tool
+	repo    *backuprepo.Repo
+	machine *state.Machine
+
+	moment     time.Time // the state has every write that was acknowledged before it
+	newestBase string    // the newest full backup that the log has named
+	onSegment  func(backuprepo.Segment)
+}
+
+// limit says where a replay ends.
+type limit struct {
+	last uint64 // it ends with the segment that reaches this index
+	// stop, if set, ends it before a command of an entry at or after the index from.
+	stop func(cmd *command.Command, revision uint64) bool
+	from uint64
+}
+
+var wholeLog = limit{last: math.MaxUint64}
+
+var (
+	errStopped  = errors.New("the replay has reached its limit")
+	errDiverged = errors.New("the state differs from the cluster's")
+	errGap      = errors.New("the cluster has reported this gap")
+)
+
+// load replaces the state with that of a full backup. It restores the streams into streamsDir, unless that is "".
+func (r *replayer) load(ctx context.Context, b backuprepo.Base, streamsDir string) (m api.Manifest, streams []api.Stream, err error) {
+	err = r.repo.Read(ctx, b.Name(), func(content io.Reader) (err error) {
+		m, streams, err = r.readSections(ctx, content, sections{streamsDir: streamsDir, state: func(snapshot io.Reader) error {
+			if err := r.machine.Restore(snapshot); err != nil {
+				return err
+			}
+			r.moment = b.Time
+			return nil
+		}})
+		return err
+	})
+	return m, streams, err
+}
+
+func (r *replayer) applied() uint64 {
+	index, _ := r.machine.Applied()
+	return index
+}
+
+// replay applies the log after the state. It applies only whole, authenticated segments, so after any error but
+// errDiverged the state is that of r.moment.
+func (r *replayer) replay(ctx context.Context, to limit) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	// Segments are small and stores are far away, so several download while one is applied.
+	const maxDownloads, maxBytes = 32, 4 * backuprepo.SegmentBytes
+	var queue []*download
+	var queuedBytes int64
+	applyQueued := func(keep int) error {
+		for len(queue) > keep || queuedBytes > maxBytes {
+			d := queue[0]
+			queue[0], queue, queuedBytes = nil, queue[1:], queuedBytes-d.Bytes
+			if err := r.apply(ctx, d, to); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+
+	for s, listErr := range r.following(ctx, to.last) {
+		if listErr != nil {
+			if err := applyQueued(0); err != nil {
+				return err
+			}
+			return listErr
+		}
+		queue, queuedBytes = append(queue, r.startDownload(ctx, s)), queuedBytes+s.Bytes
+		if err := applyQueued(maxDownloads); err != nil {
+			return err
+		}
+	}
+	return applyQueued(0)
+}
+
+// following yields the segments that continue the state up to the index last, and an error at a gap.
+func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backuprepo.Segment, error] {
+	// Another leader's segment, which ends a little later, may cover what looks like a gap.
+	const maxSkipped = 100
+	return func(yield func(backuprepo.Segment, error) bool) {
+		reached, moment := r.applied(), r.moment
+		var skipped []backuprepo.Segment
+		for s, err := range r.repo.Segments(ctx, reached, nil) {
+			if reached >= last && s.Last > last || len(skipped) == maxSkipped {
+				break
+			}
+			switch {
+			case s.First > reached+1:
+				skipped = append(skipped, s)
+			case err != nil || s.Last > reached || s.Time.After(moment):
+				reached, moment, skipped = s.Last, s.Time, nil
+				if !yield(s, err) {
+					return
+				}
+			}
+		}
+
+		switch {
+		case len(skipped) > 0:
+			yield(skipped[0], r.gapError(ctx, reached, skipped[0]))
+		case reached < last && last != wholeLog.last:
+			yield(backuprepo.Segment{}, errs.New(errs.Corrupt, "the objects with the log entries %d to %d have disappeared", reached+1, last))
+		}
+	}
+}
+
+// gapError describes the gap between an index and the next segment.
+func (r *replayer) gapError(ctx context.Context, reached uint64, next backuprepo.Segment) error {
+	if c, err := r.repo.GetSegment(ctx, next); err != nil {
+		return err
+	} else if c.AfterGap {
+		return errs.New(errs.Corrupt, "the log entries %d to %d were never uploaded", reached+1, next.First-1).Wrap(errGap)
+	}
+	return errs.New(errs.Corrupt, "an object with the log entries %d to %d is missing before %s", reached+1, next.First-1, r.repo.Path(next.Name()))
+}
+
+type download struct {
+	backuprepo.Segment
+	content backuprepo.Content
+	done    chan error
+}
+
+func (r *replayer) startDownload(ctx context.Context, s backuprepo.Segment) *download {
+	d := &download{Segment: s, done: make(chan error, 1)}
+	go func() {
+		var err error
+		d.content, err = r.repo.GetSegment(ctx, s)
+		d.done <- err
+	}()
+	return d
+}
+
+// apply waits for a segment, applies it and compares the chain hash.
+func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
+	if err := <-d.done; err != nil {
+		return err
+	}
+	for _, e := range d.content.Entries {
+		stop := func(cmd *command.Command, revision uint64) bool {
+			return to.stop != nil && e.Index >= to.from && to.stop(cmd, revision)
+		}
+		// Indexes retain parts of an entry, which must not keep the whole segment in memory.
+		switch stopped, err := r.machine.ApplyUntil(e.Index, e.Term, bytes.Clone(e.Data), stop); {
+		case err != nil:
+			return errs.New(errs.Corrupt, "object %s cannot be applied: %v", r.repo.Path(d.Name()), err).Wrap(errDiverged)
+		case stopped:
+			return errStopped
+		}
+	}
+
+	_, term := r.machine.Applied()
+	r.machine.Advance(d.Last, term)
+	switch hash, err := r.machine.Hash(ctx, false /* content */); {
+	case err != nil:
+		return err
+	case d.content.Chain != 0 && d.content.Chain != hash.Chain:
+		return errs.New(errs.Corrupt, "after object %s, the state has the hash %016x, but the cluster had %016x",
+			r.repo.Path(d.Name()), hash.Chain, d.content.Chain).Wrap(errDiverged)
+	}
+
+	r.moment, r.newestBase = d.Time, max(r.newestBase, d.content.Base)
+	if r.onSegment != nil {
+		r.onSegment(d.Segment)
+	}
+	return nil
+}
+
+// checkNewest returns an error if the log has named a full backup that is newer than base, and so missing or unusable.
+func (r *replayer) checkNewest(base string) error {
+	if r.newestBase <= base {
+		return nil
+	}
+	return errs.New(errs.NotFound, "the full backup %s is missing or cannot be used", r.repo.Path(r.newestBase))
+}
+
+// reportProgress makes the replay report how much of the log up to last it has applied. The total is an estimate.
+func (r *replayer) reportProgress(last uint64) {
+	first, done := r.applied(), int64(0)
+	r.onSegment = func(s backuprepo.Segment) {
+		done += s.Bytes
+		if s.Last > first {
+			r.Report(done, int64(float64(done)*float64(max(last, s.Last)-first)/float64(s.Last-first)))
+		}
+	}
+}
+
+// restorePackages adds the packages that the state needs to dir, and to have. It describes those that are missing or damaged.
+func (r *replayer) restorePackages(ctx context.Context, dir string, have map[string]bool) (lacking []string, _ error) {
+	var sizes map[string]int64
+	err := withView(r.machine, func(view *state.View) (err error) {
+		sizes, err = r.RecentPackages(view)
+		return err
+	})
+	for hash, size := range sizes {
+		if have[hash] {
+			continue
+		}
+		err := r.repo.Read(ctx, backuprepo.PackageName(hash), func(content io.Reader) error { return r.RestorePackage(dir, hash, size, content) })
+		have[hash] = err == nil
+		if isUnusable(err) {
+			lacking = append(lacking, "a package: "+errs.From(err).Message)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return lacking, err
+}
+
+// isUnusable reports whether an object is missing, damaged or beyond the keys or this binary, so that retrying is futile.
+func isUnusable(err error) bool {
+	return errs.Has(err, errs.Corrupt) || errs.Has(err, errs.NotFound) || errs.Has(err, errs.FailedPrecond) || errs.Has(err, errs.VersionTooOld)
+}

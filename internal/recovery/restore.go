@@ -1,0 +1,214 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"nekoq/services/backup/api"
+	"nekoq/services/datafile"
+	"nekoq/services/errs"
+	"nekoq/services/peer/trust"
+	"nekoq/services/seal"
+	"nekoq/services/state"
+)
+
+const (
+	stateFile = "state.db"
+	// Unfinished is the staging directory of a restore. A data directory that contains it is not usable yet.
+	Unfinished = "restore.part"
+)
+
+// allowedEntries lists the entries that a data directory may contain and still count as empty.
+var allowedEntries = []string{trust.Folder, "nekoq.toml", "lost+found", Unfinished}
+
+// Tool extends Files with options and URLs.
+type Tool struct {
+	Files
+	// RecentPackages returns the sizes, by hash, of the packages that a state needs.
+	RecentPackages func(*state.View) (map[string]int64, error)
+	// Warnf reports what the user should know, although the work goes on.
+	Warnf func(format string, args ...any)
+}
+
+// Options says what becomes of a restored state.
+type Options struct {
+	Hold, KeepCA bool
+	// Keys are added to the data directory, unless they are nil.
+	Keys *seal.Keyring
+}
+
+// Restore restores a backup into an empty data directory. The restored state belongs to no cluster, and
+// its revisions and IDs continue above any that the original can have reached by now. The staging
+// directory of an interrupted restore is discarded.
+func (f *Files) Restore(ctx context.Context, in io.Reader, dir string) (*api.Restored, error) {
+	return (&Tool{Files: *f}).RestoreFile(ctx, in, dir, Options{})
+}
+
+// RestoreFile is Files.Restore with options.
+func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Options) (*api.Restored, error) {
+	return t.stage(dir, func(m *state.Machine, staging string, out *api.Restored) (err error) {
+		to := sections{m.Restore, staging, func(p api.PackageFile, content io.Reader) error {
+			return t.RestorePackage(staging, p.Hash, p.Size, content)
+		}}
+		if out.Manifest, out.Streams, err = t.readSections(ctx, in, to); err != nil {
+			return err
+		}
+		out.Moment, out.Incomplete = out.Manifest.Taken, out.Manifest.Omissions()
+		return finish(ctx, m, nil, o, out)
+	})
+}
+
+// stage lets fill restore into a staging directory, and moves the result into the empty directory dir.
+func (t *Tool) stage(dir string, fill func(m *state.Machine, staging string, out *api.Restored) error) (*api.Restored, error) {
+	if err := checkEmpty(dir); err != nil {
+		return nil, err
+	}
+	staging := filepath.Join(dir, Unfinished)
+	if err := errors.Join(os.RemoveAll(staging), os.MkdirAll(staging, 0o700)); err != nil {
+		return nil, dirError(dir, err)
+	}
+
+	out := &api.Restored{Dir: dir}
+	err := t.withState(staging, state.Logged, func(m *state.Machine) error { return fill(m, staging, out) })
+	if err == nil {
+		err = dirError(dir, moveIntoPlace(dir, staging))
+	}
+	if err != nil {
+		_ = os.RemoveAll(staging)
+		return nil, errs.From(err)
+	}
+	return out, nil
+}
+
+func dirError(dir string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return errs.File("the data directory "+dir, err, "")
+}
+
+func checkEmpty(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return dirError(dir, err)
+	}
+	for _, e := range entries {
+		if !slices.Contains(allowedEntries, e.Name()) {
+			return errs.New(errs.Conflict,
+				"directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, e.Name())
+		}
+	}
+	return nil
+}
+
+// moveIntoPlace moves the restored files from staging to dir, and removes staging if it exists. The state file
+// goes last, so that its presence implies that of all other files.
+func moveIntoPlace(dir, staging string) error {
+	entries, err := os.ReadDir(staging)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := errors.Join(err, datafile.SyncDir(staging)); err != nil {
+		return err
+	}
+
+	if i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == stateFile }); i >= 0 {
+		entries[i], entries[len(entries)-1] = entries[len(entries)-1], entries[i]
+	}
+	for _, e := range entries {
+		if err := os.Rename(filepath.Join(staging, e.Name()), filepath.Join(dir, e.Name())); err != nil {
+			return err
+		}
+	}
+	return errors.Join(os.Remove(staging), datafile.SyncDir(dir))
+}
+
+// finish applies the options, and makes the state that of a new cluster. later is as in state.Restoration.
+func finish(ctx context.Context, m *state.Machine, later *state.View, o Options, out *api.Restored) (err error) {
+	if err := keepSecrets(m, o, out); err != nil {
+		return err
+	}
+	if o.KeepCA && !out.KeptCA {
+		return errs.New(errs.FailedPrecond, "the backup has no CA, because it is of a LocalSwitch or an insecure cluster; omit --keep-ca")
+	}
+	out.Revision, err = MakeNew(ctx, m, state.Restoration{Now: time.Now(), Held: o.Hold, Later: later})
+	return err
+}
+
+// keepSecrets stores the keys and the CA in the data directory, and describes the state as it is before MakeNew.
+func keepSecrets(m *state.Machine, o Options, out *api.Restored) error {
+	return withView(m, func(view *state.View) error {
+		out.AtRevision, out.Held = view.Revision(), o.Hold
+		if o.Keys == nil && !o.KeepCA {
+			return nil
+		}
+		keys, err := mergeKeys(out.Dir, o.Keys)
+		if err == nil && o.KeepCA {
+			out.KeptCA, err = trust.KeepAuthorities(view, out.Dir, keys)
+		}
+		return err
+	})
+}
+
+// mergeKeys adds keys, which may be nil, to the key file of a data directory, and returns all keys of that file.
+func mergeKeys(dir string, keys *seal.Keyring) (*seal.Keyring, error) {
+	stored, err := seal.Config{}.Open(context.Background(), filepath.Join(dir, trust.Folder), false /* create */)
+	if err != nil || keys == nil {
+		return stored, err
+	}
+	for _, key := range keys.Keys() {
+		if slices.Contains(stored.Keys(), key) {
+			continue
+		}
+		if err := stored.Keep(key); err != nil {
+			return nil, dirError(dir, err)
+		}
+	}
+	return stored, nil
+}
+
+// MakeNew completes a restore, and returns the new store revision. It runs the services' restore hooks, so that
+// no ID or revision is issued twice, and converts the state to a LocalSwitch state, from which a new cluster can start.
+func MakeNew(ctx context.Context, m *state.Machine, r state.Restoration) (revision uint64, err error) {
+	var skip uint64
+	err = withView(m, func(view *state.View) error {
+		r.Taken = time.Unix(0, view.Time())
+		for _, known := range []*state.View{view, r.Later} {
+			if known != nil && !r.Lossless {
+				skip = max(skip, resumeRevision(max(known.Revision(), view.Revision()), time.Unix(0, known.Time()), r.Now)-view.Revision())
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		revision, err = m.FinishRestore(r, skip)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return revision, m.Flush(ctx)
+}
+
+// Restores know nothing of each other, so they take their revision from the clock: a later one resumes higher,
+// whichever backup or moment it restores. The clock counts faster than a cluster writes on average, and slowly
+// enough for clients that keep only 14 digits of an index.
+const (
+	revisionEpoch           = 1_790_000_000_000 // Unix milliseconds
+	revisionsPerMillisecond = 250
+	minRevisionSkip         = 1_000_000_000
+)
+
+// resumeRevision returns a revision that the original, which had revision at the time taken, cannot have reached by now.
+func resumeRevision(revision uint64, taken, now time.Time) uint64 {
+	byClock := func(t time.Time) int64 { return (t.UnixMilli() - revisionEpoch) * revisionsPerMillisecond }
+
+	// A state can be ahead of the clock, as just after a restore. Rounding its lead up keeps its backups in one order.
+	lead := max(int64(revision)+minRevisionSkip-min(byClock(taken), byClock(now)), 0)
+	return uint64(byClock(now) + (lead+minRevisionSkip-1)/minRevisionSkip*minRevisionSkip)
+}

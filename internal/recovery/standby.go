@@ -1,0 +1,380 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"time"
+
+	"nekoq/internal/backuprepo"
+	"nekoq/internal/objectstore"
+	"nekoq/internal/sleep"
+	"nekoq/services/backup/api"
+	"nekoq/services/errs"
+	"nekoq/services/seal"
+	"nekoq/services/state"
+)
+
+const (
+	followInterval = time.Second
+	// bulkInterval is how often a standby looks for streams and packages.
+	bulkInterval = 10 * time.Second
+	// unusableInterval is how long it waits before it downloads an unusable full backup again.
+	unusableInterval = time.Minute
+	lockInterval     = 100 * time.Millisecond
+)
+
+// Follow keeps the standby in dir current, until ctx ends or it is promoted. The directory remembers its cluster.
+// readKeys is called again after a failure, so that a rotated key can be added.
+func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys func() (*seal.Keyring, error)) error {
+	keys, err := readKeys()
+	if err != nil {
+		return err
+	}
+	if err := prepareStandby(ctx, dir, url, cluster, keys); err != nil {
+		return err
+	}
+	following, err := lock(dir, followLock)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = following.Close() }()
+
+	for ; ctx.Err() == nil; sleep.For(ctx, lockInterval) {
+		if isLocked(dir, promoteLock) {
+			continue
+		}
+		if s, err := ReadStandby(dir); err != nil || s.Promoted != nil {
+			return err
+		}
+		err := t.withStandby(ctx, dir, url, keys, func(s *standby) error { return s.follow(ctx, readKeys) })
+		if err != nil && !isLocked(dir, promoteLock) {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepareStandby makes an empty directory that of a standby, or checks that it is one.
+func prepareStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+	switch s, err := ReadStandby(dir); {
+	case errs.Has(err, errs.NotFound):
+		if err := createStandby(ctx, dir, url, cluster, keys); err != nil {
+			return err
+		}
+	case err != nil:
+		return err
+	case s.Promoted != nil:
+		return errs.New(errs.Conflict, "the standby in %s was promoted; start it with `nekoq serve`, or follow in an empty directory", dir)
+	case cluster != "" && cluster != s.Cluster:
+		return errs.New(errs.Conflict, "the standby in %s follows cluster %s; follow another one in an empty directory", dir, s.Cluster)
+	}
+	return dirError(dir, os.MkdirAll(filepath.Join(dir, stateDir), 0o700))
+}
+
+func createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+	store, err := objectstore.Open(url, nil)
+	if err := cmp.Or(err, checkEmpty(dir)); err != nil {
+		return err
+	}
+	defer store.Close()
+	repo, err := backuprepo.Find(ctx, store, cluster, keys)
+	if err != nil {
+		return err
+	}
+
+	if standby, _ := repo.PromotedStandby(ctx); standby != "" {
+		return errs.New(errs.FailedPrecond, "cluster %s was replaced by its standby; follow the new cluster once it has uploaded a full backup", repo.Cluster)
+	}
+	bases, _, err := repo.Bases(ctx)
+	if len(bases) > 0 {
+		_, err = repo.Manifest(ctx, bases[len(bases)-1]) // a wrong key fails the command at once
+	}
+	if err != nil && !errs.Has(err, errs.Corrupt) {
+		return err
+	}
+
+	if err := errors.Join(os.MkdirAll(dir, 0o750), os.RemoveAll(filepath.Join(dir, Unfinished))); err != nil {
+		return dirError(dir, err)
+	}
+	return (&Standby{ID: rand.Text(), URL: url, Cluster: repo.Cluster}).save(dir)
+}
+
+// standby is an open standby. One goroutine may call catchUp, and another fetchBulk.
+type standby struct {
+	replayer
+	dir      string
+	packages map[string]bool
+
+	loadErr      error // why no full backup was usable at loadFailedAt
+	loadFailedAt time.Time
+
+	mu              sync.Mutex
+	status          Standby
+	logErr, bulkErr error
+}
+
+// withStandby opens the standby in dir, once no other process works in it. url may be "" and keys nil, for those it has.
+func (t *Tool) withStandby(ctx context.Context, dir, url string, keys *seal.Keyring, fn func(*standby) error) error {
+	working, err := lock(dir, stateLock)
+	for errs.Has(err, errs.Conflict) && ctx.Err() == nil {
+		working, err = lock(dir, stateLock)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = working.Close() }()
+
+	status, err := ReadStandby(dir)
+	if err == nil {
+		keys, err = mergeKeys(dir, keys)
+	}
+	if err != nil {
+		return err
+	}
+	status.URL = cmp.Or(url, status.URL)
+	store, err := objectstore.Open(status.URL, nil)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+
+	return t.withState(filepath.Join(dir, stateDir), state.Logged, func(m *state.Machine) error {
+		s := &standby{dir: dir, status: *status, packages: map[string]bool{}}
+		s.replayer = replayer{Tool: t, machine: m, repo: &backuprepo.Repo{Store: store, Cluster: status.Cluster, Keys: keys}}
+		// After a crash, the state file may be older than the status.
+		if view := m.View(); view != nil {
+			if view.Index() > 0 {
+				s.moment = time.Unix(0, view.Time()).UTC().Truncate(time.Millisecond).Add(-time.Millisecond)
+			}
+			view.Release()
+		}
+		return fn(s)
+	})
+}
+
+// follow runs until ctx ends or a promotion begins.
+func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, error)) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() {
+		for !isLocked(s.dir, promoteLock) && sleep.For(ctx, lockInterval) {
+		}
+		cancel()
+	})
+
+	// Downloading a full backup must not delay the log.
+	wg.Go(func() {
+		for pause := time.Duration(0); sleep.For(ctx, pause); {
+			lacking, err := s.fetchBulk(ctx)
+			pause = bulkInterval
+			if errs.Has(err, errs.Corrupt) {
+				pause = unusableInterval
+			} else if err == nil && len(lacking) > 0 {
+				err = errs.New(errs.NotFound, "the standby lacks %s", lacking[0])
+			}
+			_ = s.report(ctx, &s.bulkErr, err) // the other loop fails too if the disk does
+		}
+	})
+
+	for ctx.Err() == nil && s.machine.Err() == nil {
+		start := time.Now()
+		err := s.catchUp(ctx, false /* thorough */)
+		if err := s.report(ctx, &s.logErr, err); err != nil {
+			return err
+		}
+		if s.snapshot().Error != "" {
+			s.addKeys(readKeys)
+		}
+		sleep.For(ctx, followInterval-time.Since(start))
+	}
+	return s.machine.Err()
+}
+
+func (s *standby) addKeys(readKeys func() (*seal.Keyring, error)) {
+	keys, _ := readKeys() // the file may be gone; the data directory has its own
+	if keys, err := mergeKeys(s.dir, keys); err == nil {
+		for _, key := range keys.Keys() {
+			s.repo.Keys.Add(key)
+		}
+	}
+}
+
+// report records the outcome of one of the loops in slot, and tells the user what has changed.
+func (s *standby) report(ctx context.Context, slot *error, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return s.update(func(status *Standby) {
+		*slot = err
+		before := status.Error
+		status.Error = ""
+		if err := cmp.Or(s.logErr, s.bulkErr); err != nil {
+			status.Error = errs.From(err).Message
+		}
+		if status.Error != before {
+			s.Warnf("%s", cmp.Or(status.Error, "the standby follows the backup again"))
+		}
+	})
+}
+
+// update changes the status, and stores it if it differs.
+func (s *standby) update(change func(*Standby)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.status
+	change(&s.status)
+	if reflect.DeepEqual(before, s.status) {
+		return nil
+	}
+	return s.status.save(s.dir)
+}
+
+func (s *standby) snapshot() Standby {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.status
+}
+
+// catchUp applies the new segments. If they do not lead to the newest full backup, it starts again from that.
+// Unless it is thorough, it lists the full backups only while the log brings nothing.
+func (s *standby) catchUp(ctx context.Context, thorough bool) error {
+	err := s.applyLog(ctx)
+	if err == nil && !thorough && s.snapshot().Continuous && time.Since(s.moment) < maxSilence {
+		return nil
+	}
+	if err != nil && !isUnusable(err) {
+		return err
+	}
+
+	bases, _, err := s.repo.Bases(ctx)
+	if err == nil && len(bases) == 0 {
+		err = errs.New(errs.NotFound, "the URL has no full backup of cluster %s", s.repo.Cluster)
+	}
+	if err != nil {
+		return err
+	}
+
+	// The log is uploaded before a full backup, so it reaches those that were just listed, unless it is broken.
+	err = s.applyLog(ctx)
+	newest := bases[len(bases)-1]
+	if newest.Index <= s.applied() && !(s.snapshot().Diverged && newest.Index == s.applied()) || err != nil && !isUnusable(err) {
+		return err
+	}
+	if !thorough && time.Since(s.loadFailedAt) < unusableInterval {
+		return s.loadErr
+	}
+	return s.reload(ctx, bases, err)
+}
+
+// reload replaces the state with a newer full backup, and applies the log after it.
+func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause error) error {
+	rt := route{bases: []backuprepo.Base{bases[len(bases)-1]}}
+	if s.applied() == 0 && len(bases) > 1 {
+		rt.bases = append(rt.bases, bases[len(bases)-2])
+	}
+	b, err := s.loadAny(ctx, rt, "", &api.Restored{})
+	if errs.Has(err, errs.Corrupt) {
+		s.loadErr, s.loadFailedAt = err, time.Now()
+	}
+	if err != nil {
+		return err
+	}
+
+	if cause != nil {
+		s.Warnf("%s", errs.From(cause).Message)
+	}
+	s.Warnf("loaded the full backup of cluster %s from %s", s.repo.Cluster, backuprepo.FormatTime(b.Time))
+	return cmp.Or(s.update(func(status *Standby) { status.Diverged, status.Continuous = false, false }), s.applyLog(ctx))
+}
+
+func (s *standby) applyLog(ctx context.Context) error {
+	switch {
+	case s.applied() == 0:
+		return nil
+	case s.snapshot().Diverged:
+		return errs.New(errs.Corrupt, "the standby's hash differs from the cluster's; it needs a new full backup (`nekoq backup upload`)")
+	}
+
+	hasLog, published := false, time.Now()
+	s.onSegment = func(backuprepo.Segment) {
+		hasLog = true
+		if time.Since(published) > followInterval {
+			published = time.Now()
+			_ = s.publish(hasLog, false) // the call below reports a failure
+		}
+	}
+	err := s.replay(ctx, wholeLog)
+	return cmp.Or(s.publish(hasLog, errors.Is(err, errDiverged) && s.machine.Err() == nil), err)
+}
+
+// publish copies the position of the state to the status.
+func (s *standby) publish(hasLog, diverged bool) error {
+	return withView(s.machine, func(view *state.View) error {
+		return s.update(func(status *Standby) {
+			if status.Index != view.Index() || s.moment.After(status.Moment) {
+				status.Moment = s.moment
+			}
+			status.Index, status.Revision, status.HandedOver = view.Index(), view.Revision(), state.SiteOf(view).Mode == state.SiteHandedOver
+			status.Continuous, status.Diverged = status.Continuous || hasLog, diverged
+		})
+	})
+}
+
+// fetchBulk fetches the streams of the newest full backup, and the packages. It describes those that are lacking.
+func (s *standby) fetchBulk(ctx context.Context) (lacking []string, _ error) {
+	bases, _, err := s.repo.Bases(ctx)
+	if n := len(bases); n > 0 && bases[n-1].Name() > s.snapshot().Base {
+		err = s.fetchStreams(ctx, bases[n-1])
+	}
+	if err != nil && !isUnusable(err) {
+		return nil, err
+	}
+	lacking, packagesErr := s.restorePackages(ctx, filepath.Join(s.dir, stateDir), s.packages)
+	return lacking, cmp.Or(err, packagesErr)
+}
+
+func streamsOf(dir, base string) string { return filepath.Join(dir, streamsDir, "of-"+path.Base(base)) }
+
+func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
+	m, err := s.repo.Manifest(ctx, b)
+	if err := cmp.Or(err, s.removeOtherStreams()); err != nil {
+		return err
+	}
+
+	if len(m.Streams) > 0 {
+		quiet := s.Files
+		quiet.Report = func(int64, int64) {}
+		err := s.repo.Read(ctx, b.Name(), func(content io.Reader) (err error) {
+			_, m.Streams, err = quiet.readSections(ctx, content, sections{streamsDir: streamsOf(s.dir, b.Name())})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.update(func(status *Standby) { status.Base, status.Manifest = b.Name(), *m }); err != nil {
+		return err
+	}
+	return s.removeOtherStreams()
+}
+
+// removeOtherStreams removes old and unfinished copies of the streams.
+func (s *standby) removeOtherStreams() (err error) {
+	entries, _ := os.ReadDir(filepath.Join(s.dir, streamsDir))
+	for _, e := range entries {
+		if other := filepath.Join(s.dir, streamsDir, e.Name()); other != streamsOf(s.dir, s.snapshot().Base) {
+			err = errors.Join(err, os.RemoveAll(other))
+		}
+	}
+	return dirError(s.dir, err)
+}

@@ -1,0 +1,120 @@
+package recovery
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"nekoq/services/backup/api"
+	"nekoq/services/datafile"
+	"nekoq/services/errs"
+)
+
+// The data directory of a standby has these entries beside the cluster keys.
+const (
+	standbyFile = "standby.json" // a Standby; it stays after the promotion, which can then be repeated
+	// Unpromoted holds the data of a standby. A data directory that contains it is not usable yet.
+	Unpromoted = "standby.part"
+
+	stateDir   = Unpromoted + "/data"    // the state and the packages
+	streamsDir = Unpromoted + "/streams" // a directory with the streams of the newest full backup
+
+	followLock  = Unpromoted + "/follow.lock"  // held by the follower
+	promoteLock = Unpromoted + "/promote.lock" // held by a promotion, for which the follower pauses
+	stateLock   = Unpromoted + "/state.lock"   // held by whichever of them works
+)
+
+// Standby describes a standby.
+type Standby struct {
+	ID      string `json:"id"`
+	URL     string `json:"url"`
+	Cluster string `json:"cluster_id"`
+
+	// The standby has every write that was acknowledged before Moment. Index and Revision are those of its state.
+	Moment   time.Time `json:"moment"`
+	Index    uint64    `json:"index"`
+	Revision uint64    `json:"revision"`
+	// Continuous says that the cluster uploads its log, and so a heartbeat each minute.
+	Continuous bool `json:"continuous"`
+	HandedOver bool `json:"handed_over"`
+	// Diverged says that a hash differed, so the state must be loaded again.
+	Diverged bool `json:"diverged,omitempty"`
+
+	// Base names the full backup from which the streams are.
+	Base     string       `json:"base"`
+	Manifest api.Manifest `json:"manifest"`
+
+	Following bool   `json:"following"` // a process follows the backup
+	Error     string `json:"error,omitempty"`
+	// Promoted is set once a promotion cannot be withdrawn.
+	Promoted *api.Restored `json:"promoted,omitempty"`
+}
+
+// ReadStandby describes the standby in a data directory.
+func ReadStandby(dir string) (*Standby, error) {
+	s, path := &Standby{}, filepath.Join(dir, standbyFile)
+	switch err := datafile.LoadJSON(path, s); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errs.New(errs.NotFound, "%s is not the data directory of a standby; create one with `nekoq standby follow`", dir)
+	case err != nil:
+		return nil, errs.File(path, err, "follow the backup in an empty directory")
+	}
+	s.Following = isLocked(dir, followLock)
+	return s, nil
+}
+
+func (s *Standby) save(dir string) error {
+	return dirError(dir, datafile.SaveJSON(filepath.Join(dir, standbyFile), s))
+}
+
+// maxSilence is how long a cluster that uploads a heartbeat each minute may be silent.
+const maxSilence = 2 * time.Minute
+
+// Check returns why the standby may be behind its cluster, or nil.
+func (s *Standby) Check() error {
+	switch silence := time.Since(s.Moment).Round(time.Second); {
+	case s.Promoted != nil:
+		return nil
+	case !s.Following:
+		return errs.New(errs.FailedPrecond, "no process follows the backup; start `nekoq standby follow`")
+	case s.Error != "":
+		return errs.New(errs.FailedPrecond, "%s", s.Error)
+	case s.Moment.IsZero():
+		return errs.New(errs.FailedPrecond, "the standby is still loading a full backup")
+	case s.Continuous && !s.HandedOver && silence > maxSilence:
+		return errs.New(errs.FailedPrecond, "the standby is %s behind: it is catching up, or the cluster or its uploads have stopped", silence)
+	}
+	return nil
+}
+
+// lock takes a lock until the file is closed or the process ends. It waits briefly, since isLocked takes it too.
+func lock(dir, name string) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, dirError(dir, err)
+	}
+	for range 10 {
+		if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
+			return f, nil
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+
+	_ = f.Close()
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, errs.New(errs.Conflict, "another process is already doing this in %s", dir)
+	}
+	return nil, dirError(dir, err)
+}
+
+func isLocked(dir, name string) bool {
+	f, err := os.Open(filepath.Join(dir, name))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil
+}

@@ -1,0 +1,165 @@
+package upload
+
+import (
+	"context"
+	"io"
+	"slices"
+	"time"
+
+	"nekoq/internal/backuprepo"
+	"nekoq/services/backup/api"
+	"nekoq/services/clock"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const (
+	// Listing costs money. The whole log is listed rarely, unless the full backups are not as expected.
+	listAllInterval   = time.Hour
+	listBasesInterval = time.Minute
+
+	// A failed attempt is repeated after five times its duration, within these limits.
+	minRetry, maxRetry = 5 * time.Second, 5 * time.Minute
+)
+
+// fullUploader takes and prunes full backups.
+type fullUploader struct {
+	*term
+	busy clock.Mutex // guards the fields below
+
+	listedAll, listedBases time.Time
+	retryAt                time.Time
+	err                    error // of the last attempt
+}
+
+func (f *fullUploader) step(ctx context.Context) error {
+	f.busy.Lock()
+	defer f.busy.Unlock()
+	if start := time.Now(); f.err == nil || start.After(f.retryAt) {
+		f.err = f.maintain(ctx)
+		f.retryAt = time.Now().Add(min(max(5*time.Since(start), minRetry), maxRetry))
+	}
+	return f.err
+}
+
+// maintain takes a full backup if one is due or the log has a gap, and then deletes what is older than keep_for.
+func (f *fullUploader) maintain(ctx context.Context) error {
+	if err := f.list(ctx); err != nil || f.mode(ctx) != state.SiteActive {
+		return err
+	}
+
+	c, policy, now := f.catalog.get(), f.Policy(), f.Clock.Now()
+	// If one is needed, an incomplete backup is better than none.
+	needed := c.HasGap() || c.Newest().Time.Before(policy.Due) || c.Newest().Time.After(now.Add(time.Minute))
+	if needed || c.Newest().Incomplete {
+		file, err := f.take(ctx, needed || policy.AllowIncomplete, false /* urgent */)
+		if err != nil || policy.AllowIncomplete {
+			return err
+		}
+		return file.Manifest.CheckComplete()
+	}
+
+	n := backuprepo.Expired(c.Bases, replica.RetentionTime(ctx, f.Replica, now).Add(-policy.KeepFor), now)
+	if n == 0 {
+		return nil
+	}
+	inUse, err := f.packages.recent(ctx)
+	if err != nil {
+		return err
+	}
+	f.catalog.setBases(c.Bases[n:])
+	return f.repo.Prune(ctx, c.Bases, n, inUse)
+}
+
+func (f *fullUploader) list(ctx context.Context) error {
+	if f.err == nil && time.Since(f.listedBases) < listBasesInterval {
+		return nil
+	}
+	bases, _, err := f.repo.Bases(ctx)
+	if err != nil {
+		return err
+	}
+
+	if time.Since(f.listedAll) >= listAllInterval || !slices.Equal(bases, f.catalog.get().Bases) {
+		if err := f.catalog.refresh(ctx, f.repo); err != nil {
+			return err
+		}
+		f.packages.listed.Store(false)
+		f.listedAll = time.Now()
+	}
+	f.listedBases = time.Now()
+	return nil
+}
+
+// Upload takes a full backup now.
+func (u *Uploader) Upload(ctx context.Context, allowIncomplete bool) (*api.File, error) {
+	t, err := u.leading(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t.full.busy.Lock()
+	defer t.full.busy.Unlock()
+	return t.full.take(ctx, allowIncomplete, false /* urgent */)
+}
+
+// take uploads a full backup and reads it back. The caller holds busy.
+func (f *fullUploader) take(ctx context.Context, allowIncomplete, urgent bool) (file *api.File, err error) {
+	err = f.takeInto(ctx, allowIncomplete, urgent, func(m *api.Manifest, index uint64, write func(io.Writer) error) (err error) {
+		file, err = f.store(ctx, m, index, write)
+		return err
+	})
+	return file, err
+}
+
+// takeInto is Take at an index that the stored log has begun before.
+func (f *fullUploader) takeInto(ctx context.Context, allowIncomplete, urgent bool, sink Sink) error {
+	if f.log != nil {
+		if err := f.log.step(ctx); err != nil {
+			return err
+		}
+	}
+	return f.Take(ctx, allowIncomplete, urgent, sink)
+}
+
+func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64, write func(io.Writer) error) (*api.File, error) {
+	m.Taken = m.Taken.Add(time.Millisecond) // it was rounded down
+	b := backuprepo.Base{Index: index, Revision: m.Revision, Time: m.Taken, Incomplete: len(m.Omissions()) > 0 && !f.Policy().AllowIncomplete}
+	known := f.catalog.get()
+	if known.Newest().Index > index {
+		return nil, errs.New(errs.Conflict, "object %s is newer than this node's data; "+
+			"a server that was started from an older copy of its disk needs a new backup.url", f.repo.Path(known.Newest().Name()))
+	}
+
+	// A standby takes a full backup that the log does not reach for the end of a gap.
+	if f.log != nil {
+		if err := f.log.flush(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := f.packages.step(ctx); err != nil && len(m.LeftOutPackages) == 0 {
+		return nil, err
+	}
+
+	file := &api.File{Name: f.repo.Path(b.Name()), Manifest: *m}
+	err := f.repo.Stream(ctx, b.Name(), m.Bytes(), func(w io.Writer) error { return write(counter{w, &file.Bytes}) })
+	if err == nil {
+		err = f.readBack(ctx, b.Name())
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.catalog.setBases(append(slices.Clip(known.Bases), b))
+	f.Logger.Info("backup uploaded", "object", file.Name, "bytes", file.Bytes, "revision", m.Revision)
+	return file, nil
+}
+
+type counter struct {
+	io.Writer
+	bytes *int64
+}
+
+func (c counter) Write(p []byte) (int, error) {
+	*c.bytes += int64(len(p))
+	return c.Writer.Write(p)
+}

@@ -1,0 +1,156 @@
+package upload
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"nekoq/services/backup/api"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// startCheckTimeout is how long a store that is down can delay the start of a node.
+const startCheckTimeout = 2 * time.Second
+
+// FenceIfReplaced keeps a node that returns after a promotion from serving until its leader has noticed that.
+func (u *Uploader) FenceIfReplaced(ctx context.Context) {
+	if u.ClusterID() == "" || u.mode(ctx) != state.SiteActive {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, startCheckTimeout)
+	go func() { // a file system does not heed the context
+		defer cancel()
+		if standby, _ := u.repo().PromotedStandby(ctx); standby != "" {
+			u.Site.Fence()
+		}
+	}()
+	<-ctx.Done()
+}
+
+// stopIfReplaced makes the cluster reject writes once a standby was promoted.
+func (t *term) stopIfReplaced(ctx context.Context) error {
+	if t.mode(ctx) != state.SiteActive {
+		return nil
+	}
+	if standby, err := t.repo.PromotedStandby(ctx); standby == "" {
+		return err
+	}
+	t.Site.Fence()
+	return SetMode(replica.AsNode(ctx, "backup"), t.Replica, state.SiteActive, state.SiteReplaced)
+}
+
+// SetMode changes the cluster's mode, even if its disks are full.
+func SetMode(ctx context.Context, p replica.Proposer, from, to state.SiteMode) error {
+	cmd := state.SetSite(from, to)
+	_, err := replica.Submit(replica.Essential(ctx), p, cmd.Kind, cmd.Payload)
+	return err
+}
+
+// Handover stops all writes and uploads the rest, or undoes that. Each step is idempotent.
+func (u *Uploader) Handover(ctx context.Context, undo bool) error {
+	t, err := u.leading(ctx)
+	if err != nil {
+		return err
+	}
+	t.full.busy.Lock()
+	defer t.full.busy.Unlock()
+
+	mode := u.mode(ctx)
+	if err := t.checkNotReplaced(ctx); err != nil || undo && mode == state.SiteActive {
+		return err
+	}
+	if undo {
+		return t.undoHandover(ctx, mode)
+	}
+
+	if mode != state.SiteHandedOver {
+		// A backup that cannot work must show while the cluster still serves.
+		if err := t.checkBackup(ctx); err != nil {
+			return err
+		}
+		if err := SetMode(ctx, t.Replica, mode, state.SiteHandingOver); err != nil {
+			return err
+		}
+		err = t.uploadRest(ctx)
+	}
+	if err == nil {
+		err = t.publishMode(ctx)
+	}
+	return replica.Partial(err, "the cluster has stopped serving until you repeat or undo the handover")
+}
+
+func (t *term) checkBackup(ctx context.Context) error {
+	if err := t.catalog.refresh(ctx, t.repo); err != nil {
+		return err
+	}
+	return t.full.takeInto(ctx, t.Policy().AllowIncomplete, true /* urgent */, func(*api.Manifest, uint64, func(io.Writer) error) error {
+		return nil
+	})
+}
+
+// uploadRest uploads what is not in the log, and then declares the handover complete.
+func (t *term) uploadRest(ctx context.Context) error {
+	if err := t.Site.AwaitStopped(ctx); err != nil {
+		return err
+	}
+
+	if t.log != nil {
+		err := t.full.takeInto(ctx, t.Policy().AllowIncomplete, true /* urgent */, func(m *api.Manifest, index uint64, write func(io.Writer) error) error {
+			c := t.catalog.get()
+			last, err := t.repo.Manifest(ctx, c.Newest())
+			if err == nil && !c.HasGap() && hasOnlyState(last) && hasOnlyState(m) {
+				return t.packages.step(ctx)
+			}
+			_, err = t.full.store(ctx, m, index, write)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return SetMode(ctx, t.Replica, state.SiteHandingOver, state.SiteHandedOver)
+}
+
+func hasOnlyState(m *api.Manifest) bool { return len(m.Streams) == 0 && len(m.Omissions()) == 0 }
+
+// undoHandover withdraws the handover from the store, and then looks for a promotion. A promotion does the
+// opposite, so at least one of the two sees the other.
+func (t *term) undoHandover(ctx context.Context, mode state.SiteMode) error {
+	if bases, _, err := t.repo.Bases(ctx); err != nil {
+		return err
+	} else if len(bases) == 0 { // as in a directory that is not mounted
+		return errs.New(errs.FailedPrecond, "backup.url has no backup of this cluster, so a promotion would not show there; if there was none, use --force")
+	}
+
+	if err := SetMode(ctx, t.Replica, mode, state.SiteHandingOver); err != nil {
+		return err
+	}
+	if err := t.publishMode(ctx); err != nil {
+		return err
+	}
+	if err := t.checkNotReplaced(ctx); err != nil {
+		return err
+	}
+	return SetMode(ctx, t.Replica, state.SiteHandingOver, state.SiteActive)
+}
+
+// publishMode returns once the store has the current state.
+func (t *term) publishMode(ctx context.Context) error {
+	if t.log != nil {
+		return t.log.flush(ctx)
+	}
+	_, err := t.full.take(ctx, t.Policy().AllowIncomplete, true /* urgent */)
+	return err
+}
+
+func (t *term) checkNotReplaced(ctx context.Context) error {
+	if standby, err := t.repo.PromotedStandby(ctx); standby == "" {
+		return err
+	}
+	return ErrReplaced
+}
+
+// ErrReplaced rejects a handover, or undoing one, after a promotion.
+var ErrReplaced = errs.New(errs.FailedPrecond, "the standby was already promoted; to move back, follow its backups with a new standby at this site")

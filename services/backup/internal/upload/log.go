@@ -1,0 +1,195 @@
+package upload
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"nekoq/internal/backuprepo"
+	"nekoq/services/clock"
+	"nekoq/services/command"
+	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// heartbeatInterval is how often an idle cluster uploads, so that a standby can tell it from a broken one.
+const heartbeatInterval = time.Minute
+
+// logUploader uploads the applied log in segments.
+type logUploader struct {
+	*term
+	busy clock.Mutex // guards the fields below
+
+	position   uint64 // index of the last stored entry
+	positioned bool
+	afterGap   bool      // the next segment does not continue the stored log
+	periodicTo uint64    // the entries up to this index need no upload of their own
+	uploadedAt time.Time // zero until a segment was stored and read back
+}
+
+// step uploads if a client may have written, or a heartbeat is due.
+func (l *logUploader) step(ctx context.Context) error {
+	l.busy.Lock()
+	defer l.busy.Unlock()
+	if time.Since(l.uploadedAt) < heartbeatInterval && l.onlyPeriodic() {
+		l.setLag(0)
+		return nil
+	}
+	return l.upload(ctx)
+}
+
+// Flush uploads the last writes of a leader that is about to stop.
+func (u *Uploader) Flush(ctx context.Context) {
+	if t := u.term.Load(); t != nil && t.log != nil {
+		u.record(ctx, uploadingLog, t.log.step(ctx))
+	}
+}
+
+// flush uploads the whole applied log.
+func (l *logUploader) flush(ctx context.Context) error {
+	l.busy.Lock()
+	defer l.busy.Unlock()
+	return l.upload(ctx)
+}
+
+func (l *logUploader) onlyPeriodic() bool {
+	applied, _ := l.Machine.Applied()
+	for l.periodicTo = max(l.periodicTo, l.position); l.periodicTo < applied; l.periodicTo++ {
+		if _, data, err := l.Log.Entry(l.periodicTo + 1); err != nil || data != nil && !l.Machine.IsPeriodic(data) {
+			return false
+		}
+	}
+	return true
+}
+
+// upload stores the log up to the entry that is applied now.
+func (l *logUploader) upload(ctx context.Context) error {
+	l.fallBehind()
+	if err := l.findPosition(ctx); err != nil {
+		return err
+	}
+
+	// After a linearizable read, the state has every write that was acknowledged before it, even by a new leader.
+	start, now := time.Now(), l.Clock.Now()
+	if err := replica.WithView(ctx, l.Replica, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
+		return err
+	}
+	end, err := l.Machine.Hash(ctx, false /* content */)
+	if err != nil {
+		return err
+	}
+
+	for done := false; !done; done = l.position == end.Index {
+		s, content, err := l.nextSegment(end, now)
+		if errs.Has(err, errs.Compacted) {
+			l.Logger.Warn("backup: the log was trimmed before it could be uploaded; a full backup closes the gap", "from", l.position+1, "to", end.Index)
+			l.position, l.afterGap = end.Index, true
+			s, content, err = l.nextSegment(end, now)
+		}
+		if err == nil {
+			err = l.store(ctx, s, content)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	l.setLag(time.Since(start))
+	return nil
+}
+
+// findPosition finds the end of the stored log. It looks back in growing steps, since listing all of it takes long.
+func (l *logUploader) findPosition(ctx context.Context) error {
+	applied, _ := l.Machine.Applied()
+	for back := uint64(256); !l.positioned; back *= 16 {
+		var last backuprepo.Segment
+		for s, err := range l.repo.Segments(ctx, applied-min(back, applied), nil) {
+			if err != nil {
+				return err
+			}
+			last = s
+		}
+
+		switch {
+		case last.Last > applied || last.Last > 0 && l.contradicts(ctx, last):
+			return errs.New(errs.Conflict, "object %s does not fit this node's log; "+
+				"a cluster that was started from an older copy of its disks needs a new backup.url", l.repo.Path(last.Name()))
+		case last.Last > 0:
+			l.position, l.positioned = last.Last, true
+		case back >= applied:
+			l.position, l.positioned, l.afterGap = applied, true, true
+		}
+	}
+	return nil
+}
+
+// contradicts reports whether a stored segment is known to be of another history.
+func (l *logUploader) contradicts(ctx context.Context, s backuprepo.Segment) bool {
+	content, _ := l.repo.GetSegment(ctx, s)
+	if chain, known := l.Machine.ChainAt(s.Last); known && content.Chain != 0 {
+		return chain != content.Chain
+	}
+	return slices.ContainsFunc(content.Entries, func(e backuprepo.Entry) bool {
+		_, data, err := l.Log.Entry(e.Index)
+		return err == nil && !bytes.Equal(data, e.Data)
+	})
+}
+
+// nextSegment reads the entries after the position, up to end, which was current at the time now.
+func (l *logUploader) nextSegment(end state.Hash, now time.Time) (backuprepo.Segment, *backuprepo.Content, error) {
+	s := backuprepo.Segment{First: l.position + 1, Last: l.position, Time: now}
+	content := &backuprepo.Content{Chain: end.Chain, AfterGap: l.afterGap}
+	for ; s.Last < end.Index && s.Bytes < backuprepo.SegmentBytes; s.Last++ {
+		term, data, err := l.Log.Entry(s.Last + 1)
+		if err != nil {
+			return s, nil, err
+		}
+		if data != nil {
+			content.Entries = append(content.Entries, backuprepo.Entry{Index: s.Last + 1, Term: term, Data: data})
+			s.Bytes += int64(len(data))
+		}
+	}
+
+	if s.Last < end.Index {
+		content.Chain, _ = l.Machine.ChainAt(s.Last)
+		_ = command.ParseBatch(content.Entries[len(content.Entries)-1].Data, func(cmd *command.Command) error {
+			s.Time = time.Unix(0, cmd.Time)
+			return nil
+		})
+	}
+	s.Time = s.Time.UTC().Truncate(time.Millisecond)
+	return s, content, nil
+}
+
+func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *backuprepo.Content) (err error) {
+	if c := l.catalog.get(); len(c.Bases) > 0 {
+		content.Base = c.Newest().Name()
+	}
+	if content.ClusterVersion, err = replica.Read(ctx, l.Replica, replica.Stale, (*state.View).ClusterVersion); err != nil {
+		return err
+	}
+	if err := l.repo.PutSegment(ctx, s, content); err != nil {
+		return err
+	}
+	if l.uploadedAt.IsZero() {
+		if err := l.readBack(ctx, s.Name()); err != nil {
+			return err
+		}
+	}
+
+	l.position, l.afterGap, l.uploadedAt = s.Last, false, time.Now()
+	l.uploaded.Store(s.Last)
+	l.catalog.addSegment(s)
+	return nil
+}
+
+// readBack finds a store that accepts objects but alters them, and removes such an object.
+func (t *term) readBack(ctx context.Context, name string) error {
+	err := t.repo.Check(ctx, name)
+	if errs.Has(err, errs.Corrupt) {
+		_ = t.Store.Delete(ctx, t.repo.Path(name))
+		return errs.New(errs.Corrupt, "the store does not return what was written to it: %s", errs.From(err).Message)
+	}
+	return err
+}

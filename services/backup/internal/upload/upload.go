@@ -1,0 +1,307 @@
+// Package upload keeps the backups at backup.url current.
+//
+// For each term, the leader runs independent loops that upload the applied log (log.go), take and prune full
+// backups (full.go), upload packages (packages.go), and watch for a promoted standby (handover.go).
+// None of them is on the path of a write. Their progress is in the store alone, because recording it in the log
+// would cause another upload. The other nodes ask the leader for it, and keep the log that is not uploaded yet.
+package upload
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"nekoq/internal/backuprepo"
+	"nekoq/internal/leader"
+	"nekoq/internal/objectstore"
+	"nekoq/services/backup/api"
+	"nekoq/services/clock"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+	"nekoq/services/replica"
+	"nekoq/services/seal"
+	"nekoq/services/state"
+)
+
+// Log is the Raft log.
+type Log interface {
+	// Entry returns an applied entry, without data if it has no commands. It returns compacted for a trimmed one.
+	Entry(index uint64) (term uint64, data []byte, err error)
+	// RetainAfter delays trimming the entries after index, within the limits of the disk.
+	RetainAfter(index uint64)
+}
+
+// Site stops the node's work outside the log.
+type Site interface {
+	// Fence stops this node at once, before the state says so.
+	Fence()
+	// AwaitStopped returns once the members have noticed a handover.
+	AwaitStopped(ctx context.Context) error
+}
+
+// Node holds what an Uploader needs of its node.
+type Node struct {
+	Store     objectstore.Store
+	ClusterID func() string // returns "" until the cluster has formed
+	Keys      *seal.Keyring
+	Machine   *state.Machine
+	Log       Log // nil uploads only full backups
+	Site      Site
+}
+
+// Packages provides the packages of apps; see backup.Packages.
+type Packages interface {
+	Recent(ctx context.Context) (map[string]int64, error)
+	Verify(ctx context.Context, hash string, size int64) error
+	Open(hash string) (io.ReadCloser, error)
+}
+
+// Sink receives a full backup whose state has the log up to index. write produces its file.
+type Sink func(m *api.Manifest, index uint64, write func(io.Writer) error) error
+
+// Policy is the current schedule.
+type Policy struct {
+	Due             time.Time // when the last full backup was due
+	KeepFor         time.Duration
+	AllowIncomplete bool
+}
+
+// Deps holds the dependencies of an Uploader.
+type Deps struct {
+	Node
+	Replica replica.Replica
+	Nodes   operation.Nodes
+	// Take takes a full backup without the content of packages. An urgent one has no rate limit.
+	Take     func(ctx context.Context, allowIncomplete, urgent bool, sink Sink) error
+	Packages func() Packages // returns nil if the node has none
+	Policy   func() Policy
+	Clock    clock.Clock
+	Logger   *slog.Logger
+}
+
+// Uploader uploads the backups while its node leads. It is safe for concurrent use.
+type Uploader struct {
+	Deps
+	terms    chan context.Context // the newest term that Run has not begun
+	term     atomic.Pointer[term]
+	uploaded atomic.Uint64 // index of the last uploaded entry, as far as this node knows
+
+	mu          sync.Mutex
+	behindSince time.Time        // zero while the upload of the log keeps up
+	failures    map[string]error // by activity
+}
+
+// New returns an Uploader. Call it before the replica starts.
+func New(d Deps) *Uploader {
+	u := &Uploader{Deps: d, terms: make(chan context.Context), failures: map[string]error{}}
+	if d.Log != nil {
+		d.Log.RetainAfter(0)
+	}
+	// The replica waits for its leader loops, so a store that hangs must not be called in one.
+	d.Replica.OnLeader("backup upload", func(ctx context.Context, _ uint64) {
+		select {
+		case u.terms <- ctx:
+		case <-ctx.Done():
+		}
+	})
+	return u
+}
+
+const (
+	uploadInterval = time.Second
+	pollInterval   = 5 * time.Second
+)
+
+// Run works until ctx ends.
+func (u *Uploader) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer u.Store.Close()
+	defer wg.Wait()
+	if u.Log != nil {
+		wg.Go(func() { leader.Every(ctx, u.Clock, pollInterval, func() { u.retainLog(ctx) }) })
+	}
+
+	for {
+		select {
+		case leading := <-u.terms:
+			termCtx, cancel := context.WithCancel(ctx)
+			context.AfterFunc(leading, cancel)
+			u.lead(termCtx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// retainLog keeps the log that is not uploaded yet, in case this node leads next.
+func (u *Uploader) retainLog(ctx context.Context) {
+	if u.mode(ctx) == state.SiteHeld {
+		u.Log.RetainAfter(math.MaxUint64)
+		return
+	}
+
+	if id, _ := u.Replica.Leader(); id != "" && !u.Replica.IsLeader() {
+		ctx, cancel := context.WithTimeout(replica.AsNode(ctx, "backup"), pollInterval)
+		defer cancel()
+		switch s, err := operation.CallNode(ctx, u.Nodes, id, &api.GetStatus, &api.ListRequest{OnNode: operation.OnNode{Node: id}}); {
+		case err != nil:
+		case !s.Continuous:
+			u.fallBehind()
+			u.record(ctx, uploadingLog, errs.New(errs.FailedPrecond, "the leader %s does not upload the log; set the same backup.url on every node", id))
+		default:
+			u.uploaded.Store(s.UploadedIndex)
+			u.setLag(time.Duration(s.Lag))
+			u.record(ctx, uploadingLog, nil)
+		}
+	}
+	u.Log.RetainAfter(u.uploaded.Load())
+}
+
+// term is the work of one leadership.
+type term struct {
+	*Uploader
+	repo     *backuprepo.Repo
+	catalog  catalog
+	log      *logUploader // nil without a log
+	packages packageUploader
+	full     fullUploader
+}
+
+// lead uploads until ctx ends. A held cluster does not touch the store.
+func (u *Uploader) lead(ctx context.Context) {
+	waiting := leader.Loop{Clock: u.Clock, Interval: uploadInterval}
+	waiting.Run(ctx, func(leader.Wakeup) leader.Next {
+		if u.ClusterID() == "" || u.mode(ctx) == state.SiteHeld {
+			return leader.Wait()
+		}
+		return leader.Stop()
+	})
+
+	t := &term{Uploader: u, repo: u.repo()}
+	t.packages, t.full = packageUploader{term: t}, fullUploader{term: t}
+	var wg sync.WaitGroup
+	repeat := func(activity string, interval time.Duration, step func(context.Context) error) {
+		loop := leader.Loop{Clock: u.Clock, Interval: interval}
+		wg.Go(func() {
+			loop.Run(ctx, func(leader.Wakeup) leader.Next {
+				u.record(ctx, activity, step(ctx))
+				return leader.Wait()
+			})
+		})
+	}
+	if u.Log != nil {
+		t.log = &logUploader{term: t}
+		repeat(uploadingLog, uploadInterval, t.log.step)
+	}
+	repeat(takingFull, uploadInterval, t.full.step)
+	repeat(uploadingPackages, uploadInterval, t.packages.step)
+	repeat(watchingStandby, pollInterval, t.stopIfReplaced)
+
+	u.term.Store(t)
+	wg.Wait()
+	u.term.Store(nil)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	clear(u.failures) // the next leader reports its own
+}
+
+func (u *Uploader) repo() *backuprepo.Repo {
+	return &backuprepo.Repo{Store: u.Store, Cluster: u.ClusterID(), Keys: u.Keys}
+}
+
+// mode returns the cluster's mode. A state that cannot be read counts as held, so that nothing is done.
+func (u *Uploader) mode(ctx context.Context) state.SiteMode {
+	site, err := replica.Read(ctx, u.Replica, replica.Stale, func(v *state.View) state.Site { return state.SiteOf(v) })
+	if err != nil {
+		return state.SiteHeld
+	}
+	return site.Mode
+}
+
+// leading returns the current term, for an operation that only the leader serves.
+func (u *Uploader) leading(ctx context.Context) (*term, error) {
+	if u.mode(ctx) == state.SiteHeld {
+		return nil, errs.New(errs.FailedPrecond, "this cluster is held and uploads nothing; run `nekoq cluster resume` first")
+	}
+	if t := u.term.Load(); t != nil {
+		return t, nil
+	}
+	return nil, errs.New(errs.NoLeader, "node %s does not upload backups now; only the leader does", u.Replica.NodeID())
+}
+
+// The activities that can fail.
+const (
+	uploadingLog      = "uploading the log"
+	takingFull        = "uploading a full backup"
+	uploadingPackages = "uploading packages"
+	watchingStandby   = "checking for a promoted standby"
+)
+
+// record stores the outcome of an activity, and logs when it starts or stops failing.
+func (u *Uploader) record(ctx context.Context, activity string, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	switch failing := u.failures[activity] != nil; {
+	case ctx.Err() != nil || errs.Has(err, errs.NoLeader) || errs.Has(err, errs.ShuttingDown):
+		return
+	case err != nil && !failing:
+		u.Logger.Warn("backup: "+activity+" failed; retrying", "error", err)
+	case err == nil && failing:
+		u.Logger.Info("backup: " + activity + " works again")
+	}
+	u.failures[activity] = err
+}
+
+// Failure returns why full backups or packages cannot be uploaded. A failure of the log shows as its lag.
+func (u *Uploader) Failure() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return cmp.Or(u.failures[takingFull], u.failures[uploadingPackages])
+}
+
+// fallBehind starts the lag, unless it is running.
+func (u *Uploader) fallBehind() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.behindSince = cmp.Or(u.behindSince, time.Now())
+}
+
+func (u *Uploader) setLag(lag time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.behindSince = time.Time{}
+	if lag >= uploadInterval {
+		u.behindSince = time.Now().Add(-lag)
+	}
+}
+
+// Describe fills in what this node knows about the uploads.
+func (u *Uploader) Describe(s *api.Status) {
+	s.ClusterID, s.Continuous, s.UploadedIndex = u.ClusterID(), u.Log != nil, u.uploaded.Load()
+	for _, key := range u.Keys.Keys() {
+		s.Key = key.ID()
+	}
+	if t := u.term.Load(); t != nil {
+		c := t.catalog.get()
+		s.Periods, s.Gap = c.Periods(), len(c.Bases) > 0 && c.HasGap()
+		for _, b := range c.Bases {
+			if !b.Incomplete {
+				s.LastFull = &b.Time
+			}
+		}
+	}
+
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.behindSince.IsZero() {
+		s.Lag = operation.Duration(time.Since(u.behindSince).Round(time.Millisecond))
+	}
+	if err := cmp.Or(u.failures[uploadingLog], u.failures[takingFull], u.failures[uploadingPackages], u.failures[watchingStandby]); err != nil {
+		s.Error = errs.From(err).Message
+	}
+}

@@ -30,7 +30,7 @@ func run() int {
 	env := invocation.ProcessEnv()
 	env.Version = server.Version()
 	env.Serve, env.ServeDemo = serve, serveDemo
-	env.Verify, env.Restore = server.VerifyBackup, server.RestoreBackup
+	env.Recovery = server.Recovery
 	env.Inspect = func(cfg configs.Config, log io.Writer) (*invocation.Survivor, error) {
 		s, err := server.LookAtSurvivor(cfg, log)
 		return (*invocation.Survivor)(s), err

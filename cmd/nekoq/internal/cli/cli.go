@@ -60,6 +60,7 @@ var commands = []struct {
 	{serve.Command, serverGroup, false},
 	{serve.SettingsCommand, serverGroup, false},
 	{backup.RestoreCommand, serverGroup, false},
+	{backup.StandbyCommand, serverGroup, false},
 	{agent.Command, serverGroup, false},
 	{connect.Command, serverGroup, true},
 	{id.Command, serviceGroup, true},

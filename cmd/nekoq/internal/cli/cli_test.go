@@ -197,7 +197,7 @@ func run(t *testing.T, s setup, args ...string) result {
 			r.served, r.again = &cfg.Config, again
 			return s.serveErr
 		},
-		Verify: node.VerifyBackup, Restore: node.RestoreBackup,
+		Recovery: node.Recovery,
 		Connect: func(cfg client.Config) (*client.Client, error) {
 			r.endpoints, r.timeout = cfg.Endpoints, cfg.Timeout
 			if s.connect == nil {

@@ -1,4 +1,4 @@
-// Package backup implements "nekoq backup" and "nekoq restore".
+// Package backup implements "nekoq backup", "nekoq restore" and "nekoq standby".
 package backup
 
 import (
@@ -18,11 +18,14 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/backuprepo"
 	"nekoq/internal/bytesize"
+	"nekoq/internal/objectstore"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 )
 
 // app builds the commands of this package for one invocation.
@@ -54,7 +57,7 @@ Secrets stay encrypted in the backup. Store the cluster key separately.`,
 	cmd.Flags().BoolVar(&req.NoStreams, "no-streams", false, "exclude JetStream streams")
 	cmd.Flags().BoolVar(&req.AllowIncomplete, "allow-incomplete", false, allowIncompleteUsage)
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
-	cmd.AddCommand(a.backupVerify(), a.backupList(), a.backupSave())
+	cmd.AddCommand(a.backupVerify(), a.backupList(), a.backupSave(), a.backupUpload(), a.backupStatus())
 	return cmd
 }
 
@@ -63,6 +66,9 @@ const allowIncompleteUsage = "accept a backup that lacks streams or packages whi
 func checkFileArg(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 && args[0] == "restore" {
 		return errs.New(errs.InvalidArgument, "to restore a backup, run `nekoq restore %s`", args[1])
+	}
+	if len(args) == 1 && objectstore.IsURL(args[0]) {
+		return errs.New(errs.InvalidArgument, "to back up to a URL, set backup.url on every node; `nekoq backup upload` then takes a full backup")
 	}
 	return cobra.ExactArgs(1)(cmd, args)
 }
@@ -171,49 +177,78 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// progressPrinter returns a progress callback that prints a line for every 10%. The line ends with verb,
-// such as "received".
+// logProgressInterval is how often progress is printed if the output is no terminal.
+const logProgressInterval = 5 * time.Second
+
+// progressPrinter returns a progress callback that prints a line for every 10% of each phase. The line ends with
+// verb, such as "received".
 func (a *app) progressPrinter(verb string) func(current, total int64) {
-	lastTenth := int64(0)
+	lastTenth, previous, printed := int64(0), int64(0), time.Now()
 	return func(current, total int64) {
-		if total <= 0 || 10*current/total <= lastTenth {
+		if current < previous {
+			lastTenth = 0
+		}
+		previous = current
+		if total <= 0 || 10*current/total <= lastTenth || !a.Terminal && time.Since(printed) < logProgressInterval {
 			return
 		}
-		lastTenth = 10 * current / total
-		a.Progressf("%d %% of %s %s", 10*lastTenth, bytesize.Format(total), verb)
+		lastTenth, printed = 10*current/total, time.Now()
+		a.Notef("%d %% of %s %s", 10*lastTenth, bytesize.Format(total), verb)
 	}
 }
 
 func (a *app) backupVerify() *cobra.Command {
+	var src sourceFlags
 	var scratchDir string
 	cmd := &cobra.Command{
-		Use: "verify FILE", Short: "Verify a backup offline and summarise its contents", Args: cobra.ExactArgs(1),
+		Use: "verify FILE|URL", Short: "Verify a backup offline and summarise its contents", Args: cobra.ExactArgs(1),
 		Long: `Verify a backup without a server: check its checksums, open its state, and summarise each service.
-This needs temporary disk space for the state. With -o json, the output includes a hash of each
-table.`,
+For a URL, read every object, replay the log, and show the periods that can be restored. This needs
+temporary disk space for the state. With -o json, the output includes a hash of each table.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.Offline = true
-			in, err := os.Open(args[0])
-			if err != nil {
-				return err
-			}
-			defer func() { _ = in.Close() }()
-
-			scratchDir = cmp.Or(scratchDir, filepath.Dir(args[0]))
-			result, err := a.Verify(cmd.Context(), in, scratchDir, a.Stderr, a.progressPrinter("checked"))
+			result, err := a.verify(cmd, args[0], &src, scratchDir)
 			return a.PrintResponse(err, result, func(t *output.Table) { printVerification(t, args[0], result) })
 		},
 	}
 
-	cmd.Flags().StringVar(&scratchDir, "scratch", "", "directory for temporary files (default: the directory of FILE)")
+	src.register(cmd)
+	cmd.Flags().StringVar(&scratchDir, "scratch", "", "directory for temporary files (default: that of FILE, or the system's for a URL)")
 	return cmd
+}
+
+func (a *app) verify(cmd *cobra.Command, source string, src *sourceFlags, scratchDir string) (result *api.Checked, err error) {
+	if objectstore.IsURL(source) {
+		err = a.withRepo(cmd.Context(), source, src, func(repo *backuprepo.Repo) error {
+			result, err = a.tool("checked").VerifyURL(cmd.Context(), repo, scratchDir)
+			return err
+		})
+		return result, err
+	}
+
+	if err := rejectForFile(cmd, source, "key", "cluster"); err != nil {
+		return nil, err
+	}
+	in, err := os.Open(source)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = in.Close() }()
+	return a.tool("checked").Verify(cmd.Context(), in, cmp.Or(scratchDir, filepath.Dir(source)))
 }
 
 func printVerification(t *output.Table, path string, c *api.Checked) {
 	m := &c.Manifest
-	t.Row(fmt.Sprintf("%s is intact: store revision %d of cluster %s, taken %s by %s (%s)",
-		path, m.Revision, m.ClusterID, m.Taken.UTC().Format(time.RFC3339), m.NodeID, m.Software))
+	if len(c.Periods) > 0 {
+		t.Row(fmt.Sprintf("%s is intact: the backups of cluster %s", path, m.ClusterID))
+		printPeriods(t, c.Periods)
+		t.Row("the streams are those of the last full backup, taken " + output.UTC(m.Taken))
+	} else {
+		t.Row(fmt.Sprintf("%s is intact: store revision %d of cluster %s, taken %s by %s (%s)",
+			path, m.Revision, m.ClusterID, output.UTC(m.Taken), m.NodeID, m.Software))
+	}
 	printCaveats(t, m)
+
 	t.Row("SERVICE", "ROWS", "SIZE")
 	for _, s := range c.Services {
 		if s.Rows > 0 {
@@ -266,11 +301,19 @@ func (a *app) backupList() *cobra.Command {
 }
 
 func (a *app) backupSave() *cobra.Command {
+	return a.saveCommand(&api.Save, "save [ID]", "Write a backup to a node's backup directory now", cobra.MaximumNArgs(1))
+}
+
+func (a *app) backupUpload() *cobra.Command {
+	return a.saveCommand(&api.Upload, "upload", "Upload a full backup to backup.url now", cobra.NoArgs)
+}
+
+func (a *app) saveCommand(op *operation.Call[api.SaveRequest, api.File], use, short string, args cobra.PositionalArgs) *cobra.Command {
 	var allowIncomplete bool
 	cmd := &cobra.Command{
-		Use: "save [ID]", Short: "Write a backup to a node's backup directory now", Args: cobra.MaximumNArgs(1),
+		Use: use, Short: short, Args: args,
 		RunE: a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
-			f, err := client.Call(ctx, c, &api.Save, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
+			f, err := client.Call(ctx, c, op, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
 			return a.PrintResponse(err, f, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, bytesize.Format(f.Bytes), f.Manifest.Revision))
 				printOmissions(t, &f.Manifest)

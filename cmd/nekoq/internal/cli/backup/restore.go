@@ -5,55 +5,146 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/backuprepo"
+	"nekoq/internal/objectstore"
+	"nekoq/internal/recovery"
+	"nekoq/services/backup/api"
 )
+
+// restore is one run of "nekoq restore".
+type restore struct {
+	*app
+	dir     string
+	src     sourceFlags
+	moment  momentFlags
+	options recovery.Options
+}
 
 // RestoreCommand returns "nekoq restore".
 func RestoreCommand(state *invocation.State) *cobra.Command {
-	a := &app{State: state}
-	var dir string
+	r := &restore{app: &app{State: state}}
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Restore a backup into an empty data directory", Args: cobra.ExactArgs(1),
+		Use: "restore FILE|URL", Short: "Restore a backup into an empty data directory", Args: cobra.ExactArgs(1),
 		Long: `Restore a backup into an empty data directory, without a server. "nekoq serve --data-dir DIR" then
 runs it as LocalSwitch or as the first node of a new cluster. The cluster ID is new, so nodes of the
 old cluster cannot connect.
+
+From a URL, all services return to the same moment, by default the newest. JetStream streams return
+to the last full backup before it. The copy is held until "nekoq cluster resume".
 
 Revisions, fencing tokens and IDs resume far above those in the backup, because later ones may have
 been issued. Leases restart with their full TTL, unacknowledged messages are redelivered, and job
 runs missed since the backup are skipped.`,
 		Example: `  nekoq restore monday.nqb --data-dir nekoq-data
-  ssh store 'cat monday.nqb' | nekoq restore - --data-dir nekoq-data`,
+  ssh store 'cat monday.nqb' | nekoq restore - --data-dir nekoq-data
+  nekoq restore s3://backups/shop --key cluster.key --data-dir nekoq-data --at 10m`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			a.Offline = true
-			in := a.Stdin
-			if args[0] != "-" {
-				file, err := os.Open(args[0])
-				if err != nil {
-					return err
-				}
-				defer func() { _ = file.Close() }()
-				in = file
+			r.Offline = true
+			if objectstore.IsURL(args[0]) {
+				return r.fromURL(cmd, args[0])
 			}
-			restored, err := a.Restore(cmd.Context(), in, dir, a.Stderr, a.progressPrinter("restored"))
-			return a.PrintResponse(err, restored, func(t *output.Table) {
-				t.Row(fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d",
-					dir, restored.Manifest.Taken.UTC().Format(time.RFC3339), output.Count(len(restored.Streams), "stream"), restored.Revision))
-				printOmissions(t, &restored.Manifest)
-				if len(restored.Manifest.ClusterKeys) > 0 {
-					t.Row("the secrets need cluster key " + strings.Join(restored.Manifest.ClusterKeys, ", ") + " in " + filepath.Join(dir,
-						"secrets", "cluster.key") + "; copy it there now, before another command generates a new key")
-				}
-				t.Row("start the server with: nekoq serve --data-dir " + dir)
-			})
+			return r.fromFile(cmd, args[0])
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "empty data directory to restore into")
+
+	r.src.register(cmd)
+	r.moment.register(cmd)
+	dataDirFlag(cmd, &r.dir, "empty data directory to restore into")
+	cmd.Flags().BoolVar(&r.options.Hold, "hold", false, "run no "+heldWork+" until the cluster is resumed (default true for a URL)")
+	cmd.Flags().BoolVar(&r.options.KeepCA, "keep-ca", false, "keep the CA for the new cluster, so that clients need no new files; needs the cluster key")
+	return cmd
+}
+
+func dataDirFlag(cmd *cobra.Command, dir *string, usage string) {
+	cmd.Flags().StringVar(dir, "data-dir", "", usage)
 	_ = cmd.MarkFlagDirname("data-dir")
 	_ = cmd.MarkFlagRequired("data-dir")
-	return cmd
+}
+
+const (
+	heldWork   = "jobs, webhooks, pipelines, rollouts, alerts or backups"
+	heldNotice = "the copy is held: it runs no " + heldWork + " until `nekoq cluster resume`"
+)
+
+func (r *restore) fromURL(cmd *cobra.Command, url string) error {
+	at, err := r.moment.parse()
+	if err != nil {
+		return err
+	}
+	return r.withRepo(cmd.Context(), url, &r.src, func(repo *backuprepo.Repo) error {
+		r.options.Keys, r.options.Hold = repo.Keys, r.options.Hold || !cmd.Flags().Changed("hold")
+		restored, err := r.tool("restored").RestoreURL(cmd.Context(), repo, at, r.dir, r.options)
+		if err != nil {
+			return err
+		}
+		return r.print(restored, fmt.Sprintf("restored into %s: cluster %s as of %s, store revision %d; revisions resume at %d",
+			r.dir, repo.Cluster, backuprepo.FormatTime(restored.Moment), restored.AtRevision, restored.Revision), describeStreams(restored))
+	})
+}
+
+func describeStreams(r *api.Restored) string {
+	return fmt.Sprintf("JetStream streams and event logs return to the full backup of %s, which has %s",
+		backuprepo.FormatTime(r.Manifest.Taken), output.Count(len(r.Streams), "stream"))
+}
+
+func (r *restore) fromFile(cmd *cobra.Command, name string) (err error) {
+	if err := rejectForFile(cmd, name, "at", "before-revision", "cluster"); err != nil {
+		return err
+	}
+	if r.options.Keys, err = r.readKeys(r.src.key); err != nil {
+		return err
+	}
+	in := r.Stdin
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = file.Close() }()
+		in = file
+	}
+
+	restored, err := r.tool("restored").RestoreFile(cmd.Context(), in, r.dir, r.options)
+	if err != nil {
+		return err
+	}
+	return r.print(restored, fmt.Sprintf("restored into %s: the backup taken at %s, with %s; revisions resume at %d",
+		r.dir, output.UTC(restored.Manifest.Taken), output.Count(len(restored.Streams), "stream"), restored.Revision))
+}
+
+func (r *restore) print(restored *api.Restored, summary ...string) error {
+	if !restored.Held {
+		r.Notef("warning: once started, the copy runs its jobs, webhooks, pipelines, rollouts and alerts, " +
+			"and repeats what the original has done since; to prevent that, restore with --hold")
+	}
+
+	return r.Print(restored, func(t *output.Table) {
+		for _, line := range summary {
+			t.Row(line)
+		}
+		printRestored(t, restored)
+		if keys := restored.Manifest.ClusterKeys; len(keys) > 0 && r.options.Keys == nil && !restored.KeptCA {
+			t.Row("the secrets need cluster key " + strings.Join(keys, ", ") + " in " + filepath.Join(r.dir, "secrets", "cluster.key") +
+				"; copy it there now, before another command generates a new key")
+		}
+		if restored.KeptCA {
+			t.Row("create the cluster, which keeps the CA, with: nekoq cluster init --data-dir " + r.dir)
+		} else {
+			t.Row("start the server with: nekoq serve --data-dir " + r.dir)
+		}
+	})
+}
+
+func printRestored(t *output.Table, r *api.Restored) {
+	for _, omission := range r.Incomplete {
+		t.Row("the backup is incomplete: it lacks " + omission)
+	}
+	if r.Held {
+		t.Row(heldNotice)
+	}
 }

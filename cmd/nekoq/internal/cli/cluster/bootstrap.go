@@ -8,12 +8,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/configs"
 	"nekoq/scheduling/crontab"
@@ -40,7 +42,7 @@ func (n *newNodeFlags) register(cmd *cobra.Command) {
 
 // loadSettings returns the new node's settings: cluster mode and the KEY=VALUE pairs in base, overridden
 // by the flags.
-func (n *newNodeFlags) loadSettings(a *app, base ...string) (*configs.Loaded, error) {
+func (n *newNodeFlags) loadSettings(a *invocation.State, base ...string) (*configs.Loaded, error) {
 	src := configs.Source{Environ: a.Environ, Set: append(append([]string{"mode=cluster"}, base...), n.set...)}
 	if n.dir != "" {
 		src.Flags = append(src.Flags, configs.Flag{Name: "--data-dir", Key: "node.data_dir", Value: n.dir})
@@ -94,8 +96,8 @@ func saveSettings(l *configs.Loaded, heading string) error {
 	return nil
 }
 
-// nodeInfo is the output of init and join.
-type nodeInfo struct {
+// NodeInfo is the output of init and join.
+type NodeInfo struct {
 	ClusterID string          `json:"cluster_id"`
 	Node      string          `json:"node"`
 	Address   string          `json:"address"`
@@ -108,7 +110,7 @@ type nodeInfo struct {
 
 // startInstructions returns the remaining steps for starting the node. They include --data-dir unless it
 // is defaultDir, because "nekoq serve" would otherwise start a LocalSwitch in defaultDir.
-func (info *nodeInfo) startInstructions(defaultDir string) string {
+func (info *NodeInfo) startInstructions(defaultDir string) string {
 	serve := "nekoq serve"
 	if info.DataDir != defaultDir {
 		serve += " --data-dir " + crontab.Quote(info.DataDir)
@@ -120,12 +122,8 @@ func (info *nodeInfo) startInstructions(defaultDir string) string {
 }
 
 func (a *app) clusterInit() *cobra.Command {
-	var (
-		n     newNodeFlags
-		id    string
-		nodes int
-		ca    caFlags
-	)
+	var f Founding
+	var ca caFlags
 	cmd := &cobra.Command{
 		Use: "init", Short: "Create a secure cluster with this machine as its first node", Args: cobra.NoArgs,
 		Long: `Create a secure cluster with this machine as its first node. Generates a certificate authority (CA),
@@ -134,75 +132,93 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 		Example: "  nekoq cluster init --nodes 3 --advertise 10.0.0.1",
 		RunE: func(*cobra.Command, []string) error {
 			a.Offline = true
-			if nodes < 1 || nodes > 7 {
-				return errs.Invalid("--nodes", nodes, "1 to 7; 3 and 5 are common, and more nodes can join later")
-			}
 			authority, err := ca.load()
 			if err != nil {
 				return err
 			}
 
-			host := cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", ""), outboundIP())
-			base := append(listenSettings(host), "node.id="+id, "node.advertise="+host)
-			l, err := n.loadSettings(a, base...)
-			if err != nil {
-				return err
-			}
-			address := l.Cluster.Peer.Advertise // loading the settings has added the port
-			l, err = n.loadSettings(a, append(base, "cluster.peers="+id+"="+address)...)
-			if err != nil {
+			f.authority, f.byHand = authority, ca.byHand
+			if err := f.Prepare(a.State); err != nil {
 				return err
 			}
 
-			token, tokenID, hash := credentials.NewToken()
-			f := trust.Founder{
-				DataDir:   l.Node.DataDir,
-				NodeID:    id,
-				Address:   address,
-				RootToken: tokenID,
-				RootHash:  hash,
-				Now:       time.Now(),
-				Authority: authority,
-			}
-			for i := 2; i <= nodes; i++ {
-				f.Others = append(f.Others, "n"+strconv.Itoa(i))
-			}
-			if err := cmp.Or(f.Check(), a.CheckNewContext(l.Node.DataDir)); err != nil {
-				return err
-			}
-			if err := saveSettings(l, "The first node of a cluster, created by `nekoq cluster init`."); err != nil {
-				return err
-			}
-			clusterID, invited, err := f.Found()
-			if err != nil {
-				return err
-			}
-
-			out := nodeInfo{
-				ClusterID: clusterID,
-				Node:      id,
-				Address:   address,
-				DataDir:   l.Node.DataDir,
-				RootToken: token,
-				Join:      invited,
-				ByHand:    ca.byHand,
-			}
-			if _, err := os.Stat(filepath.Join(l.Node.DataDir, "state.db")); err == nil {
+			if _, err := os.Stat(filepath.Join(f.founder.DataDir, "state.db")); err == nil {
 				a.Notef("%s already holds data, which becomes the cluster's at the next start; if a server is running on it, stop that first",
-					l.Node.DataDir)
+					f.founder.DataDir)
 			}
-			out.Context = a.SaveCluster(&l.Config, token)
-			return a.Print(out, func(*output.Table) { a.printNewCluster(&out, l.NativeAdvertise()) })
+			out, err := f.Create(a.State)
+			return a.PrintResponse(err, out, func(*output.Table) { f.Print(a.State, out) })
 		},
 	}
-	n.register(cmd)
+	f.Register(cmd)
 	ca.register(cmd)
-	cmd.Flags().StringVar(&id, "node-id", "n1", "ID of this node")
-	cmd.Flags().IntVar(&nodes, "nodes", 3, "initial number of nodes")
 	return cmd
 }
 
-func (a *app) printNewCluster(info *nodeInfo, endpoint string) {
+// Founding creates a cluster, for "cluster init" and "standby promote".
+type Founding struct {
+	// Defaults holds KEY=VALUE settings that the flags can override.
+	Defaults []string
+
+	node      newNodeFlags
+	id        string
+	nodes     int
+	authority *pki.Authority
+	byHand    bool
+
+	settings *configs.Loaded // set by Prepare, like founder
+	founder  trust.Founder
+}
+
+// Register adds the flags.
+func (f *Founding) Register(cmd *cobra.Command) {
+	f.node.register(cmd)
+	cmd.Flags().StringVar(&f.id, "node-id", "n1", "ID of this node")
+	cmd.Flags().IntVar(&f.nodes, "nodes", 3, "initial number of nodes")
+}
+
+// Prepare checks the flags and the data directory, and changes nothing.
+func (f *Founding) Prepare(a *invocation.State) error {
+	if f.nodes < 1 || f.nodes > 7 {
+		return errs.Invalid("--nodes", f.nodes, "1 to 7; 3 and 5 are common, and more nodes can join later")
+	}
+
+	host := cmp.Or(f.node.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", ""), outboundIP())
+	base := slices.Concat(listenSettings(host), f.Defaults, []string{"node.id=" + f.id, "node.advertise=" + host})
+	l, err := f.node.loadSettings(a, base...)
+	if err != nil {
+		return err
+	}
+	address := l.Cluster.Peer.Advertise // loading the settings has added the port
+	if f.settings, err = f.node.loadSettings(a, append(base, "cluster.peers="+f.id+"="+address)...); err != nil {
+		return err
+	}
+
+	f.founder = trust.Founder{DataDir: l.Node.DataDir, NodeID: f.id, Address: address, Authority: f.authority}
+	for i := 2; i <= f.nodes; i++ {
+		f.founder.Others = append(f.founder.Others, "n"+strconv.Itoa(i))
+	}
+	return cmp.Or(f.founder.Check(), a.CheckNewContext(l.Node.DataDir))
+}
+
+// Create writes the settings and the secrets of the first node.
+func (f *Founding) Create(a *invocation.State) (info *NodeInfo, err error) {
+	if err := saveSettings(f.settings, "The first node of a cluster, created by `nekoq cluster init`."); err != nil {
+		return nil, err
+	}
+
+	info = &NodeInfo{Node: f.id, Address: f.founder.Address, DataDir: f.founder.DataDir, ByHand: f.byHand}
+	info.RootToken, f.founder.RootToken, f.founder.RootHash = credentials.NewToken()
+	f.founder.Now = time.Now()
+	if info.ClusterID, info.Join, err = f.founder.Found(); err != nil {
+		return nil, err
+	}
+	info.Context = a.SaveCluster(&f.settings.Config, info.RootToken)
+	return info, nil
+}
+
+// Print prints the next steps.
+func (f *Founding) Print(a *invocation.State, info *NodeInfo) {
 	out := a.Stdout
 	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n",
 		info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
@@ -212,8 +228,12 @@ func (a *app) printNewCluster(info *nodeInfo, endpoint string) {
 			nextStep = "the same steps"
 		}
 		fmt.Fprintf(out, "On each other machine, run one of these commands and then %s. The tokens are valid for one day:\n\n", nextStep)
+		flags := "" // whichever node leads uploads the backups
+		if url := f.settings.Backup.URL; url != "" {
+			flags = " --set " + crontab.Quote("backup.url="+url)
+		}
 		for _, i := range info.Join {
-			fmt.Fprintf(out, "  nekoq cluster join %s\n", i.Token)
+			fmt.Fprintf(out, "  nekoq cluster join %s%s\n", i.Token, flags)
 		}
 		fmt.Fprintln(out)
 	}
@@ -222,7 +242,7 @@ func (a *app) printNewCluster(info *nodeInfo, endpoint string) {
 		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", info.Context)
 	}
 	fmt.Fprintf(out, "It also works in the portal. For the SDKs, and for the CLI elsewhere, set NEKOQ_ENDPOINTS=%s and NEKOQ_TOKEN,\n"+
-		"and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.\n", endpoint)
+		"and point NEKOQ_CA to a copy of secrets/ca.pem from the data directory.\n", f.settings.NativeAdvertise())
 }
 
 // joinTimeout is the default timeout of a join. The cluster may have to elect a leader first.
@@ -242,7 +262,7 @@ interrupted, run it again with the same token.`,
 			if err != nil {
 				return err
 			}
-			provisional, err := n.loadSettings(a, "node.id=new", "node.advertise=localhost")
+			provisional, err := n.loadSettings(a.State, "node.id=new", "node.advertise=localhost")
 			if err != nil {
 				return err
 			}
@@ -263,7 +283,7 @@ interrupted, run it again with the same token.`,
 				return err
 			}
 
-			l, err := n.loadSettings(a,
+			l, err := n.loadSettings(a.State,
 				append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
 			if err != nil {
 				return err
@@ -276,7 +296,7 @@ interrupted, run it again with the same token.`,
 			}
 			a.AddNode(grant.ClusterID, l.NativeAdvertise())
 
-			out := nodeInfo{
+			out := NodeInfo{
 				ClusterID: grant.ClusterID,
 				Node:      grant.Node,
 				Address:   l.Cluster.Peer.Advertise,
@@ -304,7 +324,7 @@ func (a *app) readToken(text string) (pki.JoinToken, error) {
 	}
 	// The user may have pasted the whole join command.
 	if at := strings.LastIndex(text, pki.TokenPrefix); at > 0 {
-		text = text[at:]
+		text, _, _ = strings.Cut(text[at:], " --")
 	}
 	t, err := pki.ParseJoinToken(text)
 	if err != nil {

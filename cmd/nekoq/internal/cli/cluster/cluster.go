@@ -36,7 +36,7 @@ func Command(state *invocation.State) *cobra.Command {
 		a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(),
 		a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(),
 		a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())
-	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink(), a.clusterResume())
+	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink(), a.clusterResume(), a.clusterHandover())
 	a.CompleteSubcommands(cmd, invocation.NodeNames, "join", "invite", "maintenance", "sign", "install", "attach")
 	return cmd
 }

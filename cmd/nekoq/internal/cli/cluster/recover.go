@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bufio"
 	"fmt"
 	"strings"
 	"time"
@@ -41,7 +40,7 @@ data directory.`,
 			}
 			if !yes {
 				a.warnOfDataLoss(s)
-				if !a.confirm("Type the node ID to continue: ", s.NodeID) {
+				if !a.Confirm("Type the node ID to continue: ", s.NodeID) {
 					return errs.New(errs.FailedPrecond, "nothing was changed; --yes skips the confirmation")
 				}
 			}
@@ -72,14 +71,4 @@ node's log take effect. Revisions, fencing tokens and IDs resume far above the o
 Never restart the other nodes with their old data directories.
 
 `, s.NodeID, s.ClusterID, strings.Join(s.Members, ", "), s.Index, s.Written.UTC().Format(time.RFC3339))
-}
-
-// confirm prints prompt and reports whether the user enters want.
-func (a *app) confirm(prompt, want string) bool {
-	fmt.Fprint(a.Stderr, prompt)
-	line, err := bufio.NewReader(a.Stdin).ReadString('\n')
-	if err != nil {
-		fmt.Fprintln(a.Stderr)
-	}
-	return strings.TrimSpace(line) == want
 }

@@ -58,5 +58,5 @@ func (a *app) confirmSkip(e *invocation.LogEntry) bool {
 	for _, line := range e.Commands {
 		fmt.Fprintln(a.Stderr, "  "+line)
 	}
-	return a.confirm("Type the index to skip it: ", strconv.FormatUint(e.Index, 10))
+	return a.Confirm("Type the index to skip it: ", strconv.FormatUint(e.Index, 10))
 }

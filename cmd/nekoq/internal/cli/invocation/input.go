@@ -1,6 +1,8 @@
 package invocation
 
 import (
+	"bufio"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -108,4 +110,14 @@ func readLine(r io.Reader) (string, error) {
 		}
 		line = append(line, b[0])
 	}
+}
+
+// Confirm prints prompt and reports whether the user enters want.
+func (s *State) Confirm(prompt, want string) bool {
+	fmt.Fprint(s.Stderr, prompt)
+	line, err := bufio.NewReader(s.Stdin).ReadString('\n')
+	if err != nil {
+		fmt.Fprintln(s.Stderr)
+	}
+	return strings.TrimSpace(line) == want
 }

@@ -16,7 +16,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/contextfile"
 	"nekoq/configs"
-	backup "nekoq/services/backup/api"
+	"nekoq/internal/recovery"
 	"nekoq/services/errs"
 )
 
@@ -32,9 +32,8 @@ type Env struct {
 	Serve func(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error
 	// ServeDemo is Serve for a node that also runs the demo's shop.
 	ServeDemo func(ctx context.Context, loaded *configs.Loaded) error
-	// Verify and Restore process a backup without a running server. They write their log to log.
-	Verify  func(ctx context.Context, in io.Reader, scratchDir string, log io.Writer, progress func(done, total int64)) (*backup.Checked, error)
-	Restore func(ctx context.Context, in io.Reader, dataDir string, log io.Writer, progress func(done, total int64)) (*backup.Restored, error)
+	// Recovery processes backups without a running server. It writes its log to log.
+	Recovery func(log io.Writer, progress func(done, total int64), warnf func(format string, args ...any)) *recovery.Tool
 	// Inspect describes the data of a stopped node. Recover makes that node the first member of a new
 	// cluster, and returns the store revision at which the cluster continues.
 	Inspect func(cfg configs.Config, log io.Writer) (*Survivor, error)

@@ -1,0 +1,185 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"nekoq/cmd/nekoq/internal/cli/cluster"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
+	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/backuprepo"
+	"nekoq/internal/recovery"
+	"nekoq/services/backup/api"
+	"nekoq/services/errs"
+	"nekoq/services/seal"
+)
+
+// StandbyCommand returns "nekoq standby".
+func StandbyCommand(state *invocation.State) *cobra.Command {
+	a := &app{State: state}
+	cmd := &cobra.Command{
+		Use: "standby", Short: "Follow a cluster's backups at another site, and take over", Args: cobra.NoArgs, RunE: syntax.ShowHelp,
+		Example: `  nekoq standby follow s3://backups/shop --key cluster.key --data-dir nekoq-data
+  nekoq standby status --data-dir nekoq-data
+  nekoq standby promote --data-dir nekoq-data --nodes 3 --advertise 10.1.0.1`,
+	}
+	cmd.AddCommand(a.standbyFollow(), a.standbyStatus(), a.standbyPromote())
+	return cmd
+}
+
+func (a *app) standbyFollow() *cobra.Command {
+	var dir string
+	var src sourceFlags
+	cmd := &cobra.Command{
+		Use: "follow URL", Short: "Keep a data directory current with the backups at a URL", Args: cobra.ExactArgs(1),
+		Long: `Restore the backups at a URL, and keep applying the log as the cluster uploads it. The standby serves
+no clients and never contacts the cluster. It runs until it is stopped or promoted, and continues
+where it was after a restart. After a rotation of the cluster key, update the key file.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			a.Offline = true
+			if src.key == "" {
+				return errNoKey
+			}
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
+			defer stop()
+			return a.tool("loaded").Follow(ctx, dir, args[0], src.cluster, func() (*seal.Keyring, error) { return a.readKeys(src.key) })
+		},
+	}
+	src.register(cmd)
+	dataDirFlag(cmd, &dir, "data directory of the standby; empty at first")
+	return cmd
+}
+
+func (a *app) standbyStatus() *cobra.Command {
+	var dir string
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show how current a standby is", Args: cobra.NoArgs,
+		Long: `Show how current a standby is. The command fails if nothing follows the backup, if that meets an
+error, or if a continuous backup has been silent for two minutes, so it can serve as a health check.`,
+		RunE: func(*cobra.Command, []string) error {
+			a.Offline = true
+			s, err := recovery.ReadStandby(cmp.Or(dir, a.DataDir()))
+			if err := a.PrintResponse(err, s, func(t *output.Table) { printStandby(t, s) }); err != nil {
+				return err
+			}
+			return s.Check()
+		},
+	}
+	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of the standby (default nekoq-data)")
+	_ = cmd.MarkFlagDirname("data-dir")
+	return cmd
+}
+
+func printStandby(t *output.Table, s *recovery.Standby) {
+	t.Row("cluster", s.Cluster)
+	t.Row("store", s.URL)
+	if !s.Moment.IsZero() {
+		t.Row("current as of", fmt.Sprintf("%s (%s ago)", backuprepo.FormatTime(s.Moment), time.Since(s.Moment).Round(100*time.Millisecond)))
+		t.Row("store revision", s.Revision)
+	}
+	if s.Base != "" {
+		t.Row("streams as of", backuprepo.FormatTime(s.Manifest.Taken))
+	}
+
+	switch {
+	case s.Promoted != nil:
+		t.Row("state", "promoted")
+	case s.HandedOver:
+		t.Row("state", "handed over: a promotion loses nothing")
+	case s.Following:
+		t.Row("state", "following")
+	default:
+		t.Row("state", "stopped")
+	}
+}
+
+// promotion is one run of "nekoq standby promote".
+type promotion struct {
+	*app
+	founding cluster.Founding
+	keyFile  string
+	yes      bool
+}
+
+func (a *app) standbyPromote() *cobra.Command {
+	p := &promotion{app: a}
+	cmd := &cobra.Command{
+		Use: "promote", Short: "Make a standby the first node of a new cluster", Args: cobra.NoArgs,
+		Long: `Make a standby the first node of a new cluster, which has the old one's data, CA and credentials and
+backs up to the same URL. A running "nekoq standby follow" ends. The old cluster stops serving once it
+sees the promotion in the store.
+
+After "nekoq cluster handover", nothing is lost. Otherwise the command states the loss and asks, and
+the new cluster is held until "nekoq cluster resume". If it is interrupted, run it again.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.Offline = true
+			return p.run(cmd.Context(), cmd.Flag("data-dir").Value.String())
+		},
+	}
+	p.founding.Register(cmd)
+	cmd.Flag("data-dir").Usage = "data directory of the standby"
+	_ = cmd.MarkFlagRequired("data-dir")
+	cmd.Flags().StringVar(&p.keyFile, "key", "", "file with cluster keys that the standby lacks")
+	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "accept a loss without being asked")
+	return cmd
+}
+
+func (p *promotion) run(ctx context.Context, dir string) error {
+	keys, err := p.readKeys(p.keyFile)
+	if err != nil {
+		return err
+	}
+	s, err := recovery.ReadStandby(dir)
+	if err != nil {
+		return err
+	}
+	p.founding.Defaults = []string{"backup.url=" + s.URL}
+	if err := p.founding.Prepare(p.State); err != nil {
+		return err
+	}
+
+	if s, err = p.tool("loaded").Promote(ctx, dir, keys, p.confirm); err != nil {
+		return err
+	}
+	node, err := p.founding.Create(p.State)
+	result := struct {
+		*cluster.NodeInfo
+		Restored *api.Restored `json:"restored"`
+	}{node, s.Promoted}
+	return p.PrintResponse(err, result, func(t *output.Table) {
+		printPromoted(t, s)
+		_ = t.Flush()
+		p.founding.Print(p.State, node)
+	})
+}
+
+func (p *promotion) confirm(losses []string) error {
+	fmt.Fprintln(p.Stderr, strings.Join(losses, "\n"))
+	if !p.yes && !p.Confirm("Type yes to promote the standby: ", "yes") {
+		return errs.New(errs.FailedPrecond, "the standby was not promoted; --yes skips the confirmation")
+	}
+	return nil
+}
+
+func printPromoted(t *output.Table, s *recovery.Standby) {
+	r := s.Promoted
+	if r.Held {
+		t.Row(fmt.Sprintf("promoted: cluster %s as of %s, store revision %d", s.Cluster, backuprepo.FormatTime(r.Moment), r.AtRevision))
+		t.Row(describeStreams(r))
+	} else {
+		t.Row(fmt.Sprintf("promoted: cluster %s was handed over at store revision %d, and no write is lost", s.Cluster, r.AtRevision))
+	}
+	printRestored(t, r)
+	if !r.KeptCA {
+		t.Row("the original had no CA, so clients need the new one, and credentials")
+	}
+	t.Row("")
+}

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"nekoq/cmd/nekoq/internal/cli/invocation"
+	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/backuprepo"
+	"nekoq/services/backup/api"
+)
+
+func (a *app) backupStatus() *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show the lag of the backups, and the periods that can be restored", Args: cobra.NoArgs,
+		RunE: invocation.RunCall(a.State, &api.GetStatus, &api.ListRequest{}, printStatus),
+	}
+}
+
+func printStatus(t *output.Table, s *api.Status) {
+	t.Row("cluster", s.ClusterID+" ("+output.Words(s.Site)+")")
+	t.Row("store", cmp.Or(s.URL, s.Dir, "none: set backup.url on every node"))
+	t.OptionalRow("cluster key", s.Key)
+	switch {
+	case s.Site == "held":
+		t.Row("lag", "no backups until `nekoq cluster resume`")
+	case s.Continuous:
+		t.Row("lag", time.Duration(s.Lag))
+	}
+	if s.LastFull != nil {
+		t.Row("last full backup", backuprepo.FormatTime(*s.LastFull))
+	}
+	if s.Gap {
+		t.Row("gap", "the newest writes can be restored after the next full backup")
+	}
+	t.OptionalRow("error", s.Error)
+
+	t.Row("")
+	printPeriods(t, s.Periods)
+}
+
+func printPeriods(t *output.Table, periods []api.Period) {
+	if len(periods) == 0 {
+		t.Row("no backup is known")
+		return
+	}
+	t.Row("RESTORABLE FROM", "TO", "FULL BACKUPS")
+	for _, p := range periods {
+		t.Row(backuprepo.FormatTime(p.From), backuprepo.FormatTime(p.To), p.FullBackups)
+	}
+}

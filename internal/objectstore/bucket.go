@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -124,6 +125,9 @@ func (c stallGuard) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// perRequest matches the URL and the local port in an error, which would make one outage look like many.
+var perRequest = regexp.MustCompile(`^\w+ "http\S+ | http\S+ Retry again|\S+->`)
+
 func (b *bucket) wrap(ctx context.Context, err error) error {
 	if ctx.Err() != nil { // the library ends a cancelled listing without an error
 		return errs.From(ctx.Err())
@@ -132,7 +136,7 @@ func (b *bucket) wrap(ctx context.Context, err error) error {
 		return err
 	}
 
-	reason := strings.TrimSuffix(err.Error(), ".")
+	reason := strings.TrimSuffix(perRequest.ReplaceAllString(err.Error(), ""), ".")
 	if minio.ToErrorResponse(err).StatusCode == http.StatusForbidden {
 		reason += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the option credentials_file"
 	}

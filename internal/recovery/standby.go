@@ -28,7 +28,9 @@ const (
 	bulkInterval = 10 * time.Second
 	// unusableInterval is how long it waits before it downloads an unusable full backup again.
 	unusableInterval = time.Minute
-	lockInterval     = 100 * time.Millisecond
+	// firstBackupTimeout lets a standby start together with its cluster.
+	firstBackupTimeout = 30 * time.Second
+	lockInterval       = 100 * time.Millisecond
 )
 
 // Follow keeps the standby in dir current, until ctx ends or it is promoted. The directory remembers its cluster.
@@ -38,7 +40,7 @@ func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys fu
 	if err != nil {
 		return err
 	}
-	if err := prepareStandby(ctx, dir, url, cluster, keys); err != nil {
+	if err := t.prepareStandby(ctx, dir, url, cluster, keys); err != nil {
 		return err
 	}
 	following, err := lock(dir, followLock)
@@ -63,10 +65,17 @@ func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys fu
 }
 
 // prepareStandby makes an empty directory that of a standby, or checks that it is one.
-func prepareStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
 	switch s, err := ReadStandby(dir); {
 	case errs.Has(err, errs.NotFound):
-		if err := createStandby(ctx, dir, url, cluster, keys); err != nil {
+		err := createStandby(ctx, dir, url, cluster, keys)
+		if errs.Has(err, errs.NotFound) {
+			t.Warnf("waiting up to %s for the cluster's first full backup", firstBackupTimeout)
+		}
+		for start := time.Now(); errs.Has(err, errs.NotFound) && time.Since(start) < firstBackupTimeout && sleep.For(ctx, followInterval); {
+			err = createStandby(ctx, dir, url, cluster, keys)
+		}
+		if err != nil {
 			return err
 		}
 	case err != nil:
@@ -91,7 +100,7 @@ func createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Key
 	}
 
 	if standby, _ := repo.PromotedStandby(ctx); standby != "" {
-		return errs.New(errs.FailedPrecond, "cluster %s was replaced by its standby; follow the new cluster once it has uploaded a full backup", repo.Cluster)
+		return errs.New(errs.NotFound, "cluster %s was replaced by its standby; follow the new cluster once it has uploaded a full backup", repo.Cluster)
 	}
 	bases, _, err := repo.Bases(ctx)
 	if len(bases) > 0 {
@@ -290,7 +299,7 @@ func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause err
 		return err
 	}
 
-	if cause != nil {
+	if cause != nil && s.snapshot().Error == "" {
 		s.Warnf("%s", errs.From(cause).Message)
 	}
 	s.Warnf("loaded the full backup of cluster %s from %s", s.repo.Cluster, backuprepo.FormatTime(b.Time))
@@ -314,6 +323,9 @@ func (s *standby) applyLog(ctx context.Context) error {
 		}
 	}
 	err := s.replay(ctx, wholeLog)
+	if errors.Is(err, errDiverged) {
+		s.Warnf("%s", errs.From(err).Message)
+	}
 	return cmp.Or(s.publish(hasLog, errors.Is(err, errDiverged) && s.machine.Err() == nil), err)
 }
 

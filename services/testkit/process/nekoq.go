@@ -139,17 +139,21 @@ func (n *Nekoq) listenFlags() []string {
 }
 
 // Enter enrolls the node in a secure cluster before its first start. It runs `nekoq cluster` with
-// command, which is "init" or "join" and its arguments, and returns the JSON output.
+// command, which is "init" or "join" and its arguments, and returns the JSON output. For "promote", it runs `nekoq standby`.
 func (n *Nekoq) Enter(ctx context.Context, command ...string) ([]byte, error) {
+	group := "cluster"
+	if command[0] == "promote" {
+		group = "standby"
+	}
 	nodeFlags := []string{"-o", "json", "--data-dir", n.Dir, "--advertise", n.Host(), "--set", "cluster.listen=" + n.Cluster}
-	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{"cluster"}, command, nodeFlags, n.listenFlags())...)
+	cmd := exec.CommandContext(ctx, n.bin, slices.Concat([]string{group}, command, nodeFlags, n.listenFlags())...)
 	cmd.Env = []string{} // without HOME, init saves no login
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s: cluster %s: %w: %s%s", n.ID, command[0], err, out, &stderr)
+		return nil, fmt.Errorf("%s: %s %s: %w: %s%s", n.ID, group, command[0], err, out, &stderr)
 	}
 	n.args = []string{"serve", "--data-dir", n.Dir}
 	for _, s := range n.settings {

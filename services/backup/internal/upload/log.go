@@ -24,7 +24,7 @@ type logUploader struct {
 
 	position   uint64 // index of the last stored entry
 	positioned bool
-	afterGap   bool      // the next segment does not continue the stored log
+	afterGap   bool      // the entry at position is not stored
 	periodicTo uint64    // the entries up to this index need no upload of their own
 	uploadedAt time.Time // zero until a segment was stored and read back
 }
@@ -178,7 +178,8 @@ func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *
 		}
 	}
 
-	l.position, l.afterGap, l.uploadedAt = s.Last, false, time.Now()
+	l.afterGap = l.afterGap && s.Last == l.position
+	l.position, l.uploadedAt = s.Last, time.Now()
 	l.uploaded.Store(s.Last)
 	l.catalog.addSegment(s)
 	return nil

@@ -319,9 +319,13 @@ func (a *app) rotateKey(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool {
+	err = a.changeSecurityAndWait(ctx, c, &api.SecurityRequest{Change: "key"}, func(s *api.Security) bool {
 		return s.Key != before.Key && isSettled(s)
 	})
+	if err == nil {
+		a.Notef("new backups need the new key: run `nekoq cluster key export` again, and update the key file of each standby")
+	}
+	return err
 }
 
 // replaceSecrets rotates the keys that a stolen data directory exposes. The cluster key comes first,

@@ -2,6 +2,8 @@ package portal_test
 
 import (
 	"encoding/json"
+	"io"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -9,7 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
+	"nekoq/internal/recovery"
 	"nekoq/portal/portaltest"
+	nekoq "nekoq/server"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/wait"
@@ -158,4 +162,23 @@ func TestInspectAnotherNode(t *testing.T) {
 	subscribe(t, nodes[1].Server, "mail", "mailer-1")
 	page.Go("/portal/messages/queues/mail")
 	page.WaitFor(`/mailer-1\s+HTTP\s+127\.0\.0\.1\S*\s+n2/.test(document.body.innerText)`)
+}
+
+func TestAHeldCopyIsResumedAndShowsItsBackups(t *testing.T) {
+	t.Parallel()
+	dir, file := t.TempDir(), strings.NewReader(portaltest.Start(t).Do("GET", "/v1/system/backup", ""))
+	_, err := nekoq.Recovery(io.Discard, nil, t.Logf).RestoreFile(t.Context(), file, dir, recovery.Options{Hold: true})
+	require.NoError(t, err)
+	url := "file://" + t.TempDir()
+	page := portaltest.StartNode(t, func(c *configs.Config) { c.Node.DataDir, c.Backup.URL = dir, url }).Open("/portal/cluster")
+
+	page.WaitText("No uploaded backup is known.")
+	page.Picture("cluster-held")
+	page.Click("Resume the cluster …")
+	page.Click("Start the held work")
+	page.WaitGone("This restored cluster is held")
+	page.WaitText("Restorable from")
+	page.WaitFor(`document.querySelectorAll('.restorable line:not(.all)').length > 0`)
+	page.Picture("cluster-backups")
+	page.CheckAccess()
 }

@@ -8,6 +8,7 @@ import {bytes, num, t} from '../ui/text.js';
 import {Actions, Question} from './cluster-actions.js';
 import {Backups} from './cluster-backups.js';
 import {Node} from './cluster-node.js';
+import {Site} from './cluster-recovery.js';
 import {Streams} from './cluster-streams.js';
 
 export default function Cluster({url, rest}) {
@@ -19,6 +20,7 @@ export default function Cluster({url, rest}) {
 		<div class="row"><${Health} cluster=${c} />
 			${c.nodes[0].address && html`<button data-writes class="push" onClick=${() => ask({what: 'add'})}>${t`Add a node …`}</button>`}</div>
 		<${Elsewhere} cluster=${c} />
+		<${Site} mode=${c.site} reload=${cluster.reload} />
 		<p class="soft">${t`Reported by ${c.seen_from}. Quorum: ${num(c.quorum.needed)} of ${num(c.quorum.voters)} voters.`}</p>
 		<section><${Members} nodes=${c.nodes} ask=${ask} /></section>
 		${c.streams && html`<${Streams} streams=${c.streams} />`}

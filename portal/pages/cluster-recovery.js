@@ -1,0 +1,57 @@
+// @ts-check
+// The mode of a restored or handed-over cluster, and the periods that its uploaded backups can restore.
+import {html, useState} from '../lib/preact.js';
+import {Confirm, Table} from '../ui/parts.js';
+import {call} from '../ui/server.js';
+import {moment, num, t} from '../ui/text.js';
+
+/** @typedef {{from: string, to: string, full_backups: number}} Period */
+/** @typedef {{url: string, site: string, continuous: boolean, lag: string, gap: boolean, error?: string, periods: Period[]}} Status */
+
+const maxRows = 10;
+
+/** @param {{mode?: string, reload: () => void}} props */
+export function Site({mode = 'active', reload}) {
+	const [asking, setAsking] = useState(false);
+	if (mode === 'active') return null;
+	if (mode === 'replaced') return html`<p class="note bad">${t`This cluster was replaced by its standby, and serves no clients.`}</p>`;
+	if (mode !== 'held') return html`<p class="note warn">${t`This cluster was handed over to its standby, and serves no clients.`}</p>`;
+
+	const close = () => {
+		setAsking(false);
+		reload();
+	};
+	return html`<p class="note warn row"><span>${t`This restored cluster is held: it runs no jobs, webhooks, pipelines, rollouts, alerts or backups.`}</span>
+			<button data-writes class="push" onClick=${() => setAsking(true)}>${t`Resume the cluster …`}</button></p>
+		${asking && html`<${Confirm} title=${t`Resume the cluster`} verb=${t`Start the held work`} close=${close}
+			action=${() => call('POST', '/v1/system/cluster/resume', {})}>
+			<p>${t`Stop the original cluster first, or both will run the same jobs and webhooks.`}</p><//>`}`;
+}
+
+/** @param {{status: Status}} props */
+export function Uploads({status}) {
+	const columns = [
+		[t`Restorable from`, (/** @type {Period} */ p) => html`<time datetime=${p.from} title=${p.from}>${moment(p.from)}</time>`],
+		[t`Restorable until`, (/** @type {Period} */ p) => html`<time datetime=${p.to} title=${p.to}>${moment(p.to)}</time>`],
+		[t`Full backups`, (/** @type {Period} */ p) => num(p.full_backups), 'num'],
+	];
+	return html`${status.continuous && status.site !== 'held' && html`<p>${t`Lag of the continuous backup: ${status.lag}.`}</p>`}
+		${status.error && html`<p class="note bad">${t`The last upload failed:`} ${status.error}</p>`}
+		${status.gap && html`<p class="note bad">${t`The backup has a gap. The newest writes can be restored after the next full backup.`}</p>`}
+		${status.periods.length === 0 ? html`<p class="soft">${t`No uploaded backup is known.`}</p>` : html`<${TimeLine} periods=${status.periods} />
+			<${Table} label=${t`Restorable periods`} rows=${status.periods.slice(-maxRows).reverse()} columns=${columns} />`}`;
+}
+
+/** @param {{periods: Period[]}} props */
+function TimeLine({periods}) {
+	const start = Math.min(...periods.map((p) => Date.parse(p.from)));
+	const end = Math.max(Date.now(), start + 1, ...periods.map((p) => Date.parse(p.to)));
+	/** @param {string} time */
+	const x = (time) => 1 + 98 * (Date.parse(time) - start) / (end - start) + '%';
+
+	return html`<svg class="restorable" role="img" aria-label=${t`Time line of the restorable periods`}>
+			<line class="all" x1="1%" x2="99%" y1="12" y2="12" />
+			${periods.map((p) => html`<line x1=${x(p.from)} x2=${x(p.to)} y1="12" y2="12"><title>${moment(p.from)} – ${moment(p.to)}</title></line>`)}
+		</svg>
+		<p class="row soft"><span>${moment(start)}</span><span class="push">${moment(end)}</span></p>`;
+}

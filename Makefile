@@ -54,7 +54,7 @@ deps: ## install the programs that test-full and lint need (Debian, as root or w
 STATIC := nekoq/test/archtest nekoq/test/release
 # Whole packages that only test-full runs: the built binary and the browser. The longest start first.
 # Single slow tests call services/testkit/slow instead.
-SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk migrate pipelines hosts amqp mqtt traces install)
+SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk migrate pipelines hosts recovery amqp mqtt traces install)
 # Appliers and parsers start no goroutines, and the tests of their services also run them with the race detector.
 SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/.*/internal/table/.*' 'nekoq/scheduling/cron.*' nekoq/scheduling/jobfile nekoq/warehouse/config/format nekoq/deploy/module
 # These drive a browser, or programs that are built without the race detector.

@@ -27,15 +27,7 @@ func (s *settings) measureBackups(ctx context.Context) error {
 		return err
 	}
 	defer neko.close()
-	count := s.backupMiB << 20 / valueBytes
-	err = parallelForN(ctx, 16, 0, count, func(ctx context.Context, i int) error {
-		var seed [32]byte
-		binary.BigEndian.PutUint64(seed[:], uint64(i))
-		value := make([]byte, valueBytes)
-		_, _ = rand.NewChaCha8(seed).Read(value) // never fails
-		return neko.put(ctx, fmt.Sprintf("large/%08d", i), value)
-	})
-	if err != nil {
+	if err := s.fillForBackup(ctx, neko); err != nil {
 		return err
 	}
 
@@ -79,6 +71,17 @@ func (s *settings) measureBackups(ctx context.Context) error {
 		}
 	}
 	return s.timeBackupCommands(ctx, neko)
+}
+
+func (s *settings) fillForBackup(ctx context.Context, neko *nekoqSide) error {
+	count := s.backupMiB << 20 / valueBytes
+	return parallelForN(ctx, 16, 0, count, func(ctx context.Context, i int) error {
+		var seed [32]byte
+		binary.BigEndian.PutUint64(seed[:], uint64(i))
+		value := make([]byte, valueBytes)
+		_, _ = rand.NewChaCha8(seed).Read(value) // never fails
+		return neko.put(ctx, fmt.Sprintf("large/%08d", i), value)
+	})
 }
 
 // startBackupLoop takes backups back to back until stopBackups is called.

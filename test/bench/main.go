@@ -116,7 +116,7 @@ func parseFlags() (*settings, error) {
 	clients := flag.String("clients", "1,64,1000", "numbers of concurrent clients (1 to 2000); the rows of the parts clients, secure and zones have their own")
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
-		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
+		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
 		"what to measure, separated by commas; docs/performance.md describes each part: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
@@ -133,7 +133,7 @@ func parseFlags() (*settings, error) {
 	flag.IntVar(&s.idleBacklog, "idle-backlog", 1_000_000, "messages of the part amqp-memory (0 to 3000000, in hundreds)")
 	flag.IntVar(&s.subscribers, "subscribers", 1000, "subscribers of the fan-out of the part mqtt (1 to 5000)")
 	flag.IntVar(&s.devices, "devices", 10_000, "connections of the part mqtt, which also stores ten times so many sessions (1 to 50000)")
-	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state that the part backup backs up, in MiB (1 to 65536)")
+	flag.IntVar(&s.backupMiB, "backup-mib", 1024, "size of the state in the parts backup and recovery, in MiB (1 to 65536)")
 	flag.IntVar(&s.burstJobs, "burst-jobs", 10_000, "jobs that are due in the same second (1 to 100000)")
 	flag.IntVar(&s.idleJobs, "idle-jobs", 100_000, "jobs that are not due (1 to 10000000)")
 	flag.DurationVar(&s.steadyDuration, "pace", 10*time.Second, "how long jobs are due every second, with a row for each minute (1s to 1h)")

@@ -50,6 +50,7 @@ func (s *settings) allParts() []part {
 		{"jobpeers", s.compareWithJobPeers, nil},
 		{"trust", s.measureSecurity, []string{"on", "off"}},
 		{"backup", s.measureBackups, []string{"nekoq"}},
+		{"recovery", s.measureRecovery, []string{"nekoq"}},
 		{"migrate", s.measureMigration, nil},
 		{"cut-over", s.measureCutOver, []string{"nekoq"}},
 		{"package", s.measurePackageUpload, nil},

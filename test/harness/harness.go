@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -74,9 +75,20 @@ func StartLocalSwitch(t *testing.T, bin string, settings ...string) *Cluster {
 // StartCluster starts three voting nodes with TLS and authentication.
 func StartCluster(t *testing.T, bin string, settings ...string) *Cluster {
 	t.Helper()
-	c := prepare(t, bin, 3, append([]string{"cluster.catch_up_hold=0s"}, settings...))
-	first := c.Nodes[0]
-	out, err := first.Enter(t.Context(), "init", "--nodes", "3")
+	return Prepare(t, bin, 3, settings...).Found("init")
+}
+
+// Prepare reserves the ports and directories of a cluster, or with zero nodes those of a LocalSwitch.
+func Prepare(t *testing.T, bin string, nodes int, settings ...string) *Cluster {
+	t.Helper()
+	return prepare(t, bin, nodes, append([]string{"cluster.catch_up_hold=0s"}, settings...))
+}
+
+// Found creates a prepared cluster with a command for process.Nekoq.Enter, and starts its nodes.
+func (c *Cluster) Found(command ...string) *Cluster {
+	t, first := c.T, c.Nodes[0]
+	t.Helper()
+	out, err := first.Enter(t.Context(), append(command, "--nodes", strconv.Itoa(len(c.Nodes)))...)
 	require.NoError(t, err)
 	var created struct {
 		RootToken string          `json:"root_token"`

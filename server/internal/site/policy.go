@@ -11,6 +11,16 @@ import (
 	"nekoq/services/state"
 )
 
+const heldText = "this cluster is a restored copy and is held: it runs no jobs, webhooks, pipelines, rollouts or alerts until `nekoq cluster resume`"
+
+// Describe explains a mode other than state.SiteActive.
+func Describe(m state.SiteMode) string {
+	if err := m.CheckWritable(); err != nil {
+		return errs.From(err).Message
+	}
+	return heldText
+}
+
 // IsActive reports whether a cluster in mode m may act on other systems.
 func IsActive(m state.SiteMode) bool { return m == state.SiteActive }
 
@@ -55,8 +65,7 @@ func admitWhileHeld(o *operation.Operation) error {
 	return nil
 }
 
-// isServedWhenStopped reports whether an operation administers the cluster. The state rejects those that
-// would change its data.
+// isServedWhenStopped reports whether an operation administers the cluster without changing its data.
 func isServedWhenStopped(o *operation.Operation) bool {
 	switch o.Name {
 	case "system.session_open": // the client would take its session's ID to the new site, which issues the same IDs
@@ -65,7 +74,7 @@ func isServedWhenStopped(o *operation.Operation) bool {
 		return true
 	}
 	service, _, _ := strings.Cut(o.Name, ".")
-	return o.InMaintenance && slices.Contains([]string{"system", "auth", "audit", "backup"}, service)
+	return o.InMaintenance && o.Effect != operation.Write && slices.Contains([]string{"system", "auth", "audit", "backup"}, service)
 }
 
 // Replica returns the replica for services, whose leader loops follow LoopRuns.

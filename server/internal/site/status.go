@@ -12,16 +12,6 @@ import (
 	"nekoq/services/state"
 )
 
-const heldText = "this cluster is a restored copy and is held: it runs no jobs, webhooks, pipelines, rollouts or alerts until `nekoq cluster resume`"
-
-// Describe explains a mode other than state.SiteActive.
-func Describe(m state.SiteMode) string {
-	if err := m.CheckWritable(); err != nil {
-		return errs.From(err).Message
-	}
-	return heldText
-}
-
 // Resume ends the hold of a restored copy.
 func (g *Guard) Resume(ctx context.Context, _ *operation.Empty) (*api.Resumed, error) {
 	if _, err := replica.Read(ctx, g.deps.Replica, replica.Linearizable, (*state.View).Index); err != nil {
@@ -46,20 +36,19 @@ func (g *Guard) Resume(ctx context.Context, _ *operation.Empty) (*api.Resumed, e
 func (g *Guard) Rules() []console.Rule {
 	return []console.Rule{
 		g.rule(func(m state.SiteMode) bool { return m == state.SiteHeld }, console.Notice{
-			Code: "cluster_held", Severity: console.Warn,
-			Text:   "This cluster is a restored copy, and runs no jobs, webhooks, pipelines, rollouts, alerts or uploads",
-			Remedy: "Stop the original cluster, and then run nekoq cluster resume",
+			Code: "cluster_held", Severity: console.Warn, Subject: "cluster", Link: console.Link("cluster", ""),
+			Text:   "The cluster is a restored copy, and runs no jobs, webhooks, pipelines, rollouts, alerts or uploads",
+			Remedy: "Stop the original cluster, and then resume this one",
 		}),
 		g.rule(func(m state.SiteMode) bool { return !IsServing(m) }, console.Notice{
-			Code: "cluster_handed_over", Severity: console.Bad,
-			Text:   "This cluster has given way to its standby, and serves no clients",
-			Remedy: "Use the new site. If the standby was not promoted, nekoq cluster handover --undo makes this cluster serve again",
+			Code: "cluster_handed_over", Severity: console.Bad, Subject: "cluster", Link: console.Link("cluster", ""),
+			Text:   "The cluster has given way to its standby, and serves no clients",
+			Remedy: "Use the new site, or undo the handover if the standby was not promoted",
 		}),
 	}
 }
 
 func (g *Guard) rule(applies func(state.SiteMode) bool, notice console.Notice) console.Rule {
-	notice.Subject, notice.Link = "cluster", console.Link("cluster", "")
 	return console.Rule{Code: notice.Code, Judge: func(context.Context) []console.Notice {
 		site, n := g.refresh(), notice
 		if !applies(site.Mode) {

@@ -61,5 +61,7 @@ func TestFormats(t *testing.T) {
 		{Kind: state.KindAbsent, Payload: record.Encode(&state.Absent{{Table: 1, Key: []byte("key"), Noun: "noun", Name: "name", Obsolete: []byte("old")}})},
 		sample(state.ClockTick(time.Minute)),
 		sample(state.ClockBack()),
+		sample(state.SetSite(state.SiteActive, state.SiteHandedOver)),
+		sample(state.SetSite(state.SiteHandedOver, state.SiteActive)),
 	})
 }

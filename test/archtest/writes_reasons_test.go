@@ -166,7 +166,7 @@ var writesTwice = map[string]string{
 	"pipelines.planner.adopt":                              background,
 	"scheduling.Service.serveRuns":                         background,
 	"scheduling.resultBatcher.submit":                      background,
-	"services/access.Service.Begin":                        background,
+	"services/access.Service.begin":                        background,
 	"services/alerts.Service.adoptRules":                   background,
 	"services/alerts.Service.evaluate":                     background,
 	"services/audit.Service.maintain":                      background,

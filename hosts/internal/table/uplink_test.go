@@ -38,6 +38,17 @@ func TestRestoreDetachesAndChangesTheID(t *testing.T) {
 	require.Len(t, after.ID, len(before.ID))
 }
 
+func TestLosslessRestoreStaysAttached(t *testing.T) {
+	f := newFleet(t)
+	f.applyCommand(command.Command{Kind: KindSetTreeID, Payload: record.Encode(&Seed{Text: "seed"})})
+	f.must(KindAttach, &Parent{Name: "eu", Secret: "sealed"})
+	before := f.uplink()
+
+	_, err := f.machine.FinishRestore(state.Restoration{Taken: time.Unix(0, f.now), Now: time.Unix(0, f.now), Lossless: true}, 0)
+	require.NoError(t, err)
+	require.Equal(t, before, f.uplink())
+}
+
 func TestUplinkChangesBelongToOneEnrolment(t *testing.T) {
 	f := newFleet(t)
 	f.must(KindAttach, &Parent{Name: "eu", Secret: "first"})

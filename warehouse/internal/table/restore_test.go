@@ -54,3 +54,22 @@ func TestRevisionsLostInAnyRestoreAreRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestLosslessRestoreLeavesNoGap(t *testing.T) {
+	s := openStore(t)
+	before := s.meta()
+	_, err := s.m.FinishRestore(state.Restoration{Taken: time.Unix(0, s.now), Now: time.Unix(0, s.now), Lossless: true}, 0)
+	require.NoError(t, err)
+	require.Equal(t, before, s.meta())
+}
+
+func TestRestoreContinuesAboveTheLaterKeyRevision(t *testing.T) {
+	s, original := openStore(t), openStore(t)
+	require.Nil(t, original.apply(state.Restored(time.Unix(0, s.now), 1e6))[0].Err)
+	later := original.m.View()
+	defer later.Release()
+
+	_, err := s.m.FinishRestore(state.Restoration{Taken: time.Unix(0, s.now), Now: time.Unix(0, s.now), Later: later}, 100)
+	require.NoError(t, err)
+	require.Greater(t, s.meta().Revision, original.meta().Revision)
+}

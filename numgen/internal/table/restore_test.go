@@ -1,0 +1,66 @@
+package table
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/record"
+	"nekoq/services/state"
+	"nekoq/services/testkit/meter"
+)
+
+// withSequences returns a state in which the sequences 1 and 2 have issued five numbers, the second in period 7.
+func withSequences(t *testing.T) *meter.Machine {
+	m := meter.Open(t, Register)
+	m.Upgrade()
+	for i, name := range []string{"plain", "daily"} {
+		m.Apply(KindCreate, record.Encode(&Create{Name: name, Kind: "sequence"}))
+		m.Apply(KindAllocate, (&Allocation{Element: uint32(i + 1), N: 5, Period: uint64(7 * i)}).Encode())
+	}
+	return m
+}
+
+func viewAfterRestore(t *testing.T, m *meter.Machine, r state.Restoration) *state.View {
+	r.Taken, r.Now = time.UnixMilli(int64(m.Now)), time.UnixMilli(int64(m.Now))
+	_, err := m.FinishRestore(r, 0)
+	require.NoError(t, err)
+	v := m.View()
+	t.Cleanup(v.Release)
+	return v
+}
+
+func TestLosslessRestoreSkipsNothing(t *testing.T) {
+	v := viewAfterRestore(t, withSequences(t), state.Restoration{Lossless: true})
+	require.EqualValues(t, 6, NextNumber(v, 1))
+	skip, err := skipAtPeriodStart(v, 0, 5)
+	require.NoError(t, err)
+	require.Zero(t, skip)
+}
+
+func TestRestoreContinuesAboveTheLaterState(t *testing.T) {
+	original := withSequences(t)
+	ahead := int64(original.Now) + time.Hour.Milliseconds()
+	original.Apply(KindDelete, record.Encode(&Delete{Name: "plain"}))
+	original.Apply(KindCreate, record.Encode(&Create{Name: "plain", Kind: "sequence"}))
+	original.Apply(KindAllocate, (&Allocation{Element: 3, N: 1e9}).Encode())
+	original.Apply(KindAllocate, (&Allocation{Element: 2, N: 1e9, Period: 8}).Encode())
+	original.Apply(KindAcquireWorker, record.Encode(&AcquireWorker{Holder: "n1", Max: 1, NowMS: ahead}))
+	later := original.View()
+	defer later.Release()
+
+	v := viewAfterRestore(t, withSequences(t), state.Restoration{Later: later})
+	require.Greater(t, NextNumber(v, 1), uint64(1e9+minSkipped))
+	daily, err := getCounter(v, 2)
+	require.NoError(t, err)
+	require.EqualValues(t, 8, daily.period)
+	require.Greater(t, daily.next, uint64(1e9+minSkipped))
+
+	elements, err := readElementCounts(v)
+	require.NoError(t, err)
+	require.Equal(t, elementCounts{last: 3 + skippedElements, count: 2}, elements)
+	var high int64
+	require.NoError(t, ScanWorkers(v, 0, 1, func(_ int, w Worker) bool { high = w.High; return true }))
+	require.Equal(t, ahead, high)
+}

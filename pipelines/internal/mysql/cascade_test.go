@@ -144,6 +144,20 @@ func TestRenamedColumnIsABadRecordUnlessAccepted(t *testing.T) {
 	r.wantKeys("t.insert:1")
 }
 
+func TestRecopyClearsTheEarlierRenamesOfItsTable(t *testing.T) {
+	db := newDatabase(t)
+	db.exec("CREATE TABLE t (id INT PRIMARY KEY, a INT); CREATE TABLE u LIKE t")
+	r := db.read(api.ModeFollow, "t", "u")
+	db.exec("ALTER TABLE t RENAME COLUMN a TO b; ALTER TABLE u RENAME COLUMN a TO b")
+
+	r.env.Task.Recopies = []api.TableRecopy{{Table: "t", Revision: 9}}
+	r.reopen()
+	r.batch() // the position that has taken the request
+	db.exec("ALTER TABLE t RENAME COLUMN b TO c")
+	r.reopen()
+	r.wantKeys("u! t!")
+}
+
 func TestBarrierDoubtsRecentXACommits(t *testing.T) {
 	logged, err := (&logPosition{Flavor: "mariadb", GTIDs: "0-1-9"}).seen()
 	if err != nil {

@@ -21,6 +21,14 @@ type position struct {
 	Plan tableset.Plan `json:"plan"`
 	// Vanished knows the last tables that have left a plan with patterns. The log may have yet to drop them.
 	Vanished tableset.Plan `json:"vanished,omitzero"`
+	Waiver   waiver        `json:"waiver,omitzero"`
+}
+
+// waiver accepts the renamed columns of tables whose recopy was requested after a revision, within the transactions
+// that preceded the request.
+type waiver struct {
+	After uint64 `json:"after"`
+	GTIDs string `json:"gtids"`
 }
 
 const maxVanished = 256
@@ -84,6 +92,32 @@ func (p *position) setPlan(plan tableset.Plan) {
 	} else if p.Copy == nil || p.Copy.Table != plan.Number {
 		p.Copy = &copyPosition{Table: plan.Number}
 	}
+}
+
+// renewWaiver drops a waiver that the position has passed, and covers the recopies that the plan has yet to take.
+func (p *position) renewWaiver(ctx context.Context, c *conn, task *api.Task) error {
+	if p.includes(p.GTIDs, p.Waiver.GTIDs) {
+		p.Waiver = waiver{After: p.Plan.Recopied}
+	}
+	if !slices.ContainsFunc(task.Recopies, func(r api.TableRecopy) bool { return r.Revision > p.Plan.Recopied }) {
+		return nil
+	}
+
+	logged, err := loggedGTIDs(ctx, c)
+	if err == nil {
+		p.Waiver.GTIDs = logged.String()
+	}
+	return err
+}
+
+// includes compares two sets of GTIDs in the position's flavor.
+func (p *logPosition) includes(gtids, others string) bool {
+	all, err := protocol.ParseGTIDSet(p.Flavor, gtids)
+	if err != nil {
+		return false
+	}
+	part, err := protocol.ParseGTIDSet(p.Flavor, others)
+	return err == nil && all.Contain(part)
 }
 
 func (c *conn) flavor() string {

@@ -96,6 +96,9 @@ func (s *source) start(ctx context.Context, c *conn, resumed bool) error {
 		if err := s.position.attach(ctx, s.session.server, c); err != nil {
 			return err
 		}
+		if err := s.position.renewWaiver(ctx, c, &s.env.Task); err != nil {
+			return err
+		}
 	}
 	if resumed {
 		if err := s.position.upgrade(&s.env.Task, s.selection); err != nil {

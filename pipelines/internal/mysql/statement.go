@@ -66,9 +66,9 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 		var bad error
 		if reason != "" {
 			bad = fmt.Errorf("the changes of %s are unknown, because %s%s", subject, reason, f.recopyAdvice())
-		} else if w.Effect == statement.Renamed {
+		} else if w.Effect == statement.Renamed && !f.isWaived(name) {
 			bad = f.env.Doubt(api.AcceptRenames, fmt.Errorf("a column of %s was renamed by %s, which makes no records: "+
-				"rename it in the target too, and skip this record, which a recopy does not clear", name, subject))
+				"rename it in the target too, and skip this record or recopy the table", name, subject))
 		}
 		if bad != nil {
 			reported[name] = true
@@ -81,6 +81,12 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 		}
 	}
 	return nil
+}
+
+// isWaived reports whether a table's recopy was requested after the current transaction.
+func (f *follower) isWaived(name tableName) bool {
+	w := f.first.Waiver
+	return f.selection.Requested(&f.env.Task, name.setName(), w.After) && f.first.includes(w.GTIDs, f.out.gtid)
 }
 
 // writesOf returns what a statement does to the tables that count.

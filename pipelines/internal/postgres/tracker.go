@@ -146,10 +146,8 @@ func (t *tracker) use(tables []*sourceTable) {
 	// By asking for a recopy, the user accepts whatever has happened to a table so far.
 	count := len(t.storage)
 	t.storage = slices.DeleteFunc(t.storage, func(s *storage) bool {
-		requested := func(r api.TableRecopy) bool {
-			return r.Revision > t.plan.Recopied && matchesTable(r.Table, s.name().inSet())
-		}
-		return !t.selection.Matches(s.name().inSet()) || t.plan.Following && slices.ContainsFunc(t.db.env.Task.Recopies, requested)
+		name := s.name().inSet()
+		return !t.selection.Matches(name) || t.plan.Following && t.selection.Requested(&t.db.env.Task, name, t.plan.Recopied)
 	})
 
 	names := make([]tableset.Name, len(tables))

@@ -122,6 +122,11 @@ func (p Plan) take(env *connector.Env, s *Selection, tables []Name, r api.TableR
 	return p
 }
 
+// Requested reports whether a task has asked for a recopy of a table after a revision.
+func (s *Selection) Requested(task *api.Task, n Name, after uint64) bool {
+	return slices.ContainsFunc(task.Recopies, func(r api.TableRecopy) bool { return r.Revision > after && s.matchesAny(n, r.Table) })
+}
+
 func (s *Selection) matchesAny(n Name, patterns ...string) bool {
 	return slices.ContainsFunc(patterns, func(text string) bool {
 		p, err := s.dialect.parseTable(text)

@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -165,6 +166,32 @@ func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (ids ma
 		return nil, "", err
 	}
 	return map[string]string{"": times[0]}, times[1] + t.definition, nil
+}
+
+// generationSQL needs no privilege. Its last row is the age of the counters before it.
+const generationSQL = `SHOW GLOBAL STATUS WHERE variable_name IN
+	('Com_alter_table', 'Com_create_table', 'Com_rename_table', 'Com_truncate', 'Uptime_since_flush_status')`
+
+// Generation counts the statements that can replace a table, because the catalog does not tell them from OPTIMIZE TABLE.
+// It includes the second at which the server began to count.
+func (s *sinkSession) Generation(ctx context.Context) string {
+	const attempts, variables = 4, 5
+	var status [][]string
+	var before string
+	for range attempts { // until the status was read between two equal readings of the clock
+		clock, err := s.conn.queryRow(ctx, 1, "SELECT UNIX_TIMESTAMP()")
+		if err != nil {
+			return ""
+		}
+		if clock[0] == before && len(status) == variables {
+			now, _ := strconv.Atoi(before)
+			age, _ := strconv.Atoi(status[variables-1][1])
+			return fmt.Sprint(now-age, crc32.ChecksumIEEE(fmt.Append(nil, status[:variables-1])))
+		}
+		before = clock[0]
+		status, _ = s.conn.query(ctx, generationSQL) // a proxy may refuse it
+	}
+	return ""
 }
 
 func (s *sinkSession) Commit(ctx context.Context, values map[int][]byte) error {

@@ -56,22 +56,26 @@ func onEachEngine(t *testing.T, tables string, test func(*target)) {
 	for name, e := range engines {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db := &target{T: t, engine: e, url: e.database(t), schema: "public"}
-			db.sql(tables)
-			db.ctx, db.options = wait.Context(t), &api.DatabaseSink{URL: api.Credential{Value: db.url}}
-			if e.pooled { // the pool discards the session after each transaction, as if another client had taken it
-				db.options.URL.Value = pipelinestest.PgBouncer(t, db.url, "pool_mode=transaction", "server_reset_query_always=1")
-			}
-
-			db.env = connector.Env{
-				Task: api.Task{Pipeline: "p", ID: "0123456789ab", Epoch: 1, Token: 1},
-				Dial: new(net.Dialer).DialContext, Logger: slog.New(slog.DiscardHandler),
-				OnWarning: func(err error) { db.warning.Store(err.Error()) }, OnWaiting: func(reason string) { db.waiting.Store(reason) },
-			}
-			db.env.Task.Spec.Sink = choose(db, api.Sink{Postgres: db.options}, api.Sink{MySQL: db.options})
-			test(db)
+			test(newTarget(t, e, tables))
 		})
 	}
+}
+
+func newTarget(t *testing.T, e engine, tables string) *target {
+	db := &target{T: t, engine: e, url: e.database(t), schema: "public"}
+	db.sql(tables)
+	db.ctx, db.options = wait.Context(t), &api.DatabaseSink{URL: api.Credential{Value: db.url}}
+	if e.pooled { // the pool discards the session after each transaction, as if another client had taken it
+		db.options.URL.Value = pipelinestest.PgBouncer(t, db.url, "pool_mode=transaction", "server_reset_query_always=1")
+	}
+
+	db.env = connector.Env{
+		Task: api.Task{Pipeline: "p", ID: "0123456789ab", Epoch: 1, Token: 1},
+		Dial: new(net.Dialer).DialContext, Logger: slog.New(slog.DiscardHandler),
+		OnWarning: func(err error) { db.warning.Store(err.Error()) }, OnWaiting: func(reason string) { db.waiting.Store(reason) },
+	}
+	db.env.Task.Spec.Sink = choose(db, api.Sink{Postgres: db.options}, api.Sink{MySQL: db.options})
+	return db
 }
 
 func choose[T any](db *target, forPostgres, forMySQL T) T {

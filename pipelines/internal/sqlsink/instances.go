@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"slices"
 	"time"
 
 	"nekoq/pipelines/api"
@@ -24,6 +23,21 @@ const (
 type instance struct {
 	IDs   map[string]string `json:"ids"`
 	Scope uint32            `json:"scope"`
+	// Generation is the server's before the IDs were last seen.
+	Generation string `json:"generation,omitempty"`
+}
+
+// rebuilder is a Session whose IDs also change when a table is rebuilt with its rows.
+type rebuilder interface {
+	// Generation changes whenever any table may have been replaced. It is "" if the server does not tell.
+	Generation(ctx context.Context) string
+}
+
+func (s *sink) generation(ctx context.Context) string {
+	if r, ok := s.session.(rebuilder); ok {
+		return r.Generation(ctx)
+	}
+	return ""
 }
 
 // checkInstances notices a table that was dropped and restored while PositionsTable stayed. It adds the row of
@@ -44,18 +58,18 @@ func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[
 	task, known := &s.env.Task, map[string]instance{}
 	_ = json.Unmarshal(row.in(task.Epoch), &known) // it starts empty
 
+	generation := s.generation(ctx)
 	for target := range s.targets {
 		ids, scope, err := s.session.Identify(ctx, target)
 		if err != nil {
 			return err
 		}
 		// A table that the user has asked to fill again may be a new one.
-		was, now := known[target.String()], instance{ids, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed))}
-		if len(ids) == 0 || was.Scope == now.Scope && maps.Equal(was.IDs, ids) {
+		was, now := known[target.String()], instance{ids, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed)), generation}
+		if len(ids) == 0 || was.Scope == now.Scope && was.Generation == generation && maps.Equal(was.IDs, ids) {
 			continue
 		}
-		replaced := func(name string) bool { return was.IDs[name] != "" && was.IDs[name] != ids[name] }
-		if was.Scope == now.Scope && slices.ContainsFunc(slices.Collect(maps.Keys(ids)), replaced) {
+		if s.isReplaced(ctx, was, now) {
 			err := fmt.Errorf("the table %s or a partition of it was restored, replaced or rebuilt without the table %s, so it may lack rows: "+
 				"recopy it, or start over with `nekoq pipeline reset %s`", target, PositionsTable, task.Pipeline)
 			if err := s.env.Doubt(api.AcceptRestoredTarget, err); err != nil {
@@ -71,4 +85,14 @@ func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[
 		values[instancesTask], err = json.Marshal(known)
 	}
 	return err
+}
+
+func (s *sink) isReplaced(ctx context.Context, was, now instance) bool {
+	for name, id := range now.IDs {
+		if was.Scope == now.Scope && was.IDs[name] != "" && was.IDs[name] != id {
+			// The generation is read again, so that the two enclose both sightings.
+			return was.Generation == "" || was.Generation != s.generation(ctx)
+		}
+	}
+	return false
 }

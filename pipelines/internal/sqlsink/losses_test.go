@@ -103,6 +103,27 @@ func TestTableThatIsRestoredAloneFailsUntilItIsRecopied(t *testing.T) {
 	})
 }
 
+// It is not parallel, because the server must create no other table meanwhile.
+func TestOptimizedTableIsNotTakenForARestoredOne(t *testing.T) {
+	db := newTarget(t, engines["mariadb"], "CREATE TABLE t (id int PRIMARY KEY)")
+	rebuild := func(sql string) {
+		const created = "SELECT create_time FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = 't'"
+		before := db.sql(created)
+		wait.For(db, "the table has another time of creation", func() bool { return db.sql(sql+";"+created) != before })
+		db.restart()
+	}
+
+	db.write(db.change("t.insert", 1))
+	db.sql("CREATE TABLE backup LIKE t")
+	db.restart()
+	db.write(db.change("t.insert", 2))
+	rebuild("OPTIMIZE TABLE t")
+	db.write(db.change("t.insert", 3))
+
+	rebuild("DROP TABLE t; CREATE TABLE t LIKE backup; OPTIMIZE TABLE t")
+	require.ErrorContains(db, db.try(db.change("t.insert", 4)), "accept: [restored_target]")
+}
+
 func TestTextKeyThatAnIntegerRespellsFails(t *testing.T) {
 	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY)", func(db *target) {
 		const row = `{"key":{"id":%q},"before":null,"after":{"id":%[1]q}}`

@@ -272,5 +272,7 @@ func (r *runtime) leave(ctx context.Context) {
 func (r *runtime) envOf(t api.Task) connector.Env {
 	env := r.env
 	env.Task, env.Logger = t, credential.Redactor(&t).Logger(env.Logger.With("pipeline", t.Pipeline, "task", t.Index))
+	source, _ := r.drivers(&t.Spec)
+	env.SourceColumns = source.Columns
 	return env
 }

@@ -37,6 +37,20 @@ type Env struct {
 	// OnWaiting and OnWarning receive the calls of Waiting and Warn, from any goroutine. They may be nil.
 	OnWaiting func(reason string)
 	OnWarning func(error)
+	// SourceColumns is SourceDriver.Columns of the task's source.
+	SourceColumns ColumnReader
+}
+
+// ColumnReader connects to a database, and describes a table. A missing one has no columns.
+type ColumnReader func(ctx context.Context, env Env, schema, table string) ([]Column, error)
+
+// Column says which values a database takes for equal in a column.
+type Column struct {
+	Name      string
+	InKey     bool
+	Text      bool   // it holds strings, in any format
+	Pads      bool   // it ignores trailing spaces
+	Collation string // "" if it otherwise compares bytes
 }
 
 // Waiting shows what a sink waits for as the task's reason, until it is called with "". A source uses Progress.
@@ -95,6 +109,8 @@ type SourceDriver struct {
 	Cleanup func(ctx context.Context, env Env) error
 	// Retained returns the bytes of log that a stopped or failed task holds back.
 	Retained func(ctx context.Context, env Env) (uint64, error)
+	// Columns lets an SQL sink compare its keys with those of a database.
+	Columns ColumnReader
 }
 
 // Source reads records in order. One goroutine calls Read while another calls Committed and Progress.

@@ -34,6 +34,11 @@ func TestMySQLTableIsReplicatedAndVerified(t *testing.T) {
 	})
 	c.MustNekoq("pipeline", "check", "orders")
 	c.MustNekoq("pipeline", "verify", "orders")
+
+	pipelinestest.MariaDBExec(t, to, "ALTER TABLE orders DROP PRIMARY KEY, ADD PRIMARY KEY (amount)")
+	if output, code := c.Nekoq("pipeline", "check", "orders"); code != 1 || !strings.Contains(output, api.AcceptDifferentKey) {
+		t.Fatalf("check ended with %d for another key: %s", code, output)
+	}
 }
 
 func TestRestoredTargetOfAQueueFailsUntilItIsCurrent(t *testing.T) {

@@ -93,7 +93,7 @@ func (s *sinkSession) runLength(rows []sinkRow) int {
 	for ; n < len(rows) && (n+1)*len(first.columns) <= maxStatementValues; n++ {
 		next := &rows[n]
 		size += next.size
-		if next.action != sqlsink.Upsert || next.from != nil || next.table != first.table ||
+		if next.action != sqlsink.Upsert || next.from != nil || next.table != first.table || next.exact != first.exact ||
 			!slices.Equal(next.columns, first.columns) || size > min(maxUpsertBytes, s.maxPacket) {
 			break
 		}
@@ -107,7 +107,13 @@ func (s *sinkSession) upsertAll(ctx context.Context, rows []sinkRow) error {
 	for i := range rows {
 		args = append(args, rows[i].values...)
 	}
-	assign := func(c *column) string { return quote(c.name) + " = VALUES(" + quote(c.name) + ")" }
+	assign := func(c *column) string {
+		name := quote(c.name)
+		if first.exact && c.inKey && c.kind == kindText { // NULL fails the statement, and Bisect finds the row
+			return name + " = IF(" + c.sameText("VALUES("+name+")") + ", " + name + ", NULL)"
+		}
+		return name + " = VALUES(" + name + ")"
+	}
 	sql := first.insertSQL(len(rows)) + " ON DUPLICATE KEY UPDATE " + first.table.join(first.columns, ", ", assign)
 	_, _, err := s.write(ctx, first, sql, args)
 	return err
@@ -139,6 +145,18 @@ func (s *sinkSession) truncate(ctx context.Context, rows []sinkRow) error {
 }
 
 func (s *sinkSession) applyRow(ctx context.Context, row *sinkRow) error {
+	err := s.writeRow(ctx, row)
+	if !row.exact || errorCode(err) != protocol.ER_DUP_ENTRY {
+		return err
+	}
+	if err := s.explainDuplicate(ctx, row, err); err != nil {
+		return err
+	}
+	row.exact = false
+	return s.writeRow(ctx, row)
+}
+
+func (s *sinkSession) writeRow(ctx context.Context, row *sinkRow) error {
 	switch {
 	case row.size > s.maxPacket:
 		return invalidValue(fmt.Sprintf("the row has about %d bytes: raise the server's max_allowed_packet from %d",
@@ -165,7 +183,8 @@ func (s *sinkSession) upsert(ctx context.Context, row *sinkRow) error {
 
 func (s *sinkSession) update(ctx context.Context, row *sinkRow, key []any) (matched, unchecked bool, err error) {
 	t := row.table
-	return s.write(ctx, row, "UPDATE "+t.quoted()+" SET "+t.assign(row.columns)+" WHERE "+t.match(t.key), slices.Concat(row.values, key))
+	where, args := row.where(key)
+	return s.write(ctx, row, "UPDATE "+t.quoted()+" SET "+t.assign(row.columns)+" WHERE "+where, slices.Concat(row.values, args))
 }
 
 func (s *sinkSession) delete(ctx context.Context, row *sinkRow) error {
@@ -174,8 +193,8 @@ func (s *sinkSession) delete(ctx context.Context, row *sinkRow) error {
 			return err
 		}
 	}
-	t := row.table
-	matched, unchecked, err := s.write(ctx, row, "DELETE FROM "+t.quoted()+" WHERE "+t.match(t.key), row.key())
+	where, args := row.where(row.key())
+	matched, unchecked, err := s.write(ctx, row, "DELETE FROM "+row.table.quoted()+" WHERE "+where, args)
 	if err != nil || matched && !unchecked {
 		return err
 	}
@@ -189,8 +208,9 @@ func (s *sinkSession) move(ctx context.Context, row *sinkRow) error {
 	matched, unchecked, err := s.update(ctx, row, oldKey)
 	if errorCode(err) == protocol.ER_DUP_ENTRY {
 		// Both keys can name the same row, as in a case-insensitive column.
-		makeRoom := "DELETE FROM " + t.quoted() + " WHERE " + t.match(t.key) + " AND NOT (" + t.match(t.key) + ")"
-		if _, err = s.writeUnchecked(ctx, makeRoom, slices.Concat(row.key(), oldKey)); err == nil {
+		where, args := row.where(row.key())
+		makeRoom := "DELETE FROM " + t.quoted() + " WHERE " + where + " AND NOT (" + t.match(t.key) + ")"
+		if _, err = s.writeUnchecked(ctx, makeRoom, slices.Concat(args, oldKey)); err == nil {
 			matched, unchecked, err = s.update(ctx, row, oldKey)
 		}
 	}
@@ -226,16 +246,21 @@ func (t *table) join(columns []int, separator string, format func(*column) strin
 	return strings.Join(parts, separator)
 }
 
-// modify runs a statement and returns the rows that it matched. Strict mode reports some losses only as
-// notes, such as that of trailing spaces, so it treats those as errors too.
-func modify(ctx context.Context, c *conn, sql string, args []any) (matched uint64, err error) {
+// blobs keeps the server from reading the bytes among parameters as text.
+func blobs(args []any) []any {
 	args = slices.Clone(args)
 	for i, arg := range args {
 		if b, ok := arg.([]byte); ok {
 			args[i] = protocol.TypedBytes{Type: protocol.MYSQL_TYPE_BLOB, Bytes: b}
 		}
 	}
-	result, err := c.exec(ctx, sql, args...)
+	return args
+}
+
+// modify runs a statement and returns the rows that it matched. Strict mode reports some losses only as
+// notes, such as that of trailing spaces, so it treats those as errors too.
+func modify(ctx context.Context, c *conn, sql string, args []any) (matched uint64, err error) {
+	result, err := c.exec(ctx, sql, blobs(args)...)
 	if err != nil {
 		return 0, err
 	}

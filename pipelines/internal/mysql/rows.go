@@ -27,6 +27,7 @@ type sinkRow struct {
 	origin    string   // the database or schema in the source
 	from      *sinkRow // the delete of the old key, if the row's key has changed
 	keyChange bool     // see sqlsink.Change
+	exact     bool     // see hasLooseText
 }
 
 func (r *sinkRow) key() []any { return r.values[:len(r.table.key)] }
@@ -46,7 +47,7 @@ type rowDecoder struct {
 // keyedTable is a definition of a target, with the check of its key.
 type keyedTable struct {
 	*table
-	keyCheck sqlsink.KeyCheck
+	keyCheck *sqlsink.Key
 }
 
 func newRowDecoder(s server) (d *rowDecoder, err error) {
@@ -72,17 +73,14 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 		target := changes[i].Target
 		t := current[target]
 		if t == nil {
-			loaded, err := d.load(ctx, c, tableName{target.Schema, target.Table})
-			if err != nil {
-				return nil, nil, err
-			}
-			if t, err = d.examineKey(ctx, loaded, &changes[i]); err != nil {
+			var err error
+			if t, err = d.loadTarget(ctx, c, target); err != nil {
 				return nil, nil, err
 			}
 			current[target] = t
 		}
 
-		if err := t.keyCheck.Compare(&d.env, &changes[i]); err != nil {
+		if err := d.CheckKey(ctx, &d.env, t.keyCheck, &changes[i]); err != nil {
 			return nil, nil, err
 		}
 		row, err := t.row(&changes[i])
@@ -94,6 +92,8 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 			rejected = append(rejected, row.reject(err))
 			continue
 		}
+		// A pipeline that accepts merged rows must find them by either key. Only its upserts are exact, for the warning.
+		row.exact = hasLooseText(t.keyCheck) && (row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
 		rows = append(rows, row)
 	}
 	return rows, rejected, nil
@@ -114,24 +114,16 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table,
 	return t, nil
 }
 
-// examineKey looks at the key of a change's target, once for each definition.
-func (d *rowDecoder) examineKey(ctx context.Context, t *table, c *sqlsink.Change) (*keyedTable, error) {
-	if known := d.keys[c.Target]; known != nil && known.table == t {
-		return known, nil
+// loadTarget keeps what is known of a target as long as its definition stays.
+func (d *rowDecoder) loadTarget(ctx context.Context, c *conn, target sqlsink.Name) (*keyedTable, error) {
+	t, err := d.load(ctx, c, tableName{target.Schema, target.Table})
+	if err != nil {
+		return nil, err
 	}
-	if problem := d.collationProblem(ctx, t, c.Origin); problem.Message != "" {
-		if err := d.env.Doubt(api.AcceptDifferentKey, problemError(problem)); err != nil {
-			return nil, err
-		}
+	if known := d.keys[target]; known == nil || known.table != t {
+		d.keys[target] = &keyedTable{table: t, keyCheck: t.sinkKey(c)}
 	}
-
-	keyed := &keyedTable{table: t, keyCheck: sqlsink.KeyCheck{Table: t.String()}}
-	for _, i := range t.key {
-		keyed.keyCheck.Columns = append(keyed.keyCheck.Columns, t.columns[i].name)
-		keyed.keyCheck.Types = append(keyed.keyCheck.Types, t.columns[i].value)
-	}
-	d.keys[c.Target] = keyed
-	return keyed, nil
+	return d.keys[target], nil
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.

@@ -123,13 +123,16 @@ func (w *schemaWriter) createTable(name string, t *ddl.Table) error {
 		}
 	}
 
-	// These collations distinguish case, accents and trailing spaces, so they keep any two keys apart.
-	collation := "utf8mb4_0900_bin"
-	if w.to == ddl.MariaDB {
-		collation = "utf8mb4_nopad_bin"
-	}
-	w.script.CreateTable(t.Notes, name, definitions, key, "ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARSET=utf8mb4 COLLATE="+collation)
+	w.script.CreateTable(t.Notes, name, definitions, key, "ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARSET=utf8mb4 COLLATE="+exactCollation(w.to))
 	return nil
+}
+
+// exactCollation distinguishes case, accents and trailing spaces, so it keeps any two keys apart.
+func exactCollation(dialect ddl.Dialect) string {
+	if dialect == ddl.MariaDB {
+		return "utf8mb4_nopad_bin"
+	}
+	return "utf8mb4_0900_bin"
 }
 
 // checkNames rejects the names that only PostgreSQL allows.

@@ -209,6 +209,7 @@ func (s *sinkSession) Commit(ctx context.Context, values map[int][]byte) error {
 }
 
 func (s *sinkSession) Rollback(ctx context.Context) error {
+	clear(s.decoder.keys) // the source's columns may have changed
 	_, err := s.conn.exec(ctx, "ROLLBACK")
 	return err
 }

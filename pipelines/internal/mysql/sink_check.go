@@ -3,7 +3,6 @@ package mysql
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
@@ -54,6 +53,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		problems = append(problems, api.Problem{Field: sinkURLField, Message: "the server is read-only", Fix: "connect to the primary"})
 	}
 
+	keys := map[sqlsink.Name]*sqlsink.Key{}
 	for _, target := range d.KnownTargets() {
 		name := tableName{target.Schema, target.Table}
 		t, problem, err := probeTable(ctx, c, name, true)
@@ -62,12 +62,11 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		} else if err != nil {
 			problem = accessProblem(err, name, "SELECT, INSERT, UPDATE, DELETE", account)
 		}
-		if problem.Message == "" && env.Task.Spec.Source.Postgres != nil {
-			problem = d.collationProblem(ctx, t, sqlsink.Name{})
-		}
 		problem.Field = sinkTableField
 		if problem.Message != "" {
 			problems = append(problems, problem)
+		} else {
+			keys[target] = t.sinkKey(c)
 		}
 	}
 
@@ -83,7 +82,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 	if problem.Message != "" {
 		problems = append(problems, problem)
 	}
-	return problems, nil
+	return append(problems, d.KeyProblems(ctx, &env, keys)...), nil
 }
 
 // probeTable returns a problem with a table's definition, or an error for a missing table or privilege.
@@ -107,45 +106,6 @@ func probeTable(ctx context.Context, c *conn, name tableName, deletes bool) (*ta
 		}
 	}
 	return t, api.Problem{}, nil
-}
-
-// collationProblem finds a key that would merge rows which the source keeps apart, such as "a" and "A".
-func (d *rowDecoder) collationProblem(ctx context.Context, t *table, origin sqlsink.Name) api.Problem {
-	for _, i := range t.key {
-		if c := &t.columns[i]; c.isInsensitive() && d.comparesOtherwise(ctx, origin, c) {
-			return api.Problem{
-				Message: fmt.Sprintf("the key column %s of table %s is case-insensitive or accent-insensitive (%s) and differs from the source's, so rows may overwrite each other", c.name, t, c.collation),
-				Fix:     fmt.Sprintf("ALTER TABLE %s MODIFY %s %s COLLATE %s_bin NOT NULL", t.quoted(), quote(c.name), c.fullType, c.charset),
-			}
-		}
-	}
-	return api.Problem{}
-}
-
-func (c *column) isInsensitive() bool {
-	return c.kind == kindText && (strings.HasSuffix(c.collation, "_ci") || strings.Contains(c.collation, "_ai_"))
-}
-
-// comparesOtherwise reports whether the source is known to have another collation for a column, apart from the
-// character set. It ignores the errors of the source's server, which the source reports.
-func (d *rowDecoder) comparesOtherwise(ctx context.Context, origin sqlsink.Name, target *column) bool {
-	spec := &d.env.Task.Spec.Source
-	if spec.MySQL == nil {
-		return spec.Postgres != nil
-	}
-	c, err := connectToSource(ctx, d.env)
-	if err != nil {
-		return false
-	}
-	defer c.close()
-
-	t := table{tableName: tableName{origin.Schema, origin.Table}}
-	if t.loadColumns(ctx, c) != nil {
-		return false
-	}
-	i := t.find(target.name)
-	return i >= 0 && (t.columns[i].kind == kindText || t.columns[i].kind == kindBytes) &&
-		strings.TrimPrefix(t.columns[i].collation, t.columns[i].charset) != strings.TrimPrefix(target.collation, target.charset)
 }
 
 func connectToSource(ctx context.Context, env connector.Env) (*conn, error) {

@@ -185,7 +185,7 @@ func TestCheckSink(t *testing.T) {
 	env := db.sinkEnv("")
 	env.Task.Spec.Source.Postgres = &api.DatabaseSource{Tables: []string{"public.t", "keyless", "myisam", "missing", "names"}}
 	db.exec("CREATE TABLE names (name VARCHAR(9) PRIMARY KEY)")
-	wantProblems(t, Sink.Check(db.ctx, env), "ADD PRIMARY KEY", "ENGINE=InnoDB", "create the table", "COLLATE utf8mb4_bin")
+	wantProblems(t, Sink.Check(db.ctx, env), "ADD PRIMARY KEY", "ENGINE=InnoDB", "create the table", "_bin NOT NULL")
 
 	account, url := db.user()
 	env = db.sinkEnv("t")
@@ -210,7 +210,7 @@ func TestCheckSinkFindsQuotedPostgresTables(t *testing.T) {
 	db.exec("CREATE TABLE `Order Items` (name VARCHAR(9) PRIMARY KEY); CREATE TABLE `a.\"b` (id INT); CREATE TABLE t (id INT PRIMARY KEY) ENGINE=MyISAM")
 	env := db.sinkEnv("")
 	env.Task.Spec.Source.Postgres = &api.DatabaseSource{Tables: []string{`"Order Items"`, `sales."a.""b"`, `"My.Schema".T`}}
-	wantProblems(t, Sink.Check(db.ctx, env), "COLLATE utf8mb4_bin", "ADD PRIMARY KEY", "ENGINE=InnoDB")
+	wantProblems(t, Sink.Check(db.ctx, env), "ADD PRIMARY KEY", "ENGINE=InnoDB", "_bin NOT NULL")
 }
 
 func TestSinkSeesCascadesWithPrivilegesOnlyOnTables(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 )
 
 // Source copies tables and follows the binary log. It creates nothing on the server.
-var Source = connector.SourceDriver{Open: openSource, Check: checkSource}
+var Source = connector.SourceDriver{Open: openSource, Check: checkSource, Columns: sourceColumns}
 
 // source returns chunks of the tables that wait for their copy, and the batches of its follower.
 type source struct {

@@ -48,7 +48,12 @@ func checkSink(ctx context.Context, env connector.Env) []api.Problem {
 	for _, name := range d.KnownTargets() {
 		problems = append(problems, d.checkTable(ctx, role, name)...)
 	}
-	return problems
+
+	keys := map[sqlsink.Name]*sqlsink.Key{}
+	for name, t := range d.tables {
+		keys[name] = &t.keyCheck
+	}
+	return append(problems, d.KeyProblems(ctx, &env, keys)...)
 }
 
 func (d *rowDecoder) checkTable(ctx context.Context, role string, name sqlsink.Name) []api.Problem {

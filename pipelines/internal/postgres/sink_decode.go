@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlsink"
@@ -114,37 +112,16 @@ func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ [
 			return nil, nil, t.cascade
 		}
 
-		if err := cmp.Or(t.keyCheck.Compare(&d.env, c), d.checkFolding(ctx, t, c)); err != nil {
-			return nil, nil, err
+		if !c.Plain {
+			if err := d.CheckKey(ctx, &d.env, &t.keyCheck, c); err != nil {
+				return nil, nil, err
+			}
 		}
 		if err := d.appendRows(t, c); err != nil {
 			rejected = append(rejected, connector.Rejection{Index: c.Index, Err: t.wrap(err)})
 		}
 	}
 	return d.rows, rejected, nil
-}
-
-// checkFolding finds a key that would merge rows which the source keeps apart, once for each definition.
-func (d *rowDecoder) checkFolding(ctx context.Context, t *sinkTable, c *sqlsink.Change) (err error) {
-	source := &d.env.Task.Spec.Source
-	for _, k := range t.key {
-		if k.folding == "" || c.Plain {
-			continue
-		}
-		var columns [][]string
-		if source.Postgres != nil {
-			columns, err = d.querySource(ctx, describeSinkColumns, tableName{schema: c.Origin.Schema, name: c.Origin.Table})
-		}
-		if source.MySQL != nil || slices.ContainsFunc(columns, func(r []string) bool { return r[0] == k.name && r[9] != k.folding }) {
-			err = d.env.Doubt(api.AcceptDifferentKey, fmt.Errorf("the key column %s of table %s compares by other rules (%s) than the source's, "+
-				"so rows with different keys may overwrite each other: give it the source's type and collation", k.name, t.name, k.folding))
-		}
-		if err != nil {
-			return err
-		}
-		k.folding = ""
-	}
-	return nil
 }
 
 // appendRows converts a change. An error means that the record is bad.

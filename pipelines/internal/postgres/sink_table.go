@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlsink"
 	"nekoq/pipelines/internal/sqlvalue"
@@ -29,7 +31,7 @@ type sinkTable struct {
 	// required has the columns without which even the upsert of an existing row may violate a constraint.
 	required []string
 	version  string // see tableVersion
-	keyCheck sqlsink.KeyCheck
+	keyCheck sqlsink.Key
 
 	shapes map[string]*rowShape
 	last   [sqlsink.Truncate + 1]*rowShape
@@ -39,7 +41,6 @@ type sinkColumn struct {
 	name     string
 	declared string // type
 	base     string // type without domain and length, because a cast to either would cut a value short
-	folding  string // the type or collation by which different texts are equal; checkFolding clears it
 	value    *sqlvalue.Type
 
 	generated, identity bool
@@ -65,7 +66,8 @@ const describeRequiredColumns = `SELECT DISTINCT attname FROM pg_attribute JOIN 
 
 const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), format_type(t.oid, -1), t.oid, t.typmod,
 		a.attnotnull, a.attgenerated <> '', a.attidentity = 'a', a.attnum = ANY (k.conkey),
-		CASE WHEN t.typname = 'citext' THEN 'citext' ELSE (SELECT collname FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic) END
+		CASE WHEN t.typname = 'citext' THEN 'citext' ELSE (SELECT collname FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic) END,
+		t.typcategory IN ('S', 'E') OR t.typname = 'bytea'
 	FROM pg_attribute a LEFT JOIN pg_constraint k ON k.conrelid = a.attrelid AND k.contype = 'p',
 	LATERAL (
 		WITH RECURSIVE d (oid, typmod) AS (
@@ -90,15 +92,14 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 
 	t := &sinkTable{name: name, ordered: found[0][1] == "t", columns: map[string]*sinkColumn{}, shapes: map[string]*rowShape{}}
 	for _, r := range rows {
-		c := &sinkColumn{name: r[0], declared: r[1], base: r[2], folding: r[9], generated: r[6] == "t", identity: r[7] == "t"}
+		c := &sinkColumn{name: r[0], declared: r[1], base: r[2], generated: r[6] == "t", identity: r[7] == "t"}
 		if c.value, err = loadValueType(ctx, conn, r[3], r[4], 0); err != nil {
 			return nil, fmt.Errorf("column %s: %w", quoteIdentifier(c.name), err)
 		}
 		c.value.NullIsJSON = r[5] == "t" && c.value.IsJSON()
 		t.columns[c.name] = c
 		if r[8] == "t" {
-			t.key, t.keyCheck.Columns = append(t.key, c), append(t.keyCheck.Columns, c.name)
-			t.keyCheck.Types = append(t.keyCheck.Types, c.value)
+			t.key, t.keyCheck.Columns = append(t.key, c), append(t.keyCheck.Columns, c.keyColumn(comparisonOf(r)))
 		}
 	}
 	t.keyCheck.Table = name.String()
@@ -109,6 +110,28 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 		t.required = append(t.required, r[0])
 	}
 	return t, err
+}
+
+// comparisonOf reads a row of describeSinkColumns.
+func comparisonOf(r []string) connector.Column {
+	return connector.Column{Name: r[0], InKey: r[8] == "t", Text: r[10] == "t", Pads: r[2] == "bpchar", Collation: r[9]}
+}
+
+func sourceColumns(ctx context.Context, env connector.Env, schema, name string) (columns []connector.Column, _ error) {
+	rows, err := querySource(ctx, env, describeSinkColumns, tableName{schema: schema, name: name})
+	for _, r := range rows {
+		columns = append(columns, comparisonOf(r))
+	}
+	return columns, err
+}
+
+func (c *sinkColumn) keyColumn(rules connector.Column) sqlsink.KeyColumn {
+	k := sqlsink.KeyColumn{Column: rules, Type: c.value, Declared: cmp.Or(rules.Collation, c.declared), Folds: rules.Collation != ""}
+	k.Fix = "give it the source's type and collation, empty the table and recopy it"
+	if rules.Pads { // also without a length
+		k.Type = &sqlvalue.Type{Class: sqlvalue.Char}
+	}
+	return k
 }
 
 // only names the table for a statement that must reach its partitions, but not the tables that inherit from it.

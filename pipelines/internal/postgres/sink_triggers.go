@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/sqlsink"
 )
 
@@ -101,7 +102,7 @@ func (d *rowDecoder) mirrorsSource(ctx context.Context, name tableName) (bool, e
 		return !slices.ContainsFunc(d.sourceTriggers[name], func(r []string) bool { return r[0] == row[0] })
 	}
 	if slices.ContainsFunc(own, missing) {
-		if d.sourceTriggers[name], err = d.querySource(ctx, triggersSQL, name); err != nil {
+		if d.sourceTriggers[name], err = querySource(ctx, d.env, triggersSQL, name); err != nil {
 			return false, fmt.Errorf("read its foreign keys and triggers in the source: %w", err)
 		}
 	}
@@ -109,8 +110,8 @@ func (d *rowDecoder) mirrorsSource(ctx context.Context, name tableName) (bool, e
 }
 
 // querySource runs a query about a table in the source's database.
-func (d *rowDecoder) querySource(ctx context.Context, sql string, name tableName) ([][]string, error) {
-	conn, err := connect(ctx, d.env, d.env.Task.Spec.Source.Postgres.URL.Value, false)
+func querySource(ctx context.Context, env connector.Env, sql string, name tableName) ([][]string, error) {
+	conn, err := connect(ctx, env, env.Task.Spec.Source.Postgres.URL.Value, false)
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,7 @@ var Source = connector.SourceDriver{
 	Check:    checkSource,
 	Cleanup:  cleanupSource,
 	Retained: retainedBySource,
+	Columns:  sourceColumns,
 }
 
 // source copies the tables and then follows the slot. It creates the slot before the copy, so the

@@ -46,11 +46,15 @@ type Decoder struct {
 	changes []Change
 	// Skipped counts the last changes that the target has ignored. A Session adds to it.
 	Skipped int
+
+	sourceColumns map[Name][]connector.Column
+	spellings     spellings // of the last changes
 }
 
 // Release drops the references to the last records. Their changes become invalid.
 func (d *Decoder) Release() {
 	d.parser.Reset()
+	clear(d.spellings)
 	clear(d.changes)
 	d.changes = d.changes[:0]
 }

@@ -91,6 +91,7 @@ func (db *target) readFrom(definition string, tables ...string) {
 	db.exec(db, source.URL.Value, definition)
 	db.schema = db.exec(db, source.URL.Value, choose(db, "SELECT 'public'", "SELECT DATABASE()"))[0][0]
 	db.env.Task.Spec.Source = choose(db, api.Source{Postgres: source}, api.Source{MySQL: source})
+	db.env.SourceColumns = choose(db, postgres.Source, mysql.Source).Columns
 }
 
 // sql returns the rows of the last statement as "a,b c,d".

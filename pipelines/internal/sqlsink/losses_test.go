@@ -152,6 +152,72 @@ func TestKeyThatIsLooserThanTheSourcesFails(t *testing.T) {
 	})
 }
 
+// keyed returns a change of the row with a text as its id.
+func (db *target) keyed(tableAndOp, id string) connector.Record {
+	return record(db.schema+"."+tableAndOp, `{"key":{"id":%q},"before":null,"after":{"id":%[1]q}}`, id)
+}
+
+// exactText returns a type that keeps any two texts apart.
+func (db *target) exactText() string {
+	if !db.mysql {
+		return "text"
+	}
+	return "varchar(40) COLLATE " + db.sql("SELECT IF(VERSION() LIKE '%MariaDB%', 'utf8mb4_nopad_bin', 'utf8mb4_0900_bin')")
+}
+
+func TestTextKeysInTwoFormatsFailUnlessAccepted(t *testing.T) {
+	const tables = "CREATE TABLE t (id %s PRIMARY KEY); CREATE TABLE u (id decimal(4,2) PRIMARY KEY); CREATE TABLE c (id %s PRIMARY KEY)"
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		db.sql(fmt.Sprintf(tables, "decimal(4,2)", choose(db, "char(2)", "char(2) COLLATE utf8mb4_bin")))
+		db.readFrom(fmt.Sprintf(tables, db.exactText(), db.exactText()), "t", "u", "c")
+		db.fails("accept: [different_key]", db.keyed("c.read", "a"), db.keyed("c.read", "a "))
+		db.rejects([]int{0}, db.keyed("t.read", "one"))
+		db.write(db.keyed("t.read", "1.50"), db.keyed("t.read", "12.25"), db.keyed("u.read", "1.50"), db.keyed("u.read", "2"))
+
+		db.restart()
+		db.fails("accept: [different_key]", db.keyed("t.insert", "1.5"))
+		db.write(db.keyed("t.insert", "3.00"))
+
+		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
+		db.restart()
+		db.write(db.keyed("t.insert", "1.5"))
+		require.Contains(db, db.warning.Load(), "differ in format")
+	})
+}
+
+func TestKeysThatACollationMergesFailUnlessAccepted(t *testing.T) {
+	t.Parallel()
+	db := newTarget(t, engines["mariadb"], "CREATE TABLE t (id varchar(9) COLLATE latin1_bin PRIMARY KEY)")
+	db.readFrom("CREATE TABLE t (id "+db.exactText()+" PRIMARY KEY)", "t")
+	db.write(db.keyed("t.read", "a"), db.keyed("t.read", "é "), db.keyed("t.read", "é "))
+	db.write(db.keyed("t.update", "é "), record(db.schema+".t.delete", `{"key":{"id":"a "},"before":null,"after":null}`))
+	db.fails("accept: [different_key]", db.keyed("t.insert", "a "))
+	db.fails("accept: [different_key]", db.keyed("t.insert", "b"), db.keyed("t.insert", "é"))
+	db.has("t", "a é ")
+
+	db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
+	db.restart()
+	db.write(db.keyed("t.insert", "b"), db.keyed("t.insert", "é"))
+	require.Contains(db, db.warning.Load(), "would overwrite")
+	db.has("t", "a b é")
+}
+
+func TestCheckReportsLooserKeysUnlessAccepted(t *testing.T) {
+	const tables = `CREATE TABLE a (id int, n int, PRIMARY KEY (%s)); CREATE TABLE b (id %s PRIMARY KEY);
+		CREATE TABLE c (id %s PRIMARY KEY); CREATE TABLE same (id char(2), day date, PRIMARY KEY (id, day))`
+	onEachEngine(t, fmt.Sprintf(tables, "id", "date", "char(2)"), func(db *target) {
+		db.readFrom(fmt.Sprintf(tables, "id, n", db.exactText(), db.exactText()), "a", "b", "c", "same")
+		problems := db.driver.Check(db.ctx, db.env)
+		require.Len(db, problems, 3)
+		for i, want := range []string{"the key (id, n)", ".b compares more loosely", "id (char"} {
+			require.Contains(db, problems[i].Message, want)
+		}
+
+		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
+		require.Empty(db, db.driver.Check(db.ctx, db.env))
+	})
+}
+
 func TestPartitionsMayComeAndGoButNotBeReplaced(t *testing.T) {
 	onEachEngine(t, "SELECT 1", func(db *target) {
 		if db.mysql {

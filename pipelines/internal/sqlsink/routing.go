@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/tableset"
 )
 
@@ -49,7 +50,7 @@ func NewDecoder(spec *api.Spec, table Name, schema string) *Decoder {
 	default: // a queue may have the changes of several databases
 		r.mayMerge = r.selection == nil
 	}
-	return &Decoder{routing: r}
+	return &Decoder{routing: r, sourceColumns: map[Name][]connector.Column{}, spellings: spellings{}}
 }
 
 // selectionOf returns nil also for an invalid definition, which the source reports.

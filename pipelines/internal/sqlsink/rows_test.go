@@ -229,6 +229,7 @@ func TestKeyThatIgnoresCaseOnlyInTheTargetIsReported(t *testing.T) {
 
 		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
 		db.env.Task.Spec.Source = api.Source{Postgres: &api.DatabaseSource{Tables: []string{"t"}}}
+		db.env.SourceColumns = nil
 		db.restart()
 		db.write(db.change("t.insert", 1))
 		require.Contains(db, db.warning.Load(), "t is case-insensitive")

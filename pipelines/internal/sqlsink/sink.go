@@ -77,6 +77,7 @@ type sink struct {
 
 	targets   map[Name]bool // see checkInstances
 	nextCheck time.Time
+	spellings map[string]spelling // as the session has stored them, or nil
 }
 
 // New returns a sink that connects on first use.
@@ -93,7 +94,7 @@ func (s *sink) Skipped() int { return s.decoder.Skipped }
 func (s *sink) Close() error {
 	if s.session != nil {
 		s.session.Close()
-		s.session = nil
+		s.session, s.spellings = nil, nil
 	}
 	return nil
 }
@@ -160,7 +161,7 @@ func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
 }
 
 func (s *sink) rollback(ctx context.Context) {
-	s.nextCheck = time.Time{} // what it has found is not stored
+	s.nextCheck, s.spellings = time.Time{}, nil // what the checks have found is not stored
 	if s.session.Rollback(ctx) != nil {
 		_ = s.Close()
 	}
@@ -197,6 +198,9 @@ func (s *sink) write(ctx context.Context, b connector.Batch, careful bool) error
 	}
 	if rejected = append(rejected, malformed...); len(rejected) > 0 {
 		return complete(rejected, changes)
+	}
+	if err := s.checkSpellings(ctx, values); err != nil {
+		return err
 	}
 
 	if err := s.session.Commit(ctx, values); err != nil {

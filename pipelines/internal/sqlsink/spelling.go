@@ -1,0 +1,169 @@
+package sqlsink
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"unicode/utf8"
+
+	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/sqlvalue"
+)
+
+// A column such as uuid forgets how a text was spelled, so the target cannot show that two keys have met in one row.
+// But texts of one format never meet, so the sink makes sure that all keys of such a column have the same.
+
+// spellingsTask numbers the row of PositionsTable that has the spellings.
+const spellingsTask = -3
+
+// isParsed reports whether a column reads a text as a value that has several formats.
+func isParsed(class sqlvalue.Class) bool {
+	switch class {
+	case sqlvalue.UUID, sqlvalue.Decimal, sqlvalue.Float, sqlvalue.Date, sqlvalue.Time, sqlvalue.Timestamp, sqlvalue.Instant:
+		return true
+	}
+	return false
+}
+
+// spelling sums up the formats of some texts.
+type spelling struct {
+	Form   string `json:"form"`  // of the first, with zeros for its digits
+	Width  int    `json:"width"` // of the first one's fraction, or all of it in a Char
+	Traits traits `json:"traits"`
+}
+
+type traits uint8
+
+const (
+	lowerCase traits = 1 << iota
+	upperCase
+	padded // ends in a zero or a space that does not count
+	severalWidths
+	severalForms
+)
+
+func (s *spelling) add(form []byte, width int, t traits) {
+	s.Traits |= t
+	if s.Form != string(form) {
+		s.Traits |= severalForms
+	}
+	if s.Width != width {
+		s.Traits |= severalWidths
+	}
+}
+
+func (s *spelling) isAmbiguous() bool {
+	has := func(t traits) bool { return s.Traits&t == t }
+	return has(severalForms) || has(lowerCase|upperCase) || has(padded|severalWidths)
+}
+
+// hexCases has the trait of each letter that is a digit in a UUID.
+var hexCases = [256]traits{
+	'a': lowerCase, 'b': lowerCase, 'c': lowerCase, 'd': lowerCase, 'e': lowerCase, 'f': lowerCase,
+	'A': upperCase, 'B': upperCase, 'C': upperCase, 'D': upperCase, 'E': upperCase, 'F': upperCase,
+}
+
+// formatOf appends the form of a text to an empty buffer.
+func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width int, t traits) {
+	const digits = "0123456789"
+	if class == sqlvalue.Char {
+		if bytes.HasSuffix(text, []byte(" ")) {
+			t = padded
+		}
+		return form, utf8.RuneCount(text), t
+	}
+
+	// An exponent or an offset from UTC shifts the value, so its digits are part of the form.
+	end := len(text)
+	isNumber := class == sqlvalue.Decimal || class == sqlvalue.Float
+	if isNumber {
+		end -= len(bytes.TrimLeft(text, " +-."+digits))
+	} else if _, clock, found := bytes.Cut(text, []byte(":")); found {
+		end -= len(bytes.TrimLeft(clock, ":."+digits))
+	}
+	head, shift := text[:end], text[end:]
+
+	if rest := bytes.TrimRight(head, digits); len(rest) < len(head) && bytes.HasSuffix(rest, []byte(".")) {
+		if head[len(head)-1] == '0' {
+			t = padded
+		}
+		head, width = rest[:len(rest)-1], len(head)-len(rest)
+	}
+	if isNumber && len(bytes.Trim(text[:end], "-0.")) > 0 { // the sign counts, except in a zero
+		head = bytes.TrimPrefix(head, []byte("-"))
+	}
+	if isNumber && len(head) > 0 && len(bytes.Trim(head, digits)) == 0 && (head[0] != '0' || len(head) == 1) {
+		head = head[:1] // without leading zeros, the length tells nothing of the format
+	}
+
+	for _, c := range head {
+		if c-'0' <= 9 || class == sqlvalue.UUID && hexCases[c] != 0 {
+			c, t = '0', t|hexCases[c]
+		}
+		form = append(form, c)
+	}
+	return append(form, shift...), width, t
+}
+
+// spellings has the spelling of each loose column in one batch.
+type spellings map[*KeyColumn]*namedSpelling
+
+type namedSpelling struct {
+	name string
+	spelling
+}
+
+func (all spellings) note(k *Key, c *Change) {
+	for _, f := range c.Key {
+		column := k.column(f)
+		if column == nil || !column.Loose || column.Type.Class == sqlvalue.Text || f.Value[0] != '"' {
+			continue
+		}
+		text, _ := change.Text(f.Value) // an error makes the record bad
+		form, width, t := formatOf(make([]byte, 0, 64), column.Type.Class, text)
+		if s := all[column]; s != nil {
+			s.add(form, width, t)
+		} else {
+			all[column] = &namedSpelling{k.Table + "." + column.Name + " (" + column.Declared + ")", spelling{string(form), width, t}}
+		}
+	}
+}
+
+// checkSpellings compares the keys of a batch with all earlier ones. It adds their row to values if that must be stored.
+func (s *sink) checkSpellings(ctx context.Context, values map[int][]byte) (err error) {
+	if s.spellings == nil && len(s.decoder.spellings) > 0 {
+		row, err := s.session.Lock(ctx, spellingsTask)
+		if err != nil {
+			return err
+		}
+		s.spellings = map[string]spelling{}
+		_ = json.Unmarshal(row.in(s.env.Task.Epoch), &s.spellings) // it starts empty
+	}
+
+	for column, batch := range s.decoder.spellings {
+		was, known := s.spellings[batch.name]
+		now := batch.spelling
+		if known {
+			now = was
+			now.add([]byte(batch.Form), batch.Width, batch.Traits)
+		}
+		if known && now == was {
+			continue
+		}
+
+		if now.isAmbiguous() {
+			err := fmt.Errorf("the source's texts for the key column %s differ in format, such as case, padding or time zone, "+
+				"so rows may overwrite each other: %s", batch.name, column.Fix)
+			if err := s.env.Doubt(api.AcceptDifferentKey, err); err != nil {
+				clear(s.decoder.sourceColumns) // they may be outdated
+				return err
+			}
+			continue // it stays a finding if the option is removed
+		}
+		s.spellings[batch.name] = now
+		values[spellingsTask], err = json.Marshal(s.spellings)
+	}
+	return err
+}

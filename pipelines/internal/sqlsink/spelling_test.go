@@ -1,0 +1,41 @@
+package sqlsink
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"nekoq/pipelines/internal/sqlvalue"
+)
+
+func TestOnlyMixedFormatsAreAmbiguous(t *testing.T) {
+	for class, cases := range map[sqlvalue.Class]map[string]bool{
+		sqlvalue.UUID: {"0a-1f|23-45|bc-de": false, "{0A}|{12}|{F3}": false, "12|0a|0A": true, "0a-1f|0a1f": true, "0a|{0a}": true},
+		sqlvalue.Char: {"a|bc|": false, "é |bc": false, "a|a ": true},
+		sqlvalue.Decimal: {
+			"0|-0.5|100|12.25": false, "0.00|-1.50|10.25": false, "007|012": false, "1|1.0": true, "1.5|1.50": true, "1|01": true,
+			"0|-0": true, "1|+1": true, "1|1.": true, "0.5|.5": true, "10e1|1e2": true, "1|1 ": true, "1.5 |1.50 ": true,
+		},
+		sqlvalue.Instant: {
+			"2024-01-02T03:04:05Z|2025-11-12T13:14:10.25Z":          false,
+			"2024-01-02 03:04:05.000+01|2025-01-02 03:04:05.123+01": false,
+			"2024-01-02T03:04:05Z|2024-01-02T03:04:05.0Z":           true,
+			"2024-01-02T03:04:05|2024-01-02 03:04:05":               true,
+			"2024-01-02T03:04:05+01:00|2024-01-02T04:04:05+02:00":   true,
+			"2024-01-02|2024-01-02 00:00:00":                        true,
+		},
+	} {
+		for texts, ambiguous := range cases {
+			var s spelling
+			for i, text := range strings.Split(texts, "|") {
+				form, width, traits := formatOf(nil, class, []byte(text))
+				if i == 0 {
+					s = spelling{Form: string(form), Width: width}
+				}
+				s.add(form, width, traits)
+			}
+			assert.Equal(t, ambiguous, s.isAmbiguous(), texts)
+		}
+	}
+}

@@ -28,7 +28,17 @@ func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, _ boo
 		return nil, err
 	}
 
-	try := func(run []sinkRow) error { return s.applyRun(ctx, run) }
+	try := func(run []sinkRow) error {
+		if !run[0].triggered {
+			return s.applyRun(ctx, run)
+		}
+		return s.atomically(ctx, func() error {
+			if err := s.applyRun(ctx, run); err != nil {
+				return err
+			}
+			return s.readBack(ctx, run)
+		})
+	}
 	for len(rows) > 0 {
 		run := rows[:s.runLength(rows)]
 		rows = rows[len(run):]
@@ -88,6 +98,9 @@ func (s *sinkSession) runLength(rows []sinkRow) int {
 	}
 	if first.action != sqlsink.Upsert || first.from != nil || first.table.otherUnique {
 		return 1
+	}
+	if first.triggered {
+		rows = rows[:min(len(rows), maxReadBackRows)]
 	}
 	n, size := 1, first.size
 	for ; n < len(rows) && (n+1)*len(first.columns) <= maxStatementValues; n++ {

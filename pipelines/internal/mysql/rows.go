@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
@@ -28,6 +29,7 @@ type sinkRow struct {
 	from      *sinkRow // the delete of the old key, if the row's key has changed
 	keyChange bool     // see sqlsink.Change
 	exact     bool     // see hasLooseText
+	triggered bool     // a trigger may change its values
 }
 
 func (r *sinkRow) key() []any { return r.values[:len(r.table.key)] }
@@ -48,6 +50,9 @@ type rowDecoder struct {
 type keyedTable struct {
 	*table
 	keyCheck *sqlsink.Key
+
+	triggered bool
+	looked    time.Time // for triggers
 }
 
 func newRowDecoder(s server) (d *rowDecoder, err error) {
@@ -94,6 +99,7 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 		}
 		// A pipeline that accepts merged rows must find them by either key. Only its upserts are exact, for the warning.
 		row.exact = hasLooseText(t.keyCheck) && (row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
+		row.triggered = t.triggered && row.action <= sqlsink.Update
 		rows = append(rows, row)
 	}
 	return rows, rejected, nil
@@ -123,7 +129,7 @@ func (d *rowDecoder) loadTarget(ctx context.Context, c *conn, target sqlsink.Nam
 	if known := d.keys[target]; known == nil || known.table != t {
 		d.keys[target] = &keyedTable{table: t, keyCheck: t.sinkKey(c)}
 	}
-	return d.keys[target], nil
+	return d.keys[target], d.keys[target].lookForTriggers(ctx, c)
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.

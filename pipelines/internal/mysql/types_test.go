@@ -106,6 +106,7 @@ func TestTypesAgreeInCopyLogAndSink(t *testing.T) {
 	db.exec(insert + "; DELETE FROM t; " + insert)
 	logged, copied := log.take(3), db.read(api.ModeCopy, "t").copyAll()
 
+	db.exec("CREATE TRIGGER read_back BEFORE INSERT ON replica FOR EACH ROW SET @seen = 1")
 	db.write(db.openSink(db.sinkEnv("replica")), copied...)
 	for origin, record := range map[string]connector.Record{
 		"insert": logged[0], "delete": logged[1], "copy": copied[0], "sink": db.read(api.ModeCopy, "replica").copyAll()[0],

@@ -2,12 +2,14 @@ package sqlsink_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/pipelinestest"
 	"nekoq/services/testkit/wait"
 )
 
@@ -48,6 +50,31 @@ func TestSkippedChangesAreBadUnlessAccepted(t *testing.T) {
 		require.Equal(db, 2, db.sink.Skipped())
 		db.has("t", "1,1,1.50 2,7,3.00 3,3,NULL")
 	})
+}
+
+func TestRowsThatAMySQLTriggerChangesAreBadUnlessAccepted(t *testing.T) {
+	t.Parallel()
+	db := newTarget(t, engines["mariadb"], `CREATE TABLE t (id int PRIMARY KEY, s varchar(9), own int);
+		CREATE TRIGGER i BEFORE INSERT ON t FOR EACH ROW SET NEW.id = ABS(NEW.id), NEW.own = 7;
+		CREATE TRIGGER u BEFORE UPDATE ON t FOR EACH ROW SET NEW.s = LOWER(NEW.s)`)
+	if !pipelinestest.SharedMariaDB(t).MySQL { // the user needs no privilege for triggers
+		name := db.sql("SELECT DATABASE()")
+		db.sql(fmt.Sprintf("CREATE USER %s@localhost; GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON %[1]s.* TO %[1]s@localhost", name))
+		db.options.URL.Value = strings.Replace(db.url, "root", name, 1)
+	}
+	db.write(db.change("t.insert", 1, `"s":"A"`), db.change("t.update", 1, `"s":"b"`), db.change("t.insert", 2, `"s":null`))
+
+	const partial = `{"key":{"id":%d},"before":null,"after":{"id":%[1]d,"s":"C"},"unchanged":["own"]}`
+	db.rejects([]int{0}, record("public.t.update", partial, 1), record("public.t.update", partial, 9))
+
+	changes := []connector.Record{db.change("t.update", 1, `"s":"C"`), db.change("t.insert", 3, `"s":"D"`), db.change("t.insert", -4, `"s":"e"`)}
+	require.ErrorContains(db, db.rejects([]int{0, 2}, changes...), "accept: [skipped_rows]")
+
+	db.env.Task.Spec.Accept = []string{api.AcceptSkippedRows}
+	db.restart()
+	db.write(changes...)
+	require.Contains(db, db.warning.Load(), "a trigger has changed")
+	db.has("t", "1,c,7 2,NULL,7 3,D,7 4,e,7")
 }
 
 func TestRulesAndPoliciesSkipNoDeleteInSilence(t *testing.T) {

@@ -8,28 +8,23 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"nekoq/pipelines/internal/sqlvalue"
+	"nekoq/pipelines/internal/tableset"
 )
 
 type tableName struct{ schema, name string }
 
-const identifierPattern = "(`(?:[^`\\x00]|``){1,64}`|[^`.\\x00]{1,64})"
-
-var tableNamePattern = regexp.MustCompile(`^(?:` + identifierPattern + `\.)?` + identifierPattern + `$`)
+const maxNameLength = 64
 
 // parseTableName reads TABLE or DATABASE.TABLE.
 func parseTableName(text, database string) (tableName, error) {
-	match := tableNamePattern.FindStringSubmatch(text)
-	switch {
-	case match == nil:
-		return tableName{}, fmt.Errorf("%q is not a table name: use TABLE or DATABASE.TABLE with at most 64 characters each, and backticks around a name that has dots", text)
-	case match[1] != "":
-		database = unquote(match[1])
-	case database == "":
-		return tableName{}, fmt.Errorf("the table %q has no database: name one in the URL, or use DATABASE.TABLE", text)
+	n, err := tableset.MySQL(database, false).ParseName(text)
+	if max(utf8.RuneCountInString(n.Schema), utf8.RuneCountInString(n.Table)) > maxNameLength {
+		return tableName{}, fmt.Errorf("%q is not a table name: names in MySQL have at most %d characters", text, maxNameLength)
 	}
-	return tableName{database, unquote(match[2])}, nil
+	return tableName{n.Schema, n.Table}, err
 }
 
 func (t tableName) String() string { return t.schema + "." + t.name }

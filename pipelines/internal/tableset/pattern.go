@@ -54,13 +54,13 @@ func (d Dialect) word(identifier string) word {
 		return word{strings.ReplaceAll(identifier[1:len(identifier)-1], quote+quote, quote)}
 	}
 	if d.foldUnquoted {
-		identifier = strings.Map(LowerASCII, identifier)
+		identifier = strings.Map(lowerASCII, identifier)
 	}
 	return strings.Split(identifier, "*")
 }
 
-// LowerASCII folds a letter of an unquoted identifier. PostgreSQL folds only ASCII.
-func LowerASCII(r rune) rune {
+// lowerASCII folds a letter of an unquoted identifier. PostgreSQL folds only ASCII.
+func lowerASCII(r rune) rune {
 	if 'A' <= r && r <= 'Z' {
 		return r + 'a' - 'A'
 	}

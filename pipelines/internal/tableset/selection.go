@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"nekoq/pipelines/api"
 )
@@ -73,6 +74,12 @@ func (d Dialect) parseTable(text string) (pattern, error) {
 	default:
 		return pattern{text, word{d.defaultSchema}, parts[0], d.ignoreTableCase}, nil
 	}
+}
+
+// ParseName reads the name of one table, in which an asterisk is no wildcard.
+func (d Dialect) ParseName(text string) (Name, error) {
+	p, err := d.parseTable(text)
+	return Name{strings.Join(p.schema, "*"), strings.Join(p.table, "*")}, err
 }
 
 // HasPatterns reports whether Resolve needs the catalog, and may give other tables later.

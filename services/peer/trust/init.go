@@ -55,7 +55,11 @@ type Founder struct {
 	Authority *pki.Authority
 
 	authEnabled bool // keeps authentication on without a RootToken; set by Refound
+	byHand      bool // set by Found
 }
+
+// SignsByHand reports whether the cluster that Found has created needs manually signed certificates.
+func (f *Founder) SignsByHand() bool { return f.byHand }
 
 // Invited is an invited node and its join token.
 type Invited struct {
@@ -98,6 +102,7 @@ func (f *Founder) Found() (cluster string, invited []Invited, err error) {
 	if err != nil {
 		return "", nil, err
 	}
+	f.byHand = SignsByHand(t)
 	t.Phase, t.Key = table.Secure, SealingKey(keys)
 	t.Identities = t.Identities || f.RootToken != "" || f.authEnabled
 	if len(f.Others) > 0 {

@@ -137,7 +137,7 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 				return err
 			}
 
-			f.authority, f.byHand = authority, ca.byHand
+			f.authority = authority
 			if err := f.Prepare(a.State); err != nil {
 				return err
 			}
@@ -164,7 +164,6 @@ type Founding struct {
 	id        string
 	nodes     int
 	authority *pki.Authority
-	byHand    bool
 
 	settings *configs.Loaded // set by Prepare, like founder
 	founder  trust.Founder
@@ -207,12 +206,13 @@ func (f *Founding) Create(a *invocation.State) (info *NodeInfo, err error) {
 		return nil, err
 	}
 
-	info = &NodeInfo{Node: f.id, Address: f.founder.Address, DataDir: f.founder.DataDir, ByHand: f.byHand}
+	info = &NodeInfo{Node: f.id, Address: f.founder.Address, DataDir: f.founder.DataDir}
 	info.RootToken, f.founder.RootToken, f.founder.RootHash = credentials.NewToken()
 	f.founder.Now = time.Now()
 	if info.ClusterID, info.Join, err = f.founder.Found(); err != nil {
 		return nil, err
 	}
+	info.ByHand = f.founder.SignsByHand()
 	info.Context = a.SaveCluster(&f.settings.Config, info.RootToken)
 	return info, nil
 }

@@ -174,6 +174,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),
 		api.CompareDefinitions.Do(s.compareDefinitions).BodyUpTo(maxDefinitionsBytes), api.ImportDefinitions.Do(s.importDefinitions).BodyUpTo(maxDefinitionsBytes),
 		api.ImportMessages.Do(s.importMessages).BodyUpTo(maxBytes*4/3 + maxEnvelopesBytes),
+		api.RestoreQueue.Do(s.restoreQueue), api.RestoreBinding.Do(s.restoreBinding), api.RestoreMessages.Do(s.restoreMessages).BodyUpTo(maxRestoreBytes),
 		api.GetJetStream.Do(s.getJetStream), api.ReadJetStream.Do(s.readJetStream), api.ImportJetStream.Do(s.importJetStream),
 		api.ExportJetStream.Send(s.exportJetStream), api.SyncJetStream.Do(s.syncJetStream),
 		api.CallTopic.Do(s.Call), api.Ask.Do(s.Ask), api.Reply.Do(s.Reply), api.ReadLog.Do(s.ReadLog),

@@ -114,17 +114,23 @@ func (h *webhooks) parse(req *api.Webhook) (*topology.Webhook, error) {
 
 // toAPI converts a stored webhook and redacts its secrets.
 func (h *webhooks) toAPI(queue, group string, w *topology.Webhook) *api.Webhook {
+	resp := describeWebhook(queue, group, w)
+	resp.Error, resp.Owner, resp.Blocked = w.Status.Problem, w.EffectiveOwner().User, owner.Reason(h.checkOwner(queue, w))
+	if until := fromUnixMillis(w.Status.PausedUntil); until.After(h.clock.Now()) {
+		resp.PausedUntil = until
+	}
+	return resp
+}
+
+// describeWebhook is toAPI without the owner and the endpoint's status.
+func describeWebhook(queue, group string, w *topology.Webhook) *api.Webhook {
 	resp := &api.Webhook{
 		Queue: queue, Group: group, URL: sealed.RedactURL(w.URL), Signed: w.Secret != "",
 		Parallel: int(w.Parallel), Timeout: operation.Duration(duration(w.Timeout)), Format: "raw",
-		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Error: w.Status.Problem, Changed: toAPIChanged(&w.Stamp),
-		Owner: w.EffectiveOwner().User, Blocked: owner.Reason(h.checkOwner(queue, w)),
+		Origin: w.Origin, Rate: int(w.Rate), Disabled: w.Status.Disabled, Changed: toAPIChanged(&w.Stamp),
 	}
 	if w.Events {
 		resp.Format = "cloudevents"
-	}
-	if until := fromUnixMillis(w.Status.PausedUntil); until.After(h.clock.Now()) {
-		resp.PausedUntil = until
 	}
 
 	if len(w.Headers) > 0 {

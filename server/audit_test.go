@@ -167,6 +167,7 @@ var notAudited = map[string]string{
 	"mq.ask": messages, "mq.call": messages, "mq.cancel": messages, "mq.enqueue": messages, "mq.finish": messages, "mq.next": messages, "mq.prepare": messages, "mq.reply": messages, "mq.send": messages, "mq.settle": messages, "mq.take": messages,
 	"mq.jetstream_import": "migration.begin stands for it", "mq.jetstream_sync": "it only syncs files",
 	"mq.dead_delete": "as mq.purge", "mq.redrive": "as mq.purge", "mq.seek": "as mq.purge",
+	"mq.restore_queue": "as mq.queue_set", "mq.restore_binding": "as mq.bind", "mq.restore_messages": "it needs a backup; TestExtractDeletedQueue of the CLI has it",
 	"mq.import_messages": messages, "mq.import_definitions": "it needs a migration, and notes each object as mq.queue_set does",
 	"mq.mqtt_disconnect": overMQTT, "mq.mqtt_session_delete": overMQTT, "mq.mqtt_subscription_delete": overMQTT, "mq.mqtt_retained_delete": overMQTT,
 	"mq.mqtt_import_skip":      "it needs an unfinished import; its applier notes the stream",

@@ -48,7 +48,8 @@ var creations = []struct{ operation, request, body string }{
 // needsNoNew lists the operations that look as if they could replace something, by the reason why they need no parameter new.
 var needsNoNew = map[string][]string{
 	"its condition is a revision, and 0 means absent": {"warehouse.put"},
-	"it fails if the name has another definition":     {"areas.create", "numgen.create", "auth.account_register"},
+	"it fails if the name has another definition":     {"areas.create", "numgen.create", "auth.account_register", "mq.restore_queue"},
+	"it only adds what is missing":                    {"mq.restore_binding", "mq.restore_messages"},
 	"the server chooses the ID": {
 		"auth.token_create", "auth.key_create", "auth.certificate_create", "hosts.invite_create", "scheduling.worker_register",
 	},

@@ -55,10 +55,10 @@ var withoutScenario = map[string]string{
 
 	"it is one acknowledged write of fixed content, though it may become visible later; producers poll for check-backs": `
 		config: publish publish_drafts import
-		mq: publish send enqueue prepare import_messages`,
+		mq: publish send enqueue prepare import_messages restore_messages`,
 
 	"it routes messages within the cluster, where each reader is authorised; a blocked route would lose the messages of others": `
-		mq: topic_set queue_set bind import_definitions jetstream_import`,
+		mq: topic_set queue_set bind import_definitions jetstream_import restore_queue restore_binding`,
 
 	"a health check reads nothing from the cluster, and a blocked one would misroute the clients of others": `
 		naming: register service_set`,

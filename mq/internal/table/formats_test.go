@@ -98,7 +98,7 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples()))
+	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples()))
 }
 
 func acknowledgeSamples() []formats.Command {
@@ -167,5 +167,22 @@ func amqpSamples() []formats.Command {
 		{Kind: amqptable.KindOpenListener, Payload: record.Encode(&amqptable.OpenListener{Node: "n1", TTL: 5000})}, // releases the delivery
 		{Kind: queuetable.KindPublish, Payload: (&queuetable.Publish{After: 60_000, Messages: [][]byte{stored.EncodeMessage(&stored.Message{Key: "tiny"})}}).Encode()},
 		{Kind: topology.KindDeleteQueue, Payload: record.Encode(&topology.Named{Name: "tiny"})}, // the delayed message retires its number
+	}
+}
+
+func restoreSamples() []formats.Command {
+	restore := func(list string, place uint32) formats.Command {
+		return formats.Command{Kind: queuetable.KindRestore, Payload: record.Encode(&queuetable.Restore{
+			Queue: "back", Group: "a", List: list, Source: 9, Offset: 2, Created: 3, Dropped: 4,
+			Messages: []queuetable.PastMessage{{ID: stored.ID{Revision: 5, Place: place}, Order: 7, Due: 8, DeadLetter: queuetable.DeadLetter{
+				Reason: "rejected", Time: 11, Attempts: 1, History: []queuetable.Attempt{{Time: 10, Member: "m", Reason: "r"}},
+				Priority: 2, Topic: "orders", Sent: 6, Message: stored.EncodeMessage(&stored.Message{Key: "k"}),
+			}}},
+		})}
+	}
+	return []formats.Command{
+		{Kind: queuetable.KindRestoreQueue, Payload: record.Encode(&queuetable.RestoreQueue{Name: "back", Groups: map[string]bool{"a": true, "b": false}})},
+		restore(queuetable.ListQueued, 0), restore(queuetable.ListDead, 1),
+		{Kind: topology.KindDeleteQueue, Payload: record.Encode(&topology.Named{Name: "back"})},
 	}
 }

@@ -278,6 +278,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 	action := "redrive"
 	if p.Drop {
 		action = "drop"
+		forgetRestores(tx, group.Number, ListDead)
 	}
 	topology.AuditBulkAction(tx, p.Queue, p.Group, action, moved.Count)
 	return record.Encode(&moved), nil

@@ -47,6 +47,7 @@ func applyPurge(tx *state.Tx, p Purge) ([]byte, error) {
 		return nil, err
 	}
 	if count != before {
+		forgetRestores(tx, group.Number, "")
 		count.write(tx, group.Number)
 		topology.AuditBulkAction(tx, p.Queue, p.Group, "purge", before.Messages-count.Messages)
 	}

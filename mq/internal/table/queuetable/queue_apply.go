@@ -96,6 +96,7 @@ func DropGroup(tx *state.Tx, queue, name string, number uint64) {
 	tx.Delete(topology.Groups, topology.GroupKey(queue, name))
 	tx.Delete(topology.Webhooks, topology.GroupKey(queue, name))
 	tx.Delete(Rotations, stored.GroupPrefix(number))
+	forgetRestores(tx, number, "")
 	scheduleTrim(tx, number)
 	tx.Delete(Positions, stored.GroupPrefix(number))
 	EmitReady(tx, number) // wake waiting consumers, so that they notice the deletion

@@ -84,6 +84,9 @@ const (
 	// Since cluster version 3.
 	QueueUses      state.TableID = 0x165 // group → QueueUse
 	RetiredNumbers state.TableID = 0x167 // deleted group whose number must not be reused → nothing
+
+	// Since cluster version 4.
+	Restores state.TableID = 0x157 // group, list → store revision of a backup, messages of the list that it has covered
 )
 
 // The commands.
@@ -102,6 +105,9 @@ const (
 	KindTrim    command.Kind = 0x5022 // deletes the rows of deleted groups and topics
 
 	KindAcknowledge command.Kind = 0x5033 // KindSettle for JetStream clients
+
+	KindRestoreQueue command.Kind = 0x5068
+	KindRestore      command.Kind = 0x5069 // puts messages from a backup into a group
 )
 
 // The watch topics on which appliers emit events.
@@ -151,6 +157,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(RetiredNumbers, "mq_retired_numbers")
 	reg.Table(Forwards, "mq_forwards")
 	reg.Table(ForwardTotals, "mq_forward_totals")
+	reg.Table(Restores, "mq_restores")
 	reg.AddIndex(IndexWork, []state.TableID{Held}, newWorkIndex)
 	reg.OnClockBack(onClockBack)
 
@@ -162,6 +169,11 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindPurge, "mq_purge", 1, statetable.Decoded(applyPurge))
 	reg.Handle(KindSeek, "mq_seek", 1, statetable.WithCommand(applySeek))
 	reg.Audited(topology.KindSetQueue, topology.KindSetQueueV2, topology.KindSetGroup, KindRedrive, KindPurge, KindSeek)
+
+	reg.Handle(KindRestoreQueue, "mq_restore_queue", 4, statetable.WithCommand(applyRestoreQueue))
+	reg.Handle(KindRestore, "mq_restore", 4, statetable.Decoded(applyRestore))
+	reg.Feature("extracting a queue from a backup", KindRestoreQueue, KindRestore)
+	reg.Audited(KindRestoreQueue, KindRestore)
 
 	reg.Handle(KindPublish, "mq_publish", 1, applyPublish)
 	reg.Handle(KindTake, "mq_take", 1, applyTake)

@@ -1,6 +1,8 @@
 package warehouse
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"time"
 
@@ -71,3 +73,18 @@ func (x *Export) Changes(fn func(c *Exported) error) error {
 
 // Leases calls fn with each lease, including the automatic leases of keys with a TTL, until fn returns false.
 func (x *Export) Leases(fn func(l LeaseInfo) bool) { lease.Each(x.v.View, fn) }
+
+// ScanKeys calls fn with the users' keys of a span in the state of a backup, in order, until fn fails.
+// Their slices are valid as long as the view.
+func ScanKeys(v *state.View, span api.Span, fn func(api.KV) error) (err error) {
+	start, end := span.Bounds()
+	scanErr := table.Range(v, table.Meta{}, start, end, 0, func(key []byte, rec *table.Record) bool {
+		if !bytes.HasPrefix(key, []byte(table.SystemPrefix)) {
+			var kv api.KV
+			table.FillKV(&kv, key, rec)
+			err = fn(kv)
+		}
+		return err == nil
+	})
+	return cmp.Or(err, scanErr, v.Cut())
+}

@@ -18,6 +18,7 @@ var belowRequests = under(
 	"services/doors", "services/grpcserver", "services/httpapi", "services/operation", "services/wire",
 	"hosts/agent", "pipelines/connect", "deploy", "examples", "cmd/nekoq/internal/demo", "portal/build",
 	"cmd/nekoq/internal/migrate", // a migration is many fenced batches, and can be resumed or aborted
+	"cmd/nekoq/internal/extract", // an extraction is many conditional batches, and can be run again
 )
 
 // localCaches are the functions that copy what has been read into a file.

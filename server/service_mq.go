@@ -165,7 +165,7 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 		Identify: w.access.Identify, TLS: w.certs.TLS, ByCertificate: w.authn.ByCertificate,
 		Folder: w.dir.Join(broker.FolderName), Disk: w.disk, Temporary: w.dir.Temporary, CheckServing: w.site.CheckServing,
 		MQTT: w.cfg.MQTT, WebSocket: w.cfg.WebSocket, MaxPayload: w.cfg.MQ.MaxMessageBytes, InProcess: w.deps.InProcess,
-		Door: w.inbound.Door("nats"), Clock: w.deps.Clock /* nats-server runs on the machine's */, Logger: w.log, Metrics: w.metrics,
+		Door: w.inbound.Door("nats"), Clock: w.clock, Logger: w.log, Metrics: w.metrics,
 	}
 	if w.isCluster() {
 		deps.Cluster = natsCluster(w)

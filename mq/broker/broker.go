@@ -26,6 +26,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/clustertime"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/legacymqtt"
@@ -114,7 +115,8 @@ func New(deps Deps, cfg Config) (*Door, error) {
 		return nil, errors.Join(problems...)
 	}
 
-	deps.Clock = cmp.Or[clock.Clock](deps.Clock, clock.System())
+	clusterTime := cmp.Or[clock.Clock](deps.Clock, clock.System())
+	deps.Clock = clustertime.Machine(clusterTime) // as in nats-server
 	deps.Logger = cmp.Or(deps.Logger, slog.New(slog.DiscardHandler))
 	deps.Auth = cmp.Or[auth.Authorizer](deps.Auth, auth.AllowAll{})
 	deps.Door = cmp.Or(deps.Door, (*doors.Guard)(nil).Door("nats"))
@@ -126,7 +128,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
 	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
 	d.logs = &eventLogs{
-		running: d.running, ctx: ctx, nodeID: deps.NodeID, maxPayload: deps.MaxPayload,
+		running: d.running, ctx: ctx, nodeID: deps.NodeID, maxPayload: deps.MaxPayload, clock: clusterTime,
 		service: deps.Service, cluster: deps.Cluster, encoder: d.encoder, log: deps.Logger, holds: &d.listener.holds,
 	}
 	d.access = newAccessControl(ctx, deps, d.running)
@@ -171,7 +173,7 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.bridges.followLeader)
 	d.wg.Go(d.bridges.supervise)
 	d.wg.Go(d.legacy.Run)
-	d.wg.Go(func() { d.logs.expireOnLeader(d.deps.Clock, d.supervisor.eventLogs) })
+	d.wg.Go(func() { d.logs.expireOnLeader(d.supervisor.eventLogs) })
 	if d.logs.external != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}

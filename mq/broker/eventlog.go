@@ -18,6 +18,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -32,6 +33,7 @@ type eventLogs struct {
 	service    *mq.Service
 	cluster    Cluster // nil in LocalSwitch
 	encoder    *topicEncoder
+	clock      clock.Clock // the cluster's time
 	log        *slog.Logger
 	holds      *replicas.Holds
 	external   *externalCluster // nil if the embedded server stores the event logs

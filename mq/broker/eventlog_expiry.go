@@ -13,7 +13,6 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
-	"nekoq/services/clock"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -36,15 +35,15 @@ func (l *eventLogs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) 
 }
 
 // expireOnLeader checks each log ten times per keep_age, at intervals of a second to a minute, while this node leads.
-func (l *eventLogs) expireOnLeader(c clock.Clock, names func() []string) {
-	for second := uint64(0); sleep.On(l.ctx, c, time.Second); second++ {
+func (l *eventLogs) expireOnLeader(names func() []string) {
+	for second := uint64(0); sleep.On(l.ctx, l.clock, time.Second); second++ {
 		for _, name := range names() {
 			topic, _ := l.service.Streams().Topology().GetTopic(name)
 			interval := cmp.Or(min((topic.KeepAge+9_999)/10_000, 60), 60) // also without keep_age, as a client may set max_age
 			if leads, _ := l.service.Leads(); !leads || second%interval != 0 {
 				continue
 			}
-			if err := l.expire(l.ctx, name, c.Now()); err != nil && l.ctx.Err() == nil {
+			if err := l.expire(l.ctx, name); err != nil && l.ctx.Err() == nil {
 				l.log.Debug("nats: cannot delete the old messages of an event log; will retry", "topic", name, "error", err)
 			}
 		}
@@ -52,7 +51,7 @@ func (l *eventLogs) expireOnLeader(c clock.Clock, names func() []string) {
 }
 
 // expire purges the old messages at the start of a log. JetStream's client bounds each request.
-func (l *eventLogs) expire(ctx context.Context, name string, now time.Time) error {
+func (l *eventLogs) expire(ctx context.Context, name string) error {
 	b := l.currentBridge()
 	if b == nil || isAnnounced(b.server, movingStreams) {
 		return nil
@@ -68,7 +67,7 @@ func (l *eventLogs) expire(ctx context.Context, name string, now time.Time) erro
 	}
 
 	// The stream's leader stamps the messages. If its clock is behind, new ones only look old.
-	now = slices.MinFunc([]time.Time{now, info.TimeStamp}, time.Time.Compare)
+	now := slices.MinFunc([]time.Time{l.clock.Now(), info.TimeStamp}, time.Time.Compare)
 	age, _ := time.ParseDuration(info.Config.Metadata[keepAgeKey])
 	cutoff, future := replica.RetentionTime(ctx, l.service.Streams(), now).Add(-age), now.Add(state.BackStep)
 	isYoung := func(stamp time.Time) bool { return stamp.After(cutoff) && stamp.Before(future) }

@@ -15,6 +15,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 const minKeepAge = 100 * time.Millisecond
@@ -85,7 +86,15 @@ func TestEventLogTakesOverMaxAge(t *testing.T) {
 
 func TestEventLogExpiresInCluster(t *testing.T) {
 	t.Parallel()
-	n := startThree(t)[0]
+	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) {
+		enableNATS(&n.Config)
+		nodes.TolerateStalls(&n.Config)
+		n.UseWallClock()
+		if n.ID() != "n1" {
+			n.SetClock(-5 * time.Minute)
+		}
+	}})
+	n := &node{t, c.Nodes[0].App, c.Nodes[0].Client()}
 	js, err := jetstream.New(n.connect(), patientAPI)
 	require.NoError(t, err)
 	wait.For(t, "the log has no max_age", func() bool {
@@ -94,6 +103,14 @@ func TestEventLogExpiresInCluster(t *testing.T) {
 		return setErr == nil && err == nil && stream.CachedInfo().Config.MaxAge == 0
 	})
 	call(n, &api.Publish, publication("events", "a"))
+	stamped := n.logStream().State.LastTime
+	wait.For(t, "the message is old", func() bool { return time.Now().After(stamped.Add(minKeepAge)) })
+	server.Find[*broker.Door](n.app).ExpireLog(t, "events")
+	require.EqualValues(t, 1, n.logStream().State.Msgs, "this node's clock is ahead of the cluster's")
+
+	for _, member := range c.Nodes {
+		member.SetClock(0)
+	}
 	wait.For(t, "the message is purged", func() bool {
 		page, err := client.Call(attempt(t), n.client, &api.ReadLog, &api.LogRequest{Topic: "events"})
 		return err == nil && len(page.Messages) == 0

@@ -215,7 +215,7 @@ func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }
 
 // ExpireLog checks the age of an event log's messages now.
 func (d *Door) ExpireLog(t testing.TB, name string) {
-	require.NoError(t, d.logs.expire(t.Context(), name, d.deps.Clock.Now()))
+	require.NoError(t, d.logs.expire(t.Context(), name))
 }
 
 // EndRetentionHold lets the running time pass for which retention waits after a step of the clock.

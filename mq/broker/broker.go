@@ -101,6 +101,7 @@ type Door struct {
 	bridges    *bridgeKeeper
 	supervisor *supervisor
 	logs       *eventLogs
+	expiry     *expiryGuard
 	backup     *streamBackup
 	legacy     *legacymqtt.Hooks
 	encoder    *topicEncoder
@@ -139,6 +140,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
 	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
 	d.supervisor.legacy = d.legacy
+	d.expiry = &expiryGuard{deps: deps, clusterTime: clusterTime}
 	d.backup = &streamBackup{running: d.running, logs: d.logs, monitor: d.supervisor.monitor}
 	d.bridges.bridgeDeps = bridgeDeps{
 		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
@@ -160,6 +162,7 @@ func (d *Door) Start(context.Context) (err error) {
 	if d.logs.external, err = d.logs.dialExternal(d.cfg); err != nil {
 		return err
 	}
+	d.expiry.start()
 	if err := d.supervisor.start(); err != nil {
 		d.listener.web.close()
 		d.logs.external.close()
@@ -173,6 +176,7 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.bridges.followLeader)
 	d.wg.Go(d.bridges.supervise)
 	d.wg.Go(d.legacy.Run)
+	d.wg.Go(func() { d.expiry.run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.expireOnLeader(d.supervisor.eventLogs) })
 	if d.logs.external != nil {
 		d.wg.Go(d.logs.watchExternal)
@@ -192,7 +196,9 @@ func (d *Door) Streams(ctx context.Context, fresh bool) ([]peerapi.Stream, error
 }
 
 // Rules returns the console rules that report unavailable streams.
-func (d *Door) Rules() []console.Rule { return append(d.supervisor.rules(), d.backup.damage.rule()) }
+func (d *Door) Rules() []console.Rule {
+	return append(d.supervisor.rules(), d.backup.damage.rule(), d.expiry.rule())
+}
 
 // Failed returns a channel that receives the broker's fatal error.
 func (d *Door) Failed() <-chan error { return d.supervisor.failed }
@@ -236,6 +242,7 @@ func (d *Door) Stop(ctx context.Context) error {
 		defer close(done)
 		d.wg.Wait()
 		d.supervisor.stop()
+		d.expiry.round(0)
 		d.logs.external.close()
 	}()
 	select {

@@ -89,6 +89,9 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 			resp.Instances[i].Token = v.String()
 			s.startTTLs(&list[i], req.KeptChecks)
 		}
+		if s.leaving.Load() { // checked last, so that HandOver sees whatever is confirmed
+			return nil, errs.New(errs.ShuttingDown, "node %s was removed from the cluster; use another node", s.deps.NodeID)
+		}
 		return resp, nil
 	case len(list):
 		return resp, s.registerPersistent(ctx, list, req.New, resp)

@@ -83,7 +83,8 @@ type Service struct {
 	log      *slog.Logger
 	cfg      atomic.Pointer[Config]
 	registry *registry.Registry
-	mesh     *mesh.Mesh // nil in LocalSwitch mode
+	mesh     *mesh.Mesh  // nil in LocalSwitch mode
+	leaving  atomic.Bool // HandOver has begun
 
 	changes     atomic.Uint64 // counts the changes that queries can see
 	cacheBytes  atomic.Int64  // estimated size of all cached responses
@@ -196,6 +197,16 @@ func (s *Service) Ready(context.Context) error {
 		return nil
 	}
 	return s.mesh.Ready()
+}
+
+// HandOver is for a node that is being removed. It ends the confirmation of ephemeral instances, and returns
+// once another node has acknowledged all earlier ones.
+func (s *Service) HandOver(ctx context.Context) error {
+	if s.mesh == nil {
+		return nil
+	}
+	s.leaving.Store(true)
+	return s.mesh.HandOver(ctx)
 }
 
 // directory returns this node's current view of the replicated definitions, overrides and persistent instances.

@@ -75,6 +75,34 @@ func TestRemovalLosesNoConfirmedRegistration(t *testing.T) {
 	})
 }
 
+func TestRemovalWaitsForTheHandOver(t *testing.T) {
+	for name, disturb := range map[string]func(*nodes.Cluster, *nodes.Node){"stall": (*nodes.Cluster).Isolate, "broken connections": (*nodes.Cluster).Cut} {
+		virtual.Run(t, name, func(t *testing.T) {
+			c := startCluster(t)
+			removed, other := c.Followers()[0], c.Leader()
+			register := func() error { // behind the gate, like a request that was admitted before the removal
+				_, err := server.Find[*naming.Service](removed.App).Register(t.Context(), &api.RegisterRequest{
+					Times:     api.Times{Forever: true},
+					Instances: []api.Registration{{Service: "web", InstanceSpec: api.InstanceSpec{Addresses: []string{"10.0.0.1"}, Port: 1}}},
+				})
+				return err
+			}
+			time.Sleep(5 * time.Second)
+
+			disturb(c, removed)
+			require.NoError(t, register())
+			time.AfterFunc(2*time.Second, c.Heal)
+			removeMember(t, other, removed)
+
+			time.Sleep(10 * time.Second)
+			for _, n := range c.Running(removed) {
+				require.Equal(t, 1, passingAt(t, n, "web"))
+			}
+			require.ErrorContains(t, register(), "was removed")
+		})
+	}
+}
+
 func TestRemovedNodesClientsGetOneTimeoutToMove(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCluster(t)

@@ -69,7 +69,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	p, err := peer.New(peer.Deps{
 		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.inbound.Door("cluster"),
 		Software: version, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Trust: keeper, FirstStart: r.firstStart, Dial: r.deps.DialPeer,
-		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved,
+		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved, HandOver: namingWiring{r.node}.handOver,
 	}, r.cfg.Cluster.Peer)
 	if err != nil {
 		return err

@@ -83,6 +83,13 @@ var namingService = service{
 
 type namingWiring struct{ *node }
 
+func (w namingWiring) handOver(ctx context.Context) error {
+	if s := instance[*naming.Service](w.node); s != nil {
+		return s.HandOver(ctx)
+	}
+	return nil
+}
+
 func (w namingWiring) startDNS(ctx context.Context) (runningListener, error) {
 	gate, all := w.newGate(), w.catalog.operations()
 	d, err := dns.New(dns.Deps{

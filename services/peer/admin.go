@@ -111,14 +111,16 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 	}
 }
 
-// leaveGrace is how long the other nodes still listen to a node that has stopped serving. In that time they
-// receive what it confirmed without the log: discovery sends its changes every 20 ms.
+// leaveGrace is how long a node that has stopped serving lets its requests finish, before it hands over.
 const leaveGrace = 500 * time.Millisecond
 
 func (s *Service) handleLeave(ctx context.Context, _ api.Done) (api.Done, error) {
 	if s.deps.OnRemoved != nil {
 		s.deps.OnRemoved()
 		sleep.On(ctx, s.clock, leaveGrace)
+	}
+	if s.deps.HandOver != nil {
+		return api.Done{}, s.deps.HandOver(ctx)
 	}
 	return api.Done{}, nil
 }

@@ -40,6 +40,8 @@ type Deps struct {
 	FirstStart func(ctx context.Context, f *trust.FirstStart) error
 	// OnRemoved, if set, is called whenever this node learns of its removal, which may still be under way. It must not block.
 	OnRemoved func()
+	// HandOver, if set, follows OnRemoved. It returns once another node has what this one confirmed without the log.
+	HandOver func(ctx context.Context) error
 	// Version overrides SupportedVersion in tests.
 	Version uint32
 }

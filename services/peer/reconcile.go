@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/sleep"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
@@ -172,6 +173,24 @@ func (r *reconciler) updateMember(ctx context.Context, m table.Member) error {
 	return r.propose(ctx, table.Observe(observed))
 }
 
+// awaitHandOver tells a node to leave. The wait is bounded, so that no node can prevent its removal.
+func (r *reconciler) awaitHandOver(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.CallTimeout)
+	defer cancel()
+	for {
+		_, err := callJSON[api.Done, api.Done](ctx, r.Service, id, methodLeave, api.Done{})
+		if err == nil {
+			return
+		}
+
+		mayReconnect := r.alive(id) && (errs.Has(err, errs.Unavailable) || errs.Has(err, errs.OutcomeUnknown))
+		if !mayReconnect || !sleep.For(ctx, r.cfg.RedialMin) {
+			r.log.Warn("removing a node that has not handed over; its last registrations may be lost", "node", id, "error", err)
+			return
+		}
+	}
+}
+
 // advanceMember performs the next step of a member's join or removal. If inRaft is set, srv is its entry
 // in the Raft configuration.
 func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Server, inRaft bool) error {
@@ -181,9 +200,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		return r.attached.Raft.TransferLeadership(ctx, "")
 	case m.State == table.Leaving:
 		if r.alive(m.ID) {
-			leaveCtx, cancel := context.WithTimeout(ctx, 3*leaveGrace)
-			_, _ = callJSON[api.Done, api.Done](leaveCtx, r.Service, m.ID, methodLeave, api.Done{}) // no node can prevent its removal
-			cancel()
+			r.awaitHandOver(ctx, m.ID)
 		}
 		if inRaft {
 			if err := r.attached.Raft.Remove(ctx, m.ID); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/sleep"
 	"nekoq/naming/internal/registry"
 )
 
@@ -80,4 +81,30 @@ func (m *Mesh) readCopy(ctx context.Context, peer string, wanted *[registry.Buck
 		}
 		merged += n
 	}
+}
+
+// HandOver pushes the buckets that differ to each peer, until one has acknowledged them all or ctx ends.
+// Anti-entropy brings them to the others.
+func (m *Mesh) HandOver(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	return m.withAnyPeer(func(peer string) error {
+		for {
+			if err := m.pushDifferences(ctx, peer); err == nil || !sleep.For(ctx, ackTimeout) {
+				return err
+			}
+		}
+	})
+}
+
+func (m *Mesh) pushDifferences(ctx context.Context, peer string) error {
+	remote, err := m.fetchDigest(ctx, peer)
+	if err != nil {
+		return err
+	}
+	if m.advertisedState() == stateOutdated || remote.state == stateOutdated {
+		return errors.New("a table is outdated after a long isolation")
+	}
+	return m.sendBuckets(m.differingBuckets(&remote), func(chunk []byte) error { return m.pushTo(ctx, peer, chunk) })
 }

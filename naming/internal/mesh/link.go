@@ -150,10 +150,10 @@ func (l *link) applyChanges(ctx context.Context, msg []byte) error {
 	return nil
 }
 
-func (l *link) fetchDigest(ctx context.Context) (digestResponse, error) {
+func (m *Mesh) fetchDigest(ctx context.Context, peer string) (digestResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	b, err := l.m.opts.Peers.Call(ctx, l.peer, methodDigest, nil)
+	b, err := m.opts.Peers.Call(ctx, peer, methodDigest, nil)
 	if err != nil {
 		return digestResponse{}, err
 	}
@@ -168,7 +168,7 @@ func (l *link) compareDigests(ctx context.Context) {
 		return
 	}
 
-	remote, err := l.fetchDigest(ctx)
+	remote, err := l.m.fetchDigest(ctx, l.peer)
 	if err != nil {
 		return
 	}
@@ -203,16 +203,20 @@ func (l *link) compareDigests(ctx context.Context) {
 
 // repairGap copies every bucket that differs from the peer's.
 func (l *link) repairGap(ctx context.Context) {
-	remote, err := l.fetchDigest(ctx)
+	remote, err := l.m.fetchDigest(ctx, l.peer)
 	if err != nil {
 		return // later rounds will find the differences
 	}
-	local := l.m.reg.Digest()
+	l.startCopy(ctx, l.m.differingBuckets(&remote), &remote)
+}
+
+func (m *Mesh) differingBuckets(remote *digestResponse) *[registry.Buckets]bool {
+	local := m.reg.Digest()
 	wanted := &[registry.Buckets]bool{}
 	for i := range wanted {
 		wanted[i] = local[i] != remote.digest[i]
 	}
-	l.startCopy(ctx, wanted, &remote)
+	return wanted
 }
 
 // startCopy copies buckets in the background, unless the peer's table is outdated or this link is already copying.

@@ -223,28 +223,34 @@ func (m *Mesh) followedPeers() []string {
 // Push pushes a chunk to all peers, and waits up to ackTimeout for the first acknowledgement. Failures
 // are ignored, because the change streams deliver the same entries.
 func (m *Mesh) Push(ctx context.Context, chunk []byte) {
-	others := m.opts.Peers.Others()
-	if len(chunk) == 0 || len(others) == 0 {
+	if len(chunk) == 0 {
 		return
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
+	_ = m.withAnyPeer(func(peer string) error { return m.pushTo(ctx, peer, chunk) })
+}
 
+func (m *Mesh) pushTo(ctx context.Context, peer string, chunk []byte) error {
+	_, err := m.opts.Peers.Call(ctx, peer, methodPush, encodePush(m.reg.Node(), chunk))
+	return err
+}
+
+// withAnyPeer calls f for all peers at once, and returns at the first success.
+func (m *Mesh) withAnyPeer(f func(peer string) error) (err error) {
+	others := m.opts.Peers.Others()
 	results := make(chan error, len(others))
-	req := encodePush(m.reg.Node(), chunk)
 	for _, id := range others {
-		go func() {
-			_, err := m.opts.Peers.Call(ctx, id, methodPush, req)
-			results <- err
-		}()
+		go func() { results <- f(id) }()
 	}
 
 	for range others {
-		if <-results == nil {
-			return
+		if err = <-results; err == nil {
+			break
 		}
 	}
+	return err
 }
 
 // Others returns the current liveness of the peers, in the form that the registry needs.

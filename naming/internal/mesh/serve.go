@@ -90,6 +90,10 @@ func (m *Mesh) sendCopy(_ context.Context, payload []byte, send func(msg []byte)
 	if err != nil {
 		return err
 	}
+	return m.sendBuckets(wanted, send)
+}
+
+func (m *Mesh) sendBuckets(wanted *[registry.Buckets]bool, send func(chunk []byte) error) error {
 	var c registry.Cursor
 	for {
 		chunk := m.reg.Copy(&c, copyChunkBytes, wanted)

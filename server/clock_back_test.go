@@ -116,6 +116,43 @@ func TestATokenOutlastsAClockThatWasBehind(t *testing.T) {
 	})
 }
 
+func TestInvitationsAndSilencesOutlastAWrongClock(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		s := newClockSite(t)
+		s.do(`POST /v1/hosts/invites {"ttl": "1h", "addresses": ["127.0.0.1:1"]}`, nil)
+		s.do(`PUT /v1/alerts/silences/quiet {"rule": "*", "for": "1h"}`, nil)
+		ends := s.node.Deps.Clock.Now().Add(time.Hour)
+		setOffset := func(offset time.Duration) ([]hosts.Invite, alerts.Silence) {
+			s.node.SetClock(100*day + offset)
+			time.Sleep(5 * time.Second)
+			var lists struct {
+				Invites  []hosts.Invite
+				Silences []alerts.Silence
+			}
+			s.do("GET /v1/hosts/invites", &lists)
+			s.do("GET /v1/alerts/silences", &lists)
+			return lists.Invites, lists.Silences[0]
+		}
+
+		for _, offset := range []time.Duration{-50 * day, -10 * time.Minute, 50 * day} {
+			_, silence := setOffset(offset)
+			require.Equal(t, offset < 0, silence.State == alerts.SilenceActive, offset)
+
+			invites, silence := setOffset(0)
+			require.Len(t, invites, 1, offset)
+			require.WithinDuration(t, ends, invites[0].Expires, time.Second, offset)
+			require.WithinDuration(t, ends, silence.Ends, time.Second, offset)
+			require.Equal(t, alerts.SilenceActive, silence.State, offset)
+		}
+
+		setOffset(-50 * day)
+		invites, silence := setOffset(-49 * day)
+		require.Empty(t, invites, "downtime after a right step back extends nothing")
+		require.Equal(t, alerts.SilenceExpired, silence.State)
+	})
+}
+
 // clockSite is a node whose clock jumped 100 days ahead after it had issued the first receipt of the day.
 type clockSite struct {
 	t        *testing.T

@@ -3,6 +3,7 @@ package statetable
 
 import (
 	"bytes"
+	"time"
 
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -99,6 +100,34 @@ func OnClockBack[T any, P record.Pointer[T]](reg *state.Registry, t state.TableI
 			Rewrite[T, P](tx, t, func(row *T) { rewind(row, from, tx.Time()) })
 		}
 	})
+}
+
+// OnClockStep is OnClockBack for large steps forward too.
+func OnClockStep[T any, P record.Pointer[T]](reg *state.Registry, t state.TableID, follow func(row *T, from, now int64)) {
+	OnClockBack[T, P](reg, t, follow)
+	reg.OnClockForward(func(tx *state.Tx, from int64) {
+		Rewrite[T, P](tx, t, func(row *T) { follow(row, from, tx.Time()) })
+	})
+}
+
+// Rewound is how far large steps have taken the clock back since a row got its expiry; negative for forward.
+type Rewound int64
+
+// Fields encodes it, as the last field of a row.
+func (r *Rewound) Fields(c *record.Codec) {
+	if c.More(*r != 0) {
+		record.Int(c, r)
+	}
+}
+
+// Follow records a step, and returns how far the expiry moves. It goes back with the clock, unless that only
+// undoes a step forward. It gets its date again once the clock returns all the way; less may be downtime.
+func (r *Rewound) Follow(from, now int64) time.Duration {
+	before, step := *r, Rewound(now-from)
+	if step < -Rewound(state.LargeStep) || step >= max(before, 0) { // the return from a small step would go unnoticed
+		*r -= step
+	}
+	return time.Duration(max(before, 0) - max(*r, 0))
 }
 
 // Rewrite calls change for each row of a bounded table, and stores what it changes.

@@ -29,6 +29,7 @@ type Invite struct {
 	Labels     map[string]string
 	UsesLeft   int
 	Expires    int64
+	Rewound    statetable.Rewound
 }
 
 // Fields is the stored form.
@@ -39,6 +40,7 @@ func (i *Invite) Fields(c *record.Codec) {
 	c.StringMap(&i.Labels)
 	record.Int(c, &i.UsesLeft)
 	c.Int(&i.Expires)
+	i.Rewound.Fields(c)
 }
 
 // IsValid reports whether a host can enrol with the token at a time.
@@ -72,7 +74,7 @@ func registerInvites(reg *state.Registry, areas Areas) {
 		return applyEnrol(tx, p, areas)
 	}))
 	reg.Audited(KindInviteCreate, KindInviteDelete, KindEnrol)
-	statetable.OnClockBack(reg, Invites, func(i *Invite, from, now int64) { i.Expires -= from - now })
+	statetable.OnClockStep(reg, Invites, func(i *Invite, from, now int64) { i.Expires += int64(i.Rewound.Follow(from, now)) })
 }
 
 // GetInvite returns an enrolment token, or not_found.

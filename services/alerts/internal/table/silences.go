@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -22,6 +23,7 @@ type Silence struct {
 	Name, Rule, Target, Job string
 	Starts, Ends            time.Time
 	Comment, Actor          string
+	Rewound                 statetable.Rewound
 }
 
 // Fields defines the stored encoding.
@@ -34,6 +36,21 @@ func (s *Silence) Fields(c *record.Codec) {
 	c.Time(&s.Ends)
 	c.String(&s.Comment)
 	c.String(&s.Actor)
+	s.Rewound.Fields(c)
+}
+
+// followClock keeps an active silence active when the clock goes back to before its start, and when it returns.
+func (s *Silence) followClock(from, now int64) {
+	at := time.Unix(0, now)
+	if s.State(time.Unix(0, from)) != api.SilenceActive || s.Rewound <= 0 && !at.Before(s.Starts) {
+		return
+	}
+
+	shift := s.Rewound.Follow(from, now)
+	s.Starts, s.Ends = s.Starts.Add(shift), s.Ends.Add(shift)
+	if at.Before(s.Starts) {
+		s.Starts = at
+	}
 }
 
 // State returns whether the silence is pending, active or expired at a time.

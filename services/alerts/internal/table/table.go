@@ -73,11 +73,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, statetable.WithCommand(applySetSilence))
 	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
-	statetable.OnClockBack(reg, Silences, func(s *Silence, from, now int64) {
-		if now < s.Starts.UnixNano() && s.Starts.UnixNano() <= from && from < s.Ends.UnixNano() {
-			s.Starts, s.Ends = s.Starts.Add(time.Duration(now-from)), s.Ends.Add(time.Duration(now-from)) // it was active, and stays so
-		}
-	})
+	statetable.OnClockStep(reg, Silences, (*Silence).followClock)
 }
 
 // Definition is what a rule watches.

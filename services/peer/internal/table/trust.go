@@ -105,6 +105,7 @@ type Invitation struct {
 	Expires int64   // Unix nanoseconds
 	Used    pki.Pin // key pin of the node that joined; zero while unused
 	Actor   string  // the user who created the invitation
+	Rewound statetable.Rewound
 }
 
 // Fields defines the stored encoding.
@@ -115,6 +116,7 @@ func (i *Invitation) Fields(c *record.Codec) {
 	c.Int(&i.Expires)
 	fixedBytes(c, i.Used[:])
 	c.String(&i.Actor)
+	i.Rewound.Fields(c)
 }
 
 // fixedBytes encodes or decodes a byte string of fixed length.

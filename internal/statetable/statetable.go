@@ -115,7 +115,7 @@ type Rewound int64
 
 // Fields encodes it, as the last field of a row.
 func (r *Rewound) Fields(c *record.Codec) {
-	if c.More(*r != 0) {
+	if c.Since(state.ClockSince, *r != 0) {
 		record.Int(c, r)
 	}
 }

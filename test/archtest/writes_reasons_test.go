@@ -59,6 +59,13 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/kv.app.kvRollback":          "the second request is a dry run",
 	"internal/proctree.StartOwned":                      "the first write only removes the records of killed orphans",
 
+	// The copies of streams, which no request writes.
+	"internal/natsserver.CutBack":         "it may be repeated, and the copy is valid after each file",
+	"mq/broker.Door.Start":                "the links are valid without a server",
+	"mq/broker.expiryGuard.prepareCopies": "each copy stands alone, and a failure keeps it",
+	"mq/broker.expiryGuard.reviewHolds":   "each step stands alone",
+	"mq/broker.expiryGuard.updateLinks":   "the next round completes it",
+
 	// An error says what was done.
 	"cmd/nekoq/internal/cli/job.app.importCronJobs": "a job can be paused only once it exists",
 	"cmd/nekoq/internal/cli/auth.appPlan.apply":     "the role is of use alone, and a repeat adds the account",

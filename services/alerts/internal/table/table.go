@@ -73,6 +73,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, statetable.WithCommand(applySetSilence))
 	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
+	state.Payload[Silence](reg, KindSetSilence)
 	statetable.OnClockStep(reg, Silences, (*Silence).followClock)
 }
 

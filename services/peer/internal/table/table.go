@@ -66,6 +66,7 @@ func Register(reg *state.Registry) {
 	reg.Periodic(KindObserve)
 	reg.AfterHandover(KindJoin, KindObserve, KindSetState, KindRemove, KindInvite, KindAdmit)
 	reg.OnRestored(clearMembership)
+	state.Payload[Invitation](reg, KindInvite)
 	statetable.OnClockStep(reg, Invitations, func(i *Invitation, from, now int64) { i.Expires += int64(i.Rewound.Follow(from, now)) })
 }
 

@@ -157,6 +157,7 @@ var notAudited = map[string]string{
 	"auth.token_revoke": "as auth.token_delete",
 	"warehouse.import":  "it needs an empty store: see TestFormats in warehouse/internal/table",
 	"backup.save":       "it writes a file", "alerts.rule_test": "it sends a notification",
+	"backup.upload": "as backup.save", "system.handover": "it needs a store; its command is that of system.resume",
 	"auth.enable": "TestAuditLogContainsNoSecrets has it", "auth.disable": "as auth.enable", "auth.import": "it needs a migration: see services/access/accesstable",
 	"auth.certificate_create": "a LocalSwitch refuses it; the gate notes it",
 	"config.gray_promote":     "as config.gray", "config.publish_drafts": "as config.publish", "config.import": "its body is an archive; the applier is that of config.clone",

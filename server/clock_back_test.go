@@ -48,6 +48,7 @@ var needsNoClockBack = map[string]string{
 	"areas":       "its times are only displayed",
 	"maintenance": "its times are only displayed",
 	"migration":   "its times are only displayed",
+	"site":        "its times are only displayed",
 	"console":     "it stores no time",
 	"txn":         "it stores no time",
 	"reseal":      "it stores no time",

@@ -21,7 +21,7 @@ var withoutScenario = map[string]string{
 		auth: account_set account_delete account_register key_create key_delete access_token rotate certificate_create
 		auth: group_set group_delete user_set user_delete role_set role_delete token_create token_delete token_revoke enable disable
 		auth: session_end user_sessions_end oidc oidc_callback device device_session login logout password import
-		backup: save
+		backup: save upload
 		config: draft discard unschedule rollback delete settings gray gray_drop gray_promote clone
 		config: group_put group_delete scope_put scope_delete
 		hosts: uplink_detach command_cancel invite_create invite_delete host_update host_maintenance host_remove
@@ -34,7 +34,7 @@ var withoutScenario = map[string]string{
 		packages: upload delete
 		pipelines: delete try preview
 		scheduling: job_delete run_kill calendar_set calendar_delete limit_set limit_delete alarm_delete
-		system: session_open session_close member_remove member_promote leader_transfer resume compare_hashes invite
+		system: session_open session_close member_remove member_promote leader_transfer resume handover compare_hashes invite
 		system: security_change clients_redirect clients_refuse maintenance task_cancel
 		traces: export sampling_set sampling_delete
 		warehouse: put delete delete_range copy txn lease_grant lease_keepalive lease_revoke compact rollback quota_set limit_set defrag

@@ -129,7 +129,10 @@ func TestRemovedNodesClientsGetOneTimeoutToMove(t *testing.T) {
 
 func TestRemovedNodeClosesAMQPConnectionsThatWaitForALeader(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := startCluster(t, func(cfg *configs.Config) { cfg.AMQP.Listen = loopback.Addr(t) })
+		c := startCluster(t, func(cfg *configs.Config) {
+			cfg.AMQP.Listen = loopback.Addr(t)
+			cfg.Cluster.Peer.CallTimeout = time.Second // so that the removal ends while the publish still waits
+		})
 		removed, other := c.Followers()[0], c.Leader()
 		conn, err := amqp.DialConfig("amqp://"+removed.Config.AMQP.Listen, amqp.Config{
 			Dial: func(_, addr string) (net.Conn, error) { return loopback.For(t).Dial(t.Context(), addr) },

@@ -29,7 +29,6 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/lock.app.hold": revokesLease,
 	"warehouse/etcd.Door.LeaseGrant":       "it retries only an attempt without effect, and revokes the empty lease of an invalid token",
 	"warehouse/etcd.Door.MemberAdd":        "the second write takes the first back",
-	"services/backup.Files.Restore":        "it works in a directory of its own, which a failure removes",
 
 	// Everything is checked first, and an error says what was done.
 	"mq/amqp.connection.purgeQueue":                     inParts,

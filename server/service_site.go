@@ -6,6 +6,7 @@ import (
 
 	"nekoq/server/internal/site"
 	"nekoq/server/system"
+	"nekoq/services/grpclistener"
 	"nekoq/services/lifecycle"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
@@ -37,18 +38,28 @@ func (w siteWiring) guard(r replica.Replica) replica.Replica {
 		IsDown: func(node string) bool { return w.peers.Silence(node) > w.cfg.Cluster.Peer.DeadAfter },
 	})
 	w.site.OnChange(w.redirectClients)
+	w.suspendGRPC(w.site.Mode())
 	w.background.run(w.site.Run)
 	return w.site.Replica()
 }
 
 // redirectClients ends the connections and streams of a cluster that stops serving, which would never see another change.
 func (w siteWiring) redirectClients(from, to state.SiteMode) {
+	w.suspendGRPC(to)
 	if !site.IsServing(from) || site.IsServing(to) {
 		return
 	}
 	w.http.EndWaits(to.CheckWritable())
+	w.inbound.Door(compConsul).CloseConnections()
 	for _, c := range systemWiring(w).connections() {
 		c.Redirect(func(*api.Client) bool { return true })
+	}
+}
+
+// suspendGRPC takes a cluster that does not serve out of the rotation of clients that know both sites.
+func (w siteWiring) suspendGRPC(mode state.SiteMode) {
+	for _, name := range []string{compEtcd, grpclistener.Name} {
+		w.inbound.Door(name).SetSuspended(!site.IsServing(mode))
 	}
 }
 

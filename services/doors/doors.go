@@ -10,6 +10,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
@@ -81,6 +82,9 @@ type Door struct {
 	// Requests is the memory for decoded bodies and responses of all listeners; nil has no limit.
 	Requests *memory.Budget
 	conns    *link.Share
+
+	open      sync.Map // of *limitedConn
+	suspended atomic.Bool
 }
 
 // Name returns the name of the listener, as access rules and rate limits spell it.

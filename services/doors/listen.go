@@ -122,7 +122,37 @@ type limitedListener struct {
 	lastWarning time.Time // used only by the accepting goroutine
 }
 
+// SetSuspended closes the Door's connections, and each new one while it is on. Clients that balance over
+// several servers take only a closed connection as a reason to avoid one.
+func (d *Door) SetSuspended(on bool) {
+	d.suspended.Store(on)
+	if on {
+		d.CloseConnections()
+	}
+}
+
+// CloseConnections closes the TCP connections that the Door has accepted.
+func (d *Door) CloseConnections() {
+	for c := range d.open.Range {
+		_ = c.(*limitedConn).Close()
+	}
+}
+
 func (l *limitedListener) Accept() (net.Conn, error) {
+	for {
+		c, err := l.accept()
+		if err != nil {
+			return nil, err
+		}
+		l.door.open.Store(c, nil)
+		if !l.door.suspended.Load() {
+			return c, nil
+		}
+		_ = c.Close()
+	}
+}
+
+func (l *limitedListener) accept() (*limitedConn, error) {
 	for {
 		freed := l.door.conns.TakeOrWait(l.files)
 		if freed == nil {
@@ -168,6 +198,7 @@ type limitedConn struct {
 func (c *limitedConn) Close() error {
 	err := c.TCPConn.Close()
 	if !c.closed.Swap(true) {
+		c.door.open.Delete(c)
 		c.door.conns.Return(c.files)
 	}
 	return err

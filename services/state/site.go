@@ -40,7 +40,7 @@ func (s SiteMode) String() string { return siteModeNames[s] }
 func (s SiteMode) CheckWritable() error {
 	switch s {
 	case SiteHandingOver, SiteHandedOver:
-		return errs.New(errs.Unavailable, "this cluster was handed over to its standby; use the new site, or run `nekoq cluster handover --undo`")
+		return errs.New(errs.Unavailable, "this cluster was handed over to its standby; use the new site, or before its promotion, `nekoq cluster handover --undo`")
 	case SiteReplaced:
 		return errs.New(errs.Unavailable, "this cluster was replaced by its standby; use the new site")
 	}

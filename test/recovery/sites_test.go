@@ -46,12 +46,14 @@ func TestTheLedgerSurvivesTwoMovesOfItsSite(t *testing.T) {
 
 	// The planned move happens under load.
 	s.useClients(s.first, 1)
+	awaitEvent := s.watchBothSites()
 	s.first.Eventually("the handover", func(context.Context) error { return s.try(s.first, "cluster", "handover") })
 	stop()
 	s.requireRejects(s.first, "handed over")
 	s.second.Found("promote")
 	wait.Receive(t, "the end of the follower", standby.Done())
 	require.Zero(t, standby.ExitCode(), standby.Logs())
+	awaitEvent(s.second)
 	s.requireRejects(s.restart(s.first), "handed over")
 	kill(s.first)
 
@@ -199,6 +201,25 @@ func (s *story) loseSecondSite() {
 	s.third.MustNekoq("cluster", "resume")
 	s.useClients(s.third, 3)
 	s.checkRestore(s.third, moment)
+}
+
+// watchBothSites opens an etcd watch at the first site. awaitEvent returns once it shows a write to a site.
+func (s *story) watchBothSites() (awaitEvent func(*harness.Cluster)) {
+	p, err := process.Start(s.first.Dir, "watch", nil, "etcdctl", "watch", "site", "--cacert", s.ca, "--user", "shop:"+password,
+		"--dial-timeout", "1m", "--endpoints", "https://"+s.first.Nodes[0].Etcd+",https://"+s.second.Nodes[0].Etcd)
+	require.NoError(s.t, err)
+	s.t.Cleanup(p.Kill)
+
+	awaitEvent = func(site *harness.Cluster) {
+		site.Eventually("the watch gets an event", func(ctx context.Context) error {
+			if _, err := site.Client.KV().Put(ctx, "site", []byte(site.Dir)); !strings.Contains(p.Logs(), site.Dir) {
+				return fmt.Errorf("%v: %s", err, p.Logs())
+			}
+			return nil
+		})
+	}
+	awaitEvent(s.first)
+	return awaitEvent
 }
 
 func kill(site *harness.Cluster) {

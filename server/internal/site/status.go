@@ -21,7 +21,7 @@ func (g *Guard) Resume(ctx context.Context, _ *operation.Empty) (*api.Resumed, e
 	case IsActive(m):
 		return &api.Resumed{}, nil
 	case !IsServing(m):
-		return nil, errs.New(errs.FailedPrecond, "%s", Describe(m))
+		return nil, m.CheckWritable() // the client tries its other endpoints
 	}
 
 	cmd := state.SetSite(state.SiteHeld, state.SiteActive)

@@ -200,7 +200,7 @@ func seedServices(t *testing.T, sw *localswitch.Switch) (lock *client.Lock) {
 // or loses the rows whose holders no longer exist.
 var changedByRestore = map[string]bool{
 	"audit_blocks": true, "audit_meta": true, "lease_clock": true, "lease_leases": true, "lease_attached": true, "sessions": true, "system": true,
-	"jobs_holders": true, "jobs_plans": true, "jobs_due": true,
+	"jobs_holders": true, "jobs_plans": true, "jobs_due": true, "jobs_numbers": true,
 	"numgen_counters": true, "numgen_meta": true, "numgen_segment_holders": true, "numgen_workers": true, "numgen_holders": true,
 	"warehouse_kv": true, "warehouse_log": true, "warehouse_meta": true,
 }

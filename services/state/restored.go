@@ -49,7 +49,7 @@ func Restored(taken time.Time, skip uint64) command.Command {
 func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, err error) {
 	cmds := []command.Command{Restored(r.Taken, skip)}
 	if r.Held && m.appliedVersion.Load() < SiteSince { // an older binary would ignore the hold
-		cmds = append(cmds, SetClusterVersion(SiteSince))
+		cmds = []command.Command{SetClusterVersion(SiteSince), cmds[0]}
 	}
 	for i := range cmds {
 		cmds[i].Time, cmds[i].Actor = r.Now.UnixNano(), "internal:restore"
@@ -63,7 +63,8 @@ func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, er
 	if err != nil {
 		return 0, err
 	}
-	return results[0].Revision, results[0].Err
+	restored := results[len(results)-1]
+	return restored.Revision, restored.Err
 }
 
 func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {

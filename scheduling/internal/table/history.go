@@ -32,7 +32,11 @@ func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 	tx.Put(History, key, grown)
 
 	current, keep := e.Run/runsPerBlock, keepRuns/runsPerBlock+1
-	if !exists && current > keep {
+	if exists || current <= keep {
+		return
+	}
+	// A restore skips run numbers. The runs before that stay until enough have followed them.
+	if _, full := tx.Get(History, pairKey(job, uint32(current-keep))); full || !tx.AtLeastVersion(state.SiteSince) {
 		statetable.DeleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(current-keep)))
 		statetable.DeleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (current-keep)*runsPerBlock))
 	}

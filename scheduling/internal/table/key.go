@@ -84,10 +84,14 @@ func partsKey(job uint32, run uint64) []byte {
 
 // nextNumber increments a named counter and returns its value, starting at 1.
 func nextNumber(tx *state.Tx, counter string) uint64 {
-	last := uint64(0)
-	if stored, ok := tx.Get(Numbers, []byte(counter)); ok {
-		last = binary.BigEndian.Uint64(stored)
+	next := lastNumber(tx, counter) + 1
+	tx.Put(Numbers, []byte(counter), key64(next))
+	return next
+}
+
+func lastNumber(r state.Reader, counter string) uint64 {
+	if stored, ok := r.Get(Numbers, []byte(counter)); ok {
+		return binary.BigEndian.Uint64(stored)
 	}
-	tx.Put(Numbers, []byte(counter), key64(last+1))
-	return last + 1
+	return 0
 }

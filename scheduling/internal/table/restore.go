@@ -2,6 +2,7 @@ package table
 
 import (
 	"math"
+	"time"
 
 	"nekoq/internal/statetable"
 	"nekoq/services/state"
@@ -30,16 +31,39 @@ func resetAfterRestore(tx *state.Tx, r *state.Restoration) error {
 		if err := rt.abandonRuns(head, plan, job); err != nil {
 			return err
 		}
-		if r.Later != nil { // targets take a run's number as its idempotency key
-			later, _, err := statetable.Read[Plan](r.Later, Plans, key32(job))
-			if err != nil {
-				return err
-			}
-			plan.Seq = max(plan.Seq, later.Seq)
+		if err := skipRunNumbers(tx, r, head, plan, job); err != nil {
+			return err
 		}
 		skipDueTimes(tx, head, plan, job)
 	}
 	rt.flush()
+
+	if tx.AtLeastVersion(state.SiteSince) {
+		for _, counter := range []string{"job", "notice"} {
+			last := max(lastNumber(tx, counter), lastNumber(newest(tx, r), counter))
+			tx.Put(Numbers, []byte(counter), key64(last+minSkipped+uint64(r.Gap()/time.Minute)))
+		}
+	}
+	return nil
+}
+
+// Targets take a run's ID as its idempotency key, so the numbers of runs and jobs skip those that the original
+// may have used: up to skipFactor runs of each job a second.
+const minSkipped, skipFactor = 1000, 10
+
+func newest(tx *state.Tx, r *state.Restoration) state.Reader {
+	if r.Later != nil {
+		return r.Later
+	}
+	return tx
+}
+
+func skipRunNumbers(tx *state.Tx, r *state.Restoration, head *Head, plan *Plan, job uint32) error {
+	later, _, err := statetable.Read[Plan](newest(tx, r), Plans, key32(job))
+	if err != nil || !tx.AtLeastVersion(state.SiteSince) {
+		return err
+	}
+	plan.Seq = max(plan.Seq, later.Seq) + minSkipped + head.Rules.KeepRuns + skipFactor*uint64(r.Gap()/time.Second)
 	return nil
 }
 

@@ -53,5 +53,17 @@ func TestRestoreKeepsWhatIsKnownOfRuns(t *testing.T) {
 	earlier := meter.Open(t, register)
 	earlier.Apply(KindSet, record.Encode(&Set{Jobs: []Definition{{Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(nil)}}}))
 	_, plan = restore(earlier, state.Restoration{Later: later})
-	require.EqualValues(t, 1, plan.Seq)
+	require.EqualValues(t, 1+minSkipped+rulesOf(nil).KeepRuns+skipFactor*3600, plan.Seq)
+
+	// The second restore ends the run that follows the skipped numbers, which must not trim the first one.
+	m := withRuns()
+	restore(m, state.Restoration{})
+	m.Apply(KindStart, record.Encode(&Start{Area: "default", Name: "a"}))
+	restore(m, state.Restoration{})
+	v := m.View()
+	defer v.Release()
+	var runs []uint64
+	require.NoError(t, ScanHistory(v, 1, 0, func(run uint64, _ *Run, _ *Entry) bool { runs = append(runs, run); return true }))
+	require.Equal(t, []uint64{plan.Seq + 1, 1}, runs)
+	require.Greater(t, lastNumber(v, "job"), uint64(2*minSkipped))
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"time"
 
 	"nekoq/services/command"
@@ -67,6 +68,20 @@ func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, er
 	return restored.Revision, restored.Err
 }
 
+// keySkipped has two numbers for each restore: the revision of its backup, and the last one that it skipped.
+var keySkipped = []byte("skipped_revisions")
+
+// WasSkipped reports whether a restore has skipped a revision, so that this state never had the original's write there.
+func WasSkipped(r Reader, revision uint64) bool {
+	row, _ := r.Get(tableSystem, keySkipped)
+	for ranges := record.NewReader(row); ranges.Len() > 0; {
+		if after, last := ranges.Uint(), ranges.Uint(); after < revision && revision <= last {
+			return true
+		}
+	}
+	return false
+}
+
 func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	var taken, skip uint64
 	if err := record.DecodeUints("a command to finish a restore", cmd.Payload, &taken, &skip); err != nil {
@@ -83,6 +98,10 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	r := new(m.restoration)
 	r.Taken, r.Now, r.Revision = time.Unix(0, int64(taken)).UTC(), time.Unix(0, tx.Time()).UTC(), m.meta.revision
 	m.meta.revision += skip
+	if skip > 0 && tx.AtLeastVersion(SiteSince) {
+		skipped, _ := tx.Get(tableSystem, keySkipped)
+		tx.Put(tableSystem, keySkipped, record.AppendUints(bytes.Clone(skipped), r.Revision, m.meta.revision))
+	}
 	for _, f := range m.reg.restoreHooks {
 		if err := f(tx, r); err != nil {
 			return nil, err

@@ -53,7 +53,7 @@ func TestBackupExtract(t *testing.T) {
 			return says(code, text, append([]string{"backup", "extract", url, "--key", key}, args...)...)
 		}
 		extract(exit.Usage, "queue", moment)
-		extract(exit.Usage, "before-revision", "--keys=app/")
+		extract(0, "create 0, overwrite 0, unchanged 1", "--keys=app/")
 		extract(exit.NotFound, `no key with the prefix "b"`, moment, "--keys=b")
 		extract(exit.Conflict, "app/a  it has changed since", moment, "--keys=app/")
 		extract(0, "overwrite 1", moment, "--keys=app/", "--overwrite", "--dry-run")

@@ -369,3 +369,25 @@ func TestExtractDeclaredQueue(t *testing.T) {
 		require.Equal(t, []any{priority, "amq.headers", "a key", headers, "c", "b"}, []any{d.Priority, d.Exchange, d.RoutingKey, d.Headers, d.CorrelationId, string(d.Body)})
 	}
 }
+
+func TestExtractTheLastMessagesOfALostSite(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		old, dir := start(t), t.TempDir()
+		old.createQueue("q", mq.QueueSpec{})
+		old.publish(0, "early")
+		file, err := old.client.TakeBackup(t.Context(), client.BackupRequest{})
+		require.NoError(t, err)
+		defer file.Close()
+		_, err = server.RestoreBackup(t.Context(), file, dir, t.Output(), nil)
+		require.NoError(t, err)
+		old.publish(0, "late")
+		old.backUp()
+
+		s := start(t, func(cfg *configs.Config) { cfg.Node.ID, cfg.Node.DataDir = "new", dir })
+		s.past = old.past
+		for _, want := range [][]string{{"early"}, {"late"}, nil} {
+			require.Equal(t, want, s.consume("", 10, "ack"))
+			s.queue(write)
+		}
+	})
+}

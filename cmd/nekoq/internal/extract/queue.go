@@ -140,7 +140,7 @@ func (r *Run) copyList(ctx context.Context, past *mq.PastQueue, group, list, kin
 			case "missing":
 				firstMissing = cmp.Or(firstMissing, ids[i])
 			case "cancelled":
-				r.Report(Item{Skip, kind, name, 1, ids[i] + " has been cancelled or dropped since"})
+				r.Report(Item{Skip, kind, name, 1, ids[i] + " has been cancelled or dropped, or never arrived; it can be extracted once it is due"})
 			}
 		}
 		r.Progress(len(ids))
@@ -152,7 +152,8 @@ func (r *Run) copyList(ctx context.Context, past *mq.PastQueue, group, list, kin
 		missing.Action, missing.Reason = Skip, fmt.Sprintf("the queue is full at %s; consume some or raise its limit, and run the command again", firstMissing)
 	}
 	for _, item := range []Item{
-		{Create, kind, name, counts["restored"], ""}, missing, {Unchanged, kind, name, counts["present"], ""}, {Consumed, kind, name, counts["consumed"], ""},
+		{Create, kind, name, counts["restored"], ""}, missing, {Unchanged, kind, name, counts["present"], ""},
+		{Consumed, kind, name, counts["consumed"], ""},
 	} {
 		if item.Count > 0 {
 			r.Report(item)

@@ -144,6 +144,7 @@ func (p *Restore) progress(r state.Reader, group uint64) (done uint64) {
 	return done
 }
 
+// lostNothing reports whether the group has removed only the messages that its consumers finished.
 func (p *Restore) lostNothing(r state.Reader, g *topology.Group) bool {
 	return p.Created != 0 && p.Created == g.Created && p.Dropped == StoredCount(r, g.Number).Dropped
 }
@@ -155,6 +156,7 @@ func (p *Restore) Compare(r state.Reader, g *topology.Group) (outcomes []byte, _
 		delayed, pending, err := statetable.Read[DelayedMessage](r, Delayed, m.ID.Append(nil))
 		sent, present, findErr := findMessage(r, g.Number, ranks, m.ID)
 		differs := pending && (delayed.Time != m.Sent || len(m.Message) > 0 && !bytes.Equal(delayed.Message, m.Message))
+		unseen := state.WasSkipped(r, m.ID.Revision) // one of the last writes of a lost site
 
 		switch {
 		case err != nil || findErr != nil:
@@ -166,7 +168,7 @@ func (p *Restore) Compare(r state.Reader, g *topology.Group) (outcomes []byte, _
 			outcomes = append(outcomes, pastPresent)
 		case !pending && m.Due > stored.WallOf(r): // a delayed message outlives its queues
 			outcomes = append(outcomes, pastCancelled)
-		case intact || p.Offset+uint64(i) < done:
+		case intact && !unseen || p.Offset+uint64(i) < done:
 			outcomes = append(outcomes, pastConsumed)
 		default:
 			outcomes = append(outcomes, pastMissing)
@@ -196,7 +198,7 @@ func applyRestore(tx *state.Tx, p Restore) ([]byte, error) {
 		return nil, err
 	}
 	outcomes, err := p.Compare(tx, &group)
-	if err != nil || p.lostNothing(tx, &group) {
+	if err != nil || p.lostNothing(tx, &group) && !slices.Contains(outcomes, pastMissing) {
 		return outcomes, err
 	}
 

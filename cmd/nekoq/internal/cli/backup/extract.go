@@ -25,9 +25,9 @@ func (a *app) backupExtract() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "extract URL", Short: "Bring keys or a queue back from a backup into the running cluster", Args: cobra.ExactArgs(1),
 		Long: `Bring back the keys with a prefix, or a queue with its consumer groups, bindings, webhooks and
-messages, as they were at a moment. The command lists what it will write, and then writes it with
-your permissions. It names what it skips, and then exits with 4. You can run it again for the
-same moment, which repeats no message.
+messages, as they were at a moment, by default the newest. The command lists what it will write, and
+then writes it with your permissions. It names what it skips, and then exits with 4. You can run it
+again for the same moment, which repeats no message.
 
 With -o json, each item and each summary is one line.`,
 		Example: `  nekoq backup extract file:///mnt/backups --key cluster.key --at 2026-03-02T09:14:00Z --keys app/ --dry-run
@@ -66,7 +66,6 @@ With -o json, each item and each summary is one line.`,
 	cmd.Flags().StringVar(&scratch, "scratch", "", "directory for temporary files, with room for the state")
 	cmd.MarkFlagsOneRequired("keys", "queue")
 	cmd.MarkFlagsMutuallyExclusive("keys", "queue")
-	cmd.MarkFlagsOneRequired("at", "before-revision")
 	return cmd
 }
 
@@ -101,6 +100,8 @@ func (a *app) printPass(phase string, run *extract.Run, moment time.Time, pass f
 	if err := pass(); err != nil {
 		if run.Write {
 			a.Notef("stopped after writing at least %d items", totals[extract.Create]+totals[extract.Overwrite])
+		} else {
+			a.Notef("nothing was written")
 		}
 		return nil, err
 	}

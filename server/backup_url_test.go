@@ -161,14 +161,12 @@ func (u *uploading) objects(dir string) (paths []string) {
 
 func (u *uploading) newest(dir string) string { return slices.Max(u.objects(dir)) }
 
-// outage puts a file in the place of the store, until end is called.
+// outage takes the store away, as if it were not mounted, until end is called.
 func (u *uploading) outage() (end func()) {
 	synctest.Wait()
 	require.NoError(u.t, os.Rename(u.dir, u.dir+".away"))
-	require.NoError(u.t, os.WriteFile(u.dir, nil, 0o600))
 	return func() {
 		synctest.Wait()
-		require.NoError(u.t, os.Remove(u.dir))
 		require.NoError(u.t, os.Rename(u.dir+".away", u.dir))
 	}
 }
@@ -275,6 +273,47 @@ func TestAnUnusableObjectIsNamedWithTheLastGoodMoment(t *testing.T) {
 	})
 }
 
+func TestARestoreNeedsTheLogButNoHeartbeat(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		u := startUploading(t, 1)
+		u.putUploaded("a")
+		last := u.status().UploadedIndex
+		heartbeat := backuprepo.Segment{First: last + 1, Last: last, Time: time.Now()}.Name()
+		_, at := u.putUploaded("b")
+		u.first.Stop()
+
+		require.NoError(t, os.WriteFile(filepath.Join(u.dir, u.repo.Path(heartbeat)), []byte("damaged"), 0o600))
+		require.Equal(t, "b", u.valueAt(recovery.Moment{}))
+		_, err := u.verify()
+		require.ErrorContains(t, err, heartbeat)
+
+		require.NoError(t, os.RemoveAll(filepath.Join(u.dir, u.repo.Path("log"))))
+		_, err = u.verify()
+		require.ErrorContains(t, err, "are missing from entry")
+		for _, moment := range []recovery.Moment{{}, {At: at}, {BeforeRevision: 9999}} {
+			_, err = u.restore(moment)
+			require.ErrorContains(t, err, "are missing from entry")
+		}
+	})
+}
+
+func TestARestoreOwnsItsDirectoryAndCanBeRepeated(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		file, dir := takeBackup(t, nodes.Local(t).Client()), t.TempDir()
+		var second error
+		_, err := server.RestoreBackup(t.Context(), bytes.NewReader(file), dir, io.Discard, func(int64, int64) { _, second = restoreBackup(t, file, dir) })
+		require.NoError(t, err)
+		require.ErrorContains(t, second, "another process is already working")
+
+		// As if it had been killed while it moved its files into place.
+		require.NoError(t, os.Mkdir(filepath.Join(dir, recovery.Unfinished), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, recovery.Unfinished, "moved"), []byte("nats\nstate.db"), 0o600))
+		_, err = restoreBackup(t, file, dir)
+		require.NoError(t, err)
+		require.Equal(t, []string{"state.db"}, fileNames(t, dir))
+	})
+}
+
 // rewriteNewest changes the content of the newest segment, as only a holder of the key can.
 func (u *uploading) rewriteNewest(change func(*backuprepo.Content)) {
 	var newest backuprepo.Segment
@@ -351,6 +390,7 @@ func TestAnOutageOfTheStoreIsReportedAndLosesNothing(t *testing.T) {
 		require.Equal(t, "after", u.valueAt(recovery.Moment{}))
 		wait.For(t, "no notice", func() bool { return backupNotices(t, u.c) == nil })
 		require.Len(t, u.status().Periods, 1)
+		require.Contains(t, call(t, u.c, &peerapi.Invite, &peerapi.InviteRequest{}).Command, "backup.url="+u.url())
 	})
 }
 
@@ -384,11 +424,17 @@ func TestAFullBackupHealsAGap(t *testing.T) {
 		_, err = u.restore(recovery.Moment{At: inGap})
 		require.ErrorContains(t, err, "were never uploaded")
 
-		// So does a store that was emptied.
-		synctest.Wait()
-		require.NoError(t, os.RemoveAll(u.dir))
-		time.Sleep(65 * time.Second)
-		require.Equal(t, "after", u.valueAt(recovery.Moment{}))
+		require.Empty(t, backupNotices(t, u.c))
+
+		// It also heals the loss of a recent segment, of the whole log, or of everything.
+		for _, lost := range []string{u.newest("log"), filepath.Join(u.dir, u.repo.Path("log")), filepath.Join(u.dir, u.repo.Cluster)} {
+			synctest.Wait()
+			require.NoError(t, os.RemoveAll(lost))
+			u.put(lost)
+			time.Sleep(8 * time.Second)
+			require.Equal(t, lost, u.valueAt(recovery.Moment{}))
+			require.Equal(t, []string{"backup_lost"}, backupNotices(t, u.c))
+		}
 	})
 }
 
@@ -420,6 +466,7 @@ func TestEveryMomentOfKeepForSurvivesPruningAndAWrongClock(t *testing.T) {
 			times = append(times, at)
 			time.Sleep(19 * time.Second)
 		}
+		require.Empty(t, backupNotices(t, u.c))
 		require.NoFileExists(t, firstBase)
 		require.NoFileExists(t, firstSegment)
 		require.Equal(t, "6", u.valueAt(recovery.Moment{At: times[6]}))

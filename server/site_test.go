@@ -186,7 +186,7 @@ func TestSiteHandedOverServesOnlyAdministration(t *testing.T) {
 		_, err := client.Call(t.Context(), nodes.Connect(t, cfg), &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: "ticks"})
 		require.ErrorContains(t, err, "handed over")
 		_, err = client.Call(t.Context(), c.Client(), &peer.Resume, &operation.Empty{})
-		require.Equal(t, errs.FailedPrecond, errs.CodeOf(err))
+		require.Equal(t, errs.Unavailable, errs.CodeOf(err))
 
 		follower.Kill()
 		require.NoError(t, leader.Site().AwaitStopped(wait.Context(t)), "a node that is down does not block a handover")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -122,6 +124,24 @@ func TestAHandoverLosesNothing(t *testing.T) {
 	}
 }
 
+func TestAMoveDoesNotDependOnDamagedObjects(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		u := startUploading(t, 1)
+		older := u.newest("base")
+		call(t, u.c, &api.Upload, &api.SaveRequest{})
+		u.putUploaded("kept")
+		require.NoError(t, errors.Join(os.Truncate(u.newest("log"), 300), os.Truncate(u.newest("base"), 300)))
+		s := u.startStandby()
+		time.Sleep(3 * time.Second)
+		require.Equal(t, "base/"+filepath.Base(older), s.read().Base)
+
+		require.NoError(t, u.handover(api.HandoverRequest{}))
+		_, err := s.promote(false)
+		require.NoError(t, err)
+		require.Equal(t, "kept", u.valueIn(s.dataDir))
+	})
+}
+
 func TestAHandoverNeedsItsStore(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		u := startUploading(t, 1)
@@ -159,6 +179,8 @@ func TestAPromotionStopsTheOldSite(t *testing.T) {
 				u.first.Stop()
 			}
 
+			_, err := u.tool().Promote(t.Context(), s.dataDir, seal.NewKeyring(seal.NewKey()), nil)
+			require.ErrorContains(t, err, "of another cluster")
 			status, err := s.promote(true)
 			require.NoError(t, err)
 			require.True(t, status.Promoted.Held)

@@ -31,6 +31,8 @@ type Repo struct {
 	Store   objectstore.Store
 	Cluster string
 	Keys    *seal.Keyring
+	// Others has the IDs of the replaced clusters that Find has passed over.
+	Others []string
 }
 
 // Find returns the Repo of a cluster. Without its ID, the store must have only one, apart from those whose
@@ -42,9 +44,9 @@ func Find(ctx context.Context, store objectstore.Store, cluster string, keys *se
 	}
 
 	var all, current []*Repo
-	var choices []string
+	var choices, replaced []string
 	for _, dir := range dirs {
-		r := &Repo{store, dir, keys}
+		r := &Repo{Store: store, Cluster: dir, Keys: keys}
 		bases, _, err := r.Bases(ctx)
 		switch {
 		case err != nil:
@@ -57,6 +59,8 @@ func Find(ctx context.Context, store objectstore.Store, cluster string, keys *se
 		all, choices = append(all, r), append(choices, dir+" (last full backup at "+FormatTime(bases[len(bases)-1].Time)+")")
 		if standby, _ := r.PromotedStandby(ctx); standby == "" {
 			current = append(current, r)
+		} else {
+			replaced = append(replaced, dir)
 		}
 	}
 
@@ -68,9 +72,20 @@ func Find(ctx context.Context, store objectstore.Store, cluster string, keys *se
 	case len(all) == 1:
 		return all[0], nil
 	case len(current) == 1:
+		current[0].Others = replaced
 		return current[0], nil
 	}
 	return nil, errs.New(errs.InvalidArgument, "the URL has the backups of %d clusters; choose one with --cluster: %s", len(all), strings.Join(choices, ", "))
+}
+
+// CheckPresent returns an error unless the store has a full backup of the cluster. Without one, as in a directory
+// that is not mounted, it is not the store that the other site sees.
+func (r *Repo) CheckPresent(ctx context.Context) error {
+	bases, _, err := r.Bases(ctx)
+	if err == nil && len(bases) == 0 {
+		return errs.New(errs.NotFound, "the URL has no full backup of cluster %s", r.Cluster)
+	}
+	return err
 }
 
 // Path returns the name of an object in the store.

@@ -23,7 +23,7 @@ func at(hour int) time.Time { return time.Date(2026, 1, 1, hour, 0, 0, 0, time.U
 func open(t *testing.T, dir string) *Repo {
 	store, err := objectstore.Open("file://"+dir, nil)
 	require.NoError(t, err)
-	return &Repo{store, "cluster", seal.NewKeyring(seal.Key{1})}
+	return &Repo{Store: store, Cluster: "cluster", Keys: seal.NewKeyring(seal.Key{1})}
 }
 
 func TestAStoredSegmentStaysReadable(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -55,6 +56,8 @@ func checkBucketURL(u *url.URL) (want string) {
 		return "an endpoint of the form https://HOST or http://HOST:PORT"
 	case options.Has("cloud_credentials") && (options.Get("cloud_credentials") != "true" || options.Has("credentials_file")):
 		return "either cloud_credentials=true or credentials_file"
+	case !path.IsAbs(cmp.Or(options.Get("ca_file"), "/")) || !path.IsAbs(cmp.Or(options.Get("credentials_file"), "/")):
+		return "absolute paths in ca_file and credentials_file"
 	case options.Has("ca_file") && endpoint.Scheme != "https":
 		return "ca_file only with an https endpoint"
 	}
@@ -139,6 +142,8 @@ func (b *bucket) wrap(ctx context.Context, err error) error {
 	reason := strings.TrimSuffix(perRequest.ReplaceAllString(err.Error(), ""), ".")
 	if minio.ToErrorResponse(err).StatusCode == http.StatusForbidden {
 		reason += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the option credentials_file"
+	} else if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		reason += "; name its CA in the option ca_file"
 	}
 	return errs.New(errs.Unavailable, "bucket %s at %s cannot be used: %.500s", b.name, b.client.EndpointURL().Host, reason)
 }

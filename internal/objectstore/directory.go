@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"nekoq/services/datafile"
@@ -21,6 +23,7 @@ import (
 type directory struct {
 	root    string
 	account *disk.Account
+	existed atomic.Bool
 }
 
 const unfinishedFiles = ".part-*"
@@ -34,7 +37,20 @@ func (d *directory) wrap(err error) error {
 	return errs.File("the backup directory "+d.root, err, "")
 }
 
+// checkRoot keeps a directory that has disappeared with its mount from being created again on another disk.
+func (d *directory) checkRoot() error {
+	if _, err := os.Stat(d.root); err == nil {
+		d.existed.Store(true)
+	} else if d.existed.Load() {
+		return errs.New(errs.Unavailable, "the backup directory %s has disappeared; mount or create it again", d.root)
+	}
+	return nil
+}
+
 func (d *directory) Put(_ context.Context, name string, content io.Reader, _ int64) error {
+	if err := d.checkRoot(); err != nil {
+		return err
+	}
 	if err := makeDir(filepath.Dir(d.path(name))); err != nil {
 		return d.wrap(err)
 	}
@@ -75,7 +91,7 @@ func (d *directory) removeAbandoned() {
 func (d *directory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	f, err := os.Open(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, notFound(name)
+		return nil, cmp.Or(d.checkRoot(), notFound(name))
 	}
 	return f, d.wrap(err)
 }
@@ -101,7 +117,7 @@ func (d *directory) List(ctx context.Context, dir, after string) iter.Seq2[Objec
 			}
 			return ignoreMissing(err)
 		})
-		if err != nil {
+		if err := cmp.Or(d.checkRoot(), err); err != nil {
 			yield(Object{}, d.wrap(err))
 		}
 	}

@@ -53,7 +53,7 @@ func Open(text string, account *disk.Account) (Store, error) {
 	case want != "":
 		return nil, errs.Invalid("url", Redact(text), want)
 	case u.Scheme == "file":
-		return &directory{u.Path, account}, nil
+		return &directory{root: u.Path, account: account}, nil
 	}
 	return openBucket(u)
 }

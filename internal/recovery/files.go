@@ -79,13 +79,18 @@ func (f *Files) withState(dir string, mode state.Mode, fn func(*state.Machine) e
 	m, err := state.Open(state.Options{
 		Path: filepath.Join(dir, stateFile), Registry: f.Registry, Mode: mode, Config: state.Config{CloseTimeout: time.Minute}, OnStorage: cancel,
 	})
-	if err != nil {
+	if errs.Has(err, errs.Corrupt) {
+		return errs.New(errs.Corrupt, "the state file in %s is damaged; restore or follow the backup in an empty directory", dir).Wrap(err)
+	} else if err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = m.Close() })()
 
 	err = cmp.Or(fn(m), m.Close())
-	return cmp.Or(context.Cause(ctx), err)
+	if ctx.Err() != nil {
+		return errs.New(errs.StorageFull, "the disk of %s is full; free some space, and run the command again", dir)
+	}
+	return err
 }
 
 func withView(m *state.Machine, fn func(*state.View) error) error {

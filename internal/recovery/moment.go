@@ -62,20 +62,34 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 		}}
 	}
 	if len(rt.bases) == 0 {
-		return rt, errs.New(errs.NotFound, "the backups of cluster %s begin later; %s", r.repo.Cluster, describePeriods(catalog.Periods()))
+		return rt, r.tooEarly(&catalog)
 	}
 
-	switch newest := rt.bases[0]; {
-	case at == Moment{}:
+	newest := rt.bases[0]
+	switch err := r.checkLogReaches(ctx, &catalog, newest); {
 	case newest.Time.Equal(at.At):
 		rt.limit = limit{last: newest.Index}
-	case previous.Last < newest.Index:
+	case err != nil || at == Moment{}:
+		return rt, err
+	case previous.Last < newest.Index && time.Until(at.At) < time.Minute:
 		r.Warnf("there is no log after the full backup of %s, so that moment is used", backuprepo.FormatTime(newest.Time))
 		rt.Moment, rt.limit = Moment{At: newest.Time}, limit{last: newest.Index}
 	case at.BeforeRevision == 0 && span == 0:
 		return rt, errs.New(errs.NotFound, "--at: the backup does not reach %s; %s", backuprepo.FormatTime(at.At), describePeriods(catalog.Periods()))
 	}
 	return rt, nil
+}
+
+func (r *replayer) tooEarly(c *backuprepo.Catalog) error {
+	text := describePeriods(c.Periods())
+	if len(c.Bases) > 0 {
+		text = fmt.Sprintf("the backups of cluster %s begin later, at %s and store revision %d; %s",
+			r.repo.Cluster, backuprepo.FormatTime(c.Bases[0].Time), c.Bases[0].Revision, text)
+	}
+	if len(r.repo.Others) > 0 {
+		text += "; --cluster selects an earlier cluster: " + strings.Join(r.repo.Others, ", ")
+	}
+	return errs.New(errs.NotFound, "%s", text)
 }
 
 func routeToEnd(c backuprepo.Catalog) route {

@@ -116,8 +116,12 @@ const probeTimeout = 10 * time.Second
 func (s *standby) assess(ctx context.Context) (a assessment) {
 	probe, cancel := context.WithTimeout(ctx, probeTimeout)
 	other, err := s.repo.PromotedStandby(probe)
+	if err == nil || isUnusable(err) {
+		err = s.repo.CheckPresent(probe)
+	}
 	cancel()
-	if err != nil && !isUnusable(err) {
+
+	if err != nil {
 		a.storeErr, a.losses = err, []string{notFenced(err)}
 		err = s.publish(false, s.status.Diverged)
 	} else {
@@ -127,7 +131,8 @@ func (s *standby) assess(ctx context.Context) (a assessment) {
 	}
 
 	if err != nil {
-		a.losses = append(a.losses, "The backup cannot be read to its end: "+errs.From(err).Message+".")
+		a.losses = append(a.losses, "The backup cannot be read to its end: "+errs.From(err).Message+". "+
+			"If the old cluster runs, `nekoq backup upload` replaces damaged objects.")
 	}
 	if s.status.Diverged {
 		a.losses = append(a.losses, "The standby's data differs from the old cluster's. Prefer `nekoq restore --keep-ca`.")
@@ -140,7 +145,7 @@ func (s *standby) assess(ctx context.Context) (a assessment) {
 		if s.status.Base != "" {
 			streams = "JetStream streams return to the full backup of " + backuprepo.FormatTime(s.status.Manifest.Taken) + "."
 		}
-		a.losses = append(a.losses, fmt.Sprintf("There was no handover: writes after %s (%s ago; store revision %d) are lost. %s",
+		a.losses = append(a.losses, fmt.Sprintf("There was no handover, as far as the backup reaches: writes after %s (%s ago; store revision %d) are lost. %s",
 			backuprepo.FormatTime(s.status.Moment), time.Since(s.status.Moment).Round(time.Second), s.status.Revision, streams))
 	}
 

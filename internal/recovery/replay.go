@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"nekoq/internal/backuprepo"
@@ -25,6 +26,9 @@ type replayer struct {
 	moment     time.Time // the state has every write that was acknowledged before it
 	newestBase string    // the newest full backup that the log has named
 	onSegment  func(backuprepo.Segment)
+
+	damaged []*download // what the current replay leaves out
+	ignored []string    // the damage that did not matter
 }
 
 // limit says where a replay ends.
@@ -66,6 +70,27 @@ func (r *replayer) applied() uint64 {
 // replay applies the log after the state. It applies only whole, authenticated segments, so after any error but
 // errDiverged the state is that of r.moment.
 func (r *replayer) replay(ctx context.Context, to limit) error {
+	// A damaged segment may be a heartbeat, or another one may have its entries.
+	const maxDamaged = 16
+	r.damaged = nil
+	err := r.replayOnce(ctx, to)
+	for tried := 0; tried < min(len(r.damaged), maxDamaged); tried++ {
+		err = r.replayOnce(ctx, to)
+	}
+
+	for _, d := range r.damaged {
+		if d.Last > r.applied() && !errors.Is(err, errStopped) {
+			return d.err
+		}
+		if text := errs.From(d.err).Message; !slices.Contains(r.ignored, text) {
+			r.ignored = append(r.ignored, text)
+			r.Warnf("%s; no entry depends on it", text)
+		}
+	}
+	return err
+}
+
+func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -111,6 +136,7 @@ func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backupr
 				break
 			}
 			switch {
+			case slices.ContainsFunc(r.damaged, func(d *download) bool { return d.Segment == s }):
 			case s.First > reached+1:
 				skipped = append(skipped, s)
 			case err != nil || s.Last > reached || s.Time.After(moment):
@@ -143,24 +169,29 @@ func (r *replayer) gapError(ctx context.Context, reached uint64, next backuprepo
 type download struct {
 	backuprepo.Segment
 	content backuprepo.Content
-	done    chan error
+	err     error
+	done    chan struct{}
 }
 
 func (r *replayer) startDownload(ctx context.Context, s backuprepo.Segment) *download {
-	d := &download{Segment: s, done: make(chan error, 1)}
+	d := &download{Segment: s, done: make(chan struct{})}
 	go func() {
-		var err error
-		d.content, err = r.repo.GetSegment(ctx, s)
-		d.done <- err
+		defer close(d.done)
+		d.content, d.err = r.repo.GetSegment(ctx, s)
 	}()
 	return d
 }
 
 // apply waits for a segment, applies it and compares the chain hash.
 func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
-	if err := <-d.done; err != nil {
-		return err
+	<-d.done
+	if errs.Has(d.err, errs.Corrupt) {
+		r.damaged = append(r.damaged, d)
 	}
+	if d.err != nil {
+		return d.err
+	}
+
 	for _, e := range d.content.Entries {
 		stop := func(cmd *command.Command, revision uint64) bool {
 			return to.stop != nil && e.Index >= to.from && to.stop(cmd, revision)
@@ -189,6 +220,18 @@ func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
 		r.onSegment(d.Segment)
 	}
 	return nil
+}
+
+// checkLogReaches returns an error if the log ends before a full backup, which a continuous backup never leaves.
+func (r *replayer) checkLogReaches(ctx context.Context, c *backuprepo.Catalog, b backuprepo.Base) error {
+	if n := len(c.Runs); n > 0 && c.Runs[n-1].Last >= b.Index {
+		return nil
+	}
+	if m, err := r.repo.Manifest(ctx, b); err != nil || !m.Continuous {
+		return nil // loading it shows the error
+	}
+	return errs.New(errs.Corrupt, "the objects below %s are missing from entry %d on; the last moment before it that can be restored is %s",
+		r.repo.Path("log"), b.Index, backuprepo.FormatTime(b.Time))
 }
 
 // checkNewest returns an error if the log has named a full backup that is newer than base, and so missing or unusable.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"nekoq/services/backup/api"
@@ -22,6 +23,8 @@ const (
 	stateFile = "state.db"
 	// Unfinished is the staging directory of a restore. A data directory that contains it is not usable yet.
 	Unfinished = "restore.part"
+	// movedList names the entries that an unfinished restore may have moved into place.
+	movedList = Unfinished + "/moved"
 )
 
 // allowedEntries lists the entries that a data directory may contain and still count as empty.
@@ -66,24 +69,29 @@ func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Opti
 
 // stage lets fill restore into a staging directory, and moves the result into the empty directory dir.
 func (t *Tool) stage(dir string, fill func(m *state.Machine, staging string, out *api.Restored) error) (*api.Restored, error) {
-	if err := checkEmpty(dir); err != nil {
+	claim, err := claimEmpty(dir)
+	if err != nil {
 		return nil, err
 	}
-	staging := filepath.Join(dir, Unfinished)
-	if err := errors.Join(os.RemoveAll(staging), os.MkdirAll(staging, 0o700)); err != nil {
+	defer func() { _ = claim.Close() }()
+
+	out, staging := &api.Restored{Dir: dir}, filepath.Join(dir, Unfinished, "data")
+	if err := os.MkdirAll(staging, 0o700); err != nil {
 		return nil, dirError(dir, err)
 	}
-
-	out := &api.Restored{Dir: dir}
-	err := t.withState(staging, state.Logged, func(m *state.Machine) error { return fill(m, staging, out) })
-	if err == nil {
-		err = dirError(dir, moveIntoPlace(dir, staging))
-	}
-	if err != nil {
-		_ = os.RemoveAll(staging)
+	if err := t.withState(staging, state.Logged, func(m *state.Machine) error { return fill(m, staging, out) }); err != nil {
+		_ = os.RemoveAll(filepath.Join(dir, Unfinished))
 		return nil, errs.From(err)
 	}
-	return out, nil
+
+	names, _ := fs.Glob(os.DirFS(staging), "*")
+	if err = datafile.Replace(filepath.Join(dir, movedList), []byte(strings.Join(names, "\n"))); err == nil {
+		err = moveIntoPlace(dir, staging)
+	}
+	if err == nil {
+		err = errors.Join(os.RemoveAll(filepath.Join(dir, Unfinished)), datafile.SyncDir(dir))
+	}
+	return out, dirError(dir, err)
 }
 
 func dirError(dir string, err error) error {
@@ -93,18 +101,33 @@ func dirError(dir string, err error) error {
 	return errs.File("the data directory "+dir, err, "")
 }
 
-func checkEmpty(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return dirError(dir, err)
+// claimEmpty locks an empty directory until the result is closed. It removes what an interrupted restore has left.
+func claimEmpty(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, dirError(dir, err)
 	}
-	for _, e := range entries {
-		if !slices.Contains(allowedEntries, e.Name()) {
-			return errs.New(errs.Conflict,
-				"directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, e.Name())
+	claim, err := lock(dir, ".")
+	if err != nil {
+		return nil, err
+	}
+
+	list, _ := os.ReadFile(filepath.Join(dir, movedList))
+	names, err := claim.Readdirnames(0)
+	for _, name := range names {
+		if slices.Contains(strings.Split(string(list), "\n"), name) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+		} else if !slices.Contains(allowedEntries, name) {
+			err = errs.New(errs.Conflict, "directory %s is not empty (it contains %s); restore into an empty directory; nothing was changed", dir, name)
 		}
 	}
-	return nil
+	if err == nil {
+		err = os.RemoveAll(filepath.Join(dir, Unfinished))
+	}
+	if err != nil {
+		_ = claim.Close()
+		return nil, dirError(dir, err)
+	}
+	return claim, nil
 }
 
 // moveIntoPlace moves the restored files from staging to dir, and removes staging if it exists. The state file

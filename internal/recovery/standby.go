@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -90,10 +91,16 @@ func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, key
 
 func createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
 	store, err := objectstore.Open(url, nil)
-	if err := cmp.Or(err, checkEmpty(dir)); err != nil {
+	if err != nil {
 		return err
 	}
 	defer store.Close()
+	claim, err := claimEmpty(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = claim.Close() }()
+
 	repo, err := backuprepo.Find(ctx, store, cluster, keys)
 	if err != nil {
 		return err
@@ -110,8 +117,8 @@ func createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Key
 		return err
 	}
 
-	if err := errors.Join(os.MkdirAll(dir, 0o750), os.RemoveAll(filepath.Join(dir, Unfinished))); err != nil {
-		return dirError(dir, err)
+	if _, err := mergeKeys(dir, keys); err != nil {
+		return err
 	}
 	return (&Standby{ID: rand.Text(), URL: url, Cluster: repo.Cluster}).save(dir)
 }
@@ -143,7 +150,7 @@ func (t *Tool) withStandby(ctx context.Context, dir, url string, keys *seal.Keyr
 
 	status, err := ReadStandby(dir)
 	if err == nil {
-		keys, err = mergeKeys(dir, keys)
+		keys, err = mergeRotated(dir, keys)
 	}
 	if err != nil {
 		return err
@@ -209,9 +216,21 @@ func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, er
 	return s.machine.Err()
 }
 
+// mergeRotated is mergeKeys for the keys of the same cluster. The promoted cluster would encrypt with a foreign one.
+func mergeRotated(dir string, keys *seal.Keyring) (*seal.Keyring, error) {
+	stored, err := mergeKeys(dir, nil)
+	if err != nil || keys == nil {
+		return stored, err
+	}
+	if known := stored.Keys(); len(known) > 0 && !slices.ContainsFunc(keys.Keys(), func(k seal.Key) bool { return slices.Contains(known, k) }) {
+		return nil, errs.New(errs.FailedPrecond, "--key: the file is of another cluster, or lacks the standby's earlier key %s", known[len(known)-1].ID())
+	}
+	return mergeKeys(dir, keys)
+}
+
 func (s *standby) addKeys(readKeys func() (*seal.Keyring, error)) {
 	keys, _ := readKeys() // the file may be gone; the data directory has its own
-	if keys, err := mergeKeys(s.dir, keys); err == nil {
+	if keys, err := mergeRotated(s.dir, keys); err == nil {
 		for _, key := range keys.Keys() {
 			s.repo.Keys.Add(key)
 		}
@@ -287,9 +306,10 @@ func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 
 // reload replaces the state with a newer full backup, and applies the log after it.
 func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause error) error {
-	rt := route{bases: []backuprepo.Base{bases[len(bases)-1]}}
-	if s.applied() == 0 && len(bases) > 1 {
-		rt.bases = append(rt.bases, bases[len(bases)-2])
+	rt := route{bases: slices.Clone(bases)}
+	slices.Reverse(rt.bases)
+	if s.applied() > 0 {
+		rt.bases = rt.bases[:1]
 	}
 	b, err := s.loadAny(ctx, rt, "", &api.Restored{})
 	if errs.Has(err, errs.Corrupt) {
@@ -342,11 +362,13 @@ func (s *standby) publish(hasLog, diverged bool) error {
 	})
 }
 
-// fetchBulk fetches the streams of the newest full backup, and the packages. It describes those that are lacking.
+// fetchBulk fetches the streams of the newest usable full backup, and the packages. It describes those that are lacking.
 func (s *standby) fetchBulk(ctx context.Context) (lacking []string, _ error) {
 	bases, _, err := s.repo.Bases(ctx)
-	if n := len(bases); n > 0 && bases[n-1].Name() > s.snapshot().Base {
-		err = s.fetchStreams(ctx, bases[n-1])
+	for _, b := range slices.Backward(bases) {
+		if b.Name() > s.snapshot().Base && (err == nil || isUnusable(err)) {
+			err = cmp.Or(s.fetchStreams(ctx, b), err)
+		}
 	}
 	if err != nil && !isUnusable(err) {
 		return nil, err

@@ -90,24 +90,24 @@ func (s *Standby) Check() error {
 	return nil
 }
 
-// lock takes a lock until the file is closed or the process ends. It waits briefly, since isLocked takes it too.
+// lock locks a file or a directory until it is closed or the process ends. It waits briefly, since isLocked takes it too.
 func lock(dir, name string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.Open(filepath.Join(dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = os.Create(filepath.Join(dir, name))
+	}
 	if err != nil {
 		return nil, dirError(dir, err)
 	}
 	for range 10 {
-		if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
+		if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) { // NFS may lack such locks
 			return f, nil
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 
 	_ = f.Close()
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, errs.New(errs.Conflict, "another process is already doing this in %s", dir)
-	}
-	return nil, dirError(dir, err)
+	return nil, errs.New(errs.Conflict, "another process is already working in %s", dir)
 }
 
 func isLocked(dir, name string) bool {

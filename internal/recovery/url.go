@@ -90,7 +90,10 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 				return err
 			}
 		}
-		return errors.Join(v.note(v.checkNewest(catalog.Newest().Name())), v.checkPackages(ctx), t.summarize(ctx, m, &v.out))
+		v.problems = append(v.problems, v.ignored...)
+		_, markerErr := repo.PromotedStandby(ctx)
+		return errors.Join(v.note(markerErr), v.note(v.checkNewest(catalog.Newest().Name())), v.note(v.checkLogReaches(ctx, &catalog, catalog.Newest())),
+			v.checkPackages(ctx), t.summarize(ctx, m, &v.out))
 	})
 
 	const maxProblems = 10
@@ -133,7 +136,11 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 	}
 
 	if n := len(v.out.Periods); n > 0 && b.Index <= v.applied() {
-		v.out.Periods[n-1].FullBackups++
+		p := &v.out.Periods[n-1]
+		p.FullBackups++
+		if b.Index == v.applied() && b.Time.After(p.To) {
+			p.To = b.Time
+		}
 		return v.repo.Check(ctx, b.Name())
 	}
 	if _, _, err := v.load(ctx, b, ""); err != nil {

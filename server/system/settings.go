@@ -34,6 +34,7 @@ func (s *Service) Invite(ctx context.Context, req *api.InviteRequest) (*api.Invi
 		if req.Host != "" {
 			out.Command = append(out.Command, "--advertise", req.Host)
 		}
+		out.Command = append(out.Command, s.backupFlags()...)
 		out.Line = shellLine(out.Command)
 		return &out, nil
 	}
@@ -74,8 +75,23 @@ func (s *Service) inviteInsecure(ctx context.Context, req *api.InviteRequest) (*
 	for _, address := range s.listenSettings(cmp.Or(req.Host, "HOST")) {
 		out.Command = append(out.Command, "--set", address)
 	}
+	out.Command = append(out.Command, s.backupFlags()...)
 	out.Line = shellLine(out.Command)
 	return out, nil
+}
+
+// backupFlags passes this node's backup settings on, because whichever node leads takes and prunes the backups.
+func (s *Service) backupFlags() (flags []string) {
+	for _, setting := range s.Settings() {
+		if strings.HasPrefix(setting.Key, "backup.") && setting.Value != setting.Default {
+			unquoted, _ := strconv.Unquote(setting.Value)
+			flags = append(flags, "--set", setting.Key+"="+cmp.Or(unquoted, setting.Value))
+		}
+	}
+	if !slices.ContainsFunc(flags, func(flag string) bool { return strings.HasPrefix(flag, "backup.url=") }) {
+		return nil // scripts may take the last word of the command for the token
+	}
+	return flags
 }
 
 // listenSettings returns key=value settings that bind each listener that is enabled by default to its

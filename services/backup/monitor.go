@@ -102,10 +102,10 @@ func (s *Service) Rules() []console.Rule {
 
 func (s *Service) dirNotices() []console.Notice {
 	f, cfg := s.lastFailure(), s.cfg.Load()
-	if s.Expected && cfg.Dir == "" && cfg.URL == "" && !cfg.External && s.Replica.IsLeader() {
+	if s.Expected && cfg.Dir == "" && cfg.URL == "" && !cfg.External {
 		return []console.Notice{{
 			Code: "no_backup", Severity: console.Warn, Subject: "backups", Link: "/portal/cluster",
-			Text:   "The cluster has no backups, so a mistake or the loss of its site cannot be undone",
+			Text:   "The cluster takes no backups while node " + s.Replica.NodeID() + " leads, which has neither backup.url nor backup.dir",
 			Remedy: "Set backup.url on every node. If you take backups by other means, set backup.external",
 		}}
 	}
@@ -141,9 +141,15 @@ func (s *Service) progressNotices(ctx context.Context) (all []console.Notice) {
 		text := fmt.Sprintf("The continuous backup is %s behind: %s", lag.Round(time.Second), cmp.Or(status.Error, "the store is too slow"))
 		add(console.Notice{Code: "backup_lagging", Since: now.Add(-lag), Text: text})
 	}
+	if s.uploader != nil && s.uploader.LostObjects() {
+		add(console.Notice{
+			Code: "backup_lost", Text: "Node " + status.Node + " has found that uploaded backups have disappeared from the store",
+			Remedy: "Check that the store is mounted, and that nothing else deletes its objects. This notice ends after an hour",
+		})
+	}
 	if status.Gap {
 		add(console.Notice{
-			Code: "backup_gap", Text: "The cluster's continuous backup has a gap, so its newest writes cannot be restored",
+			Code: "backup_gap", Text: "The cluster has a gap in its continuous backup, so its newest writes cannot be restored",
 			Remedy: "Wait for the full backup that closes the gap",
 		})
 	}

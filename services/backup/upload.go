@@ -110,7 +110,10 @@ func (s *Service) handover(ctx context.Context, req *api.HandoverRequest) (*api.
 	if s.uploader != nil {
 		err = s.uploader.Handover(ctx, req.Undo)
 	}
-	if mode := s.mode(ctx); req.Force && mode.CheckWritable() != nil && !errors.Is(err, upload.ErrReplaced) {
+	if mode := s.mode(ctx); req.Undo && err != nil && mode.CheckWritable() != nil && !errors.Is(err, upload.ErrReplaced) {
+		if !req.Force {
+			return nil, errs.New(errs.CodeOf(err), "%s; if the standby was not promoted, --force works without the store", errs.From(err).Message)
+		}
 		err = upload.SetMode(ctx, s.Replica, mode, state.SiteActive)
 	}
 	if err != nil {

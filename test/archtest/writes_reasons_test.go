@@ -15,6 +15,7 @@ const (
 	retry          = "it writes again only if the attempt before had no effect"
 	readOnlyTxn    = "the earlier transactions only read"
 	conversation   = "each message, delivery, report or heartbeat stands alone"
+	handover       = "the store must see each mode before the next; the cluster rejects writes in between, and the request can be repeated"
 	background     = "it is background work, which the next round completes"
 )
 
@@ -29,6 +30,10 @@ var writesTwice = map[string]string{
 	"cmd/nekoq/internal/cli/lock.app.hold": revokesLease,
 	"warehouse/etcd.Door.LeaseGrant":       "it retries only an attempt without effect, and revokes the empty lease of an invalid token",
 	"warehouse/etcd.Door.MemberAdd":        "the second write takes the first back",
+
+	"services/backup.Service.handover":                  handover,
+	"services/backup/internal/upload.Uploader.Handover": handover,
+	"services/backup/internal/upload.term.undoHandover": handover,
 
 	// Everything is checked first, and an error says what was done.
 	"mq/amqp.connection.purgeQueue":                     inParts,
@@ -93,14 +98,13 @@ var writesTwice = map[string]string{
 	"services/peer.Service.joinAsLeader":                 "the handshake stores only what a node learns about its cluster",
 	"services/peer.Service.join":                         "the handshake stores only what a node learns about its cluster",
 	"cmd/nekoq/internal/cli/auth.app.authLogin":          savedLogin,
-	"cmd/nekoq/internal/cli/cluster.app.clusterInit":     savedLogin,
+	"cmd/nekoq/internal/cli/cluster.Founding.Create":     savedLogin,
 	"cmd/nekoq/internal/cli/cluster.app.clusterJoin":     savedLogin,
 	"cmd/nekoq/internal/cli/contexts.app.delete":         savedLogin,
 	"cmd/nekoq/internal/cli/cluster.app.clusterRecover":  offline,
 	"server/internal/offline.Node.Recover":               offline,
 	"server/internal/offline.Node.moveAside":             offline,
 	"server/internal/offline.Node.recoverState":          offline,
-	"services/backup.moveIntoPlace":                      offline,
 	"services/peer.BeginNew":                             offline,
 	"mq/broker.Folder.RestoreStream":                     offline,
 	"mq/broker.RecoverStreams":                           offline,

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"nekoq/services/console"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 	"nekoq/services/replica"

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// Listing costs money. The whole log is listed rarely, unless the full backups are not as expected.
-	listAllInterval   = time.Hour
-	listBasesInterval = time.Minute
+	// Listing costs money. The whole log is listed rarely, and its end only while it grows.
+	listInterval      = time.Hour
+	idleCheckInterval = time.Minute
 
 	// A failed attempt is repeated after five times its duration, within these limits.
 	minRetry, maxRetry = 5 * time.Second, 5 * time.Minute
@@ -28,9 +28,10 @@ type fullUploader struct {
 	*term
 	busy clock.Mutex // guards the fields below
 
-	listedAll, listedBases time.Time
-	retryAt                time.Time
-	err                    error // of the last attempt
+	listedAt, checkedAt time.Time
+	checked             uint64 // the end of the log at checkedAt
+	retryAt             time.Time
+	err                 error // of the last attempt
 }
 
 func (f *fullUploader) step(ctx context.Context) error {
@@ -69,27 +70,64 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 		return err
 	}
 	f.catalog.setBases(c.Bases[n:])
+	f.checked = max(f.checked, c.Bases[n].Index)
 	return f.repo.Prune(ctx, c.Bases, n, inUse)
 }
 
+// list checks that the store still has the full backups and the end of the log, and otherwise lists it again.
 func (f *fullUploader) list(ctx context.Context) error {
-	if f.err == nil && time.Since(f.listedBases) < listBasesInterval {
+	known := f.catalog.get()
+	if since := time.Since(f.checkedAt); f.err == nil && (since < pollInterval || since < idleCheckInterval && endOf(known.Runs) == f.checked) {
 		return nil
 	}
-	bases, _, err := f.repo.Bases(ctx)
+	lost, err := f.findLoss(ctx, known)
 	if err != nil {
 		return err
 	}
+	if lost {
+		f.Logger.Error("backup: uploaded objects have disappeared from the store; earlier moments may be lost")
+		f.lostAt.Store(new(time.Now()))
+	}
 
-	if time.Since(f.listedAll) >= listAllInterval || !slices.Equal(bases, f.catalog.get().Bases) {
+	if lost || time.Since(f.listedAt) >= listInterval {
 		if err := f.catalog.refresh(ctx, f.repo); err != nil {
 			return err
 		}
 		f.packages.listed.Store(false)
-		f.listedAll = time.Now()
+		f.listedAt, known = time.Now(), f.catalog.get()
 	}
-	f.listedBases = time.Now()
+	f.checkedAt, f.checked = time.Now(), endOf(known.Runs)
 	return nil
+}
+
+func endOf(runs backuprepo.Runs) uint64 {
+	if len(runs) == 0 {
+		return 0
+	}
+	return runs[len(runs)-1].Last
+}
+
+// findLoss reports whether a known full backup is missing, or a known part of the log since the last check.
+func (f *fullUploader) findLoss(ctx context.Context, known backuprepo.Catalog) (bool, error) {
+	bases, _, err := f.repo.Bases(ctx)
+	if err != nil || f.listedAt.IsZero() {
+		return false, err
+	}
+	var stored backuprepo.Runs
+	for s, err := range f.repo.Segments(ctx, f.checked, nil) {
+		if err != nil {
+			return false, err
+		}
+		stored = stored.Add(s)
+	}
+
+	for _, run := range known.Runs {
+		covers := func(s backuprepo.Segment) bool { return s.First <= max(run.First, f.checked) && s.Last >= run.Last }
+		if run.Last >= f.checked && !slices.ContainsFunc(stored, covers) {
+			return true, nil
+		}
+	}
+	return slices.ContainsFunc(known.Bases, func(b backuprepo.Base) bool { return !slices.Contains(bases, b) }), nil
 }
 
 // Upload takes a full backup now.
@@ -124,6 +162,7 @@ func (f *fullUploader) takeInto(ctx context.Context, allowIncomplete, urgent boo
 
 func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64, write func(io.Writer) error) (*api.File, error) {
 	m.Taken = m.Taken.Add(time.Millisecond) // it was rounded down
+	m.ClusterID, m.Continuous = f.repo.Cluster, f.log != nil
 	b := backuprepo.Base{Index: index, Revision: m.Revision, Time: m.Taken, Incomplete: len(m.Omissions()) > 0 && !f.Policy().AllowIncomplete}
 	known := f.catalog.get()
 	if known.Newest().Index > index {

@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -58,16 +59,16 @@ func (u *Uploader) Handover(ctx context.Context, undo bool) error {
 	defer t.full.busy.Unlock()
 
 	mode := u.mode(ctx)
-	if err := t.checkNotReplaced(ctx); err != nil || undo && mode == state.SiteActive {
-		return err
-	}
 	if undo {
 		return t.undoHandover(ctx, mode)
 	}
+	if err := t.checkNotReplaced(ctx); err != nil {
+		return err
+	}
 
 	if mode != state.SiteHandedOver {
-		// A backup that cannot work must show while the cluster still serves.
-		if err := t.checkBackup(ctx); err != nil {
+		// A backup that cannot work shows while the cluster still serves, and nothing depends on older objects.
+		if _, err := t.full.take(ctx, t.Policy().AllowIncomplete, true /* urgent */); err != nil {
 			return err
 		}
 		if err := SetMode(ctx, t.Replica, mode, state.SiteHandingOver); err != nil {
@@ -79,15 +80,6 @@ func (u *Uploader) Handover(ctx context.Context, undo bool) error {
 		err = t.publishMode(ctx)
 	}
 	return replica.Partial(err, "the cluster has stopped serving until you repeat or undo the handover")
-}
-
-func (t *term) checkBackup(ctx context.Context) error {
-	if err := t.catalog.refresh(ctx, t.repo); err != nil {
-		return err
-	}
-	return t.full.takeInto(ctx, t.Policy().AllowIncomplete, true /* urgent */, func(*api.Manifest, uint64, func(io.Writer) error) error {
-		return nil
-	})
 }
 
 // uploadRest uploads what is not in the log, and then declares the handover complete.
@@ -118,10 +110,11 @@ func hasOnlyState(m *api.Manifest) bool { return len(m.Streams) == 0 && len(m.Om
 // undoHandover withdraws the handover from the store, and then looks for a promotion. A promotion does the
 // opposite, so at least one of the two sees the other.
 func (t *term) undoHandover(ctx context.Context, mode state.SiteMode) error {
-	if bases, _, err := t.repo.Bases(ctx); err != nil {
+	if mode == state.SiteActive {
+		return nil
+	}
+	if err := cmp.Or(t.checkNotReplaced(ctx), t.repo.CheckPresent(ctx)); err != nil {
 		return err
-	} else if len(bases) == 0 { // as in a directory that is not mounted
-		return errs.New(errs.FailedPrecond, "backup.url has no backup of this cluster, so a promotion would not show there; if there was none, use --force")
 	}
 
 	if err := SetMode(ctx, t.Replica, mode, state.SiteHandingOver); err != nil {

@@ -90,6 +90,7 @@ type Uploader struct {
 	terms    chan context.Context // the newest term that Run has not begun
 	term     atomic.Pointer[term]
 	uploaded atomic.Uint64 // index of the last uploaded entry, as far as this node knows
+	lostAt   atomic.Pointer[time.Time]
 
 	mu          sync.Mutex
 	behindSince time.Time        // zero while the upload of the log keeps up
@@ -261,7 +262,16 @@ func (u *Uploader) record(ctx context.Context, activity string, err error) {
 func (u *Uploader) Failure() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if err := u.failures[watchingStandby]; errs.Has(err, errs.Corrupt) || errs.Has(err, errs.FailedPrecond) {
+		return err // a standby may have been promoted
+	}
 	return cmp.Or(u.failures[takingFull], u.failures[uploadingPackages])
+}
+
+// LostObjects reports whether this node has missed uploaded objects within the last hour.
+func (u *Uploader) LostObjects() bool {
+	at := u.lostAt.Load()
+	return at != nil && time.Since(*at) < time.Hour
 }
 
 // fallBehind starts the lag, unless it is running.

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -219,8 +221,10 @@ temporary disk space for the state. With -o json, the output includes a hash of 
 
 func (a *app) verify(cmd *cobra.Command, source string, src *sourceFlags, scratchDir string) (result *api.Checked, err error) {
 	if objectstore.IsURL(source) {
-		err = a.withRepo(cmd.Context(), source, src, func(repo *backuprepo.Repo) error {
-			result, err = a.tool("checked").VerifyURL(cmd.Context(), repo, scratchDir)
+		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM) // so that the decrypted state is removed
+		defer stop()
+		err = a.withRepo(ctx, source, src, func(repo *backuprepo.Repo) error {
+			result, err = a.tool("checked").VerifyURL(ctx, repo, scratchDir)
 			return err
 		})
 		return result, err
@@ -277,6 +281,7 @@ func (a *app) backupList() *cobra.Command {
 			return a.PrintResponse(err, resp, func(t *output.Table) {
 				if resp.Dir == "" {
 					t.Row("node " + resp.Node + " has no backup directory (backup.dir)")
+					t.Row("`nekoq backup status` shows the backups at backup.url")
 					return
 				}
 
@@ -301,7 +306,7 @@ func (a *app) backupList() *cobra.Command {
 }
 
 func (a *app) backupSave() *cobra.Command {
-	return a.saveCommand(&api.Save, "save [ID]", "Write a backup to a node's backup directory now", cobra.MaximumNArgs(1))
+	return a.saveCommand(&api.Save, "save [ID]", "Write a backup to a node's backup directory now, or else upload one", cobra.MaximumNArgs(1))
 }
 
 func (a *app) backupUpload() *cobra.Command {

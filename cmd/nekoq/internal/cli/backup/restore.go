@@ -88,7 +88,10 @@ func (r *restore) fromURL(cmd *cobra.Command, url string) error {
 }
 
 func describeStreams(r *api.Restored) string {
-	return fmt.Sprintf("JetStream streams and event logs return to the full backup of %s, which has %s",
+	if r.Manifest.Taken.IsZero() {
+		return "no full backup is usable, so all JetStream streams and event logs are lost"
+	}
+	return fmt.Sprintf("JetStream streams and event logs return to the full backup of %s, which has %s; newer ones are reported as lost",
 		backuprepo.FormatTime(r.Manifest.Taken), output.Count(len(r.Streams), "stream"))
 }
 

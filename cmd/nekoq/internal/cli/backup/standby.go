@@ -92,6 +92,8 @@ func printStandby(t *output.Table, s *recovery.Standby) {
 	switch {
 	case s.Promoted != nil:
 		t.Row("state", "promoted")
+	case s.Following && s.Error != "":
+		t.Row("state", "failing")
 	case s.HandedOver:
 		t.Row("state", "handed over: a promotion loses nothing")
 	case s.Following:

@@ -19,12 +19,16 @@ its last writes and its streams to backup.url. Then run "nekoq standby promote" 
 Until then, --undo makes this cluster serve again. If the command is interrupted, run it again.`,
 		RunE: a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, _ []string) error {
 			status, err := client.Call(ctx, c, &api.Handover, &req)
+			if ctx.Err() != nil {
+				a.Notef("the cluster may have stopped serving; repeat or undo the handover")
+			}
 			return a.PrintResponse(err, status, func(t *output.Table) {
 				if req.Undo {
 					t.Row("cluster " + status.ClusterID + " serves again")
 					return
 				}
-				t.Row("cluster " + status.ClusterID + " is handed over: it rejects writes, and the backup has all earlier ones")
+				t.Row("cluster " + status.ClusterID + " is handed over: it serves no clients, and the backup has all its writes")
+				t.Row("ephemeral instances, such as the services of Consul's agent API, must register at the new site")
 				t.Row("run `nekoq standby promote` at the new site, or `nekoq cluster handover --undo` here")
 			})
 		}),

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -225,8 +226,8 @@ func (b recoveryBench) promotion(ctx context.Context, neko *nekoqSide, url strin
 	}
 
 	began := time.Now()
-	if _, err := client.Call(ctx, neko.c, &api.Handover, &api.HandoverRequest{}); err != nil {
-		return err
+	if out, err := exec.CommandContext(ctx, b.nekoq, "cluster", "handover", "--endpoints", neko.nodes[0].Native).CombinedOutput(); err != nil {
+		return fmt.Errorf("handover: %w: %s", err, out)
 	}
 	handedOver := time.Now()
 	if _, err := first.Enter(ctx, "promote", "--nodes", "1"); err != nil {

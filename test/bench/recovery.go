@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -230,21 +231,36 @@ func (b recoveryBench) promotion(ctx context.Context, neko *nekoqSide, url strin
 		return fmt.Errorf("handover: %w: %s", err, out)
 	}
 	handedOver := time.Now()
-	if _, err := first.Enter(ctx, "promote", "--nodes", "1"); err != nil {
-		return err
-	}
-	ca, err := os.ReadFile(filepath.Join(first.Dir, trust.Folder, trust.AuthorityFile))
-	if err := errors.Join(err, first.Start()); err != nil {
+	if err := promote(ctx, first); err != nil {
 		return err
 	}
 	defer first.Kill()
+	if err := first.Ready(ctx, time.Minute); err != nil {
+		return err
+	}
 
-	first.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-	first.TLS.RootCAs.AppendCertsFromPEM(ca)
-	err = first.Ready(ctx, 5*time.Minute)
 	fmt.Printf("with %d MiB of state: the standby has a write after at most %.1f s; handover %.1f s; promotion until ready %.1f s\n",
 		b.backupMiB, worst.Seconds(), handedOver.Sub(began).Seconds(), time.Since(handedOver).Seconds())
-	return err
+	return nil
+}
+
+// promote promotes the standby in a node's directory, and starts the node.
+func promote(ctx context.Context, n *process.Nekoq) error {
+	out, err := n.Enter(ctx, "promote", "--nodes", "1")
+	if err != nil {
+		return err
+	}
+	var created struct {
+		RootToken string `json:"root_token"`
+	}
+	ca, err := os.ReadFile(filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile))
+	if err := errors.Join(err, json.Unmarshal(out, &created)); err != nil {
+		return err
+	}
+
+	n.Token, n.TLS = created.RootToken, &tls.Config{RootCAs: x509.NewCertPool()}
+	n.TLS.RootCAs.AppendCertsFromPEM(ca)
+	return n.Start()
 }
 
 // standbyLag returns how long a write takes to reach the standby in dir.

@@ -73,6 +73,19 @@ export interface AMQPBinding {
   type?: "direct" | "fanout" | "topic" | "headers";
 }
 
+export interface AMQPDeclaration {
+  /** Field table of the declared arguments, in base64. */
+  arguments?: string;
+  /** Whether it is deleted when its last AMQP consumer leaves. */
+  auto_delete?: boolean;
+  /** Whether it was declared durable. */
+  durable?: boolean;
+  /** Whether it was migrated from RabbitMQ. */
+  imported?: boolean;
+  /** Field table of the arguments from RabbitMQ's policies, in base64. */
+  policy?: string;
+}
+
 export interface AMQPListener {
   /** Address that clients connect to. Absent if the listener is off. */
   address?: string;
@@ -819,6 +832,42 @@ export interface Backfill {
   times: DueTime[];
 }
 
+export interface BackupMessage {
+  /** Key, headers and body, in base64. A dry run needs none. */
+  message?: string;
+  /** ID, topic, times and delivery history, in base64. */
+  record?: string;
+}
+
+export interface BackupStatus {
+  /** ID under which the cluster's backups are stored. */
+  cluster_id: string;
+  /** Whether the log is uploaded between full backups. */
+  continuous: boolean;
+  /** The node's backup.dir; empty if none is configured. */
+  dir: string;
+  /** Why the last upload or backup failed. */
+  error?: string;
+  /** Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup. */
+  gap: boolean;
+  /** ID of the cluster key that encrypts new uploads. */
+  key?: string;
+  /** How long the upload of the log has been behind; 0s while it keeps up. */
+  lag: string;
+  /** Time of the last successful full backup. */
+  last_full?: string;
+  /** ID of the responding node. */
+  node: string;
+  /** Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first. */
+  periods: Period[];
+  /** Mode of the cluster. A held cluster takes no backups. */
+  site: "active" | "held" | "handing_over" | "handed_over" | "replaced";
+  /** Index of the last uploaded log entry. */
+  uploaded_index: number;
+  /** The node's backup.url; empty if none is configured. */
+  url: string;
+}
+
 export interface BackupStream {
   bytes: number;
   messages: number;
@@ -1150,6 +1199,8 @@ export interface Cluster {
   nodes: Node[];
   quorum: Quorum;
   seen_from: string;
+  /** Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients. */
+  site?: "active" | "held" | "handing_over" | "handed_over" | "replaced";
   streams?: Streams;
   term: number;
 }
@@ -2198,6 +2249,15 @@ export interface HTTPTarget {
   success?: string[];
   /** URL template. With service, use the service name as the host: http://orders/close. */
   url: string;
+}
+
+export interface HandoverRequest {
+  /** With undo: serve again although the store cannot be reached. The standby must not be promoted. */
+  force?: boolean;
+  /** ID of the node that should respond. Defaults to the node that receives the request. */
+  node?: string;
+  /** Serve again, unless the standby was promoted. */
+  undo?: boolean;
 }
 
 export interface HashReport {
@@ -3636,6 +3696,8 @@ export interface Manifest {
   cluster_keys?: string[];
   /** Cluster version that a binary must support to restore the backup. */
   cluster_version: number;
+  /** Whether the log is uploaded beside this backup. */
+  continuous?: boolean;
   /** JetStream streams that are missing because none of their nodes responded. */
   left_out?: string[];
   /** Descriptions of other missing data, such as that of a service that is disabled on the node. */
@@ -4655,6 +4717,15 @@ export interface Pending {
   prepared: number;
 }
 
+export interface Period {
+  /** First moment. */
+  from: string;
+  /** Number of full backups in the period. */
+  full_backups: number;
+  /** Last moment. It equals the first for a full backup without a log. */
+  to: string;
+}
+
 export interface Pipeline {
   /** Records that wait in a queue or Kafka topic. */
   backlog?: number;
@@ -5350,6 +5421,76 @@ export interface RestartSpec {
   unhealthy?: number;
 }
 
+export interface RestoreBindingRequest {
+  /** Field table of the arguments, in base64. */
+  arguments?: string;
+  /** Binding key, in base64. */
+  key?: string;
+  /** Name of the queue. */
+  queue: string;
+  /** Name of the topic. */
+  topic: string;
+}
+
+export interface RestoreMessagesRequest {
+  /** Store revision that created the group. If this and dropped still match, the group has lost nothing and gets nothing. */
+  created?: number;
+  /** The group's counter of that name in the backup. */
+  dropped?: number;
+  /** Only report what is missing. */
+  dry_run?: boolean;
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** Where the messages were. Ready and unacknowledged ones are queued. */
+  list: "queued" | "delayed" | "dead";
+  /** Messages in the order of the list. */
+  messages: BackupMessage[];
+  /** Number of messages of the list before these. */
+  offset?: number;
+  /** Name of the queue. */
+  queue: string;
+  /** Store revision of the backup. The group remembers how far it has got in each list of it. */
+  source?: number;
+}
+
+export interface RestoreQueueRequest {
+  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  ack_wait?: string;
+  /** Set if an AMQP client declared the queue. */
+  amqp?: AMQPDeclaration;
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  back_off?: string[];
+  /** Whether dead letters are kept or dropped. Default keep. */
+  dead_letters?: "keep" | "drop";
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  dead_max_bytes?: number;
+  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  dead_max_messages?: number;
+  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  dead_retention?: string;
+  /** Free-text description. Maximum 256 bytes. */
+  description?: string;
+  /** Whether each consumer group is paused, by its name. */
+  groups?: Record<string, boolean>;
+  /** Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB. */
+  max_bytes?: number;
+  /** Number of deliveries after which a message becomes a dead letter. Default 16. */
+  max_deliveries?: number;
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  max_messages?: number;
+  /** Name of the queue. */
+  queue: string;
+  /** Time after which an undelivered message expires. */
+  ttl?: string;
+  /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
+  when_full?: "refuse" | "drop_oldest";
+}
+
+export interface RestoredMessages {
+  /** For each message: restored, missing (a dry run, or no room), present, consumed or cancelled. */
+  outcomes: string[];
+}
+
 export interface Result {
   /** Result of each operation that ran, in order. */
   results: OperationResult[];
@@ -5368,6 +5509,11 @@ export interface ResultList {
   next_page_token?: string;
   /** Results in the order of the hosts' names. */
   results: HostsResult[];
+}
+
+export interface Resumed {
+  /** False if the cluster was already active. */
+  was_held: boolean;
 }
 
 export interface Retry {
@@ -8076,6 +8222,14 @@ export interface BackupSaveInput {
 
 export type BackupSaveOutput = File;
 
+/** Get the lag of the backups, and the periods that can be restored. */
+export interface BackupStatusInput {
+  /** ID of the node that should respond. Defaults to the node that receives the request. */
+  node?: string;
+}
+
+export type BackupStatusOutput = BackupStatus;
+
 /** Download an online backup. */
 export interface BackupTakeInput {
   /** ID of the node that takes the backup. Default: the node that receives the request. */
@@ -8091,6 +8245,16 @@ export interface BackupTakeInput {
 }
 
 export type BackupTakeOutput = Uint8Array;
+
+/** Upload a full backup to backup.url. */
+export interface BackupUploadInput {
+  /** Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected. */
+  allow_incomplete?: boolean;
+  /** ID of the node that should respond. Defaults to the node that receives the request. */
+  node?: string;
+}
+
+export type BackupUploadOutput = File;
 
 /** Copy a group to another group or area. */
 export interface ConfigCloneInput {
@@ -9554,6 +9718,80 @@ export interface MqReplyInput {
 }
 
 export type MqReplyOutput = undefined;
+
+/** Create an AMQP binding from a backup. */
+export interface MqRestoreBindingInput {
+  /** Field table of the arguments, in base64. */
+  arguments?: string;
+  /** Binding key, in base64. */
+  key?: string;
+  /** Name of the queue. */
+  queue: string;
+  /** Name of the topic. */
+  topic: string;
+}
+
+export type MqRestoreBindingOutput = undefined;
+
+/** Put messages from a backup into one consumer group. */
+export interface MqRestoreMessagesInput {
+  /** Store revision that created the group. If this and dropped still match, the group has lost nothing and gets nothing. */
+  created?: number;
+  /** The group's counter of that name in the backup. */
+  dropped?: number;
+  /** Only report what is missing. */
+  dry_run?: boolean;
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** Where the messages were. Ready and unacknowledged ones are queued. */
+  list: "queued" | "delayed" | "dead";
+  /** Messages in the order of the list. */
+  messages: BackupMessage[];
+  /** Number of messages of the list before these. */
+  offset?: number;
+  /** Name of the queue. */
+  queue: string;
+  /** Store revision of the backup. The group remembers how far it has got in each list of it. */
+  source?: number;
+}
+
+export type MqRestoreMessagesOutput = RestoredMessages;
+
+/** Create a queue from a backup. */
+export interface MqRestoreQueueInput {
+  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  ack_wait?: string;
+  /** Set if an AMQP client declared the queue. */
+  amqp?: AMQPDeclaration;
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  back_off?: string[];
+  /** Whether dead letters are kept or dropped. Default keep. */
+  dead_letters?: "keep" | "drop";
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  dead_max_bytes?: number;
+  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  dead_max_messages?: number;
+  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  dead_retention?: string;
+  /** Free-text description. Maximum 256 bytes. */
+  description?: string;
+  /** Whether each consumer group is paused, by its name. */
+  groups?: Record<string, boolean>;
+  /** Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB. */
+  max_bytes?: number;
+  /** Number of deliveries after which a message becomes a dead letter. Default 16. */
+  max_deliveries?: number;
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  max_messages?: number;
+  /** Name of the queue. */
+  queue: string;
+  /** Time after which an undelivered message expires. */
+  ttl?: string;
+  /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
+  when_full?: "refuse" | "drop_oldest";
+}
+
+export type MqRestoreQueueOutput = undefined;
 
 /** Rewind or advance a consumer group. */
 export interface MqSeekInput {
@@ -11106,6 +11344,18 @@ export interface SystemCompareHashesInput {
 
 export type SystemCompareHashesOutput = HashReport;
 
+/** Hand the cluster over to its standby, or undo that. */
+export interface SystemHandoverInput {
+  /** With undo: serve again although the store cannot be reached. The standby must not be promoted. */
+  force?: boolean;
+  /** ID of the node that should respond. Defaults to the node that receives the request. */
+  node?: string;
+  /** Serve again, unless the standby was promoted. */
+  undo?: boolean;
+}
+
+export type SystemHandoverOutput = BackupStatus;
+
 /** Get a node's metrics for the last hour. */
 export interface SystemHistoryInput {
   /** ID of the node that should respond. Defaults to the node that receives the request. */
@@ -11196,6 +11446,11 @@ export interface SystemNodeInput {
 }
 
 export type SystemNodeOutput = Self;
+
+/** Let a restored cluster act on other systems. */
+export type SystemResumeInput = Record<string, never>;
+
+export type SystemResumeOutput = Resumed;
 
 /** Search keys, values, configuration and other resources. */
 export interface SystemSearchInput {
@@ -12001,7 +12256,9 @@ export interface Operations {
   "authorities": { request: AuthoritiesInput; response: AuthoritiesOutput };
   "backup-list": { request: BackupListInput; response: BackupListOutput };
   "backup-save": { request: BackupSaveInput; response: BackupSaveOutput };
+  "backup-status": { request: BackupStatusInput; response: BackupStatusOutput };
   "backup-take": { request: BackupTakeInput; response: BackupTakeOutput };
+  "backup-upload": { request: BackupUploadInput; response: BackupUploadOutput };
   "config-clone": { request: ConfigCloneInput; response: ConfigCloneOutput };
   "config-compare": { request: ConfigCompareInput; response: ConfigCompareOutput };
   "config-delete": { request: ConfigDeleteInput; response: ConfigDeleteOutput };
@@ -12106,6 +12363,9 @@ export interface Operations {
   "mq-rates-get": { request: MqRatesGetInput; response: MqRatesGetOutput };
   "mq-redrive": { request: MqRedriveInput; response: MqRedriveOutput };
   "mq-reply": { request: MqReplyInput; response: MqReplyOutput };
+  "mq-restore-binding": { request: MqRestoreBindingInput; response: MqRestoreBindingOutput };
+  "mq-restore-messages": { request: MqRestoreMessagesInput; response: MqRestoreMessagesOutput };
+  "mq-restore-queue": { request: MqRestoreQueueInput; response: MqRestoreQueueOutput };
   "mq-seek": { request: MqSeekInput; response: MqSeekOutput };
   "mq-send": { request: MqSendInput; response: MqSendOutput };
   "mq-settle": { request: MqSettleInput; response: MqSettleOutput };
@@ -12212,6 +12472,7 @@ export interface Operations {
   "system-clients-refuse": { request: SystemClientsRefuseInput; response: SystemClientsRefuseOutput };
   "system-cluster": { request: SystemClusterInput; response: SystemClusterOutput };
   "system-compare-hashes": { request: SystemCompareHashesInput; response: SystemCompareHashesOutput };
+  "system-handover": { request: SystemHandoverInput; response: SystemHandoverOutput };
   "system-history": { request: SystemHistoryInput; response: SystemHistoryOutput };
   "system-invite": { request: SystemInviteInput; response: SystemInviteOutput };
   "system-leader-transfer": { request: SystemLeaderTransferInput; response: SystemLeaderTransferOutput };
@@ -12220,6 +12481,7 @@ export interface Operations {
   "system-member-promote": { request: SystemMemberPromoteInput; response: SystemMemberPromoteOutput };
   "system-member-remove": { request: SystemMemberRemoveInput; response: SystemMemberRemoveOutput };
   "system-node": { request: SystemNodeInput; response: SystemNodeOutput };
+  "system-resume": { request: SystemResumeInput; response: SystemResumeOutput };
   "system-search": { request: SystemSearchInput; response: SystemSearchOutput };
   "system-security": { request: SystemSecurityInput; response: SystemSecurityOutput };
   "system-security-change": { request: SystemSecurityChangeInput; response: SystemSecurityChangeOutput };
@@ -12352,7 +12614,9 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "authorities": { method: "GET", path: "/.well-known/nekoq-ca.pem", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "backup-list": { method: "GET", path: "/v1/system/backups", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "backup-save": { method: "POST", path: "/v1/system/backups", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "backup-status": { method: "GET", path: "/v1/system/backups/status", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "backup-take": { method: "GET", path: "/v1/system/backup", pathParams: [], queryParams: ["node", "stale", "no_streams", "allow_incomplete", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "backup-upload": { method: "POST", path: "/v1/system/backups/upload", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-clone": { method: "POST", path: "/v1/warehouse/config/clone", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "config-compare": { method: "GET", path: "/v1/warehouse/config/compare", pathParams: [], queryParams: ["left_area", "left_group", "right_area", "right_group", "effective", "diff", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "config-delete": { method: "DELETE", path: "/v1/warehouse/config/items/{area}/{group}/{key}", pathParams: ["area", "group", "key"], queryParams: ["comment", "if_revision"], body: null, idempotencyKey: true, streams: false },
@@ -12457,6 +12721,9 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-rates-get": { method: "GET", path: "/v1/mq/queues/{queue}/rates", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: false, streams: false },
   "mq-redrive": { method: "POST", path: "/v1/mq/queues/{queue}/dead/redrive", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-reply": { method: "POST", path: "/v1/mq/replies", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-restore-binding": { method: "POST", path: "/v1/mq/restore/binding", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-restore-messages": { method: "POST", path: "/v1/mq/restore/messages", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-restore-queue": { method: "POST", path: "/v1/mq/restore/queue", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-seek": { method: "POST", path: "/v1/mq/queues/{queue}/seek", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-send": { method: "POST", path: "/v1/mq/topics/{topic}/publish", pathParams: ["topic"], queryParams: ["key", "id", "priority", "ttl", "reply_to", "producer", "delay", "at"], body: "raw", idempotencyKey: true, streams: false },
   "mq-settle": { method: "POST", path: "/v1/mq/queues/{queue}/receipts/{action}", pathParams: ["queue", "action"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12563,6 +12830,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "system-clients-refuse": { method: "POST", path: "/v1/system/clients/refuse", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-cluster": { method: "GET", path: "/v1/system/cluster", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-compare-hashes": { method: "POST", path: "/v1/system/cluster/hashes", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "system-handover": { method: "POST", path: "/v1/system/cluster/handover", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-history": { method: "GET", path: "/v1/system/history", pathParams: [], queryParams: ["node", "series", "cluster", "since", "step"], body: null, idempotencyKey: false, streams: false },
   "system-invite": { method: "POST", path: "/v1/system/cluster/invitations", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-leader-transfer": { method: "POST", path: "/v1/system/cluster/leader", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12571,6 +12839,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "system-member-promote": { method: "POST", path: "/v1/system/cluster/members/{id}/promote", pathParams: ["id"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-member-remove": { method: "DELETE", path: "/v1/system/cluster/members/{id}", pathParams: ["id"], queryParams: ["force"], body: null, idempotencyKey: true, streams: false },
   "system-node": { method: "GET", path: "/v1/system/node", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
+  "system-resume": { method: "POST", path: "/v1/system/cluster/resume", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "system-search": { method: "GET", path: "/v1/search", pathParams: [], queryParams: ["q", "kinds", "names", "limit"], body: null, idempotencyKey: false, streams: false },
   "system-security": { method: "GET", path: "/v1/system/cluster/security", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-security-change": { method: "POST", path: "/v1/system/cluster/security", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12718,7 +12987,9 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "authorities": {  },
   "backup-list": { "node": "" },
   "backup-save": { "allow_incomplete": "", "node": "" },
+  "backup-status": { "node": "" },
   "backup-take": { "node": "", "stale": "", "no_streams": "", "allow_incomplete": "", "consistency": "" },
+  "backup-upload": { "allow_incomplete": "", "node": "" },
   "config-clone": { "comment": "", "draft": "", "dry_run": "", "from_area": "", "from_group": "", "if_exists": "", "keys": "", "to_area": "", "to_group": "" },
   "config-compare": { "left_area": "", "left_group": "", "right_area": "", "right_group": "", "effective": "", "diff": "", "stale": "", "consistency": "" },
   "config-delete": { "area": "", "group": "", "key": "", "comment": "", "if_revision": "" },
@@ -12831,6 +13102,11 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-rates-get": { "queue": "", "group": "" },
   "mq-redrive": { "queue": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
   "mq-reply": { "data": "", "headers": "", "reply_to": "", "text": "" },
+  "mq-restore-binding": { "arguments": "", "key": "", "queue": "", "topic": "" },
+  "BackupMessage": { "message": "", "record": "" },
+  "mq-restore-messages": { "created": "", "dropped": "", "dry_run": "", "group": "", "list": "", "messages": "BackupMessage", "offset": "", "queue": "", "source": "" },
+  "AMQPDeclaration": { "arguments": "", "auto_delete": "", "durable": "", "imported": "", "policy": "" },
+  "mq-restore-queue": { "ack_wait": "", "amqp": "AMQPDeclaration", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "queue": "", "ttl": "", "when_full": "" },
   "mq-seek": { "queue": "", "group": "", "id": "", "time": "", "topic": "" },
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
   "mq-settle": { "queue": "", "action": "", "delay": "", "reason": "", "receipts": "" },
@@ -12974,6 +13250,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "system-clients-refuse": { "address": "", "for": "", "name": "", "node": "" },
   "system-cluster": {  },
   "system-compare-hashes": { "content": "" },
+  "system-handover": { "force": "", "node": "", "undo": "" },
   "system-history": { "node": "", "series": "", "cluster": "", "since": "", "step": "" },
   "system-invite": { "host": "", "id": "", "ttl": "" },
   "system-leader-transfer": { "to": "" },
@@ -12982,6 +13259,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "system-member-promote": { "id": "", "caught_up": "" },
   "system-member-remove": { "id": "", "force": "" },
   "system-node": { "node": "" },
+  "system-resume": {  },
   "system-search": { "q": "", "kinds": "", "names": "", "limit": "" },
   "system-security": {  },
   "system-security-change": { "by_hand": "", "certificate": "", "change": "", "keep_old": "", "key": "", "self_signed": "" },

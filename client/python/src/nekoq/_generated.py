@@ -86,6 +86,19 @@ class AMQPBinding(TypedDict):
     """direct matches the key literally, fanout matches every message, topic has the wildcards * and #, and headers matches the arguments."""
 
 
+class AMQPDeclaration(TypedDict):
+    arguments: NotRequired[str]
+    """Field table of the declared arguments, in base64."""
+    auto_delete: NotRequired[bool]
+    """Whether it is deleted when its last AMQP consumer leaves."""
+    durable: NotRequired[bool]
+    """Whether it was declared durable."""
+    imported: NotRequired[bool]
+    """Whether it was migrated from RabbitMQ."""
+    policy: NotRequired[str]
+    """Field table of the arguments from RabbitMQ's policies, in base64."""
+
+
 class AMQPListener(TypedDict):
     address: NotRequired[str]
     """Address that clients connect to. Absent if the listener is off."""
@@ -763,6 +776,42 @@ class Backfill(TypedDict):
     """Scheduled times in the period, at most 1000. They run one at a time unless the job allows concurrent runs."""
 
 
+class BackupMessage(TypedDict):
+    message: NotRequired[str]
+    """Key, headers and body, in base64. A dry run needs none."""
+    record: NotRequired[str]
+    """ID, topic, times and delivery history, in base64."""
+
+
+class BackupStatus(TypedDict):
+    cluster_id: str
+    """ID under which the cluster's backups are stored."""
+    continuous: bool
+    """Whether the log is uploaded between full backups."""
+    dir: str
+    """The node's backup.dir; empty if none is configured."""
+    error: NotRequired[str]
+    """Why the last upload or backup failed."""
+    gap: bool
+    """Whether the uploaded log lacks entries, so that its end can be restored only after the next full backup."""
+    key: NotRequired[str]
+    """ID of the cluster key that encrypts new uploads."""
+    lag: str
+    """How long the upload of the log has been behind; 0s while it keeps up."""
+    last_full: NotRequired[str]
+    """Time of the last successful full backup."""
+    node: str
+    """ID of the responding node."""
+    periods: list[Period]
+    """Periods that can be restored from the URL, or else the backups in the directory; the newest 1,000, oldest first."""
+    site: Literal["active", "held", "handing_over", "handed_over", "replaced"]
+    """Mode of the cluster. A held cluster takes no backups."""
+    uploaded_index: int
+    """Index of the last uploaded log entry."""
+    url: str
+    """The node's backup.url; empty if none is configured."""
+
+
 BackupStream = TypedDict("BackupStream", {  # noqa: RUF100, UP013
     "bytes": "int",
     "messages": "int",
@@ -1092,6 +1141,8 @@ class Cluster(TypedDict):
     nodes: list[Node]
     quorum: Quorum
     seen_from: str
+    site: NotRequired[Literal["active", "held", "handing_over", "handed_over", "replaced"]]
+    """Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients."""
     streams: NotRequired[Streams]
     term: int
 
@@ -2101,6 +2152,15 @@ class HTTPTarget(TypedDict):
     """Status codes that count as success, such as 200 or 2xx. Default 2xx."""
     url: str
     """URL template. With service, use the service name as the host: http://orders/close."""
+
+
+class HandoverRequest(TypedDict):
+    force: NotRequired[bool]
+    """With undo: serve again although the store cannot be reached. The standby must not be promoted."""
+    node: NotRequired[str]
+    """ID of the node that should respond. Defaults to the node that receives the request."""
+    undo: NotRequired[bool]
+    """Serve again, unless the standby was promoted."""
 
 
 class HashReport(TypedDict):
@@ -3528,6 +3588,8 @@ class Manifest(TypedDict):
     """IDs of the cluster keys that encrypt the secrets in the backup."""
     cluster_version: int
     """Cluster version that a binary must support to restore the backup."""
+    continuous: NotRequired[bool]
+    """Whether the log is uploaded beside this backup."""
     left_out: NotRequired[list[str]]
     """JetStream streams that are missing because none of their nodes responded."""
     left_out_other: NotRequired[list[str]]
@@ -4513,6 +4575,13 @@ Pending = TypedDict("Pending", {  # noqa: RUF100, UP013
 })
 
 
+Period = TypedDict("Period", {  # noqa: RUF100, UP013
+    "from": "str",
+    "full_backups": "int",
+    "to": "str",
+})
+
+
 class Pipeline(TypedDict):
     backlog: NotRequired[int]
     """Records that wait in a queue or Kafka topic."""
@@ -5178,6 +5247,68 @@ class RestartSpec(TypedDict):
     """Restart after this many failed checks in a row. By default failed checks only take the instance out of discovery."""
 
 
+class RestoreBindingRequest(TypedDict):
+    arguments: NotRequired[str]
+    """Field table of the arguments, in base64."""
+    key: NotRequired[str]
+    """Binding key, in base64."""
+    queue: str
+    """Name of the queue."""
+    topic: str
+    """Name of the topic."""
+
+
+RestoreMessagesRequest = TypedDict("RestoreMessagesRequest", {  # noqa: RUF100, UP013
+    "created": "NotRequired[int]",
+    "dropped": "NotRequired[int]",
+    "dry_run": "NotRequired[bool]",
+    "group": "NotRequired[str]",
+    "list": "Literal['queued', 'delayed', 'dead']",
+    "messages": "list[BackupMessage]",
+    "offset": "NotRequired[int]",
+    "queue": "str",
+    "source": "NotRequired[int]",
+})
+
+
+class RestoreQueueRequest(TypedDict):
+    ack_wait: NotRequired[str]
+    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    amqp: NotRequired[AMQPDeclaration]
+    """Set if an AMQP client declared the queue."""
+    back_off: NotRequired[list[str]]
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    dead_letters: NotRequired[Literal["keep", "drop"]]
+    """Whether dead letters are kept or dropped. Default keep."""
+    dead_max_bytes: NotRequired[int]
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    dead_max_messages: NotRequired[int]
+    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    dead_retention: NotRequired[str]
+    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    description: NotRequired[str]
+    """Free-text description. Maximum 256 bytes."""
+    groups: NotRequired[dict[str, bool]]
+    """Whether each consumer group is paused, by its name."""
+    max_bytes: NotRequired[int]
+    """Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."""
+    max_deliveries: NotRequired[int]
+    """Number of deliveries after which a message becomes a dead letter. Default 16."""
+    max_messages: NotRequired[int]
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    queue: str
+    """Name of the queue."""
+    ttl: NotRequired[str]
+    """Time after which an undelivered message expires."""
+    when_full: NotRequired[Literal["refuse", "drop_oldest"]]
+    """Overflow behaviour when a publish would exceed a limit. Default refuse."""
+
+
+class RestoredMessages(TypedDict):
+    outcomes: list[str]
+    """For each message: restored, missing (a dry run, or no room), present, consumed or cancelled."""
+
+
 class Result(TypedDict):
     results: list[OperationResult]
     """Result of each operation that ran, in order."""
@@ -5196,6 +5327,11 @@ class ResultList(TypedDict):
     """Token for the next page. Absent on the last page."""
     results: list[HostsResult]
     """Results in the order of the hosts' names."""
+
+
+class Resumed(TypedDict):
+    was_held: bool
+    """False if the cluster was already active."""
 
 
 class Retry(TypedDict):
@@ -7903,6 +8039,15 @@ class BackupSaveInput(TypedDict):
 BackupSaveOutput: TypeAlias = File
 
 
+class BackupStatusInput(TypedDict):
+    """Get the lag of the backups, and the periods that can be restored."""
+    node: NotRequired[str]
+    """ID of the node that should respond. Defaults to the node that receives the request."""
+
+
+BackupStatusOutput: TypeAlias = BackupStatus
+
+
 class BackupTakeInput(TypedDict):
     """Download an online backup."""
     node: NotRequired[str]
@@ -7918,6 +8063,17 @@ class BackupTakeInput(TypedDict):
 
 
 BackupTakeOutput: TypeAlias = bytes
+
+
+class BackupUploadInput(TypedDict):
+    """Upload a full backup to backup.url."""
+    allow_incomplete: NotRequired[bool]
+    """Accept a backup that lacks streams or packages which cannot be reached. By default it is rejected."""
+    node: NotRequired[str]
+    """ID of the node that should respond. Defaults to the node that receives the request."""
+
+
+BackupUploadOutput: TypeAlias = File
 
 
 class ConfigCloneInput(TypedDict):
@@ -9465,6 +9621,74 @@ class MqReplyInput(TypedDict):
 
 
 MqReplyOutput: TypeAlias = None
+
+
+class MqRestoreBindingInput(TypedDict):
+    """Create an AMQP binding from a backup."""
+    arguments: NotRequired[str]
+    """Field table of the arguments, in base64."""
+    key: NotRequired[str]
+    """Binding key, in base64."""
+    queue: str
+    """Name of the queue."""
+    topic: str
+    """Name of the topic."""
+
+
+MqRestoreBindingOutput: TypeAlias = None
+
+
+MqRestoreMessagesInput = TypedDict("MqRestoreMessagesInput", {  # noqa: RUF100, UP013
+    "created": "NotRequired[int]",
+    "dropped": "NotRequired[int]",
+    "dry_run": "NotRequired[bool]",
+    "group": "NotRequired[str]",
+    "list": "Literal['queued', 'delayed', 'dead']",
+    "messages": "list[BackupMessage]",
+    "offset": "NotRequired[int]",
+    "queue": "str",
+    "source": "NotRequired[int]",
+})
+
+
+MqRestoreMessagesOutput: TypeAlias = RestoredMessages
+
+
+class MqRestoreQueueInput(TypedDict):
+    """Create a queue from a backup."""
+    ack_wait: NotRequired[str]
+    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    amqp: NotRequired[AMQPDeclaration]
+    """Set if an AMQP client declared the queue."""
+    back_off: NotRequired[list[str]]
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    dead_letters: NotRequired[Literal["keep", "drop"]]
+    """Whether dead letters are kept or dropped. Default keep."""
+    dead_max_bytes: NotRequired[int]
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    dead_max_messages: NotRequired[int]
+    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    dead_retention: NotRequired[str]
+    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    description: NotRequired[str]
+    """Free-text description. Maximum 256 bytes."""
+    groups: NotRequired[dict[str, bool]]
+    """Whether each consumer group is paused, by its name."""
+    max_bytes: NotRequired[int]
+    """Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."""
+    max_deliveries: NotRequired[int]
+    """Number of deliveries after which a message becomes a dead letter. Default 16."""
+    max_messages: NotRequired[int]
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    queue: str
+    """Name of the queue."""
+    ttl: NotRequired[str]
+    """Time after which an undelivered message expires."""
+    when_full: NotRequired[Literal["refuse", "drop_oldest"]]
+    """Overflow behaviour when a publish would exceed a limit. Default refuse."""
+
+
+MqRestoreQueueOutput: TypeAlias = None
 
 
 class MqSeekInput(TypedDict):
@@ -11114,6 +11338,19 @@ class SystemCompareHashesInput(TypedDict):
 SystemCompareHashesOutput: TypeAlias = HashReport
 
 
+class SystemHandoverInput(TypedDict):
+    """Hand the cluster over to its standby, or undo that."""
+    force: NotRequired[bool]
+    """With undo: serve again although the store cannot be reached. The standby must not be promoted."""
+    node: NotRequired[str]
+    """ID of the node that should respond. Defaults to the node that receives the request."""
+    undo: NotRequired[bool]
+    """Serve again, unless the standby was promoted."""
+
+
+SystemHandoverOutput: TypeAlias = BackupStatus
+
+
 class SystemHistoryInput(TypedDict):
     """Get a node's metrics for the last hour."""
     node: NotRequired[str]
@@ -11211,6 +11448,13 @@ class SystemNodeInput(TypedDict):
 
 
 SystemNodeOutput: TypeAlias = Self
+
+
+class SystemResumeInput(TypedDict):
+    """Let a restored cluster act on other systems."""
+
+
+SystemResumeOutput: TypeAlias = Resumed
 
 
 class SystemSearchInput(TypedDict):
@@ -12037,7 +12281,9 @@ OPERATIONS: dict[str, OperationInfo] = {
     "authorities": OperationInfo("GET", "/.well-known/nekoq-ca.pem", (), (), None, False, False),
     "backup-list": OperationInfo("GET", "/v1/system/backups", (), ("node",), None, False, False),
     "backup-save": OperationInfo("POST", "/v1/system/backups", (), (), "json", True, False),
+    "backup-status": OperationInfo("GET", "/v1/system/backups/status", (), ("node",), None, False, False),
     "backup-take": OperationInfo("GET", "/v1/system/backup", (), ("node", "stale", "no_streams", "allow_incomplete", "consistency"), None, False, False),
+    "backup-upload": OperationInfo("POST", "/v1/system/backups/upload", (), (), "json", True, False),
     "config-clone": OperationInfo("POST", "/v1/warehouse/config/clone", (), (), "json", True, False),
     "config-compare": OperationInfo("GET", "/v1/warehouse/config/compare", (), ("left_area", "left_group", "right_area", "right_group", "effective", "diff", "stale", "consistency"), None, False, False),
     "config-delete": OperationInfo("DELETE", "/v1/warehouse/config/items/{area}/{group}/{key}", ("area", "group", "key"), ("comment", "if_revision"), None, True, False),
@@ -12142,6 +12388,9 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-rates-get": OperationInfo("GET", "/v1/mq/queues/{queue}/rates", ("queue",), ("group",), None, False, False),
     "mq-redrive": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/redrive", ("queue",), (), "json", True, False),
     "mq-reply": OperationInfo("POST", "/v1/mq/replies", (), (), "json", True, False),
+    "mq-restore-binding": OperationInfo("POST", "/v1/mq/restore/binding", (), (), "json", True, False),
+    "mq-restore-messages": OperationInfo("POST", "/v1/mq/restore/messages", (), (), "json", True, False),
+    "mq-restore-queue": OperationInfo("POST", "/v1/mq/restore/queue", (), (), "json", True, False),
     "mq-seek": OperationInfo("POST", "/v1/mq/queues/{queue}/seek", ("queue",), (), "json", True, False),
     "mq-send": OperationInfo("POST", "/v1/mq/topics/{topic}/publish", ("topic",), ("key", "id", "priority", "ttl", "reply_to", "producer", "delay", "at"), "raw", True, False),
     "mq-settle": OperationInfo("POST", "/v1/mq/queues/{queue}/receipts/{action}", ("queue", "action"), (), "json", True, False),
@@ -12248,6 +12497,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "system-clients-refuse": OperationInfo("POST", "/v1/system/clients/refuse", (), (), "json", True, False),
     "system-cluster": OperationInfo("GET", "/v1/system/cluster", (), (), None, False, False),
     "system-compare-hashes": OperationInfo("POST", "/v1/system/cluster/hashes", (), (), "json", True, False),
+    "system-handover": OperationInfo("POST", "/v1/system/cluster/handover", (), (), "json", True, False),
     "system-history": OperationInfo("GET", "/v1/system/history", (), ("node", "series", "cluster", "since", "step"), None, False, False),
     "system-invite": OperationInfo("POST", "/v1/system/cluster/invitations", (), (), "json", True, False),
     "system-leader-transfer": OperationInfo("POST", "/v1/system/cluster/leader", (), (), "json", True, False),
@@ -12256,6 +12506,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "system-member-promote": OperationInfo("POST", "/v1/system/cluster/members/{id}/promote", ("id",), (), "json", True, False),
     "system-member-remove": OperationInfo("DELETE", "/v1/system/cluster/members/{id}", ("id",), ("force",), None, True, False),
     "system-node": OperationInfo("GET", "/v1/system/node", (), ("node",), None, False, False),
+    "system-resume": OperationInfo("POST", "/v1/system/cluster/resume", (), (), None, True, False),
     "system-search": OperationInfo("GET", "/v1/search", (), ("q", "kinds", "names", "limit"), None, False, False),
     "system-security": OperationInfo("GET", "/v1/system/cluster/security", (), (), None, False, False),
     "system-security-change": OperationInfo("POST", "/v1/system/cluster/security", (), (), "json", True, False),

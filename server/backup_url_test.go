@@ -494,6 +494,9 @@ func TestALocalSwitchUploadsFullBackups(t *testing.T) {
 		require.Equal(t, "saved", u.valueAt(recovery.Moment{At: at}))
 		require.Contains(t, u.warned(), "there is no log after the full backup")
 
+		_, metrics := request(t, "GET", u.first.Config.HTTP.Listen, "/metrics", "")
+		require.Contains(t, metrics, fmt.Sprintf(`nekoq_backup_last_success_timestamp_seconds{target="url"} %g`, float64(u.status().LastFull.Unix())))
+
 		// A held copy with the same settings stores nothing, and afterwards does so under its own ID.
 		restored, err := u.restore(recovery.Moment{})
 		require.NoError(t, err)

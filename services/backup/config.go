@@ -40,6 +40,8 @@ func (c Config) Validate() []error {
 	if c.URL != "" {
 		want := objectstore.Check(c.URL)
 		problems.Want(want == "", "url", objectstore.Redact(c.URL), want)
+	}
+	if c.URL != "" || c.KeepFor != 0 {
 		problems.Time("keep_for", c.KeepFor, time.Minute, 366*24*time.Hour)
 	}
 	return problems

@@ -34,6 +34,11 @@ func TestBackupCommands(t *testing.T) {
 	says(0, "revisions resume at", "restore", file, "--data-dir", data)
 	says(exit.Error, "not empty", "restore", file, "--data-dir", data)
 	says(0, "has no backup directory", "backup", "list")
+	says(0, "none: set backup.url", "backup", "status")
+	says(0, "runs its jobs, webhooks", "restore", file, "--data-dir", t.TempDir())
+	says(0, "the copy is held", "restore", file, "--data-dir", t.TempDir(), "--hold")
+	says(exit.Error, "the backup has no CA", "restore", file, "--data-dir", t.TempDir(), "--keep-ca")
+	require.Contains(t, run(t, s, "restore", file, "--data-dir", t.TempDir(), "--at", "1m").errOut, "--at needs a URL")
 
 	whole, err := os.ReadFile(file)
 	require.NoError(t, err)

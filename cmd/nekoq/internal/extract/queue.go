@@ -152,7 +152,9 @@ func (r *Run) copyList(ctx context.Context, past *mq.PastQueue, group, list, kin
 		missing.Action, missing.Reason = Skip, fmt.Sprintf("the queue is full at %s; consume some or raise its limit, and run the command again", firstMissing)
 	}
 	for _, item := range []Item{
-		{Create, kind, name, counts["restored"], ""}, missing, {Unchanged, kind, name, counts["present"], ""},
+		{Create, kind, name, counts["restored"], ""},
+		missing,
+		{Unchanged, kind, name, counts["present"], ""},
 		{Consumed, kind, name, counts["consumed"], ""},
 	} {
 		if item.Count > 0 {

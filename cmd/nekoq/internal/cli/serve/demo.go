@@ -16,6 +16,7 @@ import (
 var demoSettings = map[string]string{
 	"node.data_dir":               "",
 	"backup.dir":                  "",
+	"backup.url":                  "",
 	"traces.forward_endpoint":     "",
 	"traces.forward_only":         "false",
 	"traces.max_disk_bytes":       "67108864",

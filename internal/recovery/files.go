@@ -77,7 +77,9 @@ func (f *Files) withState(dir string, mode state.Mode, fn func(*state.Machine) e
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	m, err := state.Open(state.Options{
-		Path: filepath.Join(dir, stateFile), Registry: f.Registry, Mode: mode, Config: state.Config{CloseTimeout: time.Minute}, OnStorage: cancel,
+		Path: filepath.Join(dir, stateFile), Registry: f.Registry, Mode: mode, OnStorage: cancel,
+		// A replay outruns the disk, so it always uses all the memory that it may.
+		Config: state.Config{FlushBytes: 8 << 20, MaxLagBytes: 16 << 20, CloseTimeout: time.Minute},
 	})
 	if errs.Has(err, errs.Corrupt) {
 		return errs.New(errs.Corrupt, "the state file in %s is damaged; restore or follow the backup in an empty directory", dir).Wrap(err)

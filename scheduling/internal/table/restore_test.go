@@ -31,6 +31,7 @@ func TestRestoreKeepsWhatIsKnownOfRuns(t *testing.T) {
 		return m
 	}
 	restore := func(m *meter.Machine, r state.Restoration) (open map[uint32]uint8, first *Plan) {
+		m.Upgrade()
 		r.Taken, r.Now = time.UnixMilli(int64(m.Now)), time.UnixMilli(int64(m.Now)).Add(time.Hour)
 		_, err := m.FinishRestore(r, 0)
 		require.NoError(t, err)

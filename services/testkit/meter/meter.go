@@ -17,7 +17,6 @@ type Machine struct {
 	Now uint64 // time of the next command, Unix milliseconds
 
 	tb      testing.TB
-	index   uint64
 	counter *counter
 }
 
@@ -44,9 +43,9 @@ func (m *Machine) Upgrade() {
 // Try applies a command, and returns its result and the bytes of the keys and values that it wrote.
 func (m *Machine) Try(kind command.Kind, payload []byte) (result state.Result, written int) {
 	m.tb.Helper()
-	m.index++
+	applied, _ := m.Applied()
 	m.counter.bytes = 0
-	results, err := m.ApplyEntry(m.index, 1,
+	results, err := m.ApplyEntry(applied+1, 1,
 		command.AppendBatch(nil, []command.Command{{Kind: kind, Time: int64(m.Now) * 1e6, Actor: "test:meter", Payload: payload}}))
 	require.NoError(m.tb, err)
 	return results[0], m.counter.bytes

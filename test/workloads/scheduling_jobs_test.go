@@ -246,7 +246,7 @@ func jobDependencies(w *jobSite) {
 }
 
 func jobConcurrency(w *jobSite) {
-	spec := shell("sleep 600")
+	spec := shell("exec sleep 600")
 	spec.Concurrency = api.Forbid
 	w.set("one", spec)
 	first := call(w, &api.RunJob, &api.RunJobRequest{Job: "one"}).ID
@@ -272,7 +272,7 @@ func jobConcurrency(w *jobSite) {
 }
 
 func jobKill(w *jobSite) {
-	w.set("endless", shell("sleep 600"))
+	w.set("endless", shell("exec sleep 600"))
 	run := call(w, &api.RunJob, &api.RunJobRequest{Job: "endless"}).ID
 	w.awaits(run, func(r *api.Run) bool { return r.State == api.Running })
 	call(w, &api.KillRun, &api.KillRequest{Run: run})
@@ -418,7 +418,7 @@ func jobTransaction(w *jobSite) {
 
 func jobLimits(w *jobSite) {
 	call(w, &api.SetLimit, &api.Limit{Limit: "database", Most: 1})
-	spec := shell("sleep 600")
+	spec := shell("exec sleep 600")
 	spec.Limits, spec.Concurrency = []string{"database"}, api.Allow
 	w.set("heavy", spec)
 	one := call(w, &api.RunJob, &api.RunJobRequest{Job: "heavy"}).ID

@@ -229,6 +229,36 @@ func TestARestoreEndsAtTheChosenWrite(t *testing.T) {
 	})
 }
 
+func TestARestoreOmitsLaterWritesWhicheverSegmentHasThem(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		u := startUploading(t, 1)
+		u.putUploaded("earlier")
+		_, afterFirst := u.put("first")
+		u.putUploaded("second")
+		path := u.newest("log")
+		u.first.Stop()
+
+		var both backuprepo.Segment
+		_, err := u.repo.Scan(t.Context(), func(s backuprepo.Segment) {
+			if strings.HasSuffix(path, s.Name()) {
+				both = s
+			}
+		})
+		require.NoError(t, err)
+		content, err := u.repo.GetSegment(t.Context(), both)
+		require.NoError(t, err)
+
+		// The leader read its clock before both writes, and the log after them.
+		heartbeat := backuprepo.Segment{First: both.Last + 1, Last: both.Last, Time: both.Time}
+		both.Time = afterFirst.Add(-5 * time.Millisecond)
+		require.NoError(t, os.Remove(path))
+		require.NoError(t, u.repo.PutSegment(t.Context(), both, &content))
+		require.NoError(t, u.repo.PutSegment(t.Context(), heartbeat, &backuprepo.Content{}))
+
+		require.Equal(t, "first", u.valueAt(recovery.Moment{At: afterFirst}))
+	})
+}
+
 func TestAnUnusableObjectIsNamedWithTheLastGoodMoment(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		u := startUploading(t, 1)

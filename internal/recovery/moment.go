@@ -57,9 +57,7 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 		rt.startFrom(func(b backuprepo.Base) bool { return b.Revision < at.BeforeRevision })
 	case !at.At.IsZero():
 		rt.startFrom(func(b backuprepo.Base) bool { return !b.Time.After(at.At) && (span == 0 || b.Index <= spanning.Last) })
-		rt.limit = limit{from: spanning.First, last: spanning.Last, stop: func(cmd *command.Command, _ uint64) bool {
-			return cmd.Time > at.At.UnixNano()
-		}}
+		rt.limit = limit{last: spanning.Last, stop: stopAfter(at.At, spanning)}
 	}
 	if len(rt.bases) == 0 {
 		return rt, r.tooEarly(&catalog)
@@ -111,8 +109,18 @@ func (rt *route) startFrom(earlyEnough func(backuprepo.Base) bool) {
 	}
 }
 
-func stopAtRevision(last uint64) func(*command.Command, uint64) bool {
-	return func(_ *command.Command, revision uint64) bool { return revision >= last }
+func stopAtRevision(last uint64) stopFunc {
+	return func(_ *command.Command, _, revision uint64) bool { return revision >= last }
+}
+
+// stopAfter stops at the first command after a time. That may precede the spanning segment, because a segment
+// can have writes that are later than its name says. A command that precedes it and yet is later than
+// the whole segment was stamped by a clock that was ahead.
+func stopAfter(at time.Time, spanning backuprepo.Segment) stopFunc {
+	end := spanning.Time.Add(time.Millisecond).UnixNano() // names round down
+	return func(cmd *command.Command, index, _ uint64) bool {
+		return cmd.Time > at.UnixNano() && (index >= spanning.First || cmd.Time < end)
+	}
 }
 
 func describePeriods(periods []api.Period) string {
@@ -136,8 +144,8 @@ func (r *replayer) travel(ctx context.Context, rt route, streamsDir string, out 
 	}
 
 	to, beforeLast := rt.limit, uint64(0) // the revision before the last applied command
-	to.stop = func(cmd *command.Command, revision uint64) bool {
-		if rt.limit.stop != nil && rt.limit.stop(cmd, revision) {
+	to.stop = func(cmd *command.Command, index, revision uint64) bool {
+		if rt.limit.stop != nil && rt.limit.stop(cmd, index, revision) {
 			return true
 		}
 		beforeLast = revision

@@ -33,11 +33,12 @@ type replayer struct {
 
 // limit says where a replay ends.
 type limit struct {
-	last uint64 // it ends with the segment that reaches this index
-	// stop, if set, ends it before a command of an entry at or after the index from.
-	stop func(cmd *command.Command, revision uint64) bool
-	from uint64
+	last uint64   // it ends with the segment that reaches this index
+	stop stopFunc // may be nil
 }
+
+// stopFunc reports whether a replay ends before a command, given the index of its entry and the store revision before it.
+type stopFunc func(cmd *command.Command, index, revision uint64) bool
 
 var wholeLog = limit{last: math.MaxUint64}
 
@@ -194,7 +195,7 @@ func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
 
 	for _, e := range d.content.Entries {
 		stop := func(cmd *command.Command, revision uint64) bool {
-			return to.stop != nil && e.Index >= to.from && to.stop(cmd, revision)
+			return to.stop != nil && to.stop(cmd, e.Index, revision)
 		}
 		// Indexes retain parts of an entry, which must not keep the whole segment in memory.
 		switch stopped, err := r.machine.ApplyUntil(e.Index, e.Term, bytes.Clone(e.Data), stop); {

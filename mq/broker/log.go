@@ -107,13 +107,19 @@ const (
 	startupGrace = 30 * time.Second
 )
 
+// catchingUp matches the warnings of a readiness check that meets a server between its first contact with the leader and its first entry.
+var catchingUp = regexp.MustCompile(`^RAFT \[\w+ - _meta_\] (?:Falling behind in health check|Health check OK)`)
+
 // isStartupNoise reports whether nats-server warns of something that is normal while nodes start one
 // after another. It repeats each of these warnings if the condition lasts.
 func (l *logger) isStartupNoise(text string) bool {
 	if strings.HasPrefix(text, "Error trying to connect to route (attempt 1)") {
 		return true
 	}
-	return time.Since(l.started) < startupGrace && slices.Contains([]string{
+	if time.Since(l.started) >= startupGrace {
+		return false
+	}
+	return catchingUp.MatchString(text) || slices.Contains([]string{
 		"Waiting for routing to be established...",
 		"JetStream has not established contact with a meta leader",
 		"JetStream is not current with the meta leader",

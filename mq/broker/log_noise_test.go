@@ -22,11 +22,14 @@ func warns(l *logger, log func(string, ...any), format string, v ...any) bool {
 func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
 	const (
 		noLeader  = "JetStream has not established contact with a meta leader"
+		behind    = "RAFT [BXScrY9i - _meta_] Falling behind in health check, processed %d < leader index %d"
 		noRoute   = "Error trying to connect to route (attempt %v): %v"
 		handshake = "10.0.0.2:9312 - rid:9 - TLS %s handshake error: %v%s"
 	)
 	l := &logger{started: time.Now().Add(time.Hour)}
 	require.False(t, warns(l, l.Warnf, "%s", noLeader))
+	require.False(t, warns(l, l.Warnf, behind, 0, 3))
+	require.False(t, warns(l, l.Warnf, "RAFT [BXScrY9i - _meta_] Health check OK, no longer falling behind"))
 	require.False(t, warns(l, l.Errorf, handshake, "route", io.EOF, ""))
 	require.False(t, warns(l, l.Errorf, noRoute, 1, "connection refused"))
 	require.True(t, warns(l, l.Errorf, noRoute, 30, "connection refused"))
@@ -35,6 +38,7 @@ func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
 	l.started = time.Now().Add(-startupGrace)
 	l.hangups.first, l.hangups.last = l.started, time.Now().Add(time.Hour)
 	require.True(t, warns(l, l.Warnf, "%s", noLeader))
+	require.True(t, warns(l, l.Warnf, behind, 0, 3))
 	require.True(t, warns(l, l.Errorf, handshake, "route", io.EOF, ""))
 }
 

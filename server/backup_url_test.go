@@ -424,6 +424,21 @@ func TestAnOutageOfTheStoreIsReportedAndLosesNothing(t *testing.T) {
 	})
 }
 
+func TestANewLeaderMissesWhatThePreviousOneUploaded(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		u := startUploading(t, 3)
+		u.putUploaded("before")
+		time.Sleep(10 * time.Second)
+		u.outage()
+		u.cluster.Leader().Stop()
+		time.Sleep(10 * time.Second)
+		require.NoDirExists(t, u.dir)
+
+		require.NoError(t, os.Mkdir(u.dir, 0o700))
+		wait.For(t, "the loss is reported", func() bool { return slices.Contains(backupNotices(t, u.c), "backup_lost") })
+	})
+}
+
 // makeGap writes while the backup is off, so that the log is trimmed. It returns a time in the gap.
 func (u *uploading) makeGap() time.Time {
 	restart := func(url string) {

@@ -226,4 +226,6 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 	return b.wrap(ctx, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
 }
 
+func (b *bucket) Prepare() {}
+
 func (b *bucket) Close() { b.transport.CloseIdleConnections() }

@@ -47,6 +47,12 @@ func (d *directory) checkRoot() error {
 	return nil
 }
 
+func (d *directory) Prepare() {
+	if d.checkRoot() == nil && makeDir(d.root) == nil { // otherwise Put reports the error
+		d.existed.Store(true)
+	}
+}
+
 func (d *directory) Put(_ context.Context, name string, content io.Reader, _ int64) error {
 	if err := d.checkRoot(); err != nil {
 		return err

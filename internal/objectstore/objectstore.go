@@ -28,6 +28,8 @@ type Store interface {
 	Dirs(ctx context.Context) ([]string, error)
 	// Delete ignores an object that does not exist.
 	Delete(ctx context.Context, name string) error
+	// Prepare creates a directory that does not exist yet. From then on, its absence is an outage.
+	Prepare()
 	// Close closes idle connections.
 	Close()
 }

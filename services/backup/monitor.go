@@ -144,7 +144,7 @@ func (s *Service) progressNotices(ctx context.Context) (all []console.Notice) {
 	if s.uploader != nil && s.uploader.LostObjects() {
 		add(console.Notice{
 			Code: "backup_lost", Text: "Node " + status.Node + " has found that uploaded backups have disappeared from the store",
-			Remedy: "Check that the store is mounted, and that nothing else deletes its objects. This notice ends after an hour",
+			Remedy: "Check that all nodes have the same store mounted, and that nothing else deletes its objects. This notice ends after an hour",
 		})
 	}
 	if status.Gap {

@@ -85,8 +85,7 @@ func (f *fullUploader) list(ctx context.Context) error {
 		return err
 	}
 	if lost {
-		f.Logger.Error("backup: uploaded objects have disappeared from the store; earlier moments may be lost")
-		f.lostAt.Store(new(time.Now()))
+		f.reportLoss()
 	}
 
 	if lost || time.Since(f.listedAt) >= listInterval {

@@ -120,6 +120,9 @@ func (l *logUploader) findPosition(ctx context.Context) error {
 		case back >= applied:
 			l.position, l.positioned, l.afterGap = applied, true, true
 		}
+		if l.positioned && last.Last < l.uploaded.Load() {
+			l.reportLoss() // of what the previous leader had uploaded
+		}
 	}
 	return nil
 }

@@ -123,6 +123,7 @@ func (u *Uploader) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer u.Store.Close()
 	defer wg.Wait()
+	u.Store.Prepare() // also on a follower, which may first lead during an outage
 	if u.Log != nil {
 		wg.Go(func() { leader.Every(ctx, u.Clock, pollInterval, func() { u.retainLog(ctx) }) })
 	}
@@ -173,7 +174,7 @@ type term struct {
 	full     fullUploader
 }
 
-// lead uploads until ctx ends. A held cluster does not touch the store.
+// lead uploads until ctx ends. A held cluster stores nothing.
 func (u *Uploader) lead(ctx context.Context) {
 	waiting := leader.Loop{Clock: u.Clock, Interval: uploadInterval}
 	waiting.Run(ctx, func(leader.Wakeup) leader.Next {
@@ -266,6 +267,11 @@ func (u *Uploader) Failure() error {
 		return err // a standby may have been promoted
 	}
 	return cmp.Or(u.failures[takingFull], u.failures[uploadingPackages])
+}
+
+func (u *Uploader) reportLoss() {
+	u.Logger.Error("backup: uploaded objects have disappeared from the store; earlier moments may be lost")
+	u.lostAt.Store(new(time.Now()))
 }
 
 // LostObjects reports whether this node has missed uploaded objects within the last hour.

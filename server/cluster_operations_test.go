@@ -62,10 +62,11 @@ func (m *member) read(key string) string {
 
 // stream makes one attempt to use JetStream on this node. JetStream drops requests while it has no leader.
 func (m *member) stream(do func(ctx context.Context, js jetstream.JetStream) error) error {
-	if m.App.NATSAddr() == nil {
+	addr := m.App.NATSAddr()
+	if addr == nil {
 		return errors.New("the NATS door is not open yet")
 	}
-	nc, err := nats.Connect("nats://" + m.App.NATSAddr().String())
+	nc, err := nats.Connect("nats://" + addr.String())
 	if err != nil {
 		return err
 	}

@@ -136,7 +136,7 @@ func (s backupSources) outOfReach(ctx context.Context, withStreams bool) (all []
 		all = append(all, fmt.Sprintf("all JetStream streams, because node %s has %s", node, off))
 	}
 	if d := instance[*broker.Door](s.node); d != nil && d.HasUnmovedStreams() {
-		all = append(all, fmt.Sprintf("the JetStream streams that node %s has yet to move into the cluster", node))
+		all = append(all, "the JetStream streams that a node has yet to move into the cluster (streams_not_moved)")
 	}
 	return all, nil
 }

@@ -124,12 +124,12 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 		c.RegisterUser(&server.User{Username: internalUser})
 		return true
 	}
-	if o.Username == systemUser {
+	if o.Username == systemUser || o.Username == "" && o.Password == a.secret { // see announcements.open
 		account := a.server.Load().SystemAccount()
 		if o.Password != a.secret || account == nil {
 			return false
 		}
-		c.RegisterUser(&server.User{Username: systemUser, Account: account})
+		c.RegisterUser(&server.User{Username: o.Username, Account: account})
 		return true
 	}
 	if c.Kind() != server.CLIENT {

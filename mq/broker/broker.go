@@ -274,7 +274,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	}
 	out.Truncated = list.Total > maxConnections
 	for _, c := range list.Conns {
-		if c.AuthorizedUser == internalUser || c.AuthorizedUser == systemUser {
+		if c.AuthorizedUser == internalUser || c.Account == server.DEFAULT_SYSTEM_ACCOUNT {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{

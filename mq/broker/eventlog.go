@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -39,9 +40,9 @@ type eventLogs struct {
 	external   *externalCluster // nil if the embedded server stores the event logs
 }
 
-// jetStream returns the JetStream client for event logs, which is connected to the external cluster or
+// jetStream returns the JetStream client for an event log, which is connected to the external cluster or
 // the embedded server.
-func (l *eventLogs) jetStream() (jetstream.JetStream, error) {
+func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
 	if l.external != nil {
 		return l.external.jetStream()
 	}
@@ -49,7 +50,7 @@ func (l *eventLogs) jetStream() (jetstream.JetStream, error) {
 	if b == nil {
 		return nil, errNotStarted
 	}
-	return b.js, nil
+	return b.js, l.checkMoved(topic)
 }
 
 // maxPendingAcks limits the published messages that await acknowledgement, across all requests.
@@ -66,7 +67,7 @@ const streamTimeout = 10 * time.Second
 
 // set creates or updates the stream of a topic.
 func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
-	js, err := l.jetStream()
+	js, err := l.jetStream(topic.Name)
 	if err != nil {
 		return err
 	}
@@ -139,7 +140,7 @@ func replicasFor(cluster Cluster) int {
 
 // remove deletes the stream of a topic, if it has one.
 func (l *eventLogs) remove(ctx context.Context, topic string) error {
-	js, err := l.jetStream()
+	js, err := l.jetStream(topic)
 	if err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func errRejected(e *jetstream.APIError) error {
 
 // publish appends messages to an event log.
 func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
-	js, err := l.jetStream()
+	js, err := l.jetStream(topic)
 	if err != nil {
 		return nil, err
 	}
@@ -251,6 +252,9 @@ func allOutOfSpace(ctx context.Context, futures []jetstream.PubAckFuture) bool {
 
 // appendError returns the error for a batch of which only the first appended messages are known to be stored.
 func appendError(appended int, err error) error {
+	if errors.Is(err, jetstream.ErrNoStreamResponse) {
+		err = fmt.Errorf("%w (if that lasts, `nekoq cluster attention` says why)", err)
+	}
 	return errs.New(errs.OutcomeUnknown,
 		"%d messages were appended to the event log, and the outcome of the rest is unknown: %v; publish them again with IDs, so that duplicates are ignored",
 		appended, err).Wrap(err)
@@ -260,7 +264,7 @@ const defaultReadLimit = 100
 
 // read returns a page of an event log.
 func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
-	js, err := l.jetStream()
+	js, err := l.jetStream(req.Topic)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -343,7 +344,8 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		if f.in.Len() < len(line)+size {
 			return false
 		}
-		if err := f.checkRequest(f.in.Bytes()[len(line)+headerBytes : len(line)+size]); err != nil {
+		body := f.in.Bytes()[len(line)+headerBytes : len(line)+size]
+		if err := cmp.Or(f.checkRequest(body), f.handoff.running.checkDeclaration(subjects[0])); err != nil {
 			reason := jsapi.Failure(rejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)

@@ -42,6 +42,9 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 	return d.backup.save(ctx, name, begin, content)
 }
 
-// HasUnmovedStreams reports whether this node has streams that ListStreams misses, because they are
+// HasUnmovedStreams reports whether a running node has streams that ListStreams misses, because they are
 // not in the cluster yet.
-func (d *Door) HasUnmovedStreams() bool { return d.supervisor.health.unmoved.Load() }
+func (d *Door) HasUnmovedStreams() bool {
+	srv := d.supervisor.currentServer()
+	return d.supervisor.health.unmoved.Load() || srv != nil && isAnnounced(srv, unmovedStreams)
+}

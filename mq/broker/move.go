@@ -27,16 +27,11 @@ import (
 
 const moveRetryDelay = 2 * time.Second
 
-// A node subscribes to these subjects of the system account while it has streams to move, so that all nodes know.
-const (
-	movingStreams = "$NEKOQ.moving.streams"
-	movingMQTT    = "$NEKOQ.moving.mqtt"
-)
-
 // mover moves the streams for one run of the clustered server.
 type mover struct {
 	*supervisor
-	ctx context.Context // replaces the supervisor's
+	ctx           context.Context // replaces the supervisor's
+	announcements announcements
 }
 
 // startMove moves the streams in the background, until stop is called.
@@ -45,7 +40,7 @@ func (s *supervisor) startMove() (stop func()) {
 	done := make(chan struct{})
 	s.wg.Go(func() {
 		defer close(done)
-		(&mover{s, ctx}).moveStreams()
+		(&mover{supervisor: s, ctx: ctx}).run()
 	})
 	return func() {
 		cancel()
@@ -56,44 +51,28 @@ func (s *supervisor) startMove() (stop func()) {
 // nodeTag returns the placement tag of a node's server.
 func nodeTag(node string) string { return "nekoq-node:" + node }
 
-// announceMove subscribes to one of those subjects until end is called. A move goes on even if that fails.
-func (s *mover) announceMove(subject string) (end func()) {
-	srv := s.currentServer()
-	if srv == nil {
-		return func() {}
+// run moves the streams. If some are left, it tells the other nodes so until it is stopped.
+func (s *mover) run() {
+	dir, srv := filepath.Join(s.deps.Folder, standaloneDir), s.started.Load()
+	if !natsserver.HasStore(dir) || srv == nil {
+		return
 	}
-
-	conn, err := connectInProcess(srv, nats.UserInfo(systemUser, s.access.secret), func(o *nats.Options) error { // new routes close the connection
-		o.AllowReconnect, o.IgnoreAuthErrorAbort, o.ReconnectWait, o.ReconnectJitter = true, true, time.Millisecond, 0
-		o.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {} // instead of printing
-		return nil
-	})
-	if err == nil {
-		_, err = conn.SubscribeSync(subject)
-	}
-	if err != nil {
+	if err := s.announcements.open(srv, s.access.secret); err != nil {
 		s.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
 	}
-	return conn.Close
-}
+	defer s.announcements.close()
 
-func isAnnounced(srv *server.Server, subject string) bool {
-	account := srv.SystemAccount()
-	return account != nil && account.SubscriptionInterest(subject)
+	s.announcements.begin(unmovedStreams, movingStreams, movingMQTT, movingStream+"*")
+	s.moveStreams(dir)
+	if s.health.unmoved.Load() {
+		s.announcements.end(movingStreams, movingMQTT, movingStream+"*")
+		<-s.ctx.Done()
+	}
 }
 
 // moveStreams moves the streams in the standalone directory into the cluster, and removes the directory
 // if all were moved.
-func (s *mover) moveStreams() {
-	dir := filepath.Join(s.deps.Folder, standaloneDir)
-	if !natsserver.HasStore(dir) {
-		return
-	}
-
-	endStreams, endMQTT := s.announceMove(movingStreams), s.announceMove(movingMQTT)
-	defer endStreams()
-	defer endMQTT()
-
+func (s *mover) moveStreams(dir string) {
 	old, err := s.openStandalone()
 	if err != nil {
 		s.health.unmoved.Store(true)
@@ -101,7 +80,7 @@ func (s *mover) moveStreams() {
 		return
 	}
 	s.unpark(old.conn, true /* forMove */)
-	unmoved := s.moveFrom(old.conn, endMQTT)
+	unmoved := s.moveFrom(old.conn)
 	old.close()
 	if unmoved > 0 || s.ctx.Err() != nil || len(s.parked()) > 0 {
 		return
@@ -112,6 +91,7 @@ func (s *mover) moveStreams() {
 		return
 	}
 
+	s.announcements.end(unmovedStreams)
 	s.health.unmoved.Store(false)
 	if err := os.RemoveAll(dir); err != nil {
 		s.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
@@ -132,9 +112,8 @@ func (s *mover) openStandalone() (*temporaryServer, error) {
 }
 
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
-// each stream until it is moved, its name conflicts or the broker drains. It calls endMQTT once no stream
-// of MQTT is left.
-func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
+// each stream until it is moved, its name conflicts or the broker drains.
+func (s *mover) moveFrom(from *nats.Conn) (unmoved int) {
 	js, err := jetstream.New(from)
 	if err != nil {
 		return 1
@@ -145,33 +124,37 @@ func (s *mover) moveFrom(from *nats.Conn, endMQTT func()) (unmoved int) {
 	streams := js.ListStreams(s.ctx)
 	for info := range streams.Info() {
 		infos = append(infos, info)
+		s.announcements.begin(movingStream + info.Config.Name)
 	}
+	s.announcements.end(movingStream + "*")
 	infos = originsFirst(infos)
 
 	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(s.parked()) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {
-			endMQTT()
+			s.announcements.end(movingMQTT)
 		}
 
 		info := infos[0]
 		switch err := s.moveStream(js, from, info); {
 		case err == nil:
 			s.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
-			infos = infos[1:]
 		case s.ctx.Err() != nil:
 			return unmoved + 1
 		case errs.Has(err, errs.Conflict):
 			s.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
-			infos, unmoved = infos[1:], unmoved+1
+			unmoved++
 		default:
 			s.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
 			if srv := s.replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
 				infos = append(infos[1:], info)
 			}
 			sleep.On(s.ctx, s.deps.Clock, moveRetryDelay)
+			continue
 		}
+		s.announcements.end(movingStream + info.Config.Name)
+		infos = infos[1:]
 	}
 
 	if err := streams.Err(); err != nil {
@@ -201,7 +184,8 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 		return s.deleteOriginal(old, name)
 	case target.CachedInfo().State.LastSeq > 0 && !isStaged(&target.CachedInfo().Config):
 		return errs.New(errs.Conflict,
-			"a client has created a non-empty stream with the same name; delete it and restart this node, or remove the directory")
+			"a client has created a non-empty stream with the same name; save and delete it, or remove the old one from %s; then restart this node",
+			filepath.Join(s.deps.Folder, standaloneDir))
 	default:
 		if err := b.js.DeleteStream(s.ctx, name); err != nil {
 			return err

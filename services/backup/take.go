@@ -120,8 +120,13 @@ func (s *Service) writeFile(
 // the first byte is written, so that every protocol can report the error.
 func (s *Service) listContents(
 	ctx context.Context, m *api.Manifest, req *api.TakeRequest, streams Streams, packages *packageSet,
-) (err error) {
-	if streams != nil {
+) error {
+	unreachable, err := s.outOfReach(ctx, req)
+	if err != nil {
+		return err
+	}
+	for streams != nil {
+		m.LeftOutOther = nil
 		if m.Streams, m.LeftOut, err = s.awaitStreams(ctx, streams, req.Stale); err != nil {
 			if !req.AllowIncomplete || ctx.Err() != nil {
 				return streamsError(err)
@@ -129,24 +134,33 @@ func (s *Service) listContents(
 			m.Streams, m.LeftOut = []api.Stream{}, nil
 			m.LeftOutOther = []string{"all JetStream streams: " + errs.From(err).Message}
 		}
+
+		// The list lacks streams that came within reach while it was made.
+		before := len(unreachable)
+		if unreachable, err = s.outOfReach(ctx, req); err != nil {
+			return err
+		} else if len(unreachable) >= before {
+			break
+		}
 	}
 	for _, stream := range m.Streams {
 		if _, isDamaged := s.damaged.Load(stream.Name); isDamaged && req.AllowIncomplete { // otherwise this backup checks it again
 			m.LeftOutOther = append(m.LeftOutOther, damageOf(stream.Name))
 		}
 	}
-	if s.OutOfReach != nil {
-		others, err := s.OutOfReach(ctx, !req.NoStreams)
-		if err != nil {
-			return err
-		}
-		m.LeftOutOther = append(m.LeftOutOther, others...)
-	}
+	m.LeftOutOther = append(m.LeftOutOther, unreachable...)
 
 	if err := packages.addToManifest(ctx, m, s.Logger); err != nil || req.AllowIncomplete {
 		return err
 	}
 	return m.CheckComplete()
+}
+
+func (s *Service) outOfReach(ctx context.Context, req *api.TakeRequest) ([]string, error) {
+	if s.OutOfReach == nil {
+		return nil, nil
+	}
+	return s.OutOfReach(ctx, !req.NoStreams)
 }
 
 // JetStream elects leaders of its own, some seconds after the cluster has one.

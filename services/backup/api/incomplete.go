@@ -36,7 +36,7 @@ func (m *Manifest) CheckComplete() error {
 	if len(omissions) == 0 {
 		return nil
 	}
-	return errs.New(errs.FailedPrecond, "the backup is incomplete: it lacks %s; to accept that, use --allow-incomplete (%s)",
+	return errs.New(errs.FailedPrecond, "the backup is incomplete: it lacks %s; to accept that, use --allow-incomplete (%s), or for a schedule or a handover, set backup.%[2]s",
 		strings.Join(omissions, "; and "), allowIncomplete).
 		With(errs.Detail{Field: allowIncomplete, Value: "false"})
 }

@@ -54,7 +54,8 @@ func (r *runtime) verify(ctx context.Context, t api.Task) (*api.Verified, error)
 		return nil, fmt.Errorf("sink: %w", err)
 	}
 	defer inspector.Close()
-	if in, ok := inspector.(tableInspector); ok {
+	in, hasTables := inspector.(tableInspector)
+	if hasTables {
 		if err := in.IncludeMatches(ctx, func() ([]tableset.Name, error) { return sourceTables(ctx, env) }); err != nil {
 			return nil, err
 		}
@@ -63,7 +64,8 @@ func (r *runtime) verify(ctx context.Context, t api.Task) (*api.Verified, error)
 	expected := func(ctx context.Context, emit func(string, []byte)) error {
 		return replay(ctx, env, source, inspector, emit)
 	}
-	return compare(ctx, expected, inspector.Scan, func() { sleep.For(ctx, settleTime) })
+	distinct := hasTables && (t.Spec.Source.Postgres != nil || t.Spec.Source.MySQL != nil)
+	return compare(ctx, expected, inspector.Scan, distinct, func() { sleep.For(ctx, settleTime) })
 }
 
 // sourceTables returns the tables that a database source reads.
@@ -137,7 +139,7 @@ func emitUnreadable(records []connector.Record, emit func(string, []byte)) {
 }
 
 // compare sums digests by range, and then examines the keys of the ranges that differ.
-func compare(ctx context.Context, source, sink side, settle func()) (*api.Verified, error) {
+func compare(ctx context.Context, source, sink side, distinct bool, settle func()) (*api.Verified, error) {
 	var sums [2][ranges]struct{ digest, keys uint64 }
 	var totals [2]uint64
 	for i, scan := range []side{source, sink} {
@@ -161,7 +163,7 @@ func compare(ctx context.Context, source, sink side, settle func()) (*api.Verifi
 			}
 		}
 
-		found, err := examine(ctx, source, sink, suspect, settle)
+		found, err := examine(ctx, source, sink, distinct, suspect, settle)
 		if err != nil {
 			return nil, err
 		}
@@ -176,16 +178,16 @@ type digests [2]uint64
 
 // examine names the keys in some ranges that differ at two looks. A key that has changed on both sides
 // in between is being updated and delivered, so it does not count.
-func examine(ctx context.Context, source, sink side, suspect map[int]bool, settle func()) ([]api.Difference, error) {
+func examine(ctx context.Context, source, sink side, distinct bool, suspect map[int]bool, settle func()) ([]api.Difference, error) {
 	if len(suspect) == 0 {
 		return nil, nil
 	}
-	first, err := differing(ctx, source, sink, func(key string) bool { return suspect[rangeOf(key)] })
+	first, err := differing(ctx, source, sink, distinct, func(key string) bool { return suspect[rangeOf(key)] })
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
 	settle()
-	second, err := differing(ctx, source, sink, func(key string) bool { return first[key] != digests{} })
+	second, err := differing(ctx, source, sink, distinct, func(key string) bool { return first[key] != digests{} })
 	if err != nil {
 		return nil, err
 	}
@@ -208,13 +210,17 @@ func examine(ctx context.Context, source, sink side, suspect map[int]bool, settl
 }
 
 // differing returns the wanted keys whose digests differ. The last entry of a key counts, as in an upsert.
-func differing(ctx context.Context, source, sink side, want func(key string) bool) (map[string]digests, error) {
+// If the entries are distinct rows, all count, so a key that several share always differs.
+func differing(ctx context.Context, source, sink side, distinct bool, want func(key string) bool) (map[string]digests, error) {
 	all := map[string]digests{}
 	for i, scan := range []side{source, sink} {
 		err := scan(ctx, func(key string, content []byte) {
 			if want(key) {
 				d := all[key]
-				d[i] = digestOf(key, content)
+				if !distinct {
+					d[i] = 0
+				}
+				d[i] += digestOf(key, content)
 				all[key] = d
 			}
 		})

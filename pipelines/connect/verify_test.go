@@ -23,7 +23,7 @@ func TestCompareLooksTwiceAtRowsThatDiffer(t *testing.T) {
 	source := map[string]string{"same": "1", "missing": "1", "different": "1", "late": "2", "busy": "2", "stuck": "2"}
 	sink := map[string]string{"same": "1", "extra": "1", "different": "2", "late": "1", "busy": "1", "stuck": "1"}
 
-	v, err := compare(t.Context(), sideOf(source), sideOf(sink), func() {
+	v, err := compare(t.Context(), sideOf(source), sideOf(sink), true, func() {
 		sink["late"] = "2"
 		source["busy"], sink["busy"] = "4", "3"
 		source["stuck"] = "3"
@@ -40,9 +40,22 @@ func TestCompareLimitsWhatItNames(t *testing.T) {
 		for n := range rows {
 			source[strconv.Itoa(n)] = ""
 		}
-		v, err := compare(t.Context(), sideOf(source), sideOf(nil), func() {})
+		v, err := compare(t.Context(), sideOf(source), sideOf(nil), true, func() {})
 		require.NoError(t, err)
 		require.Len(t, v.Differences, api.MaxDifferences)
 		require.Equal(t, more, v.More)
+	}
+}
+
+func TestRepeatedKeyDiffersOnlyAmongDistinctRows(t *testing.T) {
+	twice := func(_ context.Context, emit func(string, []byte)) error {
+		emit("k", []byte("1"))
+		emit("k", []byte("2"))
+		return nil
+	}
+	for distinct, differences := range map[bool]int{false: 0, true: 1} {
+		v, err := compare(t.Context(), twice, sideOf(map[string]string{"k": "2"}), distinct, func() {})
+		require.NoError(t, err)
+		require.Len(t, v.Differences, differences)
 	}
 }

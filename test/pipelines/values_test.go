@@ -47,3 +47,18 @@ func TestVerifyComparesWhatThePipelineCovers(t *testing.T) {
 	require.Contains(t, output, "public.t_empty/7")
 	require.Contains(t, output, `subject "2"`)
 }
+
+func TestVerifyFindsRowsThatShareAKeyInTheTarget(t *testing.T) {
+	t.Parallel()
+	from, to := pipelinestest.PostgresDatabase(t), pipelinestest.PostgresDatabase(t)
+	pipelinestest.PostgresExec(t, from, "CREATE TABLE t (id text PRIMARY KEY); INSERT INTO t VALUES ('10.0.0.1'), ('10.0.0.1/32')")
+	pipelinestest.PostgresExec(t, to, "CREATE TABLE t (id inet PRIMARY KEY)")
+
+	c := startLocalSwitch(t)
+	c.startRuntime()
+	c.apply("{name: p, mode: copy, source: {postgres: {url: %q, tables: [t]}}, sink: {postgres: {url: %q}}}", from, to)
+	c.awaitRead("p", 2)
+	output, code := c.Nekoq("pipeline", "verify", "p")
+	require.Equal(t, 1, code, output)
+	require.Regexp(t, `different +public.t/10.0.0.1`, output)
+}

@@ -24,6 +24,8 @@ type Record struct {
 	Err error
 	// Origin is the record that the source read. The runtime sets it on the records that it passes to a sink.
 	Origin *Record
+	// Definition grows whenever a database source's table may have been altered. It is valid within the process.
+	Definition uint64
 }
 
 // Notice is the error of a bad record that reports routine maintenance, such as a dropped partition.

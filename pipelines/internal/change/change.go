@@ -13,6 +13,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	mqapi "nekoq/mq/api"
@@ -93,11 +94,19 @@ type Table struct {
 	names   [][]byte // of the columns, as JSON strings
 	key     []int
 	buffer  []byte
+
+	definition uint64 // see connector.Record
 }
+
+var definitions atomic.Uint64
+
+// Redefine tells the sink of the next records that the table may have been altered.
+func (t *Table) Redefine() { t.definition = definitions.Add(1) }
 
 // NewTable prepares the changes of a table. key has the indexes of the primary key's columns.
 func NewTable(pipeline, schema, name string, columns []Column, key []int) *Table {
 	t := &Table{columns: columns, key: key}
+	t.Redefine()
 	types := formatSchema(columns)
 	prefix := escapeName.Replace(schema) + "." + escapeName.Replace(name) + "."
 	for op, suffix := range opNames {
@@ -154,6 +163,7 @@ func (t *Table) Record(op Op, id string, before, after *Row, more ...mqapi.Heade
 	}
 
 	r := t.kinds[op].Record(id, subject, data, more...)
+	r.Definition = t.definition
 	if row := cmp.Or(after, before); row != nil && len(row.nulls) > 0 {
 		r.SetAttribute(nullsAttribute, formatNulls(t.columns, row.nulls))
 	}

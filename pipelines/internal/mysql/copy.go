@@ -26,6 +26,9 @@ var chunkRetry = time.Second
 type copier struct {
 	cursor cursor
 	held   *chunk
+	// changes lasts as long as the described definition, because a sink queries the source after each new one.
+	changes   *change.Table
+	described *table
 	// visible has the GTIDs of the last position whose transactions were found to be visible.
 	visible string
 	// nextChunk is when the log's turn ends. It is zero while the copy has the turn.
@@ -177,11 +180,13 @@ func (s *source) readChunk(ctx context.Context, c *conn, next *chunk) error {
 
 	var records []connector.Record
 	s.cursor.table, s.cursor.after = t, at.After
-	changes := change.NewTable(s.env.Task.Pipeline, t.schema, t.name, changeColumns(t.columns), t.key)
+	if current := s.tables[plan.Current()]; current != s.described {
+		s.described, s.changes = current, change.NewTable(s.env.Task.Pipeline, t.schema, t.name, changeColumns(t.columns), t.key)
+	}
 	s.cursor.limit = min(cmp.Or(s.cursor.limit, firstChunkRows), s.env.MaxRecords())
 	done, err := s.cursor.next(ctx, c, &s.encoder, func(row *change.Row, bad error) int {
 		digest := sha256.Sum256(fmt.Appendf(nil, "%x", s.cursor.after))
-		record := changes.Record(change.Read, fmt.Sprintf("copy:%d:%d:%x", s.env.Task.Epoch, at.Table, digest[:16]), nil, row)
+		record := s.changes.Record(change.Read, fmt.Sprintf("copy:%d:%d:%x", s.env.Task.Epoch, at.Table, digest[:16]), nil, row)
 		records = append(records, checked(record, bad))
 		return record.Size()
 	})

@@ -58,6 +58,9 @@ func (d *decoder) decodeRelation(m *cursor) {
 			slices.Equal(r.logged, old.logged) && slices.Equal(r.types, old.types) {
 			r = old
 		}
+		if r.layout != nil { // the message does not show a new collation
+			r.changes.Redefine()
+		}
 	}
 	d.relations[r.oid], d.described, d.tracker.hurry = r, append(d.described, r), true
 }

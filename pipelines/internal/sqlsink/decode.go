@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -37,6 +38,8 @@ type Change struct {
 	Fresh bool
 	// KeyChange marks the Delete of a row that the source still has under another key.
 	KeyChange bool
+
+	definition uint64 // see connector.Record
 }
 
 // Decoder turns records into changes.
@@ -48,7 +51,8 @@ type Decoder struct {
 	Skipped int
 
 	sourceColumns map[Name][]connector.Column
-	spellings     spellings // of the last changes
+	definitions   map[Name]uint64 // the newest that sourceColumns covers
+	spellings     spellings       // of the last changes
 }
 
 // Release drops the references to the last records. Their changes become invalid.
@@ -85,6 +89,7 @@ func (d *Decoder) decode(r *connector.Record, c *Change) error {
 		return err
 	}
 	c.Origin, c.Key, c.Row, c.Plain = Name{Schema: parsed.Schema, Table: parsed.Table}, parsed.Key, parsed.Row, parsed.Plain
+	c.definition = cmp.Or(r.Origin, r).Definition
 
 	switch {
 	case parsed.Op == change.Truncate:

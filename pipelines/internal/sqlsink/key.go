@@ -44,20 +44,25 @@ type Key struct {
 	Table   string
 	Columns []KeyColumn
 
-	origin   *Name // of the last change
-	respells bool  // a loose column does not store a text as it is
-	accepted bool
+	origin     *Name  // of the last change
+	definition uint64 // of that origin
+	respells   bool   // a loose column does not store a text as it is
+	accepted   bool
 }
 
 // CheckKey finds a change that has another key than its target. A pipeline can accept that, because both keys may be
 // unique, as when the source's includes the column by which it is partitioned.
 func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *Change) error {
-	if !k.accepted && (k.origin == nil || *k.origin != c.Origin) {
+	if !k.accepted && (k.origin == nil || *k.origin != c.Origin || k.definition < c.definition) {
+		if d.definitions[c.Origin] < c.definition {
+			d.definitions[c.Origin] = c.definition
+			delete(d.sourceColumns, c.Origin)
+		}
 		if err := d.compareColumns(ctx, env, k, c.Origin); err != nil {
 			delete(d.sourceColumns, c.Origin) // they may be outdated
 			return err
 		}
-		k.origin = new(c.Origin)
+		k.origin, k.definition = new(c.Origin), c.definition
 	}
 	if k.accepted || len(c.Key) == 0 || c.Plain {
 		return nil

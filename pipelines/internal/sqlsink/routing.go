@@ -50,7 +50,7 @@ func NewDecoder(spec *api.Spec, table Name, schema string) *Decoder {
 	default: // a queue may have the changes of several databases
 		r.mayMerge = r.selection == nil
 	}
-	return &Decoder{routing: r, sourceColumns: map[Name][]connector.Column{}, spellings: spellings{}}
+	return &Decoder{routing: r, sourceColumns: map[Name][]connector.Column{}, definitions: map[Name]uint64{}, spellings: spellings{}}
 }
 
 // selectionOf returns nil also for an invalid definition, which the source reports.

@@ -49,6 +49,7 @@ type Column struct {
 	Name      string
 	InKey     bool
 	Text      bool   // it holds strings, in any format
+	Caseless  bool   // no two values differ only in case or accents, as with numbers and UUIDs
 	Pads      bool   // it ignores trailing spaces
 	Collation string // "" if it otherwise compares bytes
 }

@@ -28,6 +28,7 @@ func sourceColumns(ctx context.Context, env connector.Env, database, name string
 
 func (c *column) comparison() connector.Column {
 	rules := connector.Column{Name: c.name, InKey: c.inKey, Text: c.kind == kindText || c.kind == kindBytes}
+	rules.Caseless = !rules.Text && c.kind != kindEnum && c.kind != kindSet && c.kind != kindJSON
 	if c.kind == kindText {
 		rules.Pads = c.dataType == "char" || !strings.Contains(c.collation, "_nopad_") && !strings.Contains(c.collation, "_0900_")
 		if !strings.HasSuffix(c.collation, "_bin") {

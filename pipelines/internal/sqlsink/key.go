@@ -31,7 +31,7 @@ func (c *KeyColumn) isNamed(name string) bool { return strings.EqualFold(c.Name,
 func (c *KeyColumn) isLooser(env *connector.Env, source []connector.Column) bool {
 	from, to := &env.Task.Spec.Source, &env.Task.Spec.Sink
 	if c.Folds && (from.Postgres != nil && to.MySQL != nil || from.MySQL != nil && to.Postgres != nil) {
-		return true
+		return !slices.ContainsFunc(source, func(s connector.Column) bool { return c.isNamed(s.Name) && s.Caseless })
 	}
 	return slices.ContainsFunc(source, func(s connector.Column) bool {
 		return c.isNamed(s.Name) && s.Text && (isParsed(c.Type.Class) || c.Type.Class == sqlvalue.Integer ||
@@ -134,14 +134,15 @@ func (d *Decoder) KeyProblems(ctx context.Context, env *connector.Env, keys map[
 		if k == nil || len(k.Columns) == 0 || env.Task.Spec.Accepts(api.AcceptDifferentKey) {
 			continue
 		}
-		var source []connector.Column
-		if len(env.Task.Spec.Steps) == 0 { // a step may make another key
-			source, _ = d.columnsOf(ctx, env, origin) // the source reports the error
+		source, _ := d.columnsOf(ctx, env, origin) // the source reports the error
+		hasSteps := len(env.Task.Spec.Steps) > 0
+		if hasSteps { // a step may make another key, so the columns can only rule a finding out
+			source = slices.DeleteFunc(slices.Clone(source), func(c connector.Column) bool { return !c.Caseless })
 		}
 
 		var key []change.Field
 		for _, c := range source {
-			if c.InKey {
+			if c.InKey && !hasSteps {
 				key = append(key, change.Field{Name: []byte(c.Name), Value: []byte("null")})
 			}
 		}

@@ -263,3 +263,20 @@ func TestPartitionsMayComeAndGoButNotBeReplaced(t *testing.T) {
 		require.ErrorContains(db, db.try(db.change("t.insert", 2)), "accept: [restored_target]")
 	})
 }
+
+func TestKeyWithoutCaseFitsAnyCollationOfTheOtherEngine(t *testing.T) {
+	const tables = "CREATE TABLE a (id %s PRIMARY KEY); CREATE TABLE b (id %s PRIMARY KEY); CREATE TABLE c (id %s PRIMARY KEY)"
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		loose := choose(db, "citext", "char(36) COLLATE utf8mb4_general_ci")
+		db.sql(choose(db, "CREATE EXTENSION citext;", "") + fmt.Sprintf(tables, loose, loose, loose))
+
+		own := db.engine
+		db.engine = engines[choose(db, "mariadb", "postgres")]
+		db.readFrom(fmt.Sprintf(tables, "int", choose(db, "uuid", "date"), choose(db, "text[]", "enum('a','A') COLLATE utf8mb4_bin")), "a", "b", "c")
+		db.engine = own
+
+		require.Len(db, db.driver.Check(db.ctx, db.env), 1)
+		db.write(db.change("a.read", 1), db.keyed("b.read", "1"))
+		db.fails("c is case-insensitive", db.keyed("c.read", "a"))
+	})
+}

@@ -67,7 +67,7 @@ func (a *attempt) showWaiting(reason string) {
 }
 
 func (a *attempt) warn(err error) {
-	a.env.Logger.Warn("the task continues after a problem", "error", err)
+	a.env.Logger.Warn("the task continues after a problem", "error", withoutRecord(err))
 	a.status.noteError(err)
 }
 

@@ -38,7 +38,7 @@ type recordFailure struct {
 
 // withoutRecord returns an error for the log, whose readers may lack the permission to read records.
 func withoutRecord(err error) error {
-	if errors.As(err, &recordFailure{}) || errors.As(err, &storedFailure{}) {
+	if errors.As(err, &recordFailure{}) || errors.As(err, &storedFailure{}) || connector.IsQuoting(err) {
 		return errors.New("see the pipeline's status, because the reason may quote a record")
 	}
 	return err

@@ -193,7 +193,7 @@ func (t *task) run() {
 
 		default:
 			delay := restart.Next()
-			log.Warn("the task has failed", "error", err, "restart_in", delay)
+			log.Warn("the task has failed", "error", withoutRecord(err), "restart_in", delay)
 			t.setState(api.Failed, err.Error())
 			t.idle(time.After(delay))
 		}

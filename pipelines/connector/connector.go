@@ -225,6 +225,14 @@ func Permanent(err error) error {
 // IsPermanent reports whether Permanent has marked an error.
 func IsPermanent(err error) bool { return errors.As(err, &permanent{}) }
 
+type quoting struct{ error }
+
+// Quoting marks an error that quotes a record, so that only the status shows it, and not the log.
+func Quoting(err error) error { return quoting{err} }
+
+// IsQuoting reports whether Quoting has marked an error.
+func IsQuoting(err error) bool { return errors.As(err, &quoting{}) }
+
 type resetNeeded struct{ error }
 
 func (r resetNeeded) Unwrap() error { return r.error }

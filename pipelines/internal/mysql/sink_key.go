@@ -93,6 +93,6 @@ func (s *sinkSession) explainDuplicate(ctx context.Context, row *sinkRow, duplic
 	if len(others) == 0 { // it is about another index
 		return duplicate
 	}
-	return s.env.Doubt(api.AcceptDifferentKey, fmt.Errorf("%s takes the key %.200q for that of another row, which it would overwrite: "+
-		"give the key's columns the collation %s", t, fmt.Sprint(row.key()...), exactCollation(s.conn.dialect())))
+	return s.env.Doubt(api.AcceptDifferentKey, connector.Quoting(fmt.Errorf("%s takes the key %.200q for that of another row, "+
+		"which it would overwrite: give the key's columns the collation %s", t, fmt.Sprint(row.key()...), exactCollation(s.conn.dialect()))))
 }

@@ -71,6 +71,9 @@ func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *C
 	if len(c.Key) != len(k.Columns) || slices.ContainsFunc(c.Key, k.differs) {
 		return k.doubt(env, k.otherColumns(c.Origin, c.Key))
 	}
+	if env.SourceColumns != nil {
+		d.spellings.noteTextColumns(k)
+	}
 	if k.respells {
 		d.spellings.note(k, c)
 		if c.From != nil {

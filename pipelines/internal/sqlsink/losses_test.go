@@ -202,7 +202,9 @@ func TestTextKeysInTwoFormatsFailUnlessAccepted(t *testing.T) {
 		db.write(db.keyed("t.read", "1.50"), db.keyed("t.read", "12.25"), db.keyed("u.read", "1.50"), db.keyed("u.read", "2"))
 
 		db.restart()
-		db.fails("accept: [different_key]", db.keyed("t.insert", "1.5"))
+		db.fails(`text "1.5" and`, db.keyed("t.insert", "1.5"), db.keyed("t.insert", "4.00"))
+		db.fails(`text "1.5" and`, db.keyed("t.insert", "4.00"), db.keyed("t.insert", "1.5"), db.keyed("t.insert", "05"))
+		require.True(db, connector.IsQuoting(db.try(db.keyed("t.insert", "1.5"))))
 		db.write(db.keyed("t.insert", "3.00"))
 
 		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
@@ -278,5 +280,23 @@ func TestKeyWithoutCaseFitsAnyCollationOfTheOtherEngine(t *testing.T) {
 		require.Len(db, db.driver.Check(db.ctx, db.env), 1)
 		db.write(db.change("a.read", 1), db.keyed("b.read", "1"))
 		db.fails("c is case-insensitive", db.keyed("c.read", "a"))
+	})
+}
+
+func TestTextKeyThatTheTargetBeginsToParseFailsUntilAReset(t *testing.T) {
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		table := "CREATE TABLE t (id " + db.exactText() + " PRIMARY KEY)"
+		db.sql(table)
+		db.readFrom(table, "t")
+		db.write(db.keyed("t.read", "1"))
+
+		db.sql(choose(db, "ALTER TABLE t ALTER id TYPE numeric USING id::numeric", "ALTER TABLE t MODIFY id decimal(4,2)"))
+		db.fails("accept: [different_key]", db.keyed("t.insert", "1.0"))
+		db.restart()
+		db.fails("nekoq pipeline reset p", db.keyed("t.insert", "1.0"))
+
+		db.env.Task.Epoch++
+		db.restart()
+		db.write(db.keyed("t.read", "1"), db.keyed("t.read", "2"))
 	})
 }

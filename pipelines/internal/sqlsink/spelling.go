@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/change"
 	"nekoq/pipelines/internal/sqlvalue"
 )
@@ -80,8 +81,11 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 	isNumber := class == sqlvalue.Decimal || class == sqlvalue.Float
 	if isNumber {
 		end -= len(bytes.TrimLeft(text, " +-."+digits))
-	} else if _, clock, found := bytes.Cut(text, []byte(":")); found {
+	} else if hour, clock, found := bytes.Cut(text, []byte(":")); found {
 		end -= len(bytes.TrimLeft(clock, ":."+digits))
+		if class != sqlvalue.Time && bytes.HasSuffix(hour, []byte("24")) { // the next day's midnight
+			form = append(form, "24"...)
+		}
 	}
 	head, shift := text[:end], text[end:]
 
@@ -107,12 +111,23 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 	return append(form, shift...), width, t
 }
 
-// spellings has the spelling of each loose column in one batch.
-type spellings map[*KeyColumn]*namedSpelling
+// unexamined is the form of the keys that a text column has taken. It differs from all that follow a change of its type.
+const unexamined = "unexamined"
 
-type namedSpelling struct {
-	name string
-	spelling
+// spellings has for each column the keys of one batch that have added to its spelling.
+type spellings map[*KeyColumn][]sample
+
+type sample struct {
+	table, key string
+	spelling   // of the batch up to the key
+}
+
+func (all spellings) noteTextColumns(k *Key) {
+	for i := range k.Columns {
+		if c := &k.Columns[i]; c.Type.Class == sqlvalue.Text && all[c] == nil {
+			all[c] = []sample{{table: k.Table, spelling: spelling{Form: unexamined}}}
+		}
+	}
 }
 
 func (all spellings) note(k *Key, c *Change) {
@@ -123,10 +138,15 @@ func (all spellings) note(k *Key, c *Change) {
 		}
 		text, _ := change.Text(f.Value) // an error makes the record bad
 		form, width, t := formatOf(make([]byte, 0, 64), column.Type.Class, text)
-		if s := all[column]; s != nil {
-			s.add(form, width, t)
-		} else {
-			all[column] = &namedSpelling{k.Table + "." + column.Name + " (" + column.Declared + ")", spelling{string(form), width, t}}
+		samples := all[column]
+		if samples == nil {
+			all[column] = []sample{{k.Table, string(text), spelling{string(form), width, t}}}
+			continue
+		}
+		now := samples[len(samples)-1].spelling
+		now.add(form, width, t)
+		if now.Traits != samples[len(samples)-1].Traits {
+			all[column] = append(samples, sample{k.Table, string(text), now})
 		}
 	}
 }
@@ -142,28 +162,40 @@ func (s *sink) checkSpellings(ctx context.Context, values map[int][]byte) (err e
 		_ = json.Unmarshal(row.in(s.env.Task.Epoch), &s.spellings) // it starts empty
 	}
 
-	for column, batch := range s.decoder.spellings {
-		was, known := s.spellings[batch.name]
-		now := batch.spelling
-		if known {
-			now = was
-			now.add([]byte(batch.Form), batch.Width, batch.Traits)
-		}
-		if known && now == was {
-			continue
-		}
-
-		if now.isAmbiguous() {
-			err := fmt.Errorf("the source's texts for the key column %s differ in format, such as case, padding or time zone, "+
-				"so rows may overwrite each other: %s", batch.name, column.Fix)
-			if err := s.env.Doubt(api.AcceptDifferentKey, err); err != nil {
-				clear(s.decoder.sourceColumns) // they may be outdated
-				return err
+	for column, samples := range s.decoder.spellings {
+		for _, next := range samples {
+			name := next.table + "." + column.Name
+			was, known := s.spellings[name]
+			now := next.spelling
+			if known && next.Form != unexamined {
+				now = was
+				now.add([]byte(next.Form), next.Width, next.Traits)
 			}
-			continue // it stays a finding if the option is removed
+			if known && now == was {
+				continue
+			}
+
+			if now.isAmbiguous() {
+				if err := s.doubtSpelling(column, next, was); err != nil {
+					clear(s.decoder.sourceColumns) // they may be outdated
+					return err
+				}
+				break // it stays a finding if the option is removed
+			}
+			s.spellings[name] = now
+			values[spellingsTask], err = json.Marshal(s.spellings)
 		}
-		s.spellings[batch.name] = now
-		values[spellingsTask], err = json.Marshal(s.spellings)
 	}
 	return err
+}
+
+func (s *sink) doubtSpelling(c *KeyColumn, at sample, earlier spelling) error {
+	how := "earlier ones differ in format, such as case, padding or time zone"
+	if earlier.Form == unexamined {
+		how = "those from before the column's type changed may differ in format"
+	}
+	return s.env.Doubt(api.AcceptDifferentKey, connector.Quoting(fmt.Errorf(
+		"in the key column %s.%s (%s), the source's text %.200q and %s, so rows may overwrite each other: %s; "+
+			"or, once the source's keys have one format, empty the table and run `nekoq pipeline reset %s`",
+		at.table, c.Name, c.Declared, at.key, how, c.Fix, s.env.Task.Pipeline)))
 }

@@ -177,7 +177,8 @@ func (a *attempt) pump(ctx context.Context) error {
 	}()
 
 	// A source without a position commits its starting point first: from then on, nothing is missed.
-	if a.committed > 0 || a.queue != nil {
+	// After a transactional sink's error, the task stays failed until it delivers a batch or turns out to have none.
+	if (a.committed > 0 || a.queue != nil) && (!a.blocked || a.sinkState.mark == nil) {
 		a.setState(api.Running, "")
 	}
 	for {
@@ -190,7 +191,9 @@ func (a *attempt) pump(ctx context.Context) error {
 		}
 
 		began := time.Now()
-		if err := a.deliver(ctx, b); err != nil {
+		err = a.deliver(ctx, b)
+		a.blocked = err != nil
+		if err != nil {
 			return err
 		}
 		a.source.Committed(b.position)

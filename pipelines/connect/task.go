@@ -50,6 +50,7 @@ type task struct {
 	batchRecords int // shrinks if batches turn out too large for one commit
 	next         forecast
 	installments []installment // not committed yet
+	blocked      bool          // the last batch could not be delivered
 }
 
 // start runs a task once its previous assignment to this runtime, if any, has ended.

@@ -45,8 +45,17 @@ func TestSourceKeyThatGetsStricterStopsThePipeline(t *testing.T) {
 			db.exec(t, from, "INSERT INTO t VALUES ('A')")
 			require.Contains(t, c.awaitState("p", api.Failed).Reason, api.AcceptDifferentKey)
 
+			// Each write of the next attempt reports an error.
+			reported := map[int64]bool{}
+			c.await("p", "has tried again", func(p *api.Pipeline) bool {
+				require.Equal(t, api.Failed, p.State)
+				reported[p.LastErrorAt.UnixNano()] = true
+				return len(reported) > 2
+			})
+
 			db.exec(t, to, db.strict)
 			c.awaitRead("p", 3)
+			c.awaitState("p", api.Running)
 			require.Len(t, db.exec(t, to, "SELECT * FROM t"), 3)
 		})
 	}

@@ -56,8 +56,8 @@ func (s *sinkSession) readBack(ctx context.Context, run []sinkRow) error {
 	if err != nil || len(found) == want {
 		return err
 	}
-	return s.env.Doubt(api.AcceptSkippedRows, invalidValue(
-		"a trigger has changed or skipped the row: exempt the sink's user from those of "+t.String()+", or leave out the fields that they set"))
+	return s.env.Doubt(api.AcceptSkippedRows, invalidValue("a trigger has changed or skipped the row: exempt the sink's user from those of "+
+		t.String()+", or leave out the fields that they set, with the source's `exclude_columns` or a step"))
 }
 
 // sameValue returns the condition that a column holds what a parameter would store.

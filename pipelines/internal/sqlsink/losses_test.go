@@ -73,7 +73,7 @@ func TestRowsThatAMySQLTriggerChangesAreBadUnlessAccepted(t *testing.T) {
 	db.env.Task.Spec.Accept = []string{api.AcceptSkippedRows}
 	db.restart()
 	db.write(changes...)
-	require.Contains(db, db.warning.Load(), "a trigger has changed")
+	require.Regexp(db, "a trigger has changed.*exclude_columns", db.warning.Load())
 	db.has("t", "1,c,7 2,NULL,7 3,D,7 4,e,7")
 }
 

@@ -50,6 +50,7 @@ type task struct {
 	batchRecords int // shrinks if batches turn out too large for one commit
 	next         forecast
 	installments []installment // not committed yet
+	blocked      bool          // the last batch could not be delivered
 }
 
 // start runs a task once its previous assignment to this runtime, if any, has ended.
@@ -193,7 +194,7 @@ func (t *task) run() {
 
 		default:
 			delay := restart.Next()
-			log.Warn("the task has failed", "error", err, "restart_in", delay)
+			log.Warn("the task has failed", "error", withoutRecord(err), "restart_in", delay)
 			t.setState(api.Failed, err.Error())
 			t.idle(time.After(delay))
 		}

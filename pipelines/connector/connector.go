@@ -49,6 +49,7 @@ type Column struct {
 	Name      string
 	InKey     bool
 	Text      bool   // it holds strings, in any format
+	Caseless  bool   // no two values differ only in case or accents, as with numbers and UUIDs
 	Pads      bool   // it ignores trailing spaces
 	Collation string // "" if it otherwise compares bytes
 }
@@ -223,6 +224,14 @@ func Permanent(err error) error {
 
 // IsPermanent reports whether Permanent has marked an error.
 func IsPermanent(err error) bool { return errors.As(err, &permanent{}) }
+
+type quoting struct{ error }
+
+// Quoting marks an error that quotes a record, so that only the status shows it, and not the log.
+func Quoting(err error) error { return quoting{err} }
+
+// IsQuoting reports whether Quoting has marked an error.
+func IsQuoting(err error) bool { return errors.As(err, &quoting{}) }
 
 type resetNeeded struct{ error }
 

@@ -28,6 +28,7 @@ func sourceColumns(ctx context.Context, env connector.Env, database, name string
 
 func (c *column) comparison() connector.Column {
 	rules := connector.Column{Name: c.name, InKey: c.inKey, Text: c.kind == kindText || c.kind == kindBytes}
+	rules.Caseless = !rules.Text && c.kind != kindEnum && c.kind != kindSet && c.kind != kindJSON
 	if c.kind == kindText {
 		rules.Pads = c.dataType == "char" || !strings.Contains(c.collation, "_nopad_") && !strings.Contains(c.collation, "_0900_")
 		if !strings.HasSuffix(c.collation, "_bin") {
@@ -92,6 +93,6 @@ func (s *sinkSession) explainDuplicate(ctx context.Context, row *sinkRow, duplic
 	if len(others) == 0 { // it is about another index
 		return duplicate
 	}
-	return s.env.Doubt(api.AcceptDifferentKey, fmt.Errorf("%s takes the key %.200q for that of another row, which it would overwrite: "+
-		"give the key's columns the collation %s", t, fmt.Sprint(row.key()...), exactCollation(s.conn.dialect())))
+	return s.env.Doubt(api.AcceptDifferentKey, connector.Quoting(fmt.Errorf("%s takes the key %.200q for that of another row, "+
+		"which it would overwrite: give the key's columns the collation %s", t, fmt.Sprint(row.key()...), exactCollation(s.conn.dialect()))))
 }

@@ -31,7 +31,7 @@ func (c *KeyColumn) isNamed(name string) bool { return strings.EqualFold(c.Name,
 func (c *KeyColumn) isLooser(env *connector.Env, source []connector.Column) bool {
 	from, to := &env.Task.Spec.Source, &env.Task.Spec.Sink
 	if c.Folds && (from.Postgres != nil && to.MySQL != nil || from.MySQL != nil && to.Postgres != nil) {
-		return true
+		return !slices.ContainsFunc(source, func(s connector.Column) bool { return c.isNamed(s.Name) && s.Caseless })
 	}
 	return slices.ContainsFunc(source, func(s connector.Column) bool {
 		return c.isNamed(s.Name) && s.Text && (isParsed(c.Type.Class) || c.Type.Class == sqlvalue.Integer ||
@@ -44,20 +44,25 @@ type Key struct {
 	Table   string
 	Columns []KeyColumn
 
-	origin   *Name // of the last change
-	respells bool  // a loose column does not store a text as it is
-	accepted bool
+	origin     *Name  // of the last change
+	definition uint64 // of that origin
+	respells   bool   // a loose column does not store a text as it is
+	accepted   bool
 }
 
 // CheckKey finds a change that has another key than its target. A pipeline can accept that, because both keys may be
 // unique, as when the source's includes the column by which it is partitioned.
 func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *Change) error {
-	if !k.accepted && (k.origin == nil || *k.origin != c.Origin) {
+	if !k.accepted && (k.origin == nil || *k.origin != c.Origin || k.definition < c.definition) {
+		if d.definitions[c.Origin] < c.definition {
+			d.definitions[c.Origin] = c.definition
+			delete(d.sourceColumns, c.Origin)
+		}
 		if err := d.compareColumns(ctx, env, k, c.Origin); err != nil {
 			delete(d.sourceColumns, c.Origin) // they may be outdated
 			return err
 		}
-		k.origin = new(c.Origin)
+		k.origin, k.definition = new(c.Origin), c.definition
 	}
 	if k.accepted || len(c.Key) == 0 || c.Plain {
 		return nil
@@ -65,6 +70,9 @@ func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *C
 
 	if len(c.Key) != len(k.Columns) || slices.ContainsFunc(c.Key, k.differs) {
 		return k.doubt(env, k.otherColumns(c.Origin, c.Key))
+	}
+	if env.SourceColumns != nil {
+		d.spellings.noteTextColumns(k)
 	}
 	if k.respells {
 		d.spellings.note(k, c)
@@ -129,14 +137,15 @@ func (d *Decoder) KeyProblems(ctx context.Context, env *connector.Env, keys map[
 		if k == nil || len(k.Columns) == 0 || env.Task.Spec.Accepts(api.AcceptDifferentKey) {
 			continue
 		}
-		var source []connector.Column
-		if len(env.Task.Spec.Steps) == 0 { // a step may make another key
-			source, _ = d.columnsOf(ctx, env, origin) // the source reports the error
+		source, _ := d.columnsOf(ctx, env, origin) // the source reports the error
+		hasSteps := len(env.Task.Spec.Steps) > 0
+		if hasSteps { // a step may make another key, so the columns can only rule a finding out
+			source = slices.DeleteFunc(slices.Clone(source), func(c connector.Column) bool { return !c.Caseless })
 		}
 
 		var key []change.Field
 		for _, c := range source {
-			if c.InKey {
+			if c.InKey && !hasSteps {
 				key = append(key, change.Field{Name: []byte(c.Name), Value: []byte("null")})
 			}
 		}

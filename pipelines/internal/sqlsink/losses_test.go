@@ -73,7 +73,7 @@ func TestRowsThatAMySQLTriggerChangesAreBadUnlessAccepted(t *testing.T) {
 	db.env.Task.Spec.Accept = []string{api.AcceptSkippedRows}
 	db.restart()
 	db.write(changes...)
-	require.Contains(db, db.warning.Load(), "a trigger has changed")
+	require.Regexp(db, "a trigger has changed.*exclude_columns", db.warning.Load())
 	db.has("t", "1,c,7 2,NULL,7 3,D,7 4,e,7")
 }
 
@@ -202,7 +202,9 @@ func TestTextKeysInTwoFormatsFailUnlessAccepted(t *testing.T) {
 		db.write(db.keyed("t.read", "1.50"), db.keyed("t.read", "12.25"), db.keyed("u.read", "1.50"), db.keyed("u.read", "2"))
 
 		db.restart()
-		db.fails("accept: [different_key]", db.keyed("t.insert", "1.5"))
+		db.fails(`text "1.5" and`, db.keyed("t.insert", "1.5"), db.keyed("t.insert", "4.00"))
+		db.fails(`text "1.5" and`, db.keyed("t.insert", "4.00"), db.keyed("t.insert", "1.5"), db.keyed("t.insert", "05"))
+		require.True(db, connector.IsQuoting(db.try(db.keyed("t.insert", "1.5"))))
 		db.write(db.keyed("t.insert", "3.00"))
 
 		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
@@ -261,5 +263,40 @@ func TestPartitionsMayComeAndGoButNotBeReplaced(t *testing.T) {
 		db.sql(fmt.Sprintf(partition, "q", "q", 2))
 		db.restart()
 		require.ErrorContains(db, db.try(db.change("t.insert", 2)), "accept: [restored_target]")
+	})
+}
+
+func TestKeyWithoutCaseFitsAnyCollationOfTheOtherEngine(t *testing.T) {
+	const tables = "CREATE TABLE a (id %s PRIMARY KEY); CREATE TABLE b (id %s PRIMARY KEY); CREATE TABLE c (id %s PRIMARY KEY)"
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		loose := choose(db, "citext", "char(36) COLLATE utf8mb4_general_ci")
+		db.sql(choose(db, "CREATE EXTENSION citext;", "") + fmt.Sprintf(tables, loose, loose, loose))
+
+		own := db.engine
+		db.engine = engines[choose(db, "mariadb", "postgres")]
+		db.readFrom(fmt.Sprintf(tables, "int", choose(db, "uuid", "date"), choose(db, "text[]", "enum('a','A') COLLATE utf8mb4_bin")), "a", "b", "c")
+		db.engine = own
+
+		require.Len(db, db.driver.Check(db.ctx, db.env), 1)
+		db.write(db.change("a.read", 1), db.keyed("b.read", "1"))
+		db.fails("c is case-insensitive", db.keyed("c.read", "a"))
+	})
+}
+
+func TestTextKeyThatTheTargetBeginsToParseFailsUntilAReset(t *testing.T) {
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		table := "CREATE TABLE t (id " + db.exactText() + " PRIMARY KEY)"
+		db.sql(table)
+		db.readFrom(table, "t")
+		db.write(db.keyed("t.read", "1"))
+
+		db.sql(choose(db, "ALTER TABLE t ALTER id TYPE numeric USING id::numeric", "ALTER TABLE t MODIFY id decimal(4,2)"))
+		db.fails("accept: [different_key]", db.keyed("t.insert", "1.0"))
+		db.restart()
+		db.fails("nekoq pipeline reset p", db.keyed("t.insert", "1.0"))
+
+		db.env.Task.Epoch++
+		db.restart()
+		db.write(db.keyed("t.read", "1"), db.keyed("t.read", "2"))
 	})
 }

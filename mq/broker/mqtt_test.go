@@ -174,7 +174,12 @@ func TestMQTTMessagesOutliveTheLeader(t *testing.T) {
 	other, addr := legacyNode(t, c.Running(leader)[0])
 	other.makeQueue("orders", "work", api.QueueSpec{MaxMessages: 1})
 
-	d := connectDevice(t, addr)
+	// The first publish to a new stream can end the connection, without an acknowledgement.
+	var d *device
+	wait.For(t, "a publish is acknowledged", func() bool {
+		d = connectDevice(t, addr)
+		return d.exchange(0x32, mqttText("other")+packetID) == "\x40\x02"+packetID
+	})
 	d.publishQoS1("orders", "a")
 	d.publishQoS1("orders", "b")
 	leader.Stop()

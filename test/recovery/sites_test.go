@@ -212,7 +212,8 @@ func (s *story) watchBothSites() (awaitEvent func(*harness.Cluster)) {
 
 	awaitEvent = func(site *harness.Cluster) {
 		site.Eventually("the watch gets an event", func(ctx context.Context) error {
-			if _, err := site.Client.KV().Put(ctx, "site", []byte(site.Dir)); !strings.Contains(p.Logs(), site.Dir) {
+			_, err := site.Client.KV().Put(ctx, "site", []byte(site.Dir))
+			if !strings.Contains(p.Logs(), site.Dir) {
 				return fmt.Errorf("%v: %s", err, p.Logs())
 			}
 			return nil

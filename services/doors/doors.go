@@ -83,7 +83,7 @@ type Door struct {
 	Requests *memory.Budget
 	conns    *link.Share
 
-	open      sync.Map // of *limitedConn
+	open      *sync.Map // of *limitedConn; a pointer keeps Door comparable
 	suspended atomic.Bool
 }
 
@@ -93,12 +93,12 @@ func (d *Door) Name() string { return d.name }
 // Door returns the Door of the named listener, such as "http". If g is nil, its shares are unlimited.
 func (g *Guard) Door(name string) *Door {
 	if g == nil {
-		return &Door{name: name, guard: &Guard{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}}
+		return &Door{name: name, open: new(sync.Map), guard: &Guard{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}}
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.doors[name] == nil {
-		g.doors[name] = &Door{name: name, guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests, conns: g.files.Share()}
+		g.doors[name] = &Door{name: name, open: new(sync.Map), guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests, conns: g.files.Share()}
 	}
 	return g.doors[name]
 }

@@ -17,6 +17,9 @@ import (
 const (
 	AMQPVersion = 3
 	MQTTVersion = 4
+
+	// ManagementVersion brings virtual hosts, policies and delayed exchanges.
+	ManagementVersion = 4
 )
 
 // ID identifies a message by the store revision of its publish and its index (Place) in that publish.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
@@ -40,6 +41,9 @@ func (s *Service) queueCondition(on, label string, add func(value uint64, c queu
 		topo.AscendQueues(rule.Target, func(queue string, _ topology.Queue) bool {
 			if rule.Target != "" && queue != rule.Target {
 				return false
+			}
+			if !vhost.Same(queue, rule.Target) { // the permission on all queues covers one host
+				return true
 			}
 
 			var value uint64

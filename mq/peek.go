@@ -213,7 +213,7 @@ func cursorID(cursor []byte) (stored.ID, error) {
 
 // ListDelayed lists the messages that are not due yet.
 func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*api.MessageList, error) {
-	view, err := s.view(ctx, req.Stale)
+	view, err := s.viewOfHost(ctx, req.VirtualHost, req.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 			list.GoOnAt([]byte(formatID(id)))
 			return false
 		}
-		if req.Topic != "" && d.Topic != req.Topic || !visible.Shows(d.Topic) {
+		if !selects(req.VirtualHost, req.Topic, d.Topic) || !visible.Shows(d.Topic) {
 			return true
 		}
 		var message *api.Message

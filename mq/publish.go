@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/content"
@@ -65,22 +66,23 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 		return nil, err
 	}
 
+	exchange, key := vhost.Cut(req.Queue)
 	messages := slices.Clone(req.Messages)
 	for i := range messages {
 		m := &messages[i]
-		if m.Key != "" && m.Key != req.Queue {
+		if m.Key != "" && m.Key != key {
 			return nil, withMessageNumber(i, errs.Invalid("key", m.Key, "no key: the routing key is the name of the queue"))
 		}
 		if m.ID != "" {
 			return nil, withMessageNumber(i, errs.Invalid("id", m.ID, "no id: only topics deduplicate; retry with an Idempotency-Key"))
 		}
-		m.Key = req.Queue
+		m.Key = key
 	}
-	return s.submitPublish(ctx, queuetable.KindPublish, &api.PublishRequest{Messages: messages})
+	return s.submitPublish(ctx, queuetable.KindPublish, &api.PublishRequest{Topic: exchange, Messages: messages})
 }
 
 func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
-	if req.Topic == "" { // the default exchange needs a permission on the queue, which Enqueue has
+	if topology.IsDefaultExchange(req.Topic) { // the default exchange needs a permission on the queue, which Enqueue has
 		return nil, topology.NotFound("topic", req.Topic)
 	}
 	return s.submitPublish(ctx, kind, req)

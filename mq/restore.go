@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
@@ -82,7 +83,7 @@ func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesR
 	for i, sent := range req.Messages {
 		m, err := record.Decode[queuetable.PastMessage](sent.Record)
 		inRange := m.ID.Revision > 0 && m.Priority <= math.MaxUint8 && len(m.History) <= queuetable.MaxHistory+1 &&
-			len(m.Topic) <= api.MaxResourceName && max(m.Sent, m.Time) <= math.MaxInt64/1_000_000
+			len(m.Topic) <= vhost.MaxStoredName && len(vhost.Local(m.Topic)) <= api.MaxResourceName && max(m.Sent, m.Time) <= math.MaxInt64/1_000_000
 		if err != nil || !inRange || seen[m.ID] || !req.DryRun && !isPublishable(sent.Message) {
 			return nil, errs.New(errs.InvalidArgument, "messages[%d]: it is repeated, or not a message from a backup", i)
 		}
@@ -119,5 +120,5 @@ func isPublishable(encoded []byte) bool {
 		head.Headers = append(head.Headers, api.Header(h))
 	}
 	_, headErr := encodeMessage(&head, amqpRules)
-	return err == nil && headErr == nil && (m.AMQP == nil || len(m.AMQP.Exchange) <= content.MaxShortString)
+	return err == nil && headErr == nil && (m.AMQP == nil || len(vhost.Local(m.AMQP.Exchange)) <= content.MaxShortString)
 }

@@ -76,6 +76,8 @@ type Deps struct {
 	AMQPConsumers func(fn func(queue, tag string, client api.ConsumerClient))
 	// NativeClients lists the connections of the client port. It may be nil.
 	NativeClients func(fn func(p auth.Principal, since time.Time))
+	// Auth checks the permissions that depend on the state. Nil allows everything.
+	Auth auth.Authorizer
 }
 
 // node is what every part of the service needs of the node that it runs on.
@@ -90,6 +92,7 @@ type node struct {
 type Service struct {
 	node
 	peers Peers
+	auth  auth.Authorizer
 	cfg   atomic.Pointer[Config]
 
 	amqpAddr      func() net.Addr
@@ -125,6 +128,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 
 	n := node{replica: d.Replica, events: d.Events, clock: cmp.Or(d.Clock, clock.System()), log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
 	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
+	s.auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
 	s.cfg.Store(&cfg)
 	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}
@@ -171,6 +175,8 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Prepare.Do(s.Prepare).BodyUpTo(maxBytes * 3 / 2), api.Finish.Do(s.Finish),
 		api.ListPrepared.Do(s.ListPrepared), api.WatchPrepared.Open(s.WatchPrepared),
 		api.Subscribe.Open(s.Subscribe), api.ListConsumers.Do(s.ListConsumers), api.GetRates.Do(s.GetRates),
+		api.SetVirtualHost.Do(s.SetVirtualHost), api.GetVirtualHost.Do(s.GetVirtualHost),
+		api.ListVirtualHosts.Do(s.ListVirtualHosts), api.DeleteVirtualHost.Do(s.DeleteVirtualHost),
 		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),
 		api.CompareDefinitions.Do(s.compareDefinitions).BodyUpTo(maxDefinitionsBytes), api.ImportDefinitions.Do(s.importDefinitions).BodyUpTo(maxDefinitionsBytes),
 		api.ImportMessages.Do(s.importMessages).BodyUpTo(maxBytes*4/3 + maxEnvelopesBytes),

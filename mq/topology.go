@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
@@ -176,19 +177,19 @@ func describeTopic(view *state.View, name string, stored topology.Topic) (*api.T
 
 // ListTopics returns a page of topics.
 func (s *Service) ListTopics(ctx context.Context, req *api.ListTopicsRequest) (*api.TopicList, error) {
-	view, err := s.view(ctx, req.Stale)
+	view, err := s.viewOfHost(ctx, req.VirtualHost, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
 	list, visible := &api.TopicList{Topics: []api.Topic{}}, auth.SightOf(ctx, "mq", "topic")
-	from := max(req.Prefix, string(req.Cursor()))
-	topology.Read(view).AscendTopics(from, func(name string, stored topology.Topic) bool {
-		if !strings.HasPrefix(name, req.Prefix) {
+	prefix := vhost.Prefix(req.VirtualHost) + req.Prefix
+	topology.Read(view).AscendTopics(max(prefix, string(req.Cursor())), func(name string, stored topology.Topic) bool {
+		if !strings.HasPrefix(name, prefix) {
 			return false
 		}
-		if !visible.Shows(name) {
+		if !vhost.Same(name, prefix) || !visible.Shows(name) {
 			return true
 		}
 		if operation.IsPageFull(&req.Page, list.Topics) {
@@ -352,18 +353,19 @@ func describeGroup(view *state.View, g *topology.NamedGroup) *api.Group {
 }
 
 func (s *Service) readQueues(ctx context.Context, req *api.ListQueuesRequest) (*api.QueueList, error) {
-	view, err := s.view(ctx, req.Stale)
+	view, err := s.viewOfHost(ctx, req.VirtualHost, req.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
 	list, visible := &api.QueueList{Queues: []api.Queue{}}, auth.SightOf(ctx, "mq", "queue")
-	topology.Read(view).AscendQueues(max(req.Prefix, string(req.Cursor())), func(name string, stored topology.Queue) bool {
-		if !strings.HasPrefix(name, req.Prefix) {
+	prefix := vhost.Prefix(req.VirtualHost) + req.Prefix
+	topology.Read(view).AscendQueues(max(prefix, string(req.Cursor())), func(name string, stored topology.Queue) bool {
+		if !strings.HasPrefix(name, prefix) {
 			return false
 		}
-		if !visible.Shows(name) {
+		if !vhost.Same(name, prefix) || !visible.Shows(name) {
 			return true
 		}
 		if operation.IsPageFull(&req.Page, list.Queues) {
@@ -504,7 +506,7 @@ func toAPIBinding(b *topology.Binding) *api.Binding {
 
 // ListBindings returns the bindings, optionally filtered by topic and queue.
 func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest) (*api.BindingList, error) {
-	view, err := s.view(ctx, req.Stale)
+	view, err := s.viewOfHost(ctx, req.VirtualHost, req.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -512,7 +514,7 @@ func (s *Service) ListBindings(ctx context.Context, req *api.ListBindingsRequest
 
 	list, visible := &api.BindingList{Bindings: []api.Binding{}}, auth.SightOf(ctx, "mq", "topic")
 	for _, b := range selectBindings(topology.Read(view), req.Topic, req.Queue) {
-		if visible.Shows(b.Topic) {
+		if selects(req.Host(), req.Topic, b.Topic) && visible.Shows(b.Topic) {
 			list.Bindings = append(list.Bindings, *toAPIBinding(&b))
 		}
 	}

@@ -144,14 +144,14 @@ func describeWebhook(queue, group string, w *topology.Webhook) *api.Webhook {
 
 // ListWebhooks returns the webhooks of a queue, or of all queues.
 func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest) (*api.WebhookList, error) {
-	view, err := s.view(ctx, false /* stale */)
+	view, err := s.viewOfHost(ctx, req.VirtualHost, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	list := &api.WebhookList{Webhooks: []api.Webhook{}}
 	err = topology.ScanWebhooks(view, func(queue, group string, w topology.Webhook) {
-		if req.Queue == "" || req.Queue == queue {
+		if selects(req.VirtualHost, req.Queue, queue) {
 			list.Webhooks = append(list.Webhooks, *s.webhooks.toAPI(queue, group, &w))
 		}
 	})

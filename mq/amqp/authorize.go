@@ -3,7 +3,9 @@ package amqp
 import (
 	"context"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -27,9 +29,9 @@ func onExchange(action auth.Action, name string) auth.Demand {
 }
 
 // onDefaultExchange is granted unless a rule denies writing to topic/amq.default. Such a rule keeps a
-// consumer, which needs write on its queue, from publishing to it.
-func onDefaultExchange() auth.Demand {
-	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "default_exchange", Name: "amq.default"}}
+// consumer, which needs write on its queue, from publishing to it. sibling is any stored name of the virtual host.
+func onDefaultExchange(sibling string) auth.Demand {
+	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "default_exchange", Name: vhost.Sibling(sibling, "amq.default")}}
 }
 
 // authorize checks that the client has all the permissions, and audits a denial.
@@ -60,10 +62,10 @@ func (c *connection) denial(r auth.Resource, err error) error {
 		return err
 	}
 	kind := "queue"
-	if r.Kind == "topic" || r == onDefaultExchange().Resource {
+	if r.Kind == "topic" || r.Kind == "default_exchange" {
 		kind = "exchange"
 	}
-	return frame.AccessRefused.Errorf("access to %s refused for user '%s': %s", describe(kind, r.Name), c.user, errs.From(err).Message)
+	return frame.AccessRefused.Errorf("access to %s refused for user '%s': %s", topology.Describe(kind, r.Name), c.user, errs.From(err).Message)
 }
 
 // guarded calls do, which authorizes a command and submits it with ctx. The command is applied only if

@@ -48,6 +48,7 @@ type connection struct {
 	cancel context.CancelFunc
 
 	// The handshake sets these fields.
+	host         atomic.Pointer[openedHost]
 	session      *session.Session
 	user         string // the authenticated user, or the name that the client gave if authentication is off
 	capabilities capabilities

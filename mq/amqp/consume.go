@@ -57,7 +57,7 @@ func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kin
 		}
 		for b := range c.listener.localTopology().DirectBindings(queue) {
 			return frame.PreconditionFailed.Errorf("%s is bound to the at_most_once topic '%s', whose messages AMQP does not deliver",
-				describe("queue", queue), b.Topic)
+				topology.Describe("queue", queue), b.Topic)
 		}
 		result, err = session.SubmitFor[R, P](replica.Essential(ctx), c.session, kind, payload)
 		return err
@@ -69,7 +69,7 @@ func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kin
 	if errs.Has(err, errs.InvalidArgument) {
 		if _, hasDefault := c.listener.localTopology().GetGroup(queue, topology.DefaultGroup); !hasDefault {
 			err = frame.PreconditionFailed.Errorf("%s has only named consumer groups, which AMQP cannot select; use a queue for each group",
-				describe("queue", queue))
+				topology.Describe("queue", queue))
 		}
 	}
 	return result, err
@@ -150,7 +150,7 @@ func (c *consumer) setArguments(arguments content.Table) error {
 		default:
 			continue
 		}
-		return frame.PreconditionFailed.Errorf("invalid arg '%s' for %s: %s", name, describe("queue", c.queue), problem)
+		return frame.PreconditionFailed.Errorf("invalid arg '%s' for %s: %s", name, topology.Describe("queue", c.queue), problem)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *qu
 	// Unlike a body, properties cannot be split into frames.
 	if size := contentHeaderOverhead + len(m.Properties); size > c.out.frameSize {
 		return m, frame.PreconditionFailed.Errorf("message properties need a frame of %d bytes, but frame_max is %d; "+
-			"raise it, or remove the message from %s", size, c.out.frameSize, describe("queue", queue))
+			"raise it, or remove the message from %s", size, c.out.frameSize, topology.Describe("queue", queue))
 	}
 	return m, nil
 }

@@ -12,15 +12,9 @@ import (
 	"nekoq/services/errs"
 )
 
-// virtualHost is the only virtual host.
-const virtualHost = "/"
-
-// describe names a "queue" or an "exchange" as RabbitMQ's reply texts do.
-func describe(kind, name string) string {
-	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, virtualHost)
+func notFound(kind, name string) error {
+	return frame.NotFound.Errorf("no %s", topology.Describe(kind, name))
 }
-
-func notFound(kind, name string) error { return frame.NotFound.Errorf("no %s", describe(kind, name)) }
 
 // exceptionOf translates the error of a method, which may be nil.
 func exceptionOf(err error, m frame.Method) *frame.Exception {

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table/amqptable"
@@ -14,8 +15,8 @@ import (
 var errDefaultExchange = frame.AccessRefused.Errorf("operation not permitted on the default exchange")
 
 func (ch *channel) exchangeDeclare(m *frame.ExchangeDeclare) (err error) {
-	switch name := stripNewlines(m.Exchange); {
-	case name == topology.DefaultExchange:
+	switch name := ch.conn.stored(stripNewlines(m.Exchange)); {
+	case topology.IsDefaultExchange(name):
 		err = errDefaultExchange
 	case m.Passive:
 		err = ch.conn.findExchange(name)
@@ -67,8 +68,8 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 }
 
 func (ch *channel) exchangeDelete(m *frame.ExchangeDelete) error {
-	name := stripNewlines(m.Exchange)
-	if name == topology.DefaultExchange {
+	name := ch.conn.stored(stripNewlines(m.Exchange))
+	if topology.IsDefaultExchange(name) {
 		return errDefaultExchange
 	}
 
@@ -113,7 +114,7 @@ func (ch *channel) queueUnbind(m *frame.QueueUnbind) error {
 
 // changeExchangeBinding also demands write permission, because the binding publishes to its destination.
 func (ch *channel) changeExchangeBinding(b *amqptable.ChangeBinding) error {
-	if b.ToTopic = stripNewlines(b.ToTopic); b.ToTopic == topology.DefaultExchange {
+	if b.ToTopic = ch.conn.stored(stripNewlines(b.ToTopic)); topology.IsDefaultExchange(b.ToTopic) {
 		return errDefaultExchange
 	}
 	return ch.conn.changeBinding(b, onExchange(auth.Admin, b.ToTopic), onExchange(auth.Write, b.ToTopic))
@@ -126,14 +127,14 @@ func (ch *channel) changeQueueBinding(b *amqptable.ChangeBinding) error {
 		return err
 	}
 	if b.Queue == "" && b.Key == "" {
-		b.Key = queue
+		b.Key = vhost.Local(queue)
 	}
 	b.Queue = queue
 	return ch.conn.changeBinding(b, onQueue(auth.Admin, queue))
 }
 
 func (c *connection) changeBinding(b *amqptable.ChangeBinding, onDestination ...auth.Demand) error {
-	if b.Topic = stripNewlines(b.Topic); b.Topic == topology.DefaultExchange {
+	if b.Topic = c.stored(stripNewlines(b.Topic)); topology.IsDefaultExchange(b.Topic) {
 		return errDefaultExchange
 	}
 	if err := declaration.CheckBindingArguments(b.Arguments); err != nil {

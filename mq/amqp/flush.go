@@ -3,10 +3,12 @@ package amqp
 import (
 	"context"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
 )
@@ -138,7 +140,7 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 		}
 		if outcome == queuetable.OutcomeFull && ch.publishing.mode != modeConfirm {
 			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, or raise its max_messages or max_bytes",
-				describe("queue", result.FullQueue))
+				topology.Describe("queue", result.FullQueue))
 		}
 	}
 	return n, err
@@ -155,7 +157,7 @@ func (ch *channel) reportOutcome(pub *publication, outcome queuetable.Outcome) (
 
 	if pub.mandatory && outcome == queuetable.OutcomeUnrouted && !replied {
 		ch.send(&frame.BasicReturn{
-			ReplyCode: frame.NoRoute, ReplyText: "NO_ROUTE", Exchange: pub.AMQP.Exchange, RoutingKey: pub.Key,
+			ReplyCode: frame.NoRoute, ReplyText: "NO_ROUTE", Exchange: vhost.Local(pub.AMQP.Exchange), RoutingKey: pub.Key,
 			Content: frame.Content{Properties: pub.AMQP.Properties, Body: pub.Data},
 		})
 	}

@@ -139,11 +139,10 @@ func (c *connection) open() error {
 	if err != nil {
 		return err
 	}
-	if m.VirtualHost != virtualHost {
-		return exceptionOf(frame.NotAllowed.Errorf("vhost %s not found; NekoQ has only the vhost '%s'", m.VirtualHost, virtualHost), m)
-	}
-
 	if err := c.listener.deps.Admit(); err != nil {
+		return c.exception(err, m)
+	}
+	if err := c.openHost(m.VirtualHost); err != nil {
 		return c.exception(err, m)
 	}
 	if c.session, err = c.listener.sessions.Join(c.reading); err != nil {

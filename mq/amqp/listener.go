@@ -109,6 +109,7 @@ func Start(d Deps, cfg Config) (*Listener, error) {
 
 	l.serving.Go(l.accept)
 	l.running.Go(l.replaceLease)
+	l.running.Go(l.closeDeletedHosts)
 	return l, nil
 }
 

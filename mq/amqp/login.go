@@ -89,14 +89,15 @@ func (c *connection) admit(caller auth.Principal) error {
 		return errBanned
 	}
 	if c.listener.policy != nil {
-		if err := auth.Ask(auth.NewContext(c.reading, caller), deps.Auth, []auth.Demand{auth.LoggedIn()}); err != nil {
+		if err := auth.Ask(auth.NewContext(c.reading, caller), deps.Auth, c.toStayOpen()); err != nil {
 			return err
 		}
 	}
 
 	c.unfollow()
 	c.caller.Store(&caller)
-	c.rate, c.unfollow = deps.Door.Rates.Of(caller), c.follow(c.fail, auth.LoggedIn())
+	c.rate = deps.Door.Rates.Of(caller)
+	c.unfollow = c.follow(func(denial error) { c.fail(cmp.Or(c.checkHost(), denial)) }, c.toStayOpen()...)
 	return nil
 }
 

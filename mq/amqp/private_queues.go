@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"nekoq/internal/queueowner"
+	"nekoq/internal/vhost"
 	"nekoq/services/auth"
 )
 
@@ -17,8 +18,8 @@ var (
 	mailboxName = regexp.MustCompile(`\.([^.]+\.pidbox)$`)
 )
 
-func onReplies(action auth.Action) auth.Demand {
-	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "reply"}}
+func (c *connection) onReplies(action auth.Action) auth.Demand {
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "reply", Name: c.host.Load().prefix}}
 }
 
 // resolve replaces each demand that no rule allows with its substitutes, if those are allowed. declared
@@ -26,8 +27,8 @@ func onReplies(action auth.Action) auth.Demand {
 func (c *connection) resolve(demands []auth.Demand, declared string) []auth.Demand {
 	rules := c.listener.deps.Auth
 	for i, d := range slices.Backward(demands) {
-		name := d.Resource.Name
-		isMadeUp := strings.HasPrefix(name, queueowner.Generated) || strings.HasSuffix(name, ".pidbox") || randomName.MatchString(name)
+		name, local := d.Resource.Name, vhost.Local(d.Resource.Name)
+		isMadeUp := strings.HasPrefix(local, queueowner.Generated) || strings.HasSuffix(name, ".pidbox") || randomName.MatchString(local)
 		if !isMadeUp || d.Resource.Kind != "queue" && d != toEnqueue(name) || auth.May(auth.Unconfirmed(c.ctx), rules, demands[i:i+1]) {
 			continue
 		}
@@ -41,14 +42,14 @@ func (c *connection) resolve(demands []auth.Demand, declared string) []auth.Dema
 }
 
 func (c *connection) substitutesFor(d auth.Demand, isDeclared bool) []auth.Demand {
-	name, isReply := d.Resource.Name, d == toEnqueue(d.Resource.Name)
-	switch mailbox := mailboxName.FindStringSubmatch(name); {
-	case strings.HasPrefix(name, queueowner.Generated) && isReply:
-		return []auth.Demand{onReplies(auth.Write)}
-	case strings.HasPrefix(name, queueowner.Generated):
+	name, local, isReply := d.Resource.Name, vhost.Local(d.Resource.Name), d == toEnqueue(d.Resource.Name)
+	switch mailbox := mailboxName.FindStringSubmatch(local); {
+	case strings.HasPrefix(local, queueowner.Generated) && isReply:
+		return []auth.Demand{c.onReplies(auth.Write)}
+	case strings.HasPrefix(local, queueowner.Generated):
 		return nil
 	case mailbox != nil:
-		return []auth.Demand{onReplies(auth.Admin), onExchange(auth.Admin, mailbox[1])}
+		return []auth.Demand{c.onReplies(auth.Admin), onExchange(auth.Admin, c.stored(mailbox[1]))}
 	}
 
 	queue, exists := c.listener.localTopology().GetQueue(name)
@@ -61,11 +62,11 @@ func (c *connection) substitutesFor(d auth.Demand, isDeclared bool) []auth.Deman
 	}
 
 	switch {
-	case !randomName.MatchString(name), exists && !queue.IsTemporary():
+	case !randomName.MatchString(local), exists && !queue.IsTemporary():
 	case isReply: // also to a queue that is gone, because a late reply must not close the channel
-		return []auth.Demand{onReplies(auth.Write)}
+		return []auth.Demand{c.onReplies(auth.Write)}
 	case !exists && isDeclared, exists && queue.Actor == c.caller.Load().Actor():
-		return []auth.Demand{onReplies(auth.Admin)}
+		return []auth.Demand{c.onReplies(auth.Admin)}
 	}
 	return nil
 }

@@ -87,16 +87,16 @@ func (ch *channel) basicPublish(m *frame.BasicPublish) error {
 }
 
 func (ch *channel) validatePublish(m *frame.BasicPublish, size int) (pub publication, err error) {
-	c := ch.conn
+	c, exchange := ch.conn, ch.conn.stored(m.Exchange)
 	if m.Immediate {
 		return pub, frame.NotImplemented.Errorf("immediate=true; use an expiration of 0")
 	}
 	if m.Exchange != "" {
-		if err := c.checkPublishesTo(m.Exchange); err != nil {
+		if err := c.checkPublishesTo(exchange); err != nil {
 			return pub, err
 		}
 	}
-	if limit := c.listener.deps.Service.MaxMessageBytes(m.Exchange); size > limit {
+	if limit := c.listener.deps.Service.MaxMessageBytes(exchange); size > limit {
 		return pub, frame.PreconditionFailed.Errorf("message size %d is larger than configured max size %d, "+
 			"which includes the routing key and properties (mq.max_message_bytes, or the topic's own limit)", size, limit)
 	}
@@ -105,7 +105,7 @@ func (ch *channel) validatePublish(m *frame.BasicPublish, size int) (pub publica
 	if err != nil {
 		return pub, err
 	}
-	if pub.Message, err = stored.NewAMQPMessage(m.Exchange, m.RoutingKey, properties, m.Body); err != nil {
+	if pub.Message, err = stored.NewAMQPMessage(exchange, m.RoutingKey, properties, m.Body); err != nil {
 		return pub, err
 	}
 	pub.mandatory = m.Mandatory
@@ -140,7 +140,7 @@ func checkDestination(topo *topology.Topology, name string) error {
 	case !exists:
 		return notFound("exchange", name)
 	case topic.AsExchange().Internal:
-		return frame.AccessRefused.Errorf("cannot publish to internal %s", describe("exchange", name))
+		return frame.AccessRefused.Errorf("cannot publish to internal %s", topology.Describe("exchange", name))
 	case topic.Log || topic.Level == topology.AtMostOnce:
 		return frame.PreconditionFailed.Errorf("topic %q is an event log or at_most_once; publish to it over NATS or REST", name)
 	default:
@@ -173,14 +173,14 @@ func (c *connection) authorizePublish(pub *publication) error {
 	switch {
 	case pub.replyOnly || auth.AllowsAll(c.listener.deps.Auth):
 		return nil
-	case pub.AMQP.Exchange != "":
+	case !topology.IsDefaultExchange(pub.AMQP.Exchange):
 		return c.authorize(onExchange(auth.Write, pub.AMQP.Exchange))
 	}
 
 	for _, queue := range pub.RoutingKeys() {
-		if err := c.authorize(toEnqueue(queue)); err != nil {
+		if err := c.authorize(toEnqueue(c.stored(queue))); err != nil {
 			return err
 		}
 	}
-	return c.authorize(onDefaultExchange())
+	return c.authorize(onDefaultExchange(pub.AMQP.Exchange))
 }

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/internal/queueowner"
 	"nekoq/internal/sleep"
+	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/session"
@@ -49,11 +50,11 @@ func (c *connection) topology() (*topology.Topology, error) {
 // stripNewlines cleans a name as RabbitMQ does in methods that change the topology.
 var stripNewlines = strings.NewReplacer("\r", "", "\n", "").Replace
 
-// queueName resolves the empty name, which stands for the channel's most recently declared queue.
+// queueName returns a stored name. The empty name stands for the channel's most recently declared queue.
 func (ch *channel) queueName(name string) (string, error) {
 	switch {
 	case name != "":
-		return name, nil
+		return ch.conn.stored(name), nil
 	case ch.lastQueue == "":
 		return "", frame.NotFound.Errorf("no previously declared queue")
 	}
@@ -68,7 +69,7 @@ func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
 	var status amqptable.QueueStatus
 	switch m.Queue = stripNewlines(m.Queue); {
 	case m.Passive:
-		status, err = ch.conn.findQueue(m.Queue)
+		status, err = ch.conn.findQueue(ch.conn.stored(m.Queue))
 	case strings.HasPrefix(m.Queue, "amq."):
 		err = frame.AccessRefused.Errorf("queue name '%s' contains reserved prefix 'amq.*'", m.Queue)
 	default:
@@ -78,7 +79,7 @@ func (ch *channel) queueDeclare(m *frame.QueueDeclare) (err error) {
 		return err
 	}
 
-	ch.lastQueue = m.Queue
+	ch.lastQueue = ch.conn.stored(m.Queue)
 	return ch.reply(m.NoWait, &frame.QueueDeclareOk{Queue: m.Queue, MessageCount: saturate(status.Ready), ConsumerCount: saturate(status.Consumers)})
 }
 
@@ -115,7 +116,8 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.Queue
 		m.Queue = queueowner.Prefix(o.User, o.Created) + rand.Text()
 	}
 
-	queue := declaration.Queue{Name: m.Queue, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments}
+	queue := declaration.Queue{Name: c.stored(m.Queue), Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Arguments: m.Arguments}
+	defaultType := queue.UseDefaultType(c.listener.localTopology())
 	d, err := queue.Parse(c.session.Client())
 	if err != nil {
 		return status, err
@@ -124,7 +126,8 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.Queue
 	if status, err = c.ensureQueue(d); err != nil {
 		return status, err
 	}
-	if status.Imported {
+	if status.Imported || defaultType && status.Definition != nil {
+		d.Definition.Arguments = m.Arguments
 		d.Definition = declaration.WithTypeOf(status.Definition, d.Definition)
 	}
 	return status, declaration.CheckEquivalent(d.Name, d.Definition, status.Definition)
@@ -169,16 +172,16 @@ func declarationDemands(name string, q *topology.AMQPQueue) []auth.Demand {
 	case q.DeadLetterExchange == nil:
 		return demands
 	case *q.DeadLetterExchange != topology.DefaultExchange:
-		destination = onExchange(auth.Write, *q.DeadLetterExchange)
+		destination = onExchange(auth.Write, vhost.Sibling(name, *q.DeadLetterExchange))
 	case q.DeadLetterKey != nil:
-		destination = onQueue(auth.Write, *q.DeadLetterKey)
+		destination = onQueue(auth.Write, vhost.Sibling(name, *q.DeadLetterKey))
 	default: // a message's own routing key can name any queue
 		destination = toEnqueue("")
-		destination.Resource = destination.Resource.StartingWith("")
+		destination.Resource = destination.Resource.StartingWith(vhost.Sibling(name, ""))
 	}
 
 	if *q.DeadLetterExchange == topology.DefaultExchange {
-		demands = append(demands, onDefaultExchange())
+		demands = append(demands, onDefaultExchange(name))
 	}
 	return append(demands, onQueue(auth.Read, name), destination)
 }

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/amqp/internal/replyto"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/wire"
 )
 
@@ -46,7 +47,7 @@ func (ch *channel) consumeReplies(tag string, m *frame.BasicConsume) error {
 	}
 
 	r := &requester{ch: ch, tag: tag}
-	r.address = ch.conn.listener.replies.Add(r.receive)
+	r.address = ch.conn.listener.replies.Add(ch.conn.host.Load().prefix, r.receive)
 	ch.publishing.requester = r
 	return ch.reply(m.NoWait, &frame.BasicConsumeOk{ConsumerTag: tag})
 }
@@ -61,7 +62,7 @@ func (ch *channel) removeRequester() {
 		return
 	}
 	ch.publishing.requester = nil
-	ch.conn.listener.replies.Remove(r.address)
+	ch.conn.listener.replies.Remove(ch.conn.stored(r.address))
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +95,7 @@ func (o *output) takesDirectReply() bool {
 // sendReplies delivers a message to the requesters that its routing keys name. It reports whether one of
 // them got it, and whether the node of one could not be reached.
 func (c *connection) sendReplies(pub *publication) (delivered, failed bool) {
-	if e := pub.AMQP; e.Exchange != "" || !pub.replyOnly && len(e.CC)+len(e.BCC) == 0 {
+	if e := pub.AMQP; !topology.IsDefaultExchange(e.Exchange) || !pub.replyOnly && len(e.CC)+len(e.BCC) == 0 {
 		return false, false
 	}
 
@@ -103,7 +104,7 @@ func (c *connection) sendReplies(pub *publication) (delivered, failed bool) {
 		if !replyto.IsAddress(key) || slices.Contains(keys[:i], key) {
 			continue
 		}
-		found, err := c.listener.replies.Send(c.ctx, key, &replyto.Reply{Key: pub.Key, Properties: pub.AMQP.Properties, Body: pub.Data})
+		found, err := c.listener.replies.Send(c.ctx, c.stored(key), &replyto.Reply{Key: pub.Key, Properties: pub.AMQP.Properties, Body: pub.Data})
 		delivered, failed = delivered || found, failed || err != nil
 	}
 	return delivered, failed
@@ -113,8 +114,8 @@ func isReplyAddress(queue string) bool { return queue == replyto.Queue || replyt
 
 // declareReplyAddress creates nothing. A responder declares an address to learn whether its requester still waits.
 func (ch *channel) declareReplyAddress(m *frame.QueueDeclare) error {
-	if m.Queue != replyto.Queue && !ch.conn.listener.replies.Exists(ch.conn.ctx, m.Queue) {
-		return notFound("queue", m.Queue)
+	if m.Queue != replyto.Queue && !ch.conn.listener.replies.Exists(ch.conn.ctx, ch.conn.stored(m.Queue)) {
+		return notFound("queue", ch.conn.stored(m.Queue))
 	}
 	return ch.reply(m.NoWait, &frame.QueueDeclareOk{Queue: m.Queue, ConsumerCount: 1})
 }

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -228,7 +229,7 @@ func (ch *channel) checkDeadlines() (err error) {
 	s.unacked.Scan(func(tag uint64, d delivery) bool {
 		if !d.deadline.IsZero() && now.After(d.deadline) {
 			err = frame.PreconditionFailed.Errorf("delivery acknowledgement on channel %d timed out; settle sooner, or raise %s (tag %d of %s)",
-				ch.number, declaration.ConsumerTimeout, tag, describe("queue", d.queue))
+				ch.number, declaration.ConsumerTimeout, tag, topology.Describe("queue", d.queue))
 		}
 		return err == nil
 	})

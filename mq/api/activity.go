@@ -26,7 +26,7 @@ var (
 
 // ListConsumersRequest names a queue.
 type ListConsumersRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Queue name."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Queue name."`
 	Node  string `json:"node,omitempty" maxBytes:"256" doc:"List only the consumers that this node serves, and count unacknowledged messages only for each client. Default: the whole cluster."`
 }
 
@@ -70,7 +70,7 @@ type Activity struct {
 
 // GetRatesRequest names a consumer group.
 type GetRatesRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Queue name."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Queue name."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Empty for the default group."`
 }
 

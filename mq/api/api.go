@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"nekoq/internal/ascii"
+	"nekoq/internal/vhost"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -29,7 +30,8 @@ const (
 // CheckResourceName validates the name of a topic or queue. Only a name that also passes [CheckName] is
 // available over NATS and MQTT. field names the request field in the error.
 func CheckResourceName(field, name string) error {
-	if name == "" || len(name) > MaxResourceName || !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
+	if local := vhost.Local(name); local == "" || len(local) > MaxResourceName || len(name) > vhost.MaxStoredName ||
+		!utf8.ValidString(name) || strings.ContainsRune(name, 0) {
 		return errs.Invalid(field, name, "1 to 255 bytes of UTF-8 without NUL")
 	}
 	return nil
@@ -68,7 +70,7 @@ type TopicSpec struct {
 	MaxMessageBytes int64              `json:"max_message_bytes,omitempty" doc:"Maximum size of a message including its headers, in bytes. Defaults to mq.max_message_bytes and cannot exceed it."`
 	DedupeWindow    operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."`
 	OrderBy         string             `json:"order_by,omitempty" maxBytes:"1024" doc:"Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."`
-	Alternate       string             `json:"alternate,omitempty" maxBytes:"255" doc:"Topic that receives the messages that match no binding."`
+	Alternate       string             `json:"alternate,omitempty" maxBytes:"521" doc:"Topic that receives the messages that match no binding."`
 	KeepAge         operation.Duration `json:"keep_age,omitempty" doc:"Retention period of messages for replay, whether or not they were consumed."`
 	KeepBytes       int64              `json:"keep_bytes,omitempty" doc:"Maximum bytes retained for replay."`
 	KeepMessages    int64              `json:"keep_messages,omitempty" doc:"Maximum number of messages retained for replay."`
@@ -112,14 +114,14 @@ type Kept struct {
 
 // SetTopicRequest creates or updates a topic.
 type SetTopicRequest struct {
-	Topic string `json:"topic" maxBytes:"255" doc:"Name of the topic: up to 255 bytes of UTF-8. NATS, MQTT, at_most_once and event logs need up to 128 letters, digits, _ and -."`
+	Topic string `json:"topic" maxBytes:"521" doc:"Name of the topic: up to 255 bytes of UTF-8. NATS, MQTT, at_most_once and event logs need up to 128 letters, digits, _ and -."`
 	TopicSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the topic only if it is at this revision. 0 requires that the topic does not exist."`
 }
 
 // GetTopicRequest names the topic to read.
 type GetTopicRequest struct {
-	Topic string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic string `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 }
 
@@ -128,6 +130,8 @@ type ListTopicsRequest struct {
 	operation.Page
 	Prefix string `json:"prefix,omitempty" maxBytes:"1024" doc:"Return only names with this prefix."`
 	Stale  bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+
+	VirtualHost string `json:"vhost,omitempty" maxBytes:"255" doc:"Virtual host to list. Default: /."`
 }
 
 // TopicList is a page of topics.
@@ -216,14 +220,14 @@ type Counts struct {
 
 // SetQueueRequest creates or updates a queue.
 type SetQueueRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue: up to 255 bytes of UTF-8. JetStream clients need up to 128 letters, digits, _ and -."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue: up to 255 bytes of UTF-8. JetStream clients need up to 128 letters, digits, _ and -."`
 	QueueSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the queue only if it is at this revision. 0 requires that the queue does not exist."`
 }
 
 // GetQueueRequest names the queue to read.
 type GetQueueRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 
 	Activity bool `json:"activity,omitempty" doc:"Include the number of consumers and the message rates of each consumer group. This asks every node, and waits up to 2 seconds for them."`
@@ -236,6 +240,8 @@ type ListQueuesRequest struct {
 	Stale  bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
 
 	Activity bool `json:"activity,omitempty" doc:"Include the number of consumers and the message rates of each consumer group. This asks every node, and waits up to 2 seconds for them."`
+
+	VirtualHost string `json:"vhost,omitempty" maxBytes:"255" doc:"Virtual host to list. Default: /."`
 }
 
 // QueueList is a page of queues.
@@ -246,7 +252,7 @@ type QueueList struct {
 
 // SetGroupRequest creates, pauses or resumes a consumer group.
 type SetGroupRequest struct {
-	Queue  string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue  string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group  string `json:"group" maxBytes:"128" doc:"Name of the consumer group: letters, digits, _ and -."`
 	Paused *bool  `json:"paused,omitempty" doc:"Set to true to pause delivery, or to false to resume it."`
 	New    bool   `json:"new,omitempty" in:"query" doc:"Fail if the consumer group already exists."`
@@ -254,19 +260,19 @@ type SetGroupRequest struct {
 
 // DeleteGroupRequest deletes a consumer group and its messages.
 type DeleteGroupRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group" maxBytes:"128" doc:"Name of the consumer group."`
 }
 
 // DeleteTopicRequest deletes a topic.
 type DeleteTopicRequest struct {
-	Topic      string  `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic      string  `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Delete the topic only if it is at this revision."`
 }
 
 // DeleteQueueRequest deletes a queue.
 type DeleteQueueRequest struct {
-	Queue      string  `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue      string  `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Delete the queue only if it is at this revision."`
 }
 
@@ -277,15 +283,15 @@ type Deleted struct {
 
 // Binding routes the matching messages of a topic to a queue.
 type Binding struct {
-	Topic   string            `json:"topic" maxBytes:"255" doc:"Name of the topic."`
-	Queue   string            `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Topic   string            `json:"topic" maxBytes:"521" doc:"Name of the topic."`
+	Queue   string            `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Key     string            `json:"key,omitempty" maxBytes:"1024" doc:"Pattern that the routing key must match, such as order.* or order.>. Empty matches every key."`
 	Headers map[string]string `json:"headers,omitempty" maxCount:"256" maxKeyBytes:"1024" maxBytes:"16384" maxTotalBytes:"24576" doc:"Headers that a message must also have."`
 	Match   string            `json:"match,omitempty" enum:"all,any" doc:"Whether a message must match all of the headers or any of them. Default all."`
 	Changed
 
 	ID          string      `json:"id,omitempty" maxBytes:"64" doc:"In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match."`
-	Destination string      `json:"destination,omitempty" maxBytes:"255" doc:"Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."`
+	Destination string      `json:"destination,omitempty" maxBytes:"521" doc:"Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."`
 	AMQP        AMQPBinding `json:"amqp,omitzero" doc:"In responses: set if the binding matches by the rules of AMQP."`
 }
 
@@ -297,9 +303,11 @@ type UnbindRequest struct {
 
 // ListBindingsRequest lists bindings, optionally of one topic or queue.
 type ListBindingsRequest struct {
-	Topic string `json:"topic,omitempty" maxBytes:"255" doc:"Filter by topic."`
-	Queue string `json:"queue,omitempty" maxBytes:"255" doc:"Filter by queue."`
+	Topic string `json:"topic,omitempty" maxBytes:"521" doc:"Filter by topic."`
+	Queue string `json:"queue,omitempty" maxBytes:"521" doc:"Filter by queue."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+
+	VirtualHost string `json:"vhost,omitempty" maxBytes:"255" doc:"Virtual host to list. Default: /, or that of the filter."`
 }
 
 // BindingList holds all matching bindings. It is not paginated.

@@ -35,7 +35,7 @@ var (
 
 // CallRequest sends a request message to a topic and waits for replies.
 type CallRequest struct {
-	Topic   string             `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic   string             `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Key     string             `json:"key,omitempty" maxBytes:"1024" doc:"Routing key of the request: dot-separated words, such as price.get."`
 	Headers Headers            `json:"headers,omitempty" maxCount:"4096" doc:"Message headers. Each value is a string or a list of strings."`
 	Timeout operation.Duration `json:"timeout,omitempty" doc:"Maximum time to wait for replies. Default 5s."`
@@ -48,7 +48,7 @@ func (r *CallRequest) Waits() time.Duration { return cmp.Or(time.Duration(r.Time
 
 // AskRequest sends a request message to all waiting consumers of a group and gathers their replies.
 type AskRequest struct {
-	Queue   string             `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue   string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group   string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Key     string             `json:"key,omitempty" maxBytes:"1024" doc:"Routing key of the request message."`
 	Headers Headers            `json:"headers,omitempty" maxCount:"4096" doc:"Message headers. Each value is a string or a list of strings."`

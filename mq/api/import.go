@@ -41,13 +41,13 @@ const (
 // Definition is an exchange, a queue or a binding of RabbitMQ.
 type Definition struct {
 	Kind       string `json:"kind" enum:"exchange,queue,binding" doc:"Kind of object."`
-	Name       string `json:"name" maxBytes:"255" doc:"Name of the exchange or queue, or the source exchange of a binding."`
+	Name       string `json:"name" maxBytes:"521" doc:"Name of the exchange or queue, or the source exchange of a binding."`
 	Type       string `json:"type,omitempty" maxBytes:"255" doc:"Type of an exchange."`
 	Durable    bool   `json:"durable,omitempty" doc:"Whether the exchange or queue was declared durable."`
 	AutoDelete bool   `json:"auto_delete,omitempty" doc:"Whether the exchange or queue is deleted after its last use."`
 	Internal   bool   `json:"internal,omitempty" doc:"Whether the exchange receives messages only from other exchanges."`
 
-	Destination string `json:"destination,omitempty" maxBytes:"255" doc:"Destination of a binding."`
+	Destination string `json:"destination,omitempty" maxBytes:"521" doc:"Destination of a binding."`
 	ToExchange  bool   `json:"to_exchange,omitempty" doc:"Whether the destination is an exchange instead of a queue."`
 	Key         string `json:"key,omitempty" maxBytes:"255" doc:"Key of a binding."`
 
@@ -96,13 +96,13 @@ type ImportDefinitionsRequest struct {
 // ImportMessagesRequest appends messages to a queue.
 type ImportMessagesRequest struct {
 	Fence    migration.Fence `json:"fence" doc:"The migration and the number of this batch."`
-	Queue    string          `json:"queue" maxBytes:"255" doc:"Name of an imported queue."`
+	Queue    string          `json:"queue" maxBytes:"521" doc:"Name of an imported queue."`
 	Messages []AMQPMessage   `json:"messages" maxCount:"256" doc:"Messages in their order, up to mq.max_publish_bytes in total."`
 }
 
 // AMQPMessage is a message as an AMQP consumer receives it.
 type AMQPMessage struct {
-	Exchange   string `json:"exchange,omitempty" maxBytes:"255" doc:"Exchange to which the message was published. It need not exist."`
+	Exchange   string `json:"exchange,omitempty" maxBytes:"521" doc:"Exchange to which the message was published. It need not exist."`
 	Key        []byte `json:"key,omitempty" maxBytes:"255" doc:"Routing key, in base64."`
 	Properties []byte `json:"properties" maxBytes:"131072" doc:"Property flags and property list of the content header, in base64."`
 	Body       []byte `json:"body,omitempty" maxBytes:"8388608" doc:"Body, in base64."`

@@ -111,7 +111,7 @@ type NewMessage struct {
 
 // PublishRequest publishes or prepares a batch of messages atomically.
 type PublishRequest struct {
-	Topic    string             `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic    string             `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Messages []NewMessage       `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000."`
 	Producer string             `json:"producer,omitempty" maxBytes:"1024" doc:"Producer group of the caller."`
 	Delay    operation.Duration `json:"delay,omitempty" doc:"Deliver the messages after this delay."`
@@ -120,7 +120,7 @@ type PublishRequest struct {
 
 // EnqueueRequest publishes a batch of messages straight to a queue, atomically.
 type EnqueueRequest struct {
-	Queue    string       `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue    string       `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Messages []NewMessage `json:"messages" maxCount:"1000" doc:"Messages to publish, from 1 to 1,000, without key and id."`
 }
 
@@ -158,7 +158,7 @@ func (p *Published) Part(first, count int) Published {
 
 // TakeRequest receives messages from a queue.
 type TakeRequest struct {
-	Queue   string             `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue   string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group   string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Max     int                `json:"max,omitempty" minimum:"1" maximum:"1000" doc:"Maximum number of messages. Default 1."`
 	Wait    operation.Duration `json:"wait,omitempty" doc:"Maximum time to wait for the first message. Default 0s (do not wait)."`
@@ -234,7 +234,7 @@ const (
 
 // SettleRequest acknowledges, retries or otherwise acts on received messages, which it identifies by their receipts.
 type SettleRequest struct {
-	Queue    string             `json:"queue" maxBytes:"255" doc:"Queue from which the messages were received."`
+	Queue    string             `json:"queue" maxBytes:"521" doc:"Queue from which the messages were received."`
 	Action   string             `json:"action" enum:"ack,retry,return,extend,reject,release" doc:"Action to apply: ack, retry, return, extend, reject or release."`
 	Receipts []string           `json:"receipts" maxCount:"1000" maxBytes:"1024" doc:"Receipts of the messages, from 1 to 1,000."`
 	Delay    operation.Duration `json:"delay,omitempty" doc:"For retry: the delay before redelivery; immediate if omitted, and the queue's back_off or ack_wait if negative. For extend: the time needed; defaults to the previous timeout."`
@@ -255,7 +255,7 @@ type Refused struct {
 // PeekRequest lists the messages of a consumer group without consuming them.
 type PeekRequest struct {
 	operation.Page
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only messages that contain all of these words in their key, headers or body."`
 	Held  *bool  `json:"held,omitempty" doc:"If true, return only unacknowledged messages; if false, only the others."`
@@ -270,7 +270,7 @@ type MessageList struct {
 
 // PurgeRequest deletes the messages of a consumer group, except unacknowledged ones.
 type PurgeRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 }
 
@@ -281,9 +281,9 @@ type Moved struct {
 
 // SeekRequest rewinds or advances a consumer group within the retained messages of a topic.
 type SeekRequest struct {
-	Queue string    `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string    `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string    `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
-	Topic string    `json:"topic" maxBytes:"255" doc:"Topic whose messages to replay."`
+	Topic string    `json:"topic" maxBytes:"521" doc:"Topic whose messages to replay."`
 	ID    string    `json:"id,omitempty" maxBytes:"64" doc:"Start at the message with this ID."`
 	Time  time.Time `json:"time,omitzero" doc:"Start at the first message published at or after this time. If id and time are omitted, the replay starts at the oldest message."`
 }
@@ -291,7 +291,7 @@ type SeekRequest struct {
 // DeadRequest lists dead letters.
 type DeadRequest struct {
 	operation.Page
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Query string `json:"q,omitempty" maxBytes:"1024" doc:"Return only dead letters that contain all of these words in their reason, key, headers or body."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
@@ -299,7 +299,7 @@ type DeadRequest struct {
 
 // RedriveRequest redelivers dead letters.
 type RedriveRequest struct {
-	Queue   string      `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue   string      `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group   string      `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	IDs     []string    `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to redeliver. Empty selects all."`
 	Rate    float64     `json:"rate,omitempty" doc:"Maximum messages per second. 0 means no limit."`
@@ -308,7 +308,7 @@ type RedriveRequest struct {
 
 // DropDeadRequest deletes dead letters.
 type DropDeadRequest struct {
-	Queue string   `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string   `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string   `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	IDs   []string `json:"ids,omitempty" maxCount:"1000" maxBytes:"64" doc:"IDs of the dead letters to delete. Empty selects all."`
 }
@@ -316,26 +316,28 @@ type DropDeadRequest struct {
 // DelayedRequest lists delayed messages.
 type DelayedRequest struct {
 	operation.Page
-	Topic string `json:"topic,omitempty" maxBytes:"255" doc:"Filter by topic."`
+	Topic string `json:"topic,omitempty" maxBytes:"521" doc:"Filter by topic."`
 	Stale bool   `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+
+	VirtualHost string `json:"vhost,omitempty" maxBytes:"255" doc:"Virtual host to list. Default: /, or that of the filter."`
 }
 
 // CancelRequest cancels a delayed message.
 type CancelRequest struct {
-	Topic string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic string `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	ID    string `json:"id" maxBytes:"64" doc:"ID of the delayed message."`
 }
 
 // FinishRequest commits or rolls back prepared messages.
 type FinishRequest struct {
-	Topic   string   `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic   string   `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Outcome string   `json:"outcome" enum:"commit,rollback" doc:"Outcome of the prepared messages: commit or rollback."`
 	IDs     []string `json:"ids" maxCount:"1000" maxBytes:"64" doc:"IDs of the prepared messages."`
 }
 
 // PreparedRequest lists or watches prepared messages, which consumers cannot see until they are committed.
 type PreparedRequest struct {
-	Topic     string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic     string `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Producer  string `json:"producer,omitempty" maxBytes:"1024" doc:"Filter by producer group."`
 	Asked     bool   `json:"asked,omitempty" doc:"Return only messages whose outcome the producer group has been asked for."`
 	PageToken string `json:"page_token,omitempty" maxBytes:"128" doc:"The next_page_token of the previous page. A page has at most 1,000 messages or 4 MiB."`
@@ -343,7 +345,7 @@ type PreparedRequest struct {
 
 // SubscribeRequest opens a stream that delivers the messages of a queue as they arrive.
 type SubscribeRequest struct {
-	Queue    string             `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue    string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	Prefetch int                `json:"prefetch,omitempty" minimum:"1" maximum:"1000" doc:"Maximum unacknowledged messages for this consumer. Default 32."`
 	AckWait  operation.Duration `json:"ack_wait,omitempty" doc:"Time within which each message must be acknowledged. Defaults to the queue's ack_wait."`

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"nekoq/internal/queueowner"
+	"nekoq/internal/vhost"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
 )
@@ -32,7 +33,7 @@ var (
 	ListTopics = operation.Call[ListTopicsRequest, TopicList]{
 		Name: "mq.topic_list", Method: 0x0502, Route: "GET " + route + "/topics", Summary: "List topics", Partial: true,
 		Needs: func(r *ListTopicsRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "mq", Kind: "topic"}.StartingWith(r.Prefix)}}
+			return []auth.Demand{{Action: auth.Read, Resource: auth.Resource{Service: "mq", Kind: "topic"}.StartingWith(vhost.Prefix(r.VirtualHost) + r.Prefix)}}
 		},
 	}
 	DeleteTopic = operation.Call[DeleteTopicRequest, Deleted]{
@@ -62,7 +63,7 @@ var (
 		Name: "mq.queue_list", Method: 0x0506, Route: "GET " + route + "/queues", Summary: "List queues",
 		Text: "Includes each consumer group's counts of ready, unacknowledged and delayed messages and dead letters.", Partial: true,
 		Needs: func(r *ListQueuesRequest) []auth.Demand {
-			return []auth.Demand{{Action: auth.Read, Resource: queueResource("").StartingWith(r.Prefix)}}
+			return []auth.Demand{{Action: auth.Read, Resource: queueResource("").StartingWith(vhost.Prefix(r.VirtualHost) + r.Prefix)}}
 		},
 	}
 	DeleteQueue = operation.Call[DeleteQueueRequest, Deleted]{
@@ -96,7 +97,7 @@ var (
 	}
 	ListBindings = operation.Call[ListBindingsRequest, BindingList]{
 		Name: "mq.binding_list", Method: 0x050c, Route: "GET " + route + "/bindings", Summary: "List bindings", Partial: true,
-		Needs: func(r *ListBindingsRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
+		Needs: func(r *ListBindingsRequest) []auth.Demand { return toList("topic", r.Host(), r.Topic) },
 	}
 )
 
@@ -121,7 +122,7 @@ var (
 		Text: "Needs no topic or binding, like the default exchange of AMQP. The routing key is the name of the queue. Deduplication and delays need a topic.",
 		Needs: func(r *EnqueueRequest) []auth.Demand {
 			needs := onQueue(auth.Write, r.Queue)
-			if strings.HasPrefix(r.Queue, queueowner.Owned) {
+			if strings.HasPrefix(vhost.Local(r.Queue), queueowner.Owned) {
 				needs[0].Resource.Kind = "queue_input" // others may reply to it
 			}
 			return needs
@@ -184,7 +185,7 @@ var (
 	}
 	ListDelayed = operation.Call[DelayedRequest, MessageList]{
 		Name: "mq.delayed_list", Method: 0x0519, Route: "GET " + route + "/delayed", Summary: "List delayed messages", Partial: true,
-		Needs: func(r *DelayedRequest) []auth.Demand { return onTopic(auth.Read, r.Topic) },
+		Needs: func(r *DelayedRequest) []auth.Demand { return toList("topic", r.VirtualHost, r.Topic) },
 	}
 	Cancel = operation.Call[CancelRequest, Moved]{
 		Name: "mq.cancel", Joins: true, Method: 0x051a, Effect: operation.Write,

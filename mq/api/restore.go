@@ -43,7 +43,7 @@ var (
 
 // RestoreQueueRequest creates a queue together with its consumer groups.
 type RestoreQueueRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	QueueSpec
 	Groups map[string]bool  `json:"groups,omitempty" maxCount:"4000" maxKeyBytes:"128" doc:"Whether each consumer group is paused, by its name."`
 	AMQP   *AMQPDeclaration `json:"amqp,omitempty" doc:"Set if an AMQP client declared the queue."`
@@ -60,15 +60,15 @@ type AMQPDeclaration struct {
 
 // RestoreBindingRequest is a queue.bind.
 type RestoreBindingRequest struct {
-	Topic     string `json:"topic" maxBytes:"255" doc:"Name of the topic."`
-	Queue     string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Topic     string `json:"topic" maxBytes:"521" doc:"Name of the topic."`
+	Queue     string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Key       []byte `json:"key,omitempty" maxBytes:"255" doc:"Binding key, in base64."`
 	Arguments []byte `json:"arguments,omitempty" maxBytes:"4096" doc:"Field table of the arguments, in base64."`
 }
 
 // RestoreMessagesRequest carries consecutive messages of one consumer group in a backup.
 type RestoreMessagesRequest struct {
-	Queue    string          `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue    string          `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group    string          `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	List     string          `json:"list" enum:"queued,delayed,dead" doc:"Where the messages were. Ready and unacknowledged ones are queued."`
 	Source   uint64          `json:"source,omitempty" doc:"Store revision of the backup. The group remembers how far it has got in each list of it."`

@@ -9,7 +9,7 @@ import (
 
 // Webhook delivers the messages of a consumer group to an HTTP endpoint.
 type Webhook struct {
-	Queue    string             `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue    string             `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group    string             `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 	URL      string             `json:"url" maxBytes:"2048" doc:"URL that receives each message as a POST request. A 2xx response acknowledges the message."`
 	Secret   string             `json:"secret,omitempty" maxBytes:"4096" doc:"Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."`
@@ -38,13 +38,15 @@ type WebhookHeaders map[string]string
 
 // DeleteWebhookRequest deletes the webhook of a consumer group.
 type DeleteWebhookRequest struct {
-	Queue string `json:"queue" maxBytes:"255" doc:"Name of the queue."`
+	Queue string `json:"queue" maxBytes:"521" doc:"Name of the queue."`
 	Group string `json:"group,omitempty" maxBytes:"128" doc:"Consumer group. Omit it for the queue's default group."`
 }
 
 // ListWebhooksRequest lists webhooks, optionally of one queue.
 type ListWebhooksRequest struct {
-	Queue string `json:"queue,omitempty" maxBytes:"255" doc:"Filter by queue."`
+	Queue string `json:"queue,omitempty" maxBytes:"521" doc:"Filter by queue."`
+
+	VirtualHost string `json:"vhost,omitempty" maxBytes:"255" doc:"Virtual host to list. Default: /, or that of the filter."`
 }
 
 // WebhookList holds all matching webhooks. It is not paginated.
@@ -65,7 +67,7 @@ var (
 	}
 	ListWebhooks = operation.Call[ListWebhooksRequest, WebhookList]{
 		Name: "mq.webhook_list", Method: 0x0524, Route: "GET " + route + "/webhooks", Summary: "List webhooks",
-		Needs: func(r *ListWebhooksRequest) []auth.Demand { return onQueue(auth.Read, r.Queue) },
+		Needs: func(r *ListWebhooksRequest) []auth.Demand { return toList("queue", r.VirtualHost, r.Queue) },
 	}
 	DeleteWebhook = operation.Call[DeleteWebhookRequest, Deleted]{
 		Name: "mq.webhook_delete", Method: 0x0525, Effect: operation.Write,

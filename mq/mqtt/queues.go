@@ -132,7 +132,7 @@ func (s *subscription) publishOf(in *api.Message) *packet.Publish {
 		headers = append(slices.DeleteFunc(headers, cloudevents.IsEventHeader), api.Header{Name: cloudevents.ContentType, Value: cloudevents.Type})
 	}
 	m, _ := foreignMessage(subject, headers, payload)
-	if in.Topic == topology.DefaultExchange && mqtttopic.IsName(s.filter) {
+	if topology.IsDefaultExchange(in.Topic) && mqtttopic.IsName(s.filter) {
 		m.Topic = s.filter
 	}
 

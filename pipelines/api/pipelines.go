@@ -250,7 +250,7 @@ type Tried struct {
 type TryResult struct {
 	Sample int             `json:"sample" doc:"Zero-based index of the sample that it comes from."`
 	Event  json.RawMessage `json:"event,omitempty" maxBytes:"1048576" doc:"The record as a CloudEvent."`
-	Topic  string          `json:"topic,omitempty" maxBytes:"255" doc:"Topic that a route step chose."`
+	Topic  string          `json:"topic,omitempty" maxBytes:"521" doc:"Topic that a route step chose."`
 	Error  string          `json:"error,omitempty" maxBytes:"4096" doc:"Why the record is bad."`
 }
 

@@ -54,8 +54,8 @@ type Credential struct {
 
 // Source has exactly one of its connectors set.
 type Source struct {
-	Queue    string          `json:"queue,omitempty" maxBytes:"255" doc:"Queue to consume."`
-	Topic    string          `json:"topic,omitempty" maxBytes:"255" doc:"Topic to consume, through a queue named pipeline-NAME that is created and deleted with the pipeline."`
+	Queue    string          `json:"queue,omitempty" maxBytes:"521" doc:"Queue to consume."`
+	Topic    string          `json:"topic,omitempty" maxBytes:"521" doc:"Topic to consume, through a queue named pipeline-NAME that is created and deleted with the pipeline."`
 	Group    string          `json:"group,omitempty" maxBytes:"128" doc:"Consumer group of queue. Defaults to the queue's default group."`
 	Postgres *DatabaseSource `json:"postgres,omitempty" doc:"Rows and changes of PostgreSQL tables."`
 	MySQL    *DatabaseSource `json:"mysql,omitempty" doc:"Rows and changes of MySQL or MariaDB tables."`
@@ -69,7 +69,7 @@ func (s *Source) Database() *DatabaseSource { return cmp.Or(s.Postgres, s.MySQL)
 
 // Sink has exactly one field set.
 type Sink struct {
-	Topic    string        `json:"topic,omitempty" maxBytes:"255" doc:"Topic to publish to, exactly once."`
+	Topic    string        `json:"topic,omitempty" maxBytes:"521" doc:"Topic to publish to, exactly once."`
 	Postgres *DatabaseSink `json:"postgres,omitempty" doc:"PostgreSQL tables, written exactly once."`
 	MySQL    *DatabaseSink `json:"mysql,omitempty" doc:"MySQL or MariaDB tables, written exactly once."`
 	File     *FileSink     `json:"file,omitempty" doc:"A JSON Lines file in the runtime's directory, written at least once."`
@@ -80,7 +80,7 @@ type Sink struct {
 
 // OnError is the destination of bad records.
 type OnError struct {
-	Topic string `json:"topic" maxBytes:"255" doc:"Topic that receives each bad record, with the reason in the header nekoq-error."`
+	Topic string `json:"topic" maxBytes:"521" doc:"Topic that receives each bad record, with the reason in the header nekoq-error."`
 }
 
 // DatabaseSource reads tables of a database.
@@ -146,7 +146,7 @@ type Step struct {
 // Route is one rule of a route step.
 type Route struct {
 	When  json.RawMessage `json:"when" maxBytes:"65536" doc:"EventBridge pattern."`
-	Topic string          `json:"topic" maxBytes:"255" doc:"Topic for the records that match."`
+	Topic string          `json:"topic" maxBytes:"521" doc:"Topic for the records that match."`
 }
 
 // SourceQueue returns the queue that a pipeline consumes, or "" for other sources.

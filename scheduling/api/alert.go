@@ -17,7 +17,7 @@ type Alarm struct {
 	Silence  operation.Duration `json:"silence,omitempty" doc:"Report a job as missing if no run has succeeded for this long. Default 0s (disabled)."`
 	URL      string             `json:"url,omitempty" maxBytes:"2048" doc:"URL that receives each notification as a JSON POST request."`
 	Secret   string             `json:"secret,omitempty" maxBytes:"4096" doc:"Key for the signature in the webhook-signature header. Responses show it as (hidden); sending (hidden) keeps the stored key."`
-	Topic    string             `json:"topic,omitempty" maxBytes:"255" doc:"Topic that receives each notification as a message, with the code as its routing key."`
+	Topic    string             `json:"topic,omitempty" maxBytes:"521" doc:"Topic that receives each notification as a message, with the code as its routing key."`
 	Email    string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
 	Repeat   operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders until the job recovers, 1m to 720h. By default there are none."`
 	Changed

@@ -130,7 +130,7 @@ type HTTPTarget struct {
 // MessageTarget publishes a message. Its deduplication ID is derived from the run ID, so the topic stores
 // the message once even if the publish is retried.
 type MessageTarget struct {
-	Topic   string            `json:"topic" maxBytes:"255" doc:"Name of the topic."`
+	Topic   string            `json:"topic" maxBytes:"521" doc:"Name of the topic."`
 	Key     string            `json:"key,omitempty" maxBytes:"8192" doc:"Template of the routing key."`
 	Headers map[string]string `json:"headers,omitempty" maxCount:"1024" maxKeyBytes:"1024" maxBytes:"262144" maxTotalBytes:"262144" doc:"Message headers; the values are templates."`
 	Content string            `json:"content,omitempty" maxBytes:"262144" doc:"Template of the message body. Defaults to the run's parameters as JSON."`

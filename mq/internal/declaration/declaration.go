@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
@@ -125,6 +126,16 @@ func checkBool(v content.Value) error {
 
 func unsupported(reason string) func(content.Value) error {
 	return func(content.Value) error { return errors.New("not supported, because " + reason + "; remove it") }
+}
+
+// UseDefaultType gives the queue the default type of its virtual host, unless it names a type or is temporary.
+func (m *Queue) UseDefaultType(t *topology.Topology) (used bool) {
+	host, _ := t.GetVirtualHost(vhost.Of(m.Name))
+	if _, typed := m.Arguments.Get("x-queue-type"); typed || host.DefaultQueueType == "" || !m.Durable || m.Exclusive || m.AutoDelete {
+		return false
+	}
+	m.Arguments = slices.Clone(m.Arguments).Append("x-queue-type", content.String(host.DefaultQueueType))
+	return true
 }
 
 // Parse validates the declaration, and returns its command.
@@ -310,6 +321,7 @@ func AlternateOf(exchange string, arguments content.Table) (string, error) {
 	case !present || name == topology.DefaultExchange:
 		return "", nil
 	}
+	name = vhost.Sibling(exchange, name)
 	return name, api.CheckResourceName(argument, name)
 }
 

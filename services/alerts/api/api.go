@@ -94,7 +94,7 @@ type Rule struct {
 	For        operation.Duration `json:"for,omitempty" doc:"How long the condition must hold before the alert fires, up to 24h. Defaults to 5m for pipeline_stalled, and otherwise to 0s."`
 	URL        string             `json:"url,omitempty" maxBytes:"2048" doc:"URL that receives each notification as a JSON POST request."`
 	Secret     string             `json:"secret,omitempty" maxBytes:"4096" doc:"Standard Webhooks signing key. Responses show it as (hidden); sending (hidden) keeps the stored key."`
-	Topic      string             `json:"topic,omitempty" maxBytes:"255" doc:"Topic that receives each notification as a message, with the state as its routing key."`
+	Topic      string             `json:"topic,omitempty" maxBytes:"521" doc:"Topic that receives each notification as a message, with the state as its routing key."`
 	Email      string             `json:"email,omitempty" maxBytes:"2048" doc:"Up to 20 comma-separated addresses that receive each notification as an email."`
 	Repeat     operation.Duration `json:"repeat,omitempty" doc:"Interval of reminders while an alert fires, 1s to 720h. By default there are none."`
 	New        bool               `json:"new,omitempty" in:"query" writeOnly:"true" doc:"Fail if the rule already exists."`

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/vhost"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/wire"
@@ -68,10 +69,10 @@ func NewRouter(node string, peers Peers, log *slog.Logger) *Router {
 	return &Router{node: node, peers: peers, log: log}
 }
 
-// Add returns a new address for the receiver.
-func (r *Router) Add(receive Receiver) string {
+// Add returns a new address for the receiver. The other methods take it with the prefix of its virtual host.
+func (r *Router) Add(hostPrefix string, receive Receiver) string {
 	address := prefix + r.node + "." + rand.Text()
-	r.receivers.Store(address, receive)
+	r.receivers.Store(hostPrefix+address, receive)
 	return address
 }
 
@@ -86,7 +87,7 @@ func (r *Router) Exists(ctx context.Context, address string) bool {
 
 // Send reports whether a requester got the reply. After an error, that is unknown.
 func (r *Router) Send(ctx context.Context, address string, reply *Reply) (bool, error) {
-	node := strings.TrimPrefix(address, prefix)
+	node := strings.TrimPrefix(vhost.Local(address), prefix)
 	node = node[:max(strings.LastIndexByte(node, '.'), 0)]
 	switch {
 	case node == r.node:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -16,12 +17,13 @@ import (
 
 const exchangeDedupeWindow = 120_000 // milliseconds; for the unique IDs of other protocols
 
-// declareBuiltinExchanges creates the exchanges that AMQP clients expect. It runs when a listener gets its
-// first connection, so a cluster that never serves AMQP does not list them.
-func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command) {
+// declareBuiltinExchanges creates the exchanges that AMQP clients expect. In vhost.Default it runs when a
+// listener gets its first connection, so a cluster that never serves AMQP does not list them.
+func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command, host string) {
 	declare := func(name string, t topology.ExchangeType) {
-		if _, exists := topology.Of(tx).GetTopic(topology.BuiltinPrefix + name); !exists {
-			createExchange(tx, cmd, topology.BuiltinPrefix+name, topology.Exchange{Type: t, Durable: true})
+		name = vhost.Join(host, topology.BuiltinPrefix+name)
+		if _, exists := topology.Of(tx).GetTopic(name); !exists {
+			createExchange(tx, cmd, name, topology.Exchange{Type: t, Durable: true})
 		}
 	}
 	for t := range topology.HeadersExchange + 1 {
@@ -55,10 +57,10 @@ func (d *DeclareExchange) Check(t *topology.Topology) (changes bool, err error) 
 	switch {
 	case exists:
 		return false, d.checkEquivalent(&topic)
-	case strings.HasPrefix(d.Name, topology.BuiltinPrefix):
-		return false, errs.New(errs.Forbidden, "exchange name '%s' contains reserved prefix 'amq.*'", d.Name)
+	case strings.HasPrefix(vhost.Local(d.Name), topology.BuiltinPrefix):
+		return false, errs.New(errs.Forbidden, "exchange name '%s' contains reserved prefix 'amq.*'", vhost.Local(d.Name))
 	}
-	err = t.CheckSubjects(d.Name, topic.Subjects(d.Name))
+	err = cmp.Or(t.CheckHostOf(d.Name), t.CheckSubjects(d.Name, topic.Subjects(d.Name)))
 	return err == nil, err
 }
 
@@ -84,7 +86,7 @@ func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
 	case d.Internal != current.Internal:
 		return differs("internal", d.Internal, current.Internal)
 	case d.Alternate != current.Alternate && d.Alternate != topic.Alternate:
-		return differs("alternate-exchange", d.Alternate, topic.Alternate)
+		return differs("alternate-exchange", vhost.Local(d.Alternate), vhost.Local(topic.Alternate))
 	}
 	return topic.CheckServesAMQP(d.Name)
 }

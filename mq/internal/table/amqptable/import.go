@@ -3,6 +3,7 @@ package amqptable
 import (
 	"bytes"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
@@ -51,7 +52,7 @@ func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefiniti
 			object.put(tx, cmd)
 		}
 	}
-	declareBuiltinExchanges(tx, cmd)
+	declareBuiltinExchanges(tx, cmd, vhost.Default)
 	for i := range p.Exchanges {
 		apply(&p.Exchanges[i])
 	}

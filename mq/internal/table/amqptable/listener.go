@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"nekoq/internal/statetable"
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -68,7 +69,7 @@ func applyOpenListener(tx *state.Tx, cmd *command.Command, p *OpenListener, leas
 	leasetable.Attach(tx, lease.ID, leasetable.OwnerMQ, node)
 	tx.Put(Listeners, node, leaseKey(lease.ID))
 	if p.Protocol == "" {
-		declareBuiltinExchanges(tx, cmd)
+		declareBuiltinExchanges(tx, cmd, vhost.Default)
 	}
 	return record.Encode(&topology.Client{Lease: lease.ID}), nil
 }
@@ -114,10 +115,13 @@ func onLeasesEnded(tx *state.Tx, ends []leasetable.End, onEnded []func(*state.Tx
 	return nil
 }
 
-// FireTimer is the TimerHook for the timers of leases and unused queues.
+// FireTimer is the TimerHook for the timers of leases, unused queues and deleted virtual hosts.
 func FireTimer(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error) {
-	if kind == queuetable.DueQueue {
+	switch kind {
+	case queuetable.DueQueue:
 		return expireQueue(tx, key, now)
+	case queuetable.DueVirtualHost:
+		return clearVirtualHost(tx, string(key)), nil
 	}
 	return releaseLease(tx, binary.BigEndian.Uint64(key))
 }

@@ -3,6 +3,7 @@ package amqptable
 import (
 	"math"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -88,8 +89,11 @@ func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]by
 }
 
 func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	if err := topology.CheckNewName(tx, d.Name); err != nil {
+		return nil, err
+	}
 	if topology.Of(tx).FreeQueues() == 0 {
-		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", d.Name, topology.MaxQueues)
+		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", vhost.Local(d.Name), topology.MaxQueues)
 	}
 
 	spec := topology.QueueSpec{MaxBytes: declaredMaxBytes, HeldFor: topology.DefaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -99,9 +100,9 @@ func putForward(tx *state.Tx, from target, count *Count, id stored.ID, letter *D
 		return err
 	}
 
-	q := from.queue.AMQP
+	q, name := from.queue.AMQP, topology.QueueNameOf(tx, from.group)
 	tx.Put(Forwards, forwardKey(totals.next), record.Encode(&forward{
-		queue: topology.QueueNameOf(tx, from.group), group: from.group, exchange: *q.DeadLetterExchange, key: q.DeadLetterKey,
+		queue: name, group: from.group, exchange: topology.Of(tx).Resolve(name, *q.DeadLetterExchange), key: q.DeadLetterKey,
 		cause: cause, id: id, letter: *letter,
 	}))
 	tx.Spend(int(entry.Bytes)) // so that a command expires no more than it can forward
@@ -240,8 +241,8 @@ func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history cont
 	added := content.Table{}.Append("x-death", history)
 	for _, prefix := range []string{"x-first-death-", "x-last-death-"} {
 		if _, ok := p.Headers().Get(prefix + "queue"); !ok || prefix == "x-last-death-" {
-			added = added.Append(prefix+"exchange", content.String(old.Exchange)).
-				Append(prefix+"queue", content.String(f.queue)).
+			added = added.Append(prefix+"exchange", content.String(vhost.Local(old.Exchange))).
+				Append(prefix+"queue", content.String(vhost.Local(f.queue))).
 				Append(prefix+"reason", content.String(f.cause))
 		}
 	}
@@ -276,9 +277,9 @@ func (f *forward) describeDeath(key string, e *stored.Envelope, expiration []byt
 	death := content.Table{}.
 		Append("count", content.Int(1)).
 		Append("reason", content.String(f.cause)).
-		Append("queue", content.String(f.queue)).
+		Append("queue", content.String(vhost.Local(f.queue))).
 		Append("time", content.Timestamp(f.letter.Time/1000)).
-		Append("exchange", content.String(e.Exchange)).
+		Append("exchange", content.String(vhost.Local(e.Exchange))).
 		Append("routing-keys", content.Array(keys...))
 	if expiration != nil {
 		death = death.Append("original-expiration", content.String(string(expiration)))

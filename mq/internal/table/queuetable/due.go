@@ -39,9 +39,10 @@ const (
 
 // The kinds of timer for AMQP.
 const (
-	DueLease   byte = 0x60 + iota // continue to release what depended on a listener's lease; key: its ID
-	DueQueue                      // delete an unused queue
-	dueForward                    // the forwarding list is not empty; no key
+	DueLease       byte = 0x60 + iota // continue to release what depended on a listener's lease; key: its ID
+	DueQueue                          // delete an unused queue
+	dueForward                        // the forwarding list is not empty; no key
+	DueVirtualHost                    // continue to delete a virtual host; key: its name
 )
 
 func DueKey(at uint64, kind byte, key []byte) []byte {
@@ -171,8 +172,8 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 		return trimAge(r.tx, stored.ReadGroup(key), r.now), nil
 	case dueStream, dueStreamMessage, dueFill:
 		return r.handleStream(kind, key)
-	case DueLease, DueQueue:
-		if err := r.flush(); err != nil { // both read and write the counters themselves
+	case DueLease, DueQueue, DueVirtualHost:
+		if err := r.flush(); err != nil { // they read and write the counters themselves
 			return false, err
 		}
 		return r.fireAMQP(r.tx, kind, key, r.now)

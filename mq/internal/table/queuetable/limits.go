@@ -132,7 +132,7 @@ func ReadUnrouted(r state.Reader, topic uint64) (UnroutedStats, error) {
 
 // recordUnrouted counts the messages that reached no queue, which would otherwise leave no trace.
 func (p *publishPlan) recordUnrouted() {
-	if len(p.result.Unrouted) == 0 || p.name == topology.DefaultExchange {
+	if len(p.result.Unrouted) == 0 || topology.IsDefaultExchange(p.name) {
 		return
 	}
 	missed := stored.Intact(ReadUnrouted(p.tx, p.topic.Number))

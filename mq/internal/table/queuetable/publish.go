@@ -156,7 +156,7 @@ type target struct {
 // planPublish deduplicates and routes the messages, and checks the limits of the stream and the queues
 // that they reach. It writes nothing.
 func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*publishPlan, error) {
-	if p.Topic == topology.DefaultExchange && phase.prepare {
+	if topology.IsDefaultExchange(p.Topic) && phase.prepare {
 		return nil, topology.NotFound("topic", p.Topic)
 	}
 	batch := &publishBatch{tx: tx, topo: topology.Of(tx), wall: uint64(cmd.Time) / 1e6, counts: phase.released}
@@ -192,8 +192,8 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		if err := plan.route(&m); err != nil {
 			return nil, err
 		}
-		if p.Topic == topology.DefaultExchange && len(m.targets) == 0 {
-			return nil, topology.NotFound("queue", m.message.Key)
+		if topology.IsDefaultExchange(p.Topic) && len(m.targets) == 0 {
+			return nil, topology.NotFound("queue", p.Topic+m.message.Key)
 		}
 		if targetCount += len(m.targets); targetCount > MaxTargets {
 			return nil, errs.New(errs.TooLarge,
@@ -217,7 +217,8 @@ const defaultExchangeNumber = math.MaxUint32
 // newPlan returns an empty plan, or the reason why the producer group cannot publish to the topic.
 func (b *publishBatch) newPlan(topic, producer string) (*publishPlan, error) {
 	t, ok := b.topo.GetTopic(topic)
-	if topic == topology.DefaultExchange && b.tx.AtLeastVersion(stored.AMQPVersion) {
+	if topic == topology.DefaultExchange && b.tx.AtLeastVersion(stored.AMQPVersion) ||
+		topology.IsDefaultExchange(topic) && b.tx.AtLeastVersion(stored.ManagementVersion) {
 		t.Number = defaultExchangeNumber
 	} else if !ok {
 		return nil, topology.NotFound("topic", topic)

@@ -30,6 +30,8 @@ func applySetQueue(tx *state.Tx, cmd *command.Command, p topology.SetQueue) ([]b
 		}
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
 		return nil, topology.NotFound("queue", p.Name)
+	} else if err := topology.CheckNewName(tx, p.Name); err != nil {
+		return nil, err
 	}
 
 	queue.QueueSpec = p.Spec

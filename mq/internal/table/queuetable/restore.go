@@ -36,6 +36,9 @@ func applyRestoreQueue(tx *state.Tx, cmd *command.Command, p RestoreQueue) ([]by
 	if _, exists := topology.Of(tx).GetQueue(p.Name); exists {
 		return nil, errs.New(errs.AlreadyExists, "queue %q already exists", p.Name)
 	}
+	if err := topology.CheckNewName(tx, p.Name); err != nil {
+		return nil, err
+	}
 
 	p.Queue.Touch(tx, cmd)
 	tx.Put(topology.Queues, []byte(p.Name), record.Encode(&p.Queue))

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -18,7 +19,7 @@ const (
 
 // Envelope is the part of a message that only AMQP has.
 type Envelope struct {
-	Exchange   string   // the exchange to which the message was published
+	Exchange   string   // the stored name of the exchange to which the message was published
 	Properties []byte   // flags and properties as in a content header, without the header BCC
 	Expires    bool     // Message.TTL applies even if it is 0
 	CC, BCC    []string // additional routing keys
@@ -138,10 +139,10 @@ func (m *Message) RoutingKeys() []string {
 // ToAMQP returns what an AMQP consumer receives besides Data. topic is the Topic of the message's Entry.
 func (m *Message) ToAMQP(topic string) (exchange, key string, properties []byte) {
 	if m.AMQP != nil {
-		return m.AMQP.Exchange, shortKey(m.Key), m.AMQP.Properties
+		return vhost.Local(m.AMQP.Exchange), shortKey(m.Key), m.AMQP.Properties
 	}
 	p := m.Properties()
-	return topic, shortKey(m.Key), p.Append(nil)
+	return vhost.Local(topic), shortKey(m.Key), p.Append(nil)
 }
 
 // TypedHeaders returns the headers that an AMQP consumer receives.

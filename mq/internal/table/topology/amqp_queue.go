@@ -151,7 +151,7 @@ func IsLocked(err error) bool {
 }
 
 // DescribeQueue names a queue as RabbitMQ's reply texts do.
-func DescribeQueue(name string) string { return "queue '" + name + "' in vhost '/'" }
+func DescribeQueue(name string) string { return Describe("queue", name) }
 
 // UnlimitedDeliveries is the MaxDeliveries of a queue without x-delivery-limit.
 const UnlimitedDeliveries = math.MaxInt32

@@ -2,10 +2,10 @@ package topology
 
 import (
 	"bytes"
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
@@ -63,7 +63,7 @@ func (t *Topic) AsExchange() Exchange {
 }
 
 // DescribeExchange names an exchange as RabbitMQ's reply texts do.
-func DescribeExchange(name string) string { return "exchange '" + name + "' in vhost '/'" }
+func DescribeExchange(name string) string { return Describe("exchange", name) }
 
 // NoExchange returns the error for a missing exchange.
 func NoExchange(name string) error { return errs.New(errs.NotFound, "no %s", DescribeExchange(name)) }
@@ -75,7 +75,7 @@ const BuiltinPrefix = "amq."
 func (t *Topology) CheckExchangeDeletion(name string, ifUnused bool) (allowed bool, err error) {
 	topic, exists := t.topics.Get(name)
 	switch {
-	case strings.HasPrefix(name, BuiltinPrefix):
+	case t.IsBuiltin(name):
 		return false, errs.New(errs.Forbidden, "deletion of system %s not allowed", DescribeExchange(name))
 	case !exists:
 		return false, nil
@@ -119,7 +119,7 @@ func (t *Topic) CheckServesAMQP(name string) error {
 func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
 	topic, exists := t.topics.Get(name)
 	if !exists {
-		if strings.HasPrefix(name, BuiltinPrefix) {
+		if t.IsBuiltin(name) {
 			return errs.Invalid("topic", name, "another name: the prefix amq. is reserved for the built-in AMQP exchanges")
 		}
 		return nil
@@ -246,7 +246,7 @@ func (t *Topology) CheckEndpoints(b *Binding, client Client) error {
 		if _, err := t.AccessQueue(b.Queue, client); err != nil {
 			return err
 		}
-		return source.CheckServesAMQP(b.Topic)
+		return cmp.Or(t.CheckSameHost(b.Topic, b.Queue), source.CheckServesAMQP(b.Topic))
 	}
 
 	destination, exists := t.GetTopic(b.ToTopic)
@@ -256,7 +256,7 @@ func (t *Topology) CheckEndpoints(b *Binding, client Client) error {
 	if err := source.checkBindsExchanges(b.Topic, false /* destination */); err != nil {
 		return err
 	}
-	return destination.checkBindsExchanges(b.ToTopic, true /* destination */)
+	return cmp.Or(t.CheckSameHost(b.Topic, b.ToTopic), destination.checkBindsExchanges(b.ToTopic, true /* destination */))
 }
 
 // checkBindsExchanges rejects a topic as an end of a binding between exchanges. A message only passes through

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/internal/vhost"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -19,6 +20,7 @@ const Index = "mq_topology"
 // Topology is all topics, queues, groups and bindings at one revision. It is immutable once
 // frozen and may outlive the view that it came from.
 type Topology struct {
+	hosts           *btree.Map[string, VirtualHost]
 	topics          *btree.Map[string, *boundTopic]
 	queues          *btree.Map[string, Queue]
 	groups          *btree.Map[string, NamedGroup] // queue, 0, name
@@ -213,14 +215,15 @@ func (x *topologyIndex) clear() {
 		topics: newTopologyTree[string, *boundTopic](), queues: newTopologyTree[string, Queue](), groups: newTopologyTree[string, NamedGroup](),
 		byNumber: newTopologyTree[uint64, string](), streamsByPrefix: newTopologyTree[string, *Stream](),
 		byQueue: newTopologyTree[string, *Binding](), direct: newTopologyTree[string, *Binding](), alternates: newTopologyTree[string, string](),
-		byToTopic: newTopologyTree[string, *Binding](),
+		byToTopic: newTopologyTree[string, *Binding](), hosts: newTopologyTree[string, VirtualHost](),
 	}
+	x.hosts.Set(vhost.Default, VirtualHost{})
 }
 
 // Rebuild reloads the index from the tables.
 func (x *topologyIndex) Rebuild(r state.Reader) {
 	x.clear()
-	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings)
+	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings, VirtualHosts)
 }
 
 // Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
@@ -248,6 +251,12 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 		}
 	case Bindings:
 		x.changeBinding(name, value)
+	case VirtualHosts:
+		if host, err := record.Decode[VirtualHost](value); value != nil && err == nil {
+			x.hosts.Set(name, host)
+		} else if value == nil {
+			x.hosts.Delete(name)
+		}
 	}
 }
 
@@ -382,7 +391,7 @@ func (x *topologyIndex) Save() func() {
 func (x *topologyIndex) Freeze() any {
 	x.unshared = nil
 	return &Topology{
-		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(),
+		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), hosts: x.hosts.Copy(),
 		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(), byToTopic: x.byToTopic.Copy(),
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/state"
 )
@@ -99,7 +100,7 @@ func (r *Router) route(topic string) (queues []string, alternate string) {
 
 // visit reports whether name is a topic that the search reaches for the first time.
 func (r *Router) visit(name string) bool {
-	if name == "" || name == r.origin || r.visited[name] {
+	if IsDefaultExchange(name) || name == r.origin || r.visited[name] {
 		return false
 	}
 	if r.visited == nil {
@@ -111,10 +112,11 @@ func (r *Router) visit(name string) bool {
 
 // match adds the destinations of a topic's matching bindings, and returns the topic's alternate.
 func (r *Router) match(name string) (alternate string) {
-	if name == DefaultExchange {
+	if IsDefaultExchange(name) {
 		for _, key := range r.keys {
-			if _, ok := r.topology.queues.Get(key); ok {
-				r.queues = append(r.queues, key)
+			queue := r.topology.Resolve(name, key)
+			if _, ok := r.topology.queues.Get(queue); ok {
+				r.queues = append(r.queues, queue)
 			}
 		}
 		return ""
@@ -136,6 +138,9 @@ func (r *Router) match(name string) (alternate string) {
 		for start := key; start != "" && topic.patterns.Len() > 0; start = withoutLastWord(start) {
 			r.matchUnder(topic.patterns, start, r.keys[i:i+1])
 		}
+	}
+	if !vhost.Same(name, topic.Alternate) { // an older release accepted any name
+		return ""
 	}
 	return topic.Alternate
 }

@@ -329,7 +329,7 @@ func (n *Named) Fields(c *record.Codec) {
 
 // Event is the data of a TopicTopology event.
 type Event struct {
-	Kind      string // topic, queue, group, binding, webhook
+	Kind      string // topic, queue, group, binding, webhook, vhost
 	Name      string
 	Group     string // for a group or webhook, whose Name is that of the queue
 	Deleted   bool

@@ -1,13 +1,13 @@
 package topology
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"iter"
 	"math"
 	"reflect"
 	"slices"
-	"strings"
 
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
@@ -38,9 +38,11 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChan
 		}
 	} else if p.IfRevision != nil && *p.IfRevision != 0 {
 		return nil, NotFound("topic", p.Name)
+	} else if err := CheckNewName(tx, p.Name); err != nil {
+		return nil, err
 	}
 	if topic.Exchange == nil || p.Spec.Alternate != topic.Alternate {
-		if err := checkAlternates(tx, p.Name, p.Spec.Alternate); err != nil {
+		if err := cmp.Or(Of(tx).CheckSameHost(p.Name, cmp.Or(p.Spec.Alternate, p.Name)), checkAlternates(tx, p.Name, p.Spec.Alternate)); err != nil {
 			return nil, err
 		}
 	}
@@ -136,7 +138,7 @@ func (t *Topology) CheckDeletion(p *Named, topic *Topic) error {
 	if err := CheckChange("topic", p.Name, topic.Revision, true /* equal */, false /* change */, p.IfRevision); err != nil {
 		return err
 	}
-	if strings.HasPrefix(p.Name, BuiltinPrefix) {
+	if t.IsBuiltin(p.Name) {
 		return errs.New(errs.FailedPrecond, "topic %q is a built-in AMQP exchange, which cannot be deleted", p.Name).
 			With(errs.Detail{Field: "name", Value: p.Name})
 	}
@@ -153,6 +155,9 @@ func applyBind(tx *state.Tx, cmd *command.Command, b Binding) ([]byte, error) {
 		return nil, err
 	}
 	if _, err := ReadExisting[Queue](tx, Queues, []byte(b.Queue), "queue", b.Queue); err != nil {
+		return nil, err
+	}
+	if err := Of(tx).CheckSameHost(b.Topic, b.Queue); err != nil {
 		return nil, err
 	}
 	if topic.Log {

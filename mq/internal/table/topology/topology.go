@@ -65,7 +65,8 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.Table(Leaving, "mq_leaving")
 	reg.Table(Unrouted, "mq_unrouted")
 	reg.Table(StreamStates, "mq_stream_states")
-	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings}, newTopology)
+	reg.Table(VirtualHosts, "mq_vhosts")
+	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, VirtualHosts}, newTopology)
 	reg.Current(Index) // requests read it without a view
 
 	reg.Handle(KindSetTopic, "mq_set_topic", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p SetTopic) ([]byte, error) {

@@ -1,0 +1,119 @@
+package api
+
+import (
+	"cmp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"nekoq/internal/vhost"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+)
+
+// The operations on virtual hosts.
+var (
+	SetVirtualHost = operation.Call[SetVirtualHostRequest, VirtualHost]{
+		Name: "mq.vhost_set", Method: 0x0590, Effect: operation.Write, Status: 201,
+		Route: "PUT " + route + "/vhosts/{vhost}", Summary: "Create or update a virtual host",
+		Text: "Its topics and queues are named amq.vhost/HOST/NAME, with %2F for / and %25 for % in HOST. Pass if_revision to update the virtual host.",
+		Needs: func(r *SetVirtualHostRequest) []auth.Demand {
+			return []auth.Demand{OnVirtualHost(auth.Admin, r.VirtualHost)}
+		},
+	}
+	GetVirtualHost = operation.Call[GetVirtualHostRequest, VirtualHost]{
+		Name: "mq.vhost_get", Method: 0x0591, Route: "GET " + route + "/vhosts/{vhost}", Summary: "Get a virtual host",
+		Needs: func(r *GetVirtualHostRequest) []auth.Demand {
+			return []auth.Demand{OnVirtualHost(auth.Read, r.VirtualHost)}
+		},
+	}
+	ListVirtualHosts = operation.Call[ListVirtualHostsRequest, VirtualHostList]{
+		Name: "mq.vhost_list", Method: 0x0592, Route: "GET " + route + "/vhosts", Summary: "List virtual hosts",
+		Text:  "Returns those that the caller may open or administer.",
+		Needs: func(*ListVirtualHostsRequest) []auth.Demand { return []auth.Demand{auth.LoggedIn()} },
+	}
+	DeleteVirtualHost = operation.Call[DeleteVirtualHostRequest, Deleted]{
+		Name: "mq.vhost_delete", Method: 0x0593, Effect: operation.Repeat, Long: true,
+		Route: "DELETE " + route + "/vhosts/{vhost}", Summary: "Delete a virtual host",
+		Text: "Closes its connections, and responds when its queues, messages, topics and policies are deleted. The deletion goes on if the request ends earlier.",
+		Needs: func(r *DeleteVirtualHostRequest) []auth.Demand {
+			return []auth.Demand{OnVirtualHost(auth.Admin, r.VirtualHost)}
+		},
+	}
+)
+
+// OnVirtualHost returns the permission to open (Read) or to create, change and delete (Admin) a virtual host.
+func OnVirtualHost(a auth.Action, host string) auth.Demand {
+	return auth.Demand{Action: a, Resource: auth.Resource{Service: "mq", Kind: "vhost", Name: cmp.Or(host, vhost.Default)}}
+}
+
+// InVirtualHost returns the name by which operations refer to a topic or queue of a virtual host.
+func InVirtualHost(host, name string) string { return vhost.Join(host, name) }
+
+// toList returns the permission to read the named "topic" or "queue", or without a name all those of a virtual host.
+func toList(kind, host, name string) []auth.Demand {
+	r := auth.Resource{Service: "mq", Kind: kind, Name: name}
+	if name == "" {
+		r = r.StartingWith(vhost.Prefix(host))
+	}
+	return []auth.Demand{{Action: auth.Read, Resource: r}}
+}
+
+// CheckVirtualHostName validates the name of a new virtual host.
+func CheckVirtualHostName(name string) error {
+	if name == "" || len(vhost.Escape(name)) > vhost.MaxHost || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return errs.Invalid("vhost", name, "1 to 255 bytes of UTF-8 without control characters, where / and % count as three")
+	}
+	return nil
+}
+
+// VirtualHostSpec is the definition of a virtual host.
+type VirtualHostSpec struct {
+	Description      string   `json:"description,omitempty" maxBytes:"256" doc:"Description for people."`
+	Tags             []string `json:"tags,omitempty" maxCount:"16" maxBytes:"64" doc:"Labels for people."`
+	DefaultQueueType string   `json:"default_queue_type,omitempty" enum:"classic,quorum" doc:"Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."`
+}
+
+// VirtualHost is a namespace of topics and queues.
+type VirtualHost struct {
+	Name string `json:"name" doc:"Name of the virtual host."`
+	VirtualHostSpec
+	Deleting bool `json:"deleting,omitempty" doc:"Whether it is being deleted."`
+	Changed
+}
+
+// SetVirtualHostRequest creates or updates a virtual host.
+type SetVirtualHostRequest struct {
+	VirtualHost string `json:"vhost" maxBytes:"255" doc:"Name of the virtual host."`
+	VirtualHostSpec
+	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Update the virtual host only if it is at this revision."`
+}
+
+// GetVirtualHostRequest names a virtual host.
+type GetVirtualHostRequest struct {
+	VirtualHost string `json:"vhost" maxBytes:"255" doc:"Name of the virtual host."`
+}
+
+// ListVirtualHostsRequest lists virtual hosts, sorted by name.
+type ListVirtualHostsRequest struct {
+	operation.Page
+	Stale bool `json:"stale,omitempty" doc:"Allow a stale read from this node's local state."`
+}
+
+// VirtualHostList is a page of virtual hosts.
+type VirtualHostList struct {
+	VirtualHosts []VirtualHost `json:"vhosts" doc:"Virtual hosts, sorted by name."`
+	operation.Next
+}
+
+// DeleteVirtualHostRequest deletes a virtual host.
+type DeleteVirtualHostRequest struct {
+	VirtualHost string  `json:"vhost" maxBytes:"255" doc:"Name of the virtual host."`
+	IfRevision  *uint64 `json:"if_revision,omitempty" doc:"Delete the virtual host only if it is at this revision."`
+}
+
+// Host returns the virtual host whose bindings the request lists.
+func (r *ListBindingsRequest) Host() string {
+	return cmp.Or(r.VirtualHost, vhost.Of(cmp.Or(r.Topic, r.Queue)))
+}

@@ -1,0 +1,125 @@
+package mq
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"nekoq/internal/longpoll"
+	"nekoq/internal/vhost"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/operation"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/services/watch"
+)
+
+// SetVirtualHost creates a virtual host, or updates it if req.IfRevision matches.
+func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostRequest) (*api.VirtualHost, error) {
+	if err := cmp.Or(checkVirtualHost(req), memory.CheckHeap()); err != nil {
+		return nil, err
+	}
+	set := &amqptable.SetVirtualHost{Name: req.VirtualHost, Spec: topology.VirtualHostSpec(req.VirtualHostSpec), IfRevision: req.IfRevision}
+	host, _, err := replica.SubmitFor[topology.VirtualHost](ctx, s.replica, amqptable.KindSetVirtualHost, set)
+	if err != nil {
+		return nil, err
+	}
+	return toAPIVirtualHost(req.VirtualHost, &host), nil
+}
+
+func checkVirtualHost(req *api.SetVirtualHostRequest) error {
+	if !slices.Contains([]string{"", "classic", "quorum"}, req.DefaultQueueType) {
+		return errs.Invalid("default_queue_type", req.DefaultQueueType, "classic or quorum")
+	}
+	if len(req.Tags) > 16 || slices.ContainsFunc(req.Tags, func(tag string) bool { return len(tag) > 64 }) {
+		return errs.Invalid("tags", req.Tags, "at most 16 tags of 64 bytes")
+	}
+	return cmp.Or(api.CheckVirtualHostName(req.VirtualHost), checkDescription(req.Description))
+}
+
+func toAPIVirtualHost(name string, h *topology.VirtualHost) *api.VirtualHost {
+	return &api.VirtualHost{Name: name, VirtualHostSpec: api.VirtualHostSpec(h.VirtualHostSpec), Deleting: h.Deleting, Changed: toAPIChanged(&h.Stamp)}
+}
+
+// GetVirtualHost returns a virtual host.
+func (s *Service) GetVirtualHost(ctx context.Context, req *api.GetVirtualHostRequest) (*api.VirtualHost, error) {
+	topo, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+	host, exists := topo.GetVirtualHost(req.VirtualHost)
+	if !exists {
+		return nil, topology.NotFound("vhost", req.VirtualHost)
+	}
+	return toAPIVirtualHost(req.VirtualHost, &host), nil
+}
+
+// ListVirtualHosts returns a page of the virtual hosts that the caller may open or administer.
+func (s *Service) ListVirtualHosts(ctx context.Context, req *api.ListVirtualHostsRequest) (*api.VirtualHostList, error) {
+	topo, err := replica.Read(ctx, s.replica, replica.ConsistencyOf(req.Stale), topology.Read)
+	if err != nil {
+		return nil, err
+	}
+	may := func(a auth.Action, name string) bool {
+		return auth.May(auth.Unconfirmed(ctx), s.auth, []auth.Demand{api.OnVirtualHost(a, name)})
+	}
+
+	list, from := &api.VirtualHostList{VirtualHosts: []api.VirtualHost{}}, string(req.Cursor())
+	for name, host := range topo.VirtualHosts() {
+		if name < from || !may(auth.Read, name) && !may(auth.Admin, name) {
+			continue
+		}
+		if operation.IsPageFull(&req.Page, list.VirtualHosts) {
+			list.GoOnAt([]byte(name))
+			break
+		}
+		list.VirtualHosts = append(list.VirtualHosts, *toAPIVirtualHost(name, &host))
+	}
+	return list, nil
+}
+
+// DeleteVirtualHost marks a virtual host, and waits until the leader has deleted it with its objects.
+func (s *Service) DeleteVirtualHost(ctx context.Context, req *api.DeleteVirtualHostRequest) (*api.Deleted, error) {
+	changes := watch.Follow(s.events, watch.Filter{Topic: topology.TopicVirtualHosts}, 0)
+	defer changes.Close()
+
+	marked, _, err := replica.SubmitFor[topology.VirtualHost](ctx, s.replica,
+		amqptable.KindDeleteVirtualHost, &topology.Named{Name: req.VirtualHost, IfRevision: req.IfRevision})
+	if err != nil {
+		return nil, err
+	}
+	return longpoll.Until(ctx, func(ctx context.Context) (*api.Deleted, longpoll.Wait, error) {
+		topo, err := s.linearizableTopology(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		if host, _ := topo.GetVirtualHost(req.VirtualHost); host.Deleting {
+			return nil, longpoll.Event(changes), nil
+		}
+		return &api.Deleted{Revision: marked.Revision}, nil, nil
+	})
+}
+
+// selects reports whether a list has an item of the named topic or queue. Its request has a filter, which is a
+// stored name, or a virtual host, or both.
+func selects(host, filter, name string) bool {
+	return (filter == "" || filter == name) && vhost.Same(name, vhost.Prefix(cmp.Or(host, vhost.Of(filter))))
+}
+
+// viewOfHost is view for a list, which must not be empty because its virtual host is misspelt.
+func (s *Service) viewOfHost(ctx context.Context, host string, stale bool) (*state.View, error) {
+	view, err := s.view(ctx, stale)
+	if err != nil {
+		return nil, err
+	}
+	if err := topology.Read(view).CheckVirtualHost(host); err != nil {
+		view.Release()
+		return nil, err
+	}
+	return view, nil
+}

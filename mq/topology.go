@@ -177,7 +177,7 @@ func describeTopic(view *state.View, name string, stored topology.Topic) (*api.T
 
 // ListTopics returns a page of topics.
 func (s *Service) ListTopics(ctx context.Context, req *api.ListTopicsRequest) (*api.TopicList, error) {
-	view, err := s.viewOfHost(ctx, req.VirtualHost, req.Stale)
+	view, err := s.viewOfHost(ctx, cmp.Or(req.VirtualHost, vhost.Of(req.Prefix)), req.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -353,7 +353,7 @@ func describeGroup(view *state.View, g *topology.NamedGroup) *api.Group {
 }
 
 func (s *Service) readQueues(ctx context.Context, req *api.ListQueuesRequest) (*api.QueueList, error) {
-	view, err := s.viewOfHost(ctx, req.VirtualHost, req.Stale)
+	view, err := s.viewOfHost(ctx, cmp.Or(req.VirtualHost, vhost.Of(req.Prefix)), req.Stale)
 	if err != nil {
 		return nil, err
 	}

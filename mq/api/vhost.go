@@ -48,9 +48,6 @@ func OnVirtualHost(a auth.Action, host string) auth.Demand {
 	return auth.Demand{Action: a, Resource: auth.Resource{Service: "mq", Kind: "vhost", Name: cmp.Or(host, vhost.Default)}}
 }
 
-// InVirtualHost returns the name by which operations refer to a topic or queue of a virtual host.
-func InVirtualHost(host, name string) string { return vhost.Join(host, name) }
-
 // toList returns the permission to read the named "topic" or "queue", or without a name all those of a virtual host.
 func toList(kind, host, name string) []auth.Demand {
 	r := auth.Resource{Service: "mq", Kind: kind, Name: name}

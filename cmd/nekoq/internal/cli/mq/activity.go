@@ -86,7 +86,7 @@ func (a *app) mqConsumers() *cobra.Command {
 		Use: "consumers QUEUE", Short: "List the consumers of a queue with their protocols and addresses",
 		Long: `List the consumers of a queue on all nodes. A row without a protocol counts the unacknowledged
 messages of a consumer that has left, or whose node did not respond.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames),
+		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(a.queueNames),
 	}
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		list, err := client.Call(ctx, c, &mqapi.ListConsumers, &mqapi.ListConsumersRequest{Queue: args[0]})

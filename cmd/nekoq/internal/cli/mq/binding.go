@@ -11,6 +11,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/internal/vhost"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -43,7 +44,7 @@ func addBindingFlags(f *pflag.FlagSet) func(args []string) (client.Binding, erro
 
 func (a *app) mqBind() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bind TOPIC QUEUE [KEY]", Short: "Bind a queue to a topic", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.Complete(topicNames),
+		Use: "bind TOPIC QUEUE [KEY]", Short: "Bind a queue to a topic", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.Complete(a.topicNames),
 		Long: `Route the messages of a topic whose key matches KEY to a queue. KEY consists of dot-separated words:
 * matches one word, and a trailing > matches one or more. Without KEY, all messages match. A queue
 receives one copy even if several bindings match.`,
@@ -62,7 +63,7 @@ receives one copy even if several bindings match.`,
 
 func (a *app) mqUnbind() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "unbind TOPIC QUEUE [KEY]", Short: "Remove a binding", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.Complete(topicNames),
+		Use: "unbind TOPIC QUEUE [KEY]", Short: "Remove a binding", Args: cobra.RangeArgs(2, 3), ValidArgsFunction: a.Complete(a.topicNames),
 		Long: `Remove a binding, given the same key and headers that created it, or its ID from "nekoq mq bindings".
 The queue keeps its messages.`,
 	}
@@ -88,8 +89,8 @@ func (a *app) mqBindings() *cobra.Command {
 	topic := cmd.Flags().String("topic", "", "filter by topic")
 	queue := cmd.Flags().String("queue", "", "filter by queue")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		bindings, err := c.MQ().Bindings(ctx, *topic, *queue)
-		return a.PrintResponse(err, mqapi.BindingList{Bindings: bindings}, func(t *output.Table) { showBindings(t, bindings) })
+		list, err := client.Call(ctx, c, &mqapi.ListBindings, &mqapi.ListBindingsRequest{VirtualHost: a.vhost, Topic: *topic, Queue: *queue})
+		return a.PrintResponse(err, list, func(t *output.Table) { showBindings(t, list.Bindings) })
 	})
 	return cmd
 }
@@ -107,6 +108,6 @@ func showBindings(t *output.Table, bindings []client.Binding) {
 		if b.AMQP.Arguments != nil {
 			headers = string(b.AMQP.Arguments)
 		}
-		t.Row(b.Topic, cmp.Or(b.Queue, "topic "+b.Destination), b.Key, headers, b.Actor, b.AMQP.Type, b.ID)
+		t.Row(vhost.Local(b.Topic), cmp.Or(vhost.Local(b.Queue), "topic "+vhost.Local(b.Destination)), b.Key, headers, b.Actor, b.AMQP.Type, b.ID)
 	}
 }

@@ -19,7 +19,7 @@ func (a *app) mqDeadLetters() *cobra.Command {
 		Example: "  nekoq mq dlq list mail --search 'no address'\n  nekoq mq dlq redrive mail 1234-0\n  nekoq mq dlq redrive mail --rate 10",
 	}
 	cmd.AddCommand(a.deadLetterList(), a.deadLetterRedrive(), a.deadLetterDelete())
-	a.CompleteSubcommands(cmd, queueNames)
+	a.CompleteSubcommands(cmd, a.queueNames)
 	return cmd
 }
 

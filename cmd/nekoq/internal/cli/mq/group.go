@@ -55,7 +55,7 @@ messages. A queue without groups has a default consumer group.`,
 		}),
 	})
 
-	a.CompleteSubcommands(cmd, queueNames)
+	a.CompleteSubcommands(cmd, a.queueNames)
 	return cmd
 }
 
@@ -78,12 +78,12 @@ func showGroups(t *output.Table, queues []client.Queue) {
 
 func (a *app) mqLag() *cobra.Command {
 	return &cobra.Command{
-		Use: "lag [QUEUE]", Short: "Show the backlog of consumer groups", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.Complete(queueNames),
+		Use: "lag [QUEUE]", Short: "Show the backlog of consumer groups", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.Complete(a.queueNames),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			var queues []client.Queue
 			var err error
 			if len(args) == 0 {
-				queues, err = queuesWithActivity(ctx, c, "")
+				queues, err = queuesWithActivity(ctx, c, a.stored(""))
 			} else {
 				queues = make([]client.Queue, 1)
 				queues[0], err = queueWithActivity(ctx, c, args[0])
@@ -104,7 +104,7 @@ func (a *app) mqPeek() *cobra.Command {
 		Use:               "peek QUEUE",
 		Short:             "Show messages and their consumers without receiving them",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.Complete(queueNames),
+		ValidArgsFunction: a.Complete(a.queueNames),
 	}
 	group := addGroupFlag(cmd)
 	limit := cmd.Flags().IntP("limit", "n", 20, "maximum number of messages")
@@ -143,7 +143,7 @@ func (a *app) printMessageCount(err error, messages uint64, outcome string) erro
 func (a *app) mqPurge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "purge QUEUE", Short: "Delete the messages of a consumer group, except unacknowledged ones",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(queueNames),
+		Args: cobra.ExactArgs(1), ValidArgsFunction: a.Complete(a.queueNames),
 	}
 	group := addGroupFlag(cmd)
 	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
@@ -157,7 +157,7 @@ func (a *app) mqSeek() *cobra.Command {
 	req := client.SeekMessages{}
 	cmd := &cobra.Command{
 		Use: "seek QUEUE TOPIC", Short: "Replay or skip the retained messages of a topic",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: a.Complete(queueNames),
+		Args: cobra.ExactArgs(2), ValidArgsFunction: a.Complete(a.queueNames),
 		Long: `Move a consumer group to the oldest retained message of a topic, or to --id or --since. Earlier
 messages are dropped from the group. The topic must retain messages: see --keep-age in "nekoq mq
 topics create".`,

@@ -20,7 +20,10 @@ import (
 )
 
 // app builds the commands of this package for one invocation.
-type app struct{ *invocation.State }
+type app struct {
+	*invocation.State
+	vhost string // the flag; "" is /
+}
 
 // Command returns "nekoq mq".
 func Command(state *invocation.State) *cobra.Command {
@@ -39,21 +42,27 @@ bound to it, and consumers receive them from the queues.`,
 	cmd.AddCommand(a.mqAckCommands()...)
 	cmd.AddCommand(a.mqTopics(), a.mqQueues(), a.mqGroups(), a.mqConsumers(), a.mqBind(), a.mqUnbind(), a.mqBindings())
 	cmd.AddCommand(a.mqDeadLetters(), a.mqDelayed(), a.mqPeek(), a.mqPurge(), a.mqSeek(), a.mqLag(), a.mqWebhooks(), a.mqMQTT())
+	cmd.AddCommand(a.mqVirtualHosts())
+
+	cmd.PersistentFlags().StringVar(&a.vhost, "vhost", "", "virtual host of the topics, queues and policies (default /)")
+	for _, sub := range cmd.Commands() {
+		a.applyVirtualHost(sub)
+	}
 	return cmd
 }
 
-func topicNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	topics, _ := c.MQ().Topics(ctx, prefix)
+func (a *app) topicNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
+	topics, _ := c.MQ().Topics(ctx, a.stored(prefix))
 	for i := range topics {
-		names = append(names, topics[i].Name)
+		names = append(names, strings.TrimPrefix(topics[i].Name, a.stored("")))
 	}
 	return slices.DeleteFunc(names, hasControl)
 }
 
-func queueNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	queues, _ := c.MQ().Queues(ctx, prefix)
+func (a *app) queueNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
+	queues, _ := c.MQ().Queues(ctx, a.stored(prefix))
 	for i := range queues {
-		names = append(names, queues[i].Name)
+		names = append(names, strings.TrimPrefix(queues[i].Name, a.stored("")))
 	}
 	return slices.DeleteFunc(names, hasControl)
 }

@@ -160,11 +160,11 @@ func (a *app) mqDelayed() *cobra.Command {
 			return a.PrintResponse(err, mqapi.Moved{Messages: 1}, func(t *output.Table) { t.Row("cancelled " + args[1]) })
 		}),
 	})
-	a.CompleteSubcommands(cmd, topicNames)
+	a.CompleteSubcommands(cmd, a.topicNames)
 	return cmd
 }
 
 func (a *app) listDelayed(ctx context.Context, c *client.Client, args []string) error {
-	list, err := client.Call(ctx, c, &mqapi.ListDelayed, &mqapi.DelayedRequest{Page: operation.Page{Limit: 100}, Topic: strings.Join(args, "")})
+	list, err := client.Call(ctx, c, &mqapi.ListDelayed, &mqapi.DelayedRequest{VirtualHost: a.vhost, Page: operation.Page{Limit: 100}, Topic: strings.Join(args, "")})
 	return a.printMessages(err, list, "DUE", func(m *client.Message) any { return m.Due.Format(time.RFC3339) })
 }

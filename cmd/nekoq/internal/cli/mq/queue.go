@@ -12,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/vhost"
 	mqapi "nekoq/mq/api"
 )
 
@@ -54,12 +55,12 @@ func (a *app) mqQueues() *cobra.Command {
 		}),
 	})
 
-	a.CompleteSubcommands(cmd, queueNames, "create")
+	a.CompleteSubcommands(cmd, a.queueNames, "create")
 	return cmd
 }
 
 func (a *app) listQueues(ctx context.Context, c *client.Client, args []string) error {
-	queues, err := queuesWithActivity(ctx, c, strings.Join(args, ""))
+	queues, err := queuesWithActivity(ctx, c, a.stored(strings.Join(args, "")))
 	return a.PrintResponse(err, map[string]any{"queues": append([]client.Queue{}, queues...)}, func(t *output.Table) {
 		t.Row(withActivityHeaders("NAME", "GROUPS", "READY", "UNACKED", "DELAYED", "PREPARED", "DEAD", "DESCRIPTION")...)
 		for i := range queues {
@@ -71,7 +72,7 @@ func (a *app) listQueues(ctx context.Context, c *client.Client, args []string) e
 				groups = append(groups, g.Name)
 			}
 			t.Row(withActivity(queues[i].Groups,
-				queues[i].Name, strings.Join(groups, " "), sum.Waiting, sum.Held, sum.Delayed, sum.Prepared, sum.Dead, queues[i].Description)...)
+				vhost.Local(queues[i].Name), strings.Join(groups, " "), sum.Waiting, sum.Held, sum.Delayed, sum.Prepared, sum.Dead, queues[i].Description)...)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/vhost"
 )
 
 // addTopicFlags binds flags to the settings in s, with their current values as the defaults.
@@ -49,12 +50,12 @@ func (a *app) mqTopics() *cobra.Command {
 		}),
 	})
 
-	a.CompleteSubcommands(cmd, topicNames, "create")
+	a.CompleteSubcommands(cmd, a.topicNames, "create")
 	return cmd
 }
 
 func (a *app) listTopics(ctx context.Context, c *client.Client, args []string) error {
-	topics, err := c.MQ().Topics(ctx, strings.Join(args, ""))
+	topics, err := c.MQ().Topics(ctx, a.stored(strings.Join(args, "")))
 	return a.PrintResponse(err, map[string]any{"topics": append([]client.Topic{}, topics...)}, func(t *output.Table) {
 		t.Row("NAME", "LEVEL", "KIND", "ORDER BY", "RETAINED", "DESCRIPTION")
 		for i := range topics {
@@ -68,7 +69,7 @@ func (a *app) listTopics(ctx context.Context, c *client.Client, args []string) e
 			if e := topics[i].Exchange; e != nil {
 				kind = e.Type
 			}
-			t.Row(topics[i].Name, topics[i].Level, kind, topics[i].OrderBy, retained, topics[i].Description)
+			t.Row(vhost.Local(topics[i].Name), topics[i].Level, kind, topics[i].OrderBy, retained, topics[i].Description)
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 
 func (a *app) mqWebhooks() *cobra.Command {
 	list := func(ctx context.Context, c *client.Client, args []string) error {
-		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{Queue: strings.Join(args, "")})
+		all, err := client.Call(ctx, c, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{VirtualHost: a.vhost, Queue: strings.Join(args, "")})
 		return a.PrintResponse(err, all, func(t *output.Table) { showWebhooks(t, all.Webhooks) })
 	}
 
@@ -44,7 +44,7 @@ its last delivery. A 410 response disables the webhook until you enable it.`,
 		Args:  cobra.MaximumNArgs(1),
 		RunE:  a.RunWithClient(list),
 	}, remove)
-	a.CompleteSubcommands(cmd, queueNames)
+	a.CompleteSubcommands(cmd, a.queueNames)
 	return cmd
 }
 

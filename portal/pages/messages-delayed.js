@@ -6,18 +6,19 @@ import {Confirm, When} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {contentOf} from './messages-parts.js';
+import {inHost, localName} from './messages-vhosts.js';
 
 export function Delayed({url}) {
 	const [asked, ask] = useState(null);
 	const columns = [
 		{name: 'due', head: t`Delivery time`, value: (m) => m.due, cell: (m) => html`<${When} at=${m.due} />`},
-		{name: 'topic', head: t`Topic`, value: (m) => m.topic},
+		{name: 'topic', head: t`Topic`, value: (m) => localName(m.topic)},
 		{name: 'key', head: t`Routing key`, value: (m) => m.key ?? '', cell: (m) => html`<span class="mono">${m.key}</span>`},
 		{name: 'content', head: t`Content`, value: contentOf, cell: (m) => html`<span class="mono soft one-line">${contentOf(m)}</span>`},
 		{name: 'id', head: t`ID`, value: (m) => m.id, cell: (m) => html`<span class="mono">${m.id}</span>`},
 	];
 	const cancel = (messages) => Promise.all(messages.map((m) => call('DELETE', `/v1/mq/topics/${segmentOf(m.topic)}/delayed/${m.id}`)));
-	return html`<${List} url=${url} path="/v1/mq/delayed" field="messages" every=${5000} columns=${columns} idOf=${(m) => m.id} empty=${t`No delayed messages.`}
+	return html`<${List} url=${url} path=${inHost('/v1/mq/delayed')} field="messages" every=${5000} columns=${columns} idOf=${(m) => m.id} empty=${t`No delayed messages.`}
 			actions=${[{name: t`Cancel …`, danger: true, run: (messages, done) => ask({messages, done})}]} />
 		${asked && html`<${Confirm} danger title=${many(asked.messages.length, 'Cancel 1 message?', 'Cancel {} messages?')} verb=${t`Cancel delivery`}
 			close=${() => ask(null)} action=${() => cancel(asked.messages).then(() => { asked.done(); return {}; })}><p>${t`The messages will not be delivered.`}</p><//>`}`;

@@ -7,6 +7,7 @@ import {call, useGet} from '../ui/server.js';
 import {bytes, num, t} from '../ui/text.js';
 import {AMQPConnections} from './messages-amqp.js';
 import {headersOf} from './messages-publish.js';
+import {inHost, localName} from './messages-vhosts.js';
 
 const groupQuery = (w) => w.group ? '?group=' + encodeURIComponent(w.group) : '';
 
@@ -20,7 +21,7 @@ function statusOf(w) {
 export function Webhooks({url}) {
 	const [asked, ask] = useState(false), [doomed, doom] = useState(null), [enabling, confirmEnable] = useState(null), [round, begin] = useState(0);
 	const columns = [
-		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${w.queue}</a>`},
+		{name: 'queue', head: t`Queue`, value: (w) => w.queue, cell: (w) => html`<a class="mono" href="/portal/messages/queues/${segmentOf(w.queue)}">${localName(w.queue)}</a>`},
 		{name: 'group', head: t`Consumer group`, value: (w) => w.group ?? ''},
 		{name: 'url', head: t`URL`, value: (w) => w.url, cell: (w) => html`<span class="mono">${w.url}</span>`},
 		{name: 'signed', head: t`Signed`, value: (w) => w.signed ? t`yes` : t`no`},
@@ -35,7 +36,7 @@ export function Webhooks({url}) {
 		.then(() => { enabling.done(); begin(round + 1); return {}; });
 	return html`<p class="row"><span class="soft">${t`Each message is sent as a POST request. A 2xx response acknowledges it.`}</span>
 			<button data-writes class="push" onClick=${() => ask(true)}>${t`New webhook …`}</button></p>
-		<${List} key=${round} url=${url} path="/v1/mq/webhooks" whole field="webhooks" every=${5000} columns=${columns} idOf=${(w) => `${w.queue}/${w.group ?? ''}`}
+		<${List} key=${round} url=${url} path=${inHost('/v1/mq/webhooks')} whole field="webhooks" every=${5000} columns=${columns} idOf=${(w) => `${w.queue}/${w.group ?? ''}`}
 			empty=${t`No webhooks yet.`}
 			actions=${[{name: t`Enable …`, run: (rows, done) => confirmEnable({rows, done})}, {name: t`Delete …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
 		${enabling && html`<${Confirm} title=${t`Resume delivery?`} verb=${t`Enable`} action=${enable} close=${() => confirmEnable(null)}>
@@ -46,13 +47,13 @@ export function Webhooks({url}) {
 }
 
 function NewWebhook({close}) {
-	const [hook, set] = useState({queue: '', group: '', url: '', secret: '', headers: '', origin: ''}), queues = useGet('/v1/mq/queues?limit=1000', {of: 'messages'}).data?.queues ?? [];
+	const [hook, set] = useState({queue: '', group: '', url: '', secret: '', headers: '', origin: ''}), queues = useGet(inHost('/v1/mq/queues?limit=1000'), {of: 'messages'}).data?.queues ?? [];
 	const groups = queues.find((q) => q.name === hook.queue)?.groups.map((g) => g.name).filter(Boolean) ?? [];
 	const input = (name) => (e) => set({...hook, [name]: e.target.value});
 	const submit = () => call('PUT', `/v1/mq/queues/${segmentOf(hook.queue)}/webhook?new=true`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
 	return html`<${Form} title=${t`New webhook`} creates verb=${t`Create`} ready=${hook.queue && hook.url} submit=${submit} close=${close}>
 		<${NameField} label=${t`Queue`} taken=${t`This consumer group already has a webhook.`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
-			${queues.map((q) => html`<option value=${q.name}>${q.name}</option>`)}</select><//>
+			${queues.map((q) => html`<option value=${q.name}>${localName(q.name)}</option>`)}</select><//>
 		${groups.length > 0 && html`<${Field} label=${t`Consumer group`}><select value=${hook.group} onChange=${input('group')}><option value="">${t`(default)`}</option>
 			${groups.map((name) => html`<option>${name}</option>`)}</select><//>`}
 		<${Field} label=${t`URL`}><input class="mono" type="url" value=${hook.url} placeholder="https://shop.example/hooks" spellcheck="false" onInput=${input('url')} /><//>

@@ -4,6 +4,7 @@ import {segmentOf} from '../ui/address.js';
 import {Badge, When} from '../ui/parts.js';
 import {t} from '../ui/text.js';
 import {Fields} from './messages-amqp.js';
+import {localName} from './messages-vhosts.js';
 
 // contentOf gives what a message says; bytes that are no text are told by their number.
 export const contentOf = (m) => m.text ?? (m.data ? t`${atob(m.data).length} bytes of binary data` : '');
@@ -11,7 +12,7 @@ export const contentOf = (m) => m.text ?? (m.data ? t`${atob(m.data).length} byt
 // Content shows a message whole: what it says, its headers, and who had it.
 export function Content({message: m}) {
 	const headers = Object.entries(m.headers ?? {});
-	return html`<p class="soft">${t`Published`} <${When} at=${m.published} /> ${t`to`} ${m.topic ? html`<a href="/portal/messages/topics/${segmentOf(m.topic)}">${m.topic}</a>` : t`the default exchange`}
+	return html`<p class="soft">${t`Published`} <${When} at=${m.published} /> ${t`to`} ${localName(m.topic ?? '') ? html`<a href="/portal/messages/topics/${segmentOf(m.topic)}">${localName(m.topic)}</a>` : t`the default exchange`}
 			${m.attempt > 0 && html` · ${t`delivery attempt ${m.attempt}`}`}</p>
 		${m.death && html`<p class="note bad">${t`Dead letter reason: ${m.death.reason}`}</p>`}
 		${m.holder && html`<p class="note">${m.holder.resting ? t`Returned to the queue. Redelivery in ${m.holder.left}.`

@@ -4,6 +4,7 @@ import {segmentOf} from '../ui/address.js';
 import {Dialog, Field, Problem} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
+import {inHost, localName} from './messages-vhosts.js';
 
 // headersOf reads one header a line, as NAME: VALUE.
 export const headersOf = (text) => Object.fromEntries(text.split('\n').filter((line) => line.trim()).map((line) => {
@@ -13,7 +14,7 @@ export const headersOf = (text) => Object.fromEntries(text.split('\n').filter((l
 
 export function Publish({topic: given = '', queue = '', close}) {
 	const [topic, choose] = useState(given), [key, type] = useState(''), [text, write] = useState(''), [delay, later] = useState(''), [headers, head] = useState('');
-	const topics = useGet('/v1/mq/topics?limit=1000', {of: 'messages'}).data?.topics ?? [], [sent, setSent] = useState(null), {busy, error, run} = useAction();
+	const topics = useGet(inHost('/v1/mq/topics?limit=1000'), {of: 'messages'}).data?.topics ?? [], [sent, setSent] = useState(null), {busy, error, run} = useAction();
 	const submit = async (e) => {
 		e.preventDefault();
 		const message = {messages: [{key, text, headers: headersOf(headers)}], ...(delay && {delay})};
@@ -23,7 +24,7 @@ export function Publish({topic: given = '', queue = '', close}) {
 
 	return html`<${Dialog} kind="box" label=${t`Publish`} close=${close}><form onSubmit=${submit}><h1>${t`Publish a message`}</h1>
 		${!queue && html`<${Field} label=${t`Topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
-			${topics.map((one) => html`<option value=${one.name}>${one.name}</option>`)}</select><//>
+			${topics.map((one) => html`<option value=${one.name}>${localName(one.name)}</option>`)}</select><//>
 		<${Field} label=${t`Routing key`} hint=${t`Bindings match this key, such as order.created.`}><input class="mono" value=${key} spellcheck="false" onInput=${(e) => type(e.target.value)} /><//>`}
 		<${Field} label=${t`Content`}><textarea class="mono" rows="6" value=${text} spellcheck="false" onInput=${(e) => write(e.target.value)}></textarea><//>
 		<${Field} label=${t`Headers`} hint=${t`One per line, such as kind: new.`}><textarea class="mono" rows="2" value=${headers} spellcheck="false" onInput=${(e) => head(e.target.value)}></textarea><//>

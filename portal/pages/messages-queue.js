@@ -11,6 +11,7 @@ import {consumersCell} from './messages-figures.js';
 import {Content, contentOf} from './messages-parts.js';
 import {Publish} from './messages-publish.js';
 import {Settings} from './messages-settings.js';
+import {HostCrumb, inHost, localName} from './messages-vhosts.js';
 
 // sumOf adds up the figures of groups.
 export function sumOf(groups) {
@@ -23,8 +24,8 @@ export function Queue({name, url}) {
 	const path = '/v1/mq/queues/' + segmentOf(name), queue = useGet(path + '?activity=true', {of: 'messages', every: 3000}), [asked, ask] = useState('');
 	const show = url.searchParams.get('show') ?? '', here = '/portal/messages/queues/' + segmentOf(name);
 	const named = url.searchParams.get('group'), tab = (view) => `${here}?${new URLSearchParams({...named && {group: named}, ...view && {show: view}})}`.replace(/\?$/, '');
-	return html`<div class="soft"><a href="/portal/messages">${t`Messages`}</a> / ${t`queues`}</div>
-		<div class="row"><h1 class="mono">${name}</h1>${queue.data && html`<span class="push row"><button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
+	return html`<div class="soft"><a href=${inHost('/portal/messages')}>${t`Messages`}</a><${HostCrumb} /> / ${t`queues`}</div>
+		<div class="row"><h1 class="mono">${localName(name)}</h1>${queue.data && html`<span class="push row"><button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask('seek')}>${t`Replay …`}</button>
 			<button data-writes onClick=${() => ask('purge')}>${t`Purge …`}</button>
 			<button data-writes class="danger" onClick=${() => ask('delete')}>${t`Delete …`}</button></span>`}</div>
@@ -113,7 +114,7 @@ function Seek({name, path, group, close}) {
 
 function Question({what, name, path, group, all, close}) {
 	const purge = () => call('POST', path + '/purge', {group: group.name});
-	const destroy = () => call('DELETE', path).then((done) => { go('/portal/messages'); return done; });
+	const destroy = () => call('DELETE', path).then((done) => { go(inHost('/portal/messages')); return done; });
 	return what === 'purge'
 		? html`<${Confirm} danger title=${t`Purge queue ${name}?`} verb=${t`Purge`} word=${name} action=${purge} close=${close}>
 			<p>${many(group.waiting, '1 ready message will be deleted.', '{} ready messages will be deleted.')} ${t`Unacknowledged messages are kept.`}</p><//>`

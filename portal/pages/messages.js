@@ -14,6 +14,7 @@ import {NewQueue, NewTopic} from './messages-new.js';
 import {Publish} from './messages-publish.js';
 import {Queue, sumOf} from './messages-queue.js';
 import {Topic} from './messages-topic.js';
+import {HostSelector, VirtualHosts, inHost, localName, selectedHost} from './messages-vhosts.js';
 
 const base = '/portal/messages';
 
@@ -22,15 +23,15 @@ export default function Messages({url, rest}) {
 	const [kind = 'queues', name] = rest, [asked, ask] = useState('');
 	if (name) return kind === 'topics' ? html`<${Topic} key=${name} name=${name} />` : html`<${Queue} key=${name} name=${name} url=${url} />`;
 
-	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections, mqtt: MQTT}[kind] ?? Queues;
-	return html`<div class="row"><h1>${t`Messages`}</h1><span class="push row">
+	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections, mqtt: MQTT, vhosts: VirtualHosts}[kind] ?? Queues;
+	return html`<div class="row"><h1>${t`Messages`}</h1>${!['connections', 'mqtt'].includes(kind) && html`<${HostSelector} />`}<span class="push row">
 			<button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask('topic')}>${t`New topic …`}</button><button data-writes onClick=${() => ask('queue')}>${t`New queue …`}</button></span></div>
-		${kind === 'mqtt' ? html`<p class="soft">${t`The MQTT clients of all nodes.`}</p>` : html`<${Sentence} />`}
-		<${Tabs} label=${t`Messages`} at=${kind === 'queues' ? base : `${base}/${kind}`} tabs=${[[t`Queues`, base], [t`Topics`, base + '/topics'],
+		${kind === 'mqtt' ? html`<p class="soft">${t`The MQTT clients of all nodes.`}</p>` : html`<${Sentence} key=${selectedHost()} />`}
+		<${Tabs} label=${t`Messages`} at=${inHost(kind === 'queues' ? base : `${base}/${kind}`)} tabs=${[[t`Queues`, base], [t`Topics`, base + '/topics'],
 			[t`Topology`, base + '/map'], [t`Delayed`, base + '/delayed'], [t`Webhooks`, base + '/webhooks'], [t`Connections`, base + '/connections'],
-			['MQTT', base + '/mqtt']]} />
-		<section class="first"><${Shown} url=${url} /></section>
+			['MQTT', base + '/mqtt'], [t`Virtual hosts`, base + '/vhosts']].map(([label, href]) => [label, inHost(href)])} />
+		<section class="first"><${Shown} key=${selectedHost()} url=${url} /></section>
 		${asked === 'publish' && html`<${Publish} close=${() => ask('')} />`}
 		${asked === 'topic' && html`<${NewTopic} close=${() => ask('')} />`}
 		${asked === 'queue' && html`<${NewQueue} close=${() => ask('')} />`}`;
@@ -38,7 +39,7 @@ export default function Messages({url, rest}) {
 
 // Sentence says what waits in all, as far as the first page of queues tells.
 function Sentence() {
-	const queues = useGet('/v1/mq/queues?limit=1000', {of: 'messages', every: 5000});
+	const queues = useGet(inHost('/v1/mq/queues?limit=1000'), {of: 'messages', every: 5000});
 	return html`<${Answer} of=${queues}>${(d) => {
 		const all = sumOf(d.queues.flatMap((q) => q.groups)), first = d.next_page_token ? t`In the first ${num(d.queues.length)} queues:` + ' '
 			: d.filtered ? t`In the queues that you may read:` + ' ' : '';
@@ -52,7 +53,7 @@ function Queues({url}) {
 	const sum = (q, figure) => sumOf(q.groups)[figure];
 	const deadGroup = (q) => q.groups.length > 1 ? `group=${q.groups.find((g) => g.dead).name}&` : '';
 	const columns = [
-		{name: 'name', head: t`Queue`, value: (q) => q.name, cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${q.name}</a>
+		{name: 'name', head: t`Queue`, value: (q) => localName(q.name), cell: (q) => html`<a class="mono" href="${base}/queues/${segmentOf(q.name)}">${localName(q.name)}</a>
 			${q.groups.some((g) => g.paused) && html` <${Badge} is="warn">${t`paused`}<//>`}`},
 		consumersColumn(),
 		{name: 'waiting', head: t`Ready`, value: (q) => sum(q, 'waiting'), num: true},
@@ -65,7 +66,7 @@ function Queues({url}) {
 			cell: (q) => { const [first] = q.groups.map((g) => g.oldest).filter(Boolean).sort(); return first ? html`<${When} at=${first} />` : '–'; }},
 		{name: 'groups', head: t`Consumer groups`, value: (q) => q.groups.map((g) => g.name).filter(Boolean).join(', ')},
 	];
-	return html`<${List} url=${url} path="/v1/mq/queues?activity=true" field="queues" of="messages" every=${5000} columns=${columns} idOf=${(q) => q.name}
+	return html`<${List} url=${url} path=${inHost('/v1/mq/queues?activity=true')} field="queues" of="messages" every=${5000} columns=${columns} idOf=${(q) => q.name}
 		open=${(q) => go(`${base}/queues/${segmentOf(q.name)}`)}
 		empty=${t`No queues yet. A queue stores messages from the topics it is bound to until consumers acknowledge them.`} />`;
 }
@@ -74,14 +75,14 @@ const levelNames = () => ({at_least_once: t`at least once`, at_most_once: t`at m
 
 function Topics({url}) {
 	const columns = [
-		{name: 'name', head: t`Topic`, value: (topic) => topic.name, cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${topic.name}</a>`},
+		{name: 'name', head: t`Topic`, value: (topic) => localName(topic.name), cell: (topic) => html`<a class="mono" href="${base}/topics/${segmentOf(topic.name)}">${localName(topic.name)}</a>`},
 		{name: 'level', head: t`Delivery guarantee`, value: (topic) => topic.kind === 'log' ? t`event log` : levelNames()[topic.level]},
 		{name: 'exchange', head: t`Exchange type`, value: (topic) => topic.exchange?.type ?? ''},
 		{name: 'kept', head: t`Retained messages`, value: (topic) => topic.kept?.messages ?? 0, num: true,
 			cell: (topic) => topic.kind === 'log' ? '–' : num(topic.kept?.messages)},
 		{name: 'description', head: t`Description`, value: (topic) => topic.description ?? ''},
 	];
-	return html`<${List} url=${url} path="/v1/mq/topics" field="topics" of="messages" every=${5000} columns=${columns} idOf=${(topic) => topic.name}
+	return html`<${List} url=${url} path=${inHost('/v1/mq/topics')} field="topics" of="messages" every=${5000} columns=${columns} idOf=${(topic) => topic.name}
 		open=${(topic) => go(`${base}/topics/${segmentOf(topic.name)}`)}
 		empty=${t`No topics yet. Producers publish to a topic, which routes the messages to its bound queues.`} />`;
 }

@@ -1,0 +1,81 @@
+// @ts-check
+// Virtual hosts. The address selects one: by ?vhost= on a list, and by the stored name on the page of a topic or queue.
+import {html, useState} from '../lib/preact.js';
+import {go, segmentOf} from '../ui/address.js';
+import {List} from '../ui/list.js';
+import {Confirm, Form, NameField} from '../ui/parts.js';
+import {call, useGet} from '../ui/server.js';
+import {t} from '../ui/text.js';
+
+/** @typedef {{name: string, description?: string, default_queue_type?: string, revision?: number}} VirtualHost */
+/** @typedef {Event & {target: HTMLInputElement}} InputEvent */
+
+const storedPrefix = /^amq\.vhost\/([^/]*)\//;
+
+export function selectedHost() {
+	const escaped = storedPrefix.exec(decodeURIComponent(location.pathname.split('/')[4] ?? ''))?.[1];
+	return escaped?.replace(/%2F|%25/g, decodeURIComponent) || new URLSearchParams(location.search).get('vhost') || '/';
+}
+
+/**
+ * inHost limits a list of the API or the portal to a virtual host.
+ * @param {string} path
+ */
+export const inHost = (path, host = selectedHost()) => host === '/' ? path : `${path}${path.includes('?') ? '&' : '?'}vhost=${encodeURIComponent(host)}`;
+
+/** @param {string} name */
+export const storedName = (name, host = selectedHost()) => host === '/' ? name : `amq.vhost/${host.replace(/[/%]/g, encodeURIComponent)}/${name}`;
+
+/** @param {string} stored */
+export const localName = (stored) => stored.replace(storedPrefix, '');
+
+export const HostCrumb = () => selectedHost() !== '/' && html` / <span class="mono">${selectedHost()}</span>`;
+
+export function HostSelector() {
+	/** @type {VirtualHost[]} */
+	const hosts = useGet('/v1/mq/vhosts?limit=1000', {of: 'messages'}).data?.vhosts ?? [];
+	const names = [...new Set([...hosts.map((host) => host.name), selectedHost()])];
+	return names.length > 1 && html`<select class="mono" aria-label=${t`Virtual host`} value=${selectedHost()}
+		onChange=${(/** @type {InputEvent} */ e) => go(inHost(location.pathname, e.target.value))}>
+		${names.map((name) => html`<option value=${name}>${name}</option>`)}</select>`;
+}
+
+/** @param {{url: URL}} props */
+export function VirtualHosts({url}) {
+	const [dialog, setDialog] = useState(/** @type {unknown} */ (null));
+	const close = () => setDialog(null);
+
+	/** @type {{name: string, head: unknown, value: (host: VirtualHost) => string, cell?: (host: VirtualHost) => unknown}[]} */
+	const columns = [
+		{name: 'name', head: t`Virtual host`, value: (host) => host.name,
+			cell: (host) => html`<a class="mono" href=${inHost('/portal/messages', host.name)}>${host.name}</a>`},
+		{name: 'type', head: t`Default queue type`, value: (host) => host.default_queue_type ?? 'classic'},
+		{name: 'description', head: t`Description`, value: (host) => host.description ?? ''},
+		{name: 'actions', head: t`Actions`, value: () => '', cell: (host) => host.name !== '/' && html`
+			<button data-writes class="bare" onClick=${() => setDialog(html`<${DeleteHost} host=${host} close=${close} />`)}>${t`Delete …`}</button>`},
+	];
+	return html`<p class="row"><span class="soft">${t`Each virtual host has its own topics, queues, policies and permissions.`}</span>
+			<button data-writes class="push" onClick=${() => setDialog(html`<${NewHost} close=${close} />`)}>${t`New virtual host …`}</button></p>
+		<${List} url=${url} path="/v1/mq/vhosts" field="vhosts" of="messages" every=${5000} columns=${columns}
+			idOf=${(/** @type {VirtualHost} */ host) => host.name} />
+		${dialog}`;
+}
+
+/** @param {{close: () => void}} props */
+function NewHost({close}) {
+	const [name, setName] = useState('');
+	return html`<${Form} title=${t`New virtual host`} creates verb=${t`Create`} ready=${name} close=${close}
+		submit=${() => call('PUT', `/v1/mq/vhosts/${segmentOf(name)}?if_revision=0`, {})}>
+		<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => setName(e.target.value)} /><//><//>`;
+}
+
+/** @param {{host: VirtualHost, close: () => void}} props */
+function DeleteHost({host, close}) {
+	const remove = async () => {
+		const done = await call('DELETE', `/v1/mq/vhosts/${segmentOf(host.name)}?if_revision=${host.revision}`);
+		go('/portal/messages/vhosts', true);
+		return done;
+	};
+	return html`<${Confirm} danger title=${t`Delete virtual host ${host.name}?`} verb=${t`Delete`} word=${host.name} close=${close} action=${remove}>
+		<p>${t`This closes its connections, and deletes its topics, queues, messages and policies.`}</p><//>`;
+}

@@ -88,7 +88,7 @@ type Config struct {
 	// BackoffMin and BackoffMax bound the delay before a failed endpoint is retried. The delay doubles
 	// with each failure. Defaults 50 ms and 2 s.
 	BackoffMin, BackoffMax time.Duration
-	// MaxFrameBytes limits the size of one request or response. Default 16 MiB.
+	// MaxFrameBytes limits the size of one request or response. Default 32 MiB.
 	MaxFrameBytes int64
 	// Logger receives background events, such as endpoints that fail and recover. By default only panics of
 	// handlers, unrouted messages and denials are logged, to [slog.Default].
@@ -120,7 +120,7 @@ func (c *Config) setDefaults() {
 	c.DialTimeout = cmp.Or(c.DialTimeout, 2*time.Second)
 	c.BackoffMin = cmp.Or(c.BackoffMin, 50*time.Millisecond)
 	c.BackoffMax = cmp.Or(c.BackoffMax, 2*time.Second)
-	c.MaxFrameBytes = cmp.Or(c.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
+	c.MaxFrameBytes = cmp.Or(c.MaxFrameBytes, wire.LargeFrameBytes)
 
 	c.Name = cmp.Or(c.Name, "go-client")
 	c.Logger = cmp.Or(c.Logger, noLogger)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"nekoq/services/errs"
+	"nekoq/services/wire"
 	"nekoq/warehouse/config/api"
 )
 
@@ -208,14 +209,16 @@ func (c Conf) Compare(ctx context.Context, r ConfCompare) (ConfComparison, error
 }
 
 // Import atomically imports a zip file whose entries are named area/group/key. The file is sent as base64
-// in one frame, so it must be smaller than three quarters of Config.MaxFrameBytes.
+// in one frame, so it must be smaller than three quarters of Config.MaxFrameBytes and of native.max_frame_bytes.
 func (c Conf) Import(ctx context.Context, r ConfImport) (ConfOutcome, error) {
-	if n, maxBytes := int64(len(r.Archive)), c.c.cfg.MaxFrameBytes/4*3-4096; n > maxBytes {
+	outcome, err := value(Call(ctx, c.c, &api.Import, &r))
+	frameBytes := min(c.c.cfg.MaxFrameBytes, wire.DefaultLimits().MaxFrameBytes)
+	if n, maxBytes := int64(len(r.Archive)), frameBytes/4*3-4096; n > maxBytes && errs.Has(err, errs.TooLarge) {
 		return ConfOutcome{}, errs.New(errs.TooLarge,
 			"archive: %d bytes, but at most %d fit into a request on the client port; import it in parts, or over REST", n, maxBytes).
 			With(errs.Detail{Field: "archive", Value: strconv.FormatInt(n, 10), Limit: strconv.FormatInt(maxBytes, 10) + " bytes"})
 	}
-	return value(Call(ctx, c.c, &api.Import, &r))
+	return outcome, err
 }
 
 // Export calls fn for each published item, as of one revision. Each additional part that r requests

@@ -115,6 +115,7 @@ func Load(src Source) (*Loaded, error) {
 		l.setText(f.Key, f.Value, f.Name, f.Name)
 	}
 	l.out.deriveDefaults()
+	l.out.fitLargeMessages()
 	l.out.fitMemory(src.Memory)
 	l.validate()
 	return l.out, l.err()

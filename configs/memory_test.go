@@ -35,3 +35,22 @@ func TestBudgetsFollowTheMemoryLimit(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1<<30, mapped.State.MmapBytes)
 }
+
+func TestOneSettingAllowsLargeMessages(t *testing.T) {
+	const largest = "mq.max_message_bytes=17825792"
+	l, err := Load(Source{Memory: memory.Limit{Bytes: 512 << 20}, Set: []string{largest}})
+	require.NoError(t, err)
+	require.EqualValues(t, 17<<20, l.MQ.MaxPublishBytes)
+	require.EqualValues(t, 32<<20, l.Native.Limits.MaxFrameBytes)
+	require.EqualValues(t, 64<<20, l.Doors.MemoryBytes)
+
+	for setting, problem := range map[string]string{
+		"mq.max_message_bytes=17825793":   "1 KiB to 17 MiB",
+		"mq.max_publish_bytes=8388608":    "max_message_bytes to 17 MiB",
+		"native.max_frame_bytes=16777216": "32 MiB or more",
+		"doors.memory_bytes=33554432":     "half of doors.memory_bytes",
+	} {
+		_, err := Load(Source{Set: []string{largest, setting}})
+		require.ErrorContains(t, err, problem)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
+	"nekoq/services/wire"
 )
 
 // Validate checks each section and the rules between sections. It returns nil, or [Problems] with all errors.
@@ -109,6 +110,11 @@ func (c *Config) requestSizes() map[string]int64 {
 
 // validateRequestSizes checks that the largest allowed request fits into the memory budget that all listeners share.
 func (c *Config) validateRequestSizes() (out []error) {
+	if size := c.Native.Limits.MaxFrameBytes; c.allowsLargeMessages() && size < wire.LargeFrameBytes {
+		out = append(out, errs.Invalid("native.max_frame_bytes", size,
+			"32 MiB or more while mq.max_message_bytes exceeds 8 MiB or mq.max_publish_bytes exceeds 12 MiB"))
+	}
+
 	maxBytes := c.Doors.LargestRequest()
 	for key, size := range c.requestSizes() {
 		if size > maxBytes {

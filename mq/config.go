@@ -6,9 +6,12 @@ import (
 	"nekoq/services/errs"
 )
 
+// maxSettingBytes has room for a body of 16 MiB, which is RabbitMQ's limit, and its headers.
+const maxSettingBytes = 17 << 20
+
 // Config holds the settings of the [mq] section.
 type Config struct {
-	MaxMessageBytes int64         `koanf:"max_message_bytes" doc:"Maximum size of a message including its headers, in bytes."`
+	MaxMessageBytes int64         `koanf:"max_message_bytes" doc:"Maximum size of a message including its headers, in bytes, up to 17 MiB. A value above 8 MiB raises the defaults of mq.max_publish_bytes and native.max_frame_bytes."`
 	MaxPublishBytes int64         `koanf:"max_publish_bytes" doc:"Maximum total size of the messages in one publish request, in bytes."`
 	PublishRate     int64         `koanf:"publish_rate" live:"true" doc:"Maximum messages per second that this node stores, so that a flood of messages cannot slow down key writes. Excess publishes wait up to half a second and are then rejected with too_many_requests; AMQP publishes keep waiting. 0 means no limit."`
 	PublishBytes    int64         `koanf:"publish_bytes_rate" live:"true" doc:"Maximum message bytes per second that this node stores. Excess publishes wait up to half a second and are then rejected with too_many_requests; AMQP publishes keep waiting. 0 means no limit."`
@@ -31,9 +34,9 @@ func DefaultConfig() Config {
 // Validate returns an error for each invalid setting. Field paths are relative to the section.
 func (c Config) Validate() []error {
 	var problems errs.Limits
-	problems.Want(c.MaxMessageBytes >= 1<<10 && c.MaxMessageBytes <= 8<<20, "max_message_bytes", c.MaxMessageBytes, "1 KiB to 8 MiB")
-	problems.Want(c.MaxPublishBytes >= c.MaxMessageBytes && c.MaxPublishBytes <= 12<<20,
-		"max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 12 MiB")
+	problems.Want(c.MaxMessageBytes >= 1<<10 && c.MaxMessageBytes <= maxSettingBytes, "max_message_bytes", c.MaxMessageBytes, "1 KiB to 17 MiB")
+	problems.Want(c.MaxPublishBytes >= c.MaxMessageBytes && c.MaxPublishBytes <= maxSettingBytes,
+		"max_publish_bytes", c.MaxPublishBytes, "max_message_bytes to 17 MiB")
 
 	problems.Want(c.PublishRate >= 0 && c.PublishRate <= 10_000_000,
 		"publish_rate", c.PublishRate, "0 (no limit) to 10000000 messages per second")

@@ -23,7 +23,7 @@ import (
 )
 
 // maxRestoreBytes has room for the JSON of the largest message that any setting allows.
-const maxRestoreBytes = 13 << 20
+const maxRestoreBytes = 25 << 20
 
 func (s *Service) restoreQueue(ctx context.Context, req *api.RestoreQueueRequest) (*api.Imported, error) {
 	spec, err := queueSpec(&api.SetQueueRequest{Queue: req.Queue, QueueSpec: req.QueueSpec})

@@ -105,7 +105,7 @@ type AMQPMessage struct {
 	Exchange   string `json:"exchange,omitempty" maxBytes:"521" doc:"Exchange to which the message was published. It need not exist."`
 	Key        []byte `json:"key,omitempty" maxBytes:"255" doc:"Routing key, in base64."`
 	Properties []byte `json:"properties" maxBytes:"131072" doc:"Property flags and property list of the content header, in base64."`
-	Body       []byte `json:"body,omitempty" maxBytes:"8388608" doc:"Body, in base64."`
+	Body       []byte `json:"body,omitempty" maxBytes:"17825792" doc:"Body, in base64."`
 }
 
 // Size returns the bytes that count towards mq.max_message_bytes.

@@ -51,7 +51,7 @@ type JetStream struct {
 type JetStreamRequest struct {
 	Token   uint64 `json:"token,omitempty" doc:"Fencing token of the migration. Reads need none."`
 	Subject string `json:"subject" maxBytes:"1024" doc:"Subject of the request."`
-	Data    []byte `json:"data,omitempty" maxBytes:"8454144" doc:"Body of the request, at most max_message_bytes."`
+	Data    []byte `json:"data,omitempty" maxBytes:"17891328" doc:"Body of the request, at most max_message_bytes."`
 }
 
 // JetStreamData is a response of the JetStream API, or a chunk of a snapshot.

@@ -13,7 +13,7 @@ import (
 // Header is one message header. A message may have several headers with the same name.
 type Header struct {
 	Name  string `maxBytes:"8192"`
-	Value string `maxBytes:"8388608" setting:"mq.max_message_bytes"`
+	Value string `maxBytes:"17825792" setting:"mq.max_message_bytes"`
 }
 
 // Headers holds the headers of a message. In JSON it is an object keyed by header name.
@@ -78,8 +78,8 @@ func (h *Headers) UnmarshalJSON(b []byte) error {
 // Content is a message body. JSON carries it as text if it is valid UTF-8, and as base64 otherwise. Use
 // [Content.Bytes] to read it in either form.
 type Content struct {
-	Text *string `json:"text,omitempty" maxBytes:"8388608" setting:"mq.max_message_bytes" doc:"Message body, if it is valid UTF-8."`
-	Data []byte  `json:"data,omitempty" maxBytes:"8388608" setting:"mq.max_message_bytes" doc:"Message body in base64, if it is not valid UTF-8."`
+	Text *string `json:"text,omitempty" maxBytes:"17825792" setting:"mq.max_message_bytes" doc:"Message body, if it is valid UTF-8."`
+	Data []byte  `json:"data,omitempty" maxBytes:"17825792" setting:"mq.max_message_bytes" doc:"Message body in base64, if it is not valid UTF-8."`
 }
 
 // Bytes returns the body: Text if it is set, and Data otherwise.

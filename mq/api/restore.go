@@ -82,7 +82,7 @@ type RestoreMessagesRequest struct {
 // BackupMessage is a message in the encoding of the state.
 type BackupMessage struct {
 	Record  []byte `json:"record,omitempty" maxBytes:"131072" doc:"ID, topic, times and delivery history, in base64."`
-	Message []byte `json:"message,omitempty" maxBytes:"9437184" doc:"Key, headers and body, in base64. A dry run needs none."`
+	Message []byte `json:"message,omitempty" maxBytes:"18874368" doc:"Key, headers and body, in base64. A dry run needs none."`
 }
 
 // RestoredMessages says what became of the messages of a request.

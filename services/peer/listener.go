@@ -232,10 +232,13 @@ func (s *Service) handleHandshakeError(c net.Conn, kind handshake.Kind, h handsh
 		"from", c.RemoteAddr().String(), "kind", kind.String(), "node", h.NodeID, "error", err)
 }
 
-// wireLimits returns the timeouts of call connections. A connection to an unresponsive node must close by
+// maxFrameBytes has room for the largest command that a follower forwards.
+const maxFrameBytes = 20 << 20
+
+// wireLimits returns the limits of call connections. A connection to an unresponsive node must close by
 // the time the node is reported as dead.
 func (s *Service) wireLimits() wire.Limits {
-	return wire.Limits{PingInterval: s.cfg.PingInterval, PingTimeout: s.cfg.DeadAfter, Handshake: s.cfg.HandshakeTimeout}
+	return wire.Limits{MaxFrameBytes: maxFrameBytes, PingInterval: s.cfg.PingInterval, PingTimeout: s.cfg.DeadAfter, Handshake: s.cfg.HandshakeTimeout}
 }
 
 // initServers creates the two call servers: one for members, and one for guests, which are nodes that ask to join.

@@ -28,6 +28,9 @@ type Limits struct {
 	PingTimeout   time.Duration `koanf:"ping_timeout" doc:"How long to wait for a ping response before closing the connection."`
 }
 
+// LargeFrameBytes is a frame size with room for the largest message of a queue, also in base64.
+const LargeFrameBytes = 32 << 20
+
 // DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{

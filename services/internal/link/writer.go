@@ -42,6 +42,7 @@ type Writer struct {
 
 	mu              sync.Mutex
 	Buf             []byte // frames waiting to be written
+	urgentFrom      int    // offset in Buf of the first urgent frame above HighWater, or 0
 	inflight        int    // size of the write in progress
 	waiting         int    // bytes of responses whose senders are blocked
 	spare           []byte // the other buffer, nil while it is being written
@@ -114,18 +115,19 @@ func (w *Writer) beginLocked(done, expired <-chan struct{}, urgent bool, n int) 
 			w.mu.Unlock()
 			return err
 		}
-		if urgent && len(w.Buf) < maxBufferedBytes {
+		if len(w.Buf) < HighWater {
+			w.urgentFrom = 0
 			return nil
 		}
 		if urgent {
+			w.urgentFrom = cmp.Or(w.urgentFrom, len(w.Buf)) // a single large frame may exceed the limit
+			if len(w.Buf)-w.urgentFrom < maxBufferedBytes-HighWater {
+				return nil
+			}
 			w.mu.Unlock()
 			err := errs.New(errs.ProtocolViolation, "the peer is not reading: %d bytes are queued for it", maxBufferedBytes)
 			w.onError(err)
 			return err
-		}
-
-		if len(w.Buf) < HighWater {
-			return nil
 		}
 
 		// The buffer is full: wait until some of it is written.

@@ -5,12 +5,20 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// Nodes before cluster version largeCommandsSince neither forward nor accept a payload above largeCommandBytes.
+const (
+	largeCommandBytes  = 15 << 20
+	largeCommandsSince = 4
 )
 
 // checkVersion rejects a command that some node could not apply. A follower checks its own commands
 // because its leader may be an older release, and the leader checks forwarded ones for the same reason.
 func (n *Node) checkVersion(ctx context.Context, cmd *command.Command) error {
-	if n.machine.CheckVersion(cmd) == nil {
+	isLarge := len(cmd.Payload) > largeCommandBytes
+	if !isLarge && n.machine.CheckVersion(cmd) == nil {
 		return nil
 	}
 
@@ -19,7 +27,11 @@ func (n *Node) checkVersion(ctx context.Context, cmd *command.Command) error {
 	if err != nil {
 		return err
 	}
-	view.Release()
+	defer view.Release()
+
+	if isLarge && view.ClusterVersion() < largeCommandsSince {
+		return state.ErrVersionTooOld("a write of more than 15 MiB", largeCommandsSince, view.ClusterVersion())
+	}
 	return n.machine.CheckVersion(cmd)
 }
 

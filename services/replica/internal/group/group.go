@@ -20,9 +20,9 @@ import (
 )
 
 // MaxCommandBytes limits the payload of one command. Including its framing, a command must fit into one
-// frame to the leader (16 MiB), so that the limit is the same on every node. The log stores would accept
+// frame to the leader (20 MiB), so that the limit is the same on every node. The log stores would accept
 // 64 MiB.
-const MaxCommandBytes = 15 << 20
+const MaxCommandBytes = 18 << 20
 
 // The states of a proposal.
 const (
@@ -115,7 +115,7 @@ func Check(cmd *command.Command) error {
 			len(cmd.From), len(cmd.Request))
 	case len(cmd.Payload) > MaxCommandBytes:
 		return errs.New(errs.TooLarge, "the command has %d bytes; the limit is %d", len(cmd.Payload), MaxCommandBytes).
-			With(errs.Detail{Field: "payload", Limit: "15728640 bytes"})
+			With(errs.Detail{Field: "payload", Limit: "18874368 bytes"})
 	}
 	return nil
 }

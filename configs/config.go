@@ -22,6 +22,7 @@ import (
 	"nekoq/hosts"
 	"nekoq/mq"
 	"nekoq/mq/amqp"
+	"nekoq/mq/amqp/management"
 	"nekoq/mq/broker"
 	"nekoq/mq/grpcapi"
 	"nekoq/mq/mqtt"
@@ -98,6 +99,7 @@ type Config struct {
 	WebSocket   broker.WebSocket  `koanf:"mq.websocket" doc:"NATS and MQTT over WebSocket. Requires the NATS listener."`
 	GRPC        grpcapi.Config    `koanf:"mq.grpc" doc:"The gRPC listener for CloudEvents."`
 	AMQP        amqp.Config       `koanf:"mq.amqp" doc:"The AMQP 0-9-1 listener, for RabbitMQ clients."`
+	Management  management.Config `koanf:"mq.amqp.management" doc:"The RabbitMQ management API."`
 	Scheduling  scheduling.Config `koanf:"scheduling" doc:"Scheduled jobs."`
 	Hosts       hosts.Config      `koanf:"hosts" doc:"Hosts, commands and apps."`
 	Pipelines   pipelines.Config  `koanf:"pipelines" doc:"Pipelines and the built-in runtime."`

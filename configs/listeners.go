@@ -43,6 +43,7 @@ var listeners = []listener{
 	{key: "mq.websocket.listen", transport: tcp, service: "mq", needs: "mq.nats.listen", usedBy: "NATS and MQTT over WebSocket"},
 	{key: "mq.grpc.listen", transport: tcp, service: "mq", usedBy: "[CloudEvents over gRPC](messaging.md#grpc), usually on 9314"},
 	{key: "mq.amqp.listen", transport: tcp, service: "mq", usedBy: "RabbitMQ clients; LocalSwitch uses 5672 if it is free"},
+	{key: "mq.amqp.management.listen", transport: tcp, service: "mq", usedBy: "[RabbitMQ management API](rabbitmq-management.md), usually on 15672"},
 	{key: "traces.grpc_listen", transport: tcp, service: "traces", usedBy: "OTLP over gRPC, usually on 4317"},
 	{key: "cluster.listen", transport: tcp, clusterOnly: true, usedBy: "Other nodes only: Raft and forwarding"},
 }

@@ -130,6 +130,7 @@ func (b banner) listenerLines() (lines []bannerLine) {
 	if l, ok := b.catalog.listener(compAMQP).(skippedListener); ok {
 		add("AMQP", compAMQP, l.note, false /* tls */)
 	}
+	add("Management", "amqp_management", b.listenerAddress(compManagement, b.cfg.Management.Listen), hasTLS(compAMQP))
 	add("gRPC", compGRPC, b.listenerAddress(compGRPC, b.cfg.GRPC.Listen), hasTLS(compGRPC))
 	add("OTLP gRPC", "otlp_grpc", b.listenerAddress(compOTLP, b.cfg.Traces.GRPCListen), hasTLS(compGRPC))
 	add("DNS", "dns", b.listenerAddress(compDNS, b.cfg.DNS.Listen), false /* tls */)

@@ -76,7 +76,7 @@ var mqService = service{
 			start: w.startNATS, needsSockets: true, knowsRemoval: true, drainTimeout: n.cfg.NATS.DrainTimeout,
 			ready:   func(ctx context.Context) error { return instance[*broker.Door](n).Ready(ctx) },
 			clients: func() system.Connections { return clientlist.OfNATS(instance[*broker.Door](n)) },
-		}, w.mqttListener()}
+		}, w.mqttListener(), w.managementListener()}
 	},
 }
 

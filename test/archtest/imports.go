@@ -27,7 +27,7 @@ func under(roots ...string) func(string) bool {
 }
 
 func servesHTTP(pkg string) bool {
-	return path.Base(pkg) == "rest" || under("services/httpapi", "server/system", "server/internal/apidoc", "server/consul", "portal")(pkg)
+	return path.Base(pkg) == "rest" || under("services/httpapi", "server/system", "server/internal/apidoc", "server/consul", "mq/amqp/management", "portal")(pkg)
 }
 
 // usesNATSServer matches the packages that may link nats-server. The migration uses its API types and snapshots.

@@ -1,0 +1,88 @@
+package management
+
+import (
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// status is a response without a body.
+type status int
+
+const (
+	created   status = http.StatusCreated
+	noContent status = http.StatusNoContent
+)
+
+// putStatus returns the response to a PUT.
+func putStatus(isNew bool) status {
+	if isNew {
+		return created
+	}
+	return noContent
+}
+
+func (r *request) respond(w http.ResponseWriter, result any) (err error) {
+	if s, ok := result.(status); ok {
+		w.WriteHeader(int(s))
+		return nil
+	}
+	if r.Method == http.MethodGet {
+		if result, err = r.applyQuery(result); err != nil {
+			return err
+		}
+	}
+
+	body, err := json.Marshal(result)
+	if err == nil && r.Method == http.MethodGet { // the response to a change must not fail
+		err = memory.Reserve(r.ctx, len(body))
+	}
+	if err == nil {
+		writeJSON(w, http.StatusOK, body)
+	}
+	return err
+}
+
+// writeError uses RabbitMQ's statuses: 401 also for a missing permission, and 400 for a conflict.
+func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error) {
+	e := errs.From(err)
+	code, name := errs.InfoOf(e.Code).Status, string(e.Code)
+	switch {
+	case e == errMethod:
+		code, name = http.StatusMethodNotAllowed, "method_not_allowed"
+	case code == http.StatusUnauthorized, code == http.StatusForbidden:
+		code, name = http.StatusUnauthorized, "not_authorised"
+		w.Header().Set("WWW-Authenticate", `Basic realm="NekoQ"`)
+	case code == http.StatusNotFound:
+		name = "Object Not Found"
+	case code == http.StatusBadRequest, code == http.StatusConflict, code == http.StatusPreconditionFailed, code == http.StatusUnprocessableEntity:
+		code, name = http.StatusBadRequest, "bad_request"
+	case code == http.StatusTooManyRequests:
+		w.Header().Set("Retry-After", "1")
+	case e.Code == errs.Internal:
+		l.deps.Logger.Error("amqp management: internal error", "from", hr.RemoteAddr, "error", err)
+	}
+
+	response := object{"error": name, "reason": e.Message}
+	if code >= http.StatusInternalServerError && strings.HasPrefix(hr.URL.Path, "/api/health/") {
+		code, response["status"] = http.StatusServiceUnavailable, "failed"
+	}
+	body, _ := json.Marshal(response) // strings always encode
+	writeJSON(w, code, body)
+}
+
+func writeJSON(w http.ResponseWriter, code int, body []byte) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.WriteHeader(code)
+	_, _ = w.Write(body)
+}

@@ -1,0 +1,34 @@
+package management
+
+import (
+	"nekoq/mq/api"
+	"nekoq/services/auth"
+)
+
+// tag is a RabbitMQ user tag.
+type tag string
+
+const (
+	management    tag = "management"
+	policymaker   tag = "policymaker"
+	monitoring    tag = "monitoring"
+	administrator tag = "administrator"
+)
+
+// demand returns the permission that a tag stands for.
+func (t tag) demand() auth.Demand {
+	return auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "management", Name: string(t)}}
+}
+
+// authorize checks the route's tag, and the caller's access to the path's virtual host.
+func (r *request) authorize() error {
+	if err := r.require(r.route.tag.demand()); err != nil || r.host == "" || r.route.tag == administrator {
+		return err
+	}
+	return r.require(api.OnVirtualHost(auth.Read, r.host))
+}
+
+// sees reports whether lists show the caller a virtual host with its objects and figures.
+func (r *request) sees(host string) bool {
+	return r.may(monitoring.demand()) || r.may(api.OnVirtualHost(auth.Read, host))
+}

@@ -1,0 +1,38 @@
+package management
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+)
+
+// boolean is a bool that may be quoted, as rabbitmqadmin sends it.
+type boolean bool
+
+func (b *boolean) UnmarshalJSON(text []byte) error {
+	return json.Unmarshal(bytes.ToLower(bytes.Trim(text, `"`)), (*bool)(b))
+}
+
+// integer is an int that may be quoted.
+type integer int
+
+func (n *integer) UnmarshalJSON(text []byte) error {
+	return json.Unmarshal(bytes.Trim(text, `"`), (*int)(n))
+}
+
+// words is a list of strings, or one string with commas.
+type words []string
+
+func (w *words) UnmarshalJSON(text []byte) error {
+	var joined string
+	if json.Unmarshal(text, &joined) != nil {
+		return json.Unmarshal(text, (*[]string)(w))
+	}
+	*w = words{}
+	for word := range strings.SplitSeq(joined, ",") {
+		if word = strings.TrimSpace(word); word != "" {
+			*w = append(*w, word)
+		}
+	}
+	return nil
+}

@@ -29,7 +29,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"text/template", "scheduling", "measureTemplate, and the budget of a run"},
 	{"github.com/dlclark/regexp2", "mq/amqp/management", "maxQueryBytes and matchTimeout"},
 	{"github.com/hashicorp/go-bexpr", "server/consul", "parseFilter"},
-	{"github.com/dlclark/regexp2", "cmd/nekoq/internal/migrate/rabbitmq", "maxPatternBytes and matchTimeout"},
+	{"github.com/dlclark/regexp2", "internal/rabbitpolicy", "limits.RegexpSize and matchTimeout"},
 	{"github.com/hashicorp/hcl", "cmd/nekoq/internal/migrate/accounts", "decodePolicy"},
 	{"github.com/aymanbagabas/go-udiff", "warehouse/config", "unifiedDiff reserves for each line"},
 	{"github.com/aymanbagabas/go-udiff", "scheduling", "the size of a definition"},
@@ -41,6 +41,7 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"go.yaml.in/yaml", "warehouse/config/format", "admitYAML and yamlMeter"},
 	{"github.com/magiconair/properties", "warehouse/config/format", "measureProperties"},
 
+	{dynamicRegexp, "internal/rabbitpolicy", "limits.RegexpSize"},
 	{dynamicRegexp, "server/consul", "limits.RegexpSize"},
 	{dynamicRegexp, "pipelines/internal/file", "limits.RegexpSize, when the definition is validated"},
 	{dynamicRegexp, "hosts/agent/internal/policy", "only the host's administrator writes the file"},

@@ -9,6 +9,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/cmd/nekoq/internal/migrate/accounts"
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -56,11 +57,11 @@ func (s *source) checkReadable(snap *snapshot) error {
 		if p.User != s.user || p.VHost != s.virtualHost {
 			continue
 		}
-		pattern, err := compilePattern(cmp.Or(p.Read, matchesNothing))
+		pattern, err := rabbitpolicy.Compile(cmp.Or(p.Read, matchesNothing))
 		for _, q := range snap.queues {
 			allowed := false
 			if err == nil {
-				allowed, err = pattern.MatchString(q.Name)
+				allowed, err = pattern(q.Name)
 			}
 			if !allowed {
 				return errs.New(errs.Forbidden, "RabbitMQ's user %q may not read the queue %q; give it the read permission .*, or set --source-user", s.user, q.Name)

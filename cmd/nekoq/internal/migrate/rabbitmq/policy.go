@@ -4,37 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"time"
-
-	"github.com/dlclark/regexp2"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/rabbitpolicy"
 )
 
 const operatorPolicy = "operator_policy" // a component of the export's parameters
 
-// Limits of RabbitMQ's patterns, which need backtracking: ^(?!amq\.) is a common one.
-const (
-	maxPatternBytes = 64 << 10
-	matchTimeout    = time.Second
-)
-
 // defaultDeliveryLimit applies to the quorum queues of RabbitMQ 4.
 const defaultDeliveryLimit json.Number = "20"
-
-var (
-	// queueKeys are the keys of a policy that stand for the queue argument with the prefix "x-".
-	queueKeys = []string{
-		"expires", "message-ttl", "max-length", "max-length-bytes", "delivery-limit", "consumer-timeout",
-		"overflow", "dead-letter-exchange", "dead-letter-routing-key",
-	}
-	// storagePrefixes start the keys about replication and storage, which NekoQ does the same for all queues.
-	storagePrefixes = []string{"ha-", "queue-", "max-in-memory-", "target-group-size", "dead-letter-strategy"}
-)
 
 type policy struct {
 	VHost, Name, Pattern string
@@ -42,7 +22,7 @@ type policy struct {
 	Priority             float64
 	Definition           arguments
 
-	pattern *regexp2.Regexp // nil if it cannot be evaluated
+	pattern rabbitpolicy.Pattern // nil if it cannot be evaluated
 }
 
 // policies computes what RabbitMQ applies to a queue or exchange. The management API shows that only once it
@@ -78,15 +58,14 @@ func newPolicies(report *migrate.Report, all *export, virtualHost string) *polic
 
 func (ps *policies) add(list *[]*policy, p *policy) {
 	var err error
-	if p.pattern, err = compilePattern(p.Pattern); err != nil {
+	if p.pattern, err = rabbitpolicy.Compile(p.Pattern); err != nil {
 		ps.report.Leave("policy", p.Name, "its pattern cannot be evaluated: %v", err)
 		return
 	}
 
 	ps.report.Change("policy", p.Name, "its values stay with the queues and exchanges that it matches now, and do not apply to new ones")
 	for _, key := range slices.Sorted(maps.Keys(p.Definition)) {
-		aboutStorage := slices.ContainsFunc(storagePrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-		if !aboutStorage && !slices.Contains(queueKeys, key) && key != "alternate-exchange" {
+		if !rabbitpolicy.IsKnown(key) {
 			ps.report.Leave("policy", p.Name, "NekoQ has no equivalent of its key %q", key)
 		}
 	}
@@ -95,18 +74,6 @@ func (ps *policies) add(list *[]*policy, p *policy) {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 	})
 	*list = slices.Insert(*list, i, p)
-}
-
-func compilePattern(pattern string) (*regexp2.Regexp, error) {
-	if len(pattern) > maxPatternBytes {
-		return nil, fmt.Errorf("it has %d bytes, over the limit of %d", len(pattern), maxPatternBytes)
-	}
-	compiled, err := regexp2.Compile(pattern, regexp2.RE2)
-	if err != nil {
-		return nil, err
-	}
-	compiled.MatchTimeout = matchTimeout
-	return compiled, nil
 }
 
 // match returns the definition of the one policy that applies to a resource.
@@ -129,38 +96,20 @@ func (ps *policies) match(list []*policy, kind string, r *resource) arguments {
 }
 
 func (ps *policies) applies(p *policy, kind string, r *resource) bool {
-	if p.pattern == nil || !slices.Contains([]string{"all", kind + "s", r.Type + "_queues"}, p.ApplyTo) {
+	queueType := ""
+	if kind == "queue" {
+		queueType = cmp.Or(r.Type, classic)
+	}
+	if p.pattern == nil || !rabbitpolicy.Covers(p.ApplyTo, p.Definition, queueType, ps.majorVersion) {
 		return false
 	}
-	for key := range p.Definition {
-		if ps.isForeign(key, r.Type) {
-			return false
-		}
-	}
 
-	matches, err := p.pattern.MatchString(r.Name)
+	matches, err := p.pattern(r.Name)
 	if err != nil {
 		p.pattern = nil
-		ps.report.Leave("policy", p.Name, "its pattern needs more than %s for one name", matchTimeout)
+		ps.report.Leave("policy", p.Name, "its pattern cannot be evaluated: %v", err)
 	}
 	return matches
-}
-
-// isForeign reports whether RabbitMQ skips a whole policy for a type of queue because of one key.
-func (ps *policies) isForeign(key, queueType string) bool {
-	switch key {
-	case "max-age", "stream-max-segment-size-bytes", "initial-cluster-size":
-		return queueType == classic || queueType == quorum
-	case "max-priority", "queue-mode", "queue-master-locator", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure":
-		return queueType == quorum
-	case "delivery-limit", "dead-letter-strategy", "target-group-size":
-		return queueType == classic
-	case "queue-leader-locator":
-		return queueType == classic && ps.majorVersion < 4
-	case "max-in-memory-length", "max-in-memory-bytes":
-		return queueType == classic && ps.majorVersion >= 4
-	}
-	return false
 }
 
 // ofExchange returns the arguments that policies override.
@@ -175,34 +124,16 @@ func (ps *policies) ofExchange(e *resource) arguments {
 // ofQueue returns the arguments that policies and RabbitMQ's defaults override.
 func (ps *policies) ofQueue(q *queue) arguments {
 	user, operator := ps.match(ps.user, "queue", &q.resource), ps.match(ps.operator, "queue", &q.resource)
-	effective := arguments{}
-	for _, key := range queueKeys {
-		effective["x-"+key] = resolve(q.Arguments["x-"+key], resolve(operator[key], user[key]))
+	overrides := rabbitpolicy.Overrides(q.Arguments, user, operator, q.Type)
+	if q.Type != quorum {
+		return overrides
 	}
 
-	if q.Type == quorum {
-		effective["x-overflow"] = resolve(resolve(operator["overflow"], user["overflow"]), q.Arguments["x-overflow"])
-		if effective["x-overflow"] == "reject-publish-dlx" { // quorum queues lack it
-			effective["x-overflow"] = "drop-head"
-		}
-		if effective["x-delivery-limit"] == nil && ps.majorVersion >= 4 {
-			effective["x-delivery-limit"] = defaultDeliveryLimit
-		}
+	if cmp.Or(overrides["x-overflow"], q.Arguments["x-overflow"]) == "reject-publish-dlx" { // quorum queues lack it
+		overrides["x-overflow"] = "drop-head"
 	}
-	if effective["x-dead-letter-exchange"] == nil {
-		delete(effective, "x-dead-letter-routing-key")
+	if overrides["x-delivery-limit"] == nil && q.Arguments["x-delivery-limit"] == nil && ps.majorVersion >= 4 {
+		overrides["x-delivery-limit"] = defaultDeliveryLimit
 	}
-
-	maps.DeleteFunc(effective, func(name string, value any) bool { return fmt.Sprint(value) == fmt.Sprint(q.Arguments[name]) })
-	return effective
-}
-
-// resolve returns the stricter of two limits, of which a negative one is none, and the first of other values.
-func resolve(first, second any) any {
-	a, firstIsLimit := integer(first)
-	b, secondIsLimit := integer(second)
-	if first == nil || firstIsLimit && secondIsLimit && uint64(b) < uint64(a) {
-		return second
-	}
-	return first
+	return overrides
 }

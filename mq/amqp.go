@@ -29,7 +29,12 @@ func toAPIExchange(e *topology.Exchange) *api.Exchange {
 	if e == nil {
 		return nil
 	}
-	return &api.Exchange{Type: e.Type.String(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal}
+
+	out := &api.Exchange{Type: e.DeclaredType(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal}
+	if arguments := tableJSON(e.DeclaredArguments()); arguments != nil {
+		out.Arguments = &arguments
+	}
+	return out
 }
 
 func toAPIAMQPQueue(queue *topology.Queue) *api.AMQPQueue {

@@ -8,6 +8,7 @@ import (
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
+	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/record"
 )
@@ -44,14 +45,11 @@ func (c *connection) findExchange(name string) error {
 }
 
 func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) error {
-	kind, known := topology.ParseExchangeType(m.Type)
-	if !known {
-		return frame.CommandInvalid.Errorf("unknown exchange type '%s'; use direct, fanout, topic or headers", m.Type)
+	exchange := declaration.Exchange{Name: name, Type: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Arguments: m.Arguments}
+	if err := exchange.CheckType(); err != nil {
+		return frame.CommandInvalid.Errorf("%s", errs.From(err).Message)
 	}
-	if err := declaration.CheckExchangeName(name); err != nil {
-		return err
-	}
-	alternate, err := declaration.AlternateOf(name, m.Arguments)
+	d, err := exchange.Parse()
 	if err != nil {
 		return err
 	}
@@ -60,11 +58,16 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 	if m.AutoDelete {
 		demands = append(demands, onExchange(auth.Delete, name))
 	}
-	if alternate != "" {
-		demands = append(demands, onExchange(auth.Write, alternate))
+	if d.Alternate != "" {
+		demands = append(demands, onExchange(auth.Write, d.Alternate))
 	}
-	exchange := topology.Exchange{Type: kind, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Alternate: alternate}
-	return c.ensure(amqptable.KindDeclareExchange, &amqptable.DeclareExchange{Name: name, Exchange: exchange}, demands...)
+
+	err = c.ensure(amqptable.KindDeclareExchange, d, demands...)
+	if errs.Has(err, errs.VersionTooOld) && !d.Delayed { // during an upgrade; the table is only for reading back
+		d.Arguments = nil
+		return c.ensure(amqptable.KindDeclareExchange, d, demands...)
+	}
+	return err
 }
 
 func (ch *channel) exchangeDelete(m *frame.ExchangeDelete) error {

@@ -25,10 +25,12 @@ type AMQPListener struct {
 
 // Exchange is the part of a topic's definition that only an AMQP client sets.
 type Exchange struct {
-	Type       string `json:"type" doc:"Exchange type: direct, fanout, topic or headers."`
+	Type       string `json:"type" doc:"Exchange type: direct, fanout, topic, headers or x-delayed-message."`
 	Durable    bool   `json:"durable,omitempty" doc:"Whether it was declared durable. Every exchange is replicated and survives restarts."`
 	AutoDelete bool   `json:"auto_delete,omitempty" doc:"Whether it is deleted with its last binding."`
 	Internal   bool   `json:"internal,omitempty" doc:"Whether it receives messages only from other exchanges."`
+
+	Arguments *json.RawMessage `json:"arguments,omitempty" doc:"An object with the arguments as declared."`
 }
 
 // AMQPQueue is the part of a queue's definition that only an AMQP client sets.

@@ -52,19 +52,15 @@ func ParseImport(d *api.Definition) (Import, error) {
 
 type exchangeImport struct{ amqptable.ExchangeImport }
 
-func parseExchangeImport(d *api.Definition, arguments, policy content.Table) (_ Import, err error) {
-	kind, known := topology.ParseExchangeType(d.Type)
-	if !known {
-		return nil, errs.Invalid("type", d.Type, "direct, fanout, topic or headers")
-	}
-
-	e := &exchangeImport{}
-	e.Name, e.Exchange = d.Name, topology.Exchange{Type: kind, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal}
-	if e.Alternate, err = AlternateOf(d.Name, arguments); err != nil {
+func parseExchangeImport(d *api.Definition, arguments, policy content.Table) (Import, error) {
+	exchange := Exchange{Name: d.Name, Type: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal, Arguments: arguments}
+	parsed, err := exchange.Parse()
+	if err != nil {
 		return nil, err
 	}
-	e.EffectiveAlternate, err = AlternateOf(d.Name, slices.Concat(policy, arguments))
-	return e, cmp.Or(err, CheckExchangeName(d.Name))
+
+	alternate, err := AlternateOf(d.Name, slices.Concat(policy, arguments))
+	return &exchangeImport{amqptable.ExchangeImport{DeclareExchange: *parsed, EffectiveAlternate: alternate}}, err
 }
 
 func (e *exchangeImport) AddTo(p *amqptable.ImportDefinitions) {

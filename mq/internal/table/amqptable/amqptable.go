@@ -48,6 +48,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindChangeBinding, "mq_change_binding", stored.AMQPVersion, statetable.WithCommand(applyChangeBinding))
 	reg.Handle(KindDeclareQueue, "mq_declare_queue", stored.AMQPVersion, statetable.WithCommand(applyDeclareQueue))
 	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", stored.AMQPVersion, statetable.Decoded(applyDeleteQueueIf))
+	state.Payload[DeclareExchange](reg, KindDeclareExchange)
 	reg.Feature("AMQP", KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 	reg.Audited(KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 
@@ -60,6 +61,7 @@ func Register(reg *state.Registry) {
 
 	reg.Handle(KindImportDefinitions, "mq_import_definitions", stored.AMQPVersion, statetable.WithCommand(applyImportDefinitions))
 	reg.Handle(KindImportMessages, "mq_import_messages", stored.AMQPVersion, statetable.WithCommand(applyImportMessages))
+	state.Payload[ImportDefinitions](reg, KindImportDefinitions)
 	reg.Feature("migrating from RabbitMQ", KindImportDefinitions, KindImportMessages)
 	reg.Audited(KindImportDefinitions)
 	reg.Unaudited("operations on individual messages are data traffic", KindDeliver, KindImportMessages)

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -49,6 +50,9 @@ type DeclareExchange struct {
 func (d *DeclareExchange) Fields(c *record.Codec) {
 	c.String(&d.Name)
 	d.Exchange.Fields(c)
+	if c.Since(stored.ManagementVersion, d.HasArguments()) {
+		d.ArgumentFields(c)
+	}
 }
 
 // Check reports whether the command would change t, or why it would be rejected.
@@ -77,8 +81,10 @@ func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
 	}
 
 	switch current := topic.AsExchange(); {
+	case d.DeclaredType() != current.DeclaredType():
+		return differs("type", d.DeclaredType(), current.DeclaredType())
 	case d.Type != current.Type:
-		return differs("type", d.Type, current.Type)
+		return differs("x-delayed-type", d.Type, current.Type)
 	case d.Durable != current.Durable && topic.Exchange != nil:
 		return differs("durable", d.Durable, current.Durable)
 	case d.AutoDelete != current.AutoDelete:

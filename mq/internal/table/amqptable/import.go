@@ -2,10 +2,12 @@ package amqptable
 
 import (
 	"bytes"
+	"slices"
 
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/migration/migrationtable"
@@ -36,6 +38,11 @@ func (p *ImportDefinitions) Fields(c *record.Codec) {
 	record.List(c, &p.Exchanges, record.Struct[ExchangeImport])
 	record.List(c, &p.Queues, record.Struct[QueueImport])
 	record.List(c, &p.Bindings, record.Struct[BindingImport])
+	if c.Since(stored.ManagementVersion, slices.ContainsFunc(p.Exchanges, func(e ExchangeImport) bool { return e.HasArguments() })) {
+		for i := range p.Exchanges {
+			p.Exchanges[i].ArgumentFields(c)
+		}
+	}
 }
 
 func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefinitions) ([]byte, error) {
@@ -81,7 +88,8 @@ type ExchangeImport struct {
 
 // Fields defines the stored encoding.
 func (e *ExchangeImport) Fields(c *record.Codec) {
-	e.DeclareExchange.Fields(c)
+	c.String(&e.Name)
+	e.Exchange.Fields(c)
 	c.String(&e.EffectiveAlternate)
 }
 

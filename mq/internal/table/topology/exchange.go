@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
@@ -43,6 +44,38 @@ type Exchange struct {
 	AutoDelete bool   // the exchange is deleted with the last binding whose source it is
 	Internal   bool   // only other exchanges may publish to it
 	Alternate  string // as declared; routing follows that of the TopicSpec, which an update can change
+
+	Delayed   bool          // it holds a message for its x-delay, and then matches it by Type
+	Arguments content.Table // see DeclaredArguments
+}
+
+// DelayedExchange is the type with which clients declare an exchange that is Delayed.
+const DelayedExchange = "x-delayed-message"
+
+// DeclaredType returns the type as clients name it.
+func (e *Exchange) DeclaredType() string {
+	if e.Delayed {
+		return DelayedExchange
+	}
+	return e.Type.String()
+}
+
+// DeclaredArguments returns the arguments of the first declaration. An alternate exchange alone needs no table,
+// which older cluster versions cannot store.
+func (e *Exchange) DeclaredArguments() content.Table {
+	if !e.HasArguments() && e.Alternate != "" {
+		return content.Table{}.Append("alternate-exchange", content.String(vhost.Local(e.Alternate)))
+	}
+	return e.Arguments
+}
+
+// HasArguments reports whether the encoding needs ArgumentFields.
+func (e *Exchange) HasArguments() bool { return len(e.Arguments) > 0 }
+
+// ArgumentFields encodes the fields of stored.ManagementVersion, which go to the end of the enclosing record.
+func (e *Exchange) ArgumentFields(c *record.Codec) {
+	c.Bool(&e.Delayed)
+	c.Bytes((*[]byte)(&e.Arguments))
 }
 
 // Fields defines the stored encoding.

@@ -88,6 +88,9 @@ func (t *Topic) Fields(c *record.Codec) {
 	if c.More(t.Exchange != nil) {
 		record.Optional(c, &t.Exchange, record.Struct[Exchange])
 	}
+	if t.Exchange != nil && c.More(t.Exchange.HasArguments()) {
+		t.Exchange.ArgumentFields(c)
+	}
 }
 
 // CheckProducer rejects a producer group that may not publish to the topic.

@@ -16,7 +16,7 @@ func TestNoRuleThatAnOperationNeedsGetsAWarning(t *testing.T) {
 	checked := 0
 	for _, o := range startInProcess(t, server.Deps{}, withNATS).Operations() {
 		for _, d := range o.Demands(o.NewRequest()) {
-			kind, names := policy.Of(d.Resource)
+			kind, names := policy.OfDemand(d)
 			if kind != "auth" && kind != "system" || d.Resource.Kind == "login" {
 				continue
 			}

@@ -217,7 +217,7 @@ func permissionsOf(demands []auth.Demand) (out []string) {
 		if d == auth.LoggedIn() {
 			continue
 		}
-		kind, names := policy.Of(d.Resource)
+		kind, names := policy.OfDemand(d)
 		permission := string(d.Action) + " " + kind
 		if names != (policy.Span{}) {
 			permission += "/" + marker.ReplaceAllStringFunc(names.String(), placeholderOf)

@@ -22,7 +22,7 @@ func (s *Service) Note(p auth.Principal, d auth.Demand, err error) {
 	if f == nil {
 		return
 	}
-	kind, names := policy.Of(d.Resource)
+	kind, names := policy.OfDemand(d)
 	name := names.String()
 	if name == "*" {
 		name = ""

@@ -159,7 +159,7 @@ func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a 
 	if perms.HasConditions() {
 		q.From = policy.AddressOf(p.Addr)
 	}
-	q.Kind, q.Names = policy.Of(r)
+	q.Kind, q.Names = policy.OfDemand(auth.Demand{Action: a, Resource: r})
 	if s.areas != nil && policy.HasAreas(q.Kind) {
 		q.Areas = s.areas()
 	}

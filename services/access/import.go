@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"nekoq/services/access/accesstable"
@@ -21,6 +22,9 @@ func (s *Service) importAccounts(ctx context.Context, req *api.ImportAccountsReq
 
 	for _, r := range req.Roles {
 		role := accesstable.ImportedRole{Name: r.Name, Rules: r.Rules}
+		if r.Grant != nil {
+			role.Grant = accesstable.HostGrant(*r.Grant)
+		}
 		for _, keys := range r.Ranges {
 			role.Permissions = append(role.Permissions, accesstable.Permission{Right: keys.Type, Key: keys.Key, End: keys.End})
 		}
@@ -42,7 +46,7 @@ func (s *Service) importAccounts(ctx context.Context, req *api.ImportAccountsReq
 func fromImportedUser(u *api.ImportedUser) (accesstable.ImportedUser, error) {
 	out := accesstable.ImportedUser{
 		Name: u.Name, Hash: u.Hash, Fingerprint: api.HashFingerprint(u.Hash),
-		Roles: u.Roles, Networks: u.Networks, Description: u.Description,
+		Roles: u.Roles, Networks: u.Networks, Description: u.Description, Confined: u.Confined, Tags: u.Tags,
 	}
 	if len(u.Hash) > 0 && !credentials.CanImport(u.Hash) {
 		return out, errs.Invalid("users.hash", "", "a password hash of etcd or RabbitMQ")
@@ -102,11 +106,17 @@ func userDigest(u *accesstable.User, token *api.ImportedToken) string {
 	if len(fingerprint) == 0 { // any password was set here
 		fingerprint = api.HashFingerprint(u.Hash)
 	}
-	return api.ImportedUser{Name: u.Name, Roles: u.Roles, Networks: u.Networks, Description: u.Description, Token: token}.Digest(fingerprint)
+	return api.ImportedUser{
+		Name: u.Name, Roles: slices.DeleteFunc(slices.Clone(u.Roles), accesstable.IsTagRole),
+		Networks: u.Networks, Description: u.Description, Token: token, Confined: u.Confined, Tags: u.CurrentTags(),
+	}.Digest(fingerprint)
 }
 
 func roleDigest(r *accesstable.Role) string {
 	role := api.ImportedRole{Name: r.Name, Rules: r.Rules}
+	if r.Grant.User != "" {
+		role.Grant = new(api.ImportedGrant(r.Grant))
+	}
 	for _, p := range r.Permissions {
 		role.Ranges = append(role.Ranges, api.ImportedRange{Type: p.Right, Key: p.Key, End: p.End})
 	}

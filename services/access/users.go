@@ -158,6 +158,8 @@ func explainVerdict(v *api.Verdict, user, action string) string {
 	text := user + " may " + action + ": "
 
 	switch {
+	case v.Rule == "" && v.Allowed:
+		return text + "no rule denies it"
 	case v.Rule == "":
 		return text + "no rule allows it"
 	case v.Role == "":

@@ -51,21 +51,23 @@ func lostFields(path string, before, after any, ignore []string) (lost []string)
 			return nil // The load keeps changing its counters.
 		}
 		for name, value := range before {
-			// This built-in role is not stored. It lists the kinds, to leave out running code on hosts.
-			if before["name"] == "system:operator" && name == "rules" {
+			// These built-in roles are not stored. They list the kinds, to leave some out.
+			if (before["name"] == "system:operator" || before["name"] == "system:reader") && name == "rules" {
 				continue
 			}
 			lost = append(lost, lostFields(strings.TrimPrefix(path+"."+name, "."), value, after[name], ignore)...)
 		}
 	case []any:
 		after, _ := after.([]any)
-		if path == "roles" { // cluster version 1 lacks this built-in role
-			isAdded := func(item any) bool {
-				role, _ := item.(map[string]any)
-				return role["name"] == "system:runtime"
-			}
-			if !slices.ContainsFunc(before, isAdded) {
-				after = slices.DeleteFunc(slices.Clone(after), isAdded)
+		if path == "roles" { // earlier releases lack these built-in roles
+			for _, prefix := range []string{"system:runtime", "system:rabbitmq-"} {
+				isAdded := func(item any) bool {
+					role, _ := item.(map[string]any)
+					return strings.HasPrefix(fmt.Sprint(role["name"]), prefix)
+				}
+				if !slices.ContainsFunc(before, isAdded) {
+					after = slices.DeleteFunc(slices.Clone(after), isAdded)
+				}
 			}
 		}
 		if len(after) != len(before) {

@@ -140,6 +140,9 @@ func applyUserDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 	if err := removeFromGroups(tx, p.Name, func(g *Group) *[]string { return &g.Members }); err != nil {
 		return 0, err
 	}
+	if err := deleteRolesIf(tx, func(r *Role) bool { return r.Grant.User == p.Name }); err != nil {
+		return 0, err
+	}
 	return OK, deleteSessionsOf(tx, p.Name)
 }
 
@@ -218,26 +221,41 @@ func applyRoleDelete(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 		return RoleNotFound, err
 	}
 
-	// Find the users that have the role, to remove it from them.
+	raiseRevision(tx, m)
+	return OK, deleteRoles(tx, p.Name)
+}
+
+// deleteRoles deletes roles, whose names are sorted, and removes them from users and groups.
+func deleteRoles(tx *state.Tx, names ...string) error {
+	isDeleted := func(role string) bool {
+		_, found := slices.BinarySearch(names, role)
+		return found
+	}
 	var holders []User
 	err := statetable.Scan(tx, Users, nil, nil, func(_ []byte, u User) bool {
-		if slices.Contains(u.Roles, p.Name) || slices.Contains(u.Given, p.Name) {
+		if slices.ContainsFunc(u.Roles, isDeleted) || slices.ContainsFunc(u.Given, isDeleted) {
 			holders = append(holders, u)
 		}
 		return true
 	})
 	if err != nil {
-		return 0, err
+		return err
 	}
 
-	raiseRevision(tx, m)
-	tx.Delete(Roles, []byte(p.Name))
+	for _, name := range names {
+		tx.Delete(Roles, []byte(name))
+	}
 	for _, u := range holders {
-		u.Roles = slices.DeleteFunc(u.Roles, func(r string) bool { return r == p.Name })
-		u.Given = slices.DeleteFunc(u.Given, func(r string) bool { return r == p.Name })
+		u.Roles = slices.DeleteFunc(u.Roles, isDeleted)
+		u.Given = slices.DeleteFunc(u.Given, isDeleted)
 		putUser(tx, u)
 	}
-	return OK, removeFromGroups(tx, p.Name, func(g *Group) *[]string { return &g.Roles })
+	for _, name := range names {
+		if err := removeFromGroups(tx, name, func(g *Group) *[]string { return &g.Roles }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func applyPermissionGrant(tx *state.Tx, m AuthMeta, p *Permit) (Outcome, error) {
@@ -287,14 +305,23 @@ func comparePermissions(a, b Permission) int {
 var builtInRules = map[string][]string{
 	Root:              {"allow * *"},
 	"system:operator": operatorRules(),
-	"system:reader":   {"allow read *", "deny read auth", "deny * secret"},
+	"system:reader":   readerRules(),
 	runtimeRole:       {"allow write runtime", "allow write system/transactions", "allow write topic", "allow read,write queue"},
+
+	TagRolePrefix + "management":    {"allow read management/management via amqp"},
+	TagRolePrefix + "monitoring":    {"allow read management/management via amqp", "allow read management/monitoring via amqp"},
+	TagRolePrefix + "policymaker":   {"allow read management/management via amqp", "allow admin management/policymaker via amqp"},
+	TagRolePrefix + "administrator": {"allow read,admin management via amqp"},
 }
 
 // runtimeRole is for the runtimes of pipelines. It is built in from cluster version 2 on.
 const runtimeRole = "system:runtime"
 
 func isBuiltIn(tx *state.Tx, role string) bool {
+	if IsTagRole(role) {
+		_, isStored := tx.Get(Roles, []byte(role))
+		return !isStored && tx.AtLeastVersion(RabbitSince)
+	}
 	return builtInRules[role] != nil && (role != runtimeRole || tx.ClusterVersion() >= 2)
 }
 
@@ -304,12 +331,15 @@ var kindsOfVersion1 = strings.Fields("key lock election lease area config secret
 // checkRules rejects malformed rules, and kinds and listeners that a node of an older release would reject.
 func checkRules(tx *state.Tx, lines []string) error {
 	rules, err := policy.ParseAll("rules", lines)
-	if err != nil || tx.ClusterVersion() >= 3 {
+	if err != nil || tx.AtLeastVersion(RabbitSince) {
 		return err
 	}
 
 	for i := range rules {
-		if slices.Contains(rules[i].Doors, "amqp") {
+		if isRabbitKind(rules[i].Kind) {
+			return errs.New(errs.VersionTooOld, "rules: the kind %s needs cluster version 4; upgrade all nodes first", rules[i].Kind)
+		}
+		if tx.ClusterVersion() < 3 && slices.Contains(rules[i].Doors, "amqp") {
 			return errs.New(errs.VersionTooOld, "rules: via amqp needs cluster version 3; upgrade all nodes first")
 		}
 		if tx.ClusterVersion() >= 2 {
@@ -325,11 +355,21 @@ func checkRules(tx *state.Tx, lines []string) error {
 	return nil
 }
 
-// operatorRules returns rules that allow everything except changing users and running code on hosts. The
-// latter is omitted instead of denied, so that a second role can grant it.
+func isRabbitKind(kind string) bool { return kind == "vhost" || kind == "management" }
+
+// readerRules returns rules that allow reading everything except users, secrets and other virtual hosts.
+func readerRules() (rules []string) {
+	for _, kind := range slices.DeleteFunc(policy.Kinds(), isRabbitKind) {
+		rules = append(rules, "allow read "+kind)
+	}
+	return append(rules, "deny read auth", "deny * secret")
+}
+
+// operatorRules returns rules that allow everything except changing users, running code on hosts, and other
+// virtual hosts. The last two are omitted instead of denied, so that a second role can grant them.
 func operatorRules() (rules []string) {
 	limited := map[string]string{"host": "read,admin", "command": "read", "app": "read"}
-	for _, kind := range policy.Kinds() {
+	for _, kind := range slices.DeleteFunc(policy.Kinds(), isRabbitKind) {
 		rules = append(rules, "allow "+cmp.Or(limited[kind], "*")+" "+kind)
 	}
 	return append(rules, "deny write,admin auth")

@@ -1,6 +1,10 @@
 package accesstable
 
-import "nekoq/services/record"
+import (
+	"slices"
+
+	"nekoq/services/record"
+)
 
 // The Fields methods define the stored encoding of payloads and rows.
 
@@ -15,9 +19,14 @@ func (u *User) Fields(c *record.Codec) {
 	record.List(c, &u.Given, (*record.Codec).String)
 	record.List(c, &u.Networks, (*record.Codec).String)
 	c.Uint(&u.Created)
-	if c.Since(3, u.Origin != "") {
+	isRabbit := u.Confined || len(u.Tags) > 0
+	if c.Since(3, u.Origin != "" || len(u.Fingerprint) > 0 || isRabbit) {
 		c.String(&u.Origin)
 		c.Bytes(&u.Fingerprint)
+	}
+	if c.Since(RabbitSince, isRabbit) {
+		c.Bool(&u.Confined)
+		record.List(c, &u.Tags, (*record.Codec).String)
 	}
 }
 
@@ -26,8 +35,11 @@ func (r *Role) Fields(c *record.Codec) {
 	record.List(c, &r.Permissions, record.Struct)
 	record.List(c, &r.Rules, (*record.Codec).String)
 	c.String(&r.Description)
-	if c.More(r.Origin != "") {
+	if c.More(r.Origin != "" || r.Grant != HostGrant{}) {
 		c.String(&r.Origin)
+	}
+	if c.More(r.Grant != HostGrant{}) {
+		r.Grant.Fields(c)
 	}
 }
 
@@ -202,6 +214,18 @@ func (p *Import) Fields(c *record.Codec) {
 	record.List(c, &p.Users, record.Struct)
 	record.List(c, &p.DeleteRoles, (*record.Codec).String)
 	record.List(c, &p.DeleteUsers, (*record.Codec).String)
+
+	isRabbit := slices.ContainsFunc(p.Roles, func(r ImportedRole) bool { return r.Grant != HostGrant{} }) ||
+		slices.ContainsFunc(p.Users, func(u ImportedUser) bool { return u.Confined || len(u.Tags) > 0 })
+	if c.Since(RabbitSince, isRabbit) {
+		for i := range p.Roles {
+			p.Roles[i].Grant.Fields(c)
+		}
+		for i := range p.Users {
+			c.Bool(&p.Users[i].Confined)
+			record.List(c, &p.Users[i].Tags, (*record.Codec).String)
+		}
+	}
 }
 
 func (r *ImportedRole) Fields(c *record.Codec) {
@@ -224,4 +248,35 @@ func (t *ImportedToken) Fields(c *record.Codec) {
 	c.String(&t.ID)
 	c.Bytes(&t.Hash)
 	c.Int(&t.Expires)
+}
+
+func (g *HostGrant) Fields(c *record.Codec) {
+	c.String(&g.User)
+	c.String(&g.VirtualHost)
+	c.String(&g.Patterns)
+}
+
+func (p *RabbitChange) Fields(c *record.Codec) {
+	c.Uint(&p.Revision)
+	c.Bool(&p.Enabled)
+	record.List(c, &p.Users, record.Struct)
+	record.List(c, &p.Roles, record.Struct)
+	c.String(&p.DeleteUser)
+	c.String(&p.DeleteRole)
+	c.String(&p.DeleteHost)
+}
+
+func (u *RabbitUser) Fields(c *record.Codec) {
+	c.String(&u.Name)
+	record.List(c, &u.Tags, (*record.Codec).String)
+	c.Bool(&u.SetPassword)
+	c.Bytes(&u.Hash)
+	c.Bytes(&u.Fingerprint)
+	record.List(c, &u.Networks, (*record.Codec).String)
+}
+
+func (r *RabbitRole) Fields(c *record.Codec) {
+	c.String(&r.Name)
+	record.List(c, &r.Rules, (*record.Codec).String)
+	r.Grant.Fields(c)
 }

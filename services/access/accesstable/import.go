@@ -31,6 +31,7 @@ type ImportedRole struct {
 	Name        string
 	Rules       []string
 	Permissions []Permission
+	Grant       HostGrant
 }
 
 // ImportedUser holds the fields of a User that an import replaces, and the user's imported token.
@@ -42,6 +43,8 @@ type ImportedUser struct {
 	Networks    []string
 	Description string
 	Token       *ImportedToken
+	Confined    bool
+	Tags        []string
 }
 
 // ImportedToken holds the fields of a Token that come from the other system.
@@ -75,7 +78,7 @@ func applyImport(tx *state.Tx, cmd *command.Command, p Import) ([]byte, error) {
 
 	for _, r := range p.Roles {
 		_, existed := tx.Get(Roles, []byte(r.Name))
-		putRole(tx, Role{Name: r.Name, Rules: r.Rules, Permissions: r.Permissions, Origin: p.Origin})
+		putRole(tx, Role{Name: r.Name, Rules: r.Rules, Permissions: r.Permissions, Origin: p.Origin, Grant: r.Grant})
 		audit(tx, "roles/"+r.Name, state.SetAction(existed), "from "+p.Fence.System)
 	}
 	for i := range p.Users {
@@ -120,6 +123,8 @@ func (p *Import) putUser(tx *state.Tx, cmd *command.Command, in *ImportedUser, r
 		u.Hash, u.Fingerprint, u.NoPassword, u.TokensFrom = in.Hash, in.Fingerprint, noPassword, revision
 	}
 	u.Roles, u.Networks, u.Description = sortedSet(in.Roles), in.Networks, in.Description
+	u.Confined = in.Confined
+	u.setTags(tx, in.Tags)
 	putUser(tx, u)
 	audit(tx, "users/"+u.Name, state.SetAction(existed), "from "+p.Fence.System)
 

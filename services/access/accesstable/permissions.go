@@ -118,7 +118,9 @@ func (r *Rights) FromUnknownAddress() *Rights {
 }
 
 // Allows reports whether the action is allowed on all names of q.
-func (r *Rights) Allows(q *Question) bool { return r.rulesAllow(q) && len(r.ForeignQueues(q)) == 0 }
+func (r *Rights) Allows(q *Question) bool {
+	return r.rulesAllow(q) && len(r.ForeignQueues(q)) == 0 || r.impliesOnHost(q)
+}
 
 func (r *Rights) rulesAllow(q *Question) bool {
 	return r.Root || r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) &&
@@ -275,8 +277,12 @@ func (s *ruleSet) setFor(q *Question) *policy.Set {
 // rulesOf returns the parsed rules and etcd permissions of the named roles.
 func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 	for _, name := range names {
-		role := roles[name]
-		parsed, err := policy.ParseAll("rules", slices.Concat(builtInRules[name], role.Rules))
+		role, isStored := roles[name]
+		builtIn := builtInRules[name]
+		if isStored && IsTagRole(name) { // it is older than the built-in role
+			builtIn = nil
+		}
+		parsed, err := policy.ParseAll("rules", slices.Concat(builtIn, role.Rules))
 		if err != nil {
 			continue // the applier stores only valid rules
 		}

@@ -6,17 +6,26 @@ import (
 	"nekoq/services/auth"
 )
 
-var ownedQueues = policy.PrefixSpan(queueowner.Owned)
+var ownedInDefaultHost = policy.PrefixSpan(queueowner.Owned)
 
 // ForeignQueues returns the names in q that are closed because they are server-named queues of other users.
-// Those need admin on all queues besides the permission itself, or for a read, that on all queues.
+// Those need admin on all queues of the virtual host besides the permission itself, or for a read, that on all queues.
 func (r *Rights) ForeignQueues(q *Question) []policy.Span {
-	if q.Kind != "queue" || q.Publishes || q.Names.From >= ownedQueues.To || q.Names.To != "" && q.Names.To <= ownedQueues.From {
+	host, kind := policy.HostOf(q.Kind, q.Names)
+	if kind != "queue" || q.Publishes {
+		return nil
+	}
+	_, prefix := policy.InHost(host, kind)
+	ownedQueues := ownedInDefaultHost
+	if prefix != "" {
+		ownedQueues = policy.PrefixSpan(prefix + queueowner.Owned)
+	}
+	if q.Names.From >= ownedQueues.To || q.Names.To != "" && q.Names.To <= ownedQueues.From {
 		return nil
 	}
 
 	all := *q
-	all.Names = policy.Span{}
+	all.Names = policy.PrefixSpan(prefix)
 	readsAll := (q.Action == auth.Read || q.Action == auth.Watch) && r.rulesAllow(&all)
 	all.Action = auth.Admin
 	if readsAll || r.rulesAllow(&all) {
@@ -24,5 +33,5 @@ func (r *Rights) ForeignQueues(q *Question) []policy.Span {
 	}
 
 	owned := policy.Intersect([]policy.Span{q.Names}, []policy.Span{ownedQueues})
-	return policy.Subtract(owned, []policy.Span{policy.PrefixSpan(queueowner.Prefix(r.Name, r.Created))})
+	return policy.Subtract(owned, []policy.Span{policy.PrefixSpan(prefix + queueowner.Prefix(r.Name, r.Created))})
 }

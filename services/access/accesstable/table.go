@@ -66,6 +66,7 @@ const (
 	KindGroupDelete      command.Kind = 0x0319 // Name
 	KindImport           command.Kind = 0x031a // Import
 	KindTokenRevoke      command.Kind = 0x031b // Revoke → Descendants
+	KindRabbitChange     command.Kind = 0x031c // RabbitChange
 )
 
 // Root is the name of the user and of the role that may do everything.
@@ -92,6 +93,9 @@ type User struct {
 	Origin string
 	// Fingerprint identifies the imported password hash. It outlasts a rehash, but not a password change.
 	Fingerprint []byte
+	// Confined means that the user needs a rule to open the default virtual host, as for any other.
+	Confined bool
+	Tags     []string // RabbitMQ's; see CurrentTags
 }
 
 // Role is a named list of rules. Permissions holds the grants made through the etcd API, sorted by key.
@@ -101,6 +105,7 @@ type Role struct {
 	Rules       []string
 	Description string
 	Origin      string // the migration that created the role, if any
+	Grant       HostGrant
 }
 
 // The values of Permission.Right.
@@ -306,9 +311,12 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindGroupDelete, "auth_group_delete", 1, statetable.Decoded(applyGroupDelete))
 	reg.Handle(KindImport, "auth_import", migrationtable.Version, statetable.WithCommand(applyImport))
 	reg.Handle(KindTokenRevoke, "auth_token_revoke", RevokeSince, statetable.Decoded(applyTokenRevoke))
+	reg.Handle(KindRabbitChange, "auth_rabbitmq_change", RabbitSince, statetable.Decoded(applyRabbitChange))
+	reg.Feature("RabbitMQ users", KindRabbitChange)
 	reg.Feature("cascade", KindTokenRevoke)
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)
 	state.Payload[User](reg, KindUserAdd, KindUserPassword)
+	state.Payload[Import](reg, KindImport)
 	state.Payload[Token](reg, KindTokenAdd)
 	state.Payload[AccountKey](reg, KindAccountKeyAdd)
 
@@ -318,7 +326,7 @@ func Register(reg *state.Registry) {
 		KindAccountKeyAdd, KindAccountKeyDelete, KindSigningKeyAdd, KindSessionAdd, KindSessionEnd, KindUserSessionsEnd, KindRecover,
 		KindGroupSet, KindGroupDelete,
 	)
-	reg.Audited(KindImport, KindTokenRevoke)
+	reg.Audited(KindImport, KindTokenRevoke, KindRabbitChange)
 	reg.Unaudited("rehashing does not change the password", KindHashRenew)
 	registerClockBack(reg)
 	reg.AddIndex(IndexName, indexedTables, func() state.Index { return &index{} })
@@ -365,10 +373,14 @@ func CheckUnchanged(tx *state.Tx, condition []byte) error {
 
 	m := &tx.Index(IndexName).(*index).meta // runs for every write, so avoid decoding the row
 	if holds := m.Enabled && m.Revision == want || !m.Enabled && want == disabledRevision; !holds {
-		return errs.New(errs.Conflict, "users, roles or permissions changed while the request was in progress").
-			With(errs.Detail{Field: changedField, Value: strconv.FormatUint(want, 10), Limit: strconv.FormatUint(m.Revision, 10)})
+		return errChanged(want, m.Revision)
 	}
 	return nil
+}
+
+func errChanged(want, current uint64) error {
+	return errs.New(errs.Conflict, "users, roles or permissions changed while the request was in progress").
+		With(errs.Detail{Field: changedField, Value: strconv.FormatUint(want, 10), Limit: strconv.FormatUint(current, 10)})
 }
 
 // Changed reports whether err means that Guard or GuardOff failed.

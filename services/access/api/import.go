@@ -49,6 +49,14 @@ type ImportedRole struct {
 	Name   string          `json:"name" maxBytes:"1024" doc:"Role name."`
 	Rules  []string        `json:"rules,omitempty" maxCount:"1000" maxBytes:"4096" doc:"The role's rules."`
 	Ranges []ImportedRange `json:"ranges,omitempty" maxCount:"1000" doc:"The role's etcd permissions, sorted by key and end."`
+	Grant  *ImportedGrant  `json:"grant,omitempty" doc:"Set if the role holds a RabbitMQ user's permissions in one virtual host."`
+}
+
+// ImportedGrant is the source of a role that was translated from RabbitMQ.
+type ImportedGrant struct {
+	User        string `json:"user" maxBytes:"1024" doc:"User name."`
+	VirtualHost string `json:"vhost" maxBytes:"255" doc:"Name of the virtual host."`
+	Patterns    string `json:"patterns" maxBytes:"524288" doc:"The permissions and topic permissions, as JSON."`
 }
 
 // ImportedRange is an etcd permission.
@@ -66,6 +74,8 @@ type ImportedUser struct {
 	Networks    []string       `json:"networks,omitempty" maxCount:"100" maxBytes:"128" doc:"Networks from which the user may connect. Default: all."`
 	Description string         `json:"description,omitempty" maxBytes:"256" doc:"Description of the user."`
 	Token       *ImportedToken `json:"token,omitempty" doc:"An API token that clients send as its bare secret."`
+	Confined    bool           `json:"confined,omitempty" doc:"Whether the user needs a rule to open the virtual host /."`
+	Tags        []string       `json:"tags,omitempty" maxCount:"16" maxBytes:"64" doc:"RabbitMQ's tags, which add their built-in roles."`
 }
 
 // ImportedToken is a token whose secret another system has chosen.

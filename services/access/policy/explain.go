@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// fixedNames lists how the names of the kinds auth and system begin. A test compares it with all operations.
+// fixedNames lists how the names of some kinds begin. A test compares it with all operations.
 var fixedNames = map[string][]string{
-	"auth": strings.Fields("users/ groups/ roles/ tokens/ enabled signing_keys audit"),
+	"management": strings.Fields("management monitoring policymaker administrator"),
+	"auth":       strings.Fields("users/ groups/ roles/ tokens/ enabled signing_keys audit"),
 	"system": strings.Fields(`attention backup changes clients cluster hashes history leader log member/ metrics migration node pprof search
 		security services session settings tasks transactions uplink hosts/ mq/ numgen/ scheduling/ warehouse/`),
 }
@@ -16,7 +17,7 @@ var fixedNames = map[string][]string{
 // listenerKinds lists the kinds of the listeners that serve only some.
 var listenerKinds = map[string]string{
 	"dns": "service", "etcd": "key lease lock election auth system", "consul": "key lease lock election service area system",
-	"nats": "topic queue reply system", "amqp": "topic queue reply system", "grpc": "topic queue reply telemetry system",
+	"nats": "topic queue reply system", "amqp": "topic queue reply vhost management system", "grpc": "topic queue reply vhost telemetry system",
 }
 
 // nameParts is the number of parts in the full names of a kind that begins with an area.
@@ -74,6 +75,8 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	case r.Kind == "secret" && r.Actions&(canRead|canAdmin) == 0:
 		return "matches nothing, because the rules on config decide who may change a secret", "config/" + r.Names.String()
 	case match == "all":
+	case r.Kind == "vhost":
+		return r.findHostSlip()
 	case r.Kind == "lease":
 		return "cannot select leases, which have no names", "lease"
 	case HasAreas(r.Kind) && !r.isInAny(areas):

@@ -217,10 +217,13 @@ var nameEscapes = strings.NewReplacer("%2A", "*", "%2a", "*", "%2E", ".", "%2e",
 // unescape decodes the name or prefix of a topic or queue, which may contain * and "..". In the names of
 // other kinds, such as keys, stored rules rely on a literal %.
 func unescape(kind, name string) string {
-	if kind != "topic" && kind != "queue" {
-		return name
+	switch kind {
+	case "topic", "queue":
+		return nameEscapes.Replace(name)
+	case "vhost":
+		return unescapeHosted(name)
 	}
-	return nameEscapes.Replace(name)
+	return name
 }
 
 // splitWords splits a rule at spaces and tabs, except within double quotes, where Go's escapes apply.
@@ -254,6 +257,12 @@ func (r *Rule) appliesTo(listener string, from netip.Addr) bool {
 		return false
 	}
 	return len(r.From) == 0 || from.IsValid() && slices.ContainsFunc(r.From, func(p netip.Prefix) bool { return p.Contains(from) })
+}
+
+// coversKind reports whether the rule is about a kind. Only a rule that names it allows management, because
+// RabbitMQ's tags reach past the deny rules that may stand beside "allow * *".
+func (r *Rule) coversKind(kind string) bool {
+	return r.Kind == kind || r.Kind == "*" && (r.Deny || kind != "management")
 }
 
 func (r *Rule) isConditional() bool { return len(r.Doors)+len(r.From) > 0 }

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"slices"
 	"sort"
-	"strings"
 	"sync"
 
+	"nekoq/internal/vhost"
 	"nekoq/services/auth"
 )
 
@@ -24,6 +24,8 @@ var kinds = []struct{ word, service, kind string }{
 	{"topic", "mq", "topic"},
 	{"queue", "mq", "queue"},
 	{"reply", "mq", "reply"},
+	{"vhost", "mq", "vhost"},
+	{"management", "mq", "management"},
 	{"job", "scheduling", "job"},
 	{"worker", "scheduling", "worker"},
 	{"host", "hosts", "host"},
@@ -60,7 +62,12 @@ func Of(r auth.Resource) (kind string, names Span) {
 	}
 
 	kind, prefix := kindAndPrefix(r)
-	if prefix == "" {
+	switch {
+	case kind == "vhost" && r.Name != "":
+		return kind, NameSpan(vhost.Escape(r.Name))
+	case isHosted(kind, r.Name):
+		return "vhost", hostedNames(kind, names)
+	case prefix == "":
 		return kind, names
 	}
 	if r.Name == "" && r.End == "" {
@@ -105,14 +112,16 @@ func kindAndPrefix(r auth.Resource) (kind, prefix string) {
 
 // Back is the inverse of Of: it converts spans of rule names to ranges of names of r's kind.
 func Back(r auth.Resource, ruleSpans []Span) []auth.Names {
-	_, prefix := kindAndPrefix(r)
+	kind, prefix := kindAndPrefix(r)
+	storedPrefix := ""
+	if isHosted(kind, r.Name) {
+		storedPrefix, _ = vhost.Cut(r.Name)
+		_, prefix = InHost(vhost.Of(r.Name), kind)
+	}
+
 	out := make([]auth.Names, 0, len(ruleSpans))
 	for _, s := range Intersect(ruleSpans, []Span{PrefixSpan(prefix)}) {
-		n := auth.Names{From: strings.TrimPrefix(s.From, prefix), To: strings.TrimPrefix(s.To, prefix)}
-		if prefix != "" && s.To == PrefixSpan(prefix).To {
-			n.To = ""
-		}
-		out = append(out, n)
+		out = append(out, auth.Names(s.replacePrefix(prefix, storedPrefix)))
 	}
 	return out
 }
@@ -158,7 +167,11 @@ func (s *Set) AlwaysAllows(a auth.Action, kind, name string) bool {
 
 // Within returns the parts of a span on which an action is allowed.
 func (s *Set) Within(a auth.Action, kind string, names Span, listener string, from netip.Addr) []Span {
-	return Intersect(s.tableFor(listener, from).lookup(a, kind), []Span{names})
+	table := s.tableFor(listener, from)
+	if table.deniedEverywhere(a, kind, names) != nil {
+		return nil
+	}
+	return Intersect(table.lookup(a, kind), []Span{names})
 }
 
 // Spans returns the names of a kind on which an action is allowed through a listener. It ignores rules with "from".
@@ -169,10 +182,14 @@ func (s *Set) Spans(a auth.Action, kind, listener string) []Span {
 // Deciding returns the rule that decides a request: the first matching deny rule, or else an allow rule,
 // which may cover only part of names. It returns nil if no rule matches.
 func (s *Set) Deciding(a auth.Action, kind string, names Span, listener string, from netip.Addr) *Rule {
+	if r := s.tableFor(listener, from).deniedEverywhere(a, kind, names); r != nil {
+		return r
+	}
+
 	var allowing *Rule
 	for i := range s.rules {
 		r := &s.rules[i]
-		if r.Actions&actionBit(a) == 0 || r.Kind != "*" && r.Kind != kind || !r.Names.overlaps(names) || !r.appliesTo(listener, from) {
+		if r.Actions&actionBit(a) == 0 || !r.coversKind(kind) || !r.Names.overlaps(names) || !r.appliesTo(listener, from) {
 			continue
 		}
 		if r.Deny {
@@ -213,13 +230,17 @@ func (s *Set) tableFor(listener string, from netip.Addr) *spanTable {
 type spanTable struct {
 	byKind     map[string]*[numActions][]Span
 	otherKinds [numActions][]Span // for kinds that no rule names
+	everywhere []*Rule            // see deniesEverywhere
 }
 
 const numActions = 5
 
 func newSpanTable(rules []Rule, applies func(i int) bool) *spanTable {
-	out := &spanTable{byKind: map[string]*[numActions][]Span{}}
+	out := &spanTable{byKind: map[string]*[numActions][]Span{"management": {}}}
 	for i := range rules {
+		if rules[i].deniesEverywhere() && applies(i) {
+			out.everywhere = append(out.everywhere, &rules[i])
+		}
 		if kind := rules[i].Kind; kind != "*" && applies(i) && out.byKind[kind] == nil {
 			out.byKind[kind] = new([numActions][]Span)
 		}
@@ -231,7 +252,7 @@ func newSpanTable(rules []Rule, applies func(i int) bool) *spanTable {
 			for i := range rules {
 				r := &rules[i]
 				switch {
-				case r.Actions&(1<<bit) == 0 || r.Kind != "*" && r.Kind != kind || !applies(i):
+				case r.Actions&(1<<bit) == 0 || !r.coversKind(kind) || !applies(i):
 				case r.Deny:
 					denied = append(denied, r.Names)
 				default:
@@ -260,7 +281,7 @@ func (s *spanTable) lookup(a auth.Action, kind string) []Span {
 }
 
 func (s *spanTable) allow(a auth.Action, kind string, names Span) bool {
-	return covers(s.lookup(a, kind), names)
+	return covers(s.lookup(a, kind), names) && s.deniedEverywhere(a, kind, names) == nil
 }
 
 // HasConditions reports whether any rule is restricted to listeners or networks.

@@ -1,0 +1,183 @@
+package accesstable
+
+import (
+	"slices"
+	"strings"
+
+	"nekoq/services/errs"
+	"nekoq/services/state"
+)
+
+const (
+	// RabbitSince is the cluster version with virtual hosts and RabbitMQ's accounts.
+	RabbitSince = 4
+	// RabbitOrigin is the Origin of the rows that a RabbitChange creates, and starts that of a migration from RabbitMQ.
+	RabbitOrigin = "rabbitmq/"
+	// TagRolePrefix and a RabbitMQ tag make the name of a built-in role.
+	TagRolePrefix = "system:rabbitmq-"
+)
+
+// IsTagRole reports whether a role is the built-in one of a tag.
+func IsTagRole(role string) bool {
+	return strings.HasPrefix(role, TagRolePrefix) && builtInRules[role] != nil
+}
+
+// HostGrant marks the role that holds one user's permissions in one virtual host. It is deleted with either.
+type HostGrant struct {
+	User, VirtualHost string
+	Patterns          string // the source of the role's rules, as JSON
+}
+
+// RabbitChange changes the accounts of RabbitMQ's clients. Unless it is empty, it raises the auth revision by one.
+type RabbitChange struct {
+	// Revision and Enabled are the state against which the proposer has checked the change. Revision 0 matches any.
+	Revision uint64
+	Enabled  bool
+
+	Users      []RabbitUser
+	Roles      []RabbitRole
+	DeleteUser string
+	DeleteRole string
+	DeleteHost string // deletes the roles with a HostGrant for this host
+}
+
+// RabbitUser creates a confined user, or sets the tags of an existing one.
+type RabbitUser struct {
+	Name              string
+	Tags              []string
+	SetPassword       bool
+	Hash, Fingerprint []byte
+	Networks          []string // of a new user
+}
+
+// RabbitRole creates or replaces a role, and grants it to its user.
+type RabbitRole struct {
+	Name  string
+	Rules []string
+	Grant HostGrant
+}
+
+func applyRabbitChange(tx *state.Tx, p RabbitChange) ([]byte, error) {
+	m, err := ReadMeta(tx)
+	switch {
+	case err != nil, len(p.Users)+len(p.Roles) == 0 && p.DeleteUser+p.DeleteRole+p.DeleteHost == "":
+		return nil, err
+	case p.Revision != 0 && (p.Revision != m.Revision || p.Enabled != m.Enabled):
+		return nil, errChanged(p.Revision, m.Revision)
+	case p.DeleteUser == Root:
+		return nil, errs.New(errs.Conflict, "the user root cannot be deleted here")
+	}
+	for _, r := range p.Roles {
+		if err := checkRules(tx, r.Rules); err != nil {
+			return nil, err
+		}
+	}
+
+	if err := p.applyDeletes(tx, m); err != nil {
+		return nil, err
+	}
+	revision := raiseRevision(tx, m)
+	for i := range p.Users {
+		if err := p.Users[i].put(tx, revision); err != nil {
+			return nil, err
+		}
+	}
+	for i := range p.Roles {
+		if err := p.Roles[i].put(tx, m); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+func (p *RabbitChange) applyDeletes(tx *state.Tx, m AuthMeta) error {
+	switch {
+	case p.DeleteUser != "":
+		auditNamedChange(tx, KindUserDelete, p.DeleteUser)
+		_, err := applyUserDelete(tx, m, &Name{p.DeleteUser})
+		return err
+	case p.DeleteRole != "":
+		return deleteRolesIf(tx, func(r *Role) bool { return r.Name == p.DeleteRole })
+	case p.DeleteHost != "":
+		return deleteRolesIf(tx, func(r *Role) bool { return r.Grant.VirtualHost == p.DeleteHost })
+	}
+	return nil
+}
+
+func deleteRolesIf(tx *state.Tx, match func(*Role) bool) error {
+	var names []string
+	err := EachRole(tx, func(r *Role) error {
+		if match(r) {
+			names = append(names, r.Name)
+		}
+		return nil
+	})
+	if err != nil || len(names) == 0 {
+		return err
+	}
+
+	for _, name := range names {
+		auditNamedChange(tx, KindRoleDelete, name)
+	}
+	return deleteRoles(tx, names...)
+}
+
+func (in *RabbitUser) put(tx *state.Tx, revision uint64) error {
+	u, existed, err := getUser(tx, in.Name)
+	if err != nil {
+		return err
+	}
+	if !existed {
+		u = User{Name: in.Name, Origin: RabbitOrigin, Confined: true, Networks: in.Networks, NoPassword: true, Created: revision, TokensFrom: revision}
+	}
+
+	detail := "tags " + strings.Join(in.Tags, ", ")
+	if in.SetPassword {
+		u.Hash, u.Fingerprint, u.NoPassword, u.TokensFrom = in.Hash, in.Fingerprint, len(in.Hash) == 0, revision
+		detail = "password; " + detail
+	}
+	u.setTags(tx, in.Tags)
+	putUser(tx, u)
+	audit(tx, "users/"+u.Name, state.SetAction(existed), detail)
+	return nil
+}
+
+// setTags replaces the user's tags, and the roles that stand for them.
+func (u *User) setTags(tx *state.Tx, tags []string) {
+	isTag := func(role string) bool { return IsTagRole(role) && isBuiltIn(tx, role) }
+	u.Tags, u.Roles = tags, slices.DeleteFunc(u.Roles, isTag)
+	for _, tag := range tags {
+		if role := TagRolePrefix + tag; isTag(role) {
+			u.Roles = sortedSet(u.Roles, []string{role})
+		}
+	}
+}
+
+// CurrentTags returns the tags as they were set, corrected for the roles that were granted or revoked since.
+func (u *User) CurrentTags() []string {
+	tags := slices.DeleteFunc(append([]string{}, u.Tags...), func(tag string) bool {
+		return IsTagRole(TagRolePrefix+tag) && !slices.Contains(u.Roles, TagRolePrefix+tag)
+	})
+	for _, role := range u.Roles {
+		if tag := strings.TrimPrefix(role, TagRolePrefix); IsTagRole(role) && !slices.Contains(tags, tag) {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}
+
+func (in *RabbitRole) put(tx *state.Tx, m AuthMeta) error {
+	r, existed, err := getRole(tx, in.Name)
+	if err != nil {
+		return err
+	}
+	if !existed {
+		r = Role{Name: in.Name, Origin: RabbitOrigin}
+	}
+
+	r.Rules, r.Grant = in.Rules, in.Grant
+	putRole(tx, r)
+	audit(tx, "roles/"+r.Name, state.SetAction(existed), strings.Join(r.Rules, "; "))
+	_, err = applyUserGrant(tx, m, &Grant{User: in.Grant.User, Role: r.Name})
+	return err
+}

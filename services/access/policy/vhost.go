@@ -1,0 +1,110 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"nekoq/internal/vhost"
+	"nekoq/services/auth"
+)
+
+// The names of the kind vhost are HOST, HOST/open, HOST/reply, HOST/queue/NAME and HOST/topic/NAME, where
+// HOST is escaped as in stored names. The objects of the default host keep the kinds queue, topic and reply.
+
+// OpenSpan returns the name on which a client needs read to open a virtual host.
+func OpenSpan(host string) Span { return NameSpan(vhost.Escape(host) + "/open") }
+
+// InHost returns the kind and the prefix by which rules name a virtual host's objects of a kind.
+func InHost(host, objectKind string) (kind, prefix string) {
+	if host == vhost.Default {
+		return objectKind, ""
+	}
+	return "vhost", vhost.Escape(host) + "/" + objectKind + "/"
+}
+
+// HostOf is the inverse of InHost, for the first of the names. objectKind is "" for a host itself.
+func HostOf(kind string, names Span) (host, objectKind string) {
+	if kind != "vhost" {
+		return vhost.Default, kind
+	}
+	host, rest, _ := strings.Cut(names.From, "/")
+	objectKind, _, _ = strings.Cut(rest, "/")
+	return vhost.Unescape(host), objectKind
+}
+
+// OfDemand is like Of, but tells opening a virtual host from administering it.
+func OfDemand(d auth.Demand) (kind string, names Span) {
+	if r := d.Resource; r.Service == "mq" && r.Kind == "vhost" && d.Action == auth.Read {
+		return "vhost", OpenSpan(r.Name)
+	}
+	return Of(d.Resource)
+}
+
+func isHostedKind(kind string) bool { return kind == "queue" || kind == "topic" || kind == "reply" }
+
+// isHosted reports whether a stored name is in a virtual host other than the default one.
+func isHosted(kind, name string) bool { return isHostedKind(kind) && vhost.Of(name) != vhost.Default }
+
+// hostedNames converts stored names to those of the kind vhost. A range ends with the host in which it starts.
+func hostedNames(objectKind string, stored Span) Span {
+	storedPrefix, _ := vhost.Cut(stored.From)
+	_, prefix := InHost(vhost.Of(stored.From), objectKind)
+	switch {
+	case objectKind == "reply":
+		return NameSpan(strings.TrimSuffix(prefix, "/"))
+	case stored == NameSpan(storedPrefix): // no name stands for all, as in the default host
+		return PrefixSpan(prefix)
+	}
+	return stored.replacePrefix(storedPrefix, prefix)
+}
+
+// replacePrefix moves a span that starts below one prefix to another, and cuts off what lies beyond.
+func (s Span) replacePrefix(old, prefix string) Span {
+	out := Span{prefix + s.From[len(old):], PrefixSpan(prefix).To}
+	if end, ok := strings.CutPrefix(s.To, old); ok && s.To != "" {
+		out.To = prefix + end
+	}
+	return out
+}
+
+// deniesEverywhere reports whether the rule denies all queues, topics or replies, which holds in every host.
+func (r *Rule) deniesEverywhere() bool { return r.Deny && isHostedKind(r.Kind) && r.Names == Span{} }
+
+// deniedEverywhere returns such a rule that applies to names of the kind vhost, or nil.
+func (s *spanTable) deniedEverywhere(a auth.Action, kind string, names Span) *Rule {
+	if kind != "vhost" {
+		return nil
+	}
+
+	_, objectKind := HostOf(kind, names)
+	for _, r := range s.everywhere {
+		deletesObjects := objectKind == "" && a == auth.Admin && r.Kind != "reply"
+		if r.Kind == objectKind && r.Actions&actionBit(a) != 0 || deletesObjects && r.Actions&(canAdmin|canDelete) != 0 {
+			return r
+		}
+	}
+	return nil
+}
+
+var hostEscapes = strings.NewReplacer("%2A", "*", "%2a", "*", "%2E", ".", "%2e", ".", "%2f", "%2F")
+
+// unescapeHosted decodes a name of the kind vhost. Its host keeps %25 and %2F.
+func unescapeHosted(name string) string {
+	host, _, _ := strings.Cut(name, "/")
+	return hostEscapes.Replace(host) + nameEscapes.Replace(name[len(host):])
+}
+
+// findHostSlip is findSlip for the kind vhost.
+func (r *Rule) findHostSlip() (problem, corrected string) {
+	host, objectKind := HostOf(r.Kind, r.Names)
+	at := vhost.Escape(host) + "/"
+	parts := []Span{OpenSpan(host), NameSpan(at + "reply"), PrefixSpan(at + "queue/"), PrefixSpan(at + "topic/")}
+
+	switch {
+	case host == vhost.Default && isHostedKind(objectKind):
+		return "matches nothing, because the objects of the virtual host / have kinds of their own", strings.TrimPrefix(r.Names.String(), at)
+	case r.Names == NameSpan(vhost.Escape(host)) && r.Actions == canAdmin, slices.ContainsFunc(parts, r.Names.overlaps):
+		return "", ""
+	}
+	return "matches nothing in a virtual host, whose names are HOST/open, HOST/reply, HOST/queue/… and HOST/topic/…", ""
+}

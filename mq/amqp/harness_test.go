@@ -45,7 +45,7 @@ func startBroker(t *testing.T, changes ...func(*configs.Config)) *broker {
 	return brokerOn(t, nodes.Local(t, configure(t, changes)))
 }
 
-// startCluster starts three nodes, and waits for the cluster version that AMQP needs.
+// startCluster starts three nodes, and waits for the latest cluster version.
 func startCluster(t *testing.T, changes ...func(*configs.Config)) *nodes.Cluster {
 	t.Helper()
 	c := nodes.NewCluster(t, nodes.Options{Setup: func(n *nodes.Node) { configure(t, changes)(&n.Config) }})
@@ -54,7 +54,7 @@ func startCluster(t *testing.T, changes ...func(*configs.Config)) *nodes.Cluster
 			view, _, err := n.App.Replica().View(t.Context(), replica.Stale)
 			require.NoError(t, err)
 			defer view.Release()
-			return view.ClusterVersion() >= stored.AMQPVersion
+			return view.ClusterVersion() >= stored.ManagementVersion
 		})
 	}
 	return c

@@ -19,6 +19,7 @@ type deployment struct {
 
 	addrs []string // of the nodes that clients may use
 	login login
+	vhost string // of AMQP clients; "" is /
 	procs []*process.Process
 	nekoq *nekoqSide // nil for a peer
 

@@ -23,6 +23,7 @@ func (s *settings) compareWithRabbitMQ(ctx context.Context) error {
 type amqpQueue struct {
 	addrs []string // producers and consumers use the first
 	login login
+	vhost string
 	procs []*process.Process
 	stop  func() // ends the cluster, if the queue owns it
 
@@ -60,7 +61,7 @@ func (d *deployment) intoAMQPQueue(ctx context.Context) (*amqpQueue, error) {
 }
 
 func (d *deployment) openAMQPQueue(ctx context.Context) (*amqpQueue, error) {
-	q := &amqpQueue{addrs: d.addrs, login: d.login, procs: d.procs, ackEvery: 100, stop: func() {}}
+	q := &amqpQueue{addrs: d.addrs, login: d.login, vhost: d.vhost, procs: d.procs, ackEvery: 100, stop: func() {}}
 	if err := q.connect(ctx); err != nil {
 		q.close()
 		return nil, err
@@ -109,7 +110,7 @@ func (q *amqpQueue) openChannel(node int) (*amqp.Channel, error) {
 	if q.login.tls != nil {
 		url = fmt.Sprintf("amqps://%s:%s@%s", q.login.user, q.login.password, q.addrs[node])
 	}
-	conn, err := amqp.DialTLS(url, q.login.tls.Clone())
+	conn, err := amqp.DialTLS(url+"/"+q.vhost, q.login.tls.Clone())
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,7 @@ func (s *settings) allParts() []part {
 		{"mqtt", s.measureMQTT, []string{"nekoq", "nats"}},
 		{"rabbitmq", s.compareWithRabbitMQ, []string{"nekoq", "rabbitmq"}},
 		{"amqp-memory", s.measureAMQPMemory, []string{"nekoq", "rabbitmq"}},
+		{"amqp-vhosts", s.measureVirtualHosts, []string{"nekoq"}},
 		{"amqp-queues", s.measureTemporaryQueues, []string{"nekoq"}},
 		{"scale", s.measureQueueScale, []string{"nekoq"}},
 		{"naming", s.measureDiscovery, []string{"nekoq", "gin"}},

@@ -64,7 +64,7 @@ func TestRoutingAgreesWithTheDefinitions(t *testing.T) {
 					want = append(want, b.Queue)
 				}
 			}
-			require.Equal(t, want, x.Resolve("t", keys, &stored.Message{}), "%q with %+v", keys, rule.amqp)
+			require.Equal(t, want, x.queuesFor("t", keys, &stored.Message{}), "%q with %+v", keys, rule.amqp)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestHeadersExchange(t *testing.T) {
 	} {
 		x.bind(*Binding{Topic: "t", Queue: queue, Pattern: "ignored"}.WithArguments(HeadersExchange, arguments))
 	}
-	route := func(m stored.Message) string { return strings.Join(x.Resolve("t", m.RoutingKeys(), &m), " ") }
+	route := func(m stored.Message) string { return strings.Join(x.queuesFor("t", m.RoutingKeys(), &m), " ") }
 
 	for _, c := range []struct {
 		headers content.Table

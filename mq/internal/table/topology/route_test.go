@@ -35,8 +35,8 @@ func TestFrozenTopologyKeepsItsRoutes(t *testing.T) {
 
 	for i, want := range [][]string{{"a", "b", "c"}, {"b", "c"}, {"b", "c"}, {"c"}, nil} {
 		x.unbind(bindings[i])
-		require.Equal(t, want, x.Resolve("t", []string{"k"}, &stored.Message{}))
-		require.Equal(t, []string{"a", "b", "c"}, frozen.Resolve("t", []string{"k"}, &stored.Message{}))
+		require.Equal(t, want, x.queuesFor("t", []string{"k"}, &stored.Message{}))
+		require.Equal(t, []string{"a", "b", "c"}, frozen.queuesFor("t", []string{"k"}, &stored.Message{}))
 	}
 }
 
@@ -151,9 +151,9 @@ func BenchmarkTopicOf(b *testing.B) {
 	}
 }
 
-// Resolve returns the sorted, distinct names of the queues that receive a message with the given routing
+// queuesFor returns the sorted, distinct names of the queues that receive a message with the given routing
 // keys, following bindings between exchanges and alternates.
-func (t *Topology) Resolve(topic string, keys []string, m *stored.Message) []string {
+func (t *Topology) queuesFor(topic string, keys []string, m *stored.Message) []string {
 	r := t.NewRouter(topic, keys, m, math.MaxInt)
 	for _, queues := range r.Routes() {
 		return queues

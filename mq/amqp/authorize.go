@@ -3,8 +3,8 @@ package amqp
 import (
 	"context"
 
-	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/command"
@@ -12,27 +12,12 @@ import (
 	"nekoq/services/record"
 )
 
-// maxAuthorizeAttempts limits how often a command is tried while users or roles keep changing.
-const maxAuthorizeAttempts = 50
-
-func onQueue(action auth.Action, name string) auth.Demand {
-	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "queue", Name: name}}
-}
-
-// toEnqueue is write on a queue. Unlike its other uses, that also reaches other users' server-named queues.
-func toEnqueue(name string) auth.Demand {
-	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "queue_input", Name: name}}
-}
-
-func onExchange(action auth.Action, name string) auth.Demand {
-	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: name}}
-}
-
-// onDefaultExchange is granted unless a rule denies writing to topic/amq.default. Such a rule keeps a
-// consumer, which needs write on its queue, from publishing to it. sibling is any stored name of the virtual host.
-func onDefaultExchange(sibling string) auth.Demand {
-	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "default_exchange", Name: vhost.Sibling(sibling, "amq.default")}}
-}
+var (
+	onQueue           = permission.OnQueue
+	onExchange        = permission.OnExchange
+	onDefaultExchange = permission.OnDefaultExchange
+	toEnqueue         = permission.ToEnqueue
+)
 
 // authorize checks that the client has all the permissions, and audits a denial.
 func (c *connection) authorize(demands ...auth.Demand) error {
@@ -68,22 +53,8 @@ func (c *connection) denial(r auth.Resource, err error) error {
 	return frame.AccessRefused.Errorf("access to %s refused for user '%s': %s", topology.Describe(kind, r.Name), c.user, errs.From(err).Message)
 }
 
-// guarded calls do, which authorizes a command and submits it with ctx. The command is applied only if
-// users and roles have not changed since; otherwise do is called again.
 func (c *connection) guarded(do func(ctx context.Context) error) error {
-	policy := c.listener.policy
-	if policy == nil {
-		return do(c.ctx)
-	}
-
-	for attempt := 1; ; attempt++ {
-		caller := *c.caller.Load()
-		caller.Guard = policy.Guard()
-		err := do(auth.NewContext(c.ctx, caller))
-		if err == nil || attempt == maxAuthorizeAttempts || !policy.Outdated(err) {
-			return err
-		}
-	}
+	return permission.Guarded(c.ctx, c.listener.deps.Auth, do)
 }
 
 // submit applies a command exactly once, if the client has the permissions at that moment.

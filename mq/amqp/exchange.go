@@ -4,6 +4,7 @@ import (
 	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -115,12 +116,11 @@ func (ch *channel) queueUnbind(m *frame.QueueUnbind) error {
 	return ch.reply(false /* noWait */, &frame.QueueUnbindOk{})
 }
 
-// changeExchangeBinding also demands write permission, because the binding publishes to its destination.
 func (ch *channel) changeExchangeBinding(b *amqptable.ChangeBinding) error {
 	if b.ToTopic = ch.conn.stored(stripNewlines(b.ToTopic)); topology.IsDefaultExchange(b.ToTopic) {
 		return errDefaultExchange
 	}
-	return ch.conn.changeBinding(b, onExchange(auth.Admin, b.ToTopic), onExchange(auth.Write, b.ToTopic))
+	return ch.conn.changeBinding(b)
 }
 
 // changeQueueBinding takes the name of the channel's last queue for an empty queue, and then also for an empty key.
@@ -133,10 +133,10 @@ func (ch *channel) changeQueueBinding(b *amqptable.ChangeBinding) error {
 		b.Key = vhost.Local(queue)
 	}
 	b.Queue = queue
-	return ch.conn.changeBinding(b, onQueue(auth.Admin, queue))
+	return ch.conn.changeBinding(b)
 }
 
-func (c *connection) changeBinding(b *amqptable.ChangeBinding, onDestination ...auth.Demand) error {
+func (c *connection) changeBinding(b *amqptable.ChangeBinding) error {
 	if b.Topic = c.stored(stripNewlines(b.Topic)); topology.IsDefaultExchange(b.Topic) {
 		return errDefaultExchange
 	}
@@ -145,7 +145,7 @@ func (c *connection) changeBinding(b *amqptable.ChangeBinding, onDestination ...
 	}
 
 	b.Client = c.session.Client()
-	demands := append(onDestination, onExchange(auth.Read, b.Topic))
+	demands := permission.ToChangeBinding(b)
 	if b.Remove {
 		_, err := c.submit(amqptable.KindChangeBinding, b, demands...)
 		return err

@@ -8,9 +8,9 @@ import (
 
 	"nekoq/internal/queueowner"
 	"nekoq/internal/sleep"
-	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -135,7 +135,7 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.Queue
 
 // ensureQueue creates a queue unless it exists.
 func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.QueueStatus, err error) {
-	demands := declarationDemands(d.Name, d.Definition)
+	demands := permission.ToDeclareQueue(d.Name, d.Definition)
 	if d.Definition.AutoDelete || d.Definition.Owner == d.Client {
 		demands = c.resolve(demands, d.Name)
 	}
@@ -157,33 +157,6 @@ func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.Qu
 		c.ownsQueues.Store(true)
 	}
 	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, d, demands...)
-}
-
-// declarationDemands includes the permissions for what the queue will later do on behalf of its creator:
-// delete itself, and publish its dead letters.
-func declarationDemands(name string, q *topology.AMQPQueue) []auth.Demand {
-	demands := []auth.Demand{onQueue(auth.Admin, name)}
-	if q.AutoDelete || q.Expires > 0 || q.Owner != (topology.Client{}) {
-		demands = append(demands, onQueue(auth.Delete, name))
-	}
-
-	var destination auth.Demand
-	switch {
-	case q.DeadLetterExchange == nil:
-		return demands
-	case *q.DeadLetterExchange != topology.DefaultExchange:
-		destination = onExchange(auth.Write, vhost.Sibling(name, *q.DeadLetterExchange))
-	case q.DeadLetterKey != nil:
-		destination = onQueue(auth.Write, vhost.Sibling(name, *q.DeadLetterKey))
-	default: // a message's own routing key can name any queue
-		destination = toEnqueue("")
-		destination.Resource = destination.Resource.StartingWith(vhost.Sibling(name, ""))
-	}
-
-	if *q.DeadLetterExchange == topology.DefaultExchange {
-		demands = append(demands, onDefaultExchange(name))
-	}
-	return append(demands, onQueue(auth.Read, name), destination)
 }
 
 func (ch *channel) queueDelete(m *frame.QueueDelete) error {

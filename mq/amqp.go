@@ -8,8 +8,10 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
 
@@ -25,12 +27,12 @@ func (s *Service) GetAMQP(context.Context, *api.AMQPRequest) (*api.AMQPListener,
 	return listener, nil
 }
 
-func toAPIExchange(e *topology.Exchange) *api.Exchange {
+func toAPIExchange(e *topology.Exchange, policy string) *api.Exchange {
 	if e == nil {
 		return nil
 	}
 
-	out := &api.Exchange{Type: e.DeclaredType(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal}
+	out := &api.Exchange{Type: e.DeclaredType(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal, PolicyName: policy}
 	if arguments := tableJSON(e.DeclaredArguments()); arguments != nil {
 		out.Arguments = &arguments
 	}
@@ -46,6 +48,10 @@ func toAPIAMQPQueue(queue *topology.Queue) *api.AMQPQueue {
 	out := &api.AMQPQueue{
 		Durable: q.Durable, Exclusive: q.Owner != topology.Client{}, AutoDelete: q.AutoDelete, Arguments: tableJSON(q.Arguments),
 		MaxLength: q.MaxLength, MaxLengthBytes: q.MaxLengthBytes, DeadLetterExchange: q.DeadLetterExchange, Policy: tableJSON(queue.Policy),
+		Settings: tableJSON(declaration.SettingsOf(q)), PolicyName: queue.Applied.Name, OperatorPolicyName: queue.Applied.Operator,
+	}
+	if queue.Applied.Definition != "" {
+		out.PolicyDefinition = json.RawMessage(queue.Applied.Definition)
 	}
 	if q.MaxLength != nil || q.MaxLengthBytes != nil {
 		out.Overflow = topology.OverflowNames[q.Overflow]
@@ -72,6 +78,9 @@ func (s *Service) applyAMQPDefaults(ctx context.Context, req *api.SetQueueReques
 	}
 	if req.MaxDeliveries == 0 {
 		spec.MaxDeliveries = current.MaxDeliveries
+	}
+	if _, limited := current.EffectiveArguments().Get("x-delivery-limit"); limited && current.IsConfigured() && spec.MaxDeliveries != current.MaxDeliveries {
+		return errs.New(errs.FailedPrecond, "max_deliveries: queue %q has a delivery-limit; change that in its settings or its policy", req.Queue)
 	}
 	if req.DeadLetters == "" {
 		spec.DropDead = current.DropDead

@@ -143,6 +143,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	s.replica.OnLeader("messages", s.lead)
+	s.replica.OnLeader("policies", s.scanPolicies)
 	s.replica.OnLeader("webhooks", s.webhooks.lead)
 	return s, nil
 }
@@ -177,6 +178,8 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Subscribe.Open(s.Subscribe), api.ListConsumers.Do(s.ListConsumers), api.GetRates.Do(s.GetRates),
 		api.SetVirtualHost.Do(s.SetVirtualHost), api.GetVirtualHost.Do(s.GetVirtualHost),
 		api.ListVirtualHosts.Do(s.ListVirtualHosts), api.DeleteVirtualHost.Do(s.DeleteVirtualHost),
+		api.SetPolicy.Do(s.SetPolicy), api.GetPolicy.Do(s.GetPolicy), api.ListPolicies.Do(s.ListPolicies), api.DeletePolicy.Do(s.DeletePolicy),
+		api.ConfigureQueue.Do(s.ConfigureQueue),
 		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),
 		api.CompareDefinitions.Do(s.compareDefinitions).BodyUpTo(maxDefinitionsBytes), api.ImportDefinitions.Do(s.importDefinitions).BodyUpTo(maxDefinitionsBytes),
 		api.ImportMessages.Do(s.importMessages).BodyUpTo(maxBytes*4/3 + maxEnvelopesBytes),

@@ -123,7 +123,7 @@ func toAPITopic(name string, t *topology.Topic) *api.Topic {
 	}
 	window = cmp.Or(window, -1)
 	return &api.Topic{
-		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange),
+		Name: name, Changed: toAPIChanged(&t.Stamp), Exchange: toAPIExchange(t.Exchange, t.Policy.Name),
 		TopicSpec: api.TopicSpec{
 			Level: levelNames[t.Level], Kind: kind, MaxMessageBytes: int64(t.MaxMessageBytes), DedupeWindow: window, OrderBy: t.OrderBy, Alternate: t.Alternate,
 			KeepAge: operation.Duration(duration(t.KeepAge)), KeepBytes: int64(t.KeepBytes),

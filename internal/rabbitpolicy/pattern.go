@@ -3,6 +3,7 @@ package rabbitpolicy
 import (
 	"fmt"
 	"regexp"
+	"sync"
 	"time"
 
 	"github.com/dlclark/regexp2"
@@ -43,4 +44,16 @@ func Compile(pattern string) (Pattern, error) {
 	}
 	backtracking.MatchTimeout = matchTimeout
 	return backtracking.MatchString, nil
+}
+
+// Lazy returns a pattern that is compiled when it is first used.
+func Lazy(pattern string) Pattern {
+	compile := sync.OnceValues(func() (Pattern, error) { return Compile(pattern) })
+	return func(name string) (bool, error) {
+		matches, err := compile()
+		if err != nil {
+			return false, err
+		}
+		return matches(name)
+	}
 }

@@ -180,6 +180,8 @@ func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Deman
 	if err := memory.CheckHeap(); err != nil {
 		return err
 	}
-	_, err := c.submit(kind, a, demands...)
-	return err
+	return declaration.WithPolicy(c.listener.localTopology, a, func() error {
+		_, err := c.submit(kind, a, demands...)
+		return err
+	})
 }

@@ -156,7 +156,11 @@ func (c *connection) ensureQueue(d *amqptable.DeclareQueue) (status amqptable.Qu
 	if d.Definition.Owner == d.Client {
 		c.ownsQueues.Store(true)
 	}
-	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, d, demands...)
+	err = declaration.WithPolicy(c.listener.localTopology, d, func() (err error) {
+		status, err = submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, d, demands...)
+		return err
+	})
+	return status, err
 }
 
 func (ch *channel) queueDelete(m *frame.QueueDelete) error {

@@ -29,6 +29,7 @@ type Exchange struct {
 	Durable    bool   `json:"durable,omitempty" doc:"Whether it was declared durable. Every exchange is replicated and survives restarts."`
 	AutoDelete bool   `json:"auto_delete,omitempty" doc:"Whether it is deleted with its last binding."`
 	Internal   bool   `json:"internal,omitempty" doc:"Whether it receives messages only from other exchanges."`
+	PolicyName string `json:"policy_name,omitempty" doc:"Name of the policy that applies to it."`
 
 	Arguments *json.RawMessage `json:"arguments,omitempty" doc:"An object with the arguments as declared."`
 }
@@ -39,7 +40,12 @@ type AMQPQueue struct {
 	Exclusive  bool            `json:"exclusive,omitempty" doc:"Whether it belongs to one connection, and is deleted when that closes."`
 	AutoDelete bool            `json:"auto_delete,omitempty" doc:"Whether it is deleted when its last AMQP consumer leaves."`
 	Arguments  json.RawMessage `json:"arguments,omitempty" doc:"An object with the arguments as declared."`
-	Policy     json.RawMessage `json:"policy,omitempty" doc:"An object with the arguments that came from the policies of a migrated RabbitMQ. They override the declared ones."`
+	Policy     json.RawMessage `json:"policy,omitempty" doc:"An object with the arguments that policies add or change. They override the declared ones and the settings."`
+	Settings   json.RawMessage `json:"settings,omitempty" doc:"An object with the keys of a policy that were set on this queue. They override the declared arguments."`
+
+	PolicyName         string          `json:"policy_name,omitempty" doc:"Name of the policy that applies to it."`
+	OperatorPolicyName string          `json:"operator_policy_name,omitempty" doc:"Name of the operator policy that applies to it."`
+	PolicyDefinition   json.RawMessage `json:"policy_definition,omitempty" doc:"The merged definitions of these two."`
 
 	MaxLength          *uint64             `json:"max_length,omitempty" doc:"Maximum number of ready messages."`
 	MaxLengthBytes     *uint64             `json:"max_length_bytes,omitempty" doc:"Maximum size of the bodies of the ready messages, in bytes."`

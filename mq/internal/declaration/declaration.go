@@ -242,7 +242,7 @@ func orZero[T any](p *T) (value T) {
 }
 
 // CheckEquivalent compares a declaration with the existing queue. current is nil for a queue of another
-// protocol, which counts as a durable queue of either type without other arguments.
+// protocol, which counts as a durable queue of either type without other arguments. An argument may also repeat a setting.
 func CheckEquivalent(queue string, received, current *topology.AMQPQueue) error {
 	if current == nil {
 		current = &topology.AMQPQueue{Durable: true}
@@ -265,7 +265,8 @@ func CheckEquivalent(queue string, received, current *topology.AMQPQueue) error 
 		compare("auto_delete", content.Bool(received.AutoDelete), content.Bool(current.AutoDelete)),
 	)
 	for _, a := range queueArguments {
-		if slices.Contains(uncomparedArguments, a.name) {
+		setting, isSet := current.Settings.Get(a.name)
+		if slices.Contains(uncomparedArguments, a.name) || isSet && compare(a.name, argumentOrDefault(received.Arguments, a.name), setting) == nil {
 			continue
 		}
 		err = cmp.Or(err, compare(a.name, argumentOrDefault(received.Arguments, a.name), argumentOrDefault(current.Arguments, a.name)))

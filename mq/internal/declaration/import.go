@@ -76,7 +76,7 @@ func (e *exchangeImport) Compare(t *topology.Topology) (string, error) {
 		return api.DefinitionMissing, err
 	case topic.Exchange == nil:
 		return "", errs.New(errs.Conflict, "a topic of another protocol has this name")
-	case topic.Alternate != e.EffectiveAlternate:
+	case !e.IsAppliedTo(&topic):
 		return api.DefinitionOutdated, err
 	default:
 		return api.DefinitionEqual, err

@@ -32,7 +32,7 @@ func LoopRuns(name string, m state.SiteMode) bool {
 	switch name {
 	case "sessions", "clock", "backup upload":
 		return true
-	case "audit", "lease clock", "messages", "mqtt", "naming edits", "naming orphans", "re-encrypting secrets", "missing keys",
+	case "audit", "lease clock", "messages", "policies", "mqtt", "naming edits", "naming orphans", "re-encrypting secrets", "missing keys",
 		"configuration retention", "stale configuration reports",
 		"key-value compaction", "automatic key-value compaction", "key-value space alerts":
 		return IsServing(m)

@@ -42,6 +42,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Owned, "mq_owned")
 	reg.Table(Waitlists, "mq_waitlists")
 	registerVirtualHosts(reg)
+	registerPolicies(reg)
 
 	reg.Handle(KindDeclareExchange, "mq_declare_exchange", stored.AMQPVersion, statetable.WithCommand(applyDeclareExchange))
 	reg.Handle(KindDeleteExchange, "mq_delete_exchange", stored.AMQPVersion, statetable.Decoded(applyDeleteExchange))

@@ -25,6 +25,7 @@ func declareBuiltinExchanges(tx *state.Tx, cmd *command.Command, host string) {
 		name = vhost.Join(host, topology.BuiltinPrefix+name)
 		if _, exists := topology.Of(tx).GetTopic(name); !exists {
 			createExchange(tx, cmd, name, topology.Exchange{Type: t, Durable: true})
+			topology.ReapplyPolicies(tx, host)
 		}
 	}
 	for t := range topology.HeadersExchange + 1 {
@@ -44,14 +45,21 @@ func createExchange(tx *state.Tx, cmd *command.Command, name string, e topology.
 type DeclareExchange struct {
 	Name string
 	topology.Exchange
+
+	PolicyRevision uint64 // see PolicyScan
+	Policy         topology.ExchangePolicy
 }
 
 // Fields defines the stored encoding.
 func (d *DeclareExchange) Fields(c *record.Codec) {
 	c.String(&d.Name)
 	d.Exchange.Fields(c)
-	if c.Since(stored.ManagementVersion, d.HasArguments()) {
+	if c.Since(stored.ManagementVersion, d.HasArguments() || d.PolicyRevision != 0) {
 		d.ArgumentFields(c)
+	}
+	if c.Since(stored.ManagementVersion, d.PolicyRevision != 0) {
+		c.Uint(&d.PolicyRevision)
+		d.Policy.Fields(c)
 	}
 }
 
@@ -101,8 +109,12 @@ func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p DeclareExchange)
 	if changes, err := p.Check(topology.Of(tx)); !changes {
 		return nil, err
 	}
+	if err := checkPolicyRevision(tx, p.Name, p.PolicyRevision); err != nil {
+		return nil, err
+	}
 
 	createExchange(tx, cmd, p.Name, p.Exchange)
+	setExchangePolicy(tx, p.Name, p.Policy)
 	return nil, nil
 }
 

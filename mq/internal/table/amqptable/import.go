@@ -93,6 +93,11 @@ func (e *ExchangeImport) Fields(c *record.Codec) {
 	c.String(&e.EffectiveAlternate)
 }
 
+// IsAppliedTo reports whether an exchange with an equivalent declaration needs no update.
+func (e *ExchangeImport) IsAppliedTo(topic *topology.Topic) bool {
+	return topic.Alternate == e.EffectiveAlternate || topic.Policy.Alternate != ""
+}
+
 func (e *ExchangeImport) put(tx *state.Tx, cmd *command.Command) {
 	missing, err := e.Check(topology.Of(tx))
 	if err != nil {
@@ -100,9 +105,10 @@ func (e *ExchangeImport) put(tx *state.Tx, cmd *command.Command) {
 	}
 	if missing {
 		createExchange(tx, cmd, e.Name, e.Exchange)
+		topology.ReapplyPolicies(tx, vhost.Of(e.Name))
 	}
 
-	if topic, _ := topology.Of(tx).GetTopic(e.Name); topic.Exchange != nil && topic.Alternate != e.EffectiveAlternate {
+	if topic, _ := topology.Of(tx).GetTopic(e.Name); topic.Exchange != nil && !e.IsAppliedTo(&topic) {
 		topic.Alternate = e.EffectiveAlternate
 		topic.Touch(tx, cmd)
 		tx.Put(topology.Topics, []byte(e.Name), record.Encode(&topic))
@@ -137,7 +143,7 @@ func (q *QueueImport) Fields(c *record.Codec) {
 
 // IsAppliedTo reports whether a queue with an equivalent declaration needs no update.
 func (q *QueueImport) IsAppliedTo(queue *topology.Queue) bool {
-	return queue.Imported && bytes.Equal(queue.Policy, q.Policy)
+	return queue.Imported && (queue.IsConfigured() || bytes.Equal(queue.Policy, q.Policy))
 }
 
 // put expects that the caller has compared the declarations. It only rules out what would corrupt the queue.
@@ -156,8 +162,13 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 	if !queue.Imported {
 		queue.MaxBytes = importedMaxBytes
 	}
-	queue.AMQP, queue.Imported, queue.Policy = &q.Definition, true, q.Policy
-	queue.MaxDeliveries, queue.HeldFor = q.MaxDeliveries, q.AckTimeout
+	if queue.IsConfigured() { // NekoQ's policies and settings win
+		queue.AMQP = new(*queue.AMQP)
+		queue.AMQP.Arguments = q.Definition.Arguments
+	} else {
+		queue.AMQP, queue.Policy, queue.MaxDeliveries = &q.Definition, q.Policy, q.MaxDeliveries
+	}
+	queue.Imported, queue.HeldFor = true, q.AckTimeout
 	queue.Touch(tx, cmd)
 	tx.Put(topology.Queues, []byte(q.Name), record.Encode(&queue))
 	if !exists {
@@ -166,6 +177,7 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 
 	group, _ := topology.Of(tx).GetGroup(q.Name, topology.DefaultGroup)
 	queuetable.ReadUse(tx, group.Number).Write(tx, group.Number, queue.Expires())
+	topology.ReapplyPolicies(tx, vhost.Of(q.Name))
 	topology.Emit(tx, "queue", q.Name, state.SetAction(exists), q.Name)
 }
 

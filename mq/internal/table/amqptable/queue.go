@@ -24,6 +24,9 @@ type DeclareQueue struct {
 	Client        topology.Client
 	Definition    *topology.AMQPQueue // nil for a passive declaration
 	MaxDeliveries uint64
+
+	PolicyRevision uint64      // see PolicyScan
+	Config         QueueConfig // of a new queue, unless PolicyRevision is 0
 }
 
 // Fields defines the stored encoding.
@@ -32,6 +35,10 @@ func (d *DeclareQueue) Fields(c *record.Codec) {
 	d.Client.Fields(c)
 	record.Optional(c, &d.Definition, record.Struct[topology.AMQPQueue])
 	c.Uint(&d.MaxDeliveries)
+	if c.Since(stored.ManagementVersion, d.PolicyRevision != 0) {
+		c.Uint(&d.PolicyRevision)
+		d.Config.Fields(c)
+	}
 }
 
 // QueueStatus describes a queue and its default group.
@@ -46,8 +53,11 @@ func (s *QueueStatus) Fields(c *record.Codec) {
 	c.Uint(&s.Ready)
 	c.Uint(&s.Consumers)
 	record.Optional(c, &s.Definition, record.Struct[topology.AMQPQueue])
-	if c.More(s.Imported) {
+	if c.More(s.Imported || s.Definition.HasSettings()) {
 		c.Bool(&s.Imported)
+	}
+	if s.Definition != nil && c.More(s.Definition.HasSettings()) {
+		c.Bytes((*[]byte)(&s.Definition.Settings))
 	}
 }
 
@@ -92,6 +102,9 @@ func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error
 	if err := topology.CheckNewName(tx, d.Name); err != nil {
 		return nil, err
 	}
+	if err := checkPolicyRevision(tx, d.Name, d.PolicyRevision); err != nil {
+		return nil, err
+	}
 	if topology.Of(tx).FreeQueues() == 0 {
 		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", vhost.Local(d.Name), topology.MaxQueues)
 	}
@@ -102,6 +115,9 @@ func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error
 	}
 
 	queue := topology.Queue{QueueSpec: spec, AMQP: d.Definition}
+	if d.PolicyRevision != 0 {
+		d.Config.setOn(&queue)
+	}
 	queue.Touch(tx, cmd)
 	tx.Put(topology.Queues, []byte(d.Name), record.Encode(&queue))
 	if queue.Exclusive() {

@@ -96,6 +96,7 @@ func clearVirtualHost(tx *state.Tx, host string) (done bool) {
 		}
 	}
 
+	deletePolicies(tx, host)
 	tx.Delete(topology.VirtualHosts, []byte(host))
 	tx.Emit(topology.TopicVirtualHosts, []byte(host), nil)
 	return true

@@ -45,6 +45,9 @@ const (
 	DueVirtualHost                    // continue to delete a virtual host; key: its name
 )
 
+// dueMeasure continues to fill in Entry.DataBytes. Its key is where it starts in Messages.
+const dueMeasure byte = 0x68
+
 func DueKey(at uint64, kind byte, key []byte) []byte {
 	b := make([]byte, 0, 9+len(key))
 	return append(append(binary.BigEndian.AppendUint64(b, at), kind), key...)
@@ -177,6 +180,9 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 			return false, err
 		}
 		return r.fireAMQP(r.tx, kind, key, r.now)
+	case dueMeasure:
+		r.measure(key)
+		return true, nil
 	case dueReview:
 		return true, r.review(key)
 	case dueForward:

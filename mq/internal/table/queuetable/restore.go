@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"nekoq/internal/statetable"
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -48,6 +49,7 @@ func applyRestoreQueue(tx *state.Tx, cmd *command.Command, p RestoreQueue) ([]by
 		tx.Put(topology.Groups, topology.GroupKey(p.Name, name), record.Encode(&group))
 	}
 	RenewQueue(tx, p.Name, &p.Queue)
+	topology.ReapplyPolicies(tx, vhost.Of(p.Name))
 	topology.Emit(tx, "queue", p.Name, state.Created, p.Name)
 	return nil, nil
 }

@@ -27,6 +27,7 @@ type AMQPQueue struct {
 	AutoDelete bool
 	Owner      Client        // the connection of an exclusive queue
 	Arguments  content.Table // as declared
+	Settings   content.Table // arguments that were set later; the enclosing record encodes them at its end
 
 	MessageTTL     *uint64 // milliseconds; 0 delivers only to a waiting consumer
 	Expires        uint64  // milliseconds without use after which the queue is deleted, 0 for never
@@ -112,12 +113,12 @@ func (q *Queue) Expires() uint64 {
 	return q.AMQP.Expires
 }
 
-// EffectiveArguments returns the arguments of a declared queue, after those of its policy, which override them.
+// EffectiveArguments returns the arguments of a declared queue, after those of its policy and settings, which override them.
 func (q *Queue) EffectiveArguments() content.Table {
-	if len(q.Policy) == 0 {
+	if len(q.Policy)+len(q.AMQP.Settings) == 0 {
 		return q.AMQP.Arguments
 	}
-	return slices.Concat(q.Policy, q.AMQP.Arguments)
+	return slices.Concat(q.Policy, q.AMQP.Settings, q.AMQP.Arguments)
 }
 
 // AccessQueue returns a queue, or RabbitMQ's error if it is missing or exclusive to another connection.

@@ -31,6 +31,9 @@ type Topology struct {
 	direct     *btree.Map[string, *Binding] // the subset of byQueue whose topic is at_most_once
 	byToTopic  *btree.Map[string, *Binding] // destination exchange, 0, row key
 	alternates *btree.Map[string, string]   // alternate, 0, topic → topic; without exchanges, whose alternate may be missing
+
+	policies    *btree.Map[string, *Policy]
+	policyScans *btree.Map[string, PolicyScan]
 }
 
 // NamedGroup is a group with its own name and that of its queue.
@@ -216,6 +219,7 @@ func (x *topologyIndex) clear() {
 		byNumber: newTopologyTree[uint64, string](), streamsByPrefix: newTopologyTree[string, *Stream](),
 		byQueue: newTopologyTree[string, *Binding](), direct: newTopologyTree[string, *Binding](), alternates: newTopologyTree[string, string](),
 		byToTopic: newTopologyTree[string, *Binding](), hosts: newTopologyTree[string, VirtualHost](),
+		policies: newTopologyTree[string, *Policy](), policyScans: newTopologyTree[string, PolicyScan](),
 	}
 	x.hosts.Set(vhost.Default, VirtualHost{})
 }
@@ -223,7 +227,7 @@ func (x *topologyIndex) clear() {
 // Rebuild reloads the index from the tables.
 func (x *topologyIndex) Rebuild(r state.Reader) {
 	x.clear()
-	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings, VirtualHosts)
+	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings, VirtualHosts, Policies, PolicyScans)
 }
 
 // Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
@@ -251,6 +255,10 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 		}
 	case Bindings:
 		x.changeBinding(name, value)
+	case Policies:
+		x.changePolicy(name, value)
+	case PolicyScans:
+		x.changePolicyScan(name, value)
 	case VirtualHosts:
 		if host, err := record.Decode[VirtualHost](value); value != nil && err == nil {
 			x.hosts.Set(name, host)
@@ -392,7 +400,7 @@ func (x *topologyIndex) Freeze() any {
 	x.unshared = nil
 	return &Topology{
 		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), hosts: x.hosts.Copy(),
-		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(),
+		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(), policies: x.policies.Copy(), policyScans: x.policyScans.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(), byToTopic: x.byToTopic.Copy(),
 	}
 }

@@ -43,6 +43,7 @@ type Topic struct {
 	Stamp
 	Stream   *Stream   // nil unless a JetStream client has defined it
 	Exchange *Exchange // nil unless an AMQP client has declared it
+	Policy   ExchangePolicy
 }
 
 // TopicSpec is the user's definition of a topic. Durations are in milliseconds, and 0 means none.
@@ -88,8 +89,11 @@ func (t *Topic) Fields(c *record.Codec) {
 	if c.More(t.Exchange != nil) {
 		record.Optional(c, &t.Exchange, record.Struct[Exchange])
 	}
-	if t.Exchange != nil && c.More(t.Exchange.HasArguments()) {
+	if t.Exchange != nil && c.More(t.Exchange.HasArguments() || t.Policy.Name != "") {
 		t.Exchange.ArgumentFields(c)
+	}
+	if c.More(t.Policy.Name != "") {
+		t.Policy.Fields(c)
 	}
 }
 
@@ -109,8 +113,9 @@ type Queue struct {
 	Stamp
 	AMQP *AMQPQueue // nil unless an AMQP client has declared it
 
-	Imported bool          // it was declared in RabbitMQ
-	Policy   content.Table // the arguments that RabbitMQ's policies set; the parsed fields of AMQP include them
+	Imported bool            // it was declared in RabbitMQ
+	Policy   content.Table   // the arguments that policies set; the parsed fields of AMQP include them
+	Applied  AppliedPolicies // if zero, Policy is from a migration or a backup
 }
 
 // QueueSpec is the user's definition of a queue. Durations are in milliseconds, and 0 means none.
@@ -162,9 +167,13 @@ func (q *Queue) Fields(c *record.Codec) {
 	if c.More(q.AMQP != nil) {
 		record.Optional(c, &q.AMQP, record.Struct[AMQPQueue])
 	}
-	if c.More(q.Imported) {
+	if c.More(q.Imported || q.IsConfigured()) {
 		c.Bool(&q.Imported)
 		c.Bytes((*[]byte)(&q.Policy))
+	}
+	if q.AMQP != nil && c.More(q.IsConfigured()) {
+		q.Applied.Fields(c)
+		c.Bytes((*[]byte)(&q.AMQP.Settings))
 	}
 }
 

@@ -66,7 +66,9 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.Table(Unrouted, "mq_unrouted")
 	reg.Table(StreamStates, "mq_stream_states")
 	reg.Table(VirtualHosts, "mq_vhosts")
-	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, VirtualHosts}, newTopology)
+	reg.Table(Policies, "mq_policies")
+	reg.Table(PolicyScans, "mq_policy_scans")
+	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, VirtualHosts, Policies, PolicyScans}, newTopology)
 	reg.Current(Index) // requests read it without a view
 
 	reg.Handle(KindSetTopic, "mq_set_topic", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p SetTopic) ([]byte, error) {

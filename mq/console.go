@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
@@ -20,10 +21,9 @@ import (
 // because there may be thousands per second.
 func (s *Service) Subjects() []console.Subject {
 	return []console.Subject{{
-		Kind: "messages",
-		Needs: func(string) []auth.Demand {
-			return append(api.ListTopics.Needs(&api.ListTopicsRequest{}), api.ListQueues.Needs(&api.ListQueuesRequest{})...)
-		},
+		Kind:        "messages",
+		Needs:       func(string) []auth.Demand { return toListTopology(vhost.Default) },
+		ChangeNeeds: toSeeChange,
 		Events: func(name string) (console.Events, error) {
 			if name != "" {
 				return console.Events{}, errs.Invalid("of", "messages:"+name, "messages, without a name")
@@ -31,6 +31,26 @@ func (s *Service) Subjects() []console.Subject {
 			return console.Events{Filter: watch.Filter{Topic: topology.TopicTopology}, Change: describeTopologyChange}, nil
 		},
 	}}
+}
+
+// toSeeChange returns what a reader needs, beyond the default virtual host, for a name from describeTopologyChange.
+func toSeeChange(changed string) []auth.Demand {
+	kind, name, _ := strings.Cut(changed, " ")
+	switch kind {
+	case "vhost":
+		return []auth.Demand{api.OnVirtualHost(auth.Read, name)}
+	case "group", "webhook":
+		name, _, _ = strings.Cut(name, "/")
+		name, _ = url.PathUnescape(name)
+	}
+	if host := vhost.Of(name); host != vhost.Default {
+		return toListTopology(host)
+	}
+	return nil
+}
+
+func toListTopology(host string) []auth.Demand {
+	return append(api.ListTopics.Needs(&api.ListTopicsRequest{VirtualHost: host}), api.ListQueues.Needs(&api.ListQueuesRequest{VirtualHost: host})...)
 }
 
 func describeTopologyChange(e *watch.Event) (console.NamedChange, bool) {

@@ -28,6 +28,8 @@ import (
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/access/credentials"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/lease"
@@ -78,6 +80,8 @@ type Deps struct {
 	NativeClients func(fn func(p auth.Principal, since time.Time))
 	// Auth checks the permissions that depend on the state. Nil allows everything.
 	Auth auth.Authorizer
+	// Passwords hashes those of RabbitMQ's users. It is nil if the state has no users and roles.
+	Passwords *credentials.Passwords
 }
 
 // node is what every part of the service needs of the node that it runs on.
@@ -93,7 +97,9 @@ type Service struct {
 	node
 	peers Peers
 	auth  auth.Authorizer
-	cfg   atomic.Pointer[Config]
+
+	accounts *rabbitmq.Accounts // nil without Deps.Passwords
+	cfg      atomic.Pointer[Config]
 
 	amqpAddr      func() net.Addr
 	amqpConsumers func(func(queue, tag string, client api.ConsumerClient))
@@ -129,6 +135,10 @@ func New(d Deps, cfg Config) (*Service, error) {
 	n := node{replica: d.Replica, events: d.Events, clock: cmp.Or(d.Clock, clock.System()), log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
 	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
 	s.auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
+	if d.Passwords != nil {
+		checkHost := func(host string) error { return s.topology().CheckVirtualHost(host) }
+		s.accounts = &rabbitmq.Accounts{Replica: d.Replica, Auth: s.auth, Passwords: d.Passwords, CheckHost: checkHost}
+	}
 	s.cfg.Store(&cfg)
 	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}

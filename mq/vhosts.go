@@ -10,10 +10,13 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/topology"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -25,11 +28,29 @@ func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostReq
 		return nil, err
 	}
 	set := &amqptable.SetVirtualHost{Name: req.VirtualHost, Spec: topology.VirtualHostSpec(req.VirtualHostSpec), IfRevision: req.IfRevision}
-	host, _, err := replica.SubmitFor[topology.VirtualHost](ctx, s.replica, amqptable.KindSetVirtualHost, set)
+	host, err := s.changeVirtualHost(ctx, req.VirtualHost, s.accounts.GrantToCreator, amqptable.KindSetVirtualHost, set)
 	if err != nil {
 		return nil, err
 	}
 	return toAPIVirtualHost(req.VirtualHost, &host), nil
+}
+
+// Accounts returns RabbitMQ's users and their permissions in the virtual hosts.
+func (s *Service) Accounts() *rabbitmq.Accounts { return s.accounts }
+
+// changeVirtualHost applies a command together with the change of permissions that goes with it.
+func (s *Service) changeVirtualHost(
+	ctx context.Context, name string, changeAccounts func(context.Context, string) error, kind command.Kind, payload record.Fields,
+) (host topology.VirtualHost, err error) {
+	steps := []func(context.Context) error{func(ctx context.Context) (err error) {
+		host, _, err = replica.SubmitFor[topology.VirtualHost](ctx, s.replica, kind, payload)
+		return err
+	}}
+	if s.accounts != nil {
+		steps = append(steps, func(ctx context.Context) error { return changeAccounts(ctx, name) })
+	}
+	err = replica.Atomically(ctx, s.replica, steps...)
+	return host, err
 }
 
 func checkVirtualHost(req *api.SetVirtualHostRequest) error {
@@ -88,7 +109,7 @@ func (s *Service) DeleteVirtualHost(ctx context.Context, req *api.DeleteVirtualH
 	changes := watch.Follow(s.events, watch.Filter{Topic: topology.TopicVirtualHosts}, 0)
 	defer changes.Close()
 
-	marked, _, err := replica.SubmitFor[topology.VirtualHost](ctx, s.replica,
+	marked, err := s.changeVirtualHost(ctx, req.VirtualHost, s.accounts.WithdrawHost,
 		amqptable.KindDeleteVirtualHost, &topology.Named{Name: req.VirtualHost, IfRevision: req.IfRevision})
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ var mqService = service{
 	start: func(_ context.Context, n *node) (running, error) {
 		s, err := mq.New(mq.Deps{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing,
-			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Peers: n.cluster, Auth: n.auth,
+			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics, Peers: n.cluster, Auth: n.auth, Passwords: n.access.Passwords(),
 			AMQPAddr:      func() net.Addr { return n.catalog.addr(compAMQP) },
 			AMQPConsumers: mqWiring{n}.amqpConsumers, NativeClients: n.clientPort.Clients,
 		}, n.cfg.MQ)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"nekoq/internal/vhost"
 	"nekoq/services/auth"
 	"nekoq/services/operation"
 )
@@ -18,7 +19,7 @@ var (
 			needs := onQueue(auth.Admin, r.Queue)
 			if r.AMQP != nil && bytes.Contains(slices.Concat(r.AMQP.Policy, r.AMQP.Arguments), []byte("x-dead-letter-exchange")) {
 				for _, kind := range []string{"topic", "queue"} {
-					needs = append(needs, auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: kind}.StartingWith("")})
+					needs = append(needs, auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: kind}.StartingWith(vhost.Sibling(r.Queue, ""))})
 				}
 			}
 			return needs

@@ -37,6 +37,8 @@ var writesTwice = map[string]string{
 
 	// Everything is checked first, and an error says what was done.
 	"mq/amqp.connection.purgeQueue":                     inParts,
+	"services/access/rabbitmq.plan.submit":              inParts,
+	"services/access/rabbitmq.Accounts.change":          inParts,
 	"mq.Service.Seek":                                   inParts,
 	"mq.Service.commitParts":                            inParts,
 	"mq.Service.moveDeadByID":                           inParts,

@@ -2,6 +2,7 @@ package management
 
 import (
 	"nekoq/mq/api"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 )
 
@@ -9,15 +10,15 @@ import (
 type tag string
 
 const (
-	management    tag = "management"
-	policymaker   tag = "policymaker"
-	monitoring    tag = "monitoring"
-	administrator tag = "administrator"
+	management    tag = rabbitmq.Management
+	policymaker   tag = rabbitmq.Policymaker
+	monitoring    tag = rabbitmq.Monitoring
+	administrator tag = rabbitmq.Administrator
 )
 
 // demand returns the permission that a tag stands for.
 func (t tag) demand() auth.Demand {
-	return auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "management", Name: string(t)}}
+	return rabbitmq.OnTag(string(t))
 }
 
 // authorize checks the route's tag, and the caller's access to the path's virtual host.

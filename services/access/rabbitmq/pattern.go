@@ -1,11 +1,15 @@
-package accounts
+package rabbitmq
 
 import (
+	"errors"
 	"regexp/syntax"
+	"slices"
 	"strings"
 	"unicode"
 
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rulewriter"
+	"nekoq/services/errs"
 )
 
 // Limits of a permission's regular expression, and of its expansion.
@@ -15,6 +19,9 @@ const (
 	maxClassSize    = 64
 	maxExpandBytes  = 16 << 20
 )
+
+// patternSyntax leaves out classes such as \pL, which take kilobytes each and have no equivalent anyway.
+const patternSyntax = syntax.Perl &^ syntax.UnicodeGroups
 
 // An alternative is a string with one rune for each byte of a name, and with these marks.
 const (
@@ -26,7 +33,7 @@ const (
 
 // namesMatching returns the names and prefixes that a RabbitMQ permission matches. If exact is false,
 // it matches other names too. Names are not empty, and RabbitMQ strips their line breaks.
-func namesMatching(expression string) (n names, exact bool) {
+func namesMatching(expression string) (n rulewriter.Names, exact bool) {
 	if expression == "" || len(expression) > maxPatternBytes {
 		return nil, expression == ""
 	}
@@ -36,7 +43,7 @@ func namesMatching(expression string) (n names, exact bool) {
 	for _, b := range []byte(expression) {
 		bytewise = append(bytewise, rune(b))
 	}
-	re, err := syntax.Parse(string(bytewise), syntax.Perl)
+	re, err := syntax.Parse(string(bytewise), patternSyntax)
 	if err != nil {
 		return nil, false
 	}
@@ -47,7 +54,7 @@ func namesMatching(expression string) (n names, exact bool) {
 		spans = append(spans, e.namesOf(alternative)...)
 	}
 	n = policy.Merge(spans)
-	return n, !e.lossy || n.isAll()
+	return n, !e.lossy || n.IsAll()
 }
 
 // expander turns a regular expression into a list of alternatives.
@@ -161,7 +168,7 @@ func (e *expander) product(heads, tails []string) (out []string) {
 }
 
 // namesOf returns the names that one alternative matches from their first byte on.
-func (e *expander) namesOf(alternative string) names {
+func (e *expander) namesOf(alternative string) rulewriter.Names {
 	text := strings.TrimRight(strings.TrimLeft(alternative, markBegin), markEnd)
 	if !strings.HasPrefix(alternative, markBegin) {
 		text = markAny + text
@@ -189,12 +196,45 @@ func (e *expander) namesOf(alternative string) names {
 		}
 	}
 
-	span := pattern{string(name), isPrefix}.span()
+	span := policy.NameSpan(string(name))
+	if isPrefix {
+		span = policy.PrefixSpan(string(name))
+	}
 	if len(name) == 0 && !isPrefix {
 		return nil
 	}
 	if len(name) > 0 && needsMore {
 		span.From += "\x00"
 	}
-	return names{span}
+	return rulewriter.Names{span}
+}
+
+func totalLen(list []string) (n int) {
+	for _, s := range list {
+		n += len(s)
+	}
+	return n
+}
+
+// checkPatterns rejects the expressions that RabbitMQ cannot compile either, and oversized ones.
+func (g *Grant) checkPatterns() error {
+	var expressions []string
+	if p := g.Permission; p != nil {
+		expressions = []string{p.Configure, p.Write, p.Read}
+	}
+	for _, t := range g.Topics {
+		expressions = append(expressions, t.Write, t.Read)
+	}
+
+	malformed := []syntax.ErrorCode{syntax.ErrMissingBracket, syntax.ErrMissingParen, syntax.ErrUnexpectedParen, syntax.ErrMissingRepeatArgument, syntax.ErrTrailingBackslash}
+	for _, expression := range expressions {
+		if len(expression) > maxPatternBytes {
+			return errs.New(errs.InvalidArgument, "a pattern has %d bytes, and the limit is %d; use prefixes", len(expression), maxPatternBytes)
+		}
+		_, err := syntax.Parse(expression, patternSyntax)
+		if e, ok := errors.AsType[*syntax.Error](err); ok && slices.Contains(malformed, e.Code) {
+			return errs.New(errs.InvalidArgument, "the pattern %.200q is not a regular expression: %s; .* matches all names", expression, e.Code)
+		}
+	}
+	return nil
 }

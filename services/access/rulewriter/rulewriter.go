@@ -1,4 +1,5 @@
-package accounts
+// Package rulewriter writes the rules for sets of names, which come from the permissions of another system.
+package rulewriter
 
 import (
 	"fmt"
@@ -9,21 +10,23 @@ import (
 	"nekoq/services/access/policy"
 )
 
-// names is a set of names, as sorted spans that neither touch nor overlap.
-type names []policy.Span
+// Names is a set of names, as sorted spans that neither touch nor overlap.
+type Names []policy.Span
 
-var allNames = names{{}}
+// All has every name.
+var All = Names{{}}
 
-func oneName(name string) names { return names{policy.NameSpan(name)} }
+// One returns the set with a single name.
+func One(name string) Names { return Names{policy.NameSpan(name)} }
 
-func (n names) or(other names) names      { return policy.Merge(slices.Concat(n, other)) }
-func (n names) and(other names) names     { return policy.Intersect(n, other) }
-func (n names) without(other names) names { return policy.Subtract(n, other) }
-func (n names) has(name string) bool      { return len(n.and(oneName(name))) > 0 }
-func (n names) isAll() bool               { return slices.Equal(n, allNames) }
+func (n Names) Or(other Names) Names      { return policy.Merge(slices.Concat(n, other)) }
+func (n Names) And(other Names) Names     { return policy.Intersect(n, other) }
+func (n Names) Without(other Names) Names { return policy.Subtract(n, other) }
+func (n Names) Has(name string) bool      { return len(n.And(One(name))) > 0 }
+func (n Names) IsAll() bool               { return slices.Equal(n, All) }
 
-// below returns the names with a prefix before each.
-func (n names) below(prefix string) (out names) {
+// Below returns the names with a prefix before each.
+func (n Names) Below(prefix string) (out Names) {
 	for _, s := range n {
 		end := prefix + s.To
 		if s.To == "" {
@@ -34,33 +37,41 @@ func (n names) below(prefix string) (out names) {
 	return out
 }
 
-// ruleList writes the rules of one account.
-type ruleList struct {
-	subject
-	via   string // the listeners of the following rules
-	lines []string
-	err   error // a deny rule is missing, so the others must not be used
+// Report takes what a translation changes, and what it leaves out.
+type Report interface {
+	Change(reason string, args ...any)
+	Leave(reason string, args ...any)
 }
 
-func (l *ruleList) allow(actions, kind string, n names) {
+// List writes the rules of one account.
+type List struct {
+	Report
+	Via   string // the listeners of the following rules
+	Lines []string
+	Err   error // a deny rule is missing, so the others must not be used
+}
+
+// Allow appends allow rules, and reports the names that none can express.
+func (l *List) Allow(actions, kind string, n Names) {
 	for _, s := range l.add("allow "+actions, kind, n) {
-		l.leave("%s on the %s names %.200q, which no rule can express", actions, kind, s)
+		l.Leave("%s on the %s names %.200q, which no rule can express", actions, kind, s)
 	}
 }
 
-func (l *ruleList) deny(actions, kind string, n names) {
+// Deny appends deny rules, or sets Err.
+func (l *List) Deny(actions, kind string, n Names) {
 	if missing := l.add("deny "+actions, kind, n); len(missing) > 0 {
-		l.err = fmt.Errorf("no rule can deny %s on the %s names %.200q; simplify its permissions", actions, kind, missing[0])
+		l.Err = fmt.Errorf("no rule can deny %s on the %s names %.200q; simplify its permissions", actions, kind, missing[0])
 	}
 }
 
 // add appends the rules for a set of names, and returns the part that the syntax cannot express.
-func (l *ruleList) add(effect, kind string, n names) (missing names) {
+func (l *List) add(effect, kind string, n Names) (missing Names) {
 	for _, s := range n {
 		if line, ok := l.format(effect, kind, s); ok {
-			l.lines = append(l.lines, line)
+			l.Lines = append(l.Lines, line)
 		} else if at := splitPoint(s); at > s.From && (s.To == "" || at < s.To) {
-			missing = append(missing, l.add(effect, kind, names{{From: s.From, To: at}, {From: at, To: s.To}})...)
+			missing = append(missing, l.add(effect, kind, Names{{From: s.From, To: at}, {From: at, To: s.To}})...)
 		} else {
 			missing = append(missing, s)
 		}
@@ -79,18 +90,24 @@ func splitPoint(s policy.Span) string {
 	return "\xff" // the rest of an open range is a prefix
 }
 
-var nameEscapes = strings.NewReplacer("%", "%25", "*", "%2A", "..", "%2E%2E")
+var (
+	nameEscapes = strings.NewReplacer("%", "%25", "*", "%2A", "..", "%2E%2E")
+	hostEscapes = strings.NewReplacer("*", "%2A", "..", "%2E%2E")
+)
 
 // format returns a rule for exactly the names of s. The parser decides which spelling is right, so that no
 // name from a source can turn into syntax.
-func (l *ruleList) format(effect, kind string, s policy.Span) (string, bool) {
+func (l *List) format(effect, kind string, s policy.Span) (string, bool) {
 	escaped := nameEscapes.Replace(s.From)
+	if host, name, _ := strings.Cut(s.From, "/"); kind == "vhost" {
+		escaped = hostEscapes.Replace(host) + "/" + nameEscapes.Replace(name)
+	}
 	for _, text := range []string{s.String(), escaped, escaped + "*", s.From + ".." + s.To} {
 		if quoted := strconv.Quote(text); quoted != `"`+text+`"` || strings.Contains(text, " ") {
 			text = quoted
 		}
 
-		line := effect + " " + kind + "/" + text + " via " + l.via
+		line := effect + " " + kind + "/" + text + " via " + l.Via
 		if rule, err := policy.Parse("rule", line); err == nil && rule.Names == s {
 			return line, true
 		}

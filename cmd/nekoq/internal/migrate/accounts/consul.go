@@ -15,6 +15,7 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rulewriter"
 	"nekoq/services/auth"
 )
 
@@ -90,7 +91,7 @@ func FromConsul(acl ConsulACL) *Set {
 	if !acl.Enabled {
 		return s
 	}
-	subject{s, "ACL policy", ""}.change("each token gets one role with its access to keys, sessions and services, on the Consul listener; " +
+	subject{s, "ACL policy", ""}.Change("each token gets one role with its access to keys, sessions and services, on the Consul listener; " +
 		"no token administers NekoQ")
 
 	t := consulTranslator{ConsulACL: acl, policies: map[string]parsedPolicy{}, roles: map[string]*ConsulGrants{}}
@@ -104,7 +105,7 @@ func FromConsul(acl ConsulACL) *Set {
 	for i := range acl.Tokens {
 		about := subject{s, "token", acl.Tokens[i].AccessorID}
 		if err := t.addToken(about, &acl.Tokens[i]); err != nil {
-			about.leave("%v", err)
+			about.Leave("%v", err)
 		}
 	}
 	return s
@@ -151,19 +152,19 @@ func (t *consulTranslator) addToken(about subject, token *ConsulToken) error {
 	}
 
 	byKind := t.merge(all)
-	rules := &ruleList{subject: about, via: "consul"}
+	rules := &rulewriter.List{Report: about, Via: "consul"}
 	t.allowKeys(rules, byKind["key"])
 	allowSessions(rules, byKind["session"])
 	if token.AccessorID == anonymousTokenID {
-		rules.via = "consul,dns"
+		rules.Via = "consul,dns"
 	}
 	allowServices(rules, byKind["service"], byKind["node"])
 
 	switch {
-	case token.AccessorID == anonymousTokenID && len(rules.lines) == 0:
+	case token.AccessorID == anonymousTokenID && len(rules.Lines) == 0:
 		return nil
 	case token.AccessorID == anonymousTokenID:
-		about.change("it becomes the user anonymous, so Consul and DNS clients without a token have its access")
+		about.Change("it becomes the user anonymous, so Consul and DNS clients without a token have its access")
 		return about.set.addWithRole(api.ImportedUser{Name: auth.Anonymous}, "consul:"+auth.Anonymous, rules)
 	case !accessorID.MatchString(token.AccessorID):
 		return errors.New("it has no valid accessor ID; wait until Consul has upgraded its legacy tokens")
@@ -229,7 +230,7 @@ func (t *consulTranslator) identityRules(about subject, g *ConsulGrants) (rules 
 		case template == "builtin/dns":
 			rules = append(rules, readServices, readNodes)
 		default:
-			about.leave("the templated policy %.200q; replace it with an ordinary policy", template)
+			about.Leave("the templated policy %.200q; replace it with an ordinary policy", template)
 			if t.DefaultPolicy == "allow" { // its read rules would override the default
 				rules = append(rules, onEverything(levelRead)...)
 			}
@@ -265,24 +266,24 @@ func (t *consulTranslator) merge(rules []consulRule) map[string]consulRules {
 	return byKind
 }
 
-func (t *consulTranslator) allowKeys(rules *ruleList, keys consulRules) {
+func (t *consulTranslator) allowKeys(rules *rulewriter.List, keys consulRules) {
 	read, write := keys.allowed(levelRead), keys.allowed(levelWrite)
 	if t.KeyListPolicy {
-		if hidden := read.without(listable(keys)); len(hidden) > 0 {
-			rules.leave("read without list on keys such as %.200q, because read includes list in NekoQ; grant list", hidden[0])
-			read = read.without(hidden)
+		if hidden := read.Without(listable(keys)); len(hidden) > 0 {
+			rules.Leave("read without list on keys such as %.200q, because read includes list in NekoQ; grant list", hidden[0])
+			read = read.Without(hidden)
 		}
 	}
 
-	rules.allow("read", "key", read.without(write))
-	rules.allow("read,write", "key", write)
-	if others := (names{policy.PrefixSpan(consulkv.AreaPrefix)}); len(read.and(others)) > 0 {
-		rules.deny("*", "key", others)
+	rules.Allow("read", "key", read.Without(write))
+	rules.Allow("read,write", "key", write)
+	if others := (rulewriter.Names{policy.PrefixSpan(consulkv.AreaPrefix)}); len(read.And(others)) > 0 {
+		rules.Deny("*", "key", others)
 	}
 }
 
 // listable returns the keys whose names are no secret: a list of some prefix shows them, or a rule names them.
-func listable(keys consulRules) names {
+func listable(keys consulRules) rulewriter.Names {
 	var spans []policy.Span
 	for p, l := range keys {
 		if l.allows(levelList) {
@@ -295,45 +296,45 @@ func listable(keys consulRules) names {
 }
 
 // allowSessions grants only what the token may do on every node, because leases belong to none.
-func allowSessions(rules *ruleList, sessions consulRules) {
+func allowSessions(rules *rulewriter.List, sessions consulRules) {
 	read, write := sessions.allowed(levelRead), sessions.allowed(levelWrite)
 	switch {
-	case write.isAll():
-		rules.allow("read,write", "lease", allNames)
-	case read.isAll():
-		rules.allow("read", "lease", allNames)
+	case write.IsAll():
+		rules.Allow("read,write", "lease", rulewriter.All)
+	case read.IsAll():
+		rules.Allow("read", "lease", rulewriter.All)
 	}
 
-	if len(write) > 0 && !write.isAll() || len(read) > 0 && !read.isAll() {
-		rules.leave(`its access to the sessions of only some nodes; grant session_prefix ""`)
+	if len(write) > 0 && !write.IsAll() || len(read) > 0 && !read.IsAll() {
+		rules.Leave(`its access to the sessions of only some nodes; grant session_prefix ""`)
 	}
 }
 
-func allowServices(rules *ruleList, services, nodes consulRules) {
+func allowServices(rules *rulewriter.List, services, nodes consulRules) {
 	folded := services.folded()
 	if !maps.Equal(folded, services) {
-		rules.change("its rules for services ignore case, as service names do in NekoQ")
+		rules.Change("its rules for services ignore case, as service names do in NekoQ")
 	}
 
-	catalog := oneName(nodesService)
-	read, write := folded.allowed(levelRead).without(catalog), folded.allowed(levelWrite).without(catalog)
-	if writableNodes := nodes.allowed(levelWrite); writableNodes.isAll() {
-		write = write.or(catalog)
+	catalog := rulewriter.One(nodesService)
+	read, write := folded.allowed(levelRead).Without(catalog), folded.allowed(levelWrite).Without(catalog)
+	if writableNodes := nodes.allowed(levelWrite); writableNodes.IsAll() {
+		write = write.Or(catalog)
 	} else if len(writableNodes) > 0 {
-		rules.change(`it cannot register or deregister nodes in the catalog, which needs write on node_prefix ""`)
+		rules.Change(`it cannot register or deregister nodes in the catalog, which needs write on node_prefix ""`)
 	}
 
 	// Consul hides the instances on nodes that the token may not read.
-	if nodes.allowed(levelRead).isAll() {
-		read = read.or(catalog)
-	} else if len(read.without(write)) > 0 {
-		rules.change(`it sees only the services that it may write, because it lacks read on node_prefix ""`)
+	if nodes.allowed(levelRead).IsAll() {
+		read = read.Or(catalog)
+	} else if len(read.Without(write)) > 0 {
+		rules.Change(`it sees only the services that it may write, because it lacks read on node_prefix ""`)
 		read = write
 	}
 
-	rules.allow("read", "service", read.without(write).below(defaultArea))
-	rules.allow("read,write", "service", write.below(defaultArea))
+	rules.Allow("read", "service", read.Without(write).Below(defaultArea))
+	rules.Allow("read,write", "service", write.Below(defaultArea))
 	if len(read) > 0 { // all other areas would inherit these rules
-		rules.deny("*", "service", allNames.without(allNames.below(defaultArea)))
+		rules.Deny("*", "service", rulewriter.All.Without(rulewriter.All.Below(defaultArea)))
 	}
 }

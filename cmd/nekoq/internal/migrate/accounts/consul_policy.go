@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl"
 
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rulewriter"
 )
 
 // Limits of a Consul policy. Counting all brackets bounds the depth of the recursive parser.
@@ -65,7 +66,7 @@ func (r consulRules) levelOf(name string) level {
 
 // allowed returns the names with at least the given level. The level can change only where a rule's span
 // begins or ends, so one name decides for everything up to the next such bound.
-func (r consulRules) allowed(need level) names {
+func (r consulRules) allowed(need level) rulewriter.Names {
 	var bounds []string
 	for p := range r {
 		bounds = append(bounds, p.span().From, p.span().To)

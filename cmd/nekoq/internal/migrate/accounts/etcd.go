@@ -39,7 +39,7 @@ func (s *Set) addEtcdRole(r *authpb.Role) {
 		switch {
 		case uint32(p.PermType) > uint32(accesstable.ReadWrite): // etcd stores any type, and ignores unknown ones
 		case size > api.MaxImportKeyBytes:
-			about.leave("the permission on %.200q has a bound of %d bytes, and the limit is %d", p.Key, size, api.MaxImportKeyBytes)
+			about.Leave("the permission on %.200q has a bound of %d bytes, and the limit is %d", p.Key, size, api.MaxImportKeyBytes)
 		case last < 0 || !bytes.Equal(role.Ranges[last].Key, p.Key) || !bytes.Equal(role.Ranges[last].End, p.RangeEnd):
 			role.Ranges = append(role.Ranges, api.ImportedRange{Type: uint8(p.PermType), Key: p.Key, End: p.RangeEnd})
 		case role.Ranges[last].Type != uint8(p.PermType): // etcd can hold a range twice, and applies both
@@ -48,7 +48,7 @@ func (s *Set) addEtcdRole(r *authpb.Role) {
 	}
 
 	if err := checkRole(&role); err != nil {
-		about.leave("%v", err)
+		about.Leave("%v", err)
 		return
 	}
 	s.roles = append(s.roles, role)
@@ -62,15 +62,15 @@ func (s *Set) addEtcdUser(u *authpb.User) {
 
 	about := subject{s, "user", user.Name}
 	if err := checkUser(&user); err != nil {
-		about.leave("%v", err)
+		about.Leave("%v", err)
 		return
 	}
 	s.users = append(s.users, user)
 
 	if len(user.Hash) == 0 {
-		about.change(`it has no password, so NekoQ must trust its certificate and have tls.client_name = "cn"`)
+		about.Change(`it has no password, so NekoQ must trust its certificate and have tls.client_name = "cn"`)
 	}
 	if user.Name != accesstable.Root && slices.Contains(user.Roles, accesstable.Root) {
-		about.change("it may use all keys, but not administer NekoQ; for compaction, snapshots or users, add it to a group with the role root")
+		about.Change("it may use all keys, but not administer NekoQ; for compaction, snapshots or users, add it to a group with the role root")
 	}
 }

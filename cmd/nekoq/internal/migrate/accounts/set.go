@@ -16,6 +16,7 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rulewriter"
 	"nekoq/services/auth"
 )
 
@@ -41,20 +42,20 @@ type subject struct {
 	kind, name string
 }
 
-func (s subject) change(reason string, args ...any) {
+func (s subject) Change(reason string, args ...any) {
 	s.set.changed = append(s.set.changed, migrate.Finding{Kind: s.kind, Name: s.name, Reason: fmt.Sprintf(reason, args...)})
 }
 
-func (s subject) leave(reason string, args ...any) {
+func (s subject) Leave(reason string, args ...any) {
 	s.set.left = append(s.set.left, migrate.Finding{Kind: s.kind, Name: s.name, Reason: fmt.Sprintf(reason, args...)})
 }
 
 // addWithRole adds a user and a role of its own with the given rules, or neither.
-func (s *Set) addWithRole(user api.ImportedUser, roleName string, rules *ruleList) error {
-	if rules.err != nil {
-		return rules.err
+func (s *Set) addWithRole(user api.ImportedUser, roleName string, rules *rulewriter.List) error {
+	if rules.Err != nil {
+		return rules.Err
 	}
-	role := api.ImportedRole{Name: roleName, Rules: rules.lines}
+	role := api.ImportedRole{Name: roleName, Rules: rules.Lines}
 	if err := checkRole(&role); err != nil {
 		return err
 	}
@@ -98,6 +99,9 @@ func userBytes(u *api.ImportedUser) int { return len(u.Name) + totalLen(u.Roles)
 
 func roleBytes(r *api.ImportedRole) int {
 	n := len(r.Name) + totalLen(r.Rules)
+	if r.Grant != nil {
+		n += len(r.Grant.Patterns)
+	}
 	for _, keys := range r.Ranges {
 		n += len(keys.Key) + len(keys.End)
 	}
@@ -119,7 +123,7 @@ func (s *Set) beside(stored *api.AccountDigests, system string) *Set {
 	granted := map[string]bool{}
 	for _, u := range s.users {
 		if u.Name == accesstable.Root || isTaken(stored.Users, u.Name) {
-			subject{out, "user", u.Name}.change("NekoQ keeps its own user of this name, with its password and roles, so the source's password does not move")
+			subject{out, "user", u.Name}.Change("NekoQ keeps its own user of this name, with its password and roles, so the source's password does not move")
 			continue
 		}
 		out.users = append(out.users, u)
@@ -151,11 +155,11 @@ func (s *Set) renameRoles(stored map[string]string, prefix string) {
 			r.Name = prefix + r.Name
 		}
 		if err := checkName(r.Name); err != nil {
-			old.leave("its name is taken, and too long for a prefix; rename it")
+			old.Leave("its name is taken, and too long for a prefix; rename it")
 			continue
 		}
 		if r.Name != old.name {
-			old.change("NekoQ keeps its own role of this name; the copy is named %q", r.Name)
+			old.Change("NekoQ keeps its own role of this name; the copy is named %q", r.Name)
 		}
 		used[r.Name], newNames[old.name], roles = true, r.Name, append(roles, r)
 	}

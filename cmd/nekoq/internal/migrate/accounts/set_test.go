@@ -12,6 +12,7 @@ import (
 
 	"nekoq/services/access/api"
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rulewriter"
 	"nekoq/services/auth"
 )
 
@@ -47,20 +48,23 @@ func allTexts(n int, parts ...string) []string {
 func TestNamesNeverBecomeSyntax(t *testing.T) {
 	name := text(4, "a", "A", ".", "*", `"`, " via http", "%2A", "\\", "\n", "\u00a0", "\x00", "\xff")
 	rapid.Check(t, func(t *rapid.T) {
-		var want names
+		var want rulewriter.Names
 		for range 3 {
-			want = want.or(names{pattern{name.Draw(t, "name"), rapid.Bool().Draw(t, "prefix")}.span()})
+			want = want.Or(rulewriter.Names{pattern{name.Draw(t, "name"), rapid.Bool().Draw(t, "prefix")}.span()})
 		}
 		if rapid.Bool().Draw(t, "inverse") {
-			want = allNames.without(want)
+			want = rulewriter.All.Without(want)
 		}
 
-		for _, kind := range []string{"key", "queue", "service"} {
-			list := ruleList{via: "amqp"}
-			missing := list.add("allow read", kind, want)
-			rules, err := policy.ParseAll("rules", list.lines)
+		for _, kind := range []string{"key", "queue", "service", "vhost"} {
+			s := &Set{}
+			list := rulewriter.List{Report: subject{set: s}, Via: "amqp"}
+			list.Allow("read", kind, want)
+			rules, err := policy.ParseAll("rules", list.Lines)
 			require.NoError(t, err)
-			require.Equal(t, want.without(missing), names(policy.NewSet(rules).Spans(auth.Read, kind, "amqp")))
+			got := rulewriter.Names(policy.NewSet(rules).Spans(auth.Read, kind, "amqp"))
+			require.Empty(t, got.Without(want))
+			require.Equal(t, len(want.Without(got)) > 0, len(s.left) > 0)
 			require.Empty(t, policy.NewSet(rules).Spans(auth.Read, kind, "http"))
 		}
 	})

@@ -1,0 +1,215 @@
+package rabbitmq
+
+import (
+	"context"
+	"slices"
+
+	"nekoq/services/access/accesstable"
+	"nekoq/services/access/credentials"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// maxAttempts limits how often a change is planned while users or roles keep changing.
+const maxAttempts = 50
+
+// Accounts reads and changes the accounts, for a caller with the tag administrator or with the permission
+// on all of NekoQ's users.
+type Accounts struct {
+	Replica   replica.Replica
+	Auth      auth.Authorizer
+	Passwords *credentials.Passwords
+	// CheckHost returns an error unless a virtual host exists and is not being deleted. It may read local state.
+	CheckHost func(host string) error
+}
+
+// Result describes a change.
+type Result struct {
+	Created, Changed int // users, permissions and topic permissions
+	Warnings         []string
+	// Caller is for the rest of the request: the change has outdated its guard, and may have replaced its password.
+	Caller auth.Principal
+}
+
+func onUser(action auth.Action, name string) auth.Demand {
+	return auth.Demand{Action: action, Resource: auth.Resource{Service: "auth", Kind: "users", Name: name}}
+}
+
+func (a *Accounts) directory(ctx context.Context) (*accesstable.Directory, error) {
+	return replica.Read(ctx, a.Replica, replica.Linearizable, func(v *state.View) *accesstable.Directory {
+		return v.Frozen(accesstable.IndexName).(*accesstable.Directory)
+	})
+}
+
+// authorizedDirectory checks the caller by rules that are no older than the result.
+func (a *Accounts) authorizedDirectory(ctx context.Context, action auth.Action) (*accesstable.Directory, error) {
+	d, err := a.directory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return d, auth.AskAny(ctx, a.Auth, []auth.Demand{OnTag(Administrator), onUser(action, "")})
+}
+
+// List returns RabbitMQ's users without their passwords, and NekoQ's own users that have tags or permissions.
+func (a *Accounts) List(ctx context.Context) (*Definitions, error) {
+	d, err := a.authorizedDirectory(ctx, auth.Read)
+	if err != nil {
+		return nil, err
+	}
+
+	out := &Definitions{Users: []User{}, Permissions: []Permission{}, TopicPermissions: []TopicPermission{}}
+	for _, name := range d.UserNames() {
+		u, _ := d.User(name)
+		tags, roles := u.CurrentTags(), hostRoles(d, u)
+		if isFromRabbitMQ(u.Origin) || len(tags)+len(roles) > 0 {
+			out.Users = append(out.Users, User{Name: name, Tags: tags})
+		}
+		for _, role := range roles {
+			g := decodeGrant(role.Grant)
+			if g.Permission != nil {
+				out.Permissions = append(out.Permissions, *g.Permission)
+			}
+			out.TopicPermissions = append(out.TopicPermissions, g.Topics...)
+		}
+	}
+	return out, nil
+}
+
+// CallerTags returns the caller's own tags, or else the highest that its permissions amount to.
+func (a *Accounts) CallerTags(ctx context.Context) Tags {
+	d := a.Replica.Current(accesstable.IndexName).(*accesstable.Directory)
+	if u, ok := d.User(auth.FromContext(ctx).Name); ok && len(u.CurrentTags()) > 0 {
+		return u.CurrentTags()
+	}
+	for _, tag := range []string{Administrator, Monitoring, Policymaker, Management} {
+		if auth.May(auth.Unconfirmed(ctx), a.Auth, []auth.Demand{OnTag(tag)}) {
+			return Tags{tag}
+		}
+	}
+	return Tags{}
+}
+
+func (d *Definitions) isEmpty() bool {
+	return len(d.Users)+len(d.Permissions)+len(d.TopicPermissions) == 0
+}
+
+// Check returns what Set would, once newHosts exist. It changes nothing.
+func (a *Accounts) Check(ctx context.Context, defs *Definitions, newHosts []string) (warnings []string, err error) {
+	if defs.isEmpty() {
+		return nil, nil
+	}
+	d, err := a.authorizedDirectory(ctx, auth.Admin)
+	if err != nil {
+		return nil, err
+	}
+
+	p := &plan{Accounts: a, stored: d, newHosts: newHosts}
+	err = p.set(ctx, defs)
+	return p.Warnings, err
+}
+
+// Set creates or updates accounts. It validates all of them first, and writes only those that differ, in batches.
+func (a *Accounts) Set(ctx context.Context, defs *Definitions) (Result, error) {
+	if defs.isEmpty() {
+		return Result{Caller: auth.FromContext(ctx)}, nil
+	}
+	hashes := map[passwordChange][]byte{}
+	return a.change(ctx, func(p *plan) error {
+		p.hashes = hashes
+		return p.set(ctx, defs)
+	})
+}
+
+// DeleteUser deletes a user with its permissions.
+func (a *Accounts) DeleteUser(ctx context.Context, name string) error {
+	_, err := a.change(ctx, func(p *plan) error {
+		if _, exists := p.stored.User(name); !exists {
+			return errs.New(errs.NotFound, "user %.200q not found", name)
+		}
+		p.batch(0).DeleteUser = name
+		return p.authorize(ctx, name)
+	})
+	return err
+}
+
+// DeletePermission closes a virtual host to a user. As in RabbitMQ, the topic permissions stay.
+func (a *Accounts) DeletePermission(ctx context.Context, user, host string) error {
+	return a.withdraw(ctx, user, host, func(g *Grant) { g.Permission = nil })
+}
+
+// DeleteTopicPermissions deletes a user's topic permission on an exchange, or for "" all those in the virtual host.
+func (a *Accounts) DeleteTopicPermissions(ctx context.Context, user, host, exchange string) error {
+	return a.withdraw(ctx, user, host, func(g *Grant) {
+		g.Topics = slices.DeleteFunc(g.Topics, func(t TopicPermission) bool { return exchange == "" || t.Exchange == exchange })
+	})
+}
+
+func (a *Accounts) withdraw(ctx context.Context, user, host string, edit func(*Grant)) error {
+	_, err := a.change(ctx, func(p *plan) error {
+		role, g := p.grantOf(user, host)
+		before := *g
+		if role.Name != "" && role.Grant.Patterns == "" { // from an earlier release's migration
+			before.Permission = &Permission{}
+			*g = before
+		}
+
+		switch edit(g); {
+		case g.Permission == before.Permission && len(g.Topics) == len(before.Topics):
+			return errs.New(errs.NotFound, "user %.200q has no such permission in the virtual host %q", user, host)
+		case g.Permission == nil && len(g.Topics) == 0:
+			p.batch(0).DeleteRole = role.Name
+		default:
+			if _, err := p.putRole(role, g); err != nil {
+				return err
+			}
+		}
+		return p.authorize(ctx, user)
+	})
+	return err
+}
+
+// change plans against the current accounts, and starts again if they change before the plan is applied.
+func (a *Accounts) change(ctx context.Context, fill func(*plan) error) (Result, error) {
+	for attempt := 1; ; attempt++ {
+		d, err := a.authorizedDirectory(ctx, auth.Admin)
+		if err != nil {
+			return Result{}, err
+		}
+
+		p := &plan{Accounts: a, stored: d}
+		if err = fill(p); err == nil {
+			err = p.submit(ctx)
+		}
+		if !accesstable.Changed(err) || attempt == maxAttempts {
+			return p.Result, err
+		}
+	}
+}
+
+// GrantToCreator is a step of the command that sets a virtual host. If the host is new, the caller gets all
+// permissions there. The step always submits, so that a retry has the same steps as its first attempt.
+func (a *Accounts) GrantToCreator(ctx context.Context, host string) error {
+	d, err := a.directory(ctx)
+	if err != nil {
+		return err
+	}
+
+	p, caller := &plan{Accounts: a, stored: d}, auth.FromContext(ctx)
+	if u, exists := d.User(caller.Name); exists && d.Enabled && !u.Root && caller.Door != "internal" && a.CheckHost(host) != nil {
+		role, g := p.grantOf(u.Name, host)
+		g.Permission = &Permission{User: u.Name, VHost: host, Configure: ".*", Write: ".*", Read: ".*"}
+		if _, err := p.putRole(role, g); err != nil {
+			return err
+		}
+	}
+	_, err = replica.Submit(ctx, a.Replica, accesstable.KindRabbitChange, record.Encode(p.batch(0)))
+	return err
+}
+
+// WithdrawHost is a step of the command that deletes a virtual host. It also outdates every plan that has seen the host.
+func (a *Accounts) WithdrawHost(ctx context.Context, host string) error {
+	return replica.Step(a.Replica, accesstable.KindRabbitChange, &accesstable.RabbitChange{DeleteHost: host})(ctx)
+}

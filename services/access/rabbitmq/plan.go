@@ -1,0 +1,311 @@
+package rabbitmq
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"nekoq/internal/vhost"
+	"nekoq/services/access/accesstable"
+	"nekoq/services/access/api"
+	"nekoq/services/access/policy"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+)
+
+// Limits of one change.
+const (
+	maxEntries   = 10_000 // of each list
+	maxPasswords = 100    // in plain text, because each takes 75 ms to hash
+	maxPlanBytes = 64 << 20
+	maxWarnings  = 1000
+	batchBytes   = 64 << 10
+)
+
+// plan collects the commands that make the stored accounts equal the wanted ones.
+type plan struct {
+	*Accounts
+	Result
+	stored   *accesstable.Directory
+	newHosts []string
+	hashes   map[passwordChange][]byte // kept across attempts; nil if the plan is only checked
+
+	batches          []*accesstable.RabbitChange
+	bytes, passwords int
+}
+
+type passwordChange struct{ user, oldHash, password string }
+
+// batch returns the command for a row of the given size.
+func (p *plan) batch(size int) *accesstable.RabbitChange {
+	if len(p.batches) == 0 || (p.bytes+size)/batchBytes > p.bytes/batchBytes {
+		p.batches = append(p.batches, &accesstable.RabbitChange{})
+	}
+	p.bytes += size
+	return p.batches[len(p.batches)-1]
+}
+
+// submit applies each batch on the condition that nothing but the earlier ones has changed the accounts.
+func (p *plan) submit(ctx context.Context) error {
+	p.Caller = auth.FromContext(ctx)
+	unguarded, revision := p.Caller, p.stored.Revision
+	unguarded.Guard, unguarded.Permit = nil, nil
+
+	for _, batch := range p.batches {
+		batch.Revision, batch.Enabled = revision, p.stored.Enabled
+		if _, err := replica.Submit(replica.Continued(auth.NewContext(ctx, unguarded)), p.Replica, accesstable.KindRabbitChange, record.Encode(batch)); err != nil {
+			return err
+		}
+		revision++
+	}
+
+	if p.stored.Enabled && p.Caller.Guard != nil {
+		p.Caller.Guard = accesstable.Guard(revision)
+	}
+	p.Caller.Shown.Revision = max(p.Caller.Shown.Revision, revision)
+	return nil
+}
+
+func (p *plan) set(ctx context.Context, defs *Definitions) error {
+	if n := max(len(defs.Users), len(defs.Permissions), len(defs.TopicPermissions)); n > maxEntries {
+		return errs.New(errs.TooLarge, "there are %d users or permissions, and the limit is %d; import them in parts", n, maxEntries)
+	}
+	if !p.stored.Enabled {
+		p.Warnings = append(p.Warnings, "authentication is disabled, so passwords and permissions confine nobody; run `nekoq auth enable`")
+	}
+
+	users := map[string]bool{}
+	for _, u := range slices.Backward(defs.Users) { // the last of a name wins
+		if users[u.Name] {
+			continue
+		}
+		users[u.Name] = true
+		if err := p.setUser(ctx, &u); err != nil {
+			return p.aboutUser(u.Name).wrap(err)
+		}
+	}
+
+	for _, g := range defs.Grants() {
+		if _, exists := p.stored.User(g.User); !exists && !users[g.User] {
+			return p.aboutGrant(g).wrap(errs.New(errs.InvalidArgument, "the user does not exist; create it first"))
+		}
+		if err := cmp.Or(ctx.Err(), p.setGrant(ctx, g)); err != nil {
+			return p.aboutGrant(g).wrap(err)
+		}
+	}
+	return nil
+}
+
+func (p *plan) setUser(ctx context.Context, u *User) error {
+	if err := u.Check(p.aboutUser(u.Name)); err != nil {
+		return err
+	}
+	old, exists := p.stored.User(u.Name)
+	if !isOrdinaryName(u.Name) && (!exists || u.setsPassword()) {
+		return errs.New(errs.InvalidArgument,
+			"a name has 1 to %d bytes of UTF-8, and NekoQ reserves root, anonymous, service/…, oidc/… and nqs_…; rename it", accesstable.MaxName)
+	}
+
+	row := accesstable.RabbitUser{Name: u.Name, Tags: u.Tags}
+	if !exists {
+		old, row.Networks = &accesstable.Rights{}, u.Networks(p.aboutUser(u.Name))
+	} else if u.Tags == nil {
+		row.Tags = old.CurrentTags()
+	}
+	sameTags := exists && slices.Equal(row.Tags, old.CurrentTags())
+	if sameTags && !u.setsPassword() {
+		return nil
+	}
+
+	// The comparison of passwords comes second, because it would confirm a guess.
+	if err := p.authorize(ctx, u.Name); err != nil {
+		return err
+	}
+	if err := p.setPassword(ctx, &row, u, &old.User); err != nil || sameTags && !row.SetPassword {
+		return err
+	}
+	batch := p.batch(len(record.Encode(&row)))
+	batch.Users = append(batch.Users, row)
+	p.count(!exists)
+	return nil
+}
+
+// setPassword leaves an unchanged password alone, because a new one ends the user's connections.
+func (p *plan) setPassword(ctx context.Context, row *accesstable.RabbitUser, u *User, old *accesstable.User) (err error) {
+	switch {
+	case u.PasswordHash != "":
+		row.Hash, row.Fingerprint = u.Hash(), api.HashFingerprint(u.Hash())
+		row.SetPassword = !bytes.Equal(row.Fingerprint, old.Fingerprint)
+	case u.Password != "":
+		row.Hash, err = p.hash(ctx, passwordChange{u.Name, string(old.Hash), u.Password})
+		row.SetPassword = !bytes.Equal(row.Hash, old.Hash)
+	default:
+		row.SetPassword = u.ClearPassword && len(old.Hash) > 0
+	}
+	return err
+}
+
+// hash returns the old hash if it matches the password, and otherwise a new one.
+func (p *plan) hash(ctx context.Context, c passwordChange) (hash []byte, err error) {
+	if p.passwords++; p.passwords > maxPasswords {
+		return nil, errs.New(errs.TooLarge, "more than %d users have a password in plain text; use password_hash", maxPasswords)
+	}
+	if hash = p.hashes[c]; hash != nil || p.hashes == nil {
+		return hash, nil
+	}
+
+	hash, same := []byte(c.oldHash), false
+	if len(hash) > 0 {
+		same, _, err = p.Passwords.Verify(ctx, hash, c.password)
+	}
+	if !same && err == nil {
+		hash, err = p.Passwords.Hash(ctx, c.password)
+	}
+	p.hashes[c] = hash
+	return hash, err
+}
+
+// setGrant adds permissions to those that the user has in the host.
+func (p *plan) setGrant(ctx context.Context, add *Grant) error {
+	if add.VHost == "" || p.CheckHost(add.VHost) != nil && !slices.Contains(p.newHosts, add.VHost) {
+		return errs.New(errs.InvalidArgument, "the virtual host does not exist; create it first")
+	}
+	if err := add.checkPatterns(); err != nil {
+		return err
+	}
+
+	role, g := p.grantOf(add.User, add.VHost)
+	if role.Name != "" && role.Grant.Patterns == "" && add.Permission == nil {
+		return errs.New(errs.FailedPrecond, "an earlier release migrated its permission without the patterns; set that again first")
+	}
+	if add.Permission != nil && (g.Permission == nil || *g.Permission != *add.Permission) {
+		p.count(g.Permission == nil)
+		g.Permission = add.Permission
+	}
+	for _, t := range add.Topics {
+		if !slices.Contains(g.Topics, t) {
+			p.count(g.setTopic(t))
+		}
+	}
+
+	if changed, err := p.putRole(role, g); !changed {
+		return err
+	}
+	return p.authorize(ctx, g.User)
+}
+
+func (p *plan) count(isNew bool) {
+	if isNew {
+		p.Created++
+	} else {
+		p.Changed++
+	}
+}
+
+// putRole replaces old, which is zero if the user has no role for the host.
+func (p *plan) putRole(old accesstable.Role, g *Grant) (changed bool, err error) {
+	role, err := g.Role(p.aboutGrant(g))
+	if err != nil || role.Grant == old.Grant && slices.Equal(role.Rules, old.Rules) {
+		return false, err
+	}
+	if other, taken := p.stored.Role(role.Name); old.Name == "" && taken && !isTranslated(&other) {
+		return false, errs.New(errs.Conflict, "NekoQ has another role named %q; delete or rename it", role.Name)
+	}
+
+	role.Name = cmp.Or(old.Name, role.Name)
+	batch := p.batch(len(record.Encode(&role)))
+	batch.Roles = append(batch.Roles, role)
+	if p.bytes > maxPlanBytes {
+		return false, errs.New(errs.TooLarge, "the rules of all permissions exceed %d bytes; import them in parts", maxPlanBytes)
+	}
+	return true, nil
+}
+
+// grantOf returns a user's role for a virtual host, if any, and the permissions that it stands for.
+func (p *plan) grantOf(user, host string) (accesstable.Role, *Grant) {
+	if u, exists := p.stored.User(user); exists {
+		for _, role := range hostRoles(p.stored, u) {
+			if role.Grant.VirtualHost == host {
+				return role, decodeGrant(role.Grant)
+			}
+		}
+	}
+	return accesstable.Role{}, &Grant{User: user, VHost: host}
+}
+
+// hostRoles returns the roles that hold a user's permissions. Migrations of earlier releases stored no Grant.
+func hostRoles(d *accesstable.Directory, u *accesstable.Rights) (roles []accesstable.Role) {
+	for _, name := range u.Roles {
+		role, _ := d.Role(name)
+		if role.Grant.User == "" && isFromRabbitMQ(role.Origin) && name == roleName(u.Name, vhost.Default) {
+			role.Grant = accesstable.HostGrant{User: u.Name, VirtualHost: vhost.Default}
+		}
+		if role.Grant.User == u.Name {
+			roles = append(roles, role)
+		}
+	}
+	return roles
+}
+
+// authorize keeps the tag administrator from leading to more. It suffices only for an account that can do
+// nothing but what RabbitMQ's permissions and tags allow.
+func (p *plan) authorize(ctx context.Context, user string) error {
+	u, exists := p.stored.User(user)
+	isForeign := func(name string) bool {
+		role, isStored := p.stored.Role(name)
+		return !isTranslated(&role) && (isStored || !accesstable.IsTagRole(name))
+	}
+	if !exists || isOrdinaryName(user) && (isFromRabbitMQ(u.Origin) || len(u.Roles) > 0) &&
+		len(u.GroupNames()) == 0 && !slices.ContainsFunc(u.AllRoles(), isForeign) {
+		return nil
+	}
+
+	err := auth.Require(ctx, p.Auth, []auth.Demand{onUser(auth.Admin, user)})
+	if errs.Has(err, errs.Forbidden) {
+		return errs.New(errs.Forbidden, "the tag administrator changes only accounts that have nothing but RabbitMQ's tags and permissions, and %s", errs.From(err).Message)
+	}
+	return err
+}
+
+func isFromRabbitMQ(origin string) bool { return strings.HasPrefix(origin, accesstable.RabbitOrigin) }
+
+// isTranslated reports whether a role comes from RabbitMQ's permissions, and has not been widened beyond them.
+func isTranslated(role *accesstable.Role) bool {
+	rules, err := policy.ParseAll("rules", role.Rules)
+	return err == nil && isFromRabbitMQ(role.Origin) && len(role.Permissions) == 0 && !slices.ContainsFunc(rules, func(r policy.Rule) bool {
+		return !slices.Equal(r.Doors, []string{"amqp"}) || r.Kind != "queue" && r.Kind != "topic" && r.Kind != "vhost"
+	})
+}
+
+// subject names a user or a permission in warnings and errors.
+type subject struct {
+	name     string
+	warnings *[]string
+}
+
+func (p *plan) aboutUser(name string) subject {
+	return subject{fmt.Sprintf("user %.200q", name), &p.Warnings}
+}
+
+func (p *plan) aboutGrant(g *Grant) subject {
+	return subject{fmt.Sprintf("user %.200q in the virtual host %.255q", g.User, g.VHost), &p.Warnings}
+}
+
+func (s subject) Change(reason string, args ...any) {
+	if len(*s.warnings) < maxWarnings {
+		*s.warnings = append(*s.warnings, s.name+": "+fmt.Sprintf(reason, args...))
+	}
+}
+
+func (s subject) Leave(reason string, args ...any) { s.Change("not granted in full: "+reason, args...) }
+
+func (s subject) wrap(err error) error {
+	e := *errs.From(err)
+	e.Message = s.name + ": " + e.Message
+	return &e
+}

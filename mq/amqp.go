@@ -96,41 +96,13 @@ func tableJSON(t content.Table) json.RawMessage {
 	return json.RawMessage(content.Nested(t).Text())
 }
 
-var propertyFields = [len(content.Properties{})]struct {
-	name string
-	kind content.Type
-}{
-	content.ContentType:     {"content_type", content.TypeString},
-	content.ContentEncoding: {"content_encoding", content.TypeString},
-	content.Headers:         {"headers", content.TypeTable},
-	content.DeliveryMode:    {"delivery_mode", content.TypeUint8},
-	content.Priority:        {"priority", content.TypeUint8},
-	content.CorrelationID:   {"correlation_id", content.TypeString},
-	content.ReplyTo:         {"reply_to", content.TypeString},
-	content.Expiration:      {"expiration", content.TypeString},
-	content.MessageID:       {"message_id", content.TypeString},
-	content.Time:            {"timestamp", content.TypeTimestamp},
-	content.MessageType:     {"type", content.TypeString},
-	content.UserID:          {"user_id", content.TypeString},
-	content.AppID:           {"app_id", content.TypeString},
-	content.ClusterID:       {"cluster_id", content.TypeString},
-}
-
 // propertiesJSON returns the AMQP properties of a stored message, or nil if it has none.
 func propertiesJSON(encoded []byte) json.RawMessage {
 	m, err := stored.DecodeMessage(encoded)
 	if err != nil || m.AMQP == nil {
 		return nil
 	}
-	properties, _ := content.ParseProperties(m.AMQP.Properties) // validated when they were published
-
-	var t content.Table
-	for i, field := range propertyFields {
-		if properties[i] != nil {
-			t = t.Append(field.name, content.Value{Type: field.kind, Data: properties[i]})
-		}
-	}
-	return tableJSON(t)
+	return tableJSON(declaration.PropertyTable(m.AMQP.Properties))
 }
 
 // The AMQP listener submits its own commands. These methods give it the rest of what Publish does.

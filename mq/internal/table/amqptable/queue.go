@@ -76,7 +76,8 @@ func ReadQueueStatus(v *state.View, name string, client topology.Client) (QueueS
 }
 
 func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]byte, error) {
-	if err := CheckLease(tx, p.Client.Lease); err != nil {
+	connectionless := p.Client == topology.Client{} && tx.AtLeastVersion(stored.ManagementVersion)
+	if err := CheckLease(tx, p.Client.Lease); err != nil && !connectionless {
 		return nil, err
 	}
 	if _, exists := topology.Of(tx).GetQueue(p.Name); !exists && p.Definition != nil {

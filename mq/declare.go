@@ -1,0 +1,139 @@
+package mq
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"nekoq/internal/vhost"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/permission"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// CheckDefinition validates a definition, and the caller's permission to declare it. It does not look at other objects.
+func (s *Service) CheckDefinition(ctx context.Context, d *api.Definition) error {
+	c, err := declaration.ParseDefinition(s.topology(), d)
+	if err != nil {
+		return err
+	}
+	return auth.Require(ctx, s.auth, c.Demands)
+}
+
+// Declare creates an exchange, a queue or a binding as an AMQP client would, with the caller's permissions. It
+// fails with conflict if the object exists with another definition.
+func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool, err error) {
+	view, err := s.view(ctx, false /* stale */)
+	if err != nil {
+		return false, err
+	}
+	version := view.ClusterVersion()
+	view.Release()
+	if version < stored.ManagementVersion {
+		return false, state.ErrVersionTooOld("declaring without an AMQP connection", stored.ManagementVersion, version)
+	}
+
+	c, err := declaration.ParseDefinition(s.topology(), d)
+	if err != nil {
+		return false, err
+	}
+	err = permission.Guarded(ctx, s.auth, func(ctx context.Context) (err error) {
+		if err := auth.Require(ctx, s.auth, c.Demands); err != nil {
+			return err
+		}
+		if err := s.ensureBuiltinExchanges(ctx, d); err != nil {
+			return err
+		}
+		if created, err = checkDeclaration(c, s.topology()); !created {
+			return err
+		}
+		return s.submitDeclaration(ctx, c)
+	})
+	return created && err == nil, err
+}
+
+func checkDeclaration(c *declaration.Command, topo *topology.Topology) (changes bool, err error) {
+	if changes, err = c.Check(topo); errs.Has(err, errs.FailedPrecond) {
+		err = errs.New(errs.Conflict, "%s", errs.From(err).Message)
+	}
+	return changes, err
+}
+
+func (s *Service) submitDeclaration(ctx context.Context, c *declaration.Command) error {
+	if err := memory.CheckHeap(); err != nil {
+		return err
+	}
+	err := declaration.WithPolicy(s.topology, c.Payload, func() error {
+		_, err := replica.Submit(ctx, s.replica, c.Kind, record.Encode(c.Payload))
+		return err
+	})
+	if err == nil { // another caller may have been first, with another definition
+		_, err = checkDeclaration(c, s.topology())
+	}
+	return err
+}
+
+// ensureBuiltinExchanges creates the amq.* exchanges of the default host if d needs one. That host otherwise gets
+// them with its first AMQP connection.
+func (s *Service) ensureBuiltinExchanges(ctx context.Context, d *api.Definition) error {
+	topo := s.topology()
+	isMissing := func(name string) bool {
+		_, exists := topo.GetTopic(name)
+		return !exists && strings.HasPrefix(name, topology.BuiltinPrefix) && vhost.Of(name) == vhost.Default
+	}
+	if !isMissing(d.Name) && !isMissing(d.Destination) {
+		return nil
+	}
+	host, _ := topo.GetVirtualHost(vhost.Default)
+	_, err := s.SetVirtualHost(ctx, &api.SetVirtualHostRequest{VirtualHost: vhost.Default, VirtualHostSpec: api.VirtualHostSpec(host.VirtualHostSpec)})
+	return err
+}
+
+// Definitions returns what Declare needs to create a virtual host's exchanges, queues and bindings again, in that
+// order. It omits built-in, exclusive and server-named objects and those of other protocols, and checks no permission.
+func (s *Service) Definitions(ctx context.Context, host string) (all []api.Definition, err error) {
+	topo, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var bindings []topology.Binding
+	for name, topic := range topo.TopicsIn(host) {
+		e := topic.Exchange
+		if e == nil {
+			continue
+		}
+		if bindings = append(bindings, topo.Bindings(name)...); !topo.IsBuiltin(name) {
+			all = append(all, api.Definition{
+				Kind: api.ExchangeDefinition, Name: name, Type: e.DeclaredType(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal,
+				Arguments: tableJSON(e.DeclaredArguments()),
+			})
+		}
+	}
+
+	exported := map[string]bool{}
+	for name, queue := range topo.QueuesIn(host) {
+		if q := queue.AMQP; q != nil && !queue.Exclusive() && !topo.IsBuiltin(name) {
+			exported[name] = true
+			all = append(all, api.Definition{Kind: api.QueueDefinition, Name: name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: tableJSON(q.Arguments)})
+		}
+	}
+
+	for _, b := range bindings {
+		if to, _ := topo.GetTopic(b.ToTopic); b.AMQP != nil && (exported[b.Queue] || to.Exchange != nil) {
+			all = append(all, api.Definition{
+				Kind: api.BindingDefinition, Name: b.Topic, Destination: cmp.Or(b.Queue, b.ToTopic), ToExchange: b.ToTopic != "", Key: b.Pattern,
+				Arguments: tableJSON(b.AMQP.Arguments),
+			})
+		}
+	}
+	return all, topo.CheckVirtualHost(host)
+}

@@ -145,3 +145,8 @@ func (s *Service) GetRates(ctx context.Context, req *api.GetRatesRequest) (*api.
 	}
 	return &api.Rates{Samples: s.rates.samples(group.Number)}, nil
 }
+
+// CurrentRates returns the latest rates of the group with this number, or nil if there is no recent sample.
+func (s *Service) CurrentRates(group uint64) *api.RateSample {
+	return s.rates.current(group, s.clock.Now())
+}

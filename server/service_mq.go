@@ -56,6 +56,7 @@ var mqService = service{
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(), reseal: s.Reseal,
 			peerCalls: func(mux *wire.Mux) {
 				s.ServePeers(mux)
+				mqWiring{n}.managementNode().ServePeers(mux)
 				streamHealth{n}.servePeers(mux)
 				amqp.ServePeers(mux, func() *amqp.Listener { return instance[*amqp.Listener](n) })
 			},

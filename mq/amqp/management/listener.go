@@ -23,6 +23,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/limits"
 	"nekoq/services/operation"
+	peerapi "nekoq/services/peer/api"
 	"nekoq/services/replica"
 )
 
@@ -49,6 +50,11 @@ type Deps struct {
 	Identify func(ctx context.Context, credentials, addr string) (auth.Principal, error)
 	// ByCertificate authenticates the user that a client certificate names. Without one, the result has no name.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
+
+	Node      Node
+	Peers     mq.Peers
+	ClusterID func() string
+	Status    func(context.Context) (peerapi.Cluster, error)
 
 	Version string // of the server
 	Logger  *slog.Logger

@@ -1,11 +1,9 @@
 package management
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -34,50 +32,35 @@ func (r *request) applyQuery(result any) (any, error) {
 			return result, nil
 		}
 		item, err := convert[object](result)
-		return r.selectColumns(item)[0], err
+		return r.selectColumns(item), err
 	}
 
-	all, err := convert[[]object](result)
+	all, err := entriesOf(result)
 	if err != nil {
 		return nil, err
 	}
 	items, err := r.filter(all)
+	if err == nil && r.query.Has("sort") {
+		err = sortBy(items, r.query.Get("sort"))
+	}
 	if err != nil {
 		return nil, err
 	}
-	if by := r.query.Get("sort"); by != "" {
-		slices.SortStableFunc(items, func(a, b object) int { return compareValues(lookUp(a, by), lookUp(b, by)) })
-	}
-	if r.query.Get("sort_reverse") == "true" {
+	if r.flag("sort_reverse") {
 		slices.Reverse(items)
 	}
 	if !r.query.Has("page") {
-		return r.selectColumns(items...), nil
+		return r.load(items)
 	}
 	return r.page(items, len(all))
 }
 
-// convert returns the T with the same JSON as v.
-func convert[T any](v any) (out T, err error) {
-	if same, ok := v.(T); ok {
-		return same, nil
-	}
-	text, err := json.Marshal(v)
-	if err != nil {
-		return out, err
-	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	err = decoder.Decode(&out)
-	return out, err
-}
-
-func (r *request) filter(all []object) (items []object, err error) {
+func (r *request) filter(all []entry) (items []entry, err error) {
 	text := r.query.Get("name")
 	if text == "" {
 		return all, nil
 	}
-	if r.query.Get("use_regex") != "true" {
+	if !r.flag("use_regex") {
 		text = regexp2.Escape(text)
 	}
 	pattern, err := regexp2.Compile(text, regexp2.RE2|regexp2.IgnoreCase)
@@ -88,8 +71,7 @@ func (r *request) filter(all []object) (items []object, err error) {
 
 	start := time.Now()
 	for _, item := range all {
-		name, _ := item["name"].(string)
-		matches, err := pattern.MatchString(name)
+		matches, err := pattern.MatchString(item.name)
 		if err != nil || time.Since(start) > matchTimeout {
 			return nil, errs.Invalid("name", text, "a simpler pattern, which is matched within "+matchTimeout.String())
 		}
@@ -100,7 +82,7 @@ func (r *request) filter(all []object) (items []object, err error) {
 	return items, nil
 }
 
-func (r *request) page(items []object, total int) (object, error) {
+func (r *request) page(items []entry, total int) (object, error) {
 	size, err := strconv.Atoi(cmp.Or(r.query.Get("page_size"), strconv.Itoa(defaultPageSize)))
 	if err != nil || size < 1 || size > maxPageSize {
 		return nil, errs.Invalid("page_size", r.query.Get("page_size"), fmt.Sprint("1 to ", maxPageSize))
@@ -111,24 +93,22 @@ func (r *request) page(items []object, total int) (object, error) {
 		return nil, errs.Invalid("page", r.query.Get("page"), fmt.Sprint("1 to ", max(pages, 1)))
 	}
 
-	page := items[(number-1)*size : min(number*size, len(items))]
+	page, err := r.load(items[(number-1)*size : min(number*size, len(items))])
 	return object{
-		"items": r.selectColumns(page...), "page": number, "page_size": size, "page_count": pages,
+		"items": page, "page": number, "page_size": size, "page_count": pages,
 		"item_count": len(page), "filtered_count": len(items), "total_count": total,
-	}, nil
+	}, err
 }
 
-// selectColumns returns the items with only the fields that the parameter columns names, if it is set.
-func (r *request) selectColumns(items ...object) []object {
-	selected := append([]object{}, items...)
-	if columns := r.query.Get("columns"); columns != "" {
-		for i, item := range items {
-			selected[i] = object{}
-			for column := range strings.SplitSeq(columns, ",") {
-				if value := lookUp(item, column); value != nil {
-					setField(selected[i], column, value)
-				}
-			}
+// selectColumns returns the fields that the parameter columns names, or all without it.
+func (r *request) selectColumns(item object) object {
+	if r.query.Get("columns") == "" {
+		return item
+	}
+	selected := object{}
+	for column := range strings.SplitSeq(r.query.Get("columns"), ",") {
+		if value := lookUp(item, column); value != nil {
+			setField(selected, column, value)
 		}
 	}
 	return selected
@@ -158,14 +138,27 @@ func setField(item object, path string, value any) {
 	}
 }
 
-// compareValues orders numbers by their value, after everything else, which it orders as text.
-func compareValues(a, b any) int {
-	number := func(v any) float64 {
-		_, isText := v.(string)
-		if n, err := strconv.ParseFloat(fmt.Sprint(v), 64); err == nil && !isText {
-			return n
-		}
-		return math.Inf(-1)
+// sortBy orders a list by a field: numbers by their value, and everything else as text.
+func sortBy(list []entry, field string) error {
+	type keyed struct {
+		entry
+		number float64
+		text   string
 	}
-	return cmp.Or(cmp.Compare(number(a), number(b)), cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)))
+	keys := make([]keyed, len(list))
+	for i, e := range list {
+		item, err := e.load()
+		if err != nil {
+			return err
+		}
+		value := lookUp(item, field)
+		number, _ := convert[float64](value)
+		keys[i] = keyed{e, number, fmt.Sprint(value)}
+	}
+
+	slices.SortStableFunc(keys, func(a, b keyed) int { return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.text, b.text)) })
+	for i := range keys {
+		list[i] = keys[i].entry
+	}
+	return nil
 }

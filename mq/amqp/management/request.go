@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
+	"nekoq/mq/amqp"
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -120,4 +122,19 @@ func (r *request) decode(out any) error {
 		return errs.New(errs.InvalidArgument, "the request body is not the expected JSON: %.500v", err)
 	}
 	return nil
+}
+
+// flag reports whether a query parameter is given and not false, so that a misspelt condition still protects.
+func (r *request) flag(name string) bool {
+	return r.query.Has(name) && !strings.EqualFold(r.query.Get(name), "false")
+}
+
+// withChannel runs AMQP methods as the caller, in the path's virtual host.
+func (r *request) withChannel(do func(amqp.LocalChannel) error) error {
+	listener := r.Node.AMQP()
+	if listener == nil {
+		return errs.New(errs.Unavailable, "this request needs the node's AMQP listener; set mq.amqp.listen")
+	}
+	login, _, _ := r.BasicAuth()
+	return listener.WithChannel(r.ctx, r.host, login, do)
 }

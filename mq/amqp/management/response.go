@@ -42,7 +42,7 @@ func (r *request) respond(w http.ResponseWriter, result any) (err error) {
 
 	body, err := json.Marshal(result)
 	if err == nil && r.Method == http.MethodGet { // the response to a change must not fail
-		err = memory.Reserve(r.ctx, len(body))
+		err = memory.FromContext(r.ctx).Cover(int64(len(body)))
 	}
 	if err == nil {
 		writeJSON(w, http.StatusOK, body)

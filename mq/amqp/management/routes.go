@@ -26,6 +26,7 @@ type route struct {
 
 func allRoutes() []route {
 	return slices.Concat(
+		queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes, connectionRoutes, overviewRoutes, healthRoutes,
 		userRoutes,
 		policyRoutes,
 		virtualHostRoutes,

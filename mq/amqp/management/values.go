@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
+
+	"nekoq/mq/internal/content"
 )
 
 // boolean is a bool that may be quoted, as rabbitmqadmin sends it.
@@ -36,3 +38,5 @@ func (w *words) UnmarshalJSON(text []byte) error {
 	}
 	return nil
 }
+
+func tableJSON(t content.Table) json.RawMessage { return json.RawMessage(content.Nested(t).Text()) }

@@ -14,25 +14,18 @@ var virtualHostRoutes = []route{
 	{pattern: "DELETE vhosts/{name}", tag: administrator, handle: deleteVirtualHost, timeout: longTimeout},
 }
 
-// only turns the handler of a list with one item into that of the item.
-func only(list func(*request) (any, error)) func(*request) (any, error) {
-	return func(r *request) (any, error) {
-		items, err := list(r)
-		if err != nil {
-			return nil, err
-		}
-		return items.([]object)[0], nil
-	}
-}
-
 func listVirtualHosts(r *request) (any, error) {
 	var items []object
 	for _, name := range r.hosts() {
 		host, _ := r.topo.GetVirtualHost(name)
-		items = append(items, object{
+		f, err := r.figuresOf(name)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, f.withLengths(object{
 			"name": name, "description": host.Description, "tags": append([]string{}, host.Tags...),
-			"default_queue_type": cmp.Or(host.DefaultQueueType, "undefined"), "tracing": false,
-		})
+			"default_queue_type": cmp.Or(host.DefaultQueueType, "undefined"), "tracing": false, "message_stats": f.messageStats(),
+		}))
 	}
 	return items, nil
 }

@@ -1,0 +1,163 @@
+package amqp
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"nekoq/internal/sleep"
+	"nekoq/internal/vhost"
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/replica"
+)
+
+// LocalChannel runs methods for a caller without a connection, with the validation and the permissions of a
+// client's channel. It takes the names that clients see, and is not a stable API.
+type LocalChannel struct{ ch *channel }
+
+// WithChannel calls do with a channel of the context's caller, who has logged in under the name login.
+func (l *Listener) WithChannel(ctx context.Context, host, login string, do func(LocalChannel) error) (err error) {
+	caller := auth.FromContext(ctx)
+	c := &connection{listener: l, ctx: ctx, login: login, user: caller.Name}
+	if caller.Shown.Unasked {
+		c.user = login
+	}
+	c.caller.Store(&caller)
+	c.host.Store(&openedHost{name: host, prefix: vhost.Prefix(host)})
+	c.out.frameSize = math.MaxInt
+
+	if err := auth.Require(ctx, l.deps.Auth, c.toStayOpen()); err != nil {
+		return err
+	}
+	if c.session, err = l.sessions.Join(ctx); err != nil {
+		return err
+	}
+	defer c.session.Leave()
+
+	err = do(LocalChannel{&channel{conn: c}})
+	switch e, isException := errors.AsType[*frame.Exception](err); {
+	case !isException:
+		return err
+	case e.Code == frame.NotFound:
+		return errs.New(errs.NotFound, "%s", e.Text)
+	case e.Code == frame.AccessRefused:
+		return errs.New(errs.Forbidden, "%s", e.Text)
+	default:
+		return errs.New(errs.FailedPrecond, "%s", e.Text)
+	}
+}
+
+// DeleteExchange is exchange.delete.
+func (l LocalChannel) DeleteExchange(name string, ifUnused bool) error {
+	return l.ch.exchangeDelete(&frame.ExchangeDelete{Exchange: name, IfUnused: ifUnused, NoWait: true})
+}
+
+// DeleteQueue is queue.delete.
+func (l LocalChannel) DeleteQueue(name string, ifUnused, ifEmpty bool) error {
+	return l.ch.queueDelete(&frame.QueueDelete{Queue: name, IfUnused: ifUnused, IfEmpty: ifEmpty, NoWait: true})
+}
+
+// Purge is queue.purge.
+func (l LocalChannel) Purge(queue string) error {
+	return l.ch.queuePurge(&frame.QueuePurge{Queue: queue, NoWait: true})
+}
+
+// Unbind is queue.unbind or, if queue is empty, exchange.unbind.
+func (l LocalChannel) Unbind(source, queue, exchange, key string, arguments []byte) error {
+	b := &amqptable.ChangeBinding{Remove: true, Topic: source, Queue: queue, ToTopic: exchange, Key: key, Arguments: arguments}
+	if queue == "" {
+		return l.ch.changeExchangeBinding(b)
+	}
+	return l.ch.changeQueueBinding(b)
+}
+
+// Publish is basic.publish with a confirm.
+func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
+	c, size := l.ch.conn, len(m.RoutingKey)+len(m.Properties)+len(m.Body)
+	pub, err := l.ch.validatePublish(m, size)
+	if err != nil {
+		return false, err
+	}
+	err = c.listener.deps.Service.Pace(size, func(d time.Duration) error {
+		sleep.For(c.ctx, d)
+		return c.ctx.Err()
+	})
+	if err != nil {
+		return false, err
+	}
+	result, err := l.ch.transfer([]publication{pub}, nil)
+	if err != nil {
+		return false, err
+	}
+
+	for _, outcome := range result.Outcomes { // a direct reply has none
+		if routed = outcome == queuetable.OutcomeRouted; !routed && outcome != queuetable.OutcomeUnrouted {
+			return false, errs.New(errs.FailedPrecond, "a full queue rejected the message; consume from it, or raise its limit")
+		}
+	}
+	c.listener.deps.Service.ForwardCloudEvent(c.ctx, &pub.Message)
+	replied, _ := c.sendReplies(&pub)
+	return routed || replied, nil
+}
+
+// Get takes up to count messages, and settles them with action. The last one may exceed maxBytes. After an
+// error, all stay in the queue.
+func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.Action) (messages []frame.BasicGetOk, err error) {
+	c := l.ch.conn
+	var receipts []queuetable.Receipt
+	defer func() {
+		if err != nil {
+			action = queuetable.Return
+		}
+		c.listener.endHolds(c.session, action, receipts)
+	}()
+
+	get := amqptable.Deliver{Queue: c.stored(queue), Client: c.session.Client()}
+	for more := true; more && len(messages) < count && maxBytes > 0 && c.ctx.Err() == nil; {
+		get.Receivers = []queuetable.Receiver{{Name: getterName, MaxMessages: uint64(count - len(messages)), MaxBytes: uint64(maxBytes)}}
+		got, err := submitToConsume[queuetable.Delivered](c, amqptable.KindDeliver, &get, get.Queue)
+		if err != nil {
+			return nil, err
+		}
+		for _, slot := range got.Slots {
+			receipts = append(receipts, receiptOf(&got.Taken, slot))
+		}
+
+		batch, size, err := c.copyTaken(get.Queue, &got)
+		if err != nil {
+			return nil, err
+		}
+		messages, maxBytes, more = append(messages, batch...), maxBytes-size, got.More || len(got.Slots) > 0 && got.Ready > 0
+	}
+	return messages, c.ctx.Err()
+}
+
+// copyTaken returns the messages of a take with their total size, which it charges to the request.
+func (c *connection) copyTaken(queue string, got *queuetable.Delivered) (messages []frame.BasicGetOk, size int, err error) {
+	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Stale)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer view.Release()
+
+	left := got.Ready + uint64(len(got.Slots))
+	err = queuetable.ScanTaken(view, got.Group, got.Slots, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
+		if err := memory.Reserve(c.ctx, len(stored)); err != nil {
+			return err
+		}
+		m, err := c.toDeliver(queue, slot, entry, bytes.Clone(stored))
+		size, left = size+len(stored), left-1
+		messages = append(messages, frame.BasicGetOk{
+			Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey, MessageCount: saturate(left), Content: m.Content,
+		})
+		return err
+	})
+	return messages, size, err
+}

@@ -1,0 +1,163 @@
+package management
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"nekoq/internal/vhost"
+	"nekoq/mq/amqp"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/errs"
+)
+
+var bindingRoutes = []route{
+	{pattern: "GET bindings", tag: management, handle: listBindings},
+	{pattern: "GET bindings/{vhost}", tag: management, handle: listBindings},
+	{pattern: "GET queues/{vhost}/{queue}/bindings", tag: management, handle: listBindings},
+	{pattern: "GET exchanges/{vhost}/{exchange}/bindings/source", tag: management, handle: listBindings},
+	{pattern: "GET exchanges/{vhost}/{to}/bindings/destination", tag: management, handle: listBindings},
+	{pattern: "GET bindings/{vhost}/e/{exchange}/q/{queue}", tag: management, handle: listBindings},
+	{pattern: "GET bindings/{vhost}/e/{exchange}/e/{to}", tag: management, handle: listBindings},
+	{pattern: "POST bindings/{vhost}/e/{exchange}/q/{queue}", tag: management, handle: postBinding},
+	{pattern: "POST bindings/{vhost}/e/{exchange}/e/{to}", tag: management, handle: postBinding},
+	{pattern: "GET bindings/{vhost}/e/{exchange}/q/{queue}/{key}", tag: management, handle: getBinding},
+	{pattern: "GET bindings/{vhost}/e/{exchange}/e/{to}/{key}", tag: management, handle: getBinding},
+	{pattern: "DELETE bindings/{vhost}/e/{exchange}/q/{queue}/{key}", tag: management, handle: deleteBinding},
+	{pattern: "DELETE bindings/{vhost}/e/{exchange}/e/{to}/{key}", tag: management, handle: deleteBinding},
+}
+
+// bindings returns those with the ends that the path names. As in RabbitMQ, the default exchange has one for each queue.
+func (r *request) bindings() (all []*topology.Binding) {
+	hasSource, hasQueue, hasTo := strings.Contains(r.route.pattern, "{exchange}"), r.PathValue("queue") != "", r.PathValue("to") != ""
+	source, queue, to := r.exchange("exchange"), r.queue(), r.exchange("to")
+	add := func(b topology.Binding) {
+		if (!hasSource || b.Topic == source) && (!hasQueue || b.Queue == queue) && (!hasTo || b.Queue == "" && b.ToTopic == to) {
+			all = append(all, new(b))
+		}
+	}
+
+	for _, host := range r.hosts() {
+		prefix := vhost.Prefix(host)
+		for name := range r.topo.QueuesIn(host) {
+			add(topology.Binding{Topic: prefix, Queue: name, Pattern: vhost.Local(name)})
+		}
+		for name := range r.topo.TopicsIn(host) {
+			for _, b := range r.topo.Bindings(name) {
+				add(b)
+			}
+		}
+	}
+	return all
+}
+
+func listBindings(r *request) (any, error) {
+	var list []entry
+	for _, b := range r.bindings() {
+		list = append(list, entry{load: func() (object, error) { return describeBinding(b), nil }})
+	}
+	return list, nil
+}
+
+func describeBinding(b *topology.Binding) object {
+	kind := "queue"
+	if b.Queue == "" {
+		kind = "exchange"
+	}
+	return object{
+		"vhost": vhost.Of(b.Topic), "source": vhost.Local(b.Topic), "destination": vhost.Local(cmp.Or(b.Queue, b.ToTopic)), "destination_type": kind,
+		"routing_key": b.Pattern, "arguments": tableJSON(argumentsOf(b)), "properties_key": propertiesKey(b.Pattern, digest(argumentsOf(b))),
+	}
+}
+
+// argumentsOf returns the arguments of a binding, or the header conditions that another protocol has given it.
+func argumentsOf(b *topology.Binding) (t content.Table) {
+	if b.AMQP != nil {
+		return b.AMQP.Arguments
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.Headers)) {
+		t = t.Append(name, content.String(b.Headers[name]))
+	}
+	return t
+}
+
+// digest identifies sorted arguments. Tools store it as part of a properties key, so it must not change.
+func digest(arguments content.Table) string {
+	if len(arguments) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256(tableJSON(arguments))
+	return base64.RawURLEncoding.EncodeToString(sum[:12])
+}
+
+// propertiesKey tells the bindings between two objects apart. Without arguments it equals RabbitMQ's.
+func propertiesKey(routingKey, digest string) string {
+	key := strings.ReplaceAll(url.QueryEscape(routingKey), "~", "%7E")
+	if key == "" || digest != "" {
+		key += "~" + digest
+	}
+	return key
+}
+
+func (r *request) findBinding() (*topology.Binding, error) {
+	escaped, sum, _ := strings.Cut(r.PathValue("key"), "~")
+	key, err := url.QueryUnescape(escaped)
+	for _, b := range r.bindings() {
+		if err == nil && b.Pattern == key && digest(argumentsOf(b)) == sum {
+			return b, nil
+		}
+	}
+	return nil, errs.New(errs.NotFound, "no binding between these objects has the properties_key %q", r.PathValue("key"))
+}
+
+func getBinding(r *request) (any, error) {
+	b, err := r.findBinding()
+	if err != nil {
+		return nil, err
+	}
+	return describeBinding(b), nil
+}
+
+func postBinding(r *request) (any, error) {
+	var body struct {
+		RoutingKey string `json:"routing_key"`
+		Arguments  json.RawMessage
+	}
+	if err := r.decode(&body); err != nil {
+		return nil, err
+	}
+	d := &api.Definition{Kind: api.BindingDefinition, Name: r.exchange("exchange"), Destination: r.queue(), Key: body.RoutingKey, Arguments: body.Arguments}
+	if r.PathValue("to") != "" {
+		d.Destination, d.ToExchange = r.exchange("to"), true
+	}
+	if _, err := r.Service.Declare(r.ctx, d); err != nil {
+		return nil, err
+	}
+
+	parsed, _ := declaration.ParseDefinition(r.topo, d) // Declare has validated it
+	key := propertiesKey(d.Key, digest(parsed.Payload.(*amqptable.ChangeBinding).Arguments))
+	r.header.Set("Location", "./"+url.PathEscape(vhost.Local(d.Destination))+"/"+url.PathEscape(key))
+	return created, nil
+}
+
+func deleteBinding(r *request) (any, error) {
+	b, err := r.findBinding()
+	if err != nil {
+		return nil, err
+	}
+	if b.AMQP == nil && len(b.Headers) > 0 {
+		return nil, errs.New(errs.FailedPrecond, "the binding has header conditions of another protocol; remove it over REST or with nekoq mq")
+	}
+	return noContent, r.withChannel(func(ch amqp.LocalChannel) error {
+		return ch.Unbind(vhost.Local(b.Topic), vhost.Local(b.Queue), vhost.Local(b.ToTopic), b.Pattern, argumentsOf(b))
+	})
+}

@@ -1,0 +1,98 @@
+package management
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"nekoq/internal/vhost"
+	"nekoq/mq/amqp"
+	"nekoq/mq/amqp/internal/frame"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
+	"nekoq/mq/internal/table/queuetable"
+	"nekoq/services/errs"
+)
+
+// Like any request, a check fails first if the node takes no new work or cannot reach a quorum. Virtual hosts
+// need nothing else.
+var healthRoutes = []route{
+	check("health/checks/virtual-hosts", func(*request) error { return nil }),
+	check("health/checks/alarms", func(r *request) error { return checkAlarms(r, "") }),
+	check("health/checks/local-alarms", func(r *request) error { return checkAlarms(r, r.Peers.Self()) }),
+	check("health/checks/node-is-quorum-critical", checkQuorum),
+	check("health/checks/port-listener/{port}", checkPort),
+	check("health/checks/protocol-listener/{protocol}", checkProtocol),
+	check("aliveness-test/{vhost}", checkAliveness),
+}
+
+func check(path string, run func(*request) error) route {
+	return route{pattern: "GET " + path, tag: management, handle: func(r *request) (any, error) { return object{"status": "ok"}, run(r) }}
+}
+
+func checkAlarms(r *request, name string) error {
+	nodes, err := r.nodes(name)
+	for _, node := range nodes {
+		if node["mem_alarm"] == true {
+			return errs.New(errs.Unavailable, "node %s is low on memory", node["name"])
+		}
+		if node["disk_free_alarm"] == true {
+			return errs.New(errs.Unavailable, "node %s is low on disk space", node["name"])
+		}
+	}
+	return err
+}
+
+// checkQuorum passes on a single node, as in RabbitMQ.
+func checkQuorum(r *request) error {
+	cluster, err := r.Status(r.ctx)
+	if q := cluster.Quorum; q.Voters > 1 && q.MayFail == 0 {
+		return errs.New(errs.Unavailable, "%d of %d voters are alive, so stopping one would end the quorum", q.Alive, q.Voters)
+	}
+	return err
+}
+
+func checkPort(r *request) error {
+	wanted, err := strconv.Atoi(r.PathValue("port"))
+	if err != nil {
+		return errs.Invalid("port", r.PathValue("port"), "a number")
+	}
+	for _, address := range r.Node.Ports() {
+		if _, port := splitAddress(address); port == wanted {
+			return nil
+		}
+	}
+	return errs.New(errs.Unavailable, "no AMQP, MQTT or management listener has the port %d", wanted)
+}
+
+var protocolAliases = map[string]string{"amqp091": "amqp", "amqp0-9-1": "amqp", "amqps": "amqp/ssl", "mqtts": "mqtt/ssl"}
+
+func checkProtocol(r *request) error {
+	if name := strings.ToLower(r.PathValue("protocol")); r.Node.Ports()[cmp.Or(protocolAliases[name], name)] == "" {
+		return errs.New(errs.Unavailable, "no listener serves the protocol %q", name)
+	}
+	return nil
+}
+
+// checkAliveness passes a message through a queue. It takes one only, because concurrent checks share the queue.
+func checkAliveness(r *request) error {
+	const queue = "aliveness-test"
+	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" { // the door lets every GET pass
+		return errs.New(errs.Forbidden, "a page of another origin may not run the aliveness test, which writes")
+	}
+	_, err := r.Service.Declare(r.ctx, &api.Definition{Kind: api.QueueDefinition, Name: vhost.Join(r.host, queue)})
+	if err != nil && !errs.Has(err, errs.Conflict) {
+		return err
+	}
+
+	return r.withChannel(func(ch amqp.LocalChannel) error {
+		if _, err := ch.Publish(&frame.BasicPublish{RoutingKey: queue, Content: frame.Content{Properties: new(content.Properties).Append(nil)}}); err != nil {
+			return err
+		}
+		messages, err := ch.Get(queue, 1, maxGetBytes, queuetable.Ack)
+		if err == nil && len(messages) == 0 {
+			return errs.New(errs.Unavailable, "the message did not come back from the queue %s; a consumer or a policy may have removed it", queue)
+		}
+		return err
+	})
+}

@@ -107,10 +107,11 @@ func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
 	return routed || replied, nil
 }
 
-// Get takes up to count messages, and settles them with action. The last one may exceed maxBytes. After an
-// error, all stay in the queue.
-func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.Action) (messages []frame.BasicGetOk, err error) {
+// Get takes up to count messages, of which the last may exceed maxBytes. It passes them to send, and then settles
+// them with action. After an error, all stay in the queue.
+func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.Action, send func([]frame.BasicGetOk) error) (err error) {
 	c := l.ch.conn
+	var messages []frame.BasicGetOk
 	var receipts []queuetable.Receipt
 	defer func() {
 		if err != nil {
@@ -124,7 +125,7 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 		get.Receivers = []queuetable.Receiver{{Name: getterName, MaxMessages: uint64(count - len(messages)), MaxBytes: uint64(maxBytes)}}
 		got, err := submitToConsume[queuetable.Delivered](c, amqptable.KindDeliver, &get, get.Queue)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, slot := range got.Slots {
 			receipts = append(receipts, receiptOf(&got.Taken, slot))
@@ -132,11 +133,14 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 
 		batch, size, err := c.copyTaken(get.Queue, &got)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		messages, maxBytes, more = append(messages, batch...), maxBytes-size, got.More || len(got.Slots) > 0 && got.Ready > 0
 	}
-	return messages, c.ctx.Err()
+	if err := c.ctx.Err(); err != nil {
+		return err
+	}
+	return send(messages)
 }
 
 // copyTaken returns the messages of a take with their total size, which it charges to the request.

@@ -89,10 +89,11 @@ func checkAliveness(r *request) error {
 		if _, err := ch.Publish(&frame.BasicPublish{RoutingKey: queue, Content: frame.Content{Properties: new(content.Properties).Append(nil)}}); err != nil {
 			return err
 		}
-		messages, err := ch.Get(queue, 1, maxGetBytes, queuetable.Ack)
-		if err == nil && len(messages) == 0 {
-			return errs.New(errs.Unavailable, "the message did not come back from the queue %s; a consumer or a policy may have removed it", queue)
-		}
-		return err
+		return ch.Get(queue, 1, maxGetBytes, queuetable.Ack, func(messages []frame.BasicGetOk) error {
+			if len(messages) == 0 {
+				return errs.New(errs.Unavailable, "the message did not come back from the queue %s; a consumer or a policy may have removed it", queue)
+			}
+			return nil
+		})
 	})
 }

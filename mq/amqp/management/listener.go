@@ -163,11 +163,14 @@ func (l *Listener) serve(ctx context.Context, w http.ResponseWriter, hr *http.Re
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(rt.timeout, requestTimeout))
 	defer cancel()
 
-	r := &request{Request: hr, Deps: &l.deps, ctx: ctx, route: rt, header: w.Header(), query: hr.URL.Query(), host: hr.PathValue("vhost")}
+	r := &request{Request: hr, Deps: &l.deps, ctx: ctx, route: rt, w: w, header: w.Header(), query: hr.URL.Query(), host: hr.PathValue("vhost")}
 	if err := cmp.Or(r.require(auth.LoggedIn()), unrouted, l.deps.Admit()); err != nil {
 		return err
 	}
 	result, err := r.run()
+	if r.sent {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

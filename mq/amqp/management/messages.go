@@ -91,24 +91,26 @@ func getMessages(r *request) (any, error) {
 		return nil, errs.Invalid("truncate", body.Truncate, "0 or more bytes")
 	}
 
-	var messages []frame.BasicGetOk
-	err = r.withChannel(func(ch amqp.LocalChannel) (err error) {
-		messages, err = ch.Get(r.PathValue("queue"), int(body.Count), maxGetBytes, action)
-		return err
+	return nil, r.withChannel(func(ch amqp.LocalChannel) error {
+		return ch.Get(r.PathValue("queue"), int(body.Count), maxGetBytes, action, func(messages []frame.BasicGetOk) error {
+			return r.sendEarly(describeMessages(messages, int(body.Truncate), body.Encoding))
+		})
 	})
+}
 
+func describeMessages(messages []frame.BasicGetOk, truncate int, encoding string) []object {
 	items := make([]object, len(messages))
 	for i, m := range messages {
-		payload := m.Body[:min(len(m.Body), int(body.Truncate))]
+		payload := m.Body[:min(len(m.Body), truncate)]
 		items[i] = object{
 			"exchange": m.Exchange, "routing_key": m.RoutingKey, "redelivered": m.Redelivered, "message_count": m.MessageCount,
 			"properties": tableJSON(declaration.PropertyTable(m.Properties)), "payload_bytes": len(m.Body),
 		}
-		if body.Encoding == "auto" && utf8.Valid(payload) {
+		if encoding == "auto" && utf8.Valid(payload) {
 			items[i]["payload"], items[i]["payload_encoding"] = string(payload), "string"
 		} else {
 			items[i]["payload"], items[i]["payload_encoding"] = base64.StdEncoding.EncodeToString(payload), "base64"
 		}
 	}
-	return items, err
+	return items
 }

@@ -40,6 +40,8 @@ type request struct {
 
 	topo *topology.Topology // linearizable, from before the handler started
 	body []byte
+	w    http.ResponseWriter
+	sent bool // by sendEarly
 }
 
 // run authorizes the request and calls its handler. The read comes first, so that the rules are current too.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -50,6 +51,19 @@ func (r *request) respond(w http.ResponseWriter, result any) (err error) {
 	return err
 }
 
+// sendEarly writes the response of a handler that must know that it was sent. It has no Content-Length, so the
+// client sees its end only when the handler has returned.
+func (r *request) sendEarly(result any) error {
+	r.sent = true
+	setJSONHeaders(r.w.Header())
+	control := http.NewResponseController(r.w)
+	_ = control.SetWriteDeadline(time.Now().Add(time.Minute)) // net/http clears it after the request
+	if err := json.NewEncoder(r.w).Encode(result); err != nil {
+		return err
+	}
+	return control.Flush()
+}
+
 // writeError uses RabbitMQ's statuses: 401 also for a missing permission, and 400 for a conflict.
 func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error) {
 	e := errs.From(err)
@@ -78,11 +92,15 @@ func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error
 	writeJSON(w, code, body)
 }
 
+func setJSONHeaders(h http.Header) {
+	h.Set("Content-Type", "application/json")
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+}
+
 func writeJSON(w http.ResponseWriter, code int, body []byte) {
-	w.Header().Set("Content-Type", "application/json")
+	setJSONHeaders(w.Header())
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(code)
 	_, _ = w.Write(body)
 }

@@ -71,7 +71,10 @@ func (s *Service) submitDeclaration(ctx context.Context, c *declaration.Command)
 	if err := memory.CheckHeap(); err != nil {
 		return err
 	}
-	_, err := replica.Submit(ctx, s.replica, c.Kind, record.Encode(c.Payload))
+	err := declaration.WithPolicy(s.topology, c.Payload, func() error {
+		_, err := replica.Submit(ctx, s.replica, c.Kind, record.Encode(c.Payload))
+		return err
+	})
 	if err == nil { // another caller may have been first, with another definition
 		_, err = checkDeclaration(c, s.topology())
 	}

@@ -55,14 +55,7 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 		return err
 	}
 
-	demands := []auth.Demand{onExchange(auth.Admin, name)}
-	if m.AutoDelete {
-		demands = append(demands, onExchange(auth.Delete, name))
-	}
-	if d.Alternate != "" {
-		demands = append(demands, onExchange(auth.Write, d.Alternate))
-	}
-
+	demands := permission.ToDeclareExchange(name, &d.Exchange)
 	err = c.ensure(amqptable.KindDeclareExchange, d, demands...)
 	if errs.Has(err, errs.VersionTooOld) && !d.Delayed { // during an upgrade; the table is only for reading back
 		d.Arguments = nil

@@ -300,5 +300,10 @@ func TestFormats(t *testing.T) {
 		sample(KindAccountKeyAdd, &AccountKey{ID: "nqs_2", Account: "service/orders", Sealed: []byte("sealed"), Lineage: Lineage{Creator: "token/t2"}}),
 		sample(KindTokenRevoke, &Revoke{Token: "t2"}),
 		sample(KindTokenRevoke, &Revoke{Token: "t2", Cascade: true}),
+		sample(KindRabbitChange, &RabbitChange{
+			Users: []RabbitUser{{Name: "app", Tags: []string{"management"}, SetPassword: true, Hash: []byte("h"), Fingerprint: []byte("f"), Networks: []string{"::1"}}},
+			Roles: []RabbitRole{{Name: "rabbitmq/s/app", Rules: []string{"allow read vhost/s/open"}, Grant: HostGrant{"app", "s", "{}"}}},
+		}),
+		sample(KindRabbitChange, &RabbitChange{DeleteHost: "s"}),
 	})
 }

@@ -77,6 +77,8 @@ func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	case match == "all":
 	case r.Kind == "vhost":
 		return r.findHostSlip()
+	case isHosted(r.Kind, name):
+		return "matches nothing, because the kind " + r.Kind + " covers only the virtual host /", "vhost/" + hostedNames(r.Kind, r.Names).String()
 	case r.Kind == "lease":
 		return "cannot select leases, which have no names", "lease"
 	case HasAreas(r.Kind) && !r.isInAny(areas):

@@ -103,7 +103,7 @@ func (r *Rule) findHostSlip() (problem, corrected string) {
 	switch {
 	case host == vhost.Default && isHostedKind(objectKind):
 		return "matches nothing, because the objects of the virtual host / have kinds of their own", strings.TrimPrefix(r.Names.String(), at)
-	case r.Names == NameSpan(vhost.Escape(host)) && r.Actions == canAdmin, slices.ContainsFunc(parts, r.Names.overlaps):
+	case r.Names == NameSpan(vhost.Escape(host)) && r.Actions&canAdmin != 0, slices.ContainsFunc(parts, r.Names.overlaps):
 		return "", ""
 	}
 	return "matches nothing in a virtual host, whose names are HOST/open, HOST/reply, HOST/queue/… and HOST/topic/…", ""

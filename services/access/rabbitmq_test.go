@@ -1,0 +1,148 @@
+package access
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/access/accesstable"
+	"nekoq/services/access/rabbitmq"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+)
+
+const rabbitHash = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR"
+
+// rabbitFixture has the administrator boss, and every virtual host but "missing".
+type rabbitFixture struct {
+	*ownerFixture
+	accounts *rabbitmq.Accounts
+}
+
+func newRabbitFixture(t *testing.T) rabbitFixture {
+	f := rabbitFixture{ownerFixture: newOwnerFixture(t, 4)}
+	f.accounts = &rabbitmq.Accounts{Replica: f.ownerFixture, Auth: f.service, Passwords: f.service.Passwords(), CheckHost: func(host string) error {
+		if host == "missing" {
+			return errs.New(errs.NotFound, "no such host")
+		}
+		return nil
+	}}
+	f.mustSet("root", `"users": [{"name": "boss", "tags": "administrator"}]`)
+	return f
+}
+
+func (f rabbitFixture) by(user string) context.Context {
+	return auth.NewContext(f.t.Context(), f.overAMQP(user))
+}
+
+func (f rabbitFixture) set(caller, fields string) (rabbitmq.Result, error) {
+	var defs rabbitmq.Definitions
+	require.NoError(f.t, json.Unmarshal([]byte("{"+fields+"}"), &defs))
+	return f.accounts.Set(f.by(caller), &defs)
+}
+
+func (f rabbitFixture) mustSet(caller, fields string) rabbitmq.Result {
+	result, err := f.set(caller, fields)
+	require.NoError(f.t, err)
+	return result
+}
+
+func TestRabbitAccountsReadBackAndRepeat(t *testing.T) {
+	f := newRabbitFixture(t)
+	const permissions = `"permissions": [{"user": "app", "vhost": "s", "configure": "", "write": ".*", "read": "jobs"}],
+		"topic_permissions": [{"user": "app", "vhost": "s", "exchange": "logs", "write": "^$", "read": ".*"}]`
+	const all = `"users": [{"name": "app", "password_hash": "` + rabbitHash + `", "tags": "own, management"}, {"name": "boss", "password": "new"}],` + permissions
+
+	result := f.mustSet("boss", all)
+	require.Equal(t, []int{3, 1}, []int{result.Created, result.Changed})
+	require.Contains(t, fmt.Sprint(result.Warnings), `read pattern "jobs" has no equivalent`)
+	list, err := f.accounts.List(auth.NewContext(t.Context(), result.Caller))
+	require.NoError(t, err, "the request outlasts its caller's password")
+	exported, _ := json.Marshal(list)
+	require.JSONEq(t, `{"users": [{"name": "app", "tags": ["own", "management"]}, {"name": "boss", "tags": ["administrator"]}],`+permissions+"}", string(exported))
+
+	app, _ := f.service.directory().User("app")
+	f.do(accesstable.KindHashRenew, &accesstable.NewHash{Name: "app", Old: app.Hash, New: []byte("argon2id")})
+	before := f.service.directory()
+	f.mustSet("boss", all)
+	f.mustSet("boss", string(exported[1:len(exported)-1]))
+	require.Same(t, before, f.service.directory())
+
+	require.False(t, f.mayInMQ("app", "read vhost /"))
+	require.False(t, f.mayInMQ("app", "write topic @s/logs"))
+	require.NoError(t, f.accounts.DeleteTopicPermissions(f.by("boss"), "app", "s", ""))
+	require.True(t, f.mayInMQ("app", "write topic @s/logs"))
+	require.NoError(t, f.accounts.DeletePermission(f.by("boss"), "app", "s"))
+	require.False(t, f.mayInMQ("app", "read vhost s"))
+	require.True(t, errs.Has(f.accounts.DeletePermission(f.by("boss"), "app", "s"), errs.NotFound))
+}
+
+func TestBadRabbitAccountsChangeNothing(t *testing.T) {
+	f := newRabbitFixture(t)
+	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "rabbitmq:app", Rules: []string{"allow * *"}})
+	before := f.service.directory()
+	for rest, want := range map[string]string{
+		`, {"name": "anonymous"}]`:                                       "reserves",
+		`, {"name": "root", "password": "x"}]`:                           "reserves",
+		`, {"name": "a:b", "password": "x"}]`:                            "colon",
+		`, {"name": "b", "password_hash": "eA=="}]`:                      "hashing_algorithm",
+		`], "permissions": [{"user": "nobody", "vhost": "s"}]`:           "user does not exist",
+		`], "permissions": [{"user": "app", "vhost": "missing"}]`:        "host does not exist",
+		`], "permissions": [{"user": "app", "vhost": "s", "read": "*"}]`: "not a regular expression",
+		`], "permissions": [{"user": "app", "vhost": "/"}]`:              "another role",
+	} {
+		_, err := f.set("root", `"users": [{"name": "app"}`+rest)
+		require.ErrorContains(t, err, want)
+	}
+	require.Same(t, before, f.service.directory())
+}
+
+func TestRabbitAdministratorNeverBecomesRoot(t *testing.T) {
+	f := newRabbitFixture(t)
+	f.mustSet("boss", `"users": [{"name": "promoted"}, {"name": "member"}, {"name": "widened"}, {"name": "late", "tags": "root,policymaker"}],
+		"permissions": [{"user": "widened", "vhost": "/"}]`)
+	f.addUser("plain")
+	f.do(accesstable.KindUserGrant, &accesstable.Grant{User: "promoted", Role: "root"})
+	f.do(accesstable.KindGroupSet, &accesstable.GroupSettings{Group: accesstable.Group{Name: "ops"}, Add: []string{"member"}})
+	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "rabbitmq:widened", Rules: []string{"allow * *"}})
+
+	denied := func(_ rabbitmq.Result, err error) { t.Helper(); require.True(t, errs.Has(err, errs.Forbidden), err) }
+	for _, user := range []string{"ann", "plain", "promoted", "member", "widened"} {
+		denied(f.set("boss", `"users": [{"name": "`+user+`", "password": "mine"}]`))
+		denied(f.set("boss", `"permissions": [{"user": "`+user+`", "vhost": "s"}]`))
+		denied(rabbitmq.Result{}, f.accounts.DeleteUser(f.by("boss"), user))
+	}
+	denied(f.set("late", `"users": [{"name": "late", "tags": "administrator"}]`))
+
+	f.accounts.CheckHost = func(string) error { // between the check of the user and the write
+		f.do(accesstable.KindUserGrant, &accesstable.Grant{User: "late", Role: "root"})
+		return nil
+	}
+	denied(f.set("boss", `"users": [{"name": "late", "password_hash": "`+rabbitHash+`"}], "permissions": [{"user": "late", "vhost": "s"}]`))
+}
+
+func TestRabbitPermissionsEndWithTheirHostOrUser(t *testing.T) {
+	f := newRabbitFixture(t)
+	var defs rabbitmq.Definitions
+	for i := range 400 { // several batches
+		name := fmt.Sprint("u", i)
+		defs.Users = append(defs.Users, rabbitmq.User{Name: name})
+		defs.Permissions = append(defs.Permissions, rabbitmq.Permission{User: name, VHost: "s", Read: ".*"})
+	}
+	_, err := f.accounts.Set(f.by("boss"), &defs)
+	require.NoError(t, err)
+	require.True(t, f.mayInMQ("u399", "read queue @s/q"))
+
+	require.NoError(t, f.accounts.GrantToCreator(f.by("boss"), "s"))
+	require.False(t, f.mayInMQ("boss", "read vhost s"), "an update of a host grants nothing")
+	require.NoError(t, f.accounts.GrantToCreator(f.by("boss"), "missing"))
+	require.NoError(t, f.accounts.WithdrawHost(f.by("boss"), "s"))
+	require.False(t, f.mayInMQ("u399", "read vhost s"))
+	require.True(t, f.mayInMQ("boss", "admin queue @missing/q"))
+
+	require.NoError(t, f.accounts.DeleteUser(f.by("root"), "boss"))
+	require.Equal(t, []string{"team"}, f.service.directory().RoleNames())
+}

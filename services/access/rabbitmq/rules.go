@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"nekoq/internal/vhost"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/policy"
 	"nekoq/services/access/rulewriter"
@@ -89,7 +90,7 @@ func rulesFor(about rulewriter.Report, p Permission, topics []TopicPermission) *
 	} else if !read.IsAll() {
 		add(rules.Allow, "write", "queue", rulewriter.All)
 		closed := rulewriter.All.Without(read.Or(declare))
-		if closed.IsAll() { // a deny rule on all queues would reach the user's other virtual hosts
+		if closed.IsAll() && p.VHost == vhost.Default { // a deny rule on all queues would reach the user's other virtual hosts
 			closed = closed.Without(rulewriter.One(""))
 		}
 		add(rules.Deny, "delete", "queue", closed)

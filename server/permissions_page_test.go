@@ -59,6 +59,8 @@ var permissionSections = []permissionSection{
 
 Another user's server-named queue also requires ~admin queue/*~. Over AMQP, ~admin reply~ allows [temporary queues](amqp.md#queues-with-generated-names) whose names a client makes up.
 
+In another [virtual host](rabbitmq-users.md#rules), the names start with it, as in ~write vhost/HOST/queue/QUEUE~. RabbitMQ's management API requires a [tag](rabbitmq-users.md#tags): ~read management/TAG~ or ~admin management/TAG~.
+
 Listing MQTT sessions, subscriptions and retained messages requires ~read system/mq/*~, and changing them ~admin system/mq/*~. A retained message is listed only if the user could subscribe to it. Deleting one requires ~write topic/TOPIC~ only if it belongs to a topic.`},
 	{"Jobs", []string{"scheduling"}, `~write~ on a job also permits completing its runs. If a job publishes messages, a rollback and a run with parameters also require ~write~ on its topic. Parameters that change where a job's secrets are sent require ~admin secret/AREA/*~.`},
 	{"Hosts and commands", []string{"hosts"}, `- "host key" marks the operations of agents. No rule allows them, and a host key allows nothing else but what the host's own apps need.

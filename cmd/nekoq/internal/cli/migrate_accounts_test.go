@@ -22,6 +22,7 @@ import (
 	"nekoq/configs"
 	"nekoq/services/access/accesstable"
 	access "nekoq/services/access/api"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/errs"
 	migration "nekoq/services/migration/api"
 	"nekoq/services/operation"
@@ -150,7 +151,7 @@ func TestMigrationComparesAuthentication(t *testing.T) {
 		require.Contains(t, fmt.Sprint(n.run.Report.Changed), "give its clients credentials")
 
 		withGuest := func(password string) *accounts.Set {
-			return accounts.FromRabbitMQ(accounts.RabbitMQ{Users: []accounts.RabbitUser{rabbitUser("guest", password, "md5", md5.New())}})
+			return accounts.FromRabbitMQ(accounts.RabbitMQ{Definitions: rabbitmq.Definitions{Users: []rabbitmq.User{rabbitUser("guest", password, "md5", md5.New())}}})
 		}
 		onTarget(n, &access.Disable, &operation.Empty{})
 		require.NoError(t, withGuest("guest").Inspect(t.Context(), n.run))
@@ -191,10 +192,11 @@ func TestMigratedConsulTokensExpireAndAreRevoked(t *testing.T) {
 	})
 }
 
-func rabbitUser(name, password, algorithm string, h hash.Hash) accounts.RabbitUser {
+func rabbitUser(name, password, algorithm string, h hash.Hash) rabbitmq.User {
 	h.Write([]byte("salt" + password))
-	return accounts.RabbitUser{
+	return rabbitmq.User{
 		Name: name, HashingAlgorithm: "rabbit_password_hashing_" + algorithm, PasswordHash: base64.StdEncoding.EncodeToString(h.Sum([]byte("salt"))),
+		Tags: rabbitmq.Tags{"monitoring"},
 	}
 }
 
@@ -213,12 +215,12 @@ func (n accountTarget) channel(user, password string) *amqp.Channel {
 
 func TestMigratedRabbitMQUsers(t *testing.T) {
 	n := newAccountTarget(t, migration.RabbitMQ) // on real sockets, for the loopback address of guest
-	source := accounts.FromRabbitMQ(accounts.RabbitMQ{
-		Users: []accounts.RabbitUser{
+	source := accounts.FromRabbitMQ(accounts.RabbitMQ{Hosts: map[string]string{"": "/"}, Definitions: rabbitmq.Definitions{
+		Users: []rabbitmq.User{
 			rabbitUser("guest", "guest", "md5", md5.New()), rabbitUser("producer", "pä:ss", "sha256", sha256.New()), rabbitUser("consumer", "c", "sha512", sha512.New()),
 		},
 		Permissions: []accounts.RabbitPermission{{User: "guest", Configure: ".*"}, {User: "producer", Write: ".*"}, {User: "consumer", Configure: "^own$", Read: ".*"}},
-	})
+	}})
 	n.sync(source)
 	require.False(t, n.logsIn("producer", "wrong"))
 
@@ -226,6 +228,7 @@ func TestMigratedRabbitMQUsers(t *testing.T) {
 	require.NoError(t, err)
 	guest, _ := n.directory().User("guest")
 	require.Contains(t, string(guest.Hash), "$argon2id$")
+	require.Equal(t, []string{"rabbitmq:guest", "system:rabbitmq-monitoring"}, guest.Roles)
 	require.False(t, guest.MayComeFrom("192.0.2.1:5"))
 
 	publishes := func(ch *amqp.Channel) bool {

@@ -50,6 +50,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindDeclareQueue, "mq_declare_queue", stored.AMQPVersion, statetable.WithCommand(applyDeclareQueue))
 	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", stored.AMQPVersion, statetable.Decoded(applyDeleteQueueIf))
 	state.Payload[DeclareExchange](reg, KindDeclareExchange)
+	state.Payload[DeclareQueue](reg, KindDeclareQueue)
 	reg.Feature("AMQP", KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 	reg.Audited(KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 

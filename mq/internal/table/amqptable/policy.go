@@ -35,7 +35,6 @@ func registerPolicies(reg *state.Registry) {
 	reg.Feature("policies and queue settings", KindSetPolicy, KindDeletePolicy, KindApplyPolicies, KindConfigureQueue)
 	reg.Audited(KindSetPolicy, KindDeletePolicy, KindConfigureQueue)
 	reg.Unaudited("it follows from the change of a policy", KindApplyPolicies)
-	state.Payload[DeclareQueue](reg, KindDeclareQueue)
 }
 
 // SetPolicy is the payload of KindSetPolicy, whose result is the Policy. Without a Spec, it is that of KindDeletePolicy.

@@ -174,6 +174,11 @@ func setClusterVersion(tx *Tx, cmd *command.Command) ([]byte, error) {
 	}
 	tx.Note(note)
 	tx.Put(tableSystem, keyClusterVersion, cmd.Payload)
+	for _, hook := range tx.m.reg.upgradeHooks {
+		if tx.m.version < hook.version && hook.version <= v {
+			hook.run(tx)
+		}
+	}
 	tx.m.version = v
 	return nil, nil
 }

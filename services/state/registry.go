@@ -43,6 +43,7 @@ type Registry struct {
 
 	restoreHooks   []func(*Tx, *Restoration) error
 	resumeHooks    []func(*Tx) error
+	upgradeHooks   []upgradeHook
 	clockBackHooks []func(tx *Tx, from int64)
 	clockStepHooks []func(tx *Tx, from int64)
 }

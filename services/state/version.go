@@ -16,6 +16,17 @@ func Payload[T any, P record.Pointer[T]](r *Registry, kinds ...command.Kind) {
 	}
 }
 
+type upgradeHook struct {
+	version uint32
+	run     func(*Tx)
+}
+
+// OnUpgrade registers a hook for the command that raises the cluster version to or beyond version, which must
+// be unreleased. The hook may only write rows.
+func (r *Registry) OnUpgrade(version uint32, run func(*Tx)) {
+	r.upgradeHooks = append(r.upgradeHooks, upgradeHook{version, run})
+}
+
 // DeclaresPayload reports whether Payload was called for k.
 func (r *Registry) DeclaresPayload(k command.Kind) bool { return r.kinds[k].fieldsSince != nil }
 

@@ -33,6 +33,7 @@ var groupMetrics = []groupMetric{
 	counter("expired_total", "Messages that expired before a consumer received them.", func(c *queuetable.Count) uint64 { return c.Expired }),
 	counter("dropped_total", "Messages and dead letters that were dropped, purged, cancelled or deleted.",
 		func(c *queuetable.Count) uint64 { return c.Dropped }),
+	counter("forwarded_total", "Dead letters that a dead-letter exchange has passed on.", func(c *queuetable.Count) uint64 { return c.Forwarded }),
 	counter("dead_dropped_total", "Dead letters dropped because of a limit or their retention period.",
 		func(c *queuetable.Count) uint64 { return c.DeadDropped }),
 }

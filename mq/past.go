@@ -70,7 +70,8 @@ func (q *PastQueue) Batches(group, list string, fn func(req api.RestoreMessagesR
 	const batchBytes = 1 << 20
 	g, _ := topology.Read(q.view).GetGroup(q.Name, group)
 	req := api.RestoreMessagesRequest{
-		Queue: q.Name, Group: group, List: list, Source: q.view.Revision(), Created: g.Created, Dropped: queuetable.StoredCount(q.view, g.Number).Dropped,
+		Queue: q.Name, Group: group, List: list, Source: q.view.Revision(), Created: g.Created,
+		Dropped: new(queuetable.StoredCount(q.view, g.Number)).Unconsumed(),
 	}
 
 	ids, size := []string{}, 0

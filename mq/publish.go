@@ -146,6 +146,10 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 		if err != nil || req.Delay > 0 || !req.At.IsZero() || auth.FromContext(ctx).Door == "nats" {
 			return
 		}
+		hasDelay := slices.ContainsFunc(req.Messages[i].Headers, func(h api.Header) bool { return h.Name == "x-delay" })
+		if topic, _ := s.topology().GetTopic(req.Topic); hasDelay && topic.IsDelayed() {
+			continue
+		}
 		if topology.IsPlainName(req.Topic) && streams.IsSubjectKey(req.Messages[i].Key) {
 			network.ShowEvent(req.Topic, &req.Messages[i])
 		}

@@ -11,6 +11,7 @@ import (
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -315,6 +316,9 @@ func describeQueue(view *state.View, name string, q *topology.Queue) *api.Queue 
 		},
 	}
 
+	if q.HasDefaultLimit() && view.ClusterVersion() >= stored.ManagementVersion {
+		queue.MaxDeliveries = topology.QuorumDeliveries
+	}
 	if q.DropOldest {
 		queue.WhenFull = "drop_oldest"
 	}
@@ -343,7 +347,7 @@ func describeGroup(view *state.View, g *topology.NamedGroup) *api.Group {
 		Counts: api.Counts{
 			Waiting: count.Messages - count.Held, Held: count.Held, Bytes: count.Bytes, Delayed: count.Delayed, Dead: count.Dead,
 			Published: count.Published, Delivered: count.Taken, Acked: count.Acked, Expired: count.Expired, Dropped: count.Dropped,
-			Prepared: count.Prepared, PreparedBytes: count.PreparedBytes, DeadBytes: count.DeadBytes, DeadDropped: count.DeadDropped,
+			Prepared: count.Prepared, PreparedBytes: count.PreparedBytes, DeadBytes: count.DeadBytes, DeadDropped: count.DeadDropped, Forwarded: count.Forwarded,
 		},
 	}
 	if oldest, ok := queuetable.OldestTime(view, g.Number); ok {

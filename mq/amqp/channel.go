@@ -249,7 +249,7 @@ func (ch *channel) handle(m frame.Method) error {
 	case *frame.BasicQos:
 		return ch.basicQos(m)
 	case *frame.BasicConsume:
-		return ch.basicConsume(m)
+		return ch.conn.retryAfterFailover(func() error { return ch.basicConsume(m) })
 	case *frame.BasicCancel:
 		return ch.basicCancel(m)
 	case *frame.BasicGet:
@@ -260,9 +260,9 @@ func (ch *channel) handle(m frame.Method) error {
 		return ch.basicRecoverAsync(m)
 
 	case *frame.QueueDeclare:
-		return ch.queueDeclare(m)
+		return ch.conn.retryAfterFailover(func() error { return ch.queueDeclare(m) })
 	case *frame.QueueDelete:
-		return ch.queueDelete(m)
+		return ch.conn.retryAfterFailover(func() error { return ch.queueDelete(m) })
 	case *frame.QueuePurge:
 		return ch.queuePurge(m)
 	case *frame.ExchangeDeclare:

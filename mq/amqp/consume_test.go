@@ -360,19 +360,27 @@ func TestConsumerFollowsPausesOrderingKeysAndOtherProtocols(t *testing.T) {
 	})
 }
 
-func TestPropertiesAboveFrameMaxCloseTheChannel(t *testing.T) {
+func TestPropertiesAboveFrameMaxNeverBlockTheQueue(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		ch := b.queueOfNumbers(0, nil)
-		large := amqp091.Publishing{Headers: amqp091.Table{"h": strings.Repeat("x", frame.MinSize)}, Body: []byte("1")}
-		require.NoError(t, ch.PublishWithContext(t.Context(), "", "q", false, false, large))
+		b.queueOfNumbers(0, nil)
+		whole := amqp091.Table{"large": strings.Repeat("x", frame.MinSize), "small": "y"}
+		require.NoError(t, tryPublish(t, b.dial(), "", "q", amqp091.Publishing{Headers: whole}))
 
-		for _, m := range []frame.Method{&frame.BasicConsume{Queue: "q", NoAck: true, NoWait: true}, &frame.BasicGet{Queue: "q", NoAck: true}} {
+		for attempt := 1; attempt <= 6; attempt++ {
 			r := b.rawSocket().logIn(b.login()).open(frame.ConnectionTuneOk{FrameMax: frame.MinSize})
-			r.send(1, m)
-			require.Contains(t, expect[*frame.ChannelClose](r).ReplyText, "frame_max is 4096")
+			r.send(1, &frame.BasicGet{Queue: "q"})
+			properties := string(expect[*frame.BasicGetOk](r).Properties)
+			require.Contains(t, properties, "small")
+			require.Equal(t, attempt == 6, len(properties) < frame.MinSize)
+			require.Equal(t, attempt == 6, strings.Contains(properties, "x-nekoq-omitted-headers"))
+			r.send(1, &frame.ChannelClose{})
+			expect[*frame.ChannelCloseOk](r)
 		}
-		require.Equal(t, "1", subscribeTo(t, ch, "", nil).got())
+
+		d, _, err := b.channel().Get("q", true)
+		require.NoError(t, err)
+		require.Equal(t, whole, d.Headers)
 	})
 }
 

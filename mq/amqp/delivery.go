@@ -1,6 +1,8 @@
 package amqp
 
 import (
+	"slices"
+
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
@@ -42,12 +44,32 @@ func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *qu
 		}
 	}
 
-	// Unlike a body, properties cannot be split into frames.
-	if size := contentHeaderOverhead + len(m.Properties); size > c.out.frameSize {
-		return m, frame.PreconditionFailed.Errorf("message properties need a frame of %d bytes, but frame_max is %d; "+
-			"raise it, or remove the message from %s", size, c.out.frameSize, topology.Describe("queue", queue))
+	if room := c.out.frameSize - contentHeaderOverhead; len(m.Properties) > room && slot.Attempt > maxOversizedDeliveries {
+		m.Properties = omitHeaders(m.Properties, room)
 	}
 	return m, nil
+}
+
+// Properties cannot be split into frames. Like RabbitMQ, the listener sends them whole even above frame_max,
+// which many clients accept. The others disconnect, so the message would block its queue without this limit.
+const maxOversizedDeliveries = 5
+
+// omitHeaders removes the largest headers until the properties fit, and adds one that counts them.
+func omitHeaders(properties []byte, room int) []byte {
+	p, _ := content.ParseProperties(properties) // validated by the publish
+	var fields []content.Table
+	for name, value := range p.Headers().All() {
+		fields = append(fields, content.Table{}.Append(string(name), value))
+	}
+	slices.SortStableFunc(fields, func(a, b content.Table) int { return len(b) - len(a) })
+
+	omitted := 0
+	marker := func() content.Table { return content.Table{}.Append(stored.OmittedHeader, content.Int(int64(omitted))) }
+	for size := len(properties) + len(marker()); size > room && omitted < len(fields); omitted++ {
+		size -= len(fields[omitted])
+	}
+	p[content.Headers] = append(slices.Concat(fields[omitted:]...), marker()...)
+	return p.Append(nil)
 }
 
 func receiptOf(taken *queuetable.Taken, slot queuetable.Delivery) queuetable.Receipt {

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/record"
+	"nekoq/services/replica"
 )
 
 var errDefaultExchange = frame.AccessRefused.Errorf("operation not permitted on the default exchange")
@@ -53,6 +54,10 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 	d, err := exchange.Parse()
 	if err != nil {
 		return err
+	}
+
+	if d.AutoDelete { // the queues of a dead node would take the exchange with them before the client binds its own
+		c.awaitLeases(replica.Stale, overdueRenewal)
 	}
 
 	demands := permission.ToDeclareExchange(name, &d.Exchange)

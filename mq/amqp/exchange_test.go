@@ -69,7 +69,8 @@ func TestExchangeMistakes(t *testing.T) {
 		}{
 			{declaring("", "direct", nil), 403, "operation not permitted on the default exchange"},
 			{declaring("amq.new", "direct", nil), 403, "exchange name 'amq.new' contains reserved prefix 'amq.*'"},
-			{declaring("y", "x-delayed-message", nil), 503, "unknown exchange type 'x-delayed-message'"},
+			{declaring("y", "x-consistent-hash", nil), 503, "unknown exchange type 'x-consistent-hash'"},
+			{declaring("y", "x-delayed-message", nil), 406, "'x-delayed-type' must be an existing exchange type"},
 			{declaring("a\x00b", "direct", nil), 406, "without NUL"},
 			{declaring("_INBOX", "direct", nil), 406, "reserved for replies"},
 			{declaring("x", "topic", nil), 406, "inequivalent arg 'type' for exchange 'x' in vhost '/': received 'topic' but current is 'direct'"},
@@ -198,5 +199,32 @@ func TestExchangeMethodsNeedEachPermission(t *testing.T) {
 				requireException(t, try(slices.Delete(slices.Clone(c.rules), i, i+1)), 403, "refused for user 'ann'")
 			}
 		}
+	})
+}
+
+func TestDelayedExchangeShowsAndCancelsItsMessages(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		declare := func(matching string) error {
+			return b.channel().ExchangeDeclare("timer", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": matching, "team": 7})
+		}
+		require.NoError(t, declare("direct"))
+		requireException(t, declare("topic"), 406, "inequivalent arg 'x-delayed-type'")
+
+		ch := b.channel()
+		for _, body := range []string{"cancelled", "kept"} {
+			require.NoError(t, tryPublish(t, b.dial(), "timer", "k", amqp091.Publishing{Headers: amqp091.Table{"x-delay": 5000}, Body: []byte(body)}))
+		}
+		topic := call(b, &api.GetTopic, &api.GetTopicRequest{Topic: "timer"})
+		require.JSONEq(t, `{"x-delayed-type": "direct", "team": 7}`, string(*topic.Exchange.Arguments))
+		require.EqualValues(t, 2, topic.Pending.Delayed)
+		call(b, &api.Cancel, &api.CancelRequest{Topic: "timer", ID: call(b, &api.ListDelayed, &api.DelayedRequest{Topic: "timer"}).Messages[0].ID})
+
+		declareQueue(t, ch, "q", nil)
+		require.NoError(t, ch.QueueBind("q", "k", "timer", false, nil))
+		deliveries, err := ch.Consume("q", "", true, false, false, false, nil)
+		require.NoError(t, err)
+		d := <-deliveries
+		require.Equal(t, []any{"kept", amqp091.Table{"x-delay": int64(-5000)}}, []any{string(d.Body), d.Headers})
 	})
 }

@@ -138,6 +138,9 @@ func (ch *channel) reportOutcomes(pubs []publication, result queuetable.Transfer
 		if lost := ch.reportOutcome(pub, outcome); lost && ch.publishing.mode == modeUnconfirmed {
 			err = frame.PreconditionFailed.Errorf("a direct reply may be lost, because the node of its requester cannot be reached")
 		}
+		if outcome == queuetable.OutcomePartlyFull && ch.publishing.mode != modeConfirm {
+			ch.conn.listener.metrics.dropped.Inc() // closing the channel would starve the other queues
+		}
 		if outcome == queuetable.OutcomeFull && ch.publishing.mode != modeConfirm {
 			err = frame.PreconditionFailed.Errorf("%s is full and rejected a message; consume from it, or raise its max_messages or max_bytes",
 				topology.Describe("queue", result.FullQueue))

@@ -46,6 +46,12 @@ func (c *connection) logIn(mechanism, response string) (err error) {
 	return err
 }
 
+// isNamed reports whether name is the client's user, or the service account's key with which it logged in. The
+// name that comes with a token does not count, because nothing verifies it.
+func (c *connection) isNamed(name string) bool {
+	return name == c.user || c.caller.Load().Shown.By == "key/"+name
+}
+
 func parseCredentials(mechanism, response string) (user, secret string, err error) {
 	switch mechanism {
 	case "PLAIN": // RFC 4616

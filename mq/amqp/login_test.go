@@ -129,3 +129,16 @@ func TestTLSAndClientCertificates(t *testing.T) {
 		r.expectClose(frame.ConnectionForced, "shutdown")
 	})
 }
+
+func TestUserIDMayBeAVerifiedLoginName(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		token := b.addUser("ann", "allow write topic/amq.direct")
+		call(b, &access.SetAccount, &access.SetAccountRequest{Service: "shop", Roles: &[]string{"ann"}})
+		key := call(b, &access.CreateKey, &access.CreateKeyRequest{Service: "shop"})
+
+		m := amqp091.Publishing{UserId: key.ID}
+		require.NoError(t, tryPublish(t, b.dialAs(key.ID, key.Secret), "amq.direct", "", m))
+		requireException(t, tryPublish(t, b.dialAs(key.ID, token), "amq.direct", "", m), 406, "authenticated user was 'ann'")
+	})
+}

@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 type metrics struct {
 	connections, channels, blocked prometheus.Gauge
-	received, sent                 prometheus.Counter
+	received, sent, dropped        prometheus.Counter
 	exceptions                     *prometheus.CounterVec
 }
 
@@ -23,8 +23,11 @@ func newMetrics(r prometheus.Registerer) metrics {
 		blocked:     gauge("nekoq_amqp_blocked_connections", "AMQP connections whose publishes wait for a resource."),
 		received:    messages.WithLabelValues("received"),
 		sent:        messages.WithLabelValues("sent"),
-		exceptions:  counters("nekoq_amqp_exceptions_total", "AMQP channels and connections that the server closed, by reply code.", "code"),
+		dropped: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "nekoq_amqp_dropped_total", Help: "Publishes without confirms that a queue missed at its max_messages or max_bytes, while others took them.",
+		}),
+		exceptions: counters("nekoq_amqp_exceptions_total", "AMQP channels and connections that the server closed, by reply code.", "code"),
 	}
-	r.MustRegister(m.connections, m.channels, m.blocked, messages, m.exceptions)
+	r.MustRegister(m.connections, m.channels, m.blocked, messages, m.dropped, m.exceptions)
 	return m
 }

@@ -154,7 +154,7 @@ func (ch *channel) resolveProperties(encoded []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if user := properties[content.UserID]; user != nil && string(user) != ch.conn.user {
+	if user := properties[content.UserID]; user != nil && !ch.conn.isNamed(string(user)) {
 		return nil, frame.PreconditionFailed.Errorf("user_id property set to '%s' but authenticated user was '%s'", user, ch.conn.user)
 	}
 	if string(properties[content.ReplyTo]) != replyto.Queue {

@@ -92,7 +92,7 @@ type Topic struct {
 // Pending counts the delayed and prepared messages of a topic that reach no queue. A topic stores up
 // to 1,000,000 of them, or 1 GiB.
 type Pending struct {
-	Delayed  uint64 `json:"delayed" doc:"Number of delayed messages that the topic will retain for replay."`
+	Delayed  uint64 `json:"delayed" doc:"Number of delayed messages that the topic will retain for replay, or that a delayed exchange has yet to route."`
 	Prepared uint64 `json:"prepared" doc:"Number of prepared messages."`
 	Bytes    uint64 `json:"bytes" doc:"Total size of these delayed and prepared messages, in bytes."`
 }
@@ -216,6 +216,7 @@ type Counts struct {
 	PreparedBytes uint64 `json:"prepared_bytes,omitempty" doc:"Size of the prepared messages, in bytes."`
 	DeadBytes     uint64 `json:"dead_bytes,omitempty" doc:"Size of the dead letters that count towards dead_max_bytes."`
 	DeadDropped   uint64 `json:"dead_dropped,omitempty" doc:"Dead letters dropped because of a limit or their retention period. Included in dropped."`
+	Forwarded     uint64 `json:"forwarded,omitempty" doc:"Total dead letters that a dead-letter exchange has passed on."`
 }
 
 // SetQueueRequest creates or updates a queue.

@@ -75,7 +75,7 @@ type RestoreMessagesRequest struct {
 	Source   uint64          `json:"source,omitempty" doc:"Store revision of the backup. The group remembers how far it has got in each list of it."`
 	Offset   uint64          `json:"offset,omitempty" doc:"Number of messages of the list before these."`
 	Created  uint64          `json:"created,omitempty" doc:"Store revision that created the group. If this and dropped still match, the group has lost nothing and gets nothing."`
-	Dropped  uint64          `json:"dropped,omitempty" doc:"The group's counter of that name in the backup."`
+	Dropped  uint64          `json:"dropped,omitempty" doc:"The group's dropped and forwarded messages in the backup."`
 	DryRun   bool            `json:"dry_run,omitempty" doc:"Only report what is missing."`
 	Messages []BackupMessage `json:"messages" maxCount:"1000" doc:"Messages in the order of the list."`
 }

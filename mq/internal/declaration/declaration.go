@@ -55,7 +55,7 @@ var queueArguments = []struct {
 	{"x-message-ttl", integerIn(0, maxQueueMillis)},
 	{"x-dead-letter-exchange", checkShortString},
 	{"x-dead-letter-routing-key", checkShortString},
-	{"x-dead-letter-strategy", oneOf("at-most-once", "at-least-once")}, // forwarding is atomic, which satisfies both
+	{"x-dead-letter-strategy", oneOf("at-most-once", "at-least-once")},
 	{"x-max-length", integerIn(0, math.MaxInt64)},
 	{"x-max-length-bytes", integerIn(0, math.MaxInt64)},
 	{"x-max-priority", integerIn(0, math.MaxUint8)},

@@ -14,7 +14,7 @@ import (
 func TestImportRejectsWhatTheListenerRejects(t *testing.T) {
 	for problem, d := range map[string]api.Definition{
 		"exchange, queue or binding": {Name: "a"},
-		"x-delayed-message":          {Kind: "exchange", Name: "a", Type: "x-delayed-message"},
+		"x-delayed-type":             {Kind: "exchange", Name: "a", Type: "x-delayed-message"},
 		"reserved for replies":       {Kind: "exchange", Name: "_INBOX", Type: "topic"},
 		"use a string":               {Kind: "exchange", Name: "a", Type: "topic", Policy: []byte(`{"alternate-exchange": 1}`)},
 		"belongs to a plugin":        {Kind: "queue", Name: "a", Arguments: []byte(`{"x-message-deduplication": true}`)},

@@ -146,7 +146,7 @@ func TestAFullQueueRejectsOnlyForItself(t *testing.T) {
 	messages := plainBodies("all", "", "a", "b", "c")
 
 	b.rejects(queuetable.KindTransfer, &queuetable.Transfer{Messages: messages, Atomic: true}, `queue "one" is full: its x-max-length is 1`)
-	require.Equal(t, queuetable.Transferred{Outcomes: []queuetable.Outcome{queuetable.OutcomeRouted, queuetable.OutcomeOverflow, queuetable.OutcomeFull}, FullQueue: "two"}, b.transfer(messages))
+	require.Equal(t, queuetable.Transferred{Outcomes: []queuetable.Outcome{queuetable.OutcomeRouted, queuetable.OutcomeOverflow, queuetable.OutcomePartlyFull}, FullQueue: "two"}, b.transfer(messages))
 	b.drain()
 	b.expect("one", "a")
 	b.expect("two", "a", "b")

@@ -37,6 +37,7 @@ const (
 
 // Register declares the tables and the appliers, except those of RegisterLeases.
 func Register(reg *state.Registry) {
+	reg.OnUpgrade(stored.ManagementVersion, onUpgrade)
 	reg.Table(Listeners, "mq_listeners")
 	reg.Table(AMQPConsumers, "mq_amqp_consumers")
 	reg.Table(Owned, "mq_owned")

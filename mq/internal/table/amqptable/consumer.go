@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
+	"strings"
 
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
@@ -97,11 +98,18 @@ func (a *AddConsumer) check(tx *state.Tx, queue *topology.Queue, use *queuetable
 	case exists:
 		return errs.New(errs.AlreadyExists, "the connection already has consumer %d", a.Number)
 	case hasExclusive, a.Exclusive && (use.Consumers > 0 || queue.SingleActive()):
-		return errs.New(errs.Forbidden, "%s in exclusive use", topology.DescribeQueue(a.Queue))
+		return errs.New(errs.Forbidden, "%s"+inExclusiveUse, topology.DescribeQueue(a.Queue))
 	case use.Consumers >= MaxConsumers:
 		return errs.New(errs.QuotaExceeded, "%s has reached the limit of %d consumers; cancel some", topology.DescribeQueue(a.Queue), MaxConsumers)
 	}
 	return nil
+}
+
+const inExclusiveUse = " in exclusive use"
+
+// IsInExclusiveUse reports whether KindAddConsumer was rejected because one of two consumers is exclusive.
+func IsInExclusiveUse(err error) bool {
+	return errs.Has(err, errs.Forbidden) && strings.HasSuffix(errs.From(err).Message, inExclusiveUse)
 }
 
 // RemoveConsumers is the payload of KindRemoveConsumers, which ignores unknown consumers. The result is a

@@ -18,9 +18,6 @@ import (
 // ImportSystem names the migration that may use these commands.
 const ImportSystem = "rabbitmq"
 
-// importedMaxBytes stands for no limit, which is RabbitMQ's default.
-const importedMaxBytes = 1 << 50
-
 // ImportDefinitions is the payload of KindImportDefinitions. The command skips each object that it cannot
 // change, and stops at its budget, so the caller must compare the topology afterwards.
 type ImportDefinitions struct {
@@ -160,7 +157,7 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 	}
 
 	if !queue.Imported {
-		queue.MaxBytes = importedMaxBytes
+		queue.MaxBytes = unlimitedBytes
 	}
 	if queue.IsConfigured() { // NekoQ's policies and settings win
 		queue.AMQP = new(*queue.AMQP)

@@ -118,6 +118,9 @@ func onLeasesEnded(tx *state.Tx, ends []leasetable.End, onEnded []func(*state.Tx
 // FireTimer is the TimerHook for the timers of leases, unused queues and deleted virtual hosts.
 func FireTimer(tx *state.Tx, kind byte, key []byte, now uint64) (done bool, err error) {
 	switch kind {
+	case queuetable.DueUpgrade:
+		liftLegacyLimits(tx, string(key))
+		return true, nil
 	case queuetable.DueQueue:
 		return expireQueue(tx, key, now)
 	case queuetable.DueVirtualHost:
@@ -153,6 +156,24 @@ func queueKey(c topology.Client, name string) []byte {
 
 func consumerKey(c topology.Client, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(clientPrefix(c), ownedConsumer), number)
+}
+
+// OtherOwners returns the deadlines of the leases besides own that have exclusive queues or consumers. That of an
+// ended lease is 0. A positive lag selects the leases that end that many milliseconds before own.
+func OtherOwners(r state.Reader, own, lag uint64) map[uint64]uint64 {
+	rows := r.Cursor(Owned, nil, nil)
+	defer rows.Close()
+
+	reference, _ := leasetable.Find(r, own)
+	deadlines := map[uint64]uint64{}
+	for key, _, ok := rows.Next(); ok; key, _, ok = rows.Next() {
+		id := binary.BigEndian.Uint64(key)
+		if lease, _ := leasetable.Find(r, id); id != own && (lag == 0 || lease.Deadline+lag < reference.Deadline) {
+			deadlines[id] = lease.Deadline
+		}
+		rows.Seek(leaseKey(id + 1))
+	}
+	return deadlines
 }
 
 // applyCloseClient releases the exclusive queues and the consumers of the Client in the payload. If the

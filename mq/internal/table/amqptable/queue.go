@@ -1,8 +1,6 @@
 package amqptable
 
 import (
-	"math"
-
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -12,10 +10,6 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
-
-// declaredMaxBytes keeps one queue from filling the disk, like the default of other protocols. It comes on top
-// of x-max-length-bytes, which counts neither properties nor messages in flight.
-const declaredMaxBytes = 1 << 30
 
 // DeclareQueue is the payload of KindDeclareQueue, which creates a queue or counts as a use of an existing
 // one. The result is a QueueStatus, whose definition the caller must compare with its own.
@@ -110,9 +104,9 @@ func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error
 		return nil, errs.New(errs.QuotaExceeded, "cannot declare queue '%s': queue limit (%d) is reached; delete unused queues", vhost.Local(d.Name), topology.MaxQueues)
 	}
 
-	spec := topology.QueueSpec{MaxBytes: declaredMaxBytes, HeldFor: topology.DefaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}
-	if limit := d.Definition.MaxLengthBytes; limit != nil {
-		spec.MaxBytes = min(spec.MaxBytes+*limit, math.MaxInt64)
+	spec := topology.QueueSpec{MaxBytes: unlimitedBytes, HeldFor: topology.DefaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}
+	if !tx.AtLeastVersion(stored.ManagementVersion) {
+		spec.MaxBytes = legacyMaxBytes(d.Definition)
 	}
 
 	queue := topology.Queue{QueueSpec: spec, AMQP: d.Definition}

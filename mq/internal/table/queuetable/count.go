@@ -21,7 +21,11 @@ type Count struct {
 	Dropped   uint64
 	CountV2
 	DataBytes uint64 // sum of Entry.DataBytes
+	Forwarded uint64 // dead letters that an exchange has passed on; cumulative
 }
+
+// Unconsumed returns how many messages have left the group without an acknowledgement.
+func (c *Count) Unconsumed() uint64 { return c.Dropped + c.Forwarded }
 
 // CountV2 holds the counters added in cluster version 2. They omit messages that were prepared, delayed
 // or dead-lettered before the upgrade.
@@ -41,6 +45,9 @@ func (c *Count) decode(row []byte) error {
 	}
 	if r.Len() > 0 {
 		c.DataBytes = r.Uint()
+	}
+	if r.Len() > 0 {
+		c.Forwarded = r.Uint()
 	}
 	return r.Err("the counters of a consumer group")
 }
@@ -98,11 +105,14 @@ func StoredCount(r state.Reader, group uint64) (c Count) {
 func (c *Count) write(tx *state.Tx, group uint64) {
 	row := record.AppendUints(make([]byte, 0, 40), c.Messages, c.Bytes, c.Held,
 		c.Delayed, c.Dead, c.Published, c.Taken, c.Acked, c.Expired, c.Dropped)
-	if c.CountV2 != (CountV2{}) || c.DataBytes != 0 {
+	if c.CountV2 != (CountV2{}) || c.DataBytes != 0 || c.Forwarded != 0 {
 		row = record.AppendUints(row, c.Prepared, c.PreparedBytes, c.DelayedListed, c.DeadListed, c.DeadBytes, c.DeadDropped, c.DeadDue)
 	}
-	if c.DataBytes != 0 {
+	if c.DataBytes != 0 || c.Forwarded != 0 {
 		row = record.AppendUints(row, c.DataBytes)
+	}
+	if c.Forwarded != 0 {
+		row = record.AppendUints(row, c.Forwarded)
 	}
 	tx.Put(Counts, stored.GroupPrefix(group), row)
 }

@@ -8,7 +8,6 @@ import (
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -17,7 +16,7 @@ import (
 // publishes and removes the head of the list in one command, so nothing is lost and no publish is recursive.
 //
 // The list never waits for a destination. A message that cannot be forwarded, where RabbitMQ would drop it,
-// becomes an ordinary dead letter of its queue, with the limits of those.
+// becomes an ordinary dead letter of its queue, with the limits of those, or is retried (dead_retry.go).
 const (
 	Forwards      state.TableID = 0x16a // sequence number → forward
 	ForwardTotals state.TableID = 0x16b // forwardTotalsKey → forwardTotals, unless the list is empty
@@ -50,6 +49,24 @@ func (f *forward) Fields(c *record.Codec) {
 	c.String(&f.cause)
 	f.id.Fields(c)
 	f.letter.Fields(c)
+}
+
+func newForward(tx *state.Tx, from target, id stored.ID, letter *DeadLetter, cause string) *forward {
+	q, name := from.queue.AMQP, topology.QueueNameOf(tx, from.group)
+	return &forward{
+		queue: name, group: from.group, exchange: topology.Of(tx).Resolve(name, *q.DeadLetterExchange), key: q.DeadLetterKey,
+		cause: cause, id: id, letter: *letter,
+	}
+}
+
+// read returns the message, and an entry that refers to it.
+func (f *forward) read(tx *state.Tx) (entry Entry, m stored.Message, _ error) {
+	entry = Entry{Body: f.letter.Body, ID: f.id, Message: f.letter.Message}
+	encoded, err := entry.readMessage(tx)
+	if err == nil {
+		entry.Bytes, err = uint64(len(encoded)), m.Decode(encoded)
+	}
+	return entry, m, err
 }
 
 type forwardTotals struct{ next, messages, bytes uint64 }
@@ -94,17 +111,16 @@ func putForward(tx *state.Tx, from target, count *Count, id stored.ID, letter *D
 	totals := readForwardTotals(tx)
 	if totals.messages >= maxForwards || totals.bytes >= MaxForwardBytes {
 		letter.Reason += "; not forwarded: too many dead letters are waiting"
+		if retriesDead(tx, from.queue) {
+			letter.Cause = cause
+		}
 		return putDead(tx, from.group, count, id, letter, entry)
 	}
 	if err := letter.retain(tx, id, entry); err != nil {
 		return err
 	}
 
-	q, name := from.queue.AMQP, topology.QueueNameOf(tx, from.group)
-	tx.Put(Forwards, forwardKey(totals.next), record.Encode(&forward{
-		queue: name, group: from.group, exchange: topology.Of(tx).Resolve(name, *q.DeadLetterExchange), key: q.DeadLetterKey,
-		cause: cause, id: id, letter: *letter,
-	}))
+	tx.Put(Forwards, forwardKey(totals.next), record.Encode(newForward(tx, from, id, letter, cause)))
 	tx.Spend(int(entry.Bytes)) // so that a command expires no more than it can forward
 
 	totals.next++
@@ -114,15 +130,18 @@ func putForward(tx *state.Tx, from target, count *Count, id stored.ID, letter *D
 	return nil
 }
 
-// forwardDeadLetters publishes a batch from the head of the list. It has a budget of its own, so that timers
-// and dead letters cannot starve each other.
-func forwardDeadLetters(tx *state.Tx, now uint64) error {
+// forwardDeadLetters publishes the messages of the given timers, and a batch from the head of the list. It has
+// a budget of its own, so that other timers and dead letters cannot starve each other.
+func forwardDeadLetters(tx *state.Tx, now uint64, timers [][]byte) error {
 	totals := readForwardTotals(tx)
-	if totals.messages == 0 {
+	if totals.messages == 0 && len(timers) == 0 {
 		return nil
 	}
 
 	t := beginTransfer(tx, now)
+	if err := t.publishTimers(timers); err != nil {
+		return err
+	}
 	for totals.messages > 0 && !t.overBudget() {
 		key := forwardKey(totals.next - totals.messages)
 		f := stored.MustRead[forward](tx, Forwards, key)
@@ -155,56 +174,40 @@ func forwardDeadLetters(tx *state.Tx, now uint64) error {
 
 // forward plans the publish of a dead letter or returns it to its queue, and returns its size.
 func (t *transferOp) forward(f *forward) (size uint64, _ error) {
-	entry := Entry{Body: f.letter.Body, ID: f.id, Message: f.letter.Message}
-	encoded, err := entry.readMessage(t.tx)
+	entry, m, err := f.read(t.tx)
 	if err != nil {
 		return 0, err
 	}
-	m, err := stored.DecodeMessage(encoded)
-	if err != nil {
-		return 0, err
-	}
-	entry.Bytes = uint64(len(encoded))
 
-	problem := t.republish(f, &m)
+	queue := topology.QueueOf(t.tx, f.group)
+	retries := retriesDead(t.tx, &queue)
+	owed, problem := t.publishDead(f, &m, retries)
 	if topology.QueueNameOf(t.tx, f.group) != f.queue { // the queue was deleted, with its dead letters
 		return entry.Bytes, nil
 	}
 
-	count := t.counts.get(t.tx, f.group)
-	if problem == "" {
+	switch count := t.counts.get(t.tx, f.group); {
+	case problem == "" && t.tx.AtLeastVersion(stored.ManagementVersion):
+		count.Forwarded++
+	case problem == "", problem == noRoute && !retries:
 		count.Dropped++
-		return entry.Bytes, nil
+	default:
+		if retries {
+			f.letter.Cause, f.letter.Owed = f.cause, owed
+		}
+		f.letter.Reason += "; not forwarded: " + problem
+		err = putDead(t.tx, f.group, count, f.id, &f.letter, &entry)
 	}
-	f.letter.Reason += "; not forwarded: " + problem
-	return entry.Bytes, putDead(t.tx, f.group, count, f.id, &f.letter, &entry)
+	return entry.Bytes, err
 }
 
-// republish plans the publish of a dead letter, and returns why a queue that should get it does not.
-func (t *transferOp) republish(f *forward, original *stored.Message) (problem string) {
+// publishDead is republish for a dead letter.
+func (t *transferOp) publishDead(f *forward, original *stored.Message, retries bool) (owed []uint64, problem string) {
 	message, history := f.recordDeath(original)
 	if len(history.Data) > stored.MaxDerivedBytes {
-		return "its x-death header is too large"
+		return f.letter.Owed, "its x-death header is too large"
 	}
-
-	m := routedMessage{message: message, bytes: stored.EncodeMessage(&message)}
-	plan, err := t.route(&m)
-	if err == nil {
-		m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool {
-			return slices.Contains(message.AMQP.DiedIn, topology.QueueNameOf(t.tx, to.group))
-		})
-		_, err = t.admit(plan, &m)
-	}
-
-	switch {
-	case err != nil && errs.From(err).Code == errs.NotFound:
-		return "the dead-letter exchange does not exist"
-	case err != nil: // the text of an error may change, and so cannot be stored
-		return "the dead-letter exchange does not accept it"
-	case len(m.rejectedBy) > len(m.deadOnArrival()):
-		return "a queue of the dead-letter exchange is full"
-	}
-	return ""
+	return t.republish(f.exchange, &routedMessage{message: message}, f.letter.Owed, retries)
 }
 
 // The reasons in the header x-death (https://www.rabbitmq.com/docs/dlx).

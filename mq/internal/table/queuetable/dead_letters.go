@@ -27,6 +27,9 @@ type DeadLetter struct {
 
 	// The tokens of the message's first and last delivery, if it has used up its deliveries (acknowledge.go).
 	FirstToken, LastToken uint64
+
+	Cause string   // the reason in x-death, if forwarding is retried
+	Owed  []uint64 // see republish
 }
 
 // Fields defines the stored encoding.
@@ -39,12 +42,16 @@ func (d *DeadLetter) Fields(c *record.Codec) {
 	c.String(&d.Topic)
 	c.Bytes(&d.Message)
 	c.Uint(&d.Sent)
-	if c.More(d.Body != 0 || d.LastToken != 0) {
+	if c.More(d.Body != 0 || d.LastToken != 0 || d.Cause != "") {
 		c.Uint(&d.Body)
 	}
-	if c.More(d.LastToken != 0) {
+	if c.More(d.LastToken != 0 || d.Cause != "") {
 		c.Uint(&d.FirstToken)
 		c.Uint(&d.LastToken)
+	}
+	if c.More(d.Cause != "") {
+		c.String(&d.Cause)
+		record.List(c, &d.Owed, (*record.Codec).Uint)
 	}
 }
 
@@ -100,7 +107,9 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		tx.Emit(TopicExhausted, nil, Exhausted{Topic: entry.Topic, Group: group, ID: at.ID, Deliveries: hold.Attempts})
 	}
 
-	if queue.DropDead && !queue.Forwards() {
+	// A limit that nobody has chosen must not delete messages.
+	keep := cause == reasonDeliveryLimit && tx.AtLeastVersion(stored.ManagementVersion) && queue.HasDefaultLimit()
+	if queue.DropDead && !queue.Forwards() && !keep {
 		count.Dropped++
 	} else {
 		letter := DeadLetter{
@@ -156,10 +165,12 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	}
 
 	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
-	if tx.AtLeastVersion(2) {
-		if replaces {
-			count.Dropped++
-		}
+	if replaces && tx.AtLeastVersion(2) {
+		count.Dropped++
+	}
+	if letter.Cause != "" {
+		letter.scheduleRetry(tx, group, id, stored.WallOf(tx))
+	} else if tx.AtLeastVersion(2) {
 		indexDead(tx, group, count, id, letter.Time, entry.Bytes)
 	}
 	return nil

@@ -99,7 +99,7 @@ func dropDelayed(tx *state.Tx, group uint64, count *Count, id stored.ID) error {
 	return nil
 }
 
-// DelayedMessage is a row of Delayed: a message that was routed and is not due yet.
+// DelayedMessage is a row of Delayed: a message that is not due yet.
 type DelayedMessage struct {
 	At       uint64 // Unix milliseconds
 	Topic    string
@@ -111,6 +111,9 @@ type DelayedMessage struct {
 	Message  []byte
 	Listed   bool // DelayedFor records which of Groups still wait for the message
 	Relative bool // At results from a delay
+
+	Unrouted bool     // it waits in a delayed exchange, and has no Groups
+	Owed     []uint64 // see republish
 }
 
 // DueAt returns when the message is delivered. A time that its producer chose does not follow the clock back.
@@ -134,8 +137,12 @@ func (d *DelayedMessage) Fields(c *record.Codec) {
 	if c.More(d.Listed) {
 		c.Bool(&d.Listed)
 	}
-	if c.More(d.Relative) {
+	if c.More(d.Relative || d.Unrouted) {
 		c.Bool(&d.Relative)
+	}
+	if c.More(d.Unrouted) {
+		c.Bool(&d.Unrouted)
+		record.List(c, &d.Owed, (*record.Codec).Uint)
 	}
 }
 
@@ -171,13 +178,18 @@ func (p *publishPlan) storeDelayed(m *routedMessage) {
 
 // deliverDelayed moves a delayed message into the groups that still wait for it, and adds it to the
 // retained messages if its topic retains any.
-func (r *dueRunner) deliverDelayed(id stored.ID) error {
+func (r *dueRunner) deliverDelayed(at uint64, id stored.ID) error {
 	d, present, err := statetable.Read[DelayedMessage](r.tx, Delayed, id.Append(nil))
 	if err != nil || !present || Postpone(r.tx, d.DueAt(r.tx), r.now, dueDelivery, id.Append(nil)) {
 		return err
 	}
-	r.tx.DeleteFound(Delayed, id.Append(nil))
 	r.tx.Spend(len(d.Message))
+	if d.Unrouted {
+		r.publishes = append(r.publishes, DueKey(at, dueDelivery, id.Append(nil)))
+		return nil
+	}
+
+	r.tx.DeleteFound(Delayed, id.Append(nil))
 	m, err := stored.DecodeMessage(d.Message)
 	if err != nil {
 		return err

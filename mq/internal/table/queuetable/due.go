@@ -43,6 +43,8 @@ const (
 	DueQueue                          // delete an unused queue
 	dueForward                        // the forwarding list is not empty; no key
 	DueVirtualHost                    // continue to delete a virtual host; key: its name
+	dueRetry                          // forward a dead letter again; key: its key in Dead, and its time
+	DueUpgrade                        // continue to lift the limits of older queues; key: the next name
 )
 
 // dueMeasure continues to fill in Entry.DataBytes. Its key is where it starts in Messages.
@@ -109,10 +111,10 @@ func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerH
 		}
 	}
 
-	if err := forwardDeadLetters(tx, p.Now); err != nil {
+	if err := forwardDeadLetters(tx, p.Now, due.publishes); err != nil {
 		return nil, err
 	}
-	moved.More = moved.More || IsForwarding(tx)
+	moved.More = moved.More || IsForwarding(tx) || len(due.publishes) > 0
 	return record.Encode(&moved), nil
 }
 
@@ -125,6 +127,7 @@ type dueRunner struct {
 	fireAMQP TimerHook
 	// evictGroups lists the groups of evicting queues whose limits are enforced at the end of the command.
 	evictGroups []uint64
+	publishes   [][]byte // the fired timers that are left to publishTimers
 }
 
 // flush enforces the dead-letter limits, and writes and clears the cached counters.
@@ -149,7 +152,10 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 
 	switch kind {
 	case dueDelivery:
-		return true, r.deliverDelayed(stored.ReadID(key))
+		return true, r.deliverDelayed(at, stored.ReadID(key))
+	case dueRetry:
+		r.publishes = append(r.publishes, DueKey(at, kind, key))
+		return true, nil
 	case dueCheckBack:
 		return true, r.checkBack(stored.ReadID(key))
 	case dueExpiry:
@@ -175,7 +181,7 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 		return trimAge(r.tx, stored.ReadGroup(key), r.now), nil
 	case dueStream, dueStreamMessage, dueFill:
 		return r.handleStream(kind, key)
-	case DueLease, DueQueue, DueVirtualHost:
+	case DueLease, DueUpgrade, DueQueue, DueVirtualHost:
 		if err := r.flush(); err != nil { // they read and write the counters themselves
 			return false, err
 		}
@@ -223,7 +229,7 @@ func (r *dueRunner) review(below []byte) (err error) {
 		if onlyFreesSpace(kind) || kind == dueExpiry {
 			return // that may happen late, and takes check a TTL themselves
 		}
-		if kind == dueCheckBack || kind == dueDelivery {
+		if kind == dueCheckBack || kind == dueDelivery || kind == dueRetry {
 			r.tx.Delete(Due, timer) // the others are deleted with their rows, or repeat harmlessly
 		}
 

@@ -140,7 +140,7 @@ func (p *publishPlan) recordUnrouted() {
 	missed.Messages += uint64(len(p.result.Unrouted))
 	missed.Time = p.wall
 	for i := range p.messages {
-		if m := &p.messages[i]; len(m.targets)+len(m.rejectedBy) == 0 {
+		if m := &p.messages[i]; m.isUnrouted() {
 			missed.Key = m.message.Key
 		}
 	}

@@ -94,6 +94,7 @@ func (p *publishPlan) lengthOf(to target, count *Count) *queueLength {
 	if l == nil {
 		l = measureLength(p.tx, to.group, count, p.settled[to.group])
 		l.messages += count.Delayed + count.Prepared
+		l.messages += count.Dead - count.DeadListed // no other limit applies to those that are retried
 		if p.due > 0 || p.phase.prepare {
 			l.credit = 0
 		}
@@ -138,11 +139,15 @@ func checkLength(tx *state.Tx, to target, count *Count, m *stored.Message) error
 // deadOnArrival returns the groups that have rejected the message and send it to their dead-letter exchange.
 func (m *routedMessage) deadOnArrival() (dead []target) {
 	for _, to := range m.rejectedBy {
-		if to.queue.Forwards() && to.queue.AMQP.Overflow == topology.RejectPublishDLX {
+		if to.deadLettersRejected() {
 			dead = append(dead, to)
 		}
 	}
 	return dead
+}
+
+func (to target) deadLettersRejected() bool {
+	return to.queue.Forwards() && to.queue.AMQP.Overflow == topology.RejectPublishDLX
 }
 
 func (p *publishPlan) deadLetterRejected(to target, m *routedMessage, entry *Entry) {

@@ -112,6 +112,7 @@ type publishBatch struct {
 
 	routing      stored.Message // a copy of the message being routed, which would otherwise escape to the heap
 	routingSteps int
+	delayedBytes int // size of the copies for delayed exchanges
 	lastQueues   []string
 	lastTargets  []target
 	lastRef      Ref
@@ -143,6 +144,13 @@ type routedMessage struct {
 	id         stored.ID
 	targets    []target
 	rejectedBy []target // the full groups, if the others get the message anyway
+	delayedBy  []string // the delayed exchanges that route it later
+	wasDelayed bool     // a delayed exchange has accepted it earlier
+	narrowed   bool     // targets lacks groups that its bindings match
+}
+
+func (m *routedMessage) isUnrouted() bool {
+	return len(m.targets)+len(m.rejectedBy)+len(m.delayedBy) == 0
 }
 
 // target is a group that receives a message.
@@ -244,7 +252,7 @@ func (p *publishPlan) checkNotInternal() error {
 
 // add appends a message that has been routed and admitted.
 func (p *publishPlan) add(m *routedMessage) {
-	if len(m.targets)+len(m.rejectedBy) == 0 {
+	if m.isUnrouted() {
 		p.result.Unrouted = append(p.result.Unrouted, uint64(m.id.Place))
 	}
 	if m.message.UniqueID != "" {
@@ -260,8 +268,8 @@ func (p *publishPlan) add(m *routedMessage) {
 func (p *publishPlan) route(m *routedMessage) error {
 	if n := len(p.messages); n > 0 {
 		last := &p.messages[n-1]
-		if len(last.targets) > 0 && len(last.rejectedBy) == 0 && last.message.RoutesLike(&m.message) {
-			m.topic, m.targets = last.topic, last.targets
+		if len(last.targets) > 0 && len(last.rejectedBy) == 0 && !last.narrowed && last.message.RoutesLike(&m.message) {
+			m.topic, m.targets, m.delayedBy = last.topic, last.targets, last.delayedBy
 			return nil
 		}
 	}
@@ -277,6 +285,7 @@ func (p *publishPlan) route(m *routedMessage) error {
 	if len(m.targets) == 0 {
 		m.topic = p.name
 	}
+	m.delayedBy = r.DelayedBy
 
 	p.tx.Spend(r.Steps)
 	if p.routingSteps += r.Steps; r.Steps > topology.MaxRoutingSteps || p.routingSteps > state.MaxAtomicBytes {
@@ -318,6 +327,9 @@ func filterTargets(targets []target, topic string, m *routedMessage) []target {
 
 // admit checks a message against the limits of its groups and adds it to their counters.
 func (p *publishPlan) admit(m *routedMessage) error {
+	if err := p.admitToExchanges(m); err != nil || p.postpones(m) && !p.phase.prepare {
+		return err
+	}
 	size := uint64(len(m.bytes))
 	if len(m.targets) == 0 {
 		return p.admitUnrouted(size)
@@ -381,10 +393,18 @@ func (p *publishPlan) execute() *Published {
 
 // store writes a planned message, but not the counters.
 func (p *publishPlan) store(m *routedMessage) {
-	p.recordUniqueID(m)
-	if p.due > 0 {
+	if !m.wasDelayed {
+		p.recordUniqueID(m)
+	}
+	if m.delayedBy != nil {
+		p.storeInExchanges(m)
+	}
+
+	switch {
+	case p.postpones(m):
+	case p.due > 0:
 		p.storeDelayed(m)
-	} else {
+	default:
 		p.write(m)
 	}
 }
@@ -416,10 +436,11 @@ func (p *publishPlan) addToStream() {
 		return
 	}
 
-	arrivals := make([]arrival, len(p.messages))
+	arrivals := make([]arrival, 0, len(p.messages))
 	for i := range p.messages {
-		m := &p.messages[i]
-		arrivals[i] = arrival{m.id, &m.message, p.keeps(m)}
+		if m := &p.messages[i]; !p.postpones(m) {
+			arrivals = append(arrivals, arrival{m.id, &m.message, p.keeps(m)})
+		}
 	}
 	openStream(p.tx, &p.topic).add(p.wall, arrivals...)
 }

@@ -196,6 +196,9 @@ func trim(tx *state.Tx, number uint64) (done bool, err error) {
 	for _, t := range []state.TableID{Seen, DeadOrder, SubjectCounts} {
 		done = done && stored.DeleteRows(tx, t, prefix, end, MaxRowsPerCommand)
 	}
+	if done && count.Delayed > 0 && tx.AtLeastVersion(stored.ManagementVersion) {
+		done = dropUnrouted(tx, number)
+	}
 	if !done {
 		count.write(tx, number)
 		return false, nil

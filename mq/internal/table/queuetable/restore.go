@@ -151,7 +151,7 @@ func (p *Restore) progress(r state.Reader, group uint64) (done uint64) {
 
 // lostNothing reports whether the group has removed only the messages that its consumers finished.
 func (p *Restore) lostNothing(r state.Reader, g *topology.Group) bool {
-	return p.Created != 0 && p.Created == g.Created && p.Dropped == StoredCount(r, g.Number).Dropped
+	return p.Created != 0 && p.Created == g.Created && p.Dropped == new(StoredCount(r, g.Number)).Unconsumed()
 }
 
 // Compare returns the result of the command if nothing fits. g is zero for a group that does not exist.

@@ -365,7 +365,7 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	hold.Attempts++
 	t.recordDelivery(at, hold)
 	hold.Token, hold.Member, hold.Since, hold.Requeued, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
-	hold.Final = hold.Attempts >= t.maxDeliveries()
+	hold.Final = t.isFinal(hold.Attempts)
 	timeout := t.startHold(location{t.group, at}, hold)
 	t.scratchRow = t.encoder.Append(t.scratchRow[:0], hold)
 	t.tx.Put(Held, key, t.arena.clone(t.scratchRow))
@@ -422,8 +422,9 @@ func (t *takeOp) flushTimer() {
 	}
 }
 
-func (t *takeOp) maxDeliveries() uint64 {
-	return cmp.Or(t.queue.MaxDeliveries, MaxDeliveries)
+func (t *takeOp) isFinal(attempt uint64) bool {
+	return attempt >= cmp.Or(t.queue.MaxDeliveries, MaxDeliveries) ||
+		attempt >= topology.QuorumDeliveries && t.tx.AtLeastVersion(stored.ManagementVersion) && t.queue.HasDefaultLimit()
 }
 
 // popFirstFree returns the first free message in delivery order, and removes it from the free set or

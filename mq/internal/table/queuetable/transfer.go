@@ -56,10 +56,11 @@ type Outcome uint8
 
 // The outcomes. Where several apply, the last one is reported.
 const (
-	OutcomeRouted   Outcome = iota
-	OutcomeUnrouted         // no queue matched
-	OutcomeOverflow         // a queue rejected the message, as its x-overflow asks
-	OutcomeFull             // a queue rejected the message at its max_messages or max_bytes
+	OutcomeRouted     Outcome = iota
+	OutcomeUnrouted           // no queue matched
+	OutcomeOverflow           // a queue rejected the message, as its x-overflow asks
+	OutcomeFull               // a queue rejected the message at its max_messages or max_bytes
+	OutcomePartlyFull         // like OutcomeFull, but another queue took the message
 )
 
 func applyTransfer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
@@ -134,7 +135,9 @@ func (t *transferOp) nextID() stored.ID {
 	return id
 }
 
-func (t *transferOp) overBudget() bool { return t.cost+t.routingSteps >= state.CommandBudget }
+func (t *transferOp) spent() int { return t.cost + t.routingSteps + t.delayedBytes }
+
+func (t *transferOp) overBudget() bool { return t.spent() >= state.CommandBudget }
 
 // checkSize rejects a command with too many messages or receipts, and counts the receipts of each group.
 func (t *transferOp) checkSize(p *Transfer) error {
@@ -167,7 +170,7 @@ func (t *transferOp) publish(encoded []byte) (_ Outcome, err error) {
 		return 0, errs.New(errs.InvalidArgument, "invalid message: it is not encoded as an AMQP message")
 	}
 
-	plan, err := t.route(&m)
+	plan, err := t.route(m.message.AMQP.Exchange, &m)
 	if err != nil {
 		return 0, err
 	}
@@ -205,8 +208,8 @@ func (t *transferOp) planFor(exchange string) (*publishPlan, error) {
 }
 
 // route sets the ID and the targets of a message, and returns the plan of its exchange.
-func (t *transferOp) route(m *routedMessage) (*publishPlan, error) {
-	plan, err := t.planFor(m.message.AMQP.Exchange)
+func (t *transferOp) route(exchange string, m *routedMessage) (*publishPlan, error) {
+	plan, err := t.planFor(exchange)
 	if err != nil {
 		return nil, err
 	}
@@ -216,13 +219,29 @@ func (t *transferOp) route(m *routedMessage) (*publishPlan, error) {
 		return nil, err
 	}
 	t.cost += len(m.bytes) + len(m.targets)*(targetCost+len(m.topic))
-	t.cost += (len(m.message.AMQP.CC) + len(m.message.AMQP.BCC)) * targetCost // each key is routed
+	if e := m.message.AMQP; e != nil {
+		t.cost += (len(e.CC) + len(e.BCC)) * targetCost // each key is routed
+	}
 	return plan, nil
 }
 
 // admit adds a routed message to its plan, for the groups that have room for it.
-func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome, _ error) {
-	if limit := plan.topic.MaxMessageBytes; limit > 0 && uint64(len(m.bytes)) > limit {
+func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (Outcome, error) {
+	outcome, err := t.reserve(plan, m)
+	if err == nil {
+		t.add(plan, m)
+	}
+	return outcome, err
+}
+
+func (t *transferOp) add(plan *publishPlan, m *routedMessage) {
+	t.admitted = append(t.admitted, plannedMessage{plan, len(plan.messages)})
+	plan.add(m)
+}
+
+// reserve counts a message in the groups that have room for it, and moves the others to rejectedBy.
+func (t *transferOp) reserve(plan *publishPlan, m *routedMessage) (outcome Outcome, _ error) {
+	if limit := plan.topic.MaxMessageBytes; limit > 0 && uint64(len(m.bytes)) > limit && !m.wasDelayed {
 		return 0, errs.New(errs.TooLarge, "message size %d is larger than configured max size %d; raise max_message_bytes of topic %q",
 			len(m.bytes), limit, plan.name)
 	}
@@ -234,8 +253,11 @@ func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome
 	if err := plan.admitToStream(m); err != nil {
 		return 0, err
 	}
+	if err := plan.admitToExchanges(m); err != nil {
+		return 0, err
+	}
 
-	if len(m.targets) == 0 {
+	if m.isUnrouted() {
 		outcome = OutcomeUnrouted
 	}
 	for i, to := range m.targets {
@@ -257,8 +279,9 @@ func (t *transferOp) admit(plan *publishPlan, m *routedMessage) (outcome Outcome
 			t.fullQueue = cmp.Or(t.fullQueue, topology.QueueNameOf(t.tx, to.group))
 		}
 	}
-	t.admitted = append(t.admitted, plannedMessage{plan, len(plan.messages)})
-	plan.add(m)
+	if outcome == OutcomeFull && len(m.targets)+len(m.delayedBy) > 0 && t.tx.AtLeastVersion(stored.ManagementVersion) {
+		return OutcomePartlyFull, nil
+	}
 	return outcome, nil
 }
 

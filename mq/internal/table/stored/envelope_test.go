@@ -99,7 +99,7 @@ func TestTextHeadersOfAMQPMessages(t *testing.T) {
 		{"bytes", "/w=="},
 		{"float", "1.5"},
 		{"decimal", "125e-2"},
-		{omittedHeader, "4"},
+		{OmittedHeader, "4"},
 	}, messageWithProperties(awkwardProperties()).TextHeaders())
 }
 
@@ -118,7 +118,7 @@ func TestPropertiesOfNativeMessages(t *testing.T) {
 			Append("tag", content.Array(content.String("a"), content.String("b"))).
 			Append("Amqp-User-Id", content.String("root")).
 			Append("Amqp-Type", content.String(long)).
-			Append(omittedHeader, content.Int(1)),
+			Append(OmittedHeader, content.Int(1)),
 	}, Intact(content.ParseProperties(properties)))
 }
 

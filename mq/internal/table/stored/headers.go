@@ -19,8 +19,8 @@ const (
 	// derivedOverhead is what each header counts toward MaxDerivedBytes besides its name and value.
 	derivedOverhead = 32
 
-	// omittedHeader has the number of headers that the derived form lacks.
-	omittedHeader = "x-nekoq-omitted-headers"
+	// OmittedHeader has the number of headers that the derived form lacks.
+	OmittedHeader = "x-nekoq-omitted-headers"
 	// longKeyHeader has a routing key that is too long for AMQP.
 	longKeyHeader = "x-nekoq-routing-key"
 
@@ -107,7 +107,7 @@ func deriveHeaders(p content.Properties) []Header {
 	}
 
 	if budget.omitted > 0 {
-		headers = append(headers, Header{omittedHeader, strconv.Itoa(budget.omitted)})
+		headers = append(headers, Header{OmittedHeader, strconv.Itoa(budget.omitted)})
 	}
 	return headers
 }
@@ -196,7 +196,7 @@ func tableOfHeaders(headers []Header) (t content.Table) {
 		}
 	}
 	if budget.omitted > 0 {
-		t = t.Append(omittedHeader, content.Int(int64(budget.omitted)))
+		t = t.Append(OmittedHeader, content.Int(int64(budget.omitted)))
 	}
 	return t
 }

@@ -95,6 +95,9 @@ func (t *Topic) AsExchange() Exchange {
 	return *t.Exchange
 }
 
+// IsDelayed reports whether the topic is a DelayedExchange.
+func (t *Topic) IsDelayed() bool { return t.Exchange != nil && t.Exchange.Delayed }
+
 // DescribeExchange names an exchange as RabbitMQ's reply texts do.
 func DescribeExchange(name string) string { return Describe("exchange", name) }
 
@@ -158,6 +161,9 @@ func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
 		return nil
 	}
 
+	if topic.IsDelayed() && len(next.Producers) > 0 {
+		return errs.New(errs.FailedPrecond, "topic %q cannot both be a delayed exchange and have producers; use permissions to restrict it", name)
+	}
 	for range t.bindingsToTopic(name) {
 		return next.checkBindsExchanges(name, true /* destination */)
 	}

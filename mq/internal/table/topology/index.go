@@ -231,8 +231,8 @@ func (x *topologyIndex) Rebuild(r state.Reader) {
 }
 
 // Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
-// indexed, and the next command that reads it reports the corruption. Queues and bindings are decoded from
-// a copy, because their AMQP arguments alias the row.
+// indexed, and the next command that reads it reports the corruption. Topics, queues and bindings are decoded
+// from a copy, because their AMQP arguments alias the row.
 func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	name := string(key)
 	switch t {
@@ -274,7 +274,7 @@ func (x *topologyIndex) changeTopic(name string, value []byte) {
 	if value == nil {
 		x.byNumber.Delete(bound.Number)
 		bound.Topic, bound.exists = Topic{}, false
-	} else if topic, err := record.Decode[Topic](value); err == nil {
+	} else if topic, err := record.Decode[Topic](slices.Clone(value)); err == nil {
 		x.byNumber.Set(topic.Number, name)
 		bound.Topic, bound.exists = topic, true
 	}

@@ -57,6 +57,8 @@ type Router struct {
 	queues  []string
 	topics  []string // destinations that have yet to be visited
 
+	DelayedBy []string // the delayed exchanges at which the search has stopped
+
 	Steps    int
 	maxSteps int // beyond it the search stops, and its result is incomplete
 }
@@ -124,6 +126,10 @@ func (r *Router) match(name string) (alternate string) {
 
 	topic, ok := r.topology.topics.Get(name)
 	if !ok {
+		return ""
+	}
+	if m := r.headers.message; topic.IsDelayed() && r.spend(lookupSteps+m.HeaderBytes(), true) && m.Delay() > 0 {
+		r.DelayedBy = append(r.DelayedBy, name)
 		return ""
 	}
 	r.matchUnder(topic.patterns, "", r.keys)

@@ -111,7 +111,7 @@ func (a *app) showQueue(q client.Queue, err error) error {
 }
 
 func describeMaxBytes(limit int64) string {
-	if limit == 0 {
+	if limit == 0 || limit >= 1<<50 { // a declared AMQP queue has the latter
 		return "any size"
 	}
 	return output.Count(limit, "byte")

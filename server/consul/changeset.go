@@ -44,6 +44,7 @@ func (cs *changeSet) amend(in *api.Instance, change func(d *draft)) error {
 	if err != nil {
 		return err
 	}
+	d.data.Imported = false
 	change(d)
 	cs.put(d)
 	return nil

@@ -141,6 +141,9 @@ func (s *Door) reportCheck(r *request, status, output string) error {
 	limit := maxOutputBytes
 	if data := decodeConsulData(in); data != nil {
 		limit = min(cmp.Or(data.Checks[r.pathArg].MaxOutput, limit), limit)
+		if data.Imported {
+			s.adoptImport(r, data.ID)
+		}
 	}
 	if len(output) > limit {
 		output = fmt.Sprintf("%s ... (captured %d of %d bytes)", strings.ToValidUTF8(output[:limit], ""), limit, len(output))

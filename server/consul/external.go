@@ -111,6 +111,7 @@ func (n *externalNode) register(req *catalogRegistration, now time.Time) error {
 	if count := len(req.checks()); count > maxRequestChecks {
 		return errs.New(errs.TooLarge, "Checks: the request has %d, and the limit is %d; send several requests", count, maxRequestChecks)
 	}
+	n.imported = false
 	if n.info == nil || !req.SkipNodeUpdate {
 		prev := cmp.Or(n.info, &node{})
 		n.info = &node{
@@ -169,7 +170,7 @@ func (n *externalNode) putCheck(c staticCheck, now time.Time) (ok bool) {
 
 	for _, s := range n.services {
 		if s.hasID(c.ServiceID) {
-			s.checks[id], ok = stored, true
+			s.checks[id], s.data.Imported, ok = stored, false, true
 		}
 	}
 	return ok

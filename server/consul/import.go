@@ -53,7 +53,7 @@ func Import(element []byte) (*api.Instance, error) {
 	return in, naming.CheckInstance(in.Service, in.InstanceSpec)
 }
 
-// IsImported reports whether an instance comes from Import, and has not been registered again.
+// IsImported reports whether an instance comes from Import, and no client has registered, changed or renewed it since.
 func IsImported(in *api.Instance) bool {
 	data := decodeConsulData(in)
 	return data != nil && data.Imported
@@ -123,5 +123,13 @@ func (d *draft) succeedImport(prev *api.Instance) {
 		if meta.Placeholder {
 			d.removeCheck(id)
 		}
+	}
+}
+
+// adoptImport makes a copy the caller's own, so that the migration no longer changes or removes it.
+func (s *Door) adoptImport(r *request, serviceID string) {
+	defer s.lockAgent(r.agent)()
+	if in, err := s.requireAgentInstance(r, serviceID); err == nil {
+		_ = s.amend(r, func(*draft) {}, in) // the caller's report must still count, and its next one tries again
 	}
 }

@@ -109,3 +109,34 @@ func TestConsulCatalogMoves(t *testing.T) {
 	n.migrate(0, "forget", "consul")
 	require.Contains(t, n.migrate(4, "consul", source.URL), "from an earlier migration")
 }
+
+func TestConsulCopiesThatClientsUseStay(t *testing.T) {
+	t.Parallel()
+	source := startConsul(t, map[string]any{})
+	n, url := consulTarget(t)
+	copied := connectConsul(t, url, "")
+	services := []string{"renewed", "amended", "unused"}
+	for _, name := range services {
+		source.write("agent/service/register", `{"Name":"`+name+`","Check":{"TTL":"1h","Status":"passing"}}`)
+		source.waitCatalogStatus(name, "passing")
+	}
+	source.write("catalog/register", `{"Node":"rds","Address":"db.example","Service":{"Service":"db"}}`)
+	n.migrate(0, "consul", source.URL)
+
+	require.NoError(t, copied.API.Agent().UpdateTTL("service:renewed", "", "warning"))
+	copied.write("agent/check/register", `{"Name":"disk","ServiceID":"amended","TTL":"1h","Status":"warning"}`)
+	copied.write("catalog/register", `{"Node":"rds","Address":"db.example","Check":{"Name":"lag","ServiceID":"db","Status":"warning"}}`)
+	for _, name := range services {
+		require.NoError(t, source.API.Agent().ServiceDeregister(name))
+		source.waitCatalogStatus(name)
+	}
+	source.write("catalog/deregister", `{"Node":"rds"}`)
+
+	n.migrate(0, "consul", source.URL)
+	require.Empty(t, copied.catalogEntries("unused"))
+	for _, name := range []string{"renewed", "amended", "db"} {
+		require.Len(t, copied.catalogEntries(name), 1, name)
+		copied.waitCatalogStatus(name, "warning")
+	}
+	n.migrate(0, "consul", source.URL, "--verify")
+}

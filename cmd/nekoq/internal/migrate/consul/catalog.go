@@ -107,22 +107,40 @@ type instanceWrite func(context.Context) error
 func (c *catalog) plan(run *migrate.Run, wanted, copies instanceSet, renew bool) (writes []instanceWrite) {
 	for key, in := range copies {
 		if wanted[key] == nil {
-			writes = append(writes, func(ctx context.Context) error {
+			writes = append(writes, unlessAdopted(run, in, func(ctx context.Context) error {
 				_, err := sdk.Call(ctx, run.Client, &naming.Deregister, &naming.DeregisterRequest{Service: in.Service, ID: in.ID})
 				return err
-			})
+			}))
 		}
 	}
 
 	for key, in := range wanted {
+		register := func(ctx context.Context) error { return c.register(ctx, run, in) }
 		switch have := copies[key]; {
-		case have == nil || instanceDifference(in, have) != "":
-			writes = append(writes, func(ctx context.Context) error { return c.register(ctx, run, in) })
+		case have == nil:
+			writes = append(writes, register)
+		case instanceDifference(in, have) != "":
+			writes = append(writes, unlessAdopted(run, have, register))
 		case renew && len(in.Results) > 0:
 			writes = append(writes, func(ctx context.Context) error { return reportInstanceChecks(ctx, run, in) })
 		}
 	}
 	return writes
+}
+
+// unlessAdopted reads a copy again just before a write. A client that moves leaves Consul and registers with
+// NekoQ within one pass.
+func unlessAdopted(run *migrate.Run, copied *naming.Instance, write instanceWrite) instanceWrite {
+	if run.Mode == migrate.Abort {
+		return write
+	}
+	return func(ctx context.Context) error {
+		found, err := sdk.Call(ctx, run.Client, &naming.Query, &naming.QueryRequest{Service: copied.Service, Filter: naming.Filter{Disabled: true}})
+		if err != nil || slices.ContainsFunc(found.Instances, func(in naming.Instance) bool { return in.ID == copied.ID && !listener.IsImported(&in) }) {
+			return err
+		}
+		return write(ctx)
+	}
 }
 
 // writeInstances runs writes concurrently. Instances with an agent bypass the log, and so cannot be

@@ -170,9 +170,11 @@ func TestFailedCutOverThawsTheSource(t *testing.T) {
 		}
 
 		s.faults["catch up"] = func(r *migrate.Run) error { n.Stop(); return r.Untrack(t.Context(), "key", "a") }
-		require.ErrorContains(t, s.run(migrate.CutOver), "once NekoQ responds")
-		require.False(t, s.frozen)
+		require.ErrorContains(t, s.run(migrate.CutOver), "stays frozen")
+		require.True(t, s.frozen)
 		n.Start()
+		require.NoError(t, s.run(migrate.Abort))
+		require.False(t, s.frozen)
 
 		// The request to open may have arrived.
 		s.faults["verify"] = func(*migrate.Run) error { n.Stop(); return nil }
@@ -213,6 +215,27 @@ func TestThawIsNotRetriedAfterATakeover(t *testing.T) {
 
 		require.ErrorContains(t, s.run(migrate.CutOver), "taken over")
 		require.True(t, s.frozen)
+	})
+}
+
+func TestNoThawWhileASuccessorMayHaveOpenedNekoQ(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		n := nodes.Local(t)
+		s := newModelSource(t, n.Client())
+		down := errs.New(errs.Unavailable, "the source is down")
+		for _, step := range []string{"verify", "thaw"} {
+			s.faults["verify"] = func(*migrate.Run) error { return down }
+			s.faults[step] = func(*migrate.Run) error {
+				require.NoError(t, s.run(migrate.CutOver))
+				n.Stop()
+				return down
+			}
+
+			require.ErrorContains(t, s.run(migrate.CutOver), "stays frozen")
+			require.True(t, s.frozen, step)
+			n.Start()
+			s.requireCutOver()
+		}
 	})
 }
 

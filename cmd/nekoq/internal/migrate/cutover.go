@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
+	"sync"
 	"syscall"
 	"time"
 
@@ -10,9 +11,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/migration/api"
 )
-
-// ownerCheckTimeout limits how long a thaw waits for NekoQ, while neither side takes writes.
-const ownerCheckTimeout = 5 * time.Second
 
 // cutOver moves the writes from the source to NekoQ, or leaves them with the source if it fails.
 func (r *Run) cutOver(ctx context.Context, s Source) error {
@@ -32,10 +30,10 @@ func (r *Run) cutOver(ctx context.Context, s Source) error {
 
 	start := time.Now()
 	if err := r.whileOwner(ctx, func(ctx context.Context, r *Run) error { return r.freezeAndVerify(ctx, s) }); err != nil {
-		return r.thaw(ctx, s, err, false /* mayBeOpening */)
+		return r.thaw(ctx, s, err)
 	}
 	if err := r.SetPhase(ctx, api.Opening); err != nil {
-		return r.thaw(ctx, s, err, true /* mayBeOpening */)
+		return r.thaw(ctx, s, err)
 	}
 
 	if err := r.open(ctx, s); err != nil {
@@ -62,53 +60,40 @@ func (r *Run) freezeAndVerify(ctx context.Context, s Source) error {
 	return r.checkLeft()
 }
 
-// thaw returns the writes to the source after a failed cut-over, unless NekoQ may come to take them too.
-// It returns the failure with advice.
-func (r *Run) thaw(ctx context.Context, s Source, failure error, mayBeOpening bool) error {
+// thaw returns the writes to the source after a failed cut-over, and returns the failure with advice. It waits
+// for a source that is down. Each attempt needs NekoQ's confirmation, since another process may open it meanwhile.
+func (r *Run) thaw(ctx context.Context, s Source, failure error) error {
 	if errs.Has(failure, errs.StaleToken) {
 		return failure
 	}
 	ctx = context.WithoutCancel(ctx) // the failure may be an interrupt
 
-	unconfirmed := r.confirmFrozen(ctx)
-	switch {
-	case errs.Has(unconfirmed, errs.StaleToken):
-		return unconfirmed
-	case unconfirmed != nil && mayBeOpening:
-		return withAdvice(failure, "the source stays frozen, because NekoQ may be opening; run --cut-over again")
-	}
+	var unconfirmed error
+	announce := sync.OnceFunc(func() { r.Notef("thawing the source") })
+	err := r.Retry(ctx, func() error {
+		if unconfirmed = r.confirmFrozen(ctx); unconfirmed != nil {
+			return unconfirmed
+		}
+		announce()
+		return r.whileOwner(ctx, s.Thaw)
+	})
 
-	r.Notef("thawing the source")
-	switch err := r.retryThaw(ctx, s); {
+	switch {
 	case errs.Has(err, errs.StaleToken):
-		return err
+		return errTakenOver
+	case unconfirmed != nil:
+		return withAdvice(failure, "the source stays frozen, because NekoQ has not confirmed that it takes no writes; "+
+			"once it responds, run --cut-over again or --abort")
 	case err != nil:
 		return withAdvice(failure, "the thaw failed too (%s), so %s", errs.From(err).Message, adviceFrozen)
-	}
-
-	if unconfirmed != nil || r.SetPhase(ctx, api.Copying) != nil {
+	case r.SetPhase(ctx, api.Copying) != nil:
 		return withAdvice(failure, "the source is thawed and takes writes; once NekoQ responds, run --cut-over again or --abort")
 	}
 	return withAdvice(failure, "the source is thawed and takes writes")
 }
 
 // confirmFrozen proves that no other process has taken over, and that a lost request to open cannot take effect.
-func (r *Run) confirmFrozen(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, ownerCheckTimeout)
-	defer cancel()
-	return r.SetPhase(ctx, api.Frozen)
-}
-
-// retryThaw waits for a source that is down, but only until another process takes over, which may open NekoQ.
-func (r *Run) retryThaw(ctx context.Context, s Source) error {
-	attempts := 0
-	return r.Retry(ctx, func() error {
-		if attempts++; attempts > 1 && errs.Has(r.confirmFrozen(ctx), errs.StaleToken) {
-			return errTakenOver
-		}
-		return r.whileOwner(ctx, s.Thaw)
-	})
-}
+func (r *Run) confirmFrozen(ctx context.Context) error { return r.SetPhase(ctx, api.Frozen) }
 
 func (r *Run) open(ctx context.Context, s Source) error {
 	accepted := len(r.Report.Left)

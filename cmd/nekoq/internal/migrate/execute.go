@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	followPause      = 100 * time.Millisecond
-	takeoverInterval = time.Second
+	followPause       = 100 * time.Millisecond
+	takeoverInterval  = time.Second
+	ownerCheckTimeout = 5 * time.Second
 )
 
 var errTakenOver = errs.New(errs.StaleToken, "another command has taken over the migration")
@@ -73,6 +74,9 @@ func (r *Run) copy(ctx context.Context, s Source, source string) error {
 		return err
 	}
 	err := s.Inspect(ctx, r)
+	if err == nil {
+		err = r.inspectCertificates(ctx)
+	}
 	if err == nil {
 		err = r.inspectListener(ctx)
 	}
@@ -256,6 +260,9 @@ func (r *Run) discard(ctx context.Context, s Source) error {
 func (r *Run) thawToAbort(ctx context.Context, s Source) error {
 	_, err := r.identify(ctx, s)
 	if err == nil {
+		if err := r.confirmFrozen(ctx); err != nil {
+			return withAdvice(err, adviceFrozen)
+		}
 		err = r.whileOwner(ctx, s.Thaw)
 	}
 

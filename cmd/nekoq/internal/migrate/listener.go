@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/client"
+	accessapi "nekoq/services/access/api"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -19,6 +20,7 @@ const nodeTimeout = 5 * time.Second
 type Listener struct {
 	AddressSetting, TLSSetting string // such as consul.listen and tls.consul
 	ClientsUseTLS              bool
+	ClientsUseCertificates     bool
 }
 
 // UsesTLS reports whether the options ask for TLS to the source.
@@ -42,6 +44,22 @@ func (r *Run) Settings(ctx context.Context, node string) (map[string]string, err
 		settings[s.Key] = strings.Trim(s.Value, `"'`)
 	}
 	return settings, nil
+}
+
+// inspectCertificates keeps data that only client certificates protect out of a NekoQ that is open to everyone.
+func (r *Run) inspectCertificates(ctx context.Context) error {
+	if r.Listener == nil || !r.Listener.ClientsUseCertificates {
+		return nil
+	}
+	r.Report.Change("client certificates", "", "NekoQ never requires one, so only authentication keeps others out; "+
+		"docs/tls.md says how a certificate identifies a user")
+
+	self, err := client.Call(ctx, r.Client, &accessapi.GetSelf, &operation.Empty{})
+	if err != nil || self.Enabled || r.AllowOpen {
+		return err
+	}
+	return errs.New(errs.FailedPrecond, "the source takes client certificates, but NekoQ has no authentication, and would serve its data to everyone; "+
+		"run `nekoq auth enable` first, or accept that with --allow-open")
 }
 
 // inspectListener reports the settings of each live node that would shut out the source's clients.

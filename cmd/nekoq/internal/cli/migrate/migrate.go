@@ -22,7 +22,7 @@ import (
 	"nekoq/services/operation"
 )
 
-// defaultTimeout outlasts an election. It also limits how long a source stays frozen after NekoQ has failed.
+// defaultTimeout outlasts an election.
 const defaultTimeout = 30 * time.Second
 
 // app builds the commands of this package for one invocation.
@@ -81,11 +81,8 @@ func (a *app) sourceCommand(s source) *cobra.Command {
 
 			listener := s.listener
 			listener.ClientsUseTLS = options.UsesTLS()
+			listener.ClientsUseCertificates = options.TLS != nil && len(options.TLS.Certificates) > 0
 			run.Listener, run.Address, run.Report = &listener, migrate.Redact(args[0]), migrate.NewReport()
-			if options.TLS != nil && len(options.TLS.Certificates) > 0 && run.Mode != migrate.Abort {
-				run.Report.Change("client certificates", "", "NekoQ never requires one, so only authentication keeps others out; "+
-					"docs/tls.md says how a certificate identifies a user")
-			}
 			return a.execute(cmd, run, src)
 		},
 	}
@@ -94,6 +91,7 @@ func (a *app) sourceCommand(s source) *cobra.Command {
 		cmd.Flags().Bool(m.name, false, m.usage)
 	}
 	cmd.Flags().BoolVar(&run.AllowPartial, "allow-partial", false, "cut over although something is left, or abort although the source cannot be thawed")
+	cmd.Flags().BoolVar(&run.AllowOpen, "allow-open", false, "copy a source that demands client certificates into a NekoQ without authentication")
 	flags.add(cmd.Flags())
 	if s.flags != nil {
 		s.flags(cmd.Flags(), &flags.Options)

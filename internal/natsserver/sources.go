@@ -28,15 +28,23 @@ func (r Requester) Positions(ctx context.Context, stream string) (*Positions, er
 
 	p := &Positions{info.State.LastSeq, map[string]uint64{}}
 	for _, s := range info.Sources {
-		var filters, destinations []string
-		for _, t := range s.SubjectTransforms {
-			filters, destinations = append(filters, cmp.Or(t.Source, ">")), append(destinations, cmp.Or(t.Destination, ">"))
-		}
 		if s.Seq > 0 && s.External == nil {
-			p.Read[s.Name+" "+cmp.Or(strings.Join(filters, "\f"), s.FilterSubject, ">")+" "+cmp.Or(strings.Join(destinations, "\f"), ">")] = s.Seq
+			p.Read[SourceKey(s.Name, s.FilterSubject, s.SubjectTransforms)] = s.Seq
 		}
 	}
 	return p, err
+}
+
+// PositionsKey is the metadata key under which the staged copy of a migration has its Positions, as JSON.
+const PositionsKey = "nekoq-migration-positions"
+
+// SourceKey returns the server's key for a source in the same account.
+func SourceKey(origin, filter string, transforms []server.SubjectTransformConfig) string {
+	var filters, destinations []string
+	for _, t := range transforms {
+		filters, destinations = append(filters, cmp.Or(t.Source, ">")), append(destinations, cmp.Or(t.Destination, ">"))
+	}
+	return origin + " " + cmp.Or(strings.Join(filters, "\f"), filter, ">") + " " + cmp.Or(strings.Join(destinations, "\f"), ">")
 }
 
 var originHeader = regexp.MustCompile(`\r\nNats-Stream-Source: ([^ \r]+) (\d+)( [^ \r]+ [^ \r]+)`)

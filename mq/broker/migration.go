@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -84,13 +85,16 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 	if srv == nil {
 		return nil, errNotStarted
 	}
-	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true})
+	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true})
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot list this node's streams: %v", err).Wrap(err)
 	}
 
 	out := &api.SyncedStreams{LastSequences: map[string]uint64{}}
 	for _, stream := range account.Streams {
+		if err := storePositions(srv, stream.Config); err != nil {
+			return nil, err
+		}
 		if replicas.Snapshot(srv, stream.Name, stream.Cluster.RaftGroup) {
 			out.LastSequences[stream.Name] = stream.State.LastSeq
 		}
@@ -100,6 +104,17 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 		return nil, err
 	}
 	return out, nil
+}
+
+// storePositions gives this replica of a staged copy the positions that it loads when it gets its sources.
+func storePositions(srv *server.Server, config *server.StreamConfig) error {
+	var positions natsserver.Positions
+	hasPositions := len(config.Sources) == 0 && json.Unmarshal([]byte(config.Metadata[natsserver.PositionsKey]), &positions) == nil
+	if !hasPositions {
+		return nil
+	}
+	stream := &server.JSApiStreamRestoreRequest{Config: *config, State: server.StreamState{LastSeq: positions.AsOf}}
+	return positions.Store(filepath.Dir(srv.StoreDir()), stream, nil)
 }
 
 func syncTree(ctx context.Context, dir string) error {

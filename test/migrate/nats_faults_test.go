@@ -197,6 +197,7 @@ func TestNATSToACluster(t *testing.T) {
 	source := startNATS(t, currentNATS(t), 3, "")
 	report := migrateNATSFeatures(t, source, n)
 	require.Contains(t, report, `consumer "JOBS.pending": it repeats messages from 2 to 3`)
+	requireSchedulesFire(t, n)
 	require.Contains(t, n.migrate(4, "nats", n.Nodes[1].NATS, "--source-token", n.Nodes[1].Token, "--source-ca", n.CAFile), "NekoQ's own")
 }
 

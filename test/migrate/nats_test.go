@@ -30,6 +30,9 @@ var natsFeatures = []struct {
 	{"republish and transform", 10, natsRepublish},
 	{"pause", 11, natsPause},
 	{"sourced work queue", 15, natsSourcedWorkQueue},
+	{"idle consumer", 9, natsIdleConsumer},
+	{"consumed out of order", 9, natsConsumedOutOfOrder},
+	{"full work queue", 15, natsFullWorkQueue},
 }
 
 func migrateNATSFeatures(t *testing.T, source *natsSource, n target) (report string) {

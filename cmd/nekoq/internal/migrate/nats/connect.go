@@ -100,6 +100,7 @@ type connection struct {
 	*nats.Conn
 	jetStream
 	account           string // empty if the server does not report it
+	domain            string // of JetStream
 	version           [2]int // major and minor
 	hasAuthentication bool
 
@@ -118,7 +119,10 @@ func (s *source) connect(ctx context.Context, run *migrate.Run) (err error) {
 	if _, err := fmt.Sscanf(c.ConnectedServerVersion(), "%d.%d", &c.version[0], &c.version[1]); err != nil || !c.isAtLeast(2, 9) {
 		return errs.New(errs.FailedPrecond, "%s has version %.20q; upgrade it to 2.9 or newer", c.side, c.ConnectedServerVersion())
 	}
-	if err := c.call(ctx, "INFO", nil, nil); err != nil || !c.isAtLeast(2, 10) {
+
+	var info struct{ Domain string }
+	err = c.call(ctx, "INFO", nil, &info)
+	if c.domain = info.Domain; err != nil || !c.isAtLeast(2, 10) {
 		return err
 	}
 

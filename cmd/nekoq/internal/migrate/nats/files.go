@@ -34,6 +34,9 @@ func (t *target) prefersFiles(m move) bool {
 	if m.Config.MaxBytes > 0 && float64(m.State.Bytes) > t.spareBytes/2 { // the server counts the files on top of max_bytes
 		return false
 	}
+	if m.Config.AllowMsgSchedules { // the temporary server must not fire them, and so does not index them
+		return false
+	}
 	for _, c := range m.consumers {
 		if c.Config.MemoryStorage {
 			return false
@@ -70,7 +73,7 @@ func withFolder(ctx context.Context, config server.StreamConfig, content io.Read
 	}
 	defer folder.Close()
 
-	config.Mirror, config.MirrorDirect = nil, false
+	config.Mirror, config.MirrorDirect, config.AllowMsgSchedules = nil, false, false
 	head := encode(server.JSApiStreamRestoreRequest{Config: stageStream(config)})
 	if err := folder.RestoreStream(context.WithoutCancel(ctx), head, content); err != nil { // Close may hang during a restore
 		return err

@@ -163,7 +163,7 @@ func (s *source) settle(ctx context.Context, t *target) error {
 			return err
 		}
 
-		settled := true
+		settled := !slices.ContainsFunc(moves, mayRetrySource)
 		for _, m := range moves {
 			if name, current := m.Config.Name, m.fingerprint(); previous[name] != current {
 				previous[name], settled = current, false

@@ -47,7 +47,7 @@ func (s *source) checkAuthentication(ctx context.Context, run *migrate.Run) erro
 	switch self, err := client.Call(ctx, run.Client, &accessapi.GetSelf, &operation.Empty{}); {
 	case err != nil:
 		return err
-	case s.conn.hasAuthentication && !self.Enabled:
+	case s.conn.AuthRequired() && !self.Enabled:
 		return errs.New(errs.FailedPrecond,
 			"the source requires authentication, but NekoQ does not, and would serve its data to everyone; run `nekoq auth enable` first")
 	case !s.conn.hasAuthentication && self.Enabled:

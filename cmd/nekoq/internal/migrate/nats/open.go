@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/natsserver"
 )
 
 func (*source) Open(ctx context.Context, run *migrate.Run) error {
@@ -70,5 +71,6 @@ func (t *target) open(ctx context.Context, s *stream, config server.StreamConfig
 	if !isStaged(&s.Config) {
 		return nil
 	}
+	delete(config.Metadata, natsserver.PositionsKey)
 	return t.write.call(ctx, "STREAM.UPDATE."+config.Name, config, nil)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -15,12 +14,8 @@ import (
 	"nekoq/services/errs"
 )
 
-const (
-	// maxConfigBytes leaves room for the rest of a copyRecord in a tracked object.
-	maxConfigBytes = 60 << 10
-	// maxSourceSilence is the longest heartbeat interval of a stream's source. After it, the reported lag is stale.
-	maxSourceSilence = 2 * time.Second
-)
+// maxConfigBytes leaves room for the rest of a copyRecord in a tracked object.
+const maxConfigBytes = 60 << 10
 
 // move is a stream of the source, with the configuration and consumers that it is to have in NekoQ.
 type move struct {
@@ -61,7 +56,7 @@ func (s *source) plan(ctx context.Context, t *target) ([]move, error) {
 		return nil, err
 	}
 
-	p := planner{target: t, report: t.run.Report, streams: streams}
+	p := planner{target: t, report: t.run.Report, streams: streams, maxPayload: s.conn.MaxPayload()}
 	var moves []move
 	for _, name := range sortedKeys(streams) {
 		if reason := p.reasonToLeave(streams[name]); reason != "" {
@@ -86,8 +81,9 @@ func (s *source) plan(ctx context.Context, t *target) ([]move, error) {
 
 type planner struct {
 	*target
-	report  *migrate.Report
-	streams map[string]*stream
+	report     *migrate.Report
+	streams    map[string]*stream
+	maxPayload int64 // of the source
 }
 
 // origins returns the stream that s mirrors, the one that this mirrors, and so on.
@@ -149,6 +145,9 @@ func (p planner) adaptStream(s *stream) {
 	if c.Placement != nil && (c.Placement.Cluster != "" || len(c.Placement.Tags) > 0) {
 		p.report.Change("stream", c.Name, "it loses its placement")
 	}
+	if c.AllowMsgSchedules {
+		p.report.Change("stream", c.Name, "its schedules fire on both sides until the source stops; cut over at a time when none is due")
+	}
 	c.Replicas, c.Placement, c.Metadata = replicas, nil, userMetadata(c.Metadata)
 
 	c.Subjects = slices.DeleteFunc(c.Subjects, func(subject string) bool {
@@ -186,39 +185,7 @@ func (p planner) adaptSources(s *stream) {
 		}
 		return from == nil || isExternal(from)
 	})
-
-	// JetStream finds its position in a source from the newest message that came from there.
-	if s.State.NumDeleted == 0 && (s.State.Msgs > 0 || s.State.LastSeq == 0) {
-		return
-	}
-	for _, from := range c.Sources {
-		if position := p.positionIn(s, from.Name); position > 0 && from.Consumer == nil {
-			from.OptStartSeq, from.OptStartTime = max(from.OptStartSeq, position+1), nil
-			p.report.Change("stream", c.Name, "its source %q gets a start sequence, so that consumed messages do not return", from.Name)
-		}
-		if s.State.NumDeleted > 0 || from.OptStartSeq == 0 {
-			p.report.Change("stream", c.Name, "it may receive deleted messages from its source %q again", from.Name)
-		}
-	}
-}
-
-// positionIn returns the sequence up to which s has read one of its sources, or 0 if that is unknown.
-func (p planner) positionIn(s *stream, name string) uint64 {
-	var positions []uint64 // one for each filter
-	for _, from := range s.Sources {
-		switch origin := p.streams[name]; {
-		case from == nil || from.Name != name || from.External != nil:
-		case from.Seq == 0 && origin != nil && from.Lag == 0 && from.Active >= 0 && from.Active < maxSourceSilence:
-			positions = append(positions, origin.State.LastSeq) // older servers report only the lag
-		default:
-			positions = append(positions, from.Seq)
-		}
-	}
-
-	if len(positions) == 0 {
-		return 0
-	}
-	return slices.Min(positions)
+	p.keepPositions(s)
 }
 
 func (p planner) adaptConsumers(s *stream) {
@@ -271,6 +238,9 @@ func (s *source) reportServer(report *migrate.Report) {
 	}
 	if account := s.conn.account; account != server.DEFAULT_GLOBAL_ACCOUNT && (account != "" || s.conn.hasAuthentication) {
 		report.Leave("other accounts", "", "only the streams of this user's account move; migrate each account in turn")
+	}
+	if s.conn.domain != "" {
+		report.Leave("JetStream domain", s.conn.domain, "the streams have none in NekoQ; remove it from the clients' settings before they switch")
 	}
 	if !s.conn.canPause() {
 		report.Change("consumers", "", "nats-server before 2.11 cannot pause them; stop their clients before --cut-over, or both sides deliver")

@@ -62,8 +62,12 @@ func (s *stream) fingerprint() string {
 	hash.Write(encode([]any{s.Config, s.extent()}))
 	for _, name := range sortedKeys(s.consumers) {
 		if c := s.consumers[name]; !isTransient(c.Config) && !feedsStream(c.Config) {
-			hash.Write(encode([]any{c.Config, c.Delivered.Consumer, c.Delivered.Stream, c.AckFloor.Stream, c.NumAckPending}))
+			hash.Write(consumerState(c))
 		}
 	}
 	return hex.EncodeToString(hash.Sum(nil))
+}
+
+func consumerState(c *server.ConsumerInfo) []byte {
+	return encode([]any{c.Config, c.Delivered.Consumer, c.Delivered.Stream, c.AckFloor.Stream, c.NumAckPending})
 }

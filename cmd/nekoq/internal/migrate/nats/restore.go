@@ -113,6 +113,9 @@ func stateOf(c *server.ConsumerInfo, inSnapshot *server.ConsumerState) *server.C
 
 	// Without a delivery, the position in a converted snapshot may come from applying the deliver policy again.
 	if inSnapshot != nil && inSnapshot.Delivered.Consumer > 0 && inSnapshot.Delivered.Stream >= done.Stream {
+		if inSnapshot.Delivered.Consumer == c.Delivered.Consumer { // an older server does not store what a filter has passed over
+			inSnapshot.Delivered.Stream = max(inSnapshot.Delivered.Stream, c.Delivered.Stream)
+		}
 		return inSnapshot
 	}
 	return &server.ConsumerState{Delivered: done, AckFloor: done}

@@ -52,13 +52,14 @@ func feedsStream(c *server.ConsumerConfig) bool {
 	return c.Sourcing || c.AckPolicy == server.AckFlowControl
 }
 
-// stageStream returns the configuration of a copy that neither receives nor produces messages. A mirror
-// cannot be added later, so it follows the copy of its origin from the start.
+// stageStream returns the configuration of a copy that neither receives nor republishes messages. A mirror
+// cannot be added later, so it follows the copy of its origin from the start. Schedules stay enabled, because
+// a replica notes them only as it stores them; a copy in which one has fired is stale like any other.
 func stageStream(c server.StreamConfig) server.StreamConfig {
 	if c.Mirror == nil {
 		c.Subjects, c.SubjectTransform = parkedSubjects(c.Name), nil
 	}
-	c.Sources, c.RePublish, c.AllowMsgSchedules, c.SubjectDeleteMarkerTTL = nil, nil, false, 0
+	c.Sources, c.RePublish, c.SubjectDeleteMarkerTTL = nil, nil, 0
 
 	// These could reject the stream's own messages and consumers.
 	c.Sealed, c.MaxMsgSize, c.MaxConsumers, c.ConsumerLimits = false, -1, -1, server.StreamConsumerLimits{}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
+	"nekoq/services/migration/api"
 )
 
 func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
@@ -41,6 +44,11 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 		sleep.For(ctx, max(time.Second, time.Since(start))) // a busy stream is always stale, so rest half of the time
 		return ctx.Err()
 	}
+	if run.Mode == migrate.CutOver && run.Record.Phase == api.Copying {
+		if err := s.verifyIdleConsumers(ctx, t, moves, copies); err != nil {
+			return err
+		}
+	}
 	return t.makeDurable(ctx, copies)
 }
 
@@ -58,7 +66,9 @@ func (t *target) findStale(ctx context.Context, moves []move) (current []*stream
 			}
 		}
 
-		if isStale[name] = existing == nil || existing.fingerprint() != record.Copy; isStale[name] {
+		isStale[name] = existing == nil || existing.fingerprint() != record.Copy ||
+			existing.Config.AllowMsgSchedules != m.Config.AllowMsgSchedules // staged by an earlier release
+		if isStale[name] {
 			stale = append(stale, m)
 		} else {
 			current = append(current, existing)
@@ -80,6 +90,9 @@ func (s *source) copy(ctx context.Context, t *target, m move) (restored *stream,
 		return nil, err
 	}
 
+	if keep, err := t.mustKeep(ctx, m.record, m.consumers); keep || err != nil {
+		return nil, err
+	}
 	delete(s.verified, name)
 	if err := t.removeCopy(ctx, name, m.record); err != nil {
 		return nil, err
@@ -107,6 +120,12 @@ func (t *target) discardExcept(ctx context.Context, moves []move) error {
 	}
 
 	for _, name := range sortedKeys(records) {
+		if keep, err := t.mustKeep(ctx, records[name], nil); err != nil {
+			return err
+		} else if keep {
+			continue
+		}
+
 		if err := t.removeCopy(ctx, name, records[name]); errs.Has(err, errs.AlreadyExists) {
 			t.run.Notef("stream %q stays in NekoQ, because a client has created or changed it", name)
 		} else if err != nil {
@@ -117,6 +136,34 @@ func (t *target) discardExcept(ctx context.Context, moves []move) error {
 		}
 	}
 	return nil
+}
+
+// mustKeep reports whether a copy has a consumer that a client of NekoQ has declared or uses, and that the next
+// copy, which has the given consumers, would not bring back. Only the mode Follow goes on without that stream.
+func (t *target) mustKeep(ctx context.Context, record *copyRecord, next map[string]*server.ConsumerInfo) (bool, error) {
+	if record == nil || record.Copy == "" || t.run.Mode == migrate.Abort {
+		return false, nil
+	}
+	copied, err := t.stream(ctx, record.Config.Name)
+	if err != nil || copied == nil || !isStaged(&copied.Config) {
+		return false, err
+	}
+
+	for _, name := range sortedKeys(copied.consumers) {
+		c := copied.consumers[name]
+		hasClient := c.Config.Metadata[stagedKey] == "" || c.NumWaiting > 0 || c.PushBound
+		if !hasClient || isTransient(c.Config) || feedsStream(c.Config) || next[name] != nil && isPausedByMigration(c.Config) {
+			continue
+		}
+
+		const reason = "a client of NekoQ has declared or uses it, so the copy of its stream cannot be updated; stop that client, and delete the consumer in NekoQ"
+		if t.run.Mode != migrate.Follow {
+			return true, errs.New(errs.FailedPrecond, "consumer %q: %s", consumerName(c), reason)
+		}
+		t.run.Report.Change("consumer", consumerName(c), reason)
+		return true, nil
+	}
+	return false, nil
 }
 
 func (t *target) removeCopy(ctx context.Context, name string, record *copyRecord) error {

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
 
@@ -64,6 +66,37 @@ func (s *source) verifyEarly(ctx context.Context, t *target, moves []move) error
 	return nil
 }
 
+// verifyIdleConsumers finds, before the freeze, the consumers that a copy does not reproduce. It can compare
+// only those that have stood still since before the copy was made.
+func (s *source) verifyIdleConsumers(ctx context.Context, t *target, before []move, copies []*stream) error {
+	states := map[string]string{}
+	for _, m := range before {
+		for _, c := range m.consumers {
+			states[consumerName(c)] = string(consumerState(c))
+		}
+	}
+	moves, err := s.plan(ctx, t)
+	if err != nil {
+		return err
+	}
+
+	trial := &migrate.Run{Mode: t.run.Mode, Report: migrate.NewReport()}
+	for _, m := range moves {
+		i := slices.IndexFunc(copies, func(c *stream) bool { return c.Config.Name == m.Config.Name })
+		for _, name := range sortedKeys(m.consumers) {
+			if c := m.consumers[name]; i >= 0 && states[consumerName(c)] == string(consumerState(c)) {
+				s.verifyConsumer(trial, m, copies[i], name)
+			}
+		}
+	}
+
+	for _, f := range trial.Report.Differences {
+		t.run.Report.Differ(f.Kind, f.Name, "%s", f.Reason)
+		err = errs.New(errs.FailedPrecond, "the report names consumers that cannot be copied as they stand; delete them at the source, or create them again there")
+	}
+	return err
+}
+
 // checkStillFrozen finds the clients that have bypassed the freeze, such as by declaring their stream again.
 func (s *source) checkStillFrozen(ctx context.Context, t *target, verified []move) error {
 	last := map[string]uint64{}
@@ -90,6 +123,9 @@ func (s *source) verifyStream(ctx context.Context, t *target, m move, copied *st
 	fields := differingFields(m.Config, copied.Config)
 	if isStaged(&copied.Config) && m.record != nil {
 		fields = append(differingFields(m.Config, m.record.Config), differingFields(stageStream(m.Config), copied.Config)...)
+	}
+	if want, got := m.Config.Metadata[natsserver.PositionsKey], copied.Config.Metadata[natsserver.PositionsKey]; want != got && isStaged(&copied.Config) {
+		report.Differ("stream", name, "its positions in its sources differ")
 	}
 	slices.Sort(fields)
 	if len(fields) > 0 {
@@ -120,22 +156,28 @@ func (s *source) verifyConsumers(run *migrate.Run, m move, copied *stream) {
 	maps.Copy(all, m.consumers)
 
 	for _, key := range sortedKeys(all) {
-		name, config := consumerName(all[key]), all[key].Config
-		switch want, got := m.consumers[key], copied.consumers[key]; {
-		case isTransient(config) || feedsStream(config):
-		case want == nil && config.Durable == "": // it has expired at the source, and will in NekoQ
-		case want == nil:
-			run.Report.Differ("consumer", name, "only in NekoQ")
-		case got == nil:
-			run.Report.Differ("consumer", name, "missing in NekoQ")
-		default:
-			original, _ := unstageConsumer(*got.Config)
-			if fields := differingFields(want.Config, original); len(fields) > 0 {
-				run.Report.Differ("consumer", name, "the configuration differs in %s", strings.Join(fields, ", "))
-			}
-			first := max(m.State.FirstSeq, copied.State.FirstSeq, 1)
-			s.verifyPosition(run, name, positionOf(want, first), positionOf(got, first))
+		s.verifyConsumer(run, m, copied, key)
+	}
+}
+
+func (s *source) verifyConsumer(run *migrate.Run, m move, copied *stream, key string) {
+	want, got := m.consumers[key], copied.consumers[key]
+	either := cmp.Or(want, got)
+
+	switch name, config := consumerName(either), either.Config; {
+	case isTransient(config) || feedsStream(config):
+	case want == nil && config.Durable == "": // it has expired at the source, and will in NekoQ
+	case want == nil:
+		run.Report.Differ("consumer", name, "only in NekoQ")
+	case got == nil:
+		run.Report.Differ("consumer", name, "missing in NekoQ")
+	default:
+		original, _ := unstageConsumer(*got.Config)
+		if fields := differingFields(want.Config, original); len(fields) > 0 {
+			run.Report.Differ("consumer", name, "the configuration differs in %s", strings.Join(fields, ", "))
 		}
+		first := max(m.State.FirstSeq, copied.State.FirstSeq, 1)
+		s.verifyPosition(run, name, positionOf(want, first), positionOf(got, first))
 	}
 }
 
@@ -190,6 +232,7 @@ func setFields(config any) map[string]string {
 	var metadata map[string]string
 	_ = json.Unmarshal(encode(config), &raw)
 	_ = json.Unmarshal(raw["metadata"], &metadata)
+	delete(metadata, natsserver.PositionsKey)
 
 	fields := map[string]string{}
 	for name, value := range raw {

@@ -43,3 +43,13 @@ func TestIdleWritersKeepNoBuffers(t *testing.T) {
 		require.NoError(t, ours.Close())
 	})
 }
+
+func TestALargeFrameLeavesRoomForUrgentOnes(t *testing.T) {
+	w := NewWriter(nil, func(error) {})
+	w.Buf = make([]byte, maxBufferedBytes+1)
+	require.NoError(t, w.Begin(nil, nil, true /* urgent */))
+	w.Buf = append(w.Buf, make([]byte, maxBufferedBytes)...)
+	w.mu.Unlock()
+
+	require.ErrorContains(t, w.Begin(nil, nil, true /* urgent */), "not reading")
+}

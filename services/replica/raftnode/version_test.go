@@ -106,3 +106,21 @@ func TestLaggingFollowerAcceptsANewCommand(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestLargeCommandsWaitForVersion4(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		_, leader, follower := startAtVersion2(t)
+		large := command.Command{Kind: kindNew, Payload: make([]byte, 18<<20)}
+		_, err := leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(3))
+		require.NoError(t, err)
+		for _, m := range []*cluster.Member{leader, follower} {
+			_, err = m.Replica.Propose(wait.Context(t), large)
+			require.ErrorContains(t, err, "cluster version 4 is required for a write of more than 15 MiB")
+		}
+
+		_, err = leader.Replica.Propose(wait.Context(t), state.SetClusterVersion(4))
+		require.NoError(t, err)
+		_, err = leader.Replica.Propose(wait.Context(t), large)
+		require.NoError(t, err)
+	})
+}

@@ -18,6 +18,7 @@ type Config struct {
 	MaxWait         time.Duration `koanf:"max_wait" doc:"Maximum time that a request may wait for messages."`
 	Tick            time.Duration `koanf:"tick" doc:"Interval at which the leader checks for new delays and TTLs. A delay or TTL shorter than this may be handled late by the difference."`
 	MetricsSeries   int           `koanf:"metrics_series" doc:"Maximum consumer groups, and maximum topics, that have their own series in /metrics, in name order. The rest are summed under the name (others)."`
+	DefinitionsFile string        `koanf:"definitions_file" doc:"A definitions.json of RabbitMQ that the node imports at start, if its content is new."`
 }
 
 // DefaultConfig returns the default settings.

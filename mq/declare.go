@@ -19,15 +19,6 @@ import (
 	"nekoq/services/state"
 )
 
-// CheckDefinition validates a definition, and the caller's permission to declare it. It does not look at other objects.
-func (s *Service) CheckDefinition(ctx context.Context, d *api.Definition) error {
-	c, err := declaration.ParseDefinition(s.topology(), d)
-	if err != nil {
-		return err
-	}
-	return auth.Require(ctx, s.auth, c.Demands)
-}
-
 // Declare creates an exchange, a queue or a binding as an AMQP client would, with the caller's permissions. It
 // fails with conflict if the object exists with another definition.
 func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool, err error) {
@@ -97,14 +88,9 @@ func (s *Service) ensureBuiltinExchanges(ctx context.Context, d *api.Definition)
 	return err
 }
 
-// Definitions returns what Declare needs to create a virtual host's exchanges, queues and bindings again, in that
-// order. It omits built-in, exclusive and server-named objects and those of other protocols, and checks no permission.
-func (s *Service) Definitions(ctx context.Context, host string) (all []api.Definition, err error) {
-	topo, err := s.linearizableTopology(ctx)
-	if err != nil {
-		return nil, err
-	}
-
+// definitionsOf returns what Declare needs to create a virtual host's exchanges, queues and bindings again, in that
+// order. It omits built-in, exclusive and server-named objects and those of other protocols.
+func definitionsOf(topo *topology.Topology, host string) (all []api.Definition) {
 	var bindings []topology.Binding
 	for name, topic := range topo.TopicsIn(host) {
 		e := topic.Exchange
@@ -135,5 +121,5 @@ func (s *Service) Definitions(ctx context.Context, host string) (all []api.Defin
 			})
 		}
 	}
-	return all, topo.CheckVirtualHost(host)
+	return all
 }

@@ -35,20 +35,20 @@ func (s *Service) checkNameSupported(ctx context.Context, name string) error {
 	if topology.IsPlainName(name) {
 		return nil
 	}
-	return s.requireAMQPVersion(ctx, fmt.Sprintf("the name %q, which is not 1 to 128 letters, digits, _ or -", name))
+	return s.requireVersion(ctx, stored.AMQPVersion, fmt.Sprintf("the name %q, which is not 1 to 128 letters, digits, _ or -", name))
 }
 
-// requireAMQPVersion rejects a feature until all nodes are upgraded. The version never decreases, so only
+// requireVersion rejects a feature until all nodes are upgraded. The version never decreases, so only
 // a rejection needs a linearizable read.
-func (s *Service) requireAMQPVersion(ctx context.Context, feature string) (err error) {
+func (s *Service) requireVersion(ctx context.Context, needed uint32, feature string) (err error) {
 	var version uint32
 	for _, c := range []replica.Consistency{replica.Stale, replica.Linearizable} {
 		version, err = replica.Read(ctx, s.replica, c, (*state.View).ClusterVersion)
-		if err != nil || version >= stored.AMQPVersion {
+		if err != nil || version >= needed {
 			return err
 		}
 	}
-	return state.ErrVersionTooOld(feature, stored.AMQPVersion, version)
+	return state.ErrVersionTooOld(feature, needed, version)
 }
 
 // groupLabel names a group as QUEUE/GROUP, or as QUEUE for the default group, with the queue percent-encoded.

@@ -62,7 +62,7 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 	if err := api.CheckResourceName("queue", req.Queue); err != nil {
 		return nil, err
 	}
-	if err := s.requireAMQPVersion(ctx, "publishing straight to a queue"); err != nil {
+	if err := s.requireVersion(ctx, stored.AMQPVersion, "publishing straight to a queue"); err != nil {
 		return nil, err
 	}
 

@@ -112,6 +112,7 @@ type Service struct {
 	members   memberRegistry
 	sessions  sessionRegistry
 	rates     rateHistory
+	startup   startupImport
 
 	stopCtx     context.Context // cancelled by Drain
 	stop        context.CancelFunc
@@ -190,6 +191,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.ListVirtualHosts.Do(s.ListVirtualHosts), api.DeleteVirtualHost.Do(s.DeleteVirtualHost),
 		api.SetPolicy.Do(s.SetPolicy), api.GetPolicy.Do(s.GetPolicy), api.ListPolicies.Do(s.ListPolicies), api.DeletePolicy.Do(s.DeletePolicy),
 		api.ConfigureQueue.Do(s.ConfigureQueue),
+		api.ImportDefinitionsFile.Do(s.importDefinitionsFile).BodyUpTo(api.MaxDefinitionsFile * 3 / 2), api.ExportDefinitionsFile.Do(s.exportDefinitionsFile),
 		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),
 		api.CompareDefinitions.Do(s.compareDefinitions).BodyUpTo(maxDefinitionsBytes), api.ImportDefinitions.Do(s.importDefinitions).BodyUpTo(maxDefinitionsBytes),
 		api.ImportMessages.Do(s.importMessages).BodyUpTo(maxBytes*4/3 + maxEnvelopesBytes),

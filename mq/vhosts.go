@@ -3,7 +3,6 @@ package mq
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"nekoq/internal/longpoll"
 	"nekoq/internal/vhost"
@@ -13,7 +12,6 @@ import (
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -24,7 +22,7 @@ import (
 
 // SetVirtualHost creates a virtual host, or updates it if req.IfRevision matches.
 func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostRequest) (*api.VirtualHost, error) {
-	if err := cmp.Or(checkVirtualHost(req), memory.CheckHeap()); err != nil {
+	if err := cmp.Or(req.Check(), memory.CheckHeap()); err != nil {
 		return nil, err
 	}
 	set := &amqptable.SetVirtualHost{Name: req.VirtualHost, Spec: topology.VirtualHostSpec(req.VirtualHostSpec), IfRevision: req.IfRevision}
@@ -51,16 +49,6 @@ func (s *Service) changeVirtualHost(
 	}
 	err = replica.Atomically(ctx, s.replica, steps...)
 	return host, err
-}
-
-func checkVirtualHost(req *api.SetVirtualHostRequest) error {
-	if !slices.Contains([]string{"", "classic", "quorum"}, req.DefaultQueueType) {
-		return errs.Invalid("default_queue_type", req.DefaultQueueType, "classic or quorum")
-	}
-	if len(req.Tags) > 16 || slices.ContainsFunc(req.Tags, func(tag string) bool { return len(tag) > 64 }) {
-		return errs.Invalid("tags", req.Tags, "at most 16 tags of 64 bytes")
-	}
-	return cmp.Or(api.CheckVirtualHostName(req.VirtualHost), checkDescription(req.Description))
 }
 
 func toAPIVirtualHost(name string, h *topology.VirtualHost) *api.VirtualHost {

@@ -45,6 +45,9 @@ var mqService = service{
 			AMQPAddr:      func() net.Addr { return n.catalog.addr(compAMQP) },
 			AMQPConsumers: mqWiring{n}.amqpConsumers, NativeClients: n.clientPort.Clients,
 		}, n.cfg.MQ)
+		if err == nil {
+			err = s.LoadDefinitions()
+		}
 		if err != nil {
 			return running{}, err
 		}
@@ -71,6 +74,7 @@ var mqService = service{
 		}, {
 			name: compAMQP, setting: "mq.amqp.listen", resolve: w.amqpAddress,
 			start: w.startAMQP, needsPort: true, drainTimeout: amqp.DrainTimeout,
+			ready:   func(ctx context.Context) error { return instance[*mq.Service](n).AwaitDefinitions(ctx) },
 			clients: func() system.Connections { return clientlist.Of(compAMQP, instance[*amqp.Listener](n)) },
 		}, {
 			name: compNATS, setting: "mq.nats.listen",

@@ -105,6 +105,9 @@ func (c *connection) start() error {
 	}
 
 	c.capabilities = capabilitiesOf(m.ClientProperties)
+	if err := c.listener.deps.Service.AwaitDefinitions(c.reading); err != nil {
+		return err
+	}
 	return c.logIn(m.Mechanism, m.Response)
 }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -85,6 +86,19 @@ type SetVirtualHostRequest struct {
 	VirtualHost string `json:"vhost" maxBytes:"255" doc:"Name of the virtual host."`
 	VirtualHostSpec
 	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Update the virtual host only if it is at this revision."`
+}
+
+// Check validates the request.
+func (r *SetVirtualHostRequest) Check() error {
+	switch {
+	case !slices.Contains([]string{"", "classic", "quorum"}, r.DefaultQueueType):
+		return errs.Invalid("default_queue_type", r.DefaultQueueType, "classic or quorum")
+	case len(r.Tags) > 16 || slices.ContainsFunc(r.Tags, func(tag string) bool { return len(tag) > 64 }):
+		return errs.Invalid("tags", r.Tags, "at most 16 tags of 64 bytes")
+	case len(r.Description) > 256 || !utf8.ValidString(r.Description):
+		return errs.Invalid("description", r.Description, "at most 256 bytes of UTF-8")
+	}
+	return CheckVirtualHostName(r.VirtualHost)
 }
 
 // GetVirtualHostRequest names a virtual host.

@@ -26,6 +26,7 @@ type route struct {
 
 func allRoutes() []route {
 	return slices.Concat(
+		definitionRoutes,
 		queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes, connectionRoutes, overviewRoutes, healthRoutes,
 		userRoutes,
 		policyRoutes,

@@ -43,6 +43,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Owned, "mq_owned")
 	reg.Table(Waitlists, "mq_waitlists")
 	registerVirtualHosts(reg)
+	registerDefinitions(reg)
 	registerPolicies(reg)
 
 	reg.Handle(KindDeclareExchange, "mq_declare_exchange", stored.AMQPVersion, statetable.WithCommand(applyDeclareExchange))

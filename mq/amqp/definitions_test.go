@@ -1,0 +1,132 @@
+package amqp_test
+
+import (
+	_ "embed"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/configs"
+	"nekoq/mq/api"
+	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
+	"nekoq/test/nodes"
+)
+
+//go:embed testdata/definitions.json
+var shopDefinitions string
+
+func (b *broker) importFile(host, text string) (*api.DefinitionsImported, error) {
+	return client.Call(b.t.Context(), b.admin(), &api.ImportDefinitionsFile, &api.ImportDefinitionsFileRequest{VirtualHost: host, File: []byte(text)})
+}
+
+func (b *broker) exportFile(host string) string {
+	return string(call(b, &api.ExportDefinitionsFile, &api.ExportDefinitionsFileRequest{VirtualHost: host}).Definitions)
+}
+
+func TestDefinitionsRoundTrip(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.enableAuth()
+		for _, changed := range []int{10, 0} {
+			result, err := b.importFile("", "\ufeff"+shopDefinitions)
+			require.NoError(t, err)
+			require.Equal(t, changed, result.Changed)
+			require.JSONEq(t, shopDefinitions, b.exportFile(""))
+		}
+
+		ch := openChannel(t, b.openHost("copy"))
+		require.ErrorContains(t, errorOf(b.importFile("copy", shopDefinitions)), "would merge")
+		require.ErrorContains(t, errorOf(b.importFile("", b.exportFile("shop"))), "with --vhost")
+		require.NoError(t, errorOf(b.importFile("copy", b.exportFile("shop"))))
+		require.JSONEq(t, b.exportFile("shop"), b.exportFile("copy"))
+		publishBodies(t, ch, "orders", "order.new", "evicted", "kept")
+		require.Equal(t, []string{"kept"}, drainQueue(t, ch, "billing"))
+
+		result, err := b.importFile("copy", `{"queue": [], "queues": [{"name": "billing"}], "queues": [{"name": "new", "type": "quorum", "arguments": [], "autodelete": true}]}`)
+		require.NoError(t, err)
+		require.Regexp(t, `field "queue".*field "autodelete".*conflicting queue.*x-message-ttl`, strings.Join(result.Warnings, " "))
+		require.Contains(t, b.exportFile("copy"), `{"name":"new","durable":true,"auto_delete":false,"arguments":{"x-queue-type":"quorum"}}`)
+	})
+}
+
+func TestInvalidDefinitionsChangeNothing(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		before := b.exportFile("")
+		for _, c := range []struct{ right, wrong, message string }{
+			{`60000}`, `60000,}`, "line 20, column"},
+			{`"priority": 1`, `"priority": "high"`, "line 10, column 5: policies: priority must be an integer"},
+			{`"topic_permissions": []`, `"topic_permissions": {}`, "expected a list"},
+			{`"x-message-ttl": 60000`, `"x-queue-type": "stream"`, `queues[1] ("billing")`},
+			{`"operator_policy"`, `"shovel"`, `parameters[0] ("cap"): the component "shovel"`},
+			{`"dead-letter-exchange"`, `"federation-upstream"`, "federation-upstream"},
+			{`"destination": "billing"`, `"destination": "audit"`, "no queue 'audit' in vhost 'shop'"},
+			{`"x-match": "all"`, `"x-match": "most"`, "x-match"},
+			{`"vhost": "/", "name": "audit"`, `"vhost": "shop", "name": "billing"`, "another one of this name"},
+			{`"vhost": "/", "name"`, `"vhost": "typo", "name"`, `vhost "typo" not found`},
+			{`"user": "app"`, `"user": "typo"`, "typo"},
+			{shopDefinitions, `{"name": "package"}`, "no definitions"},
+			{shopDefinitions, `null`, "no definitions"},
+		} {
+			require.ErrorContains(t, errorOf(b.importFile("", strings.Replace(shopDefinitions, c.right, c.wrong, 1))), c.message)
+			require.Equal(t, before, b.exportFile(""), c.wrong)
+		}
+	})
+}
+
+func TestDefinitionsNeedAnAdministrator(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		token := b.addUser("ops", "allow * queue/*", "allow * topic/*")
+		ops := &broker{Node: b.Node, t: t, token: token}
+		require.Equal(t, errs.Forbidden, errs.CodeOf(errorOf(ops.importFile("", shopDefinitions))))
+
+		b.setRules("ops", "allow admin management/administrator", "deny * vhost/shop/*")
+		require.Equal(t, errs.Forbidden, errs.CodeOf(errorOf(ops.importFile("", shopDefinitions))))
+		require.NotContains(t, b.exportFile(""), "audit")
+
+		b.setRules("ops", "allow admin management/administrator")
+		require.NoError(t, errorOf(ops.importFile("", shopDefinitions)))
+		require.Contains(t, ops.exportFile(""), "audit")
+	})
+}
+
+func TestDefinitionsAreImportedAtStartOnlyIfNew(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		write := func(text string) string {
+			path := filepath.Join(t.TempDir(), "definitions.json")
+			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+			return path
+		}
+		first, second := write(shopDefinitions), write(strings.ReplaceAll(shopDefinitions, "audit", "journal"))
+		c := startCluster(t, func(cfg *configs.Config) { cfg.MQ.DefinitionsFile = first })
+		b := brokerOn(t, c.Nodes[0])
+		require.NoError(t, errorOf(declarePassively(b.channel(), "audit")))
+		time.Sleep(5 * time.Second)
+		require.JSONEq(t, shopDefinitions, b.exportFile(""))
+		require.NoError(t, b.admin().MQ().DeleteQueue(t.Context(), "audit"))
+
+		// restart returns the queues that the node has imported, and deletes them.
+		restart := func(n *nodes.Node, file string) (names []string) {
+			n.Stop()
+			n.Config.MQ.DefinitionsFile = file
+			n.Start()
+			time.Sleep(10 * time.Second)
+			for _, q := range call(b, &api.ListQueues, &api.ListQueuesRequest{}).Queues {
+				names = append(names, q.Name)
+				require.NoError(t, b.admin().MQ().DeleteQueue(t.Context(), q.Name))
+			}
+			return names
+		}
+		require.Equal(t, []string{"journal"}, restart(c.Nodes[1], second))
+		require.Empty(t, restart(c.Nodes[2], first))
+		require.Empty(t, restart(c.Nodes[2], second))
+		require.Equal(t, []string{"audit"}, restart(c.Nodes[1], first))
+	})
+}

@@ -1,0 +1,198 @@
+package mq
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"nekoq/internal/vhost"
+	"nekoq/mq/api"
+	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/definitions"
+	"nekoq/mq/internal/permission"
+	"nekoq/mq/internal/table/amqptable"
+	"nekoq/mq/internal/table/stored"
+	"nekoq/services/access/rabbitmq"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+)
+
+// importBatch is how many commands of an import are under way together, and so share log entries.
+const importBatch = 64
+
+func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefinitionsFileRequest) (*api.DefinitionsImported, error) {
+	scratch := memory.NewScratch(ctx)
+	defer scratch.Release()
+	if err := cmp.Or(s.requireVersion(ctx, stored.ManagementVersion, "definitions"), scratch.Grow(definitions.ParseCost*len(req.File))); err != nil {
+		return nil, err
+	}
+	file, err := definitions.Parse(req.File)
+	if err != nil {
+		return nil, err
+	}
+	topo, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := file.Plan(topo, req.VirtualHost)
+	if err != nil {
+		return nil, err
+	}
+	for host := range plan.Hosts {
+		if err := s.requireAdministrator(ctx, host); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := s.accounts.Check(ctx, &plan.Accounts, plan.NewHosts()); err != nil {
+		return nil, err
+	}
+
+	im := &definitionsImport{Service: s, plan: plan}
+	if err = im.apply(replica.Continued(ctx)); im.changed > 0 {
+		err = replica.Partial(err, "%d objects were imported (import the file again)", im.changed)
+	}
+	return &api.DefinitionsImported{Changed: im.changed, Warnings: plan.Warnings}, err
+}
+
+// requireAdministrator needs no permission on the objects, because an administrator can grant those.
+func (s *Service) requireAdministrator(ctx context.Context, host string) error {
+	return auth.Require(ctx, s.auth, []auth.Demand{rabbitmq.OnTag(rabbitmq.Administrator), api.OnVirtualHost(auth.Admin, host)})
+}
+
+type definitionsImport struct {
+	*Service
+
+	mu      sync.Mutex // guards changed and the plan's warnings
+	plan    *definitions.Plan
+	changed int
+}
+
+// apply sets the accounts last, because they may take the caller's own permissions away.
+func (im *definitionsImport) apply(ctx context.Context) error {
+	for _, host := range slices.Sorted(maps.Keys(im.plan.Hosts)) { // one by one, since each changes the caller's roles
+		if err := im.step(ctx, host, func(ctx context.Context) (bool, error) {
+			set, err := im.SetVirtualHost(ctx, im.plan.Hosts[host])
+			return err == nil && set.Revision != *im.plan.Hosts[host].IfRevision, err
+		}); err != nil {
+			return err
+		}
+	}
+	if err := inBatches(ctx, slices.Collect(maps.Values(im.plan.Policies)), im.setPolicy); err != nil {
+		return err
+	}
+	for _, objects := range [][]*api.Definition{im.plan.Objects, im.plan.Bindings} {
+		if err := inBatches(ctx, objects, im.declare); err != nil {
+			return err
+		}
+	}
+
+	result, err := im.accounts.Set(ctx, &im.plan.Accounts)
+	if err == nil {
+		im.changed += result.Created + result.Changed
+		im.plan.Warnings = append(result.Warnings, im.plan.Warnings...)
+	}
+	return err
+}
+
+func inBatches[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
+	for batch := range slices.Chunk(items, importBatch) {
+		var group errgroup.Group
+		for _, item := range batch {
+			group.Go(func() error { return do(replica.Continued(ctx), item) })
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// step makes one change in a virtual host, if the caller is still an administrator when it is applied.
+func (im *definitionsImport) step(ctx context.Context, host string, change func(context.Context) (changed bool, err error)) error {
+	caller := auth.FromContext(ctx)
+	caller.Granted, caller.Permit = nil, nil // they belong to the request's goroutine
+
+	return permission.Guarded(auth.NewContext(ctx, caller), im.auth, func(ctx context.Context) error {
+		if err := im.requireAdministrator(ctx, host); err != nil {
+			return err
+		}
+		changed, err := change(ctx)
+		if changed && err == nil {
+			im.mu.Lock()
+			defer im.mu.Unlock()
+			im.changed++
+		}
+		return err
+	})
+}
+
+func (im *definitionsImport) setPolicy(ctx context.Context, set *amqptable.SetPolicy) error {
+	if current, exists := im.topology().GetPolicy(set.PolicyID); exists && current.PolicySpec == set.Spec {
+		return nil
+	}
+	return im.step(ctx, set.Host, func(ctx context.Context) (bool, error) {
+		_, err := replica.Submit(ctx, im.replica, amqptable.KindSetPolicy, record.Encode(set))
+		return true, err
+	})
+}
+
+func (im *definitionsImport) declare(ctx context.Context, d *api.Definition) error {
+	c, err := declaration.ParseDefinition(im.topology(), d) // by now its host has its default queue type
+	if err != nil {
+		return err
+	}
+	changes, err := checkDeclaration(c, im.topology())
+	if changes {
+		return im.step(ctx, vhost.Of(d.Name), func(ctx context.Context) (bool, error) { return true, im.submitDeclaration(ctx, c) })
+	}
+	if !errs.Has(err, errs.Conflict) {
+		return err
+	}
+
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	im.plan.Warnings.Addf("skipped a conflicting %s: %s", d.Kind, errs.From(err).Message)
+	return nil
+}
+
+func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefinitionsFileRequest) (*api.DefinitionsFile, error) {
+	topo, err := s.linearizableTopology(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var accounts *rabbitmq.Definitions
+	if err = topo.CheckVirtualHost(req.VirtualHost); req.VirtualHost == "" {
+		accounts, err = s.accounts.List(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	const objectCost = 1 << 10
+	file, scratch := definitions.NewFile(accounts), memory.NewScratch(ctx)
+	defer scratch.Release()
+	for name, host := range topo.VirtualHosts() {
+		if host.Deleting || name != cmp.Or(req.VirtualHost, name) {
+			continue
+		}
+		objects := definitionsOf(topo, name)
+		if err := cmp.Or(s.requireAdministrator(ctx, name), scratch.Grow(objectCost*len(objects))); err != nil {
+			return nil, err
+		}
+		file.AddHost(topo, name, objects)
+	}
+
+	text, err := json.Marshal(file)
+	if len(text) > api.MaxDefinitionsFile {
+		return nil, errs.New(errs.TooLarge, "the definitions have %d bytes, over the limit of %d; export one virtual host at a time", len(text), api.MaxDefinitionsFile)
+	}
+	return &api.DefinitionsFile{Definitions: text}, err
+}

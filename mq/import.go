@@ -3,6 +3,7 @@ package mq
 import (
 	"context"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/table/amqptable"
@@ -23,6 +24,9 @@ const (
 	maxEnvelopesBytes   = 512 << 10
 )
 
+// maxFree stands for no limit. Every JSON parser reads it exactly.
+const maxFree = 1 << 50
+
 func (s *Service) compareDefinitions(ctx context.Context, req *api.CompareDefinitionsRequest) (*api.Comparison, error) {
 	view, err := s.view(ctx, false /* stale */)
 	if err != nil {
@@ -31,37 +35,66 @@ func (s *Service) compareDefinitions(ctx context.Context, req *api.CompareDefini
 	defer view.Release()
 
 	topo, maxBytes := topology.Read(view), s.MaxMessageBytes(topology.DefaultExchange)
+	var usage *amqptable.Usage
+	if req.Usage {
+		usage = amqptable.ReadUsage(view)
+	}
+
 	results := make([]api.DefinitionStatus, len(req.Definitions))
 	for i, d := range req.Definitions {
-		results[i] = compareDefinition(topo, &d)
+		results[i] = compareDefinition(topo, usage, &d)
 		if d.Kind == api.QueueDefinition && results[i].State == api.DefinitionEqual {
 			room := queuetable.RoomOf(view, topo, d.Name)
 			largest := min(room.Bytes, room.DataBytes) / uint64(maxBytes)
 			results[i].Room = int(min(api.MaxImport, room.Messages, max(largest, 1)))
+			results[i].FreeMessages, results[i].FreeBytes = min(room.Messages, maxFree), min(room.Bytes, room.DataBytes, maxFree)
+			group, _ := topo.GetGroup(d.Name, topology.DefaultGroup)
+			results[i].Consumers = queuetable.ConsumerCount(view, group.Number)
 		}
 	}
 	return &api.Comparison{Results: results, MaxMessageBytes: maxBytes, FreeQueues: topo.FreeQueues()}, nil
 }
 
-func compareDefinition(topo *topology.Topology, d *api.Definition) api.DefinitionStatus {
+func compareDefinition(topo *topology.Topology, usage *amqptable.Usage, d *api.Definition) api.DefinitionStatus {
 	object, err := declaration.ParseImport(d)
 	if err != nil {
 		return api.DefinitionStatus{State: api.DefinitionUnsupported, Reason: errs.From(err).Message}
 	}
+	if topo.CheckVirtualHost(vhost.Of(d.Name)) != nil {
+		return api.DefinitionStatus{State: api.DefinitionMissing}
+	}
 	state, conflict := object.Compare(topo)
 	if conflict != nil {
-		return api.DefinitionStatus{State: api.DefinitionConflicting, Reason: errs.From(conflict).Message}
+		return api.DefinitionStatus{State: api.DefinitionConflicting, Reason: errs.From(conflict).Message, InUse: usage != nil}
 	}
-	return api.DefinitionStatus{State: state}
+	return api.DefinitionStatus{State: state, InUse: usage != nil && state != api.DefinitionMissing && object.InUse(usage)}
 }
 
 func (s *Service) importDefinitions(ctx context.Context, req *api.ImportDefinitionsRequest) (*api.Imported, error) {
 	if err := memory.CheckHeap(); err != nil && !req.Remove {
 		return nil, err
 	}
-	topo, err := s.linearizableTopology(ctx)
+	p, err := s.planImport(ctx, req)
 	if err != nil {
 		return nil, err
+	}
+
+	if req.Remove { // a migration must be able to end on a full disk
+		ctx = replica.Essential(ctx)
+	}
+	return s.submitImport(ctx, amqptable.KindImportDefinitions, p.Fence, p)
+}
+
+// planImport leaves out the definitions that conflict, and the removals of what is in use.
+func (s *Service) planImport(ctx context.Context, req *api.ImportDefinitionsRequest) (*amqptable.ImportDefinitions, error) {
+	view, err := s.view(ctx, false /* stale */)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Release()
+	var usage *amqptable.Usage
+	if req.Remove {
+		usage = amqptable.ReadUsage(view)
 	}
 
 	p := &amqptable.ImportDefinitions{Fence: migrationtable.Fence(req.Fence), Remove: req.Remove}
@@ -70,15 +103,11 @@ func (s *Service) importDefinitions(ctx context.Context, req *api.ImportDefiniti
 		if err != nil {
 			return nil, err
 		}
-		if _, conflict := object.Compare(topo); conflict == nil {
+		if _, conflict := object.Compare(topology.Read(view)); conflict == nil && (usage == nil || !object.InUse(usage)) {
 			object.AddTo(p)
 		}
 	}
-
-	if req.Remove { // an abort must work on a full disk
-		ctx = replica.Essential(ctx)
-	}
-	return s.submitImport(ctx, amqptable.KindImportDefinitions, p.Fence, p)
+	return p, nil
 }
 
 func (s *Service) importMessages(ctx context.Context, req *api.ImportMessagesRequest) (*api.Imported, error) {

@@ -155,10 +155,11 @@ func (c *connection) changeBinding(b *amqptable.ChangeBinding) error {
 type addition interface {
 	record.Fields
 	Check(*topology.Topology) (changes bool, err error)
+	Claim(*topology.Topology) amqptable.Claim
 }
 
-// ensure submits a command only if it would change the topology, because clients repeat their declarations
-// on every connection, and some before every publish.
+// ensure submits a command only if it would change the topology or claim a migrated object, because clients
+// repeat their declarations on every connection, and some before every publish.
 func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Demand) error {
 	if err := c.authorize(demands...); err != nil {
 		return err
@@ -166,11 +167,14 @@ func (c *connection) ensure(kind command.Kind, a addition, demands ...auth.Deman
 
 	// This node may lag, so its topology only decides whether a linearizable read is worth its time.
 	if changes, _ := a.Check(c.listener.localTopology()); !changes {
-		topo, err := c.topology()
+		view, err := c.view()
 		if err != nil {
 			return err
 		}
-		if changes, err := a.Check(topo); !changes {
+		topo := topology.Read(view)
+		claims := a.Claim(topo).IsOpen(view)
+		view.Release()
+		if changes, err := a.Check(topo); !changes && !claims {
 			return err
 		}
 	}

@@ -92,16 +92,18 @@ func (c *connection) findQueue(name string) (amqptable.QueueStatus, error) {
 	return c.useQueue(name)
 }
 
-// useQueue returns the status of a queue. It submits a command only to restart the timer of x-expires.
+// useQueue returns the status of a queue. It submits a command only to restart the timer of x-expires, or to
+// claim a migrated queue.
 func (c *connection) useQueue(name string) (amqptable.QueueStatus, error) {
 	view, err := c.view()
 	if err != nil {
 		return amqptable.QueueStatus{}, err
 	}
 	status, err := amqptable.ReadQueueStatus(view, name, c.session.Client())
+	claims := status.Imported && amqptable.ClaimOnQueue(name).IsOpen(view)
 	view.Release()
 
-	if err != nil || status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0 {
+	if err != nil || !claims && (status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0) {
 		return status, err
 	}
 	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, &amqptable.DeclareQueue{Name: name, Client: c.session.Client()})

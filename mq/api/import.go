@@ -61,6 +61,7 @@ const MaxDefinitionArguments = 4096
 // CompareDefinitionsRequest lists the definitions to compare.
 type CompareDefinitionsRequest struct {
 	Definitions []Definition `json:"definitions,omitempty" maxCount:"256" doc:"Definitions to compare."`
+	Usage       bool         `json:"usage,omitempty" doc:"Also find out which of the stored objects are in use."`
 }
 
 // Comparison says what an import of definitions would do.
@@ -84,12 +85,17 @@ type DefinitionStatus struct {
 	State  string `json:"state" enum:"missing,equal,outdated,conflicting,unsupported" doc:"An outdated object has the same declaration, but not the same policy."`
 	Reason string `json:"reason,omitempty" doc:"Why the definition conflicts or is unsupported."`
 	Room   int    `json:"room,omitempty" doc:"Number of messages to import next into a queue, up to 256. That many of any size fit, except that a single one may be too large."`
+
+	FreeMessages uint64 `json:"free_messages,omitempty" doc:"Number of messages that a queue's limits still allow."`
+	FreeBytes    uint64 `json:"free_bytes,omitempty" doc:"Size of the bodies that a queue's limits still allow, in bytes."`
+	Consumers    uint64 `json:"consumers,omitempty" doc:"Number of a queue's AMQP consumers."`
+	InUse        bool   `json:"in_use,omitempty" doc:"Whether a client has declared or used the object, or messages depend on it. Only with usage."`
 }
 
 // ImportDefinitionsRequest creates, updates or removes objects.
 type ImportDefinitionsRequest struct {
 	Fence       migration.Fence `json:"fence" doc:"The migration and the number of this batch."`
-	Remove      bool            `json:"remove,omitempty" doc:"Delete the objects, except queues with messages or consumers and exchanges with bindings."`
+	Remove      bool            `json:"remove,omitempty" doc:"Delete the objects, except those in use and exchanges with bindings."`
 	Definitions []Definition    `json:"definitions" maxCount:"256" doc:"Definitions to import or remove."`
 }
 

@@ -2,6 +2,7 @@ package pull
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"iter"
 	"os"
@@ -22,7 +23,7 @@ const deliveryTimeout = 2 * time.Second
 // Status is the exact state of a queue, for which the management API has only samples.
 type Status struct{ Ready, Consumers int }
 
-// Status declares a queue passively, which restarts the timer of its x-expires. A missing queue is empty.
+// Status declares a queue passively, which restarts the x-expires of a classic one. A missing queue is empty.
 func (c *Conn) Status(queue string) (Status, error) {
 	ok, err := call[*frame.QueueDeclareOk](c, statusChannel, &frame.QueueDeclare{Queue: queue, Passive: true})
 	if err == nil {
@@ -42,6 +43,7 @@ type Request struct {
 	// Quorum uses a consumer, because basic.get costs a quorum queue one commit for each message, and fails with
 	// x-single-active-consumer. A classic queue gets none: it could be deleted when its last consumer leaves.
 	Quorum bool
+	Wait   time.Duration // of that consumer for each message, instead of deliveryTimeout
 }
 
 // Delivery is an unacknowledged message.
@@ -98,11 +100,11 @@ func (c *Conn) consume(r Request, yield func(Delivery) bool) error {
 		return err
 	}
 
-	for received, timeout := 0, deliveryTimeout; ; received++ {
+	for received, timeout := 0, cmp.Or(r.Wait, deliveryTimeout); ; received++ {
 		m, err := c.receive(timeout)
 		switch m := m.(type) {
 		case nil:
-			if timeout != deliveryTimeout || !errors.Is(err, os.ErrDeadlineExceeded) {
+			if timeout == replyTimeout || !errors.Is(err, os.ErrDeadlineExceeded) {
 				return err
 			}
 		case *frame.BasicCancelOk:

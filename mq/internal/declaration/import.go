@@ -24,6 +24,8 @@ const defaultAckTimeout = 30 * time.Minute
 type Import interface {
 	// Compare returns the state of the stored object, or why it conflicts.
 	Compare(*topology.Topology) (state string, conflict error)
+	// InUse reports whether clients or messages depend on the stored object.
+	InUse(*amqptable.Usage) bool
 	// AddTo adds the definition to a command.
 	AddTo(*amqptable.ImportDefinitions)
 }

@@ -41,6 +41,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Listeners, "mq_listeners")
 	reg.Table(AMQPConsumers, "mq_amqp_consumers")
 	reg.Table(Owned, "mq_owned")
+	reg.Table(Unclaimed, "mq_unclaimed")
 	reg.Table(Waitlists, "mq_waitlists")
 	registerVirtualHosts(reg)
 	registerDefinitions(reg)

@@ -106,15 +106,19 @@ func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
 }
 
 func applyDeclareExchange(tx *state.Tx, cmd *command.Command, p DeclareExchange) ([]byte, error) {
-	if changes, err := p.Check(topology.Of(tx)); !changes {
+	changes, err := p.Check(topology.Of(tx))
+	if err != nil {
 		return nil, err
 	}
-	if err := checkPolicyRevision(tx, p.Name, p.PolicyRevision); err != nil {
-		return nil, err
+	if changes {
+		if err := checkPolicyRevision(tx, p.Name, p.PolicyRevision); err != nil {
+			return nil, err
+		}
+		createExchange(tx, cmd, p.Name, p.Exchange)
+		setExchangePolicy(tx, p.Name, p.Policy)
 	}
 
-	createExchange(tx, cmd, p.Name, p.Exchange)
-	setExchangePolicy(tx, p.Name, p.Policy)
+	claimOnExchange(p.Name).take(tx)
 	return nil, nil
 }
 
@@ -173,6 +177,9 @@ func applyChangeBinding(tx *state.Tx, cmd *command.Command, p ChangeBinding) ([]
 		return nil, err
 	}
 
+	p.Claim(topology.Of(tx)).take(tx)
+	ClaimOnQueue(p.Queue).take(tx) // the removal of the destination would include the binding
+	claimOnExchange(p.ToTopic).take(tx)
 	for _, b := range bindings {
 		if p.Remove {
 			topology.RemoveBinding(tx, cmd, b)
@@ -185,9 +192,7 @@ func applyChangeBinding(tx *state.Tx, cmd *command.Command, p ChangeBinding) ([]
 
 // plan returns the bindings to add or to remove.
 func (p *ChangeBinding) plan(t *topology.Topology) ([]*topology.Binding, error) {
-	source, _ := t.GetTopic(p.Topic)
-	b := p.binding(source.AsExchange().Type)
-
+	b := p.bindingIn(t)
 	bindings := []*topology.Binding{b}
 	if p.Remove && len(p.Arguments) == 0 { // another protocol may have bound the same key
 		bindings = append(bindings, &topology.Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key})
@@ -203,7 +208,8 @@ func (p *ChangeBinding) plan(t *topology.Topology) ([]*topology.Binding, error) 
 	return bindings, nil
 }
 
-// binding returns the row for a source of the given type.
-func (p *ChangeBinding) binding(source topology.ExchangeType) *topology.Binding {
-	return topology.Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key}.WithArguments(source, p.Arguments)
+// bindingIn returns the row, which depends on the type of the source.
+func (p *ChangeBinding) bindingIn(t *topology.Topology) *topology.Binding {
+	source, _ := t.GetTopic(p.Topic)
+	return topology.Binding{Topic: p.Topic, Queue: p.Queue, ToTopic: p.ToTopic, Pattern: p.Key}.WithArguments(source.AsExchange().Type, p.Arguments)
 }

@@ -2,6 +2,7 @@ package amqptable
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"nekoq/internal/vhost"
@@ -19,7 +20,8 @@ import (
 const ImportSystem = "rabbitmq"
 
 // ImportDefinitions is the payload of KindImportDefinitions. The command skips each object that it cannot
-// change, and stops at its budget, so the caller must compare the topology afterwards.
+// change, and stops at its budget, so the caller must compare the topology afterwards. While the migration
+// opens NekoQ, the command also empties Unclaimed.
 type ImportDefinitions struct {
 	Fence     migrationtable.Fence
 	Remove    bool
@@ -47,13 +49,18 @@ func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefiniti
 		return nil, err
 	}
 
+	migration, _ := migrationtable.Get(tx, ImportSystem) // Check has decoded it
+	if migration.Phase == migrationtable.Opening && tx.AtLeastVersion(stored.ManagementVersion) {
+		stored.DeleteRows(tx, Unclaimed, []byte{0}, []byte{math.MaxUint8}, math.MaxInt)
+	}
+
 	apply := func(object importedObject) {
 		switch {
 		case tx.OverBudget():
 		case p.Remove:
-			object.removeIfUnused(tx, cmd)
+			removeImported(tx, cmd, object)
 		default:
-			object.put(tx, cmd)
+			putImported(tx, cmd, object)
 		}
 	}
 	declareBuiltinExchanges(tx, cmd, vhost.Default)
@@ -75,7 +82,43 @@ func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefiniti
 type importedObject interface {
 	put(*state.Tx, *command.Command)
 	removeIfUnused(*state.Tx, *command.Command)
+	exists(*topology.Topology) bool
+	Claim(*topology.Topology) Claim
 }
+
+func putImported(tx *state.Tx, cmd *command.Command, object importedObject) {
+	existed := object.exists(topology.Of(tx))
+	object.put(tx, cmd)
+	if !existed && object.exists(topology.Of(tx)) && tx.AtLeastVersion(stored.ManagementVersion) {
+		tx.Put(Unclaimed, object.Claim(topology.Of(tx)), nil)
+	}
+}
+
+// removeImported spares an object that a client has declared or filled since the caller read the Usage.
+func removeImported(tx *state.Tx, cmd *command.Command, object importedObject) {
+	claim := object.Claim(topology.Of(tx))
+	if !tx.AtLeastVersion(stored.ManagementVersion) || claim.IsOpen(tx) {
+		object.removeIfUnused(tx, cmd)
+	}
+	if !object.exists(topology.Of(tx)) {
+		claim.take(tx)
+	}
+}
+
+// cascades reports whether a removal also deletes auto-delete exchanges, which a client may have declared.
+func cascades(tx *state.Tx) bool { return !tx.AtLeastVersion(stored.ManagementVersion) }
+
+func (e *ExchangeImport) exists(t *topology.Topology) bool {
+	_, exists := t.GetTopic(e.Name)
+	return exists
+}
+
+func (q *QueueImport) exists(t *topology.Topology) bool {
+	_, exists := t.GetQueue(q.Name)
+	return exists
+}
+
+func (b *BindingImport) exists(t *topology.Topology) bool { return t.HasBinding(b.bindingIn(t)) }
 
 // ExchangeImport is an exchange with its policy.
 type ExchangeImport struct {
@@ -116,7 +159,9 @@ func (e *ExchangeImport) put(tx *state.Tx, cmd *command.Command) {
 func (e *ExchangeImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
 	topic, _ := topology.Of(tx).GetTopic(e.Name)
 	if allowed, _ := topology.Of(tx).CheckExchangeDeletion(e.Name, true /* ifUnused */); allowed && !topic.Keeps() && topic.Stream == nil {
-		topology.AutoDeleteExchanges(tx, topology.DeleteTopic(tx, e.Name, topic.Number))
+		if sources := topology.DeleteTopic(tx, e.Name, topic.Number); cascades(tx) {
+			topology.AutoDeleteExchanges(tx, sources)
+		}
 	}
 }
 
@@ -178,24 +223,27 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 	topology.Emit(tx, "queue", q.Name, state.SetAction(exists), q.Name)
 }
 
-func (q *QueueImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
-	if queue, _ := topology.Of(tx).GetQueue(q.Name); !queue.Imported {
+func (q *QueueImport) removeIfUnused(tx *state.Tx, cmd *command.Command) {
+	if queue, _ := topology.Of(tx).GetQueue(q.Name); !queue.Imported || isBusy(tx, topology.Of(tx), q.Name) {
 		return
 	}
-	for _, group := range topology.Of(tx).GroupsOf(q.Name) {
-		count := queuetable.StoredCount(tx, group.Number)
-		_, hasWebhook := tx.Get(topology.Webhooks, topology.GroupKey(q.Name, group.Name))
-		if messages, _ := count.Used(); hasWebhook || messages+count.Dead+queuetable.ConsumerCount(tx, group.Number) > 0 {
-			return
+	if !cascades(tx) {
+		for _, b := range slices.Collect(topology.Of(tx).BindingsOfQueue(q.Name)) {
+			claimOnBinding(b).take(tx)
+			topology.DeleteBinding(tx, cmd, b)
 		}
 	}
 	DeleteQueue(tx, q.Name)
 }
 
 // awaitsCutOver reports whether a queue's clients may still use RabbitMQ, so that it only seems unused here.
-func awaitsCutOver(tx *state.Tx, queue *topology.Queue) (bool, error) {
+// After an abort, that lasts until one of them declares it.
+func awaitsCutOver(tx *state.Tx, name string, queue *topology.Queue) (bool, error) {
 	if !queue.Imported {
 		return false, nil
+	}
+	if tx.AtLeastVersion(stored.ManagementVersion) && ClaimOnQueue(name).IsOpen(tx) {
+		return true, nil
 	}
 	migration, err := migrationtable.Get(tx, ImportSystem)
 	return migration.InProgress(), err
@@ -212,9 +260,12 @@ func (b *BindingImport) put(tx *state.Tx, cmd *command.Command) {
 }
 
 func (b *BindingImport) removeIfUnused(tx *state.Tx, cmd *command.Command) {
-	source, _ := topology.Of(tx).GetTopic(b.Topic)
-	if binding := b.binding(source.AsExchange().Type); topology.Of(tx).HasBinding(binding) {
+	switch binding := b.bindingIn(topology.Of(tx)); {
+	case !topology.Of(tx).HasBinding(binding):
+	case cascades(tx):
 		topology.RemoveBinding(tx, cmd, binding)
+	default:
+		topology.DeleteBinding(tx, cmd, binding)
 	}
 }
 

@@ -82,6 +82,7 @@ func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]by
 		return nil, err
 	}
 
+	ClaimOnQueue(p.Name).take(tx)
 	queuetable.RenewQueue(tx, p.Name, &queue)
 	tx.Note(state.Note{})
 
@@ -176,6 +177,7 @@ func DeleteQueue(tx *state.Tx, name string) {
 		queuetable.DropGroup(tx, name, group.Name, group.Number)
 	}
 	topology.UnbindQueue(tx, name)
+	ClaimOnQueue(name).take(tx)
 	if queue, _ := topology.Of(tx).GetQueue(name); queue.Exclusive() {
 		tx.DeleteFound(Owned, queueKey(queue.AMQP.Owner, name))
 	}
@@ -195,7 +197,7 @@ func expireQueue(tx *state.Tx, key []byte, now uint64) (done bool, err error) {
 		return true, nil
 	}
 
-	switch waits, err := awaitsCutOver(tx, &queue); {
+	switch waits, err := awaitsCutOver(tx, topology.QueueNameOf(tx, group), &queue); {
 	case err != nil:
 		return false, err
 	case waits:

@@ -225,10 +225,15 @@ func PutBinding(tx *state.Tx, cmd *command.Command, b *Binding) []byte {
 
 // RemoveBinding deletes an existing binding at a user's request.
 func RemoveBinding(tx *state.Tx, cmd *command.Command, b *Binding) {
+	DeleteBinding(tx, cmd, b)
+	AutoDeleteExchanges(tx, []string{b.Topic})
+}
+
+// DeleteBinding is like RemoveBinding, but keeps an auto-delete exchange.
+func DeleteBinding(tx *state.Tx, cmd *command.Command, b *Binding) {
 	tx.Delete(Bindings, b.RowKey())
 	clearConsumerFilters(tx, cmd, b)
 	emitBinding(tx, b, state.Deleted)
-	AutoDeleteExchanges(tx, []string{b.Topic})
 }
 
 // clearConsumerFilters removes the filters of a queue's consumers after a user has changed the queue's

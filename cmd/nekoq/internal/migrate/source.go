@@ -28,6 +28,8 @@ type Options struct {
 	CredentialsFile       string      // only for NATS
 	TLS                   *tls.Config // nil without --source-ca and --source-cert
 	Management            string      // the URL of RabbitMQ's management API
+	Into                  string      // NekoQ's name for RabbitMQ's virtual host
+	Merge                 bool        // NekoQ's virtual hosts may already be in use
 }
 
 // Source is a system to migrate from. Every method is idempotent, also after a process was killed in it.

@@ -60,15 +60,17 @@ sequences and positions. URL may list several servers of a cluster, separated by
 		system: "rabbitmq", sampleURL: "http://rabbit1:15672",
 		listener: migrate.Listener{AddressSetting: "mq.amqp.listen", TLSSetting: "tls.amqp"},
 		short:    "Migrate the exchanges, queues, messages and users of RabbitMQ", connect: rabbitmq.New,
-		long: `Migrate one virtual host of RabbitMQ. URL is amqp[s]://HOST[:PORT][/VHOST], or the address of the
-management API, http[s]://HOST:PORT[/VHOST]. The user needs the tag administrator, and the permission to
-read every queue.
+		long: `Migrate all virtual hosts of RabbitMQ, or the one in the URL. URL is amqp[s]://HOST[:PORT][/VHOST], or
+the address of the management API, http[s]://HOST:PORT[/VHOST]. The user needs the tag administrator, and the
+permission to read every queue.
 
 Only --follow and --cut-over move messages. They take them out of RabbitMQ, and --abort does not put them back.`,
 		example: `  nekoq migrate rabbitmq amqp://rabbit1 --source-user admin --follow
   nekoq migrate rabbitmq https://rabbit1:15671/shop --source-ca ca.pem --source-user admin --cut-over`,
 		flags: func(set *pflag.FlagSet, o *migrate.Options) {
 			set.StringVar(&o.Management, "source-management", "", "URL of the management API (default: port 15672 of the AMQP host, or 15671 with amqps)")
+			set.StringVar(&o.Into, "into", "", "virtual host in NekoQ for the one in the URL (default: the same name)")
+			set.BoolVar(&o.Merge, "merge", false, "allow virtual hosts that already have queues or exchanges in NekoQ, and share those of the same name")
 		},
 	},
 }

@@ -11,14 +11,15 @@ import (
 	"nekoq/services/errs"
 )
 
-// address says how to reach one virtual host.
+// address says how to reach the broker.
 type address struct {
 	management *url.URL // without /api
 	amqp       string   // host:port, or empty to ask the management API
 	amqpTLS    bool
 	tls        *tls.Config
 
-	virtualHost, user, password string
+	user, password string
+	scope
 }
 
 const urlForms = "amqp[s]://HOST[:PORT][/VHOST], or http[s]://HOST:PORT[/VHOST] of the management API, without a query; " +
@@ -30,7 +31,7 @@ func parseAddress(o migrate.Options) (*address, error) {
 		return nil, errs.Invalid("URL", migrate.Redact(o.URL), urlForms)
 	}
 
-	a := &address{virtualHost: cmp.Or(strings.TrimPrefix(u.Path, "/"), "/"), tls: o.TLS, amqpTLS: strings.HasSuffix(u.Scheme, "s")}
+	a := &address{scope: scope{strings.TrimPrefix(u.Path, "/"), o.Into}, tls: o.TLS, amqpTLS: strings.HasSuffix(u.Scheme, "s")}
 	onPort := func(port string) string { return net.JoinHostPort(u.Hostname(), port) }
 	switch u.Scheme {
 	case "amqp":
@@ -55,6 +56,8 @@ func parseAddress(o migrate.Options) (*address, error) {
 	}
 
 	switch {
+	case a.into != "" && a.virtualHost == "":
+		return nil, errs.New(errs.InvalidArgument, "--into needs one virtual host as the path of the URL; write / as %%2F")
 	case o.Token != "":
 		return nil, errs.New(errs.InvalidArgument, "--source-token is not supported for RabbitMQ; use --source-user")
 	case o.User != "":

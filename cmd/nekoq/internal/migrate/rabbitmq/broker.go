@@ -137,8 +137,35 @@ func unreachable(ctx context.Context, what string, err error, advice string) err
 	return errs.New(errs.Unavailable, "cannot reach RabbitMQ's %s: %.200v; if the broker runs, %s", what, err, advice)
 }
 
+// connections has one for each of RabbitMQ's virtual hosts that needs it.
+type connections map[string]*pull.Conn
+
+func (c connections) open(ctx context.Context, b *broker, host string) error {
+	if c[host] != nil {
+		return nil
+	}
+	conn, err := b.dial(ctx, host)
+	if err == nil {
+		c[host] = conn
+	}
+	return err
+}
+
+func (c connections) drop(host string) {
+	if c[host] != nil {
+		c[host].Close()
+		delete(c, host)
+	}
+}
+
+func (c connections) close() {
+	for host := range c {
+		c.drop(host)
+	}
+}
+
 // dial opens an AMQP connection to the broker that serves the management API.
-func (b *broker) dial(ctx context.Context) (*pull.Conn, error) {
+func (b *broker) dial(ctx context.Context, virtualHost string) (*pull.Conn, error) {
 	var cluster struct{ Name string }
 	if err := b.get(ctx, "/cluster-name", &cluster); err != nil {
 		return nil, err
@@ -158,7 +185,7 @@ func (b *broker) dial(ctx context.Context) (*pull.Conn, error) {
 		return nil, unreachable(ctx, "AMQP port at "+addr, err, adviceBothURLs)
 	}
 
-	conn, err := pull.Open(ctx, socket, b.virtualHost, b.user, b.password)
+	conn, err := pull.Open(ctx, socket, virtualHost, b.user, b.password)
 	if err == nil && conn.Cluster != cluster.Name {
 		conn.Close()
 		return nil, errs.New(errs.FailedPrecond, "%s belongs to the cluster %q, but %s to %q; %s", addr, conn.Cluster, b.management, cluster.Name, adviceBothURLs)

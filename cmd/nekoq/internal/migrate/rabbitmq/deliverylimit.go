@@ -56,8 +56,8 @@ func (r returns) risk(q *queue, maxBytes int) string {
 func (m *mover) splitByRisk(run *migrate.Run, queues []*queue, maxBytes int) (safe, risky []*queue) {
 	tracked := run.Tracked(returnsType)
 	for _, q := range queues {
-		r := decodeReturns(tracked[q.Name])
-		if m.held[q.Name].returns.Count > 0 || q.Messages == 0 { // reading on adds no return
+		r := decodeReturns(tracked[q.stored])
+		if m.held[q.stored].returns.Count > 0 || q.Messages == 0 { // reading on adds no return
 			r = returns{}
 		}
 
@@ -66,9 +66,9 @@ func (m *mover) splitByRisk(run *migrate.Run, queues []*queue, maxBytes int) (sa
 			safe = append(safe, q)
 			continue
 		case q.Messages > 0:
-			run.Report.Leave("queue", q.Name, "its messages stay: %s", risk)
+			run.Report.Leave("queue", q.stored, "its messages stay: %s", risk)
 		default:
-			run.Report.Change("queue", q.Name, "new messages will stay: %s", risk)
+			run.Report.Change("queue", q.stored, "new messages will stay: %s", risk)
 		}
 		risky = append(risky, q)
 	}
@@ -80,8 +80,8 @@ func (m *mover) forgetReturns(ctx context.Context, run *migrate.Run, queues []*q
 	tracked := run.Tracked(returnsType)
 	var empty []string
 	for _, q := range queues {
-		if tracked[q.Name] != nil && q.Messages == 0 && m.held[q.Name].returns.Count == 0 {
-			empty = append(empty, q.Name)
+		if tracked[q.stored] != nil && q.Messages == 0 && m.held[q.stored].returns.Count == 0 {
+			empty = append(empty, q.stored)
 		}
 	}
 	return run.Untrack(ctx, returnsType, empty...)
@@ -89,14 +89,14 @@ func (m *mover) forgetReturns(ctx context.Context, run *migrate.Run, queues []*q
 
 // checkNoConsumers keeps a freeze from closing consumers whose messages must not return.
 func (m *mover) checkNoConsumers(ctx context.Context, queues []*queue) error {
-	return m.connected(ctx, func(context.Context) error {
+	return m.connected(ctx, queues, func(context.Context) error {
 		for _, q := range queues {
-			switch status, err := m.conn.Status(q.Name); {
+			switch status, err := m.conns[q.VHost].Status(q.Name); {
 			case err != nil:
 				return err
 			case status.Consumers > 0:
 				return errs.New(errs.FailedPrecond, "the cut-over would close the consumers of RabbitMQ's queue %q, "+
-					"whose delivery limit could then drop their messages; stop them first", q.Name)
+					"whose delivery limit could then drop their messages; stop them first", q.stored)
 			}
 		}
 		return nil
@@ -108,7 +108,7 @@ func (w *window) countReturn(ctx context.Context) error {
 	if _, limited := w.queue.deliveryLimit(); !limited || w.returns.Count > 0 {
 		return nil
 	}
-	return w.setReturns(ctx, returns{Count: decodeReturns(w.run.Tracked(returnsType)[w.queue.Name]).Count + 1})
+	return w.setReturns(ctx, returns{Count: decodeReturns(w.run.Tracked(returnsType)[w.queue.stored]).Count + 1})
 }
 
 func (w *window) setReturns(ctx context.Context, r returns) error {
@@ -117,5 +117,5 @@ func (w *window) setReturns(ctx context.Context, r returns) error {
 	}
 	w.returns = r
 	data, _ := json.Marshal(r) // it has only numbers
-	return w.run.Track(ctx, migrate.Object{Type: returnsType, Name: w.queue.Name, Data: data})
+	return w.run.Track(ctx, migrate.Object{Type: returnsType, Name: w.queue.stored, Data: data})
 }

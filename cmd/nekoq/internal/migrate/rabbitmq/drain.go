@@ -58,7 +58,7 @@ func (s *source) drain(ctx context.Context, run *migrate.Run) error {
 // remaining counts the messages that were still to move when the queues were read.
 func (m *mover) remaining(queues ...*queue) (total int) {
 	for _, q := range queues {
-		h := m.held[q.Name]
+		h := m.held[q.stored]
 		total += max(q.Messages-len(h.rejected), q.Ready+len(h.waiting))
 	}
 	return total
@@ -68,10 +68,10 @@ func (s *source) stalled(report *migrate.Report, queues []*queue) error {
 	for _, q := range queues {
 		switch n := s.mover.remaining(q); {
 		case n == 0:
-		case q.Ready+len(s.mover.held[q.Name].waiting) == 0:
-			report.Differ("queue", q.Name, "%d messages stay unacknowledged in RabbitMQ; stop its consumers there", n)
+		case q.Ready+len(s.mover.held[q.stored].waiting) == 0:
+			report.Differ("queue", q.stored, "%d messages stay unacknowledged in RabbitMQ; stop its consumers there", n)
 		default:
-			report.Differ("queue", q.Name, "%d messages are still in RabbitMQ, because the queue is full in NekoQ, "+
+			report.Differ("queue", q.stored, "%d messages are still in RabbitMQ, because the queue is full in NekoQ, "+
 				"or has a single active consumer in RabbitMQ; move its consumers to NekoQ", n)
 		}
 	}

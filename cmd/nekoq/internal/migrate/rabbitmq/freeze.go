@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// withdrawnType tracks the pattern of each user's write permission. It is valid only while isFrozen.
+	// withdrawnType tracks the pattern of each write permission, by the stored name of its user in its virtual
+	// host. It is valid only while isFrozen.
 	withdrawnType  = "write permission"
 	matchesNothing = "^$"
 	// trackingDelay is how long RabbitMQ gets to list a new connection.
@@ -28,10 +29,10 @@ func isFrozen(run *migrate.Run) bool {
 }
 
 // undoFreeze puts the withdrawn permissions back into an export.
-func undoFreeze(run *migrate.Run, export *accounts.RabbitMQ) {
+func (s *source) undoFreeze(run *migrate.Run, export *accounts.RabbitMQ) {
 	withdrawn := run.Tracked(withdrawnType)
 	for i, p := range export.Permissions {
-		if write, ok := withdrawn[p.User]; ok && isFrozen(run) && p.VHost == export.VHost && p.Write == matchesNothing {
+		if write, ok := withdrawn[s.stored(p.VHost, p.User)]; ok && isFrozen(run) && s.includes(p.VHost) && p.Write == matchesNothing {
 			export.Permissions[i].Write = string(write)
 		}
 	}
@@ -48,7 +49,7 @@ func (s *source) Freeze(ctx context.Context, run *migrate.Run) error {
 	writers := slices.DeleteFunc(slices.Clone(permissions), func(p accounts.RabbitPermission) bool { return !mayWrite(p) })
 	withdrawn := make([]migrate.Object, len(writers))
 	for i, p := range writers {
-		withdrawn[i] = migrate.Object{Type: withdrawnType, Name: p.User, Data: []byte(p.Write)}
+		withdrawn[i] = migrate.Object{Type: withdrawnType, Name: s.stored(p.VHost, p.User), Data: []byte(p.Write)}
 	}
 	if err := run.Track(ctx, withdrawn...); err != nil {
 		return err
@@ -77,25 +78,32 @@ func (s *source) checkStillFrozen(ctx context.Context) error {
 	return err
 }
 
-func (s *source) closeConnections(ctx context.Context, report *migrate.Report, permissions []accounts.RabbitPermission) error {
-	const withoutStatistics = "?disable_stats=true" // they lack the connections of the last seconds
+const withoutStatistics = "?disable_stats=true" // they lack the last seconds
 
-	var connections []struct{ Name, VHost, User string }
-	if err := s.get(ctx, "/connections"+withoutStatistics, &connections); err != nil {
-		return err
-	}
-	for _, c := range connections {
-		if c.VHost != s.virtualHost {
+// listClients returns the names of the connections, and reports the users whom a freeze does not stop.
+func (s *source) listClients(ctx context.Context, report *migrate.Report, permissions []accounts.RabbitPermission) (names []string, _ error) {
+	var clients []struct{ Name, VHost, User string }
+	err := s.get(ctx, "/connections"+withoutStatistics, &clients)
+	for _, c := range clients {
+		if !s.includes(c.VHost) {
 			continue
 		}
-		if !slices.ContainsFunc(permissions, func(p accounts.RabbitPermission) bool { return p.User == c.User }) {
+		if !slices.ContainsFunc(permissions, func(p accounts.RabbitPermission) bool { return p.User == c.User && p.VHost == c.VHost }) {
 			report.Leave("user", c.User, "it has its permissions from a plug-in, so it can still publish to RabbitMQ; stop its clients")
 		}
-		if _, err := s.request(ctx, http.MethodDelete, pathOf("connections", c.Name)+withoutStatistics, nil); err != nil && !errs.Has(err, errs.NotFound) {
+		names = append(names, c.Name)
+	}
+	return names, err
+}
+
+func (s *source) closeConnections(ctx context.Context, report *migrate.Report, permissions []accounts.RabbitPermission) error {
+	names, err := s.listClients(ctx, report, permissions)
+	for _, name := range names {
+		if _, err := s.request(ctx, http.MethodDelete, pathOf("connections", name)+withoutStatistics, nil); ignoreNotFound(err) != nil {
 			return err
 		}
 	}
-	return nil
+	return err
 }
 
 // Thaw restores the write permissions, except those that somebody has changed since.
@@ -111,7 +119,7 @@ func (s *source) Thaw(ctx context.Context, run *migrate.Run) error {
 
 	withdrawn := run.Tracked(withdrawnType)
 	for _, p := range permissions {
-		if write, ok := withdrawn[p.User]; ok && p.Write == matchesNothing {
+		if write, ok := withdrawn[s.stored(p.VHost, p.User)]; ok && p.Write == matchesNothing {
 			if err := s.setWrite(ctx, p, string(write)); err != nil {
 				return err
 			}
@@ -121,7 +129,11 @@ func (s *source) Thaw(ctx context.Context, run *migrate.Run) error {
 }
 
 func (s *source) permissions(ctx context.Context) (permissions []accounts.RabbitPermission, err error) {
-	err = s.get(ctx, pathOf("vhosts", s.virtualHost, "permissions"), &permissions)
+	path := "/permissions"
+	if s.virtualHost != "" {
+		path = pathOf("vhosts", s.virtualHost) + path
+	}
+	err = s.get(ctx, path, &permissions)
 	return permissions, err
 }
 
@@ -129,6 +141,6 @@ func (s *source) setWrite(ctx context.Context, p accounts.RabbitPermission, writ
 	body, _ := json.Marshal(map[string]string{"configure": p.Configure, "write": write, "read": p.Read})
 
 	// A cancelled request could take effect after the thaw.
-	_, err := s.request(context.WithoutCancel(ctx), http.MethodPut, pathOf("permissions", s.virtualHost, p.User), body)
+	_, err := s.request(context.WithoutCancel(ctx), http.MethodPut, pathOf("permissions", p.VHost, p.User), body)
 	return cmp.Or(err, ctx.Err())
 }

@@ -3,6 +3,7 @@ package rabbitmq
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,14 +15,25 @@ import (
 	"nekoq/services/errs"
 )
 
-// operationalPlugins start the names of the plug-ins that applications do not notice.
-var operationalPlugins = []string{"rabbitmq_management", "rabbitmq_web_dispatch", "rabbitmq_prometheus", "rabbitmq_peer_discovery", "rabbitmq_top"}
+// operationalPlugins start the names of the plug-ins that applications do not miss.
+var operationalPlugins = []string{
+	"rabbitmq_management", "rabbitmq_web_dispatch", "rabbitmq_prometheus", "rabbitmq_peer_discovery", "rabbitmq_top", "rabbitmq_delayed_message_exchange",
+}
 
 // Inspect implements migrate.Copier.
 func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 	s.takesOver = run.Record != nil
 	snap, p, err := s.readAndPlan(ctx, run)
 	if err != nil {
+		return err
+	}
+
+	if run.Mode == migrate.Follow || run.Mode == migrate.CutOver {
+		var background context.Context
+		background, s.stop = context.WithCancel(ctx)
+		go s.keepAlive.run(background, run)
+	}
+	if _, err := s.listClients(ctx, run.Report, snap.accounts.Permissions); err != nil {
 		return err
 	}
 
@@ -32,6 +44,17 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 		}
 	}
 
+	if run.Mode == migrate.DryRun {
+		obstacles, err := s.findObstacles(ctx, run, safe)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(obstacles)) {
+			run.Report.Leave("queue", name, "%s", obstacles[name])
+		}
+	}
+
+	run.Report.Move("virtual hosts", int64(len(snap.hosts)))
 	p.count(run.Report)
 	run.Report.Move("messages", int64(totalMessages(safe)))
 	if run.Mode == migrate.Copy || run.Mode == migrate.DryRun {
@@ -40,7 +63,8 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 
 	return cmp.Or(
 		accounts.FromRabbitMQ(snap.accounts).Inspect(ctx, run),
-		s.checkReadable(snap), p.check(), checkListener(ctx, run), s.checkRoom(ctx, run, snap), s.reportPlugins(ctx, run.Report),
+		s.checkReadable(snap), p.check(), s.checkNoMerge(ctx, run, snap),
+		checkListener(ctx, run), s.checkRoom(ctx, run, snap), s.reportPlugins(ctx, run.Report),
 	)
 }
 
@@ -54,17 +78,17 @@ func totalMessages(queues []*queue) (total int) {
 // checkReadable rejects a user who may not take the messages of every queue. Trying would change the queues.
 func (s *source) checkReadable(snap *snapshot) error {
 	for _, p := range snap.accounts.Permissions {
-		if p.User != s.user || p.VHost != s.virtualHost {
+		if p.User != s.user || !s.includes(p.VHost) {
 			continue
 		}
 		pattern, err := rabbitpolicy.Compile(cmp.Or(p.Read, matchesNothing))
 		for _, q := range snap.queues {
-			allowed := false
-			if err == nil {
+			allowed := q.VHost != p.VHost
+			if err == nil && !allowed {
 				allowed, err = pattern(q.Name)
 			}
 			if !allowed {
-				return errs.New(errs.Forbidden, "RabbitMQ's user %q may not read the queue %q; give it the read permission .*, or set --source-user", s.user, q.Name)
+				return errs.New(errs.Forbidden, "RabbitMQ's user %q may not read the queue %q in %q; give it the read permission .*, or set --source-user", s.user, q.Name, q.VHost)
 			}
 		}
 	}
@@ -88,21 +112,33 @@ func checkListener(ctx context.Context, run *migrate.Run) error {
 func (s *source) checkRoom(ctx context.Context, run *migrate.Run, snap *snapshot) error {
 	const messageOverhead = 256 // properties and rows
 
-	var sizes []struct {
-		Type  string
-		Bytes int64 `json:"message_bytes"`
-	}
-	if err := s.get(ctx, pathOf("queues", s.virtualHost)+"?columns=type,message_bytes", &sizes); err != nil {
+	sizes, err := s.backlogBytes(ctx)
+	if err != nil {
 		return err
 	}
 
 	bytes := int64(totalMessages(snap.queues)) * messageOverhead
 	for _, size := range sizes {
-		if size.Type == classic || size.Type == quorum {
-			bytes += size.Bytes
-		}
+		bytes += size
 	}
 	return run.CheckDisk(ctx, bytes)
+}
+
+// backlogBytes returns the size of the bodies in each queue, by its stored name.
+func (s *source) backlogBytes(ctx context.Context) (map[string]int64, error) {
+	var queues []struct {
+		VHost, Name, Type string
+		Bytes             int64 `json:"message_bytes"`
+	}
+	err := s.get(ctx, s.queuesPath()+"?columns=vhost,name,type,message_bytes", &queues)
+
+	sizes := map[string]int64{}
+	for _, q := range queues {
+		if q.Type == classic || q.Type == quorum {
+			sizes[s.stored(q.VHost, q.Name)] = q.Bytes
+		}
+	}
+	return sizes, err
 }
 
 func (s *source) reportPlugins(ctx context.Context, report *migrate.Report) error {
@@ -127,21 +163,19 @@ func (s *source) reportPlugins(ctx context.Context, report *migrate.Report) erro
 	return nil
 }
 
-// reportSurroundings names what the export has besides the topology and the users of the virtual host.
-func reportSurroundings(report *migrate.Report, all *export, virtualHost string) {
-	if virtualHost != "/" {
-		report.Change("virtual host", virtualHost, "it becomes /, so remove it from the clients' URLs")
+// reportSurroundings names what the export has besides the topology and the users in the scope.
+func (s scope) reportSurroundings(report *migrate.Report, all *export) {
+	if s.into != "" && s.into != s.virtualHost {
+		report.Change("virtual host", s.virtualHost, "it becomes %s, so change the clients' URLs", s.into)
 	}
-
-	defaultIsUsed := slices.ContainsFunc(slices.Concat(all.Queues, all.Exchanges), func(r resource) bool { return r.VHost == "/" })
 	for _, other := range all.VHosts {
-		if other.Name != virtualHost && (other.Name != "/" || defaultIsUsed) {
+		if !s.includes(other.Name) && all.uses(other.Name) {
 			report.Leave("virtual host", other.Name, "only the one in the URL moves")
 		}
 	}
 
 	for _, p := range all.Parameters {
-		if p.VHost == virtualHost && p.Component != operatorPolicy {
+		if s.includes(p.VHost) && p.Component != operatorPolicy {
 			report.Leave(p.Component, p.Name, "NekoQ has no equivalent")
 		}
 	}
@@ -152,13 +186,16 @@ func reportQueue(report *migrate.Report, q *queue, majorVersion int) {
 		report.Change("message", "", "its TTL and its count of deliveries start again")
 	}
 	if isConsumed := q.Messages > q.Ready; q.AutoDelete && isConsumed && q.Ready > 0 {
-		report.Leave("backlog", q.Name, "RabbitMQ deletes this auto-delete queue when the cut-over closes its consumers; let them drain it first")
+		report.Leave("backlog", q.stored, "RabbitMQ deletes this auto-delete queue when the cut-over closes its consumers; let them drain it first")
 	}
 	if q.AutoDelete {
-		report.Change("queue", q.Name, "RabbitMQ deletes it with its messages when its last consumer there leaves, or is closed by the cut-over")
+		report.Change("queue", q.stored, "RabbitMQ deletes it with its messages when its last consumer there leaves, or is closed by the cut-over; move its producers with that consumer")
+	}
+	if q.expires() > 0 {
+		report.Change("queue", q.stored, "once its consumers have moved, it expires in RabbitMQ unless --follow keeps running")
 	}
 	if limit, limited := q.deliveryLimit(); limited && limit >= minDeliveryLimit {
-		report.Change("queue", q.Name, "each interrupted attempt to move a message counts towards RabbitMQ's delivery limit of %d", limit)
+		report.Change("queue", q.stored, "each interrupted attempt to move a message counts towards RabbitMQ's delivery limit of %d", limit)
 	}
 	if q.Type == quorum && majorVersion >= 4 {
 		report.Change("quorum queue", "", "NekoQ orders by priority only with x-max-priority")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/vhost"
 	"nekoq/mq/amqp/pull"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
@@ -22,8 +23,8 @@ const (
 // mover moves messages in windows of up to api.MaxImport. It acknowledges a window after NekoQ has committed it.
 type mover struct {
 	broker *broker
-	conn   *pull.Conn         // nil until it is needed, and after an error
-	held   map[string]holding // by queue; it ends with the connection
+	conns  connections        // an error closes all
+	held   map[string]holding // by stored name; it ends with the connections
 	moved  int64
 }
 
@@ -37,19 +38,20 @@ type holding struct {
 	returns   returns // as tracked; zero before the first take
 }
 
-// connected runs a step that uses the connection, and closes that if the step fails.
-func (m *mover) connected(ctx context.Context, step func(context.Context) error) (err error) {
-	if m.conn == nil {
-		if m.conn, err = m.broker.dial(ctx); err != nil {
+// connected runs a step that uses the connections for some queues, and closes all if the step fails.
+func (m *mover) connected(ctx context.Context, queues []*queue, step func(context.Context) error) (err error) {
+	for _, q := range queues {
+		if err := m.conns.open(ctx, m.broker, q.VHost); err != nil {
 			return err
 		}
-		m.held = map[string]holding{}
 	}
 
 	stepCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
-	defer context.AfterFunc(stepCtx, m.conn.Abort)()
+	for _, conn := range m.conns {
+		defer context.AfterFunc(stepCtx, conn.Abort)()
+	}
 
 	if err = step(stepCtx); err != nil {
 		m.close()
@@ -58,20 +60,18 @@ func (m *mover) connected(ctx context.Context, step func(context.Context) error)
 }
 
 func (m *mover) close() {
-	if m.conn != nil {
-		m.conn.Close()
-		m.conn, m.held = nil, nil
-	}
+	m.conns.close()
+	clear(m.held)
 }
 
 // recount corrects the ready messages of quorum queues, which report their totals only every five seconds.
 func (m *mover) recount(ctx context.Context, queues []*queue, frozen bool) error {
-	return m.connected(ctx, func(context.Context) error {
+	return m.connected(ctx, queues, func(context.Context) error {
 		for _, q := range queues {
-			if q.Type != quorum || q.effective("x-expires") != nil && !frozen { // asking would keep it from expiring
+			if q.Type != quorum {
 				continue
 			}
-			switch status, err := m.conn.Status(q.Name); {
+			switch status, err := m.conns[q.VHost].Status(q.Name); {
 			case err != nil:
 				return err
 			case frozen: // what is no longer ready may be unacknowledged, so the old total stays
@@ -86,7 +86,7 @@ func (m *mover) recount(ctx context.Context, queues []*queue, frozen bool) error
 
 // catchUp moves the messages that are ready now. The queues take turns.
 func (m *mover) catchUp(ctx context.Context, run *migrate.Run, queues []*queue) error {
-	return m.connected(ctx, func(windowCtx context.Context) (err error) {
+	return m.connected(ctx, queues, func(windowCtx context.Context) (err error) {
 		backlog := map[*queue]int{}
 		for _, q := range queues {
 			if backlog[q], err = m.available(q, isFrozen(run)); err != nil {
@@ -112,12 +112,12 @@ func (m *mover) catchUp(ctx context.Context, run *migrate.Run, queues []*queue) 
 
 // available returns how many messages of a queue may move. Until the freeze, other clients come first.
 func (m *mover) available(q *queue, frozen bool) (int, error) {
-	h := m.held[q.Name]
+	h := m.held[q.stored]
 	own := len(h.rejected) + len(h.waiting)
 	if q.Ready+own == 0 {
 		return 0, nil
 	}
-	status, err := m.conn.Status(q.Name)
+	status, err := m.conns[q.VHost].Status(q.Name)
 	if q.Type == quorum {
 		status.Consumers -= h.consumers + min(len(h.waiting), 1)
 	}
@@ -127,8 +127,8 @@ func (m *mover) available(q *queue, frozen bool) (int, error) {
 		return 0, err
 	case frozen:
 	case status.Consumers > 0:
-		delete(m.held, q.Name)
-		return 0, m.conn.Requeue(append(h.rejected, tagsOf(h.waiting)...))
+		delete(m.held, q.stored)
+		return 0, m.conns[q.VHost].Requeue(append(h.rejected, tagsOf(h.waiting)...))
 	case q.Type == classic && q.Messages-q.Ready > own: // those of another client may return to the head
 		return 0, nil
 	}
@@ -150,21 +150,22 @@ func (m *mover) moveWindow(ctx context.Context, run *migrate.Run, q *queue, coun
 	}
 	count = min(count, c.Results[0].Room)
 
-	before := m.held[q.Name]
+	before := m.held[q.stored]
 	w := &window{run: run, queue: q, maxBytes: c.MaxMessageBytes, holding: before}
 	if len(w.waiting) > 0 {
 		err = w.commit(ctx, 1)
 	} else {
-		err = w.take(ctx, m.conn, count)
+		err = w.take(ctx, m.conns[q.VHost], count)
 	}
-	ackErr := m.conn.Ack(w.committed)
+	ackErr := m.conns[q.VHost].Ack(w.committed)
 	if err == nil && w.fresh && len(w.rejected)+len(w.waiting) == 0 {
 		err = w.setReturns(ctx, returns{Count: 1}) // returned messages come first, so they have all moved
 	}
 
 	rejected := len(w.rejected) - len(before.rejected)
 	w.consumers += min(rejected, 1)
-	m.held[q.Name] = w.holding
+	m.held[q.stored] = w.holding
+	q.moved += len(w.committed)
 	m.moved += int64(len(w.committed))
 	if err != nil {
 		return 0, err
@@ -213,8 +214,9 @@ func (w *window) commit(ctx context.Context, count int) error {
 	if w.full || count == 0 {
 		return nil
 	}
-	req := &api.ImportMessagesRequest{Queue: w.queue.Name}
+	req := &api.ImportMessagesRequest{Queue: w.queue.stored}
 	for _, d := range w.waiting[:count] {
+		d.Exchange = vhost.Sibling(req.Queue, d.Exchange)
 		req.Messages = append(req.Messages, d.AMQPMessage)
 	}
 
@@ -231,6 +233,6 @@ func (w *window) commit(ctx context.Context, count int) error {
 
 func (w *window) reject(ctx context.Context, d pull.Delivery) error {
 	w.rejected = append(w.rejected, d.Tag)
-	w.run.Report.Leave("message", fmt.Sprintf("%s #%d", w.queue.Name, len(w.rejected)), "%s", errs.From(d.Problem).Message)
+	w.run.Report.Leave("message", fmt.Sprintf("%s #%d", w.queue.stored, len(w.rejected)), "%s", errs.From(d.Problem).Message)
 	return w.setReturns(ctx, returns{Count: max(w.returns.Count, d.Returned+1), RejectedAt: w.maxBytes})
 }

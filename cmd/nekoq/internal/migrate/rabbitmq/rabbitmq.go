@@ -1,13 +1,15 @@
-// Package rabbitmq migrates one virtual host of RabbitMQ.
+// Package rabbitmq migrates the virtual hosts of RabbitMQ.
 //
 // It copies the definitions and users from the management API, and compares both sides in each pass, so it needs
 // no position. Messages cannot be copied: it takes them over AMQP, and acknowledges them after NekoQ's commit.
 package rabbitmq
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"nekoq/cmd/nekoq/internal/migrate"
@@ -26,6 +28,9 @@ const (
 type source struct {
 	*broker
 	mover     mover
+	keepAlive keepAlive
+	stop      context.CancelFunc // ends keepAlive
+	merge     bool
 	takesOver bool      // another command may still be taking messages
 	synced    *snapshot // of the last pass
 }
@@ -37,11 +42,14 @@ func New(o migrate.Options) (migrate.Source, error) {
 		return nil, err
 	}
 	b := newBroker(a)
-	return &source{broker: b, mover: mover{broker: b}}, nil
+	return &source{
+		broker: b, merge: o.Merge, stop: func() {},
+		mover: mover{broker: b, conns: connections{}, held: map[string]holding{}}, keepAlive: keepAlive{broker: b},
+	}, nil
 }
 
-// Identify returns the cluster's ID and the virtual host.
-func (s *source) Identify(ctx context.Context, _ *migrate.Run) (string, error) {
+// Identify returns the cluster's ID and the scope.
+func (s *source) Identify(ctx context.Context, run *migrate.Run) (string, error) {
 	var cluster struct{ Value string }
 	switch err := s.get(ctx, "/global-parameters/internal_cluster_id", &cluster); {
 	case errs.Has(err, errs.NotFound):
@@ -50,11 +58,14 @@ func (s *source) Identify(ctx context.Context, _ *migrate.Run) (string, error) {
 		return "", err
 	}
 
+	if run.Record != nil {
+		s.resume(strings.TrimPrefix(run.Record.Source, cluster.Value))
+	}
 	_, err := s.permissions(ctx)
 	if errs.Has(err, errs.NotFound) {
 		return "", errs.New(errs.NotFound, "RabbitMQ has no virtual host %q; the path of the URL names it", s.virtualHost)
 	}
-	return cluster.Value + pathOf(s.virtualHost), err
+	return cluster.Value + s.identity(), err
 }
 
 func (s *source) readAndPlan(ctx context.Context, run *migrate.Run) (*snapshot, *plan, error) {
@@ -62,6 +73,7 @@ func (s *source) readAndPlan(ctx context.Context, run *migrate.Run) (*snapshot, 
 	if err != nil {
 		return nil, nil, err
 	}
+	s.keepAlive.set(snap.queues)
 	p, err := newPlan(ctx, run, snap)
 	return snap, p, err
 }
@@ -77,6 +89,9 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 	if s.takesOver && run.Mode != migrate.Copy {
 		s.takesOver = false
 		sleep.For(ctx, takeoverPause)
+	}
+	if run.Mode == migrate.CutOver {
+		return s.preflight(ctx, run)
 	}
 
 	before := s.mover.moved
@@ -98,6 +113,12 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	snap, p, err := s.readAndPlan(ctx, run)
 	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(p.check(), s.checkNoMerge(ctx, run, snap)); err != nil {
+		return nil, err
+	}
+	if err := createHosts(ctx, run, snap); err != nil {
 		return nil, err
 	}
 	if err := syncTopology(ctx, run, snap, p); err != nil {
@@ -164,31 +185,21 @@ func reportBacklog(run *migrate.Run, queues []*queue) {
 	run.Report.Move("messages", int64(totalMessages(queues)))
 	for _, q := range queues {
 		if q.Messages > 0 && isFrozen(run) {
-			run.Report.Differ("queue", q.Name, "%d messages are still in RabbitMQ", q.Messages)
+			run.Report.Differ("queue", q.stored, "%d messages are still in RabbitMQ", q.Messages)
 		}
 	}
 }
 
-// Open has nothing to do, because clients can use the queues from the first copy on.
-func (s *source) Open(context.Context, *migrate.Run) error { return nil }
-
-// Discard deletes the copy, except for the queues that have messages or consumers, and their routes.
-func (s *source) Discard(ctx context.Context, run *migrate.Run) error {
-	created, err := readCreated(run)
-	if err != nil {
-		return err
-	}
-
-	// What NekoQ had before stays, but without the bindings that the migration added.
-	p := &plan{created: created}
-	if err := p.removeObsolete(ctx, run, func(destination string) bool { return !p.owns(destination) }); err != nil {
-		return err
-	}
-	return accounts.Discard(ctx, run)
+// Open hands the copy over to the clients, which can use it from the first pass on. Unused queues can now expire.
+func (s *source) Open(ctx context.Context, run *migrate.Run) error {
+	req := &api.ImportDefinitionsRequest{Remove: true, Definitions: []api.Definition{}} // a removal also works on a full disk
+	_, err := migrate.Commit(ctx, run, &api.ImportDefinitions, req, &req.Fence)
+	return err
 }
 
 // Close implements migrate.Source.
 func (s *source) Close() {
+	s.stop()
 	s.mover.close()
 	s.http.CloseIdleConnections()
 }

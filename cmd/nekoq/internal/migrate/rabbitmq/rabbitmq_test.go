@@ -18,7 +18,7 @@ import (
 
 func TestAddresses(t *testing.T) {
 	for want, o := range map[string]migrate.Options{
-		"h:5672 http://h:15672 / guest:guest":       {URL: "amqp://h"},
+		"h:5672 http://h:15672  guest:guest":        {URL: "amqp://h"},
 		"h:1 http://h:15672 / a:p@":                 {URL: "amqp://a:p%40@h:1//"},
 		"[::1]:5671 https://[::1]:15671 a/b u:flag": {URL: "amqps://a:b@[::1]/a%2Fb", User: "u", Password: "flag"},
 		"h:5672 https://m/prefix / guest:guest":     {URL: "amqp://h/%2F", Management: "https://m/prefix"},
@@ -32,6 +32,7 @@ func TestAddresses(t *testing.T) {
 	for _, o := range []migrate.Options{
 		{URL: "h:5672"},
 		{URL: "nats://h"},
+		{URL: "amqp://h", Into: "one"},
 		{URL: "amqp://h/a/b"},
 		{URL: "amqp://h?password=secret"},
 		{URL: "amqp://u:1/secret@h"},
@@ -44,6 +45,41 @@ func TestAddresses(t *testing.T) {
 		_, err := parseAddress(o)
 		require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), o)
 		require.NotContains(t, err.Error(), "secret")
+	}
+}
+
+func TestMigrationUnderWayKeepsItsTarget(t *testing.T) {
+	for _, c := range []struct {
+		recorded    string
+		given, want scope
+	}{
+		{"/shop", scope{"shop", ""}, scope{"shop", "/"}},
+		{"/%2F", scope{}, scope{"/", "/"}},
+		{"/shop/shop", scope{"shop", ""}, scope{"shop", ""}},
+		{"/*", scope{}, scope{}},
+	} {
+		c.given.resume(c.recorded)
+		require.Equal(t, c.want, c.given)
+		require.Equal(t, c.recorded, c.given.identity())
+	}
+
+	for _, other := range []scope{{}, {"*", "/"}, {"staging", ""}, {"shop", "new"}} {
+		other.resume("/shop")
+		require.NotEqual(t, "/shop", other.identity())
+	}
+}
+
+func TestWaitingDelayedMessagesAreLeft(t *testing.T) {
+	shown := map[string]string{"/api/exchanges/v/busy": `{"messages_delayed": 2}`, "/api/exchanges/v/idle": `{"messages_delayed": 0}`, "/api/exchanges/v/unknown": `{}`}
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, shown[r.URL.Path]) }))
+	defer api.Close()
+	s, err := New(migrate.Options{URL: api.URL})
+	require.NoError(t, err)
+
+	for name, left := range map[string]int{"busy": 1, "idle": 0, "unknown": 1} {
+		report := migrate.NewReport()
+		require.NoError(t, s.(*source).reportDelayed(t.Context(), report, []resource{{VHost: "v", Name: name, Type: delayedExchange}}))
+		require.Len(t, report.Left, left, name)
 	}
 }
 
@@ -98,7 +134,7 @@ func TestWhatIsLeftIsNamedWithoutSecrets(t *testing.T) {
 		"policies": [{"vhost": "shop", "name": "federated", "definition": {"federation-upstream": "u", "ha-mode": "all"}},
 			{"vhost": "shop", "name": "recursive", "pattern": "(?R)"}]}`)
 	report := migrate.NewReport()
-	reportSurroundings(report, &all, "shop")
+	scope{virtualHost: "shop"}.reportSurroundings(report, &all)
 	newPolicies(report, &all, "shop")
 
 	var names []string

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/cmd/nekoq/internal/migrate/accounts"
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -29,7 +30,7 @@ var builtinExchanges = map[string]string{
 // export is the response of /api/definitions.
 type export struct {
 	Version    string `json:"rabbit_version"`
-	VHosts     []struct{ Name string }
+	VHosts     []virtualHost
 	Queues     []resource
 	Exchanges  []resource
 	Bindings   []binding
@@ -57,11 +58,14 @@ type binding struct {
 
 type queue struct {
 	resource
-	Exclusive bool
-	State     string
-	Messages  int // ready and unacknowledged
-	Ready     int `json:"messages_ready"`
+	Exclusive      bool
+	State          string
+	Messages       int // also dead letters that no queue has taken
+	Ready          int `json:"messages_ready"`
+	Unacknowledged int `json:"messages_unacknowledged"`
 
+	stored    string    // its name in NekoQ
+	moved     int       // messages since it was read
 	overrides arguments // from its policies
 }
 
@@ -92,41 +96,49 @@ func (q *queue) effective(name string) any {
 
 func (q *queue) definition() api.Definition {
 	return api.Definition{
-		Kind: api.QueueDefinition, Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments.encode(), Policy: q.overrides.encode(),
+		Kind: api.QueueDefinition, Name: q.stored, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments.encode(), Policy: q.overrides.encode(),
 	}
 }
 
-// snapshot is what can move of a virtual host.
+// snapshot is what can move of the broker.
 type snapshot struct {
-	definitions []api.Definition // bindings come last
+	scope
+	hosts       map[string]api.VirtualHostSpec // by NekoQ's name
+	definitions []api.Definition               // bindings come last
 	queues      []*queue
 	accounts    accounts.RabbitMQ
 }
 
-// read returns the virtual host as it would be without a freeze, and reports what is changed or left.
+// read returns the broker as it would be without a freeze, and reports what is changed or left.
 func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) {
 	var all export
-	snap := &snapshot{accounts: accounts.RabbitMQ{VHost: s.virtualHost}}
+	snap := &snapshot{scope: s.scope, hosts: map[string]api.VirtualHostSpec{}, accounts: accounts.RabbitMQ{Hosts: map[string]string{}}}
 	if err := s.get(ctx, "/definitions", &all, &snap.accounts); err != nil {
 		return nil, err
 	}
-	undoFreeze(run, &snap.accounts)
-	reportSurroundings(run.Report, &all, s.virtualHost)
+	s.undoFreeze(run, &snap.accounts)
+	s.reportSurroundings(run.Report, &all)
+	if run.Mode != migrate.Follow { // before the queues, which a delayed message enters next
+		if err := s.reportDelayed(ctx, run.Report, all.Exchanges); err != nil {
+			return nil, err
+		}
+	}
 
 	queues, err := s.listQueues(ctx, all.Queues)
 	if err != nil {
 		return nil, err
 	}
 
-	policies := newPolicies(run.Report, &all, s.virtualHost)
-	snap.addExchanges(run.Report, all.Exchanges, policies)
-	for _, q := range queues {
-		if err := snap.addQueue(run.Report, q, policies); err != nil {
+	for _, host := range all.VHosts {
+		if !s.includes(host.Name) {
+			continue
+		}
+		if err := snap.addHost(run.Report, &all, &host, queues); err != nil {
 			return nil, err
 		}
 	}
 	for _, b := range all.Bindings {
-		if b.VHost == s.virtualHost {
+		if s.includes(b.VHost) {
 			snap.addBinding(run.Report, b)
 		}
 	}
@@ -138,7 +150,7 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 func (s *source) listQueues(ctx context.Context, exported []resource) ([]*queue, error) {
 	// With these parameters the broker asks the queues, instead of its statistics, which lag by seconds.
 	var queues []*queue
-	if err := s.get(ctx, pathOf("queues", s.virtualHost)+"?disable_stats=true&enable_queue_totals=true", &queues); err != nil {
+	if err := s.get(ctx, s.queuesPath()+"?disable_stats=true&enable_queue_totals=true", &queues); err != nil {
 		return nil, err
 	}
 	if slices.Contains(queues, nil) {
@@ -147,10 +159,11 @@ func (s *source) listQueues(ctx context.Context, exported []resource) ([]*queue,
 
 	listed := map[string]bool{}
 	for _, q := range queues {
-		listed[q.Name] = true
+		q.stored = s.stored(q.VHost, q.Name)
+		listed[q.stored] = true
 	}
 	for _, q := range exported {
-		if q.VHost != s.virtualHost || listed[q.Name] {
+		if !s.includes(q.VHost) || listed[s.stored(q.VHost, q.Name)] {
 			continue
 		}
 		if err := s.get(ctx, pathOf("queues", q.VHost, q.Name)+"?disable_stats=true"); !errs.Has(err, errs.NotFound) {
@@ -158,6 +171,13 @@ func (s *source) listQueues(ctx context.Context, exported []resource) ([]*queue,
 		}
 	}
 	return queues, nil
+}
+
+// uses is false for an empty /, which every broker has.
+func (e *export) uses(host string) bool {
+	isIn := func(r resource) bool { return r.VHost == host }
+	return host != vhost.Default || slices.ContainsFunc(e.Queues, isIn) || slices.ContainsFunc(e.Exchanges, isIn) ||
+		slices.ContainsFunc(e.Policies, func(p policy) bool { return p.VHost == host })
 }
 
 func (e *export) majorVersion() int {
@@ -175,7 +195,7 @@ func (s *snapshot) add(report *migrate.Report, d api.Definition) bool {
 		report.Leave(d.Kind, nameOf(d), "its arguments have %d bytes, over the limit of %d", size, api.MaxDefinitionArguments)
 	case strings.Contains(d.Name+d.Destination+d.Key+string(d.Arguments), binary):
 		report.Leave(d.Kind, nameOf(d), "its name, key or arguments are not UTF-8")
-	case max(len(d.Name), len(d.Destination), len(d.Key)) > api.MaxResourceName:
+	case max(len(vhost.Local(d.Name)), len(vhost.Local(d.Destination)), len(d.Key)) > api.MaxResourceName:
 		report.Leave(d.Kind, nameOf(d), "its name or key is longer than %d bytes", api.MaxResourceName)
 	default:
 		s.definitions = append(s.definitions, d)
@@ -184,15 +204,36 @@ func (s *snapshot) add(report *migrate.Report, d api.Definition) bool {
 	return false
 }
 
-func (s *snapshot) addExchanges(report *migrate.Report, exchanges []resource, policies *policies) {
-	exchanges = slices.DeleteFunc(exchanges, func(e resource) bool { return e.VHost != s.accounts.VHost || strings.HasPrefix(e.Name, "amq.") })
+func (s *snapshot) addHost(report *migrate.Report, all *export, host *virtualHost, queues []*queue) error {
+	target := s.target(host.Name)
+	s.accounts.Hosts[host.Name] = target
+	if s.virtualHost == "" && !all.uses(host.Name) && !slices.ContainsFunc(queues, func(q *queue) bool { return q.VHost == host.Name }) {
+		return nil
+	}
+	s.hosts[target] = host.spec()
+
+	policies := newPolicies(report, all, host.Name)
+	s.addExchanges(report, host.Name, all.Exchanges, policies)
+	for _, q := range queues {
+		if q.VHost != host.Name {
+			continue
+		}
+		if err := s.addQueue(report, q, policies); err != nil {
+			return err
+		}
+	}
+	return api.CheckVirtualHostName(target)
+}
+
+func (s *snapshot) addExchanges(report *migrate.Report, host string, exchanges []resource, policies *policies) {
+	exchanges = slices.DeleteFunc(slices.Clone(exchanges), func(e resource) bool { return e.VHost != host || strings.HasPrefix(e.Name, "amq.") })
 	for _, name := range slices.Sorted(maps.Keys(builtinExchanges)) {
 		exchanges = append(exchanges, resource{Name: name, Type: builtinExchanges[name], Durable: true})
 	}
 
 	for _, e := range exchanges {
 		s.add(report, api.Definition{
-			Kind: api.ExchangeDefinition, Name: e.Name, Type: e.Type, Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal,
+			Kind: api.ExchangeDefinition, Name: s.stored(host, e.Name), Type: e.Type, Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal,
 			Arguments: e.Arguments.encode(), Policy: policies.ofExchange(&e).encode(),
 		})
 	}
@@ -201,9 +242,9 @@ func (s *snapshot) addExchanges(report *migrate.Report, exchanges []resource, po
 func (s *snapshot) addQueue(report *migrate.Report, q *queue, policies *policies) error {
 	switch {
 	case q.Exclusive:
-		report.Leave("queue", q.Name, "an exclusive queue ends with its connection")
+		report.Leave("queue", q.stored, "an exclusive queue ends with its connection")
 	case q.Type != classic && q.Type != quorum:
-		report.Leave("queue", q.Name, "NekoQ has no queues of the type %q", q.Type)
+		report.Leave("queue", q.stored, "NekoQ has no queues of the type %q", q.Type)
 	case slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
 		return errs.New(errs.Unavailable, "RabbitMQ's queue %q cannot be read, since its state is %q; start its nodes, or delete it", q.Name, q.State)
 	default:
@@ -217,7 +258,10 @@ func (s *snapshot) addQueue(report *migrate.Report, q *queue, policies *policies
 }
 
 func (s *snapshot) addBinding(report *migrate.Report, b binding) {
-	d := api.Definition{Kind: api.BindingDefinition, Name: b.Source, Destination: b.Destination, ToExchange: b.DestinationType == "exchange", Key: b.Key}
+	d := api.Definition{
+		Kind: api.BindingDefinition, Name: s.stored(b.VHost, b.Source), Destination: s.stored(b.VHost, b.Destination),
+		ToExchange: b.DestinationType == "exchange", Key: b.Key,
+	}
 	for name, value := range b.Arguments {
 		switch value.(type) {
 		case []any, map[string]any:

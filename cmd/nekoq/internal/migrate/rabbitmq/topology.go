@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 	migration "nekoq/services/migration/api"
@@ -43,7 +44,7 @@ func nameOf(d api.Definition) string {
 }
 
 func isBuiltin(d api.Definition) bool {
-	return d.Kind == api.ExchangeDefinition && builtinExchanges[d.Name] != ""
+	return d.Kind == api.ExchangeDefinition && builtinExchanges[vhost.Local(d.Name)] != ""
 }
 
 func encode(d api.Definition) []byte {
@@ -197,9 +198,6 @@ func (p *plan) replaced() (definitions []api.Definition) {
 
 // syncTopology gives NekoQ the snapshot's definitions. It adds before it removes, so that messages stay routable.
 func syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan) (err error) {
-	if err := p.check(); err != nil {
-		return err
-	}
 	if replaced := p.replaced(); len(replaced) > 0 {
 		if _, err := converge(ctx, run, replaced, api.DefinitionMissing); err != nil {
 			return err
@@ -212,7 +210,7 @@ func syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan
 	if err := p.create(ctx, run); err != nil {
 		return err
 	}
-	return p.removeObsolete(ctx, run, p.wants)
+	return p.removeObsolete(ctx, run)
 }
 
 func (p *plan) create(ctx context.Context, run *migrate.Run) error {
@@ -240,12 +238,12 @@ func (p *plan) create(ctx context.Context, run *migrate.Run) error {
 
 // removeObsolete deletes the obsolete objects that are unused, and gives up the others. A temporary queue vanishes
 // from RabbitMQ when its consumer moves to NekoQ, so a binding goes only with its destination, unless that stays.
-func (p *plan) removeObsolete(ctx context.Context, run *migrate.Run, stays func(destination string) bool) error {
+func (p *plan) removeObsolete(ctx context.Context, run *migrate.Run) error {
 	var keys []string
 	var removals []api.Definition
 	for _, d := range p.obsolete() {
 		keys = append(keys, keyOf(d))
-		if d.Kind != api.BindingDefinition || stays(destinationOf(d)) {
+		if d.Kind != api.BindingDefinition || p.wants(destinationOf(d)) {
 			removals = append(removals, d)
 		}
 	}

@@ -1,0 +1,97 @@
+package rabbitmq
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/sleep"
+	"nekoq/mq/api"
+	"nekoq/services/errs"
+)
+
+const delayedExchange = "x-delayed-message"
+
+// preflight catches up, and fails if the drain would stall. It waits for RabbitMQ's counts to be current, and for
+// consumers in NekoQ to make room.
+func (s *source) preflight(ctx context.Context, run *migrate.Run) error {
+	for deadline := (time.Time{}); ; {
+		queues, err := s.pass(ctx, run)
+		if err != nil {
+			return err
+		}
+		obstacles, err := s.findObstacles(ctx, run, queues)
+
+		switch {
+		case err != nil || len(obstacles) == 0:
+			return err
+		case deadline.IsZero():
+			deadline = time.Now().Add(quorumTick)
+		case time.Now().After(deadline):
+			for _, name := range slices.Sorted(maps.Keys(obstacles)) {
+				run.Report.Differ("queue", name, "%s", obstacles[name])
+			}
+			return errs.New(errs.FailedPrecond, "the cut-over could not empty RabbitMQ, and has not frozen it; the report names the queues")
+		}
+		if !sleep.For(ctx, idlePause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// findObstacles returns why queues cannot be emptied, by their names.
+func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*queue) (map[string]string, error) {
+	queues = slices.DeleteFunc(slices.Clone(queues), func(q *queue) bool { return s.mover.remaining(q) == 0 })
+	definitions := make([]api.Definition, len(queues))
+	for i, q := range queues {
+		definitions[i] = q.definition()
+	}
+	c, err := compare(ctx, run, definitions...)
+	if err != nil {
+		return nil, err
+	}
+	sizes, err := s.backlogBytes(ctx)
+
+	obstacles := map[string]string{}
+	for i, q := range queues {
+		target, backlog := c.Results[i], s.mover.remaining(q)
+		isFull := target.FreeMessages == 0 || len(s.mover.held[q.stored].waiting) > 0
+		fits := uint64(backlog) <= target.FreeMessages && uint64(sizes[q.stored]) <= target.FreeBytes
+
+		switch deadLetters := q.Messages - q.Ready - q.Unacknowledged; {
+		case deadLetters > 0:
+			obstacles[q.stored] = fmt.Sprintf("RabbitMQ holds %d of its dead letters until a queue takes them; give them a route there, or purge the queue", deadLetters)
+		case target.State == api.DefinitionEqual && (isFull && q.moved == 0 || !fits && target.Consumers == 0):
+			obstacles[q.stored] = fmt.Sprintf("it is too full in NekoQ for the %d messages in RabbitMQ; consume or purge some, or raise its length limit", backlog)
+		}
+	}
+	return obstacles, err
+}
+
+// reportDelayed names the exchanges in which messages wait. No client can read those.
+func (s *source) reportDelayed(ctx context.Context, report *migrate.Report, exchanges []resource) error {
+	for _, e := range exchanges {
+		if e.Type != delayedExchange || !s.includes(e.VHost) {
+			continue
+		}
+		var shown struct {
+			Waiting *int `json:"messages_delayed"`
+		}
+
+		switch name, err := s.stored(e.VHost, e.Name), s.get(ctx, pathOf("exchanges", e.VHost, e.Name)+withoutStatistics, &shown); {
+		case errs.Has(err, errs.NotFound):
+		case err != nil:
+			return err
+		case shown.Waiting == nil:
+			report.Leave("exchange", name, "RabbitMQ does not show whether delayed messages wait in it")
+		case *shown.Waiting > 0:
+			report.Leave("exchange", name, "delayed messages wait in it; move its producers, and keep --follow running until all are due")
+		default:
+			report.Change("exchange", name, "each RabbitMQ node counts only its own delayed messages; in a cluster, run --dry-run against every node")
+		}
+	}
+	return nil
+}

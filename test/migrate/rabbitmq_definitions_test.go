@@ -45,6 +45,11 @@ func rabbitDefinitions(t *testing.T, h rabbitHost) {
 	require.Empty(t, n.queues())
 
 	n.migrate(0, h.args()...)
+	n.migrate(0, h.args("--abort")...)
+	require.Empty(t, n.queues())
+	require.NotRegexp(t, "orders|inner", n.MustNekoq("mq", "topics", "list"))
+
+	n.migrate(0, h.args()...)
 	n.migrate(0, h.args("--verify")...)
 	require.Equal(t, 1, source.ready("rest"), "a copy moves no messages")
 	rest := n.queues()["rest"]
@@ -57,10 +62,6 @@ func rabbitDefinitions(t *testing.T, h rabbitHost) {
 	require.Equal(t, []string{"match"}, moved.drain("ü/<a>?"))
 	require.Equal(t, []string{"other"}, moved.drain("rest"))
 	declare(moved)
-
-	n.migrate(0, h.args("--abort")...)
-	require.Empty(t, n.queues())
-	require.NotRegexp(t, "orders|inner", n.MustNekoq("mq", "topics", "list"))
 }
 
 // The policies are computed before RabbitMQ shows them, and must agree with what it shows later.
@@ -123,7 +124,6 @@ func rabbitChanges(t *testing.T, h rabbitHost) {
 	source.bind("amq.direct", "unbound", "existing")
 	source.autoDeleteQueue("temporary")
 	source.bind("amq.topic", "#", "temporary")
-	moved.queue("existing", nil)
 	n.migrate(0, h.args()...)
 
 	events := moved.consume("temporary")
@@ -153,7 +153,7 @@ func rabbitChanges(t *testing.T, h rabbitHost) {
 
 	n.migrate(0, h.args("--abort")...)
 	require.Contains(t, n.queues(), "existing")
-	require.NotContains(t, n.queues(), "added")
+	require.Contains(t, n.queues(), "added", "a virtual host in use stays whole")
 }
 
 func rabbitRejections(t *testing.T, h rabbitHost) {
@@ -169,7 +169,8 @@ func rabbitRejections(t *testing.T, h rabbitHost) {
 	require.Contains(t, n.migrate(5, "rabbitmq", "http://"+closed[0]), "management API")
 	require.Contains(t, n.migrate(5, "rabbitmq", h.url("amqp", closed[0]), "--source-management", "http://"+h.Management), "AMQP port")
 	require.Contains(t, n.migrate(4, "rabbitmq", huge.URL), "too large")
-	require.Contains(t, n.migrate(4, "rabbitmq", "amqp://"+n.Nodes[0].AMQP, "--source-management", "http://"+h.Management), "belongs to the cluster")
+	n.MustNekoq("mq", "vhosts", "create", h.name)
+	require.Contains(t, n.migrate(4, "rabbitmq", h.url("amqp", n.Nodes[0].AMQP), "--source-management", "http://"+h.Management), "belongs to the cluster")
 	require.Contains(t, n.migrate(3, "rabbitmq", "http://"+h.Management+"/nowhere"), `no virtual host "nowhere"`)
 	require.NotContains(t, n.migrate(7, "rabbitmq", h.url("http", "guest:hunter2@"+h.Management)), "hunter2")
 

@@ -28,8 +28,8 @@ import (
 var (
 	rabbitCopying   = []string{"GET /api/nodes", "GET /api/definitions"}
 	rabbitFreezing  = []string{"PUT /api/permissions"}
-	rabbitDraining  = []string{"GET /api/connections", "GET /api/definitions"}
-	rabbitVerifying = []string{"GET /api/connections", "GET /api/nodes"}
+	rabbitDraining  = []string{"GET /api/nodes", "GET /api/connections", "GET /api/definitions"}
+	rabbitVerifying = []string{"GET /api/nodes", "GET /api/connections", "GET /api/nodes"}
 	rabbitSteps     = [][]string{rabbitCopying, rabbitFreezing, rabbitDraining, rabbitVerifying}
 )
 
@@ -66,7 +66,7 @@ func newRabbitGate(h rabbitHost, withTLS bool) *rabbitGate {
 		g.args = []string{"rabbitmq", h.url("amqp", listener.Addr().String())}
 	}
 
-	g.amqp, g.args = h.proxyAMQP(listener), append(g.args, "--source-management", server.URL, "--cut-over", "--allow-partial")
+	g.amqp, g.args = h.proxyAMQP(listener), append(g.args, "--source-management", server.URL, "--into", "/", "--merge", "--cut-over", "--allow-partial")
 	return g
 }
 
@@ -224,7 +224,7 @@ func rabbitSecureWithLeaderKills(t *testing.T, h rabbitHost) {
 	gate.args = append(gate.args, "--source-user", "app:p@ss")
 
 	cutOver := gate.startUntil(n, rabbitCopying)
-	for i, next := range [][]string{rabbitFreezing, rabbitDraining, rabbitVerifying[1:], nil} {
+	for i, next := range [][]string{rabbitFreezing, rabbitDraining[1:], rabbitVerifying[2:], nil} {
 		n.killLeader()
 		gate.await(next)
 		gate.resume()
@@ -243,4 +243,16 @@ func rabbitSecureWithLeaderKills(t *testing.T, h rabbitHost) {
 	app.publish("", "jobs", "new")
 	require.Equal(t, append(backlog, "new"), app.drain("jobs"), "the fence prevents repeats")
 	require.False(t, app.confirmed("amq.fanout", "", amqp.Publishing{}))
+
+	// After an abort, the consumers of what has moved can still log in.
+	other := newRabbitHost(t, h.RabbitMQ, "aborted")
+	h.api("PUT", "users/worker", `{"password": "work", "tags": ""}`)
+	other.permit("worker", ".*", ".*")
+	source := other.channel()
+	source.queue("jobs", nil)
+	source.publish("", "jobs", "moved")
+	n.start(other.ownArgs("--follow")...).waitOutput("lag: 0 messages")
+	n.migrate(0, other.ownArgs("--abort")...)
+	worker := dialAMQP(t, other.url("amqps", "worker:work@"+leader.AMQP), amqp.Config{TLSClientConfig: leader.TLS.Clone()})
+	require.Equal(t, []string{"moved"}, worker.drain("jobs"))
 }

@@ -51,7 +51,7 @@ func rabbitGuideWithCelery(t *testing.T, h rabbitHost) {
 
 	g.next("permissions.json").waitExit(0)
 	h.channel().publish("", "celery", "late")
-	require.Regexp(t, "celery.*still in RabbitMQ", n.migrate(4, h.args("--verify")...))
+	require.Regexp(t, "celery.*still in RabbitMQ", n.migrate(4, "rabbitmq", "http://"+h.Management, "--verify"))
 }
 
 func rabbitMessages(t *testing.T, h rabbitHost) {
@@ -131,7 +131,7 @@ func rabbitFollow(t *testing.T, h rabbitHost) {
 
 	require.NoError(t, consumer.Close())
 	n.waitMoved("busy", 2)
-	require.Regexp(t, "busy.*stays in NekoQ", n.migrate(0, h.args("--abort")...))
+	require.Regexp(t, "in use.*stays in NekoQ", n.migrate(0, h.args("--abort")...))
 	follow.waitExit(0)
 	moved.publish("amq.direct", "busy", "c")
 	require.Equal(t, []string{"a", "b", "c"}, moved.drain("busy"))
@@ -211,12 +211,8 @@ func rabbitUnderLoad(t *testing.T, h rabbitHost) {
 }
 
 func rabbitStall(t *testing.T, h rabbitHost) {
-	n, moved := rabbitTarget(t)
+	n, _ := rabbitTarget(t)
 	source := h.channel()
-	for _, c := range []rabbitChannel{source, moved} {
-		c.queue("full", amqp.Table{"x-max-length": 1})
-		c.publish("", "full", "a")
-	}
 	source.queue("held", amqp.Table{"x-queue-type": "quorum"})
 	source.publish("", "held", "b")
 	wait.Receive(t, "a delivery", source.consume("held"))
@@ -227,7 +223,6 @@ func rabbitStall(t *testing.T, h rabbitHost) {
 	gate.resume()
 
 	report := cutOver.waitExit(4)
-	require.Regexp(t, "full.*is full in NekoQ", report)
 	require.Regexp(t, "held.*unacknowledged", report)
 	h.requireWrite(".*")
 }

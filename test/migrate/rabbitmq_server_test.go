@@ -30,11 +30,15 @@ func TestRabbitMQ(t *testing.T) {
 	t.Parallel() // only now, so that the start does not compete with the other tests
 
 	t.Run("guide", func(t *testing.T) { rabbitGuideWithCelery(t, rabbitHost{t, broker, "/"}) })
+	t.Run("all hosts", func(t *testing.T) {
+		rabbitAllHosts(t, newRabbitHost(t, broker, "production"), newRabbitHost(t, broker, "staging/100%"))
+	})
 	t.Run("shared", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, rabbitHost){
 			"definitions": rabbitDefinitions, "policies": rabbitPolicies, "changes": rabbitChanges, "rejections": rabbitRejections,
 			"messages": rabbitMessages, "follow": rabbitFollow, "oversized": rabbitOversized, "load": rabbitUnderLoad, "stall": rabbitStall,
-			"kill command": rabbitKillCommand, "delivery limit": rabbitDeliveryLimit,
+			"kill command": rabbitKillCommand, "delivery limit": rabbitDeliveryLimit, "claims": rabbitClaims, "expiry": rabbitExpiry,
+			"preflight": rabbitPreflight, "ledger": rabbitLedgerTest(false), "ledger with abort": rabbitLedgerTest(true),
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -89,7 +93,13 @@ func (h rabbitHost) url(scheme, addr string) string {
 	return scheme + "://" + addr + "/" + url.PathEscape(h.name)
 }
 
+// args moves the virtual host into /, where a test may have declared queues.
 func (h rabbitHost) args(flags ...string) []string {
+	return h.ownArgs(append(flags, "--into", "/", "--merge")...)
+}
+
+// ownArgs moves the virtual host into one of the same name.
+func (h rabbitHost) ownArgs(flags ...string) []string {
 	return append([]string{"rabbitmq", h.url("http", h.Management)}, flags...)
 }
 
@@ -98,6 +108,10 @@ func (h rabbitHost) cutOver() []string { return h.args("--cut-over", "--allow-pa
 
 func (h rabbitHost) channel() rabbitChannel {
 	return dialAMQP(h.t, h.url("amqp", h.Addrs[0]), amqp.Config{})
+}
+
+func (h rabbitHost) channelTo(n target) rabbitChannel {
+	return dialAMQP(h.t, h.url("amqp", n.Nodes[0].AMQP), amqp.Config{})
 }
 
 // proxyAMQP forwards the connections of a listener to the broker.

@@ -44,6 +44,27 @@ func importSamples() []formats.Command {
 	}
 }
 
+func TestImportedQueueExpiresAfterAnAbortOnlyOnceClaimed(t *testing.T) {
+	b := newQueueBroker(t)
+	token := stored.Intact(record.Decode[migrationtable.Record](b.try(migrationtable.KindBegin, beginImport).Data)).Token
+	fence := func(batch uint64) migrationtable.Fence {
+		return migrationtable.Fence{System: amqptable.ImportSystem, Token: token, Batch: batch}
+	}
+	queuesAfterExpiry := func() int {
+		b.Now += 2 * amqptable.MinPostponement
+		b.try(queuetable.KindCome, record.Encode(&queuetable.FireTimers{Now: b.Now}))
+		return b.Rows(topology.Queues)
+	}
+
+	b.try(amqptable.KindImportDefinitions, sampleDefinitions(fence(1), false))
+	b.try(migrationtable.KindUpdate, record.Encode(&migrationtable.Update{Fence: fence(2), Phase: migrationtable.Aborting}))
+	b.try(migrationtable.KindDelete, record.Encode(&migrationtable.Delete{System: amqptable.ImportSystem, Token: token}))
+	require.Equal(t, 1, queuesAfterExpiry())
+
+	b.try(amqptable.KindChangeBinding, record.Encode(&amqptable.ChangeBinding{Topic: "moved", Queue: "moved"}))
+	require.Zero(t, queuesAfterExpiry())
+}
+
 func TestImportIsFencedAndLosesNoMessage(t *testing.T) {
 	b := newQueueBroker(t)
 	queues := transferBroker{exchangeBroker: exchangeBroker{&b.broker}}
@@ -75,6 +96,7 @@ func TestImportIsFencedAndLosesNoMessage(t *testing.T) {
 	queues.expect("moved", "a", "b")
 
 	for _, phase := range []string{migrationtable.Frozen, migrationtable.Opening, migrationtable.Open} {
+		b.try(amqptable.KindImportDefinitions, record.Encode(&amqptable.ImportDefinitions{Fence: next()}))
 		b.try(migrationtable.KindUpdate, record.Encode(&migrationtable.Update{Fence: next(), Phase: phase}))
 	}
 	expire()

@@ -1,6 +1,7 @@
 package amqptable
 
 import (
+	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -67,9 +68,9 @@ func ReadUsage(view *state.View) *Usage {
 			continue
 		}
 
-		switch exchange := u.topo.Sibling(name, *queue.AMQP.DeadLetterExchange); {
+		switch exchange := vhost.Sibling(name, *queue.AMQP.DeadLetterExchange); {
 		case topology.IsDefaultExchange(exchange) && queue.AMQP.DeadLetterKey != nil:
-			used = append(used, u.topo.Sibling(name, *queue.AMQP.DeadLetterKey))
+			used = append(used, vhost.Sibling(name, *queue.AMQP.DeadLetterKey))
 		case !exchanges[exchange]:
 			exchanges[exchange] = true
 			for destination := range u.topo.ReachableQueues([]string{exchange}) {

@@ -1,6 +1,9 @@
 package amqptable
 
 import (
+	"maps"
+	"slices"
+
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -49,13 +52,19 @@ type Usage struct {
 	queues map[string]bool
 }
 
-// ReadUsage visits every queue. The result is valid as long as the view.
+// ReadUsage visits every queue and exchange. The result is valid as long as the view.
 func ReadUsage(view *state.View) *Usage {
 	u := &Usage{view: view, topo: topology.Read(view), queues: map[string]bool{}}
 	var used []string
 	u.topo.AscendQueues("", func(name string, queue topology.Queue) bool {
 		if !queue.Imported || u.hasClients(name, &queue) {
 			used = append(used, name)
+		}
+		return true
+	})
+	u.topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+		if topic.Exchange != nil && u.holdsMessages(&topic) {
+			used = slices.AppendSeq(used, maps.Keys(u.topo.ReachableQueues([]string{name})))
 		}
 		return true
 	})
@@ -73,9 +82,7 @@ func ReadUsage(view *state.View) *Usage {
 			used = append(used, vhost.Sibling(name, *queue.AMQP.DeadLetterKey))
 		case !exchanges[exchange]:
 			exchanges[exchange] = true
-			for destination := range u.topo.ReachableQueues([]string{exchange}) {
-				used = append(used, destination)
-			}
+			used = slices.AppendSeq(used, maps.Keys(u.topo.ReachableQueues([]string{exchange})))
 		}
 	}
 	return u
@@ -83,6 +90,10 @@ func ReadUsage(view *state.View) *Usage {
 
 func (u *Usage) isClaimed(c Claim) bool {
 	return u.view.ClusterVersion() >= stored.ManagementVersion && !c.IsOpen(u.view)
+}
+
+func (u *Usage) holdsMessages(exchange *topology.Topic) bool {
+	return queuetable.ReadCount(u.view, exchange.Number).Delayed > 0
 }
 
 func (u *Usage) hasClients(name string, queue *topology.Queue) bool {
@@ -128,7 +139,7 @@ func (q *QueueImport) InUse(u *Usage) bool { return u.queues[q.Name] }
 func (e *ExchangeImport) InUse(u *Usage) bool {
 	topic, _ := u.topo.GetTopic(e.Name)
 	_, hasProducers := u.view.Get(topology.Unrouted, stored.TopicKey(topic.Number))
-	return hasProducers || u.isClaimed(e.Claim(u.topo)) || u.leadsToQueue(e.Name)
+	return hasProducers || u.holdsMessages(&topic) || u.isClaimed(e.Claim(u.topo)) || u.leadsToQueue(e.Name)
 }
 
 // InUse reports whether the stored binding must stay.

@@ -17,7 +17,6 @@ import (
 type RabbitMQ struct {
 	// Hosts maps each virtual host that moves to its name in NekoQ.
 	Hosts map[string]string `json:"-"`
-	VHost string            `json:"-"` // without Hosts, the one that becomes /
 	rabbitmq.Definitions
 }
 
@@ -32,9 +31,6 @@ func FromRabbitMQ(broker RabbitMQ) *Set {
 	isDefault := len(broker.Users) == 1 && broker.Users[0].Name == guest && credentials.MatchesRabbitHash(broker.Users[0].Hash(), guest)
 	s := &Set{authenticated: !isDefault, ownRoles: true}
 
-	if broker.Hosts == nil {
-		broker.Hosts = map[string]string{broker.VHost: vhost.Default}
-	}
 	grants, stays := map[string][]*rabbitmq.Grant{}, map[string]bool{}
 	for _, g := range broker.Grants() {
 		if _, moves := broker.Hosts[g.VHost]; !moves {

@@ -57,7 +57,7 @@ func discardHost(ctx context.Context, run *migrate.Run, host string, created []a
 	}
 
 	if len(run.Tracked(hostType)[host]) == 0 {
-		return nil, nil // POLICIES
+		return nil, syncPolicies(ctx, run, host, nil)
 	}
 	_, err = migrate.Call(ctx, run, &api.DeleteVirtualHost, &api.DeleteVirtualHostRequest{VirtualHost: host})
 	return nil, ignoreNotFound(err)

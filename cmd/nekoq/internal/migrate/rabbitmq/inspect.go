@@ -56,6 +56,9 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 
 	run.Report.Move("virtual hosts", int64(len(snap.hosts)))
 	p.count(run.Report)
+	if _, err := checkPolicies(ctx, run, snap); err != nil {
+		return err
+	}
 	run.Report.Move("messages", int64(totalMessages(safe)))
 	if run.Mode == migrate.Copy || run.Mode == migrate.DryRun {
 		run.Notef("only --follow and --cut-over move messages, and find those above NekoQ's limit of %d bytes", p.maxMessageBytes)
@@ -196,6 +199,9 @@ func reportQueue(report *migrate.Report, q *queue, majorVersion int) {
 	}
 	if limit, limited := q.deliveryLimit(); limited && limit >= minDeliveryLimit {
 		report.Change("queue", q.stored, "each interrupted attempt to move a message counts towards RabbitMQ's delivery limit of %d", limit)
+	}
+	if q.Type == quorum && q.effective("x-delivery-limit") == nil {
+		report.Change("queue", q.stored, "it gets a delivery limit of %s, as in RabbitMQ 4; a policy can set another", defaultDeliveryLimit)
 	}
 	if q.Type == quorum && majorVersion >= 4 {
 		report.Change("quorum queue", "", "NekoQ orders by priority only with x-max-priority")

@@ -63,7 +63,6 @@ func (ps *policies) add(list *[]*policy, p *policy) {
 		return
 	}
 
-	ps.report.Change("policy", p.Name, "its values stay with the queues and exchanges that it matches now, and do not apply to new ones")
 	for _, key := range slices.Sorted(maps.Keys(p.Definition)) {
 		if !rabbitpolicy.IsKnown(key) {
 			ps.report.Leave("policy", p.Name, "NekoQ has no equivalent of its key %q", key)

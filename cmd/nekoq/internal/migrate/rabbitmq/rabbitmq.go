@@ -121,6 +121,11 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	if err := createHosts(ctx, run, snap); err != nil {
 		return nil, err
 	}
+	for host, policies := range snap.policies {
+		if err := syncPolicies(ctx, run, host, policies); err != nil {
+			return nil, err
+		}
+	}
 	if err := syncTopology(ctx, run, snap, p); err != nil {
 		return nil, err
 	}
@@ -154,6 +159,13 @@ func (s *source) Verify(ctx context.Context, run *migrate.Run) (err error) {
 
 	p.count(run.Report)
 	reportDifferences(run.Report, p)
+	different, err := checkPolicies(ctx, run, snap)
+	if err != nil {
+		return err
+	}
+	for _, policy := range different {
+		run.Report.Differ(policyType, api.InVirtualHost(policy.VirtualHost, policy.Name), "it differs, or exists on one side only")
+	}
 	if run.Mode == migrate.Verify {
 		reportBacklog(run, snap.queues)
 	}

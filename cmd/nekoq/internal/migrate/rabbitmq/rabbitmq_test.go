@@ -128,6 +128,20 @@ func TestPolicyPrecedenceInRabbitMQ4(t *testing.T) {
 	}
 }
 
+func TestMovedPoliciesCoverTheSameQueues(t *testing.T) {
+	all := decodeText[export](t, `{"rabbit_version": "3.10.8", "policies": [
+		{"name": "a", "apply-to": "all", "definition": {"max-length-bytes": 1, "max-age": "1D"}},
+		{"name": "b", "apply-to": "all", "definition": {"max-length": 1, "queue-leader-locator": "balanced"}},
+		{"name": "c", "apply-to": "all", "definition": {"ha-mode": "all", "federation-upstream": "u"}},
+		{"name": "d", "apply-to": "streams", "definition": {"max-length-bytes": 1}}]}`)
+
+	var moved []string
+	for _, p := range newPolicies(migrate.NewReport(), &all, "").translate("/") {
+		moved = append(moved, fmt.Sprintf("%s %s %s", p.Name, p.ApplyTo, p.Definition))
+	}
+	require.Equal(t, []string{`b quorum_queues {"max-length":1}`, `c all {"ha-mode":"all"}`}, moved)
+}
+
 func TestWhatIsLeftIsNamedWithoutSecrets(t *testing.T) {
 	all := decodeText[export](t, `{"vhosts": [{"name": "/"}, {"name": "shop"}, {"name": "other"}],
 		"parameters": [{"vhost": "shop", "component": "shovel", "name": "out", "value": {"src-uri": "amqp://a:secret@h"}}],

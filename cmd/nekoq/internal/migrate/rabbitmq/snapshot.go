@@ -104,6 +104,7 @@ func (q *queue) definition() api.Definition {
 type snapshot struct {
 	scope
 	hosts       map[string]api.VirtualHostSpec // by NekoQ's name
+	policies    map[string][]api.Policy        // likewise
 	definitions []api.Definition               // bindings come last
 	queues      []*queue
 	accounts    accounts.RabbitMQ
@@ -112,7 +113,8 @@ type snapshot struct {
 // read returns the broker as it would be without a freeze, and reports what is changed or left.
 func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) {
 	var all export
-	snap := &snapshot{scope: s.scope, hosts: map[string]api.VirtualHostSpec{}, accounts: accounts.RabbitMQ{Hosts: map[string]string{}}}
+	snap := &snapshot{scope: s.scope, hosts: map[string]api.VirtualHostSpec{}, policies: map[string][]api.Policy{}}
+	snap.accounts.Hosts = map[string]string{}
 	if err := s.get(ctx, "/definitions", &all, &snap.accounts); err != nil {
 		return nil, err
 	}
@@ -136,6 +138,10 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 		if err := snap.addHost(run.Report, &all, &host, queues); err != nil {
 			return nil, err
 		}
+	}
+	if predatesHosts(run) {
+		snap.policies = nil
+		run.Report.Change("policy", "", "an earlier release began this migration, so only the values of policies move, with each queue and exchange")
 	}
 	for _, b := range all.Bindings {
 		if s.includes(b.VHost) {
@@ -213,6 +219,7 @@ func (s *snapshot) addHost(report *migrate.Report, all *export, host *virtualHos
 	s.hosts[target] = host.spec()
 
 	policies := newPolicies(report, all, host.Name)
+	s.policies[target] = policies.translate(target)
 	s.addExchanges(report, host.Name, all.Exchanges, policies)
 	for _, q := range queues {
 		if q.VHost != host.Name {

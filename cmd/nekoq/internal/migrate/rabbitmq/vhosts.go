@@ -16,6 +16,12 @@ import (
 // hostType tracks NekoQ's virtual hosts that the migration writes to. Those that it has created have data.
 const hostType = "virtual host"
 
+// predatesHosts reports whether a release without virtual hosts began the migration. It may share / with other
+// queues, which RabbitMQ's policies must not reach.
+func predatesHosts(run *migrate.Run) bool {
+	return len(run.Tracked(hostType)) == 0 && len(run.Tracked(createdType)) > 0
+}
+
 // scope says which virtual hosts move, and where to.
 type scope struct {
 	virtualHost string // empty for all
@@ -148,7 +154,7 @@ func createHosts(ctx context.Context, run *migrate.Run, snap *snapshot) error {
 			if err = run.Track(ctx, migrate.Object{Type: hostType, Name: name, Data: []byte("created")}); err == nil {
 				_, err = migrate.Call(ctx, run, &api.SetVirtualHost, req)
 			}
-		case err == nil && !known:
+		case err == nil && !known && !predatesHosts(run):
 			if (host.DefaultQueueType == quorum) != (req.DefaultQueueType == quorum) {
 				run.Report.Change(hostType, name, "it keeps the default queue type that it has in NekoQ")
 			}

@@ -26,16 +26,16 @@ func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool,
 	if err != nil {
 		return false, err
 	}
-	version := view.ClusterVersion()
+	c, err := declaration.ParseDefinition(topology.Read(view), d)
+	version, claims := view.ClusterVersion(), err == nil && c.Claim.IsOpen(view)
 	view.Release()
 	if version < stored.ManagementVersion {
 		return false, state.ErrVersionTooOld("declaring without an AMQP connection", stored.ManagementVersion, version)
 	}
-
-	c, err := declaration.ParseDefinition(s.topology(), d)
 	if err != nil {
 		return false, err
 	}
+
 	err = permission.Guarded(ctx, s.auth, func(ctx context.Context) (err error) {
 		if err := auth.Require(ctx, s.auth, c.Demands); err != nil {
 			return err
@@ -43,7 +43,7 @@ func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool,
 		if err := s.ensureBuiltinExchanges(ctx, d); err != nil {
 			return err
 		}
-		if created, err = checkDeclaration(c, s.topology()); !created {
+		if created, err = checkDeclaration(c, s.topology()); err != nil || !created && !claims {
 			return err
 		}
 		return s.submitDeclaration(ctx, c)

@@ -23,6 +23,7 @@ type Command struct {
 	Demands []auth.Demand
 	// Check reports whether the command would change a topology, or why it conflicts with it.
 	Check func(*topology.Topology) (changes bool, err error)
+	Claim amqptable.Claim
 }
 
 // ParseDefinition validates a definition as the AMQP listener validates a method.
@@ -45,10 +46,10 @@ func ParseDefinition(t *topology.Topology, d *api.Definition) (*Command, error) 
 	switch p := parsed.(type) {
 	case *exchangeImport:
 		e := &p.DeclareExchange
-		return &Command{amqptable.KindDeclareExchange, e, permission.ToDeclareExchange(e.Name, &e.Exchange), e.Check}, nil
+		return &Command{amqptable.KindDeclareExchange, e, permission.ToDeclareExchange(e.Name, &e.Exchange), e.Check, e.Claim(t)}, nil
 	case *bindingImport:
 		b := &p.ChangeBinding
-		return &Command{amqptable.KindChangeBinding, b, permission.ToChangeBinding(b), b.Check}, nil
+		return &Command{amqptable.KindChangeBinding, b, permission.ToChangeBinding(b), b.Check, b.Claim(t)}, nil
 	}
 	return queueCommand(t, d, parsed.(*queueImport).Definition.Arguments)
 }
@@ -73,5 +74,5 @@ func queueCommand(t *topology.Topology, d *api.Definition, arguments content.Tab
 		}
 		return false, CheckEquivalent(d.Name, received, current.AMQP)
 	}
-	return &Command{amqptable.KindDeclareQueue, q, permission.ToDeclareQueue(q.Name, q.Definition), check}, nil
+	return &Command{amqptable.KindDeclareQueue, q, permission.ToDeclareQueue(q.Name, q.Definition), check, amqptable.ClaimOnQueue(q.Name)}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/cmd/nekoq/internal/migrate/accounts"
 	"nekoq/internal/sleep"
+	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -164,7 +165,7 @@ func (s *source) Verify(ctx context.Context, run *migrate.Run) (err error) {
 		return err
 	}
 	for _, policy := range different {
-		run.Report.Differ(policyType, api.InVirtualHost(policy.VirtualHost, policy.Name), "it differs, or exists on one side only")
+		run.Report.Differ(policyType, vhost.Join(policy.VirtualHost, policy.Name), "it differs, or exists on one side only")
 	}
 	if run.Mode == migrate.Verify {
 		reportBacklog(run, snap.queues)

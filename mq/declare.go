@@ -9,6 +9,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/permission"
+	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -84,7 +85,7 @@ func (s *Service) ensureBuiltinExchanges(ctx context.Context, d *api.Definition)
 		return nil
 	}
 	host, _ := topo.GetVirtualHost(vhost.Default)
-	_, err := s.SetVirtualHost(ctx, &api.SetVirtualHostRequest{VirtualHost: vhost.Default, VirtualHostSpec: api.VirtualHostSpec(host.VirtualHostSpec)})
+	_, err := replica.Submit(ctx, s.replica, amqptable.KindSetVirtualHost, record.Encode(&amqptable.SetVirtualHost{Name: vhost.Default, Spec: host.VirtualHostSpec}))
 	return err
 }
 

@@ -49,7 +49,7 @@ func (r *request) describeExchange(name string) (object, error) {
 		return nil, topology.NoExchange(name)
 	}
 	return object{
-		"name": vhost.Local(name), "vhost": vhost.Of(name), "type": e.DeclaredType(),
+		"name": vhost.Local(name), "vhost": vhost.Of(name), "type": e.DeclaredType(), "policy": orNull(topic.Policy.Name),
 		"durable": e.Durable, "auto_delete": e.AutoDelete, "internal": e.Internal, "arguments": tableJSON(e.DeclaredArguments()),
 	}, nil
 }

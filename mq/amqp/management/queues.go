@@ -50,6 +50,8 @@ func (r *request) describeQueue(name string) (object, error) {
 		"name": vhost.Local(name), "vhost": vhost.Of(name), "type": cmp.Or(queueType, "classic"), "state": "running",
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": queue.Exclusive(), "arguments": tableJSON(q.Arguments),
 		"consumers": f.consumers, "message_stats": f.messageStats(),
+		"policy": orNull(queue.Applied.Name), "operator_policy": orNull(queue.Applied.Operator),
+		"effective_policy_definition": json.RawMessage(cmp.Or(queue.Applied.Definition, "{}")),
 	}
 	return f.withLengths(item), nil
 }

@@ -40,3 +40,10 @@ func (w *words) UnmarshalJSON(text []byte) error {
 }
 
 func tableJSON(t content.Table) json.RawMessage { return json.RawMessage(content.Nested(t).Text()) }
+
+func orNull(s string) any {
+	if s == "" {
+		return nil
+	}
+	return s
+}

@@ -163,10 +163,26 @@ func tableOfJSON(field string, text json.RawMessage) (content.Table, error) {
 	decoder.UseNumber()
 	err := decoder.Decode(&object)
 	t, _ := valueOfJSON(object).AsTable()
-	if err := cmp.Or(err, t.Validate()); err != nil {
+	if err := cmp.Or(err, checkFieldNames(object), t.Validate()); err != nil {
 		return nil, errs.New(errs.InvalidArgument, "%s: not an AMQP field table: %v", field, err)
 	}
 	return t, nil
+}
+
+// checkFieldNames rejects a name that a table would truncate.
+func checkFieldNames(v any) (err error) {
+	items, _ := v.([]any)
+	fields, _ := v.(map[string]any)
+	for name, item := range fields {
+		if len(name) > content.MaxShortString {
+			return errs.Invalid("field name", name, "at most 255 bytes")
+		}
+		items = append(items, item)
+	}
+	for _, item := range items {
+		err = cmp.Or(err, checkFieldNames(item))
+	}
+	return err
 }
 
 func valueOfJSON(v any) content.Value {

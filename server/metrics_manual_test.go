@@ -50,6 +50,7 @@ func registeredMetrics(t *testing.T) map[string][]string {
 	const anyPort = "127.0.0.1:0"
 	add(nodes.Local(t, func(c *configs.Config) {
 		c.Etcd.Listen, c.Consul.Listen, c.NATS.Listen, c.AMQP.Listen, c.DNS.Listen = anyPort, anyPort, anyPort, anyPort, anyPort
+		c.Management.Listen = anyPort
 		c.Traces.ForwardEndpoint = "http://" + ports.Addr(t)
 	}))
 	virtual.Test(t, func(t *testing.T) { add(nodes.NewCluster(t, nodes.Options{Nodes: 1, Secure: true}).Nodes[0]) })

@@ -143,6 +143,7 @@ func TestRemovedNodeConfirmsNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startCluster(t, func(cfg *configs.Config) {
 			cfg.Consul.Listen, cfg.AMQP.Listen, cfg.GRPC.Listen = loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)
+			cfg.Management.Listen = loopback.Addr(t)
 		})
 		removed, other := c.Followers()[0], c.Leader()
 		a := removed.App
@@ -167,7 +168,7 @@ func TestRemovedNodeConfirmsNothing(t *testing.T) {
 		response := httptest.NewRecorder()
 		server.Find[*consul.Door](a).ServeHTTP(response, httptest.NewRequest("GET", "/v1/status/peers", nil))
 		assert.Contains(t, response.Body.String(), "was removed")
-		for _, addr := range []string{removed.Config.Etcd.Listen, removed.Config.AMQP.Listen, removed.Config.GRPC.Listen} {
+		for _, addr := range []string{removed.Config.Etcd.Listen, removed.Config.AMQP.Listen, removed.Config.GRPC.Listen, removed.Config.Management.Listen} {
 			_, err := loopback.For(t).Dial(t.Context(), addr)
 			assert.Error(t, err, addr)
 		}

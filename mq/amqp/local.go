@@ -25,7 +25,7 @@ type LocalChannel struct{ ch *channel }
 // WithChannel calls do with a channel of the context's caller, who has logged in under the name login.
 func (l *Listener) WithChannel(ctx context.Context, host, login string, do func(LocalChannel) error) (err error) {
 	caller := auth.FromContext(ctx)
-	c := &connection{listener: l, ctx: ctx, login: login, user: caller.Name}
+	c := &connection{listener: l, ctx: ctx, user: caller.Name}
 	if caller.Shown.Unasked {
 		c.user = login
 	}
@@ -99,7 +99,7 @@ func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
 
 	for _, outcome := range result.Outcomes { // a direct reply has none
 		if routed = outcome == queuetable.OutcomeRouted; !routed && outcome != queuetable.OutcomeUnrouted {
-			return false, errs.New(errs.FailedPrecond, "a full queue rejected the message; consume from it, or raise its limit")
+			return false, errs.New(errs.FailedPrecond, "a full queue rejected the message, which other queues may have taken; consume from it, or raise its limit")
 		}
 	}
 	c.listener.deps.Service.ForwardCloudEvent(c.ctx, &pub.Message)

@@ -18,6 +18,7 @@ import (
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/nodes"
 )
 
 func managementOn(t *testing.T) func(*configs.Config) {
@@ -166,6 +167,9 @@ func TestManagementNeedsThePermissionsOfAMQP(t *testing.T) {
 		b.wantJSON("GET queues", "#.vhost", `["/","/"]`, ann...)
 		b.wantJSON("GET connections", "#", "0", ann...)
 		b.wantHTTP(404, "DELETE connections/"+connection, ann...)
+		b.wantHTTP(204, `PUT users/ann {"password":"a long passphrase","tags":"monitoring"}`)
+		b.wantHTTP(404, "GET queues/missing", ann...)
+		b.wantJSON("GET connections", "#", "1", ann...)
 		b.wantHTTP(400, publishRequest("q", `{"user_id":"ann"}`))
 		b.wantHTTP(401, "GET overview", "Authorization", "")
 	})
@@ -205,5 +209,24 @@ func TestManagementShowsTheWholeCluster(t *testing.T) {
 		b.wantJSON("GET nodes/"+third.ID(), "[running,uptime]", "[false]")
 		c.Isolate(b.Node)
 		b.wantHTTP(503, "GET health/checks/virtual-hosts")
+	})
+}
+
+func TestManagementSharesTLSAndRateLimitsWithAMQP(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{Nodes: 1, Secure: true, Setup: func(n *nodes.Node) {
+			managementOn(t)(&n.Config)
+			n.Config.Limits.Rules = []string{"1/s burst 1 via amqp"}
+		}})
+		transport := loopback.Transport(t)
+		transport.TLSClientConfig, transport.DisableKeepAlives = c.TLS, true
+		status := func(scheme string) int {
+			address := url.URL{Scheme: scheme, User: url.UserPassword("root", c.Token), Host: c.Nodes[0].Config.Management.Listen, Path: "/api/overview"}
+			resp, err := (&http.Client{Transport: transport}).Get(address.String())
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			return resp.StatusCode
+		}
+		require.Equal(t, []int{400, 200, 429}, []int{status("http"), status("https"), status("https")})
 	})
 }

@@ -26,6 +26,9 @@ func (r *request) authorize() error {
 	if err := r.require(r.route.tag.demand()); err != nil || r.host == "" || r.route.tag == administrator {
 		return err
 	}
+	if err := r.topo.CheckVirtualHost(r.host); err != nil && r.sees(r.host) { // others must not learn which hosts exist
+		return err
+	}
 	return r.require(api.OnVirtualHost(auth.Read, r.host))
 }
 

@@ -158,6 +158,9 @@ func (e *ExchangeImport) put(tx *state.Tx, cmd *command.Command) {
 
 func (e *ExchangeImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
 	topic, _ := topology.Of(tx).GetTopic(e.Name)
+	if topic.IsDelayed() && queuetable.StoredCount(tx, topic.Number).Delayed > 0 {
+		return
+	}
 	if allowed, _ := topology.Of(tx).CheckExchangeDeletion(e.Name, true /* ifUnused */); allowed && !topic.Keeps() && topic.Stream == nil {
 		if sources := topology.DeleteTopic(tx, e.Name, topic.Number); cascades(tx) {
 			topology.AutoDeleteExchanges(tx, sources)

@@ -19,12 +19,12 @@ import (
 )
 
 func (b transferBroker) wait(ms uint64) {
-	b.pass(ms)
+	b.Now += ms
 	b.drain()
 	checkFigures(b.t, b.Machine.Machine)
 }
 
-func (b transferBroker) count(queue string) queuetable.Count {
+func (b transferBroker) countOf(queue string) queuetable.Count {
 	view := b.View()
 	defer view.Release()
 	g, _ := topology.Read(view).GetGroup(queue, topology.DefaultGroup)
@@ -58,13 +58,13 @@ func TestAtLeastOnceKeepsADeadLetterUntilAQueueTakesIt(t *testing.T) {
 	b.declare("later", topology.Exchange{Type: topology.FanoutExchange})
 	b.do(queuetable.KindRedrive, &queuetable.Redrive{Queue: "source", Limit: 1})
 	b.wait(1000)
-	b.wait(2 * queuetable.DefaultDeadRetention)
+	require.Zero(t, b.Rows(queuetable.DeadOrder), "neither limits nor retention apply")
 	require.Equal(t, []int{2, 2}, []int{b.Rows(queuetable.Dead), b.Rows(queuetable.Due)})
 
 	b.change(amqptable.ChangeBinding{Topic: "later", Queue: "r"})
 	b.wait(180_000)
 	b.expect("r", "a", long)
-	count := b.count("source")
+	count := b.countOf("source")
 	require.Equal(t, []uint64{2, 0, 0}, []uint64{count.Forwarded, count.Dropped, count.Dead})
 	require.Zero(t, b.Rows(queuetable.Due))
 	b.deleteQueues()
@@ -77,7 +77,7 @@ func TestOnlyALostDeadLetterCountsAsDropped(t *testing.T) {
 	b.transfer(plainBodies("all", "r", "a", "b"), plainBodies("all", "nobody", "c"))
 	b.wait(1)
 
-	count := b.count("source")
+	count := b.countOf("source")
 	require.Equal(t, []uint64{2, 1, 0}, []uint64{count.Forwarded, count.Dropped, count.Dead})
 }
 

@@ -67,8 +67,17 @@ func (s Span) replacePrefix(old, prefix string) Span {
 	return out
 }
 
-// deniesEverywhere reports whether the rule denies all queues, topics or replies, which holds in every host.
-func (r *Rule) deniesEverywhere() bool { return r.Deny && isHostedKind(r.Kind) && r.Names == Span{} }
+// deniesEverywhere reports whether a deny rule reaches beyond its names. One on all queues, topics or replies holds
+// in every host, and one on the objects of a host also keeps that host from being deleted.
+func (r *Rule) deniesEverywhere() bool {
+	return r.Deny && (isHostedKind(r.Kind) && r.Names == Span{} || r.Kind == "vhost" && r.Actions&(canAdmin|canDelete) != 0)
+}
+
+// coversObjectsOf reports whether such a rule is about all queues or all topics of a host.
+func (r *Rule) coversObjectsOf(host string) bool {
+	at := vhost.Escape(host)
+	return r.Kind != "reply" && (r.Names.contains(PrefixSpan(at+"/queue/")) || r.Names.contains(PrefixSpan(at+"/topic/")))
+}
 
 // deniedEverywhere returns such a rule that applies to names of the kind vhost, or nil.
 func (s *spanTable) deniedEverywhere(a auth.Action, kind string, names Span) *Rule {
@@ -76,9 +85,9 @@ func (s *spanTable) deniedEverywhere(a auth.Action, kind string, names Span) *Ru
 		return nil
 	}
 
-	_, objectKind := HostOf(kind, names)
+	host, objectKind := HostOf(kind, names)
 	for _, r := range s.everywhere {
-		deletesObjects := objectKind == "" && a == auth.Admin && r.Kind != "reply"
+		deletesObjects := objectKind == "" && a == auth.Admin && r.coversObjectsOf(host)
 		if r.Kind == objectKind && r.Actions&actionBit(a) != 0 || deletesObjects && r.Actions&(canAdmin|canDelete) != 0 {
 			return r
 		}

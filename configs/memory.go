@@ -5,7 +5,6 @@ import (
 	"math/bits"
 
 	"nekoq/services/memory"
-	"nekoq/services/wire"
 )
 
 // The default budgets assume that the process may use fullMemory. With less, they shrink in proportion,
@@ -14,24 +13,6 @@ const (
 	fullMemory = 2 << 30
 	minMemory  = 256 << 20
 )
-
-// allowsLargeMessages reports whether messages may outgrow the client port's default frames.
-func (c *Config) allowsLargeMessages() bool {
-	return c.MQ.MaxMessageBytes > 8<<20 || c.MQ.MaxPublishBytes > 12<<20
-}
-
-// fitLargeMessages raises the limits that no layer has set, so that one setting allows large messages.
-func (l *Loaded) fitLargeMessages() {
-	raise := func(key string, value *int64, to int64) {
-		if _, set := l.origins[key]; !set && to > *value {
-			*value, l.origins[key] = to, "default for large messages"
-		}
-	}
-	if l.allowsLargeMessages() {
-		raise("mq.max_publish_bytes", &l.MQ.MaxPublishBytes, l.MQ.MaxMessageBytes)
-		raise("native.max_frame_bytes", &l.Native.Limits.MaxFrameBytes, wire.LargeFrameBytes)
-	}
-}
 
 // fitMemory lowers the budgets that no layer has set to what a process with this limit can afford.
 func (l *Loaded) fitMemory(limit memory.Limit) {

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,6 +44,11 @@ func TestOneSettingAllowsLargeMessages(t *testing.T) {
 	require.EqualValues(t, 17<<20, l.MQ.MaxPublishBytes)
 	require.EqualValues(t, 32<<20, l.Native.Limits.MaxFrameBytes)
 	require.EqualValues(t, 64<<20, l.Doors.MemoryBytes)
+
+	l, err = Load(Source{Set: []string{largest, "mode=cluster", "node.id=n1", "cluster.heartbeat_timeout=1s"}})
+	require.NoError(t, err)
+	raft := l.Cluster.Raft
+	require.Equal(t, []time.Duration{2 * time.Second, time.Second, time.Second}, []time.Duration{raft.ElectionTimeout, raft.HeartbeatTimeout, raft.LeaderLease})
 
 	for setting, problem := range map[string]string{
 		"mq.max_message_bytes=17825793":   "1 KiB to 17 MiB",

@@ -40,7 +40,7 @@ func (a *app) mqQueues() *cobra.Command {
 		RunE: a.RunWithClient(a.listQueues),
 	}
 
-	cmd.AddCommand(a.queueCreate(), a.queueUpdate(), &cobra.Command{
+	cmd.AddCommand(a.queueCreate(), a.queueUpdate(), a.queueConfigure(), &cobra.Command{
 		Use: "list [PREFIX]", Short: "List queues", Args: cobra.MaximumNArgs(1),
 		RunE: a.RunWithClient(a.listQueues),
 	}, &cobra.Command{
@@ -120,6 +120,15 @@ func describeMaxBytes(limit int64) string {
 func showAMQPQueue(t *output.Table, q *mqapi.AMQPQueue) {
 	t.Row("amqp flags", describeFlags(map[string]bool{"durable": q.Durable, "exclusive": q.Exclusive, "auto-delete": q.AutoDelete}))
 	t.Row("amqp arguments", string(q.Arguments))
+	if len(q.Settings) > 0 {
+		t.Row("settings", string(q.Settings))
+	}
+	if q.PolicyName != "" {
+		t.Row("policy", q.PolicyName)
+	}
+	if q.OperatorPolicyName != "" {
+		t.Row("operator policy", q.OperatorPolicyName)
+	}
 	if q.Policy != nil {
 		t.Row("amqp policy", string(q.Policy))
 	}

@@ -8,7 +8,7 @@ import {num, t} from '../ui/text.js';
 /** @typedef {Record<string, unknown>} FieldTable */
 /** @typedef {{type: string, arguments?: FieldTable}} AMQPBinding */
 /** @typedef {{topic: string, key?: string, headers?: Record<string, string>, match?: string, amqp?: AMQPBinding}} Binding */
-/** @typedef {{durable?: boolean, exclusive?: boolean, auto_delete?: boolean, internal?: boolean}} Flags */
+/** @typedef {{durable?: boolean, exclusive?: boolean, auto_delete?: boolean, internal?: boolean, policy_name?: string, operator_policy_name?: string}} Flags */
 /** @typedef {{door: string, name: string, address: string, since: string}} Client */
 
 const refreshMs = 5000;
@@ -16,7 +16,8 @@ const maxClients = 1000; // that the server lists for one listener
 
 /** @param {Flags} flags */
 function badgesOf(flags) {
-	const names = [flags.durable && t`durable`, flags.exclusive && t`exclusive`, flags.auto_delete && t`auto-delete`, flags.internal && t`internal`];
+	const names = [flags.durable && t`durable`, flags.exclusive && t`exclusive`, flags.auto_delete && t`auto-delete`, flags.internal && t`internal`,
+		flags.policy_name && t`policy ${flags.policy_name}`, flags.operator_policy_name && t`operator policy ${flags.operator_policy_name}`];
 	return names.filter(Boolean).map((name) => html`<${Badge}>${name}<//>`);
 }
 
@@ -32,10 +33,12 @@ export function Exchange({exchange, alternate}) {
 		${alternate && html`<${Fields} of=${{'alternate-exchange': alternate}} />`}`;
 }
 
-/** @param {{queue: Flags & {arguments?: FieldTable, overflow?: string}}} props */
+/** @param {{queue: Flags & {arguments?: FieldTable, settings?: FieldTable, policy?: FieldTable, overflow?: string}}} props */
 export function Declaration({queue}) {
 	return html`<p class="row"><span>${t`Declared over AMQP`}</span>${badgesOf(queue)}</p>
-		${queue.arguments && html`<${Fields} of=${{...queue.arguments, ...(queue.overflow && {'x-overflow': queue.overflow})}} />`}`;
+		${queue.arguments && html`<${Fields} of=${{...queue.arguments, ...(queue.overflow && {'x-overflow': queue.overflow})}} />`}
+		${queue.settings && html`<p class="soft">${t`Set on this queue`}</p><${Fields} of=${queue.settings} />`}
+		${queue.policy && html`<p class="soft">${t`Set by policies`}</p><${Fields} of=${queue.policy} />`}`;
 }
 
 /** @param {Binding} binding */

@@ -11,6 +11,7 @@ import {consumersColumn, rateColumns} from './messages-figures.js';
 import {Topology} from './messages-map.js';
 import {MQTT} from './messages-mqtt.js';
 import {NewQueue, NewTopic} from './messages-new.js';
+import {Policies} from './messages-policies.js';
 import {Publish} from './messages-publish.js';
 import {Queue, sumOf} from './messages-queue.js';
 import {Topic} from './messages-topic.js';
@@ -23,14 +24,14 @@ export default function Messages({url, rest}) {
 	const [kind = 'queues', name] = rest, [asked, ask] = useState('');
 	if (name) return kind === 'topics' ? html`<${Topic} key=${name} name=${name} />` : html`<${Queue} key=${name} name=${name} url=${url} />`;
 
-	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections, mqtt: MQTT, vhosts: VirtualHosts}[kind] ?? Queues;
+	const Shown = {topics: Topics, map: Topology, delayed: Delayed, webhooks: Webhooks, connections: Connections, mqtt: MQTT, policies: Policies, vhosts: VirtualHosts}[kind] ?? Queues;
 	return html`<div class="row"><h1>${t`Messages`}</h1>${!['connections', 'mqtt'].includes(kind) && html`<${HostSelector} />`}<span class="push row">
 			<button data-writes onClick=${() => ask('publish')}>${t`Publish …`}</button>
 			<button data-writes onClick=${() => ask('topic')}>${t`New topic …`}</button><button data-writes onClick=${() => ask('queue')}>${t`New queue …`}</button></span></div>
 		${kind === 'mqtt' ? html`<p class="soft">${t`The MQTT clients of all nodes.`}</p>` : html`<${Sentence} key=${selectedHost()} />`}
 		<${Tabs} label=${t`Messages`} at=${inHost(kind === 'queues' ? base : `${base}/${kind}`)} tabs=${[[t`Queues`, base], [t`Topics`, base + '/topics'],
 			[t`Topology`, base + '/map'], [t`Delayed`, base + '/delayed'], [t`Webhooks`, base + '/webhooks'], [t`Connections`, base + '/connections'],
-			['MQTT', base + '/mqtt'], [t`Virtual hosts`, base + '/vhosts']].map(([label, href]) => [label, inHost(href)])} />
+			['MQTT', base + '/mqtt'], [t`Policies`, base + '/policies'], [t`Virtual hosts`, base + '/vhosts']].map(([label, href]) => [label, inHost(href)])} />
 		<section class="first"><${Shown} key=${selectedHost()} url=${url} /></section>
 		${asked === 'publish' && html`<${Publish} close=${() => ask('')} />`}
 		${asked === 'topic' && html`<${NewTopic} close=${() => ask('')} />`}

@@ -102,6 +102,8 @@ var permissionVariants = map[string][][]string{
 	"areas.update":         {{"parent"}},
 	"config.item":          {{"reveal"}},
 	"mq.topic_set":         {{"alternate"}},
+	"mq.policy_set":        {{"operator"}},
+	"mq.policy_delete":     {{"operator"}},
 	"mq.queue_set":         {{"if_revision", "ttl"}},
 	"scheduling.job_set":   {{"target.message"}},
 	"scheduling.apply":     {{"prune.area"}},

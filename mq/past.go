@@ -2,7 +2,6 @@ package mq
 
 import (
 	"cmp"
-	"slices"
 
 	"nekoq/internal/sealed"
 	"nekoq/mq/api"
@@ -36,7 +35,7 @@ func ReadPastQueue(view *state.View, name string) (*PastQueue, error) {
 	q := &PastQueue{Queue: describeQueue(view, name, &row), AMQPBindings: map[string]*api.RestoreBindingRequest{}, JetStream: map[string]bool{}, view: view}
 	q.Definition = api.RestoreQueueRequest{Queue: name, QueueSpec: q.QueueSpec, Groups: map[string]bool{}}
 	if d := row.AMQP; d != nil {
-		q.Definition.AMQP = &api.AMQPDeclaration{Durable: d.Durable, AutoDelete: d.AutoDelete, Imported: row.Imported, Arguments: d.Arguments, Policy: slices.Concat(row.Policy, d.Settings)}
+		q.Definition.AMQP = &api.AMQPDeclaration{Durable: d.Durable, AutoDelete: d.AutoDelete, Imported: row.Imported, Arguments: d.Arguments, Policy: row.Policy, Settings: d.Settings}
 	}
 	for _, g := range topo.GroupsOf(name) {
 		q.Definition.Groups[g.Name], q.JetStream[g.Name] = g.Paused, g.Consumer != nil

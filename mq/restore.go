@@ -41,15 +41,15 @@ func (s *Service) restoreQueue(ctx context.Context, req *api.RestoreQueueRequest
 	maps.Copy(p.Groups, req.Groups)
 
 	if d := req.AMQP; d != nil {
-		if err := cmp.Or(checkFieldTable(d.Policy), checkFieldTable(d.Arguments)); err != nil {
+		if err := cmp.Or(checkFieldTable(d.Policy), checkFieldTable(d.Settings), checkFieldTable(d.Arguments)); err != nil {
 			return nil, err
 		}
-		effective := declaration.Queue{Name: req.Queue, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: slices.Concat(d.Policy, d.Arguments)}
+		effective := declaration.Queue{Name: req.Queue, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: slices.Concat(d.Policy, d.Settings, d.Arguments)}
 		parsed, err := effective.Parse(topology.Client{})
 		if err != nil {
 			return nil, err
 		}
-		parsed.Definition.Arguments = d.Arguments
+		parsed.Definition.Arguments, parsed.Definition.Settings = d.Arguments, d.Settings
 		p.Queue.AMQP, p.Queue.Imported, p.Queue.Policy = parsed.Definition, d.Imported || len(d.Policy) > 0, d.Policy
 	}
 	_, err = replica.Submit(ctx, s.replica, queuetable.KindRestoreQueue, record.Encode(p))

@@ -15,6 +15,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
 	"nekoq/services/testkit/virtual"
@@ -190,6 +191,21 @@ func TestPolicyKeysOnAQueueOfAnotherProtocol(t *testing.T) {
 	})
 }
 
+func TestPolicyReplacesRestoredValuesButNotSettings(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.setPolicy("p", "^matched", 0, `{"max-length": 9}`)
+		for name, want := range map[string]string{"matched": `{"x-max-length": 9}`, "other": `{"x-message-ttl": 5}`} {
+			call(b, &api.RestoreQueue, &api.RestoreQueueRequest{Queue: name, AMQP: &api.AMQPDeclaration{
+				Policy: content.Table{}.Append("x-message-ttl", content.Int(5)), Settings: content.Table{}.Append("x-max-length-bytes", content.Int(7)),
+			}})
+			wait.For(t, "the scan", func() bool { return !call(b, &api.ListPolicies, &api.ListPoliciesRequest{}).Applying })
+			require.JSONEq(t, want, string(b.queueNamed(name).AMQP.Policy))
+			require.Equal(t, new(uint64(7)), b.queueNamed(name).AMQP.MaxLengthBytes)
+		}
+	})
+}
+
 func TestPolicyIsValidated(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b, id := startBroker(t), api.PolicyID{Name: "p"}
@@ -232,6 +248,9 @@ func TestPolicyDoesNotBypassPermissions(t *testing.T) {
 			set(api.PolicyID{Name: "p", VirtualHost: "other"}),
 			configure(`{"dead-letter-exchange": "payments"}`),
 			configure(`{"dead-letter-exchange": ""}`),
+			errorOf(client.Call(t.Context(), ann, &api.RestoreQueue, &api.RestoreQueueRequest{
+				Queue: "mine.old", AMQP: &api.AMQPDeclaration{Settings: content.Table{}.Append("x-dead-letter-exchange", content.String("payments"))},
+			})),
 		} {
 			assert.Equal(t, errs.Forbidden, errs.CodeOf(err), i)
 		}

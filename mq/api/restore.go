@@ -17,7 +17,7 @@ var (
 		Text:    "Used by nekoq backup extract. Fails if the queue exists. A dead-letter exchange needs write on all topics and queues.",
 		Needs: func(r *RestoreQueueRequest) []auth.Demand {
 			needs := onQueue(auth.Admin, r.Queue)
-			if r.AMQP != nil && bytes.Contains(slices.Concat(r.AMQP.Policy, r.AMQP.Arguments), []byte("x-dead-letter-exchange")) {
+			if r.AMQP != nil && bytes.Contains(slices.Concat(r.AMQP.Policy, r.AMQP.Settings, r.AMQP.Arguments), []byte("x-dead-letter-exchange")) {
 				for _, kind := range []string{"topic", "queue"} {
 					needs = append(needs, auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: kind}.StartingWith(vhost.Sibling(r.Queue, ""))})
 				}
@@ -57,6 +57,7 @@ type AMQPDeclaration struct {
 	Imported   bool   `json:"imported,omitempty" doc:"Whether it was migrated from RabbitMQ."`
 	Arguments  []byte `json:"arguments,omitempty" maxBytes:"4096" doc:"Field table of the declared arguments, in base64."`
 	Policy     []byte `json:"policy,omitempty" maxBytes:"4096" doc:"Field table of the arguments from RabbitMQ's policies, in base64."`
+	Settings   []byte `json:"settings,omitempty" maxBytes:"4096" doc:"Field table of the arguments that were set later, in base64."`
 }
 
 // RestoreBindingRequest is a queue.bind.

@@ -23,17 +23,17 @@ func TestFormats(t *testing.T) {
 		Applied: topology.AppliedPolicies{Name: "p", Operator: "cap", Definition: spec.Definition},
 	}
 	formats.Check(t, table.Register, []formats.Command{
+		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "q"})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(stored.ManagementVersion).Payload},
 		{Kind: amqptable.KindSetPolicy, Payload: record.Encode(&amqptable.SetPolicy{PolicyID: id, Spec: spec, IfRevision: new(uint64)})},
-		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "q"})},
-		{Kind: amqptable.KindConfigureQueue, Payload: record.Encode(&amqptable.ConfigureQueue{Name: "q", Revision: 2, PolicyRevision: 1, Config: config})},
+		{Kind: amqptable.KindConfigureQueue, Payload: record.Encode(&amqptable.ConfigureQueue{Name: "q", Revision: 1, PolicyRevision: 2, Config: config})},
 		{Kind: amqptable.KindDeclareExchange, Payload: record.Encode(&amqptable.DeclareExchange{Name: "x"}), Refused: true}, // its policy is outdated
 		{Kind: amqptable.KindDeclareExchange, Payload: record.Encode(&amqptable.DeclareExchange{
-			Name: "x", PolicyRevision: 1, Policy: topology.ExchangePolicy{Name: "p", Alternate: "rest"},
+			Name: "x", PolicyRevision: 2, Policy: topology.ExchangePolicy{Name: "p", Alternate: "rest"},
 		})},
 		{Kind: amqptable.KindApplyPolicies, Payload: record.Encode(&amqptable.ApplyPolicies{ // it stops at the queue, which has changed
-			Host: "/", From: topology.PolicyScan{Revision: 1, Started: 1}, To: topology.PolicyScan{Revision: 1, InQueues: true},
-			Exchanges: map[string]topology.ExchangePolicy{"x": {}}, Queues: []amqptable.ConfigureQueue{{Name: "q", Revision: 2}},
+			Host: "/", From: topology.PolicyScan{Revision: 2, Started: 2}, To: topology.PolicyScan{Revision: 2, InQueues: true},
+			Exchanges: map[string]topology.ExchangePolicy{"x": {}}, Queues: []amqptable.ConfigureQueue{{Name: "q", Revision: 1}},
 		})},
 		{Kind: amqptable.KindDeletePolicy, Payload: record.Encode(&amqptable.SetPolicy{PolicyID: id})},
 	})

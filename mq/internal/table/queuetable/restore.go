@@ -31,6 +31,9 @@ func (p *RestoreQueue) Fields(c *record.Codec) {
 	record.Optional(c, &p.Queue.AMQP, record.Struct[topology.AMQPQueue])
 	c.Bool(&p.Queue.Imported)
 	c.Bytes((*[]byte)(&p.Queue.Policy))
+	if q := p.Queue.AMQP; q != nil && c.More(q.HasSettings()) {
+		c.Bytes((*[]byte)(&q.Settings))
+	}
 }
 
 func applyRestoreQueue(tx *state.Tx, cmd *command.Command, p RestoreQueue) ([]byte, error) {

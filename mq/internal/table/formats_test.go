@@ -98,7 +98,7 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples()))
+	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples()))
 }
 
 func acknowledgeSamples() []formats.Command {
@@ -184,5 +184,31 @@ func restoreSamples() []formats.Command {
 		{Kind: queuetable.KindRestoreQueue, Payload: record.Encode(&queuetable.RestoreQueue{Name: "back", Groups: map[string]bool{"a": true, "b": false}})},
 		restore(queuetable.ListQueued, 0), restore(queuetable.ListDead, 1),
 		{Kind: topology.KindDeleteQueue, Payload: record.Encode(&topology.Named{Name: "back"})},
+	}
+}
+
+// virtualHostSamples include a message in a delayed exchange, and a dead letter that is retried.
+func virtualHostSamples() []formats.Command {
+	const prefix = "amq.vhost/a%2Fb/"
+	retried := deadLetteringTo("missing", topology.AMQPQueue{
+		MaxLength: new(uint64), Arguments: content.Table{}.Append("x-dead-letter-strategy", content.String("at-least-once")),
+	})
+	timers := formats.Command{Kind: queuetable.KindCome, Payload: record.Encode(&queuetable.FireTimers{Now: 1})}
+	return []formats.Command{
+		{Kind: amqptable.KindSetVirtualHost, Payload: record.Encode(&amqptable.SetVirtualHost{
+			Name: "a/b", Spec: topology.VirtualHostSpec{Description: "d", Tags: []string{"t"}, DefaultQueueType: "quorum"}, IfRevision: new(uint64),
+		})},
+		{Kind: amqptable.KindDeclareExchange, Payload: record.Encode(&amqptable.DeclareExchange{Name: prefix + "later", Exchange: topology.Exchange{
+			Delayed: true, Arguments: content.Table{}.Append("x-delayed-type", content.String("topic")),
+		}})},
+		{Kind: amqptable.KindDeclareQueue, Payload: record.Encode(declarationOf(topology.Client{}, prefix+"q", retried))},
+		{Kind: queuetable.KindTransfer, Payload: record.Encode(&queuetable.Transfer{Messages: slices.Concat(
+			encodeBodies(prefix+"later", "k", content.Properties{content.Headers: content.Table{}.Append("x-delay", content.Int(900_000))}, "a"),
+			encodeBodies(prefix, "q", content.Properties{}, "b"),
+		)})},
+		timers,
+		{Kind: amqptable.KindDefinitionsLoaded, Payload: record.Encode(&amqptable.DefinitionsLoaded{Node: "n1", Digest: []byte{1, 2}})},
+		{Kind: amqptable.KindDeleteVirtualHost, Payload: record.Encode(&topology.Named{Name: "a/b"})},
+		timers,
 	}
 }

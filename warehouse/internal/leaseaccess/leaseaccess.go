@@ -37,6 +37,10 @@ func Missing(r state.Reader, id uint64, user string, action auth.Action, may fun
 		})
 	}
 
+	onAllHosts := auth.Demand{Action: auth.Admin, Resource: auth.Resource{Service: "mq", Kind: "vhost"}}
+	if l.Owner == leasetable.OwnerMQ && !may(onAllHosts) { // its clients are in any virtual host
+		missing = append(missing, onAllHosts)
+	}
 	if len(l.Meta) > 0 && !l.HeldBy(user) && !usedByHolder(r, &l) && !may(api.OnLeases(auth.Admin)) {
 		missing = append(missing, api.OnLeases(auth.Admin))
 	}

@@ -227,6 +227,6 @@ func TestManagementSharesTLSAndRateLimitsWithAMQP(t *testing.T) {
 			defer resp.Body.Close()
 			return resp.StatusCode
 		}
-		require.Equal(t, []int{400, 200, 429}, []int{status("http"), status("https"), status("https")})
+		require.Equal(t, []int{401, 200, 429}, []int{status("http"), status("https"), status("https")})
 	})
 }

@@ -23,6 +23,7 @@ const (
 var writesTwice = map[string]string{
 	// The first write is taken back if the second is rejected.
 	"mq.Service.setLog":                    "the definition is reverted if JetStream rejects the stream; otherwise the error says that it stays",
+	"mq/amqp.LocalChannel.Get":             "the taken messages return to the queue if a later step fails",
 	"server/consul.Door.storeSession":      revokesLease,
 	"client.Client.holdClaim":              revokesLease,
 	"warehouse.Service.Claim":              revokesLease,
@@ -36,6 +37,7 @@ var writesTwice = map[string]string{
 	"services/backup/internal/upload.term.undoHandover": handover,
 
 	// Everything is checked first, and an error says what was done.
+	"mq.Service.Declare":                                "the first write only creates the built-in exchanges, as any connection would",
 	"mq/amqp.connection.purgeQueue":                     inParts,
 	"services/access/rabbitmq.plan.submit":              inParts,
 	"services/access/rabbitmq.Accounts.change":          inParts,
@@ -88,6 +90,7 @@ var writesTwice = map[string]string{
 	"services/access.Service.LogIn":                      rehash,
 	"services/access.Service.changePassword":             rehash,
 	"mq/broker.accessControl.logIn":                      rehash,
+	"mq/amqp/management.Listener.ServeHTTP":              rehash,
 	"server/consul.Door.ServeHTTP":                       rehash,
 	"services/access.Service.logOut":                     "the first write only lists the session, which is valid either way",
 	"services/access.Service.logInExternal":              "the first write copies what the identity provider says of the user",
@@ -154,6 +157,7 @@ var writesTwice = map[string]string{
 	"hosts/uplink.session.serve":                           conversation,
 	"mq.subscription.Next":                                 conversation,
 	"mq/amqp.channel.basicCancel":                          conversation,
+	"mq/amqp/management.checkAliveness":                    conversation,
 	"mq/amqp.channel.basicGet":                             conversation,
 	"mq/amqp.channel.basicPublish":                         conversation,
 	"mq/amqp.channel.flush":                                conversation,

@@ -13,6 +13,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/migration/migrationtable"
 	"nekoq/services/record"
+	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
 	"nekoq/services/testkit/replay"
 )
@@ -46,6 +47,7 @@ func importSamples() []formats.Command {
 
 func TestImportedQueueExpiresAfterAnAbortOnlyOnceClaimed(t *testing.T) {
 	b := newQueueBroker(t)
+	b.try(state.KindClusterVersion, state.SetClusterVersion(stored.ManagementVersion).Payload)
 	token := stored.Intact(record.Decode[migrationtable.Record](b.try(migrationtable.KindBegin, beginImport).Data)).Token
 	fence := func(batch uint64) migrationtable.Fence {
 		return migrationtable.Fence{System: amqptable.ImportSystem, Token: token, Batch: batch}
@@ -66,7 +68,13 @@ func TestImportedQueueExpiresAfterAnAbortOnlyOnceClaimed(t *testing.T) {
 }
 
 func TestImportIsFencedAndLosesNoMessage(t *testing.T) {
+	t.Run("before claims", func(t *testing.T) { checkImport(t, stored.AMQPVersion) })
+	t.Run("with claims", func(t *testing.T) { checkImport(t, stored.ManagementVersion) })
+}
+
+func checkImport(t *testing.T, version uint32) {
 	b := newQueueBroker(t)
+	b.try(state.KindClusterVersion, state.SetClusterVersion(version).Payload)
 	queues := transferBroker{exchangeBroker: exchangeBroker{&b.broker}}
 	fence := migrationtable.Fence{System: amqptable.ImportSystem}
 	fence.Token = stored.Intact(record.Decode[migrationtable.Record](b.try(migrationtable.KindBegin, beginImport).Data)).Token

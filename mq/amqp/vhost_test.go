@@ -11,8 +11,12 @@ import (
 
 	"nekoq/client"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table/amqptable"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/services/testkit/virtual"
+	warehouse "nekoq/warehouse/api"
 )
 
 func (b *broker) tryOpenHost(host, user, secret string) (*amqp091.Connection, error) {
@@ -165,5 +169,21 @@ func TestAConnectionEndsWithThePermissionToOpenItsHost(t *testing.T) {
 
 		b.setRules("app", "allow * queue/*")
 		requireException(t, <-closed, amqp091.AccessRefused, "vhost/live/open")
+	})
+}
+
+func TestTheListenersLeaseBelongsToAllVirtualHosts(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		ops := &broker{Node: b.Node, t: t, token: b.addUser("ops", "allow * queue/*", "allow * lease")}
+		b.openHost("live")
+		leases, err := replica.Read(t.Context(), b.App.Replica(), replica.Stale, func(v *state.View) map[uint64]string { return amqptable.ListenerNodes(v) })
+		require.NoError(t, err)
+		require.Len(t, leases, 1)
+
+		for id := range leases {
+			_, err := client.Call(t.Context(), ops.admin(), &warehouse.RevokeLease, &warehouse.LeaseRequest{ID: id})
+			require.ErrorContains(t, err, "vhost")
+		}
 	})
 }

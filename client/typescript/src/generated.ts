@@ -84,6 +84,8 @@ export interface AMQPDeclaration {
   imported?: boolean;
   /** Field table of the arguments from RabbitMQ's policies, in base64. */
   policy?: string;
+  /** Field table of the arguments that were set later, in base64. */
+  settings?: string;
 }
 
 export interface AMQPListener {
@@ -121,10 +123,18 @@ export interface AMQPQueue {
   max_length_bytes?: number;
   /** Time after which a ready message expires. */
   message_ttl?: string;
+  /** Name of the operator policy that applies to it. */
+  operator_policy_name?: string;
   /** Behaviour at these two limits: drop-head, reject-publish or reject-publish-dlx. */
   overflow?: string;
-  /** An object with the arguments that came from the policies of a migrated RabbitMQ. They override the declared ones. */
+  /** An object with the arguments that policies add or change. They override the declared ones and the settings. */
   policy?: unknown;
+  /** The merged definitions of these two. */
+  policy_definition?: unknown;
+  /** Name of the policy that applies to it. */
+  policy_name?: string;
+  /** An object with the keys of a policy that were set on this queue. They override the declared arguments. */
+  settings?: unknown;
 }
 
 export interface AccessKey {
@@ -1281,6 +1291,8 @@ export interface Compacted {
 export interface CompareDefinitionsRequest {
   /** Definitions to compare. */
   definitions?: Definition[];
+  /** Also find out which of the stored objects are in use. */
+  usage?: boolean;
 }
 
 export interface Compared {
@@ -1624,12 +1636,32 @@ export interface Definition {
 }
 
 export interface DefinitionStatus {
+  /** Number of a queue's AMQP consumers. */
+  consumers?: number;
+  /** Size of the bodies that a queue's limits still allow, in bytes. */
+  free_bytes?: number;
+  /** Number of messages that a queue's limits still allow. */
+  free_messages?: number;
+  /** Whether a client has declared or used the object, or messages depend on it. Only with usage. */
+  in_use?: boolean;
   /** Why the definition conflicts or is unsupported. */
   reason?: string;
   /** Number of messages to import next into a queue, up to 256. That many of any size fit, except that a single one may be too large. */
   room?: number;
   /** An outdated object has the same declaration, but not the same policy. */
   state: "missing" | "equal" | "outdated" | "conflicting" | "unsupported";
+}
+
+export interface DefinitionsFile {
+  /** Content of the file. */
+  definitions: unknown;
+}
+
+export interface DefinitionsImported {
+  /** Number of objects that were created or updated. */
+  changed: number;
+  /** What was left out or has another effect than in RabbitMQ. */
+  warnings?: string[];
 }
 
 export interface DeleteAnswer {
@@ -1927,13 +1959,17 @@ export interface EnableRequest {
 }
 
 export interface Exchange {
+  /** An object with the arguments as declared. */
+  arguments?: unknown;
   /** Whether it is deleted with its last binding. */
   auto_delete?: boolean;
   /** Whether it was declared durable. Every exchange is replicated and survives restarts. */
   durable?: boolean;
   /** Whether it receives messages only from other exchanges. */
   internal?: boolean;
-  /** Exchange type: direct, fanout, topic or headers. */
+  /** Name of the policy that applies to it. */
+  policy_name?: string;
+  /** Exchange type: direct, fanout, topic, headers or x-delayed-message. */
   type: string;
 }
 
@@ -2548,12 +2584,19 @@ export interface ImportAccountsRequest {
   users?: ImportedUser[];
 }
 
+export interface ImportDefinitionsFileRequest {
+  /** Content of the file, in base64. */
+  file: string;
+  /** Import only into this virtual host, whichever one the file names. */
+  vhost?: string;
+}
+
 export interface ImportDefinitionsRequest {
   /** Definitions to import or remove. */
   definitions: Definition[];
   /** The migration and the number of this batch. */
   fence: Fence;
-  /** Delete the objects, except queues with messages or consumers and exchanges with bindings. */
+  /** Delete the objects, except those in use and exchanges with bindings. */
   remove?: boolean;
 }
 
@@ -2605,6 +2648,15 @@ export interface ImportStatus {
   revision: number;
 }
 
+export interface ImportedGrant {
+  /** The permissions and topic permissions, as JSON. */
+  patterns: string;
+  /** User name. */
+  user: string;
+  /** Name of the virtual host. */
+  vhost: string;
+}
+
 export interface ImportedKey {
   /** Revision that created the key. */
   create_revision?: number;
@@ -2646,6 +2698,8 @@ export interface ImportedRange {
 }
 
 export interface ImportedRole {
+  /** Set if the role holds a RabbitMQ user's permissions in one virtual host. */
+  grant?: ImportedGrant;
   /** Role name. */
   name: string;
   /** The role's etcd permissions, sorted by key and end. */
@@ -2664,6 +2718,8 @@ export interface ImportedToken {
 }
 
 export interface ImportedUser {
+  /** Whether the user needs a rule to open the virtual host /. */
+  confined?: boolean;
   /** Description of the user. */
   description?: string;
   /** Password hash of etcd or RabbitMQ. Default: no password. */
@@ -2674,6 +2730,8 @@ export interface ImportedUser {
   networks?: string[];
   /** The user's roles, sorted. */
   roles?: string[];
+  /** RabbitMQ's tags, which add their built-in roles. */
+  tags?: string[];
   /** An API token that clients send as its bare secret. */
   token?: ImportedToken;
 }
@@ -3976,6 +4034,8 @@ export interface MqGroup {
   dropped?: number;
   /** Total expired messages. */
   expired?: number;
+  /** Total dead letters that a dead-letter exchange has passed on. */
+  forwarded?: number;
   /** Unacknowledged messages, including those that wait out a retry delay. */
   held: number;
   /** Name of the consumer group. */
@@ -4052,6 +4112,17 @@ export interface MqMessage {
   unique_id?: string;
 }
 
+export interface MqPolicySetBody {
+  /** Kind of objects. Default: all. */
+  apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  definition: unknown;
+  /** Regular expression, which may match any part of a name. */
+  pattern: string;
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  priority?: number;
+}
+
 export interface MqPrepareBody {
   /** Deliver the messages at this time. */
   at?: string;
@@ -4077,6 +4148,11 @@ export interface MqPublishBody {
 export interface MqPurgeBody {
   /** Consumer group. Omit it for the queue's default group. */
   group?: string;
+}
+
+export interface MqQueueConfigureBody {
+  /** An object with the keys of a policy. An empty one removes all settings. */
+  settings: unknown;
 }
 
 export interface MqQueueSetBody {
@@ -4173,6 +4249,17 @@ export interface MqTopicSetBody {
   order_by?: string;
   /** Producer groups allowed to publish. Empty allows all. */
   producers?: string[];
+}
+
+export interface MqVhostSetBody {
+  /** Type of the durable AMQP queues that are declared without x-queue-type. Default: classic. */
+  default_queue_type?: "classic" | "quorum";
+  /** Description for people. */
+  description?: string;
+  /** Update the virtual host only if it is at this revision. */
+  if_revision?: number;
+  /** Labels for people. */
+  tags?: string[];
 }
 
 export interface MqWebhookSetBody {
@@ -4711,7 +4798,7 @@ export interface Paused {
 export interface Pending {
   /** Total size of these delayed and prepared messages, in bytes. */
   bytes: number;
-  /** Number of delayed messages that the topic will retain for replay. */
+  /** Number of delayed messages that the topic will retain for replay, or that a delayed exchange has yet to route. */
   delayed: number;
   /** Number of prepared messages. */
   prepared: number;
@@ -4934,6 +5021,36 @@ export interface Point {
   p99: string;
   /** Start of the step. */
   time: string;
+}
+
+export interface Policy {
+  /** Author of the last change, as listener:principal. */
+  actor?: string;
+  /** Kind of objects. Default: all. */
+  apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  definition: unknown;
+  /** Name of the policy. */
+  name: string;
+  /** Whether it is an operator policy, which caps the limits of queues and of other policies. */
+  operator?: boolean;
+  /** Regular expression, which may match any part of a name. */
+  pattern: string;
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  priority?: number;
+  /** Store revision of the last change. */
+  revision?: number;
+  /** Time of the last change. */
+  updated?: string;
+  /** Virtual host of the policy. Default: /. */
+  vhost?: string;
+}
+
+export interface PolicyList {
+  /** Whether the last change has yet to reach some queues or exchanges. */
+  applying?: boolean;
+  /** Policies and then operator policies, each sorted by name. */
+  policies: Policy[];
 }
 
 export interface Polled {
@@ -5435,7 +5552,7 @@ export interface RestoreBindingRequest {
 export interface RestoreMessagesRequest {
   /** Store revision that created the group. If this and dropped still match, the group has lost nothing and gets nothing. */
   created?: number;
-  /** The group's counter of that name in the backup. */
+  /** The group's dropped and forwarded messages in the backup. */
   dropped?: number;
   /** Only report what is missing. */
   dry_run?: boolean;
@@ -7141,6 +7258,34 @@ export interface VersionList {
   next_page_token?: string;
   /** Versions, newest first. The last 20 are retained. */
   versions: Version[];
+}
+
+export interface VirtualHost {
+  /** Author of the last change, as listener:principal. */
+  actor?: string;
+  /** Type of the durable AMQP queues that are declared without x-queue-type. Default: classic. */
+  default_queue_type?: "classic" | "quorum";
+  /** Whether it is being deleted. */
+  deleting?: boolean;
+  /** Description for people. */
+  description?: string;
+  /** Name of the virtual host. */
+  name: string;
+  /** Store revision of the last change. */
+  revision?: number;
+  /** Labels for people. */
+  tags?: string[];
+  /** Time of the last change. */
+  updated?: string;
+}
+
+export interface VirtualHostList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
+  /** Token for the next page. Absent on the last page. */
+  next_page_token?: string;
+  /** Virtual hosts, sorted by name. */
+  vhosts: VirtualHost[];
 }
 
 export interface WarehouseCreateRequest {
@@ -9205,6 +9350,8 @@ export interface MqBindingListInput {
   queue?: string;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
+  /** Virtual host to list. Default: /, or that of the filter. */
+  vhost?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -9283,6 +9430,24 @@ export interface MqDeadListInput {
 
 export type MqDeadListOutput = MessageList;
 
+/** Export a definitions.json of RabbitMQ. */
+export interface MqDefinitionsExportInput {
+  /** Export only the objects and policies of this virtual host. */
+  vhost?: string;
+}
+
+export type MqDefinitionsExportOutput = DefinitionsFile;
+
+/** Import a definitions.json of RabbitMQ. */
+export interface MqDefinitionsImportInput {
+  /** Content of the file, in base64. */
+  file: string;
+  /** Import only into this virtual host, whichever one the file names. */
+  vhost?: string;
+}
+
+export type MqDefinitionsImportOutput = DefinitionsImported;
+
 /** List delayed messages. */
 export interface MqDelayedListInput {
   /** Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size. */
@@ -9293,6 +9458,8 @@ export interface MqDelayedListInput {
   topic?: string;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
+  /** Virtual host to list. Default: /, or that of the filter. */
+  vhost?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -9349,6 +9516,8 @@ export type MqGroupSetOutput = MqGroup;
 export interface MqImportCompareInput {
   /** Definitions to compare. */
   definitions?: Definition[];
+  /** Also find out which of the stored objects are in use. */
+  usage?: boolean;
 }
 
 export type MqImportCompareOutput = MqComparison;
@@ -9359,7 +9528,7 @@ export interface MqImportDefinitionsInput {
   definitions: Definition[];
   /** The migration and the number of this batch. */
   fence: Fence;
-  /** Delete the objects, except queues with messages or consumers and exchanges with bindings. */
+  /** Delete the objects, except those in use and exchanges with bindings. */
   remove?: boolean;
 }
 
@@ -9545,6 +9714,62 @@ export interface MqPeekInput {
 
 export type MqPeekOutput = MessageList;
 
+/** Delete a policy. */
+export interface MqPolicyDeleteInput {
+  /** Virtual host of the policy. Default: /. */
+  vhost?: string;
+  /** Name of the policy. */
+  name: string;
+  /** Whether it is an operator policy, which caps the limits of queues and of other policies. */
+  operator?: boolean;
+  /** Delete the policy only if it is at this revision. */
+  if_revision?: number;
+}
+
+export type MqPolicyDeleteOutput = MqDeleted;
+
+/** Get a policy. */
+export interface MqPolicyGetInput {
+  /** Virtual host of the policy. Default: /. */
+  vhost?: string;
+  /** Name of the policy. */
+  name: string;
+  /** Whether it is an operator policy, which caps the limits of queues and of other policies. */
+  operator?: boolean;
+}
+
+export type MqPolicyGetOutput = Policy;
+
+/** List policies and operator policies. */
+export interface MqPolicyListInput {
+  /** Virtual host to list. Default: /. */
+  vhost?: string;
+}
+
+export type MqPolicyListOutput = PolicyList;
+
+/** Create or replace a policy. */
+export interface MqPolicySetInput {
+  /** Virtual host of the policy. Default: /. */
+  vhost?: string;
+  /** Name of the policy. */
+  name: string;
+  /** Whether it is an operator policy, which caps the limits of queues and of other policies. */
+  operator?: boolean;
+  /** Replace the policy only if it is at this revision. 0 requires that it does not exist. */
+  if_revision?: number;
+  /** Kind of objects. Default: all. */
+  apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  definition: unknown;
+  /** Regular expression, which may match any part of a name. */
+  pattern: string;
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  priority?: number;
+}
+
+export type MqPolicySetOutput = Policy;
+
 /** Prepare messages. */
 export interface MqPrepareInput {
   /** Name of the topic. */
@@ -9603,6 +9828,18 @@ export interface MqPurgeInput {
 
 export type MqPurgeOutput = Moved;
 
+/** Set the keys of a policy on one queue. */
+export interface MqQueueConfigureInput {
+  /** Name of the queue. */
+  queue: string;
+  /** Update the queue only if it is at this revision. */
+  if_revision?: number;
+  /** An object with the keys of a policy. An empty one removes all settings. */
+  settings: unknown;
+}
+
+export type MqQueueConfigureOutput = Queue;
+
 /** Delete a queue. */
 export interface MqQueueDeleteInput {
   /** Name of the queue. */
@@ -9639,6 +9876,8 @@ export interface MqQueueListInput {
   stale?: boolean;
   /** Include the number of consumers and the message rates of each consumer group. This asks every node, and waits up to 2 seconds for them. */
   activity?: boolean;
+  /** Virtual host to list. Default: /. */
+  vhost?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -9737,7 +9976,7 @@ export type MqRestoreBindingOutput = undefined;
 export interface MqRestoreMessagesInput {
   /** Store revision that created the group. If this and dropped still match, the group has lost nothing and gets nothing. */
   created?: number;
-  /** The group's counter of that name in the backup. */
+  /** The group's dropped and forwarded messages in the backup. */
   dropped?: number;
   /** Only report what is missing. */
   dry_run?: boolean;
@@ -9921,6 +10160,8 @@ export interface MqTopicListInput {
   prefix?: string;
   /** Allow a stale read from this node's local state. */
   stale?: boolean;
+  /** Virtual host to list. Default: /. */
+  vhost?: string;
   /** Read consistency. consistency=stale is equivalent to stale=true. */
   consistency?: "linearizable" | "stale";
 }
@@ -9983,6 +10224,54 @@ export interface MqUnbindInput {
 
 export type MqUnbindOutput = MqDeleted;
 
+/** Delete a virtual host. */
+export interface MqVhostDeleteInput {
+  /** Name of the virtual host. */
+  vhost: string;
+  /** Delete the virtual host only if it is at this revision. */
+  if_revision?: number;
+}
+
+export type MqVhostDeleteOutput = MqDeleted;
+
+/** Get a virtual host. */
+export interface MqVhostGetInput {
+  /** Name of the virtual host. */
+  vhost: string;
+}
+
+export type MqVhostGetOutput = VirtualHost;
+
+/** List virtual hosts. */
+export interface MqVhostListInput {
+  /** Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size. */
+  limit?: number;
+  /** The next_page_token from the previous page of the same query. */
+  page_token?: string;
+  /** Allow a stale read from this node's local state. */
+  stale?: boolean;
+  /** Read consistency. consistency=stale is equivalent to stale=true. */
+  consistency?: "linearizable" | "stale";
+}
+
+export type MqVhostListOutput = VirtualHostList;
+
+/** Create or update a virtual host. */
+export interface MqVhostSetInput {
+  /** Name of the virtual host. */
+  vhost: string;
+  /** Type of the durable AMQP queues that are declared without x-queue-type. Default: classic. */
+  default_queue_type?: "classic" | "quorum";
+  /** Description for people. */
+  description?: string;
+  /** Update the virtual host only if it is at this revision. */
+  if_revision?: number;
+  /** Labels for people. */
+  tags?: string[];
+}
+
+export type MqVhostSetOutput = VirtualHost;
+
 /** Delete a webhook. */
 export interface MqWebhookDeleteInput {
   /** Name of the queue. */
@@ -9997,6 +10286,8 @@ export type MqWebhookDeleteOutput = MqDeleted;
 export interface MqWebhookListInput {
   /** Filter by queue. */
   queue?: string;
+  /** Virtual host to list. Default: /, or that of the filter. */
+  vhost?: string;
 }
 
 export type MqWebhookListOutput = WebhookList;
@@ -12329,6 +12620,8 @@ export interface Operations {
   "mq-consumer-list": { request: MqConsumerListInput; response: MqConsumerListOutput };
   "mq-dead-delete": { request: MqDeadDeleteInput; response: MqDeadDeleteOutput };
   "mq-dead-list": { request: MqDeadListInput; response: MqDeadListOutput };
+  "mq-definitions-export": { request: MqDefinitionsExportInput; response: MqDefinitionsExportOutput };
+  "mq-definitions-import": { request: MqDefinitionsImportInput; response: MqDefinitionsImportOutput };
   "mq-delayed-list": { request: MqDelayedListInput; response: MqDelayedListOutput };
   "mq-enqueue": { request: MqEnqueueInput; response: MqEnqueueOutput };
   "mq-finish": { request: MqFinishInput; response: MqFinishOutput };
@@ -12352,10 +12645,15 @@ export interface Operations {
   "mq-nats-get": { request: MqNatsGetInput; response: MqNatsGetOutput };
   "mq-next": { request: MqNextInput; response: MqNextOutput };
   "mq-peek": { request: MqPeekInput; response: MqPeekOutput };
+  "mq-policy-delete": { request: MqPolicyDeleteInput; response: MqPolicyDeleteOutput };
+  "mq-policy-get": { request: MqPolicyGetInput; response: MqPolicyGetOutput };
+  "mq-policy-list": { request: MqPolicyListInput; response: MqPolicyListOutput };
+  "mq-policy-set": { request: MqPolicySetInput; response: MqPolicySetOutput };
   "mq-prepare": { request: MqPrepareInput; response: MqPrepareOutput };
   "mq-prepared-list": { request: MqPreparedListInput; response: MqPreparedListOutput };
   "mq-publish": { request: MqPublishInput; response: MqPublishOutput };
   "mq-purge": { request: MqPurgeInput; response: MqPurgeOutput };
+  "mq-queue-configure": { request: MqQueueConfigureInput; response: MqQueueConfigureOutput };
   "mq-queue-delete": { request: MqQueueDeleteInput; response: MqQueueDeleteOutput };
   "mq-queue-get": { request: MqQueueGetInput; response: MqQueueGetOutput };
   "mq-queue-list": { request: MqQueueListInput; response: MqQueueListOutput };
@@ -12376,6 +12674,10 @@ export interface Operations {
   "mq-topic-list": { request: MqTopicListInput; response: MqTopicListOutput };
   "mq-topic-set": { request: MqTopicSetInput; response: MqTopicSetOutput };
   "mq-unbind": { request: MqUnbindInput; response: MqUnbindOutput };
+  "mq-vhost-delete": { request: MqVhostDeleteInput; response: MqVhostDeleteOutput };
+  "mq-vhost-get": { request: MqVhostGetInput; response: MqVhostGetOutput };
+  "mq-vhost-list": { request: MqVhostListInput; response: MqVhostListOutput };
+  "mq-vhost-set": { request: MqVhostSetInput; response: MqVhostSetOutput };
   "mq-webhook-delete": { request: MqWebhookDeleteInput; response: MqWebhookDeleteOutput };
   "mq-webhook-list": { request: MqWebhookListInput; response: MqWebhookListOutput };
   "mq-webhook-set": { request: MqWebhookSetInput; response: MqWebhookSetOutput };
@@ -12681,13 +12983,15 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-amqp-get": { method: "GET", path: "/v1/mq/amqp", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-ask": { method: "POST", path: "/v1/mq/queues/{queue}/ask", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-bind": { method: "POST", path: "/v1/mq/bindings", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
-  "mq-binding-list": { method: "GET", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-binding-list": { method: "GET", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "stale", "vhost", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-call": { method: "POST", path: "/v1/mq/topics/{topic}/call", pathParams: ["topic"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-cancel": { method: "DELETE", path: "/v1/mq/topics/{topic}/delayed/{id}", pathParams: ["topic", "id"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "mq-consumer-list": { method: "GET", path: "/v1/mq/queues/{queue}/consumers", pathParams: ["queue"], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-dead-delete": { method: "POST", path: "/v1/mq/queues/{queue}/dead/delete", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-dead-list": { method: "GET", path: "/v1/mq/queues/{queue}/dead", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "mq-delayed-list": { method: "GET", path: "/v1/mq/delayed", pathParams: [], queryParams: ["limit", "page_token", "topic", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-definitions-export": { method: "GET", path: "/v1/mq/definitions", pathParams: [], queryParams: ["vhost"], body: null, idempotencyKey: false, streams: false },
+  "mq-definitions-import": { method: "POST", path: "/v1/mq/definitions", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-delayed-list": { method: "GET", path: "/v1/mq/delayed", pathParams: [], queryParams: ["limit", "page_token", "topic", "stale", "vhost", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-enqueue": { method: "POST", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-finish": { method: "POST", path: "/v1/mq/topics/{topic}/prepared/{outcome}", pathParams: ["topic", "outcome"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-group-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/groups/{group}", pathParams: ["queue", "group"], queryParams: [], body: null, idempotencyKey: true, streams: false },
@@ -12710,13 +13014,18 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-nats-get": { method: "GET", path: "/v1/mq/nats", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "mq-next": { method: "POST", path: "/v1/mq/queues/{queue}/next", pathParams: ["queue"], queryParams: ["group", "wait", "ack_wait", "member"], body: "json", idempotencyKey: true, streams: false },
   "mq-peek": { method: "GET", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "held", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-policy-delete": { method: "DELETE", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator", "if_revision"], body: null, idempotencyKey: true, streams: false },
+  "mq-policy-get": { method: "GET", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator"], body: null, idempotencyKey: false, streams: false },
+  "mq-policy-list": { method: "GET", path: "/v1/mq/policies", pathParams: [], queryParams: ["vhost"], body: null, idempotencyKey: false, streams: false },
+  "mq-policy-set": { method: "PUT", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-prepare": { method: "POST", path: "/v1/mq/topics/{topic}/prepared", pathParams: ["topic"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-prepared-list": { method: "GET", path: "/v1/mq/topics/{topic}/prepared", pathParams: ["topic"], queryParams: ["producer", "asked", "page_token", "wait"], body: null, idempotencyKey: false, streams: true },
   "mq-publish": { method: "POST", path: "/v1/mq/topics/{topic}/messages", pathParams: ["topic"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-purge": { method: "POST", path: "/v1/mq/queues/{queue}/purge", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-queue-configure": { method: "PUT", path: "/v1/mq/queues/{queue}/settings", pathParams: ["queue"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-queue-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}", pathParams: ["queue"], queryParams: ["if_revision"], body: null, idempotencyKey: true, streams: false },
   "mq-queue-get": { method: "GET", path: "/v1/mq/queues/{queue}", pathParams: ["queue"], queryParams: ["stale", "activity", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "mq-queue-list": { method: "GET", path: "/v1/mq/queues", pathParams: [], queryParams: ["limit", "page_token", "prefix", "stale", "activity", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-queue-list": { method: "GET", path: "/v1/mq/queues", pathParams: [], queryParams: ["limit", "page_token", "prefix", "stale", "activity", "vhost", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-queue-set": { method: "PUT", path: "/v1/mq/queues/{queue}", pathParams: ["queue"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-rates-get": { method: "GET", path: "/v1/mq/queues/{queue}/rates", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: false, streams: false },
   "mq-redrive": { method: "POST", path: "/v1/mq/queues/{queue}/dead/redrive", pathParams: ["queue"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -12731,11 +13040,15 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-take": { method: "POST", path: "/v1/mq/queues/{queue}/take", pathParams: ["queue"], queryParams: ["wait"], body: "json", idempotencyKey: true, streams: false },
   "mq-topic-delete": { method: "DELETE", path: "/v1/mq/topics/{topic}", pathParams: ["topic"], queryParams: ["if_revision"], body: null, idempotencyKey: true, streams: false },
   "mq-topic-get": { method: "GET", path: "/v1/mq/topics/{topic}", pathParams: ["topic"], queryParams: ["stale", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "mq-topic-list": { method: "GET", path: "/v1/mq/topics", pathParams: [], queryParams: ["limit", "page_token", "prefix", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-topic-list": { method: "GET", path: "/v1/mq/topics", pathParams: [], queryParams: ["limit", "page_token", "prefix", "stale", "vhost", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-topic-set": { method: "PUT", path: "/v1/mq/topics/{topic}", pathParams: ["topic"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-unbind": { method: "DELETE", path: "/v1/mq/bindings", pathParams: [], queryParams: ["topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"], body: null, idempotencyKey: true, streams: false },
+  "mq-vhost-delete": { method: "DELETE", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: ["if_revision"], body: null, idempotencyKey: true, streams: false },
+  "mq-vhost-get": { method: "GET", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: [], body: null, idempotencyKey: false, streams: false },
+  "mq-vhost-list": { method: "GET", path: "/v1/mq/vhosts", pathParams: [], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
+  "mq-vhost-set": { method: "PUT", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "mq-webhook-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: true, streams: false },
-  "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue"], body: null, idempotencyKey: false, streams: false },
+  "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue", "vhost"], body: null, idempotencyKey: false, streams: false },
   "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "naming-client-deregister": { method: "DELETE", path: "/v1/naming/clients/{client}", pathParams: ["client"], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "naming-deregister": { method: "DELETE", path: "/v1/naming/services/{service}/instances/{id}", pathParams: ["service", "id"], queryParams: ["area"], body: null, idempotencyKey: true, streams: false },
@@ -12954,10 +13267,11 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "auth-group-list": {  },
   "auth-group-set": { "group": "", "new": "", "add": "", "description": "", "if_roles": "", "members": "", "remove": "", "roles": "" },
   "Fence": { "batch": "", "position": "", "system": "", "token": "" },
+  "ImportedGrant": { "patterns": "", "user": "", "vhost": "" },
   "ImportedRange": { "end": "", "key": "", "type": "" },
-  "ImportedRole": { "name": "", "ranges": "ImportedRange", "rules": "" },
+  "ImportedRole": { "grant": "ImportedGrant", "name": "", "ranges": "ImportedRange", "rules": "" },
   "ImportedToken": { "expires": "", "hash": "", "id": "" },
-  "ImportedUser": { "description": "", "hash": "", "name": "", "networks": "", "roles": "", "token": "ImportedToken" },
+  "ImportedUser": { "confined": "", "description": "", "hash": "", "name": "", "networks": "", "roles": "", "tags": "", "token": "ImportedToken" },
   "auth-import": { "delete_roles": "", "delete_users": "", "fence": "Fence", "origin": "", "roles": "ImportedRole", "users": "ImportedUser" },
   "auth-import-digests": { "origin": "" },
   "auth-key-create": { "service": "", "ttl": "" },
@@ -13059,20 +13373,22 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-ask": { "queue": "", "data": "", "group": "", "headers": "", "key": "", "text": "", "timeout": "" },
   "AMQPBinding": { "arguments": "", "type": "" },
   "mq-bind": { "actor": "", "amqp": "AMQPBinding", "destination": "", "headers": "", "id": "", "key": "", "match": "", "queue": "", "revision": "", "topic": "", "updated": "" },
-  "mq-binding-list": { "topic": "", "queue": "", "stale": "", "consistency": "" },
+  "mq-binding-list": { "topic": "", "queue": "", "stale": "", "vhost": "", "consistency": "" },
   "mq-call": { "topic": "", "answers": "", "data": "", "headers": "", "key": "", "text": "", "timeout": "" },
   "mq-cancel": { "topic": "", "id": "" },
   "mq-consumer-list": { "queue": "", "node": "" },
   "mq-dead-delete": { "queue": "", "group": "", "ids": "" },
   "mq-dead-list": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "stale": "", "consistency": "" },
-  "mq-delayed-list": { "limit": "", "page_token": "", "topic": "", "stale": "", "consistency": "" },
+  "mq-definitions-export": { "vhost": "" },
+  "mq-definitions-import": { "file": "", "vhost": "" },
+  "mq-delayed-list": { "limit": "", "page_token": "", "topic": "", "stale": "", "vhost": "", "consistency": "" },
   "NewMessage": { "data": "", "headers": "", "id": "", "key": "", "priority": "", "reply_to": "", "text": "", "ttl": "" },
   "mq-enqueue": { "queue": "", "messages": "NewMessage" },
   "mq-finish": { "topic": "", "outcome": "", "ids": "" },
   "mq-group-delete": { "queue": "", "group": "" },
   "mq-group-set": { "queue": "", "group": "", "new": "", "paused": "" },
   "Definition": { "arguments": "", "auto_delete": "", "destination": "", "durable": "", "internal": "", "key": "", "kind": "", "name": "", "policy": "", "to_exchange": "", "type": "" },
-  "mq-import-compare": { "definitions": "Definition" },
+  "mq-import-compare": { "definitions": "Definition", "usage": "" },
   "mq-import-definitions": { "definitions": "Definition", "fence": "Fence", "remove": "" },
   "AMQPMessage": { "body": "", "exchange": "", "key": "", "properties": "" },
   "mq-import-messages": { "fence": "Fence", "messages": "AMQPMessage", "queue": "" },
@@ -13091,13 +13407,18 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-nats-get": { "node": "" },
   "mq-next": { "queue": "", "group": "", "wait": "", "ack_wait": "", "member": "" },
   "mq-peek": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "held": "", "stale": "", "consistency": "" },
+  "mq-policy-delete": { "vhost": "", "name": "", "operator": "", "if_revision": "" },
+  "mq-policy-get": { "vhost": "", "name": "", "operator": "" },
+  "mq-policy-list": { "vhost": "" },
+  "mq-policy-set": { "vhost": "", "name": "", "operator": "", "if_revision": "", "apply_to": "", "definition": "", "pattern": "", "priority": "" },
   "mq-prepare": { "topic": "", "at": "", "delay": "", "messages": "NewMessage", "producer": "" },
   "mq-prepared-list": { "topic": "", "producer": "", "asked": "", "page_token": "", "wait": "" },
   "mq-publish": { "topic": "", "at": "", "delay": "", "messages": "NewMessage", "producer": "" },
   "mq-purge": { "queue": "", "group": "" },
+  "mq-queue-configure": { "queue": "", "if_revision": "", "settings": "" },
   "mq-queue-delete": { "queue": "", "if_revision": "" },
   "mq-queue-get": { "queue": "", "stale": "", "activity": "", "consistency": "" },
-  "mq-queue-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "activity": "", "consistency": "" },
+  "mq-queue-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "activity": "", "vhost": "", "consistency": "" },
   "mq-queue-set": { "queue": "", "if_revision": "", "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "ttl": "", "when_full": "" },
   "mq-rates-get": { "queue": "", "group": "" },
   "mq-redrive": { "queue": "", "group": "", "ids": "", "message": "NewMessage", "rate": "" },
@@ -13105,7 +13426,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-restore-binding": { "arguments": "", "key": "", "queue": "", "topic": "" },
   "BackupMessage": { "message": "", "record": "" },
   "mq-restore-messages": { "created": "", "dropped": "", "dry_run": "", "group": "", "list": "", "messages": "BackupMessage", "offset": "", "queue": "", "source": "" },
-  "AMQPDeclaration": { "arguments": "", "auto_delete": "", "durable": "", "imported": "", "policy": "" },
+  "AMQPDeclaration": { "arguments": "", "auto_delete": "", "durable": "", "imported": "", "policy": "", "settings": "" },
   "mq-restore-queue": { "ack_wait": "", "amqp": "AMQPDeclaration", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "queue": "", "ttl": "", "when_full": "" },
   "mq-seek": { "queue": "", "group": "", "id": "", "time": "", "topic": "" },
   "mq-send": { "topic": "", "key": "", "id": "", "priority": "", "ttl": "", "reply_to": "", "producer": "", "delay": "", "at": "", "body": "" },
@@ -13114,11 +13435,15 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-take": { "queue": "", "wait": "", "ack_wait": "", "group": "", "max": "", "member": "" },
   "mq-topic-delete": { "topic": "", "if_revision": "" },
   "mq-topic-get": { "topic": "", "stale": "", "consistency": "" },
-  "mq-topic-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "consistency": "" },
+  "mq-topic-list": { "limit": "", "page_token": "", "prefix": "", "stale": "", "vhost": "", "consistency": "" },
   "mq-topic-set": { "topic": "", "if_revision": "", "alternate": "", "dedupe_window": "", "description": "", "keep_age": "", "keep_bytes": "", "keep_messages": "", "kind": "", "level": "", "max_message_bytes": "", "order_by": "", "producers": "" },
   "mq-unbind": { "topic": "", "queue": "", "key": "", "match": "", "revision": "", "updated": "", "actor": "", "id": "", "destination": "" },
+  "mq-vhost-delete": { "vhost": "", "if_revision": "" },
+  "mq-vhost-get": { "vhost": "" },
+  "mq-vhost-list": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
+  "mq-vhost-set": { "vhost": "", "default_queue_type": "", "description": "", "if_revision": "", "tags": "" },
   "mq-webhook-delete": { "queue": "", "group": "" },
-  "mq-webhook-list": { "queue": "" },
+  "mq-webhook-list": { "queue": "", "vhost": "" },
   "mq-webhook-set": { "queue": "", "new": "", "if_revision": "", "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
   "naming-client-deregister": { "client": "" },
   "naming-deregister": { "service": "", "area": "", "id": "" },

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/internal/table/streamtable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/migration/migrationtable"
 	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -210,5 +211,8 @@ func virtualHostSamples() []formats.Command {
 		{Kind: amqptable.KindDefinitionsLoaded, Payload: record.Encode(&amqptable.DefinitionsLoaded{Node: "n1", Digest: []byte{1, 2}})},
 		{Kind: amqptable.KindDeleteVirtualHost, Payload: record.Encode(&topology.Named{Name: "a/b"})},
 		timers,
+		{Kind: amqptable.KindImportDefinitions, Payload: record.Encode(&amqptable.ImportDefinitions{ // goes on after importSamples
+			Fence: migrationtable.Fence{System: amqptable.ImportSystem, Token: 69, Batch: 4}, Queues: []amqptable.QueueImport{{Name: "unclaimed"}},
+		})},
 	}
 }

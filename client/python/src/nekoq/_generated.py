@@ -97,6 +97,8 @@ class AMQPDeclaration(TypedDict):
     """Whether it was migrated from RabbitMQ."""
     policy: NotRequired[str]
     """Field table of the arguments from RabbitMQ's policies, in base64."""
+    settings: NotRequired[str]
+    """Field table of the arguments that were set later, in base64."""
 
 
 class AMQPListener(TypedDict):
@@ -134,10 +136,18 @@ class AMQPQueue(TypedDict):
     """Maximum size of the bodies of the ready messages, in bytes."""
     message_ttl: NotRequired[str]
     """Time after which a ready message expires."""
+    operator_policy_name: NotRequired[str]
+    """Name of the operator policy that applies to it."""
     overflow: NotRequired[str]
     """Behaviour at these two limits: drop-head, reject-publish or reject-publish-dlx."""
     policy: NotRequired[Any]
-    """An object with the arguments that came from the policies of a migrated RabbitMQ. They override the declared ones."""
+    """An object with the arguments that policies add or change. They override the declared ones and the settings."""
+    policy_definition: NotRequired[Any]
+    """The merged definitions of these two."""
+    policy_name: NotRequired[str]
+    """Name of the policy that applies to it."""
+    settings: NotRequired[Any]
+    """An object with the keys of a policy that were set on this queue. They override the declared arguments."""
 
 
 class AccessKey(TypedDict):
@@ -1223,6 +1233,8 @@ class Compacted(TypedDict):
 class CompareDefinitionsRequest(TypedDict):
     definitions: NotRequired[list[Definition]]
     """Definitions to compare."""
+    usage: NotRequired[bool]
+    """Also find out which of the stored objects are in use."""
 
 
 class Compared(TypedDict):
@@ -1553,12 +1565,32 @@ class Definition(TypedDict):
 
 
 class DefinitionStatus(TypedDict):
+    consumers: NotRequired[int]
+    """Number of a queue's AMQP consumers."""
+    free_bytes: NotRequired[int]
+    """Size of the bodies that a queue's limits still allow, in bytes."""
+    free_messages: NotRequired[int]
+    """Number of messages that a queue's limits still allow."""
+    in_use: NotRequired[bool]
+    """Whether a client has declared or used the object, or messages depend on it. Only with usage."""
     reason: NotRequired[str]
     """Why the definition conflicts or is unsupported."""
     room: NotRequired[int]
     """Number of messages to import next into a queue, up to 256. That many of any size fit, except that a single one may be too large."""
     state: Literal["missing", "equal", "outdated", "conflicting", "unsupported"]
     """An outdated object has the same declaration, but not the same policy."""
+
+
+class DefinitionsFile(TypedDict):
+    definitions: Any
+    """Content of the file."""
+
+
+class DefinitionsImported(TypedDict):
+    changed: int
+    """Number of objects that were created or updated."""
+    warnings: NotRequired[list[str]]
+    """What was left out or has another effect than in RabbitMQ."""
 
 
 class DeleteAnswer(TypedDict):
@@ -1846,14 +1878,18 @@ class EnableRequest(TypedDict):
 
 
 class Exchange(TypedDict):
+    arguments: NotRequired[Any]
+    """An object with the arguments as declared."""
     auto_delete: NotRequired[bool]
     """Whether it is deleted with its last binding."""
     durable: NotRequired[bool]
     """Whether it was declared durable. Every exchange is replicated and survives restarts."""
     internal: NotRequired[bool]
     """Whether it receives messages only from other exchanges."""
+    policy_name: NotRequired[str]
+    """Name of the policy that applies to it."""
     type: str
-    """Exchange type: direct, fanout, topic or headers."""
+    """Exchange type: direct, fanout, topic, headers or x-delayed-message."""
 
 
 class ExplainRequest(TypedDict):
@@ -2451,13 +2487,20 @@ class ImportAccountsRequest(TypedDict):
     """Users and service accounts to create or replace."""
 
 
+class ImportDefinitionsFileRequest(TypedDict):
+    file: str
+    """Content of the file, in base64."""
+    vhost: NotRequired[str]
+    """Import only into this virtual host, whichever one the file names."""
+
+
 class ImportDefinitionsRequest(TypedDict):
     definitions: list[Definition]
     """Definitions to import or remove."""
     fence: Fence
     """The migration and the number of this batch."""
     remove: NotRequired[bool]
-    """Delete the objects, except queues with messages or consumers and exchanges with bindings."""
+    """Delete the objects, except those in use and exchanges with bindings."""
 
 
 class ImportMessagesRequest(TypedDict):
@@ -2508,6 +2551,15 @@ class ImportStatus(TypedDict):
     """Source revision at which the copy is complete, or 0."""
 
 
+class ImportedGrant(TypedDict):
+    patterns: str
+    """The permissions and topic permissions, as JSON."""
+    user: str
+    """User name."""
+    vhost: str
+    """Name of the virtual host."""
+
+
 class ImportedKey(TypedDict):
     create_revision: NotRequired[int]
     """Revision that created the key."""
@@ -2549,6 +2601,8 @@ class ImportedRange(TypedDict):
 
 
 class ImportedRole(TypedDict):
+    grant: NotRequired[ImportedGrant]
+    """Set if the role holds a RabbitMQ user's permissions in one virtual host."""
     name: str
     """Role name."""
     ranges: NotRequired[list[ImportedRange]]
@@ -2567,6 +2621,8 @@ class ImportedToken(TypedDict):
 
 
 class ImportedUser(TypedDict):
+    confined: NotRequired[bool]
+    """Whether the user needs a rule to open the virtual host /."""
     description: NotRequired[str]
     """Description of the user."""
     hash: NotRequired[str]
@@ -2577,6 +2633,8 @@ class ImportedUser(TypedDict):
     """Networks from which the user may connect. Default: all."""
     roles: NotRequired[list[str]]
     """The user's roles, sorted."""
+    tags: NotRequired[list[str]]
+    """RabbitMQ's tags, which add their built-in roles."""
     token: NotRequired[ImportedToken]
     """An API token that clients send as its bare secret."""
 
@@ -3857,6 +3915,7 @@ MqGroup = TypedDict("MqGroup", {  # noqa: RUF100, UP013
     "delivered": "int",
     "dropped": "NotRequired[int]",
     "expired": "NotRequired[int]",
+    "forwarded": "NotRequired[int]",
     "held": "int",
     "name": "str",
     "oldest": "NotRequired[str]",
@@ -3923,6 +3982,17 @@ class MqMessage(TypedDict):
     """Deduplication ID set by the producer."""
 
 
+class MqPolicySetBody(TypedDict):
+    apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
+    """Kind of objects. Default: all."""
+    definition: Any
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    pattern: str
+    """Regular expression, which may match any part of a name."""
+    priority: NotRequired[int]
+    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+
+
 class MqPrepareBody(TypedDict):
     at: NotRequired[str]
     """Deliver the messages at this time."""
@@ -3948,6 +4018,11 @@ class MqPublishBody(TypedDict):
 class MqPurgeBody(TypedDict):
     group: NotRequired[str]
     """Consumer group. Omit it for the queue's default group."""
+
+
+class MqQueueConfigureBody(TypedDict):
+    settings: Any
+    """An object with the keys of a policy. An empty one removes all settings."""
 
 
 class MqQueueSetBody(TypedDict):
@@ -4044,6 +4119,17 @@ class MqTopicSetBody(TypedDict):
     """Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."""
     producers: NotRequired[list[str]]
     """Producer groups allowed to publish. Empty allows all."""
+
+
+class MqVhostSetBody(TypedDict):
+    default_queue_type: NotRequired[Literal["classic", "quorum"]]
+    """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
+    description: NotRequired[str]
+    """Description for people."""
+    if_revision: NotRequired[int]
+    """Update the virtual host only if it is at this revision."""
+    tags: NotRequired[list[str]]
+    """Labels for people."""
 
 
 class MqWebhookSetBody(TypedDict):
@@ -4790,6 +4876,36 @@ class Point(TypedDict):
     """99th percentile of the duration."""
     time: str
     """Start of the step."""
+
+
+class Policy(TypedDict):
+    actor: NotRequired[str]
+    """Author of the last change, as listener:principal."""
+    apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
+    """Kind of objects. Default: all."""
+    definition: Any
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    name: str
+    """Name of the policy."""
+    operator: NotRequired[bool]
+    """Whether it is an operator policy, which caps the limits of queues and of other policies."""
+    pattern: str
+    """Regular expression, which may match any part of a name."""
+    priority: NotRequired[int]
+    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+    revision: NotRequired[int]
+    """Store revision of the last change."""
+    updated: NotRequired[str]
+    """Time of the last change."""
+    vhost: NotRequired[str]
+    """Virtual host of the policy. Default: /."""
+
+
+class PolicyList(TypedDict):
+    applying: NotRequired[bool]
+    """Whether the last change has yet to reach some queues or exchanges."""
+    policies: list[Policy]
+    """Policies and then operator policies, each sorted by name."""
 
 
 class Polled(TypedDict):
@@ -6940,6 +7056,34 @@ class VersionList(TypedDict):
     """Versions, newest first. The last 20 are retained."""
 
 
+class VirtualHost(TypedDict):
+    actor: NotRequired[str]
+    """Author of the last change, as listener:principal."""
+    default_queue_type: NotRequired[Literal["classic", "quorum"]]
+    """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
+    deleting: NotRequired[bool]
+    """Whether it is being deleted."""
+    description: NotRequired[str]
+    """Description for people."""
+    name: str
+    """Name of the virtual host."""
+    revision: NotRequired[int]
+    """Store revision of the last change."""
+    tags: NotRequired[list[str]]
+    """Labels for people."""
+    updated: NotRequired[str]
+    """Time of the last change."""
+
+
+class VirtualHostList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
+    next_page_token: NotRequired[str]
+    """Token for the next page. Absent on the last page."""
+    vhosts: list[VirtualHost]
+    """Virtual hosts, sorted by name."""
+
+
 class WarehouseCreateRequest(TypedDict):
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
@@ -9073,6 +9217,8 @@ class MqBindingListInput(TypedDict):
     """Filter by queue."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
+    vhost: NotRequired[str]
+    """Virtual host to list. Default: /, or that of the filter."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -9157,6 +9303,26 @@ class MqDeadListInput(TypedDict):
 MqDeadListOutput: TypeAlias = MessageList
 
 
+class MqDefinitionsExportInput(TypedDict):
+    """Export a definitions.json of RabbitMQ."""
+    vhost: NotRequired[str]
+    """Export only the objects and policies of this virtual host."""
+
+
+MqDefinitionsExportOutput: TypeAlias = DefinitionsFile
+
+
+class MqDefinitionsImportInput(TypedDict):
+    """Import a definitions.json of RabbitMQ."""
+    file: str
+    """Content of the file, in base64."""
+    vhost: NotRequired[str]
+    """Import only into this virtual host, whichever one the file names."""
+
+
+MqDefinitionsImportOutput: TypeAlias = DefinitionsImported
+
+
 class MqDelayedListInput(TypedDict):
     """List delayed messages."""
     limit: NotRequired[int]
@@ -9167,6 +9333,8 @@ class MqDelayedListInput(TypedDict):
     """Filter by topic."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
+    vhost: NotRequired[str]
+    """Virtual host to list. Default: /, or that of the filter."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -9228,6 +9396,8 @@ class MqImportCompareInput(TypedDict):
     """Compare RabbitMQ definitions with the stored ones."""
     definitions: NotRequired[list[Definition]]
     """Definitions to compare."""
+    usage: NotRequired[bool]
+    """Also find out which of the stored objects are in use."""
 
 
 MqImportCompareOutput: TypeAlias = MqComparison
@@ -9240,7 +9410,7 @@ class MqImportDefinitionsInput(TypedDict):
     fence: Fence
     """The migration and the number of this batch."""
     remove: NotRequired[bool]
-    """Delete the objects, except queues with messages or consumers and exchanges with bindings."""
+    """Delete the objects, except those in use and exchanges with bindings."""
 
 
 MqImportDefinitionsOutput: TypeAlias = None
@@ -9438,6 +9608,66 @@ class MqPeekInput(TypedDict):
 MqPeekOutput: TypeAlias = MessageList
 
 
+class MqPolicyDeleteInput(TypedDict):
+    """Delete a policy."""
+    vhost: NotRequired[str]
+    """Virtual host of the policy. Default: /."""
+    name: str
+    """Name of the policy."""
+    operator: NotRequired[bool]
+    """Whether it is an operator policy, which caps the limits of queues and of other policies."""
+    if_revision: NotRequired[int]
+    """Delete the policy only if it is at this revision."""
+
+
+MqPolicyDeleteOutput: TypeAlias = MqDeleted
+
+
+class MqPolicyGetInput(TypedDict):
+    """Get a policy."""
+    vhost: NotRequired[str]
+    """Virtual host of the policy. Default: /."""
+    name: str
+    """Name of the policy."""
+    operator: NotRequired[bool]
+    """Whether it is an operator policy, which caps the limits of queues and of other policies."""
+
+
+MqPolicyGetOutput: TypeAlias = Policy
+
+
+class MqPolicyListInput(TypedDict):
+    """List policies and operator policies."""
+    vhost: NotRequired[str]
+    """Virtual host to list. Default: /."""
+
+
+MqPolicyListOutput: TypeAlias = PolicyList
+
+
+class MqPolicySetInput(TypedDict):
+    """Create or replace a policy."""
+    vhost: NotRequired[str]
+    """Virtual host of the policy. Default: /."""
+    name: str
+    """Name of the policy."""
+    operator: NotRequired[bool]
+    """Whether it is an operator policy, which caps the limits of queues and of other policies."""
+    if_revision: NotRequired[int]
+    """Replace the policy only if it is at this revision. 0 requires that it does not exist."""
+    apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
+    """Kind of objects. Default: all."""
+    definition: Any
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    pattern: str
+    """Regular expression, which may match any part of a name."""
+    priority: NotRequired[int]
+    """Only the matching policy with the highest priority applies. The first name wins a tie."""
+
+
+MqPolicySetOutput: TypeAlias = Policy
+
+
 class MqPrepareInput(TypedDict):
     """Prepare messages."""
     topic: str
@@ -9500,6 +9730,19 @@ class MqPurgeInput(TypedDict):
 MqPurgeOutput: TypeAlias = Moved
 
 
+class MqQueueConfigureInput(TypedDict):
+    """Set the keys of a policy on one queue."""
+    queue: str
+    """Name of the queue."""
+    if_revision: NotRequired[int]
+    """Update the queue only if it is at this revision."""
+    settings: Any
+    """An object with the keys of a policy. An empty one removes all settings."""
+
+
+MqQueueConfigureOutput: TypeAlias = Queue
+
+
 class MqQueueDeleteInput(TypedDict):
     """Delete a queue."""
     queue: str
@@ -9538,6 +9781,8 @@ class MqQueueListInput(TypedDict):
     """Allow a stale read from this node's local state."""
     activity: NotRequired[bool]
     """Include the number of consumers and the message rates of each consumer group. This asks every node, and waits up to 2 seconds for them."""
+    vhost: NotRequired[str]
+    """Virtual host to list. Default: /."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -9826,6 +10071,8 @@ class MqTopicListInput(TypedDict):
     """Return only names with this prefix."""
     stale: NotRequired[bool]
     """Allow a stale read from this node's local state."""
+    vhost: NotRequired[str]
+    """Virtual host to list. Default: /."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
     """Read consistency. consistency=stale is equivalent to stale=true."""
 
@@ -9891,6 +10138,58 @@ class MqUnbindInput(TypedDict):
 MqUnbindOutput: TypeAlias = MqDeleted
 
 
+class MqVhostDeleteInput(TypedDict):
+    """Delete a virtual host."""
+    vhost: str
+    """Name of the virtual host."""
+    if_revision: NotRequired[int]
+    """Delete the virtual host only if it is at this revision."""
+
+
+MqVhostDeleteOutput: TypeAlias = MqDeleted
+
+
+class MqVhostGetInput(TypedDict):
+    """Get a virtual host."""
+    vhost: str
+    """Name of the virtual host."""
+
+
+MqVhostGetOutput: TypeAlias = VirtualHost
+
+
+class MqVhostListInput(TypedDict):
+    """List virtual hosts."""
+    limit: NotRequired[int]
+    """Maximum number of items to return. Defaults to http.default_page_size; maximum http.max_page_size."""
+    page_token: NotRequired[str]
+    """The next_page_token from the previous page of the same query."""
+    stale: NotRequired[bool]
+    """Allow a stale read from this node's local state."""
+    consistency: NotRequired[Literal["linearizable", "stale"]]
+    """Read consistency. consistency=stale is equivalent to stale=true."""
+
+
+MqVhostListOutput: TypeAlias = VirtualHostList
+
+
+class MqVhostSetInput(TypedDict):
+    """Create or update a virtual host."""
+    vhost: str
+    """Name of the virtual host."""
+    default_queue_type: NotRequired[Literal["classic", "quorum"]]
+    """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
+    description: NotRequired[str]
+    """Description for people."""
+    if_revision: NotRequired[int]
+    """Update the virtual host only if it is at this revision."""
+    tags: NotRequired[list[str]]
+    """Labels for people."""
+
+
+MqVhostSetOutput: TypeAlias = VirtualHost
+
+
 class MqWebhookDeleteInput(TypedDict):
     """Delete a webhook."""
     queue: str
@@ -9906,6 +10205,8 @@ class MqWebhookListInput(TypedDict):
     """List webhooks."""
     queue: NotRequired[str]
     """Filter by queue."""
+    vhost: NotRequired[str]
+    """Virtual host to list. Default: /, or that of the filter."""
 
 
 MqWebhookListOutput: TypeAlias = WebhookList
@@ -12348,13 +12649,15 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-amqp-get": OperationInfo("GET", "/v1/mq/amqp", (), ("node",), None, False, False),
     "mq-ask": OperationInfo("POST", "/v1/mq/queues/{queue}/ask", ("queue",), (), "json", True, False),
     "mq-bind": OperationInfo("POST", "/v1/mq/bindings", (), (), "json", True, False),
-    "mq-binding-list": OperationInfo("GET", "/v1/mq/bindings", (), ("topic", "queue", "stale", "consistency"), None, False, False),
+    "mq-binding-list": OperationInfo("GET", "/v1/mq/bindings", (), ("topic", "queue", "stale", "vhost", "consistency"), None, False, False),
     "mq-call": OperationInfo("POST", "/v1/mq/topics/{topic}/call", ("topic",), (), "json", True, False),
     "mq-cancel": OperationInfo("DELETE", "/v1/mq/topics/{topic}/delayed/{id}", ("topic", "id"), (), None, True, False),
     "mq-consumer-list": OperationInfo("GET", "/v1/mq/queues/{queue}/consumers", ("queue",), ("node",), None, False, False),
     "mq-dead-delete": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/delete", ("queue",), (), "json", True, False),
     "mq-dead-list": OperationInfo("GET", "/v1/mq/queues/{queue}/dead", ("queue",), ("limit", "page_token", "group", "q", "stale", "consistency"), None, False, False),
-    "mq-delayed-list": OperationInfo("GET", "/v1/mq/delayed", (), ("limit", "page_token", "topic", "stale", "consistency"), None, False, False),
+    "mq-definitions-export": OperationInfo("GET", "/v1/mq/definitions", (), ("vhost",), None, False, False),
+    "mq-definitions-import": OperationInfo("POST", "/v1/mq/definitions", (), (), "json", True, False),
+    "mq-delayed-list": OperationInfo("GET", "/v1/mq/delayed", (), ("limit", "page_token", "topic", "stale", "vhost", "consistency"), None, False, False),
     "mq-enqueue": OperationInfo("POST", "/v1/mq/queues/{queue}/messages", ("queue",), (), "json", True, False),
     "mq-finish": OperationInfo("POST", "/v1/mq/topics/{topic}/prepared/{outcome}", ("topic", "outcome"), (), "json", True, False),
     "mq-group-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/groups/{group}", ("queue", "group"), (), None, True, False),
@@ -12377,13 +12680,18 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-nats-get": OperationInfo("GET", "/v1/mq/nats", (), ("node",), None, False, False),
     "mq-next": OperationInfo("POST", "/v1/mq/queues/{queue}/next", ("queue",), ("group", "wait", "ack_wait", "member"), "json", True, False),
     "mq-peek": OperationInfo("GET", "/v1/mq/queues/{queue}/messages", ("queue",), ("limit", "page_token", "group", "q", "held", "stale", "consistency"), None, False, False),
+    "mq-policy-delete": OperationInfo("DELETE", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator", "if_revision"), None, True, False),
+    "mq-policy-get": OperationInfo("GET", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator"), None, False, False),
+    "mq-policy-list": OperationInfo("GET", "/v1/mq/policies", (), ("vhost",), None, False, False),
+    "mq-policy-set": OperationInfo("PUT", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator", "if_revision"), "json", True, False),
     "mq-prepare": OperationInfo("POST", "/v1/mq/topics/{topic}/prepared", ("topic",), (), "json", True, False),
     "mq-prepared-list": OperationInfo("GET", "/v1/mq/topics/{topic}/prepared", ("topic",), ("producer", "asked", "page_token", "wait"), None, False, True),
     "mq-publish": OperationInfo("POST", "/v1/mq/topics/{topic}/messages", ("topic",), (), "json", True, False),
     "mq-purge": OperationInfo("POST", "/v1/mq/queues/{queue}/purge", ("queue",), (), "json", True, False),
+    "mq-queue-configure": OperationInfo("PUT", "/v1/mq/queues/{queue}/settings", ("queue",), ("if_revision",), "json", True, False),
     "mq-queue-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}", ("queue",), ("if_revision",), None, True, False),
     "mq-queue-get": OperationInfo("GET", "/v1/mq/queues/{queue}", ("queue",), ("stale", "activity", "consistency"), None, False, False),
-    "mq-queue-list": OperationInfo("GET", "/v1/mq/queues", (), ("limit", "page_token", "prefix", "stale", "activity", "consistency"), None, False, False),
+    "mq-queue-list": OperationInfo("GET", "/v1/mq/queues", (), ("limit", "page_token", "prefix", "stale", "activity", "vhost", "consistency"), None, False, False),
     "mq-queue-set": OperationInfo("PUT", "/v1/mq/queues/{queue}", ("queue",), ("if_revision",), "json", True, False),
     "mq-rates-get": OperationInfo("GET", "/v1/mq/queues/{queue}/rates", ("queue",), ("group",), None, False, False),
     "mq-redrive": OperationInfo("POST", "/v1/mq/queues/{queue}/dead/redrive", ("queue",), (), "json", True, False),
@@ -12398,11 +12706,15 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-take": OperationInfo("POST", "/v1/mq/queues/{queue}/take", ("queue",), ("wait",), "json", True, False),
     "mq-topic-delete": OperationInfo("DELETE", "/v1/mq/topics/{topic}", ("topic",), ("if_revision",), None, True, False),
     "mq-topic-get": OperationInfo("GET", "/v1/mq/topics/{topic}", ("topic",), ("stale", "consistency"), None, False, False),
-    "mq-topic-list": OperationInfo("GET", "/v1/mq/topics", (), ("limit", "page_token", "prefix", "stale", "consistency"), None, False, False),
+    "mq-topic-list": OperationInfo("GET", "/v1/mq/topics", (), ("limit", "page_token", "prefix", "stale", "vhost", "consistency"), None, False, False),
     "mq-topic-set": OperationInfo("PUT", "/v1/mq/topics/{topic}", ("topic",), ("if_revision",), "json", True, False),
     "mq-unbind": OperationInfo("DELETE", "/v1/mq/bindings", (), ("topic", "queue", "key", "match", "revision", "updated", "actor", "id", "destination"), None, True, False),
+    "mq-vhost-delete": OperationInfo("DELETE", "/v1/mq/vhosts/{vhost}", ("vhost",), ("if_revision",), None, True, False),
+    "mq-vhost-get": OperationInfo("GET", "/v1/mq/vhosts/{vhost}", ("vhost",), (), None, False, False),
+    "mq-vhost-list": OperationInfo("GET", "/v1/mq/vhosts", (), ("limit", "page_token", "stale", "consistency"), None, False, False),
+    "mq-vhost-set": OperationInfo("PUT", "/v1/mq/vhosts/{vhost}", ("vhost",), (), "json", True, False),
     "mq-webhook-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/webhook", ("queue",), ("group",), None, True, False),
-    "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue",), None, False, False),
+    "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue", "vhost"), None, False, False),
     "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), ("new", "if_revision"), "json", True, False),
     "naming-client-deregister": OperationInfo("DELETE", "/v1/naming/clients/{client}", ("client",), (), None, True, False),
     "naming-deregister": OperationInfo("DELETE", "/v1/naming/services/{service}/instances/{id}", ("service", "id"), ("area",), None, True, False),

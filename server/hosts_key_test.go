@@ -28,8 +28,8 @@ var hostKeyOperations = []string{
 	// Its apps lend it these.
 	"naming.query", "naming.query_many", "naming.watch", "naming.history", "traces.export",
 
-	// These find only the caller's own clients, tokens and invitations.
-	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "auth.token_revoke", "hosts.invite_list",
+	// These find only the caller's own clients, tokens, invitations and virtual hosts.
+	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "auth.token_revoke", "hosts.invite_list", "mq.vhost_list",
 
 	// Any caller may use these.
 	"system.ping", "hosts.agent_endpoints", "hosts.agent_enrol",

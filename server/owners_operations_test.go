@@ -58,7 +58,7 @@ var withoutScenario = map[string]string{
 		mq: publish send enqueue prepare import_messages restore_messages`,
 
 	"it routes messages within the cluster, where each reader is authorised; a blocked route would lose the messages of others": `
-		mq: policy_set policy_delete queue_configure
+		mq: policy_set policy_delete queue_configure vhost_set vhost_delete definitions_import
 		mq: topic_set queue_set bind import_definitions jetstream_import restore_queue restore_binding`,
 
 	"a health check reads nothing from the cluster, and a blocked one would misroute the clients of others": `

@@ -1,4 +1,4 @@
-package management_test
+package amqp_test
 
 import (
 	"io"

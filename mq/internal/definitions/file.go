@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/textfile"
 	"nekoq/mq/api"
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
-	confapi "nekoq/warehouse/config/api"
 )
 
 // ParseCost is the memory that parsing and planning take for each byte of a file.
@@ -141,7 +141,7 @@ func Parse(text []byte) (*File, error) {
 	if len(text) > api.MaxDefinitionsFile {
 		return nil, errs.New(errs.TooLarge, "the definitions exceed the limit of %d bytes; split the file by virtual host", api.MaxDefinitionsFile)
 	}
-	text, err := confapi.PlainText(text)
+	text, err := textfile.ToUTF8(text)
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "the definitions are not text: %v", err)
 	}
@@ -150,7 +150,7 @@ func Parse(text []byte) (*File, error) {
 	}
 	if err := json.Unmarshal(text, &struct{}{}); err != nil {
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			return nil, errs.New(errs.InvalidArgument, "%s: invalid JSON: %v", confapi.PlaceOf(text, int(max(syntax.Offset-1, 0))), err)
+			return nil, errs.New(errs.InvalidArgument, "%s: invalid JSON: %v", textfile.PlaceOf(text, int(max(syntax.Offset-1, 0))), err)
 		}
 		return nil, errNoDefinitions
 	}
@@ -200,7 +200,7 @@ func next[T any](list *[]T) func() any {
 
 func (p *parser) parseList(field string, newItem func() any) error {
 	invalid := func(length int, problem string) error {
-		return errs.New(errs.InvalidArgument, "%s: %s: %s", confapi.PlaceOf(p.text, int(p.InputOffset())-length), field, problem)
+		return errs.New(errs.InvalidArgument, "%s: %s: %s", textfile.PlaceOf(p.text, int(p.InputOffset())-length), field, problem)
 	}
 	if start, _ := p.Token(); start == nil {
 		return nil

@@ -22,7 +22,8 @@ func (l *Loaded) fitLargeMessages() {
 	raiseDefault(l, "mq.max_publish_bytes", &l.MQ.MaxPublishBytes, l.MQ.MaxMessageBytes)
 	raiseDefault(l, "native.max_frame_bytes", &l.Native.Limits.MaxFrameBytes, wire.LargeFrameBytes)
 
-	if raft := &l.Cluster.Raft; l.Mode == ModeCluster { // each timeout must be at most the one before
+	raft := &l.Cluster.Raft
+	if l.Mode == ModeCluster { // each timeout must be at most the one before
 		raiseDefault(l, "cluster.election_timeout", &raft.ElectionTimeout, largeMessageTimeout)
 		raiseDefault(l, "cluster.heartbeat_timeout", &raft.HeartbeatTimeout, min(largeMessageTimeout, raft.ElectionTimeout))
 		raiseDefault(l, "cluster.leader_lease_timeout", &raft.LeaderLease, min(largeMessageTimeout, raft.HeartbeatTimeout))

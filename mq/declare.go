@@ -98,7 +98,8 @@ func definitionsOf(topo *topology.Topology, host string) (all []api.Definition) 
 		if e == nil {
 			continue
 		}
-		if bindings = append(bindings, topo.Bindings(name)...); !topo.IsBuiltin(name) {
+		bindings = append(bindings, topo.Bindings(name)...)
+		if !topo.IsBuiltin(name) {
 			all = append(all, api.Definition{
 				Kind: api.ExchangeDefinition, Name: name, Type: e.DeclaredType(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal,
 				Arguments: tableJSON(e.DeclaredArguments()),

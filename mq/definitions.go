@@ -56,7 +56,8 @@ func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefi
 	}
 
 	im := &definitionsImport{Service: s, plan: plan}
-	if err = im.apply(replica.Continued(ctx)); im.changed > 0 {
+	err = im.apply(replica.Continued(ctx))
+	if im.changed > 0 {
 		err = replica.Partial(err, "%d objects were imported (import the file again)", im.changed)
 	}
 	return &api.DefinitionsImported{Changed: im.changed, Warnings: plan.Warnings}, err
@@ -169,7 +170,8 @@ func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefi
 		return nil, err
 	}
 	var accounts *rabbitmq.Definitions
-	if err = topo.CheckVirtualHost(req.VirtualHost); req.VirtualHost == "" {
+	err = topo.CheckVirtualHost(req.VirtualHost)
+	if req.VirtualHost == "" {
 		accounts, err = s.accounts.List(ctx)
 	}
 	if err != nil {

@@ -121,5 +121,6 @@ func (s *Service) definitionsNotices(context.Context) []console.Notice {
 	return []console.Notice{{
 		Code: "definitions_failed", Severity: console.Warn, Subject: "node " + s.replica.NodeID(), Source: api.ImportDefinitionsFile.Needs(nil)[0].Resource,
 		Text: "The node cannot import mq.definitions_file: " + e.Message, Remedy: "If the file is wrong, correct it and restart the node",
+		Link: "/portal/messages/vhosts",
 	}}
 }

@@ -65,7 +65,8 @@ func (n *node) nextPolicyStep(topo *topology.Topology, host string) *amqptable.A
 		return false
 	}
 
-	if from := max(scan.From, prefix); scan.InQueues {
+	from := max(scan.From, prefix)
+	if scan.InQueues {
 		topo.AscendQueues(from, func(name string, _ topology.Queue) bool { return visit(name, addOutdatedQueue) })
 	} else {
 		step.To.Started = scan.Started

@@ -1,6 +1,7 @@
 package amqp_test
 
 import (
+	"encoding/json"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -30,7 +31,7 @@ func TestUpdateKeepsTheDeclaration(t *testing.T) {
 		require.Equal(t, queue, newQueue)
 
 		topic := call(b, &api.GetTopic, &api.GetTopicRequest{Topic: "a.x"})
-		require.Equal(t, &api.Exchange{Type: "direct", Durable: true, Internal: true}, topic.Exchange)
+		require.Equal(t, &api.Exchange{Type: "direct", Durable: true, Internal: true, Arguments: new(json.RawMessage(`{"alternate-exchange":"missing"}`))}, topic.Exchange)
 		topic.Description = "edited"
 		newTopic := call(b, &api.SetTopic, &api.SetTopicRequest{Topic: "a.x", TopicSpec: topic.TopicSpec, IfRevision: &topic.Revision})
 		topic.Changed = newTopic.Changed

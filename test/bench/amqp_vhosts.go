@@ -37,7 +37,8 @@ func (s *settings) measureVirtualHosts(ctx context.Context) error {
 				return err
 			}
 			m, err := w.measure(ctx, unobserved)
-			if w.close(); err != nil {
+			w.close()
+			if err != nil {
 				return fmt.Errorf("%s: %w", row.name(), err)
 			}
 			runs[run%2] = append(runs[run%2], m)

@@ -75,7 +75,8 @@ func (l *rabbitLedger) produce() {
 }
 
 func (l *rabbitLedger) startConsumer(a *rabbitApp, c rabbitChannel) {
-	if a.consumer = c; a.redeclares {
+	a.consumer = c
+	if a.redeclares {
 		a.declare(c)
 	}
 	deliveries := c.consume(a.name)

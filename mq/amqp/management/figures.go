@@ -71,7 +71,8 @@ func (f *figures) withLengths(o object) object {
 func (f *figures) messageStats() object {
 	stats := object{}
 	for name, c := range map[string]counter{"publish": f.published, "deliver_get": f.delivered, "ack": f.acked} {
-		if stats[name] = c.total; !f.ratesUnknown {
+		stats[name] = c.total
+		if !f.ratesUnknown {
 			stats[name+"_details"] = object{"rate": c.rate}
 		}
 	}

@@ -183,7 +183,10 @@ func (p *parser) parse() error {
 			if result = p.parseList(field, newItem); result != nil {
 				break
 			}
-		} else if _ = p.Decode(new(json.RawMessage)); !slices.Contains(aboutTheExport, field) {
+			continue
+		}
+		_ = p.Decode(new(json.RawMessage))
+		if !slices.Contains(aboutTheExport, field) {
 			f.warnings.Addf("ignored the unknown field %.100q", field)
 		}
 	}

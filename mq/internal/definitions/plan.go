@@ -38,10 +38,10 @@ func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
 		Hosts: map[string]*api.SetVirtualHostRequest{}, Policies: map[topology.PolicyID]*amqptable.SetPolicy{}, Warnings: slices.Clone(f.warnings),
 		topo: t, into: into, declared: map[[2]string]*api.Definition{},
 	}
-	hosts := f.VirtualHosts
+	var hosts []virtualHost
 	if into == "" {
-		p.Accounts = *f.Definitions
-	} else if hosts = nil; len(f.VirtualHosts)+len(f.Users)+len(f.Permissions)+len(f.TopicPermissions) > 0 {
+		hosts, p.Accounts = f.VirtualHosts, *f.Definitions
+	} else if len(f.VirtualHosts)+len(f.Users)+len(f.Permissions)+len(f.TopicPermissions) > 0 {
 		p.Warnings.Addf("an import into one virtual host leaves out the file's virtual hosts, users and permissions")
 	}
 

@@ -156,7 +156,8 @@ func (a *Accounts) withdraw(ctx context.Context, user, host string, edit func(*G
 			*g = before
 		}
 
-		switch edit(g); {
+		edit(g)
+		switch {
 		case g.Permission == before.Permission && len(g.Topics) == len(before.Topics):
 			return errs.New(errs.NotFound, "user %.200q has no such permission in the virtual host %q", user, host)
 		case g.Permission == nil && len(g.Topics) == 0:

@@ -99,7 +99,8 @@ var (
 // name from a source can turn into syntax.
 func (l *List) format(effect, kind string, s policy.Span) (string, bool) {
 	escaped := nameEscapes.Replace(s.From)
-	if host, name, _ := strings.Cut(s.From, "/"); kind == "vhost" {
+	host, name, _ := strings.Cut(s.From, "/")
+	if kind == "vhost" {
 		escaped = hostEscapes.Replace(host) + "/" + nameEscapes.Replace(name)
 	}
 	for _, text := range []string{s.String(), escaped, escaped + "*", s.From + ".." + s.To} {

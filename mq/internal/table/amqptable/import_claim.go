@@ -64,7 +64,7 @@ func ReadUsage(view *state.View) *Usage {
 	})
 	u.topo.AscendTopics("", func(name string, topic topology.Topic) bool {
 		if topic.Exchange != nil && u.holdsMessages(&topic) {
-			used = slices.AppendSeq(used, maps.Keys(u.topo.ReachableQueues([]string{name})))
+			used = append(used, u.reachedFrom(name)...)
 		}
 		return true
 	})
@@ -73,7 +73,8 @@ func ReadUsage(view *state.View) *Usage {
 		name := used[0]
 		queue, _ := u.topo.GetQueue(name)
 		visited := u.queues[name]
-		if u.queues[name] = true; visited || !queue.Forwards() {
+		u.queues[name] = true
+		if visited || !queue.Forwards() {
 			continue
 		}
 
@@ -82,7 +83,7 @@ func ReadUsage(view *state.View) *Usage {
 			used = append(used, vhost.Sibling(name, *queue.AMQP.DeadLetterKey))
 		case !exchanges[exchange]:
 			exchanges[exchange] = true
-			used = slices.AppendSeq(used, maps.Keys(u.topo.ReachableQueues([]string{exchange})))
+			used = append(used, u.reachedFrom(exchange)...)
 		}
 	}
 	return u
@@ -123,8 +124,12 @@ func isBusy(r state.Reader, t *topology.Topology, name string) bool {
 	return false
 }
 
+func (u *Usage) reachedFrom(exchange string) []string {
+	return slices.Sorted(maps.Keys(u.topo.ReachableQueues([]string{exchange})))
+}
+
 func (u *Usage) leadsToQueue(exchange string) bool {
-	for queue := range u.topo.ReachableQueues([]string{exchange}) {
+	for _, queue := range u.reachedFrom(exchange) {
 		if u.queues[queue] {
 			return true
 		}

@@ -186,7 +186,8 @@ func (t *transferOp) forward(f *forward) (size uint64, _ error) {
 		return entry.Bytes, nil
 	}
 
-	switch count := t.counts.get(t.tx, f.group); {
+	count := t.counts.get(t.tx, f.group)
+	switch {
 	case problem == "" && t.tx.AtLeastVersion(stored.ManagementVersion):
 		count.Forwarded++
 	case problem == "", problem == noRoute && !retries:

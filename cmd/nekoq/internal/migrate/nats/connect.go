@@ -122,7 +122,8 @@ func (s *source) connect(ctx context.Context, run *migrate.Run) (err error) {
 
 	var info struct{ Domain string }
 	err = c.call(ctx, "INFO", nil, &info)
-	if c.domain = info.Domain; err != nil || !c.isAtLeast(2, 10) {
+	c.domain = info.Domain
+	if err != nil || !c.isAtLeast(2, 10) {
 		return err
 	}
 

@@ -36,7 +36,8 @@ func (k *keepAlive) run(ctx context.Context, run *migrate.Run) {
 	for due := map[string]time.Time{}; sleep.For(ctx, renewalTick); {
 		next, failed := map[string]time.Time{}, map[string]bool{}
 		for _, q := range *k.queues.Load() {
-			if next[q.stored] = due[q.stored]; time.Now().Before(due[q.stored]) || failed[q.VHost] {
+			next[q.stored] = due[q.stored]
+			if time.Now().Before(due[q.stored]) || failed[q.VHost] {
 				continue
 			}
 			err := conns.open(ctx, k.broker, q.VHost)
@@ -44,7 +45,8 @@ func (k *keepAlive) run(ctx context.Context, run *migrate.Run) {
 				err = renew(conns[q.VHost], q)
 			}
 
-			if failed[q.VHost] = err != nil; err == nil {
+			failed[q.VHost] = err != nil
+			if err == nil {
 				next[q.stored] = time.Now().Add(time.Duration(min(q.expires()/3, maxRenewalInterval.Milliseconds())) * time.Millisecond)
 				continue
 			}

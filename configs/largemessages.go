@@ -3,6 +3,7 @@ package configs
 import (
 	"time"
 
+	"nekoq/mq"
 	"nekoq/services/wire"
 )
 
@@ -11,7 +12,7 @@ const largeMessageTimeout = 2 * time.Second
 
 // allowsLargeMessages reports whether messages may outgrow the client port's default frames.
 func (c *Config) allowsLargeMessages() bool {
-	return c.MQ.MaxMessageBytes > 8<<20 || c.MQ.MaxPublishBytes > 12<<20
+	return c.MQ.MaxMessageBytes > mq.LargeMessageBytes || c.MQ.MaxPublishBytes > 12<<20
 }
 
 // fitLargeMessages raises the settings that no layer has set, so that one setting allows large messages.

@@ -9,6 +9,9 @@ import (
 // maxSettingBytes has room for a body of 16 MiB, which is RabbitMQ's limit, and its headers.
 const maxSettingBytes = 17 << 20
 
+// LargeMessageBytes is the size above which messages need longer timeouts and larger frames.
+const LargeMessageBytes = 8 << 20
+
 // Config holds the settings of the [mq] section.
 type Config struct {
 	MaxMessageBytes int64         `koanf:"max_message_bytes" doc:"Maximum size of a message including its headers, in bytes, up to 17 MiB. A value above 8 MiB raises the defaults of mq.max_publish_bytes and native.max_frame_bytes."`

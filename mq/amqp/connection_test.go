@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/configs"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
@@ -241,6 +242,21 @@ func TestLostLeaseAndShutdownCloseConnections(t *testing.T) {
 		c.Isolate(stopped.Node) // the shutdown cannot delete the queue
 		stopped.Stop()
 		r.expectClose(frame.ConnectionForced, "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'")
+	})
+}
+
+func TestConnectionsOutlastAStallIfMessagesAreLarge(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startCluster(t, func(cfg *configs.Config) {
+			cfg.MQ.MaxMessageBytes, cfg.MQ.MaxPublishBytes, cfg.Native.Limits.MaxFrameBytes = 17<<20, 17<<20, 32<<20
+		})
+		b := brokerOn(t, c.Followers()[0])
+		conn := b.dial()
+		c.Isolate(b.Node)
+		time.Sleep(15 * time.Second)
+		require.False(t, conn.IsClosed())
+		time.Sleep(10 * time.Second)
+		require.True(t, conn.IsClosed())
 	})
 }
 

@@ -15,9 +15,9 @@ import (
 // exclusive queues and consumers. Many clients try to recover them only once.
 
 const (
-	failoverTimeout = 15 * time.Second // outlasts a lease and an election
-	failoverPoll    = 50 * time.Millisecond
-	overdueRenewal  = time.Second
+	failoverMargin = 10 * time.Second // beyond the TTL of a lease, for an election
+	failoverPoll   = 50 * time.Millisecond
+	overdueRenewal = time.Second
 )
 
 // retryAfterFailover repeats a method that conflicts with another connection, once that cannot be of a dead node.
@@ -39,8 +39,8 @@ func (c *connection) awaitLeases(first replica.Consistency, lag time.Duration) {
 		return deadlines // the method that follows reports a failure
 	}
 
-	waiting := read(first)
-	for start := time.Now(); len(waiting) > 0 && time.Since(start) < failoverTimeout && sleep.For(c.reading, failoverPoll); {
+	waiting, timeout := read(first), c.listener.sessions.TTL()+failoverMargin
+	for start := time.Now(); len(waiting) > 0 && time.Since(start) < timeout && sleep.For(c.reading, failoverPoll); {
 		current := read(replica.Stale)
 		maps.DeleteFunc(waiting, func(lease, before uint64) bool {
 			deadline, owns := current[lease]

@@ -103,7 +103,7 @@ func Start(d Deps, cfg Config) (*Listener, error) {
 	l := &Listener{deps: d, port: port, open: map[*connection]struct{}{}, metrics: newMetrics(d.Metrics)}
 	l.policy, _ = d.Auth.(auth.Policy)
 	l.ctx, l.stop = context.WithCancel(context.Background())
-	l.sessions = session.New(session.Deps{Replica: d.Replica, Logger: d.Logger, Standalone: d.Standalone})
+	l.sessions = session.New(session.Deps{Replica: d.Replica, Logger: d.Logger, Standalone: d.Standalone, LargeMessages: d.MaxMessageBytes > mq.LargeMessageBytes})
 	l.replies = replyto.NewRouter(d.Replica.NodeID(), d.Peers, d.Logger)
 	l.consuming.dispatchers = map[dispatcherKey]*dispatcher{}
 

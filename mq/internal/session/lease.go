@@ -24,6 +24,8 @@ const (
 	// amqpTTL outlasts an election. With the lease clock's margins and that election, the deliveries of a dead
 	// node still return within 10 s.
 	amqpTTL = 5 * time.Second
+	// largeMessageTTL replaces amqpTTL for Deps.LargeMessages. The renewals keep their pace.
+	largeMessageTTL = 20 * time.Second
 	// mqttTTL is longer, so that a short outage does not publish the wills of all clients.
 	mqttTTL = 30 * time.Second
 	// renewals is how often a lease is renewed within its TTL.
@@ -58,6 +60,16 @@ func (d *Deps) asNode(ctx context.Context) context.Context {
 func (d *Deps) protocol() string { return cmp.Or(d.Protocol, "amqp") }
 
 func (d *Deps) ttl() time.Duration {
+	if d.LargeMessages {
+		return largeMessageTTL
+	}
+	return d.usualTTL()
+}
+
+// TTL returns how long the lease outlives its node.
+func (m *Manager) TTL() time.Duration { return m.deps.ttl() }
+
+func (d *Deps) usualTTL() time.Duration {
 	if d.Protocol != "" {
 		return mqttTTL
 	}
@@ -137,7 +149,7 @@ func (l *lease) keep() {
 	})
 	defer fence.Stop()
 
-	for sleep.For(l.ctx, ttl/renewals) {
+	for sleep.For(l.ctx, l.usualTTL()/renewals) {
 		start := time.Now()
 		if l.renew() {
 			fence.Reset(ttl - time.Since(start))

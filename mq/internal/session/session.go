@@ -26,6 +26,8 @@ type Deps struct {
 	// Standalone says that no other node can expire the lease, so a stall need not end it.
 	Standalone bool
 	Protocol   string // "mqtt", or "" for AMQP
+	// LargeMessages says that a renewal may wait for seconds behind other commands.
+	LargeMessages bool
 }
 
 // Manager grants, renews and revokes the lease of a node. It is safe for concurrent use.

@@ -128,3 +128,28 @@ func rabbitPreflight(t *testing.T, h rabbitHost) {
 	source.publish("", "few", "the connection is still open")
 	require.Regexp(t, "few.*too full", n.migrate(0, h.args("--dry-run")...))
 }
+
+// No flag lets a cut-over delete a backlog, and --follow reports one that RabbitMQ deletes.
+func rabbitTemporary(t *testing.T, h rabbitHost) {
+	n, _ := rabbitTarget(t)
+	source, gate := h.channel(), newRabbitGate(h, false)
+	source.autoDeleteQueue("events")
+	_, err := source.QueueDeclare("private", false, false, true, false, nil)
+	require.NoError(t, err)
+	source.consume("events")
+
+	// The backlogs arise after the preflight.
+	cutOver := gate.startUntil(n, rabbitFreezing)
+	h.permit("guest", ".*", ".*")
+	source.publish("", "events", "a", "b")
+	source.publish("", "private", "c")
+	gate.resume()
+	require.Regexp(t, "(?s)events.*its 2 messages.*private.*its 1 messages", cutOver.waitExit(4))
+	require.Contains(t, n.migrate(4, h.cutOver()...), "has not frozen it")
+
+	follow := n.start(h.args("--follow")...)
+	follow.waitOutput("lag: 2 messages")
+	require.NoError(t, source.Close())
+	follow.waitOutput("up to 2 messages")
+	follow.waitOutput("lag: 0 messages, without")
+}

@@ -38,7 +38,7 @@ func TestRabbitMQ(t *testing.T) {
 			"definitions": rabbitDefinitions, "policies": rabbitPolicies, "changes": rabbitChanges, "rejections": rabbitRejections,
 			"messages": rabbitMessages, "follow": rabbitFollow, "oversized": rabbitOversized, "load": rabbitUnderLoad, "stall": rabbitStall,
 			"kill command": rabbitKillCommand, "delivery limit": rabbitDeliveryLimit, "claims": rabbitClaims, "expiry": rabbitExpiry,
-			"preflight": rabbitPreflight, "ledger": rabbitLedgerTest(false), "ledger with abort": rabbitLedgerTest(true),
+			"preflight": rabbitPreflight, "temporary": rabbitTemporary, "ledger": rabbitLedgerTest(false), "ledger with abort": rabbitLedgerTest(true),
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -48,6 +48,9 @@ func TestRabbitMQ(t *testing.T) {
 	})
 	t.Run("kill source", func(t *testing.T) { rabbitKillSource(t, newRabbitHost(t, broker, "kill source")) })
 	t.Run("kill leader", func(t *testing.T) { rabbitSecureWithLeaderKills(t, newRabbitHost(t, broker, "secure")) })
+	t.Run("accounts", func(t *testing.T) {
+		rabbitAccounts(t, newRabbitHost(t, broker, "first/1"), newRabbitHost(t, broker, "second"))
+	})
 }
 
 // rabbitHost is a virtual host in which guest may do everything.
@@ -103,7 +106,7 @@ func (h rabbitHost) ownArgs(flags ...string) []string {
 	return append([]string{"rabbitmq", h.url("http", h.Management)}, flags...)
 }
 
-// cutOver allows that the virtual hosts of other tests are left.
+// cutOver accepts what is left.
 func (h rabbitHost) cutOver() []string { return h.args("--cut-over", "--allow-partial") }
 
 func (h rabbitHost) channel() rabbitChannel {

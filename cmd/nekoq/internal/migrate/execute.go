@@ -41,7 +41,7 @@ func (r *Run) Execute(ctx context.Context, s Source) error {
 		return r.resumeOpen(ctx, s)
 	}
 
-	source, err := r.identify(ctx, s)
+	r.Source, err = r.identify(ctx, s)
 	switch {
 	case r.Mode == CutOver && r.phase() == api.Open && (err == nil || errs.Has(err, errs.Unavailable) && r.Address == r.Record.Address):
 		return r.resumeOpen(ctx, s)
@@ -52,7 +52,7 @@ func (r *Run) Execute(ctx context.Context, s Source) error {
 	case r.Mode == Verify:
 		return r.verify(ctx, s)
 	}
-	return r.copy(ctx, s, source)
+	return r.copy(ctx, s)
 }
 
 // identify connects to the source, and checks that it is the one of a migration in progress.
@@ -69,7 +69,7 @@ func (r *Run) identify(ctx context.Context, s Source) (string, error) {
 }
 
 // copy runs the modes that begin with an inspection. It writes nothing unless that succeeds.
-func (r *Run) copy(ctx context.Context, s Source, source string) error {
+func (r *Run) copy(ctx context.Context, s Source) error {
 	if err := r.checkPhase(); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (r *Run) copy(ctx context.Context, s Source, source string) error {
 		return err
 	}
 
-	if err := r.Begin(ctx, source); err != nil {
+	if err := r.Begin(ctx, r.Source); err != nil {
 		return err
 	}
 	if err := r.checkPhase(); err != nil { // another process may have changed it

@@ -55,6 +55,8 @@ type Run struct {
 	ShowReport func()
 
 	Report *Report
+	// Source is the identity of the source, also before the migration has begun.
+	Source string
 	// Record is nil until the migration from this source has begun.
 	Record *api.Migration
 	// Pause is how long neither side took writes, after a cut-over.
@@ -197,6 +199,7 @@ func (r *Run) Begin(ctx context.Context, source string) error {
 	if err != nil {
 		return err
 	}
+	r.Source = source
 	return r.use(ctx, record)
 }
 

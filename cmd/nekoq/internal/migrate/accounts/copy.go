@@ -2,7 +2,6 @@ package accounts
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -25,7 +24,10 @@ func (s *Set) Sync(ctx context.Context, run *migrate.Run) error {
 	if err != nil {
 		return err
 	}
-	return send(ctx, run, want.changesTo(stored))
+	if err := send(ctx, run, stored.origin, want.changesTo(stored)); err != nil {
+		return err
+	}
+	return want.grant(ctx, run, stored)
 }
 
 // Verify reports each account that Sync would write.
@@ -46,6 +48,9 @@ func (s *Set) Verify(ctx context.Context, run *migrate.Run) error {
 	for _, u := range changes.Users {
 		differ("user", u.Name, stored.Users[u.Name], "its password, token, roles or settings differ")
 	}
+	for _, req := range want.missingGrants(stored) {
+		run.Report.Differ("user", req.User, "it lacks a role")
+	}
 	for _, r := range changes.Roles {
 		differ("role", r.Name, stored.Roles[r.Name], "its rules differ")
 	}
@@ -60,17 +65,20 @@ func (s *Set) Verify(ctx context.Context, run *migrate.Run) error {
 
 // Discard deletes the accounts that the migration has created.
 func Discard(ctx context.Context, run *migrate.Run) error {
-	stored, err := readDigests(ctx, run)
+	stored, err := readTarget(ctx, run)
 	if err != nil {
 		return err
 	}
-	return send(ctx, run, new(Set).changesTo(stored))
+	return send(ctx, run, stored.origin, new(Set).changesTo(stored))
 }
 
 // plan returns the accounts that NekoQ should have and those that it has, and fills the report.
-func (s *Set) plan(ctx context.Context, run *migrate.Run) (want *Set, stored *api.AccountDigests, err error) {
-	if stored, err = readDigests(ctx, run); err != nil {
+func (s *Set) plan(ctx context.Context, run *migrate.Run) (want *Set, stored *target, err error) {
+	if stored, err = readTarget(ctx, run); err != nil {
 		return nil, nil, err
+	}
+	for name := range s.earlier {
+		stored.shared[name] = isTaken(stored.Users, name)
 	}
 	want = s.beside(stored, run.System)
 
@@ -120,25 +128,13 @@ func (s *Set) report(r *migrate.Report) {
 	}
 }
 
-// origin returns the label of the migration's accounts. A later migration from the same system has another.
-func origin(run *migrate.Run) string {
-	if run.Record == nil {
-		return ""
-	}
-	return fmt.Sprintf("%s/%d", run.System, run.Record.Started.UnixNano())
-}
-
-func readDigests(ctx context.Context, run *migrate.Run) (*api.AccountDigests, error) {
-	return migrate.Call(ctx, run, &api.ListDigests, &api.AccountDigestsRequest{Origin: origin(run)})
-}
-
 // changesTo returns what makes the stored accounts equal the set, regardless of the limits of a batch.
-func (s *Set) changesTo(stored *api.AccountDigests) *api.ImportAccountsRequest {
+func (s *Set) changesTo(stored *target) *api.ImportAccountsRequest {
 	changes := &api.ImportAccountsRequest{}
 	users, roles := maps.Clone(stored.Users), maps.Clone(stored.Roles)
 
 	for _, u := range s.users {
-		if users[u.Name] != u.Digest(api.HashFingerprint(u.Hash)) {
+		if !stored.shared[u.Name] && users[u.Name] != u.Digest(api.HashFingerprint(u.Hash)) {
 			changes.Users = append(changes.Users, u)
 		}
 		delete(users, u.Name)
@@ -159,7 +155,7 @@ func importedNames(digests map[string]string) []string {
 }
 
 // send commits changes in batches. Deletions come first, to make room, and roles before their users.
-func send(ctx context.Context, run *migrate.Run, changes *api.ImportAccountsRequest) error {
+func send(ctx context.Context, run *migrate.Run, origin string, changes *api.ImportAccountsRequest) error {
 	var batches []api.ImportAccountsRequest
 	for names := range slices.Chunk(changes.DeleteUsers, api.MaxImportBatch) {
 		batches = append(batches, api.ImportAccountsRequest{DeleteUsers: names})
@@ -175,7 +171,7 @@ func send(ctx context.Context, run *migrate.Run, changes *api.ImportAccountsRequ
 	}
 
 	for i, batch := range batches {
-		batch.Origin = origin(run)
+		batch.Origin = origin
 		if _, err := migrate.Commit(ctx, run, &api.Import, &batch, &batch.Fence); err != nil {
 			return err
 		}

@@ -17,6 +17,8 @@ import (
 type RabbitMQ struct {
 	// Hosts maps each virtual host that moves to its name in NekoQ.
 	Hosts map[string]string `json:"-"`
+	// Earlier is the result of EarlierUsers.
+	Earlier map[string]bool `json:"-"`
 	rabbitmq.Definitions
 }
 
@@ -29,7 +31,7 @@ const guest = "guest"
 // is guest, with the default password, counts as one without authentication.
 func FromRabbitMQ(broker RabbitMQ) *Set {
 	isDefault := len(broker.Users) == 1 && broker.Users[0].Name == guest && credentials.MatchesRabbitHash(broker.Users[0].Hash(), guest)
-	s := &Set{authenticated: !isDefault, ownRoles: true}
+	s := &Set{authenticated: !isDefault, ownRoles: true, earlier: broker.Earlier}
 
 	grants, stays := map[string][]*rabbitmq.Grant{}, map[string]bool{}
 	for _, g := range broker.Grants() {

@@ -32,6 +32,7 @@ type Set struct {
 	roles         []api.ImportedRole
 	// ownRoles means that each role was made for one user, and has no use without it.
 	ownRoles bool
+	earlier  map[string]bool // users that other migrations have copied from the same source
 
 	changed, left []migrate.Finding
 }
@@ -117,12 +118,14 @@ func totalLen(list []string) (n int) {
 
 // beside returns the accounts as they can be stored beside NekoQ's own: without the users whose names are
 // taken, and with new names for such roles.
-func (s *Set) beside(stored *api.AccountDigests, system string) *Set {
+func (s *Set) beside(stored *target, system string) *Set {
 	out := &Set{authenticated: s.authenticated, ownRoles: s.ownRoles, changed: slices.Clone(s.changed), left: slices.Clone(s.left)}
 
 	granted := map[string]bool{}
 	for _, u := range s.users {
-		if u.Name == accesstable.Root || isTaken(stored.Users, u.Name) {
+		if stored.shared[u.Name] {
+			subject{out, "user", u.Name}.Change("it has another virtual host in NekoQ, so it keeps its password and tags there, and only its permissions move")
+		} else if u.Name == accesstable.Root || isTaken(stored.Users, u.Name) {
 			subject{out, "user", u.Name}.Change("NekoQ keeps its own user of this name, with its password and roles, so the source's password does not move")
 			continue
 		}

@@ -85,7 +85,7 @@ func TestEtcdAccountsBeyondLimitsAreLeft(t *testing.T) {
 		users = append(users, &authpb.User{Name: []byte(name)})
 	}
 
-	s := FromEtcd(true, users, []*authpb.Role{wide, odd}).beside(&api.AccountDigests{}, "etcd")
+	s := FromEtcd(true, users, []*authpb.Role{wide, odd}).beside(&target{AccountDigests: &api.AccountDigests{}}, "etcd")
 	require.Equal(t, []api.ImportedUser{{Name: "ann", Roles: []string{"odd"}}}, s.users)
 	require.Equal(t, []api.ImportedRole{{Name: "odd", Ranges: []api.ImportedRange{{Key: []byte("a")}, {Key: []byte("b"), Type: 2}}}}, s.roles)
 
@@ -101,6 +101,6 @@ func TestRenamedRoleTakesNoOtherName(t *testing.T) {
 	s := FromEtcd(true, []*authpb.User{{Name: []byte("ann"), Roles: []string{"app"}}}, []*authpb.Role{{Name: []byte("app")}, {Name: []byte("etcd:app")}})
 	stored := &api.AccountDigests{Roles: map[string]string{"app": "", "etcd:etcd:app": ""}}
 	for range 2 {
-		require.Equal(t, []string{"etcd:etcd:etcd:app"}, s.beside(stored, "etcd").users[0].Roles)
+		require.Equal(t, []string{"etcd:etcd:etcd:app"}, s.beside(&target{AccountDigests: stored}, "etcd").users[0].Roles)
 	}
 }

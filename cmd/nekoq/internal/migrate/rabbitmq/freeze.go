@@ -64,6 +64,10 @@ func (s *source) Freeze(ctx context.Context, run *migrate.Run) error {
 	if !sleep.For(ctx, trackingDelay) {
 		return ctx.Err()
 	}
+	if err := s.checkNoTemporaryBacklog(ctx, run.Report); err != nil {
+		return err
+	}
+	s.mover.close() // the check may have connected
 	return s.closeConnections(ctx, run.Report, permissions)
 }
 

@@ -173,7 +173,7 @@ func (s scope) reportSurroundings(report *migrate.Report, all *export) {
 	}
 	for _, other := range all.VHosts {
 		if !s.includes(other.Name) && all.uses(other.Name) {
-			report.Leave("virtual host", other.Name, "only the one in the URL moves")
+			report.Change("virtual host", other.Name, "it stays in RabbitMQ, since only the one in the URL moves")
 		}
 	}
 
@@ -189,7 +189,7 @@ func reportQueue(report *migrate.Report, q *queue, majorVersion int) {
 		report.Change("message", "", "its TTL and its count of deliveries start again")
 	}
 	if isConsumed := q.Messages > q.Ready; q.AutoDelete && isConsumed && q.Ready > 0 {
-		report.Leave("backlog", q.stored, "RabbitMQ deletes this auto-delete queue when the cut-over closes its consumers; let them drain it first")
+		report.Change("backlog", q.stored, "it is lost if the consumers of this auto-delete queue move now; let them empty it first")
 	}
 	if q.AutoDelete {
 		report.Change("queue", q.stored, "RabbitMQ deletes it with its messages when its last consumer there leaves, or is closed by the cut-over; move its producers with that consumer")

@@ -54,8 +54,14 @@ func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*
 		return nil, err
 	}
 	sizes, err := s.backlogBytes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	obstacles, err := s.temporaryBacklogs(ctx)
+	if err != nil {
+		return nil, err
+	}
 
-	obstacles := map[string]string{}
 	for i, q := range queues {
 		target, backlog := c.Results[i], s.mover.remaining(q)
 		isFull := target.FreeMessages == 0 || len(s.mover.held[q.stored].waiting) > 0
@@ -68,7 +74,7 @@ func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*
 			obstacles[q.stored] = fmt.Sprintf("it is too full in NekoQ for the %d messages in RabbitMQ; consume or purge some, or raise its length limit", backlog)
 		}
 	}
-	return obstacles, err
+	return obstacles, nil
 }
 
 // reportDelayed names the exchanges in which messages wait. No client can read those.

@@ -34,6 +34,9 @@ type source struct {
 	merge     bool
 	takesOver bool      // another command may still be taking messages
 	synced    *snapshot // of the last pass
+
+	earlierUsers map[string]bool // nil until the first read
+	vanished     map[string]bool // auto-delete queues, by stored name
 }
 
 // New returns the source for an AMQP URL, or for the URL of the management API.
@@ -44,7 +47,7 @@ func New(o migrate.Options) (migrate.Source, error) {
 	}
 	b := newBroker(a)
 	return &source{
-		broker: b, merge: o.Merge, stop: func() {},
+		broker: b, merge: o.Merge, stop: func() {}, vanished: map[string]bool{},
 		mover: mover{broker: b, conns: connections{}, held: map[string]holding{}}, keepAlive: keepAlive{broker: b},
 	}, nil
 }
@@ -102,7 +105,7 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 	}
 
 	moved := s.mover.moved - before
-	run.Lag(max(int64(s.mover.remaining(queues...))-moved, 0), "messages")
+	run.Lag(max(int64(s.mover.remaining(queues...))-moved, 0), s.lagUnit())
 	if moved == 0 {
 		sleep.For(ctx, idlePause)
 	}
@@ -118,6 +121,9 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	}
 	if err := cmp.Or(p.check(), s.checkNoMerge(ctx, run, snap)); err != nil {
 		return nil, err
+	}
+	if run.Mode != migrate.CutOver {
+		s.reportVanished(run.Report, p)
 	}
 	if err := createHosts(ctx, run, snap); err != nil {
 		return nil, err

@@ -156,5 +156,5 @@ func TestWhatIsLeftIsNamedWithoutSecrets(t *testing.T) {
 		names = append(names, left.Kind+" "+left.Name)
 		require.NotContains(t, left.Reason, "secret")
 	}
-	require.Equal(t, []string{"virtual host other", "shovel out", "policy federated", "policy recursive"}, names)
+	require.Equal(t, []string{"shovel out", "policy federated", "policy recursive"}, names)
 }

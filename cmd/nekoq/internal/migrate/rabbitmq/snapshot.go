@@ -131,7 +131,9 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 		return nil, err
 	}
 
+	var hosts []string
 	for _, host := range all.VHosts {
+		hosts = append(hosts, host.Name)
 		if !s.includes(host.Name) {
 			continue
 		}
@@ -139,6 +141,12 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 			return nil, err
 		}
 	}
+	if s.earlierUsers == nil {
+		if s.earlierUsers, err = snap.accounts.EarlierUsers(ctx, run, hosts); err != nil {
+			return nil, err
+		}
+	}
+	snap.accounts.Earlier = s.earlierUsers
 	if predatesHosts(run) {
 		snap.policies = nil
 		run.Report.Change("policy", "", "an earlier release began this migration, so only the values of policies move, with each queue and exchange")

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	maxPatternSize = 10_000 // as measured by limits.RegexpSize
+	maxPatternSize = 10_000  // as measured by limits.RegexpSize
+	maxCachedSize  = 100_000 // of all cached patterns, which then take up to about 25 MiB
 	matchTimeout   = time.Second
 )
 
@@ -27,8 +28,7 @@ type Pattern func(name string) (bool, error)
 
 // Compile parses a policy's pattern. It matches in linear time, unless its syntax needs backtracking.
 func Compile(pattern string) (Pattern, error) {
-	plain := backreference.ReplaceAllString(lookaround.ReplaceAllString(pattern, "(?:"), `\z`)
-	switch size, err := limits.RegexpSize(plain); {
+	switch size, err := sizeOf(pattern); {
 	case err != nil:
 		return nil, err
 	case size > maxPatternSize:
@@ -46,11 +46,42 @@ func Compile(pattern string) (Pattern, error) {
 	return backtracking.MatchString, nil
 }
 
-// Lazy returns a pattern that is compiled when it is first used.
+func sizeOf(pattern string) (int, error) {
+	return limits.RegexpSize(backreference.ReplaceAllString(lookaround.ReplaceAllString(pattern, "(?:"), `\z`))
+}
+
+// compiled starts over when it is full. A short pattern can take megabytes, so policies do not keep theirs.
+var compiled = struct {
+	sync.Mutex
+	patterns map[string]Pattern
+	size     int
+}{patterns: map[string]Pattern{}}
+
+func compileCached(pattern string) (Pattern, error) {
+	compiled.Lock()
+	defer compiled.Unlock()
+	if matches := compiled.patterns[pattern]; matches != nil {
+		return matches, nil
+	}
+	matches, err := Compile(pattern)
+	if err != nil {
+		return nil, err
+	}
+
+	size, _ := sizeOf(pattern)
+	size += 8 + len(pattern)/128 // for the matcher and the key
+	if compiled.size += size; compiled.size > maxCachedSize {
+		clear(compiled.patterns)
+		compiled.size = size
+	}
+	compiled.patterns[pattern] = matches
+	return matches, nil
+}
+
+// Lazy returns a pattern that is compiled when it is used.
 func Lazy(pattern string) Pattern {
-	compile := sync.OnceValues(func() (Pattern, error) { return Compile(pattern) })
 	return func(name string) (bool, error) {
-		matches, err := compile()
+		matches, err := compileCached(pattern)
 		if err != nil {
 			return false, err
 		}

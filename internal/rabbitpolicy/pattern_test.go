@@ -1,6 +1,7 @@
 package rabbitpolicy
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -17,4 +18,13 @@ func TestPatterns(t *testing.T) {
 
 	_, err := Lazy(`(?=a)(a+)+$`)(name)
 	require.ErrorContains(t, err, "timeout")
+}
+
+func TestFewLargePatternsStayCompiled(t *testing.T) {
+	for i := range 30 {
+		matches, err := Lazy(fmt.Sprintf(`^\pL{400}%d$`, i))(strings.Repeat("a", 400) + "7")
+		require.NoError(t, err)
+		require.Equal(t, i == 7, matches)
+	}
+	require.Less(t, len(compiled.patterns), 15)
 }

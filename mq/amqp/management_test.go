@@ -101,6 +101,7 @@ func TestManagementStatuses(t *testing.T) {
 			{400, `GET queues?page=2`},
 			{400, `GET queues?page=1&page_size=501`},
 			{400, `GET queues?use_regex=true&name=(`},
+			{400, `GET queues?use_regex=true&name=()%7B2000000000%7D`},
 			{503, `GET health/checks/protocol-listener/stomp`},
 			{405, `POST overview`},
 			{404, `GET shovels`},

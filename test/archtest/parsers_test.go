@@ -27,7 +27,6 @@ var boundedBy = []struct{ library, pkg, bound string }{
 	{"github.com/pingcap/tidb/pkg/parser", "pipelines/internal/mysql/statement", "maxTokens"},
 	{"github.com/santhosh-tekuri/jsonschema", "warehouse/config/internal/schema", "the sandbox"},
 	{"text/template", "scheduling", "measureTemplate, and the budget of a run"},
-	{"github.com/dlclark/regexp2", "mq/amqp/management", "maxQueryBytes and matchTimeout"},
 	{"github.com/hashicorp/go-bexpr", "server/consul", "parseFilter"},
 	{"github.com/dlclark/regexp2", "internal/rabbitpolicy", "limits.RegexpSize and matchTimeout"},
 	{"github.com/hashicorp/hcl", "cmd/nekoq/internal/migrate/accounts", "decodePolicy"},

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/dlclark/regexp2"
-
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/services/errs"
 )
 
@@ -61,17 +61,16 @@ func (r *request) filter(all []entry) (items []entry, err error) {
 		return all, nil
 	}
 	if !r.flag("use_regex") {
-		text = regexp2.Escape(text)
+		text = regexp.QuoteMeta(text)
 	}
-	pattern, err := regexp2.Compile(text, regexp2.RE2|regexp2.IgnoreCase)
+	pattern, err := rabbitpolicy.Compile("(?i)" + text)
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "name: %v", err)
 	}
-	pattern.MatchTimeout = matchTimeout
 
 	start := time.Now()
 	for _, item := range all {
-		matches, err := pattern.MatchString(item.name)
+		matches, err := pattern(item.name)
 		if err != nil || time.Since(start) > matchTimeout {
 			return nil, errs.Invalid("name", text, "a simpler pattern, which is matched within "+matchTimeout.String())
 		}

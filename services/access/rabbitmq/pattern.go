@@ -10,11 +10,13 @@ import (
 	"nekoq/services/access/policy"
 	"nekoq/services/access/rulewriter"
 	"nekoq/services/errs"
+	"nekoq/services/limits"
 )
 
 // Limits of a permission's regular expression, and of its expansion.
 const (
 	maxPatternBytes = 16 << 10
+	maxPatternSize  = 1 << 19 // as measured by limits.RegexpSize
 	maxAlternatives = policy.MaxRules
 	maxClassSize    = 64
 	maxExpandBytes  = 16 << 20
@@ -45,6 +47,9 @@ func namesMatching(expression string) (n rulewriter.Names, exact bool) {
 	}
 	re, err := syntax.Parse(string(bytewise), patternSyntax)
 	if err != nil {
+		return nil, false
+	}
+	if size, err := limits.RegexpSize(expression); err != nil || size > maxPatternSize {
 		return nil, false
 	}
 

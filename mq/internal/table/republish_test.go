@@ -194,3 +194,30 @@ func TestUpgradeLiftsOnlyTheImplicitBacklogLimit(t *testing.T) {
 	require.Equal(t, slices.Repeat([]uint64{1 << 50}, 3), limits("0", "sized", "new"))
 	require.Equal(t, []uint64{5, 1 << 30}, limits("1", "q"))
 }
+
+func TestADelayedExchangeKeepsAnAtLeastOnceDeadLetterUntilAQueueTakesIt(t *testing.T) {
+	b := newTransferBroker(t)
+	b.declare("timer", delayedFanout())
+	b.queue("source", expiringAtLeastOnce("timer"))
+	b.transfer(delayedBodies("", "source", content.Int(5), "dead"), delayedBodies("timer", "", content.Int(5), "published"))
+	b.wait(1)
+	b.wait(1000)
+
+	b.change(amqptable.ChangeBinding{Topic: "timer", Queue: "r"})
+	b.wait(180_000)
+	b.expect("r", "dead")
+	require.Zero(t, b.Rows(queuetable.Delayed))
+}
+
+func TestARestoredDeadLetterIsRetriedAgain(t *testing.T) {
+	b := newTransferBroker(t)
+	b.queue("source", expiringAtLeastOnce("all"))
+	b.bindToAll("r")
+	letter := queuetable.DeadLetter{Reason: "expired; not forwarded: no exchange", Time: 1, Message: plainBodies("", "source", "a")[0]}
+	b.do(queuetable.KindRestore, &queuetable.Restore{
+		Queue: "source", List: queuetable.ListDead, Messages: []queuetable.PastMessage{{ID: stored.ID{Revision: 1}, DeadLetter: letter}},
+	})
+	b.wait(180_000)
+	b.expect("r", "a")
+	require.Zero(t, b.Rows(queuetable.Dead))
+}

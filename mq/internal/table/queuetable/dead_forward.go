@@ -24,6 +24,7 @@ const (
 
 const (
 	forwardTotalsKey = "all"
+	notForwarded     = "; not forwarded: " // in the Reason of a dead letter
 
 	maxForwards     = 1_000_000
 	MaxForwardBytes = 1 << 30
@@ -110,7 +111,7 @@ func IsForwarding(r state.Reader) bool {
 func putForward(tx *state.Tx, from target, count *Count, id stored.ID, letter *DeadLetter, entry *Entry, cause string) error {
 	totals := readForwardTotals(tx)
 	if totals.messages >= maxForwards || totals.bytes >= MaxForwardBytes {
-		letter.Reason += "; not forwarded: too many dead letters are waiting"
+		letter.Reason += notForwarded + "too many dead letters are waiting"
 		if retriesDead(tx, from.queue) {
 			letter.Cause = cause
 		}
@@ -196,7 +197,7 @@ func (t *transferOp) forward(f *forward) (size uint64, _ error) {
 		if retries {
 			f.letter.Cause, f.letter.Owed = f.cause, owed
 		}
-		f.letter.Reason += "; not forwarded: " + problem
+		f.letter.Reason += notForwarded + problem
 		err = putDead(t.tx, f.group, count, f.id, &f.letter, &entry)
 	}
 	return entry.Bytes, err
@@ -208,7 +209,7 @@ func (t *transferOp) publishDead(f *forward, original *stored.Message, retries b
 	if len(history.Data) > stored.MaxDerivedBytes {
 		return f.letter.Owed, "its x-death header is too large"
 	}
-	return t.republish(f.exchange, &routedMessage{message: message}, f.letter.Owed, retries)
+	return t.republish(f.exchange, &routedMessage{message: message, needsQueue: retries}, f.letter.Owed, retries)
 }
 
 // The reasons in the header x-death (https://www.rabbitmq.com/docs/dlx).

@@ -112,8 +112,9 @@ type DelayedMessage struct {
 	Listed   bool // DelayedFor records which of Groups still wait for the message
 	Relative bool // At results from a delay
 
-	Unrouted bool     // it waits in a delayed exchange, and has no Groups
-	Owed     []uint64 // see republish
+	Unrouted   bool     // it waits in a delayed exchange, and has no Groups
+	Owed       []uint64 // see republish
+	NeedsQueue bool     // see routedMessage
 }
 
 // DueAt returns when the message is delivered. A time that its producer chose does not follow the clock back.
@@ -143,6 +144,9 @@ func (d *DelayedMessage) Fields(c *record.Codec) {
 	if c.More(d.Unrouted) {
 		c.Bool(&d.Unrouted)
 		record.List(c, &d.Owed, (*record.Codec).Uint)
+	}
+	if c.More(d.NeedsQueue) {
+		c.Bool(&d.NeedsQueue)
 	}
 }
 

@@ -52,7 +52,7 @@ func (p *publishPlan) storeInExchanges(m *routedMessage) {
 		}
 		d := DelayedMessage{
 			At: max(at, p.due), Relative: at >= p.due || p.relative, Time: p.wall,
-			Topic: name, Number: p.topo.SharedTopic(name).Number, Message: m.bytes, Listed: true, Unrouted: true,
+			Topic: name, Number: p.topo.SharedTopic(name).Number, Message: m.bytes, Listed: true, Unrouted: true, NeedsQueue: m.needsQueue,
 		}
 		indexDelayed(p.tx, d.Number, p.counts.get(p.tx, d.Number), id)
 		p.tx.Put(Delayed, id.Append(nil), record.Encode(&d))
@@ -73,8 +73,8 @@ func (t *transferOp) routeDelayed(key []byte) error {
 	}
 	m.NegateDelay()
 
-	owed, problem := t.republish(d.Topic, &routedMessage{message: m, wasDelayed: true}, d.Owed, true /* retries */)
-	if problem == "" || problem == noRoute {
+	owed, problem := t.republish(d.Topic, &routedMessage{message: m, wasDelayed: true, needsQueue: d.NeedsQueue}, d.Owed, true /* retries */)
+	if problem == "" || problem == noRoute && !d.NeedsQueue {
 		t.tx.DeleteFound(Delayed, key)
 		d.release(t.tx, &t.counts, stored.ReadID(key))
 		return nil

@@ -146,6 +146,7 @@ type routedMessage struct {
 	rejectedBy []target // the full groups, if the others get the message anyway
 	delayedBy  []string // the delayed exchanges that route it later
 	wasDelayed bool     // a delayed exchange has accepted it earlier
+	needsQueue bool     // it is an at-least-once dead letter, which is kept until a queue takes it
 	narrowed   bool     // targets lacks groups that its bindings match
 }
 

@@ -77,7 +77,7 @@ func (t *transferOp) republish(exchange string, m *routedMessage, owed []uint64,
 
 	// An attempt that will be repeated in full must leave no trace in the topic.
 	taken := len(m.targets)+len(m.delayedBy)+len(m.rejectedBy) > len(full)
-	if retries && !taken && (full != nil || problem == noRoute && !m.wasDelayed) {
+	if retries && !taken && (full != nil || problem == noRoute && m.needsQueue) {
 		return owed, problem
 	}
 	t.add(plan, m)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 
 	"nekoq/internal/statetable"
 	"nekoq/internal/vhost"
@@ -268,9 +269,17 @@ func restoreLive(tx *state.Tx, to target, count *Count, past *PastMessage) (fits
 	return true
 }
 
-// restoreDead stores a dead letter if it fits. A retention that has ended starts again.
+// restoreDead stores a dead letter if it fits. A retention that has ended starts again, and so do retries.
 func restoreDead(tx *state.Tx, to target, count *Count, past *PastMessage) (fits bool) {
 	size, now := uint64(len(past.Message)), stored.WallOf(tx)
+	if reason, _, waits := strings.Cut(past.Reason, notForwarded); waits && retriesDead(tx, to.queue) {
+		past.Cause = causeOfDeath(reason, &Hold{})
+		past.scheduleRetry(tx, to.group, past.ID, now)
+		tx.Put(Dead, deadKey(to.group, past.ID), record.Encode(&past.DeadLetter))
+		count.Dead++
+		return true
+	}
+
 	if deadOverLimit(to.queue, &Count{CountV2: CountV2{DeadListed: count.DeadListed + 1, DeadBytes: count.DeadBytes + size}}) {
 		return false
 	}

@@ -225,6 +225,6 @@ func TestDelayedExchangeShowsAndCancelsItsMessages(t *testing.T) {
 		deliveries, err := ch.Consume("q", "", true, false, false, false, nil)
 		require.NoError(t, err)
 		d := <-deliveries
-		require.Equal(t, []any{"kept", amqp091.Table{"x-delay": int64(-5000)}}, []any{string(d.Body), d.Headers})
+		require.Equal(t, []any{"kept", amqp091.Table{"x-delay": int32(-5000)}}, []any{string(d.Body), d.Headers})
 	})
 }

@@ -60,7 +60,7 @@ func putExchange(r *request) (any, error) {
 		Durable, Internal boolean
 		AutoDelete        boolean `json:"auto_delete"`
 		Arguments         json.RawMessage
-	}{Type: "direct", Durable: true}
+	}{Type: "direct"}
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}

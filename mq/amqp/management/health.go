@@ -14,10 +14,12 @@ import (
 	"nekoq/services/errs"
 )
 
-// Like any request, a check fails first if the node takes no new work or cannot reach a quorum. Virtual hosts
+// Like any request, a check fails first if the node takes no new work or cannot reach a quorum. Some
 // need nothing else.
 var healthRoutes = []route{
 	check("health/checks/virtual-hosts", func(*request) error { return nil }),
+	check("health/checks/is-in-service", func(*request) error { return nil }),
+	check("health/checks/ready-to-serve-clients", func(r *request) error { return r.Service.AwaitDefinitions(r.ctx) }),
 	check("health/checks/alarms", func(r *request) error { return checkAlarms(r, "") }),
 	check("health/checks/local-alarms", func(r *request) error { return checkAlarms(r, r.Peers.Self()) }),
 	check("health/checks/node-is-quorum-critical", checkQuorum),

@@ -61,7 +61,7 @@ func putQueue(r *request) (any, error) {
 		Durable, Exclusive boolean
 		AutoDelete         boolean `json:"auto_delete"`
 		Arguments          json.RawMessage
-	}{Durable: true}
+	}{}
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}

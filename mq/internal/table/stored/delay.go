@@ -26,6 +26,9 @@ func (m *Message) Delay() uint64 {
 // headers or its Envelope.
 func (m *Message) NegateDelay() {
 	negated := content.Int(-int64(m.Delay()))
+	if m.Delay() <= math.MaxInt32 { // pika reads 64 bits as unsigned, and cannot send them again
+		negated = content.Value{Type: content.TypeInt32, Data: negated.Data[4:]}
+	}
 	if m.AMQP != nil {
 		p := m.Properties()
 		p[content.Headers] = p.Headers().Without(delayHeader).Append(delayHeader, negated)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 
+	"nekoq/internal/vhost"
 	mqapi "nekoq/mq/api"
 	"nekoq/pipelines/api"
 	"nekoq/services/auth"
+	"nekoq/services/errs"
 )
 
 // sourceDeliveries keeps the messages of a pipeline that fails for long out of the dead letters.
@@ -112,6 +114,9 @@ func (s *Service) planRelease(ctx context.Context, pipeline string, old, next *a
 	}
 
 	if next.Topic != "" {
+		if !vhost.Same(old.Topic, next.Topic) {
+			return nil, errs.Invalid("source.topic", next.Topic, "a topic in the virtual host of the pipeline's queue; for another, create a new pipeline")
+		}
 		if bound, err := s.isBound(ctx, &binding); !bound {
 			return nil, err
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+
+	"nekoq/internal/vhost"
 )
 
 // The values of Spec.Mode.
@@ -152,7 +154,7 @@ type Route struct {
 // SourceQueue returns the queue that a pipeline consumes, or "" for other sources.
 func SourceQueue(pipeline string, s *Source) string {
 	if s.Topic != "" {
-		return "pipeline-" + pipeline
+		return vhost.Sibling(s.Topic, "pipeline-"+pipeline)
 	}
 	return s.Queue
 }

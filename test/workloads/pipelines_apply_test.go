@@ -185,6 +185,10 @@ func TestTopicSourceOwnsItsQueue(t *testing.T) {
 		s.apply("p", `"source":{"topic":"a"},"sink":{"file":{"path":"out"}}`)
 		s.apply("p", fileCopy, `"reset":true`)
 		failWith(t, errs.NotFound, "pipeline-p", s.root, &mq.GetQueue, &mq.GetQueueRequest{Queue: "pipeline-p"})
+
+		succeed(t, s.root, &mq.SetVirtualHost, &mq.SetVirtualHostRequest{VirtualHost: "shop"})
+		s.apply("q", `"source":{"topic":"amq.vhost/shop/amq.topic"},"sink":{"topic":"a"}`)
+		require.Len(t, succeed(t, s.root, &mq.ListBindings, &mq.ListBindingsRequest{Queue: "amq.vhost/shop/pipeline-q"}).Bindings, 1)
 	})
 }
 

@@ -62,7 +62,7 @@ func TestManagementStatuses(t *testing.T) {
 			status  int
 			request string
 		}{
-			{201, `PUT queues/%2F/q {"arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}`},
+			{201, `PUT queues/%2F/q {"durable":true,"arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}`},
 			{204, `PUT queues/%2f/q/ {"durable":"true","arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}`},
 			{400, `PUT queues/%2F/q {}`},
 			{201, `POST bindings/%2F/e/amq.topic/q/q {"routing_key":"a.#"}`}, // before any connection has created it
@@ -118,7 +118,7 @@ func TestManagementListsAndMessages(t *testing.T) {
 		b := startBroker(t, managementOn(t))
 		b.wantHTTP(201, `PUT queues/%2F/dead`)
 		b.wantHTTP(201, `PUT queues/%2F/job.b`)
-		b.wantHTTP(201, `PUT queues/%2F/job.a {"arguments":{"x-queue-type":"quorum","x-delivery-limit":1,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`)
+		b.wantHTTP(201, `PUT queues/%2F/job.a {"durable":true,"arguments":{"x-queue-type":"quorum","x-delivery-limit":1,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`)
 		const properties = `{"headers":{"n":[1,"a"]},"priority":3,"timestamp":17,"type":"order"}`
 		for range 3 {
 			b.wantJSON(publishRequest("job.a", properties), "routed", "true")

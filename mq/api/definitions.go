@@ -51,4 +51,5 @@ type ExportDefinitionsFileRequest struct {
 // DefinitionsFile is an export.
 type DefinitionsFile struct {
 	Definitions json.RawMessage `json:"definitions" doc:"Content of the file."`
+	Omitted     int             `json:"omitted,omitempty" doc:"Number of topics, queues, bindings and queue settings that were not declared as in AMQP, and that the file cannot express."`
 }

@@ -1655,6 +1655,8 @@ export interface DefinitionStatus {
 export interface DefinitionsFile {
   /** Content of the file. */
   definitions: unknown;
+  /** Number of topics, queues, bindings and queue settings that were not declared as in AMQP, and that the file cannot express. */
+  omitted?: number;
 }
 
 export interface DefinitionsImported {

@@ -1584,6 +1584,8 @@ class DefinitionStatus(TypedDict):
 class DefinitionsFile(TypedDict):
     definitions: Any
     """Content of the file."""
+    omitted: NotRequired[int]
+    """Number of topics, queues, bindings and queue settings that were not declared as in AMQP, and that the file cannot express."""
 
 
 class DefinitionsImported(TypedDict):

@@ -27,6 +27,7 @@ func TestCommandsStayInTheirVirtualHost(t *testing.T) {
 	require.NotContains(t, s.mq("", "queues", "-o", "json"), "amq.vhost")
 	require.Equal(t, "staged\n", inHost("sub", "mail", "-n", "1", "--raw"))
 	require.Contains(t, s.run("", "mq", "mqtt", "status", "--vhost", "a/b").errOut, "leave the flag out")
+	require.Contains(t, s.run("", "mq", "definitions", "export", "--vhost", "a/b").errOut, "omits 3 definitions")
 
 	inHost("purge", "mail")
 	s.mq("", "vhosts", "delete", "a/b")

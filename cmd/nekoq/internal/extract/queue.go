@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/vhost"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/services/errs"
@@ -51,6 +52,11 @@ func (r *Run) definition(ctx context.Context, past *mq.PastQueue) error {
 	case past.AMQP != nil && past.AMQP.Exclusive:
 		return errs.New(errs.FailedPrecond, "queue %q was exclusive to an AMQP connection; create a queue of that name to get its messages", past.Name)
 	default:
+		if host := vhost.Of(past.Name); host != vhost.Default { // also in a dry run
+			if _, err := invoke(ctx, r, &api.GetVirtualHost, &api.GetVirtualHostRequest{VirtualHost: host}); errs.Has(err, errs.NotFound) {
+				return errs.New(errs.NotFound, "virtual host %q no longer exists; create it with nekoq mq vhosts create", host)
+			}
+		}
 		err = send(ctx, r, Create, &api.RestoreQueue, &past.Definition)
 	}
 	if now == nil && err != nil {

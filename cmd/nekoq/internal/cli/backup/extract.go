@@ -60,7 +60,7 @@ With -o json, each item and each summary is one line.`,
 	source.register(cmd)
 	at.register(cmd)
 	cmd.Flags().StringVar(&prefix, "keys", "", "bring back the keys with this `PREFIX`; Consul's keys of another area start with .consul/dc/AREA/")
-	cmd.Flags().StringVar(&queue, "queue", "", "bring back the queue with this `NAME`")
+	cmd.Flags().StringVar(&queue, "queue", "", "bring back the queue with this `NAME`, or amq.vhost/HOST/NAME")
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace newer keys, settings and webhooks, and refill consumer groups that have lost no message")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only list what would be written")
 	cmd.Flags().StringVar(&scratch, "scratch", "", "directory for temporary files, with room for the state")

@@ -56,6 +56,9 @@ func (a *app) exportDefinitions(ctx context.Context, c *client.Client, _ []strin
 	if err != nil {
 		return err
 	}
+	if file.Omitted > 0 {
+		a.Notef("the file omits %s from outside AMQP, such as those of nekoq mq; a backup has them", output.Count(file.Omitted, "definition"))
+	}
 	encoder := json.NewEncoder(a.Stdout)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(file.Definitions)

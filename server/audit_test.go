@@ -97,7 +97,10 @@ var audited = []struct {
 	{"mq.queue_configure", "PUT", "/v1/mq/queues/work/settings", `{"settings":{"max-length":9}}`, []string{"change queue work"}},
 	{"mq.policy_set", "PUT", "/v1/mq/policies/cap", `{"pattern":"w","definition":{"max-length":5}}`, []string{"create vhost / (policy cap)"}},
 	{"mq.policy_delete", "DELETE", "/v1/mq/policies/cap", "", []string{"delete vhost / (policy cap)"}},
-	{"mq.vhost_set", "PUT", "/v1/mq/vhosts/shop", `{}`, []string{"create vhost shop"}},
+	{"mq.vhost_set", "PUT", "/v1/mq/vhosts/shop", `{}`, []string{
+		"create vhost shop", "create topic amq.vhost/shop/amq.topic", "create topic amq.vhost/shop/amq.direct",
+		"create topic amq.vhost/shop/amq.fanout", "create topic amq.vhost/shop/amq.headers", "create topic amq.vhost/shop/amq.match",
+	}},
 	{"mq.definitions_import", "POST", "/v1/mq/definitions", `{"vhost":"shop","file":"eyJxdWV1ZXMiOlt7Im5hbWUiOiJxIn1dfQ=="}`, []string{"create queue amq.vhost/shop/q"}},
 	{"mq.vhost_delete", "DELETE", "/v1/mq/vhosts/shop", "", []string{"delete vhost shop"}},
 	{"mq.queue_delete", "DELETE", "/v1/mq/queues/work", "", []string{"delete queue work"}},

@@ -28,6 +28,9 @@ func sendError(err error) error {
 	if err == nil {
 		return nil
 	}
+	if errors.Is(err, nats.ErrMaxPayload) {
+		return errs.New(errs.TooLarge, "the message exceeds mq.max_message_bytes; send a smaller one").Wrap(err)
+	}
 	return errs.New(errs.Unavailable, "the NATS listener of this node did not accept the message: %v; try another node", err).Wrap(err)
 }
 

@@ -55,6 +55,10 @@ func lostFields(path string, before, after any, ignore []string) (lost []string)
 			if (before["name"] == "system:operator" || before["name"] == "system:reader") && name == "rules" {
 				continue
 			}
+			// Cluster version 4 lifts the cap that a declared queue got unasked.
+			if before["amqp"] != nil && name == "max_bytes" && fmt.Sprint(value) == "1073741824" && fmt.Sprint(after[name]) == "1125899906842624" {
+				continue
+			}
 			lost = append(lost, lostFields(strings.TrimPrefix(path+"."+name, "."), value, after[name], ignore)...)
 		}
 	case []any:

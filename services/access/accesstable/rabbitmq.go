@@ -76,6 +76,7 @@ func applyRabbitChange(tx *state.Tx, p RabbitChange) ([]byte, error) {
 	if err := p.applyDeletes(tx, m); err != nil {
 		return nil, err
 	}
+	tx.Note(state.Note{}) // a host without permissions needs no audit record
 	revision := raiseRevision(tx, m)
 	for i := range p.Users {
 		if err := p.Users[i].put(tx, revision); err != nil {

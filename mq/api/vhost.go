@@ -85,7 +85,7 @@ type VirtualHost struct {
 type SetVirtualHostRequest struct {
 	VirtualHost string `json:"vhost" maxBytes:"255" doc:"Name of the virtual host."`
 	VirtualHostSpec
-	IfRevision *uint64 `json:"if_revision,omitempty" doc:"Update the virtual host only if it is at this revision."`
+	IfRevision *uint64 `json:"if_revision,omitempty" in:"query" doc:"Update the virtual host only if it is at this revision."`
 }
 
 // Check validates the request.

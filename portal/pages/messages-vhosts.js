@@ -32,8 +32,8 @@ export const localName = (stored) => stored.replace(storedPrefix, '');
 export const HostCrumb = () => selectedHost() !== '/' && html` / <span class="mono">${selectedHost()}</span>`;
 
 export function HostSelector() {
-	/** @type {VirtualHost[]} */
-	const hosts = useGet('/v1/mq/vhosts?limit=1000', {of: 'messages'}).data?.vhosts ?? [];
+	const list = /** @type {{data?: {vhosts: VirtualHost[]}}} */ (useGet('/v1/mq/vhosts?limit=1000', {of: 'messages'}));
+	const hosts = list.data?.vhosts ?? [];
 	const names = [...new Set([...hosts.map((host) => host.name), selectedHost()])];
 	return names.length > 1 && html`<select class="mono" aria-label=${t`Virtual host`} value=${selectedHost()}
 		onChange=${(/** @type {InputEvent} */ e) => go(inHost(location.pathname, e.target.value))}>

@@ -99,7 +99,7 @@ type inflater struct {
 }
 
 func startInflating(t *testing.T) *inflater {
-	c := prepareCluster(t, 1, longRequests, "mq.max_message_bytes=17825792", "mq.max_publish_bytes=12582912", "warehouse.max_key_bytes=8192",
+	c := prepareCluster(t, 1, longRequests, "mq.max_message_bytes=17825792", "mq.max_publish_bytes=17825792", "warehouse.max_key_bytes=8192",
 		"warehouse.max_value_bytes=33554432", "warehouse.max_txn_ops=10000", "txn.max_steps=1000", "naming.max_metadata_bytes=1048576")
 	capped := filepath.Join(c.dir, "capped")
 	writeScript(t, capped, fmt.Sprintf("#!/bin/sh\nulimit -d %d\nexec %q \"$@\"\n", 1<<20, bin))

@@ -4258,8 +4258,6 @@ export interface MqVhostSetBody {
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
-  /** Update the virtual host only if it is at this revision. */
-  if_revision?: number;
   /** Labels for people. */
   tags?: string[];
 }
@@ -10262,12 +10260,12 @@ export type MqVhostListOutput = VirtualHostList;
 export interface MqVhostSetInput {
   /** Name of the virtual host. */
   vhost: string;
+  /** Update the virtual host only if it is at this revision. */
+  if_revision?: number;
   /** Type of the durable AMQP queues that are declared without x-queue-type. Default: classic. */
   default_queue_type?: "classic" | "quorum";
   /** Description for people. */
   description?: string;
-  /** Update the virtual host only if it is at this revision. */
-  if_revision?: number;
   /** Labels for people. */
   tags?: string[];
 }
@@ -13048,7 +13046,7 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-vhost-delete": { method: "DELETE", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: ["if_revision"], body: null, idempotencyKey: true, streams: false },
   "mq-vhost-get": { method: "GET", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "mq-vhost-list": { method: "GET", path: "/v1/mq/vhosts", pathParams: [], queryParams: ["limit", "page_token", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
-  "mq-vhost-set": { method: "PUT", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "mq-vhost-set": { method: "PUT", path: "/v1/mq/vhosts/{vhost}", pathParams: ["vhost"], queryParams: ["if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-webhook-delete": { method: "DELETE", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["group"], body: null, idempotencyKey: true, streams: false },
   "mq-webhook-list": { method: "GET", path: "/v1/mq/webhooks", pathParams: [], queryParams: ["queue", "vhost"], body: null, idempotencyKey: false, streams: false },
   "mq-webhook-set": { method: "PUT", path: "/v1/mq/queues/{queue}/webhook", pathParams: ["queue"], queryParams: ["new", "if_revision"], body: "json", idempotencyKey: true, streams: false },
@@ -13443,7 +13441,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-vhost-delete": { "vhost": "", "if_revision": "" },
   "mq-vhost-get": { "vhost": "" },
   "mq-vhost-list": { "limit": "", "page_token": "", "stale": "", "consistency": "" },
-  "mq-vhost-set": { "vhost": "", "default_queue_type": "", "description": "", "if_revision": "", "tags": "" },
+  "mq-vhost-set": { "vhost": "", "if_revision": "", "default_queue_type": "", "description": "", "tags": "" },
   "mq-webhook-delete": { "queue": "", "group": "" },
   "mq-webhook-list": { "queue": "", "vhost": "" },
   "mq-webhook-set": { "queue": "", "new": "", "if_revision": "", "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },

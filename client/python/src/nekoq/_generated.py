@@ -4128,8 +4128,6 @@ class MqVhostSetBody(TypedDict):
     """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
     description: NotRequired[str]
     """Description for people."""
-    if_revision: NotRequired[int]
-    """Update the virtual host only if it is at this revision."""
     tags: NotRequired[list[str]]
     """Labels for people."""
 
@@ -10179,12 +10177,12 @@ class MqVhostSetInput(TypedDict):
     """Create or update a virtual host."""
     vhost: str
     """Name of the virtual host."""
+    if_revision: NotRequired[int]
+    """Update the virtual host only if it is at this revision."""
     default_queue_type: NotRequired[Literal["classic", "quorum"]]
     """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
     description: NotRequired[str]
     """Description for people."""
-    if_revision: NotRequired[int]
-    """Update the virtual host only if it is at this revision."""
     tags: NotRequired[list[str]]
     """Labels for people."""
 
@@ -12714,7 +12712,7 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-vhost-delete": OperationInfo("DELETE", "/v1/mq/vhosts/{vhost}", ("vhost",), ("if_revision",), None, True, False),
     "mq-vhost-get": OperationInfo("GET", "/v1/mq/vhosts/{vhost}", ("vhost",), (), None, False, False),
     "mq-vhost-list": OperationInfo("GET", "/v1/mq/vhosts", (), ("limit", "page_token", "stale", "consistency"), None, False, False),
-    "mq-vhost-set": OperationInfo("PUT", "/v1/mq/vhosts/{vhost}", ("vhost",), (), "json", True, False),
+    "mq-vhost-set": OperationInfo("PUT", "/v1/mq/vhosts/{vhost}", ("vhost",), ("if_revision",), "json", True, False),
     "mq-webhook-delete": OperationInfo("DELETE", "/v1/mq/queues/{queue}/webhook", ("queue",), ("group",), None, True, False),
     "mq-webhook-list": OperationInfo("GET", "/v1/mq/webhooks", (), ("queue", "vhost"), None, False, False),
     "mq-webhook-set": OperationInfo("PUT", "/v1/mq/queues/{queue}/webhook", ("queue",), ("new", "if_revision"), "json", True, False),

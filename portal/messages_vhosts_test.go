@@ -31,6 +31,10 @@ func TestVirtualHosts(t *testing.T) {
 	page.Picture("messages-vhost-queue")
 	require.Contains(t, server.Do("GET", "/v1/mq/bindings?vhost=shop/test", ""), `"queue":"amq.vhost/shop%2Ftest/mail"`)
 
+	server.Do("PUT", "/v1/mq/policies/cap?vhost=shop/test", `{"pattern": "^capped", "definition": {"max-length": 5}}`)
+	page.Go("/portal/messages/policies?vhost=shop/test")
+	page.WaitText("^capped")
+
 	page.Go("/portal/messages/vhosts")
 	page.Click("Delete …")
 	page.Fill("Type shop/test to confirm", "shop/test")

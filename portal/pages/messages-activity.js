@@ -7,6 +7,7 @@ import {Answer, Table} from '../ui/parts.js';
 import {useGet} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
 import {bindingHeaders, bindingKey} from './messages-amqp.js';
+import {localName} from './messages-vhosts.js';
 
 /** @typedef {{time: string, published: number, delivered: number, acked: number}} Sample */
 /** @typedef {{protocol?: string, address?: string, node?: string, unacknowledged: number}} Client */
@@ -92,7 +93,7 @@ function Bindings({queue}) {
 
 	/** @type {Column<Binding>[]} */
 	const columns = [
-		[t`Topic`, (binding) => html`<a class="mono" href="/portal/messages/topics/${segmentOf(binding.topic)}">${binding.topic}</a>`],
+		[t`Topic`, (binding) => html`<a class="mono" href="/portal/messages/topics/${segmentOf(binding.topic)}">${localName(binding.topic)}</a>`],
 		[t`Routing key`, bindingKey],
 		[t`Headers`, bindingHeaders],
 	];

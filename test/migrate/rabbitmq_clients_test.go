@@ -131,9 +131,12 @@ func rabbitPreflight(t *testing.T, h rabbitHost) {
 
 // No flag lets a cut-over delete a backlog, and --follow reports one that RabbitMQ deletes.
 func rabbitTemporary(t *testing.T, h rabbitHost) {
-	n, _ := rabbitTarget(t)
+	n, moved := rabbitTarget(t)
 	source, gate := h.channel(), newRabbitGate(h, false)
 	source.autoDeleteQueue("events")
+	require.NoError(t, source.ExchangeDeclare("news", "fanout", false, true /* autoDelete */, false, false, nil))
+	require.NoError(t, source.ExchangeBind("news", "k", "amq.direct", false, nil))
+	source.bind("news", "", "events")
 	_, err := source.QueueDeclare("private", false, false, true, false, nil)
 	require.NoError(t, err)
 	source.consume("events")
@@ -152,4 +155,12 @@ func rabbitTemporary(t *testing.T, h rabbitHost) {
 	require.NoError(t, source.Close())
 	follow.waitOutput("up to 2 messages")
 	follow.waitOutput("lag: 0 messages, without")
+
+	// Its consumer arrives in NekoQ, and a producer that has not moved reaches it again.
+	moved.autoDeleteQueue("events")
+	deliveries := moved.consume("events")
+	follow.waitOutput("declared in RabbitMQ again")
+	h.channel().publish("amq.direct", "k", "later")
+	n.waitMoved("events", 1)
+	require.Equal(t, "later", string((<-deliveries).Body))
 }

@@ -35,8 +35,9 @@ type source struct {
 	takesOver bool      // another command may still be taking messages
 	synced    *snapshot // of the last pass
 
-	earlierUsers map[string]bool // nil until the first read
-	vanished     map[string]bool // auto-delete queues, by stored name
+	earlierUsers map[string]bool         // nil until the first read
+	vanished     map[string]bool         // auto-delete queues, by stored name
+	deleted      map[string]deletedQueue // those of them that redeclare still looks for
 }
 
 // New returns the source for an AMQP URL, or for the URL of the management API.
@@ -47,7 +48,7 @@ func New(o migrate.Options) (migrate.Source, error) {
 	}
 	b := newBroker(a)
 	return &source{
-		broker: b, merge: o.Merge, stop: func() {}, vanished: map[string]bool{},
+		broker: b, merge: o.Merge, stop: func() {}, vanished: map[string]bool{}, deleted: map[string]deletedQueue{},
 		mover: mover{broker: b, conns: connections{}, held: map[string]holding{}}, keepAlive: keepAlive{broker: b},
 	}, nil
 }
@@ -124,6 +125,9 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	}
 	if run.Mode != migrate.CutOver {
 		s.reportVanished(run.Report, p)
+		if err := s.redeclare(ctx, run, p); err != nil {
+			return nil, err
+		}
 	}
 	if err := createHosts(ctx, run, snap); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/mq/api"
@@ -64,13 +65,14 @@ func (s *source) reportVanished(report *migrate.Report, p *plan) {
 		for _, q := range s.synced.queues {
 			if q.AutoDelete && !p.wants(keyOf(q.definition())) {
 				backlogs[q.stored] = q.Messages - q.moved
+				s.deleted[q.stored] = deletedQueue{q, s.synced.routesTo(q), time.Now()}
 			}
 		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(backlogs)) {
 		s.vanished[name] = true
-		report.Change("queue", name, "RabbitMQ has deleted this auto-delete queue, and drops what is published to it there; move its producers now")
+		report.Change("queue", name, "RabbitMQ has deleted this auto-delete queue, and drops what is published to it there until it has a consumer on either side")
 		if backlogs[name] > 0 {
 			report.Leave("backlog", name, "RabbitMQ has deleted this auto-delete queue; up to %d messages that it last had are lost", backlogs[name])
 		}

@@ -295,3 +295,28 @@ func TestLeasesExpireDuringLeaderChanges(t *testing.T) {
 func patient(d time.Duration) func(string, *raftnode.Config) {
 	return func(_ string, c *raftnode.Config) { c.LeaderPatience = d }
 }
+
+// Patroni demotes its primary after one failed keep-alive.
+func TestKeepAliveOutlastsTheLeader(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g, ctx := startGroup(t, cluster.Options{}), wait.Context(t)
+		leader, leases := g.WaitLeader(), pb.NewLeaseClient(wire(t, g.addrs[g.at(g.Followers()[0])]))
+		lease, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 30})
+		if err != nil {
+			t.Fatal(err)
+		}
+		beats, err := leases.LeaseKeepAlive(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second) // until a renewal needs a write
+
+		g.Isolate(leader)
+		if err := beats.Send(&pb.LeaseKeepAliveRequest{ID: lease.ID}); err != nil {
+			t.Fatal(err)
+		}
+		if r, err := beats.Recv(); err != nil || r.TTL != 30 {
+			t.Fatalf("%v, %v", r, err)
+		}
+	})
+}

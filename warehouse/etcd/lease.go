@@ -259,7 +259,11 @@ func (ka *keepAliveStream) renew(ctx context.Context, ids []uint64) error {
 	if err != nil {
 		return err
 	}
-	if ka.renewed, err = s.store.KeepLeases(ctx, ids, ka.renewed[:0]); err != nil {
+	ka.renewed, err = s.store.KeepLeases(ctx, ids, ka.renewed[:0])
+	if errs.Has(err, errs.OutcomeUnknown) { // the leader is gone, and renewing twice does no harm
+		ka.renewed, err = s.store.KeepLeases(ctx, ids, ka.renewed[:0])
+	}
+	if err != nil {
 		return grpcError(ctx, err)
 	}
 	for i := range ka.renewed {

@@ -32,7 +32,7 @@ export const localName = (stored) => stored.replace(storedPrefix, '');
 export const HostCrumb = () => selectedHost() !== '/' && html` / <span class="mono">${selectedHost()}</span>`;
 
 export function HostSelector() {
-	const list = /** @type {{data?: {vhosts: VirtualHost[]}}} */ (useGet('/v1/mq/vhosts?limit=1000', {of: 'messages'}));
+	const list = /** @type {{data: {vhosts: VirtualHost[]} | null}} */ (useGet('/v1/mq/vhosts?limit=1000', {of: 'messages'}));
 	const hosts = list.data?.vhosts ?? [];
 	const names = [...new Set([...hosts.map((host) => host.name), selectedHost()])];
 	return names.length > 1 && html`<select class="mono" aria-label=${t`Virtual host`} value=${selectedHost()}

@@ -79,7 +79,7 @@ func checkProtocol(r *request) error {
 // checkAliveness passes a message through a queue. It takes one only, because concurrent checks share the queue.
 func checkAliveness(r *request) error {
 	const queue = "aliveness-test"
-	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" { // the door lets every GET pass
+	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" { // the shared origin check lets every GET pass
 		return errs.New(errs.Forbidden, "a page of another origin may not run the aliveness test, which writes")
 	}
 	_, err := r.Service.Declare(r.ctx, &api.Definition{Kind: api.QueueDefinition, Name: vhost.Join(r.host, queue)})

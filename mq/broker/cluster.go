@@ -283,6 +283,7 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 		return err
 	}
 
+	defer s.listener.gate.shut()()
 	s.access.reloading.Store(true)
 	defer s.access.reloading.Store(false)
 	if err := s.currentServer().ReloadOptions(o); err != nil {

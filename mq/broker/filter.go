@@ -39,6 +39,7 @@ type filter struct {
 	isStreamInbox func(subject string) bool
 	throttle      func(input []byte, closed <-chan struct{})
 	holds         *replicas.Holds
+	gate          loginGate
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
 
@@ -87,7 +88,7 @@ func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
 		source: source, catchUp: l.catchUp, isStreamInbox: l.isStreamInbox, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
 		checkHeap: l.checkHeap, checkServing: l.checkServing, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
-		holds: &l.holds, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
+		holds: &l.holds, gate: l.gate, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
 
@@ -257,6 +258,7 @@ func (f *filter) step() bool {
 
 	if f.state == beforeConnect { // the server accepts nothing else here
 		f.state = awaitingAdmission
+		f.gate.enter(f.admitted, f.closed)
 		f.pass(line)
 		return false
 	}

@@ -45,6 +45,7 @@ type listener struct {
 	inboxes  inboxRegistry
 	throttle throttle
 	holds    replicas.Holds
+	gate     loginGate
 
 	failedHandshakeLog logLimit
 	fullHeapLog        logLimit
@@ -54,7 +55,7 @@ func newListener(ctx context.Context, d Deps, addr string, r *running, m *metric
 	return &listener{
 		running: r, ctx: ctx, log: d.Logger,
 		addr: addr, webSocketAddr: d.WebSocket.Listen, origins: d.WebSocket.Origins, servesMQTT: d.MQTT.Listen != "", maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
-		limits: d.Door, certificates: d.TLS, metrics: m, checkServing: d.CheckServing,
+		limits: d.Door, certificates: d.TLS, metrics: m, checkServing: d.CheckServing, gate: newLoginGate(),
 		inboxes: inboxRegistry{
 			running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}, reserved: map[string]string{}, ages: map[string][]string{},
 		},

@@ -90,6 +90,37 @@ func TestReloadRejectsNoClientBeforeItsLogin(t *testing.T) {
 	require.NotContains(t, string(rest), "\x20\x02\x00\x05", "CONNACK: not authorized")
 }
 
+// The race detector finds a reload that reads credentials while they are parsed.
+func TestLoginsDuringReloads(t *testing.T) {
+	t.Parallel()
+	cfg := nodes.Config(t)
+	cfg.NATS.Listen = freeAddr(t)
+	started := nodes.New(t, cfg, server.Deps{}).Start()
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer cancel()
+	var logins atomic.Int64
+	for range 8 {
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				conn, err := nats.Connect(cfg.NATS.Listen, nats.NoReconnect())
+				if assert.NotErrorIs(t, err, nats.ErrAuthorization) && err == nil {
+					logins.Add(1)
+					conn.Close()
+				}
+			}
+		})
+	}
+
+	for range 30 {
+		require.NoError(t, server.Find[*broker.Door](started.App).Reload())
+		before := logins.Load()
+		wait.For(t, "a client logs in", func() bool { return logins.Load() > before })
+	}
+}
+
 func requireTemporaryFailure(t *testing.T, n *node, o ...nats.Option) {
 	t.Helper()
 	_, err := dialNATS(n.app.NATSAddr().String(), o...)

@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -188,7 +189,17 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 		client.grant, client.holder = a.computeGrant(ctx, p), a.inboxHolder(ctx, p)
 	}
 	a.admit(client)
+	if addr, ok := c.RemoteAddress().(legacymqtt.Addr); ok {
+		addr.Admit(func(subject string) bool { return a.mayPublish(client, subject) })
+	}
 	return nil
+}
+
+// mayPublish checks a subject against the present grant of an admitted client.
+func (a *accessControl) mayPublish(client *clientState, subject string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.allowAll || a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.mayPublish(subject))
 }
 
 // inboxHolder returns the name under which a client claims inboxes. Tokens of one user share them only if

@@ -147,6 +147,60 @@ func TestMQTTMessagesAreStoredOnceAndInOrder(t *testing.T) {
 
 // A full queue rejects messages that were already acknowledged to the device. They block no other topic,
 // survive a restart, and arrive when the queue has space.
+// resume connects with a persistent session.
+func resume(t *testing.T, addr, token string) *device {
+	d := &device{t: t}
+	wait.For(t, "the device is let in", func() bool {
+		var err error
+		d.Conn, err = net.Dial("tcp", addr)
+		require.NoError(t, err)
+		conn := d.Conn
+		t.Cleanup(func() { _ = conn.Close() })
+		ack := d.exchange(0x10, mqttText("MQTT")+"\x04\xc0\x00\x3c"+mqttText("a.device")+mqttText("device")+mqttText(token))
+		return ack[0] == 0x20 && ack[3] == 0
+	})
+	return d
+}
+
+func TestReleaseOutlivesAnUnavailableStream(t *testing.T) {
+	t.Parallel()
+	n, addr := legacyNode(t, startLegacy(t, 1, server.Deps{}).Leader())
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	d := resume(t, addr, "unused")
+	js, err := jetstream.New(n.connect(), patientAPI)
+	require.NoError(t, err)
+	storeSubjects := func(subjects ...string) {
+		stream, err := js.Stream(t.Context(), "$MQTT_msgs")
+		require.NoError(t, err)
+		stream.CachedInfo().Config.Subjects = subjects
+		_, err = js.UpdateStream(t.Context(), stream.CachedInfo().Config)
+		require.NoError(t, err)
+	}
+
+	require.Equal(t, "\x50\x02"+packetID, d.exchange(0x34, mqttText("orders")+packetID+"held"))
+	storeSubjects("$MQTT.nothing") // as without a leader
+	require.NotEqual(t, "\x70\x02"+packetID, d.exchange(0x62, packetID))
+	storeSubjects("$MQTT.msgs.>")
+
+	d = resume(t, addr, "unused")
+	require.Equal(t, "\x70\x02"+packetID, d.exchange(0x62, packetID))
+	d.publishQoS2("orders", "next")
+	n.requireRelayed("work", 2)
+	require.Equal(t, []string{"held", "next"}, n.takeTexts("work", 2))
+}
+
+func TestReleaseNeedsPermission(t *testing.T) {
+	t.Parallel()
+	n, addr := legacyNode(t, startLegacy(t, 1, server.Deps{}).Leader())
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	n.makeQueue("private", "work", api.QueueSpec{})
+	d := resume(t, addr, n.enableAuth("allow write topic/orders"))
+
+	d.publishQoS2("private", "forbidden")
+	d.publishQoS2("orders", "allowed")
+	require.Equal(t, []string{"allowed"}, n.takeTexts("work", 1))
+}
+
 func TestPendingMQTTMessagesSurviveRestart(t *testing.T) {
 	t.Parallel()
 	member := startLegacy(t, 1, server.Deps{}).Nodes[0]

@@ -14,6 +14,7 @@ import (
 	"nekoq/client"
 	"nekoq/internal/sleep"
 	"nekoq/services/state"
+	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
 )
@@ -47,14 +48,14 @@ func TestMQTTInARollingUpgrade(t *testing.T) {
 	load := startMQTTLoad(c)
 	for _, n := range c.nodes[:2] {
 		load.awaitProgress()
-		c.upgrade(n)
+		load.upgrade(n)
 	}
 	load.awaitProgress()
 	_, ack, err := dialDevice(first, mqtt.Options{Version: 5, ID: "modern", Password: first.Token})
 	require.True(t, err != nil || ack.Code != 0, "MQTT 5 is refused while a node of the release is a member")
 
 	// A node fails between the rise of the version and the end of the import.
-	c.upgrade(last)
+	load.upgrade(last)
 	c.awaitClusterVersion(state.MaxClusterVersion)
 	c.nodes[1].Kill()
 	connectDevice(t, last, mqtt.Options{Version: 5, ID: "modern", Password: first.Token})
@@ -82,6 +83,7 @@ type mqttLoad struct {
 	finishing           atomic.Bool
 	acknowledged        [2]atomic.Int64 // how many messages of the publishers with QoS 1 and 2
 	received            sync.Map        // client ID and payload
+	upgraded            sync.Map        // nodes
 }
 
 func startMQTTLoad(c *cluster) *mqttLoad {
@@ -99,17 +101,23 @@ func startMQTTLoad(c *cluster) *mqttLoad {
 	return l
 }
 
+func (l *mqttLoad) upgrade(n *process.Nekoq) {
+	l.c.upgrade(n)
+	l.upgraded.Store(n, true)
+}
+
 // reconnect calls use with new connections until it returns nil.
-func (l *mqttLoad) reconnect(id string, use func(*mqtt.Client) error) {
+func (l *mqttLoad) reconnect(id string, use func(conn *mqtt.Client, isUpgraded bool) error) {
 	for i := 0; sleep.For(l.ctx, 100*time.Millisecond); i++ {
 		n := l.c.nodes[i%len(l.c.nodes)]
+		_, isUpgraded := l.upgraded.Load(n)
 		conn, ack, err := dialDevice(n, mqtt.Options{ID: id, Resume: true, Password: n.Token})
 		if err != nil || ack.Code != 0 {
 			continue
 		}
 
 		stop := context.AfterFunc(l.ctx, func() { _ = conn.Close() })
-		err = use(conn)
+		err = use(conn, isUpgraded)
 		stop()
 		_ = conn.Close()
 		if err == nil {
@@ -120,7 +128,7 @@ func (l *mqttLoad) reconnect(id string, use func(*mqtt.Client) error) {
 
 func (l *mqttLoad) subscribe(id string) {
 	l.running.Go(func() {
-		l.reconnect(id, func(conn *mqtt.Client) error {
+		l.reconnect(id, func(conn *mqtt.Client, _ bool) error {
 			for {
 				p, err := conn.Next()
 				if err != nil {
@@ -138,9 +146,11 @@ func loadMessage(publisher int, number int64) mqtt.Message {
 }
 
 // publish sends one message at a time. After a reconnect, it repeats its last packet.
+//
+// A node of the release may lose a message whose PUBREL it does not answer (docs/mqtt.md), so that one is published again.
 func (l *mqttLoad) publish(publisher int) {
-	count, isReceived := &l.acknowledged[publisher], false
-	l.reconnect(fmt.Sprint("publisher.", publisher), func(conn *mqtt.Client) error {
+	count, isReceived, isDoubtful := &l.acknowledged[publisher], false, false
+	l.reconnect(fmt.Sprint("publisher.", publisher), func(conn *mqtt.Client, isUpgraded bool) error {
 		for {
 			id := uint16(count.Load()%60_000 + 1)
 			if isReceived {
@@ -150,11 +160,16 @@ func (l *mqttLoad) publish(publisher int) {
 			}
 			p, err := conn.Next()
 			if err != nil {
+				isDoubtful = isDoubtful || isReceived && !isUpgraded
 				return err
 			}
 
 			isReceived = p.Type == mqtt.PubRec
 			if isReceived {
+				continue
+			}
+			if isDoubtful {
+				isDoubtful = false
 				continue
 			}
 			count.Add(1)

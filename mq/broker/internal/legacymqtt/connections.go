@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -36,7 +37,8 @@ func (h *Hooks) Serve(socket net.Conn) {
 
 	c.filter = &mqttfilter.Filter{
 		Source: (*source)(c), MaxPacketBytes: h.MaxPacketBytes, BeforeSubscribe: h.awaitRetained,
-		OnReject: func(err error) { h.Log.Info("nats: disconnecting an MQTT client", "error", err) },
+		BeforeRelease: func(clientID string, packetID uint16) error { return c.storeReleased(b, clientID, packetID) },
+		OnReject:      func(err error) { h.Log.Info("nats: disconnecting an MQTT client", "error", err) },
 	}
 	serveMQTTConn(b.Server, c, nil)
 	select {
@@ -49,8 +51,12 @@ func (h *Hooks) Serve(socket net.Conn) {
 // Addr is the remote address of an MQTT client.
 type Addr struct {
 	net.Addr
-	TLS *tls.ConnectionState // nil without TLS
+	TLS  *tls.ConnectionState // nil without TLS
+	conn *conn
 }
+
+// Admit says that the client has logged in, and to which subjects it may publish.
+func (a Addr) Admit(mayPublish func(subject string) bool) { a.conn.mayPublish.Store(&mayPublish) }
 
 // conn puts a filter between an MQTT client and the server.
 type conn struct {
@@ -59,11 +65,13 @@ type conn struct {
 	filter  *mqttfilter.Filter
 	closed  chan struct{}
 	closing sync.Once
+
+	mayPublish atomic.Pointer[func(subject string) bool] // nil before the login
 }
 
 func (c *conn) Read(p []byte) (int, error) { return c.filter.Read(p) }
 
-func (c *conn) RemoteAddr() net.Addr { return Addr{c.Conn.RemoteAddr(), doors.TLSState(c.Conn)} }
+func (c *conn) RemoteAddr() net.Addr { return Addr{c.Conn.RemoteAddr(), doors.TLSState(c.Conn), c} }
 
 func (c *conn) Close() error {
 	c.closing.Do(func() {

@@ -20,7 +20,8 @@ import (
 const (
 	heldStream     = "$MQTT_qos2in" // the publishes with QoS 2 that await their PUBREL
 	heldPrefix     = "$MQTT.qos2.in."
-	releasesStream = "$MQTT_out" // the PUBRELs that await their PUBCOMP
+	subjectHeader  = "Nmqtt-Subject" // of a held message
+	releasesStream = "$MQTT_out"     // the PUBRELs that await their PUBCOMP
 	releasesPrefix = "$MQTT.out.pubrel."
 	retainedPrefix = "$MQTT.rmsgs."
 	retainedHeader = "Nmqtt-RFlags" // the flags of PUBLISH in hexadecimal, with a minus sign for a deletion
@@ -160,7 +161,7 @@ func (im *importer) fits(name string) bool {
 func (im *importer) addUnreleased(held *jetstream.RawStreamMsg) {
 	id, number, _ := strings.Cut(strings.TrimPrefix(held.Subject, heldPrefix), ".")
 	packetID, err := strconv.ParseUint(number, 10, 16)
-	subject := held.Header.Get("Nmqtt-Subject")
+	subject := held.Header.Get(subjectHeader)
 	if err != nil || id == "" || subject == "" || !im.fits(id) || !im.fits(subject) {
 		return
 	}

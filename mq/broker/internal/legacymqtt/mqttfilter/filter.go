@@ -10,15 +10,16 @@ import (
 	"io"
 )
 
-// The first bytes of the packets that are rewritten.
+// The first bytes of the packets that are rewritten or held up.
 const (
 	connectPacket   = 0x10
+	releasePacket   = 0x62
 	subscribePacket = 0x82
 )
 
 func isRetainedPublish(kind byte) bool { return kind&0xf1 == 0x31 }
 
-const maxHeaderBytes = 5
+const maxHeaderBytes, packetIDBytes = 5, 2
 
 var errMalformed = errors.New("malformed MQTT packet")
 
@@ -29,12 +30,15 @@ type Filter struct {
 	MaxPacketBytes int
 	// BeforeSubscribe is called for each SUBSCRIBE, once all earlier packets have been read from the filter.
 	BeforeSubscribe func() error
+	// BeforeRelease is called likewise for each PUBREL, with the client ID that the server has got.
+	BeforeRelease func(clientID string, packetID uint16) error
 	// OnReject, if set, gets the errors that are not from Source.
 	OnReject func(error)
 
 	in, out   bytes.Buffer
 	unchanged int  // bytes of the current packet that are still to be passed on
 	connected bool // a CONNECT was passed on
+	clientID  string
 }
 
 func (f *Filter) Read(p []byte) (int, error) {
@@ -94,7 +98,7 @@ func (f *Filter) process() error {
 			}
 			f.unchanged = size
 			continue
-		case kind != connectPacket && kind != subscribePacket:
+		case kind != connectPacket && kind != subscribePacket && kind != releasePacket:
 			f.unchanged = size
 			continue
 		case size > f.MaxPacketBytes:
@@ -117,10 +121,16 @@ func (f *Filter) process() error {
 func (f *Filter) rewrite(kind byte, body []byte) ([]byte, error) {
 	if kind == connectPacket {
 		f.connected = true
-		return rewriteConnect(body)
+		return f.rewriteConnect(body)
 	}
-	if !f.connected { // BeforeSubscribe must not work for a client that has not logged in
+	if !f.connected { // the callbacks must not work for a client that has not logged in
 		return nil, errMalformed
+	}
+	if kind == releasePacket {
+		if len(body) != packetIDBytes {
+			return nil, errMalformed
+		}
+		return body, f.BeforeRelease(f.clientID, binary.BigEndian.Uint16(body))
 	}
 
 	body, err := rewriteSubscribe(body)

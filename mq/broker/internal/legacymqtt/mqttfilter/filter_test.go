@@ -24,7 +24,10 @@ func session(id, filter string) string {
 }
 
 func filter(source io.Reader) ([]byte, error) {
-	return io.ReadAll(&Filter{Source: source, MaxPacketBytes: 1000, BeforeSubscribe: func() error { return nil }})
+	return io.ReadAll(&Filter{
+		Source: source, MaxPacketBytes: 1000,
+		BeforeSubscribe: func() error { return nil }, BeforeRelease: func(string, uint16) error { return nil },
+	})
 }
 
 func TestSubscribeWaitsOnlyAfterEarlierPackets(t *testing.T) {
@@ -55,6 +58,7 @@ func TestOversizedPacketFailsBeforeItsBody(t *testing.T) {
 
 func FuzzReadsOfAnySize(f *testing.F) {
 	f.Add(session("a.b", "a b"))
+	f.Add(session("a", "a") + packet(releasePacket, "\x00\x01") + packet(releasePacket, "\x00"))
 	f.Add(session(escape, "a#"))
 	f.Add(packet(0x31, text("a")+"*") + packet(0x31, "\x01") + packet(0x33, text("a/*")))
 	f.Add("\x30\x80\x80\x80\x80\x00")

@@ -30,7 +30,7 @@ var unescapeID = strings.NewReplacer(escape+"d", ".", escape+"a", "*", escape+"g
 func ClientID(stored string) string { return unescapeID.Replace(stored) }
 
 // rewriteConnect escapes the client ID, and checks a retained will. It leaves the server to reject all else.
-func rewriteConnect(body []byte) ([]byte, error) {
+func (f *Filter) rewriteConnect(body []byte) ([]byte, error) {
 	if bytes.HasPrefix(body, []byte(protocol31)) {
 		return []byte("\x00\x04MQTT\x03\x00\x00\x00\x00\x00"), nil // gets "unacceptable protocol version" instead of no response
 	}
@@ -43,6 +43,7 @@ func rewriteConnect(body []byte) ([]byte, error) {
 	if id = escapeID.Replace(id); !ok || len(id) > math.MaxUint16 {
 		return body, nil
 	}
+	f.clientID = id
 
 	const willRetain = 0x20
 	topic, _, _ := cutString(rest)
@@ -59,7 +60,6 @@ const rejectedFilter = "$MQTT/rejected"
 
 // rewriteSubscribe replaces each unsupported topic filter with one that the server rejects.
 func rewriteSubscribe(body []byte) ([]byte, error) {
-	const packetIDBytes = 2
 	if len(body) < packetIDBytes {
 		return nil, errMalformed
 	}

@@ -77,6 +77,12 @@ func Machine(c clock.Clock) clock.Clock {
 	return c
 }
 
+// IsCorrected reports whether c is a Clock whose machine disagrees with the cluster.
+func IsCorrected(c clock.Clock) bool {
+	cluster, ok := c.(*Clock)
+	return ok && cluster.setting.Load().corrected
+}
+
 // Now returns the cluster's time. It ignores a step of the machine's clock until Agree accepts it.
 func (c *Clock) Now() time.Time {
 	now, s := c.Clock.Now(), c.setting.Load()

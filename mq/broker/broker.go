@@ -178,6 +178,9 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(d.legacy.Run)
 	d.wg.Go(func() { d.expiry.run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.expireOnLeader(d.supervisor.eventLogs) })
+	if d.deps.Cluster != nil {
+		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.expiry.clusterTime) })
+	}
 	if d.logs.external != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}

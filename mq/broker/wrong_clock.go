@@ -1,0 +1,45 @@
+package broker
+
+import (
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/clustertime"
+	"nekoq/internal/sleep"
+	"nekoq/services/clock"
+)
+
+// yieldWhileClockIsWrong keeps this node from leading streams and consumers while the cluster overrules its
+// clock. As a leader, nats-server would stamp messages with that clock, and deliver from a replica that expires early.
+func (s *supervisor) yieldWhileClockIsWrong(clusterTime clock.Clock) {
+	for sleep.On(s.ctx, s.deps.Clock, clusterPoll) {
+		if srv := s.currentServer(); srv != nil && clustertime.IsCorrected(clusterTime) {
+			yieldLeadership(srv)
+		}
+	}
+}
+
+// yieldLeadership hands over each stream and consumer that has another current replica. The next call repeats what fails.
+func yieldLeadership(srv *server.Server) {
+	const account = server.DEFAULT_GLOBAL_ACCOUNT
+	local, err := srv.JszAccount(&server.JSzOptions{Account: account, Streams: true, Consumer: true})
+	if err != nil {
+		return
+	}
+
+	canYield := func(c *server.ClusterInfo) bool {
+		return c != nil && c.Leader == srv.Name() && slices.ContainsFunc(c.Replicas, func(p *server.PeerInfo) bool { return p.Current })
+	}
+	for i := range local.Streams {
+		stream := &local.Streams[i]
+		if canYield(stream.Cluster) {
+			_ = srv.JetStreamStepdownStream(account, stream.Name)
+		}
+		for _, consumer := range stream.Consumer {
+			if canYield(consumer.Cluster) {
+				_ = srv.JetStreamStepdownConsumer(account, stream.Name, consumer.Name)
+			}
+		}
+	}
+}

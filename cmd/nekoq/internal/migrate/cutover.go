@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -18,7 +19,7 @@ func (r *Run) cutOver(ctx context.Context, s Source) error {
 	if r.phase() == api.Copying {
 		err := r.whileOwner(ctx, s.Sync)
 		if err == nil {
-			err = r.checkLeft()
+			err = cmp.Or(r.checkLeft(), r.CheckRisks())
 		}
 		if err == nil {
 			err = r.SetPhase(ctx, api.Frozen)

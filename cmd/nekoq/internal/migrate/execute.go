@@ -83,6 +83,9 @@ func (r *Run) copy(ctx context.Context, s Source) error {
 	if err == nil && r.Mode == CutOver {
 		err = r.checkLeft()
 	}
+	if err == nil && r.Mode != Copy {
+		err = r.CheckRisks()
+	}
 	if err != nil && r.phase() == api.Frozen {
 		return withAdvice(err, adviceFrozen)
 	}
@@ -207,6 +210,14 @@ func (r *Run) checkEqual() error {
 func (r *Run) checkLeft() error {
 	if n := len(r.Report.Left); n > 0 && !r.AllowPartial {
 		return errs.New(errs.FailedPrecond, "the report names what would be left behind (%d); resolve that, or accept it with --allow-partial", n)
+	}
+	return nil
+}
+
+// CheckRisks fails if the report has risks that the operator has not accepted.
+func (r *Run) CheckRisks() error {
+	if n := len(r.Report.Risks); n > 0 && !r.AllowRisk {
+		return errs.New(errs.FailedPrecond, "the report names risks (%d); resolve them, or accept them with --allow-risk", n)
 	}
 	return nil
 }

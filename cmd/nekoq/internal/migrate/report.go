@@ -12,10 +12,11 @@ type Report struct {
 	Moves       []Count   `json:"moves"`
 	Changed     []Finding `json:"changed"`
 	Left        []Finding `json:"left"`
+	Risks       []Finding `json:"risks,omitempty"`
 	Differences []Finding `json:"differences"`
 
 	mu   sync.Mutex
-	seen map[Finding]bool // of Changed and Left, which every pass over the source finds again
+	seen map[Finding]bool // of Changed, Left and Risks, which every pass over the source finds again
 }
 
 // Count is the number of things of one kind.
@@ -56,6 +57,11 @@ func (r *Report) Change(kind, name, reason string, args ...any) {
 // Leave names something that does not move.
 func (r *Report) Leave(kind, name, reason string, args ...any) {
 	r.addOnce(&r.Left, Finding{kind, name, fmt.Sprintf(reason, args...)})
+}
+
+// Risk names something that can lose data or fail a cut-over, which the command cannot prevent.
+func (r *Report) Risk(kind, name, reason string, args ...any) {
+	r.addOnce(&r.Risks, Finding{kind, name, fmt.Sprintf(reason, args...)})
 }
 
 // Differ names something that should be equal on both sides, and is not.

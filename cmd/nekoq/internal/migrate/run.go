@@ -45,6 +45,7 @@ type Run struct {
 	Address      string // of the source, without credentials
 	Mode         Mode
 	AllowPartial bool
+	AllowRisk    bool
 	AllowOpen    bool      // accepts a NekoQ without authentication in place of client certificates
 	Listener     *Listener // nil skips its inspection
 	// Patience is how long a run that does not follow waits for NekoQ during an outage.

@@ -91,6 +91,7 @@ func (a *app) sourceCommand(s source) *cobra.Command {
 		cmd.Flags().Bool(m.name, false, m.usage)
 	}
 	cmd.Flags().BoolVar(&run.AllowPartial, "allow-partial", false, "cut over although something is left, or abort although the source cannot be thawed")
+	cmd.Flags().BoolVar(&run.AllowRisk, "allow-risk", false, "go on although the report names a risk, such as a queue that can lose messages")
 	cmd.Flags().BoolVar(&run.AllowOpen, "allow-open", false, "copy a source that demands client certificates into a NekoQ without authentication")
 	flags.add(cmd.Flags())
 	if s.flags != nil {
@@ -121,6 +122,9 @@ func setMode(cmd *cobra.Command, run *migrate.Run) error {
 		chosen, run.Mode = m.name, m.mode
 	}
 
+	if run.AllowRisk && run.Mode != migrate.DryRun && run.Mode != migrate.Follow && run.Mode != migrate.CutOver {
+		return errs.New(errs.InvalidArgument, "--allow-risk applies only to --dry-run, --follow and --cut-over")
+	}
 	if run.AllowPartial && run.Mode != migrate.CutOver && run.Mode != migrate.Abort {
 		return errs.New(errs.InvalidArgument, "--allow-partial applies only to --cut-over and --abort")
 	}

@@ -16,8 +16,8 @@ type reportPrinter struct {
 	*app
 	run *migrate.Run
 
-	moves                      []migrate.Count // as printed
-	changed, left, differences int             // how many are printed
+	moves                             []migrate.Count // as printed
+	changed, left, risks, differences int             // how many are printed
 }
 
 // printNew prints the findings since the last call. The counts change all the time, so it prints only the first.
@@ -38,6 +38,7 @@ func (p *reportPrinter) printNew() {
 
 	p.changed += printFindings(w, "changed", report.Changed[p.changed:])
 	p.left += printFindings(w, "left", report.Left[p.left:])
+	p.risks += printFindings(w, "risk", report.Risks[p.risks:])
 	p.differences += printFindings(w, "differs", report.Differences[p.differences:])
 }
 

@@ -2,6 +2,7 @@ package migrate_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,24 +88,34 @@ func requireSchedulesFire(t *testing.T, n target) {
 	old, moved := source.client(), n.natsClient()
 	old.create(jetstream.StreamConfig{Name: "REMINDERS", AllowMsgSchedules: true}, 0)
 
-	// A schedule that fires during the cut-over fails it, so a slow machine gets more time.
-	for interval := 3 * time.Second; ; interval *= 2 {
-		header := nats.Header{"Nats-Schedule": {"@every " + interval.String()}, "Nats-Schedule-Target": {"REMINDERS.due"}}
-		_, err := old.PublishMsg(wait.Context(t), &nats.Msg{Subject: "REMINDERS.plan", Header: header})
-		require.NoError(t, err)
-		report, code := n.Nekoq("migrate", "nats", source.url, "--cut-over")
-		if code == 0 {
-			break
-		}
-		require.Less(t, interval, time.Minute, report)
+	header := nats.Header{"Nats-Schedule": {"@every 1s"}, "Nats-Schedule-Target": {"REMINDERS.due"}}
+	_, err := old.PublishMsg(wait.Context(t), &nats.Msg{Subject: "REMINDERS.plan", Header: header})
+	require.NoError(t, err)
+	awaitFiring := func(c natsClient) {
+		last := c.stream("REMINDERS").CachedInfo().State.LastSeq
+		wait.For(t, "the schedule fires", func() bool { return c.stream("REMINDERS").CachedInfo().State.LastSeq > last })
 	}
+
+	old.create(jetstream.StreamConfig{Name: "FOLLOWER", Sources: []*jetstream.StreamSource{{Name: "REMINDERS"}}, AllowMsgTTL: true, SubjectDeleteMarkerTTL: time.Hour}, 0)
+	require.Regexp(t, "(?s)risk.*FOLLOWER.*delete marker.*REMINDERS.*follows it", n.migrate(4, "nats", source.url, "--dry-run"))
+	require.NoError(t, old.DeleteStream(wait.Context(t), "FOLLOWER"))
+
+	// The schedule fires just before the freeze, so the stream is copied again, and then during the verification.
+	freezing := source.gate("STREAM.UPDATE")
+	verifying := (&natsSource{t: t, addrs: []string{strings.TrimPrefix(freezing.url, "nats://")}}).gate("STREAM.UPDATE", "STREAM.SNAPSHOT", "STREAM.NAMES")
+	cutOver := n.start("nats", verifying.url, "--cut-over")
+	for _, gate := range []*natsGate{freezing, verifying} {
+		gate.await(cutOver)
+		awaitFiring(old)
+		gate.release()
+	}
+	cutOver.waitExit(0)
 
 	if len(n.Nodes) > 1 { // the other replicas know the schedule too
 		_, err := moved.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN.REMINDERS", nil, wait.Timeout)
 		require.NoError(t, err)
 	}
-	last := moved.stream("REMINDERS").CachedInfo().State.LastSeq
-	wait.For(t, "the schedule fires", func() bool { return moved.stream("REMINDERS").CachedInfo().State.LastSeq > last })
+	awaitFiring(moved)
 }
 
 func TestNATSObstaclesAreFoundBeforeTheFreeze(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -57,13 +58,13 @@ func (s *source) compareMessages(ctx context.Context, t *target, m move, copied 
 	}
 	defer want.close()
 
-	differences, err := compareSnapshots(m.stream, want, got)
+	differences, err := compareSnapshots(m, want, got)
 	if err != nil || len(differences) > 0 {
 		return differences, err
 	}
 
 	// The counts do not come from snapshots, and so reveal what every snapshot of the source lacks.
-	if m.State.Msgs > copied.State.Msgs && m.Config.MaxAge == 0 && !m.Config.AllowMsgTTL && m.isCopied() {
+	if m.State.Msgs > copied.State.Msgs && m.Config.MaxAge == 0 && !m.Config.AllowMsgTTL && !m.mayFire && m.isCopied() {
 		return nil, errs.New(errs.FailedPrecond, "stream %q counts %d messages, but its snapshot has %d; check the source's storage",
 			name, m.State.Msgs, copied.State.Msgs)
 	}
@@ -71,14 +72,23 @@ func (s *source) compareMessages(ctx context.Context, t *target, m move, copied 
 	return nil, nil
 }
 
-func compareSnapshots(s *stream, original, copied *snapshot) (differences []difference, err error) {
-	want, got := newCursor(original), newCursor(copied)
+func compareSnapshots(m move, original, copied *snapshot) (differences []difference, err error) {
+	atSource, sourceErr := readFirings(m, original)
+	inCopy, copyErr := readFirings(m, copied)
+	if err := cmp.Or(sourceErr, copyErr); err != nil {
+		return nil, err
+	}
+	// A schedule that ends while its stream is being read can be missing from the copy, together with its firing.
+	maps.DeleteFunc(atSource.sequences, func(_ uint64, schedule string) bool { return !inCopy.schedules[schedule] })
+
+	want, got := newCursor(original, atSource), newCursor(copied, inCopy)
 	for previous := ""; want.err == nil && got.err == nil && (want.msg != nil || got.msg != nil); {
 		msg, kind := compareNext(want, got)
-		mirrorIsAhead := s.Config.Mirror != nil && kind == onlyInCopy && msg.Sequence > s.State.LastSeq
+		mirrorIsAhead := m.Config.Mirror != nil && kind == onlyInCopy && msg.Sequence > m.State.LastSeq
+		displaced := kind == missingInCopy && inCopy.mayHaveRemoved(msg) && msg.Sequence <= m.record.Last || kind == onlyInCopy && atSource.mayHaveRemoved(msg)
 
 		switch {
-		case kind == "" || mirrorIsAhead || kind != altered && hasExpired(&s.Config, msg):
+		case kind == "" || mirrorIsAhead || displaced || kind != altered && hasExpired(&m.Config, msg):
 			kind = ""
 		case kind == previous:
 			differences[len(differences)-1].last = msg.Sequence
@@ -106,15 +116,16 @@ func compareNext(want, got *cursor) (msg *natsserver.Entry, kind string) {
 	return a, ""
 }
 
-// cursor looks one message ahead in a snapshot.
+// cursor looks one message ahead in a snapshot, and skips the firings.
 type cursor struct {
 	reader *natsserver.SnapshotReader
 	msg    *natsserver.Entry // nil at the end
+	fired  firings
 	err    error
 }
 
-func newCursor(s *snapshot) *cursor {
-	c := &cursor{}
+func newCursor(s *snapshot, fired firings) *cursor {
+	c := &cursor{fired: fired}
 	if c.reader, c.err = s.open(); c.err == nil {
 		c.take()
 	}
@@ -123,8 +134,11 @@ func newCursor(s *snapshot) *cursor {
 
 func (c *cursor) take() *natsserver.Entry {
 	msg := c.msg
-	c.msg, c.err = c.reader.Next()
-	return msg
+	for {
+		if c.msg, c.err = c.reader.Next(); c.msg == nil || c.fired.sequences[c.msg.Sequence] == "" {
+			return msg
+		}
+	}
 }
 
 // hasExpired reports whether a side may have removed a message because of its age.

@@ -20,8 +20,9 @@ const maxConfigBytes = 60 << 10
 // move is a stream of the source, with the configuration and consumers that it is to have in NekoQ.
 type move struct {
 	*stream
-	frozen bool        // the original receives no messages
-	record *copyRecord // nil before the first copy
+	frozen  bool        // the original receives no messages
+	mayFire bool        // the verification disregards its schedules
+	record  *copyRecord // nil before the first copy
 }
 
 // isCopied reports whether the stream is unchanged since it was copied.
@@ -68,6 +69,7 @@ func (s *source) plan(ctx context.Context, t *target) ([]move, error) {
 		if err := freeze.hide(m.stream); err != nil {
 			return nil, err
 		}
+		m.mayFire = p.planSchedules(&m.Config) && m.record != nil
 		p.adaptStream(m.stream)
 		p.adaptConsumers(m.stream)
 		moves = append(moves, m)
@@ -145,8 +147,8 @@ func (p planner) adaptStream(s *stream) {
 	if c.Placement != nil && (c.Placement.Cluster != "" || len(c.Placement.Tags) > 0) {
 		p.report.Change("stream", c.Name, "it loses its placement")
 	}
-	if c.AllowMsgSchedules {
-		p.report.Change("stream", c.Name, "its schedules fire on both sides until the source stops; cut over at a time when none is due")
+	if c.SubjectDeleteMarkerTTL > 0 && p.run.Mode != migrate.Follow {
+		p.report.Risk("stream", c.Name, "a delete marker that is written during the pause fails the cut-over; accept this at a time when no key expires")
 	}
 	c.Replicas, c.Placement, c.Metadata = replicas, nil, userMetadata(c.Metadata)
 

@@ -23,7 +23,8 @@ const (
 type copyRecord struct {
 	Created time.Time           `json:"created"` // of the original
 	Bytes   uint64              `json:"bytes"`
-	Config  server.StreamConfig `json:"config"` // for Open
+	Last    uint64              `json:"last,omitempty"` // the original's last sequence
+	Config  server.StreamConfig `json:"config"`         // for Open
 	// Original and Copy are the fingerprints of both sides. They are empty until the copy is complete.
 	Original string `json:"original,omitempty"`
 	Copy     string `json:"copy,omitempty"`

@@ -97,7 +97,7 @@ func (s *source) copy(ctx context.Context, t *target, m move) (restored *stream,
 	if err := t.removeCopy(ctx, name, m.record); err != nil {
 		return nil, err
 	}
-	record := copyRecord{Created: m.Created, Bytes: m.State.Bytes, Config: m.Config}
+	record := copyRecord{Created: m.Created, Bytes: m.State.Bytes, Last: m.State.LastSeq, Config: m.Config}
 	if err := t.run.Track(ctx, object(typeCopy, name, record)); err != nil {
 		return nil, err
 	}

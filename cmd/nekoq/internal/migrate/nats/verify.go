@@ -106,7 +106,7 @@ func (s *source) checkStillFrozen(ctx context.Context, t *target, verified []mov
 
 	moves, err := s.plan(ctx, t)
 	for _, m := range moves {
-		if sequence, ok := last[m.Config.Name]; !ok || !m.frozen || m.State.LastSeq != sequence {
+		if sequence, ok := last[m.Config.Name]; !ok || !m.frozen || m.State.LastSeq != sequence && !m.mayFire {
 			t.run.Report.Differ("stream", m.Config.Name, "it was created, updated or written to after the freeze")
 		}
 	}
@@ -131,7 +131,11 @@ func (s *source) verifyStream(ctx context.Context, t *target, m move, copied *st
 	if len(fields) > 0 {
 		report.Differ("stream", name, "the configuration differs in %s", strings.Join(slices.Compact(fields), ", "))
 	}
-	if want, got := m.State.LastSeq, copied.State.LastSeq; got < want || got > want && m.Config.Mirror == nil {
+	want, got := m.State.LastSeq, copied.State.LastSeq
+	if m.mayFire {
+		want = m.record.Last
+	}
+	if got < want || got > want && m.Config.Mirror == nil && !m.mayFire {
 		report.Differ("stream", name, "the last sequence is %d at the source, and %d in NekoQ", want, got)
 	}
 	s.verifyConsumers(t.run, m, copied)

@@ -17,6 +17,7 @@ import (
 )
 
 // createdType tracks the definitions that the migration has created, by keyOf. It deletes no others.
+// A binding is tracked only once NekoQ has it, whoever created it, so that its absence shows a client's unbind.
 const createdType = "definition"
 
 func keyOf(d api.Definition) string {
@@ -80,7 +81,8 @@ func compare(ctx context.Context, run *migrate.Run, definitions ...api.Definitio
 type plan struct {
 	wanted      map[string]api.Definition // those that NekoQ supports
 	created     map[string]api.Definition
-	differences []difference // in the order of the snapshot
+	states      map[string]string // of the wanted ones in NekoQ
+	differences []difference      // in the order of the snapshot
 
 	maxMessageBytes, freeQueues int
 }
@@ -96,7 +98,7 @@ func newPlan(ctx context.Context, run *migrate.Run, snap *snapshot) (*plan, erro
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{wanted: map[string]api.Definition{}, maxMessageBytes: c.MaxMessageBytes, freeQueues: c.FreeQueues}
+	p := &plan{wanted: map[string]api.Definition{}, states: map[string]string{}, maxMessageBytes: c.MaxMessageBytes, freeQueues: c.FreeQueues}
 	if p.created, err = readCreated(run); err != nil {
 		return nil, err
 	}
@@ -109,8 +111,11 @@ func newPlan(ctx context.Context, run *migrate.Run, snap *snapshot) (*plan, erro
 		case d.Kind == api.BindingDefinition && !p.wants(destinationOf(d)): // that was reported, or has just been deleted
 		case d.Kind == api.BindingDefinition && !p.wants(sourceOf(d)):
 			run.Report.Leave(d.Kind, nameOf(d), "its exchange does not move")
-		default:
+		case status.State == api.DefinitionMissing && p.wasUnbound(d) && !predatesHosts(run):
 			p.wanted[key] = d
+			run.Report.Change(d.Kind, nameOf(d), "a client has removed it in NekoQ; what it routes in RabbitMQ still moves")
+		default:
+			p.wanted[key], p.states[key] = d, status.State
 			if status.State != api.DefinitionEqual {
 				p.differences = append(p.differences, difference{d, status})
 			}
@@ -126,6 +131,17 @@ func newPlan(ctx context.Context, run *migrate.Run, snap *snapshot) (*plan, erro
 
 func (p *plan) wants(key string) bool { return p.wanted[key].Kind != "" }
 func (p *plan) owns(key string) bool  { return p.created[key].Kind != "" }
+
+// wasUnbound reports whether a missing binding was removed on its own, and not with one of its ends.
+// An auto-delete exchange goes with its last binding.
+func (p *plan) wasUnbound(d api.Definition) bool {
+	exists := func(key string) bool {
+		return p.states[key] == api.DefinitionEqual || p.states[key] == api.DefinitionOutdated
+	}
+	source := sourceOf(d)
+	return d.Kind == api.BindingDefinition && p.owns(keyOf(d)) && exists(destinationOf(d)) &&
+		(exists(source) || p.states[source] == api.DefinitionMissing && p.wanted[source].AutoDelete)
+}
 
 func (p *plan) count(report *migrate.Report) {
 	counts := map[string]int64{}
@@ -199,6 +215,9 @@ func (p *plan) replaced() (definitions []api.Definition) {
 // syncTopology gives NekoQ the snapshot's definitions. It adds before it removes, so that messages stay routable.
 func syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan) (err error) {
 	if replaced := p.replaced(); len(replaced) > 0 {
+		if err := p.forgetBindings(ctx, run, replaced); err != nil {
+			return err
+		}
 		if _, err := converge(ctx, run, replaced, api.DefinitionMissing); err != nil {
 			return err
 		}
@@ -210,7 +229,32 @@ func syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan
 	if err := p.create(ctx, run); err != nil {
 		return err
 	}
+	if err := p.trackBindings(ctx, run); err != nil {
+		return err
+	}
 	return p.removeObsolete(ctx, run)
+}
+
+func (p *plan) trackBindings(ctx context.Context, run *migrate.Run) error {
+	var bindings []migrate.Object
+	for key, d := range p.wanted {
+		if d.Kind == api.BindingDefinition && !p.owns(key) {
+			bindings = append(bindings, migrate.Object{Type: createdType, Name: key, Data: encode(d)})
+		}
+	}
+	return run.Track(ctx, bindings...)
+}
+
+// forgetBindings precedes their import or replacement, so that an interruption does not pass for an unbind.
+func (p *plan) forgetBindings(ctx context.Context, run *migrate.Run, definitions []api.Definition) error {
+	var keys []string
+	for _, d := range definitions {
+		if key := keyOf(d); d.Kind == api.BindingDefinition && p.owns(key) && p.wants(key) {
+			keys = append(keys, key)
+			delete(p.created, key)
+		}
+	}
+	return run.Untrack(ctx, createdType, keys...)
 }
 
 func (p *plan) create(ctx context.Context, run *migrate.Run) error {
@@ -220,10 +264,13 @@ func (p *plan) create(ctx context.Context, run *migrate.Run) error {
 		if d.State == api.DefinitionConflicting {
 			return d.conflict()
 		}
-		if d.State == api.DefinitionMissing && !isBuiltin(d.Definition) {
+		if d.State == api.DefinitionMissing && d.Kind != api.BindingDefinition && !isBuiltin(d.Definition) {
 			created = append(created, migrate.Object{Type: createdType, Name: keyOf(d.Definition), Data: encode(d.Definition)})
 		}
 		changes = append(changes, d.Definition)
+	}
+	if err := p.forgetBindings(ctx, run, changes); err != nil {
+		return err
 	}
 	if err := run.Track(ctx, created...); err != nil {
 		return err

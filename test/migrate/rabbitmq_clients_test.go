@@ -1,6 +1,7 @@
 package migrate_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,7 +91,7 @@ func rabbitExpiry(t *testing.T, h rabbitHost) {
 		consumer.queue(name, args)
 		consumer.consume(name)
 	}
-	n.start(h.args("--follow")...).waitOutput("following")
+	n.start(h.args("--follow", "--allow-risk")...).waitOutput("following") // RabbitMQ 4 sets a delivery limit
 	n.Nodes[0].Kill()
 
 	require.NoError(t, consumer.Close())
@@ -142,15 +143,16 @@ func rabbitTemporary(t *testing.T, h rabbitHost) {
 	source.consume("events")
 
 	// The backlogs arise after the preflight.
+	gate.args = append(gate.args, "--allow-risk")
 	cutOver := gate.startUntil(n, rabbitFreezing)
 	h.permit("guest", ".*", ".*")
 	source.publish("", "events", "a", "b")
 	source.publish("", "private", "c")
 	gate.resume()
 	require.Regexp(t, "(?s)events.*its 2 messages.*private.*its 1 messages", cutOver.waitExit(4))
-	require.Contains(t, n.migrate(4, h.cutOver()...), "has not frozen it")
+	require.Regexp(t, "events.*its 2 messages", n.migrate(4, h.args("--dry-run")...))
 
-	follow := n.start(h.args("--follow")...)
+	follow := n.start(h.args("--follow", "--allow-risk")...)
 	follow.waitOutput("lag: 2 messages")
 	require.NoError(t, source.Close())
 	follow.waitOutput("up to 2 messages")
@@ -163,4 +165,85 @@ func rabbitTemporary(t *testing.T, h rabbitHost) {
 	h.channel().publish("amq.direct", "k", "later")
 	n.waitMoved("events", 1)
 	require.Equal(t, "later", string((<-deliveries).Body))
+}
+
+func rabbitRisks(t *testing.T, h rabbitHost) {
+	n, _ := rabbitTarget(t)
+	source, gate := h.channel(), newRabbitGate(h, false)
+	source.autoDeleteQueue("events")
+
+	// The consumer arrives after the preflight, and keeps its connection.
+	cutOver := gate.startUntil(n, rabbitFreezing)
+	source.consume("events")
+	gate.resume()
+	require.Regexp(t, "risk.*events", cutOver.waitExit(4))
+	n.migrate(0, h.args("--abort")...)
+
+	source.queue("expiring", amqp.Table{"x-queue-type": "quorum", "x-expires": 600_000, "x-delivery-limit": 5})
+	_, err := source.QueueDeclare("private", false, false, true, false, nil)
+	require.NoError(t, err)
+	for _, args := range [][]string{h.args("--follow"), h.args("--dry-run"), h.cutOver()} {
+		report := n.migrate(4, args...)
+		require.Regexp(t, "risk.*events.*move its producers", report)
+		require.Regexp(t, "risk.*expiring.*delivery limit", report)
+		require.Contains(t, report, "--allow-risk")
+		require.Equal(t, !slices.Contains(args, "--follow"), strings.Contains(report, "enters this exclusive queue"))
+	}
+	require.Empty(t, n.phase("rabbitmq"))
+}
+
+// A message enters a temporary queue after the cut-over has found it empty.
+func rabbitClosingOrder(t *testing.T, h rabbitHost) {
+	n, _ := rabbitTarget(t)
+	consumer, gate := h.channel(), newRabbitGate(h, false)
+	consumer.autoDeleteQueue("events")
+	deliveries := consumer.consume("events")
+	wait.For(t, "the statistics show the consumer", func() bool { return strings.Contains(h.api("GET", "consumers/VHOST", ""), "connection_name") })
+
+	gate.args = append(gate.args, "--allow-risk")
+	cutOver := gate.startUntil(n, []string{"GET /api/consumers"})
+	h.permit("guest", ".*", ".*")
+	producer := h.channel()
+	producer.publish("", "events", "late")
+	gate.resume()
+
+	require.Regexp(t, "events.*its 1 messages", cutOver.waitExit(4))
+	wait.For(t, "the producer is closed", producer.IsClosed)
+	require.NoError(t, wait.Receive(t, "the message", deliveries).Ack(false))
+	n.migrate(0, gate.args...)
+	wait.For(t, "the consumer is closed", consumer.IsClosed)
+}
+
+// A consumer reconnects to the frozen broker, and acknowledges nothing.
+func rabbitReconnect(t *testing.T, h rabbitHost) {
+	n, moved := rabbitTarget(t)
+	source, gate := h.channel(), newRabbitGate(h, false)
+	source.queue("held", nil)
+	source.publish("", "held", "a", "b")
+	source.consume("held")
+	lockOut := func() command {
+		cutOver := gate.startUntil(n, rabbitDraining)
+		wait.Receive(t, "a delivery after the reconnect", h.channel().consume("held"))
+		gate.await([]string{"PUT /api/vhost-limits"})
+		gate.resume()
+		gate.waitReached(cutOver)
+		_, err := amqp.Dial(h.url("amqp", h.Addrs[0]))
+		require.Error(t, err, "it cannot reconnect again")
+		return cutOver
+	}
+
+	h.api("PUT", "vhost-limits/VHOST/max-connections", `{"value": 77}`)
+	lockOut().Kill()
+	gate.resume()
+	n.migrate(0, h.args("--abort")...)
+	require.Contains(t, h.api("GET", "vhost-limits/VHOST", ""), `"max-connections":77`)
+
+	h.api("DELETE", "vhost-limits/VHOST/max-connections", "")
+	lockOut().Kill()
+	gate.resume()
+	resumed := lockOut()
+	gate.resume()
+	resumed.waitExit(0)
+	require.Equal(t, []string{"a", "b"}, moved.drain("held"))
+	require.NotContains(t, h.api("GET", "vhost-limits/VHOST", ""), "max-connections")
 }

@@ -36,7 +36,7 @@ func rabbitDefinitions(t *testing.T, h rabbitHost) {
 	_, err := source.QueueDeclare("private", false, false, true, false, nil)
 	require.NoError(t, err)
 
-	report := n.migrate(0, h.args("--dry-run")...)
+	report := n.migrate(0, h.args("--dry-run", "--allow-risk")...)
 	for _, left := range []string{`log.*"stream"`, "private.*exclusive", "amq.rabbitmq.trace.*does not move", "it becomes /"} {
 		require.Regexp(t, left, report)
 	}
@@ -154,6 +154,36 @@ func rabbitChanges(t *testing.T, h rabbitHost) {
 	n.migrate(0, h.args("--abort")...)
 	require.Contains(t, n.queues(), "existing")
 	require.Contains(t, n.queues(), "added", "a virtual host in use stays whole")
+}
+
+func rabbitUnbind(t *testing.T, h rabbitHost) {
+	n, moved := rabbitTarget(t)
+	source := h.channel()
+	for _, c := range []rabbitChannel{source, moved} {
+		c.queue("unbound", nil)
+		c.bind("amq.topic", "k", "unbound")
+	}
+	require.NoError(t, source.ExchangeDeclare("temporary", "direct", false, true /* autoDelete */, false, false, nil))
+	source.bind("temporary", "k", "unbound")
+	source.bind("amq.direct", "k", "unbound")
+	source.queue("deleted", nil)
+	source.bind("amq.direct", "k", "deleted")
+	n.migrate(0, h.args()...)
+
+	exchanges := []string{"amq.direct", "amq.topic", "temporary"}
+	for _, exchange := range exchanges {
+		require.NoError(t, moved.QueueUnbind("unbound", "k", exchange, nil))
+	}
+	_, err := moved.QueueDelete("deleted", false, false, false)
+	require.NoError(t, err)
+	n.start(h.args("--follow")...).waitOutput("a client has removed it")
+	n.migrate(0, h.cutOver()...)
+
+	for _, exchange := range exchanges {
+		moved.publish(exchange, "k", exchange)
+	}
+	require.Zero(t, moved.ready("unbound"))
+	require.Equal(t, []string{"amq.direct"}, moved.drain("deleted"), "a queue returns with its bindings")
 }
 
 func rabbitRejections(t *testing.T, h rabbitHost) {

@@ -210,16 +210,24 @@ func rabbitUnderLoad(t *testing.T, h rabbitHost) {
 	require.Zero(t, h.channel().ready("jobs"))
 }
 
+// A consumer reconnects, but its end would delete an auto-delete queue with a message.
 func rabbitStall(t *testing.T, h rabbitHost) {
 	n, _ := rabbitTarget(t)
 	source := h.channel()
 	source.queue("held", amqp.Table{"x-queue-type": "quorum"})
+	source.autoDeleteQueue("temporary")
+	source.publish("", "temporary", "a")
 	source.publish("", "held", "b")
+	_, _, err := source.Get("temporary", false)
+	require.NoError(t, err)
 	wait.Receive(t, "a delivery", source.consume("held"))
 
 	gate := newRabbitGate(h, false)
 	cutOver := gate.startUntil(n, rabbitDraining)
-	wait.Receive(t, "a delivery after the reconnect", h.channel().consume("held"))
+	source = h.channel()
+	for _, queue := range []string{"temporary", "held"} {
+		wait.Receive(t, "a delivery after the reconnect", source.consume(queue))
+	}
 	gate.resume()
 
 	report := cutOver.waitExit(4)

@@ -37,6 +37,7 @@ func TestRabbitMQ(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, rabbitHost){
 			"definitions": rabbitDefinitions, "policies": rabbitPolicies, "changes": rabbitChanges, "rejections": rabbitRejections,
 			"messages": rabbitMessages, "follow": rabbitFollow, "oversized": rabbitOversized, "load": rabbitUnderLoad, "stall": rabbitStall,
+			"reconnect": rabbitReconnect, "closing order": rabbitClosingOrder, "risks": rabbitRisks, "unbind": rabbitUnbind,
 			"kill command": rabbitKillCommand, "delivery limit": rabbitDeliveryLimit, "claims": rabbitClaims, "expiry": rabbitExpiry,
 			"preflight": rabbitPreflight, "temporary": rabbitTemporary, "ledger": rabbitLedgerTest(false), "ledger with abort": rabbitLedgerTest(true),
 		} {

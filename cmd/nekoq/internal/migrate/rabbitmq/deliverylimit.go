@@ -89,18 +89,12 @@ func (m *mover) forgetReturns(ctx context.Context, run *migrate.Run, queues []*q
 
 // checkNoConsumers keeps a freeze from closing consumers whose messages must not return.
 func (m *mover) checkNoConsumers(ctx context.Context, queues []*queue) error {
-	return m.connected(ctx, queues, func(context.Context) error {
-		for _, q := range queues {
-			switch status, err := m.conns[q.VHost].Status(q.Name); {
-			case err != nil:
-				return err
-			case status.Consumers > 0:
-				return errs.New(errs.FailedPrecond, "the cut-over would close the consumers of RabbitMQ's queue %q, "+
-					"whose delivery limit could then drop their messages; stop them first", q.stored)
-			}
-		}
-		return nil
-	})
+	consumed, err := m.withConsumers(ctx, queues)
+	if err != nil || len(consumed) == 0 {
+		return err
+	}
+	return errs.New(errs.FailedPrecond, "the cut-over would close the consumers of RabbitMQ's queue %q, "+
+		"whose delivery limit could then drop their messages; stop them first", consumed[0].stored)
 }
 
 // countReturn must precede a take. It counts one return for each connection.

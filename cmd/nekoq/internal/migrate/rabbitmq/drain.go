@@ -42,11 +42,16 @@ func (s *source) drain(ctx context.Context, run *migrate.Run) error {
 			emptyPasses = 0
 			run.Progress("draining; %d messages are still in RabbitMQ", remaining)
 		}
+		if remaining > 0 && time.Since(lastProgress) > consumerGrace {
+			if err := s.evict(ctx, run, queues); err != nil {
+				return err
+			}
+		}
 
 		isCurrent := start.Sub(frozenAt) > quorumTick || !slices.ContainsFunc(s.synced.queues, func(q *queue) bool { return q.Type == quorum })
 		switch {
 		case emptyPasses >= 2 && isCurrent:
-			return nil
+			return s.endLockout(ctx, run)
 		case remaining > 0 && time.Since(lastProgress) > stallTimeout:
 			return s.stalled(run.Report, queues)
 		case !sleep.For(ctx, drainPause):

@@ -64,11 +64,7 @@ func (s *source) Freeze(ctx context.Context, run *migrate.Run) error {
 	if !sleep.For(ctx, trackingDelay) {
 		return ctx.Err()
 	}
-	if err := s.checkNoTemporaryBacklog(ctx, run.Report); err != nil {
-		return err
-	}
-	s.mover.close() // the check may have connected
-	return s.closeConnections(ctx, run.Report, permissions)
+	return s.closeClients(ctx, run, permissions)
 }
 
 func mayWrite(p accounts.RabbitPermission) bool { return p.Write != "" && p.Write != matchesNothing }
@@ -100,16 +96,6 @@ func (s *source) listClients(ctx context.Context, report *migrate.Report, permis
 	return names, err
 }
 
-func (s *source) closeConnections(ctx context.Context, report *migrate.Report, permissions []accounts.RabbitPermission) error {
-	names, err := s.listClients(ctx, report, permissions)
-	for _, name := range names {
-		if _, err := s.request(ctx, http.MethodDelete, pathOf("connections", name)+withoutStatistics, nil); ignoreNotFound(err) != nil {
-			return err
-		}
-	}
-	return err
-}
-
 // Thaw restores the write permissions, except those that somebody has changed since.
 func (s *source) Thaw(ctx context.Context, run *migrate.Run) error {
 	s.mover.close()
@@ -129,7 +115,7 @@ func (s *source) Thaw(ctx context.Context, run *migrate.Run) error {
 			}
 		}
 	}
-	return nil
+	return s.endLockout(ctx, run)
 }
 
 func (s *source) permissions(ctx context.Context) (permissions []accounts.RabbitPermission, err error) {

@@ -23,6 +23,11 @@ var operationalPlugins = []string{
 // Inspect implements migrate.Copier.
 func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 	s.takesOver = run.Record != nil
+	if run.Mode == migrate.CutOver && isFrozen(run) { // that of a killed command would keep this one out too
+		if err := s.endLockout(ctx, run); err != nil {
+			return err
+		}
+	}
 	snap, p, err := s.readAndPlan(ctx, run)
 	if err != nil {
 		return err
@@ -188,11 +193,9 @@ func reportQueue(report *migrate.Report, q *queue, majorVersion int) {
 	if q.Messages > 0 {
 		report.Change("message", "", "its TTL and its count of deliveries start again")
 	}
-	if isConsumed := q.Messages > q.Ready; q.AutoDelete && isConsumed && q.Ready > 0 {
-		report.Change("backlog", q.stored, "it is lost if the consumers of this auto-delete queue move now; let them empty it first")
-	}
-	if q.AutoDelete {
-		report.Change("queue", q.stored, "RabbitMQ deletes it with its messages when its last consumer there leaves, or is closed by the cut-over; move its producers with that consumer")
+	if _, limited := q.deliveryLimit(); limited && q.expires() > 0 {
+		report.Risk("queue", q.stored, "it expires with its messages if they cannot move for %d ms, since renewing it would use up its delivery limit; "+
+			"lift either limit by policy, or move its producers first, let its consumers empty it, and delete it", q.expires())
 	}
 	if q.expires() > 0 {
 		report.Change("queue", q.stored, "once its consumers have moved, it expires in RabbitMQ unless --follow keeps running")

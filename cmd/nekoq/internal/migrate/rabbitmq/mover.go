@@ -64,6 +64,21 @@ func (m *mover) close() {
 	clear(m.held)
 }
 
+func (m *mover) withConsumers(ctx context.Context, queues []*queue) (consumed []*queue, err error) {
+	err = m.connected(ctx, queues, func(context.Context) error {
+		for _, q := range queues {
+			switch status, err := m.conns[q.VHost].Status(q.Name); {
+			case err != nil:
+				return err
+			case status.Consumers > 0:
+				consumed = append(consumed, q)
+			}
+		}
+		return nil
+	})
+	return consumed, err
+}
+
 // recount corrects the ready messages of quorum queues, which report their totals only every five seconds.
 func (m *mover) recount(ctx context.Context, queues []*queue, frozen bool) error {
 	return m.connected(ctx, queues, func(context.Context) error {

@@ -18,23 +18,29 @@ const delayedExchange = "x-delayed-message"
 // preflight catches up, and fails if the drain would stall. It waits for RabbitMQ's counts to be current, and for
 // consumers in NekoQ to make room.
 func (s *source) preflight(ctx context.Context, run *migrate.Run) error {
-	for deadline := (time.Time{}); ; {
+	return awaitNoObstacles(ctx, run.Report, quorumTick, "the cut-over could not empty RabbitMQ, and has not frozen it", func() (map[string]string, error) {
 		queues, err := s.pass(ctx, run)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		obstacles, err := s.findObstacles(ctx, run, queues)
+		return s.findObstacles(ctx, run, queues)
+	})
+}
 
+// awaitNoObstacles repeats a search, and reports the queues that it still finds after the timeout.
+func awaitNoObstacles(ctx context.Context, report *migrate.Report, timeout time.Duration, failure string, find func() (map[string]string, error)) error {
+	for deadline := (time.Time{}); ; {
+		obstacles, err := find()
 		switch {
 		case err != nil || len(obstacles) == 0:
 			return err
 		case deadline.IsZero():
-			deadline = time.Now().Add(quorumTick)
+			deadline = time.Now().Add(timeout)
 		case time.Now().After(deadline):
 			for _, name := range slices.Sorted(maps.Keys(obstacles)) {
-				run.Report.Differ("queue", name, "%s", obstacles[name])
+				report.Differ("queue", name, "%s", obstacles[name])
 			}
-			return errs.New(errs.FailedPrecond, "the cut-over could not empty RabbitMQ, and has not frozen it; the report names the queues")
+			return errs.New(errs.FailedPrecond, "%s; the report names the queues", failure)
 		}
 		if !sleep.For(ctx, idlePause) {
 			return ctx.Err()
@@ -57,7 +63,7 @@ func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*
 	if err != nil {
 		return nil, err
 	}
-	obstacles, err := s.temporaryBacklogs(ctx)
+	_, obstacles, err := s.readTemporary(ctx, run)
 	if err != nil {
 		return nil, err
 	}
@@ -79,9 +85,15 @@ func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*
 
 // reportDelayed names the exchanges in which messages wait. No client can read those.
 func (s *source) reportDelayed(ctx context.Context, report *migrate.Report, exchanges []resource) error {
+	var nodes []struct{}
 	for _, e := range exchanges {
 		if e.Type != delayedExchange || !s.includes(e.VHost) {
 			continue
+		}
+		if nodes == nil {
+			if err := s.get(ctx, "/nodes?columns=name", &nodes); err != nil {
+				return err
+			}
 		}
 		var shown struct {
 			Waiting *int `json:"messages_delayed"`
@@ -95,8 +107,9 @@ func (s *source) reportDelayed(ctx context.Context, report *migrate.Report, exch
 			report.Leave("exchange", name, "RabbitMQ does not show whether delayed messages wait in it")
 		case *shown.Waiting > 0:
 			report.Leave("exchange", name, "delayed messages wait in it; move its producers, and keep --follow running until all are due")
-		default:
-			report.Change("exchange", name, "each RabbitMQ node counts only its own delayed messages; in a cluster, run --dry-run against every node")
+		case len(nodes) != 1:
+			report.Risk("exchange", name, "no delayed message waits on this node, but each of the %d nodes counts only its own; "+
+				"move its producers, and accept this once --dry-run says the same for every node", len(nodes))
 		}
 	}
 	return nil

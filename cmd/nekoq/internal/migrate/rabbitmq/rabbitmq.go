@@ -88,8 +88,10 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 	if isFrozen(run) {
 		return s.drain(ctx, run)
 	}
-	if err := run.Untrack(ctx, withdrawnType, slices.Collect(maps.Keys(run.Tracked(withdrawnType)))...); err != nil {
-		return err
+	for _, undone := range []string{withdrawnType, lockoutType} {
+		if err := run.Untrack(ctx, undone, slices.Collect(maps.Keys(run.Tracked(undone)))...); err != nil {
+			return err
+		}
 	}
 	if s.takesOver && run.Mode != migrate.Copy {
 		s.takesOver = false

@@ -77,9 +77,13 @@ func TestWaitingDelayedMessagesAreLeft(t *testing.T) {
 	require.NoError(t, err)
 
 	for name, left := range map[string]int{"busy": 1, "idle": 0, "unknown": 1} {
-		report := migrate.NewReport()
-		require.NoError(t, s.(*source).reportDelayed(t.Context(), report, []resource{{VHost: "v", Name: name, Type: delayedExchange}}))
-		require.Len(t, report.Left, left, name)
+		for nodes, risks := range map[string]int{"[{}]": 0, "[{}, {}]": 1 - left} {
+			shown["/api/nodes"] = nodes
+			report := migrate.NewReport()
+			require.NoError(t, s.(*source).reportDelayed(t.Context(), report, []resource{{VHost: "v", Name: name, Type: delayedExchange}}))
+			require.Len(t, report.Left, left, name)
+			require.Len(t, report.Risks, risks, name)
+		}
 	}
 }
 

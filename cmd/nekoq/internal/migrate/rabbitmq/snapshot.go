@@ -35,10 +35,12 @@ type export struct {
 	Exchanges  []resource
 	Bindings   []binding
 	Policies   []policy
-	Parameters []struct {
-		VHost, Component, Name string
-		Value                  json.RawMessage // that of a shovel has passwords
-	}
+	Parameters []parameter
+}
+
+type parameter struct {
+	VHost, Component, Name string
+	Value                  json.RawMessage // that of a shovel has passwords
 }
 
 // resource is an exchange or a queue.
@@ -119,6 +121,9 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 		return nil, err
 	}
 	s.undoFreeze(run, &snap.accounts)
+	if isFrozen(run) { // a lockout sets one, and the others were reported before
+		all.Parameters = slices.DeleteFunc(all.Parameters, func(p parameter) bool { return p.Component == hostLimits })
+	}
 	s.reportSurroundings(run.Report, &all)
 	if run.Mode != migrate.Follow { // before the queues, which a delayed message enters next
 		if err := s.reportDelayed(ctx, run.Report, all.Exchanges); err != nil {
@@ -154,6 +159,11 @@ func (s *source) read(ctx context.Context, run *migrate.Run) (*snapshot, error) 
 	for _, b := range all.Bindings {
 		if s.includes(b.VHost) {
 			snap.addBinding(run.Report, b)
+		}
+	}
+	if !isFrozen(run) {
+		if _, err := s.reportTemporary(ctx, run, queues); err != nil {
+			return nil, err
 		}
 	}
 	return snap, s.mover.recount(ctx, snap.queues, isFrozen(run))

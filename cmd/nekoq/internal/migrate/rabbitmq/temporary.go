@@ -1,6 +1,7 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,48 +10,53 @@ import (
 
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/mq/api"
-	"nekoq/services/errs"
 )
 
 // RabbitMQ deletes auto-delete and exclusive queues with their messages when their clients leave. The command does
 // not hold them with a consumer of its own: that would lock out exclusive consumers, keep the queues of clients that
 // have gone for good, and still delete the queue when the command ends.
 
-// temporaryBacklogs returns an obstacle for each queue whose messages would be deleted by closing the connections.
-func (s *source) temporaryBacklogs(ctx context.Context) (map[string]string, error) {
-	queues, err := s.listQueues(ctx, nil)
-	if err != nil {
-		return nil, err
+// reportTemporary names and returns the queues that end with their present clients.
+func (s *source) reportTemporary(ctx context.Context, run *migrate.Run, queues []*queue) (temporary []*queue, err error) {
+	temporary, err = s.mover.withConsumers(ctx, slices.DeleteFunc(slices.Clone(queues), func(q *queue) bool { return !q.AutoDelete || q.Exclusive }))
+	for _, q := range temporary {
+		run.Report.Risk("queue", q.stored, "RabbitMQ deletes this auto-delete queue when its last consumer leaves, and its messages are lost; "+
+			"start a consumer in NekoQ, move its producers, and stop the old consumers once it is empty")
 	}
-	queues = slices.DeleteFunc(queues, func(q *queue) bool { return q.Messages == 0 || !q.AutoDelete && !q.Exclusive })
-
-	obstacles := map[string]string{}
-	return obstacles, s.mover.connected(ctx, queues, func(context.Context) error {
-		for _, q := range queues {
-			if !q.Exclusive {
-				switch status, err := s.mover.conns[q.VHost].Status(q.Name); {
-				case err != nil:
-					return err
-				case status.Consumers == 0:
-					continue
-				}
-			}
-			obstacles[q.stored] = fmt.Sprintf("RabbitMQ would delete it with its %d messages when the cut-over closes its clients; let them empty it, or stop them", q.Messages)
+	for _, q := range queues {
+		if q.Exclusive && run.Mode != migrate.Follow {
+			run.Report.Risk("queue", q.stored, "a message that enters this exclusive queue while the cut-over closes its client is lost; move or stop that client first")
+			temporary = append(temporary, q)
 		}
-		return nil
-	})
+	}
+	return temporary, err
 }
 
-// checkNoTemporaryBacklog must directly precede the closing of the connections.
-func (s *source) checkNoTemporaryBacklog(ctx context.Context, report *migrate.Report) error {
-	obstacles, err := s.temporaryBacklogs(ctx)
-	if err != nil || len(obstacles) == 0 {
-		return err
+// readTemporary also returns an obstacle for each of those queues that has messages.
+func (s *source) readTemporary(ctx context.Context, run *migrate.Run) (temporary []*queue, obstacles map[string]string, _ error) {
+	queues, err := s.listQueues(ctx, nil)
+	if err != nil {
+		return nil, nil, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(obstacles)) {
-		report.Differ("queue", name, "%s", obstacles[name])
+	temporary, err = s.reportTemporary(ctx, run, queues)
+
+	obstacles = map[string]string{}
+	for _, q := range temporary {
+		if q.Messages > 0 {
+			obstacles[q.stored] = fmt.Sprintf("RabbitMQ would delete it with its %d messages when the cut-over closes its clients; let them empty it, or stop them", q.Messages)
+		}
 	}
-	return errs.New(errs.FailedPrecond, "closing RabbitMQ's connections would delete messages; the report names the queues")
+	return temporary, obstacles, err
+}
+
+// awaitEmptyTemporary must directly precede the closing of connections. It returns the temporary queues.
+func (s *source) awaitEmptyTemporary(ctx context.Context, run *migrate.Run) (temporary []*queue, err error) {
+	defer s.mover.close()
+	err = awaitNoObstacles(ctx, run.Report, consumerGrace, "closing RabbitMQ's connections would delete messages", func() (obstacles map[string]string, err error) {
+		temporary, obstacles, err = s.readTemporary(ctx, run)
+		return obstacles, cmp.Or(err, run.CheckRisks())
+	})
+	return temporary, err
 }
 
 // reportVanished names the auto-delete queues that RabbitMQ has deleted since the last pass.

@@ -47,6 +47,7 @@ type ColumnReader func(ctx context.Context, env Env, schema, table string) ([]Co
 // Column says which values a database takes for equal in a column.
 type Column struct {
 	Name      string
+	BaseType  string // without a length
 	InKey     bool
 	Text      bool   // it holds strings, in any format
 	Caseless  bool   // no two values differ only in case or accents, as with numbers and UUIDs

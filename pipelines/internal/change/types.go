@@ -57,9 +57,14 @@ const (
 	nullsAttribute = "jsonnull"
 )
 
+// HasTypes reports whether a record has the data that a database source gave it.
+func HasTypes(r *connector.Record) bool {
+	return strings.HasPrefix(r.Attribute(schemaAttribute), schemaURI)
+}
+
 // RemoveTypes makes the values of a record Untyped, because a program may have changed them.
 func RemoveTypes(r *connector.Record) {
-	if strings.HasPrefix(r.Attribute(schemaAttribute), schemaURI) {
+	if HasTypes(r) {
 		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h mqapi.Header) bool { return h.Name == "ce-"+schemaAttribute })
 	}
 }

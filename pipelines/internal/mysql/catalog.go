@@ -94,6 +94,7 @@ type column struct {
 	scale               int    // digits after the point, or -1
 	nullable, generated bool
 	inKey               bool
+	labels              map[string]int // see parseLabels
 	value               *sqlvalue.Type
 }
 
@@ -175,6 +176,7 @@ func (t *table) loadColumns(ctx context.Context, c *conn) error {
 		if c.mariaDB && col.kind == kindText && strings.Contains(t.definition, "CHECK (json_valid("+quote(col.name)+"))") {
 			col.kind = kindJSON
 		}
+		col.labels = parseLabels(col.fullType)
 		col.value = col.valueType()
 		t.columns = append(t.columns, col)
 	}

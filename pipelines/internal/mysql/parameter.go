@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,6 +71,10 @@ func (c *column) parameter(f change.Field) (any, error) {
 		return c.float(text, f.Type)
 	case kindDate, kindTime, kindDateTime, kindTimestamp:
 		return c.temporal(text)
+	case kindSet:
+		if c.inKey { // the server compares it as text
+			return c.sortMembers(string(text)), nil
+		}
 	case kindBytes:
 		if c.dataType == "binary" && len(text) != c.length {
 			return nil, fmt.Errorf("it has %d bytes, and the column stores exactly %d: use VARBINARY", len(text), c.length)
@@ -107,15 +112,30 @@ var (
 	maskedPattern = regexp.MustCompile(`[?\x{10000}-\x{10FFFF}]+`)
 )
 
+// parseLabels numbers the labels of an ENUM or SET from 1.
+func parseLabels(fullType string) map[string]int {
+	labels := map[string]int{}
+	for i, match := range labelPattern.FindAllStringSubmatch(fullType, -1) {
+		labels[maskedPattern.ReplaceAllString(unescapeLabel.Replace(match[1]), "?")] = i + 1
+	}
+	return labels
+}
+
+// sortMembers returns the text that a SET stores, unless the catalog does not show the place of a member.
+func (c *column) sortMembers(text string) string {
+	if maskedPattern.MatchString(text) {
+		return text
+	}
+	members := strings.Split(text, ",")
+	slices.SortFunc(members, func(a, b string) int { return c.labels[a] - c.labels[b] })
+	return strings.Join(slices.Compact(members), ",")
+}
+
 // labelCheck returns the rule that a value has the exact labels of an ENUM or SET. The server would take
 // a number for an index, and ignore case, accents and trailing spaces.
 func (c *column) labelCheck() func([]byte) error {
-	labels := map[string]bool{}
-	for _, match := range labelPattern.FindAllStringSubmatch(c.fullType, -1) {
-		labels[maskedPattern.ReplaceAllString(unescapeLabel.Replace(match[1]), "?")] = true
-	}
 	check := func(label []byte) error {
-		if labels[string(label)] || labels[maskedPattern.ReplaceAllString(string(label), "?")] {
+		if c.labels[string(label)] > 0 || c.labels[maskedPattern.ReplaceAllString(string(label), "?")] > 0 {
 			return nil
 		}
 		return fmt.Errorf("the column has no label %.60q: add it, or change the value in a step", label)

@@ -28,8 +28,9 @@ type sinkRow struct {
 	origin    string   // the database or schema in the source
 	from      *sinkRow // the delete of the old key, if the row's key has changed
 	keyChange bool     // see sqlsink.Change
-	exact     bool     // see hasLooseText
-	triggered bool     // a trigger may change its values
+	keyCheck  *sqlsink.Key
+	exact     bool // see isLoose
+	triggered bool // a trigger may change its values
 }
 
 func (r *sinkRow) key() []any { return r.values[:len(r.table.key)] }
@@ -98,7 +99,9 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 			continue
 		}
 		// A pipeline that accepts merged rows must find them by either key. Only its upserts are exact, for the warning.
-		row.exact = hasLooseText(t.keyCheck) && (row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
+		row.keyCheck = t.keyCheck
+		row.exact = (row.hasLoose(kindText) || row.hasLoose(kindInet)) &&
+			(row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
 		row.triggered = t.triggered && row.action <= sqlsink.Update
 		rows = append(rows, row)
 	}

@@ -129,12 +129,17 @@ func (s *sinkSession) enqueue(ctx context.Context, run []sinkRow) (err error) {
 		moved := false
 		if rows[0].from != nil {
 			moved, err = s.move(ctx, rows[0])
+		} else if shape.action == sqlsink.Delete {
+			err = s.compareKeys(ctx, rows)
 		}
 		if err == nil && shape.renumbered != "" {
-			err = s.renumber(ctx, shape, params)
+			err = s.renumber(ctx, rows, params)
 		}
 		if err == nil && !moved {
 			err = s.write(ctx, rows, params)
+		}
+		if err == nil && shape.action != sqlsink.Delete {
+			err = s.compareKeys(ctx, rows)
 		}
 	}
 	return err
@@ -188,8 +193,9 @@ func (s *sinkSession) copyRows(ctx context.Context, rows []sinkRow) error {
 	}
 	if err != nil {
 		s.copyPause = copyPauseBatches
+		return err
 	}
-	return err
+	return s.compareKeys(ctx, rows)
 }
 
 func appendCopyCell(b, cell []byte) []byte {

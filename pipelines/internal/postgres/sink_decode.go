@@ -112,10 +112,8 @@ func (d *rowDecoder) convert(ctx context.Context, changes []sqlsink.Change) (_ [
 			return nil, nil, t.cascade
 		}
 
-		if !c.Plain {
-			if err := d.CheckKey(ctx, &d.env, &t.keyCheck, c); err != nil {
-				return nil, nil, err
-			}
+		if err := d.CheckKey(ctx, &d.env, &t.keyCheck, c); err != nil {
+			return nil, nil, err
 		}
 		if err := d.appendRows(t, c); err != nil {
 			rejected = append(rejected, connector.Rejection{Index: c.Index, Err: t.wrap(err)})

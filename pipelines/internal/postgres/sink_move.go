@@ -11,6 +11,10 @@ import (
 // move gives a row its new key and values, so that it keeps its other columns and the rows that refer to it. It
 // reports false if the row is still to be written: after a copy, the old key may be missing or the new one taken.
 func (s *sinkSession) move(ctx context.Context, row sinkRow) (moved bool, err error) {
+	if err := s.compareKeys(ctx, []sinkRow{*row.from}); err != nil {
+		return false, err
+	}
+
 	shape, t := row.shape, row.shape.table
 	params, _ := columnArrays(nil, []sinkRow{row})
 	var oldKey []string
@@ -44,7 +48,8 @@ func (s *sinkSession) move(ctx context.Context, row sinkRow) (moved bool, err er
 }
 
 // renumber writes the changed values of GENERATED ALWAYS columns outside the key.
-func (s *sinkSession) renumber(ctx context.Context, shape *rowShape, params [][]byte) error {
+func (s *sinkSession) renumber(ctx context.Context, rows []sinkRow, params [][]byte) error {
+	shape := rows[0].shape
 	// Looking first spares the usual batch the privilege and the triggers of a DELETE.
 	where := shape.match() + " AND (" + shape.renumbered + ")"
 	if found, err := s.affects(ctx, "SELECT FROM "+shape.table.only()+" t, "+shape.values()+" WHERE "+where, params); !found {
@@ -52,6 +57,9 @@ func (s *sinkSession) renumber(ctx context.Context, shape *rowShape, params [][]
 	}
 	if shape.table.cascade != nil {
 		return shape.table.cascade
+	}
+	if err := s.compareKeys(ctx, rows); err != nil {
+		return err
 	}
 	return s.add(ctx, shape.reinsert(where), params, nil)
 }

@@ -68,7 +68,7 @@ const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypm
 		a.attnotnull, a.attgenerated <> '', a.attidentity = 'a', a.attnum = ANY (k.conkey),
 		CASE WHEN t.typname = 'citext' THEN 'citext' ELSE (SELECT collname FROM pg_collation WHERE oid = attcollation AND NOT collisdeterministic) END,
 		t.typcategory IN ('S', 'E') OR t.typname = 'bytea',
-		t.typcategory IN ('B', 'D', 'I', 'N', 'T', 'V') OR t.typname IN ('uuid', 'macaddr', 'macaddr8')
+		t.typcategory IN ('B', 'D', 'I', 'N', 'T') OR t.typname IN ('bit', 'uuid', 'macaddr', 'macaddr8')
 	FROM pg_attribute a LEFT JOIN pg_constraint k ON k.conrelid = a.attrelid AND k.contype = 'p',
 	LATERAL (
 		WITH RECURSIVE d (oid, typmod) AS (
@@ -115,7 +115,9 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 
 // comparisonOf reads a row of describeSinkColumns.
 func comparisonOf(r []string) connector.Column {
-	return connector.Column{Name: r[0], InKey: r[8] == "t", Text: r[10] == "t", Caseless: r[11] == "t", Pads: r[2] == "bpchar", Collation: r[9]}
+	return connector.Column{
+		Name: r[0], BaseType: r[2], InKey: r[8] == "t", Text: r[10] == "t", Caseless: r[11] == "t", Pads: r[2] == "bpchar", Collation: r[9],
+	}
 }
 
 func sourceColumns(ctx context.Context, env connector.Env, schema, name string) (columns []connector.Column, _ error) {

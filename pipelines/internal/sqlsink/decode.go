@@ -39,6 +39,7 @@ type Change struct {
 	// KeyChange marks the Delete of a row that the source still has under another key.
 	KeyChange bool
 
+	derived    bool   // a step has made the Plain row from a change
 	definition uint64 // see connector.Record
 }
 
@@ -52,13 +53,16 @@ type Decoder struct {
 
 	sourceColumns map[Name][]connector.Column
 	definitions   map[Name]uint64 // the newest that sourceColumns covers
-	spellings     spellings       // of the last changes
+	sampled       []*KeyColumn    // that have samples of the last changes
 }
 
 // Release drops the references to the last records. Their changes become invalid.
 func (d *Decoder) Release() {
 	d.parser.Reset()
-	clear(d.spellings)
+	for _, c := range d.sampled {
+		c.samples, c.lengths = nil, 0
+	}
+	d.sampled = nil
 	clear(d.changes)
 	d.changes = d.changes[:0]
 }
@@ -90,6 +94,7 @@ func (d *Decoder) decode(r *connector.Record, c *Change) error {
 	}
 	c.Origin, c.Key, c.Row, c.Plain = Name{Schema: parsed.Schema, Table: parsed.Table}, parsed.Key, parsed.Row, parsed.Plain
 	c.definition = cmp.Or(r.Origin, r).Definition
+	c.derived = c.Plain && d.hasSteps && r.Origin != nil && change.HasTypes(r.Origin)
 
 	switch {
 	case parsed.Op == change.Truncate:

@@ -1,9 +1,10 @@
 package sqlsink
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,10 @@ import (
 	"nekoq/pipelines/internal/sqlvalue"
 )
 
+// A target may take two keys of the source for one. Unless the source's column rules that out, the keys themselves are
+// checked: an integer must have its usual spelling, the texts for a parsed type must have one format (see spelling.go),
+// and for any other type a Session compares the stored key with the written one.
+
 // KeyColumn is a column of a target's primary key.
 type KeyColumn struct {
 	connector.Column
@@ -20,22 +25,45 @@ type KeyColumn struct {
 	Declared string // type and collation, for messages
 	Folds    bool   // it ignores case or accents
 	Fix      string // makes it keep all texts apart
+	// Stores, if it is set, returns what the column makes of a text.
+	Stores func(string) string
 
-	// Loose is set once a change has come from a column that keeps more texts apart.
+	// Loose is set once the column has received a text that it may take for another.
 	Loose bool
+
+	safe    bool     // it keeps apart all values of its namesake in the last origin
+	samples []sample // of the batch
+	lengths uint64   // see repeatsFormat
+}
+
+// IsParsed reports whether the column reads a text as a value whose formats the sink knows.
+func (c *KeyColumn) IsParsed() bool {
+	switch c.Type.Class {
+	case sqlvalue.UUID, sqlvalue.Decimal, sqlvalue.Float, sqlvalue.BitField,
+		sqlvalue.Date, sqlvalue.Time, sqlvalue.Timestamp, sqlvalue.Instant:
+		return true
+	}
+	return false
+}
+
+// isExact reports whether the column compares the bytes of what it is given.
+func (c *KeyColumn) isExact() bool { return c.Text && !c.Pads && c.Collation == "" }
+
+// keepsApart reports whether the column is sure to tell the values of a source's column apart.
+func (c *KeyColumn) keepsApart(s connector.Column) bool {
+	return s.Caseless || (c.Text || c.BaseType == s.BaseType) && (!c.Pads || s.Pads) && (c.Collation == "" || c.Collation == s.Collation)
 }
 
 func (c *KeyColumn) isNamed(name string) bool { return strings.EqualFold(c.Name, name) }
 
-// isLooser reports whether the column may take two values of its namesake in the source for one.
+// isLooser reports whether the column's type is worth a warning before any key has arrived.
 func (c *KeyColumn) isLooser(env *connector.Env, source []connector.Column) bool {
 	from, to := &env.Task.Spec.Source, &env.Task.Spec.Sink
 	if c.Folds && (from.Postgres != nil && to.MySQL != nil || from.MySQL != nil && to.Postgres != nil) {
 		return !slices.ContainsFunc(source, func(s connector.Column) bool { return c.isNamed(s.Name) && s.Caseless })
 	}
 	return slices.ContainsFunc(source, func(s connector.Column) bool {
-		return c.isNamed(s.Name) && s.Text && (isParsed(c.Type.Class) || c.Type.Class == sqlvalue.Integer ||
-			c.Pads && !s.Pads || c.Collation != "" && c.Collation != s.Collation)
+		return c.isNamed(s.Name) && s.Text && (c.Text || c.IsParsed() || c.Type.Class == sqlvalue.Integer) && !c.keepsApart(s)
 	})
 }
 
@@ -46,62 +74,76 @@ type Key struct {
 
 	origin     *Name  // of the last change
 	definition uint64 // of that origin
-	respells   bool   // a loose column does not store a text as it is
 	accepted   bool
 }
 
 // CheckKey finds a change that has another key than its target. A pipeline can accept that, because both keys may be
 // unique, as when the source's includes the column by which it is partitioned.
 func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *Change) error {
-	if !k.accepted && (k.origin == nil || *k.origin != c.Origin || k.definition < c.definition) {
+	if k.accepted || c.Plain && !c.derived { // such a row has no key but the target's
+		return nil
+	}
+	if k.origin == nil || *k.origin != c.Origin || k.definition < c.definition {
 		if d.definitions[c.Origin] < c.definition {
 			d.definitions[c.Origin] = c.definition
 			delete(d.sourceColumns, c.Origin)
 		}
 		if err := d.compareColumns(ctx, env, k, c.Origin); err != nil {
-			delete(d.sourceColumns, c.Origin) // they may be outdated
 			return err
 		}
 		k.origin, k.definition = new(c.Origin), c.definition
 	}
-	if k.accepted || len(c.Key) == 0 || c.Plain {
-		return nil
-	}
 
-	if len(c.Key) != len(k.Columns) || slices.ContainsFunc(c.Key, k.differs) {
+	if !c.Plain && c.Action != Truncate && !k.consistsOf(c.Key) {
 		return k.doubt(env, k.otherColumns(c.Origin, c.Key))
 	}
-	if env.SourceColumns != nil {
-		d.spellings.noteTextColumns(k)
-	}
-	if k.respells {
-		d.spellings.note(k, c)
-		if c.From != nil {
-			d.spellings.note(k, c.From)
+	for ; c != nil; c = c.From {
+		for i := range k.Columns {
+			if column := &k.Columns[i]; !d.watch(k, column, c) {
+				return k.doubt(env, k.looseColumn(column))
+			}
 		}
 	}
 	return nil
 }
 
-// compareColumns marks the loose columns, whose values are then watched. One that folds is a finding at once.
+// watch takes note of a change's value for a key column. It returns false if that alone is a finding.
+func (d *Decoder) watch(k *Key, column *KeyColumn, c *Change) bool {
+	f := column.find(c.Key)
+	reshaped := d.hasSteps && (f == nil || f.Type == change.Untyped) // the source's columns then say nothing
+	if reshaped {
+		f = cmp.Or(column.find(c.Row), f)
+	}
+	if f == nil || f.Null() {
+		return true
+	}
+
+	isText := f.Value[0] == '"'
+	if column.Type.Class == sqlvalue.Integer {
+		return !isText || !column.respellsInteger(*f)
+	}
+	loose := isText && !column.isExact() && (reshaped || !column.safe)
+	if loose && column.Stores != nil {
+		text, _ := change.Text(f.Value) // an error makes the record bad
+		return column.Stores(string(text)) == string(text)
+	}
+	column.Loose = column.Loose || loose
+	d.noteSpelling(k.Table, column, f.Value, loose)
+	return true
+}
+
+// compareColumns finds the columns whose values need no check.
 func (d *Decoder) compareColumns(ctx context.Context, env *connector.Env, k *Key, origin Name) error {
 	for i := range k.Columns {
 		c := &k.Columns[i]
-		if !isParsed(c.Type.Class) && !c.Pads && c.Collation == "" {
+		if c.isExact() || c.Type.Class == sqlvalue.Integer {
 			continue
 		}
 		source, err := d.columnsOf(ctx, env, origin)
 		if err != nil {
 			return fmt.Errorf("read the columns of %s in the source: %w", origin, err)
 		}
-
-		switch {
-		case !c.isLooser(env, source):
-		case c.Folds:
-			return k.doubt(env, k.looseColumn(c))
-		default:
-			c.Loose, k.respells = true, k.respells || c.Type.Class != sqlvalue.Text
-		}
+		c.safe = slices.ContainsFunc(source, func(s connector.Column) bool { return c.isNamed(s.Name) && c.keepsApart(s) })
 	}
 	return nil
 }
@@ -138,18 +180,17 @@ func (d *Decoder) KeyProblems(ctx context.Context, env *connector.Env, keys map[
 			continue
 		}
 		source, _ := d.columnsOf(ctx, env, origin) // the source reports the error
-		hasSteps := len(env.Task.Spec.Steps) > 0
-		if hasSteps { // a step may make another key, so the columns can only rule a finding out
+		if d.hasSteps {                            // a step may make another key, so the columns can only rule a finding out
 			source = slices.DeleteFunc(slices.Clone(source), func(c connector.Column) bool { return !c.Caseless })
 		}
 
 		var key []change.Field
 		for _, c := range source {
-			if c.InKey && !hasSteps {
-				key = append(key, change.Field{Name: []byte(c.Name), Value: []byte("null")})
+			if c.InKey && !d.hasSteps {
+				key = append(key, change.Field{Name: []byte(c.Name)})
 			}
 		}
-		if len(key) > 0 && (len(key) != len(k.Columns) || slices.ContainsFunc(key, k.differs)) {
+		if len(key) > 0 && !k.consistsOf(key) {
 			report(k.otherColumns(origin, key))
 		}
 		for i := range k.Columns {
@@ -170,6 +211,8 @@ func (k *Key) looseColumn(c *KeyColumn) api.Problem {
 	how := "compares more loosely than"
 	if c.Folds {
 		how = "is case-insensitive or accent-insensitive and differs from"
+	} else if c.Type.Class == sqlvalue.Integer {
+		how = `takes "01" for "1", unlike`
 	}
 	return api.Problem{Fix: c.Fix, Message: fmt.Sprintf(
 		"the key column %s (%s) of table %s %s the source's, so rows may overwrite each other", c.Name, c.Declared, k.Table, how)}
@@ -186,24 +229,47 @@ func (k *Key) otherColumns(origin Name, key []change.Field) api.Problem {
 	return api.Problem{
 		Message: fmt.Sprintf("the changes of %s have the key (%.500s), but the target %s has the primary key (%s), "+
 			"so rows may overwrite each other or stay behind", origin, strings.Join(theirs, ", "), k.Table, strings.Join(ours, ", ")),
-		Fix: `give the target the source's key and its types (an integer takes "01" for "1")`,
+		Fix: "give the target the source's key",
 	}
 }
 
-// column returns the column for a field, or nil.
-func (k *Key) column(f change.Field) *KeyColumn {
+// Mismatch is the finding that a row of the table matches a key, but has another text as its own.
+func (k *Key) Mismatch(env *connector.Env, c *KeyColumn, written, stored string) error {
+	return env.Doubt(api.AcceptDifferentKey, connector.Quoting(fmt.Errorf(
+		"the key column %s (%s) of table %s takes %.200q for %.200q, so rows with these keys would overwrite each other: %s",
+		c.Name, c.Declared, k.Table, written, stored, c.Fix)))
+}
+
+func (k *Key) consistsOf(fields []change.Field) bool {
 	for i := range k.Columns {
-		if c := &k.Columns[i]; c.Name == string(f.Name) || c.isNamed(string(f.Name)) {
-			return c
+		if k.Columns[i].find(fields) == nil {
+			return false
 		}
 	}
-	return nil
+	return len(fields) == len(k.Columns)
 }
 
-var unusualInteger = regexp.MustCompile(`^"(-0|-?0\d+|[-+\d]*([+. ]|\d[eE])[-+.eE \d]*)"$`)
+// find returns the column's field, or nil. It prefers a name in the same case.
+func (c *KeyColumn) find(fields []change.Field) (found *change.Field) {
+	for i := range fields {
+		if f := &fields[i]; c.Name == string(f.Name) {
+			return f
+		} else if c.isNamed(string(f.Name)) {
+			found = f
+		}
+	}
+	return found
+}
 
-// differs reports whether the target's key lacks a field, or would take its text for another, as "01" for "1".
-func (k *Key) differs(f change.Field) bool {
-	c := k.column(f)
-	return c == nil || f.Value[0] == '"' && c.Type.Class == sqlvalue.Integer && unusualInteger.Match(f.Value)
+// respellsInteger reports whether the column would store a string with other characters, as "01" or "true" with 1.
+func (c *KeyColumn) respellsInteger(f change.Field) bool {
+	text, _ := change.Text(f.Value)
+	stored, err := c.Type.Convert(f) // an error makes the record bad
+	switch {
+	case err != nil, f.Type == change.Money:
+		return false
+	case f.Type == change.BitString:
+		return len(text) > 1 && text[0] == '0'
+	}
+	return f.Type == change.Document || !bytes.Equal(text, stored)
 }

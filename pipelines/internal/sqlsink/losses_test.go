@@ -155,7 +155,7 @@ func TestTextKeyThatAnIntegerRespellsFails(t *testing.T) {
 	onEachEngine(t, "CREATE TABLE t (id int PRIMARY KEY)", func(db *target) {
 		const row = `{"key":{"id":%q},"before":null,"after":{"id":%[1]q}}`
 		db.write(record("public.t.read", row, "-10"), record("public.t.read", row, "0"), record("public.t.read", row, "1"))
-		for _, id := range []string{"01", "+1", "1.0", "-0", "1 ", "1e0"} {
+		for _, id := range []string{"01", "+1", "1.0", "-0", "1 ", "1e0", "\t1", "true"} {
 			db.fails("accept: [different_key]", record("public.t.read", row, id))
 		}
 		db.rejects([]int{0}, record("public.t.read", row, "one"))
@@ -173,9 +173,10 @@ func TestKeyThatIsLooserThanTheSourcesFails(t *testing.T) {
 		db.sql(tables(loose, loose, choose(db, "text COLLATE ci", "varchar(9) COLLATE utf8mb4_uca1400_ai_cs")))
 		db.readFrom(tables(loose, strict, strict), "a", "b", "c")
 
-		db.write(db.change("a.read", 1))
-		db.fails("accept: [different_key]", db.change("b.read", 1))
-		db.fails("accept: [different_key]", db.change("c.read", 1))
+		db.write(db.keyed("a.read", "a"), db.keyed("a.read", "A"), db.keyed("b.read", "a"), db.keyed("c.read", "a"))
+		for _, table := range []string{"b", "c"} {
+			db.fails("accept: [different_key]", db.keyed(table+".read", choose(db, "A", "ä")))
+		}
 	})
 }
 
@@ -279,7 +280,7 @@ func TestKeyWithoutCaseFitsAnyCollationOfTheOtherEngine(t *testing.T) {
 
 		require.Len(db, db.driver.Check(db.ctx, db.env), 1)
 		db.write(db.change("a.read", 1), db.keyed("b.read", "1"))
-		db.fails("c is case-insensitive", db.keyed("c.read", "a"))
+		db.fails(`takes "A" for "a"`, db.keyed("c.read", "a"), db.keyed("c.read", "A"))
 	})
 }
 

@@ -26,11 +26,13 @@ type routing struct {
 	// merges is set if the definition sends several tables to one, and mayMerge also if it leaves that open.
 	merges, mayMerge bool
 	replicates       bool
+	hasSteps         bool
 }
 
 // NewDecoder takes the sink's parsed table, which may be zero. If schema is set, it replaces those of the source.
 func NewDecoder(spec *api.Spec, table Name, schema string) *Decoder {
 	r := routing{table: table, tableField: "sink.postgres.table", schema: schema, selection: selectionOf(&spec.Source)}
+	r.hasSteps = len(spec.Steps) > 0
 	sameEngine := spec.Source.Postgres != nil
 	if spec.Sink.MySQL != nil {
 		r.tableField, sameEngine = "sink.mysql.table", spec.Source.MySQL != nil
@@ -39,7 +41,7 @@ func NewDecoder(spec *api.Spec, table Name, schema string) *Decoder {
 	open := r.selection == nil || r.selection.HasPatterns()
 	if r.selection != nil {
 		r.listed, _ = r.selection.Resolve(nil) // the source reports the error
-		r.replicates = sameEngine && table == Name{} && len(spec.Steps) == 0
+		r.replicates = sameEngine && table == Name{} && !r.hasSteps
 	}
 	switch {
 	case table != Name{}:
@@ -50,7 +52,7 @@ func NewDecoder(spec *api.Spec, table Name, schema string) *Decoder {
 	default: // a queue may have the changes of several databases
 		r.mayMerge = r.selection == nil
 	}
-	return &Decoder{routing: r, sourceColumns: map[Name][]connector.Column{}, definitions: map[Name]uint64{}, spellings: spellings{}}
+	return &Decoder{routing: r, sourceColumns: map[Name][]connector.Column{}, definitions: map[Name]uint64{}}
 }
 
 // selectionOf returns nil also for an invalid definition, which the source reports.

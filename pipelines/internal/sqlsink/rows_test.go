@@ -215,23 +215,3 @@ func TestAnotherKeyThanTheSourcesIsReported(t *testing.T) {
 		}
 	})
 }
-
-func TestKeyThatIgnoresCaseOnlyInTheTargetIsReported(t *testing.T) {
-	const tables = "CREATE TABLE t (id varchar(9) PRIMARY KEY); CREATE TABLE u (id varchar(9) PRIMARY KEY)"
-	onEachEngine(t, tables, func(db *target) {
-		if !db.mysql {
-			return
-		}
-		db.readFrom(tables+" COLLATE utf8mb4_bin", "t", "u")
-		db.write(db.change("t.insert", 1))
-		require.Nil(db, db.warning.Load())
-		db.fails("u is case-insensitive", db.change("u.insert", 1))
-
-		db.env.Task.Spec.Accept = []string{api.AcceptDifferentKey}
-		db.env.Task.Spec.Source = api.Source{Postgres: &api.DatabaseSource{Tables: []string{"t"}}}
-		db.env.SourceColumns = nil
-		db.restart()
-		db.write(db.change("t.insert", 1))
-		require.Contains(db, db.warning.Load(), "t is case-insensitive")
-	})
-}

@@ -155,6 +155,7 @@ func (s *sink) Write(ctx context.Context, b connector.Batch) (int, error) {
 	case errors.As(err, &connector.Rejected{}):
 		s.rollback(ctx)
 	default:
+		clear(s.decoder.sourceColumns) // a finding may rest on outdated ones
 		_ = s.Close()
 	}
 	return 0, err

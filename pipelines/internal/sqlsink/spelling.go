@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"unicode/utf8"
 
 	"nekoq/pipelines/api"
@@ -18,15 +19,6 @@ import (
 
 // spellingsTask numbers the row of PositionsTable that has the spellings.
 const spellingsTask = -3
-
-// isParsed reports whether a column reads a text as a value that has several formats.
-func isParsed(class sqlvalue.Class) bool {
-	switch class {
-	case sqlvalue.UUID, sqlvalue.Decimal, sqlvalue.Float, sqlvalue.Date, sqlvalue.Time, sqlvalue.Timestamp, sqlvalue.Instant:
-		return true
-	}
-	return false
-}
 
 // spelling sums up the formats of some texts.
 type spelling struct {
@@ -76,6 +68,10 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 		return form, utf8.RuneCount(text), t
 	}
 
+	if !bytes.ContainsAny(text, digits) && class != sqlvalue.UUID { // another word for a special value, such as "inf"
+		t = severalForms
+	}
+
 	// An exponent or an offset from UTC shifts the value, so its digits are part of the form.
 	end := len(text)
 	isNumber := class == sqlvalue.Decimal || class == sqlvalue.Float
@@ -114,56 +110,96 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 // unexamined is the form of the keys that a text column has taken. It differs from all that follow a change of its type.
 const unexamined = "unexamined"
 
-// spellings has for each column the keys of one batch that have added to its spelling.
-type spellings map[*KeyColumn][]sample
-
+// sample is a key that has added to the spelling of its batch.
 type sample struct {
 	table, key string
-	spelling   // of the batch up to the key
+	spelling        // of the batch up to the key
+	loose      bool // see KeyColumn
 }
 
-func (all spellings) noteTextColumns(k *Key) {
-	for i := range k.Columns {
-		if c := &k.Columns[i]; c.Type.Class == sqlvalue.Text && all[c] == nil {
-			all[c] = []sample{{table: k.Table, spelling: spelling{Form: unexamined}}}
-		}
+// noteSpelling also takes the keys that are not loose, because the source's column may become text later.
+func (d *Decoder) noteSpelling(table string, c *KeyColumn, value []byte, loose bool) {
+	class := c.Type.Class
+	if class == sqlvalue.Text && c.samples == nil {
+		c.samples, d.sampled = []sample{{table: table, spelling: spelling{Form: unexamined}}}, append(d.sampled, c)
+	}
+	if !c.IsParsed() && class != sqlvalue.Char || !loose && c.repeatsFormat(value) {
+		return
+	}
+	text, _ := change.Text(value) // an error makes the record bad
+	if isSpecial(class, text) {
+		return
+	}
+
+	form, width, t := formatOf(make([]byte, 0, 64), class, text)
+	if class == sqlvalue.UUID && !loose {
+		t = lowerCase
+	}
+	if c.samples == nil {
+		c.samples, d.sampled = []sample{{table, string(text), spelling{string(form), width, t}, loose}}, append(d.sampled, c)
+		return
+	}
+	last := &c.samples[len(c.samples)-1]
+	now := last.spelling
+	now.add(form, width, t)
+	if now.Traits != last.Traits || loose && !last.loose {
+		c.samples = append(c.samples, sample{table, string(text), now, loose || last.loose})
 	}
 }
 
-func (all spellings) note(k *Key, c *Change) {
-	for _, f := range c.Key {
-		column := k.column(f)
-		if column == nil || !column.Loose || column.Type.Class == sqlvalue.Text || f.Value[0] != '"' {
-			continue
-		}
-		text, _ := change.Text(f.Value) // an error makes the record bad
-		form, width, t := formatOf(make([]byte, 0, 64), column.Type.Class, text)
-		samples := all[column]
-		if samples == nil {
-			all[column] = []sample{{k.Table, string(text), spelling{string(form), width, t}}}
-			continue
-		}
-		now := samples[len(samples)-1].spelling
-		now.add(form, width, t)
-		if now.Traits != samples[len(samples)-1].Traits {
-			all[column] = append(samples, sample{k.Table, string(text), now})
-		}
+// repeatsFormat reports whether the batch has had a UUID or a time like this one, which a database has printed.
+// The formats of those differ only in their length and in a final zero.
+func (c *KeyColumn) repeatsFormat(value []byte) bool {
+	if value[0] != '"' || c.Type.Class == sqlvalue.Char {
+		return false
 	}
+	bit := uint64(1) << (len(value) % 32)
+	if bytes.HasSuffix(value, []byte(`0"`)) || bytes.HasSuffix(value, []byte(`0Z"`)) {
+		bit <<= 32
+	}
+	repeats := c.lengths&bit != 0
+	c.lengths |= bit
+	return repeats
+}
+
+// isSpecial reports whether a text is PostgreSQL's word for a value without digits, which goes with any format.
+func isSpecial(class sqlvalue.Class, text []byte) bool {
+	switch string(text) {
+	case "NaN", "Infinity", "-Infinity":
+		return class == sqlvalue.Decimal || class == sqlvalue.Float
+	case "infinity", "-infinity":
+		return class == sqlvalue.Date || class == sqlvalue.Timestamp || class == sqlvalue.Instant
+	}
+	return false
 }
 
 // checkSpellings compares the keys of a batch with all earlier ones. It adds their row to values if that must be stored.
-func (s *sink) checkSpellings(ctx context.Context, values map[int][]byte) (err error) {
-	if s.spellings == nil && len(s.decoder.spellings) > 0 {
-		row, err := s.session.Lock(ctx, spellingsTask)
-		if err != nil {
-			return err
-		}
-		s.spellings = map[string]spelling{}
-		_ = json.Unmarshal(row.in(s.env.Task.Epoch), &s.spellings) // it starts empty
+func (s *sink) checkSpellings(ctx context.Context, values map[int][]byte) error {
+	if changed, err := s.changedSpellings(); err != nil || len(changed) == 0 {
+		return err
 	}
 
-	for column, samples := range s.decoder.spellings {
-		for _, next := range samples {
+	// Other tasks may have added to the row.
+	row, err := s.session.Lock(ctx, spellingsTask)
+	if err != nil {
+		return err
+	}
+	s.spellings = map[string]spelling{}
+	_ = json.Unmarshal(row.in(s.env.Task.Epoch), &s.spellings) // it starts empty
+
+	changed, err := s.changedSpellings()
+	if len(changed) > 0 {
+		maps.Copy(s.spellings, changed)
+		values[spellingsTask], err = json.Marshal(s.spellings)
+	}
+	return err
+}
+
+// changedSpellings returns the known spellings that the batch adds to.
+func (s *sink) changedSpellings() (map[string]spelling, error) {
+	changed := map[string]spelling{}
+	for _, column := range s.decoder.sampled {
+		for _, next := range column.samples {
 			name := next.table + "." + column.Name
 			was, known := s.spellings[name]
 			now := next.spelling
@@ -171,22 +207,19 @@ func (s *sink) checkSpellings(ctx context.Context, values map[int][]byte) (err e
 				now = was
 				now.add([]byte(next.Form), next.Width, next.Traits)
 			}
-			if known && now == was {
-				continue
-			}
 
-			if now.isAmbiguous() {
+			if next.loose && now.isAmbiguous() && s.spellings != nil {
 				if err := s.doubtSpelling(column, next, was); err != nil {
-					clear(s.decoder.sourceColumns) // they may be outdated
-					return err
+					return nil, err
 				}
 				break // it stays a finding if the option is removed
 			}
-			s.spellings[name] = now
-			values[spellingsTask], err = json.Marshal(s.spellings)
+			if !known || now != was {
+				changed[name] = now
+			}
 		}
 	}
-	return err
+	return changed, nil
 }
 
 func (s *sink) doubtSpelling(c *KeyColumn, at sample, earlier spelling) error {

@@ -30,7 +30,7 @@ func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, _ boo
 	}
 
 	try := func(run []sinkRow) error {
-		if !run[0].triggered {
+		if !run[0].triggered || run[0].action > sqlsink.Update {
 			return s.applyRun(ctx, run)
 		}
 		return s.atomically(ctx, func() error {
@@ -155,6 +155,9 @@ func (s *sinkSession) truncate(ctx context.Context, rows []sinkRow) error {
 		} else {
 			_, err = modify(ctx, s.conn, sql, nil)
 		}
+		if err == nil {
+			err = s.checkDeleted(ctx, &rows[i], "true", nil)
+		}
 		if err != nil {
 			return err
 		}
@@ -214,6 +217,9 @@ func (s *sinkSession) delete(ctx context.Context, row *sinkRow) error {
 	}
 	where, args := row.where(row.key())
 	matched, unchecked, err := s.write(ctx, row, "DELETE FROM "+row.table.quoted()+" WHERE "+where, args)
+	if err == nil {
+		err = s.checkDeleted(ctx, row, where, args)
+	}
 	if err != nil || matched && !unchecked {
 		return err
 	}

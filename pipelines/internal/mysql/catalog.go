@@ -122,6 +122,10 @@ func describe(ctx context.Context, c *conn, name tableName, known *table) (*tabl
 	if _, err := c.exec(ctx, "SELECT 1 FROM "+name.quoted()+" LIMIT 0"); err != nil { // takes the metadata lock
 		return nil, fmt.Errorf("table %s: %w", name, err)
 	}
+	return describeLocked(ctx, c, name, known)
+}
+
+func describeLocked(ctx context.Context, c *conn, name tableName, known *table) (*table, error) {
 	created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+name.quoted())
 	if err != nil {
 		return nil, fmt.Errorf("table %s: %w", name, err)

@@ -36,9 +36,9 @@ func (r *targetReader) Close() error {
 }
 
 func (r *targetReader) Table(ctx context.Context, target sqlsink.Name) (*sqlsink.StoredTable, error) {
-	var t *table
+	var t *keyedTable
 	err := r.session.do(ctx, func(c *conn) (err error) {
-		t, err = r.decoder.load(ctx, c, tableName{target.Schema, target.Table})
+		t, err = r.decoder.load(ctx, c, target)
 		return err
 	})
 	if err != nil {

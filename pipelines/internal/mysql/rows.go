@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
@@ -30,7 +29,7 @@ type sinkRow struct {
 	keyChange bool     // see sqlsink.Change
 	keyCheck  *sqlsink.Key
 	exact     bool // see isLoose
-	triggered bool // a trigger may change its values
+	triggered bool // a trigger may alter or skip it
 }
 
 func (r *sinkRow) key() []any { return r.values[:len(r.table.key)] }
@@ -52,8 +51,7 @@ type keyedTable struct {
 	*table
 	keyCheck *sqlsink.Key
 
-	triggered bool
-	looked    time.Time // for triggers
+	triggered [sqlsink.Truncate + 1]bool // see lockTriggers
 }
 
 func newRowDecoder(s server) (d *rowDecoder, err error) {
@@ -80,7 +78,7 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 		t := current[target]
 		if t == nil {
 			var err error
-			if t, err = d.loadTarget(ctx, c, target); err != nil {
+			if t, err = d.load(ctx, c, target); err != nil {
 				return nil, nil, err
 			}
 			current[target] = t
@@ -102,17 +100,24 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 		row.keyCheck = t.keyCheck
 		row.exact = (row.hasLoose(kindText) || row.hasLoose(kindInet)) &&
 			(row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
-		row.triggered = t.triggered && row.action <= sqlsink.Update
+		row.triggered = t.triggered[row.action]
 		rows = append(rows, row)
 	}
 	return rows, rejected, nil
 }
 
-func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table, error) {
-	t, err := describe(ctx, c, name, d.tables[name])
+// load keeps what is known of a target as long as its definition stays.
+func (d *rowDecoder) load(ctx context.Context, c *conn, target sqlsink.Name) (*keyedTable, error) {
+	name := tableName{target.Schema, target.Table}
+	triggered, err := lockTriggers(ctx, c, name)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		return nil, sqlsink.MissingTable(&d.env, name)
 	}
+	if err != nil {
+		return nil, err
+	}
+
+	t, err := describeLocked(ctx, c, name, d.tables[name])
 	if err != nil {
 		return nil, err
 	}
@@ -120,19 +125,12 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*table,
 		return nil, problemError(problem)
 	}
 	d.tables[name] = t
-	return t, nil
-}
 
-// loadTarget keeps what is known of a target as long as its definition stays.
-func (d *rowDecoder) loadTarget(ctx context.Context, c *conn, target sqlsink.Name) (*keyedTable, error) {
-	t, err := d.load(ctx, c, tableName{target.Schema, target.Table})
-	if err != nil {
-		return nil, err
-	}
 	if known := d.keys[target]; known == nil || known.table != t {
 		d.keys[target] = &keyedTable{table: t, keyCheck: t.sinkKey(c)}
 	}
-	return d.keys[target], d.keys[target].lookForTriggers(ctx, c)
+	d.keys[target].triggered = triggered
+	return d.keys[target], nil
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/sqlsink"
@@ -13,25 +12,37 @@ import (
 
 // The server's counts do not show what a trigger has done to a row, so the rows of a table with triggers are read back.
 
-const (
-	// triggersInterval is how long a table's triggers count as known. They are not part of its definition.
-	triggersInterval = 2 * time.Second
-	// maxReadBackRows keeps the query for a run of rows small enough for the server to use the index.
-	maxReadBackRows = 128
-)
+// maxReadBackRows keeps the query for a run of rows small enough for the server to use the index.
+const maxReadBackRows = 128
 
-const triggersSQL = `SELECT 1 FROM information_schema.triggers
-	WHERE event_object_schema = ? AND event_object_table = ? AND action_timing = 'BEFORE' AND event_manipulation <> 'DELETE'`
+// lockTriggers takes a table's metadata lock, and returns for each action whether a trigger can alter or skip it.
+func lockTriggers(ctx context.Context, c *conn, name tableName) (triggered [sqlsink.Truncate + 1]bool, _ error) {
+	rows, err := c.query(ctx, `SELECT event_manipulation, (SELECT 1 FROM `+name.quoted()+` WHERE false) FROM information_schema.triggers
+		WHERE event_object_schema = ? AND event_object_table = ? AND action_timing = 'BEFORE'`, name.schema, name.name)
+	if err != nil {
+		return triggered, fmt.Errorf("table %s: %w", name, err)
+	}
+	for _, row := range rows {
+		if row[0] == "DELETE" {
+			triggered[sqlsink.Delete], triggered[sqlsink.Truncate] = true, true
+		} else {
+			triggered[sqlsink.Upsert], triggered[sqlsink.Update] = true, true
+		}
+	}
+	return triggered, nil
+}
 
-func (t *keyedTable) lookForTriggers(ctx context.Context, c *conn) error {
-	if time.Since(t.looked) < triggersInterval {
+// checkDeleted makes a delete or a truncate bad if it has left a row. Recent versions of MariaDB let a trigger skip one.
+func (s *sinkSession) checkDeleted(ctx context.Context, row *sinkRow, where string, args []any) error {
+	if !row.triggered {
 		return nil
 	}
-	rows, err := c.query(ctx, triggersSQL, t.schema, t.name)
-	if err == nil {
-		t.triggered, t.looked = len(rows) > 0, time.Now()
+	left, err := s.conn.query(ctx, "SELECT 1 FROM "+row.table.quoted()+" WHERE "+where+" LIMIT 1 FOR UPDATE", blobs(args)...)
+	if err != nil || len(left) == 0 {
+		return err
 	}
-	return err
+	return s.env.Doubt(api.AcceptSkippedRows,
+		invalidValue("a trigger has skipped the delete: exempt the sink's user from those of "+row.table.String()))
 }
 
 // readBack makes a run bad unless the table has its values.
@@ -43,7 +54,10 @@ func (s *sinkSession) readBack(ctx context.Context, run []sinkRow) error {
 	keys := map[string]bool{}
 	for _, row := range slices.Backward(run) { // the last row of each key counts
 		if key := fmt.Sprintf("%#v", row.key()); !keys[key] {
-			keys[key], args = true, append(append(args, row.key()...), row.values...)
+			keys[key], args = true, append(args, row.key()...)
+			for n, i := range row.columns {
+				args = append(args, t.columns[i].asStored(row.values[n]))
+			}
 		}
 	}
 	want := len(keys)
@@ -60,20 +74,29 @@ func (s *sinkSession) readBack(ctx context.Context, run []sinkRow) error {
 		t.String()+", or leave out the fields that they set, with the source's `exclude_columns` or a step"))
 }
 
-// sameValue returns the condition that a column holds what a parameter would store.
+// asStored rounds a float, and orders the members of a SET, as the server does.
+func (c *column) asStored(parameter any) any {
+	if f, ok := parameter.(float64); ok && c.scale >= 0 {
+		return c.stored(f)
+	}
+	if text, ok := parameter.(string); ok && c.kind == kindSet {
+		return c.sortMembers(text)
+	}
+	return parameter
+}
+
+// sameValue returns the condition that a column holds a parameter.
 func (c *column) sameValue() string {
 	name := quote(c.name)
 	switch {
 	case c.dataType == "json":
 		return name + " <=> CAST(? AS JSON)"
-	case c.kind == kindText, c.kind == kindJSON:
+	case c.kind == kindText, c.kind == kindJSON, c.kind == kindSet:
 		return c.sameText("?")
 	case c.kind == kindBytes:
 		return "CAST(" + name + " AS BINARY) <=> ?"
 	case c.kind == kindTime:
 		return name + " <=> CAST(CONCAT(?) AS TIME(6))" // MySQL misreads a bare parameter of 24 hours or more
-	case c.kind == kindSet, (c.kind == kindFloat || c.kind == kindDouble) && c.scale >= 0: // the server reorders or rounds them
-		return "ISNULL(" + name + ") = ISNULL(?)"
 	}
 	return name + " <=> " + c.placeholder()
 }

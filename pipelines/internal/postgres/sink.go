@@ -239,7 +239,7 @@ func (s *sinkSession) findBadRows(ctx context.Context, rows []sinkRow, final str
 // a privilege or the schema.
 func isDataError(err error) bool {
 	code := sqlState(err)
-	return errors.Is(err, errSkipped) || slices.ContainsFunc([]string{
+	return errors.Is(err, errSkipped) || errors.Is(err, errAltered) || slices.ContainsFunc([]string{
 		"21",    // one key in two spellings within a statement
 		"22",    // invalid value
 		"23",    // violated constraint

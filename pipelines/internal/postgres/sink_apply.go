@@ -105,7 +105,8 @@ func (s *sinkSession) apply(ctx context.Context, rows []sinkRow, mayCopy bool) e
 		}
 
 		write := s.enqueue
-		if mayCopy && len(run) >= minCopyRows && !slices.ContainsFunc(run, func(r sinkRow) bool { return !r.fresh }) {
+		if mayCopy && len(run) >= minCopyRows && !shape.table.mayAlter() &&
+			!slices.ContainsFunc(run, func(r sinkRow) bool { return !r.fresh }) {
 			write = s.copyRows
 		}
 		if err := write(ctx, run); err != nil {
@@ -137,6 +138,8 @@ func (s *sinkSession) enqueue(ctx context.Context, run []sinkRow) (err error) {
 		}
 		if err == nil && !moved {
 			err = s.write(ctx, rows, params)
+		} else if err == nil && shape.table.mayAlter() {
+			err = s.readBack(ctx, shape, params)
 		}
 		if err == nil && shape.action != sqlsink.Delete {
 			err = s.compareKeys(ctx, rows)

@@ -69,6 +69,7 @@ func TestSinkSkipsOnlyTriggersWhoseEffectsArrive(t *testing.T) {
 	require.Empty(t, Sink.Check(t.Context(), f.env))
 
 	c := changeRecord
+	f.env.Task.Spec.Accept = []string{api.AcceptSkippedRows}
 	require.NoError(t, f.write(c("same.insert", 1, `"n":10`), c("own.insert", 1, `"n":20`), c("audited.insert", 1, `"n":30`)))
 	require.Equal(t, "10,21,30", f.sql("SELECT same.n, own.n, log.n FROM same, own, log"))
 }

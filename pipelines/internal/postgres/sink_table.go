@@ -28,6 +28,7 @@ type sinkTable struct {
 	// filtered is set if row-level security applies to the sink's role.
 	filtered bool
 	maySkip  bool // see the constant
+	hasRules bool
 	// required has the columns without which even the upsert of an existing row may violate a constraint.
 	required []string
 	version  string // see tableVersion
@@ -46,15 +47,15 @@ type sinkColumn struct {
 	generated, identity bool
 }
 
-// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes, or it starts to skip rows.
-const tableVersion = `concat(to_regclass($1)::oid, row_security_active(to_regclass($1)), ` + maySkip + `,
+// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes, or it starts to skip or alter rows.
+const tableVersion = `concat(to_regclass($1)::oid, row_security_active(to_regclass($1)), ` + maySkip + `, ` + triggerModes + `,
 	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 ORDER BY attnum),
 	ARRAY(SELECT xmin FROM pg_constraint WHERE conrelid = to_regclass($1) ORDER BY oid),
 	ARRAY(SELECT xmin FROM pg_trigger WHERE tgrelid = to_regclass($1) ORDER BY tgname))`
 
 // The name is compared too, because to_regclass cuts a long one short.
 const describeSinkTable = `SELECT c.oid, c.relhastriggers OR c.relhasrules OR c.relhassubclass, k.condeferrable,
-		c.relkind = 'p', row_security_active(c.oid), ` + tableVersion + `, ` + maySkip + `
+		c.relkind = 'p', row_security_active(c.oid), ` + tableVersion + `, ` + maySkip + `, ` + triggerModes + `, c.relhasrules
 	FROM pg_class c LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'
 	WHERE c.oid = to_regclass($1) AND c.relname = $2::text AND c.relkind IN ('r', 'p')`
 
@@ -105,6 +106,7 @@ func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*s
 	}
 	t.keyCheck.Table = name.String()
 	t.partitioned, t.filtered, t.version, t.maySkip = found[0][3] == "t", found[0][4] == "t", found[0][5], found[0][6] == "t"
+	t.modes, t.hasRules = found[0][7], found[0][8] == "t"
 
 	rows, err = query(ctx, conn, describeRequiredColumns, found[0][0])
 	for _, r := range rows {

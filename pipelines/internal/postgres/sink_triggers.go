@@ -39,6 +39,7 @@ const cascadeSQL = `SELECT conname || ' of ' || conrelid::regclass FROM pg_const
 
 // triggers says how the sink treats the foreign keys and triggers of a table.
 type triggers struct {
+	modes string // see triggerModes
 	// replica is set if they are turned off, as in a subscriber, because the source has already run all of them.
 	replica bool
 	// denied is set if they should be turned off, but the role may not do that.

@@ -273,6 +273,9 @@ func (t *table) join(columns []int, separator string, format func(*column) strin
 
 // blobs keeps the server from reading the bytes among parameters as text.
 func blobs(args []any) []any {
+	if !slices.ContainsFunc(args, func(arg any) bool { _, ok := arg.([]byte); return ok }) {
+		return args
+	}
 	args = slices.Clone(args)
 	for i, arg := range args {
 		if b, ok := arg.([]byte); ok {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -207,5 +206,10 @@ func (t *table) loadKeys(ctx context.Context, c *conn) error {
 
 // find returns the index of a column, or -1. Column names are case-insensitive.
 func (t *table) find(name string) int {
-	return slices.IndexFunc(t.columns, func(c column) bool { return strings.EqualFold(c.name, name) })
+	for i := range t.columns {
+		if strings.EqualFold(t.columns[i].name, name) {
+			return i
+		}
+	}
+	return -1
 }

@@ -52,6 +52,10 @@ type keyedTable struct {
 	keyCheck *sqlsink.Key
 
 	triggered [sqlsink.Truncate + 1]bool // see lockTriggers
+
+	// Memory that row reuses, with an element for each column.
+	fields []change.Field
+	seen   []bool
 }
 
 func newRowDecoder(s server) (d *rowDecoder, err error) {
@@ -73,9 +77,12 @@ func newRowDecoder(s server) (d *rowDecoder, err error) {
 func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Change) ([]sinkRow, connector.Rejected, error) {
 	var rejected connector.Rejected
 	rows, current := make([]sinkRow, 0, len(changes)), map[sqlsink.Name]*keyedTable{}
+	var t *keyedTable
 	for i := range changes {
 		target := changes[i].Target
-		t := current[target]
+		if i == 0 || target != changes[i-1].Target {
+			t = current[target]
+		}
 		if t == nil {
 			var err error
 			if t, err = d.load(ctx, c, target); err != nil {
@@ -97,7 +104,6 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 			continue
 		}
 		// A pipeline that accepts merged rows must find them by either key. Only its upserts are exact, for the warning.
-		row.keyCheck = t.keyCheck
 		row.exact = (row.hasLoose(kindText) || row.hasLoose(kindInet)) &&
 			(row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
 		row.triggered = t.triggered[row.action]
@@ -127,26 +133,29 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, target sqlsink.Name) (*k
 	d.tables[name] = t
 
 	if known := d.keys[target]; known == nil || known.table != t {
-		d.keys[target] = &keyedTable{table: t, keyCheck: t.sinkKey(c)}
+		d.keys[target] = &keyedTable{
+			table: t, keyCheck: t.sinkKey(c), fields: make([]change.Field, len(t.columns)), seen: make([]bool, len(t.columns)),
+		}
 	}
 	d.keys[target].triggered = triggered
 	return d.keys[target], nil
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.
-func (t *table) row(c *sqlsink.Change) (sinkRow, error) {
-	row := sinkRow{index: c.Index, action: c.Action, table: t, origin: c.Origin.Schema, keyChange: c.KeyChange}
+func (t *keyedTable) row(c *sqlsink.Change) (sinkRow, error) {
+	row := sinkRow{index: c.Index, action: c.Action, table: t.table, keyCheck: t.keyCheck, origin: c.Origin.Schema, keyChange: c.KeyChange}
 	if c.Action == sqlsink.Truncate {
 		return row, nil
 	}
 
-	values := make([]change.Field, len(t.columns))
+	values, seen := t.fields, t.seen
+	defer clear(values)
+	defer clear(seen)
 	for _, f := range c.Key {
 		if i := t.find(string(f.Name)); i >= 0 {
 			values[i] = f
 		}
 	}
-	seen := make([]bool, len(t.columns))
 	for position, f := range c.Row {
 		i := position
 		if i >= len(t.columns) || t.columns[i].name != string(f.Name) {

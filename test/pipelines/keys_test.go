@@ -60,3 +60,16 @@ func TestSourceKeyThatGetsStricterStopsThePipeline(t *testing.T) {
 		})
 	}
 }
+
+func TestKeysThatMergeAfterAStepStopThePipeline(t *testing.T) {
+	t.Parallel()
+	from, to := pipelinestest.PostgresDatabase(t), pipelinestest.PostgresDatabase(t)
+	pipelinestest.PostgresExec(t, from, "CREATE TABLE t (id text PRIMARY KEY); INSERT INTO t VALUES ('a'), ('A')")
+	pipelinestest.PostgresExec(t, to, "CREATE EXTENSION citext; CREATE TABLE u (name citext PRIMARY KEY)")
+
+	c := startLocalSwitch(t)
+	c.startRuntime()
+	c.apply(`{name: p, source: {postgres: {url: %q, tables: [t]}}, steps: [{template: {name: $.data.key.id}}],
+		sink: {postgres: {url: %q, table: u}}}`, from, to)
+	require.Contains(t, c.awaitState("p", api.Failed).Reason, api.AcceptDifferentKey)
+}

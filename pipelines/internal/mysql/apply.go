@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,9 +43,6 @@ func (s *sinkSession) Apply(ctx context.Context, changes []sqlsink.Change, _ boo
 		run := rows[:s.runLength(rows)]
 		rows = rows[len(run):]
 		found, err := sqlsink.Bisect(run, try, isBadRow, sinkRow.reject)
-		if err == nil && len(found) == 0 && run[0].action <= sqlsink.Update && run[0].hasLoose(kindInet) {
-			_, err = s.compareKeys(ctx, run) // the server respells even a new address
-		}
 		if err != nil {
 			return nil, fmt.Errorf("table %s: %w", run[0].table, err)
 		}
@@ -103,7 +99,7 @@ func (s *sinkSession) runLength(rows []sinkRow) int {
 	if first.action != sqlsink.Upsert || first.from != nil || first.table.otherUnique {
 		return 1
 	}
-	if first.triggered || first.hasLoose(kindInet) {
+	if first.triggered {
 		rows = rows[:min(len(rows), maxReadBackRows)]
 	}
 	n, size := 1, first.size
@@ -126,8 +122,7 @@ func (s *sinkSession) upsertAll(ctx context.Context, rows []sinkRow) error {
 	}
 	assign := func(c *column) string {
 		name := quote(c.name)
-		if first.exact && c.inKey && c.kind == kindText && first.isLoose(slices.Index(first.table.key, first.table.find(c.name))) {
-			// NULL fails the statement, and Bisect finds the row.
+		if first.exact && first.isLoose(first.table.find(c.name)) { // NULL fails the statement, and Bisect finds the row
 			return name + " = IF(" + c.sameText("VALUES("+name+")") + ", " + name + ", NULL)"
 		}
 		return name + " = VALUES(" + name + ")"
@@ -170,9 +165,8 @@ func (s *sinkSession) applyRow(ctx context.Context, row *sinkRow) error {
 	if !row.exact || errorCode(err) != protocol.ER_DUP_ENTRY {
 		return err
 	}
-	found, finding := s.compareKeys(ctx, []sinkRow{*row})
-	if finding != nil || !found { // the duplicate may be in another index
-		return cmp.Or(finding, err)
+	if err := s.explainDuplicate(ctx, row, err); err != nil {
+		return err
 	}
 	row.exact = false
 	return s.writeRow(ctx, row)

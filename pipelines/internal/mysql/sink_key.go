@@ -3,6 +3,8 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -51,6 +53,8 @@ func (t *table) sinkKey(server *conn) *sqlsink.Key {
 				strings.Replace(strings.TrimPrefix(c.fullType, "var"), "char", "varchar", 1), exactCollation(server.dialect()))
 		case kindSet:
 			k.Stores = c.sortMembers
+		case kindInet:
+			k.Stores = standardAddress
 		case kindTime: // it has only the formats of a time of day
 			k.Type = &sqlvalue.Type{Class: sqlvalue.Time}
 		}
@@ -59,30 +63,32 @@ func (t *table) sinkKey(server *conn) *sqlsink.Key {
 	return key
 }
 
+// leadingZeros matches those of an IPv4 address, which only the server reads.
+var leadingZeros = regexp.MustCompile(`\b0+\B`)
+
+// standardAddress returns an IP address as the source spells it, and any other text as it is.
+func standardAddress(text string) string {
+	address, err := netip.ParseAddr(text)
+	if err != nil {
+		address, err = netip.ParseAddr(leadingZeros.ReplaceAllString(text, ""))
+	}
+	if err != nil {
+		return text
+	}
+	return address.String()
+}
+
 // A collation may take two keys of the source for one, as most do with "a" and "a ". Statements then find a row only by
 // its exact key, so that the second key is a duplicate instead of overwriting the first.
 
-// isLoose reports whether the nth column of the row's key needs that.
-func (r *sinkRow) isLoose(n int) bool {
-	kind := r.table.columns[r.table.key[n]].kind
-	return r.keyCheck.Columns[n].Loose && (kind == kindText || kind == kindInet)
-}
-
-// hasLoose reports whether such a column is of a kind.
-func (r *sinkRow) hasLoose(k kind) bool {
-	for n, i := range r.table.key {
-		if r.isLoose(n) && r.table.columns[i].kind == k {
-			return true
-		}
-	}
-	return false
+// isLoose reports whether a column of the row's table needs that.
+func (r *sinkRow) isLoose(column int) bool {
+	n := slices.Index(r.table.key, column)
+	return n >= 0 && r.keyCheck.Columns[n].Loose && r.table.columns[column].kind == kindText
 }
 
 // sameText returns the condition that a column has exactly the text of an expression.
 func (c *column) sameText(value string) string {
-	if c.kind == kindInet {
-		return "CAST(CONCAT(" + quote(c.name) + ") AS BINARY) <=> CAST(" + value + " AS BINARY)"
-	}
 	if c.dataType == "char" {
 		value = "RTRIM(" + value + ")"
 	}
@@ -93,36 +99,29 @@ func (c *column) sameText(value string) string {
 func (r *sinkRow) where(key []any) (string, []any) {
 	sql, args := r.table.match(r.table.key), slices.Clip(key)
 	for n, i := range r.table.key {
-		if r.exact && r.isLoose(n) {
+		if r.exact && r.isLoose(i) {
 			sql, args = sql+" AND "+r.table.columns[i].sameText("?"), append(args, key[n])
 		}
 	}
 	return sql, args
 }
 
-// compareKeys looks for a row that matches the key of one of some rows, but has another text as its own.
-// To find one is an error, unless the pipeline accepts that.
-func (s *sinkSession) compareKeys(ctx context.Context, rows []sinkRow) (found bool, _ error) {
-	t, key := rows[0].table, rows[0].keyCheck
+// explainDuplicate examines the error of a row with an exact key. It returns nil if the row may overwrite another.
+func (s *sinkSession) explainDuplicate(ctx context.Context, row *sinkRow, duplicate error) error {
+	t := row.table
 	for n, i := range t.key {
-		c := &t.columns[i]
-		if !rows[0].isLoose(n) {
+		if !row.isLoose(i) {
 			continue
 		}
-
-		var args []any
-		for _, row := range rows {
-			args = append(append(append(args, row.values[n]), row.key()...), row.values[n])
-		}
-		sql := "(SELECT ?, CONCAT(" + quote(c.name) + ") FROM " + t.quoted() +
-			" WHERE " + t.match(t.key) + " AND NOT (" + c.sameText("?") + ") FOR UPDATE)"
-		others, err := s.conn.query(ctx, sql+strings.Repeat(" UNION ALL "+sql, len(rows)-1), blobs(args)...)
+		c := &t.columns[i]
+		sql := "SELECT " + quote(c.name) + " FROM " + t.quoted() + " WHERE " + t.match(t.key) + " AND NOT (" + c.sameText("?") + ") FOR UPDATE"
+		others, err := s.conn.query(ctx, sql, blobs(append(slices.Clip(row.key()), row.values[n]))...)
 		if err != nil {
-			return false, err
+			return err
 		}
 		if len(others) > 0 {
-			return true, key.Mismatch(&s.env, &key.Columns[n], others[0][0], others[0][1])
+			return row.keyCheck.Mismatch(&s.env, &row.keyCheck.Columns[n], fmt.Sprint(row.values[n]), others[0][0])
 		}
 	}
-	return false, nil
+	return duplicate // it is about another index
 }

@@ -15,8 +15,8 @@ import (
 )
 
 // A target may take two keys of the source for one. Unless the source's column rules that out, the keys themselves are
-// checked: an integer must have its usual spelling, the texts for a parsed type must have one format (see spelling.go),
-// and for any other type a Session compares the stored key with the written one.
+// checked. The texts for a parsed type must have one format (see spelling.go). Any other must equal the stored key,
+// which a Session compares where only the server knows it.
 
 // KeyColumn is a column of a target's primary key.
 type KeyColumn struct {
@@ -95,41 +95,45 @@ func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *C
 	}
 
 	if !c.Plain && c.Action != Truncate && !k.consistsOf(c.Key) {
-		return k.doubt(env, k.otherColumns(c.Origin, c.Key))
+		k.accepted = env.Task.Spec.Accepts(api.AcceptDifferentKey)
+		p := k.otherColumns(c.Origin, c.Key)
+		return env.Doubt(api.AcceptDifferentKey, fmt.Errorf("%s: %s", p.Message, p.Fix))
 	}
 	for ; c != nil; c = c.From {
 		for i := range k.Columns {
-			if column := &k.Columns[i]; !d.watch(k, column, c) {
-				return k.doubt(env, k.looseColumn(column))
+			column := &k.Columns[i]
+			if written, stored := d.watch(k, column, c); written != stored {
+				k.accepted = env.Task.Spec.Accepts(api.AcceptDifferentKey)
+				return k.Mismatch(env, column, written, stored)
 			}
 		}
 	}
 	return nil
 }
 
-// watch takes note of a change's value for a key column. It returns false if that alone is a finding.
-func (d *Decoder) watch(k *Key, column *KeyColumn, c *Change) bool {
+// watch takes note of a change's value for a key column. It returns two different texts if the column is known
+// to store one as the other.
+func (d *Decoder) watch(k *Key, column *KeyColumn, c *Change) (written, stored string) {
 	f := column.find(c.Key)
 	reshaped := d.hasSteps && (f == nil || f.Type == change.Untyped) // the source's columns then say nothing
 	if reshaped {
 		f = cmp.Or(column.find(c.Row), f)
 	}
 	if f == nil || f.Null() {
-		return true
+		return "", ""
 	}
 
-	isText := f.Value[0] == '"'
 	if column.Type.Class == sqlvalue.Integer {
-		return !isText || !column.respellsInteger(*f)
+		return column.respellInteger(f)
 	}
-	loose := isText && !column.isExact() && (reshaped || !column.safe)
+	loose := f.Value[0] == '"' && !column.isExact() && (reshaped || !column.safe)
 	if loose && column.Stores != nil {
 		text, _ := change.Text(f.Value) // an error makes the record bad
-		return column.Stores(string(text)) == string(text)
+		return string(text), column.Stores(string(text))
 	}
 	column.Loose = column.Loose || loose
 	d.noteSpelling(k.Table, column, f.Value, loose)
-	return true
+	return "", ""
 }
 
 // compareColumns finds the columns whose values need no check.
@@ -202,17 +206,10 @@ func (d *Decoder) KeyProblems(ctx context.Context, env *connector.Env, keys map[
 	return problems
 }
 
-func (k *Key) doubt(env *connector.Env, p api.Problem) error {
-	k.accepted = env.Task.Spec.Accepts(api.AcceptDifferentKey)
-	return env.Doubt(api.AcceptDifferentKey, fmt.Errorf("%s: %s", p.Message, p.Fix))
-}
-
 func (k *Key) looseColumn(c *KeyColumn) api.Problem {
 	how := "compares more loosely than"
 	if c.Folds {
 		how = "is case-insensitive or accent-insensitive and differs from"
-	} else if c.Type.Class == sqlvalue.Integer {
-		how = `takes "01" for "1", unlike`
 	}
 	return api.Problem{Fix: c.Fix, Message: fmt.Sprintf(
 		"the key column %s (%s) of table %s %s the source's, so rows may overwrite each other", c.Name, c.Declared, k.Table, how)}
@@ -233,7 +230,7 @@ func (k *Key) otherColumns(origin Name, key []change.Field) api.Problem {
 	}
 }
 
-// Mismatch is the finding that a row of the table matches a key, but has another text as its own.
+// Mismatch is the finding that a column takes a written text for another.
 func (k *Key) Mismatch(env *connector.Env, c *KeyColumn, written, stored string) error {
 	return env.Doubt(api.AcceptDifferentKey, connector.Quoting(fmt.Errorf(
 		"the key column %s (%s) of table %s takes %.200q for %.200q, so rows with these keys would overwrite each other: %s",
@@ -261,15 +258,18 @@ func (c *KeyColumn) find(fields []change.Field) (found *change.Field) {
 	return found
 }
 
-// respellsInteger reports whether the column would store a string with other characters, as "01" or "true" with 1.
-func (c *KeyColumn) respellsInteger(f change.Field) bool {
-	text, _ := change.Text(f.Value)
-	stored, err := c.Type.Convert(f) // an error makes the record bad
-	switch {
-	case err != nil, f.Type == change.Money:
-		return false
-	case f.Type == change.BitString:
-		return len(text) > 1 && text[0] == '0'
+// respellInteger returns a string such as "01" or "true" with the integer that it becomes, and otherwise nothing.
+func (c *KeyColumn) respellInteger(f *change.Field) (written, stored string) {
+	if f.Value[0] != '"' || f.Type == change.Money || f.Type == change.BitString && f.Value[1] == '1' {
+		return "", ""
 	}
-	return f.Type == change.Document || !bytes.Equal(text, stored)
+	text := f.Value // in a JSON column, "1" differs from 1
+	if f.Type != change.Document {
+		text, _ = change.Text(f.Value)
+	}
+	number, err := c.Type.Convert(*f)
+	if err != nil || bytes.Equal(text, number) { // an error makes the record bad
+		return "", ""
+	}
+	return string(text), string(number)
 }

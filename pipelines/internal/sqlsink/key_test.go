@@ -39,7 +39,7 @@ func TestKeysFromAQueueThatMergeFailUnlessAccepted(t *testing.T) {
 			keys{"time(3)", "01:02:03", "01:02:03.5", "01:02:03.0"},
 		)
 		if db.mysql && db.sql("SELECT VERSION() LIKE '%MariaDB%'") == "1" {
-			cases = append(cases, keys{"inet6", "::1", "::a", "::01"})
+			cases = append(cases, keys{"inet6", "::1", "1:0:2:3:4:5:6:a", "::01"}, keys{"inet4", "10.0.0.1", "10.0.0.100", "10.00.0.01"})
 		}
 
 		var merging []connector.Record

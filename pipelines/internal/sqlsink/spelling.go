@@ -58,6 +58,13 @@ var hexCases = [256]traits{
 	'A': upperCase, 'B': upperCase, 'C': upperCase, 'D': upperCase, 'E': upperCase, 'F': upperCase,
 }
 
+var isHex = func() (table [256]bool) {
+	for _, c := range "0123456789abcdefABCDEF" {
+		table[c] = true
+	}
+	return table
+}()
+
 // formatOf appends the form of a text to an empty buffer.
 func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width int, t traits) {
 	const digits = "0123456789"
@@ -68,7 +75,16 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 		return form, utf8.RuneCount(text), t
 	}
 
-	if !bytes.ContainsAny(text, digits) && class != sqlvalue.UUID { // another word for a special value, such as "inf"
+	if class == sqlvalue.UUID {
+		for _, c := range text {
+			if isHex[c] { // one branch that follows the form is much faster than one for each kind of digit
+				c, t = '0', t|hexCases[c]
+			}
+			form = append(form, c)
+		}
+		return form, 0, t
+	}
+	if !bytes.ContainsAny(text, digits) { // another word for a special value, such as "inf"
 		t = severalForms
 	}
 
@@ -99,8 +115,8 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 	}
 
 	for _, c := range head {
-		if c-'0' <= 9 || class == sqlvalue.UUID && hexCases[c] != 0 {
-			c, t = '0', t|hexCases[c]
+		if c-'0' <= 9 {
+			c = '0'
 		}
 		form = append(form, c)
 	}

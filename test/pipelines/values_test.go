@@ -56,7 +56,8 @@ func TestVerifyFindsRowsThatShareAKeyInTheTarget(t *testing.T) {
 
 	c := startLocalSwitch(t)
 	c.startRuntime()
-	c.apply("{name: p, mode: copy, source: {postgres: {url: %q, tables: [t]}}, sink: {postgres: {url: %q}}}", from, to)
+	c.apply("{name: p, accept: [different_key], mode: copy, source: {postgres: {url: %q, tables: [t]}}, sink: {postgres: {url: %q}}}",
+		from, to)
 	c.awaitRead("p", 2)
 	output, code := c.Nekoq("pipeline", "verify", "p")
 	require.Equal(t, 1, code, output)

@@ -47,7 +47,8 @@ type sinkColumn struct {
 	generated, identity bool
 }
 
-// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes, or it starts to skip or alter rows.
+// tableVersion changes if the table $1 is replaced, or any of its columns, constraints or triggers changes,
+// or it starts to skip or alter rows.
 const tableVersion = `concat(to_regclass($1)::oid, row_security_active(to_regclass($1)), ` + maySkip + `, ` + triggerModes + `,
 	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 ORDER BY attnum),
 	ARRAY(SELECT xmin FROM pg_constraint WHERE conrelid = to_regclass($1) ORDER BY oid),

@@ -52,7 +52,7 @@ func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefi
 			return nil, err
 		}
 	}
-	if _, err := s.accounts.Check(ctx, &plan.Accounts, plan.NewHosts()); err != nil {
+	if err := s.accounts.Check(ctx, &plan.Accounts, plan.NewHosts()); err != nil {
 		return nil, err
 	}
 

@@ -59,8 +59,8 @@ func TestRabbitAccountsReadBackAndRepeat(t *testing.T) {
 	result := f.mustSet("boss", all)
 	require.Equal(t, []int{3, 1}, []int{result.Created, result.Changed})
 	require.Contains(t, fmt.Sprint(result.Warnings), `read pattern "jobs" has no equivalent`)
-	list, err := f.accounts.List(auth.NewContext(t.Context(), result.Caller))
-	require.NoError(t, err, "the request outlasts its caller's password")
+	list, err := f.accounts.List(f.by("boss"))
+	require.NoError(t, err)
 	exported, _ := json.Marshal(list)
 	require.JSONEq(t, `{"users": [{"name": "app", "tags": ["own", "management"]}, {"name": "boss", "tags": ["administrator"]}],`+permissions+"}", string(exported))
 

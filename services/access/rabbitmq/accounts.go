@@ -30,8 +30,6 @@ type Accounts struct {
 type Result struct {
 	Created, Changed int // users, permissions and topic permissions
 	Warnings         []string
-	// Caller is for the rest of the request: the change has outdated its guard, and may have replaced its password.
-	Caller auth.Principal
 }
 
 func onUser(action auth.Action, name string) auth.Demand {
@@ -96,25 +94,22 @@ func (d *Definitions) isEmpty() bool {
 	return len(d.Users)+len(d.Permissions)+len(d.TopicPermissions) == 0
 }
 
-// Check returns what Set would, once newHosts exist. It changes nothing.
-func (a *Accounts) Check(ctx context.Context, defs *Definitions, newHosts []string) (warnings []string, err error) {
+// Check returns the error that Set would, once newHosts exist. It changes nothing.
+func (a *Accounts) Check(ctx context.Context, defs *Definitions, newHosts []string) error {
 	if defs.isEmpty() {
-		return nil, nil
+		return nil
 	}
 	d, err := a.authorizedDirectory(ctx, auth.Admin)
 	if err != nil {
-		return nil, err
+		return err
 	}
-
-	p := &plan{Accounts: a, stored: d, newHosts: newHosts}
-	err = p.set(ctx, defs)
-	return p.Warnings, err
+	return (&plan{Accounts: a, stored: d, newHosts: newHosts}).set(ctx, defs)
 }
 
 // Set creates or updates accounts. It validates all of them first, and writes only those that differ, in batches.
 func (a *Accounts) Set(ctx context.Context, defs *Definitions) (Result, error) {
 	if defs.isEmpty() {
-		return Result{Caller: auth.FromContext(ctx)}, nil
+		return Result{}, nil
 	}
 	hashes := map[passwordChange][]byte{}
 	return a.change(ctx, func(p *plan) error {

@@ -52,8 +52,7 @@ func (p *plan) batch(size int) *accesstable.RabbitChange {
 
 // submit applies each batch on the condition that nothing but the earlier ones has changed the accounts.
 func (p *plan) submit(ctx context.Context) error {
-	p.Caller = auth.FromContext(ctx)
-	unguarded, revision := p.Caller, p.stored.Revision
+	unguarded, revision := auth.FromContext(ctx), p.stored.Revision
 	unguarded.Guard, unguarded.Permit = nil, nil
 
 	for _, batch := range p.batches {
@@ -63,11 +62,6 @@ func (p *plan) submit(ctx context.Context) error {
 		}
 		revision++
 	}
-
-	if p.stored.Enabled && p.Caller.Guard != nil {
-		p.Caller.Guard = accesstable.Guard(revision)
-	}
-	p.Caller.Shown.Revision = max(p.Caller.Shown.Revision, revision)
 	return nil
 }
 

@@ -174,8 +174,5 @@ func (a *App) GRPCAddr() net.Addr { return a.node.catalog.addr(compGRPC) }
 // AMQPAddr returns the address of the AMQP listener, or nil if it has no open port.
 func (a *App) AMQPAddr() net.Addr { return a.node.catalog.addr(compAMQP) }
 
-// ManagementAddr returns the address of the RabbitMQ management API, or nil if it has no open port.
-func (a *App) ManagementAddr() net.Addr { return a.node.catalog.addr(compManagement) }
-
 // OTLPAddr returns the address of the OTLP gRPC listener, or nil if it has no open port.
 func (a *App) OTLPAddr() net.Addr { return a.node.catalog.addr(compOTLP) }

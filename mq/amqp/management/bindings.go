@@ -145,7 +145,7 @@ func postBinding(r *request) (any, error) {
 
 	parsed, _ := declaration.ParseDefinition(r.topo, d) // Declare has validated it
 	key := propertiesKey(d.Key, digest(parsed.Payload.(*amqptable.ChangeBinding).Arguments))
-	r.header.Set("Location", "./"+url.PathEscape(vhost.Local(d.Destination))+"/"+url.PathEscape(key))
+	r.w.Header().Set("Location", "./"+url.PathEscape(vhost.Local(d.Destination))+"/"+url.PathEscape(key))
 	return created, nil
 }
 

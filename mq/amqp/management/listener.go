@@ -64,7 +64,6 @@ type Deps struct {
 // Listener is the management listener of one node.
 type Listener struct {
 	deps     Deps
-	routes   []route
 	requests *prometheus.CounterVec
 
 	server  *http.Server
@@ -80,7 +79,7 @@ func Start(d Deps, cfg Config) (*Listener, error) {
 		return nil, err
 	}
 
-	l := &Listener{deps: d, routes: allRoutes(), addr: port.Addr(), failed: make(chan error, 1)}
+	l := &Listener{deps: d, addr: port.Addr(), failed: make(chan error, 1)}
 	l.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_amqp_management_requests_total", Help: "Requests to the RabbitMQ management API, by code (ok or the error code).",
 	}, []string{"code"})
@@ -159,11 +158,11 @@ func (l *Listener) authenticate(hr *http.Request) (caller auth.Principal, err er
 }
 
 func (l *Listener) serve(ctx context.Context, w http.ResponseWriter, hr *http.Request) error {
-	rt, unrouted := l.findRoute(hr)
+	rt, unrouted := findRoute(hr)
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(rt.timeout, requestTimeout))
 	defer cancel()
 
-	r := &request{Request: hr, Deps: &l.deps, ctx: ctx, route: rt, w: w, header: w.Header(), query: hr.URL.Query(), host: hr.PathValue("vhost")}
+	r := &request{Request: hr, Deps: &l.deps, ctx: ctx, route: rt, w: w, query: hr.URL.Query(), host: hr.PathValue("vhost")}
 	if err := cmp.Or(r.require(auth.LoggedIn()), unrouted, l.deps.Admit()); err != nil {
 		return err
 	}
@@ -174,5 +173,5 @@ func (l *Listener) serve(ctx context.Context, w http.ResponseWriter, hr *http.Re
 	if err != nil {
 		return err
 	}
-	return r.respond(w, result)
+	return r.respond(result)
 }

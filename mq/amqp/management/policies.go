@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"nekoq/mq/api"
@@ -21,7 +22,7 @@ func (k policyKind) routes(path string, toChange tag) []route {
 	return []route{
 		{pattern: "GET " + path, tag: management, handle: k.list},
 		{pattern: "GET " + path + "/{vhost}", tag: management, handle: k.list},
-		{pattern: "GET " + path + "/{vhost}/{name}", tag: policymaker, handle: k.get},
+		{pattern: "GET " + path + "/{vhost}/{name}", tag: policymaker, handle: only(k.list)},
 		{pattern: "PUT " + path + "/{vhost}/{name}", tag: toChange, handle: k.put},
 		{pattern: "DELETE " + path + "/{vhost}/{name}", tag: toChange, handle: k.delete},
 	}
@@ -41,21 +42,12 @@ func (k policyKind) list(r *request) (any, error) {
 	var items []object
 	for _, host := range r.hosts() {
 		for p := range r.topo.PoliciesIn(host) {
-			if p.Operator == k.operator {
+			if p.Operator == k.operator && p.Name == cmp.Or(r.PathValue("name"), p.Name) {
 				items = append(items, describePolicy(p))
 			}
 		}
 	}
 	return items, nil
-}
-
-func (k policyKind) get(r *request) (any, error) {
-	id := declaration.PolicyID(k.id(r))
-	p, exists := r.topo.GetPolicy(id)
-	if !exists {
-		return nil, topology.NotFound(id.Noun(), id.Name)
-	}
-	return describePolicy(p), nil
 }
 
 func (k policyKind) put(r *request) (any, error) {

@@ -32,11 +32,10 @@ const (
 type request struct {
 	*http.Request
 	*Deps
-	ctx    context.Context // carries the caller
-	route  route
-	header http.Header // of the response
-	query  url.Values
-	host   string // the path's {vhost}, or ""
+	ctx   context.Context // carries the caller
+	route route
+	query url.Values
+	host  string // the path's {vhost}, or ""
 
 	topo *topology.Topology // linearizable, from before the handler started
 	body []byte

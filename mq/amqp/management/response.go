@@ -30,9 +30,9 @@ func putStatus(isNew bool) status {
 	return noContent
 }
 
-func (r *request) respond(w http.ResponseWriter, result any) (err error) {
+func (r *request) respond(result any) (err error) {
 	if s, ok := result.(status); ok {
-		w.WriteHeader(int(s))
+		r.w.WriteHeader(int(s))
 		return nil
 	}
 	if r.Method == http.MethodGet {
@@ -46,7 +46,7 @@ func (r *request) respond(w http.ResponseWriter, result any) (err error) {
 		err = memory.FromContext(r.ctx).Cover(int64(len(body)))
 	}
 	if err == nil {
-		writeJSON(w, http.StatusOK, body)
+		writeJSON(r.w, http.StatusOK, body)
 	}
 	return err
 }

@@ -24,21 +24,16 @@ type route struct {
 	timeout time.Duration // 0 selects requestTimeout
 }
 
-func allRoutes() []route {
-	return slices.Concat(
-		definitionRoutes,
-		queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes, connectionRoutes, overviewRoutes, healthRoutes,
-		userRoutes,
-		policyRoutes,
-		virtualHostRoutes,
-	)
-}
+var routes = slices.Concat(
+	virtualHostRoutes, userRoutes, policyRoutes, definitionRoutes,
+	queueRoutes, exchangeRoutes, bindingRoutes, messageRoutes, connectionRoutes, overviewRoutes, healthRoutes,
+)
 
 var errMethod = errs.New(errs.InvalidArgument, "this path does not take that method")
 
 // findRoute returns the first matching route, and sets the request's path values. It splits the path before it
 // decodes it, because names contain slashes.
-func (l *Listener) findRoute(hr *http.Request) (route, error) {
+func findRoute(hr *http.Request) (route, error) {
 	path := hr.URL.RawPath // EscapedPath would drop %2F from a path that also has an unescaped character
 	if path == "" {
 		path = hr.URL.EscapedPath()
@@ -46,7 +41,7 @@ func (l *Listener) findRoute(hr *http.Request) (route, error) {
 	segments := strings.Split(strings.TrimSuffix(path, "/"), "/")
 
 	err := errs.New(errs.NotFound, "%.200s is not in the part of the RabbitMQ management API that NekoQ serves; its web console is the portal", path)
-	for _, rt := range l.routes {
+	for _, rt := range routes {
 		method, pattern, _ := strings.Cut(rt.pattern, " ")
 		parts := strings.Split("/api/"+pattern, "/")
 		if !slices.EqualFunc(parts, segments, matchesSegment) {

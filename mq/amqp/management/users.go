@@ -13,14 +13,14 @@ import (
 var userRoutes = []route{
 	{pattern: "GET whoami", tag: management, handle: whoAmI},
 	{pattern: "GET users", tag: administrator, handle: listAccounts(usersOf)},
-	{pattern: "GET users/{user}", tag: administrator, handle: getAccount(usersOf)},
+	{pattern: "GET users/{user}", tag: administrator, handle: only(listAccounts(usersOf))},
 	{pattern: "PUT users/{user}", tag: administrator, handle: putUser},
 	{pattern: "DELETE users/{user}", tag: administrator, handle: deleteUser},
 
 	{pattern: "GET permissions", tag: administrator, handle: listAccounts(permissionsOf)},
 	{pattern: "GET users/{user}/permissions", tag: administrator, handle: listAccounts(permissionsOf)},
 	{pattern: "GET vhosts/{vhost}/permissions", tag: administrator, handle: listAccounts(permissionsOf)},
-	{pattern: "GET permissions/{vhost}/{user}", tag: administrator, handle: getAccount(permissionsOf)},
+	{pattern: "GET permissions/{vhost}/{user}", tag: administrator, handle: only(listAccounts(permissionsOf))},
 	{pattern: "PUT permissions/{vhost}/{user}", tag: administrator, handle: putPermission},
 	{pattern: "DELETE permissions/{vhost}/{user}", tag: administrator, handle: deletePermission},
 
@@ -71,17 +71,6 @@ func listAccounts[T any](pick func(*request, *rabbitmq.Definitions) []T) func(*r
 			return nil, errs.New(errs.NotFound, "user %.200q has no such permission in the virtual host %q", user, r.host)
 		}
 		return items, nil
-	}
-}
-
-// getAccount is listAccounts for a path that names one item.
-func getAccount[T any](pick func(*request, *rabbitmq.Definitions) []T) func(*request) (any, error) {
-	return func(r *request) (any, error) {
-		items, err := listAccounts(pick)(r)
-		if err != nil {
-			return nil, err
-		}
-		return items.([]T)[0], nil
 	}
 }
 
@@ -137,7 +126,7 @@ func (r *request) setAccounts(defs *rabbitmq.Definitions) (any, error) {
 	for i, warning := range result.Warnings {
 		r.Logger.Warn("amqp management: an account differs from RabbitMQ's", "reason", warning)
 		if i < maxWarningHeaders {
-			r.header.Add("Warning", "299 - "+strconv.QuoteToASCII(warning))
+			r.w.Header().Add("Warning", "299 - "+strconv.QuoteToASCII(warning))
 		}
 	}
 	return putStatus(result.Created > 0), nil

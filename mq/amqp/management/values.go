@@ -3,7 +3,6 @@ package management
 import (
 	"bytes"
 	"encoding/json"
-	"strings"
 
 	"nekoq/mq/internal/content"
 )
@@ -20,23 +19,6 @@ type integer int
 
 func (n *integer) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(bytes.Trim(text, `"`), (*int)(n))
-}
-
-// words is a list of strings, or one string with commas.
-type words []string
-
-func (w *words) UnmarshalJSON(text []byte) error {
-	var joined string
-	if json.Unmarshal(text, &joined) != nil {
-		return json.Unmarshal(text, (*[]string)(w))
-	}
-	*w = words{}
-	for word := range strings.SplitSeq(joined, ",") {
-		if word = strings.TrimSpace(word); word != "" {
-			*w = append(*w, word)
-		}
-	}
-	return nil
 }
 
 func tableJSON(t content.Table) json.RawMessage { return json.RawMessage(content.Nested(t).Text()) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"nekoq/mq/api"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/errs"
 )
 
@@ -35,7 +36,7 @@ func putVirtualHost(r *request) (any, error) {
 	host, exists := r.topo.GetVirtualHost(name)
 	body := struct {
 		Description      string
-		Tags             *words
+		Tags             *rabbitmq.Tags
 		DefaultQueueType string `json:"default_queue_type"`
 		Tracing          boolean
 	}{Description: host.Description, DefaultQueueType: host.DefaultQueueType}
@@ -47,7 +48,7 @@ func putVirtualHost(r *request) (any, error) {
 	}
 
 	req := &api.SetVirtualHostRequest{VirtualHost: name, VirtualHostSpec: api.VirtualHostSpec{
-		Description: body.Description, Tags: *cmp.Or(body.Tags, (*words)(&host.Tags)),
+		Description: body.Description, Tags: *cmp.Or(body.Tags, (*rabbitmq.Tags)(&host.Tags)),
 	}}
 	if body.DefaultQueueType != "undefined" {
 		req.DefaultQueueType = body.DefaultQueueType

@@ -78,13 +78,11 @@ func compileCached(pattern string) (Pattern, error) {
 	return matches, nil
 }
 
-// Lazy returns a pattern that is compiled when it is used.
-func Lazy(pattern string) Pattern {
-	return func(name string) (bool, error) {
-		matches, err := compileCached(pattern)
-		if err != nil {
-			return false, err
-		}
-		return matches(name)
+// Match is like Compile and one call of the Pattern, but caches the compilation.
+func Match(pattern, name string) (bool, error) {
+	matches, err := compileCached(pattern)
+	if err != nil {
+		return false, err
 	}
+	return matches(name)
 }

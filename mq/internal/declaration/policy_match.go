@@ -19,10 +19,10 @@ const (
 	maxPolicyAttempts = 50               // of a command, while the policies keep changing
 )
 
-// WithPolicy calls AttachPolicy and then submit, and repeats both if the policies have changed in between.
+// WithPolicy calls attachPolicy and then submit, and repeats both if the policies have changed in between.
 func WithPolicy(current func() *topology.Topology, payload record.Fields, submit func() error) error {
 	for attempt := 1; ; attempt++ {
-		if err := AttachPolicy(current(), payload); err != nil {
+		if err := attachPolicy(current(), payload); err != nil {
 			return err
 		}
 		if err := submit(); attempt == maxPolicyAttempts || !amqptable.IsPolicyOutdated(err) {
@@ -31,8 +31,8 @@ func WithPolicy(current func() *topology.Topology, payload record.Fields, submit
 	}
 }
 
-// AttachPolicy adds the matching policies to the declaration of a queue or exchange. It ignores other payloads.
-func AttachPolicy(t *topology.Topology, payload record.Fields) (err error) {
+// attachPolicy adds the matching policies to the declaration of a queue or exchange. It ignores other payloads.
+func attachPolicy(t *topology.Topology, payload record.Fields) (err error) {
 	switch d := payload.(type) {
 	case *amqptable.DeclareQueue:
 		d.PolicyRevision = t.PolicyScan(vhost.Of(d.Name)).Revision
@@ -127,7 +127,7 @@ func matchPolicies(t *topology.Topology, name, queueType string) (user, operator
 			continue
 		}
 
-		matches, err := p.Matches(local)
+		matches, err := rabbitpolicy.Match(p.Pattern, local)
 		if err != nil || time.Since(start) > maxMatchTime {
 			return user, operator, errs.New(errs.FailedPrecond, "the pattern of %s %q timed out on the name %q; simplify it", p.Noun(), p.Name, local)
 		}

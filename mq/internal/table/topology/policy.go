@@ -3,7 +3,6 @@ package topology
 import (
 	"iter"
 
-	"nekoq/internal/rabbitpolicy"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -64,8 +63,6 @@ type Policy struct {
 	PolicyID
 	PolicySpec
 	Stamp
-
-	Matches rabbitpolicy.Pattern // set by the index; not for appliers
 }
 
 // Fields defines the stored encoding.
@@ -169,7 +166,6 @@ func (x *topologyIndex) changePolicy(key string, value []byte) {
 	if value == nil {
 		x.policies.Delete(key)
 	} else if policy, err := record.Decode[Policy](value); err == nil {
-		policy.Matches = rabbitpolicy.Lazy(policy.Pattern)
 		x.policies.Set(key, &policy)
 	}
 }

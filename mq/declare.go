@@ -1,7 +1,6 @@
 package mq
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -87,41 +86,4 @@ func (s *Service) ensureBuiltinExchanges(ctx context.Context, d *api.Definition)
 	host, _ := topo.GetVirtualHost(vhost.Default)
 	_, err := replica.Submit(ctx, s.replica, amqptable.KindSetVirtualHost, record.Encode(&amqptable.SetVirtualHost{Name: vhost.Default, Spec: host.VirtualHostSpec}))
 	return err
-}
-
-// definitionsOf returns what Declare needs to create a virtual host's exchanges, queues and bindings again, in that
-// order. It omits built-in, exclusive and server-named objects and those of other protocols.
-func definitionsOf(topo *topology.Topology, host string) (all []api.Definition) {
-	var bindings []topology.Binding
-	for name, topic := range topo.TopicsIn(host) {
-		e := topic.Exchange
-		if e == nil {
-			continue
-		}
-		bindings = append(bindings, topo.Bindings(name)...)
-		if !topo.IsBuiltin(name) {
-			all = append(all, api.Definition{
-				Kind: api.ExchangeDefinition, Name: name, Type: e.DeclaredType(), Durable: e.Durable, AutoDelete: e.AutoDelete, Internal: e.Internal,
-				Arguments: tableJSON(e.DeclaredArguments()),
-			})
-		}
-	}
-
-	exported := map[string]bool{}
-	for name, queue := range topo.QueuesIn(host) {
-		if q := queue.AMQP; q != nil && !queue.Exclusive() && !topo.IsBuiltin(name) {
-			exported[name] = true
-			all = append(all, api.Definition{Kind: api.QueueDefinition, Name: name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: tableJSON(q.Arguments)})
-		}
-	}
-
-	for _, b := range bindings {
-		if to, _ := topo.GetTopic(b.ToTopic); b.AMQP != nil && (exported[b.Queue] || to.Exchange != nil) {
-			all = append(all, api.Definition{
-				Kind: api.BindingDefinition, Name: b.Topic, Destination: cmp.Or(b.Queue, b.ToTopic), ToExchange: b.ToTopic != "", Key: b.Pattern,
-				Arguments: tableJSON(b.AMQP.Arguments),
-			})
-		}
-	}
-	return all
 }

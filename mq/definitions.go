@@ -17,7 +17,6 @@ import (
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/stored"
-	"nekoq/mq/internal/table/topology"
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -179,41 +178,20 @@ func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefi
 		return nil, err
 	}
 
-	const objectCost = 1 << 10
-	var omitted int
 	file, scratch := definitions.NewFile(accounts), memory.NewScratch(ctx)
 	defer scratch.Release()
 	for name, host := range topo.VirtualHosts() {
 		if host.Deleting || name != cmp.Or(req.VirtualHost, name) {
 			continue
 		}
-		objects := definitionsOf(topo, name)
-		if err := cmp.Or(s.requireAdministrator(ctx, name), scratch.Grow(objectCost*len(objects))); err != nil {
+		if err := cmp.Or(s.requireAdministrator(ctx, name), file.AddHost(topo, name, scratch.Grow)); err != nil {
 			return nil, err
 		}
-		file.AddHost(topo, name, objects)
-		omitted += countInexpressible(topo, name)
 	}
 
 	text, err := json.Marshal(file)
 	if len(text) > api.MaxDefinitionsFile {
 		return nil, errs.New(errs.TooLarge, "the definitions have %d bytes, over the limit of %d; export one virtual host at a time", len(text), api.MaxDefinitionsFile)
 	}
-	return &api.DefinitionsFile{Definitions: text, Omitted: omitted}, err
-}
-
-// countInexpressible returns api.DefinitionsFile.Omitted for one virtual host.
-func countInexpressible(topo *topology.Topology, host string) (n int) {
-	for name, topic := range topo.TopicsIn(host) {
-		n += len(slices.DeleteFunc(topo.Bindings(name), func(b topology.Binding) bool { return b.AMQP != nil }))
-		if topic.Exchange == nil {
-			n++
-		}
-	}
-	for _, queue := range topo.QueuesIn(host) {
-		if queue.AMQP == nil || queue.AMQP.HasSettings() {
-			n++
-		}
-	}
-	return n
+	return &api.DefinitionsFile{Definitions: text, Omitted: file.Omitted}, err
 }

@@ -5,17 +5,21 @@ import (
 
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/access/rabbitmq"
 )
+
+// objectCost is the memory that the export of an exchange, a queue or a binding takes.
+const objectCost = 1 << 10
 
 // NewFile returns an empty file for the whole broker or, without accounts, for one virtual host.
 func NewFile(accounts *rabbitmq.Definitions) *File {
 	return &File{Definitions: accounts, Policies: []policy{}, Parameters: []parameter{}, Exchanges: []exchange{}, Queues: []queue{}, Bindings: []binding{}}
 }
 
-// AddHost adds a virtual host with its policies and objects.
-func (f *File) AddHost(t *topology.Topology, host string, objects []api.Definition) {
+// AddHost adds a virtual host with its policies and objects, and reserves the memory to encode those.
+func (f *File) AddHost(t *topology.Topology, host string, reserve func(bytes int) error) error {
 	var in string
 	if f.Definitions != nil {
 		row, _ := t.GetVirtualHost(host)
@@ -33,22 +37,46 @@ func (f *File) AddHost(t *topology.Topology, host string, objects []api.Definiti
 		}
 	}
 
-	for _, d := range objects {
-		q := queue{named{vhost.Local(d.Name), in}, d.Type, new(d.Durable), d.AutoDelete, object(d.Arguments)}
-		switch d.Kind {
-		case api.ExchangeDefinition:
-			f.Exchanges = append(f.Exchanges, exchange{q, d.Internal})
-		case api.QueueDefinition:
-			f.Queues = append(f.Queues, q)
-		default:
-			f.Bindings = append(f.Bindings, binding{in, q.Name, vhost.Local(d.Destination), destinationKind(&d), d.Key, q.Arguments})
+	before := f.countObjects()
+	f.addObjects(t, host, in)
+	return reserve(objectCost * (f.countObjects() - before))
+}
+
+func (f *File) countObjects() int { return len(f.Exchanges) + len(f.Queues) + len(f.Bindings) }
+
+// addObjects skips built-in, exclusive and server-named objects, and counts what the format cannot express.
+func (f *File) addObjects(t *topology.Topology, host, in string) {
+	exported := map[string]bool{}
+	for name, row := range t.QueuesIn(host) {
+		q := row.AMQP
+		if q == nil || q.HasSettings() {
+			f.Omitted++
+		}
+		if q != nil && !row.Exclusive() && !t.IsBuiltin(name) {
+			exported[name] = true
+			f.Queues = append(f.Queues, queue{named{vhost.Local(name), in}, "", &q.Durable, q.AutoDelete, objectOf(q.Arguments)})
+		}
+	}
+
+	for name, topic := range t.TopicsIn(host) {
+		local, e := vhost.Local(name), topic.Exchange
+		if e == nil {
+			f.Omitted++
+		} else if !t.IsBuiltin(name) {
+			f.Exchanges = append(f.Exchanges, exchange{queue{named{local, in}, e.DeclaredType(), &e.Durable, e.AutoDelete, objectOf(e.DeclaredArguments())}, e.Internal})
+		}
+
+		for _, b := range t.Bindings(name) {
+			switch to, _ := t.GetTopic(b.ToTopic); {
+			case e == nil || b.AMQP == nil:
+				f.Omitted++
+			case exported[b.Queue]:
+				f.Bindings = append(f.Bindings, binding{in, local, vhost.Local(b.Queue), api.QueueDefinition, b.Pattern, objectOf(b.AMQP.Arguments)})
+			case to.Exchange != nil:
+				f.Bindings = append(f.Bindings, binding{in, local, vhost.Local(b.ToTopic), api.ExchangeDefinition, b.Pattern, objectOf(b.AMQP.Arguments)})
+			}
 		}
 	}
 }
 
-func destinationKind(d *api.Definition) string {
-	if d.ToExchange {
-		return api.ExchangeDefinition
-	}
-	return api.QueueDefinition
-}
+func objectOf(t content.Table) object { return object(content.Nested(t).Text()) }

@@ -38,6 +38,7 @@ type File struct {
 	Queues     []queue     `json:"queues"`
 	Bindings   []binding   `json:"bindings"`
 
+	Omitted  int `json:"-"` // see api.DefinitionsFile
 	warnings Warnings
 }
 

@@ -211,7 +211,7 @@ func (p *Plan) addBinding(b binding) error {
 	switch {
 	case err != nil:
 		return err
-	case b.DestinationType != destinationKind(d):
+	case b.DestinationType != api.QueueDefinition && !d.ToExchange:
 		return errs.Invalid("destination_type", b.DestinationType, "queue or exchange")
 	case b.Source == topology.DefaultExchange && b.RoutingKey == b.Destination, p.skips(api.ExchangeDefinition, b.Source), p.skips(b.DestinationType, b.Destination):
 		return nil

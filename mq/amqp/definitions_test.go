@@ -2,6 +2,7 @@ package amqp_test
 
 import (
 	_ "embed"
+	"encoding/base64"
 	"os"
 	"path/filepath"
 	"strings"
@@ -128,5 +129,16 @@ func TestDefinitionsAreImportedAtStartOnlyIfNew(t *testing.T) {
 		require.Empty(t, restart(c.Nodes[2], first))
 		require.Empty(t, restart(c.Nodes[2], second))
 		require.Equal(t, []string{"audit"}, restart(c.Nodes[1], first))
+	})
+}
+
+func TestExportedDefinitionsKeepPasswords(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, managementOn(t))
+		b.enableAuth()
+		b.wantHTTP(201, `PUT users/ann {"password":"a long passphrase","tags":"management"}`)
+		b.wantJSON("GET definitions", "users.#.password_hash", `["(hidden)"]`)
+		b.wantHTTP(204, "POST definitions "+b.exportFile(""))
+		b.wantHTTP(200, "GET whoami", "Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte("ann:a long passphrase")))
 	})
 }

@@ -44,6 +44,11 @@ func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
 	} else if len(f.VirtualHosts)+len(f.Users)+len(f.Permissions)+len(f.TopicPermissions) > 0 {
 		p.Warnings.Addf("an import into one virtual host leaves out the file's virtual hosts, users and permissions")
 	}
+	for i, u := range p.Accounts.Users {
+		if u.PasswordHash == hiddenHash {
+			p.Accounts.Users[i].PasswordHash = ""
+		}
+	}
 
 	return p, cmp.Or(t.CheckVirtualHost(into),
 		each("vhosts", hosts, p.addHost), each("policies", f.Policies, func(item policy) error { return p.addPolicy(item, false /* operator */) }),

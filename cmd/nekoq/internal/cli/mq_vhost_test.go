@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,6 +29,7 @@ func TestCommandsStayInTheirVirtualHost(t *testing.T) {
 	require.Equal(t, "staged\n", inHost("sub", "mail", "-n", "1", "--raw"))
 	require.Contains(t, s.run("", "mq", "mqtt", "status", "--vhost", "a/b").errOut, "leave the flag out")
 	require.Contains(t, s.run("", "mq", "definitions", "export", "--vhost", "a/b").errOut, "omits 3 definitions")
+	require.Contains(t, s.run(strings.Repeat(" ", 33<<20), "mq", "definitions", "import", "-").errOut, "limit of 10485760 bytes")
 
 	inHost("purge", "mail")
 	s.mq("", "vhosts", "delete", "a/b")

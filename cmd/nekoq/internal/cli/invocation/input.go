@@ -41,14 +41,19 @@ func IsFile(name string) bool {
 // ReadFile reads the named file, or standard input if name is "-". label identifies the flag or argument
 // in error messages.
 func (s *State) ReadFile(label, name string) ([]byte, error) {
+	return s.ReadFileUpTo(label, name, format.MaxFileBytes)
+}
+
+// ReadFileUpTo is ReadFile for a file with its own limit.
+func (s *State) ReadFileUpTo(label, name string, maxBytes int) ([]byte, error) {
 	if name == "-" {
-		b, err := format.ReadAll(s.Stdin, format.MaxFileBytes)
+		b, err := format.ReadAll(s.Stdin, maxBytes)
 		if err != nil {
 			return nil, errs.New(errs.InvalidArgument, "cannot read standard input: %v", err).Wrap(err)
 		}
 		return b, nil
 	}
-	b, err := format.ReadFile(name, format.MaxFileBytes)
+	b, err := format.ReadFile(name, maxBytes)
 	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "%s: %v", label, err).Wrap(err)
 	}

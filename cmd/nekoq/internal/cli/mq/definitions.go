@@ -1,7 +1,6 @@
 package mq
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 
@@ -11,7 +10,6 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	mqapi "nekoq/mq/api"
-	"nekoq/services/errs"
 )
 
 func (a *app) mqDefinitions() *cobra.Command {
@@ -30,16 +28,9 @@ RabbitMQ's format. Without --vhost, a file covers all virtual hosts.`,
 }
 
 func (a *app) importDefinitions(ctx context.Context, c *client.Client, args []string) error {
-	file, err := a.ReadTextFile("FILE", args[0])
+	file, err := a.ReadFileUpTo("FILE", args[0], mqapi.MaxDefinitionsFile)
 	if err != nil {
 		return err
-	}
-	var compact bytes.Buffer
-	if len(file) > mqapi.MaxDefinitionsFile && json.Compact(&compact, file) == nil { // an export fits without its indentation
-		file = compact.Bytes()
-	}
-	if len(file) > mqapi.MaxDefinitionsFile {
-		return errs.New(errs.TooLarge, "%s has %d bytes, over the limit of %d; split it by virtual host", args[0], len(file), mqapi.MaxDefinitionsFile)
 	}
 
 	result, err := client.Call(ctx, c, &mqapi.ImportDefinitionsFile, &mqapi.ImportDefinitionsFileRequest{VirtualHost: a.vhost, File: file})
@@ -59,7 +50,12 @@ func (a *app) exportDefinitions(ctx context.Context, c *client.Client, _ []strin
 	if file.Omitted > 0 {
 		a.Notef("the file omits %s from outside AMQP, such as those of nekoq mq; a backup has them", output.Count(file.Omitted, "definition"))
 	}
-	encoder := json.NewEncoder(a.Stdout)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(file.Definitions)
+
+	text, err := json.MarshalIndent(file.Definitions, "", "  ")
+	text = append(text, '\n')
+	if err != nil || len(text) > mqapi.MaxDefinitionsFile { // it can be imported only without the indentation
+		text = file.Definitions
+	}
+	_, err = a.Stdout.Write(text)
+	return err
 }

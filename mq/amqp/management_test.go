@@ -86,6 +86,8 @@ func TestManagementStatuses(t *testing.T) {
 			{400, publishRequest("r", `{"colour":"red"}`)},
 			{400, publishRequest("r", `{"expiration":"soon"}`)},
 			{400, publishRequest("r", `{"headers":{"`+long+`":1}}`)},
+			{201, `PUT queues/%2F/q%0A`},
+			{400, `DELETE queues/%2F/q%0A`},
 			{400, `DELETE queues/%2F/q?if-empty=true`},
 			{204, `DELETE queues/%2F/q/contents`},
 			{204, `DELETE queues/%2F/q?if-empty=true`},

@@ -136,6 +136,9 @@ func (r *request) withChannel(do func(amqp.LocalChannel) error) error {
 	if listener == nil {
 		return errs.New(errs.Unavailable, "this request needs the node's AMQP listener; set mq.amqp.listen")
 	}
+	if r.Method == http.MethodDelete && strings.ContainsAny(r.URL.Path, "\r\n") { // AMQP would strip them, and delete another object
+		return errs.Invalid("path", r.URL.Path, "names without line breaks; use REST or nekoq mq for the others")
+	}
 	login, _, _ := r.BasicAuth()
 	return listener.WithChannel(r.ctx, r.host, login, do)
 }

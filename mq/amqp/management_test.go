@@ -15,6 +15,8 @@ import (
 
 	"nekoq/configs"
 	maintenance "nekoq/services/maintenance/api"
+	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
@@ -231,5 +233,26 @@ func TestManagementSharesTLSAndRateLimitsWithAMQP(t *testing.T) {
 			return resp.StatusCode
 		}
 		require.Equal(t, []int{401, 200, 429}, []int{status("http"), status("https"), status("https")})
+	})
+}
+
+func TestManagementStopsAtAHandover(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, managementOn(t))
+		setSite := func(from, to state.SiteMode) {
+			cmd := state.SetSite(from, to)
+			require.NoError(t, errorOf(replica.Submit(replica.AsNode(t.Context(), "test"), b.App.Replica(), cmd.Kind, cmd.Payload)))
+			time.Sleep(time.Second)
+		}
+		setSite(state.SiteActive, state.SiteHeld)
+		b.wantHTTP(201, "PUT queues/%2F/q")
+		setSite(state.SiteHeld, state.SiteActive)
+
+		setSite(state.SiteActive, state.SiteHandingOver)
+		for _, request := range []string{"GET queues", "GET definitions", "GET health/checks/alarms", "PUT users/ann", publishRequest("q", "{}")} {
+			require.Contains(t, b.wantHTTP(503, request).Get("reason").Str, "handed over")
+		}
+		setSite(state.SiteHandingOver, state.SiteActive)
+		b.wantJSON(publishRequest("q", "{}"), "routed", "true")
 	})
 }

@@ -22,16 +22,14 @@ import (
 // Declare creates an exchange, a queue or a binding as an AMQP client would, with the caller's permissions. It
 // fails with conflict if the object exists with another definition.
 func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool, err error) {
-	view, err := s.view(ctx, false /* stale */)
+	if err := s.requireVersion(ctx, stored.ManagementVersion, "declaring without an AMQP connection"); err != nil {
+		return false, err
+	}
+	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return false, err
 	}
-	c, err := declaration.ParseDefinition(topology.Read(view), d)
-	version, claims := view.ClusterVersion(), err == nil && c.Claim.IsOpen(view)
-	view.Release()
-	if version < stored.ManagementVersion {
-		return false, state.ErrVersionTooOld("declaring without an AMQP connection", stored.ManagementVersion, version)
-	}
+	c, err := declaration.ParseDefinition(topo, d)
 	if err != nil {
 		return false, err
 	}
@@ -43,12 +41,10 @@ func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool,
 		if err := s.ensureBuiltinExchanges(ctx, d); err != nil {
 			return err
 		}
-		if created, err = checkDeclaration(c, s.topology()); err != nil || !created && !claims {
-			return err
-		}
-		return s.submitDeclaration(ctx, c)
+		created, err = s.ensureDeclared(ctx, c)
+		return err
 	})
-	return created && err == nil, err
+	return created, err
 }
 
 func checkDeclaration(c *declaration.Command, topo *topology.Topology) (changes bool, err error) {
@@ -58,18 +54,27 @@ func checkDeclaration(c *declaration.Command, topo *topology.Topology) (changes 
 	return changes, err
 }
 
-func (s *Service) submitDeclaration(ctx context.Context, c *declaration.Command) error {
-	if err := memory.CheckHeap(); err != nil {
-		return err
+// ensureDeclared submits a command only if it changes the topology, or keeps a migration from removing the object.
+func (s *Service) ensureDeclared(ctx context.Context, c *declaration.Command) (created bool, err error) {
+	claims, err := replica.Read(ctx, s.replica, replica.Stale, func(v *state.View) bool { return c.Claim.IsOpen(v) })
+	if err != nil {
+		return false, err
 	}
-	err := declaration.WithPolicy(s.topology, c.Payload, func() error {
+	if created, err = checkDeclaration(c, s.topology()); err != nil || !created && !claims {
+		return false, err
+	}
+	if err := memory.CheckHeap(); err != nil {
+		return false, err
+	}
+
+	err = declaration.WithPolicy(s.topology, c.Payload, func() error {
 		_, err := replica.Submit(ctx, s.replica, c.Kind, record.Encode(c.Payload))
 		return err
 	})
 	if err == nil { // another caller may have been first, with another definition
 		_, err = checkDeclaration(c, s.topology())
 	}
-	return err
+	return created && err == nil, err
 }
 
 // ensureBuiltinExchanges creates the amq.* exchanges of the default host if d needs one. That host otherwise gets

@@ -17,11 +17,11 @@ import (
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/stored"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -76,23 +76,31 @@ type definitionsImport struct {
 	changed int
 }
 
-// apply sets the accounts last, because they may take the caller's own permissions away.
+// apply sets the accounts last, because they may take the caller's own permissions away. In a host with queues, the
+// policies also wait for the bindings, because a new limit dead-letters messages at once.
 func (im *definitionsImport) apply(ctx context.Context) error {
+	var empty, inUse []string
 	for _, host := range slices.Sorted(maps.Keys(im.plan.Hosts)) { // one by one, since each changes the caller's roles
-		if err := im.step(ctx, host, func(ctx context.Context) (bool, error) {
-			set, err := im.SetVirtualHost(ctx, im.plan.Hosts[host])
-			return err == nil && set.Revision != *im.plan.Hosts[host].IfRevision, err
-		}); err != nil {
+		if err := im.setHost(ctx, im.plan.Hosts[host]); err != nil {
 			return err
 		}
+		if hasQueues(im.topology(), host) {
+			inUse = append(inUse, host)
+		} else {
+			empty = append(empty, host)
+		}
 	}
-	if err := inBatches(ctx, slices.Collect(maps.Values(im.plan.Policies)), im.setPolicy); err != nil {
+
+	if err := inBatches(ctx, empty, im.setPolicies); err != nil {
 		return err
 	}
 	for _, objects := range [][]*api.Definition{im.plan.Objects, im.plan.Bindings} {
 		if err := inBatches(ctx, objects, im.declare); err != nil {
 			return err
 		}
+	}
+	if err := inBatches(ctx, inUse, im.setPolicies); err != nil {
+		return err
 	}
 
 	result, err := im.accounts.Set(ctx, &im.plan.Accounts)
@@ -101,6 +109,13 @@ func (im *definitionsImport) apply(ctx context.Context) error {
 		im.plan.Warnings = append(result.Warnings, im.plan.Warnings...)
 	}
 	return err
+}
+
+func hasQueues(topo *topology.Topology, host string) bool {
+	for range topo.QueuesIn(host) {
+		return true
+	}
+	return false
 }
 
 func inBatches[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
@@ -116,8 +131,8 @@ func inBatches[T any](ctx context.Context, items []T, do func(context.Context, T
 	return nil
 }
 
-// step makes one change in a virtual host, if the caller is still an administrator when it is applied.
-func (im *definitionsImport) step(ctx context.Context, host string, change func(context.Context) (changed bool, err error)) error {
+// step changes objects of a virtual host, if the caller is still an administrator when that is applied.
+func (im *definitionsImport) step(ctx context.Context, host string, change func(context.Context) (changed int, err error)) error {
 	caller := auth.FromContext(ctx)
 	caller.Granted, caller.Permit = nil, nil // they belong to the request's goroutine
 
@@ -126,23 +141,39 @@ func (im *definitionsImport) step(ctx context.Context, host string, change func(
 			return err
 		}
 		changed, err := change(ctx)
-		if changed && err == nil {
+		if err == nil {
 			im.mu.Lock()
 			defer im.mu.Unlock()
-			im.changed++
+			im.changed += changed
 		}
 		return err
 	})
 }
 
-func (im *definitionsImport) setPolicy(ctx context.Context, set *amqptable.SetPolicy) error {
-	if current, exists := im.topology().GetPolicy(set.PolicyID); exists && current.PolicySpec == set.Spec {
-		return nil
-	}
-	return im.step(ctx, set.Host, func(ctx context.Context) (bool, error) {
-		_, err := replica.Submit(ctx, im.replica, amqptable.KindSetPolicy, record.Encode(set))
-		return true, err
+func (im *definitionsImport) setHost(ctx context.Context, req *api.SetVirtualHostRequest) error {
+	return im.step(ctx, req.VirtualHost, func(ctx context.Context) (int, error) {
+		if host, err := im.SetVirtualHost(ctx, req); err != nil || host.Revision == *req.IfRevision {
+			return 0, err
+		}
+		return 1, nil
 	})
+}
+
+// setPolicies sets those of a host atomically, so that none trims a queue for which another has priority.
+func (im *definitionsImport) setPolicies(ctx context.Context, host string) error {
+	var steps []func(context.Context) error
+	for _, set := range im.plan.Policies[host] {
+		if current, exists := im.topology().GetPolicy(set.PolicyID); !exists || current.PolicySpec != set.Spec {
+			steps = append(steps, replica.Step(im.replica, amqptable.KindSetPolicy, set))
+		}
+	}
+	err := im.step(ctx, host, func(ctx context.Context) (int, error) {
+		return len(steps), replica.Atomically(ctx, im.replica, steps...)
+	})
+	if err == nil {
+		im.awaitPolicyScan(ctx, host)
+	}
+	return err
 }
 
 func (im *definitionsImport) declare(ctx context.Context, d *api.Definition) error {
@@ -150,18 +181,19 @@ func (im *definitionsImport) declare(ctx context.Context, d *api.Definition) err
 	if err != nil {
 		return err
 	}
-	changes, err := checkDeclaration(c, im.topology())
-	if changes {
-		return im.step(ctx, vhost.Of(d.Name), func(ctx context.Context) (bool, error) { return true, im.submitDeclaration(ctx, c) })
-	}
-	if !errs.Has(err, errs.Conflict) {
-		return err
+	if _, err := checkDeclaration(c, im.topology()); errs.Has(err, errs.Conflict) {
+		im.mu.Lock()
+		defer im.mu.Unlock()
+		im.plan.Warnings.Addf("skipped a conflicting %s: %s", d.Kind, errs.From(err).Message)
+		return nil
 	}
 
-	im.mu.Lock()
-	defer im.mu.Unlock()
-	im.plan.Warnings.Addf("skipped a conflicting %s: %s", d.Kind, errs.From(err).Message)
-	return nil
+	return im.step(ctx, vhost.Of(d.Name), func(ctx context.Context) (int, error) {
+		if created, err := im.ensureDeclared(ctx, c); !created {
+			return 0, err
+		}
+		return 1, nil
+	})
 }
 
 func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefinitionsFileRequest) (*api.DefinitionsFile, error) {

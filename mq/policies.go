@@ -35,7 +35,7 @@ func (s *Service) SetPolicy(ctx context.Context, req *api.SetPolicyRequest) (*ap
 		return nil, err
 	}
 	s.awaitPolicyScan(ctx, set.Host)
-	return toAPIPolicy(&policy), nil
+	return toAPIPolicy(&topology.Policy{PolicyID: set.PolicyID, PolicySpec: set.Spec, Stamp: policy.Stamp}), nil
 }
 
 // DeletePolicy deletes a policy.

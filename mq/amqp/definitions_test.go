@@ -3,6 +3,7 @@ package amqp_test
 import (
 	_ "embed"
 	"encoding/base64"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,7 +15,9 @@ import (
 	"nekoq/client"
 	"nekoq/configs"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table/amqptable"
 	"nekoq/services/errs"
+	migration "nekoq/services/migration/api"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
 )
@@ -140,5 +143,50 @@ func TestExportedDefinitionsKeepPasswords(t *testing.T) {
 		b.wantJSON("GET definitions", "users.#.password_hash", `["(hidden)"]`)
 		b.wantHTTP(204, "POST definitions "+b.exportFile(""))
 		b.wantHTTP(200, "GET whoami", "Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte("ann:a long passphrase")))
+	})
+}
+
+func TestImportedPoliciesLoseNoMessage(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		require.NoError(t, errorOf(b.importFile("/", `{"queues": [{"name": "exempt"}, {"name": "capped"}]}`)))
+		ch := b.channel()
+		for _, queue := range []string{"exempt", "capped"} {
+			publishBodies(t, ch, "", queue, queue, "newest")
+		}
+		time.Sleep(time.Second)
+
+		var policies, queues string // more than a batch of each
+		for i := range amqptable.MaxPoliciesInHost - 1 {
+			policies += fmt.Sprintf(`{"name": "cap%d", "pattern": "exempt|capped", "definition": {"max-length": 1, "dead-letter-exchange": "amq.fanout"}},`, i)
+		}
+		for i := range 200 {
+			queues += fmt.Sprintf(`{"name": "q%d"},`, i)
+		}
+		require.NoError(t, errorOf(b.importFile("/", `{
+			"policies": [`+policies+`{"name": "keep", "pattern": "exempt", "priority": 1, "definition": {"max-length": 9}}],
+			"queues": [`+queues+`{"name": "dead"}],
+			"bindings": [{"source": "amq.fanout", "destination": "dead", "destination_type": "queue"}]}`)))
+		time.Sleep(time.Second)
+		require.Equal(t, []string{"exempt", "newest"}, drainQueue(t, ch, "exempt"))
+		require.Equal(t, []string{"capped"}, drainQueue(t, ch, "dead"))
+	})
+}
+
+func TestMigrationSparesImportedDefinitions(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		token := call(b, &migration.Begin, &migration.BeginRequest{System: migration.RabbitMQ, Source: "test"}).Token
+		req := &api.ImportDefinitionsRequest{
+			Fence:       migration.Fence{System: migration.RabbitMQ, Token: token, Batch: 1},
+			Definitions: []api.Definition{{Kind: api.QueueDefinition, Name: "kept"}, {Kind: api.QueueDefinition, Name: "removed"}},
+		}
+		call(b, &api.ImportDefinitions, req)
+		require.NoError(t, errorOf(b.importFile("/", `{"queues": [{"name": "kept", "durable": false}]}`)))
+
+		req.Fence.Batch, req.Remove = 2, true
+		call(b, &api.ImportDefinitions, req)
+		require.Contains(t, b.exportFile("/"), "kept")
+		require.NotContains(t, b.exportFile("/"), "removed")
 	})
 }

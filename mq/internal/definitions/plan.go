@@ -21,8 +21,8 @@ import (
 // Plan is a validated file, with stored names.
 type Plan struct {
 	Hosts    map[string]*api.SetVirtualHostRequest // all that the file uses
-	Policies map[topology.PolicyID]*amqptable.SetPolicy
-	Objects  []*api.Definition // exchanges and queues
+	Policies map[string]policySet                  // by virtual host
+	Objects  []*api.Definition                     // exchanges and queues
 	Bindings []*api.Definition
 	Accounts rabbitmq.Definitions
 	Warnings Warnings
@@ -32,10 +32,12 @@ type Plan struct {
 	declared   map[[2]string]*api.Definition // by kind and name
 }
 
+type policySet map[topology.PolicyID]*amqptable.SetPolicy
+
 // Plan validates the file against a topology. If into is not "", everything goes into that virtual host.
 func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
 	p := &Plan{
-		Hosts: map[string]*api.SetVirtualHostRequest{}, Policies: map[topology.PolicyID]*amqptable.SetPolicy{}, Warnings: slices.Clone(f.warnings),
+		Hosts: map[string]*api.SetVirtualHostRequest{}, Policies: map[string]policySet{}, Warnings: slices.Clone(f.warnings),
 		topo: t, into: into, declared: map[[2]string]*api.Definition{},
 	}
 	var hosts []virtualHost
@@ -79,6 +81,7 @@ func (p *Plan) useHost(name string) *api.SetVirtualHostRequest {
 	if p.Hosts[name] == nil {
 		row, _ := p.topo.GetVirtualHost(name)
 		p.Hosts[name] = &api.SetVirtualHostRequest{VirtualHost: name, VirtualHostSpec: api.VirtualHostSpec(row.VirtualHostSpec), IfRevision: &row.Revision}
+		p.Policies[name] = policySet{}
 	}
 	return p.Hosts[name]
 }
@@ -133,10 +136,10 @@ func (p *Plan) addPolicy(item policy, operator bool) error {
 	if err != nil {
 		return err
 	}
-	if earlier := p.Policies[set.PolicyID]; earlier != nil && earlier.Spec != set.Spec {
+	if earlier := p.Policies[host][set.PolicyID]; earlier != nil && earlier.Spec != set.Spec {
 		return errTwice
 	}
-	p.Policies[set.PolicyID] = set
+	p.Policies[host][set.PolicyID] = set
 	return nil
 }
 
@@ -265,19 +268,20 @@ func (p *Plan) checkRoom() (err error) {
 		}
 	}
 
-	queues, policies, inHost := 0, 0, map[string]int{}
+	queues, policies := 0, 0
 	for _, d := range p.Objects {
 		if _, exists := p.topo.GetQueue(d.Name); !exists && d.Kind == api.QueueDefinition {
 			queues++
 		}
 	}
-	for id := range p.Policies {
-		if _, exists := p.topo.GetPolicy(id); !exists {
-			policies++
-			inHost[id.Host]++
+	for host, set := range p.Policies {
+		added := 0
+		for id := range set {
+			if _, exists := p.topo.GetPolicy(id); !exists {
+				added++
+			}
 		}
-	}
-	for host, added := range inHost {
+		policies += added
 		check("policies to virtual host "+host, added, amqptable.MaxPoliciesInHost-len(slices.Collect(p.topo.PoliciesIn(host))))
 	}
 	check("policies", policies, amqptable.MaxPolicies-p.topo.CountPolicies())

@@ -24,7 +24,7 @@ const (
 // Every node holds all policies in memory, and matches each new name against those of its virtual host.
 const (
 	MaxPolicies       = 10_000
-	MaxPoliciesInHost = 1_000
+	MaxPoliciesInHost = 1_000 // at most state.MaxSteps, because an import sets them in one command
 )
 
 func registerPolicies(reg *state.Registry) {
@@ -37,7 +37,8 @@ func registerPolicies(reg *state.Registry) {
 	reg.Unaudited("it follows from the change of a policy", KindApplyPolicies)
 }
 
-// SetPolicy is the payload of KindSetPolicy, whose result is the Policy. Without a Spec, it is that of KindDeletePolicy.
+// SetPolicy is the payload of KindSetPolicy, whose result is a Policy with only its Stamp. Without a Spec,
+// it is that of KindDeletePolicy.
 type SetPolicy struct {
 	topology.PolicyID
 	Spec       topology.PolicySpec
@@ -71,7 +72,7 @@ func applySetPolicy(tx *state.Tx, cmd *command.Command, p SetPolicy) ([]byte, er
 		tx.Put(topology.Policies, p.Key(), record.Encode(&policy))
 		p.announce(tx, state.SetAction(exists))
 	}
-	return record.Encode(&policy), nil
+	return record.Encode(&topology.Policy{Stamp: policy.Stamp}), nil
 }
 
 func applyDeletePolicy(tx *state.Tx, p SetPolicy) ([]byte, error) {

@@ -62,20 +62,6 @@ func (n *node) awaitPolicyScan(ctx context.Context, host string) {
 	})
 }
 
-// GetPolicy returns a policy.
-func (s *Service) GetPolicy(ctx context.Context, req *api.PolicyID) (*api.Policy, error) {
-	topo, err := s.linearizableTopology(ctx)
-	if err != nil {
-		return nil, err
-	}
-	id := declaration.PolicyID(*req)
-	policy, exists := topo.GetPolicy(id)
-	if !exists {
-		return nil, topology.NotFound(id.Noun(), id.Name)
-	}
-	return toAPIPolicy(policy), nil
-}
-
 // ListPolicies returns the policies and operator policies of a virtual host.
 func (s *Service) ListPolicies(ctx context.Context, req *api.ListPoliciesRequest) (*api.PolicyList, error) {
 	topo, err := s.linearizableTopology(ctx)

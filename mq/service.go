@@ -189,7 +189,7 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Subscribe.Open(s.Subscribe), api.ListConsumers.Do(s.ListConsumers), api.GetRates.Do(s.GetRates),
 		api.SetVirtualHost.Do(s.SetVirtualHost), api.GetVirtualHost.Do(s.GetVirtualHost),
 		api.ListVirtualHosts.Do(s.ListVirtualHosts), api.DeleteVirtualHost.Do(s.DeleteVirtualHost),
-		api.SetPolicy.Do(s.SetPolicy), api.GetPolicy.Do(s.GetPolicy), api.ListPolicies.Do(s.ListPolicies), api.DeletePolicy.Do(s.DeletePolicy),
+		api.SetPolicy.Do(s.SetPolicy), api.ListPolicies.Do(s.ListPolicies), api.DeletePolicy.Do(s.DeletePolicy),
 		api.ConfigureQueue.Do(s.ConfigureQueue),
 		api.ImportDefinitionsFile.Do(s.importDefinitionsFile).BodyUpTo(api.MaxDefinitionsFile * 3 / 2), api.ExportDefinitionsFile.Do(s.exportDefinitionsFile),
 		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),

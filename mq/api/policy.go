@@ -16,10 +16,6 @@ var (
 		Text:  "It applies to the matching AMQP queues and exchanges of its virtual host, including the existing ones.",
 		Needs: func(r *SetPolicyRequest) []auth.Demand { return toChangePolicy(r.PolicyID) },
 	}
-	GetPolicy = operation.Call[PolicyID, Policy]{
-		Name: "mq.policy_get", Method: 0x05a1, Route: "GET " + route + "/policies/{name}", Summary: "Get a policy",
-		Needs: func(r *PolicyID) []auth.Demand { return toList("queue", r.VirtualHost, "") },
-	}
 	ListPolicies = operation.Call[ListPoliciesRequest, PolicyList]{
 		Name: "mq.policy_list", Method: 0x05a2, Route: "GET " + route + "/policies", Summary: "List policies and operator policies",
 		Needs: func(r *ListPoliciesRequest) []auth.Demand { return toList("queue", r.VirtualHost, "") },

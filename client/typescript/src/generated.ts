@@ -9728,18 +9728,6 @@ export interface MqPolicyDeleteInput {
 
 export type MqPolicyDeleteOutput = MqDeleted;
 
-/** Get a policy. */
-export interface MqPolicyGetInput {
-  /** Virtual host of the policy. Default: /. */
-  vhost?: string;
-  /** Name of the policy. */
-  name: string;
-  /** Whether it is an operator policy, which caps the limits of queues and of other policies. */
-  operator?: boolean;
-}
-
-export type MqPolicyGetOutput = Policy;
-
 /** List policies and operator policies. */
 export interface MqPolicyListInput {
   /** Virtual host to list. Default: /. */
@@ -12646,7 +12634,6 @@ export interface Operations {
   "mq-next": { request: MqNextInput; response: MqNextOutput };
   "mq-peek": { request: MqPeekInput; response: MqPeekOutput };
   "mq-policy-delete": { request: MqPolicyDeleteInput; response: MqPolicyDeleteOutput };
-  "mq-policy-get": { request: MqPolicyGetInput; response: MqPolicyGetOutput };
   "mq-policy-list": { request: MqPolicyListInput; response: MqPolicyListOutput };
   "mq-policy-set": { request: MqPolicySetInput; response: MqPolicySetOutput };
   "mq-prepare": { request: MqPrepareInput; response: MqPrepareOutput };
@@ -13015,7 +13002,6 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "mq-next": { method: "POST", path: "/v1/mq/queues/{queue}/next", pathParams: ["queue"], queryParams: ["group", "wait", "ack_wait", "member"], body: "json", idempotencyKey: true, streams: false },
   "mq-peek": { method: "GET", path: "/v1/mq/queues/{queue}/messages", pathParams: ["queue"], queryParams: ["limit", "page_token", "group", "q", "held", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "mq-policy-delete": { method: "DELETE", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator", "if_revision"], body: null, idempotencyKey: true, streams: false },
-  "mq-policy-get": { method: "GET", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator"], body: null, idempotencyKey: false, streams: false },
   "mq-policy-list": { method: "GET", path: "/v1/mq/policies", pathParams: [], queryParams: ["vhost"], body: null, idempotencyKey: false, streams: false },
   "mq-policy-set": { method: "PUT", path: "/v1/mq/policies/{name}", pathParams: ["name"], queryParams: ["vhost", "operator", "if_revision"], body: "json", idempotencyKey: true, streams: false },
   "mq-prepare": { method: "POST", path: "/v1/mq/topics/{topic}/prepared", pathParams: ["topic"], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -13408,7 +13394,6 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "mq-next": { "queue": "", "group": "", "wait": "", "ack_wait": "", "member": "" },
   "mq-peek": { "limit": "", "page_token": "", "queue": "", "group": "", "q": "", "held": "", "stale": "", "consistency": "" },
   "mq-policy-delete": { "vhost": "", "name": "", "operator": "", "if_revision": "" },
-  "mq-policy-get": { "vhost": "", "name": "", "operator": "" },
   "mq-policy-list": { "vhost": "" },
   "mq-policy-set": { "vhost": "", "name": "", "operator": "", "if_revision": "", "apply_to": "", "definition": "", "pattern": "", "priority": "" },
   "mq-prepare": { "topic": "", "at": "", "delay": "", "messages": "NewMessage", "producer": "" },

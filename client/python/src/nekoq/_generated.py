@@ -9623,19 +9623,6 @@ class MqPolicyDeleteInput(TypedDict):
 MqPolicyDeleteOutput: TypeAlias = MqDeleted
 
 
-class MqPolicyGetInput(TypedDict):
-    """Get a policy."""
-    vhost: NotRequired[str]
-    """Virtual host of the policy. Default: /."""
-    name: str
-    """Name of the policy."""
-    operator: NotRequired[bool]
-    """Whether it is an operator policy, which caps the limits of queues and of other policies."""
-
-
-MqPolicyGetOutput: TypeAlias = Policy
-
-
 class MqPolicyListInput(TypedDict):
     """List policies and operator policies."""
     vhost: NotRequired[str]
@@ -12681,7 +12668,6 @@ OPERATIONS: dict[str, OperationInfo] = {
     "mq-next": OperationInfo("POST", "/v1/mq/queues/{queue}/next", ("queue",), ("group", "wait", "ack_wait", "member"), "json", True, False),
     "mq-peek": OperationInfo("GET", "/v1/mq/queues/{queue}/messages", ("queue",), ("limit", "page_token", "group", "q", "held", "stale", "consistency"), None, False, False),
     "mq-policy-delete": OperationInfo("DELETE", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator", "if_revision"), None, True, False),
-    "mq-policy-get": OperationInfo("GET", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator"), None, False, False),
     "mq-policy-list": OperationInfo("GET", "/v1/mq/policies", (), ("vhost",), None, False, False),
     "mq-policy-set": OperationInfo("PUT", "/v1/mq/policies/{name}", ("name",), ("vhost", "operator", "if_revision"), "json", True, False),
     "mq-prepare": OperationInfo("POST", "/v1/mq/topics/{topic}/prepared", ("topic",), (), "json", True, False),

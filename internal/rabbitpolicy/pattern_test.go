@@ -16,13 +16,13 @@ func TestPatterns(t *testing.T) {
 		require.Equal(t, want, matches, pattern)
 	}
 
-	_, err := Match(`(?=a, a+)+$`)(name)
+	_, err := Match(`(?=a)(a+)+$`, name)
 	require.ErrorContains(t, err, "timeout")
 }
 
 func TestFewLargePatternsStayCompiled(t *testing.T) {
 	for i := range 30 {
-		matches, err := Match(fmt.Sprintf(`^\pL{400}%d$`, i), strings.Repeat("a", 400)+"7")
+		matches, err := Match(fmt.Sprintf(`^\pL{400}%d$`, i), strings.Repeat("a", 400) + "7")
 		require.NoError(t, err)
 		require.Equal(t, i == 7, matches)
 	}

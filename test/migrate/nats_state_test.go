@@ -97,7 +97,7 @@ func requireSchedulesFire(t *testing.T, n target) {
 	}
 
 	old.create(jetstream.StreamConfig{Name: "FOLLOWER", Sources: []*jetstream.StreamSource{{Name: "REMINDERS"}}, AllowMsgTTL: true, SubjectDeleteMarkerTTL: time.Hour}, 0)
-	require.Regexp(t, "(?s)risk.*FOLLOWER.*delete marker.*REMINDERS.*follows it", n.migrate(4, "nats", source.url, "--dry-run"))
+	require.Regexp(t, "(?s)FOLLOWER.*delete marker.*REMINDERS.*follows it", n.migrate(0, "nats", source.url, "--dry-run"))
 	require.NoError(t, old.DeleteStream(wait.Context(t), "FOLLOWER"))
 
 	// The schedule fires just before the freeze, so the stream is copied again, and then during the verification.

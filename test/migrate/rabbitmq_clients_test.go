@@ -1,7 +1,6 @@
 package migrate_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -150,7 +149,7 @@ func rabbitTemporary(t *testing.T, h rabbitHost) {
 	source.publish("", "private", "c")
 	gate.resume()
 	require.Regexp(t, "(?s)events.*its 2 messages.*private.*its 1 messages", cutOver.waitExit(4))
-	require.Regexp(t, "events.*its 2 messages", n.migrate(4, h.args("--dry-run")...))
+	require.Regexp(t, "events.*its 2 messages", n.migrate(0, h.args("--dry-run")...))
 
 	follow := n.start(h.args("--follow", "--allow-risk")...)
 	follow.waitOutput("lag: 2 messages")
@@ -182,12 +181,13 @@ func rabbitRisks(t *testing.T, h rabbitHost) {
 	source.queue("expiring", amqp.Table{"x-queue-type": "quorum", "x-expires": 600_000, "x-delivery-limit": 5})
 	_, err := source.QueueDeclare("private", false, false, true, false, nil)
 	require.NoError(t, err)
-	for _, args := range [][]string{h.args("--follow"), h.args("--dry-run"), h.cutOver()} {
+	require.Regexp(t, "(?s)left.*private.*loses.*risk.*events", n.migrate(0, h.args("--dry-run")...))
+	for _, args := range [][]string{h.args("--follow"), h.cutOver()} {
 		report := n.migrate(4, args...)
 		require.Regexp(t, "risk.*events.*move its producers", report)
 		require.Regexp(t, "risk.*expiring.*delivery limit", report)
 		require.Contains(t, report, "--allow-risk")
-		require.Equal(t, !slices.Contains(args, "--follow"), strings.Contains(report, "enters this exclusive queue"))
+		require.NotRegexp(t, "risk.*private", report)
 	}
 	require.Empty(t, n.phase("rabbitmq"))
 }

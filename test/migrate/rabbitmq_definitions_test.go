@@ -36,7 +36,7 @@ func rabbitDefinitions(t *testing.T, h rabbitHost) {
 	_, err := source.QueueDeclare("private", false, false, true, false, nil)
 	require.NoError(t, err)
 
-	report := n.migrate(0, h.args("--dry-run", "--allow-risk")...)
+	report := n.migrate(0, h.args("--dry-run")...)
 	for _, left := range []string{`log.*"stream"`, "private.*exclusive", "amq.rabbitmq.trace.*does not move", "it becomes /"} {
 		require.Regexp(t, left, report)
 	}

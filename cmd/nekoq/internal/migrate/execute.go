@@ -83,7 +83,7 @@ func (r *Run) copy(ctx context.Context, s Source) error {
 	if err == nil && r.Mode == CutOver {
 		err = r.checkLeft()
 	}
-	if err == nil && r.Mode != Copy {
+	if err == nil && (r.Mode == Follow || r.Mode == CutOver) {
 		err = r.CheckRisks()
 	}
 	if err != nil && r.phase() == api.Frozen {

@@ -59,7 +59,7 @@ func (r *Report) Leave(kind, name, reason string, args ...any) {
 	r.addOnce(&r.Left, Finding{kind, name, fmt.Sprintf(reason, args...)})
 }
 
-// Risk names something that can lose data or fail a cut-over, which the command cannot prevent.
+// Risk names something that can lose data, which the command cannot prevent.
 func (r *Report) Risk(kind, name, reason string, args ...any) {
 	r.addOnce(&r.Risks, Finding{kind, name, fmt.Sprintf(reason, args...)})
 }

@@ -147,8 +147,8 @@ func (p planner) adaptStream(s *stream) {
 	if c.Placement != nil && (c.Placement.Cluster != "" || len(c.Placement.Tags) > 0) {
 		p.report.Change("stream", c.Name, "it loses its placement")
 	}
-	if c.SubjectDeleteMarkerTTL > 0 && p.run.Mode != migrate.Follow {
-		p.report.Risk("stream", c.Name, "a delete marker that is written during the pause fails the cut-over; accept this at a time when no key expires")
+	if c.SubjectDeleteMarkerTTL > 0 {
+		p.report.Change("stream", c.Name, "a delete marker that is written during the pause fails the cut-over; choose a time when no key expires")
 	}
 	c.Replicas, c.Placement, c.Metadata = replicas, nil, userMetadata(c.Metadata)
 

@@ -23,8 +23,8 @@ func (p planner) planSchedules(c *server.StreamConfig) bool {
 
 	isOrigin := func(from *server.StreamSource) bool { return from != nil && from.Name == c.Name && !isExternal(from) }
 	for _, name := range sortedKeys(p.streams) {
-		if other := &p.streams[name].Config; p.run.Mode != migrate.Follow && (isOrigin(other.Mirror) || slices.ContainsFunc(other.Sources, isOrigin)) {
-			p.report.Risk("stream", c.Name, "stream %q follows it, so a schedule that fires during the pause fails the cut-over; accept this at a time when none is due", name)
+		if other := &p.streams[name].Config; isOrigin(other.Mirror) || slices.ContainsFunc(other.Sources, isOrigin) {
+			p.report.Change("stream", c.Name, "stream %q follows it, so a schedule that fires during the pause fails the cut-over; choose a time when none is due", name)
 			return false
 		}
 	}

@@ -267,7 +267,7 @@ func (s *snapshot) addExchanges(report *migrate.Report, host string, exchanges [
 func (s *snapshot) addQueue(report *migrate.Report, q *queue, policies *policies) error {
 	switch {
 	case q.Exclusive:
-		report.Leave("queue", q.stored, "an exclusive queue ends with its connection")
+		report.Leave("queue", q.stored, "an exclusive queue ends with its connection, and loses what enters it while the cut-over closes that")
 	case q.Type != classic && q.Type != quorum:
 		report.Leave("queue", q.stored, "NekoQ has no queues of the type %q", q.Type)
 	case slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):

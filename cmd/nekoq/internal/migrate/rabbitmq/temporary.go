@@ -24,9 +24,12 @@ func (s *source) reportTemporary(ctx context.Context, run *migrate.Run, queues [
 			"start a consumer in NekoQ, move its producers, and stop the old consumers once it is empty")
 	}
 	for _, q := range queues {
-		if q.Exclusive && run.Mode != migrate.Follow {
+		if !q.Exclusive {
+			continue
+		}
+		temporary = append(temporary, q)
+		if isFrozen(run) && !run.AllowPartial { // it is too new to have been reported as left
 			run.Report.Risk("queue", q.stored, "a message that enters this exclusive queue while the cut-over closes its client is lost; move or stop that client first")
-			temporary = append(temporary, q)
 		}
 	}
 	return temporary, err

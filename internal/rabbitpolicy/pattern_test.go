@@ -22,7 +22,7 @@ func TestPatterns(t *testing.T) {
 
 func TestFewLargePatternsStayCompiled(t *testing.T) {
 	for i := range 30 {
-		matches, err := Match(fmt.Sprintf(`^\pL{400}%d$`, i), strings.Repeat("a", 400) + "7")
+		matches, err := Match(fmt.Sprintf(`^\pL{400}%d$`, i), strings.Repeat("a", 400)+"7")
 		require.NoError(t, err)
 		require.Equal(t, i == 7, matches)
 	}

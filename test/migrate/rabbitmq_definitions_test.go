@@ -89,8 +89,12 @@ func rabbitPolicies(t *testing.T, h rabbitHost) {
 		c.exchange("orders", "direct")
 	}
 	declare(h.channel())
+	moved.queue("capped", amqp.Table{"x-max-length": 50})
+	moved.publish("", "capped", "x", "y", "z")
 	n.migrate(0, h.args()...)
 	declare(moved)
+	require.Equal(t, []string{"x"}, moved.take("dead", 1), "the policy trims a backlog only once its dead letters have a route")
+	require.Equal(t, []string{"y", "z"}, moved.take("capped", 2))
 
 	moved.publish("orders", "nowhere", "unrouted")
 	moved.publish("", "capped", "a", "b", "c")

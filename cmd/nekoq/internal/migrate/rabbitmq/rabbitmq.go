@@ -134,12 +134,7 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	if err := createHosts(ctx, run, snap); err != nil {
 		return nil, err
 	}
-	for host, policies := range snap.policies {
-		if err := syncPolicies(ctx, run, host, policies); err != nil {
-			return nil, err
-		}
-	}
-	if err := syncTopology(ctx, run, snap, p); err != nil {
+	if err := s.syncTopology(ctx, run, snap, p); err != nil {
 		return nil, err
 	}
 	if err := accounts.FromRabbitMQ(snap.accounts).Sync(ctx, run); err != nil || run.Mode == migrate.Copy {

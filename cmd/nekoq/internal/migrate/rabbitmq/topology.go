@@ -212,8 +212,8 @@ func (p *plan) replaced() (definitions []api.Definition) {
 	return slices.AppendSeq(definitions, maps.Values(conflicts))
 }
 
-// syncTopology gives NekoQ the snapshot's definitions. It adds before it removes, so that messages stay routable.
-func syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan) (err error) {
+// syncTopology gives NekoQ the snapshot's definitions and policies. It adds before it removes, so that messages stay routable.
+func (s *source) syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan) (err error) {
 	if replaced := p.replaced(); len(replaced) > 0 {
 		if err := p.forgetBindings(ctx, run, replaced); err != nil {
 			return err
@@ -226,7 +226,24 @@ func syncTopology(ctx context.Context, run *migrate.Run, snap *snapshot, p *plan
 		}
 	}
 
-	if err := p.create(ctx, run); err != nil {
+	// A policy may dead-letter messages at once, so their route comes first. Into empty hosts, the other order is faster.
+	var before, after []difference
+	for _, d := range p.differences {
+		if d.State != api.DefinitionOutdated && (s.merge || len(p.created) > 0) {
+			before = append(before, d)
+		} else {
+			after = append(after, d)
+		}
+	}
+	if err := p.create(ctx, run, before); err != nil {
+		return err
+	}
+	for host, policies := range snap.policies {
+		if err := syncPolicies(ctx, run, host, policies); err != nil {
+			return err
+		}
+	}
+	if err := p.create(ctx, run, after); err != nil {
 		return err
 	}
 	if err := p.trackBindings(ctx, run); err != nil {
@@ -257,10 +274,10 @@ func (p *plan) forgetBindings(ctx context.Context, run *migrate.Run, definitions
 	return run.Untrack(ctx, createdType, keys...)
 }
 
-func (p *plan) create(ctx context.Context, run *migrate.Run) error {
+func (p *plan) create(ctx context.Context, run *migrate.Run, differences []difference) error {
 	var changes []api.Definition
 	var created []migrate.Object
-	for _, d := range p.differences {
+	for _, d := range differences {
 		if d.State == api.DefinitionConflicting {
 			return d.conflict()
 		}

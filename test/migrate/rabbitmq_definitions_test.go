@@ -13,6 +13,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/client"
+	"nekoq/mq/api"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
 )
@@ -91,7 +93,19 @@ func rabbitPolicies(t *testing.T, h rabbitHost) {
 	declare(h.channel())
 	moved.queue("capped", amqp.Table{"x-max-length": 50})
 	moved.publish("", "capped", "x", "y", "z")
-	n.migrate(0, h.args()...)
+	own := api.PolicyID{VirtualHost: "/", Name: "own"}
+	_, err := client.Call(t.Context(), n.Client, &api.SetPolicy, &api.SetPolicyRequest{
+		PolicyID: own, PolicySpec: api.PolicySpec{Pattern: "^dead$", Definition: []byte(`{"message-ttl": 1}`)},
+	})
+	require.NoError(t, err)
+	require.Regexp(t, `(?s)"own".*RabbitMQ's queue "dead".*"cap".*NekoQ's queue "capped".*--allow-risk`, n.migrate(4, h.args()...))
+	require.Len(t, n.queues(), 1)
+	_, err = client.Call(t.Context(), n.Client, &api.DeletePolicy, &api.DeletePolicyRequest{PolicyID: own})
+	require.NoError(t, err)
+
+	h.api("PUT", "vhost-limits/VHOST/max-connections", `{"value": 100}`)
+	h.api("DELETE", "vhost-limits/VHOST/max-connections", "")
+	require.NotContains(t, n.migrate(0, h.args("--allow-risk")...), "vhost-limits")
 	declare(moved)
 	require.Equal(t, []string{"x"}, moved.take("dead", 1), "the policy trims a backlog only once its dead letters have a route")
 	require.Equal(t, []string{"y", "z"}, moved.take("capped", 2))

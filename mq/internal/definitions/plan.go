@@ -152,7 +152,9 @@ func (p *Plan) addParameter(item parameter) error {
 		}
 		return p.addPolicy(policy{item.named, value}, true /* operator */)
 	case "vhost-limits":
-		p.warnOfLimits(cmp.Or(p.into, item.VHost))
+		if len(item.Value) > len("{}") { // RabbitMQ keeps the record of a lifted limit
+			p.warnOfLimits(cmp.Or(p.into, item.VHost))
+		}
 		return nil
 	}
 	return fmt.Errorf("the component %q is not supported; remove it from the file. A pipeline can replace a shovel between two queues", item.Component)

@@ -122,8 +122,8 @@ func setMode(cmd *cobra.Command, run *migrate.Run) error {
 		chosen, run.Mode = m.name, m.mode
 	}
 
-	if run.AllowRisk && run.Mode != migrate.Follow && run.Mode != migrate.CutOver {
-		return errs.New(errs.InvalidArgument, "--allow-risk applies only to --follow and --cut-over")
+	if run.AllowRisk && run.Mode != migrate.Copy && run.Mode != migrate.Follow && run.Mode != migrate.CutOver {
+		return errs.New(errs.InvalidArgument, "--allow-risk applies only to a copy, --follow and --cut-over")
 	}
 	if run.AllowPartial && run.Mode != migrate.CutOver && run.Mode != migrate.Abort {
 		return errs.New(errs.InvalidArgument, "--allow-partial applies only to --cut-over and --abort")

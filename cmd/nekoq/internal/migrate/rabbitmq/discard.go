@@ -34,7 +34,7 @@ func (s *source) Discard(ctx context.Context, run *migrate.Run) error {
 		}
 		if len(used) > 0 {
 			keepsUsers = true
-			run.Report.Change(hostType, host, "its %s %q is in use, so it stays in NekoQ, as do the users; let consumers drain it there",
+			run.Report.Change(hostType, host, "its %s %q is in use, so it stays in NekoQ, as do the copied policies and users; let consumers drain it there",
 				used[0].Kind, vhost.Local(nameOf(used[0])))
 		}
 	}

@@ -71,7 +71,7 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 
 	return cmp.Or(
 		accounts.FromRabbitMQ(snap.accounts).Inspect(ctx, run),
-		s.checkReadable(snap), p.check(), s.checkNoMerge(ctx, run, snap),
+		s.checkReadable(snap), p.check(), s.checkNoMerge(ctx, run, snap), s.checkCrossings(ctx, run, snap, p),
 		checkListener(ctx, run), s.checkRoom(ctx, run, snap), s.reportPlugins(ctx, run.Report),
 	)
 }
@@ -183,7 +183,8 @@ func (s scope) reportSurroundings(report *migrate.Report, all *export) {
 	}
 
 	for _, p := range all.Parameters {
-		if s.includes(p.VHost) && p.Component != operatorPolicy {
+		isCleared := p.Component == hostLimits && len(p.Value) <= len("{}") // RabbitMQ keeps the record of a lifted limit
+		if s.includes(p.VHost) && p.Component != operatorPolicy && !isCleared {
 			report.Leave(p.Component, p.Name, "NekoQ has no equivalent")
 		}
 	}

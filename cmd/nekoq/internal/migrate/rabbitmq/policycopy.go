@@ -63,12 +63,17 @@ func (ps *policies) specOf(p *policy) api.PolicySpec {
 	return api.PolicySpec{Pattern: p.Pattern, ApplyTo: applyTo, Priority: int64(p.Priority), Definition: definition.encode()}
 }
 
-// comparePolicies returns the policies to set and to delete in a virtual host. In this order, none applies for a
-// moment where another should.
-func comparePolicies(ctx context.Context, run *migrate.Run, host string, wanted []api.Policy) (set, obsolete []api.Policy, _ error) {
+// policyDiff has the policies to set and to delete in a virtual host. In this order, none applies for a moment
+// where another should.
+type policyDiff struct {
+	set, obsolete []api.Policy
+	foreign       []api.Policy // NekoQ's own
+}
+
+func comparePolicies(ctx context.Context, run *migrate.Run, host string, wanted []api.Policy) (diff policyDiff, _ error) {
 	list, err := migrate.Call(ctx, run, &api.ListPolicies, &api.ListPoliciesRequest{VirtualHost: host})
 	if err != nil {
-		return wanted, nil, ignoreNotFound(err)
+		return policyDiff{set: wanted}, ignoreNotFound(err)
 	}
 	stored, tracked := map[api.PolicyID]api.Policy{}, run.Tracked(policyType)
 	for _, p := range list.Policies {
@@ -81,20 +86,22 @@ func comparePolicies(ctx context.Context, run *migrate.Run, host string, wanted 
 		switch _, owned := tracked[policyKey(p.PolicyID)]; {
 		case exists && reflect.DeepEqual(decoded(old.PolicySpec), decoded(p.PolicySpec)):
 		case exists && !owned:
-			return nil, nil, errs.New(errs.FailedPrecond, "the policy %q already exists in NekoQ's virtual host %q, and differs; delete it on one side", p.Name, host)
+			return diff, errs.New(errs.FailedPrecond, "the policy %q already exists in NekoQ's virtual host %q, and differs; delete it on one side", p.Name, host)
 		default:
-			set = append(set, p)
+			diff.set = append(diff.set, p)
 		}
 	}
 	for id, p := range stored {
 		if _, owned := tracked[policyKey(id)]; owned {
-			obsolete = append(obsolete, p)
+			diff.obsolete = append(diff.obsolete, p)
+		} else {
+			diff.foreign = append(diff.foreign, p)
 		}
 	}
-	slices.SortFunc(obsolete, func(a, b api.Policy) int {
+	slices.SortFunc(diff.obsolete, func(a, b api.Policy) int {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(b.Name, a.Name))
 	})
-	return set, obsolete, nil
+	return diff, nil
 }
 
 // decoded returns a value that does not depend on the order and spelling of the definition's JSON.
@@ -105,8 +112,8 @@ func decoded(spec api.PolicySpec) (value any) {
 }
 
 func syncPolicies(ctx context.Context, run *migrate.Run, host string, wanted []api.Policy) error {
-	set, obsolete, err := comparePolicies(ctx, run, host, wanted)
-	for _, p := range set {
+	diff, err := comparePolicies(ctx, run, host, wanted)
+	for _, p := range diff.set {
 		if err == nil {
 			err = run.Track(ctx, migrate.Object{Type: policyType, Name: policyKey(p.PolicyID)})
 		}
@@ -117,7 +124,7 @@ func syncPolicies(ctx context.Context, run *migrate.Run, host string, wanted []a
 			return errs.New(errs.FailedPrecond, "NekoQ rejects the policy %q of the virtual host %q: %s", p.Name, host, errs.From(err).Message)
 		}
 	}
-	for _, p := range obsolete {
+	for _, p := range diff.obsolete {
 		if err == nil {
 			_, err = migrate.Call(ctx, run, &api.DeletePolicy, &api.DeletePolicyRequest{PolicyID: p.PolicyID})
 		}
@@ -132,11 +139,11 @@ func syncPolicies(ctx context.Context, run *migrate.Run, host string, wanted []a
 func checkPolicies(ctx context.Context, run *migrate.Run, snap *snapshot) (different []api.Policy, _ error) {
 	count := 0
 	for _, host := range slices.Sorted(maps.Keys(snap.policies)) {
-		set, obsolete, err := comparePolicies(ctx, run, host, snap.policies[host])
+		diff, err := comparePolicies(ctx, run, host, snap.policies[host])
 		if err != nil {
 			return nil, err
 		}
-		count, different = count+len(snap.policies[host]), slices.Concat(different, set, obsolete)
+		count, different = count+len(snap.policies[host]), slices.Concat(different, diff.set, diff.obsolete)
 	}
 	run.Report.Move("policies", int64(count))
 	return different, nil

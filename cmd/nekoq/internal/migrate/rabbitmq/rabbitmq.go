@@ -122,7 +122,7 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.check(), s.checkNoMerge(ctx, run, snap)); err != nil {
+	if err := cmp.Or(p.check(), s.checkNoMerge(ctx, run, snap), s.checkCrossings(ctx, run, snap, p)); err != nil {
 		return nil, err
 	}
 	if run.Mode != migrate.CutOver {

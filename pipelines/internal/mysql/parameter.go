@@ -71,6 +71,10 @@ func (c *column) parameter(f change.Field) (any, error) {
 		return c.float(text, f.Type)
 	case kindDate, kindTime, kindDateTime, kindTimestamp:
 		return c.temporal(text)
+	case kindText:
+		if c.value.Class == sqlvalue.Char { // the column drops the padding, but a NO PAD collation compares it
+			text = bytes.TrimRight(text, " ")
+		}
 	case kindSet:
 		if c.inKey { // the server compares it as text
 			return c.sortMembers(string(text)), nil

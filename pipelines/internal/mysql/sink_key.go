@@ -55,7 +55,7 @@ func (t *table) sinkKey(server *conn) *sqlsink.Key {
 			k.Stores = c.sortMembers
 		case kindInet:
 			k.Stores = standardAddress
-		case kindTime: // it has only the formats of a time of day
+		case kindTime: // unlike an interval, it has no units
 			k.Type = &sqlvalue.Type{Class: sqlvalue.Time}
 		}
 		key.Columns = append(key.Columns, k)
@@ -89,9 +89,6 @@ func (r *sinkRow) isLoose(column int) bool {
 
 // sameText returns the condition that a column has exactly the text of an expression.
 func (c *column) sameText(value string) string {
-	if c.dataType == "char" {
-		value = "RTRIM(" + value + ")"
-	}
 	return "CAST(" + quote(c.name) + " AS BINARY) <=> CAST(CONVERT(" + value + " USING " + quote(c.charset) + ") AS BINARY)"
 }
 

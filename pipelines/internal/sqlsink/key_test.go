@@ -2,6 +2,7 @@ package sqlsink_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -128,5 +129,18 @@ func TestTasksShareTheFormatsOfTheirKeys(t *testing.T) {
 		db.write(db.keyed("t.insert", "1.50"))
 		db.sink = first
 		db.fails("accept: [different_key]", db.keyed("t.insert", "1.5"))
+	})
+}
+
+func TestPaddedKeyFindsItsRow(t *testing.T) {
+	onEachEngine(t, "SELECT 1", func(db *target) {
+		char := choose(db, "char(3)", strings.Replace(db.exactText(), "varchar(40)", "char(3)", 1))
+		db.sql("CREATE TABLE t (id " + char + " PRIMARY KEY, n int)")
+		db.write(db.keyed("t.read", "US "), db.keyed("t.read", "DE "), db.keyed("t.read", "   "))
+		db.write(
+			record("public.t.delete", `{"key":{"id":"US "},"before":null,"after":null}`),
+			record("public.t.delete", `{"key":{"id":"   "},"before":null,"after":null}`),
+			record("public.t.update", `{"key":{"id":"DE "},"before":null,"after":{"id":"DE ","n":1}}`))
+		require.Equal(db, "DE,1", db.sql("SELECT rtrim(id), n FROM t"))
 	})
 }

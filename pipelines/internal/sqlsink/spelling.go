@@ -2,10 +2,12 @@ package sqlsink
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"time"
 	"unicode/utf8"
 
 	"nekoq/pipelines/api"
@@ -22,9 +24,10 @@ const spellingsTask = -3
 
 // spelling sums up the formats of some texts.
 type spelling struct {
-	Form   string `json:"form"`  // of the first, with zeros for its digits
-	Width  int    `json:"width"` // of the first one's fraction, or all of it in a Char
-	Traits traits `json:"traits"`
+	Form     string `json:"form"`                // of the first, with zeros for its digits
+	RareForm string `json:"rare_form,omitempty"` // the same for rare dates, which Form leaves out
+	Width    int    `json:"width"`               // of the first one's fraction, or all of it in a Char
+	Traits   traits `json:"traits"`
 }
 
 type traits uint8
@@ -37,12 +40,13 @@ const (
 	severalForms
 )
 
-func (s *spelling) add(form []byte, width int, t traits) {
-	s.Traits |= t
-	if s.Form != string(form) {
+func (s *spelling) add(next spelling) {
+	s.Traits |= next.Traits
+	s.Form, s.RareForm = cmp.Or(s.Form, next.Form), cmp.Or(s.RareForm, next.RareForm)
+	if next.Form != "" && next.Form != s.Form || next.RareForm != "" && next.RareForm != s.RareForm {
 		s.Traits |= severalForms
 	}
-	if s.Width != width {
+	if s.Width != next.Width {
 		s.Traits |= severalWidths
 	}
 }
@@ -51,6 +55,8 @@ func (s *spelling) isAmbiguous() bool {
 	has := func(t traits) bool { return s.Traits&t == t }
 	return has(severalForms) || has(lowerCase|upperCase) || has(padded|severalWidths)
 }
+
+const digits = "0123456789"
 
 // hexCases has the trait of each letter that is a digit in a UUID.
 var hexCases = [256]traits{
@@ -65,9 +71,47 @@ var isHex = func() (table [256]bool) {
 	return table
 }()
 
+// spellingOf returns the spelling of one text. It allocates no form that equals the likely one.
+func spellingOf(class sqlvalue.Class, text []byte, likely string) spelling {
+	rare := false
+	switch class {
+	case sqlvalue.Date, sqlvalue.Timestamp, sqlvalue.Instant:
+		text, rare = trimRareDate(text)
+	case sqlvalue.Time: // MySQL's is a duration
+		if bytes.ContainsAny(text, "123456789") { // the sign counts, except in a zero
+			text = bytes.TrimPrefix(text, []byte("-"))
+		}
+		text = trimOverflow(text, ':', len("15"))
+	}
+
+	form, width, t := formatOf(make([]byte, 0, 64), class, text)
+	switch {
+	case rare:
+		return spelling{RareForm: string(form), Width: width, Traits: t}
+	case string(form) == likely:
+		return spelling{Form: likely, Width: width, Traits: t}
+	}
+	return spelling{Form: string(form), Width: width, Traits: t}
+}
+
+// trimRareDate removes the era and a year's extra digits. A date is rare if it has those, or zero as its month or day.
+// RFC 3339 has no such dates, so a source prints them in another format than the rest.
+func trimRareDate(text []byte) (_ []byte, rare bool) {
+	rest := trimOverflow(bytes.TrimSuffix(text, []byte(" BC")), '-', len("2006"))
+	hasZero := len(rest) >= len(time.DateOnly) && rest[7] == '-' && (string(rest[4:7]) == "-00" || string(rest[8:10]) == "00")
+	return rest, hasZero || len(rest) < len(text)
+}
+
+// trimOverflow cuts the number before a separator to its usual width, unless it has leading zeros.
+func trimOverflow(text []byte, separator byte, width int) []byte {
+	if n := bytes.IndexByte(text, separator); n > width && text[0] != '0' && len(bytes.Trim(text[:n], digits)) == 0 {
+		return text[n-width:]
+	}
+	return text
+}
+
 // formatOf appends the form of a text to an empty buffer.
 func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width int, t traits) {
-	const digits = "0123456789"
 	if class == sqlvalue.Char {
 		if bytes.HasSuffix(text, []byte(" ")) {
 			t = padded
@@ -114,6 +158,9 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 		head = head[:1] // without leading zeros, the length tells nothing of the format
 	}
 
+	if len(head) == 0 { // as in ".5": an empty form would go with any other
+		form = append(form, '.')
+	}
 	for _, c := range head {
 		if c-'0' <= 9 {
 			c = '0'
@@ -137,7 +184,7 @@ type sample struct {
 func (d *Decoder) noteSpelling(table string, c *KeyColumn, value []byte, loose bool) {
 	class := c.Type.Class
 	if class == sqlvalue.Text && c.samples == nil {
-		c.samples, d.sampled = []sample{{table: table, spelling: spelling{Form: unexamined}}}, append(d.sampled, c)
+		c.samples, d.sampled = []sample{{table: table, spelling: spelling{Form: unexamined, RareForm: unexamined}}}, append(d.sampled, c)
 	}
 	if !c.IsParsed() && class != sqlvalue.Char || !loose && c.repeatsFormat(value) {
 		return
@@ -147,18 +194,21 @@ func (d *Decoder) noteSpelling(table string, c *KeyColumn, value []byte, loose b
 		return
 	}
 
-	form, width, t := formatOf(make([]byte, 0, 64), class, text)
+	var last sample
+	if c.samples != nil {
+		last = c.samples[len(c.samples)-1]
+	}
+	next := spellingOf(class, text, last.Form)
 	if class == sqlvalue.UUID && !loose {
-		t = lowerCase
+		next.Traits = lowerCase
 	}
 	if c.samples == nil {
-		c.samples, d.sampled = []sample{{table, string(text), spelling{string(form), width, t}, loose}}, append(d.sampled, c)
+		c.samples, d.sampled = []sample{{table, string(text), next, loose}}, append(d.sampled, c)
 		return
 	}
-	last := &c.samples[len(c.samples)-1]
 	now := last.spelling
-	now.add(form, width, t)
-	if now.Traits != last.Traits || loose && !last.loose {
+	now.add(next)
+	if now != last.spelling || loose && !last.loose {
 		c.samples = append(c.samples, sample{table, string(text), now, loose || last.loose})
 	}
 }
@@ -221,7 +271,7 @@ func (s *sink) changedSpellings() (map[string]spelling, error) {
 			now := next.spelling
 			if known && next.Form != unexamined {
 				now = was
-				now.add([]byte(next.Form), next.Width, next.Traits)
+				now.add(next.spelling)
 			}
 
 			if next.loose && now.isAmbiguous() && s.spellings != nil {

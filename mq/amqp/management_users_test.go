@@ -11,6 +11,8 @@ import (
 
 	"nekoq/client"
 	access "nekoq/services/access/api"
+	migration "nekoq/services/migration/api"
+	"nekoq/services/operation"
 	"nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/nodes"
@@ -78,5 +80,41 @@ func TestUsersAndPermissionsInACluster(t *testing.T) {
 		expect("boss", "DELETE users/root", "", 401, "auth/users/root")
 		expect("boss", "DELETE users/app", "", 204, "")
 		expect("boss", "GET users/app", "", 404, "")
+	})
+}
+
+func TestPermissionChangeCoversAllRolesForTheHost(t *testing.T) {
+	const closed = `{"user":"app","vhost":"/","configure":"^$","write":"^$","read":"^$"}`
+	grant := &access.ImportedGrant{User: "app", VirtualHost: "/", Patterns: `{"permission":` + closed + `,"topics":[{"exchange":"logs"}]}`}
+	names, rules := []string{"rabbitmq:app", "rabbitmq:rabbitmq:app"}, []string{"allow read queue/secret via amqp"}
+
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, managementOn(t))
+		token := call(b, &migration.Begin, &migration.BeginRequest{System: migration.RabbitMQ, Source: "test"}).Token
+		fence := migration.Fence{System: migration.RabbitMQ, Token: token}
+		for _, c := range []struct {
+			grant   *access.ImportedGrant // earlier releases stored none
+			status  int
+			request string
+		}{
+			{grant, 204, "PUT permissions/%2F/app " + closed},
+			{grant, 204, "DELETE permissions/%2F/app"},
+			{grant, 204, `PUT topic-permissions/%2F/app {"exchange":"logs","write":"^$","read":"^$"}`},
+			{grant, 204, "DELETE topic-permissions/%2F/app"},
+			{grant, 200, `POST definitions {"permissions":[` + closed + "]}"},
+			{grant, 204, "DELETE users/app"},
+			{nil, 201, "PUT permissions/%2F/app " + closed},
+			{nil, 204, "DELETE permissions/%2F/app"},
+		} {
+			fence.Batch++
+			call(b, &access.Import, &access.ImportAccountsRequest{
+				Fence: fence, Origin: "rabbitmq/1", Users: []access.ImportedUser{{Name: "app", Roles: names}},
+				Roles: []access.ImportedRole{{Name: names[0], Rules: rules, Grant: c.grant}, {Name: names[1], Rules: rules, Grant: c.grant}},
+			})
+			b.wantHTTP(c.status, c.request)
+			for _, role := range call(b, &access.ListRoles, &operation.Empty{}).Roles {
+				require.NotContains(t, strings.Join(role.Rules, ";"), "queue/secret", c.request)
+			}
+		}
 	})
 }

@@ -262,7 +262,7 @@ func (p *RabbitChange) Fields(c *record.Codec) {
 	record.List(c, &p.Users, record.Struct)
 	record.List(c, &p.Roles, record.Struct)
 	c.String(&p.DeleteUser)
-	c.String(&p.DeleteRole)
+	record.List(c, &p.DeleteRoles, (*record.Codec).String)
 	c.String(&p.DeleteHost)
 }
 

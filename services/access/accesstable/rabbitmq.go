@@ -34,11 +34,11 @@ type RabbitChange struct {
 	Revision uint64
 	Enabled  bool
 
-	Users      []RabbitUser
-	Roles      []RabbitRole
-	DeleteUser string
-	DeleteRole string
-	DeleteHost string // deletes the roles with a HostGrant for this host
+	Users       []RabbitUser
+	Roles       []RabbitRole
+	DeleteUser  string
+	DeleteRoles []string
+	DeleteHost  string // deletes the roles with a HostGrant for this host
 }
 
 // RabbitUser creates a confined user, or sets the tags of an existing one.
@@ -60,7 +60,7 @@ type RabbitRole struct {
 func applyRabbitChange(tx *state.Tx, p RabbitChange) ([]byte, error) {
 	m, err := ReadMeta(tx)
 	switch {
-	case err != nil, len(p.Users)+len(p.Roles) == 0 && p.DeleteUser+p.DeleteRole+p.DeleteHost == "":
+	case err != nil, len(p.Users)+len(p.Roles)+len(p.DeleteRoles) == 0 && p.DeleteUser+p.DeleteHost == "":
 		return nil, err
 	case p.Revision != 0 && (p.Revision != m.Revision || p.Enabled != m.Enabled):
 		return nil, errChanged(p.Revision, m.Revision)
@@ -97,8 +97,8 @@ func (p *RabbitChange) applyDeletes(tx *state.Tx, m AuthMeta) error {
 		auditNamedChange(tx, KindUserDelete, p.DeleteUser)
 		_, err := applyUserDelete(tx, m, &Name{p.DeleteUser})
 		return err
-	case p.DeleteRole != "":
-		return deleteRolesIf(tx, func(r *Role) bool { return r.Name == p.DeleteRole })
+	case len(p.DeleteRoles) > 0:
+		return deleteRolesIf(tx, func(r *Role) bool { return slices.Contains(p.DeleteRoles, r.Name) })
 	case p.DeleteHost != "":
 		return deleteRolesIf(tx, func(r *Role) bool { return r.Grant.VirtualHost == p.DeleteHost })
 	}

@@ -144,9 +144,9 @@ func (a *Accounts) DeleteTopicPermissions(ctx context.Context, user, host, excha
 
 func (a *Accounts) withdraw(ctx context.Context, user, host string, edit func(*Grant)) error {
 	_, err := a.change(ctx, func(p *plan) error {
-		role, g := p.grantOf(user, host)
+		roles, g := p.grantOf(user, host)
 		before := *g
-		if role.Name != "" && role.Grant.Patterns == "" { // from an earlier release's migration
+		if g.Permission == nil && slices.ContainsFunc(roles, lacksPatterns) {
 			before.Permission = &Permission{}
 			*g = before
 		}
@@ -156,9 +156,9 @@ func (a *Accounts) withdraw(ctx context.Context, user, host string, edit func(*G
 		case g.Permission == before.Permission && len(g.Topics) == len(before.Topics):
 			return errs.New(errs.NotFound, "user %.200q has no such permission in the virtual host %q", user, host)
 		case g.Permission == nil && len(g.Topics) == 0:
-			p.batch(0).DeleteRole = role.Name
+			deleteRoles(p.batch(0), roles)
 		default:
-			if _, err := p.putRole(role, g); err != nil {
+			if _, err := p.putRole(roles, g); err != nil {
 				return err
 			}
 		}
@@ -195,9 +195,9 @@ func (a *Accounts) GrantToCreator(ctx context.Context, host string) error {
 
 	p, caller := &plan{Accounts: a, stored: d}, auth.FromContext(ctx)
 	if u, exists := d.User(caller.Name); exists && d.Enabled && !u.Root && caller.Door != "internal" && a.CheckHost(host) != nil {
-		role, g := p.grantOf(u.Name, host)
+		roles, g := p.grantOf(u.Name, host)
 		g.Permission = &Permission{User: u.Name, VHost: host, Configure: ".*", Write: ".*", Read: ".*"}
-		if _, err := p.putRole(role, g); err != nil {
+		if _, err := p.putRole(roles, g); err != nil {
 			return err
 		}
 	}

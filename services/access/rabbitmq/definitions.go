@@ -162,3 +162,10 @@ func roleName(user, host string) string {
 	}
 	return "rabbitmq/" + vhost.Escape(host) + "/" + user
 }
+
+// IsRoleName reports whether name is that of a user's role for a virtual host, with or without the prefixes that
+// a migration adds to a taken name.
+func IsRoleName(name, user, host string) bool {
+	prefixes, found := strings.CutSuffix(name, roleName(user, host))
+	return found && strings.ReplaceAll(prefixes, "rabbitmq:", "") == ""
+}

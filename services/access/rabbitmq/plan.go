@@ -173,11 +173,11 @@ func (p *plan) setGrant(ctx context.Context, add *Grant) error {
 		return err
 	}
 
-	role, g := p.grantOf(add.User, add.VHost)
-	if role.Name != "" && role.Grant.Patterns == "" && add.Permission == nil {
+	roles, g := p.grantOf(add.User, add.VHost)
+	if add.Permission == nil && slices.ContainsFunc(roles, lacksPatterns) {
 		return errs.New(errs.FailedPrecond, "an earlier release migrated its permission without the patterns; set that again first")
 	}
-	if add.Permission != nil && (g.Permission == nil || *g.Permission != *add.Permission) {
+	if add.Permission != nil && (g.Permission == nil || len(roles) > 1 || *g.Permission != *add.Permission) {
 		p.count(g.Permission == nil)
 		g.Permission = add.Permission
 	}
@@ -187,7 +187,7 @@ func (p *plan) setGrant(ctx context.Context, add *Grant) error {
 		}
 	}
 
-	if changed, err := p.putRole(role, g); !changed {
+	if changed, err := p.putRole(roles, g); !changed {
 		return err
 	}
 	return p.authorize(ctx, g.User)
@@ -201,42 +201,61 @@ func (p *plan) count(isNew bool) {
 	}
 }
 
-// putRole replaces old, which is zero if the user has no role for the host.
-func (p *plan) putRole(old accesstable.Role, g *Grant) (changed bool, err error) {
+// putRole replaces all roles that the user has for the host with one.
+func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err error) {
 	role, err := g.Role(p.aboutGrant(g))
-	if err != nil || role.Grant == old.Grant && slices.Equal(role.Rules, old.Rules) {
+	if err != nil || len(old) == 1 && role.Grant == old[0].Grant && slices.Equal(role.Rules, old[0].Rules) {
 		return false, err
 	}
-	if other, taken := p.stored.Role(role.Name); old.Name == "" && taken && !isTranslated(&other) {
+	if len(old) > 0 {
+		role.Name, old = old[0].Name, old[1:]
+	} else if other, taken := p.stored.Role(role.Name); taken && (!isTranslated(&other) || cmp.Or(other.Grant.User, g.User) != g.User) {
 		return false, errs.New(errs.Conflict, "NekoQ has another role named %q; delete or rename it", role.Name)
 	}
+	if len(old) > 0 {
+		p.aboutGrant(g).Change("it had several permissions there, and keeps only one")
+	}
 
-	role.Name = cmp.Or(old.Name, role.Name)
 	batch := p.batch(len(record.Encode(&role)))
 	batch.Roles = append(batch.Roles, role)
+	deleteRoles(batch, old)
 	if p.bytes > maxPlanBytes {
 		return false, errs.New(errs.TooLarge, "the rules of all permissions exceed %d bytes; import them in parts", maxPlanBytes)
 	}
 	return true, nil
 }
 
-// grantOf returns a user's role for a virtual host, if any, and the permissions that it stands for.
-func (p *plan) grantOf(user, host string) (accesstable.Role, *Grant) {
+func deleteRoles(batch *accesstable.RabbitChange, roles []accesstable.Role) {
+	for _, role := range roles {
+		batch.DeleteRoles = append(batch.DeleteRoles, role.Name)
+	}
+}
+
+// grantOf returns a user's roles for a virtual host, with their first permission and all their topic permissions.
+func (p *plan) grantOf(user, host string) (roles []accesstable.Role, g *Grant) {
 	if u, exists := p.stored.User(user); exists {
-		for _, role := range hostRoles(p.stored, u) {
-			if role.Grant.VirtualHost == host {
-				return role, decodeGrant(role.Grant)
-			}
+		roles = slices.DeleteFunc(hostRoles(p.stored, u), func(r accesstable.Role) bool { return r.Grant.VirtualHost != host })
+	}
+
+	g = &Grant{User: user, VHost: host}
+	for _, role := range roles {
+		stored := decodeGrant(role.Grant)
+		g.Permission = cmp.Or(g.Permission, stored.Permission)
+		for _, t := range stored.Topics {
+			g.setTopic(t)
 		}
 	}
-	return accesstable.Role{}, &Grant{User: user, VHost: host}
+	return roles, g
 }
+
+// lacksPatterns reports whether one of hostRoles comes from an earlier release's migration.
+func lacksPatterns(role accesstable.Role) bool { return role.Grant.Patterns == "" }
 
 // hostRoles returns the roles that hold a user's permissions. Migrations of earlier releases stored no Grant.
 func hostRoles(d *accesstable.Directory, u *accesstable.Rights) (roles []accesstable.Role) {
 	for _, name := range u.Roles {
 		role, _ := d.Role(name)
-		if role.Grant.User == "" && isFromRabbitMQ(role.Origin) && name == roleName(u.Name, vhost.Default) {
+		if role.Grant.User == "" && isFromRabbitMQ(role.Origin) && IsRoleName(name, u.Name, vhost.Default) {
 			role.Grant = accesstable.HostGrant{User: u.Name, VirtualHost: vhost.Default}
 		}
 		if role.Grant.User == u.Name {

@@ -124,7 +124,7 @@ func (s *Set) beside(stored *target, system string) *Set {
 	granted := map[string]bool{}
 	for _, u := range s.users {
 		if stored.shared[u.Name] {
-			subject{out, "user", u.Name}.Change("it has another virtual host in NekoQ, so it keeps its password and tags there, and only its permissions move")
+			subject{out, "user", u.Name}.Change("it has another virtual host in NekoQ, so it keeps its password and tags there")
 		} else if u.Name == accesstable.Root || isTaken(stored.Users, u.Name) {
 			subject{out, "user", u.Name}.Change("NekoQ keeps its own user of this name, with its password and roles, so the source's password does not move")
 			continue
@@ -132,6 +132,13 @@ func (s *Set) beside(stored *target, system string) *Set {
 		out.users = append(out.users, u)
 		for _, role := range u.Roles {
 			granted[role] = true
+		}
+	}
+
+	for _, r := range s.roles {
+		if g := r.Grant; g != nil && stored.keepsPermissions(g.User, g.VirtualHost) {
+			subject{out, "user", g.User}.Change("NekoQ keeps its own permissions for it in the virtual host %q; check that they suffice for the source's clients", g.VirtualHost)
+			delete(granted, r.Name)
 		}
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/services/access/api"
 	"nekoq/services/access/policy"
+	"nekoq/services/access/rabbitmq"
 	"nekoq/services/access/rulewriter"
 	"nekoq/services/auth"
 )
@@ -102,5 +103,22 @@ func TestRenamedRoleTakesNoOtherName(t *testing.T) {
 	stored := &api.AccountDigests{Roles: map[string]string{"app": "", "etcd:etcd:app": ""}}
 	for range 2 {
 		require.Equal(t, []string{"etcd:etcd:etcd:app"}, s.beside(&target{AccountDigests: stored}, "etcd").users[0].Roles)
+	}
+}
+
+func TestSharedUserGetsNoSecondRoleForAHost(t *testing.T) {
+	s := FromRabbitMQ(RabbitMQ{Hosts: map[string]string{"a": "a", "b": "b"}, Definitions: rabbitmq.Definitions{
+		Users:       []rabbitmq.User{{Name: "app"}},
+		Permissions: []rabbitmq.Permission{{User: "app", VHost: "a"}, {User: "app", VHost: "b"}},
+	}})
+	for _, held := range []string{"rabbitmq/a/app", "rabbitmq:rabbitmq/a/app"} {
+		got := s.beside(&target{
+			AccountDigests: &api.AccountDigests{Roles: map[string]string{held: "", "rabbitmq/b/app": "copied"}},
+			held:           map[string][]string{"app": {held, "rabbitmq/b/app"}},
+			shared:         map[string]bool{"app": true},
+		}, "rabbitmq")
+		require.Equal(t, []string{"rabbitmq/b/app"}, got.users[0].Roles)
+		require.Len(t, got.roles, 1)
+		require.Contains(t, fmt.Sprint(got.changed), `keeps its own permissions for it in the virtual host "a"`)
 	}
 }

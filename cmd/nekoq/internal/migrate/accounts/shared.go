@@ -34,6 +34,13 @@ func (t *target) readHolders(ctx context.Context, run *migrate.Run) error {
 	return nil
 }
 
+// keepsPermissions reports whether a shared user has a role for a virtual host that is not from this migration.
+func (t *target) keepsPermissions(user, host string) bool {
+	return t.shared[user] && slices.ContainsFunc(t.held[user], func(role string) bool {
+		return isTaken(t.Roles, role) && rabbitmq.IsRoleName(role, user, host)
+	})
+}
+
 // EarlierUsers returns the users that other migrations have copied from the broker with these virtual hosts. It
 // reports those that already have a copy of the permissions that move now, which may have been revoked since.
 func (b *RabbitMQ) EarlierUsers(ctx context.Context, run *migrate.Run, hosts []string) (map[string]bool, error) {

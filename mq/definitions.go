@@ -161,9 +161,12 @@ func (im *definitionsImport) setHost(ctx context.Context, req *api.SetVirtualHos
 
 // setPolicies sets those of a host atomically, so that none trims a queue for which another has priority.
 func (im *definitionsImport) setPolicies(ctx context.Context, host string) error {
+	topo := im.topology()
+	shrinkingFirst := func(a, b *amqptable.SetPolicy) int { return cmp.Compare(a.AddedCost(topo), b.AddedCost(topo)) }
+
 	var steps []func(context.Context) error
-	for _, set := range im.plan.Policies[host] {
-		if current, exists := im.topology().GetPolicy(set.PolicyID); !exists || current.PolicySpec != set.Spec {
+	for _, set := range slices.SortedFunc(maps.Values(im.plan.Policies[host]), shrinkingFirst) {
+		if current, exists := topo.GetPolicy(set.PolicyID); !exists || current.PolicySpec != set.Spec {
 			steps = append(steps, replica.Step(im.replica, amqptable.KindSetPolicy, set))
 		}
 	}

@@ -12,10 +12,12 @@ import (
 )
 
 const (
-	maxPatternSize = 10_000  // as measured by limits.RegexpSize
-	maxCachedSize  = 100_000 // of all cached patterns, which then take up to about 25 MiB
+	maxPatternSize = 10_000 // as measured by limits.RegexpSize
 	matchTimeout   = time.Second
 )
+
+// MaxTotalCost is the Cost of all patterns that stay compiled together. They take up to about 25 MiB.
+const MaxTotalCost = 100_000
 
 // The syntax that package regexp lacks. ^(?!amq\.) is a common pattern.
 var (
@@ -50,6 +52,12 @@ func sizeOf(pattern string) (int, error) {
 	return limits.RegexpSize(backreference.ReplaceAllString(lookaround.ReplaceAllString(pattern, "(?:"), `\z`))
 }
 
+// Cost estimates the memory of a valid pattern once it is compiled, in steps.
+func Cost(pattern string) int {
+	size, _ := sizeOf(pattern)
+	return size + 8 + len(pattern)/128 // for the matcher and the key
+}
+
 // compiled starts over when it is full. A short pattern can take megabytes, so policies do not keep theirs.
 var compiled = struct {
 	sync.Mutex
@@ -68,9 +76,8 @@ func compileCached(pattern string) (Pattern, error) {
 		return nil, err
 	}
 
-	size, _ := sizeOf(pattern)
-	size += 8 + len(pattern)/128 // for the matcher and the key
-	if compiled.size += size; compiled.size > maxCachedSize {
+	size := Cost(pattern)
+	if compiled.size += size; compiled.size > MaxTotalCost {
 		clear(compiled.patterns)
 		compiled.size = size
 	}

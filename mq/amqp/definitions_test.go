@@ -173,6 +173,29 @@ func TestImportedPoliciesLoseNoMessage(t *testing.T) {
 	})
 }
 
+func TestPolicyPatternsOfAHostFitTheCache(t *testing.T) {
+	long := strings.Repeat("a", 4000) // 24 of these fit
+	policies := func(prefix string, n int, pattern string) string {
+		var list []string
+		for i := range n {
+			list = append(list, fmt.Sprintf(`{"name": "%s%d", "pattern": %q, "definition": {"max-length": 1}}`, prefix, i, pattern))
+		}
+		return strings.Join(list, ",")
+	}
+	virtual.Test(t, func(t *testing.T) {
+		b := startBroker(t, managementOn(t))
+		load := func(list string) error { return errorOf(b.importFile("/", `{"policies": [`+list+"]}")) }
+		require.ErrorContains(t, load(policies("a", 25, long)), "over the limit of 100000")
+		require.NoError(t, load(policies("a", 24, long)))
+		require.NoError(t, load(policies("b", 24, long)+","+policies("a", 24, "short")))
+
+		b.wantHTTP(204, "PUT policies/%2F/b0 "+policies("b", 1, long+"b"))
+		b.wantHTTP(507, "PUT policies/%2F/a0 "+policies("a", 1, long))
+		b.wantHTTP(204, "DELETE policies/%2F/b0")
+		b.wantHTTP(204, "PUT policies/%2F/a0 "+policies("a", 1, long))
+	})
+}
+
 func TestMigrationSparesImportedDefinitions(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)

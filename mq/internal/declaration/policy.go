@@ -60,7 +60,7 @@ func ParsePolicy(req *api.SetPolicyRequest) (*amqptable.SetPolicy, error) {
 	}
 
 	spec.Definition = valueOfJSON(definition).Text()
-	return &amqptable.SetPolicy{PolicyID: PolicyID(req.PolicyID), Spec: spec, IfRevision: req.IfRevision}, nil
+	return &amqptable.SetPolicy{PolicyID: PolicyID(req.PolicyID), Spec: spec, Cost: rabbitpolicy.Cost(req.Pattern), IfRevision: req.IfRevision}, nil
 }
 
 // ParseSettings validates the settings of a queue, and returns the queue that has them as its only arguments.

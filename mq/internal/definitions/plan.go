@@ -277,13 +277,15 @@ func (p *Plan) checkRoom() (err error) {
 		}
 	}
 	for host, set := range p.Policies {
-		added := 0
-		for id := range set {
+		added, cost := 0, 0
+		for id, policy := range set {
+			cost += policy.AddedCost(p.topo)
 			if _, exists := p.topo.GetPolicy(id); !exists {
 				added++
 			}
 		}
 		policies += added
+		err = cmp.Or(err, amqptable.CheckPatternCost(p.topo, host, cost))
 		check("policies to virtual host "+host, added, amqptable.MaxPoliciesInHost-len(slices.Collect(p.topo.PoliciesIn(host))))
 	}
 	check("policies", policies, amqptable.MaxPolicies-p.topo.CountPolicies())

@@ -3,6 +3,7 @@ package amqptable
 import (
 	"slices"
 
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/internal/statetable"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/stored"
@@ -43,6 +44,7 @@ type SetPolicy struct {
 	topology.PolicyID
 	Spec       topology.PolicySpec
 	IfRevision *uint64
+	Cost       int // of the pattern; the sender measures it, because releases may differ
 }
 
 // Fields defines the stored encoding.
@@ -50,6 +52,9 @@ func (p *SetPolicy) Fields(c *record.Codec) {
 	p.PolicyID.Fields(c)
 	p.Spec.Fields(c)
 	record.Optional(c, &p.IfRevision, (*record.Codec).Uint)
+	if c.More(p.Cost != 0) {
+		record.Int(c, &p.Cost)
+	}
 }
 
 func applySetPolicy(tx *state.Tx, cmd *command.Command, p SetPolicy) ([]byte, error) {
@@ -67,12 +72,36 @@ func applySetPolicy(tx *state.Tx, cmd *command.Command, p SetPolicy) ([]byte, er
 	}
 
 	if !exists || policy.PolicySpec != p.Spec {
-		policy.PolicyID, policy.PolicySpec = p.PolicyID, p.Spec
+		if err := CheckPatternCost(topo, p.Host, p.AddedCost(topo)); err != nil {
+			return nil, err
+		}
+		policy.PolicyID, policy.PolicySpec, policy.Cost = p.PolicyID, p.Spec, p.Cost
 		policy.Touch(tx, cmd)
 		tx.Put(topology.Policies, p.Key(), record.Encode(&policy))
 		p.announce(tx, state.SetAction(exists))
 	}
 	return record.Encode(&topology.Policy{Stamp: policy.Stamp}), nil
+}
+
+// AddedCost returns how much more the pattern costs than the one that it replaces.
+func (p *SetPolicy) AddedCost(topo *topology.Topology) int {
+	if old, exists := topo.GetPolicy(p.PolicyID); exists {
+		return p.Cost - old.Cost
+	}
+	return p.Cost
+}
+
+// CheckPatternCost keeps the patterns of a virtual host within the cache. Beyond it, each declaration would compile all.
+func CheckPatternCost(topo *topology.Topology, host string, added int) error {
+	total := added
+	for policy := range topo.PoliciesIn(host) {
+		total += policy.Cost
+	}
+	if total > rabbitpolicy.MaxTotalCost {
+		return errs.New(errs.QuotaExceeded, "the patterns of the policies in virtual host %q would expand to %d steps, over the limit of %d; shorten them, or delete unused policies",
+			host, total, rabbitpolicy.MaxTotalCost)
+	}
+	return nil
 }
 
 func applyDeletePolicy(tx *state.Tx, p SetPolicy) ([]byte, error) {

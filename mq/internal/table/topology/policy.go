@@ -63,6 +63,7 @@ type Policy struct {
 	PolicyID
 	PolicySpec
 	Stamp
+	Cost int // of the pattern, as measured by rabbitpolicy.Cost
 }
 
 // Fields defines the stored encoding.
@@ -70,6 +71,9 @@ func (p *Policy) Fields(c *record.Codec) {
 	p.PolicyID.Fields(c)
 	p.PolicySpec.Fields(c)
 	p.Stamp.fields(c)
+	if c.More(p.Cost != 0) {
+		record.Int(c, &p.Cost)
+	}
 }
 
 // PolicyScan is the leader's progress in applying the policies of a virtual host to its existing objects.

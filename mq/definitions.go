@@ -226,7 +226,8 @@ func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefi
 
 	text, err := json.Marshal(file)
 	if len(text) > api.MaxDefinitionsFile {
-		return nil, errs.New(errs.TooLarge, "the definitions have %d bytes, over the limit of %d; export one virtual host at a time", len(text), api.MaxDefinitionsFile)
+		return nil, errs.New(errs.TooLarge, "the definitions have %d bytes, over the limit of %d; use `nekoq backup`, or export only a virtual host that is smaller",
+			len(text), api.MaxDefinitionsFile)
 	}
 	return &api.DefinitionsFile{Definitions: text, Omitted: file.Omitted}, err
 }

@@ -36,5 +36,6 @@ func TestFormats(t *testing.T) {
 			Exchanges: map[string]topology.ExchangePolicy{"x": {}}, Queues: []amqptable.ConfigureQueue{{Name: "q", Revision: 1}},
 		})},
 		{Kind: amqptable.KindDeletePolicy, Payload: record.Encode(&amqptable.SetPolicy{PolicyID: id})},
+		{Kind: amqptable.KindSetPolicy, Payload: record.Encode(&amqptable.SetPolicy{PolicyID: id, Spec: spec, Cost: 4000})},
 	})
 }

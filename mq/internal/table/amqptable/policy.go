@@ -33,6 +33,7 @@ func registerPolicies(reg *state.Registry) {
 	reg.Handle(KindDeletePolicy, "mq_delete_policy", stored.ManagementVersion, statetable.Decoded(applyDeletePolicy))
 	reg.Handle(KindApplyPolicies, "mq_apply_policies", stored.ManagementVersion, statetable.Decoded(applyPolicies))
 	reg.Handle(KindConfigureQueue, "mq_configure_queue", stored.ManagementVersion, statetable.Decoded(applyConfigureQueue))
+	state.Payload[SetPolicy](reg, KindSetPolicy, KindDeletePolicy)
 	reg.Feature("policies and queue settings", KindSetPolicy, KindDeletePolicy, KindApplyPolicies, KindConfigureQueue)
 	reg.Audited(KindSetPolicy, KindDeletePolicy, KindConfigureQueue)
 	reg.Unaudited("it follows from the change of a policy", KindApplyPolicies)
@@ -52,7 +53,7 @@ func (p *SetPolicy) Fields(c *record.Codec) {
 	p.PolicyID.Fields(c)
 	p.Spec.Fields(c)
 	record.Optional(c, &p.IfRevision, (*record.Codec).Uint)
-	if c.More(p.Cost != 0) {
+	if c.Since(stored.ManagementVersion, p.Cost != 0) {
 		record.Int(c, &p.Cost)
 	}
 }

@@ -224,3 +224,6 @@ func (d *Door) EndRetentionHold(t testing.TB) {
 	_, err := replica.Submit(replica.AsNode(t.Context(), "clock"), d.deps.Service.Streams(), tick.Kind, tick.Payload)
 	require.NoError(t, err)
 }
+
+// Reauthorize recomputes the permissions of all clients, as the next poll would.
+func (d *Door) Reauthorize() { d.access.reauthorizeAll() }

@@ -77,6 +77,21 @@ func TestAnExpiredTokenNeitherReceivesNorPublishes(t *testing.T) {
 	require.Equal(t, []string{"ticks.first", "ticks.second"}, []string{next(t, all).Subject, next(t, all).Subject})
 }
 
+func TestAStepOfTheClockKeepsValidClients(t *testing.T) {
+	t.Parallel()
+	ahead := &clockAhead{Clock: clock.System()}
+	n := startNode(t, server.Deps{Clock: ahead}, nil)
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "ticks", TopicSpec: api.TopicSpec{Level: "at_most_once"}})
+	n.enableAuth()
+	root := connectAs(t, n.app.NATSAddr().String(), n.rootToken(), nats.NoReconnect())
+
+	for range 3 {
+		ahead.by.Add(int64(time.Hour))
+		n.door().Reauthorize()
+		require.NoError(t, root.FlushTimeout(wait.Timeout))
+	}
+}
+
 func TestSubscriptionsGetNothingFromOtherNodesAfterARevocation(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprint("secure=", secure), func(t *testing.T) {

@@ -271,7 +271,7 @@ func (s *Service) checkPolicyAge(service string) error {
 		return nil
 	}
 	age := time.Duration(s.clock.Now().UnixNano() - s.lastLeaderContact.Load()).Abs()
-	if age <= s.cfg.MaxPolicyAge {
+	if age <= s.cfg.MaxPolicyAge || s.recordLeaderContact() { // the clock may have stepped since the last record
 		return nil
 	}
 	return errs.New(errs.NoLeader,

@@ -93,12 +93,14 @@ func (s *Service) Run(ctx context.Context) {
 
 // recordLeaderContact records the time for checkPolicyAge if this node knows a leader, and so receives
 // changes of users and roles.
-func (s *Service) recordLeaderContact() {
+func (s *Service) recordLeaderContact() (recorded bool) {
 	if r := s.replica.Load(); r != nil {
 		if leader, _ := (*r).Leader(); leader != "" {
 			s.lastLeaderContact.Store(s.clock.Now().UnixNano())
+			return true
 		}
 	}
+	return false
 }
 
 // cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the

@@ -29,7 +29,7 @@ type logger struct {
 	onError    func()              // nil for a temporary server
 	disconnect func(client uint64) // likewise
 
-	hangups streak // routes that the peer closed during the handshake
+	hangups streak // routes that the peer closed
 
 	// A flood of these must neither fill the disk nor hide the others.
 	slowConsumers, failedRoutes, failedUpgrades logLimit
@@ -90,7 +90,7 @@ func (l *logger) isNoise(line natsserver.LogLine) bool {
 	case natsserver.LeafNode: // the bridge closes its connection before the server stops or restarts
 		return strings.HasPrefix(line.Format, "Error flushing")
 	case natsserver.Route:
-		return l.isEarlyHangup(line) || !l.failedRoutes.allow(20, 10*time.Second)
+		return l.isPassingHangup(line) || !l.failedRoutes.allow(20, 10*time.Second)
 	case "":
 		// trust.Keeper verifies the certificates of routes; nats-server sees only that the standard verification is off.
 		return strings.HasPrefix(line.Format, "TLS certificate chain and hostname of solicited routes") || l.isStartupNoise(line.String()) ||
@@ -127,11 +127,14 @@ func (l *logger) isStartupNoise(text string) bool {
 	}, text)
 }
 
-// isEarlyHangup reports whether a peer closed a route during the handshake, as it does while its port is open
-// and its server does not run yet.
-func (l *logger) isEarlyHangup(line natsserver.LogLine) bool {
-	hungUp := errors.Is(line.Cause(), io.EOF) || errors.Is(line.Cause(), io.ErrUnexpectedEOF) || errors.Is(line.Cause(), syscall.ECONNRESET)
-	return hungUp && strings.HasPrefix(line.Format, "TLS ") && l.hangups.extend(time.Now()) < startupGrace
+// isPassingHangup reports whether a peer closed a route, unless that keeps recurring. A peer does so while its
+// server starts or restarts, and when two servers have dialled each other. Whether a handshake, a read or a
+// write notices it is a matter of timing.
+func (l *logger) isPassingHangup(line natsserver.LogLine) bool {
+	hungUp := slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE}, func(hangup error) bool {
+		return errors.Is(line.Cause(), hangup)
+	})
+	return hungUp && l.hangups.extend(time.Now()) < startupGrace
 }
 
 // streak measures how long an event has kept recurring.

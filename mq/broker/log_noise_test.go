@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -42,10 +44,22 @@ func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
 	require.True(t, warns(l, l.Errorf, handshake, "route", io.EOF, ""))
 }
 
+func TestARouteThatThePeerClosesIsAWarningIfItRecurs(t *testing.T) {
+	for _, text := range []string{"TLS route handshake error: %v", "read error: %v", "Error flushing: %v"} {
+		for _, cause := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
+			l, format, err := &logger{}, "10.0.0.2:9312 - rid:9 - "+text, &net.OpError{Op: "write", Err: cause}
+			require.False(t, warns(l, l.Errorf, format, err), format, err)
+
+			l.hangups.first, l.hangups.last = time.Now().Add(-startupGrace), time.Now().Add(time.Hour)
+			require.True(t, warns(l, l.Errorf, format, err), format, err)
+		}
+	}
+}
+
 func TestClosingTheBridgeIsNoWarning(t *testing.T) {
 	l := &logger{}
 	require.False(t, warns(l, l.Errorf, "127.0.0.1:39740 - lid:13 - Error flushing: %v", "connection reset by peer"))
-	require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - Error flushing: %v", "connection reset by peer"))
+	require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - Error flushing: %v", syscall.EHOSTUNREACH))
 }
 
 func TestClientsCannotChooseALogLevel(t *testing.T) {

@@ -33,7 +33,7 @@ func (c *Client) RemoveMember(ctx context.Context, id string, force bool) (api.D
 	return value(Call(ctx, c, &api.RemoveMember, &api.RemoveRequest{ID: id, Force: force}))
 }
 
-// PromoteMember makes a joining member a voter now.
+// PromoteMember makes a read replica or a joining member a voter now.
 func (c *Client) PromoteMember(ctx context.Context, id string) (api.Done, error) {
 	return value(Call(ctx, c, &api.PromoteMember, &api.PromoteRequest{ID: id}))
 }

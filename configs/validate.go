@@ -59,6 +59,7 @@ func (c *Config) validateAll() []error {
 		out = append(out, c.validateCluster()...)
 	case ModeLocalSwitch:
 		out = append(out, c.validateLoopback()...)
+		out.Want(!c.Cluster.Peer.Replica, "cluster.replica", true, "false in LocalSwitch; a read replica needs mode = cluster")
 		if c.TLS.ClientName == tlsdoor.CommonName && c.TLS.ClientCAFile == "" {
 			out = append(out, errs.Invalid("tls.client_ca_file", "",
 				"a file with the CA certificates of clients, because the LocalSwitch CA does not issue client certificates"))

@@ -78,7 +78,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	raft, err := raftnode.New(raftnode.Options{
 		NodeID: r.cfg.Node.ID, Addr: r.cfg.Node.ID, DataDir: r.dir.Path, Machine: r.machine, Peers: p, Clock: r.clock,
 		Logger: r.log, Metrics: r.metrics, Config: r.cfg.Cluster.Raft, BeforeLog: r.deps.BeforeSync, Reclaim: r.disk.Reclaim,
-		Everywhere: changesAccess, ClockKnown: r.clock.(*clustertime.Clock).Known,
+		Everywhere: changesAccess, IsReplica: p.IsReplica, ClockKnown: r.clock.(*clustertime.Clock).Known,
 	})
 	if err != nil {
 		return errors.Join(err, p.Stop(context.Background()))
@@ -87,6 +87,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	raft.Register(p.Mux())
 	p.Attach(peer.Attached{Store: r.machine, Replica: raft, Raft: peer.Adapt[raftnode.Server](raft), Disk: raft.Disk})
 	r.peers, r.raft, r.replica = p, raft, siteWiring{r.node}.guard(raft)
+	r.access.UseLag(p.IsBehind)
 	r.access.Attach(raft)
 	r.background.run(func(ctx context.Context) { <-ctx.Done(); _ = p.Stop(ctx) }) // for a start that fails before the consensus runs
 	p.LearnTime(ctx)

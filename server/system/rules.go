@@ -133,7 +133,7 @@ func checkQuorum(c *api.Cluster) []api.Notice {
 		n.Remedy = "An election takes a few seconds. If it takes longer, check the network between the nodes"
 	case q.Voters == 2:
 		n.Code, n.Severity, n.Text = "no_spare", api.Warn, "The cluster has two voters. One failure stops writes"
-		n.Remedy = "Add a third node"
+		n.Remedy = "Add a third node, or promote a read replica"
 	default:
 		return nil
 	}
@@ -146,14 +146,16 @@ func checkMembers(c *api.Cluster) (notices []api.Notice) {
 		switch {
 		case !m.Alive:
 			n.Code, n.Severity, n.Text = "member_down", api.Warn, describeDown(&m)
-			if c.Quorum.MayFail == 0 {
+			if c.Quorum.MayFail == 0 && m.Role != api.RoleReplica {
 				n.Severity = api.Bad
 			}
 			if m.LastSeen != nil {
 				n.Since = m.LastSeen.UTC().Truncate(time.Second)
 			}
 			n.Remedy = "Restart the node with its data directory"
-			if c.Quorum.State != api.QuorumLost { // removing a node requires a quorum
+			if m.Role == api.RoleReplica {
+				n.Remedy += ", or remove it. The quorum does not depend on a read replica"
+			} else if c.Quorum.State != api.QuorumLost { // removing a node requires a quorum
 				n.Remedy += ". If it is lost for good, remove it before another node fails"
 			}
 		case m.Lag > maxLagEntries:
@@ -201,15 +203,15 @@ func checkVersions(c *api.Cluster) []api.Notice {
 	}}
 }
 
-// checkClocks compares the clock of each live node with the median.
+// checkClocks compares the clock of each live node with the median, which read replicas do not affect.
 func checkClocks(c *api.Cluster) (notices []api.Notice) {
 	var offsets []time.Duration
 	for _, m := range c.Nodes {
-		if m.Alive {
+		if m.Alive && m.Role != api.RoleReplica {
 			offsets = append(offsets, time.Duration(m.ClockAhead))
 		}
 	}
-	if len(offsets) < 2 {
+	if len(offsets) == 0 {
 		return nil
 	}
 	slices.Sort(offsets)

@@ -25,6 +25,11 @@ func (s *Service) ListSettings(context.Context, *api.NodeRequest) (*api.Settings
 
 // Invite returns an invitation with the command that joins a new node to this cluster.
 func (s *Service) Invite(ctx context.Context, req *api.InviteRequest) (*api.Invitation, error) {
+	if req.Replica {
+		if err := peer.CheckReplicasSupported(ctx, s.Replica); err != nil {
+			return nil, err
+		}
+	}
 	if !s.Insecure() {
 		out, err := s.Cluster.Invite(ctx, *req)
 		if err != nil {
@@ -68,10 +73,13 @@ func (s *Service) inviteInsecure(ctx context.Context, req *api.InviteRequest) (*
 		}
 	}
 
-	out := &api.Invitation{ID: id, Command: []string{
+	out := &api.Invitation{ID: id, Replica: req.Replica, Command: []string{
 		"nekoq", "serve", "--mode", "cluster", "--insecure", "--node-id", id, "--data-dir", "nekoq-data/" + id,
 		"--set", "cluster.join=" + strings.Join(members, ","),
 	}}
+	if req.Replica {
+		out.Command = append(out.Command, "--set", "cluster.replica=true")
+	}
 	for _, address := range s.listenSettings(cmp.Or(req.Host, "HOST")) {
 		out.Command = append(out.Command, "--set", address)
 	}

@@ -91,11 +91,11 @@ func (s *Service) Run(ctx context.Context) {
 	})
 }
 
-// recordLeaderContact records the time for checkPolicyAge if this node knows a leader, and so receives
+// recordLeaderContact records the time for checkPolicyAge if this node keeps up with a leader, and so receives
 // changes of users and roles.
 func (s *Service) recordLeaderContact() (recorded bool) {
 	if r := s.replica.Load(); r != nil {
-		if leader, _ := (*r).Leader(); leader != "" {
+		if leader, _ := (*r).Leader(); leader != "" && !s.isBehind() {
 			s.lastLeaderContact.Store(s.clock.Now().UnixNano())
 			return true
 		}

@@ -97,11 +97,12 @@ type Service struct {
 	onAudit             atomic.Pointer[auditFunc]
 	rejectWhileDisabled atomic.Bool // see Insist
 
-	keyring           Sealer                    // nil without a cluster key
-	areas             func() Areas              // if nil, areas do not inherit rules
-	provider          People                    // nil without single sign-on
-	hosts             Hosts                     // nil if the hosts service is disabled
-	parentResolvers   []parentResolver          // so few that a scan per request beats a map
+	keyring           Sealer           // nil without a cluster key
+	areas             func() Areas     // if nil, areas do not inherit rules
+	provider          People           // nil without single sign-on
+	hosts             Hosts            // nil if the hosts service is disabled
+	parentResolvers   []parentResolver // so few that a scan per request beats a map
+	isBehind          func() bool
 	lastLeaderContact atomic.Int64              // Unix nanoseconds
 	pollRecovery      func(ctx context.Context) // see UseFolder; may be nil
 
@@ -133,6 +134,7 @@ type Areas = policy.Areas
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	return &Service{
 		fallbackSessionKey: newSecret(),
+		isBehind:           func() bool { return false },
 		isSecure:           func() bool { return false },
 		cfg:                cfg,
 		clock:              c,
@@ -151,6 +153,9 @@ func (s *Service) UseKeys(keys Sealer) { s.keyring = keys }
 
 // UseAreas makes rules that name an area apply to its descendants. current returns the area tree and must be cheap.
 func (s *Service) UseAreas(current func() Areas) { s.areas = current }
+
+// UseLag makes auth.max_policy_age also run while isBehind reports that the log reaches this node too late.
+func (s *Service) UseLag(isBehind func() bool) { s.isBehind = isBehind }
 
 // UseOwner authorizes resources that are addressed by ID as their parent resource, such as a run as its
 // job, regardless of the area that the caller names. resolve returns false for an ID that this node does

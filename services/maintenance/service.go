@@ -288,9 +288,9 @@ func (s *Service) checkDispensable(ctx context.Context, id string) error {
 
 	if !slices.ContainsFunc(status.Nodes, func(n peer.Node) bool {
 		_, excluded := inMaintenance[n.ID]
-		return !excluded && n.Alive && n.ID != id
+		return !excluded && n.Alive && n.ID != id && n.Role != peer.RoleReplica
 	}) {
-		return errs.New(errs.FailedPrecond, "no other node would be left to serve requests; start one, take one out of maintenance, or use force")
+		return errs.New(errs.FailedPrecond, "no other node would be left to serve requests, not counting read replicas; start one, take one out of maintenance, or use force")
 	}
 	if _, already := inMaintenance[id]; already || s.CheckData == nil {
 		return nil

@@ -62,7 +62,7 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 	if err != nil && req.ID == s.nodeID && s.removedReason.Load() != nil {
 		return api.Done{}, nil // a removed node does not know the current leader
 	}
-	if errs.Has(err, errs.NoLeader) && s.refresh().Members[req.ID].State == table.Leaving {
+	if errs.Has(err, errs.NoLeader) && s.refresh().Members[req.ID].State.IsLeaving() {
 		return out, errs.New(errs.OutcomeUnknown, "node %s will be removed once the cluster has a quorum again", req.ID)
 	}
 	return out, err
@@ -131,7 +131,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 	remaining, alive := 0, 0
 	var dead []string
 	for _, srv := range s.attached.Raft.Servers() {
-		if !srv.Voter || srv.ID == m.ID || s.members().Members[srv.ID].State == table.Leaving {
+		if !srv.Voter || srv.ID == m.ID || s.members().Members[srv.ID].State.IsLeaving() {
 			continue
 		}
 		remaining++
@@ -213,7 +213,7 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 	}
 }
 
-// Promote makes a joining node a voter immediately. It checks the node's lag only if req.CaughtUp is set.
+// Promote makes a read replica or a joining node a voter. It checks the lag of a joining node only if req.CaughtUp is set.
 func (s *Service) Promote(ctx context.Context, req api.PromoteRequest) (api.Done, error) {
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
@@ -234,14 +234,14 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 		return out, errs.New(errs.NotFound, "node %q not found in the cluster", req.ID)
 	case m.State == table.Voter:
 		return out, nil
-	case m.State == table.Leaving:
+	case m.State.IsLeaving():
 		return out, errs.New(errs.Conflict, "node %s is being removed", req.ID)
 	}
 
 	if !slices.ContainsFunc(s.attached.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID }) {
 		return out, errs.New(errs.Conflict, "node %s is not receiving the Raft log yet; try again shortly", req.ID)
 	}
-	if req.CaughtUp {
+	if req.CaughtUp || m.State == table.Replica {
 		if err := s.checkCaughtUp(ctx, req.ID); err != nil {
 			return out, err
 		}
@@ -279,7 +279,7 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 			n.Lag = maxApplied - n.AppliedIndex
 		}
 		out.Nodes = append(out.Nodes, n)
-		if n.Role != table.Joining.String() {
+		if m.State == table.Voter || m.State == table.Leaving {
 			out.Quorum.Voters++
 			if n.Alive {
 				out.Quorum.Alive++

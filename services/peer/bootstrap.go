@@ -39,7 +39,7 @@ func (s *Service) checkDataDir() error {
 			"cluster.peers and cluster.join are both empty: the first start of an insecure node needs the list of initial nodes (peers = [\"%s=%s\", ...]) or the address of an existing node (join)",
 			s.nodeID, s.Address())
 	}
-	return nil
+	return s.checkReplicaSetting()
 }
 
 // formCluster bootstraps or joins a cluster if necessary, and then starts Raft.
@@ -75,6 +75,7 @@ func (s *Service) formCluster() {
 
 	s.compareClocks()
 	s.formed.Store(true)
+	s.spawn(s.monitorLag)
 }
 
 // setWaitReason sets the reason that Ready reports while the cluster forms, and logs it if it changed.
@@ -190,12 +191,14 @@ type joinRequest struct {
 	Version     uint32 `json:"supported_version"`
 	Software    string `json:"software"`
 	Token       string `json:"token,omitempty"` // cluster.join_token
+	Replica     bool   `json:"replica,omitempty"`
 }
 
 type joinResponse struct {
 	ClusterID string        `json:"cluster_id"`
 	Joined    uint64        `json:"joined"`
 	Members   []trust.Known `json:"members"`
+	Replica   bool          `json:"replica,omitempty"`
 }
 
 // join tries the addresses of cluster.join in turn until this node is admitted or rejected permanently.
@@ -232,7 +235,7 @@ func (s *Service) joinAt(addr string) (joinResponse, error) {
 	defer cancel()
 	var out joinResponse
 
-	c, _, err := s.dialAddress(ctx, addr, "", handshake.Guest)
+	c, member, err := s.dialAddress(ctx, addr, "", handshake.Guest)
 	if err != nil {
 		return out, err
 	}
@@ -241,11 +244,14 @@ func (s *Service) joinAt(addr string) (joinResponse, error) {
 		return out, err
 	}
 	defer conn.Close()
+	if s.cfg.Replica && member.Version < table.ReplicasSince { // it would admit a voter
+		return out, errReplicasTooNew(member.Version)
+	}
 
 	h := s.hello("")
 	req, err := json.Marshal(joinRequest{
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), Address: h.Address, HTTP: h.HTTP, Native: h.Native,
-		Version: h.Version, Software: h.Software, Token: s.cfg.JoinToken,
+		Version: h.Version, Software: h.Software, Token: s.cfg.JoinToken, Replica: s.cfg.Replica,
 	})
 	if err != nil {
 		return out, errs.New(errs.Internal, "the join request cannot be encoded").Wrap(err)
@@ -269,8 +275,9 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 			s.learnedAddrs.Store(m.ID, m.Address)
 		}
 	}
+	s.isReplica.Store(resp.Replica)
 	return s.identity.Update(func(i *identity.Identity) {
-		i.ClusterID, i.Joined, i.Phase = resp.ClusterID, resp.Joined, identity.Joining
+		i.ClusterID, i.Joined, i.Phase, i.JoinedAsReplica = resp.ClusterID, resp.Joined, identity.Joining, resp.Replica
 		for _, m := range resp.Members {
 			if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != s.nodeID {
 				i.Peers[m.ID] = m.Incarnation
@@ -282,11 +289,16 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 // forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
 // request, and forwards it to the leader.
 func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if s.attached.Replica == nil || !s.formed.Load() {
+	if s.attached.Replica == nil || !s.formed.Load() || req.Replica && s.ClusterID() == "" { // a new cluster gets its version before its ID
 		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {
 		return joinResponse{}, err
+	}
+	if req.Replica {
+		if err := CheckReplicasSupported(ctx, s.attached.Replica); err != nil {
+			return joinResponse{}, err
+		}
 	}
 	out, _, err := onLeader(ctx, s, methodJoin, req, s.joinAsLeader)
 	return out, err
@@ -301,7 +313,7 @@ func (s *Service) checkJoinToken(token string) error {
 	return errs.New(errs.Unauthenticated, "wrong join token; set cluster.join_token to the same value as on the existing nodes")
 }
 
-// joinAsLeader adds a node to the member table. The reconciler then adds it to Raft and promotes it.
+// joinAsLeader adds a node to the member table. The reconciler then adds it to Raft.
 func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinResponse, error) {
 	var out joinResponse
 	if err := s.checkLeader(); err != nil {
@@ -336,6 +348,9 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 	}
 
 	cmd := table.Join(m)
+	if req.Replica {
+		cmd = table.JoinReplica(m)
+	}
 	cmd.Actor = "peer:" + m.ID
 	res, err := s.attached.Replica.Propose(ctx, cmd)
 	if err != nil {
@@ -348,7 +363,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 
 	s.wakeReconciler()
 	snap := s.refresh()
-	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap)}, nil
+	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap), Replica: s.IsReplica(m.ID)}, nil
 }
 
 // knownMembers describes the members to a node that has just joined.

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"nekoq/internal/clustertime"
@@ -38,7 +39,7 @@ func (s *Service) compareClocks() {
 	s.recordReport(s.nodeID, api.Report{Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime()}, 0)
 	voters := s.voters()
 	if len(voters) == 0 && len(s.Others()) > 0 { // Raft has no configuration yet
-		voters = append(s.Others(), s.nodeID)
+		voters = slices.DeleteFunc(append(s.Others(), s.nodeID), s.IsReplica)
 	}
 
 	var machines, inUse []clustertime.Offset

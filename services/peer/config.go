@@ -19,6 +19,7 @@ type Config struct {
 	Peers            []string      `koanf:"peers" doc:"Initial nodes of the cluster, as id=host:port; the list must be the same on each of them. After the first start it only helps to find the other nodes."`
 	Join             []string      `koanf:"join" doc:"Addresses (host:port) of existing nodes. A new node asks them to join an insecure cluster. In a secure cluster, it announces itself to them after nekoq cluster join."`
 	JoinToken        string        `koanf:"join_token" secret:"true" doc:"Shared secret that a node must send to join an insecure cluster through cluster.join. Empty requires none. A secure cluster uses invitations instead."`
+	Replica          bool          `koanf:"replica" doc:"Join an insecure cluster as a read replica, which does not vote until nekoq cluster promote. In a secure cluster, the invitation sets the role."`
 	BootstrapWait    time.Duration `koanf:"bootstrap_wait" doc:"How long the first start waits for all peers before a majority of them is enough."`
 	DialTimeout      time.Duration `koanf:"dial_timeout" doc:"Timeout for opening a connection to another node."`
 	HandshakeTimeout time.Duration `koanf:"handshake_timeout" doc:"Timeout for the handshake of a node-to-node connection."`
@@ -26,7 +27,7 @@ type Config struct {
 	RedialMin        time.Duration `koanf:"redial_min" doc:"Delay after the first failed attempt to reach a node; it doubles up to redial_max."`
 	RedialMax        time.Duration `koanf:"redial_max" doc:"Maximum delay between attempts to reach a node."`
 	PingInterval     time.Duration `koanf:"peer_ping_interval" doc:"How often each node pings every other node."`
-	DeadAfter        time.Duration `koanf:"dead_after" doc:"How long a node may be silent before it is reported as dead. It is never removed automatically."`
+	DeadAfter        time.Duration `koanf:"dead_after" doc:"How long a node may be silent before it is reported as dead. It is never removed automatically. A read replica that lags by this much is not ready."`
 	CatchUpEntries   int64         `koanf:"catch_up_entries" doc:"Maximum lag, in log entries, at which a joining node can become a voter."`
 	CatchUpHold      time.Duration `koanf:"catch_up_hold" doc:"How long a joining node must stay caught up before it becomes a voter."`
 	HashInterval     time.Duration `koanf:"hash_interval" doc:"How often the leader compares the nodes' state hashes. 0 disables the comparison."`
@@ -107,6 +108,9 @@ func (c Config) ValidateFor(nodeID string) (out []error) {
 			out = append(out, errs.Invalid("advertise", "",
 				fmt.Sprintf("the address at which other nodes reach this one, because listen = %q covers all interfaces", c.Listen)))
 		}
+	}
+	if c.Replica && len(peers) > 0 && len(c.Join) == 0 {
+		out = append(out, errs.Invalid("replica", true, "false on the initial nodes, which vote; add a read replica with `nekoq cluster invite --replica`"))
 	}
 	if len(peers) > 0 && !slices.ContainsFunc(peers, func(p Peer) bool { return p.ID == nodeID }) {
 		out = append(out, errs.Invalid("peers", strings.Join(c.Peers, ", "),

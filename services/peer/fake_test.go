@@ -323,6 +323,11 @@ func (n *fakeNode) Written(tables ...state.TableID) (at, revision uint64) {
 }
 
 func (n *fakeNode) View(context.Context, replica.Consistency) (*state.View, replica.Lag, error) {
+	n.g.mu.Lock()
+	defer n.g.mu.Unlock()
+	if n.held {
+		return nil, replica.Lag{}, errs.New(errs.DeadlineExceeded, "%s is behind", n.id)
+	}
 	return n.m.View(), replica.Lag{}, nil
 }
 

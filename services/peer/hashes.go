@@ -221,9 +221,10 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 		}
 		rep.Nodes = append(rep.Nodes, n)
 	}
-	markDiverged(&rep, func(n api.NodeHash) string { return n.Chain })
+	voters := s.voters()
+	markDiverged(&rep, voters, func(n api.NodeHash) string { return n.Chain })
 	if part != nil {
-		markDiverged(&rep, func(n api.NodeHash) string { return n.Content })
+		markDiverged(&rep, voters, func(n api.NodeHash) string { return n.Content })
 		i := slices.IndexFunc(rep.Nodes, func(n api.NodeHash) bool { return n.Verdict == api.HashEqual })
 		if i >= 0 {
 			part.Next = responses[i].Next
@@ -252,12 +253,12 @@ func (s *Service) fetchHash(ctx context.Context, id string, req hashRequest) (re
 	}
 }
 
-// markDiverged marks the nodes whose hash differs from the most common one. The leader's hash wins a tie.
+// markDiverged marks the nodes whose hash differs from the voters' most common one. The leader's hash wins a tie.
 // A node that is already marked stays marked.
-func markDiverged(rep *api.HashReport, hash func(api.NodeHash) string) {
+func markDiverged(rep *api.HashReport, voters []string, hash func(api.NodeHash) string) {
 	scores := map[string]int{}
 	for _, n := range rep.Nodes {
-		if h := hash(n); h != "" {
+		if h := hash(n); h != "" && slices.Contains(voters, n.ID) {
 			scores[h] += 2
 			if n.ID == rep.LeaderID {
 				scores[h]++ // half a vote, which only breaks ties
@@ -275,7 +276,7 @@ func markDiverged(rep *api.HashReport, hash func(api.NodeHash) string) {
 	rep.Equal = true
 	for i, n := range rep.Nodes {
 		switch h := hash(n); {
-		case h == "":
+		case h == "" || majority == "":
 			if n.Verdict != api.HashDiverged {
 				continue
 			}

@@ -11,6 +11,7 @@ import (
 
 	"nekoq/internal/clustertime"
 	"nekoq/internal/wake"
+	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
 )
@@ -26,6 +27,7 @@ type peerHealth struct {
 	alive        bool               // as of the last ping, for logging changes
 	aliveKnown   bool               // alive has been set
 	pinging      bool
+	downSince    time.Time // of the first ping that found it down; zero while it is alive
 	awaitedSince time.Time // when the wait for the node's first start began
 }
 
@@ -117,6 +119,10 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 		s.markRemoved(v.Message)
 	case handshake.StaleDataDir:
 		s.handleStaleDataDir(r)
+	case handshake.TooOld:
+		if s.isReplica.Load() { // the upgrade went on without it
+			s.fail(errs.New(v.Code, "%s", v.Message))
+		}
 	}
 }
 
@@ -204,6 +210,12 @@ func (s *Service) pingOnce(id string) {
 	defer cancel()
 	_, err := s.ping(ctx, id)
 	alive := s.alive(id)
+	s.health.update(id, func(n *peerHealth) {
+		n.downSince = cmp.Or(n.downSince, s.clock.Now())
+		if alive {
+			n.downSince = time.Time{}
+		}
+	})
 	if !alive && s.awaitsFirstStart(id) {
 		s.health.update(id, func(n *peerHealth) { n.pinging = false })
 		return

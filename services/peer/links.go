@@ -326,6 +326,7 @@ func (s *Service) dialNode(ctx context.Context, id string, kind handshake.Kind) 
 // expected node, or "" for any.
 func (s *Service) dialAddress(ctx context.Context, addr, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error) {
 	fail := func(err error) (net.Conn, handshake.Hello, error) {
+		s.stopIfRotationMissed(id, err)
 		detail := ""
 		if e, ok := errors.AsType[*errs.Error](err); ok {
 			detail = ": " + e.Message

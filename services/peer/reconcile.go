@@ -194,11 +194,12 @@ func (r *reconciler) awaitHandOver(ctx context.Context, id string) {
 // advanceMember performs the next step of a member's join or removal. If inRaft is set, srv is its entry
 // in the Raft configuration.
 func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Server, inRaft bool) error {
+	isNonvoter := m.State == table.Joining || m.State == table.Replica
 	switch {
-	case m.State == table.Leaving && m.ID == r.nodeID:
+	case m.State.IsLeaving() && m.ID == r.nodeID:
 		r.log.Info("this node is being removed; transferring leadership first")
 		return r.attached.Raft.TransferLeadership(ctx, "")
-	case m.State == table.Leaving:
+	case m.State.IsLeaving():
 		if r.alive(m.ID) {
 			r.awaitHandOver(ctx, m.ID)
 		}
@@ -213,9 +214,9 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		r.log.Info("a node was removed from the cluster", "node", m.ID)
 		r.refresh()
 
-	case m.State == table.Joining && !inRaft && !r.alive(m.ID):
+	case isNonvoter && !inRaft && !r.alive(m.ID):
 		// The node was admitted with a join token and has not started yet.
-	case m.State == table.Joining && !inRaft:
+	case isNonvoter && !inRaft:
 		r.log.Info("a node is joining the cluster and catching up", "node", m.ID, "address", m.Address)
 		return r.attached.Raft.AddNonvoter(ctx, m.ID, m.ID)
 	case m.State == table.Joining && !srv.Voter:
@@ -226,7 +227,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 			return err
 		}
 		fallthrough
-	case m.State == table.Joining:
+	case isNonvoter && srv.Voter:
 		if err := r.propose(ctx, table.SetState(m.ID, m.Incarnation, table.Voter)); err != nil {
 			return err
 		}
@@ -246,11 +247,11 @@ func (s *Service) promoteToVoter(ctx context.Context, id string) error {
 	return s.attached.Raft.Promote(ctx, id)
 }
 
-// flushWhileJoining is the joining node's counterpart of the flush in promoteToVoter, in case the leader
+// flushWhileJoining is a non-voter's counterpart of the flush in promoteToVoter, in case the leader
 // never comes back. It runs before the ping response from which the leader learns that the node has
 // caught up.
 func (s *Service) flushWhileJoining(ctx context.Context) {
-	if m, ok := s.members().Members[s.nodeID]; ok && m.State != table.Joining {
+	if m, ok := s.members().Members[s.nodeID]; ok && m.State != table.Joining && m.State != table.Replica {
 		return
 	}
 	if at, _ := s.attached.Store.Written(peerTables...); at != s.flushedAt.Load() && s.attached.Store.Flush(ctx) == nil {
@@ -258,19 +259,23 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 	}
 }
 
-// checkCaughtUp returns an error if a joining node lags by more than catch_up_entries. The local index is
+// checkCaughtUp returns an error if a non-voter lags by more than catch_up_entries. The local index is
 // read before the ping, so that concurrent writes do not count as lag.
 func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
+	advice := "it becomes a voter automatically once it has caught up"
+	if s.IsReplica(id) {
+		advice = "try again once it has caught up"
+	}
+
 	applied, _ := s.attached.Store.Applied()
 	report, err := s.ping(ctx, id)
 	if err != nil {
-		return errs.New(errs.FailedPrecond,
-			"the lag of node %s is unknown (%v); it becomes a voter automatically once it has caught up", id, err).Wrap(err)
+		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); %s", id, err, advice).Wrap(err)
 	}
 	if maxLag := uint64(s.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
 		return errs.New(errs.FailedPrecond,
-			"node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); it becomes a voter automatically once it has caught up",
-			id, report.AppliedIndex, applied, maxLag)
+			"node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); %s",
+			id, report.AppliedIndex, applied, maxLag, advice)
 	}
 	return nil
 }
@@ -290,11 +295,13 @@ func (r *reconciler) staysCaughtUp(ctx context.Context, id string) bool {
 	return now.Sub(since) >= r.cfg.CatchUpHold
 }
 
-// raiseVersion proposes the newest cluster version that every member supports.
+// raiseVersion proposes the newest cluster version that every member supports, except for absent read replicas.
 func (r *reconciler) raiseVersion(ctx context.Context, members []table.Member) error {
 	lowest := r.deps.Version
 	for _, m := range members {
-		lowest = min(lowest, m.Version) // 0 for a member that has not been seen yet
+		if !r.isAbsentReplica(m.ID) {
+			lowest = min(lowest, m.Version) // 0 for a member that has not been seen yet
+		}
 	}
 	if len(members) == 0 || lowest <= r.refreshIfChanged().ClusterVersion {
 		return nil

@@ -206,14 +206,14 @@ type keysResponse struct {
 	Sealed []byte `json:"sealed"`
 }
 
-// fetchKeys asks the other nodes in turn for the cluster keys, and then applies the trust configuration.
+// fetchKeys asks the other nodes, except read replicas, in turn for the cluster keys, and then applies the trust configuration.
 func (s *Service) fetchKeys() error {
 	request, err := s.trust.Request()
 	if err != nil {
 		return err
 	}
 	err = errs.New(errs.Unavailable, "no other node has the cluster key yet")
-	for _, id := range s.Others() {
+	for _, id := range slices.DeleteFunc(s.Others(), s.IsReplica) {
 		resp, cerr := callJSON[keysRequest, keysResponse](s.ctx, s, id, methodKeys, keysRequest{request})
 		if cerr == nil {
 			cerr = s.trust.TakeKeys(resp.Sealed)

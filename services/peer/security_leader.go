@@ -95,7 +95,7 @@ func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error 
 }
 
 // trustStatuses returns the certificate and key status of each member. An entry is nil if the member has
-// not reported within dead_after.
+// not reported within dead_after. An absent read replica has no entry, unless the cluster is being secured.
 func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 	out := map[string]*api.Standing{}
 	for _, id := range snap.Order {
@@ -105,7 +105,7 @@ func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 			out[id] = s.trust.Standing(s.plainConnections())
 		case n.report != nil && s.clock.Now().Sub(n.reportedAt) < s.cfg.DeadAfter:
 			out[id] = n.report.Trust
-		default:
+		case snap.Trust.Phase != table.Secure || !s.isAbsentReplica(id):
 			out[id] = nil
 		}
 	}
@@ -120,7 +120,7 @@ func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
 	}
 	ready := 0
 	for _, srv := range r.attached.Raft.Servers() {
-		if !srv.Voter && r.staysCaughtUp(ctx, srv.ID) {
+		if !srv.Voter && !r.IsReplica(srv.ID) && r.staysCaughtUp(ctx, srv.ID) {
 			ready++
 		}
 	}
@@ -192,7 +192,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 	s.wakeReconciler()
 	snap = s.refresh()
 	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
-	out.Members = knownMembers(snap)
+	out.Members, out.Replica = knownMembers(snap), invitation.Replica
 	s.log.Info("a node was admitted to the cluster", "node", m.ID, "address", m.Address)
 	return out, nil
 }
@@ -265,10 +265,11 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 	if err != nil {
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
+	i.Replica = req.Replica
 	if err := s.proposeAs(ctx, req.By, table.Invite(i)); err != nil {
 		return out, err
 	}
-	return api.Invitation{ID: req.ID, Token: token, Expires: time.Unix(0, i.Expires).UTC()}, nil
+	return api.Invitation{ID: req.ID, Token: token, Replica: i.Replica, Expires: time.Unix(0, i.Expires).UTC()}, nil
 }
 
 // nextFreeID returns the first of n1, n2, … that no current, removed or invited node uses.
@@ -285,11 +286,11 @@ func nextFreeID(snap *table.Snapshot) string {
 	}
 }
 
-// tokenAddresses returns the addresses for a join token: those of up to three members, live members first.
+// tokenAddresses returns the addresses for a join token: those of up to three members, live ones first and no read replicas.
 func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
 	for _, alive := range []bool{true, false} {
 		for _, id := range snap.Order {
-			if a := snap.Members[id].Address; s.alive(id) == alive && a != "" && len(out) < pki.MaxTokenAddresses {
+			if a := snap.Members[id].Address; s.alive(id) == alive && a != "" && !s.IsReplica(id) && len(out) < pki.MaxTokenAddresses {
 				out = append(out, a)
 			}
 		}
@@ -337,7 +338,7 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates yet; secure it with `nekoq cluster secure`")
 	case waitingFor != "" && !trust.AwaitsSigning(next) || next.Phase != table.Secure && secured || next.NextKey != "":
 		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waitingFor)
-	case req.ByHand && len(s.securityStatus(snap).Nodes) < len(snap.Order):
+	case req.ByHand && len(s.securityStatus(snap).Nodes) < len(s.trustStatuses(snap)):
 		return out, errs.New(errs.FailedPrecond,
 			"a node is down, or runs a version that does not support manual signing; start, upgrade or remove it (`nekoq cluster status`)")
 	case req.Change == changeKey:
@@ -419,7 +420,9 @@ func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 
 	for _, i := range snap.Invitations {
 		if i.Expires > s.time.Now().UnixNano() {
-			out.Invitations = append(out.Invitations, api.Invitation{ID: i.Node, Expires: time.Unix(0, i.Expires).UTC(), Used: !i.Used.IsZero()})
+			out.Invitations = append(out.Invitations, api.Invitation{
+				ID: i.Node, Expires: time.Unix(0, i.Expires).UTC(), Used: !i.Used.IsZero(), Replica: i.Replica,
+			})
 		}
 	}
 	slices.SortFunc(out.Invitations, func(a, b api.Invitation) int { return strings.Compare(a.ID, b.ID) })

@@ -63,6 +63,8 @@ type Service struct {
 	hashes       hashState
 	timeMu       sync.Mutex // serializes compareClocks
 	clockIsWrong atomic.Bool
+	isReplica    atomic.Bool
+	caughtUp     atomic.Bool // set by monitorLag
 
 	attached          Attached
 	listening         atomic.Bool // ln is set
@@ -146,6 +148,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	s.formCtx, s.cancelForm = context.WithCancel(s.ctx)
 	s.formDone = make(chan struct{})
 	s.snapshot.Store(&table.Snapshot{})
+	s.isReplica.Store(cfg.Replica && id.Get().Phase == identity.New || id.Get().JoinedAsReplica)
 	s.metrics = newMetrics(deps.Metrics, s)
 	s.registerMethods()
 	return s, nil
@@ -364,6 +367,14 @@ func (s *Service) refresh() *table.Snapshot {
 	}
 
 	s.syncIdentity(snap)
+	if m := snap.Members[s.nodeID]; m.State == table.Voter && m.Incarnation == s.identity.Incarnation() && s.isReplica.Swap(false) {
+		s.log.Info("this node was promoted from read replica to voter")
+	}
+	for id, m := range snap.Members {
+		if m.Joined != old.Members[id].Joined { // it may replace a node that was down
+			s.health.update(id, func(n *peerHealth) { n.downSince = time.Time{} })
+		}
+	}
 	removed := func(r connInfo) bool {
 		_, removed := snap.Removed(r.NodeID, r.Incarnation)
 		return removed
@@ -512,6 +523,8 @@ func (s *Service) notReadyReason() string {
 		}
 	} else if !s.knowsTime() {
 		return "this node's clock has not been compared with the other voters' yet"
+	} else if s.IsBehind() {
+		return fmt.Sprintf("this read replica is catching up; it is ready once it lags by less than %s (cluster.dead_after)", s.cfg.DeadAfter)
 	}
 	return ""
 }

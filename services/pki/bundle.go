@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
 )
 
@@ -27,6 +28,9 @@ func (b Bundle) ByPin(pin Pin) *x509.Certificate {
 	return nil
 }
 
+// ErrUnknownCA is wrapped by CheckNode if no CA of the bundle signed the certificate.
+var ErrUnknownCA = errors.New("not signed by a CA that this cluster trusts")
+
 // CheckNode verifies that c is a node certificate of cluster, signed by a CA in b, and returns its
 // [Holder]. It ignores the validity period: a node loses access by being removed, and a wrong clock must
 // not partition the cluster.
@@ -43,7 +47,7 @@ func (b Bundle) CheckNode(cluster string, c *x509.Certificate) (Holder, error) {
 	}
 
 	if b.IssuerOf(c).IsZero() {
-		return h, fmt.Errorf("the certificate of %s was not signed by a CA that this cluster trusts", h.Name)
+		return h, fmt.Errorf("the certificate of %s was %w", h.Name, ErrUnknownCA)
 	}
 	return h, nil
 }

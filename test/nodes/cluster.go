@@ -91,14 +91,15 @@ func (c *Cluster) WaitReady() {
 // Leader waits for a node that a majority follows, other than the given ones.
 func (c *Cluster) Leader(except ...*Node) (leader *Node) {
 	c.t.Helper()
+	replicas := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.Replica })
 	wait.For(c.t, "a leader", func() bool {
 		followers := map[string]int{}
-		for _, n := range c.Running() {
+		for _, n := range c.Running(replicas...) {
 			id, _ := n.App.Replica().Leader()
 			followers[id]++
 		}
 		for _, leader = range c.Running(except...) {
-			if id, _ := leader.App.Replica().Leader(); id == leader.ID() && followers[id] > len(c.Nodes)/2 {
+			if id, _ := leader.App.Replica().Leader(); id == leader.ID() && followers[id] > (len(c.Nodes)-len(replicas))/2 {
 				return true
 			}
 		}

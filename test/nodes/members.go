@@ -39,29 +39,42 @@ func (c *Cluster) initSecure() {
 	require.True(c.t, c.TLS.RootCAs.AppendCertsFromPEM(ca))
 
 	n.Config.Cluster.Peer.Peers = []string{n.ID() + "=" + addr}
-	c.startVoter(n)
+	c.startAs(n, api.RoleVoter)
 }
 
 // Add joins a new node to the cluster, and waits until it is a ready voter.
 func (c *Cluster) Add() *Node {
+	c.t.Helper()
+	return c.add(api.RoleVoter)
+}
+
+// AddReplica joins a read replica to the cluster, and waits until it is ready.
+func (c *Cluster) AddReplica() *Node {
+	c.t.Helper()
+	return c.add(api.RoleReplica)
+}
+
+func (c *Cluster) add(role string) *Node {
 	c.t.Helper()
 	n := c.newNode()
 	for _, member := range c.Running() {
 		n.Config.Cluster.Peer.Join = append(n.Config.Cluster.Peer.Join, member.Config.Cluster.Peer.Listen)
 	}
 	if c.options.Secure {
-		c.enrol(n)
+		c.enrol(n, role)
+	} else {
+		n.Config.Cluster.Peer.Replica = role == api.RoleReplica
 	}
-	c.startVoter(n)
+	c.startAs(n, role)
 	return n
 }
 
 // enrol invites a node, and stores its keys in its data directory.
-func (c *Cluster) enrol(n *Node) {
+func (c *Cluster) enrol(n *Node, role string) {
 	c.t.Helper()
 	admin := c.Client()
 	defer admin.Close()
-	invitation, err := client.Call(wait.Context(c.t), admin, &api.Invite, &api.InviteRequest{ID: n.ID()})
+	invitation, err := client.Call(wait.Context(c.t), admin, &api.Invite, &api.InviteRequest{ID: n.ID(), Replica: role == api.RoleReplica})
 	require.NoError(c.t, err)
 
 	joiner := trust.Joiner{DataDir: n.Config.Node.DataDir, Software: server.Version(), Now: time.Now, Dial: loopback.For(c.t).Dial}
@@ -75,16 +88,17 @@ func (c *Cluster) enrol(n *Node) {
 	require.NoError(c.t, joiner.Keep(grant))
 }
 
-func (c *Cluster) startVoter(n *Node) {
+func (c *Cluster) startAs(n *Node, role string) {
 	c.t.Helper()
+	n.Replica = role == api.RoleReplica
 	c.Nodes = append(c.Nodes, n)
 	n.Start().WaitReady()
 
 	admin := c.Client(n)
 	defer admin.Close()
-	wait.NoError(c.t, "node "+n.ID()+" is a voter", func() error {
+	wait.NoError(c.t, "node "+n.ID()+" is a "+role, func() error {
 		cluster, err := client.Call(c.t.Context(), admin, &api.GetCluster, &operation.Empty{})
-		if err == nil && !slices.ContainsFunc(cluster.Nodes, func(m api.Node) bool { return m.ID == n.ID() && m.Role == "voter" }) {
+		if err == nil && !slices.ContainsFunc(cluster.Nodes, func(m api.Node) bool { return m.ID == n.ID() && m.Role == role }) {
 			return fmt.Errorf("the members are %+v", cluster.Nodes)
 		}
 		return err

@@ -59,6 +59,8 @@ type Node struct {
 	// App is nil while the node is down.
 	App  *server.App
 	Disk slowdisk.Disk
+	// Replica keeps the node out of the majority of Cluster.Leader. A test that promotes the node clears it.
+	Replica bool
 
 	t              testing.TB
 	host           *memnet.Host // nil on the real clock

@@ -40,6 +40,14 @@ type Quorum struct {
 	MayFail int `json:"may_fail"`
 }
 
+// Values of Node.Role and Member.Role.
+const (
+	RoleVoter   = "voter"
+	RoleReplica = "replica"
+	RoleJoining = "joining"
+	RoleLeaving = "leaving"
+)
+
 // Node is the status of one member.
 type Node struct {
 	ID            string `json:"id"`
@@ -47,7 +55,7 @@ type Node struct {
 	Address       string `json:"address"`
 	HTTPAddress   string `json:"http_address,omitempty"`
 	NativeAddress string `json:"native_address,omitempty"`
-	// Role is "voter", "joining" or "leaving".
+	// Role is "voter", "replica", "joining" or "leaving".
 	Role   string `json:"role"`
 	Leader bool   `json:"leader"`
 	Alive  bool   `json:"alive"`
@@ -83,7 +91,7 @@ type Member struct {
 	ID string `json:"id"`
 	// Address is the node-to-node address. It is empty in LocalSwitch mode.
 	Address string `json:"address"`
-	// Role is "voter", "joining" or "leaving".
+	// Role is "voter", "replica", "joining" or "leaving".
 	Role string `json:"role"`
 	// Joined is the store revision at which the node joined. It changes if the node is removed and rejoins.
 	Joined uint64 `json:"joined"`
@@ -194,10 +202,10 @@ type TransferRequest struct {
 	To string `json:"to,omitempty" maxBytes:"256"`
 }
 
-// PromoteRequest makes a joining node a voter now.
+// PromoteRequest makes a joining node or a read replica a voter now.
 type PromoteRequest struct {
 	ID string `json:"id" maxBytes:"256"`
-	// CaughtUp makes the request fail if the node lags by more than cluster.catch_up_entries.
+	// CaughtUp makes the request fail if the node lags by more than cluster.catch_up_entries. It is implied for a read replica.
 	CaughtUp bool `json:"caught_up,omitempty"`
 }
 

@@ -56,7 +56,7 @@ var (
 	PromoteMember = operation.Call[PromoteRequest, Done]{
 		Name: "system.member_promote", Method: wire.MethodMemberPromote, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/cluster/members/{id}/promote",
-		Summary: "Promote a joining node to voter without waiting for cluster.catch_up_hold",
+		Summary: "Promote a read replica or a joining node to voter",
 		Needs:   func(r *PromoteRequest) []auth.Demand { return needsMemberAdmin(r.ID) },
 	}
 	TransferLeadership = operation.Call[TransferRequest, Done]{

@@ -35,6 +35,8 @@ type InviteRequest struct {
 	ID   string             `json:"id,omitempty" maxBytes:"256" doc:"ID of the new node. Default: the next free one of n1, n2, …"`
 	TTL  operation.Duration `json:"ttl,omitzero" doc:"Lifetime of the join token, from 1m to 720h. Default: 24h."`
 	Host string             `json:"host,omitempty" maxBytes:"256" doc:"Host name or IP address of the new node, if it cannot determine this itself."`
+
+	Replica bool `json:"replica,omitempty" doc:"Whether the node joins as a read replica, which does not vote."`
 }
 
 // Invitation holds the token and the command with which a new node joins.
@@ -42,6 +44,7 @@ type Invitation struct {
 	ID      string    `json:"id" doc:"ID assigned to the new node."`
 	Expires time.Time `json:"expires,omitzero" doc:"When the join token expires."`
 	Used    bool      `json:"used,omitempty" doc:"Whether the node has joined."`
+	Replica bool      `json:"replica,omitempty" doc:"Whether the node joins as a read replica."`
 	Token   string    `json:"token,omitempty" doc:"The join token; returned only once."`
 	Command []string  `json:"command,omitempty" doc:"The join command as a list: executable and arguments."`
 	Line    string    `json:"line,omitempty" doc:"The join command as a shell command line."`

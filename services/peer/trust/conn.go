@@ -188,6 +188,11 @@ func (k *Keeper) Explain(err error) error {
 		text, k.deps.Clock.Now().UTC().Format(time.RFC3339)).Wrap(err)
 }
 
+// IsUntrusted reports whether an outgoing connection failed because one side does not trust the other's CA.
+func IsUntrusted(err error) bool {
+	return errors.Is(err, pki.ErrUnknownCA) || strings.Contains(err.Error(), "remote error: tls: bad certificate")
+}
+
 // peekedConn returns the bytes buffered by a peek before it reads from the connection again.
 type peekedConn struct {
 	net.Conn

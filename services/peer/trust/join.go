@@ -51,6 +51,7 @@ type Grant struct {
 	Trust     []byte  `json:"trust"` // the encoded table.Trust
 	Keys      string  `json:"keys"`  // the cluster keys, one per line
 	Members   []Known `json:"members"`
+	Replica   bool    `json:"replica,omitempty"`
 }
 
 // SignsByHand reports whether the new node needs manually signed certificates before it can start.
@@ -311,7 +312,7 @@ func (j *Joiner) Keep(g *Grant) error {
 	// Write the identity last, since it marks the directory as a node's.
 	i := identity.Identity{
 		NodeID: g.Node, Incarnation: incarnationOf(pin).String(), ClusterID: g.ClusterID,
-		Phase: identity.Joining, Joined: g.Joined, Peers: map[string]string{},
+		Phase: identity.Joining, Joined: g.Joined, JoinedAsReplica: g.Replica, Peers: map[string]string{},
 	}
 	for _, m := range g.Members {
 		if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != g.Node {

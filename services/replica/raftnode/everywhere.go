@@ -17,14 +17,14 @@ const (
 	memberPause   = 10 * time.Second
 )
 
-// awaitMembers returns when the other members that respond have applied index.
+// awaitMembers returns when the other members that respond have applied index. It skips read replicas.
 func (n *Node) awaitMembers(ctx context.Context, index uint64) {
 	limited, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup
 	for _, s := range n.Servers() {
-		if since, found := n.lagging.Load(s.ID); s.ID == n.id || found && time.Since(since.(time.Time)) < memberPause {
+		if since, found := n.lagging.Load(s.ID); s.ID == n.id || n.isReplica(s.ID) || found && time.Since(since.(time.Time)) < memberPause {
 			continue
 		}
 		wg.Go(func() {

@@ -31,6 +31,8 @@ func (n *Node) Servers() []Server {
 	return out
 }
 
+func (n *Node) isReplica(id string) bool { return n.replicas != nil && n.replicas(id) }
+
 // AddNonvoter adds a node that replicates the log without voting, or changes a member's address. Like
 // Promote and Remove, it returns when the change is committed, and fails with no_leader on a follower.
 func (n *Node) AddNonvoter(ctx context.Context, id, addr string) error {

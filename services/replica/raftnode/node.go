@@ -49,6 +49,8 @@ type Options struct {
 	// Everywhere selects the commands whose Propose also waits for the other members to apply them, for up
 	// to a second. It may be nil.
 	Everywhere func(command.Kind) bool
+	// IsReplica selects the read replicas, for which neither Everywhere nor log compaction waits. It may be nil.
+	IsReplica func(id string) bool
 	// ClockKnown is closed once Clock can be trusted. Until then no entry is stamped, and no leader loop runs. It may be nil.
 	ClockKnown <-chan struct{}
 }
@@ -93,6 +95,7 @@ type Node struct {
 	configChanges         configChanges
 	reachability          reachability
 	progress              sync.Map // node ID → the applied index that it last reported
+	replicas              func(id string) bool
 	everywhere            func(command.Kind) bool
 	lagging               sync.Map // node ID → when awaitMembers last gave up on it
 
@@ -128,7 +131,7 @@ func New(opts Options) (*Node, error) {
 	n := &Node{
 		id: opts.NodeID, addr: opts.Addr, dir: dir, cfg: opts.Config,
 		machine: opts.Machine, peers: opts.Peers, clock: opts.Clock, log: opts.Logger, everywhere: opts.Everywhere,
-		hclog: &hclogger{log: opts.Logger}, m: newMetrics(), clockKnown: opts.ClockKnown,
+		hclog: &hclogger{log: opts.Logger}, m: newMetrics(), clockKnown: opts.ClockKnown, replicas: opts.IsReplica,
 		stopping: make(chan struct{}), raftStopped: make(chan struct{}), failed: make(chan struct{}), closed: make(chan struct{}),
 		unregister: func() {},
 	}

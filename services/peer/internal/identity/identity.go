@@ -43,6 +43,8 @@ type Identity struct {
 	Phase       Phase  `json:"phase"`
 	// Joined is the store revision at which the node entered the member table, or 0 for an initial node.
 	Joined uint64 `json:"joined"`
+	// JoinedAsReplica is set if the node was admitted as a read replica. It stays set after a promotion.
+	JoinedAsReplica bool `json:"joined_as_replica,omitempty"`
 	// Stamps detect a stale copy of the data directory.
 	Stamps table.Stamps `json:"stamps"`
 	// Peers maps the IDs of accepted peers to their incarnations, so that a peer that returns with an
@@ -155,7 +157,7 @@ func (s *Store) Update(change func(*Identity)) error {
 	}
 	change(&next)
 	if next.NodeID == s.cur.NodeID && next.ClusterID == s.cur.ClusterID && next.Phase == s.cur.Phase &&
-		next.Joined == s.cur.Joined && next.Stamps == s.cur.Stamps && maps.Equal(next.Peers, s.cur.Peers) {
+		next.Joined == s.cur.Joined && next.JoinedAsReplica == s.cur.JoinedAsReplica && next.Stamps == s.cur.Stamps && maps.Equal(next.Peers, s.cur.Peers) {
 		return nil
 	}
 

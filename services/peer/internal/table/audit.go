@@ -20,7 +20,7 @@ func describe(tx *state.Tx, cmd *command.Command) {
 		if p, err := record.Decode[initCluster](cmd.Payload); err == nil {
 			note("cluster", state.Created, p.clusterID)
 		}
-	case KindJoin:
+	case KindJoin, KindJoinReplica:
 		if m, err := record.Decode[Member](cmd.Payload); err == nil {
 			note("member/"+m.ID, "join", m.Address)
 		}

@@ -50,7 +50,20 @@ const (
 	Joining State = 2
 	// Leaving is being removed.
 	Leaving State = 3
+	// Replica is a read replica. It receives the log, and does not vote unless an operator promotes it.
+	Replica State = 4
+	// leavingReplica is Leaving for a read replica.
+	leavingReplica State = 5
 )
+
+// ReplicasSince is the first cluster version with read replicas.
+const ReplicasSince = 4
+
+// IsLeaving reports whether the member is being removed.
+func (s State) IsLeaving() bool { return s == Leaving || s == leavingReplica }
+
+// IsReplica reports whether the member is a read replica, even one that is being removed.
+func (s State) IsReplica() bool { return s == Replica || s == leavingReplica }
 
 func (s State) String() string {
 	switch s {
@@ -58,8 +71,10 @@ func (s State) String() string {
 		return "voter"
 	case Joining:
 		return "joining"
-	case Leaving:
+	case Leaving, leavingReplica:
 		return "leaving"
+	case Replica:
+		return "replica"
 	}
 	return "unknown"
 }

@@ -30,11 +30,13 @@ const (
 	KindInit     command.Kind = 0x0101 // sets the cluster ID and the initial members, once
 	KindJoin     command.Kind = 0x0102 // adds a member as joining
 	KindObserve  command.Kind = 0x0103 // updates a member's addresses, versions and stamp
-	KindSetState command.Kind = 0x0104 // joining -> voter, any -> leaving
+	KindSetState command.Kind = 0x0104 // joining or replica -> voter, any -> leaving
 	KindRemove   command.Kind = 0x0105 // replaces a member with a tombstone
 	KindSetTrust command.Kind = 0x0106 // replaces the trust configuration
 	KindInvite   command.Kind = 0x0107 // stores the invitation for a join token
-	KindAdmit    command.Kind = 0x0108 // redeems an invitation and adds the member as joining
+	KindAdmit    command.Kind = 0x0108 // redeems an invitation and adds the member in the invited role
+
+	KindJoinReplica command.Kind = 0x0109 // adds a member as a read replica
 )
 
 // These limits affect the results of appliers, so they are fixed as part of cluster version 1.
@@ -50,7 +52,8 @@ func Register(reg *state.Registry) {
 	reg.Table(Members, "peer.members")
 	reg.Table(Removed, "peer.removed")
 	reg.Handle(KindInit, "cluster.init", 1, statetable.Decoded(applyInit))
-	reg.Handle(KindJoin, "member.join", 1, statetable.Decoded(addMember))
+	reg.Handle(KindJoin, "member.join", 1, statetable.Decoded(applyJoin))
+	reg.Handle(KindJoinReplica, "member.join_replica", ReplicasSince, statetable.Decoded(applyJoinReplica))
 	reg.Handle(KindObserve, "member.observe", 1, statetable.Decoded(applyObserve))
 	reg.Handle(KindSetState, "member.set_state", 1, statetable.Decoded(applySetState))
 	reg.Handle(KindRemove, "member.remove", 1, statetable.Decoded(applyRemove))
@@ -61,10 +64,10 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindInvite, "member.invite", 1, statetable.WithCommand(applyInvite))
 	reg.Handle(KindAdmit, "member.admit", 1, statetable.Decoded(applyAdmit))
 
-	reg.AuditedAs(describe, KindInit, KindJoin, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
+	reg.AuditedAs(describe, KindInit, KindJoin, KindJoinReplica, KindSetState, KindRemove, KindSetTrust, KindInvite, KindAdmit)
 	reg.Unaudited("it stores what nodes report about themselves", KindObserve)
 	reg.Periodic(KindObserve)
-	reg.AfterHandover(KindJoin, KindObserve, KindSetState, KindRemove, KindInvite, KindAdmit)
+	reg.AfterHandover(KindJoin, KindJoinReplica, KindObserve, KindSetState, KindRemove, KindInvite, KindAdmit)
 	reg.OnRestored(clearMembership)
 	state.Payload[Invitation](reg, KindInvite)
 	statetable.OnClockStep(reg, Invitations, func(i *Invitation, from, now int64) { i.Expires += int64(i.Rewound.Follow(from, now)) })
@@ -117,6 +120,11 @@ func Init(clusterID string, members []Member) command.Command {
 // DecodeJoined); a retry returns the same revision.
 func Join(m Member) command.Command {
 	return command.Command{Kind: KindJoin, Payload: record.Encode(&m)}
+}
+
+// JoinReplica is Join for a read replica.
+func JoinReplica(m Member) command.Command {
+	return command.Command{Kind: KindJoinReplica, Payload: record.Encode(&m)}
 }
 
 // Observe builds the command that updates a member's addresses, versions and stamp and, if not known yet,
@@ -172,8 +180,12 @@ func applyInit(tx *state.Tx, p initCluster) ([]byte, error) {
 	return nil, nil
 }
 
-// addMember adds a node as joining and returns the result of Join.
-func addMember(tx *state.Tx, m Member) ([]byte, error) {
+func applyJoin(tx *state.Tx, m Member) ([]byte, error)        { return addMember(tx, m, Joining) }
+func applyJoinReplica(tx *state.Tx, m Member) ([]byte, error) { return addMember(tx, m, Replica) }
+
+// addMember adds a node as Joining or Replica, and returns the result of Join.
+func addMember(tx *state.Tx, m Member, role State) ([]byte, error) {
+	m.State = role
 	if err := checkMember(m); err != nil {
 		return nil, err
 	}
@@ -214,7 +226,7 @@ func addMember(tx *state.Tx, m Member) ([]byte, error) {
 		return nil, errs.New(errs.Exhausted, "the cluster already has the maximum of %d nodes", MaxMembers)
 	}
 
-	m.State, m.Joined = Joining, tx.Next()
+	m.Joined = tx.Next()
 	putMember(tx, m)
 	return encodeJoined(m.Joined), nil
 }
@@ -225,8 +237,11 @@ func rejoin(tx *state.Tx, existing, m Member) ([]byte, error) {
 	if err := checkIncarnation(existing, m.Incarnation); err != nil {
 		return nil, err
 	}
-	if existing.State == Leaving {
+	if existing.State.IsLeaving() {
 		return nil, errs.New(errs.Conflict, "node %s is being removed; wait until the removal is complete", m.ID)
+	}
+	if m.State == Replica && existing.State != Replica {
+		return nil, errs.New(errs.Conflict, "node %s was admitted as a voter; remove it before it joins as a read replica", m.ID)
 	}
 	putIfChanged(tx, existing, merge(existing, m))
 	return encodeJoined(existing.Joined), nil
@@ -254,12 +269,14 @@ func applySetState(tx *state.Tx, p setState) ([]byte, error) {
 	switch {
 	case p.to == existing.State:
 		return nil, nil
-	case p.to == Leaving, p.to == Voter && existing.State == Joining:
+	case p.to == Leaving && existing.State.IsReplica():
+		next.State = leavingReplica
+	case p.to == Leaving, p.to == Voter && !existing.State.IsLeaving():
 		next.State = p.to
 	default:
 		return nil, errs.New(errs.Conflict, "node %s is %s and cannot become %s", p.id, existing.State, p.to)
 	}
-	putMember(tx, next)
+	putIfChanged(tx, existing, next)
 	return nil, nil
 }
 

@@ -173,11 +173,40 @@ func TestFormats(t *testing.T) {
 	first, later := member(1), member(2)
 	first.State, first.Joined = Joining, 300
 	later.Address = "10.0.0.9:9311"
+	forReplica := invitation(5)
+	forReplica.Replica = true
 	formats.Check(t, Register, []formats.Command{
 		sample(Init("c1", []Member{first})), sample(Join(member(2))), sample(Observe(later)),
 		sample(SetState("n2", member(2).Incarnation, Voter)), sample(Remove("n2", member(2).Incarnation)),
 		sample(SetTrust(trusted)), sample(Invite(invitation(3))), sample(Admit(invitation(3).ID, invitation(3).Secret, keyed(3))),
+		sample(state.SetClusterVersion(ReplicasSince)), sample(JoinReplica(member(4))), sample(SetState("n4", member(4).Incarnation, Leaving)),
+		sample(Invite(forReplica)), sample(Admit(forReplica.ID, forReplica.Secret, keyed(5))),
 	})
+}
+
+func TestAdmissionSetsTheRole(t *testing.T) {
+	m := newMachine(t)
+	m.do(Init("c1", []Member{keyed(1)}))
+	forReplica := invitation(2)
+	forReplica.Replica = true
+	for _, cmd := range []command.Command{Invite(forReplica), JoinReplica(member(2))} {
+		require.Equal(t, errs.VersionTooOld, errs.CodeOf(m.m.CheckVersion(&cmd)))
+	}
+
+	m.do(state.SetClusterVersion(ReplicasSince))
+	m.do(Invite(forReplica))
+	joiner := keyed(2)
+	joiner.State = Voter
+	require.NoError(t, m.do(Admit(forReplica.ID, forReplica.Secret, joiner)).Err)
+	require.NoError(t, m.do(Join(joiner)).Err)
+	require.NoError(t, m.do(Observe(joiner)).Err)
+	require.Equal(t, Replica, m.read().Members["n2"].State)
+
+	m.rejected(JoinReplica(keyed(1)), errs.Conflict, "admitted as a voter")
+	m.rejected(SetState("n1", keyed(1).Incarnation, Replica), errs.Conflict, "cannot become replica")
+	m.do(SetState("n2", joiner.Incarnation, Leaving))
+	require.True(t, m.read().Members["n2"].State.IsReplica())
+	m.rejected(SetState("n2", joiner.Incarnation, Voter), errs.Conflict, "is leaving")
 }
 
 var trusted = Trust{

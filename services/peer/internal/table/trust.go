@@ -106,6 +106,7 @@ type Invitation struct {
 	Used    pki.Pin // key pin of the node that joined; zero while unused
 	Actor   string  // the user who created the invitation
 	Rewound statetable.Rewound
+	Replica bool // the node joins as a read replica
 }
 
 // Fields defines the stored encoding.
@@ -116,7 +117,10 @@ func (i *Invitation) Fields(c *record.Codec) {
 	c.Int(&i.Expires)
 	fixedBytes(c, i.Used[:])
 	c.String(&i.Actor)
-	i.Rewound.Fields(c)
+	if c.Since(ReplicasSince, i.Rewound != 0 || i.Replica) {
+		record.Int(c, &i.Rewound)
+		c.Bool(&i.Replica)
+	}
 }
 
 // fixedBytes encodes or decodes a byte string of fixed length.
@@ -174,7 +178,7 @@ func Invite(i Invitation) command.Command {
 	return command.Command{Kind: KindInvite, Payload: record.Encode(&i)}
 }
 
-// Admit builds the command that redeems an invitation and adds m as joining, with the hash of its key.
+// Admit builds the command that redeems an invitation and adds m in the invited role, with the hash of its key.
 // It has the same result as Join. The same node may retry until the invitation expires.
 func Admit(id [8]byte, secret pki.Pin, m Member) command.Command {
 	return command.Command{Kind: KindAdmit, Payload: record.Encode(&admission{id, secret, m})}
@@ -258,7 +262,11 @@ func applyAdmit(tx *state.Tx, p admission) ([]byte, error) {
 		return nil, errs.New(errs.Conflict, "the invitation is for node %s, which must present its own key", i.Node)
 	}
 
-	out, err := addMember(tx, p.member)
+	role := Joining
+	if i.Replica {
+		role = Replica
+	}
+	out, err := addMember(tx, p.member, role)
 	if err == nil && i.Used.IsZero() {
 		i.Used = p.member.Key
 		tx.Put(Invitations, i.ID[:], record.Encode(&i))

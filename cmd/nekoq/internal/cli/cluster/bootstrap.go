@@ -254,8 +254,8 @@ func (a *app) clusterJoin() *cobra.Command {
 		Use: "join TOKEN", Short: "Join this machine to a cluster", Args: cobra.ExactArgs(1),
 		Long: `Join this machine to a cluster with a token from "nekoq cluster init" or "nekoq cluster invite"; -
 reads the token from standard input. Then start the node with "nekoq serve", and the same
---data-dir if you set one. The node is a non-voter until it has caught up. If the command is
-interrupted, run it again with the same token.`,
+--data-dir if you set one. The node votes once it has caught up, unless it was invited as a read
+replica. If the command is interrupted, run it again with the same token.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.Offline = true
 			token, err := a.readToken(args[0])

@@ -141,9 +141,9 @@ func (a *app) printDone(err error, resp api.Done, text string) error {
 
 func (a *app) clusterPromote() *cobra.Command {
 	return &cobra.Command{
-		Use: "promote ID", Short: "Promote a joining node to voter immediately", Args: cobra.ExactArgs(1),
-		Long: `Promote a joining node to voter without waiting for it to catch up. A node that has caught up is
-promoted automatically.`,
+		Use: "promote ID", Short: "Promote a read replica or a joining node to voter", Args: cobra.ExactArgs(1),
+		Long: `Promote a read replica or a joining node to voter. A read replica must have caught up. A joining node
+is promoted at once; without this command, it is promoted when it has caught up.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			resp, err := c.PromoteMember(ctx, args[0])
 			return a.printDone(err, resp, args[0]+" is a voter")

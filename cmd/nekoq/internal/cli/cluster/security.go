@@ -37,6 +37,9 @@ join token is single-use and shown only once. It replaces any earlier invitation
 			}
 
 			invitation, err := client.Call(ctx, c, &api.Invite, &req)
+			if err == nil && invitation.Replica != req.Replica {
+				return errs.New(errs.VersionTooOld, "--replica: the server does not support read replicas; upgrade all nodes first")
+			}
 			return a.PrintResponse(err, invitation, func(*output.Table) {
 				fmt.Fprintf(a.Stdout, "Run this on the machine of the new node %s", invitation.ID)
 				if invitation.Token != "" {
@@ -49,6 +52,7 @@ join token is single-use and shown only once. It replaces any earlier invitation
 		}),
 	}
 
+	cmd.Flags().BoolVar(&req.Replica, "replica", false, "invite a read replica, which serves clients but does not vote")
 	cmd.Flags().StringVar(&req.Host, "host", "", "host name or IP address of the new node, if it cannot detect its own")
 	syntax.DurationFlag(cmd.Flags(), &req.TTL, "ttl", "lifetime of the join token (default 24h)")
 	return cmd

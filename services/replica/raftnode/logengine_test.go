@@ -180,6 +180,31 @@ func TestLogIsRetainedWithinItsLimits(t *testing.T) {
 	})
 }
 
+func TestLogIsRetainedForASnapshotTransferWithinItsLimit(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.TrailingLogBytes, cfg.SegmentBytes = 0, 64<<10
+	s := mustOpen(t, t.TempDir(), cfg)
+	defer s.Close()
+	n := &Node{logs: s, replicas: func(id string) bool { return id == "replica" }}
+	require.NoError(t, s.StoreLogs(entries(1, 100, 1)))
+	require.NoError(t, s.DeleteRange(1, 99))
+
+	defer n.retainForTransfer("replica")()
+	require.NotZero(t, s.trimLimit())
+	release := n.retainForTransfer("voter")
+	require.Zero(t, s.trimLimit())
+	release()
+	require.NotZero(t, s.trimLimit())
+
+	defer n.retainForTransfer("voter")()
+	for range maxRetainFactor {
+		require.Zero(t, s.trimLimit())
+		s.written.Add(s.snapshotThreshold)
+		s.snapshotTaken(100)
+	}
+	require.NotZero(t, s.trimLimit())
+}
+
 func TestLogRejectsDamagedEntries(t *testing.T) {
 	eachStore(t, func(t *testing.T, cfg Config) {
 		s := mustOpen(t, t.TempDir(), cfg)

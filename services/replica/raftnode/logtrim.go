@@ -89,7 +89,7 @@ func (s *logStore) indexBefore(bytes int64) (index uint64) {
 	defer s.marksMu.Unlock()
 
 	written := s.written.Load()
-	for len(s.marks) > 1 && s.marks[1].bytes <= written-max(s.trailingBytes, maxRetainedBytes) {
+	for len(s.marks) > 1 && s.marks[1].bytes <= written-max(s.trailingBytes, maxRetainedBytes, maxRetainFactor*s.snapshotThreshold) {
 		s.marks = s.marks[1:] // no caller looks back that far
 	}
 	for _, m := range s.marks {
@@ -101,9 +101,8 @@ func (s *logStore) indexBefore(bytes int64) (index uint64) {
 	return index
 }
 
-// runTrim deletes the oldest entries in steps, up to trimTo. It waits while paused returns true, because
-// a follower that is receiving a snapshot will need the entries.
-func (s *logStore) runTrim(paused func() bool, stop <-chan struct{}) {
+// runTrim deletes the oldest entries in steps, up to trimTo.
+func (s *logStore) runTrim(stop <-chan struct{}) {
 	for {
 		select {
 		case <-s.trimWake:
@@ -114,10 +113,6 @@ func (s *logStore) runTrim(paused func() bool, stop <-chan struct{}) {
 		for more := true; more; {
 			if !sleep.Unless(stop, trimPause) {
 				return
-			}
-
-			if paused() {
-				continue
 			}
 			more = s.trimOnce()
 		}

@@ -318,7 +318,7 @@ func (n *Node) Start() error {
 	n.helpers.Go(func() { n.runLeadership(r, notify) })
 	n.helpers.Go(func() { n.runLeaderObserver(r, observations) })
 	n.helpers.Go(func() { n.runSnapshots(r) })
-	n.helpers.Go(func() { n.logs.runTrim(n.shouldRetainLog, n.ctx.Done()) })
+	n.helpers.Go(func() { n.logs.runTrim(n.ctx.Done()) })
 	n.helpers.Go(func() { n.disk.run(n.cfg.DiskCheckInterval, n.ctx.Done()) })
 	n.helpers.Go(n.watchMachine)
 
@@ -334,6 +334,7 @@ func (n *Node) setUpTransport() *transport {
 	trans := newTransport(n.peers, n.addr, n.cfg, n.hclog)
 	n.reachability.isFollower = n.isFollower
 	trans.waitToResend, trans.reachability = n.waitToResend, &n.reachability
+	trans.retainLog = n.retainForTransfer
 	if n.mayBeSoleVoter() {
 		trans.enableLoopback(n.ctx, n.helpers.Go)
 	}

@@ -14,6 +14,8 @@ const (
 	maxRetainedBytes = 1 << 30
 	// retainMargin is the free space beyond the disk reserve without which it keeps nothing.
 	retainMargin = 256 << 20
+	// maxRetainFactor limits the log that retainForTransfer keeps, as a multiple of the snapshot threshold.
+	maxRetainFactor = 8
 )
 
 // RetainAfter delays trimming the entries after index, for a reader of Entry. Call it regularly, because each call
@@ -21,6 +23,19 @@ const (
 func (n *Node) RetainAfter(index uint64) {
 	n.logs.retainAfter.Store(index)
 	wake.Notify(n.logs.trimWake)
+}
+
+// retainForTransfer delays trimming until release is called, because the receiver of a snapshot will need the
+// entries after it. A read replica has only the trailing log.
+func (n *Node) retainForTransfer(to raft.ServerID) (release func()) {
+	if n.isReplica(string(to)) {
+		return func() {}
+	}
+	n.logs.transfers.Add(1)
+	return func() {
+		n.logs.transfers.Add(-1)
+		wake.Notify(n.logs.trimWake)
+	}
 }
 
 // Entry returns an applied entry of the log, which must not be modified. data is nil if the entry has no commands.
@@ -43,8 +58,12 @@ func (n *Node) Entry(index uint64) (term uint64, data []byte, err error) {
 
 // trimLimit returns the last index that may be trimmed now.
 func (s *logStore) trimLimit() uint64 {
-	if s.disk.lastFree.Load() < s.disk.reserve+retainMargin {
-		return s.trimTo.Load()
+	limit := s.trimTo.Load()
+	if s.transfers.Load() > 0 {
+		limit = min(limit, s.indexBefore(maxRetainFactor*s.snapshotThreshold))
 	}
-	return min(s.trimTo.Load(), max(s.retainAfter.Load(), s.indexBefore(maxRetainedBytes)))
+	if s.disk.lastFree.Load() < s.disk.reserve+retainMargin {
+		return limit
+	}
+	return min(limit, max(s.retainAfter.Load(), s.indexBefore(maxRetainedBytes)))
 }

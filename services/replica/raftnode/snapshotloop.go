@@ -8,10 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxRetainFactor limits the log retained for a follower that is receiving a snapshot, as a multiple of
-// the snapshot threshold.
-const maxRetainFactor = 8
-
 // runSnapshots takes a snapshot whenever the log has grown by Config.SnapshotLogBytes.
 func (n *Node) runSnapshots(r *raft.Raft) {
 	retry := n.clock.NewTimer(time.Hour)
@@ -56,10 +52,4 @@ func (n *Node) Snapshot() error {
 		return errNoRaft
 	}
 	return n.snapshot(r)
-}
-
-// shouldRetainLog reports whether compaction must pause, because a follower is receiving a snapshot and
-// will need the entries after it.
-func (n *Node) shouldRetainLog() bool {
-	return n.snaps.sending.Load() > 0 && n.logs.sinceSnapshot() < maxRetainFactor*n.logs.snapshotThreshold
 }

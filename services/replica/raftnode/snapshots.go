@@ -29,7 +29,6 @@ type snapshotStore struct {
 	dir     string
 	machine *state.Machine
 	m       *metrics
-	sending atomic.Int64 // number of open streams to followers
 	// onInstall is called with true when a snapshot starts to arrive, and with false when its
 	// installation has succeeded or failed. raft's main loop is blocked in between.
 	onInstall  func(installing bool)
@@ -256,7 +255,6 @@ func (s *snapshotStore) stream(m *snapshotMeta) (*raft.SnapshotMeta, io.ReadClos
 		return nil, nil, fmt.Errorf("the state is at %d, behind the snapshot's %d", snap.Index(), m.StateIndex)
 	}
 
-	s.sending.Add(1)
 	r, w := io.Pipe()
 	done := make(chan struct{})
 	go func() {
@@ -265,8 +263,14 @@ func (s *snapshotStore) stream(m *snapshotMeta) (*raft.SnapshotMeta, io.ReadClos
 		w.CloseWithError(err)
 	}()
 
-	return m.toRaft(snap.Size()), &stateStream{PipeReader: r, store: s, snap: snap, written: done, start: time.Now()}, nil
+	stream := &stateStream{PipeReader: r, store: s, snap: snap, written: done, start: time.Now()}
+	stream.idle = time.AfterFunc(streamIdleTimeout, stream.release)
+	return m.toRaft(snap.Size()), stream, nil
 }
+
+// streamIdleTimeout ends the stream to a frozen receiver. raft's timeout grows with the size, to hours, and
+// the state file cannot reuse freed pages while a snapshot is open.
+const streamIdleTimeout = time.Minute
 
 // stateStream reads a state snapshot. Closing it stops the writing goroutine and releases the snapshot.
 type stateStream struct {
@@ -275,18 +279,29 @@ type stateStream struct {
 	snap    *state.Snapshot
 	written chan struct{}
 	start   time.Time
+	idle    *time.Timer
 	once    sync.Once
 }
 
+func (r *stateStream) Read(p []byte) (int, error) {
+	r.idle.Stop()
+	defer r.idle.Reset(streamIdleTimeout)
+	return r.PipeReader.Read(p)
+}
+
 func (r *stateStream) Close() error {
+	r.idle.Stop()
+	r.release()
+	return nil
+}
+
+func (r *stateStream) release() {
 	r.once.Do(func() {
 		_ = r.PipeReader.Close()
 		<-r.written
 		_ = r.snap.Close()
-		r.store.sending.Add(-1)
 		r.store.m.snapshotSends.Observe(time.Since(r.start).Seconds())
 	})
-	return nil
 }
 
 // snapshotSink implements raft.SnapshotSink. A local, virtual snapshot only calls setStateIndex. A

@@ -1,15 +1,18 @@
 package raftnode
 
 import (
+	"io"
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/command"
 	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
 )
 
 func TestConcurrentSnapshotsKeepTheNewest(t *testing.T) {
@@ -28,6 +31,27 @@ func TestConcurrentSnapshotsKeepTheNewest(t *testing.T) {
 		require.Equal(t, newest, reopened.newestMeta().Index)
 		require.Equal(t, newest, store.newestMeta().Index)
 	}
+}
+
+func TestStalledSnapshotStreamReleasesTheState(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		machine, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: state.NewRegistry(), Mode: state.Logged})
+		require.NoError(t, err)
+		defer machine.Close()
+		store := &snapshotStore{machine: machine, m: newMetrics()}
+		_, stream, err := store.stream(&snapshotMeta{Configuration: raft.EncodeConfiguration(raft.Configuration{})})
+		require.NoError(t, err)
+		defer stream.Close()
+
+		readAfter := func(pause time.Duration) error {
+			time.Sleep(pause)
+			_, err := stream.Read(make([]byte, 1))
+			return err
+		}
+		require.NoError(t, readAfter(streamIdleTimeout-time.Second))
+		require.NoError(t, readAfter(streamIdleTimeout-time.Second))
+		require.ErrorIs(t, readAfter(streamIdleTimeout+time.Second), io.ErrClosedPipe)
+	})
 }
 
 func TestSnapshotFlushesOutsideTheApplyGoroutine(t *testing.T) {

@@ -31,9 +31,10 @@ type transport struct {
 	maxHeartbeatDelay time.Duration // see alignHeartbeat
 	reachability      *reachability
 	pipelines         *pipelines
-	inbox             chan raft.RPC          // all RPCs for raft; nil without enableLoopback
-	backtracked       sync.Map               // raft.ServerID → term; see allowBacktrack
-	waitToResend      func(term uint64) bool // Node.waitToResend; nil disables resending
+	inbox             chan raft.RPC                        // all RPCs for raft; nil without enableLoopback
+	backtracked       sync.Map                             // raft.ServerID → term; see allowBacktrack
+	waitToResend      func(term uint64) bool               // Node.waitToResend; nil disables resending
+	retainLog         func(raft.ServerID) (release func()) // Node.retainForTransfer
 }
 
 var (
@@ -53,6 +54,7 @@ func newTransport(peers Peers, addr string, cfg Config, log hclog.Logger) *trans
 			MsgpackUseNewTimeFormat: true,
 		}),
 		reachability:      &reachability{isFollower: func(raft.ServerID, uint64) bool { return false }},
+		retainLog:         func(raft.ServerID) func() { return func() {} },
 		maxBytes:          cfg.MaxAppendBytes,
 		maxHeartbeatDelay: cfg.LeaderLease / 7,
 	}
@@ -133,6 +135,8 @@ func (t *transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	t.pipelines.stop(id) // the snapshot replaces the log that the pipeline was extending
+	release := t.retainLog(id)
+	defer release()
 	return t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
 }
 

@@ -162,3 +162,16 @@ func TestReplicasDoNotOutvoteAHash(t *testing.T) {
 		require.Equal(t, verdicts, []string{rep.Nodes[0].Verdict, rep.Nodes[1].Verdict})
 	}
 }
+
+func TestLaggingReplicaIsNotReady(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		r := g.startReplica("r1", g.soleVoter(0))
+		r.waitMembers(2)
+		r.hold(true)
+		wait.For(t, "the replica is behind", r.svc.IsBehind)
+		require.ErrorContains(t, r.svc.Ready(t.Context()), "catching up")
+		r.hold(false)
+		r.waitMembers(2)
+	})
+}

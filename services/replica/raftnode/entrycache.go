@@ -6,6 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// cachedOverhead is the size of a raft.Log and of its share of the ring.
+const cachedOverhead = 112
+
 // entryCache is a ring buffer of the newest consecutive log entries, bounded in bytes.
 type entryCache struct {
 	maxBytes int64
@@ -48,12 +51,12 @@ func (c *entryCache) put(l *raft.Log) {
 		c.ring, c.head = grown, 0
 	}
 
-	c.ring[(c.head+c.count)%len(c.ring)] = l
+	c.ring[(c.head+c.count)%len(c.ring)] = new(*l) // on the leader, l points into a future, which holds the results
 	c.count++
-	c.bytes += int64(len(l.Data)) + entryOverhead
+	c.bytes += int64(cap(l.Data)) + cachedOverhead
 
 	for c.bytes > c.maxBytes && c.count > 0 {
-		c.bytes -= int64(len(c.ring[c.head].Data)) + entryOverhead
+		c.bytes -= int64(cap(c.ring[c.head].Data)) + cachedOverhead
 		c.ring[c.head] = nil
 		c.head = (c.head + 1) % len(c.ring)
 		c.first++
@@ -78,7 +81,7 @@ func (c *entryCache) dropTail(keep int) {
 	for c.count > keep {
 		c.count--
 		i := (c.head + c.count) % len(c.ring)
-		c.bytes -= int64(len(c.ring[i].Data)) + entryOverhead
+		c.bytes -= int64(cap(c.ring[i].Data)) + cachedOverhead
 		c.ring[i] = nil
 	}
 }

@@ -31,7 +31,7 @@ type Config struct {
 	CatchUpEntries   int64         `koanf:"catch_up_entries" doc:"Maximum lag, in log entries, at which a joining node can become a voter."`
 	CatchUpHold      time.Duration `koanf:"catch_up_hold" doc:"How long a joining node must stay caught up before it becomes a voter."`
 	HashInterval     time.Duration `koanf:"hash_interval" doc:"How often the leader compares the nodes' state hashes. 0 disables the comparison."`
-	MaxConnections   int           `koanf:"max_peer_connections" doc:"Maximum number of incoming node-to-node connections."`
+	MaxConnections   int           `koanf:"max_peer_connections" doc:"Maximum number of incoming node-to-node connections. Beyond it, the node with the most loses its oldest, but every member may keep 16."`
 	MaxStrangers     int           `koanf:"max_peer_strangers" doc:"Maximum number of connections to the node-to-node port that have not yet identified themselves as nodes. Beyond it, the oldest is closed."`
 }
 

@@ -276,7 +276,7 @@ func (s *Service) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !s.conns.add(c, connInfo{h, handshake.Raft}) {
+	if !s.conns.add(c, connInfo{Hello: h, kind: handshake.Raft}) {
 		c.Close()
 		return nil, errs.New(errs.ShuttingDown, "this node is stopping")
 	}

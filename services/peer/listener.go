@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/peer/internal/handshake"
+	"nekoq/services/peer/internal/table"
 	"nekoq/services/wire"
 )
 
@@ -23,7 +25,8 @@ func (a nodeAddr) String() string { return string(a) }
 // connInfo describes the remote node and the purpose of a connection.
 type connInfo struct {
 	handshake.Hello
-	kind handshake.Kind
+	kind    handshake.Kind
+	arrival uint64 // numbers the accepted connections from 1; 0 for a dialled one
 }
 
 // connSet tracks open connections, so that they can be closed when a node is removed or the service stops.
@@ -95,6 +98,37 @@ func (s *connSet) closeIf(match func(connInfo) bool) {
 	}
 }
 
+// reservedConns is how many connections a member keeps whatever the limit. It needs about half of them.
+const reservedConns = 16
+
+// evict removes and returns a connection if nodes have opened more than limit: the oldest of the node that is
+// furthest above its reserve. So neither a flood nor dead connections can lock a member out.
+func (s *connSet) evict(limit int, members map[string]table.Member) (victim net.Conn, node string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	accepted, surplus := maps.Clone(s.all), map[string]int{}
+	maps.DeleteFunc(accepted, func(_ net.Conn, r connInfo) bool { return r.arrival == 0 || r.kind == handshake.Guest })
+	if len(accepted) <= limit {
+		return nil, ""
+	}
+	for id := range members {
+		surplus[id] = -reservedConns
+	}
+	for _, r := range accepted {
+		surplus[r.NodeID]++
+	}
+
+	var worst connInfo
+	for c, r := range accepted {
+		if cmp.Or(cmp.Compare(surplus[r.NodeID], surplus[worst.NodeID]), cmp.Compare(worst.arrival, r.arrival)) > 0 {
+			victim, worst = c, r
+		}
+	}
+	delete(s.all, victim)
+	return victim, worst.NodeID
+}
+
 func (s *connSet) close() {
 	s.mu.Lock()
 	s.closed = true
@@ -123,8 +157,7 @@ func (s *Service) listen() (err error) {
 
 // acceptLoop runs until the listener is closed.
 func (s *Service) acceptLoop() {
-	memberSlots := make(chan struct{}, s.cfg.MaxConnections)
-	for {
+	for arrival := uint64(1); ; arrival++ {
 		c, err := s.ln.Accept()
 		if err != nil {
 			if s.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
@@ -145,7 +178,7 @@ func (s *Service) acceptLoop() {
 		}
 		if !s.spawn(func() {
 			defer release()
-			s.serveConn(c, release, memberSlots)
+			s.serveConn(c, release, arrival)
 		}) {
 			release()
 			c.Close()
@@ -154,9 +187,8 @@ func (s *Service) acceptLoop() {
 }
 
 // serveConn authenticates an accepted connection and dispatches it by kind. release frees its slot among
-// the unidentified connections. memberSlots is a semaphore that limits the connections of members.
-// A Raft connection holds its slot only until the transport accepts it.
-func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{}) {
+// the unidentified connections.
+func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 	// The handshake timeout starts before TLS, so that a silent client cannot hold the connection.
 	deadline := time.Now().Add(s.cfg.HandshakeTimeout)
 	_ = c.SetDeadline(deadline)
@@ -184,22 +216,18 @@ func (s *Service) serveConn(c net.Conn, release func(), memberSlots chan struct{
 		return
 	}
 
-	if kind != handshake.Guest {
-		release()
-		select {
-		case memberSlots <- struct{}{}:
-			defer func() { <-memberSlots }()
-		default:
-			s.metrics.countRejection("busy")
-			s.log.Warn("too many node-to-node connections; closed one",
-				"limit", s.cfg.MaxConnections, "setting", "cluster.max_peer_connections", "node", h.NodeID, "from", c.RemoteAddr().String())
-			c.Close()
-			return
-		}
-	}
-	if !s.conns.add(c, connInfo{h, kind}) {
+	if !s.conns.add(c, connInfo{h, kind, arrival}) {
 		c.Close()
 		return
+	}
+	if kind != handshake.Guest {
+		release()
+		if victim, node := s.conns.evict(s.cfg.MaxConnections, s.refresh().Members); victim != nil {
+			s.metrics.countRejection("busy")
+			s.log.Warn("too many node-to-node connections; closed the oldest of the node with the most",
+				"limit", s.cfg.MaxConnections, "setting", "cluster.max_peer_connections", "node", node, "from", victim.RemoteAddr().String())
+			victim.Close()
+		}
 	}
 
 	switch kind {

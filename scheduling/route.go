@@ -2,7 +2,10 @@ package scheduling
 
 import (
 	"cmp"
+	"iter"
+	"math"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -39,39 +42,39 @@ func workerLane(area, queue string) string { return "worker/" + area + "/" + que
 // router picks holders for the runs of one command. It subtracts its picks from the free slots and
 // concurrency limits.
 type router struct {
-	lanes      map[string][]*candidate
-	limits     map[string]int64 // remaining capacity of each concurrency limit
-	holders    []uint64         // IDs of the picked holders, for the command's payload
-	parts      map[uint32]int   // open parts of the jobs that have a run to split
-	splitBytes int              // bytes of the parts that were picked
+	view       *state.View
+	pool       table.Pool
+	mayWork    func(*table.Holder) bool
+	limits     map[string]int64  // remaining capacity of the concurrency limits that were read
+	limited    map[uint32]bool   // jobs that wait for a concurrency limit, and have no parts that could be orphans
+	holders    []uint64          // IDs of the picked holders, for the command's payload
+	picked     map[uint64]uint64 // 1-based index in holders, by ID
+	parts      map[uint32]int    // open parts of the jobs that have a run to split
+	splitBytes int               // bytes of the parts that were picked
 }
 
-// candidate is a holder that accepts new runs.
-type candidate struct {
-	id     uint64
-	free   int64
-	slots  int64
-	weight uint64
-	index  uint64 // 1-based index in router.holders; 0 until picked
-}
-
-func newRouter(v *state.View, mayWork func(*table.Holder) bool) (*router, error) {
-	r := &router{lanes: map[string][]*candidate{}, limits: map[string]int64{}, parts: map[uint32]int{}}
-	table.EachHolder(v, 0, func(id uint64, h *table.Holder) bool {
-		if !h.Gone && h.Slots > 0 && mayWork(h) { // a retired holder has no slots
-			c := &candidate{id: id, free: int64(h.Slots) - int64(h.Busy), slots: int64(h.Slots), weight: max(h.Weight, 1)}
-			for _, lane := range h.Lanes {
-				r.lanes[lane] = append(r.lanes[lane], c)
-			}
-		}
-		return true
-	})
-	err := table.EachNamed(v, table.Limits, func(l *table.Limit) { r.limits[l.Name] = int64(l.Max) - int64(l.Running) })
-	return r, err
+func newRouter(v *state.View, mayWork func(*table.Holder) bool) *router {
+	return &router{
+		view: v, pool: table.PoolOf(v), mayWork: mayWork,
+		limited: map[uint32]bool{}, limits: map[string]int64{}, picked: map[uint64]uint64{}, parts: map[uint32]int{},
+	}
 }
 
 // hasFreeSlot reports whether any holder of a lane has a free slot.
-func (r *router) hasFreeSlot(lane string) bool { return nextFree(r.lanes[lane], 0) != nil }
+func (r *router) hasFreeSlot(lane string) bool {
+	return r.choose(routeFailover, lane, 0, "").Holder != nil
+}
+
+// isFull reports whether a concurrency limit admits no further run.
+func (r *router) isFull(limit string) bool {
+	if _, read := r.limits[limit]; !read {
+		r.limits[limit] = math.MaxInt64
+		if l, ok, err := table.ReadNamed[table.Limit](r.view, table.Limits, limit); ok && err == nil { // as in the applier
+			r.limits[limit] = int64(l.Max) - int64(l.Running)
+		}
+	}
+	return r.limits[limit] <= 0
+}
 
 // Splitting a run writes a row for each part. Above these limits a run waits without being split.
 const (
@@ -81,17 +84,17 @@ const (
 )
 
 // pickRun calls pick for a run or part, unless splitting the run is over the limits above.
-func (r *router) pickRun(v *state.View, rules *table.Rules, k table.RunKey, run *table.Run, key string) []uint64 {
+func (r *router) pickRun(rules *table.Rules, k table.RunKey, run *table.Run, key string) []uint64 {
 	unsplit, seq := run.Shards == 0, k.Run+run.Attempt
 	if !rules.Split || !unsplit {
 		return r.pick(rules, unsplit, seq, key, run.Pin)
 	}
 
-	if r.splitBytes >= maxSplitBytes || len(r.lanes[rules.Lane]) == 0 {
+	if r.splitBytes >= maxSplitBytes || r.choose(routeFirst, rules.Lane, 0, "").Holder == nil {
 		return nil
 	}
 	if _, counted := r.parts[k.Job]; !counted {
-		r.parts[k.Job] = table.CountParts(v, k.Job, maxOpenParts)
+		r.parts[k.Job] = table.CountParts(r.view, k.Job, maxOpenParts)
 	}
 	if r.parts[k.Job] >= maxOpenParts {
 		return nil
@@ -107,137 +110,102 @@ func (r *router) pickRun(v *state.View, rules *table.Rules, k table.RunKey, run 
 // rotates the choice among a job's runs, key is for hash routing, and a non-zero pin is the only eligible
 // holder.
 func (r *router) pick(rules *table.Rules, unsplit bool, seq uint64, key string, pin uint64) []uint64 {
-	for _, name := range rules.Limits {
-		if remaining, ok := r.limits[name]; ok && remaining <= 0 {
-			return nil
+	switch {
+	case slices.ContainsFunc(rules.Limits, r.isFull):
+	case rules.Split && unsplit:
+		return r.pickParts(rules, seq)
+	case pin != 0:
+		if c := r.pool.Next(table.Serving, rules.Lane, pin); c.ID == pin && r.mayWork(c.Holder) {
+			return []uint64{r.reserve(rules, c)}
+		}
+	default:
+		if c := r.choose(rules.Mode, rules.Lane, seq, key); c.Holder != nil && c.Busy < c.Slots {
+			return []uint64{r.reserve(rules, c)}
 		}
 	}
-	candidates := r.lanes[rules.Lane]
-	if len(candidates) == 0 {
-		return nil
-	}
-	if rules.Split && unsplit {
-		return r.pickParts(rules, candidates, seq)
-	}
-
-	var chosen *candidate
-	if pin != 0 {
-		for _, c := range candidates {
-			if c.id == pin {
-				chosen = c
-			}
-		}
-	} else {
-		chosen = choose(rules.Mode, candidates, seq, key)
-	}
-	if chosen == nil || chosen.free <= 0 && pin == 0 {
-		return nil
-	}
-	return []uint64{r.reserve(rules, chosen)}
+	return nil
 }
 
 // reserve counts a run toward a candidate's slots and the job's limits, and returns the candidate's index.
-func (r *router) reserve(rules *table.Rules, c *candidate) uint64 {
-	c.free--
+func (r *router) reserve(rules *table.Rules, c table.Candidate) uint64 {
+	busier := *c.Holder
+	busier.Busy++
+	r.pool.Replace(c.ID, c.Holder, &busier)
 	for _, name := range rules.Limits {
-		if _, ok := r.limits[name]; ok {
-			r.limits[name]--
-		}
+		r.limits[name]--
 	}
-	if c.index == 0 {
-		r.holders = append(r.holders, c.id)
-		c.index = uint64(len(r.holders))
+
+	if r.picked[c.ID] == 0 {
+		r.holders = append(r.holders, c.ID)
+		r.picked[c.ID] = uint64(len(r.holders))
 	}
-	return c.index
+	return r.picked[c.ID]
 }
 
 // pickParts returns one pick per part. A broadcast has a part for every candidate. Shards go to the least
 // busy candidates; a shard without a free slot gets the pick 0 and waits.
-func (r *router) pickParts(rules *table.Rules, candidates []*candidate, seq uint64) (picks []uint64) {
-	if rules.Pinned {
-		for _, c := range candidates[:min(len(candidates), table.MaxShards)] {
-			picks = append(picks, r.reserve(rules, c))
-		}
-		return picks
+func (r *router) pickParts(rules *table.Rules, seq uint64) []uint64 {
+	var all []table.Candidate
+	if rules.Pinned || rules.Shards == 0 {
+		all = slices.DeleteFunc(slices.Collect(r.pool.All(table.Serving, rules.Lane)), func(c table.Candidate) bool { return !r.mayWork(c.Holder) })
 	}
 
-	shards := cmp.Or(int(rules.Shards), min(len(candidates), table.MaxShards))
-	for i := range shards {
-		pick := uint64(0)
-		if c := choose(routeLeastBusy, candidates, seq+uint64(i), ""); c != nil && c.free > 0 {
-			pick = r.reserve(rules, c)
+	picks := make([]uint64, cmp.Or(min(len(all), table.MaxShards), int(rules.Shards)))
+	for i := range picks {
+		if rules.Pinned && i < len(all) {
+			picks[i] = r.reserve(rules, all[i])
+		} else if c := r.choose(routeLeastBusy, rules.Lane, seq+uint64(i), ""); c.Holder != nil {
+			picks[i] = r.reserve(rules, c)
 		}
-		picks = append(picks, pick)
 	}
 	return picks
 }
 
-// choose selects a candidate by routing mode. The result may be nil or have no free slot.
-func choose(mode uint8, candidates []*candidate, seq uint64, key string) *candidate {
-	switch mode {
-	case routeHash:
-		return byHash(candidates, key)
-	case routeFirst:
-		return candidates[0]
-	case routeFailover:
-		return nextFree(candidates, 0)
-	case routeRoundRobin:
-		return nextFree(candidates, seq)
-	case routeRandom:
-		return nextFree(candidates, rand.Uint64())
-	case routeWeighted:
-		return byWeight(candidates)
-	}
-
-	// Select the largest share of free slots. seq breaks ties in rotation.
-	var best *candidate
-	for i := range candidates {
-		if c := candidates[(uint64(i)+seq)%uint64(len(candidates))]; best == nil || c.free*best.slots > best.free*c.slots {
-			best = c
+// choose selects a candidate by routing mode. The result may have no holder, or no free slot. Only the
+// chosen holder's access is checked; one without leaves the pool.
+func (r *router) choose(mode uint8, lane string, seq uint64, key string) (c table.Candidate) {
+	for {
+		switch mode {
+		case routeHash:
+			c = byHash(r.pool.All(table.Serving, lane), key)
+		case routeFirst:
+			c = r.pool.Next(table.Serving, lane, 0)
+		case routeFailover:
+			c = r.pool.Next(table.Free, lane, 0)
+		case routeRoundRobin:
+			c = r.pool.Next(table.Free, lane, r.pool.Nth(lane, seq))
+		case routeRandom:
+			c = r.pool.Next(table.Free, lane, r.pool.Nth(lane, rand.Uint64()))
+		case routeWeighted:
+			c = byWeight(r.pool.All(table.Free, lane))
+		default: // seq breaks ties in rotation
+			c = r.pool.Next(table.ByLoad, lane, r.pool.Nth(lane, seq))
 		}
-	}
-	return best
-}
-
-// nextFree returns the first candidate with a free slot, starting at from and wrapping around.
-func nextFree(candidates []*candidate, from uint64) *candidate {
-	for i := range candidates {
-		if c := candidates[(from%uint64(len(candidates))+uint64(i))%uint64(len(candidates))]; c.free > 0 {
+		if c.Holder == nil || r.picked[c.ID] != 0 || r.mayWork(c.Holder) {
 			return c
 		}
+		r.pool.Replace(c.ID, c.Holder, nil)
 	}
-	return nil
 }
 
-func byWeight(candidates []*candidate) *candidate {
+// byWeight uses weighted reservoir sampling.
+func byWeight(candidates iter.Seq[table.Candidate]) (chosen table.Candidate) {
 	total := uint64(0)
-	for _, c := range candidates {
-		if c.free > 0 {
-			total += c.weight
+	for c := range candidates {
+		weight := max(c.Weight, 1)
+		total += weight
+		if rand.Uint64N(total) < weight {
+			chosen = c
 		}
 	}
-	if total == 0 {
-		return nil
-	}
-
-	at := rand.Uint64N(total)
-	for _, c := range candidates {
-		if c.free <= 0 {
-			continue
-		}
-		if at < c.weight {
-			return c
-		}
-		at -= c.weight
-	}
-	return nil
+	return chosen
 }
 
 // byHash uses rendezvous hashing: when a holder leaves, only its own keys move.
-func byHash(candidates []*candidate, key string) (best *candidate) {
+func byHash(candidates iter.Seq[table.Candidate], key string) (best table.Candidate) {
 	bestHash := uint64(0)
-	for _, c := range candidates {
-		if h := xxh3.HashStringSeed(key, c.id); best == nil || h > bestHash {
+	for c := range candidates {
+		if h := xxh3.HashStringSeed(key, c.ID); best.Holder == nil || h > bestHash {
 			best, bestHash = c, h
 		}
 	}

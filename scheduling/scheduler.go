@@ -3,6 +3,7 @@ package scheduling
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"strconv"
 	"time"
 
@@ -154,10 +155,7 @@ func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
 	}
 	payload := table.Fire{Now: now}
 	err := sc.withView(ctx, func(v *state.View) error {
-		route, err := newRouter(v, sc.mayWork)
-		if err != nil {
-			return err
-		}
+		route := newRouter(v, sc.mayWork)
 		runs := 0
 		for i, job := range jobs {
 			if runs >= table.MaxFire {
@@ -221,7 +219,7 @@ func (sc *scheduler) decideJob(v *state.View, route *router, job uint32, now uin
 		if err != nil {
 			return f, false, err
 		}
-		f.Runs[i].Picks = route.pickRun(v, &head.Rules, table.RunKey{Job: job, Run: number}, run, key)
+		f.Runs[i].Picks = route.pickRun(&head.Rules, table.RunKey{Job: job, Run: number}, run, key)
 	}
 	return f, true, nil
 }
@@ -260,19 +258,14 @@ func (sc *scheduler) rewindJobs(ctx context.Context) (more bool) {
 
 // reapHolders ends the attempts of dead holders as lost.
 func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
-	var gone []uint64
+	var gone []table.Candidate
 	err := sc.withView(ctx, func(v *state.View) error {
-		table.EachHolder(v, 0, func(id uint64, h *table.Holder) bool {
-			if h.Gone {
-				gone = append(gone, id)
-			}
-			return true
-		})
+		gone = slices.Collect(table.PoolOf(v).All(table.Dead, ""))
 		return nil
 	})
 
-	for _, id := range gone {
-		if err = sc.submit(ctx, table.KindLose, &table.Lose{Holder: id}); err != nil {
+	for _, holder := range gone {
+		if err = sc.submit(ctx, table.KindLose, &table.Lose{Holder: holder.ID}); err != nil {
 			break
 		}
 	}
@@ -295,11 +288,8 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 	}
 
 	sc.waiting = false
-	err := sc.withView(ctx, func(v *state.View) error {
-		route, err := newRouter(v, sc.mayWork)
-		if err != nil {
-			return err
-		}
+	err := sc.withView(ctx, func(v *state.View) (err error) {
+		route := newRouter(v, sc.mayWork)
 
 		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
 			sc.waiting = true
@@ -310,6 +300,10 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 			// Once the lane has no free slot, the scan continues only briefly, to find orphans.
 			scanBudget := 5 * table.MaxGive
 			return func(k table.RunKey) bool {
+				if route.limited[k.Job] {
+					return true // without a read, and without using up the turn of the jobs behind it
+				}
+
 				var picks []uint64
 				var orphan bool
 				if picks, orphan, err = sc.pickWaiting(v, route, k); err != nil {
@@ -365,11 +359,12 @@ func (sc *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (
 			return nil, true, nil
 		}
 	}
+	route.limited[k.Job] = !head.Rules.Pinned && slices.ContainsFunc(head.Rules.Limits, route.isFull)
 	key, err := sc.hashKey(v, k.Job, head, k.Run, &run)
 	if err != nil {
 		return nil, false, err
 	}
-	return route.pickRun(v, &head.Rules, k, &run, key), false, nil
+	return route.pickRun(&head.Rules, k, &run, key), false, nil
 }
 
 // maxTimeoutCheckDelay keeps one slow check from suspending timeouts for long.

@@ -51,7 +51,7 @@ func (h *Holder) fields(c *record.Codec) {
 	c.Bool(&h.Gone)
 }
 
-// IndexHolders names the in-memory index of holders. It exists because every dispatch considers all holders.
+// IndexHolders names the in-memory index of holders.
 const IndexHolders = "jobs_holders"
 
 type holderItem struct {
@@ -59,15 +59,19 @@ type holderItem struct {
 	*Holder
 }
 
-type holderIndex struct{ tree *btree.BTreeG[holderItem] }
+type holderIndex struct {
+	tree *btree.BTreeG[holderItem]
+	pool Pool
+}
 
 func newHolderIndex() state.Index {
-	return &holderIndex{btree.NewBTreeGOptions(func(a, b holderItem) bool { return a.id < b.id }, btree.Options{NoLocks: true})}
+	return &holderIndex{tree: btree.NewBTreeGOptions(func(a, b holderItem) bool { return a.id < b.id }, btree.Options{NoLocks: true})}
 }
 
 // Rebuild implements state.Index. It panics on a corrupt row, which makes loading the state fail.
 func (h *holderIndex) Rebuild(r state.Reader) {
 	h.tree.Clear()
+	h.pool = Pool{btree.NewBTreeGOptions(Candidate.less, btree.Options{Degree: 8})} // small nodes are cheap to copy on write
 	state.FeedIndex(h, r, Holders)
 }
 
@@ -75,6 +79,7 @@ func (h *holderIndex) Rebuild(r state.Reader) {
 func (h *holderIndex) Change(_ state.TableID, key, value []byte) {
 	id := binary.BigEndian.Uint64(key)
 	if value == nil {
+		h.pool.Replace(id, h.get(id), nil)
 		h.tree.Delete(holderItem{id: id})
 		return
 	}
@@ -82,16 +87,17 @@ func (h *holderIndex) Change(_ state.TableID, key, value []byte) {
 	if err != nil {
 		panic(err)
 	}
+	h.pool.Replace(id, h.get(id), &row)
 	h.tree.Set(holderItem{id, &row})
 }
 
 // Freeze returns a copy-on-write snapshot for a view.
-func (h *holderIndex) Freeze() any { return &holderIndex{h.tree.Copy()} }
+func (h *holderIndex) Freeze() any { return &holderIndex{h.tree.Copy(), Pool{h.pool.tree.Copy()}} }
 
 // Save returns a function that restores the current content, to roll back a command with several steps.
 func (h *holderIndex) Save() func() {
-	before := h.tree.Copy()
-	return func() { h.tree = before }
+	before := h.Freeze().(*holderIndex)
+	return func() { *h = *before }
 }
 
 func (h *holderIndex) get(id uint64) *Holder {

@@ -1,0 +1,93 @@
+package scheduling
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/scheduling/internal/table"
+	"nekoq/services/command"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/services/testkit/growth"
+)
+
+// dispatchBench runs the leader's dispatch on a bench. It is a replica that keeps the last proposal without applying it.
+type dispatchBench struct {
+	replica.Replica
+	*bench
+	t        *testing.T
+	proposed table.Dispatch
+}
+
+func newDispatchBench(t *testing.T) *dispatchBench {
+	b := &dispatchBench{bench: newBench(t, t.TempDir()+"/state", time.Unix(1_800_000_000, 0)), t: t}
+	t.Cleanup(func() { require.NoError(t, b.m.Close()) })
+	b.s.replica = b
+	return b
+}
+
+func (b *dispatchBench) View(context.Context, replica.Consistency) (_ *state.View, lag replica.Lag, _ error) {
+	return b.m.View(), lag, nil
+}
+
+func (b *dispatchBench) Propose(_ context.Context, cmd command.Command) (_ replica.Result, err error) {
+	b.proposed, err = record.Decode[table.Dispatch](cmd.Payload)
+	return replica.Result{}, err
+}
+
+func (b *dispatchBench) join(name, lane string, slots uint64) {
+	b.apply(b.t, table.KindJoin, &table.Join{Holder: table.Holder{Name: name, Lanes: []string{lane}, Slots: slots}, TTL: 60_000})
+}
+
+func (b *dispatchBench) define(job string, rules table.Rules) {
+	rules.Lane, rules.Concurrency = "q", table.Allow
+	b.apply(b.t, table.KindSet, &table.Set{Jobs: []table.Definition{{Area: "default", Name: job, Definition: []byte("{}"), Rules: rules}}})
+}
+
+func (b *dispatchBench) start(job string) {
+	b.apply(b.t, table.KindStart, &table.Start{Area: "default", Name: job})
+}
+
+func (b *dispatchBench) dispatchOne() {
+	sc := &scheduler{Service: b.s}
+	require.False(b.t, sc.reapHolders(b.t.Context()))
+	require.True(b.t, sc.dispatchWaiting(b.t.Context(), b.now))
+	require.Len(b.t, b.proposed.Items, 1)
+}
+
+func TestDispatchAmongManyWorkers(t *testing.T) {
+	for mode := range routeAll {
+		t.Run(routeNames[mode], func(t *testing.T) {
+			b := newDispatchBench(t)
+			b.define("job", table.Rules{Mode: mode})
+			b.start("job")
+			growth.CheckConstant(t, 60, func(int) { b.join("w", "q", 1) }, b.dispatchOne)
+		})
+	}
+}
+
+func TestDispatchAmongManyJobsAndLimits(t *testing.T) {
+	b := newDispatchBench(t)
+	b.join("w", "q", 1)
+	b.define("job", table.Rules{})
+	b.start("job")
+
+	growth.CheckConstant(t, 30, func(i int) {
+		name := fmt.Sprint("other", i)
+		b.apply(t, table.KindSetLimit, &table.Limit{Name: name, Max: 1})
+		b.define(name, table.Rules{Limits: []string{name}})
+	}, b.dispatchOne)
+}
+
+func TestDispatchAmongRunsThatWaitForALimit(t *testing.T) {
+	b := newDispatchBench(t)
+	b.join("w", "q", 10)
+	b.apply(t, table.KindSetLimit, &table.Limit{Name: "db", Max: 1})
+	b.define("job", table.Rules{Limits: []string{"db"}})
+	growth.CheckConstant(t, 30, func(int) { b.start("job") }, b.dispatchOne)
+}

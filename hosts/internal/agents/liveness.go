@@ -161,7 +161,7 @@ func (r *Registry) detectFailures(ctx context.Context, _ uint64) {
 		}
 		r.markOffline(ctx, r.silent(online))
 
-		if len(online) == 0 && !stale {
+		if len(online) == 0 && !stale && !w.Event { // a series of enrolments shares one load in each period
 			return leader.Wait()
 		}
 		return leader.Sleep(r.period())

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/agents"
@@ -42,67 +41,55 @@ func (s *Service) getIncarnation(view *state.View, ref api.AppRef, incarnation u
 
 // ConfirmStep tells the calling host whether it may begin a step now.
 func (s *Service) ConfirmStep(ctx context.Context, r *api.StepRef) (*api.Permit, error) {
-	var (
-		caller *table.Host
-		index  uint64
-		now    time.Time
-	)
-	wait := &api.Permit{Wait: true} // if the step is no longer the host's, its stream is about to replace it
+	var caller *table.Host
+	permit := &api.Permit{Wait: true} // if the step is no longer the host's, its stream is about to replace it
 	err := s.readForAgent(ctx, r.AppRef, r.Incarnation, func(host *table.Host, app *appView) error {
 		place, err := app.place(host)
 		if place.run != nil && place.step == r.Step {
-			caller, index, now = host, app.view.Index(), s.LeaderTime(app.view)
+			caller = host
 		}
 		return err
 	})
 	if err != nil || caller == nil {
-		return wait, err
+		return permit, err
 	}
 
-	p, err := s.progressSince(ctx, r, index)
-	if p == nil {
-		return wait, err
-	}
-	for i := range p.members {
-		if m := &p.members[i]; m.HostID == idOf(caller) && !m.idle && m.step == r.Step {
-			return new(decideBegin(p, m, r.Running, now)), nil
-		}
-	}
-	return wait, nil
-}
-
-// progressCache lets the hosts that confirm a step at the same time share one scan of all hosts.
-type progressCache struct {
-	mu          clock.Mutex
-	app         api.AppRef
-	incarnation uint64
-	index       uint64 // of the log entry after which progress was read
-	progress    *progress
-}
-
-// progressSince returns the progress of an app as of an applied log index or later, or nil if the app was
-// deleted. The result is shared and must not be modified.
-func (s *Service) progressSince(ctx context.Context, r *api.StepRef, index uint64) (*progress, error) {
-	c := &s.lastProgress
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.progress != nil && c.app == r.AppRef && c.incarnation == r.Incarnation && c.index >= index {
-		return c.progress, nil
-	}
-
-	c.progress = nil
-	err := s.Read(ctx, replica.Stale, func(view *state.View) error {
+	// The view is taken under the lock, so that a tracker never has to go back to an older one.
+	s.confirming.mu.Lock()
+	defer s.confirming.mu.Unlock()
+	return permit, s.Read(ctx, replica.Stale, func(view *state.View) error {
 		app, err := s.getIncarnation(view, r.AppRef, r.Incarnation)
 		if app == nil {
 			return err
 		}
-		p, err := app.loadProgress()
-		if err == nil {
-			c.app, c.incarnation, c.index, c.progress = r.AppRef, r.Incarnation, view.Index(), p
+		p, err := s.confirming.of(app.Key).update(app)
+		if err != nil {
+			return err
 		}
-		return err
+		if m := p.find(caller.Name); m != nil && m.HostID == idOf(caller) && !m.idle && m.step == r.Step {
+			*permit = decideBegin(p, m, r.Running, s.LeaderTime(view))
+		}
+		return nil
 	})
-	return c.progress, err
+}
+
+// trackerCache has the trackers of the apps whose hosts have recently confirmed steps on this node.
+type trackerCache struct {
+	mu   clock.Mutex
+	apps map[string]*tracker
+}
+
+const maxCachedTrackers = 32
+
+// of returns the tracker of an app. The caller holds mu.
+func (c *trackerCache) of(app string) *tracker {
+	if c.apps[app] == nil {
+		if c.apps == nil || len(c.apps) == maxCachedTrackers {
+			c.apps = map[string]*tracker{}
+		}
+		c.apps[app] = &tracker{}
+	}
+	return c.apps[app]
 }
 
 // runningHook returns the hook that is assigned to a host, or nil.

@@ -13,31 +13,32 @@ import (
 // decision is the next step for an app. Without an action it has to wait.
 type decision struct {
 	table.Advance
-	waitingFor []member
+	waitingFor selection // may be nil
 	note       string
 }
 
 // decide returns the next step for an app.
 func decide(p *progress) decision {
 	if reason := p.hookLoss(); reason != "" {
-		return act(table.AdvanceLoseHook, nil, reason)
+		return act(table.AdvanceLoseHook, reason)
 	}
 
 	// Trials of hosts that are catching up end before a rollout changes others. Only a rollback interrupts them.
-	trials := filter(p.members, func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback })
-	for _, m := range trials {
+	trials := filter(p.all, func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback })
+	trials = slices.Values(slices.Collect(trials)) // they are few, and read often
+	for m := range trials {
 		if reason := m.stepFailure(); reason != "" {
-			return act(table.AdvanceFailTrial, []member{m}, reason)
+			return act(table.AdvanceFailTrial, reason, m.HostID)
 		}
 	}
-	if passed := filter(trials, (*member).settled); len(passed) > 0 {
-		return act(table.AdvancePassTrial, passed, "")
+	if passed := filter(trials, (*member).settled); exists(passed) {
+		return act(table.AdvancePassTrial, "", ids(passed)...)
 	}
 
 	switch {
 	case p.Kind == 0:
 		return p.catchUp(trials)
-	case len(trials) > 0:
+	case exists(trials):
 		return waitFor(trials)
 	}
 	return p.rollOut()
@@ -49,12 +50,12 @@ func (p *progress) hookLoss() string {
 		return ""
 	}
 
-	switch i := slices.IndexFunc(p.members, func(m member) bool { return m.HostID == p.hook.Host }); {
-	case i < 0:
+	switch m := p.find(p.hook.Host.Name); {
+	case m == nil || m.HostID != p.hook.Host:
 		return "the host was removed or left the area"
-	case p.members[i].offline:
+	case m.offline:
 		return "the host went offline"
-	case p.hook.Claim == "" && (p.members[i].maintenance || p.members[i].leaving):
+	case p.hook.Claim == "" && (m.maintenance || m.leaving):
 		return "the host entered maintenance mode or lost its labels"
 	case p.hookOverdue:
 		return "the agent reported no outcome within before_release.timeout"
@@ -63,33 +64,33 @@ func (p *progress) hookLoss() string {
 }
 
 // catchUp starts trials on the hosts that have missed a rollout and are back, a batch at a time.
-func (p *progress) catchUp(trials []member) decision {
+func (p *progress) catchUp(trials selection) decision {
 	// A host that runs nothing, or is no longer selected, has nothing to try.
-	free := filter(p.members, func(m *member) bool { return m.held && !m.maintenance && (!p.upgraded || m.leaving || m.idle) })
-	if len(free)+len(p.strayHolds) > 0 {
+	free := filter(p.all, func(m *member) bool { return m.held && !m.maintenance && (!p.upgraded || m.leaving || m.idle) })
+	if exists(free) || len(p.strayHolds) > 0 {
 		return decision{Advance: table.Advance{Action: table.AdvanceUnhold, Hosts: append(ids(free), p.strayHolds...)}}
 	}
 
 	// A host that the release may have taken down keeps its place in the batch.
-	down := filter(p.members, func(m *member) bool { return m.trialFailed && m.offline && !m.maintenance })
-	due := filter(p.members, func(m *member) bool { return m.held && m.available() && !m.trial && !m.trialFailed })
-	next := pick(due, p.batch-len(trials)-len(down), func(m *member) bool { return m.abandoned })
-	if len(next) == 0 {
+	down := filter(p.all, func(m *member) bool { return m.trialFailed && m.offline && !m.maintenance })
+	due := filter(p.all, func(m *member) bool { return m.held && m.available() && !m.trial && !m.trialFailed })
+	next := pick(due, p.batch-count(trials)-count(down), func(m *member) bool { return m.abandoned })
+	if !exists(next) {
 		return waitFor(trials)
 	}
-	return act(table.AdvanceBeginTrial, next, "")
+	return act(table.AdvanceBeginTrial, "", ids(next)...)
 }
 
 // rollOut returns the next step of a rollout.
 func (p *progress) rollOut() decision {
-	active := filter(p.members, p.takesPart)
+	active := filter(p.all, p.takesPart)
 	if reason := p.failure(); reason != "" && p.Stuck == "" {
-		return act(table.AdvanceFail, nil, reason)
+		return act(table.AdvanceFail, reason)
 	}
 
 	// A release that no host could try does not become the one that all of them get.
-	absent := filter(p.members, func(m *member) bool { return !m.available() && !m.leaving })
-	if p.Kind == table.RolloutRelease && len(active) == 0 && len(absent) > 0 {
+	absent := filter(p.all, func(m *member) bool { return !m.available() && !m.leaving })
+	if p.Kind == table.RolloutRelease && !exists(active) && exists(absent) {
 		return decision{note: "waiting for hosts that are offline or in maintenance: " + names(absent)}
 	}
 
@@ -101,7 +102,7 @@ func (p *progress) rollOut() decision {
 		if d, finished := p.update(active, p.canary, p.canary); !finished {
 			return d
 		}
-		if p.manual && len(active) > 0 {
+		if p.manual && exists(active) {
 			return enter(table.PhaseAwaitingPromotion)
 		}
 		return enter(table.PhaseBatches)
@@ -113,7 +114,7 @@ func (p *progress) rollOut() decision {
 		return decision{note: "waiting to be promoted"}
 	}
 
-	if d, finished := p.update(active, len(active), p.batch); !finished {
+	if d, finished := p.update(active, len(p.members), p.batch); !finished {
 		return d
 	}
 	return p.complete()
@@ -139,10 +140,10 @@ func (p *progress) takesPart(m *member) bool {
 // failure returns why the rollout has failed, or "".
 func (p *progress) failure() string {
 	if len(p.departed) > 0 && p.Phase != table.PhaseBatches {
-		return "host " + p.departed[0] + ": the canary was removed, or is no longer selected"
+		return "host " + p.departed[0].Name + ": the canary was removed, or is no longer selected"
 	}
-	for i := range p.members {
-		if m := &p.members[i]; p.takesPart(m) && m.failure() != "" {
+	for _, m := range p.members {
+		if p.takesPart(m) && m.failure() != "" {
 			return "host " + m.Name + ": " + m.failure()
 		}
 	}
@@ -158,8 +159,8 @@ func (p *progress) obstacle() string {
 		return reason
 	}
 
-	for i := range p.members {
-		switch m := &p.members[i]; {
+	for _, m := range p.members {
+		switch {
 		case !p.takesPart(m) || !m.busy() || !m.done && p.Phase != table.PhaseAwaitingPromotion:
 		case m.offline:
 			return "host " + m.Name + " is offline"
@@ -171,54 +172,54 @@ func (p *progress) obstacle() string {
 }
 
 // stage waits until all hosts have the package, and then for the hook.
-func (p *progress) stage(active []member) decision {
+func (p *progress) stage(active selection) decision {
 	switch unstaged := filter(active, func(m *member) bool { return !m.staged }); {
-	case len(unstaged) > 0:
+	case exists(unstaged):
 		return waitFor(unstaged)
 	case p.hook != nil: // it may be that of a superseded release
 		return decision{note: "before_release is running on " + p.hook.Host.Name}
-	case p.hookDue && len(active) == 0:
+	case p.hookDue && !exists(active):
 		return decision{note: "waiting for a host to run before_release"}
 	case p.hookDue:
-		return act(table.AdvanceAssignHook, active[:1], "")
-	case p.canary > 0 && len(active) > 0:
+		return act(table.AdvanceAssignHook, "", ids(first(1, active))...)
+	case p.canary > 0 && exists(active):
 		return enter(table.PhaseCanary)
 	}
 	return enter(table.PhaseBatches)
 }
 
 // update moves hosts until total of them are updated, at most batch at a time.
-func (p *progress) update(active []member, total, batch int) (d decision, finished bool) {
+func (p *progress) update(active selection, total, batch int) (d decision, finished bool) {
 	busy := filter(active, (*member).busy)
 	rest := filter(active, func(m *member) bool { return !m.moved })
-	wanted := min(total, len(active)) - (len(active) - len(rest))
-	if wanted <= 0 && len(busy) == 0 {
+	size := count(active)
+	wanted := min(total, size) - (size - count(rest))
+	if wanted <= 0 && !exists(busy) {
 		return decision{}, true
 	}
 
-	room := min(wanted, batch-len(busy))
-	if p.obstacle() != "" {
+	room := min(wanted, batch-count(busy))
+	if room > 0 && p.obstacle() != "" {
 		room = 0
 	}
 	next := pick(rest, room, func(*member) bool { return p.Kind == table.RolloutRollback })
-	if staged := filter(next, func(m *member) bool { return m.staged }); len(staged) > 0 {
-		return act(table.AdvanceMove, staged, ""), false
+	if staged := filter(next, func(m *member) bool { return m.staged }); exists(staged) {
+		return act(table.AdvanceMove, "", ids(staged)...), false
 	}
-	return waitFor(slices.Concat(busy, next)), false
+	return waitFor(first(size, busy, next)), false
 }
 
 // pick chooses up to room hosts. Those that are unhealthy or in mid-step fill the batch before a healthy
 // one is taken down. If the change repairs such a host, it does not wait for its turn.
-func pick(hosts []member, room int, repairs func(*member) bool) []member {
+func pick(hosts selection, room int, repairs func(*member) bool) selection {
 	urgent := filter(hosts, func(m *member) bool { return !m.settled() && repairs(m) })
 	unsettled := filter(hosts, func(m *member) bool { return !m.settled() && !repairs(m) })
-	queue := slices.Concat(urgent, unsettled, filter(hosts, (*member).settled))
-	return queue[:min(max(room, len(urgent)), len(queue))]
+	return first(max(room, count(urgent)), urgent, unsettled, filter(hosts, (*member).settled))
 }
 
 // complete ends the rollout, and holds the hosts that have missed it where they are.
 func (p *progress) complete() decision {
-	d := act(table.AdvanceComplete, nil, "")
+	d := act(table.AdvanceComplete, "")
 	for _, m := range p.members {
 		missed := !m.available() && !(m.moved && m.done)
 		if missed {
@@ -249,14 +250,14 @@ func decideBegin(p *progress, m *member, running bool, now time.Time) api.Permit
 	return api.Permit{}
 }
 
-func act(action table.AdvanceAction, hosts []member, reason string) decision {
-	return decision{Advance: table.Advance{Action: action, Hosts: ids(hosts), Reason: reason}}
+func act(action table.AdvanceAction, reason string, hosts ...table.HostID) decision {
+	return decision{Advance: table.Advance{Action: action, Hosts: hosts, Reason: reason}}
 }
 
 func enter(phase table.RolloutPhase) decision {
 	return decision{Advance: table.Advance{Action: table.AdvancePhase, Phase: phase}}
 }
 
-func waitFor(members []member) decision {
+func waitFor(members selection) decision {
 	return decision{waitingFor: members, note: "waiting for " + names(members)}
 }

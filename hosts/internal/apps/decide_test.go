@@ -28,11 +28,11 @@ var traits = map[string]func(*member){
 }
 
 // hostsOf returns the hosts a, b, c... of a text such as "old new+offline".
-func hostsOf(text string) (members []member) {
+func hostsOf(text string) (members []*member) {
 	for i, host := range strings.Fields(text) {
-		m := member{HostID: table.HostID{Name: string(rune('a' + i))}, staged: true, done: true, healthy: true}
+		m := &member{HostID: table.HostID{Name: string(rune('a' + i))}, staged: true, done: true, healthy: true}
 		for trait := range strings.SplitSeq(host, "+") {
-			traits[trait](&m)
+			traits[trait](m)
 		}
 		m.pinned = m.moved
 		members = append(members, m)

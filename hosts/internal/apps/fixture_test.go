@@ -149,7 +149,7 @@ func newFixtureAt(t *testing.T, clusterVersion uint32, hosts ...string) *fixture
 			return app + " to " + service, time.Hour, nil
 		},
 	}, f)
-	f.leader = &controller{Service: f.Service}
+	f.leader = f.newController()
 	for _, name := range hosts {
 		f.enrol(name, "prod", "web")
 	}
@@ -191,6 +191,7 @@ func (f *fixture) settle() {
 			a.sync()
 		}
 		require.True(f.t, f.leader.round(f.t.Context(), &work{rollouts: true, config: true}))
+		f.checkTrackers()
 		if f.revision() == before {
 			return
 		}

@@ -46,12 +46,20 @@ func (s *Service) Report(ctx context.Context, r *api.InstanceReports) (*operatio
 		}
 
 		payload = &table.ReportInstances{Host: idOf(host), Sequence: r.Sequence}
-		return s.eachPlacement(view, host, "", func(a *appView, _ *placement) bool {
-			if report := reports[a.Key]; report != nil && report.Incarnation == a.Incarnation {
-				payload.Instances = append(payload.Instances, storedInstance(a.Key, report))
+		for _, key := range record.SortedKeys(nil, reports) {
+			var p placement
+			app, err := s.getIncarnation(view, reports[key].AppRef, reports[key].Incarnation)
+			if app != nil {
+				p, err = app.place(host)
 			}
-			return true
-		})
+			if err != nil {
+				return err
+			}
+			if p.selected {
+				payload.Instances = append(payload.Instances, storedInstance(key, reports[key]))
+			}
+		}
+		return nil
 	})
 	if err == nil && payload != nil {
 		_, err = replica.Submit(platform.AsNode(ctx), s.Replica, table.KindAppReport, record.Encode(payload))

@@ -11,6 +11,7 @@ import (
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/leader"
+	"nekoq/internal/statetable"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -34,21 +35,20 @@ const (
 type controller struct {
 	*Service
 	elected time.Time
-	// waits has, for each app, since when its rollout waits for each host. A new leader starts
-	// them over, because hosts could not report while there was none.
-	waits map[string]map[wait]time.Time
+	// trackers has the apps with a rollout, a hook or held hosts. A new leader starts their waits
+	// over, because hosts could not report while there was none.
+	trackers map[string]*tracker
+	waiting  map[string]bool // the apps that have a deadline to check
 }
 
-// wait is a host on which a rollout waits.
-type wait struct {
-	host          string
-	rollout, step uint64
-	moved, done   bool
+func (s *Service) newController() *controller {
+	return &controller{Service: s, elected: s.Clock.Now(), trackers: map[string]*tracker{}}
 }
 
 // work is what has changed since the leader last looked.
 type work struct {
-	rollouts, config bool            // of all apps
+	rollouts, config bool // of all apps
+	hosts            bool
 	apps             map[string]bool // true if the app itself has changed, false if only its instances
 }
 
@@ -63,7 +63,7 @@ func (w *work) add(events []watch.Event, missed bool) {
 		case table.TopicApps:
 			w.apps[string(e.Key)] = w.apps[string(e.Key)] || !e.Data.(table.AppEvent).Report
 		case table.TopicHosts:
-			w.rollouts = true
+			w.hosts = true
 		default:
 			w.addAll() // areas select hosts too
 		}
@@ -84,7 +84,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = platform.AsNode(ctx)
 	defer s.alerts.blocked.Clear()
 
-	l := &controller{Service: s, elected: s.Clock.Now(), waits: map[string]map[wait]time.Time{}}
+	l := s.newController()
 	pending := &work{rollouts: true, config: true, apps: map[string]bool{}}
 	loop := leader.Loop{Clock: s.Clock, Events: s.Events, Changed: s.Owners.Changed}
 	for _, topic := range []watch.Topic{table.TopicApps, table.TopicHosts, s.outside.ConfigTopic, s.outside.AreaTopic} {
@@ -102,7 +102,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 		case !ok:
 			pending.addAll()
 			return leader.Sleep(retryAfter)
-		case len(l.waits) > 0:
+		case len(l.waiting) > 0:
 			return leader.WaitAtMost(recheckAfter)
 		default:
 			return leader.Wait()
@@ -138,70 +138,71 @@ func (l *controller) round(ctx context.Context, w *work) (ok bool) {
 	return ok
 }
 
-func (l *controller) plan(ctx context.Context, view *state.View, w *work) (proposals []*proposal, err error) {
-	waited := l.waits
-	l.waits = map[string]map[wait]time.Time{}
-	for key := range w.apps {
-		if _, exists := view.Get(table.Apps, []byte(key)); !exists {
-			l.alerts.blocked.Delete(key)
-		}
+// dueApps returns the keys of the apps that a round must look at, in order.
+func (l *controller) dueApps(view *state.View, w *work) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(w.apps)), maps.Keys(l.waiting))
+	if w.rollouts || w.hosts {
+		keys = slices.AppendSeq(keys, maps.Keys(l.trackers))
 	}
+	if w.rollouts || w.config {
+		keys = append(keys, statetable.Keys(view, table.Apps, nil, nil, func(key []byte) string { return string(key) })...)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
 
-	var hosts []*table.Host
-	err = table.ScanApps(view, "", "", func(app *table.App) (_ bool, err error) {
-		a := l.viewOf(view, app)
-		changed, touched := w.apps[app.Key]
+func (l *controller) plan(ctx context.Context, view *state.View, w *work) (proposals []*proposal, _ error) {
+	keys := l.dueApps(view, w)
+	l.waiting = map[string]bool{}
+
+	for _, key := range keys {
+		a, err := l.getApp(view, key)
+		if errs.Has(err, errs.NotFound) {
+			l.alerts.blocked.Delete(key)
+			delete(l.trackers, key)
+			continue
+		}
+		if err != nil {
+			return proposals, err
+		}
 
 		var p *proposal
-		if w.config || changed {
+		if w.config || w.apps[key] {
 			if p = a.recordRevoked(); p == nil {
 				p = l.followConfig(ctx, a)
 			}
 		}
-		if p == nil && (app.Rollout != nil || app.Held || app.Hook != 0) && (w.rollouts || touched || waited[app.Key] != nil) {
-			if hosts == nil {
-				if hosts, err = allHosts(view); err != nil {
-					return false, err
-				}
-			}
-			if p, err = l.advance(a, hosts, waited[app.Key]); err != nil {
-				l.Logger.Error("apps: cannot continue a rollout", "app", app.Key, "error", err) // the other apps go on
-			}
+		if p != nil || a.Rollout == nil && !a.Held && a.Hook == 0 {
+			delete(l.trackers, key)
+		} else if p, err = l.advance(a); err != nil {
+			l.Logger.Error("apps: cannot continue a rollout", "app", key, "error", err) // the other apps go on
 		}
 
 		if p != nil {
 			proposals = append(proposals, p)
 		}
-		return true, nil
-	})
-	return proposals, err
+	}
+	return proposals, nil
 }
 
 // advance returns the next step for an app, nil for none.
-func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]time.Time) (*proposal, error) {
-	instances, err := a.instances(hosts)
-	if err != nil {
-		return nil, err
-	}
-	p, err := a.progress(instances)
+func (l *controller) advance(a *appView) (*proposal, error) {
+	l.trackers[a.Key] = cmp.Or(l.trackers[a.Key], &tracker{})
+	p, err := l.trackers[a.Key].update(a)
 	if err != nil {
 		return nil, err
 	}
 
 	now := l.Clock.Now()
-	waitOf := func(m *member) wait {
-		return wait{host: m.Name, rollout: p.Step, step: m.step, moved: m.moved, done: m.done}
-	}
-	for i := range p.members {
-		m := &p.members[i]
-		since, ok := waited[waitOf(m)]
-		late := now.Sub(since) - p.deadline - reportGrace
-		if m.overdue = ok && late > 0; m.overdue && !m.offline {
+	cutoff := now.Add(-p.deadline - reportGrace)
+	for _, m := range p.members {
+		m.overdue = !m.awaited.IsZero() && m.awaited.Before(cutoff)
+		if m.overdue && !m.offline {
 			grace, err := a.longestGrace()
 			if err != nil {
 				return nil, err
 			}
-			m.overdue = late > grace
+			m.overdue = cutoff.Sub(m.awaited) > grace
 		}
 	}
 
@@ -211,23 +212,32 @@ func (l *controller) advance(a *appView, hosts []*table.Host, waited map[wait]ti
 	if a.isPaused() && d.Action != table.AdvanceLoseHook {
 		d = decision{}
 	}
-	if d.Action != 0 && waited != nil {
-		l.waits[a.Key] = waited // until the next decision, which follows the step
-	} else if len(d.waitingFor) > 0 || p.hook != nil {
-		waits := map[wait]time.Time{}
-		for i := range d.waitingFor {
-			w := waitOf(&d.waitingFor[i])
-			waits[w] = cmp.Or(waited[w], now)
+	if d.Action == 0 { // otherwise the waits last until the next decision, which follows the step
+		if p.await(d.waitingFor, now) || p.hook != nil {
+			l.waiting[a.Key] = true
 		}
-		l.waits[a.Key] = waits
-	}
-	if d.Action == 0 {
 		return nil, nil
 	}
 
 	d.Key, d.Revision = a.Key, a.Revision
 	outcome := map[table.AdvanceAction]string{table.AdvanceComplete: "completed", table.AdvanceFail: "failed"}[d.Action]
 	return &proposal{app: a.Key, kind: d.Action.Kind(), payload: &d.Advance, outcome: outcome, reason: d.Reason}, nil
+}
+
+// await begins or continues the waits for hosts, and ends all others. It reports whether there are any.
+func (p *progress) await(hosts selection, now time.Time) (waiting bool) {
+	if hosts != nil {
+		for m := range hosts {
+			m.awaited, m.marked, waiting = cmp.Or(m.awaited, now), true, true
+		}
+	}
+	for _, m := range p.members {
+		if !m.marked {
+			m.awaited = time.Time{}
+		}
+		m.marked = false
+	}
+	return waiting
 }
 
 // followConfig returns a new release if configuration that the app names has changed. What

@@ -118,6 +118,7 @@ func (m *model) promote() {
 func (m *model) round() {
 	status, release, cohort, before := m.status, m.onTrial(), m.cohort(), m.where(func(*machine) bool { return true })
 	revision := m.revision()
+	m.checkTrackers()
 	require.True(m.t, m.leader.round(m.t.Context(), &work{rollouts: true}))
 	if m.revision() != revision {
 		m.observe()

@@ -124,7 +124,7 @@ func (m *model) disturb(h *machine) {
 		m.machines = slices.DeleteFunc(m.machines, func(other *machine) bool { return other == h })
 		m.join()
 	case n < 13:
-		m.leader = &controller{Service: m.Service, elected: m.clock.Now()}
+		m.leader = m.newController()
 	case n < 16:
 		m.logf("time passes")
 		m.clock.Advance(time.Duration(m.rand.IntN(8)) * time.Minute)

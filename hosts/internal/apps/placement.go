@@ -21,11 +21,12 @@ type appView struct {
 	view     *state.View
 	releases map[uint64]*table.Release
 	specs    map[uint64]*api.AppSpec
-	grace    *time.Duration // the result of longestGrace
+	grace    *time.Duration  // the result of longestGrace
+	within   map[string]bool // by the area of a host: whether it is within the app's
 }
 
 func (s *Service) viewOf(view *state.View, app *table.App) *appView {
-	return &appView{App: app, service: s, view: view, releases: map[uint64]*table.Release{}, specs: map[uint64]*api.AppSpec{}}
+	return &appView{App: app, service: s, view: view, releases: map[uint64]*table.Release{}, specs: map[uint64]*api.AppSpec{}, within: map[string]bool{}}
 }
 
 func (s *Service) getApp(view *state.View, key string) (*appView, error) {
@@ -95,7 +96,10 @@ type placement struct {
 // place returns what the app wants of a host. A host only ever gets releases whose own selector
 // matches it, so a change of its labels or area takes their secrets away at once.
 func (a *appView) place(host *table.Host) (p placement, err error) {
-	if host.Cluster || !a.service.Within(host.Area, a.Area()) {
+	if _, known := a.within[host.Area]; !known {
+		a.within[host.Area] = a.service.Within(host.Area, a.Area())
+	}
+	if host.Cluster || !a.within[host.Area] {
 		return p, nil
 	}
 	selecting := func(number uint64) *table.Release {

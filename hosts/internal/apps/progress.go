@@ -2,7 +2,7 @@ package apps
 
 import (
 	"cmp"
-	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,13 +16,15 @@ type progress struct {
 	reverting     bool // see table.App.Reverting
 	upgraded      bool // the cluster has table.ProtocolSince
 
-	canary   int
-	manual   bool
-	batch    int
-	deadline time.Duration
+	canary    int
+	manual    bool
+	batch     int
+	batchSpec string // update.batch, which may be a share of targeted
+	deadline  time.Duration
 
-	members    []member       // in the order of their names
-	departed   []string       // hosts that were moved, and that the release no longer selects
+	members    []*member      // in the order of their names
+	targeted   int            // members that are not leaving
+	departed   []table.HostID // hosts that were moved, and that the release no longer selects
 	strayHolds []table.HostID // held hosts that the app no longer selects
 
 	hookDue     bool        // the release's hook has yet to be assigned
@@ -48,7 +50,9 @@ type member struct {
 	abandoned bool      // its release has failed or was superseded
 	done      bool
 	stepError string
-	overdue   bool // the leader has waited for it beyond the deadline
+	overdue   bool      // the leader has waited for it beyond the deadline
+	awaited   time.Time // since when the leader waits for it; zero if it does not
+	marked    bool      // only during progress.await
 
 	ran       bool // it has reported a running release
 	healthy   bool
@@ -65,6 +69,13 @@ func (m *member) settled() bool { return m.done && m.healthy && !m.offline }
 
 // busy reports whether the host takes a place in the rollout's batch.
 func (m *member) busy() bool { return m.moved && !m.settled() }
+
+// continueWait takes over the wait for an earlier state of the host, unless the host has advanced since.
+func (m *member) continueWait(old *member) {
+	if old != nil && old.step == m.step && old.moved == m.moved && old.done == m.done {
+		m.awaited = old.awaited
+	}
+}
 
 const noOutcome = "the agent reported no outcome within update.deadline"
 
@@ -125,37 +136,78 @@ func (a *appView) progress(instances []instance) (*progress, error) {
 	p := &progress{
 		Rollout: *cmp.Or(a.Rollout, &table.Rollout{}), reverting: a.Reverting(), upgraded: a.upgraded(),
 		canary: spec.Update.Canary, manual: spec.Update.Promote == api.PromoteManual, deadline: time.Duration(spec.Update.Deadline),
-		hookDue: release.Hook != nil && release.Hook.State == api.Queued,
+		hookDue: release.Hook != nil && release.Hook.State == api.Queued, batchSpec: spec.Update.Batch,
 	}
 	if p.hook, err = a.runningHook(); err != nil {
 		return nil, err
 	}
 
-	targeted, count := map[table.HostID]bool{}, 0
+	if err := a.setMembers(p, instances); err != nil {
+		return nil, err
+	}
+	return p, table.ScanPins(a.view, a.Key, p.setPin)
+}
+
+// setMembers adds or replaces the members for instances, and updates the size of a batch.
+func (a *appView) setMembers(p *progress, instances []instance) (err error) {
 	for i := range instances {
 		m := instances[i].member(p)
 		if m.deadline, err = a.stepDeadline(&instances[i].placement); err != nil {
-			return nil, err
+			return err
 		}
-		p.members = append(p.members, m)
-		targeted[m.HostID] = !m.leaving
-		if !m.leaving {
-			count++
-		}
+		p.setMember(m.Name, &m)
 	}
-	if p.batch, err = api.BatchSize("update.batch", spec.Update.Batch, count); err != nil {
-		return nil, err
-	}
+	p.batch, err = api.BatchSize("update.batch", p.batchSpec, p.targeted)
+	return err
+}
 
-	return p, table.ScanPins(a.view, a.Key, func(host string, pin *table.Pin) {
-		id := table.HostID{Name: host, Enrolment: pin.Enrolment}
-		if _, selected := targeted[id]; pin.Held && !selected {
-			p.strayHolds = append(p.strayHolds, id)
+func (m *member) compare(name string) int { return strings.Compare(m.Name, name) }
+
+// find returns the member with a name, or nil.
+func (p *progress) find(name string) *member {
+	if i, found := slices.BinarySearchFunc(p.members, name, (*member).compare); found {
+		return p.members[i]
+	}
+	return nil
+}
+
+// setMember adds or replaces a member, or removes it if m is nil.
+func (p *progress) setMember(name string, m *member) {
+	old := p.find(name)
+	if old != nil && !old.leaving {
+		p.targeted--
+	}
+	if m != nil {
+		m.continueWait(old)
+		if !m.leaving {
+			p.targeted++
 		}
-		if p.Kind != 0 && pin.Step == p.Step && !targeted[id] {
-			p.departed = append(p.departed, host)
-		}
-	})
+	}
+	p.members = setSorted(p.members, name, (*member).compare, m, m != nil)
+}
+
+// setPin records whether a host's pin, which may be nil, has outlived its member.
+func (p *progress) setPin(host string, pin *table.Pin) {
+	pin = cmp.Or(pin, &table.Pin{})
+	id, m := table.HostID{Name: host, Enrolment: pin.Enrolment}, p.find(host)
+	gone := m == nil || m.HostID != id
+
+	compare := func(id table.HostID, name string) int { return strings.Compare(id.Name, name) }
+	p.strayHolds = setSorted(p.strayHolds, host, compare, id, pin.Held && gone)
+	p.departed = setSorted(p.departed, host, compare, id, p.Kind != 0 && pin.Step == p.Step && (gone || m.leaving))
+}
+
+// setSorted puts the item with a name into a sorted list if present is true, and otherwise removes it.
+func setSorted[T any](list []T, name string, compare func(T, string) int, item T, present bool) []T {
+	switch i, found := slices.BinarySearchFunc(list, name, compare); {
+	case found && present:
+		list[i] = item
+	case found:
+		return slices.Delete(list, i, i+1)
+	case present:
+		return slices.Insert(list, i, item)
+	}
+	return list
 }
 
 // stepDeadline returns until when a host may begin its step, or zero if that has no limit.
@@ -222,34 +274,4 @@ func (i *instance) member(p *progress) member {
 		m.staged, m.stageError = true, report.StageError
 	}
 	return m
-}
-
-func filter(members []member, keep func(*member) bool) (kept []member) {
-	for i := range members {
-		if keep(&members[i]) {
-			kept = append(kept, members[i])
-		}
-	}
-	return kept
-}
-
-func ids(members []member) []table.HostID {
-	out := make([]table.HostID, len(members))
-	for i := range members {
-		out[i] = members[i].HostID
-	}
-	return out
-}
-
-// names lists the first few hosts for a message.
-func names(members []member) string {
-	const shown = 5
-	var list []string
-	for _, m := range members[:min(len(members), shown)] {
-		list = append(list, m.Name)
-	}
-	if len(members) > shown {
-		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), len(members)-shown)
-	}
-	return strings.Join(list, ", ")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
@@ -173,7 +174,7 @@ func (a *appView) describeRollout(instances []instance) (*api.Rollout, error) {
 	}
 
 	out := &api.Rollout{Release: p.Release, Phase: api.PhaseCanary, Started: p.Started, Note: decide(p).note}
-	out.Updated = len(filter(p.members, func(m *member) bool { return m.moved && m.done }))
+	out.Updated = count(filter(p.all, func(m *member) bool { return m.moved && m.done }))
 	switch p.Phase {
 	case table.PhaseStaging:
 		out.Phase = api.PhaseStaging
@@ -240,6 +241,11 @@ func (w *appWatch) Next(ctx context.Context) (*api.App, error) {
 	}
 
 	return longpoll.Until(ctx, func(ctx context.Context) (*api.App, longpoll.Wait, error) {
+		// A status lists every host, so changes of a large app share one: 5,000 hosts get two a second.
+		if pause := time.Duration(w.last.Hosts/100) * 10 * time.Millisecond; pause > 0 && !w.service.Sleep(ctx, pause) {
+			return nil, nil, ctx.Err()
+		}
+
 		permissions := w.service.Owners.Changed()
 		if err := w.drain(); err != nil {
 			return nil, nil, err

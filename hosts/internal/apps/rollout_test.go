@@ -199,7 +199,7 @@ func TestSilentHostFailsTheReleaseAfterItsDeadline(t *testing.T) {
 	require.Equal(t, "waiting for b", f.app().Rollout.Note)
 
 	f.clock.Advance(time.Hour)
-	f.leader = &controller{Service: f.Service}
+	f.leader = f.newController()
 	f.settle()
 	require.Equal(t, api.AppRollingOut, f.app().State, "a new leader gives it the whole time")
 

@@ -54,11 +54,11 @@ type Service struct {
 	outside Outside
 	streams Streams
 
-	queries      sync.Map // the log queries that wait for an agent's reply, by ID
-	departures   departures
-	lastProgress progressCache
-	alerts       alertCache
-	rollouts     *prometheus.CounterVec
+	queries    sync.Map // the log queries that wait for an agent's reply, by ID
+	departures departures
+	confirming trackerCache
+	alerts     alertCache
+	rollouts   *prometheus.CounterVec
 }
 
 // New returns the service. It must be called before the replica starts.

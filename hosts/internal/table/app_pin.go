@@ -39,9 +39,14 @@ func (p *Pin) Fields(c *record.Codec) {
 	}
 }
 
+// GetPin returns the pin under a host's name, nil for none. It may be that of an earlier enrolment.
+func GetPin(r state.Reader, app, host string) (*Pin, error) {
+	return statetable.Get[Pin](r, AppPins, pairKey(app, host))
+}
+
 // FindPin returns the pin of a host, nil for none.
 func FindPin(r state.Reader, app string, host HostID) (*Pin, error) {
-	pin, err := statetable.Get[Pin](r, AppPins, pairKey(app, host.Name))
+	pin, err := GetPin(r, app, host.Name)
 	if pin == nil || pin.Enrolment != host.Enrolment {
 		return nil, err
 	}

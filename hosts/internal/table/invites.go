@@ -186,7 +186,7 @@ func applyEnrol(tx *state.Tx, p Enrolment, areas Areas) ([]byte, error) {
 		return nil, err
 	}
 
-	if count := statetable.Count(tx, Hosts, nil, nil); count >= api.MaxHosts {
+	if count := tx.Index(indexHosts).(*hostIndex).names.Len(); count >= api.MaxHosts {
 		return nil, errs.New(errs.QuotaExceeded, "the cluster has %d hosts, which is the maximum; remove some, or attach a child cluster", count)
 	}
 

@@ -34,6 +34,7 @@ func Register(reg *state.Registry, areas Areas) {
 	registerPackages(reg)
 	registerApps(reg, areas)
 	registerUplink(reg)
+	reg.AddIndex(indexHosts, []state.TableID{Hosts, AppPins, AppInstances, AppReleases}, func() state.Index { return &hostIndex{} })
 }
 
 // TopicAgents wakes the streams of agents. The key is the name of a host, or empty for all hosts.

@@ -1,0 +1,80 @@
+package apps
+
+import (
+	"reflect"
+
+	"nekoq/hosts/internal/table"
+	"nekoq/internal/statetable"
+)
+
+// tracker follows the progress of one app from view to view, and reads only the hosts that have changed.
+type tracker struct {
+	progress *progress
+
+	// What progress was derived from.
+	journal table.Journal
+	app     table.App       // without its revision, which changes with every pin
+	within  map[string]bool // see appView
+}
+
+// update returns the progress in a view. The next call modifies the result.
+func (t *tracker) update(a *appView) (_ *progress, err error) {
+	journal, app := table.JournalOf(a.view), *a.App
+	app.Revision = 0
+
+	changed, valid := journal.Since(t.journal)
+	valid = valid && reflect.DeepEqual(app, t.app) && t.progress.upgraded == a.upgraded()
+	for area, within := range t.within {
+		valid = valid && within == a.service.Within(area, a.Area())
+	}
+
+	if valid {
+		a.within = t.within
+		err = t.reread(a, changed)
+	} else {
+		err = t.reload(a)
+	}
+	if err != nil {
+		*t = tracker{}
+		return nil, err
+	}
+	t.journal, t.app, t.within = journal, app, a.within
+	return t.progress, nil
+}
+
+func (t *tracker) reload(a *appView) error {
+	p, err := a.loadProgress()
+	if err == nil && t.progress != nil && t.progress.Step == p.Step {
+		for m := range p.all {
+			m.continueWait(t.progress.find(m.Name))
+		}
+	}
+	t.progress = p
+	return err
+}
+
+func (t *tracker) reread(a *appView, names []string) error {
+	for _, name := range names {
+		var instances []instance
+		host, err := statetable.Get[table.Host](a.view, table.Hosts, []byte(name))
+		if host != nil {
+			instances, err = a.instances([]*table.Host{host})
+		}
+		if err != nil {
+			return err
+		}
+		if len(instances) == 0 {
+			t.progress.setMember(name, nil)
+		}
+		if err := a.setMembers(t.progress, instances); err != nil {
+			return err
+		}
+
+		pin, err := table.GetPin(a.view, a.Key, name)
+		if err != nil {
+			return err
+		}
+		t.progress.setPin(name, pin)
+	}
+	return nil
+}

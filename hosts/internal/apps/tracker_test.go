@@ -1,0 +1,58 @@
+package apps
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
+	"nekoq/hosts/internal/table"
+	"nekoq/services/state"
+)
+
+// checkTrackers compares what the leader has tracked with a scan of all hosts.
+func (f *fixture) checkTrackers() {
+	stored := func(p progress) progress {
+		members := p.members
+		p.members, p.hookOverdue = nil, false
+		p.departed, p.strayHolds = append([]table.HostID{}, p.departed...), append([]table.HostID{}, p.strayHolds...)
+		for _, m := range members {
+			m = new(*m)
+			m.awaited, m.overdue = time.Time{}, false
+			p.members = append(p.members, m)
+		}
+		return p
+	}
+
+	f.read(func(view *state.View) {
+		require.NoError(f.t, table.ScanApps(view, "", "", func(app *table.App) (bool, error) {
+			if tracker := f.leader.trackers[app.Key]; tracker != nil {
+				scanned, err := f.viewOf(view, app).loadProgress()
+				require.NoError(f.t, err)
+				tracked, err := tracker.update(f.viewOf(view, app))
+				require.NoError(f.t, err)
+				require.Equal(f.t, stored(*scanned), stored(*tracked))
+			}
+			return true, nil
+		}))
+	})
+}
+
+// flatAreas has no area below another.
+type flatAreas struct{ areaTree }
+
+func (flatAreas) Levels(area string) []string { return []string{area} }
+
+func TestARolloutFollowsAMovedArea(t *testing.T) {
+	f := newFixture(t, "a")
+	f.enrol("b", "eu", "web")
+	f.apply(version("1"))
+	f.apply(version("2", withCanary(api.PromoteManual)))
+	require.Len(t, f.leader.trackers[shop.String()].progress.members, 2)
+
+	f.Areas = func() platform.Areas { return flatAreas{} }
+	f.settle()
+	require.Len(t, f.leader.trackers[shop.String()].progress.members, 1)
+}

@@ -2,6 +2,7 @@ package table
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -54,24 +55,13 @@ func (h *Holder) fields(c *record.Codec) {
 // IndexHolders names the in-memory index of holders.
 const IndexHolders = "jobs_holders"
 
-type holderItem struct {
-	id uint64
-	*Holder
-}
+type holderIndex struct{ Pool }
 
-type holderIndex struct {
-	tree *btree.BTreeG[holderItem]
-	pool Pool
-}
-
-func newHolderIndex() state.Index {
-	return &holderIndex{tree: btree.NewBTreeGOptions(func(a, b holderItem) bool { return a.id < b.id }, btree.Options{NoLocks: true})}
-}
+func newHolderIndex() state.Index { return &holderIndex{} }
 
 // Rebuild implements state.Index. It panics on a corrupt row, which makes loading the state fail.
 func (h *holderIndex) Rebuild(r state.Reader) {
-	h.tree.Clear()
-	h.pool = Pool{btree.NewBTreeGOptions(Candidate.less, btree.Options{Degree: 8})} // small nodes are cheap to copy on write
+	h.tree = btree.NewBTreeGOptions(Candidate.less, btree.Options{Degree: 8}) // small nodes are cheap to copy on write
 	state.FeedIndex(h, r, Holders)
 }
 
@@ -79,38 +69,38 @@ func (h *holderIndex) Rebuild(r state.Reader) {
 func (h *holderIndex) Change(_ state.TableID, key, value []byte) {
 	id := binary.BigEndian.Uint64(key)
 	if value == nil {
-		h.pool.Replace(id, h.get(id), nil)
-		h.tree.Delete(holderItem{id: id})
+		h.Replace(id, h.get(id), nil)
 		return
 	}
 	row, err := record.Decode[Holder](value)
 	if err != nil {
 		panic(err)
 	}
-	h.pool.Replace(id, h.get(id), &row)
-	h.tree.Set(holderItem{id, &row})
+	h.Replace(id, h.get(id), &row)
 }
 
 // Freeze returns a copy-on-write snapshot for a view.
-func (h *holderIndex) Freeze() any { return &holderIndex{h.tree.Copy(), Pool{h.pool.tree.Copy()}} }
+func (h *holderIndex) Freeze() any { return &holderIndex{Pool{h.tree.Copy()}} }
 
 // Save returns a function that restores the current content, to roll back a command with several steps.
 func (h *holderIndex) Save() func() {
-	before := h.Freeze().(*holderIndex)
-	return func() { *h = *before }
+	before := h.tree.Copy()
+	return func() { h.tree = before }
 }
 
 func (h *holderIndex) get(id uint64) *Holder {
-	found, _ := h.tree.Get(holderItem{id: id})
+	found, _ := h.tree.Get(Candidate{List: registered, ID: id})
 	return found.Holder
 }
+
+func (h *holderIndex) list() []Candidate { return slices.Collect(h.All(registered, "")) }
 
 func holderIndexOf(tx *state.Tx) *holderIndex { return tx.Index(IndexHolders).(*holderIndex) }
 
 // EachHolder calls fn for the holders with IDs greater than after, in registration order, until fn
-// returns false. fn must not modify them.
+// returns false. fn must not modify them, or look up others.
 func EachHolder(v *state.View, after uint64, fn func(id uint64, h *Holder) bool) {
-	v.Frozen(IndexHolders).(*holderIndex).tree.Ascend(holderItem{id: after + 1}, func(h holderItem) bool { return fn(h.id, h.Holder) })
+	v.Frozen(IndexHolders).(*holderIndex).from(Candidate{List: registered, ID: after + 1})(func(h Candidate) bool { return fn(h.ID, h.Holder) })
 }
 
 // GetHolder returns a holder, or nil if it does not exist.
@@ -150,12 +140,11 @@ func (t *appliers) applyJoin(tx *state.Tx, p Join) ([]byte, error) {
 
 	// A node that registers again, as after a restart, no longer executes the runs of its previous registration.
 	if p.Holder.Node != "" {
-		holderIndexOf(tx).tree.Copy().Scan(func(h holderItem) bool {
+		for _, h := range holderIndexOf(tx).list() {
 			if h.Node == p.Holder.Node {
-				markGone(tx, h.id)
+				markGone(tx, h.ID)
 			}
-			return true
-		})
+		}
 	}
 
 	lease := grant.Apply(tx)

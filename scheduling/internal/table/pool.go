@@ -19,10 +19,11 @@ type List uint8
 
 // The lists are in registration order, except that ByLoad sorts by load first.
 const (
-	Serving List = iota // holders that are neither gone nor retired
-	Free                // those of them with a free slot
-	ByLoad              // the same as Free
-	Dead                // holders that are gone, under the lane ""
+	Serving    List = iota // holders that are neither gone nor retired
+	Free                   // those of them with a free slot
+	ByLoad                 // the same as Free
+	Dead                   // holders that are gone, under the lane ""
+	registered             // all holders, under the lane ""
 )
 
 // Candidate is a position in a list, with the holder there. The holder is nil for none, and must not be modified.
@@ -39,7 +40,7 @@ func (a Candidate) less(b Candidate) bool {
 }
 
 // PoolOf returns a copy of a view's pool, which the caller may modify.
-func PoolOf(v *state.View) Pool { return Pool{v.Frozen(IndexHolders).(*holderIndex).pool.tree.Copy()} }
+func PoolOf(v *state.View) Pool { return Pool{v.Frozen(IndexHolders).(*holderIndex).tree.Copy()} }
 
 // Replace moves a holder to the positions for its next state. Either state may be nil.
 func (p Pool) Replace(id uint64, old, next *Holder) {
@@ -48,9 +49,13 @@ func (p Pool) Replace(id uint64, old, next *Holder) {
 }
 
 func eachPosition(id uint64, h *Holder, fn func(Candidate) (Candidate, bool)) {
-	if h != nil && h.Gone {
+	if h == nil {
+		return
+	}
+	fn(Candidate{registered, "", 0, id, h})
+	if h.Gone {
 		fn(Candidate{Dead, "", 0, id, h})
-	} else if h != nil && h.Slots > 0 {
+	} else if h.Slots > 0 {
 		for _, lane := range h.Lanes {
 			fn(Candidate{Serving, lane, 0, id, h})
 			if h.Busy < h.Slots {
@@ -63,7 +68,7 @@ func eachPosition(id uint64, h *Holder, fn func(Candidate) (Candidate, bool)) {
 
 // All returns a list. The pool must not be modified during the iteration.
 func (p Pool) All(list List, lane string) iter.Seq[Candidate] {
-	return p.from(Candidate{List: list, Lane: lane})
+	return p.from(Candidate{list, lane, 0, 0, nil})
 }
 
 func (p Pool) from(start Candidate) iter.Seq[Candidate] {

@@ -19,8 +19,8 @@ func resetAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	}
 
 	rt := newRunTx(tx)
-	for _, h := range holderIndexOf(tx).tree.Items() {
-		markGone(tx, h.id)
+	for _, h := range holderIndexOf(tx).list() {
+		markGone(tx, h.ID)
 	}
 
 	for _, job := range statetable.Keys(tx, Plans, nil, nil, decodeKey32) {
@@ -100,10 +100,10 @@ func skipDueTimes(tx *state.Tx, head *Head, plan *Plan, job uint32) {
 // taken effect, so they are not retried. Workers keep their runs, and report them to the new site.
 func endRunsOfNodes(tx *state.Tx) error {
 	var lost []RunKey
-	for _, h := range holderIndexOf(tx).tree.Items() {
+	for _, h := range holderIndexOf(tx).list() {
 		if h.Node != "" {
-			markGone(tx, h.id)
-			lost = append(lost, runsHeldBy(tx, h.id, math.MaxInt)...)
+			markGone(tx, h.ID)
+			lost = append(lost, runsHeldBy(tx, h.ID, math.MaxInt)...)
 		}
 	}
 

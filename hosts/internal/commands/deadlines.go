@@ -22,6 +22,8 @@ const (
 	retryPause  = 500 * time.Millisecond
 	// longestWait bounds the effect of a step of the clock.
 	longestWait = time.Minute
+	// manyOpen is the number of open results from which their scans are paced.
+	manyOpen = 100
 )
 
 // enforceDeadlines runs on the leader. It ends overdue results and deletes old commands.
@@ -41,6 +43,8 @@ func (s *Service) enforceDeadlines(ctx context.Context, _ uint64) {
 			return leader.Sleep(retryPause)
 		case len(due.expired) > 0 || due.prune != 0:
 			return leader.Again()
+		case due.open >= manyOpen: // the hosts that start meanwhile share the next scan
+			return leader.Sleep(min(due.next.Sub(s.Clock.Now()), reportGrace))
 		case due.next.IsZero():
 			return leader.Wait()
 		default:
@@ -52,6 +56,7 @@ func (s *Service) enforceDeadlines(ctx context.Context, _ uint64) {
 // dueWork is what the leader has to do now, and when it has to look again.
 type dueWork struct {
 	expired []table.Deadline
+	open    int // results with a deadline
 	prune   uint64
 	next    time.Time // zero if nothing is stored
 }
@@ -67,6 +72,7 @@ func (s *Service) findDue(ctx context.Context, elected time.Time) (*dueWork, err
 
 	return due, s.Read(ctx, replica.Stale, func(view *state.View) error {
 		err := table.ScanOpen(view, "", func(d *table.Deadline) bool {
+			due.open++
 			at := time.Unix(0, d.At).Add(reportGrace)
 			if d.Running && at.Before(elected) { // its result may be waiting on the host's disk
 				at = elected.Add(s.cfg.ReconnectTime)

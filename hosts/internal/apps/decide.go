@@ -1,7 +1,6 @@
 package apps
 
 import (
-	"slices"
 	"time"
 
 	"nekoq/hosts/api"
@@ -24,8 +23,7 @@ func decide(p *progress) decision {
 	}
 
 	// Trials of hosts that are catching up end before a rollout changes others. Only a rollback interrupts them.
-	trials := filter(p.all, func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback })
-	trials = slices.Values(slices.Collect(trials)) // they are few, and read often
+	trials := evaluate(filter(p.all, func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback }))
 	for m := range trials {
 		if reason := m.stepFailure(); reason != "" {
 			return act(table.AdvanceFailTrial, reason, m.HostID)
@@ -143,7 +141,7 @@ func (p *progress) failure() string {
 		return "host " + p.departed[0].Name + ": the canary was removed, or is no longer selected"
 	}
 	for _, m := range p.members {
-		if p.takesPart(m) && m.failure() != "" {
+		if m.failure() != "" && p.takesPart(m) {
 			return "host " + m.Name + ": " + m.failure()
 		}
 	}
@@ -190,11 +188,10 @@ func (p *progress) stage(active selection) decision {
 
 // update moves hosts until total of them are updated, at most batch at a time.
 func (p *progress) update(active selection, total, batch int) (d decision, finished bool) {
-	busy := filter(active, (*member).busy)
+	busy := evaluate(filter(active, (*member).busy))
 	rest := filter(active, func(m *member) bool { return !m.moved })
-	size := count(active)
-	wanted := min(total, size) - (size - count(rest))
-	if wanted <= 0 && !exists(busy) {
+	wanted := total - count(filter(active, func(m *member) bool { return m.moved }))
+	if !exists(busy) && (wanted <= 0 || !exists(rest)) {
 		return decision{}, true
 	}
 
@@ -206,15 +203,15 @@ func (p *progress) update(active selection, total, batch int) (d decision, finis
 	if staged := filter(next, func(m *member) bool { return m.staged }); exists(staged) {
 		return act(table.AdvanceMove, "", ids(staged)...), false
 	}
-	return waitFor(first(size, busy, next)), false
+	return waitFor(first(len(p.members), busy, next)), false
 }
 
 // pick chooses up to room hosts. Those that are unhealthy or in mid-step fill the batch before a healthy
 // one is taken down. If the change repairs such a host, it does not wait for its turn.
 func pick(hosts selection, room int, repairs func(*member) bool) selection {
-	urgent := filter(hosts, func(m *member) bool { return !m.settled() && repairs(m) })
+	urgent := evaluate(filter(hosts, func(m *member) bool { return !m.settled() && repairs(m) }))
 	unsettled := filter(hosts, func(m *member) bool { return !m.settled() && !repairs(m) })
-	return first(max(room, count(urgent)), urgent, unsettled, filter(hosts, (*member).settled))
+	return evaluate(first(max(room, count(urgent)), urgent, unsettled, filter(hosts, (*member).settled)))
 }
 
 // complete ends the rollout, and holds the hosts that have missed it where they are.

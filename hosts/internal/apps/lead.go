@@ -41,10 +41,6 @@ type controller struct {
 	waiting  map[string]bool // the apps that have a deadline to check
 }
 
-func (s *Service) newController() *controller {
-	return &controller{Service: s, elected: s.Clock.Now(), trackers: map[string]*tracker{}}
-}
-
 // work is what has changed since the leader last looked.
 type work struct {
 	rollouts, config bool // of all apps
@@ -84,7 +80,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	ctx = platform.AsNode(ctx)
 	defer s.alerts.blocked.Clear()
 
-	l := s.newController()
+	l := &controller{Service: s, elected: s.Clock.Now(), trackers: map[string]*tracker{}}
 	pending := &work{rollouts: true, config: true, apps: map[string]bool{}}
 	loop := leader.Loop{Clock: s.Clock, Events: s.Events, Changed: s.Owners.Changed}
 	for _, topic := range []watch.Topic{table.TopicApps, table.TopicHosts, s.outside.ConfigTopic, s.outside.AreaTopic} {
@@ -113,9 +109,9 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 // round proposes the next step of each app that has one. It returns false if it must be repeated.
 func (l *controller) round(ctx context.Context, w *work) (ok bool) {
 	var proposals []*proposal
-	err := l.Read(ctx, replica.Stale, func(view *state.View) (err error) {
-		proposals, err = l.plan(ctx, view, w)
-		return err
+	err := l.Read(ctx, replica.Stale, func(view *state.View) error {
+		proposals = l.plan(ctx, view, w)
+		return nil
 	})
 	if ok = err == nil; !ok && ctx.Err() == nil {
 		l.Logger.Warn("apps: cannot read the state; will retry", "error", err)
@@ -151,19 +147,19 @@ func (l *controller) dueApps(view *state.View, w *work) []string {
 	return slices.Compact(keys)
 }
 
-func (l *controller) plan(ctx context.Context, view *state.View, w *work) (proposals []*proposal, _ error) {
+func (l *controller) plan(ctx context.Context, view *state.View, w *work) (proposals []*proposal) {
 	keys := l.dueApps(view, w)
 	l.waiting = map[string]bool{}
 
 	for _, key := range keys {
 		a, err := l.getApp(view, key)
-		if errs.Has(err, errs.NotFound) {
+		if err != nil {
+			if !errs.Has(err, errs.NotFound) {
+				l.Logger.Error("apps: cannot read an app", "app", key, "error", err)
+			}
 			l.alerts.blocked.Delete(key)
 			delete(l.trackers, key)
 			continue
-		}
-		if err != nil {
-			return proposals, err
 		}
 
 		var p *proposal
@@ -182,7 +178,7 @@ func (l *controller) plan(ctx context.Context, view *state.View, w *work) (propo
 			proposals = append(proposals, p)
 		}
 	}
-	return proposals, nil
+	return proposals
 }
 
 // advance returns the next step for an app, nil for none.

@@ -35,6 +35,9 @@ func first(n int, selections ...selection) selection {
 	}
 }
 
+// evaluate stores a small selection that is read several times.
+func evaluate(s selection) selection { return slices.Values(slices.Collect(s)) }
+
 func count(s selection) (n int) {
 	for range s {
 		n++

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"reflect"
 
 	"nekoq/hosts/internal/table"
@@ -28,11 +29,14 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 		valid = valid && within == a.service.Within(area, a.Area())
 	}
 
+	old := t.progress
 	if valid {
 		a.within = t.within
 		err = t.reread(a, changed)
-	} else {
-		err = t.reload(a)
+	} else if t.progress, err = a.loadProgress(); err == nil && old != nil && old.Step == t.progress.Step {
+		for m := range t.progress.all {
+			m.continueWait(old.find(m.Name))
+		}
 	}
 	if err != nil {
 		*t = tracker{}
@@ -42,17 +46,6 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 	return t.progress, nil
 }
 
-func (t *tracker) reload(a *appView) error {
-	p, err := a.loadProgress()
-	if err == nil && t.progress != nil && t.progress.Step == p.Step {
-		for m := range p.all {
-			m.continueWait(t.progress.find(m.Name))
-		}
-	}
-	t.progress = p
-	return err
-}
-
 func (t *tracker) reread(a *appView, names []string) error {
 	for _, name := range names {
 		var instances []instance
@@ -60,18 +53,11 @@ func (t *tracker) reread(a *appView, names []string) error {
 		if host != nil {
 			instances, err = a.instances([]*table.Host{host})
 		}
-		if err != nil {
-			return err
-		}
 		if len(instances) == 0 {
 			t.progress.setMember(name, nil)
 		}
-		if err := a.setMembers(t.progress, instances); err != nil {
-			return err
-		}
-
-		pin, err := table.GetPin(a.view, a.Key, name)
-		if err != nil {
+		pin, pinErr := table.GetPin(a.view, a.Key, name)
+		if err := cmp.Or(err, pinErr, a.setMembers(t.progress, instances)); err != nil {
 			return err
 		}
 		t.progress.setPin(name, pin)

@@ -56,3 +56,7 @@ func TestARolloutFollowsAMovedArea(t *testing.T) {
 	f.settle()
 	require.Len(t, f.leader.trackers[shop.String()].progress.members, 1)
 }
+
+func (f *fixture) newController() *controller {
+	return &controller{Service: f.Service, elected: f.clock.Now(), trackers: map[string]*tracker{}}
+}

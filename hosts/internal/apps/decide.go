@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"slices"
 	"time"
 
 	"nekoq/hosts/api"
@@ -12,7 +13,8 @@ import (
 // decision is the next step for an app. Without an action it has to wait.
 type decision struct {
 	table.Advance
-	waitingFor selection // may be nil
+	waitingFor selection
+	upNext     []*member // also awaited: it is their turn, but they lack the package
 	note       string
 }
 
@@ -23,14 +25,12 @@ func decide(p *progress) decision {
 	}
 
 	// Trials of hosts that are catching up end before a rollout changes others. Only a rollback interrupts them.
-	trials := evaluate(filter(p.all, func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback }))
-	for m := range trials {
-		if reason := m.stepFailure(); reason != "" {
-			return act(table.AdvanceFailTrial, reason, m.HostID)
-		}
+	trials := filter(p.all(), func(m *member) bool { return m.trial && p.Kind != table.RolloutRollback })
+	if failed := first(1, filter(trials, func(m *member) bool { return m.stepFailure() != "" })); len(failed) > 0 {
+		return act(table.AdvanceFailTrial, failed[0].stepFailure(), failed[0].HostID)
 	}
 	if passed := filter(trials, (*member).settled); exists(passed) {
-		return act(table.AdvancePassTrial, "", ids(passed)...)
+		return act(table.AdvancePassTrial, "", ids(sorted(passed))...)
 	}
 
 	switch {
@@ -64,16 +64,16 @@ func (p *progress) hookLoss() string {
 // catchUp starts trials on the hosts that have missed a rollout and are back, a batch at a time.
 func (p *progress) catchUp(trials selection) decision {
 	// A host that runs nothing, or is no longer selected, has nothing to try.
-	free := filter(p.all, func(m *member) bool { return m.held && !m.maintenance && (!p.upgraded || m.leaving || m.idle) })
+	free := filter(p.all(), func(m *member) bool { return m.held && !m.maintenance && (!p.upgraded || m.leaving || m.idle) })
 	if exists(free) || len(p.strayHolds) > 0 {
-		return decision{Advance: table.Advance{Action: table.AdvanceUnhold, Hosts: append(ids(free), p.strayHolds...)}}
+		return decision{Advance: table.Advance{Action: table.AdvanceUnhold, Hosts: append(ids(sorted(free)), p.strayHolds...)}}
 	}
 
 	// A host that the release may have taken down keeps its place in the batch.
-	down := filter(p.all, func(m *member) bool { return m.trialFailed && m.offline && !m.maintenance })
-	due := filter(p.all, func(m *member) bool { return m.held && m.available() && !m.trial && !m.trialFailed })
+	down := filter(p.all(), func(m *member) bool { return m.trialFailed && m.offline && !m.maintenance })
+	due := filter(p.all(), func(m *member) bool { return m.held && m.available() && !m.trial && !m.trialFailed })
 	next := pick(due, p.batch-count(trials)-count(down), func(m *member) bool { return m.abandoned })
-	if !exists(next) {
+	if len(next) == 0 {
 		return waitFor(trials)
 	}
 	return act(table.AdvanceBeginTrial, "", ids(next)...)
@@ -81,13 +81,13 @@ func (p *progress) catchUp(trials selection) decision {
 
 // rollOut returns the next step of a rollout.
 func (p *progress) rollOut() decision {
-	active := filter(p.all, p.takesPart)
+	active := filter(p.all(), p.takesPart)
 	if reason := p.failure(); reason != "" && p.Stuck == "" {
 		return act(table.AdvanceFail, reason)
 	}
 
 	// A release that no host could try does not become the one that all of them get.
-	absent := filter(p.all, func(m *member) bool { return !m.available() && !m.leaving })
+	absent := filter(p.all(), func(m *member) bool { return !m.available() && !m.leaving })
 	if p.Kind == table.RolloutRelease && !exists(active) && exists(absent) {
 		return decision{note: "waiting for hosts that are offline or in maintenance: " + names(absent)}
 	}
@@ -140,10 +140,8 @@ func (p *progress) failure() string {
 	if len(p.departed) > 0 && p.Phase != table.PhaseBatches {
 		return "host " + p.departed[0].Name + ": the canary was removed, or is no longer selected"
 	}
-	for _, m := range p.members {
-		if m.failure() != "" && p.takesPart(m) {
-			return "host " + m.Name + ": " + m.failure()
-		}
+	if failed := first(1, filter(p.all(), func(m *member) bool { return m.failure() != "" && p.takesPart(m) })); len(failed) > 0 {
+		return "host " + failed[0].Name + ": " + failed[0].failure()
 	}
 	return ""
 }
@@ -157,16 +155,16 @@ func (p *progress) obstacle() string {
 		return reason
 	}
 
-	for _, m := range p.members {
-		switch {
-		case !p.takesPart(m) || !m.busy() || !m.done && p.Phase != table.PhaseAwaitingPromotion:
-		case m.offline:
-			return "host " + m.Name + " is offline"
-		default:
-			return "the instance on host " + m.Name + " is not healthy"
-		}
+	unhealthy := first(1, filter(p.all(), func(m *member) bool {
+		return p.takesPart(m) && m.busy() && (m.done || p.Phase == table.PhaseAwaitingPromotion)
+	}))
+	switch {
+	case len(unhealthy) == 0:
+		return ""
+	case unhealthy[0].offline:
+		return "host " + unhealthy[0].Name + " is offline"
 	}
-	return ""
+	return "the instance on host " + unhealthy[0].Name + " is not healthy"
 }
 
 // stage waits until all hosts have the package, and then for the hook.
@@ -188,7 +186,7 @@ func (p *progress) stage(active selection) decision {
 
 // update moves hosts until total of them are updated, at most batch at a time.
 func (p *progress) update(active selection, total, batch int) (d decision, finished bool) {
-	busy := evaluate(filter(active, (*member).busy))
+	busy := filter(active, (*member).busy)
 	rest := filter(active, func(m *member) bool { return !m.moved })
 	wanted := total - count(filter(active, func(m *member) bool { return m.moved }))
 	if !exists(busy) && (wanted <= 0 || !exists(rest)) {
@@ -200,24 +198,25 @@ func (p *progress) update(active selection, total, batch int) (d decision, finis
 		room = 0
 	}
 	next := pick(rest, room, func(*member) bool { return p.Kind == table.RolloutRollback })
-	if staged := filter(next, func(m *member) bool { return m.staged }); exists(staged) {
+	if staged := slices.DeleteFunc(slices.Clone(next), func(m *member) bool { return !m.staged }); len(staged) > 0 {
 		return act(table.AdvanceMove, "", ids(staged)...), false
 	}
-	return waitFor(first(len(p.members), busy, next)), false
+	return waitFor(busy, next...), false
 }
 
 // pick chooses up to room hosts. Those that are unhealthy or in mid-step fill the batch before a healthy
 // one is taken down. If the change repairs such a host, it does not wait for its turn.
-func pick(hosts selection, room int, repairs func(*member) bool) selection {
-	urgent := evaluate(filter(hosts, func(m *member) bool { return !m.settled() && repairs(m) }))
+func pick(hosts selection, room int, repairs func(*member) bool) []*member {
+	picked := sorted(filter(hosts, func(m *member) bool { return !m.settled() && repairs(m) }))
 	unsettled := filter(hosts, func(m *member) bool { return !m.settled() && !repairs(m) })
-	return evaluate(first(max(room, count(urgent)), urgent, unsettled, filter(hosts, (*member).settled)))
+	picked = append(picked, first(room-len(picked), unsettled)...)
+	return append(picked, first(room-len(picked), filter(hosts, (*member).settled))...)
 }
 
 // complete ends the rollout, and holds the hosts that have missed it where they are.
 func (p *progress) complete() decision {
 	d := act(table.AdvanceComplete, "")
-	for _, m := range p.members {
+	for _, m := range sorted(p.all()) {
 		missed := !m.available() && !(m.moved && m.done)
 		if missed {
 			d.Pending = append(d.Pending, m.Name)
@@ -255,6 +254,6 @@ func enter(phase table.RolloutPhase) decision {
 	return decision{Advance: table.Advance{Action: table.AdvancePhase, Phase: phase}}
 }
 
-func waitFor(members selection) decision {
-	return decision{waitingFor: members, note: "waiting for " + names(members)}
+func waitFor(members selection, upNext ...*member) decision {
+	return decision{waitingFor: members, upNext: upNext, note: "waiting for " + names(members, upNext...)}
 }

@@ -119,7 +119,9 @@ func TestDecide(t *testing.T) {
 		{"a rollback needs no host", rollback, "offline", "complete, pending [a], held []"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.in.members = hostsOf(c.hosts)
+			for _, m := range hostsOf(c.hosts) {
+				c.in.add(m)
+			}
 			require.Equal(t, c.want, decide(&c.in).String())
 		})
 	}

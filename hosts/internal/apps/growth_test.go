@@ -104,3 +104,32 @@ func TestAReportReadsOnlyItsApps(t *testing.T) {
 		f.roundAfter(shopReported)
 	})
 }
+
+// The test marks hosts as failed without telling the trackers, so whatever reads one of them stops the rollout.
+func TestDecisionsDoNotVisitUnchangedHosts(t *testing.T) {
+	f := newFixture(t, "a", "b", "c")
+	_, err := f.try(version("1", func(s *api.AppSpec) { s.Update.Batch = "1" }))
+	require.NoError(t, err)
+	for _, host := range f.agents {
+		host.sync()
+	}
+	for range 3 {
+		f.roundAfter(shopReported)
+	}
+	task := f.agents[0].receive().Apps[0]
+	confirm := func() {
+		permit, err := f.ConfirmStep(f.agents[0].context(), &api.StepRef{AppRef: shop, Incarnation: task.Incarnation, Step: task.Step})
+		require.NoError(t, err)
+		require.Zero(t, *permit)
+	}
+	confirm()
+
+	for _, name := range []string{"b", "c"} {
+		f.leader.trackers[shop.String()].progress.find(name).stageError = "visited"
+		f.confirming.of(shop.String()).progress.find(name).stageError = "visited"
+	}
+	before := f.revision()
+	f.roundAfter(shopReported)
+	require.Equal(t, before, f.revision())
+	confirm()
+}

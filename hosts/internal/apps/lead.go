@@ -190,18 +190,9 @@ func (l *controller) advance(a *appView) (*proposal, error) {
 	}
 
 	now := l.Clock.Now()
-	cutoff := now.Add(-p.deadline - reportGrace)
-	for _, m := range p.members {
-		m.overdue = !m.awaited.IsZero() && m.awaited.Before(cutoff)
-		if m.overdue && !m.offline {
-			grace, err := a.longestGrace()
-			if err != nil {
-				return nil, err
-			}
-			m.overdue = cutoff.Sub(m.awaited) > grace
-		}
+	if err := p.markOverdue(now.Add(-p.deadline-reportGrace), a.longestGrace); err != nil {
+		return nil, err
 	}
-
 	p.hookOverdue = p.hook != nil && now.Sub(p.hook.Deadline()) > reportGrace && now.Sub(l.elected) > reportGrace
 
 	d := decide(p)
@@ -209,7 +200,7 @@ func (l *controller) advance(a *appView) (*proposal, error) {
 		d = decision{}
 	}
 	if d.Action == 0 { // otherwise the waits last until the next decision, which follows the step
-		if p.await(d.waitingFor, now) || p.hook != nil {
+		if p.await(d, now) || p.hook != nil {
 			l.waiting[a.Key] = true
 		}
 		return nil, nil
@@ -218,22 +209,6 @@ func (l *controller) advance(a *appView) (*proposal, error) {
 	d.Key, d.Revision = a.Key, a.Revision
 	outcome := map[table.AdvanceAction]string{table.AdvanceComplete: "completed", table.AdvanceFail: "failed"}[d.Action]
 	return &proposal{app: a.Key, kind: d.Action.Kind(), payload: &d.Advance, outcome: outcome, reason: d.Reason}, nil
-}
-
-// await begins or continues the waits for hosts, and ends all others. It reports whether there are any.
-func (p *progress) await(hosts selection, now time.Time) (waiting bool) {
-	if hosts != nil {
-		for m := range hosts {
-			m.awaited, m.marked, waiting = cmp.Or(m.awaited, now), true, true
-		}
-	}
-	for _, m := range p.members {
-		if !m.marked {
-			m.awaited = time.Time{}
-		}
-		m.marked = false
-	}
-	return waiting
 }
 
 // followConfig returns a new release if configuration that the app names has changed. What

@@ -19,13 +19,13 @@ type progress struct {
 	canary    int
 	manual    bool
 	batch     int
-	batchSpec string // update.batch, which may be a share of targeted
+	batchSpec string // update.batch, which may be a share of the members
 	deadline  time.Duration
 
-	members    []*member      // in the order of their names
-	targeted   int            // members that are not leaving
-	departed   []table.HostID // hosts that were moved, and that the release no longer selects
-	strayHolds []table.HostID // held hosts that the app no longer selects
+	members    map[string]*member // by name
+	classes    map[member]*class  // by traits
+	departed   []table.HostID     // hosts that were moved, and that the release no longer selects
+	strayHolds []table.HostID     // held hosts that the app no longer selects
 
 	hookDue     bool        // the release's hook has yet to be assigned
 	hook        *table.Hook // the running one
@@ -50,9 +50,10 @@ type member struct {
 	abandoned bool      // its release has failed or was superseded
 	done      bool
 	stepError string
-	overdue   bool      // the leader has waited for it beyond the deadline
-	awaited   time.Time // since when the leader waits for it; zero if it does not
-	marked    bool      // only during progress.await
+
+	awaited      bool      // the leader waits for it
+	awaitedSince time.Time // valid if it does
+	overdue      bool      // and has done so beyond the deadline
 
 	ran       bool // it has reported a running release
 	healthy   bool
@@ -73,7 +74,7 @@ func (m *member) busy() bool { return m.moved && !m.settled() }
 // continueWait takes over the wait for an earlier state of the host, unless the host has advanced since.
 func (m *member) continueWait(old *member) {
 	if old != nil && old.step == m.step && old.moved == m.moved && old.done == m.done {
-		m.awaited = old.awaited
+		m.awaited, m.awaitedSince = old.awaited, old.awaitedSince
 	}
 }
 
@@ -157,33 +158,23 @@ func (a *appView) setMembers(p *progress, instances []instance) (err error) {
 		}
 		p.setMember(m.Name, &m)
 	}
-	p.batch, err = api.BatchSize("update.batch", p.batchSpec, p.targeted)
+	p.batch, err = api.BatchSize("update.batch", p.batchSpec, count(filter(p.all(), func(m *member) bool { return !m.leaving })))
 	return err
 }
 
-func (m *member) compare(name string) int { return strings.Compare(m.Name, name) }
-
 // find returns the member with a name, or nil.
-func (p *progress) find(name string) *member {
-	if i, found := slices.BinarySearchFunc(p.members, name, (*member).compare); found {
-		return p.members[i]
-	}
-	return nil
-}
+func (p *progress) find(name string) *member { return p.members[name] }
 
 // setMember adds or replaces a member, or removes it if m is nil.
 func (p *progress) setMember(name string, m *member) {
 	old := p.find(name)
-	if old != nil && !old.leaving {
-		p.targeted--
+	if old != nil {
+		p.remove(old)
 	}
 	if m != nil {
 		m.continueWait(old)
-		if !m.leaving {
-			p.targeted++
-		}
+		p.add(m)
 	}
-	p.members = setSorted(p.members, name, (*member).compare, m, m != nil)
 }
 
 // setPin records whether a host's pin, which may be nil, has outlived its member.
@@ -192,14 +183,13 @@ func (p *progress) setPin(host string, pin *table.Pin) {
 	id, m := table.HostID{Name: host, Enrolment: pin.Enrolment}, p.find(host)
 	gone := m == nil || m.HostID != id
 
-	compare := func(id table.HostID, name string) int { return strings.Compare(id.Name, name) }
-	p.strayHolds = setSorted(p.strayHolds, host, compare, id, pin.Held && gone)
-	p.departed = setSorted(p.departed, host, compare, id, p.Kind != 0 && pin.Step == p.Step && (gone || m.leaving))
+	p.strayHolds = setSorted(p.strayHolds, id, pin.Held && gone)
+	p.departed = setSorted(p.departed, id, p.Kind != 0 && pin.Step == p.Step && (gone || m.leaving))
 }
 
-// setSorted puts the item with a name into a sorted list if present is true, and otherwise removes it.
-func setSorted[T any](list []T, name string, compare func(T, string) int, item T, present bool) []T {
-	switch i, found := slices.BinarySearchFunc(list, name, compare); {
+// setSorted puts a host into a list that is sorted by name if present is true, and otherwise removes it.
+func setSorted(list []table.HostID, item table.HostID, present bool) []table.HostID {
+	switch i, found := slices.BinarySearchFunc(list, item, func(a, b table.HostID) int { return strings.Compare(a.Name, b.Name) }); {
 	case found && present:
 		list[i] = item
 	case found:

@@ -174,7 +174,7 @@ func (a *appView) describeRollout(instances []instance) (*api.Rollout, error) {
 	}
 
 	out := &api.Rollout{Release: p.Release, Phase: api.PhaseCanary, Started: p.Started, Note: decide(p).note}
-	out.Updated = count(filter(p.all, func(m *member) bool { return m.moved && m.done }))
+	out.Updated = count(filter(p.all(), func(m *member) bool { return m.moved && m.done }))
 	switch p.Phase {
 	case table.PhaseStaging:
 		out.Phase = api.PhaseStaging

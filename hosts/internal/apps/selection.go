@@ -2,67 +2,118 @@ package apps
 
 import (
 	"fmt"
-	"iter"
+	"maps"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/tidwall/btree"
 
 	"nekoq/hosts/internal/table"
 )
 
-// selection is a sequence of members. It is lazy, so that a decision copies only the hosts that it acts on.
-type selection = iter.Seq[*member]
-
-// all is the selection of all members.
-func (p *progress) all(yield func(*member) bool) { slices.Values(p.members)(yield) }
-
-func filter(s selection, keep func(*member) bool) selection {
-	return func(yield func(*member) bool) {
-		s(func(m *member) bool { return !keep(m) || yield(m) })
-	}
+// class holds the members that have the same traits. It is never empty.
+type class struct {
+	traits member
+	byName btree.Map[string, *member]
+	byWait *btree.BTreeG[*member] // the awaited ones, longest wait first
 }
 
-// first returns up to n members of the selections, in order.
-func first(n int, selections ...selection) selection {
-	return func(yield func(*member) bool) {
-		more, left := n > 0, n
-		for i := 0; more && i < len(selections); i++ {
-			selections[i](func(m *member) bool {
-				left--
-				more = yield(m) && left > 0
-				return more
-			})
+// traits returns what a filter can see of a member: its flags, and which errors it has.
+func (m *member) traits() member {
+	t := *m
+	t.HostID, t.step, t.deadline, t.awaitedSince = table.HostID{}, 0, time.Time{}, time.Time{}
+	for _, text := range []*string{&t.stageError, &t.stepError, &t.crashLoop} {
+		if *text != "" {
+			*text = "error"
 		}
 	}
+	return t
 }
 
-// evaluate stores a small selection that is read several times.
-func evaluate(s selection) selection { return slices.Values(slices.Collect(s)) }
+// add stores a member, which must not be modified until it is removed.
+func (p *progress) add(m *member) {
+	if p.members == nil {
+		p.members, p.classes = map[string]*member{}, map[member]*class{}
+	}
+	c := p.classes[m.traits()]
+	if c == nil {
+		c = &class{traits: m.traits(), byWait: btree.NewBTreeG((*member).awaitedBefore)}
+		p.classes[c.traits] = c
+	}
+
+	p.members[m.Name] = m
+	c.byName.Set(m.Name, m)
+	if m.awaited {
+		c.byWait.Set(m)
+	}
+}
+
+func (p *progress) remove(m *member) {
+	c := p.classes[m.traits()]
+	delete(p.members, m.Name)
+	c.byName.Delete(m.Name)
+	c.byWait.Delete(m)
+	if c.byName.Len() == 0 {
+		delete(p.classes, c.traits)
+	}
+}
+
+// selection is a set of members. It consists of whole classes, so filtering and counting read no member.
+// It is valid until a member changes.
+type selection []*class
+
+func (p *progress) all() selection { return slices.Collect(maps.Values(p.classes)) }
+
+// filter selects members by their traits.
+func filter(s selection, keep func(traits *member) bool) selection {
+	return slices.DeleteFunc(slices.Clone(s), func(c *class) bool { return !keep(&c.traits) })
+}
+
+func exists(s selection) bool { return len(s) > 0 }
 
 func count(s selection) (n int) {
-	for range s {
-		n++
+	for _, c := range s {
+		n += c.byName.Len()
 	}
 	return n
 }
 
-func exists(s selection) bool { return count(first(1, s)) > 0 }
+// first returns up to n members in the order of their names.
+func first(n int, s selection) (members []*member) {
+	if n <= 0 {
+		return nil
+	}
+	for _, c := range s {
+		end := len(members) + n
+		c.byName.Scan(func(_ string, m *member) bool {
+			members = append(members, m)
+			return len(members) < end
+		})
+	}
+	slices.SortFunc(members, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
+	return members[:min(n, len(members))]
+}
 
-func ids(s selection) (out []table.HostID) {
-	for m := range s {
+func sorted(s selection) []*member { return first(count(s), s) }
+
+func ids(members []*member) (out []table.HostID) {
+	for _, m := range members {
 		out = append(out, m.HostID)
 	}
 	return out
 }
 
-// names lists the first few hosts for a message.
-func names(s selection) string {
+// names lists the first few hosts of s and others for a message.
+func names(s selection, others ...*member) string {
 	const shown = 5
+	total := count(s) + len(others)
 	var list []string
-	for m := range first(shown, s) {
+	for _, m := range append(first(shown, s), others...)[:min(shown, total)] {
 		list = append(list, m.Name)
 	}
-	if more := count(s) - shown; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), more)
+	if total > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), total-shown)
 	}
 	return strings.Join(list, ", ")
 }

@@ -34,8 +34,10 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 		a.within = t.within
 		err = t.reread(a, changed)
 	} else if t.progress, err = a.loadProgress(); err == nil && old != nil && old.Step == t.progress.Step {
-		for m := range t.progress.all {
+		for _, m := range sorted(t.progress.all()) {
+			t.progress.remove(m)
 			m.continueWait(old.find(m.Name))
+			t.progress.add(m)
 		}
 	}
 	if err != nil {

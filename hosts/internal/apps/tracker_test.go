@@ -15,13 +15,18 @@ import (
 // checkTrackers compares what the leader has tracked with a scan of all hosts.
 func (f *fixture) checkTrackers() {
 	stored := func(p progress) progress {
-		members := p.members
-		p.members, p.hookOverdue = nil, false
+		for traits, c := range p.classes {
+			for _, m := range c.byName.Values() {
+				require.True(f.t, traits == m.traits() && m == p.find(m.Name), "%s is in the wrong class", m.Name)
+			}
+		}
+		members := sorted(p.all())
+		p.members, p.classes, p.hookOverdue = map[string]*member{}, nil, false
 		p.departed, p.strayHolds = append([]table.HostID{}, p.departed...), append([]table.HostID{}, p.strayHolds...)
 		for _, m := range members {
 			m = new(*m)
-			m.awaited, m.overdue = time.Time{}, false
-			p.members = append(p.members, m)
+			m.awaited, m.awaitedSince, m.overdue = false, time.Time{}, false
+			p.members[m.Name] = m
 		}
 		return p
 	}

@@ -91,3 +91,30 @@ func TestDispatchAmongRunsThatWaitForALimit(t *testing.T) {
 	b.define("job", table.Rules{Limits: []string{"db"}})
 	growth.CheckConstant(t, 30, func(int) { b.start("job") }, b.dispatchOne)
 }
+
+func TestDispatchAmongRunsThatWaitForOneWorker(t *testing.T) {
+	for _, mode := range []uint8{routeFirst, routeHash} {
+		b := newDispatchBench(t)
+		b.join("a", "q", 1)
+		b.join("b", "q", 1)
+		b.define("job", table.Rules{Mode: mode})
+		growth.CheckConstant(t, 30, func(int) { b.start("job") }, b.dispatchOne)
+	}
+}
+
+func TestDrawsFollowTheWeightsOfFreeWorkers(t *testing.T) {
+	view := newDispatchBench(t).m.View()
+	defer view.Release()
+	r := newRouter(view, nil)
+	require.Nil(t, r.drawByWeight("q").Holder)
+	for i, h := range []table.Holder{{}, {Weight: 100, Busy: 1}, {Weight: 6}, {Weight: 3}} {
+		h.Lanes, h.Slots = []string{"q"}, 1
+		r.pool.Replace(uint64(i+1), nil, &h)
+	}
+
+	draws := map[uint64]int{}
+	for range 10_000 {
+		draws[r.drawByWeight("q").ID]++
+	}
+	require.InDeltaMapValues(t, map[uint64]int{1: 1000, 3: 6000, 4: 3000}, draws, 400) // 8 standard deviations
+}

@@ -46,7 +46,7 @@ type router struct {
 	pool       table.Pool
 	mayWork    func(*table.Holder) bool
 	limits     map[string]int64  // remaining capacity of the concurrency limits that were read
-	limited    map[uint32]bool   // jobs that wait for a concurrency limit, and have no parts that could be orphans
+	blocked    map[uint32]bool   // jobs that wait for a concurrency limit or their only holder, and have no parts that could be orphans
 	holders    []uint64          // IDs of the picked holders, for the command's payload
 	picked     map[uint64]uint64 // 1-based index in holders, by ID
 	parts      map[uint32]int    // open parts of the jobs that have a run to split
@@ -56,8 +56,13 @@ type router struct {
 func newRouter(v *state.View, mayWork func(*table.Holder) bool) *router {
 	return &router{
 		view: v, pool: table.PoolOf(v), mayWork: mayWork,
-		limited: map[uint32]bool{}, limits: map[string]int64{}, picked: map[uint64]uint64{}, parts: map[uint32]int{},
+		blocked: map[uint32]bool{}, limits: map[string]int64{}, picked: map[uint64]uint64{}, parts: map[uint32]int{},
 	}
+}
+
+// hasOneHolder reports whether all runs of a job go to the same holder.
+func hasOneHolder(rules *table.Rules) bool {
+	return rules.Mode == routeFirst || rules.Mode == routeHash && rules.HashKey == ""
 }
 
 // hasFreeSlot reports whether any holder of a lane has a free slot.
@@ -173,19 +178,32 @@ func (r *router) choose(mode uint8, lane string, seq uint64, key string) (c tabl
 		case routeFailover:
 			c = r.pool.Next(table.Free, lane, 0)
 		case routeRoundRobin:
-			c = r.pool.Next(table.Free, lane, r.pool.Nth(lane, seq))
+			c = r.pool.Next(table.Free, lane, r.pool.Nth(table.Serving, lane, seq))
 		case routeRandom:
-			c = r.pool.Next(table.Free, lane, r.pool.Nth(lane, rand.Uint64()))
+			c = r.pool.Next(table.Free, lane, r.pool.Nth(table.Serving, lane, rand.Uint64()))
 		case routeWeighted:
-			c = byWeight(r.pool.All(table.Free, lane))
+			c = r.drawByWeight(lane)
 		default: // seq breaks ties in rotation
-			c = r.pool.Next(table.ByLoad, lane, r.pool.Nth(lane, seq))
+			c = r.pool.Next(table.ByLoad, lane, r.pool.Nth(table.Serving, lane, seq))
 		}
 		if c.Holder == nil || r.picked[c.ID] != 0 || r.mayWork(c.Holder) {
 			return c
 		}
 		r.pool.Replace(c.ID, c.Holder, nil)
 	}
+}
+
+// drawByWeight uses rejection sampling. If a few holders far outweigh the rest, it falls back to a scan.
+func (r *router) drawByWeight(lane string) table.Candidate {
+	const maxDraws = 32
+	heaviest := r.pool.MaxWeight(lane)
+	for range maxDraws {
+		c := r.pool.Next(table.Free, lane, r.pool.Nth(table.Free, lane, rand.Uint64()))
+		if c.Holder == nil || rand.Uint64N(heaviest) < max(c.Weight, 1) {
+			return c
+		}
+	}
+	return byWeight(r.pool.All(table.Free, lane))
 }
 
 // byWeight uses weighted reservoir sampling.

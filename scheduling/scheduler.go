@@ -300,7 +300,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 			// Once the lane has no free slot, the scan continues only briefly, to find orphans.
 			scanBudget := 5 * table.MaxGive
 			return func(k table.RunKey) bool {
-				if route.limited[k.Job] {
+				if route.blocked[k.Job] {
 					return true // without a read, and without using up the turn of the jobs behind it
 				}
 
@@ -359,12 +359,20 @@ func (sc *scheduler) pickWaiting(v *state.View, route *router, k table.RunKey) (
 			return nil, true, nil
 		}
 	}
-	route.limited[k.Job] = !head.Rules.Pinned && slices.ContainsFunc(head.Rules.Limits, route.isFull)
+	if !head.Rules.Pinned && slices.ContainsFunc(head.Rules.Limits, route.isFull) {
+		route.blocked[k.Job] = true
+		return nil, false, nil
+	}
+
 	key, err := sc.hashKey(v, k.Job, head, k.Run, &run)
 	if err != nil {
 		return nil, false, err
 	}
-	return route.pickRun(&head.Rules, k, &run, key), false, nil
+	picks = route.pickRun(&head.Rules, k, &run, key)
+	if len(picks) == 0 && run.Pin == 0 && hasOneHolder(&head.Rules) {
+		route.blocked[k.Job] = route.hasFreeSlot(head.Rules.Lane) // otherwise the scan is about to end
+	}
+	return picks, false, nil
 }
 
 // maxTimeoutCheckDelay keeps one slow check from suspending timeouts for long.

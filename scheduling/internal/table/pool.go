@@ -17,12 +17,13 @@ type Pool struct{ tree *btree.BTreeG[Candidate] }
 // List names a list of a Pool.
 type List uint8
 
-// The lists are in registration order, except that ByLoad sorts by load first.
+// The lists are in registration order, except that ByLoad and heavy sort by Load first.
 const (
 	Serving    List = iota // holders that are neither gone nor retired
 	Free                   // those of them with a free slot
 	ByLoad                 // the same as Free
 	Dead                   // holders that are gone, under the lane ""
+	heavy                  // free holders with a weight above 1, heaviest first
 	registered             // all holders, under the lane ""
 )
 
@@ -30,7 +31,7 @@ const (
 type Candidate struct {
 	List List
 	Lane string
-	Load float64 // the share of busy slots, only in ByLoad
+	Load float64 // the share of busy slots in ByLoad, and the negated weight in heavy
 	ID   uint64
 	*Holder
 }
@@ -61,6 +62,9 @@ func eachPosition(id uint64, h *Holder, fn func(Candidate) (Candidate, bool)) {
 			if h.Busy < h.Slots {
 				fn(Candidate{Free, lane, 0, id, h})
 				fn(Candidate{ByLoad, lane, float64(h.Busy) / float64(h.Slots), id, h})
+				if h.Weight > 1 {
+					fn(Candidate{heavy, lane, -float64(h.Weight), id, h})
+				}
 			}
 		}
 	}
@@ -91,12 +95,20 @@ func firstOf(list iter.Seq[Candidate]) (first Candidate) {
 	return first
 }
 
-// Nth returns the ID of a lane's nth serving holder, wrapping around. For a lane without one it has no meaning.
-func (p Pool) Nth(lane string, n uint64) uint64 {
+// MaxWeight returns the highest weight of a lane's free holders, and at least 1.
+func (p Pool) MaxWeight(lane string) uint64 {
+	if c := firstOf(p.from(Candidate{heavy, lane, math.Inf(-1), 0, nil})); c.Holder != nil {
+		return c.Weight
+	}
+	return 1
+}
+
+// Nth returns the ID of the nth holder of Serving or Free, wrapping around. For an empty list it has no meaning.
+func (p Pool) Nth(list List, lane string, n uint64) uint64 {
 	rank := func(id uint64) int {
 		return sort.Search(p.tree.Len(), func(i int) bool {
 			c, _ := p.tree.GetAt(i)
-			return !c.less(Candidate{Serving, lane, 0, id, nil})
+			return !c.less(Candidate{list, lane, 0, id, nil})
 		})
 	}
 	start, end := rank(0), rank(math.MaxUint64)

@@ -520,22 +520,35 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 		return nil, err
 	}
 
-	// Delete expired tokens before checking the limit. The creator may have expired while its request was in flight.
-	cutoff := state.RetentionTime(tx, cmd.Time)
-	if cutoff < cmd.Time && statetable.Count(tx, Tokens, nil, nil) >= MaxTokens {
-		cutoff = cmd.Time
-	}
-	deleteTokens(tx, func(old *Token) bool {
-		return old.Expires != 0 && old.Expires <= cutoff && TokenSource(old.ID) != t.Creator
-	})
-	if count := statetable.Count(tx, Tokens, nil, nil); count >= MaxTokens {
-		return nil, errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", count)
+	if !tx.AtLeastVersion(sweepOnDemandSince) || tx.Index(IndexName).(*index).needsTokenSweep(cmd.Time) {
+		if err := sweepTokens(tx, cmd.Time, t.Creator); err != nil {
+			return nil, err
+		}
 	}
 
 	t.Created, t.Actor = cmd.Time, cmd.Actor
 	row := record.Encode(&t)
 	tx.Put(Tokens, []byte(t.ID), row)
 	return row, nil
+}
+
+// sweepOnDemandSince is the cluster version from which creating a token reads the others only if it must.
+const sweepOnDemandSince = 4
+
+// sweepTokens deletes expired tokens, and checks that there is room for a new one. It keeps that token's
+// creator, which may have expired while its request was in flight.
+func sweepTokens(tx *state.Tx, now int64, creator string) error {
+	cutoff := state.RetentionTime(tx, now)
+	if cutoff < now && statetable.Count(tx, Tokens, nil, nil) >= MaxTokens {
+		cutoff = now
+	}
+	deleteTokens(tx, func(old *Token) bool {
+		return old.Expires != 0 && old.Expires <= cutoff && TokenSource(old.ID) != creator
+	})
+	if count := statetable.Count(tx, Tokens, nil, nil); count >= MaxTokens {
+		return errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", count)
+	}
+	return nil
 }
 
 func applyTokenDelete(tx *state.Tx, p Name) ([]byte, error) {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidwall/btree"
+
 	"nekoq/services/access/accesstoken"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
@@ -24,7 +26,7 @@ type Directory struct {
 	users  map[string]*Rights
 	roles  map[string]Role
 	groups []*Group
-	tokens map[string]*Rights
+	tokens *btree.Map[string, *Rights]
 
 	importedTokens  map[string]*Token // by the hash of the secret
 	keys            map[string]*AccountKey
@@ -52,8 +54,7 @@ func (d *Directory) Groups() []*Group { return d.groups }
 
 // Token returns the permissions of the API token with the given ID, even if it has expired.
 func (d *Directory) Token(id string) (*Rights, bool) {
-	t, ok := d.tokens[id]
-	return t, ok
+	return d.tokens.Get(id)
 }
 
 // AccountKey returns a service account key, and whether it exists and is unexpired.
@@ -88,7 +89,7 @@ func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 	if token == "" {
 		return d.User(user)
 	}
-	r, ok := d.tokens[token]
+	r, ok := d.tokens.Get(token)
 	return r, ok && r.Name == user
 }
 
@@ -97,7 +98,7 @@ func (d *Directory) ByToken(user, token string) (*Rights, bool) {
 func (d *Directory) Who(user, token string, now time.Time) (r *Rights, ok bool) {
 	if token == "" {
 		r, ok = d.users[user]
-	} else if r, ok = d.tokens[token]; ok {
+	} else if r, ok = d.tokens.Get(token); ok {
 		ok = r.Name == user && (r.Token.Expires == 0 || now.UnixNano() < r.Token.Expires)
 	}
 	return r, ok && !r.Disabled
@@ -129,7 +130,7 @@ func (d *Directory) isSourceValid(r *Rights, by string, now time.Time) bool {
 		_, ok := d.AccountKey(id, now)
 		return ok
 	case credentials.ByToken:
-		t, ok := d.tokens[id]
+		t, ok := d.tokens.Get(id)
 		return ok && (t.Token.Expires == 0 || now.UnixNano() < t.Token.Expires)
 	}
 	return true
@@ -144,7 +145,7 @@ func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time
 	}
 
 	if id, secret, isToken := credentials.SplitToken(credential); isToken {
-		t, ok := d.tokens[id]
+		t, ok := d.tokens.Get(id)
 		if !ok || !credentials.IsSecret(t.Token.Hash, secret) {
 			return nil, s, false
 		}
@@ -191,19 +192,20 @@ func (d *Directory) UserNames() []string { return slices.Sorted(maps.Keys(d.user
 func (d *Directory) RoleNames() []string { return slices.Sorted(maps.Keys(d.roles)) }
 
 // TokenIDs returns the sorted IDs of all API tokens.
-func (d *Directory) TokenIDs() []string { return slices.Sorted(maps.Keys(d.tokens)) }
+func (d *Directory) TokenIDs() []string { return d.tokens.Keys() }
 
 // indexedTables lists the tables from which the Directory is built. Sessions is excluded, because a login
 // changes no permissions.
 var indexedTables = []state.TableID{Users, Roles, Groups, Meta, Tokens, AccountKeys, SigningKeys, Ended}
 
 // index implements state.Index. It holds the decoded rows and builds a whole new Directory after a
-// change, which is rare.
+// change, except that of a token or the metadata.
 type index struct {
 	users           map[string]User
 	roles           map[string]Role
 	groups          map[string]Group
-	tokens          map[string]Token
+	tokens          btree.Map[string, Token]
+	expiries        btree.Map[int64, int] // how many tokens expire at each time
 	keys            map[string]AccountKey
 	signingKeys     map[string]SigningKey
 	revokedSessions map[string]bool
@@ -211,14 +213,14 @@ type index struct {
 
 	rights     map[string]*Rights // cache for users unchanged since the last Freeze
 	tokenCache *accesstoken.Cache
-	frozen     *Directory // nil after a change
+	frozen     *Directory // nil if it must be rebuilt
 	shared     bool       // a savepoint shares the maps; clone them before writing
 }
 
 // Rebuild reads all rows.
 func (x *index) Rebuild(r state.Reader) {
 	*x = index{
-		users: map[string]User{}, roles: map[string]Role{}, tokens: map[string]Token{},
+		users: map[string]User{}, roles: map[string]Role{},
 		keys: map[string]AccountKey{}, signingKeys: map[string]SigningKey{}, revokedSessions: map[string]bool{},
 		groups: map[string]Group{}, rights: map[string]*Rights{}, tokenCache: accesstoken.NewCache(), meta: AuthMeta{Revision: FirstRevision},
 	}
@@ -231,6 +233,7 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 	if x.shared {
 		x.cloneMaps()
 	}
+	previous := x.frozen
 	x.frozen = nil
 
 	switch t {
@@ -244,7 +247,7 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 		updateRow(x.groups, key, value)
 		x.rights = map[string]*Rights{}
 	case Tokens:
-		updateRow(x.tokens, key, value)
+		x.changeToken(previous, string(key), value)
 	case AccountKeys:
 		updateRow(x.keys, key, value)
 	case SigningKeys:
@@ -259,6 +262,49 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 		if m, err := record.Decode[AuthMeta](value); err == nil {
 			x.meta = m
 		}
+		if previous != nil {
+			x.frozen = new(*previous)
+			x.frozen.AuthMeta, x.frozen.guard = x.meta, Guard(x.meta.Revision)
+		}
+	}
+}
+
+// changeToken writes or deletes a token, and derives the next directory from the previous one if it can.
+func (x *index) changeToken(previous *Directory, id string, row []byte) {
+	old, _ := x.tokens.Delete(id)
+	x.countExpiry(old.Expires, -1)
+	t, err := record.Decode[Token](row)
+	if err == nil {
+		x.tokens.Set(id, t)
+		x.countExpiry(t.Expires, 1)
+	}
+	if previous == nil || old.Imported || t.Imported {
+		return
+	}
+
+	x.frozen = new(*previous)
+	x.frozen.tokens = previous.tokens.Copy()
+	x.frozen.tokens.Delete(id)
+	if err == nil {
+		x.frozen.addToken(&t)
+	}
+}
+
+func (x *index) countExpiry(at int64, delta int) {
+	if n, _ := x.expiries.Delete(at); n+delta > 0 && at != 0 {
+		x.expiries.Set(at, n+delta)
+	}
+}
+
+// needsTokenSweep reports whether a token has expired, or the limit is reached.
+func (x *index) needsTokenSweep(now int64) bool {
+	earliest, _, ok := x.expiries.Min()
+	return ok && earliest <= now || x.tokens.Len() >= MaxTokens
+}
+
+func (d *Directory) addToken(t *Token) {
+	if user, ok := d.users[t.User]; ok { // otherwise the token is being deleted with its user
+		d.tokens.Set(t.ID, user.withToken(t))
 	}
 }
 
@@ -278,7 +324,8 @@ func (x *index) Save() func() {
 }
 
 func (x *index) cloneMaps() {
-	x.users, x.roles, x.groups, x.tokens = maps.Clone(x.users), maps.Clone(x.roles), maps.Clone(x.groups), maps.Clone(x.tokens)
+	x.users, x.roles, x.groups = maps.Clone(x.users), maps.Clone(x.roles), maps.Clone(x.groups)
+	x.tokens, x.expiries = *x.tokens.Copy(), *x.expiries.Copy()
 	x.keys, x.signingKeys, x.revokedSessions, x.rights = maps.Clone(x.keys), maps.Clone(x.signingKeys), maps.Clone(x.revokedSessions), maps.Clone(x.rights)
 	x.shared = false
 }
@@ -291,7 +338,7 @@ func (x *index) Freeze() any {
 
 	d := &Directory{
 		AuthMeta: x.meta, users: make(map[string]*Rights, len(x.users)),
-		roles: maps.Clone(x.roles), tokens: make(map[string]*Rights, len(x.tokens)), importedTokens: map[string]*Token{},
+		roles: maps.Clone(x.roles), tokens: &btree.Map[string, *Rights]{}, importedTokens: map[string]*Token{},
 		keys: make(map[string]*AccountKey, len(x.keys)), signingKeys: slices.Collect(maps.Values(x.signingKeys)),
 		revokedSessions: maps.Clone(x.revokedSessions), tokenCache: x.tokenCache, guard: Guard(x.meta.Revision),
 	}
@@ -313,10 +360,8 @@ func (x *index) Freeze() any {
 		}
 		d.users[name] = r
 	}
-	for id, t := range x.tokens {
-		if userRights, ok := d.users[t.User]; ok { // otherwise the token is being deleted with its user
-			d.tokens[id] = userRights.withToken(&t)
-		}
+	for _, t := range x.tokens.Values() {
+		d.addToken(&t)
 		if t.Imported {
 			d.importedTokens[string(t.Hash)] = &t
 		}

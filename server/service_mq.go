@@ -189,8 +189,18 @@ func (w mqWiring) startNATS(ctx context.Context) (runningListener, error) {
 type natsCluster struct{ *node }
 
 func (c natsCluster) ID() string                { return c.peers.ClusterID() }
-func (c natsCluster) Members() []peerapi.Member { return c.peers.Members() }
 func (c natsCluster) WasRemoved(id string) bool { return c.peers.WasRemoved(id) }
+
+// Members gives a read replica its role even while it leaves or catches up.
+func (c natsCluster) Members() []peerapi.Member {
+	members := c.peers.Members()
+	for i, m := range members {
+		if c.peers.IsReplica(m.ID) {
+			members[i].Role = peerapi.RoleReplica
+		}
+	}
+	return members
+}
 
 // Secure returns the TLS configuration of the routes, or nil if they use none.
 func (c natsCluster) Secure() *tls.Config { return c.peers.RouteTLS() }

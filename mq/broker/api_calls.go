@@ -224,7 +224,7 @@ func (b *bridge) newAPI() *jsapi.API {
 			if b.cluster == nil {
 				return 1
 			}
-			return len(b.cluster.Members())
+			return len(voters{b.cluster}.Members())
 		},
 		Changed: func(ctx context.Context, stream string) {
 			b.awaitTopic(ctx, stream)

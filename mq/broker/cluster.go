@@ -15,6 +15,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
 )
@@ -35,8 +36,8 @@ type meshTarget struct {
 	reached atomic.Bool
 }
 
-func (m *meshTarget) check(srv *server.Server, now time.Time) error {
-	age := now.Sub(m.started)
+func (m *meshTarget) check(b *bridge, now time.Time) error {
+	srv, age := b.server, now.Sub(m.started)
 	if m.reached.Load() || age > startupGrace {
 		return nil
 	}
@@ -46,6 +47,11 @@ func (m *meshTarget) check(srv *server.Server, now time.Time) error {
 	}
 	if health := srv.Healthz(&server.HealthzOptions{JSMetaOnly: true}); health.Error != "" {
 		return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %s", health.Error)
+	}
+	if !srv.JetStreamEnabled() { // a read replica has to ask
+		if _, err := replicas.Names(b.ctx, b.js, clusterPoll); err != nil {
+			return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %v", err)
+		}
 	}
 	if isAnnounced(srv, movingStreams) {
 		return errs.New(errs.Unavailable, "streams are being moved into the cluster")
@@ -68,6 +74,9 @@ func (s *supervisor) followCluster() {
 			s.stopServer() // clients reconnect to the remaining members
 			return
 		}
+		if s.followRole() {
+			applied, routed = nil, false
+		}
 		addresses, missing := s.findRoutes(known)
 		if hasTLS := s.deps.Cluster.Secure() != nil; hasTLS != secured {
 			// TLS between the nodes was enabled, which requires a restart. All nodes restart at the same
@@ -87,7 +96,7 @@ func (s *supervisor) followCluster() {
 			if err := s.loadServerName(); err != nil {
 				s.log.Debug("nats: cannot join the other nodes yet", "error", err)
 				isMember = false
-			} else if len(addresses)+missing != len(s.deps.Cluster.Members()) {
+			} else if len(addresses)+missing != len(s.routeTargets()) || s.hasReplicaRole() != s.readReplica.Load() {
 				continue // the node has caught up meanwhile
 			}
 		}
@@ -125,9 +134,9 @@ func (s *supervisor) followCluster() {
 func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (bool, error) {
 	// A new meta group must count the missing members too, or a minority could elect a leader. New servers
 	// could still outvote an existing group, so they expect more peers than there are until its leader corrects them.
-	if !s.wasClustered() {
+	if !s.wasClustered() && !s.readReplica.Load() {
 		if exists, _ := s.findMetaGroup(); exists {
-			missing += len(addresses) + missing
+			missing += len(s.deps.Cluster.Members())
 		}
 		addresses = append(slices.Repeat([]string{s.ownRouteAddr()}, missing), addresses...)
 	}
@@ -143,7 +152,7 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 	// nats-server supports no cluster of one, and a standalone server cannot be given routes while it runs.
 	s.stopMove()
 	s.parkAndStop()
-	if len(addresses) == 1 && !s.wasClustered() {
+	if len(addresses) == 1 && !s.wasClustered() && !s.readReplica.Load() {
 		return false, s.startServer(nil)
 	}
 	if err := s.startServer(urls); err != nil {
@@ -164,7 +173,7 @@ func metaGroupOf(srv *server.Server) (group server.RaftzGroup, found bool) {
 
 // findMetaGroup asks the other members whether JetStream has formed its cluster. The error says that one may know better.
 func (s *supervisor) findMetaGroup() (exists bool, unknown error) {
-	for _, m := range s.deps.Cluster.Members() {
+	for _, m := range s.routeTargets() {
 		if m.ID == s.deps.NodeID {
 			continue
 		}
@@ -187,7 +196,7 @@ func (s *supervisor) ask(node string) (*api.NATS, error) {
 // removed before it ever had a leader. It could not elect one without them, and has stored nothing yet.
 func (s *supervisor) leaveUnformedCluster() (stopped bool) {
 	meta, found := metaGroupOf(s.currentServer())
-	if !found || meta.PIndex > 0 || meta.QuorumNeeded <= len(s.deps.Cluster.Members()) {
+	if !found || meta.PIndex > 0 || meta.QuorumNeeded <= len(s.routeTargets()) {
 		return false
 	}
 	if exists, err := s.findMetaGroup(); exists || err != nil {
@@ -212,10 +221,14 @@ func (s *supervisor) wasClustered() bool {
 // findRoutes returns the members' known route addresses and the number of unknown ones. It caches
 // addresses in known, and refreshes them only while a member is not connected.
 func (s *supervisor) findRoutes(known map[string]string) (addresses []string, missing int) {
-	members := s.deps.Cluster.Members()
 	connected := s.isConnected()
+	for _, m := range s.deps.Cluster.Members() {
+		if isReadReplica(m) && !connected {
+			s.routes.recordMemberHost(s.ctx, m.ID, m.Address)
+		}
+	}
 
-	for _, m := range members {
+	for _, m := range s.routeTargets() {
 		if !connected || known[m.ID] == "" {
 			if addr := s.fetchRouteAddr(m); addr != "" {
 				known[m.ID] = addr

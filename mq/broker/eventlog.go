@@ -132,7 +132,7 @@ const (
 
 // replicasFor returns the replica count for streams that the broker creates. cluster is nil in LocalSwitch.
 func replicasFor(cluster Cluster) int {
-	if cluster == nil || len(cluster.Members()) < 3 {
+	if cluster == nil || len(voters{cluster}.Members()) < 3 {
 		return 1
 	}
 	return 3

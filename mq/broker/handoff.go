@@ -44,7 +44,7 @@ func (h *handoff) wants(subject string) (topic string, wanted bool) {
 	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix), isGet(subject):
 		return "", true
 	case strings.HasPrefix(subject, restorePrefix):
-		return "", h.bridge.server.JetStreamIsClustered()
+		return "", h.bridge.server.ClusterAddr() != nil
 	}
 
 	topic = h.bridge.topicOf(subject)

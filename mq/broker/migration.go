@@ -32,9 +32,9 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 		StreamBytes: d.cfg.StreamBytes, MemoryBytes: d.cfg.MemoryBytes, FreeDiskBytes: d.deps.Disk.Room(disk.Durable),
 		MaxMessageBytes: d.deps.MaxPayload + maxHeaderBytes, Reserved: map[string]string{},
 	}
-	if srv.JetStreamIsClustered() {
+	if srv.ClusterAddr() != nil {
 		out.Cluster, out.Nodes = srv.ClusterName(), nil
-		for _, m := range d.deps.Cluster.Members() {
+		for _, m := range (voters{d.deps.Cluster}).Members() {
 			out.Nodes = append(out.Nodes, m.ID)
 		}
 	}

@@ -45,7 +45,7 @@ func (b *bridge) replicaServer() *replicas.Server {
 func (s *supervisor) newMonitor() *replicas.Monitor {
 	m := &replicas.Monitor{Server: s.replicaServer, Replica: s.deps.Service.Streams(), Logs: s.eventLogs, Clock: s.deps.Clock}
 	if s.inCluster() {
-		m.Cluster = s.deps.Cluster
+		m.Cluster = voters{s.deps.Cluster}
 	}
 	return m
 }
@@ -77,8 +77,13 @@ func storedServerName(dir, nodeID string) (string, error) {
 
 // loadServerName sets the server's name in JetStream's cluster. It is chosen once, before the server first joins.
 func (s *supervisor) loadServerName() (err error) {
+	if s.readReplica.Load() {
+		s.name = s.deps.NodeID + "~replica" // JetStream must not take it for an earlier or later voter
+		return nil
+	}
+
 	dir := filepath.Join(s.deps.Folder, clusterDir)
-	wasAlone := len(s.deps.Cluster.Members()) == 1 && natsserver.HasStore(filepath.Join(s.deps.Folder, standaloneDir))
+	wasAlone := len(s.routeTargets()) == 1 && natsserver.HasStore(filepath.Join(s.deps.Folder, standaloneDir))
 	if s.name, err = storedServerName(dir, s.deps.NodeID); err != nil || s.wasClustered() || wasAlone {
 		return err
 	}

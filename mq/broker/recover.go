@@ -56,7 +56,15 @@ func startWithoutPeers(dir, nodeID string, syncAlways bool, log *slog.Logger) (*
 	if err != nil {
 		return nil, err
 	}
-	secret, system := rand.Text(), server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
+	return startClustered(dir, name, rand.Text(), noRoute, syncAlways, log)
+}
+
+// noRoute leads nowhere. JetStream needs a route to run as a cluster.
+const noRoute = loopback + ":0"
+
+// startClustered starts a temporary server with one route.
+func startClustered(dir, name, secret, route string, syncAlways bool, log *slog.Logger) (*temporaryServer, error) {
+	system := server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
 	srv, err := startTemporary(&server.Options{
 		ServerName: name, Host: loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
 		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, SyncAlways: syncAlways,
@@ -64,7 +72,7 @@ func startWithoutPeers(dir, nodeID string, syncAlways bool, log *slog.Logger) (*
 		Users:    []*server.User{{Username: systemUser, Password: secret, Account: system}},
 		Cluster:  server.ClusterOpts{Name: "recovery", Host: loopback, Port: -1, Username: routeUser, Password: secret},
 		LeafNode: server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: secret},
-		Routes:   []*url.URL{{Scheme: "nats", Host: loopback + ":0"}}, // JetStream needs one; this leads nowhere
+		Routes:   []*url.URL{{Scheme: "nats", Host: route, User: url.UserPassword(routeUser, secret)}},
 	}, log, nats.UserInfo(systemUser, secret))
 	if err != nil {
 		return nil, err

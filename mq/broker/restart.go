@@ -60,7 +60,7 @@ func (h *streamHealth) recordRestart(now time.Time) {
 func (s *supervisor) watchWrites() {
 	for checked := s.deps.Clock.Now(); sleep.On(s.ctx, s.deps.Clock, clusterPoll); {
 		srv, now := s.currentServer(), s.deps.Clock.Now()
-		if srv == nil || s.health.disabled.Load() {
+		if srv == nil || s.health.disabled.Load() || s.readReplica.Load() {
 			continue
 		}
 

@@ -146,7 +146,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		NoSigs: true, DisableJetStreamBanner: true, MaxConn: s.maxConns, MaxPayload: int32(s.deps.MaxPayload + maxHeaderBytes),
 		MaxPending:                 maxPending(s.deps.MaxPayload),
 		CustomClientAuthentication: s.access,
-		JetStream:                  true, StoreDir: filepath.Join(s.deps.Folder, standaloneDir),
+		JetStream:                  !s.readReplica.Load(), StoreDir: filepath.Join(s.deps.Folder, standaloneDir),
 		JetStreamMaxStore: s.cfg.StreamBytes, JetStreamMaxMemory: s.cfg.MemoryBytes,
 		SyncAlways: s.cfg.SyncInterval == 0 && !s.deps.Temporary, SyncInterval: s.cfg.SyncInterval,
 		// New replicas need the positions in sources. They would be stale after a crash, unless the stream returns to its snapshot.

@@ -64,6 +64,9 @@ func (s *streamSpace) fullNodes() int {
 
 // limitStore makes the limit of a started server follow the disk account.
 func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
+	if s.readReplica.Load() {
+		return nil
+	}
 	used, limit, err := natsserver.StoreCounters(srv)
 	if err != nil {
 		return err
@@ -109,7 +112,7 @@ func (s *supervisor) followDisk() {
 func (s *supervisor) setFull(full bool) {
 	b := s.currentBridge()
 	if b == nil || b.systemConn == nil || !b.server.JetStreamIsClustered() {
-		s.space.rejecting.Store(full)
+		s.space.rejecting.Store(full && !s.readReplica.Load())
 		return
 	}
 

@@ -33,6 +33,8 @@ type supervisor struct {
 	reservedFDs int
 	maxConns    int // the configured limit, capped by the available file descriptors
 
+	readReplica atomic.Bool // the server runs without JetStream; see voters.go
+
 	mesh   atomic.Pointer[meshTarget] // nil outside a cluster
 	health streamHealth
 	space  streamSpace
@@ -123,7 +125,7 @@ func (s *supervisor) ready() error {
 	}
 
 	if m := s.mesh.Load(); m != nil {
-		return m.check(b.server, s.deps.Clock.Now())
+		return m.check(b, s.deps.Clock.Now())
 	}
 	return nil
 }

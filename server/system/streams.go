@@ -61,7 +61,8 @@ func summarize(streams []api.Stream, mayFail int) *api.Streams {
 
 // Remove implements Cluster.
 func (w WithStreams) Remove(ctx context.Context, r api.RemoveRequest) (api.Done, error) {
-	if r.Force || !slices.ContainsFunc(w.Members(), func(m api.Member) bool { return m.ID == r.ID && m.Role != "leaving" }) {
+	mayHoldStreams := func(m api.Member) bool { return m.ID == r.ID && m.Role != api.RoleLeaving && m.Role != api.RoleReplica }
+	if r.Force || !slices.ContainsFunc(w.Members(), mayHoldStreams) {
 		return w.Cluster.Remove(ctx, r)
 	}
 	err := w.Streams.check(ctx, "removing", r.ID, nil, 1)

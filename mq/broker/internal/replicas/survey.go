@@ -81,6 +81,9 @@ func takeSurvey(srv *Server) *survey {
 		var resp server.ServerAPIJszResponse
 		if json.Unmarshal(data, &resp) == nil && resp.Server != nil && resp.Data != nil {
 			s.add(resp.Server.Name, resp.Data)
+			if meta := resp.Data.Meta; meta != nil && !srv.JetStreamEnabled() && (s.meta == nil || meta.Leader == resp.Server.Name) {
+				s.meta = meta // a read replica has no view of its own
+			}
 		}
 	}
 	return s
@@ -128,7 +131,7 @@ func (s *survey) hasSilentPeer() bool {
 
 // listNames sets s.names. It is called only when needed, since clients see an advisory for each API call.
 func (s *survey) listNames(ctx context.Context, srv *Server) {
-	if srv == nil || !s.responded[srv.Name()] || s.meta != nil && s.meta.Leader == "" {
+	if srv == nil || s.meta == nil && !s.responded[srv.Name()] || s.meta != nil && s.meta.Leader == "" {
 		return
 	}
 	names := slices.Collect(maps.Keys(s.copies))

@@ -1,0 +1,107 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/sleep"
+	peerapi "nekoq/services/peer/api"
+)
+
+// A read replica runs its server without JetStream, and its routes carry all requests for streams to the voters.
+
+// voters is a cluster without its read replicas: the nodes that store streams.
+type voters struct{ Cluster }
+
+func (v voters) Members() []peerapi.Member {
+	return slices.DeleteFunc(slices.Clone(v.Cluster.Members()), isReadReplica)
+}
+
+func isReadReplica(m peerapi.Member) bool { return m.Role == peerapi.RoleReplica }
+
+// hasReplicaRole reports whether this node is a read replica. After a restart, its state may predate its promotion.
+func (s *supervisor) hasReplicaRole() bool {
+	return slices.ContainsFunc(s.deps.Cluster.Members(), func(m peerapi.Member) bool {
+		return m.ID == s.deps.NodeID && isReadReplica(m) && !s.wasClustered()
+	})
+}
+
+// followRole reports whether the server must start anew, because this node was promoted or has got its first read replica.
+func (s *supervisor) followRole() (restart bool) {
+	if role := s.hasReplicaRole(); role != s.readReplica.Load() {
+		s.stopServer()
+		s.readReplica.Store(role)
+		return true
+	}
+	if !s.needsOwnMetaGroup() {
+		return false
+	}
+
+	if err := s.formMetaGroup(); err != nil && s.ctx.Err() == nil {
+		s.log.Warn("nats: cannot accept the routes of read replicas yet", "error", err)
+	}
+	return s.wasClustered()
+}
+
+// routeTargets returns the members that this node dials. Voters leave it to read replicas to dial them.
+func (s *supervisor) routeTargets() []peerapi.Member {
+	if s.readReplica.Load() {
+		return s.deps.Cluster.Members()
+	}
+	return voters{s.deps.Cluster}.Members()
+}
+
+// needsOwnMetaGroup reports whether this node is a standalone voter that needs routes only for read replicas.
+func (s *supervisor) needsOwnMetaGroup() bool {
+	return s.currentServer() != nil && len(s.routeTargets()) == 1 &&
+		slices.ContainsFunc(s.deps.Cluster.Members(), isReadReplica) && !s.readReplica.Load() && !s.wasClustered()
+}
+
+// formMetaGroup creates the clustered directory of a sole voter. A meta group can shrink to one server, but needs
+// two to form. So a temporary one takes part, which the keeper then removes like any former node.
+func (s *supervisor) formMetaGroup() error {
+	scratch, dir := filepath.Join(s.deps.Folder, "forming"), filepath.Join(s.deps.Folder, clusterDir)
+	if err := errors.Join(os.RemoveAll(scratch), os.MkdirAll(dir, 0o700)); err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+
+	if err := s.electWithPartner(scratch); err != nil || !s.needsOwnMetaGroup() {
+		return err
+	}
+	return os.Rename(filepath.Join(scratch, server.JetStreamStoreDir), filepath.Join(dir, server.JetStreamStoreDir))
+}
+
+// electWithPartner runs two temporary servers until the one in dir has an entry in the log of its meta group.
+func (s *supervisor) electWithPartner(dir string) error {
+	own, err := startClustered(dir, s.name, s.access.secret, noRoute, true /* syncAlways */, s.log)
+	if err != nil {
+		return err
+	}
+	defer own.close()
+
+	if !own.server.ReadyForConnections(readyTimeout) {
+		return errNotStarted
+	}
+
+	route := own.server.ClusterAddr().String()
+	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.access.secret, route, false /* syncAlways */, s.log)
+	if err != nil {
+		return err
+	}
+	defer partner.close()
+
+	ctx, cancel := context.WithTimeout(s.ctx, readyTimeout)
+	defer cancel()
+	for sleep.For(ctx, startPoll) {
+		if meta, _ := metaGroupOf(own.server); meta.Applied > 0 && len(meta.Peers) > 0 {
+			return nil
+		}
+	}
+	return ctx.Err()
+}

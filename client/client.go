@@ -71,7 +71,7 @@ type Config struct {
 	// benchmarks, because more requests share each system call.
 	ConnsPerEndpoint int
 	// Spread sends requests to all live endpoints round-robin. By default a client uses only the
-	// cluster's current leader.
+	// cluster's current leader, or one read replica if Endpoints names those.
 	Spread bool
 	// AnyNode uses one randomly chosen node for as long as it is healthy, instead of the leader. This
 	// distributes many read-heavy clients over the nodes.

@@ -61,7 +61,7 @@ func (p *pool) fetchServerInfo() (info wire.ServerInfo, err error) {
 
 // preferLeader connects to the leader if necessary, and then makes it the preferred endpoint.
 func (p *pool) preferLeader(info *wire.ServerInfo) {
-	if info.Leader == "" || info.Leader == info.NodeID {
+	if info.Leader == "" || info.Leader == info.NodeID || p.onReplicas.Load() {
 		return
 	}
 

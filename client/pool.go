@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -30,6 +31,7 @@ type pool struct {
 	lastInfo   atomic.Pointer[wire.ServerInfo]
 	used       atomic.Bool // a request was made since followLeader last checked
 	followOnce sync.Once
+	onReplicas atomic.Bool // the first node that the client reached was a read replica
 }
 
 func newPool(c *Client, addrs []string, discovery bool) *pool {
@@ -47,7 +49,7 @@ func newPool(c *Client, addrs []string, discovery bool) *pool {
 
 // pick returns the endpoint for the next attempt. Starting at the preferred one, it selects the first
 // that is not in backoff and that the request has not tried in this round. It returns nil if there is
-// none.
+// none. A client of read replicas uses a voter only while it cannot connect to any of them.
 func (p *pool) pick(f *failures) *endpoint {
 	if !p.used.Load() {
 		p.used.Store(true)
@@ -57,16 +59,24 @@ func (p *pool) pick(f *failures) *endpoint {
 	if p.c.cfg.Spread {
 		start = int(p.current.Add(1))
 	}
+
+	var fallback, failed *endpoint
 	for i := range endpoints {
-		ep := endpoints[(start+i)%len(endpoints)]
-		if ep.ready() && !f.tried(ep) {
+		switch ep := endpoints[(start+i)%len(endpoints)]; {
+		case !ep.ready() || f.tried(ep):
+		case p.onReplicas.Load() && ep.lastErr.Load() != nil:
+			_, _, _ = ep.getConn(p.c.ctx, time.Now()) // only starts the dial
+			failed = cmp.Or(failed, ep)
+		case ep.isFallback:
+			fallback = cmp.Or(fallback, ep)
+		default:
 			if i > 0 && !p.c.cfg.Spread {
 				p.current.Store(uint32((start + i) % len(endpoints)))
 			}
 			return ep
 		}
 	}
-	return nil
+	return cmp.Or(fallback, failed)
 }
 
 // hasUntried reports whether pick would find an endpoint.
@@ -96,17 +106,26 @@ func (p *pool) recordUnreachable(f *failures) {
 
 // updateInfo stores a server's information and, if discovery is on, adds the endpoints that it advertises.
 func (p *pool) updateInfo(info wire.ServerInfo) {
-	p.lastInfo.Store(&info)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lastInfo.Swap(&info) == nil {
+		p.onReplicas.Store(info.ReadReplica)
+	}
 	if !p.discovery {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+
+	addrs, onReplicas := slices.Concat(info.Endpoints, info.Voters), p.onReplicas.Load()
+	if onReplicas { // so that the clients of a failed replica do not all move to the same node
+		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	}
 	endpoints := slices.Clone(*p.endpoints.Load())
-	for _, a := range info.Endpoints {
+	for _, a := range addrs {
 		known := slices.ContainsFunc(endpoints, func(e *endpoint) bool { return e.addr == a })
 		if _, _, err := net.SplitHostPort(a); !known && err == nil && len(endpoints) < maxDiscovered {
-			endpoints = append(endpoints, newEndpoint(p, a))
+			ep := newEndpoint(p, a)
+			ep.isFallback = onReplicas && (!info.ReadReplica || slices.Contains(info.Voters, a))
+			endpoints = append(endpoints, ep)
 		}
 	}
 	p.endpoints.Store(&endpoints)
@@ -132,6 +151,7 @@ func (p *pool) close() {
 type endpoint struct {
 	p            *pool
 	addr         string
+	isFallback   bool // a voter that a client of read replicas has discovered
 	slots        []*slot
 	nextSlot     atomic.Uint32
 	notBefore    atomic.Int64          // end of the backoff in Unix ns; 0 if healthy

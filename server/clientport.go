@@ -67,6 +67,9 @@ func (h handshake) serverInfo() wire.ServerInfo {
 		info.ClusterID = h.peers.ClusterID()
 		info.Endpoints = h.peers.NativeAddresses()
 		info.Leader, info.LeaderEndpoint = h.peers.LeaderNative()
+		if h.peers.IsReplica(info.NodeID) {
+			info.ReadReplica, info.Voters = true, h.peers.VoterAddresses()
+		}
 	}
 	return info
 }
@@ -78,6 +81,6 @@ func (h handshake) restrict(ctx context.Context, info *wire.ServerInfo) {
 	}
 	login := auth.LoggedIn()
 	if errs.Has(h.auth.Allow(ctx, auth.FromContext(ctx), login.Action, login.Resource), errs.Unauthenticated) {
-		info.Endpoints, info.Leader, info.LeaderEndpoint = nil, "", ""
+		info.Endpoints, info.Voters, info.Leader, info.LeaderEndpoint = nil, nil, "", ""
 	}
 }

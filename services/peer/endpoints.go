@@ -2,11 +2,17 @@ package peer
 
 import "slices"
 
-// NativeAddresses returns the sorted client-port addresses of all members, with which clients discover other nodes.
-func (s *Service) NativeAddresses() []string {
+// NativeAddresses returns the sorted client-port addresses with which clients discover other nodes: on a read
+// replica those of the read replicas, and otherwise those of the voters.
+func (s *Service) NativeAddresses() []string { return s.nativeAddresses(s.IsReplica(s.nodeID)) }
+
+// VoterAddresses returns the sorted client-port addresses of all members but the read replicas.
+func (s *Service) VoterAddresses() []string { return s.nativeAddresses(false /* ofReplicas */) }
+
+func (s *Service) nativeAddresses(ofReplicas bool) []string {
 	var out []string
 	for _, m := range s.members().Members {
-		if m.Native != "" {
+		if m.Native != "" && s.IsReplica(m.ID) == ofReplicas {
 			out = append(out, m.Native)
 		}
 	}

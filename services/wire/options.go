@@ -79,6 +79,9 @@ type ServerInfo struct {
 	// client port. Each is empty if unknown.
 	Leader         string `json:"leader,omitempty"`
 	LeaderEndpoint string `json:"leader_endpoint,omitempty"`
+	// A read replica lists only read replicas in Endpoints, and the other nodes in Voters.
+	ReadReplica bool     `json:"read_replica,omitempty"`
+	Voters      []string `json:"voters,omitempty"`
 }
 
 // Info describes one request to the hooks of a server.

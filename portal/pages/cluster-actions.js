@@ -7,7 +7,7 @@ import {useForce} from './cluster-streams.js';
 
 // Actions are the buttons for a member. They stop the click, which would else open it.
 export const Actions = ({member, ask}) => html`<span class="acts" onClick=${(e) => e.stopPropagation()}>
-	${member.role === 'joining' && html`<button data-writes class="bare" onClick=${() => ask({what: 'promote', member})}>${t`Promote to voter …`}</button>`}
+	${['joining', 'replica'].includes(member.role) && html`<button data-writes class="bare" onClick=${() => ask({what: 'promote', member})}>${t`Promote to voter …`}</button>`}
 	${member.alive && !member.leader && member.role === 'voter'
 		&& html`<button data-writes class="bare" onClick=${() => ask({what: 'lead', member})}>${t`Make leader …`}</button>`}
 	${member.alive && html`<button data-writes class="bare" onClick=${() => ask({what: 'rest', member})}>${member.maintenance ? t`End maintenance …` : t`Maintenance …`}</button>`}
@@ -27,7 +27,8 @@ const Lead = ({member, close}) => html`<${Confirm} title=${t`Make ${member.id} t
 
 const Promote = ({member, close}) => html`<${Confirm} title=${t`Promote ${member.id} to voter?`} verb=${t`Promote`}
 	close=${close} action=${() => call('POST', pathOfMember(member) + '/promote')}>
-	<p>${t`The node is promoted automatically once it has caught up. A lagging voter still counts towards the quorum.`}</p>
+	<p>${member.role === 'replica' ? t`The node will count towards the quorum, and cannot become a read replica again.`
+		: t`The node is promoted automatically once it has caught up. A lagging voter still counts towards the quorum.`}</p>
 	${member.lag > 0 && html`<p class="note warn">${t`The node is ${num(member.lag)} log entries behind.`}</p>`}<//>`;
 
 // Rest begins or ends the maintenance of a member.
@@ -63,10 +64,10 @@ function Remove({cluster, member, close}) {
 function AddMember({cluster, close}) {
 	const free = [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => 'n' + n).find((id) => !cluster.nodes.some((n) => n.id === id)) ?? '';
 	const [id, setID] = useState(free), [host, setHost] = useState(''), [made, setMade] = useState(null), [copied, setCopied] = useState(false);
-	const {busy, error, run} = useAction();
+	const [replica, setReplica] = useState(false), {busy, error, run} = useAction();
 	const invite = async (e) => {
 		e.preventDefault();
-		setMade(await run(() => call('POST', '/v1/system/cluster/invitations', {id, ...host && {host}})));
+		setMade(await run(() => call('POST', '/v1/system/cluster/invitations', {id, ...host && {host}, ...replica && {replica}})));
 		setCopied(false);
 	};
 	const copy = async () => {
@@ -79,8 +80,11 @@ function AddMember({cluster, close}) {
 			<input value=${id} autofocus onInput=${(e) => { setID(e.target.value.trim()); setMade(null); }} /><//>
 		<${Field} label=${t`Node address`} hint=${t`Host name or IP address at which the other nodes reach this one.`}>
 			<input value=${host} placeholder="HOST" onInput=${(e) => { setHost(e.target.value.trim()); setMade(null); }} /><//>
+		<label class="row"><input type="checkbox" checked=${replica} onChange=${() => { setReplica(!replica); setMade(null); }} />
+			${t`Read replica: serves clients, but does not vote`}</label>
 		${error && html`<${Problem} error=${error} />`}
-		${made && html`<p>${t`Run this command on the new node's machine. The node becomes a voter once it has caught up.`}</p>
+		${made && html`<p>${replica ? t`Run this command on the new node's machine.`
+			: t`Run this command on the new node's machine. The node becomes a voter once it has caught up.`}</p>
 			<pre class="command mono">${made.line}</pre>`}
 		${made?.token && html`<p class="note">${t`The join token works once, expires after a day and is shown only here. Afterwards, start the node with ${html`<code>nekoq serve</code>`}.`}</p>`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Close`}</button>

@@ -33,7 +33,7 @@ export function Node({url, cluster, id, tab}) {
 		<${Question} cluster=${cluster} asked=${asked} close=${() => ask(null)} />`;
 }
 
-// server says: joining, leaving
+// server says: joining, leaving, replica
 const scaled = (values, factor) => values.map((v) => v == null ? null : v * factor);
 
 function Figures({id}) {

@@ -25,10 +25,11 @@ export function health(cluster, notices = []) {
 
 	const impaired = cluster.nodes.find((node) => memberState(node)[0] !== 'good');
 	if (impaired) return [memberState(impaired)[0], t`Node ${impaired.id} is ${memberState(impaired)[1]}`];
-	if (voters === 1) return ['good', t`The node is up`];
+	const total = voters + cluster.nodes.filter((node) => node.role === 'replica').length;
+	if (total === 1) return ['good', t`The node is up`];
 
 	const next = spare ? many(spare, 'The cluster tolerates 1 failure.', 'The cluster tolerates {} failures.') : t`One failure stops writes.`;
-	return ['good', `${t`All ${voters} nodes are up.`} ${next}${except}`];
+	return ['good', `${t`All ${total} nodes are up.`} ${next}${except}`];
 }
 
 // Health is the headline. A node that does not answer can't say how the cluster is: what it said last may be long untrue.
@@ -63,5 +64,6 @@ export const isService = (service) => service.name !== '_consul_nodes';
 export const MemberName = ({member}) => {
 	const [is, state] = memberState(member);
 	return html`<${Dot} is=${is} label=${state} /><a class="name" href=${'/portal/cluster/' + encodeURIComponent(member.id)}>${member.id}</a>
-		${member.leader && html`${' '}<${Badge} is="accent">${t`leader`}<//>`}`;
+		${member.leader && html`${' '}<${Badge} is="accent">${t`leader`}<//>`}
+		${member.role === 'replica' && html`${' '}<${Badge}>${t`replica`}<//>`}`;
 };

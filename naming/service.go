@@ -61,6 +61,8 @@ type Deps struct {
 	PeerCalls *wire.Mux
 	// WasRemoved reports whether a node was removed from the cluster. It may be nil.
 	WasRemoved func(node string) bool
+	// IsReadReplica reports whether a node is a read replica. It may be nil.
+	IsReadReplica func(node string) bool
 	// IsNewCluster reports that no client can have registered before this start. It may be nil.
 	IsNewCluster func() bool
 	Auth         auth.Authorizer       // nil allows everything
@@ -138,7 +140,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		s.mesh = mesh.New(mesh.Options{
 			Registry: s.registry, Peers: d.Peers, Clock: clustertime.Machine(d.Clock), Logger: s.log,
 			ReadyAfter: cfg.ReadyAfter, IsNewCluster: d.IsNewCluster, IsRestored: s.loadUnsavedSum(),
-			LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept,
+			LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept, IsReadReplica: d.IsReadReplica,
 		})
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)

@@ -16,18 +16,27 @@ type cluster struct{ *node }
 
 func (c cluster) Self() string { return c.cfg.Node.ID }
 
-// Others returns the IDs of the other nodes of the cluster.
-func (c cluster) Others() (ids []string) {
+// Others returns the IDs of the other nodes of the cluster. Read replicas come last, for callers that try one after another.
+func (c cluster) Others() []string {
 	if c.peers == nil {
 		return nil
 	}
+
+	var voters, replicas []string
 	for _, m := range c.peers.Members() {
-		if m.ID != c.Self() {
-			ids = append(ids, m.ID)
+		switch {
+		case m.ID == c.Self():
+		case c.isReplica(m.ID):
+			replicas = append(replicas, m.ID)
+		default:
+			voters = append(voters, m.ID)
 		}
 	}
-	return ids
+	return append(voters, replicas...)
 }
+
+// isReplica reports whether a node is a read replica.
+func (c cluster) isReplica(node string) bool { return c.peers != nil && c.peers.IsReplica(node) }
 
 // Admit rejects new work while this node is in maintenance, and nearly everything once it was removed or its
 // cluster was handed over.
@@ -45,20 +54,26 @@ func (c cluster) Admit(o *operation.Operation) error {
 }
 
 func (c cluster) Call(ctx context.Context, node string, m wire.Method, req []byte) ([]byte, error) {
-	if err := c.checkMember(node); err != nil {
+	if err := c.checkTarget(node); err != nil {
 		return nil, err
 	}
 	return c.peers.Call(ctx, node, m, req)
 }
 
 func (c cluster) Stream(ctx context.Context, node string, m wire.Method, req []byte) (*wire.Stream, error) {
-	if err := c.checkMember(node); err != nil {
+	if err := c.checkTarget(node); err != nil {
 		return nil, err
 	}
 	return c.peers.Stream(ctx, node, m, req)
 }
 
-func (c cluster) checkMember(node string) error {
+// checkTarget rejects a node that is no member. It also rejects a read replica that is down, so that requests
+// to all nodes do not wait for it.
+func (c cluster) checkTarget(node string) error {
+	if node != c.Self() && c.isReplica(node) && c.peers.Silence(node) > c.cfg.Cluster.Peer.DeadAfter {
+		return errs.New(errs.Unavailable, "the read replica %s is down; start it, or remove it from the cluster", node)
+	}
+
 	ids := c.memberIDs()
 	if slices.Contains(ids, node) {
 		return nil
@@ -90,11 +105,15 @@ func (c cluster) displayID() string {
 	return c.id()
 }
 
-// quorum returns the size of a majority of the voters.
+// quorum returns the size of a majority of the voters, or 0 on a read replica.
 func (c cluster) quorum() int {
 	if c.peers == nil {
 		return 1
 	}
+	if c.isReplica(c.Self()) {
+		return 0
+	}
+
 	voters := 0
 	for _, m := range c.peers.Members() {
 		if m.Role == "voter" {

@@ -35,6 +35,7 @@ func startHosts(_ context.Context, n *node) (running, error) {
 		Platform: hosts.Platform{
 			Replica: n.replica, Events: n.hub, Nodes: n.cluster, Areas: func() hosts.Areas { return areas.Present(n.replica) },
 			Auth: n.auth, Owners: n.owners, Dir: hosts.Dir(n.dir.Path), Disk: n.disk, Clock: n.clock, Logger: n.log, Metrics: n.metrics,
+			IsReadReplica: n.cluster.isReplica,
 		},
 		Apps: hosts.AppDeps{
 			Keys: n.keys, IssueToken: n.access.IssueAppToken,

@@ -46,7 +46,7 @@ var namingService = service{
 			Folder: n.dir.Path, Disk: n.disk,
 			Levels: func(area string) []string { return areas.Present(n.replica).Levels(area) }, AreaTopic: areas.Topic,
 			Outgoing: n.outgoing, Auth: n.auth, Keys: n.keys,
-			Hosts: hostsForDiscovery{n},
+			Hosts: hostsForDiscovery{n}, IsReadReplica: n.cluster.isReplica,
 		}
 		if n.peers != nil {
 			deps.Peers, deps.PeerCalls, deps.WasRemoved = n.peers, n.peers.Mux(), n.peers.WasRemoved
@@ -139,7 +139,7 @@ func (w namingWiring) consulMembers() []consul.Member {
 	for _, m := range w.peers.Members() {
 		host, _, _ := net.SplitHostPort(m.Address)
 		failed := m.ID != w.cfg.Node.ID && w.peers.Silence(m.ID) > w.cfg.Cluster.Peer.DeadAfter
-		out = append(out, consul.Member{ID: m.ID, Address: host, Leads: m.ID == leader, Failed: failed})
+		out = append(out, consul.Member{ID: m.ID, Address: host, Leads: m.ID == leader, Failed: failed, ReadReplica: w.peers.IsReplica(m.ID)})
 	}
 	return out
 }

@@ -6,8 +6,10 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"nekoq/configs"
+	"nekoq/internal/sleep"
 	"nekoq/mq"
 	mqapi "nekoq/mq/api"
 	"nekoq/naming"
@@ -55,19 +57,28 @@ var schedulingService = service{
 
 type schedulingWiring struct{ *node }
 
-// pauseRuns keeps runs away from this node while the cluster is not active, and during the maintenance
-// that the returned function is told of.
+// pauseRuns keeps runs away from this node while it is a read replica or the cluster is not active, and during
+// the maintenance that the returned function is told of.
 func (w schedulingWiring) pauseRuns(s *scheduling.Service) (onMaintenance func(bool)) {
 	var mu sync.Mutex
 	var inMaintenance atomic.Bool
+	isReplica := func() bool { return w.cluster.isReplica(w.cfg.Node.ID) }
 	update := func() {
 		mu.Lock()
 		defer mu.Unlock()
-		s.Rest(inMaintenance.Load() || !site.IsActive(w.site.Mode()))
+		s.Rest(inMaintenance.Load() || isReplica() || !site.IsActive(w.site.Mode()))
 	}
 
 	w.site.OnChange(func(_, _ state.SiteMode) { update() })
 	update()
+	w.background.run(func(ctx context.Context) {
+		for isReplica() {
+			if !sleep.On(ctx, w.clock, time.Second) {
+				return
+			}
+		}
+		update()
+	})
 	return func(on bool) {
 		inMaintenance.Store(on)
 		update()

@@ -195,6 +195,9 @@ func (s *Door) agentMembers(r *request) error {
 	out := []member{}
 	for _, m := range s.deps.Members() {
 		tags := map[string]string{"dc": s.cfg.Datacenter, "role": "consul", "id": nodeID(m.ID)}
+		if m.ReadReplica {
+			tags["read_replica"] = "1"
+		}
 		info := member{Name: m.ID, Addr: m.Address, Port: 8301, Tags: tags, Status: memberAlive}
 		if m.Failed {
 			info.Status = memberFailed
@@ -227,7 +230,9 @@ func (s *Door) getLeader(r *request) error {
 func (s *Door) listPeers(r *request) error {
 	out := []string{}
 	for _, m := range s.deps.Members() {
-		out = append(out, m.raftAddress())
+		if !m.ReadReplica { // clients compute the quorum from this list
+			out = append(out, m.raftAddress())
+		}
 	}
 	return r.respond(noIndex, out)
 }

@@ -40,6 +40,7 @@ type Member struct {
 	ID, Address string // Address has no port
 	Leads       bool
 	Failed      bool // no reachable node has heard from it recently
+	ReadReplica bool
 }
 
 // Deps holds the dependencies of a Door.

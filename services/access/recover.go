@@ -52,7 +52,7 @@ func parseRecovery(request string) (id string, hash []byte, err error) {
 const recoveryVoteInterval = 5 * time.Second
 
 // UseFolder makes Run poll the data directory dir for a RecoveryFile and submit a vote for it. quorum
-// returns the number of nodes in a majority.
+// returns the number of nodes in a majority, or 0 if this node has no vote.
 func (s *Service) UseFolder(dir string, quorum func() int) {
 	path, lastLogged, nextAttempt := filepath.Join(dir, RecoveryFile), "", time.Time{}
 	s.pollRecovery = func(ctx context.Context) {
@@ -76,7 +76,16 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 			return
 		}
 
-		vote := accesstable.Recovery{Node: (*s.replica.Load()).NodeID(), Token: id, Hash: hash, Need: uint64(quorum())}
+		need := quorum()
+		if need == 0 {
+			if isNew {
+				s.log.Error("a read replica has no vote in a root recovery; put the file on a majority of the voters", "file", path)
+			}
+			lastLogged = string(text)
+			return
+		}
+
+		vote := accesstable.Recovery{Node: (*s.replica.Load()).NodeID(), Token: id, Hash: hash, Need: uint64(need)}
 		out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"),
 			*s.replica.Load(), accesstable.KindRecover, &vote)
 		if err != nil {

@@ -198,7 +198,7 @@ func (s *Door) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb
 	return &pb.MemberRemoveResponse{Header: h, Members: members}, err
 }
 
-// MemberPromote promotes a joining node to a voter, if it has caught up.
+// MemberPromote promotes a joining node or a read replica to a voter, if it has caught up.
 func (s *Door) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
 	acc, err := s.requireRoot(ctx, "member")
 	if err != nil {
@@ -210,7 +210,7 @@ func (s *Door) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*
 		return nil, err
 	case m.node == nil && m.added.Learner:
 		return nil, rpctypes.ErrGRPCLearnerNotReady
-	case m.node == nil || m.node.Role == roleVoter:
+	case m.node == nil || m.node.Role == peerapi.RoleVoter:
 		return nil, rpctypes.ErrGRPCMemberNotLearner
 	}
 	if _, err := s.deps.Cluster.Promote(withUser(ctx, acc.user), peerapi.PromoteRequest{ID: m.node.ID, CaughtUp: true}); err != nil {

@@ -82,7 +82,7 @@ func (s *Door) computedFamilies() []*dto.MetricFamily {
 		family("etcd_server_is_leader", "1 if this node is the leader.", g, gauge(boolValue(s.deps.Replica.IsLeader()))),
 		family("etcd_server_leader_changes_seen_total",
 			"Terms in which this node saw a leader, sampled once per second.", c, counter(s.metrics.terms.seen.Load())),
-		family("etcd_server_is_learner", "1 if this node is a learner (non-voter).", g, gauge(boolValue(s.isLearner()))),
+		family("etcd_server_is_learner", "1 if this node is a learner (non-voter).", g, gauge(boolValue(s.hasRole(learnerRoles...)))),
 		family("etcd_server_version", "etcd server version that this listener reports.", g, gauge(1, "server_version", ServerVersion)),
 		family("etcd_cluster_version", "etcd cluster version that this listener reports.", g, gauge(1, "cluster_version", ClusterVersion)),
 		family("etcd_server_health_success", "Successful health checks on the etcd listener.", c, counter(s.metrics.healthy.Load())),

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	peerapi "nekoq/services/peer/api"
 )
 
 const healthTimeout = 5 * time.Second
@@ -90,7 +92,7 @@ var (
 		return err
 	}}
 	nonLearner = healthCheck{"non_learner", func(s *Door, _ context.Context) error {
-		if s.isLearner() {
+		if s.hasRole(peerapi.RoleJoining) { // a read replica serves all requests
 			return errors.New("not supported for learner")
 		}
 		return nil

@@ -49,7 +49,7 @@ func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRespo
 	} else {
 		out.Leader = s.memberID(leader)
 	}
-	out.IsLearner = s.isLearner()
+	out.IsLearner = s.hasRole(learnerRoles...)
 
 	alarms, err := s.alarms(ctx)
 	if err != nil {
@@ -61,10 +61,10 @@ func (s *Door) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRespo
 	return out, nil
 }
 
-// isLearner reports whether this node is still joining, and so cannot vote.
-func (s *Door) isLearner() bool {
+// hasRole reports whether this node has one of the roles.
+func (s *Door) hasRole(roles ...string) bool {
 	return slices.ContainsFunc(s.deps.Cluster.Members(), func(n peerapi.Member) bool {
-		return n.ID == s.deps.Replica.NodeID() && n.Role == roleJoining
+		return n.ID == s.deps.Replica.NodeID() && slices.Contains(roles, n.Role)
 	})
 }
 
@@ -190,7 +190,7 @@ func (s *Door) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.Mov
 	}
 
 	m, err := s.findMember(ctx, r.TargetID)
-	if err != nil || m.node == nil || m.node.Role != roleVoter {
+	if err != nil || m.node == nil || m.node.Role != peerapi.RoleVoter {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}
 	if m.node.ID != s.deps.Replica.NodeID() {

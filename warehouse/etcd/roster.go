@@ -165,7 +165,7 @@ func (s *Door) memberToProto(member clusterMember, roster *table.Roster) *pb.Mem
 	}
 
 	n := member.node
-	m := &pb.Member{ID: member.id, Name: n.ID, ClientURLs: roster.ClientURLs(n.ID), IsLearner: n.Role == roleJoining}
+	m := &pb.Member{ID: member.id, Name: n.ID, ClientURLs: roster.ClientURLs(n.ID), IsLearner: slices.Contains(learnerRoles, n.Role)}
 	if n.Address != "" {
 		m.PeerURLs = []string{peerScheme + n.Address}
 	}
@@ -180,11 +180,8 @@ func (s *Door) memberToProto(member clusterMember, roster *table.Roster) *pb.Mem
 	return m
 }
 
-// The values of peerapi.Member.Role that this package checks for.
-const (
-	roleVoter   = "voter"
-	roleJoining = "joining"
-)
+// learnerRoles are the roles of the members that etcd's clients see as learners.
+var learnerRoles = []string{peerapi.RoleJoining, peerapi.RoleReplica}
 
 const peerScheme = "http://"
 

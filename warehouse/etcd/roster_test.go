@@ -181,9 +181,9 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 	if n := len(d.localRoster().AnnouncedNodes()); n != 1 {
 		t.Errorf("%d announced nodes: none may be removed while the membership is unknown", n)
 	}
-	c.list = []peerapi.Member{{ID: "n4", Address: "C:1", Role: roleJoining, Joined: 5}}
+	c.list = []peerapi.Member{{ID: "n4", Address: "C:1", Role: peerapi.RoleJoining, Joined: 5}}
 	has("joined", 7, "7  0")
-	if !d.isLearner() {
+	if !d.hasRole(learnerRoles...) {
 		t.Error("it has no vote yet")
 	}
 	d.reconcileMemberRows()
@@ -195,13 +195,13 @@ func TestMemberIDAndRowOfANode(t *testing.T) {
 	does(table.KindMemberAdd, &table.AddedMember{ID: 8, URLs: []string{"http://d:1"}})
 	d.reconcileMemberRows()
 	has("at another address", 7, "7 n4 5", "8  0")
-	c.list = []peerapi.Member{{ID: "n1", Role: roleVoter, Joined: 1}}
+	c.list = []peerapi.Member{{ID: "n1", Role: peerapi.RoleVoter, Joined: 1}}
 	has("removed, its row not yet", 7, "7 n4 5", "8  0")
 	d.reconcileMemberRows()
 	has("removed", 7, "8  0")
 	if n := d.memberID("n1"); n != hashID("n1") {
 		t.Errorf("n1 has number %d", n)
 	}
-	c.list = append(c.list, peerapi.Member{ID: "n4", Address: "d:1", Role: roleVoter, Joined: 9})
+	c.list = append(c.list, peerapi.Member{ID: "n4", Address: "d:1", Role: peerapi.RoleVoter, Joined: 9})
 	has("rejoined", 8, "8  0")
 }

@@ -25,12 +25,27 @@ const (
 	copySuffix = ".copy"
 )
 
-// replicate returns when a majority of the nodes has synced a package that this node has.
+func (s *Service) isReadReplica(node string) bool {
+	return s.IsReadReplica != nil && s.IsReadReplica(node)
+}
+
+func (s *Service) otherVoters() []string { return slices.DeleteFunc(s.Nodes.Others(), s.isReadReplica) }
+
+// replicate returns when a majority of the voters has synced a package that this node has. Read replicas copy it later.
 func (s *Service) replicate(ctx context.Context, p api.Package, verify bool) error {
 	ctx, cancel := context.WithTimeout(platform.AsNode(ctx), replicateTimeout)
 	defer cancel()
 
-	others := s.Nodes.Others()
+	others := s.otherVoters()
+	needed := (len(others) + 1) / 2
+	if s.isReadReplica(s.Nodes.Self()) { // its own copy does not count
+		needed = len(others)/2 + 1
+	}
+	mayFail := len(others) - needed
+	if mayFail < 0 {
+		return errs.New(errs.NotReady, "this read replica does not know the voters yet; try again")
+	}
+
 	results := make(chan error, len(others))
 	for _, node := range others {
 		go func() {
@@ -41,10 +56,10 @@ func (s *Service) replicate(ctx context.Context, p api.Package, verify bool) err
 	}
 
 	var failures []error
-	for needed := (len(others) + 1) / 2; needed > 0; {
+	for needed > 0 {
 		if err := <-results; err == nil {
 			needed--
-		} else if failures = append(failures, err); len(failures) > len(others)/2 {
+		} else if failures = append(failures, err); len(failures) > mayFail {
 			return noMajority(ctx, failures)
 		}
 	}

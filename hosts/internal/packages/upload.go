@@ -154,14 +154,14 @@ func (s *Service) receive(name, owner string, q *api.PackagePart) (offset int64,
 	return q.Size, s.store.fileError(err)
 }
 
-// findElsewhere returns the other node that holds most of an upload.
+// findElsewhere returns the other voter that holds most of an upload.
 func (s *Service) findElsewhere(ctx context.Context, ref api.PackageRef) (best api.Upload) {
 	ctx, cancel := context.WithTimeout(platform.AsNode(ctx), findTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	for _, node := range s.Nodes.Others() {
+	for _, node := range s.otherVoters() {
 		wg.Go(func() {
 			found, err := operation.CallNode(ctx, s.Nodes, node, &api.FindUpload,
 				&api.FindUploadRequest{PackageRef: ref, OnNode: operation.OnNode{Node: node}})

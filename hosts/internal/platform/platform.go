@@ -48,6 +48,8 @@ type Deps struct {
 	Clock   clock.Clock
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer
+
+	IsReadReplica func(node string) bool // nil if no node is one
 }
 
 // Within reports whether an area is the ancestor or below it.

@@ -2,6 +2,7 @@ package management
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
+	peerapi "nekoq/services/peer/api"
 )
 
 // Like any request, a check fails first if the node takes no new work or cannot reach a quorum. Some
@@ -45,10 +47,11 @@ func checkAlarms(r *request, name string) error {
 	return err
 }
 
-// checkQuorum passes on a single node, as in RabbitMQ.
+// checkQuorum passes on a single node, as in RabbitMQ, and on a read replica.
 func checkQuorum(r *request) error {
 	cluster, err := r.Status(r.ctx)
-	if q := cluster.Quorum; q.Voters > 1 && q.MayFail == 0 {
+	isReplica := slices.ContainsFunc(cluster.Nodes, func(n peerapi.Node) bool { return n.ID == cluster.SeenFrom && n.Role == peerapi.RoleReplica })
+	if q := cluster.Quorum; q.Voters > 1 && q.MayFail == 0 && !isReplica {
 		return errs.New(errs.Unavailable, "%d of %d voters are alive, so stopping one would end the quorum", q.Alive, q.Voters)
 	}
 	return err

@@ -83,13 +83,13 @@ func (m *Mesh) readCopy(ctx context.Context, peer string, wanted *[registry.Buck
 	}
 }
 
-// HandOver pushes the buckets that differ to each peer, until one has acknowledged them all or ctx ends.
+// HandOver pushes the buckets that differ to each voter, until one has acknowledged them all or ctx ends.
 // Anti-entropy brings them to the others.
 func (m *Mesh) HandOver(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	return m.withAnyPeer(func(peer string) error {
+	return m.withAnyVoter(func(peer string) error {
 		for {
 			if err := m.pushDifferences(ctx, peer); err == nil || !sleep.For(ctx, ackTimeout) {
 				return err

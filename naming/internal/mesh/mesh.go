@@ -47,6 +47,8 @@ type Options struct {
 	// IsRestored reports that the registry has again what this node knew before it started. The wait also ends
 	// when that holds for all nodes. It may be nil.
 	IsRestored func() bool
+	// IsReadReplica reports the nodes that own no keys, and for which no write waits. It may be nil.
+	IsReadReplica func(node string) bool
 	// LostAfter is the time without contact after which a node's instances are hidden. TombstoneRetention is how
 	// long tombstones are kept.
 	LostAfter, TombstoneRetention time.Duration
@@ -170,9 +172,17 @@ func (m *Mesh) updateState(others []string, onNoCopy func()) {
 
 func (m *Mesh) isRestored() bool { return m.opts.IsRestored != nil && m.opts.IsRestored() }
 
+func (m *Mesh) isReadReplica(node string) bool {
+	return m.opts.IsReadReplica != nil && m.opts.IsReadReplica(node)
+}
+
 // areAllRestored reports whether this node has all that any node knew before they restarted. m.mu must be held.
 func (m *Mesh) areAllRestored(others []string) bool {
-	return m.isRestored() && !slices.ContainsFunc(others, func(id string) bool { return !m.links[id].restored.Load() })
+	uptime := m.opts.Clock.Now().Sub(m.started)
+	return m.isRestored() && !slices.ContainsFunc(others, func(id string) bool {
+		isLostReplica := m.isReadReplica(id) && min(m.opts.Peers.Silence(id), uptime) >= livenessTimeout
+		return !m.links[id].restored.Load() && !isLostReplica
+	})
 }
 
 // markComplete marks the table complete and the node ready. m.mu must be held.
@@ -220,7 +230,7 @@ func (m *Mesh) followedPeers() []string {
 	return out
 }
 
-// Push pushes a chunk to all peers, and waits up to ackTimeout for the first acknowledgement. Failures
+// Push pushes a chunk to all voters, and waits up to ackTimeout for the first acknowledgement. Failures
 // are ignored, because the change streams deliver the same entries.
 func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 	if len(chunk) == 0 {
@@ -229,7 +239,7 @@ func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 
 	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
-	_ = m.withAnyPeer(func(peer string) error { return m.pushTo(ctx, peer, chunk) })
+	_ = m.withAnyVoter(func(peer string) error { return m.pushTo(ctx, peer, chunk) })
 }
 
 func (m *Mesh) pushTo(ctx context.Context, peer string, chunk []byte) error {
@@ -237,9 +247,9 @@ func (m *Mesh) pushTo(ctx context.Context, peer string, chunk []byte) error {
 	return err
 }
 
-// withAnyPeer calls f for all peers at once, and returns at the first success.
-func (m *Mesh) withAnyPeer(f func(peer string) error) (err error) {
-	others := m.opts.Peers.Others()
+// withAnyVoter calls f for all other voters at once, and returns at the first success.
+func (m *Mesh) withAnyVoter(f func(peer string) error) (err error) {
+	others := slices.DeleteFunc(slices.Clone(m.opts.Peers.Others()), m.isReadReplica)
 	results := make(chan error, len(others))
 	for _, id := range others {
 		go func() { results <- f(id) }()
@@ -302,14 +312,18 @@ func (m *Mesh) keepLostUntilCaughtUp(silence map[string]time.Duration) {
 	}
 }
 
-// keyOwnership assigns keys to live nodes by rendezvous hashing. owns reports whether a key belongs to
+// keyOwnership assigns keys to live voters by rendezvous hashing. owns reports whether a key belongs to
 // this node, and liveHash identifies the set of live peers. While nodes disagree about liveness, a key
 // may have two owners or none.
 func (m *Mesh) keyOwnership(silence map[string]time.Duration) (owns func(key uint64) bool, liveHash uint64) {
+	if m.isReadReplica(m.reg.Node()) {
+		return func(uint64) bool { return false }, 0
+	}
+
 	own := xxhash.Sum64String(m.reg.Node())
 	var live []uint64
 	for id, d := range silence {
-		if d < livenessTimeout {
+		if d < livenessTimeout && !m.isReadReplica(id) {
 			hash := xxhash.Sum64String(id)
 			live = append(live, hash)
 			liveHash += hash

@@ -34,7 +34,7 @@ func TestAMQPSurvives50KillsAndPartitions(t *testing.T) {
 	}
 
 	for _, seed := range seeds(t, 1) {
-		simulate(t, seed, scenario{[]string{"amqp"}, schedule})
+		simulate(t, seed, scenario{workloads: []string{"amqp"}, schedule: schedule})
 	}
 }
 

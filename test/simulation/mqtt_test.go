@@ -39,7 +39,7 @@ func TestMQTTSurvives50KillsAndPartitions(t *testing.T) {
 	}
 
 	for _, seed := range chosen {
-		simulate(t, seed, scenario{[]string{"mqtt"}, schedule})
+		simulate(t, seed, scenario{workloads: []string{"mqtt"}, schedule: schedule})
 	}
 }
 

@@ -29,6 +29,7 @@ const (
 	leader
 	follower
 	leaderOrFollower
+	readReplica
 )
 
 // The holders of locks pause on their own; see startLocks.
@@ -69,9 +70,11 @@ type fault struct {
 
 // newSchedule returns a fault of every class, in random order. The shortest ones end during the election
 // that they cause, and the longest outlast leases.
-func newSchedule(r *rand.Rand) (schedule []fault) {
-	for _, i := range r.Perm(len(faultClasses)) {
-		schedule = append(schedule, newFault(r, faultClasses[i]))
+func newSchedule(r *rand.Rand) []fault { return shuffledFaults(r, faultClasses) }
+
+func shuffledFaults(r *rand.Rand, classes []faultClass) (schedule []fault) {
+	for _, i := range r.Perm(len(classes)) {
+		schedule = append(schedule, newFault(r, classes[i]))
 	}
 	return schedule
 }
@@ -93,6 +96,9 @@ func (s *simulation) inject(f fault) {
 	case leader:
 		f.node = s.cluster.Leader()
 		f.name += " the leader " + f.node.ID()
+	case readReplica:
+		f.node = s.members[replicaMember].Load()
+		f.name += " the read replica " + f.node.ID()
 	case follower:
 		f.node = pick(f.rand, s.cluster.Followers()...)
 		f.name += " the follower " + f.node.ID()

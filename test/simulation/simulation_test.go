@@ -54,11 +54,12 @@ var workloads = map[string]func(*workload) (check func()){
 
 // scenario selects the workloads and the faults of a run.
 type scenario struct {
-	workloads []string
-	schedule  func(*rand.Rand) []fault
+	workloads  []string
+	schedule   func(*rand.Rand) []fault
+	hasReplica bool // see replicaMember
 }
 
-var everything = scenario{slices.Sorted(maps.Keys(workloads)), newSchedule}
+var everything = scenario{workloads: slices.Sorted(maps.Keys(workloads)), schedule: newSchedule}
 
 func TestSimulation(t *testing.T) {
 	for _, seed := range seeds(t, 1, 2, 3) {
@@ -136,6 +137,9 @@ func (s *simulation) run(t *testing.T) {
 	for i, n := range s.cluster.Nodes {
 		s.members[i].Store(n)
 	}
+	if s.scenario.hasReplica {
+		s.members[replicaMember].Store(s.cluster.AddReplica())
+	}
 	t.Cleanup(s.services.Wait)
 	t.Cleanup(s.stopLoad)
 
@@ -159,7 +163,7 @@ func (s *simulation) run(t *testing.T) {
 	}
 	hashes, err := client.Call(wait.Context(t), s.admin, &api.CompareHashes, &api.HashRequest{Content: true})
 	require.NoError(t, err)
-	require.Len(t, hashes.Nodes, clusterSize)
+	require.Len(t, hashes.Nodes, len(s.cluster.Nodes))
 	for _, n := range hashes.Nodes {
 		assert.Equal(t, api.HashEqual, n.Verdict, "state hashes: %+v", hashes.Nodes)
 	}

@@ -60,8 +60,8 @@ func (s *settings) checkCapacity() error {
 	switch {
 	case !(s.capacityScale >= 0.01 && s.capacityScale <= 10):
 		return errors.New("-capacity-scale must be 0.01 to 10")
-	case s.capacityScale != 1 && !s.parts["capacity"] && !s.parts["agents"]:
-		return errors.New("-capacity-scale needs the part capacity or agents: add it to -parts")
+	case s.capacityScale != 1 && !s.parts["capacity"] && !s.parts["agents"] && !s.parts["replicas"]:
+		return errors.New("-capacity-scale needs the part capacity, agents or replicas: add it to -parts")
 	case s.parts["capacity"] && len(s.parts) == 1 && len(s.selectedKinds()) == 0:
 		return fmt.Errorf("no kind of the part capacity passes -match; the kinds are %v", capacityKinds())
 	}

@@ -36,6 +36,7 @@ func (s *settings) allParts() []part {
 		{"start", s.measureStartup, []string{"nekoq"}},
 		{"million", s.measureManyKeys, []string{"nekoq", "etcd"}},
 		{"capacity", s.measureCapacity, []string{"nekoq"}},
+		{"replicas", s.measureReplicas, nil},
 		{"expiry", s.measureExpiry, []string{"nekoq", "etcd"}},
 		{"mq", s.compareWithJetStream, []string{"nekoq", "jetstream"}},
 		{"nats", s.measureCoreNATS, []string{"nekoq", "nats"}},

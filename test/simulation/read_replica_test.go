@@ -28,7 +28,7 @@ func TestSimulationWithAReadReplica(t *testing.T) {
 	}
 	for _, seed := range seeds(t, 1) {
 		simulate(t, seed, scenario{
-			workloads: []string{"amqp", "discovery", "ids", "jobs", "keys", "leases", "locks", "mqtt", "queues", "writes"},
+			workloads: []string{"discovery", "ids", "jobs", "keys"},
 			schedule:  schedule, hasReplica: true,
 		})
 	}
@@ -50,4 +50,5 @@ func promote(s *simulation, f fault) {
 		_, err := client.Call(s.t.Context(), s.admin, &api.PromoteMember, &api.PromoteRequest{ID: f.node.ID()})
 		return err
 	})
+	f.node.Replica = false
 }

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"nekoq/internal/sleep"
 	peerapi "nekoq/services/peer/api"
 )
@@ -71,28 +69,30 @@ func (s *supervisor) formMetaGroup() error {
 	}
 	defer os.RemoveAll(scratch)
 
-	if err := s.electWithPartner(scratch); err != nil || !s.needsOwnMetaGroup() {
+	store, err := s.electWithPartner(scratch)
+	if err != nil || !s.needsOwnMetaGroup() {
 		return err
 	}
-	return os.Rename(filepath.Join(scratch, server.JetStreamStoreDir), filepath.Join(dir, server.JetStreamStoreDir))
+	return os.Rename(store, filepath.Join(dir, filepath.Base(store)))
 }
 
 // electWithPartner runs two temporary servers until the one in dir has an entry in the log of its meta group.
-func (s *supervisor) electWithPartner(dir string) error {
+// It returns the directory that this server has created.
+func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	own, err := startClustered(dir, s.name, s.access.secret, noRoute, true /* syncAlways */, s.log)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer own.close()
 
 	if !own.server.ReadyForConnections(readyTimeout) {
-		return errNotStarted
+		return "", errNotStarted
 	}
 
 	route := own.server.ClusterAddr().String()
 	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.access.secret, route, false /* syncAlways */, s.log)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer partner.close()
 
@@ -100,8 +100,8 @@ func (s *supervisor) electWithPartner(dir string) error {
 	defer cancel()
 	for sleep.For(ctx, startPoll) {
 		if meta, _ := metaGroupOf(own.server); meta.Applied > 0 && len(meta.Peers) > 0 {
-			return nil
+			return own.server.StoreDir(), nil
 		}
 	}
-	return ctx.Err()
+	return "", ctx.Err()
 }

@@ -180,6 +180,8 @@ var writesTwice = map[string]string{
 	"hosts/internal/commands.Service.cancelForbidden":      background,
 	"mq/broker.mover.moveStream":                           background,
 	"mq/broker.supervisor.applyRoutes":                     background,
+	"mq/broker.supervisor.electWithPartner":                background,
+	"mq/broker.supervisor.formMetaGroup":                   background,
 	"mq/broker/internal/legacymqtt.Hooks.relayUntil":       background,
 	"mq/broker/internal/legacymqtt.importer.deleteStreams": background,
 	"mq/broker/internal/legacymqtt.importer.run":           background,

@@ -140,7 +140,7 @@ func applyDeleteExchange(tx *state.Tx, p DeleteExchange) ([]byte, error) {
 	}
 
 	topic, _ := topology.Of(tx).GetTopic(p.Name)
-	topology.AutoDeleteExchanges(tx, topology.DeleteTopic(tx, p.Name, topic.Number))
+	topology.DeleteTopic(tx, p.Name, topic.Number, true /* cascade */)
 	return nil, nil
 }
 

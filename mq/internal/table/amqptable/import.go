@@ -162,10 +162,7 @@ func (e *ExchangeImport) removeIfUnused(tx *state.Tx, _ *command.Command) {
 		return
 	}
 	if allowed, _ := topology.Of(tx).CheckExchangeDeletion(e.Name, true /* ifUnused */); allowed && !topic.Keeps() && topic.Stream == nil {
-		sources := topology.DeleteTopic(tx, e.Name, topic.Number)
-		if cascades(tx) {
-			topology.AutoDeleteExchanges(tx, sources)
-		}
+		topology.DeleteTopic(tx, e.Name, topic.Number, cascades(tx))
 	}
 }
 

@@ -108,7 +108,7 @@ func deleteFirstObject(tx *state.Tx, host string) (found bool) {
 		return true
 	}
 	for name, topic := range topology.Of(tx).TopicsIn(host) {
-		topology.DeleteTopic(tx, name, topic.Number)
+		topology.DeleteTopic(tx, name, topic.Number, false /* cascade */)
 		return true
 	}
 	return false

@@ -95,36 +95,48 @@ func (v victim) compare(w victim) int {
 }
 
 // victimIterator yields the messages of a group in the order in which drop_oldest evicts them. The rows
-// of each priority and of DelayedFor are in publish order, so it merges one cursor for each.
+// of each priority and of DelayedFor are in publish order, so it merges one cursor for each. The caller
+// must drop each victim before it asks for the next.
 type victimIterator struct {
 	tx       *state.Tx
+	group    uint64
 	held     *state.Lookup
 	cursors  []*state.Cursor
-	heads    []*head  // one for each cursor that has rows left
-	inFlight []victim // in-flight messages that the cursors have skipped
-	rest     []victim // the remaining victims once all cursors are exhausted
+	heads    []*head // one for each cursor that has rows left
+	inFlight bool    // messages in flight are victims too
 }
 
-// head is a cursor with its first message that is not in flight.
+// head is a cursor with its first victim.
 type head struct {
-	rows *state.Cursor
+	next nextRow
 	victim
 }
 
 func openVictims(tx *state.Tx, group uint64) *victimIterator {
-	v := &victimIterator{tx: tx, held: tx.Lookup(Held)}
-	for _, order := range ranksOf(tx, group) {
-		start := slot{rank: order}.key(group)
-		v.add(&head{rows: tx.Cursor(Messages, start, stored.PrefixEnd(start[:stored.PrefixBytes+1]))})
-	}
-
-	prefix := stored.GroupPrefix(group)
-	v.add(&head{rows: tx.Cursor(DelayedFor, prefix, stored.PrefixEnd(prefix)), victim: victim{delayed: true}})
+	v := &victimIterator{tx: tx, group: group, held: tx.Lookup(Held)}
+	v.open()
 	return v
 }
 
+func (v *victimIterator) open() {
+	skips := !v.inFlight && StoredCount(v.tx, v.group).Held > 0
+	for _, rank := range ranksOf(v.tx, v.group) {
+		if skips {
+			v.add(&head{next: unheldRows(v.tx, holdScope{group: v.group}, rank)})
+		} else {
+			v.add(&head{next: v.cursor(Messages, append(stored.GroupPrefix(v.group), rank))})
+		}
+	}
+	v.add(&head{next: v.cursor(DelayedFor, stored.GroupPrefix(v.group)), victim: victim{delayed: true}})
+}
+
+func (v *victimIterator) cursor(table state.TableID, prefix []byte) nextRow {
+	rows := v.tx.Cursor(table, prefix, stored.PrefixEnd(prefix))
+	v.cursors = append(v.cursors, rows)
+	return rows.Next
+}
+
 func (v *victimIterator) add(h *head) {
-	v.cursors = append(v.cursors, h.rows)
 	if v.advance(h) {
 		v.heads = append(v.heads, h)
 	}
@@ -137,44 +149,33 @@ func (v *victimIterator) close() {
 	v.held.Close()
 }
 
-// advance moves h to its next message that is not in flight, and reports whether there is one.
+// advance moves h to its next victim, and reports whether there is one.
 func (v *victimIterator) advance(h *head) bool {
-	for {
-		key, value, ok := h.rows.Next()
-		if !ok {
-			return false
-		}
-
-		id := stored.ReadID(key[len(key)-stored.IdBytes:])
-		if h.delayed || !inFlight(v.tx, v.held, key) {
-			h.id, h.key, h.value = id, key, value
+	for key, value, ok := h.next(); ok; key, value, ok = h.next() {
+		h.id, h.key, h.value = stored.ReadID(key[len(key)-stored.IdBytes:]), key, value
+		h.inFlight = !h.delayed && inFlight(v.tx, v.held, key)
+		if v.inFlight || !h.inFlight {
 			return true
 		}
-		if v.tx.AtLeastVersion(2) {
-			v.inFlight = append(v.inFlight, victim{id: id, key: key, value: value, inFlight: true})
-		}
 	}
+	return false
 }
 
 func (v *victimIterator) next() (oldest victim, ok bool) {
-	if len(v.heads) > 0 {
-		first := slices.MinFunc(v.heads, func(a, b *head) int { return a.compare(b.victim) })
-		oldest = first.victim
-		if !v.advance(first) {
-			v.heads = slices.DeleteFunc(v.heads, func(h *head) bool { return h == first })
-		}
-		if len(v.heads) > 0 {
-			return oldest, true
-		}
-
-		// This is the last message that is not in flight. Older in-flight messages are evicted before it.
-		v.rest = append(v.inFlight, oldest)
-		slices.SortFunc(v.rest, victim.compare)
-	}
-
-	if len(v.rest) == 0 {
+	if len(v.heads) == 0 {
 		return oldest, false
 	}
-	oldest, v.rest = v.rest[0], v.rest[1:]
-	return oldest, true
+	first := slices.MinFunc(v.heads, func(a, b *head) int { return a.compare(b.victim) })
+	oldest = first.victim
+	if !v.advance(first) {
+		v.heads = slices.DeleteFunc(v.heads, func(h *head) bool { return h == first })
+	}
+	if len(v.heads) > 0 || v.inFlight || !v.tx.AtLeastVersion(2) {
+		return oldest, true
+	}
+
+	// This is the last message that is not in flight. Older in-flight messages are evicted before it.
+	v.inFlight = true
+	v.open()
+	return v.next()
 }

@@ -25,12 +25,18 @@ type queueLength struct {
 
 // measureLength returns the length of a group whose consumers are about to settle a number of deliveries.
 func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *queueLength {
-	l := &queueLength{messages: CountReady(tx, group, count), bytes: count.DataBytes}
+	l := &queueLength{messages: countUnheld(tx, group, count), bytes: count.DataBytes}
 	if l.bytes > 0 {
 		l.bytes -= heldDataBytes(tx, group)
 	}
 	prefetch, held := ReadUse(tx, group).Prefetch, remaining(count.Messages-l.messages, settled)
 	if l.credit = remaining(prefetch, held); l.credit == 0 || l.messages == 0 {
+		return l
+	}
+
+	if prefetch < UnlimitedPrefetch && (l.credit >= l.messages || l.bytes == 0) && tx.AtLeastVersion(stored.ManagementVersion) {
+		l.spared = min(l.credit, l.messages) // whatever their age and size
+		l.messages, l.bytes, l.credit = l.messages-l.spared, 0, l.credit-l.spared
 		return l
 	}
 
@@ -47,8 +53,25 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 	return l
 }
 
+// skipsHolds reports whether to use a holdCache. Older cluster versions charge the budget for each held message.
+func skipsHolds(tx *state.Tx, group uint64) bool {
+	return tx.AtLeastVersion(stored.ManagementVersion) && StoredCount(tx, group).Held > 0
+}
+
+// countUnheld is CountReady without a pass over the group's timers.
+func countUnheld(tx *state.Tx, group uint64, count *Count) uint64 {
+	if count.Held <= workIndexOf(tx).countLeased(group) || !skipsHolds(tx, group) {
+		return CountReady(tx, group, count)
+	}
+	return count.Messages - uint64(len(holdsOf(tx, holdScope{group: group, retries: true}).held))
+}
+
 // heldDataBytes returns the part of Count.DataBytes that is in flight or in a retry delay.
 func heldDataBytes(tx *state.Tx, group uint64) (bytes uint64) {
+	if tx.AtLeastVersion(stored.ManagementVersion) {
+		return holdsOf(tx, holdScope{group: group, retries: true}).dataBytes
+	}
+
 	prefix, now := stored.GroupPrefix(group), instantOf(tx)
 	tx.Scan(Held, prefix, stored.PrefixEnd(prefix), func(key, value []byte) bool {
 		tx.Spend(len(key))
@@ -68,7 +91,7 @@ func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *
 
 	var holds record.Decoder[Hold, *Hold]
 	prefix, now := stored.GroupPrefix(group), instantOf(tx)
-	tx.Scan(Messages, prefix, stored.PrefixEnd(prefix), func(key, value []byte) bool {
+	visit := func(key, value []byte) bool {
 		tx.Spend(len(key))
 		var hold *Hold
 		if row, ok := held.Get(key); ok {
@@ -77,7 +100,20 @@ func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *
 			}
 		}
 		return fn(readSlot(key), new(stored.Intact(DecodeEntry(value))), hold)
-	})
+	}
+	if !skipsHolds(tx, group) {
+		tx.Scan(Messages, prefix, stored.PrefixEnd(prefix), visit)
+		return
+	}
+
+	for _, rank := range ranksOf(tx, group) {
+		next := unheldRows(tx, holdScope{group: group, retries: true}, rank)
+		for key, value, ok := next(); ok; key, value, ok = next() {
+			if !visit(key, value) {
+				return
+			}
+		}
+	}
 }
 
 // lengthOf returns the length of a group including the messages planned so far, or nil unless its queue
@@ -181,7 +217,7 @@ func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
 		return nil
 	}
 	tx, count := e.tx, StoredCount(e.tx, group)
-	if queue.AMQP.Fits(count.Messages, count.DataBytes) || queue.AMQP.Fits(CountReady(tx, group, &count), count.DataBytes) {
+	if queue.AMQP.Fits(count.Messages, count.DataBytes) || queue.AMQP.Fits(countUnheld(tx, group, &count), count.DataBytes) {
 		return nil
 	}
 

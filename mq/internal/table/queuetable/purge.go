@@ -158,6 +158,8 @@ const MaxTrimmed = 100
 
 // applyTrim deletes a batch of the rows that deleted groups and topics have left behind.
 func applyTrim(tx *state.Tx, _ topology.Named) ([]byte, error) {
+	topology.SweepBindings(tx)
+
 	var numbers []uint64
 	tx.Scan(topology.Leaving, nil, nil, func(k, _ []byte) bool {
 		numbers = append(numbers, stored.ReadGroup(k))

@@ -158,7 +158,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Table(Forwards, "mq_forwards")
 	reg.Table(ForwardTotals, "mq_forward_totals")
 	reg.Table(Restores, "mq_restores")
-	reg.AddIndex(IndexWork, []state.TableID{Held}, newWorkIndex)
+	reg.AddIndex(IndexWork, []state.TableID{Messages, Held}, newWorkIndex)
 	reg.OnClockBack(onClockBack)
 
 	reg.Handle(topology.KindSetQueue, "mq_set_queue", 1, statetable.WithCommand(applySetQueue))

@@ -89,10 +89,10 @@ func IsHeld(r state.Reader, receipt Receipt) bool {
 	return err == nil && held && hold.Token == receipt.Token && !hold.Requeued && !hold.Acked
 }
 
-// HasPendingCleanup reports whether rows of deleted groups or topics remain for KindTrim to delete.
-func HasPendingCleanup(r state.Reader) bool {
-	keys, _ := stored.FirstKeys(r, topology.Leaving, nil, nil, 1)
-	return len(keys) > 0
+// HasPendingCleanup reports whether rows of deleted groups, topics or bindings remain for KindTrim to delete.
+func HasPendingCleanup(v *state.View) bool {
+	keys, _ := stored.FirstKeys(v, topology.Leaving, nil, nil, 1)
+	return len(keys) > 0 || topology.Read(v).HasTombstones()
 }
 
 // ScanTaken calls fn with the message of each slot, and skips messages that have since been removed. The

@@ -42,6 +42,10 @@ type workIndex struct {
 	// cursors holds the scan position for each priority of each group. Every message before a cursor has
 	// a timer, or is in leased, free or blocked.
 	cursors *btree.BTreeG[cursor]
+	// holdCaches serves the groups whose limits were checked recently. It may lose entries at any time.
+	holdCaches map[holdScope]*holdCache
+	// writes counts the changes of Messages and Held.
+	writes uint64
 
 	// Path hints help because adjacent timers are usually added and removed together.
 	timersHint, wallTimersHint, leasedHint btree.PathHint
@@ -76,6 +80,20 @@ type timer struct {
 
 func timerOf(at location, h *Hold) timer {
 	return timer{location: at, leaseDeadline: h.LeaseDeadline, wallDeadline: h.WallDeadline, hash: h.Order, finalAttempt: h.Final}
+}
+
+func (t timer) lessByLease(u timer) bool {
+	if t.group == u.group && t.leaseDeadline != u.leaseDeadline {
+		return t.leaseDeadline < u.leaseDeadline
+	}
+	return t.less(u.location)
+}
+
+func (t timer) lessByWall(u timer) bool {
+	if t.group == u.group && t.wallDeadline != u.wallDeadline {
+		return t.wallDeadline < u.wallDeadline
+	}
+	return t.less(u.location)
 }
 
 // merge extends t to cover next, if next belongs to the following message and has the same deadlines, and
@@ -132,18 +150,8 @@ func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
 
 func (w *workIndex) clear() {
 	w.free = newTree(location.less)
-	w.timers = newTree(func(a, b timer) bool {
-		if a.group == b.group && a.leaseDeadline != b.leaseDeadline {
-			return a.leaseDeadline < b.leaseDeadline
-		}
-		return a.less(b.location)
-	})
-	w.wallTimers = newTree(func(a, b timer) bool {
-		if a.group == b.group && a.wallDeadline != b.wallDeadline {
-			return a.wallDeadline < b.wallDeadline
-		}
-		return a.less(b.location)
-	})
+	w.timers = newTree(timer.lessByLease)
+	w.wallTimers = newTree(timer.lessByWall)
 	w.finalTimers = newTree(func(a, b timer) bool {
 		return a.leaseDeadline < b.leaseDeadline || a.leaseDeadline == b.leaseDeadline && a.less(b.location)
 	})
@@ -153,7 +161,7 @@ func (w *workIndex) clear() {
 	w.blocked = newTree(blockedMessage.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
 	w.cursors = newTree(func(a, b cursor) bool { return a.less(&b) })
-	w.backlogs = nil
+	w.backlogs, w.holdCaches = nil, map[holdScope]*holdCache{}
 }
 
 // Rebuild reads all holds and ordered messages. A group's first take completes its cursors, which then
@@ -180,8 +188,14 @@ func (w *workIndex) Rebuild(r state.Reader) {
 	w.rebuildBacklogs(r)
 }
 
-// Change does nothing, because it does not get a row's previous value. Appliers update the index themselves.
-func (w *workIndex) Change(state.TableID, []byte, []byte) {}
+// Change informs only the hold caches. Appliers update the rest themselves, which needs a row's previous value.
+func (w *workIndex) Change(_ state.TableID, key, _ []byte) {
+	w.writes++
+	if len(w.holdCaches) > 0 {
+		w.markChanged(holdScope{group: stored.ReadGroup(key)}, readSlot(key))
+		w.markChanged(holdScope{group: stored.ReadGroup(key), retries: true}, readSlot(key))
+	}
+}
 
 // Freeze returns a copy-on-write snapshot of the trees that views read.
 func (w *workIndex) Freeze() any {
@@ -196,9 +210,15 @@ func (w *workIndex) Save() func() {
 	saved := workIndex{
 		free: w.free.Copy(), timers: w.timers.Copy(), wallTimers: w.wallTimers.Copy(), finalTimers: w.finalTimers.Copy(),
 		busy: w.busy.Copy(), blocked: w.blocked.Copy(), spans: w.spans.Copy(), cursors: w.cursors.Copy(),
-		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(),
+		leased: w.leased.Copy(), leasedCounts: w.leasedCounts.Copy(), writes: w.writes,
 	}
-	return func() { *w = saved }
+	return func() {
+		if w.writes != saved.writes {
+			clear(w.holdCaches)
+		}
+		saved.holdCaches = w.holdCaches
+		*w = saved
+	}
 }
 
 func workIndexOf(tx *state.Tx) *workIndex { return tx.Index(IndexWork).(*workIndex) }
@@ -410,6 +430,8 @@ func (w *workIndex) dropGroup(group uint64) {
 		w.cursors.Delete(cur)
 	}
 	w.cursors.Delete(cursorMarker(group))
+	delete(w.holdCaches, holdScope{group: group})
+	delete(w.holdCaches, holdScope{group: group, retries: true})
 	deleteFrom(w.free, location{group: group}, func(p location) bool { return p.group == group })
 	deleteFrom(w.blocked, blockedMessage{location: location{group: group}}, func(b blockedMessage) bool { return b.group == group })
 	deleteFrom(w.spans, span{location: location{group: group}}, func(s span) bool { return s.group == group })

@@ -84,10 +84,9 @@ func (g *NamedGroup) ConsumerName(stream string) string {
 // QueuesBoundTo returns the sorted names of the queues that are bound to a topic.
 func (t *Topology) QueuesBoundTo(topic string) (queues []string) {
 	if bound, ok := t.topics.Get(topic); ok {
-		bound.bindings.Scan(func(_ string, b *Binding) bool {
+		for b := range t.live(bound.bindings, "") {
 			queues = append(queues, b.Queue)
-			return true
-		})
+		}
 	}
 	return slices.Compact(queues)
 }
@@ -113,7 +112,7 @@ func (t *Topology) ConsumersOf(stream string) []NamedGroup {
 func (t *Topology) BindingsOf(topic, queue string) (bindings []Binding) {
 	if bound, ok := t.topics.Get(topic); ok {
 		bound.bindings.Ascend(topic+"\x00"+queue+"\x00", func(_ string, b *Binding) bool {
-			if b.Queue == queue {
+			if b.Queue == queue && !t.isDeleted(b) {
 				bindings = append(bindings, *b)
 			}
 			return b.Queue == queue

@@ -12,7 +12,6 @@ import (
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 	"nekoq/services/record"
-	"nekoq/services/state"
 )
 
 // ExchangeType selects how the AMQP bindings of an exchange match messages.
@@ -113,9 +112,9 @@ func (t *Topology) CheckExchangeDeletion(name string, ifUnused bool) (allowed bo
 	switch {
 	case t.IsBuiltin(name):
 		return false, errs.New(errs.Forbidden, "deletion of system %s not allowed", DescribeExchange(name))
-	case !exists:
+	case !exists || !topic.exists:
 		return false, nil
-	case ifUnused && topic.hasBindings():
+	case ifUnused && (t.anyLive(topic.bindings) || t.anyLive(topic.toTopics)):
 		return false, errs.New(errs.FailedPrecond, "%s in use", DescribeExchange(name))
 	}
 	if err := topic.CheckServesAMQP(name); err != nil {
@@ -123,20 +122,6 @@ func (t *Topology) CheckExchangeDeletion(name string, ifUnused bool) (allowed bo
 	}
 	err = t.CheckDeletion(&Named{Name: name}, &topic.Topic)
 	return err == nil, err
-}
-
-// AutoDeleteExchanges is given topics that have lost a binding, and deletes the auto-delete exchanges among
-// them that have none left. The sources of those lose a binding in turn.
-func AutoDeleteExchanges(tx *state.Tx, names []string) {
-	for ; len(names) > 0; names = names[1:] {
-		topic, _ := Of(tx).GetTopic(names[0])
-		if !topic.AsExchange().AutoDelete {
-			continue
-		}
-		if allowed, _ := Of(tx).CheckExchangeDeletion(names[0], true /* ifUnused */); allowed {
-			names = append(names, DeleteTopic(tx, names[0], topic.Number)...)
-		}
-	}
 }
 
 // CheckServesAMQP rejects a topic whose messages are not stored in queues.
@@ -154,7 +139,7 @@ func (t *Topic) CheckServesAMQP(name string) error {
 // bindings would stop working.
 func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
 	topic, exists := t.topics.Get(name)
-	if !exists {
+	if !exists || !topic.exists {
 		if t.IsBuiltin(name) {
 			return errs.Invalid("topic", name, "another name: the prefix amq. is reserved for the built-in AMQP exchanges")
 		}
@@ -167,10 +152,10 @@ func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
 	for range t.bindingsToTopic(name) {
 		return next.checkBindsExchanges(name, true /* destination */)
 	}
-	if topic.toTopics.Len() > 0 {
+	if t.anyLive(topic.toTopics) {
 		return next.checkBindsExchanges(name, false /* destination */)
 	}
-	if topic.Exchange != nil || slices.ContainsFunc(topic.bindings.Values(), func(b *Binding) bool { return b.AMQP != nil }) {
+	if topic.Exchange != nil || slices.ContainsFunc(topic.bindings.Values(), func(b *Binding) bool { return b.AMQP != nil && !t.isDeleted(b) }) {
 		return next.CheckServesAMQP(name)
 	}
 	return nil

@@ -27,10 +27,11 @@ type Topology struct {
 	byNumber        *btree.Map[uint64, string]     // number → key of a group, or name of a topic
 	streamsByPrefix *btree.Map[string, *Stream]    // literalPrefix of a subject, 0, name of its stream
 
-	byQueue    *btree.Map[string, *Binding] // queue, 0, row key
-	direct     *btree.Map[string, *Binding] // the subset of byQueue whose topic is at_most_once
-	byToTopic  *btree.Map[string, *Binding] // destination exchange, 0, row key
-	alternates *btree.Map[string, string]   // alternate, 0, topic → topic; without exchanges, whose alternate may be missing
+	byQueue    *btree.Map[string, *Binding]  // queue, 0, row key
+	direct     *btree.Map[string, *Binding]  // the subset of byQueue whose topic is at_most_once
+	byToTopic  *btree.Map[string, *Binding]  // destination exchange, 0, row key
+	alternates *btree.Map[string, string]    // alternate, 0, topic → topic; without exchanges, whose alternate may be missing
+	tombstones *btree.Map[string, tombstone] // every tree of bindings includes those that these hide; see live
 
 	policies    *btree.Map[string, *Policy]
 	policyScans *btree.Map[string, PolicyScan]
@@ -66,7 +67,7 @@ func (t *Topology) GetTopic(name string) (Topic, bool) {
 
 // SharedTopic is GetTopic without a copy, for the paths that run for each message. It may return nil.
 func (t *Topology) SharedTopic(name string) *Topic {
-	if bound, ok := t.topics.Get(name); ok {
+	if bound, ok := t.topics.Get(name); ok && bound.exists {
 		return &bound.Topic
 	}
 	return nil
@@ -140,7 +141,9 @@ func (t *Topology) Bindings(topic string) (all []Binding) {
 			return false
 		}
 		for _, b := range slices.Concat(bound.toTopics.Values(), bound.bindings.Values()) {
-			all = append(all, *b)
+			if !t.isDeleted(b) {
+				all = append(all, *b)
+			}
 		}
 		return true
 	})
@@ -149,20 +152,20 @@ func (t *Topology) Bindings(topic string) (all []Binding) {
 
 // BindingsOfQueue returns the bindings of a queue in the order of their topics.
 func (t *Topology) BindingsOfQueue(queue string) iter.Seq[*Binding] {
-	return withPrefix(t.byQueue, queue+"\x00")
+	return t.live(t.byQueue, queue+"\x00")
 }
 
 // bindingsToTopic returns the bindings whose destination is the named exchange.
 func (t *Topology) bindingsToTopic(name string) iter.Seq[*Binding] {
-	return withPrefix(t.byToTopic, name+"\x00")
+	return t.live(t.byToTopic, name+"\x00")
 }
 
 // bindingsBetween returns the bindings with the same source and destination as b.
 func (t *Topology) bindingsBetween(b *Binding) iter.Seq[*Binding] {
 	if b.ToTopic != "" {
-		return withPrefix(t.byToTopic, b.ToTopic+"\x00"+b.keyPrefix())
+		return t.live(t.byToTopic, b.ToTopic+"\x00"+b.keyPrefix())
 	}
-	return withPrefix(t.byQueue, b.Queue+"\x00"+b.keyPrefix())
+	return t.live(t.byQueue, b.Queue+"\x00"+b.keyPrefix())
 }
 
 // HasBinding reports whether a binding that equals b exists.
@@ -171,13 +174,13 @@ func (t *Topology) HasBinding(b *Binding) bool {
 	if b.ToTopic != "" {
 		tree = t.byToTopic
 	}
-	_, ok := tree.Get(b.destination() + "\x00" + string(b.RowKey()))
-	return ok
+	row, ok := tree.Get(b.destination() + "\x00" + string(b.RowKey()))
+	return ok && !t.isDeleted(row)
 }
 
 // DirectBindings returns the bindings of a queue to at_most_once topics.
 func (t *Topology) DirectBindings(queue string) iter.Seq[*Binding] {
-	return withPrefix(t.direct, queue+"\x00")
+	return t.live(t.direct, queue+"\x00")
 }
 
 // topicWithAlternate returns the first topic whose alternate is name, or "" if there is none.
@@ -218,7 +221,7 @@ func (x *topologyIndex) clear() {
 		topics: newTopologyTree[string, *boundTopic](), queues: newTopologyTree[string, Queue](), groups: newTopologyTree[string, NamedGroup](),
 		byNumber: newTopologyTree[uint64, string](), streamsByPrefix: newTopologyTree[string, *Stream](),
 		byQueue: newTopologyTree[string, *Binding](), direct: newTopologyTree[string, *Binding](), alternates: newTopologyTree[string, string](),
-		byToTopic: newTopologyTree[string, *Binding](), hosts: newTopologyTree[string, VirtualHost](),
+		byToTopic: newTopologyTree[string, *Binding](), hosts: newTopologyTree[string, VirtualHost](), tombstones: newTopologyTree[string, tombstone](),
 		policies: newTopologyTree[string, *Policy](), policyScans: newTopologyTree[string, PolicyScan](),
 	}
 	x.hosts.Set(vhost.Default, VirtualHost{})
@@ -227,7 +230,7 @@ func (x *topologyIndex) clear() {
 // Rebuild reloads the index from the tables.
 func (x *topologyIndex) Rebuild(r state.Reader) {
 	x.clear()
-	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings, VirtualHosts, Policies, PolicyScans)
+	state.FeedIndex(x, r, Topics, Queues, Groups, Bindings, Tombstones, VirtualHosts, Policies, PolicyScans)
 }
 
 // Change applies the write of one row; a nil value is a deletion. A row that cannot be decoded is not
@@ -255,6 +258,12 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 		}
 	case Bindings:
 		x.changeBinding(name, value)
+	case Tombstones:
+		if stone, err := record.Decode[tombstone](value); value != nil && err == nil {
+			x.tombstones.Set(name, stone)
+		} else if value == nil {
+			x.tombstones.Delete(name)
+		}
 	case Policies:
 		x.changePolicy(name, value)
 	case PolicyScans:
@@ -270,7 +279,7 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 
 func (x *topologyIndex) changeTopic(name string, value []byte) {
 	bound := x.copyTopic(name)
-	prev := bound.Topic
+	prev, existed := bound.Topic, bound.exists
 	if value == nil {
 		x.byNumber.Delete(bound.Number)
 		bound.Topic, bound.exists = Topic{}, false
@@ -285,7 +294,7 @@ func (x *topologyIndex) changeTopic(name string, value []byte) {
 	if bound.Alternate != "" && bound.Exchange == nil {
 		x.alternates.Set(bound.Alternate+"\x00"+name, name)
 	}
-	if prev.Level != bound.Level {
+	if _, hidden := x.tombstones.Get(endSource + name); prev.Level != bound.Level && (!hidden || existed && bound.exists) {
 		bound.bindings.Scan(func(key string, b *Binding) bool {
 			x.indexBinding(key, b, bound.Level)
 			return true
@@ -357,7 +366,7 @@ func (t *boundTopic) routeEntry(key string, b *Binding) (tree *btree.Map[string,
 	return t.patterns, literal + "\x00" + key
 }
 
-// hasBindings reports whether the topic is the source of a binding.
+// hasBindings reports whether the topic is the source of a binding, which may be deleted.
 func (t *boundTopic) hasBindings() bool { return t.bindings.Len()+t.toTopics.Len() > 0 }
 
 // copyTopic returns a mutable copy of a topic, because views may share the original.
@@ -399,7 +408,7 @@ func (x *topologyIndex) Save() func() {
 func (x *topologyIndex) Freeze() any {
 	x.unshared = nil
 	return &Topology{
-		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), hosts: x.hosts.Copy(),
+		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), hosts: x.hosts.Copy(), tombstones: x.tombstones.Copy(),
 		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(), policies: x.policies.Copy(), policyScans: x.policyScans.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(), byToTopic: x.byToTopic.Copy(),
 	}

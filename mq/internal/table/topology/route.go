@@ -158,6 +158,7 @@ func (r *Router) matchUnder(tree *btree.Map[string, *Binding], literal string, k
 			return false
 		}
 		switch {
+		case r.topology.isDeleted(b):
 		case !r.spend(b.matchSteps(keys), b.AMQP != nil):
 			return false
 		case !slices.ContainsFunc(keys, b.matchesKey) || !b.matchesHeaders(&r.headers):
@@ -178,10 +179,10 @@ func (t *Topology) ReachableQueues(topics []string) map[string]bool {
 		if !ok || !r.visit(topics[0]) {
 			continue
 		}
-		for _, b := range topic.bindings.Values() {
+		for b := range t.live(topic.bindings, "") {
 			queues[b.Queue] = true
 		}
-		for _, b := range topic.toTopics.Values() {
+		for b := range t.live(topic.toTopics, "") {
 			topics = append(topics, b.ToTopic)
 		}
 		topics = append(topics, topic.Alternate)

@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"iter"
-	"math"
 	"reflect"
-	"slices"
 
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -113,24 +109,8 @@ func applyDeleteTopic(tx *state.Tx, p Named) ([]byte, error) {
 		return nil, err
 	}
 
-	AutoDeleteExchanges(tx, DeleteTopic(tx, p.Name, topic.Number))
+	DeleteTopic(tx, p.Name, topic.Number, true /* cascade */)
 	return record.Encode(&topic), nil
-}
-
-// DeleteTopic deletes a topic with the bindings from and to it, and returns the sources of the latter.
-func DeleteTopic(tx *state.Tx, name string, number uint64) (sources []string) {
-	queues := Of(tx).QueuesBoundTo(name)
-	if bound, ok := Of(tx).topics.Get(name); !ok || bound.hasBindings() { // a scan makes the next write copy tree nodes
-		stored.DeleteRows(tx, Bindings, []byte(name+"\x00"), []byte(name+"\x01"), math.MaxInt)
-	}
-	sources = deleteBindings(tx, Of(tx).bindingsToTopic(name))
-
-	tx.Delete(Topics, []byte(name))
-	tx.Delete(Unrouted, stored.TopicKey(number))
-	tx.Delete(StreamStates, stored.TopicKey(number))
-	tx.Put(Leaving, stored.TopicKey(number), nil) // the leader's loop deletes its retained messages
-	Emit(tx, "topic", name, state.Deleted, queues...)
-	return sources
 }
 
 // CheckDeletion returns the reason why an existing topic cannot be deleted, or nil.
@@ -164,7 +144,7 @@ func applyBind(tx *state.Tx, cmd *command.Command, b Binding) ([]byte, error) {
 		return nil, errs.New(errs.Conflict, "topic %q is an event log, which consumers read by position; queues cannot be bound to it", b.Topic).
 			With(errs.Detail{Field: "topic", Value: b.Topic})
 	}
-	if row, bound := tx.Get(Bindings, b.RowKey()); bound {
+	if row, bound := tx.Get(Bindings, b.RowKey()); bound && Of(tx).HasBinding(&b) {
 		return row, nil
 	}
 	return PutBinding(tx, cmd, &b), nil
@@ -175,7 +155,7 @@ func applyUnbind(tx *state.Tx, cmd *command.Command, b Binding) ([]byte, error) 
 		b = *listed
 	}
 	row, bound := tx.Get(Bindings, b.RowKey())
-	if !bound {
+	if !bound || !Of(tx).HasBinding(&b) {
 		return nil, errs.New(errs.NotFound,
 			"queue %q is not bound to topic %q with key %q; GET /v1/mq/bindings lists the bindings", b.destination(), b.Topic, b.Pattern).
 			With(errs.Detail{Field: "key", Value: b.Pattern})
@@ -226,7 +206,9 @@ func PutBinding(tx *state.Tx, cmd *command.Command, b *Binding) []byte {
 // RemoveBinding deletes an existing binding at a user's request.
 func RemoveBinding(tx *state.Tx, cmd *command.Command, b *Binding) {
 	DeleteBinding(tx, cmd, b)
-	AutoDeleteExchanges(tx, []string{b.Topic})
+	d := beginDeletion(tx)
+	d.sources = []string{b.Topic}
+	d.autoDelete()
 }
 
 // DeleteBinding is like RemoveBinding, but keeps an auto-delete exchange.
@@ -256,18 +238,4 @@ func emitBinding(tx *state.Tx, b *Binding, action string) {
 		return
 	}
 	Emit(tx, "binding", b.Topic+" → "+b.Queue, action, b.Queue)
-}
-
-// UnbindQueue deletes the bindings of a queue, and the auto-delete exchanges that have no others.
-func UnbindQueue(tx *state.Tx, name string) {
-	AutoDeleteExchanges(tx, deleteBindings(tx, Of(tx).BindingsOfQueue(name)))
-}
-
-// deleteBindings deletes the bindings of a destination that is being deleted, and returns their sources.
-func deleteBindings(tx *state.Tx, bindings iter.Seq[*Binding]) (sources []string) {
-	for _, b := range slices.Collect(bindings) {
-		tx.DeleteFound(Bindings, b.RowKey())
-		sources = append(sources, b.Topic)
-	}
-	return slices.Compact(sources)
 }

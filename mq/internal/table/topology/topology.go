@@ -24,6 +24,8 @@ const (
 	Webhooks state.TableID = 0x151 // queue, 0, group → Webhook
 	Leaving  state.TableID = 0x150 // deleted group or topic whose rows await cleanup → nothing
 
+	Tombstones state.TableID = 0x15d // end of a binding, name → tombstone; since cluster version 4
+
 	// Package queuetable writes these two. Their rows are deleted with the topic.
 	Unrouted     state.TableID = 0x152 // topic → UnroutedStats
 	StreamStates state.TableID = 0x15a // topic → StreamState
@@ -63,12 +65,13 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.Table(Webhooks, "mq_webhooks")
 	statetable.Versioned(reg, Webhooks, func(x *Webhook) any { return x.Revision })
 	reg.Table(Leaving, "mq_leaving")
+	reg.Table(Tombstones, "mq_tombstones")
 	reg.Table(Unrouted, "mq_unrouted")
 	reg.Table(StreamStates, "mq_stream_states")
 	reg.Table(VirtualHosts, "mq_vhosts")
 	reg.Table(Policies, "mq_policies")
 	reg.Table(PolicyScans, "mq_policy_scans")
-	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, VirtualHosts, Policies, PolicyScans}, newTopology)
+	reg.AddIndex(Index, []state.TableID{Topics, Queues, Groups, Bindings, Tombstones, VirtualHosts, Policies, PolicyScans}, newTopology)
 	reg.Current(Index) // requests read it without a view
 
 	reg.Handle(KindSetTopic, "mq_set_topic", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p SetTopic) ([]byte, error) {

@@ -61,6 +61,7 @@ func (s *channelConsuming) handOverAcks() {
 			return
 		}
 
+		c.dispatcher.consumers.mark(c)
 		if applied := c.dispatcher.acks.add(s.settling[0].receipt); !slices.Contains(s.handedOver, applied) {
 			s.handedOver = append(s.handedOver, applied)
 		}

@@ -15,9 +15,10 @@ const workerLinger = 100 * time.Millisecond
 
 // channel runs its methods in order on a worker goroutine, which exists only while the channel is in use.
 type channel struct {
-	conn   *connection
-	number uint16
-	done   chan struct{} // closed after the last task
+	conn    *connection
+	number  uint16
+	charged int64         // see chargeFor
+	done    chan struct{} // closed after the last task
 
 	// Only the reader uses these fields.
 	arriving   assembly
@@ -60,10 +61,11 @@ func (c *connection) openChannel(number uint16, previous *channel) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := checkHeapFor("channel", len(c.channels)); err != nil {
+	charged, err := c.listener.chargeFor("channel", len(c.channels))
+	if err != nil {
 		return err
 	}
-	c.channels[number] = &channel{conn: c, number: number, done: make(chan struct{})}
+	c.channels[number] = &channel{conn: c, number: number, charged: charged, done: make(chan struct{})}
 	c.listener.metrics.channels.Inc()
 	c.out.send(number, &frame.ChannelOpenOk{})
 	return nil
@@ -215,6 +217,7 @@ func (ch *channel) end(m frame.Method, cost int) {
 	ch.flushOrRaise()
 	ch.shutDown()
 	c.in.release(cost)
+	c.listener.refund(ch.charged)
 	c.listener.metrics.channels.Dec()
 	if _, requested := m.(*frame.ChannelClose); requested {
 		c.out.send(ch.number, &frame.ChannelCloseOk{})

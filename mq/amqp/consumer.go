@@ -21,10 +21,12 @@ type consumer struct {
 	noAck      bool
 	priority   int64
 	ackTimeout time.Duration
+	charged    int64 // see chargeFor
 
 	ctx     context.Context // ends when the consumer must get no more messages
 	stop    context.CancelFunc
 	window  window      // guarded by channelConsuming.mu
+	marked  bool        // guarded by roster.mu
 	blocked atomic.Bool // a goroutine waits for room in the connection's output
 	starved atomic.Bool // a timer runs, because the budget lacked memory for a delivery
 
@@ -42,6 +44,17 @@ func (c *consumer) fail(err error) {
 	}
 }
 
+// wake makes the dispatcher look at the consumer again.
+func (c *consumer) wake() {
+	c.dispatcher.consumers.mark(c)
+	c.dispatcher.wake()
+}
+
+// canReceive reports whether a take may include the consumer. Whatever makes it true calls wake.
+func (c *consumer) canReceive() bool {
+	return c.ctx.Err() == nil && len(c.unsent.Slots) == 0 && c.credit() > 0 && c.room() > 0
+}
+
 // room returns how many bytes the connection takes. If that is 0, the dispatcher is woken when it changes.
 func (c *consumer) room() int {
 	n, drained := c.ch.conn.out.room()
@@ -49,7 +62,7 @@ func (c *consumer) room() int {
 		go func() {
 			wake.Wait(c.ctx, drained)
 			c.blocked.Store(false)
-			c.dispatcher.wake()
+			c.wake()
 		}()
 	}
 	return n
@@ -61,7 +74,7 @@ func (c *consumer) affords(n int) bool {
 	if !ok && c.starved.CompareAndSwap(false, true) {
 		time.AfterFunc(starvedRetryDelay, func() {
 			c.starved.Store(false)
-			c.dispatcher.wake()
+			c.wake()
 		})
 	}
 	return ok

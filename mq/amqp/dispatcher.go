@@ -47,10 +47,9 @@ type dispatcher struct {
 	busy      chan struct{}
 	events    *watch.Follower
 	timer     *time.Timer
-	consumers []*consumer // by descending priority, and then least recently served first
-	sequence  uint64      // the source of consumer.lastServed
-	drained   bool        // the ready messages wait for their ordering keys
-	recheckAt time.Time   // when a hold with a deadline may end
+	consumers *roster
+	drained   bool      // the ready messages wait for their ordering keys
+	recheckAt time.Time // when a hold with a deadline may end
 	turn      awaitedTurn
 }
 
@@ -69,7 +68,7 @@ func (l *Listener) acquireDispatcher(s *session.Session, queue string, group uin
 	d := l.consuming.dispatchers[key]
 	if d == nil {
 		d = &dispatcher{
-			dispatcherKey: key, listener: l, session: s,
+			dispatcherKey: key, listener: l, session: s, consumers: newRoster(),
 			woken: make(chan struct{}, 1), closed: make(chan struct{}), busy: make(chan struct{}, 1),
 		}
 		d.events = watch.FollowNotify(l.deps.Events, watch.Filter{Topic: queuetable.TopicReady, Start: stored.GroupPrefix(group)}, 1, d.wake)
@@ -120,10 +119,8 @@ func (d *dispatcher) add(c *consumer) {
 	d.lock()
 	defer d.unlock()
 
-	d.sequence++
-	c.lastServed = d.sequence
-	d.consumers, d.drained = append(d.consumers, c), false
-	d.sortConsumers()
+	d.consumers.add(c)
+	d.drained = false
 	d.dispatch()
 }
 
@@ -133,7 +130,7 @@ func (d *dispatcher) remove(c *consumer) {
 	d.lock()
 	defer d.unlock()
 
-	d.consumers = slices.DeleteFunc(d.consumers, func(other *consumer) bool { return other == c })
+	d.consumers.remove(c)
 	var receipts []queuetable.Receipt
 	for _, slot := range c.unsent.Slots {
 		receipts = append(receipts, receiptOf(&c.unsent, slot))
@@ -145,12 +142,6 @@ func (d *dispatcher) remove(c *consumer) {
 
 func (d *dispatcher) ack(receipts []queuetable.Receipt) {
 	d.listener.endHolds(d.session, queuetable.Ack, receipts)
-}
-
-func (d *dispatcher) sortConsumers() {
-	slices.SortFunc(d.consumers, func(a, b *consumer) int {
-		return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.lastServed, b.lastServed))
-	})
 }
 
 // dispatch submits at most one take. If that fails for good, the consumers' channels get the error.
@@ -166,20 +157,21 @@ func (d *dispatcher) dispatch() {
 	case errs.From(err).Retryable() || errs.Has(err, errs.StorageFull):
 		d.timer.Reset(commandRetryDelay)
 	default:
-		for _, c := range d.consumers {
+		for _, c := range d.consumers.all {
 			c.fail(err)
 		}
 	}
 }
 
-func (d *dispatcher) takeAndSend() error {
-	for _, c := range d.consumers {
-		if err := d.resume(c); err != nil {
-			return err
-		}
+func (d *dispatcher) takeAndSend() (err error) {
+	hasAcks := !d.acks.isEmpty() // later ones may bring credit that the plan misses
+	for _, c := range d.consumers.admitMarked() {
+		err = cmp.Or(err, d.resume(c))
+	}
+	if err != nil {
+		return err
 	}
 
-	hasAcks := !d.acks.isEmpty() // later ones may bring credit that the plan misses
 	take, receivers, err := d.plan()
 	if take == nil {
 		if hasAcks {
@@ -201,10 +193,8 @@ func (d *dispatcher) takeAndSend() error {
 	defer d.wake()
 
 	for _, slot := range result.Slots {
-		d.sequence++
-		receivers[slot.Worker].lastServed = d.sequence
+		d.consumers.moveToBack(receivers[slot.Worker])
 	}
-	d.sortConsumers()
 	return d.send(&result.Taken, func(slot queuetable.Delivery) *consumer { return receivers[slot.Worker] })
 }
 
@@ -247,7 +237,7 @@ func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 
 	group, _ := topology.Read(view).GetGroup(d.queue, topology.DefaultGroup)
 	if group.Number != d.group {
-		for _, c := range d.consumers {
+		for _, c := range d.consumers.all {
 			c.cancelFromServer()
 		}
 		return nil, nil, nil
@@ -260,15 +250,16 @@ func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 		return nil, nil, err
 	}
 
-	candidates, waiter, shared := d.findCandidates(view)
+	use := queuetable.ReadUse(view, d.group)
+	shared := use.Active == queuetable.ConsumerID{} && use.Consumers > uint64(len(d.consumers.all))
 	take := &amqptable.Deliver{Queue: d.queue, Group: d.group, Client: topology.Client{Lease: d.lease}}
 	position := list.Index(d.lease)
 	if shared || position >= 0 {
-		take.Waiter = &waiter
+		take.Waiter = d.waiterFor(d.consumers.next(use.Active, queuetable.MaxTake))
 	}
 
 	ready := uint64(0)
-	if len(candidates) > 0 {
+	if len(d.consumers.next(use.Active, 1)) > 0 {
 		ready = d.countReady(view)
 	}
 	if ready == 0 || position <= 0 || list.Share(position, ready) > 0 {
@@ -277,35 +268,26 @@ func (d *dispatcher) plan() (*amqptable.Deliver, []*consumer, error) {
 		ready = 0
 	}
 
+	candidates := d.consumers.next(use.Active, int(min(ready, queuetable.MaxTake)))
 	receivers := assign(take, candidates, ready)
-	if len(receivers) == 0 && (take.Waiter == nil || list.IsCurrent(waiter)) {
+	if len(receivers) == 0 && len(candidates) > 0 && ready > 0 {
+		d.wake() // another queue has just used their channel's credit
+	}
+	if len(receivers) == 0 && (take.Waiter == nil || list.IsCurrent(*take.Waiter)) {
 		return nil, nil, nil
 	}
 	return take, receivers, nil
 }
 
-// findCandidates returns the consumers of the highest priority that can take a message, and their entry for
-// the waitlist. shared says that they compete with consumers on other nodes.
-func (d *dispatcher) findCandidates(view *state.View) (candidates []*consumer, waiter amqptable.Waiter, shared bool) {
-	active, single := queuetable.ActiveConsumer(view, d.group)
-
-	waiter.Lease = d.lease
-	for _, c := range d.consumers {
-		if len(candidates) > 0 && c.priority < waiter.Priority {
-			break
-		}
-		if single && c.id != active || c.ctx.Err() != nil || len(c.unsent.Slots) > 0 {
-			continue
-		}
-		if credit := c.credit(); credit > 0 && c.room() > 0 {
-			candidates = append(candidates, c)
-			waiter.Priority = c.priority
-			waiter.Consumers++
-			waiter.Credit = min(waiter.Credit+uint64(credit), queuetable.MaxTake)
-		}
+// waiterFor returns the entry in the waitlist for consumers that compete with those of other nodes.
+func (d *dispatcher) waiterFor(candidates []*consumer) *amqptable.Waiter {
+	waiter := &amqptable.Waiter{Lease: d.lease}
+	for _, c := range candidates {
+		waiter.Priority = c.priority
+		waiter.Credit = min(waiter.Credit+uint64(c.credit()), queuetable.MaxTake)
 	}
-	waiter.Consumers = min(waiter.Consumers, waiter.Credit)
-	return candidates, waiter, !single && queuetable.ConsumerCount(view, d.group) > uint64(len(d.consumers))
+	waiter.Consumers = min(uint64(len(candidates)), waiter.Credit)
+	return waiter
 }
 
 // countReady returns how many messages a take may find. The holds of other protocols end without an
@@ -383,6 +365,7 @@ func (d *dispatcher) send(taken *queuetable.Taken, receiver func(queuetable.Deli
 	defer func() {
 		for _, slot := range unread {
 			receiver(slot).postpone(taken, slot)
+			d.consumers.mark(receiver(slot))
 		}
 	}()
 

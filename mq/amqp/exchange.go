@@ -58,6 +58,7 @@ func (c *connection) declareExchange(name string, m *frame.ExchangeDeclare) erro
 
 	if d.AutoDelete { // the queues of a dead node would take the exchange with them before the client binds its own
 		c.awaitLeases(replica.Stale, overdueRenewal)
+		c.awaitAutoDeletes()
 	}
 
 	demands := permission.ToDeclareExchange(name, &d.Exchange)

@@ -29,6 +29,13 @@ func (c *connection) retryAfterFailover(method func() error) error {
 	return method()
 }
 
+// awaitAutoDeletes waits for the cleanup after a large deletion, which may still remove auto-delete exchanges.
+func (c *connection) awaitAutoDeletes() {
+	for start := time.Now(); c.listener.localTopology().HasTombstones() && time.Since(start) < failoverMargin && c.reading.Err() == nil; {
+		sleep.For(c.reading, failoverPoll)
+	}
+}
+
 // awaitLeases waits until each other node has renewed its lease, or has lost what its connections owned. A
 // positive lag selects only the nodes whose last renewal is that much older than this node's.
 func (c *connection) awaitLeases(first replica.Consistency, lag time.Duration) {

@@ -83,10 +83,11 @@ type Listener struct {
 	running sync.WaitGroup // the goroutines that end with ctx
 	serving sync.WaitGroup // the accept loop and the connections
 
-	mu          sync.Mutex
-	open        map[*connection]struct{}
-	draining    bool
-	lastReclaim atomic.Int64 // Unix seconds
+	mu           sync.Mutex
+	open         map[*connection]struct{}
+	draining     bool
+	objectMemory atomic.Int64 // the part of the budget that channels and consumers use
+	lastReclaim  atomic.Int64 // Unix seconds
 
 	replies   *replyto.Router
 	heap      heapCheck

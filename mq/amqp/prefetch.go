@@ -45,7 +45,7 @@ func (ch *channel) basicQos(m *frame.BasicQos) error {
 
 func (s *channelConsuming) wakeAllLocked() {
 	for _, c := range s.consumers {
-		c.dispatcher.wake()
+		c.wake()
 	}
 }
 
@@ -105,7 +105,7 @@ func (s *channelConsuming) restore(settlements []settlement) {
 		if c := settlements[i].consumer; c != nil {
 			settlements[i].consumer = nil
 			c.useLocked(-1)
-			c.dispatcher.wake()
+			c.wake()
 		}
 	}
 }

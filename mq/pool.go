@@ -1,7 +1,9 @@
 package mq
 
 import (
+	"container/list"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,13 +48,13 @@ func (ps *poolSet) drain() {
 	ps.running.Wait()
 }
 
-// join adds a waiter to its group's pool, and starts the pool if necessary.
-func (ps *poolSet) join(key groupKey, w *waiter) {
+// join adds a waiter to its group's pool, and starts the pool if necessary. The caller calls leave after the wait.
+func (ps *poolSet) join(key groupKey, w *waiter) (leave func()) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.stopCtx.Err() != nil {
 		w.result <- delivery{err: errStopping}
-		return
+		return func() {}
 	}
 	p, ok := ps.pools[key]
 	if !ok {
@@ -60,10 +62,35 @@ func (ps *poolSet) join(key groupKey, w *waiter) {
 		ps.pools[key] = p
 		ps.running.Go(p.run)
 	}
+	return p.add(w)
+}
+
+// maxActiveWaiters bounds the work of a pool's round. One take cannot serve more.
+const maxActiveWaiters = queuetable.MaxTake
+
+func (p *pool) add(w *waiter) (leave func()) {
 	p.mu.Lock()
-	p.waiters = append(p.waiters, w)
-	p.mu.Unlock()
-	wake.Notify(p.wake)
+	defer p.mu.Unlock()
+	defer wake.Notify(p.wake)
+	if len(p.waiters) < maxActiveWaiters && p.overflow.Len() == 0 {
+		p.waiters = append(p.waiters, w)
+		return func() {}
+	}
+
+	queued := p.overflow.PushBack(w)
+	activate := func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if queued.Prev() != nil || queued == p.overflow.Front() {
+			p.waiters = append(p.waiters, p.overflow.Remove(queued).(*waiter))
+			wake.Notify(p.wake)
+		}
+	}
+	timer := time.AfterFunc(w.deadline.Sub(p.set.clock.Now()), activate)
+	return func() {
+		timer.Stop()
+		activate() // the next round discards it
+	}
 }
 
 // returnMessages requeues messages that did not reach their consumer, without counting the delivery.
@@ -95,8 +122,9 @@ type pool struct {
 	events *watch.Follower
 	turns  turns
 
-	mu      sync.Mutex
-	waiters []*waiter
+	mu       sync.Mutex
+	waiters  []*waiter
+	overflow list.List // later waiters, until there is room or their wait ends
 }
 
 type groupKey struct{ queue, group string }
@@ -138,7 +166,7 @@ func (p *pool) run() {
 	defer p.unsubscribe()
 
 	for {
-		waiting := p.activeWaiters()
+		waiting := p.activeWaiters(maxActiveWaiters)
 		if len(waiting) == 0 {
 			if !p.awaitWaiter() {
 				return
@@ -176,11 +204,14 @@ func (p *pool) unsubscribe() {
 	}
 }
 
-// activeWaiters removes the claimed waiters from the pool and returns a copy of the rest.
-func (p *pool) activeWaiters() []*waiter {
+// activeWaiters removes the claimed waiters from the pool and returns a copy of the rest, filled up to limit.
+func (p *pool) activeWaiters(limit int) []*waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool { return !w.isWaiting() })
+	for len(p.waiters) < limit && p.overflow.Len() > 0 {
+		p.waiters = append(p.waiters, p.overflow.Remove(p.overflow.Front()).(*waiter))
+	}
 	return slices.Clone(p.waiters)
 }
 
@@ -206,12 +237,11 @@ func (p *pool) awaitWaiter() (keepRunning bool) {
 
 	p.set.mu.Lock()
 	defer p.set.mu.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.waiters) > 0 && p.set.stopCtx.Err() == nil {
+	waiting := p.activeWaiters(math.MaxInt)
+	if len(waiting) > 0 && p.set.stopCtx.Err() == nil {
 		return true
 	}
-	p.fail(p.waiters, errStopping)
+	p.fail(waiting, errStopping)
 	delete(p.set.pools, p.key)
 	return false
 }
@@ -435,7 +465,7 @@ func (p *pool) authorize(waiting []*waiter) (guard *command.Guard, permitted boo
 func (p *pool) submit(guard *command.Guard, take *queuetable.Take) (queuetable.Taken, error) {
 	cmd := guard.Over(command.Command{Kind: queuetable.KindTake, Payload: record.Encode(take)})
 	result, err := p.set.client.submitOnce(cmd.Kind, cmd.Payload, func(err error) bool {
-		p.fail(p.activeWaiters(), err)
+		p.fail(p.activeWaiters(math.MaxInt), err)
 		return true
 	})
 	switch {
@@ -463,6 +493,6 @@ func (p *pool) wait(timeout time.Duration) {
 	case <-p.wake:
 	case <-timer.C:
 	case <-p.set.stopCtx.Done():
-		p.fail(p.activeWaiters(), errStopping)
+		p.fail(p.activeWaiters(math.MaxInt), errStopping)
 	}
 }

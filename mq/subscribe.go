@@ -101,7 +101,7 @@ func (sub *subscription) hasReady(ctx context.Context) bool {
 
 // take receives up to n messages and remembers their receipts. It returns nil if none came in time.
 func (sub *subscription) take(ctx context.Context, n int, wait time.Duration) (*api.Taken, error) {
-	taken, err := sub.s.take(auth.NewContext(ctx, sub.caller), sub.session, &api.TakeRequest{
+	taken, err := sub.s.take(auth.NewContext(ctx, sub.caller), sub.session, maxTakeBytes, &api.TakeRequest{
 		Queue: sub.req.Queue, Group: sub.req.Group, Max: n, Wait: operation.Duration(wait), AckWait: sub.req.AckWait, Member: sub.req.Member,
 	})
 	if err != nil || len(taken.Messages) == 0 {

@@ -24,7 +24,7 @@ const maxTakeBytes = 4 << 20
 // waits, it also receives at_most_once messages and group requests.
 func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, error) {
 	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, originOf(ctx))
-	taken, err := s.take(ctx, c, req)
+	taken, err := s.take(ctx, c, maxTakeBytes, req)
 
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.Canceled):
@@ -39,12 +39,17 @@ func (s *Service) Take(ctx context.Context, req *api.TakeRequest) (*api.Taken, e
 
 // Pull is Take for the NATS client at an address, which is "" if it is unknown.
 func (s *Service) Pull(ctx context.Context, address string, req *api.TakeRequest) (*api.Taken, error) {
-	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, origin{protocolNATS, address})
-	defer s.sessions.close(c, time.Time{})
-	return s.take(ctx, c, req)
+	return s.PullBytes(ctx, address, 0, req)
 }
 
-func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*api.Taken, error) {
+// PullBytes is Pull with a limit on the stored size of the messages, or 0. The first message may exceed it.
+func (s *Service) PullBytes(ctx context.Context, address string, maxBytes uint64, req *api.TakeRequest) (*api.Taken, error) {
+	c := s.sessions.open(groupKey{req.Queue, req.Group}, req.Member, origin{protocolNATS, address})
+	defer s.sessions.close(c, time.Time{})
+	return s.take(ctx, c, min(cmp.Or(maxBytes, maxTakeBytes), maxTakeBytes), req)
+}
+
+func (s *Service) take(ctx context.Context, c *session, maxBytes uint64, req *api.TakeRequest) (*api.Taken, error) {
 	if req.Max < 0 || req.Max > queuetable.MaxTake {
 		return nil, errs.Invalid("max", req.Max, "1 to "+itoa(queuetable.MaxTake))
 	}
@@ -63,7 +68,7 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 	}
 
 	w := &waiter{session: c, permit: auth.FromContext(ctx).Permit, result: make(chan delivery, 1), worker: queuetable.Worker{
-		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxTakeBytes, HeldFor: millis(time.Duration(req.AckWait)),
+		Name: req.Member, MaxMessages: uint64(cmp.Or(req.Max, 1)), MaxBytes: maxBytes, HeldFor: millis(time.Duration(req.AckWait)),
 	}}
 	if req.Wait > 0 {
 		w.deadline = s.clock.Now().Add(time.Duration(req.Wait))
@@ -79,7 +84,7 @@ func (s *Service) take(ctx context.Context, c *session, req *api.TakeRequest) (*
 		groupRequests = member.requests
 	}
 	defer func() { s.receivers.release(key, direct) }()
-	s.pools.join(key, w)
+	defer s.pools.join(key, w)()
 
 	for {
 		select {

@@ -2,6 +2,8 @@ package mq_test
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/growth"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -89,5 +92,37 @@ func TestCancelledTakeKeepsTheOrder(t *testing.T) {
 			require.NoError(t, err)
 			require.Empty(t, held.Messages, "a retry after %s would get the second message", patience)
 		}
+	})
+}
+
+func TestDeliveryCostsTheSameAmongManyWaitingTakes(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := startQueue(t)
+		var takes sync.WaitGroup
+		var received atomic.Int64
+		take := func(wait time.Duration) {
+			if taken, err := s.Take(t.Context(), &api.TakeRequest{Queue: "work", Wait: operation.Duration(wait), AckWait: 9 * longWait}); err != nil {
+				t.Error(err)
+			} else {
+				received.Add(int64(len(taken.Messages)))
+			}
+		}
+		published := 2
+		publish := func(n int) {
+			_, err := s.Publish(t.Context(), &api.PublishRequest{Topic: "orders", Messages: make([]api.NewMessage, n)})
+			require.NoError(t, err)
+			published += n
+			time.Sleep(prompt)
+		}
+
+		growth.CheckConstant(t, 700, func(int) { takes.Go(func() { take(time.Duration(longWait)) }) }, func() {
+			publish(1)
+			take(0)
+			take(hop)
+		})
+		publish(1000)
+		publish(1000)
+		require.EqualValues(t, published, received.Load(), "later takes move up")
+		takes.Wait()
 	})
 }

@@ -98,7 +98,7 @@ func (w *sender) run(replaced *sender) {
 			return
 		}
 
-		taken, err := w.hooks.service.take(w.ctx, c, &api.TakeRequest{
+		taken, err := w.hooks.service.take(w.ctx, c, maxTakeBytes, &api.TakeRequest{
 			Queue: w.key.queue, Group: w.key.group, Max: slots, Wait: operation.Duration(30 * time.Second), Member: protocolWebhook,
 			AckWait: w.ackWait(),
 		})

@@ -43,6 +43,8 @@ const (
 	minHeartbeat = 10 * time.Millisecond
 	// maxTake limits the messages taken by one command. A larger pull needs several commands.
 	maxTake = 500
+	// minAckBytes is less than the length of any ackSubject with a receipt, which counts towards max_bytes.
+	minAckBytes = 64
 )
 
 // servePull delivers messages until the pull is satisfied or expires. It returns the final status for the
@@ -113,9 +115,17 @@ func (b *bridge) servePull(p *pull) (status string) {
 // takeFor waits for the next messages of a pull. It retries through an election, because some client
 // libraries do not pull again after an error until they miss their heartbeats.
 func (b *bridge) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.Taken, error) {
+	messages, bytes := min(p.Batch, maxTake), uint64(0)
+	if p.MaxBytes > 0 { // what does not fit would have to be returned
+		messages = min(messages, p.MaxBytes/minAckBytes+1)
+		if !c.Config.HeadersOnly {
+			bytes = uint64(p.MaxBytes)
+		}
+	}
+
 	for {
-		taken, err := b.service.Pull(ctx, p.from.address(), &api.TakeRequest{
-			Queue: c.Queue, Group: c.Group, Member: queuetable.PullMember, Max: min(p.Batch, maxTake), Wait: operation.Duration(p.nextWait()),
+		taken, err := b.service.PullBytes(ctx, p.from.address(), bytes, &api.TakeRequest{
+			Queue: c.Queue, Group: c.Group, Member: queuetable.PullMember, Max: messages, Wait: operation.Duration(p.nextWait()),
 		})
 		if !isTransient(err) || p.isImmediate() || !sleep.For(ctx, retryDelay) || p.hasExpired() || !b.hasSubscriber(p) {
 			return taken, err

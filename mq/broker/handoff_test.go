@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"nekoq/mq/broker"
 	"nekoq/server"
 	access "nekoq/services/access/api"
+	"nekoq/services/testkit/growth"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -100,6 +102,24 @@ func TestListenerServesQueuesWithoutTheServer(t *testing.T) {
 	listed, stats := n.nats().Connections[0], js.Conn().Stats()
 	require.EqualValues(t, stats.OutMsgs, listed.In)
 	require.EqualValues(t, stats.InMsgs, listed.Out)
+}
+
+func TestPullWithMaxBytesCostsTheSameAmongManyMessages(t *testing.T) {
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	work, err := n.queues().Consumer(t.Context(), "orders", "work")
+	require.NoError(t, err)
+
+	batch := slices.Repeat([]api.NewMessage{{Content: api.Content{Data: make([]byte, 4000)}}}, 40)
+	growth.CheckConstant(t, 1, func(int) { call(n, &api.Publish, &api.PublishRequest{Topic: "orders", Messages: batch}) }, func() {
+		fetched, err := work.FetchBytes(10_000)
+		require.NoError(t, err)
+		received := 0
+		for range fetched.Messages() {
+			received++
+		}
+		require.Equal(t, 2, received)
+	})
 }
 
 func TestSubscribersThatComeAndGoKeepTheOrder(t *testing.T) {

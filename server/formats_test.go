@@ -15,10 +15,11 @@ import (
 	"nekoq/services/state"
 )
 
-// unwritten are tables that no command of this version writes.
+// unwritten are tables that no sample of this version writes.
 var unwritten = map[string]string{
-	"mqtt_fanouts": "a row needs over 1,000 subscribers; TestFormatOfAFanout pins it",
-	"system":       "it has a row from the first raised cluster version on",
+	"mq_tombstones": "a row needs over 1,000 bindings; TestTombstoneEncoding pins it",
+	"mqtt_fanouts":  "a row needs over 1,000 subscribers; TestFormatOfAFanout pins it",
+	"system":        "it has a row from the first raised cluster version on",
 }
 
 // Every kind of command and every table appears in a golden file of package formats, so that no encoding

@@ -13,19 +13,42 @@ import (
 	"nekoq/services/testkit/virtual"
 )
 
+const parallelChannels = 100
+
+// rawWithChannels returns a client that has opened the channels 1 to n.
+func (b *broker) rawWithChannels(n uint16) *rawClient {
+	r := b.raw()
+	for number := uint16(2); number <= n; number++ {
+		r.send(number, &frame.ChannelOpen{})
+		expect[*frame.ChannelOpenOk](r)
+	}
+	return r
+}
+
+// onEachChannel sends methods that share their log entries, and waits for the replies.
+func onEachChannel[Reply frame.Method](r *rawClient, method func() frame.Method) {
+	var encoded []byte
+	for i := range uint16(parallelChannels) {
+		encoded = append(encoded, encodeMethods(i+1, method())...)
+	}
+	r.write(encoded)
+	for range parallelChannels {
+		expect[Reply](r)
+	}
+}
+
 func TestDispatchCostsTheSameAmongManyConsumers(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		ch, r := b.queueOfNumbers(0, nil), b.raw()
-		consume := func(i int) {
-			r.send(1, &frame.BasicConsume{Queue: "q", ConsumerTag: strconv.Itoa(i)})
+		ch, r := b.queueOfNumbers(0, nil), b.rawWithChannels(parallelChannels)
+		growth.CheckConstant(t, 3, func(int) {
+			onEachChannel[*frame.BasicConsumeOk](r, func() frame.Method { return &frame.BasicConsume{Queue: "q"} })
+		}, func() {
+			r.send(1, &frame.BasicConsume{Queue: "q", ConsumerTag: "brief"})
 			expect[*frame.BasicConsumeOk](r)
-		}
-
-		growth.CheckConstant(t, 300, consume, func() {
-			consume(-1)
 			publishBodies(t, ch, "", "q", "m")
-			r.send(1, &frame.BasicAck{DeliveryTag: expect[*frame.BasicDeliver](r).DeliveryTag}, &frame.BasicCancel{ConsumerTag: "-1"})
+			expect[*frame.BasicDeliver](r)
+			r.send(1, &frame.BasicCancel{ConsumerTag: "brief"})
 			expect[*frame.BasicCancelOk](r)
 		})
 	})
@@ -34,21 +57,13 @@ func TestDispatchCostsTheSameAmongManyConsumers(t *testing.T) {
 func TestIdleChannelsCountAgainstTheBudget(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		b := startBroker(t, func(c *configs.Config) { c.Doors.MemoryBytes = 32 << 20 })
-		open := func(channels uint16) *rawClient {
-			r := b.raw()
-			for number := uint16(2); number <= channels; number++ {
-				r.send(number, &frame.ChannelOpen{})
-				expect[*frame.ChannelOpenOk](r)
-			}
-			return r
-		}
 		const free, share = 16, 1024 // 8 shares are a quarter of the budget
 		for range 7 {
-			open(free + share)
+			b.rawWithChannels(free + share)
 		}
 
 		for range 2 { // the closed connection returns its share
-			last := open(free + share)
+			last := b.rawWithChannels(free + share)
 			require.Equal(t, []string{"1"}, drainQueue(t, b.queueOfNumbers(1, nil), "q"), "modest clients still work")
 			last.send(2000, &frame.ChannelOpen{})
 			last.expectClose(frame.ResourceError, "(at most 8192); close some, or raise doors.memory_bytes")
@@ -58,12 +73,16 @@ func TestIdleChannelsCountAgainstTheBudget(t *testing.T) {
 
 func TestAutoDeleteExchangeIsRedeclaredAfterALargeDeletion(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		ch := startBroker(t).queueOfNumbers(0, nil)
+		b := startBroker(t)
+		ch, r, key := b.queueOfNumbers(0, nil), b.rawWithChannels(parallelChannels), 0
 		declare := func() { require.NoError(t, ch.ExchangeDeclare("x", "direct", false, true, false, false, nil)) }
 		declare()
 		require.NoError(t, ch.QueueBind("q", "old", "x", false, nil))
-		for i := range 1000 { // these are deleted first
-			require.NoError(t, ch.QueueBind("q", strconv.Itoa(i), "amq.direct", false, nil))
+		for key < 1000 { // these are deleted first
+			onEachChannel[*frame.QueueBindOk](r, func() frame.Method {
+				key++
+				return &frame.QueueBind{Queue: "q", Exchange: "amq.direct", RoutingKey: strconv.Itoa(key)}
+			})
 		}
 
 		_, err := ch.QueueDelete("q", false, false, false)

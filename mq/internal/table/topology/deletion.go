@@ -80,7 +80,7 @@ func (t *Topology) rowsAt(end, from string, limit int) (rows []*Binding) {
 		})
 	}
 
-	switch name := end[1:]; end[:1] {
+	switch kind, name := end[:1], end[1:]; kind {
 	case endQueue:
 		collect(t.byQueue, name+"\x00")
 	case endTopic:

@@ -90,7 +90,7 @@ func (s *Service) See(p auth.Principal, demand auth.Demand) []auth.Names {
 		return nil
 	}
 	perms, err := s.permissionsOf(d, &p)
-	if err != nil {
+	if err != nil || s.checkPolicyAge(demand.Resource.Service) != nil {
 		return nil
 	}
 	q := s.buildQuestion(perms, &p, demand.Action, demand.Resource)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	naming "nekoq/naming/api"
 	access "nekoq/services/access/api"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -29,9 +30,15 @@ func TestFaultsOfAReadReplicaStayLocal(t *testing.T) {
 			require.NoError(t, err)
 			revision, err := read(leader)
 			require.NoError(t, err)
-			require.Less(t, time.Since(start), 100*time.Millisecond)
+			require.Less(t, time.Since(start), 150*time.Millisecond)
 			return revision
 		}
+
+		c.Slow(r, 10*time.Millisecond)
+		before, _ := leader.App.Machine().Applied()
+		changeAccess("near")
+		applied, _ := r.App.Machine().Applied()
+		require.Greater(t, applied, before)
 
 		c.Slow(r, 100*time.Millisecond)
 		written := changeAccess("distant")
@@ -50,6 +57,32 @@ func TestFaultsOfAReadReplicaStayLocal(t *testing.T) {
 		}
 		_, err = read(r)
 		require.Error(t, err, "the leader and a replica are no majority")
+		c.Heal()
+		c.WaitReady()
+	})
+}
+
+func TestCutOffNodesStopUsingOldPermissions(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const maxAge = 10 * time.Second
+		c := nodes.NewCluster(t, nodes.Options{Secure: true, Setup: func(n *nodes.Node) { n.Config.Auth.MaxPolicyAge = maxAge }})
+		r := c.AddReplica()
+		voter := c.Running(c.Leader(), r)[0]
+		clients := []*client.Client{c.Client(r), c.Client(voter)}
+		list := func(from *client.Client) error {
+			_, err := client.Call(t.Context(), from, &naming.List, &naming.ListRequest{})
+			return err
+		}
+		for _, from := range clients {
+			require.NoError(t, list(from))
+		}
+
+		c.Isolate(r)
+		c.Isolate(voter)
+		time.Sleep(maxAge + 2*time.Second)
+		for _, from := range clients {
+			require.ErrorContains(t, list(from), "auth.max_policy_age")
+		}
 		c.Heal()
 		c.WaitReady()
 	})

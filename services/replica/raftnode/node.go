@@ -49,7 +49,7 @@ type Options struct {
 	// Everywhere selects the commands whose Propose also waits for the other members to apply them, for up
 	// to a second. It may be nil.
 	Everywhere func(command.Kind) bool
-	// IsReplica selects the read replicas, for which neither Everywhere nor log compaction waits. It may be nil.
+	// IsReplica selects the read replicas, for which Everywhere waits only briefly, and log compaction not at all. It may be nil.
 	IsReplica func(id string) bool
 	// ClockKnown is closed once Clock can be trusted. Until then no entry is stamped, and no leader loop runs. It may be nil.
 	ClockKnown <-chan struct{}

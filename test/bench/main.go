@@ -117,7 +117,7 @@ func parseFlags() (*settings, error) {
 	nodes := flag.String("nodes", "1,3", "cluster sizes (1 to 5), for the parts that have no fixed one")
 	parts := flag.String("parts",
 		"clients,secure,zones,isolation,kv,tls,peers,etcd,rest,dns,ids,failover,start,million,capacity,replicas,expiry,mq,nats,mqtt,rabbitmq,amqp-memory,amqp-queues,amqp-vhosts,scale,naming,jobs,ledger,jobpeers,trust,backup,recovery,migrate,cut-over,package,sdk-python,sdk-typescript,noisy",
-		"what to measure, separated by commas; docs/performance.md describes each part: "+strings.Join(s.partNames(), ", "))
+		"what to measure, separated by commas; test/bench/README.md describes each part: "+strings.Join(s.partNames(), ", "))
 	flag.DurationVar(&s.duration, "duration", 2*time.Second, "counted time of one run (100ms to 30s)")
 	flag.IntVar(&s.rounds, "rounds", 3,
 		"runs a side; the median counts (at most 200). From 10 on, the ratio is the mean over the rounds, with its 95 % confidence interval")

@@ -2811,6 +2811,8 @@ export interface Invitation {
   id: string;
   /** The join command as a shell command line. */
   line?: string;
+  /** Whether the node joins as a read replica. */
+  replica?: boolean;
   /** The join token; returned only once. */
   token?: string;
   /** Whether the node has joined. */
@@ -2842,6 +2844,8 @@ export interface InviteRequest {
   host?: string;
   /** ID of the new node. Default: the next free one of n1, n2, … */
   id?: string;
+  /** Whether the node joins as a read replica, which does not vote. */
+  replica?: boolean;
   /** Lifetime of the join token, from 1m to 720h. Default: 24h. */
   ttl?: string;
 }
@@ -11657,6 +11661,8 @@ export interface SystemInviteInput {
   host?: string;
   /** ID of the new node. Default: the next free one of n1, n2, … */
   id?: string;
+  /** Whether the node joins as a read replica, which does not vote. */
+  replica?: boolean;
   /** Lifetime of the join token, from 1m to 720h. Default: 24h. */
   ttl?: string;
 }
@@ -11702,7 +11708,7 @@ export interface SystemMaintenanceInput {
 
 export type SystemMaintenanceOutput = undefined;
 
-/** Promote a joining node to voter without waiting for cluster.catch_up_hold. */
+/** Promote a read replica or a joining node to voter. */
 export interface SystemMemberPromoteInput {
   id: string;
   caught_up?: boolean;
@@ -13562,7 +13568,7 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "system-compare-hashes": { "content": "" },
   "system-handover": { "force": "", "node": "", "undo": "" },
   "system-history": { "node": "", "series": "", "cluster": "", "since": "", "step": "" },
-  "system-invite": { "host": "", "id": "", "ttl": "" },
+  "system-invite": { "host": "", "id": "", "replica": "", "ttl": "" },
   "system-leader-transfer": { "to": "" },
   "system-log": { "node": "", "level": "", "q": "", "after": "", "limit": "", "wait": "" },
   "system-maintenance": { "id": "", "force": "", "on": "", "reason": "" },

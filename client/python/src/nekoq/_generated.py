@@ -2714,6 +2714,8 @@ class Invitation(TypedDict):
     """ID assigned to the new node."""
     line: NotRequired[str]
     """The join command as a shell command line."""
+    replica: NotRequired[bool]
+    """Whether the node joins as a read replica."""
     token: NotRequired[str]
     """The join token; returned only once."""
     used: NotRequired[bool]
@@ -2745,6 +2747,8 @@ class InviteRequest(TypedDict):
     """Host name or IP address of the new node, if it cannot determine this itself."""
     id: NotRequired[str]
     """ID of the new node. Default: the next free one of n1, n2, \u2026"""
+    replica: NotRequired[bool]
+    """Whether the node joins as a read replica, which does not vote."""
     ttl: NotRequired[str]
     """Lifetime of the join token, from 1m to 720h. Default: 24h."""
 
@@ -11662,6 +11666,8 @@ class SystemInviteInput(TypedDict):
     """Host name or IP address of the new node, if it cannot determine this itself."""
     id: NotRequired[str]
     """ID of the new node. Default: the next free one of n1, n2, \u2026"""
+    replica: NotRequired[bool]
+    """Whether the node joins as a read replica, which does not vote."""
     ttl: NotRequired[str]
     """Lifetime of the join token, from 1m to 720h. Default: 24h."""
 
@@ -11712,7 +11718,7 @@ SystemMaintenanceOutput: TypeAlias = None
 
 
 class SystemMemberPromoteInput(TypedDict):
-    """Promote a joining node to voter without waiting for cluster.catch_up_hold."""
+    """Promote a read replica or a joining node to voter."""
     id: str
     caught_up: NotRequired[bool]
 

@@ -28,7 +28,7 @@ import (
 )
 
 // startAlone starts scheduling with only its required dependencies, and without the alerts service.
-func startAlone(t *testing.T, outside scheduling.Outside) (*scheduling.Service, replica.Replica) {
+func startAlone(t *testing.T, outside scheduling.Outside, options ...func(*scheduling.Deps)) (*scheduling.Service, replica.Replica) {
 	reg, hub, dir := state.NewRegistry(), watch.NewHub(watch.Options{}), t.TempDir()
 	scheduling.Register(reg, anywhere{}, lease.Register(reg))
 	machine, err := state.Open(state.Options{Path: filepath.Join(dir, "state.db"), Registry: reg, Events: hub, Mode: state.Volatile})
@@ -41,6 +41,9 @@ func startAlone(t *testing.T, outside scheduling.Outside) (*scheduling.Service, 
 	leases, err := lease.New(lease.Deps{Replica: r}, lease.DefaultConfig())
 	require.NoError(t, err)
 	deps := scheduling.Deps{Replica: r, Events: hub, Leases: leases, Folder: dir, Outside: outside}
+	for _, option := range options {
+		option(&deps)
+	}
 	s, err := scheduling.New(deps, scheduling.DefaultConfig())
 	require.NoError(t, err)
 

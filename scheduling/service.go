@@ -97,6 +97,9 @@ type Deps struct {
 	Clock    clock.Clock           // nil uses the system clock
 	Logger   *slog.Logger          // nil discards
 	Metrics  prometheus.Registerer // nil registers no metrics
+
+	// Paused makes the node accept no runs until Rest(false).
+	Paused bool
 }
 
 // Service is the job scheduler of one node.
@@ -182,6 +185,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.draining, s.startDrain = context.WithCancel(s.stopped)
 	s.initMetrics(d.Metrics)
 	s.batcher.init(s)
+	s.Rest(d.Paused)
 	s.replica.OnLeader("jobs", s.runScheduler)
 	s.replica.OnLeader("job alerts", s.runAlerts)
 	s.replica.OnLeader("job email", s.runMailer)

@@ -38,7 +38,7 @@ var schedulingService = service{
 			Replica: n.replica, Events: n.hub, Leases: n.leases, Folder: n.dir.Path, Disk: n.disk, Nodes: n.cluster, Members: n.cluster.memberIDs,
 			Outside:    scheduling.Outside{Publish: w.publish, Resolve: w.resolve, Hosts: hostRunner},
 			AreaExists: areas.Exists, Auth: n.auth, Owners: n.owners, Keys: n.keys, Outgoing: n.outgoing, Clock: n.clock,
-			Email: n.email, Silences: alerts.JobSilences, Logger: n.log, Metrics: n.metrics,
+			Email: n.email, Silences: alerts.JobSilences, Logger: n.log, Metrics: n.metrics, Paused: w.takesNoRuns(),
 		}, n.cfg.Scheduling)
 		if err != nil {
 			return running{}, err
@@ -57,22 +57,25 @@ var schedulingService = service{
 
 type schedulingWiring struct{ *node }
 
-// pauseRuns keeps runs away from this node while it is a read replica or the cluster is not active, and during
-// the maintenance that the returned function is told of.
+func (w schedulingWiring) takesNoRuns() bool {
+	return w.cluster.isReplica(w.cfg.Node.ID) || !site.IsActive(w.site.Mode())
+}
+
+// pauseRuns keeps runs away from this node while takesNoRuns holds, and during the maintenance that the
+// returned function is told of.
 func (w schedulingWiring) pauseRuns(s *scheduling.Service) (onMaintenance func(bool)) {
 	var mu sync.Mutex
 	var inMaintenance atomic.Bool
-	isReplica := func() bool { return w.cluster.isReplica(w.cfg.Node.ID) }
 	update := func() {
 		mu.Lock()
 		defer mu.Unlock()
-		s.Rest(inMaintenance.Load() || isReplica() || !site.IsActive(w.site.Mode()))
+		s.Rest(inMaintenance.Load() || w.takesNoRuns())
 	}
 
 	w.site.OnChange(func(_, _ state.SiteMode) { update() })
 	update()
 	w.background.run(func(ctx context.Context) {
-		for isReplica() {
+		for w.cluster.isReplica(w.cfg.Node.ID) {
 			if !sleep.On(ctx, w.clock, time.Second) {
 				return
 			}

@@ -76,7 +76,7 @@ function AddMember({cluster, close}) {
 	};
 
 	return html`<${Dialog} kind="drawer" label=${t`Add a node`} close=${close}><form onSubmit=${invite}><h1>${t`Add a node`}</h1>
-		<${Field} label=${t`Node ID`} hint=${t`The ID is permanent and cannot be reused after the node is removed.`}>
+		<${Field} label=${t`Node ID`} hint=${t`The ID cannot be changed later.`}>
 			<input value=${id} autofocus onInput=${(e) => { setID(e.target.value.trim()); setMade(null); }} /><//>
 		<${Field} label=${t`Node address`} hint=${t`Host name or IP address at which the other nodes reach this one.`}>
 			<input value=${host} placeholder="HOST" onInput=${(e) => { setHost(e.target.value.trim()); setMade(null); }} /><//>

@@ -13,8 +13,10 @@ export function health(cluster, notices = []) {
 	const exceptions = cluster.streams?.exceptions;
 	const except = exceptions ? ' ' + many(exceptions, '1 stream does not.', '{} streams do not.') : '';
 
+	const replicas = cluster.nodes.filter((node) => node.role === 'replica'), total = voters + replicas.length;
 	if (alive < voters) {
-		const down = voters - alive === 1 ? t`1 of ${voters} nodes is down.` : t`${voters - alive} of ${voters} nodes are down.`;
+		const dead = voters - alive + replicas.filter((node) => !node.alive).length;
+		const down = dead === 1 ? t`1 of ${total} nodes is down.` : t`${dead} of ${total} nodes are down.`;
 		const next = spare ? many(spare, 'The cluster tolerates 1 more failure.', 'The cluster tolerates {} more failures.') : t`One more failure stops writes.`;
 		return [spare ? 'warn' : 'bad', `${down} ${next}${except}`];
 	}
@@ -25,7 +27,6 @@ export function health(cluster, notices = []) {
 
 	const impaired = cluster.nodes.find((node) => memberState(node)[0] !== 'good');
 	if (impaired) return [memberState(impaired)[0], t`Node ${impaired.id} is ${memberState(impaired)[1]}`];
-	const total = voters + cluster.nodes.filter((node) => node.role === 'replica').length;
 	if (total === 1) return ['good', t`The node is up`];
 
 	const next = spare ? many(spare, 'The cluster tolerates 1 failure.', 'The cluster tolerates {} failures.') : t`One failure stops writes.`;
@@ -48,7 +49,7 @@ export function Elsewhere({cluster}) {
 
 // memberState tells a member's state by a dot and a word.
 export function memberState(member) {
-	if (!member.alive) return ['bad', t`down`];
+	if (!member.alive) return [member.role === 'replica' ? 'warn' : 'bad', t`down`];
 	if (member.state_hash === 'diverged') return ['bad', t`inconsistent`];
 	if (member.role === 'joining') return ['warn', t`joining`];
 	if (member.maintenance) return ['warn', t`in maintenance`];

@@ -48,13 +48,17 @@ func isFirstCatchUp(msg string, args []any) bool {
 var peerErrorLevels = map[string]slog.Level{
 	"failed to accept connection":               slog.LevelWarn,
 	"failed to appendEntries to":                slog.LevelWarn,
-	"failed to heartbeat to":                    slog.LevelWarn,
+	"failed to heartbeat to":                    slog.LevelDebug, // several times a second
 	"failed to make requestVote RPC":            slog.LevelWarn,
 	"failed to pipeline appendEntries":          slog.LevelWarn,
 	"failed to start pipeline replication to":   slog.LevelWarn,
 	"peer has newer term, stopping replication": slog.LevelInfo, // after a transfer of leadership
 	"failed to decode incoming command":         slog.LevelDebug,
 	"failed to flush response":                  slog.LevelDebug,
+
+	// A non-voter logs these whenever it has no leader.
+	"no known peers, aborting election":                   slog.LevelDebug,
+	"not part of stable configuration, aborting election": slog.LevelDebug,
 }
 
 func (l *hclogger) Log(level hclog.Level, msg string, args ...any) {

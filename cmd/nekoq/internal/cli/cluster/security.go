@@ -41,7 +41,11 @@ join token is single-use and shown only once. It replaces any earlier invitation
 				return errs.New(errs.VersionTooOld, "--replica: the server does not support read replicas; upgrade all nodes first")
 			}
 			return a.PrintResponse(err, invitation, func(*output.Table) {
-				fmt.Fprintf(a.Stdout, "Run this on the machine of the new node %s", invitation.ID)
+				kind := "node"
+				if invitation.Replica {
+					kind = "read replica"
+				}
+				fmt.Fprintf(a.Stdout, "Run this on the machine of the new %s %s", kind, invitation.ID)
 				if invitation.Token != "" {
 					fmt.Fprintf(a.Stdout, " before %s, and then `nekoq serve`", invitation.Expires.UTC().Format(time.RFC3339))
 				} else if req.Host == "" {

@@ -19,6 +19,7 @@ import (
 	"nekoq/server"
 	"nekoq/services/access"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
@@ -78,6 +79,19 @@ func TestAReadReplicaServesStreamsButStoresThemOnlyOncePromoted(t *testing.T) {
 	wait.NoError(t, "the stream gets a second replica", func() error { return declare(second, 2) })
 	wait.For(t, "the new voter stores it", func() bool { return broker.HasStreams(first.Config.Node.DataDir) })
 	publish(second, 3)
+}
+
+func TestAgentsOfAReadReplicaLearnTheVoters(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := nodes.NewCluster(t, nodes.Options{Nodes: 1})
+		voter, replica := c.Nodes[0], c.AddReplica()
+		time.Sleep(10 * time.Second)
+		for n, want := range map[*nodes.Node]int{voter: 1, replica: 2} {
+			endpoints, err := client.Call(t.Context(), c.Client(n), &hostsapi.GetEndpoints, &operation.Empty{})
+			require.NoError(t, err)
+			require.Len(t, endpoints.Addresses, want, n.ID())
+		}
+	})
 }
 
 func TestFrozenReadReplicasDelayNoUploadOrRegistration(t *testing.T) {

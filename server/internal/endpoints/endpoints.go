@@ -81,7 +81,10 @@ func (r *Resolver) Get(ctx context.Context, _ *operation.Empty) (*hostsapi.Endpo
 		out.Trust = hostsapi.Trust{Certificates: string(pki.EncodeCertificates(trusted...)), SystemRoots: r.Config.TLS.CertFile != ""}
 	}
 	if r.Peers != nil && r.Auth.Allow(ctx, auth.FromContext(ctx), auth.Write, hostsapi.AgentResource) == nil {
-		out.Addresses = r.Peers.NativeAddresses()
+		// The agents of a read replica must outlive it.
+		out.Addresses = slices.Concat(r.Peers.NativeAddresses(), r.Peers.VoterAddresses())
+		slices.Sort(out.Addresses)
+		out.Addresses = slices.Compact(out.Addresses)
 	}
 	return &out, nil
 }

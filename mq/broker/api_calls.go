@@ -69,7 +69,7 @@ func (b *bridge) serveCalls() (err error) {
 
 	return subscribeAll(b.systemConn, map[string]nats.MsgHandler{
 		callPrefix(b.server) + ">": func(m *nats.Msg) { b.startCall(inbound{Msg: m}) },
-		conflictSubject:            b.serveConflict,
+		b.ownConflictSubject():     b.serveConflict,
 		waitingSubject:             b.serveWaiting,
 		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
 		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
@@ -91,6 +91,10 @@ func (b *bridge) askNodes(subject string, request []byte, timeout time.Duration)
 }
 
 func (b *bridge) ask(nodes int, subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
+	if nodes == 0 {
+		return nil, nil
+	}
+
 	inbox, err := b.systemConn.SubscribeSync(b.systemConn.NewInbox())
 	if err != nil {
 		return nil, err

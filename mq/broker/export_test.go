@@ -68,6 +68,24 @@ func (d *Door) RoutesAPIResponses() bool {
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
 func (d *Door) InboxPeers() int { return d.currentServer().SystemAccount().Interest(conflictSubject) }
 
+// InboxReplicas is how many read replicas this node would also ask about an inbox that is in use.
+func (d *Door) InboxReplicas() int {
+	return d.currentServer().SystemAccount().Interest(replicaConflictSubject)
+}
+
+// FreezeInboxes keeps this node from responding about inboxes until thaw is called.
+func (d *Door) FreezeInboxes() (thaw func()) {
+	mu := &d.currentBridge().inboxes.mu
+	mu.Lock()
+	return mu.Unlock
+}
+
+// AskAboutInbox fails if a node that is asked about an inbox does not respond.
+func (d *Door) AskAboutInbox(subject string) error {
+	_, err := d.currentBridge().inboxes.queryConflict(inboxClaim{User: "alice", Subject: subject})
+	return err
+}
+
 // HasInterest reports whether this node knows of a subscription to a subject.
 func (d *Door) HasInterest(subject string) bool {
 	return d.currentServer().GlobalAccount().SubscriptionInterest(subject)

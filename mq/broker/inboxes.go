@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -178,8 +179,17 @@ const (
 	// conflictSubject is where nodes ask each other whether a claim conflicts, in the system account.
 	// A claim without a reply subject has been granted.
 	conflictSubject = "$NEKOQ.inbox"
-	conflictTimeout = time.Second
+	// replicaConflictSubject takes its place on read replicas.
+	replicaConflictSubject = conflictSubject + ".replicas"
+	conflictTimeout        = time.Second
 )
+
+func (b *bridge) ownConflictSubject() string {
+	if !b.server.JetStreamEnabled() {
+		return replicaConflictSubject
+	}
+	return conflictSubject
+}
 
 // serveConflict responds with a payload if a claim conflicts on this node, and with none otherwise.
 func (b *bridge) serveConflict(m *nats.Msg) {
@@ -196,7 +206,7 @@ func (b *bridge) serveConflict(m *nats.Msg) {
 // conflictsRemotely reports whether a claim conflicts on another node.
 func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 	srv := r.running.started.Load()
-	if srv == nil || !r.inCluster || c.isUnchecked() {
+	if srv == nil || !r.inCluster || srv.NumRemotes() == 0 || c.isUnchecked() {
 		return false, nil
 	}
 
@@ -214,7 +224,9 @@ func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 	return conflicts, err
 }
 
-// queryConflict asks every node whether a claim conflicts there.
+// queryConflict asks the nodes whether a claim conflicts there. Read replicas, which may be slow, are
+// not asked about the usual inbox of a new client: its overlaps all show in the routes, and the voters know
+// the reservations.
 func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
 	b := r.running.currentBridge()
 	if b == nil {
@@ -222,7 +234,16 @@ func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
 	}
 
 	request, _ := json.Marshal(c) // strings always encode
-	responses, err := b.askNodes(conflictSubject, request, conflictTimeout)
+	ask := func(subject string) ([][]byte, error) {
+		return b.ask(b.server.SystemAccount().Interest(subject), subject, request, conflictTimeout)
+	}
+
+	responses, err := ask(conflictSubject)
+	if c.Subject != c.root()+".*" || b.server.GlobalAccount().SubscriptionInterest(c.Subject) ||
+		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(b.server), c.Subject) {
+		more, replicaErr := ask(replicaConflictSubject)
+		responses, err = append(responses, more...), errors.Join(err, replicaErr)
+	}
 	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {
 		return true, nil
 	}
@@ -273,6 +294,7 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 	if isNew && b != nil && b.systemConn != nil {
 		granted, _ := json.Marshal(c)                      // strings always encode
 		_ = b.systemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
+		_ = b.systemConn.Publish(replicaConflictSubject, granted)
 	}
 
 	s.mu.Lock()

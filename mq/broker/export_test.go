@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/memory"
@@ -245,3 +247,11 @@ func (d *Door) EndRetentionHold(t testing.TB) {
 
 // Reauthorize recomputes the permissions of all clients, as the next poll would.
 func (d *Door) Reauthorize() { d.access.reauthorizeAll() }
+
+// StallMove begins to move a stream from another server, but sends no data. It returns the next attempt.
+func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
+	m := &mover{supervisor: d.supervisor, ctx: ctx}
+	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
+	_, err := m.beginRestore(ctx, d.currentBridge().conn, &server.JSApiStreamRestoreRequest{Config: config})
+	return func() error { return m.moveStream(from, from.Conn(), info) }, err
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -32,6 +33,7 @@ type mover struct {
 	*supervisor
 	ctx           context.Context // replaces the supervisor's
 	announcements announcements
+	begun         sync.Map // names of the streams whose restore the cluster has accepted
 }
 
 // startMove moves the streams in the background, until stop is called.
@@ -178,6 +180,9 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
 	switch target, err := b.js.Stream(s.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
+		if _, begun := s.begun.Load(name); begun { // a restore that has stalled leaves no stream, but keeps its name
+			_ = b.js.DeleteStream(s.ctx, name) // if the name stays taken, the next restore says so
+		}
 	case err != nil:
 		return err
 	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] == id && target.CachedInfo().State.LastSeq >= info.State.LastSeq:
@@ -249,6 +254,14 @@ func isStaged(c *jetstream.StreamConfig) bool {
 	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
+func (s *mover) beginRestore(ctx context.Context, to *nats.Conn, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
+	writeChunk, err = natsserver.Over(to).BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: s.stage(original.Config), State: original.State})
+	if err == nil {
+		s.begun.Store(original.Config.Name, true)
+	}
+	return writeChunk, err
+}
+
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
 // configuration and state of the original.
 func (s *mover) copyStream(from, to *nats.Conn, name string, positions *natsserver.Positions) (*server.JSApiStreamRestoreRequest, error) {
@@ -259,7 +272,7 @@ func (s *mover) copyStream(from, to *nats.Conn, name string, positions *natsserv
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
 		original = req
-		writeChunk, err = natsserver.Over(to).BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: s.stage(req.Config), State: req.State})
+		writeChunk, err = s.beginRestore(ctx, to, req)
 		return err
 	}
 

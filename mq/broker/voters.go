@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -79,7 +80,8 @@ func (s *supervisor) formMetaGroup() error {
 // electWithPartner runs two temporary servers until the one in dir has an entry in the log of its meta group.
 // It returns the directory that this server has created.
 func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
-	own, err := startClustered(dir, s.name, s.access.secret, noRoute, true /* syncAlways */, s.log)
+	quiet := slog.New(slog.DiscardHandler) // both servers warn until they have met
+	own, err := startClustered(dir, s.name, s.access.secret, noRoute, true /* syncAlways */, quiet)
 	if err != nil {
 		return "", err
 	}
@@ -90,7 +92,7 @@ func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	}
 
 	route := own.server.ClusterAddr().String()
-	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.access.secret, route, false /* syncAlways */, s.log)
+	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.access.secret, route, false /* syncAlways */, quiet)
 	if err != nil {
 		return "", err
 	}

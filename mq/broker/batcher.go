@@ -7,7 +7,7 @@ import (
 )
 
 // batcher is a bounded queue that passes messages to handle in order. Each batch holds all messages that
-// are waiting. Its goroutine runs while there are messages, and at least for minRun.
+// are waiting. Its goroutine runs only while there are messages.
 type batcher struct {
 	bridge *bridge
 	handle func([]inbound)
@@ -19,7 +19,7 @@ type batcher struct {
 	waiting []inbound
 	bytes   int // the total size of waiting
 	running bool
-	awaited int // the number of messages that await waits for, or 0
+	awaited int // the number of messages that linger waits for, or 0
 
 	added, handled int // numbers of messages
 }
@@ -90,13 +90,7 @@ func (q *batcher) flush() {
 	}
 }
 
-// minRun lets the messages of a lone sender share a goroutine, whose stack would otherwise grow for each of them.
-const minRun = 50 * time.Millisecond
-
 func (q *batcher) run() {
-	end := time.Now().Add(minRun)
-	defer time.AfterFunc(minRun, q.wake).Stop()
-
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
@@ -114,7 +108,6 @@ func (q *batcher) run() {
 		q.handled += len(msgs)
 		q.changed.Broadcast()
 		q.linger(msgs, min(time.Since(start)/2, maxLinger))
-		q.await(1, end)
 	}
 	q.waiting, q.running = nil, false
 }
@@ -140,12 +133,7 @@ func (q *batcher) linger(handled []inbound, timeout time.Duration) {
 
 	deadline := time.Now().Add(timeout)
 	defer time.AfterFunc(timeout, q.wake).Stop()
-	q.await(min(senders*4/5, maxBatchMessages), deadline)
-}
-
-// await waits for a number of messages. The caller's timer must call wake at the deadline.
-func (q *batcher) await(messages int, deadline time.Time) {
-	for q.awaited = messages; q.needsMore() && time.Now().Before(deadline) && q.bridge.ctx.Err() == nil; {
+	for q.awaited = min(senders*4/5, maxBatchMessages); q.needsMore() && time.Now().Before(deadline); {
 		q.changed.Wait()
 	}
 	q.awaited = 0

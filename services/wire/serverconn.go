@@ -379,7 +379,7 @@ func (sc *serverConn) register(c *call) (w *link.Worker[*call], rejection *errs.
 	return sc.pool.Take(), nil, nil
 }
 
-// unregister removes c and reports whether no other unary call is in progress.
+// unregister removes c and reports whether no other request is in progress.
 func (sc *serverConn) unregister(c *call) (idle bool) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -392,7 +392,7 @@ func (sc *serverConn) unregister(c *call) (idle bool) {
 	if sc.draining {
 		sc.startLingerLocked()
 	}
-	return len(sc.calls) == sc.streams
+	return len(sc.calls) == 0
 }
 
 // run serves the request.

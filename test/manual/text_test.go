@@ -19,18 +19,13 @@ import (
 const (
 	maxReadmeBytes = 6_000
 	maxPageBytes   = 20_000
-
-	maxCompatibilityBytes = 30_000 // it has the upgrade notes of all services
 )
 
 func TestPageSizes(t *testing.T) {
 	for _, p := range readManual(t) {
 		limit := maxPageBytes
-		switch p.name() {
-		case "README":
+		if p.name() == "README" {
 			limit = maxReadmeBytes
-		case "compatibility":
-			limit = maxCompatibilityBytes
 		}
 		if p.size > limit && !p.generated() {
 			t.Errorf("%s has %d bytes; the maximum is %d", p.path, p.size, limit)

@@ -80,7 +80,7 @@ func TestTokens(t *testing.T) {
 func TestProofs(t *testing.T) {
 	now, window := time.Unix(1_800_000_000, 0), 10*time.Minute
 	p := NewProof("nqs_a", "secret", "", now)
-	require.Equal(t, "9478754845de", p.Sum[:12], "as openssl makes it: docs/security.md")
+	require.Equal(t, "9478754845de", p.Sum[:12], "as openssl dgst -sha256 -hmac makes it")
 	require.True(t, p.IsOf("secret"))
 	require.False(t, p.IsOf("other"))
 	for _, away := range []time.Duration{-window, 0, window} {

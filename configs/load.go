@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -26,12 +25,9 @@ const EnvPrefix = "NEKOQ_"
 // SDKs and the tests, and Load ignores them.
 var OtherEnv = []string{
 	"NEKOQ_CONFIG", "NEKOQ_CONTEXT", "NEKOQ_ENDPOINTS", "NEKOQ_TIMEOUT", "NEKOQ_OUTPUT", "NEKOQ_USER",
-	"NEKOQ_TOKEN", "NEKOQ_CA", "NEKOQ_CERT", "NEKOQ_CERT_KEY", "NEKOQ_URL", "NEKOQ_BIN", "NEKOQ_SOAK",
+	"NEKOQ_TOKEN", "NEKOQ_CA", "NEKOQ_CERT", "NEKOQ_CERT_KEY", "NEKOQ_URL", "NEKOQ_BIN", "NEKOQ_SOAK", "NEKOQ_LEASE",
 	"NEKOQ_SOURCE_USER", "NEKOQ_SOURCE_TOKEN", "NEKOQ_SOURCE_CA", "NEKOQ_SOURCE_CERT", "NEKOQ_SOURCE_CERT_KEY", "NEKOQ_SOURCE_CREDS",
 }
-
-// kubernetesEnv matches the variables that Kubernetes injects into containers when a Service is named nekoq.
-var kubernetesEnv = regexp.MustCompile(`^NEKOQ_(SERVICE_(HOST|PORT)|PORT)(_|$)`)
 
 // originDefault is the origin of a value that no layer has set.
 const originDefault = "default"
@@ -185,11 +181,9 @@ func (t tomlText) Read() (map[string]any, error) {
 func (l *loader) loadEnv(environ []string) {
 	for _, e := range environ {
 		name, text, _ := strings.Cut(e, "=")
-		rest, hasPrefix := strings.CutPrefix(name, EnvPrefix)
-		if !hasPrefix || slices.Contains(OtherEnv, name) || kubernetesEnv.MatchString(name) {
-			continue
+		if key, ok := envKey(name); ok {
+			l.setText(key, text, "env:"+name, name)
 		}
-		l.setText(strings.ToLower(strings.ReplaceAll(rest, "__", ".")), text, "env:"+name, name)
 	}
 }
 

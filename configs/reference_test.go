@@ -48,7 +48,7 @@ const referenceHead = `# Settings
 
 In variables and ~--set~, write a list as in TOML (~["a", "b"]~) or with commas (~a,b~). Durations are strings such as ~"1m30s"~. Sizes are in bytes.
 
-An unknown key is an error, which suggests the closest valid key. Every value is validated, even if its mode or service is not in use.
+An unknown key is an error, which suggests the closest valid key. A variable that resembles no setting, such as ~NEKOQ_HOME~, is ignored. Every value is validated, even if its mode or service is not in use.
 
 - ~nekoq settings check~ reports all errors without starting a server.
 - ~nekoq settings print --origin~ shows each value and the layer that set it.

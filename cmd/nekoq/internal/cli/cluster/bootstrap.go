@@ -115,6 +115,12 @@ func (info *NodeInfo) startInstructions(defaultDir string) string {
 	if info.DataDir != defaultDir {
 		serve += " --data-dir " + crontab.Quote(info.DataDir)
 	}
+	if usesSystemd(info.DataDir) {
+		serve = systemdStart
+		if os.Geteuid() == 0 { // the service could not read root's files
+			serve = "sudo chown -R nekoq: " + systemdDataDir + "\n  " + serve
+		}
+	}
 	if info.ByHand {
 		return "Install its certificates and start it:\n\n" + signSteps + "\n  " + serve + "\n"
 	}
@@ -223,17 +229,19 @@ func (f *Founding) Print(a *invocation.State, info *NodeInfo) {
 	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n",
 		info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
 	if len(info.Join) > 0 {
-		nextStep := "`nekoq serve`"
+		join, flags, nextStep := "nekoq cluster join", "", "`nekoq serve`"
+		if usesSystemd(info.DataDir) {
+			join, flags, nextStep = "sudo -u nekoq "+join, " --data-dir "+systemdDataDir, "`"+systemdStart+"`"
+		}
 		if info.ByHand {
 			nextStep = "the same steps"
 		}
 		fmt.Fprintf(out, "On each other machine, run one of these commands and then %s. The tokens are valid for one day:\n\n", nextStep)
-		flags := "" // whichever node leads uploads the backups
-		if url := f.settings.Backup.URL; url != "" {
-			flags = " --set " + crontab.Quote("backup.url="+url)
+		if url := f.settings.Backup.URL; url != "" { // whichever node leads uploads the backups
+			flags += " --set " + crontab.Quote("backup.url="+url)
 		}
 		for _, i := range info.Join {
-			fmt.Fprintf(out, "  nekoq cluster join %s%s\n", i.Token, flags)
+			fmt.Fprintf(out, "  %s %s%s\n", join, i.Token, flags)
 		}
 		fmt.Fprintln(out)
 	}
@@ -262,48 +270,15 @@ replica. If the command is interrupted, run it again with the same token.`,
 			if err != nil {
 				return err
 			}
-			provisional, err := n.loadSettings(a.State, "node.id=new", "node.advertise=localhost")
-			if err != nil {
-				return err
-			}
 
-			_, port, _ := net.SplitHostPort(provisional.Cluster.Peer.Listen)
-			j := trust.Joiner{
-				DataDir: provisional.Node.DataDir, Token: token, Host: cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", "")), Port: port,
-				Software: a.Version, Now: time.Now, Waits: func(why string) { a.Notef("waiting for the cluster: %s", why) },
-			}
 			timeout := joinTimeout
 			if cmd.Flags().Changed("timeout") {
 				timeout = a.Timeout
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			grant, host, err := j.Join(ctx)
-			if err != nil {
-				return err
-			}
-
-			l, err := n.loadSettings(a.State,
-				append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
-			if err != nil {
-				return err
-			}
-			if err := saveSettings(l, "A node of cluster "+grant.ClusterID+", created by `nekoq cluster join`."); err != nil {
-				return err
-			}
-			if err := j.Keep(grant); err != nil {
-				return err
-			}
-			a.AddNode(grant.ClusterID, l.NativeAdvertise())
-
-			out := NodeInfo{
-				ClusterID: grant.ClusterID,
-				Node:      grant.Node,
-				Address:   l.Cluster.Peer.Advertise,
-				DataDir:   l.Node.DataDir,
-				ByHand:    grant.SignsByHand(),
-			}
-			return a.Print(out, func(*output.Table) {
+			out, err := a.join(ctx, &n, token)
+			return a.PrintResponse(err, out, func(*output.Table) {
 				fmt.Fprintf(a.Stdout, "Joined as node %s of cluster %s, advertised at %s. %s",
 					out.Node, out.ClusterID, out.Address, out.startInstructions(a.DataDir()))
 			})
@@ -311,6 +286,45 @@ replica. If the command is interrupted, run it again with the same token.`,
 	}
 	n.register(cmd)
 	return cmd
+}
+
+// join redeems a token, and writes the data directory of the new node.
+func (a *app) join(ctx context.Context, n *newNodeFlags, token pki.JoinToken) (*NodeInfo, error) {
+	provisional, err := n.loadSettings(a.State, "node.id=new", "node.advertise=localhost")
+	if err != nil {
+		return nil, err
+	}
+
+	_, port, _ := net.SplitHostPort(provisional.Cluster.Peer.Listen)
+	j := trust.Joiner{
+		DataDir: provisional.Node.DataDir, Token: token, Host: cmp.Or(n.advertise, a.Getenv("NEKOQ_NODE__ADVERTISE", "")), Port: port,
+		Software: a.Version, Now: time.Now, Waits: func(why string) { a.Notef("waiting for the cluster: %s", why) },
+	}
+	grant, host, err := j.Join(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	l, err := n.loadSettings(a.State,
+		append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
+	if err != nil {
+		return nil, err
+	}
+	if err := saveSettings(l, "A node of cluster "+grant.ClusterID+", created by `nekoq cluster join`."); err != nil {
+		return nil, err
+	}
+	if err := j.Keep(grant); err != nil {
+		return nil, err
+	}
+	a.AddNode(grant.ClusterID, l.NativeAdvertise())
+
+	return &NodeInfo{
+		ClusterID: grant.ClusterID,
+		Node:      grant.Node,
+		Address:   l.Cluster.Peer.Advertise,
+		DataDir:   l.Node.DataDir,
+		ByHand:    grant.SignsByHand(),
+	}, nil
 }
 
 // readToken parses a join token. For "-" it reads standard input, which keeps the token out of the process list.

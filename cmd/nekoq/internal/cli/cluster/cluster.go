@@ -38,6 +38,7 @@ func Command(state *invocation.State) *cobra.Command {
 		a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())
 	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink(), a.clusterResume(), a.clusterHandover())
 	a.CompleteSubcommands(cmd, invocation.NodeNames, "join", "invite", "maintenance", "sign", "install", "attach")
+	cmd.AddCommand(a.clusterPod())
 	return cmd
 }
 

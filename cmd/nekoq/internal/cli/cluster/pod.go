@@ -1,0 +1,290 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/cmd/nekoq/internal/kube"
+	"nekoq/internal/sleep"
+	accessapi "nekoq/services/access/api"
+	"nekoq/services/access/credentials"
+	"nekoq/services/datafile"
+	"nekoq/services/errs"
+	"nekoq/services/peer/api"
+	"nekoq/services/peer/trust"
+	"nekoq/services/pki"
+)
+
+// The pods of the Helm chart share one Secret. The chart writes only its annotations and the pods only
+// its data, so rendering the chart again changes no credential.
+const (
+	votersAnnotation    = "nekoq/voters"    // the voters' client addresses, separated by commas
+	bootstrapAnnotation = "nekoq/bootstrap" // "true" permits a new cluster
+
+	caKey           = "ca.pem" // once it is set, no pod creates a cluster
+	rootTokenKey    = "root-token"
+	metricsTokenKey = "metrics-token"
+	emptyKeyPrefix  = "empty." // followed by the name of a pod that has no data
+)
+
+// pendingTokenFile holds root's token in the data directory until the Secret has it.
+const pendingTokenFile = "pending-root-token"
+
+// pod is a node that the Helm chart runs.
+type pod struct {
+	*app
+	name, secret string
+	replica      bool
+}
+
+func (a *app) clusterPod() *cobra.Command {
+	p := &pod{app: a}
+	setup := &cobra.Command{
+		Use: "setup POD SECRET", Short: "Create or join the cluster if the volume is empty", Args: cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p.name, p.secret = args[0], args[1]
+			return p.retry(cmd.Context(), p.setUp)
+		},
+	}
+	setup.Flags().BoolVar(&p.replica, "replica", false, "join as a read replica")
+	publish := &cobra.Command{
+		Use: "publish POD SECRET", Short: "Keep the CA and a token for metrics in the Secret", Args: cobra.ExactArgs(2),
+		Run: func(cmd *cobra.Command, args []string) {
+			p.name, p.secret = args[0], args[1]
+			for p.retry(cmd.Context(), p.publish) == nil && sleep.For(cmd.Context(), 10*time.Second) {
+			}
+		},
+	}
+	check := &cobra.Command{
+		Use: "check-scale POD...", Short: "Fail if the cluster has a node outside these pods", Args: cobra.MinimumNArgs(1), RunE: a.checkScale,
+	}
+
+	cmd := &cobra.Command{Use: "pod", Short: "Run a container of the Helm chart", Hidden: true, Args: cobra.NoArgs, RunE: syntax.ShowHelp}
+	cmd.AddCommand(setup, publish, check)
+	return cmd
+}
+
+// retry repeats a step until it succeeds or ctx ends, and logs each new reason for waiting.
+func (p *pod) retry(ctx context.Context, step func(context.Context) error) error {
+	for reported := ""; ; {
+		attempt, cancel := context.WithTimeout(ctx, 2*joinTimeout)
+		err := step(attempt)
+		cancel()
+		if err == nil || !sleep.For(ctx, time.Second) {
+			return err
+		}
+		if err.Error() != reported {
+			reported = err.Error()
+			p.Notef("waiting: %s", reported)
+		}
+	}
+}
+
+// setUp makes the volume a node's data directory. It may be killed and repeated at any point.
+func (p *pod) setUp(ctx context.Context) error {
+	isNode := (&trust.Founder{DataDir: p.DataDir()}).Check() != nil
+	if isNode && !exists(p.path(pendingTokenFile)) {
+		return nil // a restart does not depend on the Kubernetes API
+	}
+
+	s, err := p.getSecret(ctx)
+	switch {
+	case err != nil:
+		return err
+	case isNode:
+		return p.commitBootstrap(ctx, s)
+	case len(s.Data[caKey]) > 0:
+		return p.withRoot(s, s.Data[caKey], func(c *client.Client) error { return p.enrol(ctx, c) })
+	}
+	return p.bootstrap(ctx, s)
+}
+
+// bootstrap creates the cluster on the first pod, once every voter has reported an empty volume. A silent
+// pod may hold a cluster whose Secret was lost, so there is no timeout.
+func (p *pod) bootstrap(ctx context.Context, s *kube.Secret) error {
+	if err := s.Update(ctx, map[string][]byte{emptyKeyPrefix + p.name: []byte("true")}); err != nil {
+		return err
+	}
+	if s.Metadata.Annotations[bootstrapAnnotation] != "true" {
+		return errors.New("there is no cluster, and the chart's value bootstrap is false")
+	}
+	var pods []string
+	for _, address := range voters(s) {
+		name := podOf(address)
+		if s.Data[emptyKeyPrefix+name] == nil {
+			return fmt.Errorf("pod %s has not reported an empty volume", name)
+		}
+		pods = append(pods, name)
+	}
+	if p.name != pods[0] {
+		return fmt.Errorf("pod %s has not created the cluster", pods[0])
+	}
+
+	f := Founding{id: p.name, nodes: len(pods)}
+	if err := f.Prepare(p.State); err != nil {
+		return err
+	}
+	token, id, hash := credentials.NewToken()
+	f.founder.RootToken, f.founder.RootHash, f.founder.Others, f.founder.Now = id, hash, pods[1:], time.Now()
+	err := cmp.Or(saveSettings(f.settings, "The first node of a cluster, created by the Helm chart."),
+		datafile.Replace(p.path(pendingTokenFile), []byte(token)))
+	if err != nil {
+		return err
+	}
+	if _, _, err := f.founder.Found(); err != nil {
+		return err
+	}
+	return p.commitBootstrap(ctx, s)
+}
+
+// commitBootstrap records the new cluster in the Secret. Its first node starts only after that.
+func (p *pod) commitBootstrap(ctx context.Context, s *kube.Secret) error {
+	token, tokenErr := os.ReadFile(p.path(pendingTokenFile))
+	ca, err := os.ReadFile(p.path(trust.Folder, trust.AuthorityFile))
+	if err = cmp.Or(tokenErr, err); err != nil {
+		return err
+	}
+	if len(s.Data[caKey]) > 0 && !bytes.Equal(s.Data[rootTokenKey], token) {
+		return fmt.Errorf("the Secret %s belongs to another cluster; delete this pod's volume to join it", p.secret)
+	}
+
+	if err := recordCluster(ctx, s, map[string][]byte{caKey: ca, rootTokenKey: token, metricsTokenKey: nil}); err != nil {
+		return err
+	}
+	return os.Remove(p.path(pendingTokenFile))
+}
+
+// enrol joins the cluster, in place of any node that this pod was before.
+func (p *pod) enrol(ctx context.Context, c *client.Client) error {
+	status, err := c.ClusterStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if old := p.nodeIn(status); old.Alive {
+		return fmt.Errorf("node %s is still alive at this pod's address", old.ID)
+	} else if old.ID != "" {
+		if _, err := c.RemoveMember(ctx, old.ID, false /* force */); err != nil {
+			return err
+		}
+	}
+
+	invitation, err := client.Call(ctx, c, &api.Invite, &api.InviteRequest{ID: p.name, Replica: p.replica})
+	if err != nil {
+		return err
+	}
+	token, err := pki.ParseJoinToken(invitation.Token)
+	// Discard what an interrupted attempt has left: the cluster rejects the key of a removed node.
+	if err = cmp.Or(err, os.RemoveAll(p.path(trust.Folder, "node.key")), os.RemoveAll(p.path(pendingTokenFile))); err != nil {
+		return err
+	}
+	_, err = p.join(ctx, &newNodeFlags{}, token)
+	return err
+}
+
+// publish brings the Secret up to date. Only the leader replaces the CA, because another node's may be stale.
+func (p *pod) publish(ctx context.Context) error {
+	ca, caErr := os.ReadFile(p.path(trust.Folder, trust.AuthorityFile))
+	s, err := p.getSecret(ctx)
+	if err = cmp.Or(caErr, err); err != nil || bytes.Equal(s.Data[caKey], ca) && len(s.Data[metricsTokenKey]) > 0 {
+		return err
+	}
+	data := map[string][]byte{caKey: ca}
+	if len(s.Data[caKey]) == 0 {
+		return recordCluster(ctx, s, data)
+	}
+
+	return p.withRoot(s, ca, func(c *client.Client) error {
+		status, err := c.ClusterStatus(ctx)
+		if err != nil || !p.nodeIn(status).Leader {
+			return err
+		}
+		// Updating first also keeps a pod that may not do so from creating a token at every attempt.
+		if err := s.Update(ctx, data); err != nil || len(s.Data[metricsTokenKey]) > 0 {
+			return err
+		}
+		req := accessapi.CreateTokenRequest{Name: "metrics", Rules: []string{"allow read system/metrics"}}
+		token, err := client.Call(ctx, c, &accessapi.CreateToken, &req)
+		if err != nil {
+			return err
+		}
+		return s.Update(ctx, map[string][]byte{metricsTokenKey: []byte(token.Text)})
+	})
+}
+
+// checkScale passes if the cluster cannot be asked, because the upgrade may be what repairs it.
+func (a *app) checkScale(cmd *cobra.Command, pods []string) error {
+	var status api.Cluster
+	err := a.WithClient(cmd, func(ctx context.Context, c *client.Client) (err error) {
+		status, err = c.ClusterStatus(ctx)
+		return err
+	})
+	if err != nil {
+		a.Notef("the number of pods was not checked: %v", err)
+	}
+	for _, n := range status.Nodes {
+		if !slices.Contains(pods, podOf(n.Address)) {
+			return errs.New(errs.Conflict, "the new values have no pod for node %[1]s; run `nekoq cluster remove %[1]s` first", n.ID)
+		}
+	}
+	return nil
+}
+
+func (p *pod) getSecret(ctx context.Context) (*kube.Secret, error) {
+	return kube.GetSecret(ctx, net.JoinHostPort(p.Getenv("KUBERNETES_SERVICE_HOST", ""), p.Getenv("KUBERNETES_SERVICE_PORT", "")), p.secret)
+}
+
+func (p *pod) withRoot(s *kube.Secret, ca []byte, fn func(*client.Client) error) error {
+	token := strings.TrimSpace(string(s.Data[rootTokenKey]))
+	if token == "" {
+		return fmt.Errorf("the Secret %s lacks the key %s; set it to an API token of root", p.secret, rootTokenKey)
+	}
+	c, err := p.Connect(client.Config{Endpoints: voters(s), TLS: kube.Trusting(ca), Token: token, Timeout: joinTimeout, FailFast: true})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return fn(c)
+}
+
+// nodeIn returns the node at this pod's address, or the zero value. One that joined by hand may have any ID.
+func (p *pod) nodeIn(status api.Cluster) api.Node {
+	for _, n := range status.Nodes {
+		if podOf(n.Address) == p.name {
+			return n
+		}
+	}
+	return api.Node{}
+}
+
+func (p *pod) path(names ...string) string {
+	return filepath.Join(p.DataDir(), filepath.Join(names...))
+}
+
+// recordCluster writes data to the Secret, and drops the reports of empty volumes, which would become stale.
+func recordCluster(ctx context.Context, s *kube.Secret, data map[string][]byte) error {
+	for key := range s.Data {
+		if strings.HasPrefix(key, emptyKeyPrefix) {
+			data[key] = nil
+		}
+	}
+	return s.Update(ctx, data)
+}
+
+func voters(s *kube.Secret) []string {
+	return strings.Split(s.Metadata.Annotations[votersAnnotation], ",")
+}
+
+func podOf(address string) string { return strings.Split(address, ".")[0] }

@@ -1,5 +1,12 @@
-# A secure NekoQ cluster of three nodes. Set the image, apply this file, and then initialise the cluster once
-# as docs/install.md describes.
+# A secure NekoQ cluster of three nodes that you initialise by hand. The Helm chart needs no such step; see
+# docs/kubernetes.md. Set the image, apply this file, and then run once:
+#
+#   kubectl exec nekoq-0 -c setup -- nekoq cluster init   # prints the join tokens and the root token
+#   kubectl exec nekoq-1 -c setup -- nekoq cluster join FIRST_JOIN_TOKEN
+#   kubectl exec nekoq-2 -c setup -- nekoq cluster join SECOND_JOIN_TOKEN
+#   kubectl exec nekoq-0 -c nekoq -- cat /var/lib/nekoq/secrets/ca.pem > ca.pem
+#
+# If a pod loses its volume, remove its node, invite a new one, and run join in that pod again.
 
 # Gives each pod a stable name. The names must resolve before the pods are ready, or no quorum could form.
 apiVersion: v1
@@ -68,7 +75,6 @@ spec:
         app.kubernetes.io/name: nekoq
     spec:
       automountServiceAccountToken: false
-      # Service links would add NEKOQ_* variables, which the server reads as settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext:

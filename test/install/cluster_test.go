@@ -33,12 +33,12 @@ func (h *host) login(endpoint, ca, token string) {
 	h.run("nekoq", "context", "use", "prod")
 }
 
-// awaitVoters waits until the cluster that the host is logged in to has three live voters.
-func (h *host) awaitVoters() {
+// awaitVoters waits until the cluster that the host is logged in to has n live voters.
+func (h *host) awaitVoters(n int) {
 	h.t.Helper()
-	wait.NoError(h.t, "three voters are alive", func() error {
+	wait.NoError(h.t, "all voters are alive", func() error {
 		status, err := output("", nil, h.enter([]string{"nekoq", "cluster", "status"})...)
-		if err == nil && !strings.Contains(status, "3 of 3 voters") {
+		if err == nil && !strings.Contains(status, fmt.Sprintf("%d of %[1]d voters", n)) {
 			return fmt.Errorf("cluster status:\n%s", status)
 		}
 		return err

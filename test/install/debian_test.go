@@ -1,10 +1,12 @@
 package install_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestDebianPackage(t *testing.T) {
@@ -43,23 +45,33 @@ func TestDebianPackage(t *testing.T) {
 
 func TestDebianCluster(t *testing.T) {
 	t.Parallel()
-	operator, hosts := newNetwork(t)
+	operator, hosts := newNetwork(t, 3)
 	for _, h := range append(hosts, operator) {
 		h.run("dpkg", "--install", distFile(t, packageName))
 	}
 
 	first := hosts[0]
-	tokens := parseTokens(t, first.run(as("nekoq", "nekoq", "nekoq", "cluster", "init", "--data-dir", "/var/lib/nekoq", "--advertise", first.address, "-o", "json")...))
+	const start = "Start it:\n\n  sudo systemctl enable --now nekoq"
+	out := first.run(as("nekoq", "nekoq", "nekoq", "cluster", "init", "--data-dir", "/var/lib/nekoq", "--advertise", first.address)...)
+	assert.Contains(t, out, start)
+	assert.NotContains(t, out, "nekoq serve")
 	startUnit(first)
+
+	joins := regexp.MustCompile(`sudo -u nekoq (.*)`).FindAllStringSubmatch(out, -1)
+	require.Len(t, joins, 2)
 	for i, h := range hosts[1:] {
-		h.await(as("nekoq", "nekoq", "nekoq", "cluster", "join", "--data-dir", "/var/lib/nekoq", tokens.Join[i].Token)...)
+		assert.Contains(t, h.await(as("nekoq", "nekoq", strings.Fields(joins[i][1])...)...), start)
 		startUnit(h)
 	}
 
-	operator.login("10.0.0.1:9313,10.0.0.2:9313,10.0.0.3:9313", first.run("cat", "/var/lib/nekoq/secrets/ca.pem"), tokens.Root)
-	operator.awaitVoters()
+	operator.login("10.0.0.1:9313,10.0.0.2:9313,10.0.0.3:9313", first.run("cat", "/var/lib/nekoq/secrets/ca.pem"), regexp.MustCompile(`nqt_\S+`).FindString(out))
+	operator.awaitVoters(3)
 	operator.putAndGet("greeting")
 	assert.Equal(t, "401", operator.await("curl", "--silent", "--cacert", "/run/ca.pem", "--output", "/dev/null", "--write-out", "%{http_code}", "https://10.0.0.1:9310/v1/warehouse/kv/greeting"))
+
+	// The unit serves no other directory, and cannot read root's files.
+	assert.Contains(t, operator.sh("nekoq cluster init --advertise 127.0.0.1 --data-dir /run/other"), "nekoq serve --data-dir /run/other")
+	assert.Contains(t, operator.sh("nekoq cluster init --advertise 127.0.0.1 --data-dir /var/lib/nekoq/"), "chown -R nekoq: /var/lib/nekoq")
 }
 
 const unitFile = "/usr/lib/systemd/system/nekoq.service"

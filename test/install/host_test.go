@@ -20,6 +20,7 @@ type host struct {
 	t       *testing.T
 	pid     string // of its init process, as the test sees it
 	address string
+	log     string // the file with the output of the command that start ran last
 }
 
 // boot is the init process of a host. It ends when its standard input is closed.
@@ -65,12 +66,12 @@ func newHost(t *testing.T) *host {
 	return &host{t: t, pid: strings.TrimSpace(pid)}
 }
 
-// newNetwork returns three hosts, and a fourth for clients that also bridges them.
-func newNetwork(t *testing.T) (client *host, hosts []*host) {
+// newNetwork returns n hosts, and one more for clients that also bridges them.
+func newNetwork(t *testing.T, n int) (client *host, hosts []*host) {
 	client = newHost(t)
 	client.sh("ip link add bridge0 up type bridge; ip address add 10.0.0.254/24 dev bridge0")
 
-	for i := 1; i <= 3; i++ {
+	for i := 1; i <= n; i++ {
 		h := newHost(t)
 		run(t, "", nil, asRoot("nsenter", "--target", client.pid, "--net", "env", searchPath,
 			"ip", "link", "add", "port"+strconv.Itoa(i), "up", "master", "bridge0", "type", "veth", "peer", "name", "eth0", "netns", h.pid)...)
@@ -116,13 +117,14 @@ func (h *host) awaitHTTP(url string) {
 	h.await("curl", "--fail", "--silent", "--show-error", "--insecure", "--max-time", "30", url)
 }
 
-// start runs a command in the background; the host has one at a time. waitForExit checks that it exits with 0.
+// start runs a command in the background. waitForExit checks that it exits with 0.
 func (h *host) start(args ...string) (waitForExit func()) {
 	log, err := os.CreateTemp(h.t.TempDir(), "log")
 	require.NoError(h.t, err)
 	defer log.Close()
+	h.log = log.Name()
 
-	args = h.enter(slices.Concat([]string{"sh", "-c", `echo $$ >/run/main.pid; exec "$@"`, "sh"}, args))
+	args = h.enter(slices.Concat([]string{"sh", "-c", `echo $$ >>/run/pids; exec "$@"`, "sh"}, args))
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	require.NoError(h.t, cmd.Start())
@@ -141,8 +143,19 @@ func (h *host) start(args ...string) (waitForExit func()) {
 	}
 }
 
-// terminate sends SIGTERM to the command that start ran.
-func (h *host) terminate() { h.sh(`kill "$(cat /run/main.pid)"`) }
+// awaitLog waits until the command that start ran last has printed a text.
+func (h *host) awaitLog(text string) {
+	h.t.Helper()
+	h.await("grep", "--fixed-strings", text, h.log)
+}
+
+// crash kills the commands that start ran, and waits until they are gone.
+func (h *host) crash() {
+	h.sh(`for pid in $(cat /run/pids); do while kill -KILL "$pid"; do sleep 0.05; done; done; : >/run/pids`)
+}
+
+// terminate sends SIGTERM to the command that start ran last.
+func (h *host) terminate() { h.sh(`kill "$(tail -n 1 /run/pids)"`) }
 
 // as returns the command line that runs args as a user, without any privileges.
 func as(user, group string, args ...string) []string {

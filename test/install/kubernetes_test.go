@@ -32,15 +32,20 @@ type statefulSet struct {
 }
 
 type container struct {
-	Command []string
-	Env     []struct {
+	Command, Args []string
+	Env           []struct {
 		Name, Value string
 		ValueFrom   struct {
 			FieldRef struct {
 				FieldPath string `yaml:"fieldPath"`
 			} `yaml:"fieldRef"`
+			Secret secretKey `yaml:"secretKeyRef"`
 		} `yaml:"valueFrom"`
 	}
+	Mounts []struct {
+		Name string
+		Path string `yaml:"mountPath"`
+	} `yaml:"volumeMounts"`
 	Ports []struct {
 		Name string
 		Port int `yaml:"containerPort"`
@@ -50,17 +55,19 @@ type container struct {
 	Readiness probe `yaml:"readinessProbe"`
 }
 
+type secretKey struct{ Name, Key string }
+
 type probe struct {
 	HTTPGet struct{ Path, Port, Scheme string } `yaml:"httpGet"`
 }
 
 // The test acts as the kubelet and the cluster's DNS: it runs the commands, environment and probes of the
-// manifest on simulated hosts, and follows docs/install.md.
+// manifest on simulated hosts, and follows its first comment.
 func TestKubernetesManifest(t *testing.T) {
 	t.Parallel()
 	set := readStatefulSet(t)
 	setup, server := set.Spec.Template.Spec.InitContainers[0], set.Spec.Template.Spec.Containers[0]
-	operator, pods := newPods(t, set)
+	operator, pods := newPods(t, set, 3)
 
 	// Each pod waits in its init container for `kubectl exec`.
 	var tokens tokens
@@ -76,7 +83,7 @@ func TestKubernetesManifest(t *testing.T) {
 	}
 
 	operator.login("nekoq."+namespace+".svc:9313", pods[0].run(pods[0].command(server, "cat", "/var/lib/nekoq/secrets/ca.pem")...), tokens.Root)
-	operator.awaitVoters()
+	operator.awaitVoters(3)
 	operator.putAndGet("greeting")
 
 	// All pods are replaced, and get new addresses. The first is alive without a quorum.
@@ -121,8 +128,8 @@ type pod struct {
 }
 
 // newPods gives each pod the binary, a read-only file system and an empty volume.
-func newPods(t *testing.T, set *statefulSet) (operator *host, pods []*pod) {
-	operator, hosts := newNetwork(t)
+func newPods(t *testing.T, set *statefulSet, n int) (operator *host, pods []*pod) {
+	operator, hosts := newNetwork(t, n)
 	bin := distFile(t, archiveName, "nekoq")
 	operator.run("cp", bin, "/usr/bin")
 
@@ -158,15 +165,20 @@ func publishNames(operator *host, pods []*pod) {
 // command returns the command line that runs args as the user of a container, with its environment.
 func (p *pod) command(c container, args ...string) []string {
 	fields := map[string]string{"metadata.name": p.name, "metadata.namespace": namespace}
-	var env, references []string
+	env, references := []string{"KUBERNETES_SERVICE_HOST=10.0.0.254", "KUBERNETES_SERVICE_PORT=6443"}, []string{"$$", "$"}
 	for _, e := range c.Env {
 		value := strings.NewReplacer(references...).Replace(e.Value) + fields[e.ValueFrom.FieldRef.FieldPath]
 		env = append(env, e.Name+"="+value)
 		references = append(references, "$("+e.Name+")", value)
 	}
 
+	var expanded []string
+	for _, arg := range args {
+		expanded = append(expanded, strings.NewReplacer(references...).Replace(arg))
+	}
+
 	security := p.set.Spec.Template.Spec.Security
-	return as(security.User, security.Group, slices.Concat(env, args)...)
+	return as(security.User, security.Group, slices.Concat(env, expanded)...)
 }
 
 func (p *pod) probeURL(c container, probe probe) string {

@@ -1,0 +1,38 @@
+# Rejects values that would take away the pod of a node. Argo CD also runs it before the Secret exists.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-check-scale
+  {{- include "nekoq.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 3600
+  template:
+    spec:
+      {{- include "nekoq.podDefaults" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: check-scale
+          command: [nekoq, cluster, pod, check-scale, --timeout=30s]
+          args:
+            {{- range $group := include "nekoq.groups" . | fromYaml }}
+            {{- range until (int $group.replicas) }}
+            - {{ $group.name }}-{{ . }}
+            {{- end }}
+            {{- end }}
+          {{- include "nekoq.containerDefaults" . | nindent 10 }}
+          resources: {{ include "nekoq.smallResources" . }}
+          env:
+            - { name: NEKOQ_ENDPOINTS, value: "{{ include "nekoq.voters" . }},{{ .Release.Name }}.{{ .Release.Namespace }}.svc:9313" }
+            - { name: NEKOQ_CA, value: /run/nekoq/ca.pem }
+            - name: NEKOQ_TOKEN
+              valueFrom: { secretKeyRef: { name: {{ .Release.Name }}-cluster, key: root-token, optional: true } }
+          volumeMounts:
+            - { name: cluster, mountPath: /run/nekoq, readOnly: true }
+      volumes:
+        - name: cluster
+          secret: { secretName: {{ .Release.Name }}-cluster, optional: true }

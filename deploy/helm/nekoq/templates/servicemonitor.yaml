@@ -1,0 +1,27 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name | quote }}
+  {{- mergeOverwrite (include "nekoq.metadata" . | fromYaml) (dict "labels" .Values.serviceMonitor.labels) | toYaml | nindent 2 }}
+spec:
+  jobLabel: app.kubernetes.io/instance
+  selector:
+    matchLabels:
+      {{- include "nekoq.selector" . | nindent 6 }}
+      app.kubernetes.io/component: peers
+  endpoints:
+    - port: https
+      scheme: https
+      path: /metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      authorization:
+        credentials: { name: {{ .Release.Name }}-cluster, key: metrics-token }
+      tlsConfig:
+        # Prometheus connects to the pods' IP addresses. All their certificates have this name.
+        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        ca:
+          secret: { name: {{ .Release.Name }}-cluster, key: ca.pem }
+      relabelings:
+        - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
+{{- end }}

@@ -1,0 +1,110 @@
+{{- range $role, $group := include "nekoq.groups" . | fromYaml }}
+{{- $labels := set (include "nekoq.selector" $ | fromYaml) "app.kubernetes.io/component" $role }}
+{{- $sameMachine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $group.name | quote }}
+  {{- include "nekoq.metadata" $ | nindent 2 }}
+spec:
+  serviceName: {{ $.Release.Name }}-peers
+  replicas: {{ $group.replicas }}
+  # No pod is ready without a quorum, so they must start together.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{ toJson $labels }}
+  template:
+    metadata:
+      labels: {{ toJson $labels }}
+      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "nekoq") (default dict $.Values.podAnnotations) | toJson }}
+    spec:
+      {{- include "nekoq.podDefaults" $ | nindent 6 }}
+      serviceAccountName: {{ $.Release.Name | quote }}
+      terminationGracePeriodSeconds: 60
+      affinity:
+        podAntiAffinity:
+          {{- if eq $.Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $sameMachine }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - { weight: 100, podAffinityTerm: {{ toJson $sameMachine }} }
+          {{- end }}
+      {{- with $.Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
+      {{- end }}
+      initContainers:
+        # Creates or joins the cluster if the volume is empty.
+        - name: setup
+          command: [nekoq, cluster, pod, setup, $(POD_NAME), {{ $.Release.Name }}-cluster{{ if eq $role "replica" }}, --replica{{ end }}]
+          {{- include "nekoq.nodeContainer" $ | nindent 10 }}
+            - { name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
+      containers:
+        - name: nekoq
+          command: [nekoq, serve]
+          {{- include "nekoq.nodeContainer" $ | nindent 10 }}
+          ports:
+            - { name: cluster, containerPort: 9311 }
+            - { name: nats-routes, containerPort: 9312 }
+            {{- range include "nekoq.ports" $ | fromYamlArray }}
+            - { name: {{ .name }}, containerPort: {{ .port }}, protocol: {{ .protocol }} }
+            {{- end }}
+          # Allows ten minutes to replay the log or migrate the data.
+          startupProbe:
+            httpGet: { path: /healthz, port: https, scheme: HTTPS }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 300
+          # /healthz does not depend on the quorum, so losing the quorum restarts nothing.
+          livenessProbe:
+            httpGet: { path: /healthz, port: https, scheme: HTTPS }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: https, scheme: HTTPS }
+            periodSeconds: 5
+            timeoutSeconds: 3
+        # Keeps the Secret current. It is a container of its own, so that the server cannot read root's token.
+        - name: publish
+          command: [nekoq, cluster, pod, publish, $(POD_NAME), {{ $.Release.Name }}-cluster]
+          {{- include "nekoq.containerDefaults" $ | nindent 10 }}
+          resources: {{ include "nekoq.smallResources" $ }}
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: NEKOQ_NODE__DATA_DIR, value: /var/lib/nekoq }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/nekoq, readOnly: true }
+            - { name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        - name: api-access
+          projected:
+            sources:
+              - serviceAccountToken: { path: token }
+              - configMap: { name: kube-root-ca.crt }
+              - downwardAPI:
+                  items:
+                    - { path: namespace, fieldRef: { fieldPath: metadata.namespace } }
+        {{- with $.Values.backup.existingClaim }}
+        - { name: backups, persistentVolumeClaim: { claimName: {{ quote . }} } }
+        {{- end }}
+        {{- range $.Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ $.Values.storage.size }} }
+{{- end }}

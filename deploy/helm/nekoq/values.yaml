@@ -1,0 +1,77 @@
+# docs/kubernetes.md describes how to install, scale and restore the cluster.
+
+image:
+  # Build deploy/Containerfile, and push it to your registry.
+  repository: nekoq
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Voters: 1, 3, 5 or 7. Remove a node from the cluster before you take its pod away.
+replicas: 3
+# Nodes that do not vote. They get the Service RELEASE-replica.
+readReplicas: 0
+# Create a cluster if there is none. Set it to false while you restore a backup.
+bootstrap: true
+
+# The volume of each pod. Kubernetes rejects a later change.
+storage:
+  size: 10Gi
+  className: ""
+
+# HTTPS (9310) and the client port (9313) are always on.
+listeners:
+  etcd: true # 2379
+  nats: true # 4222
+  dns: true # 8600
+  consul: false # 8500
+  amqp: false # 5672
+  management: false # 15672, RabbitMQ's management API; needs amqp
+  mqtt: false # 8883; needs nats
+  websocket: false # 8443; needs nats
+  cloudevents: false # 9314, gRPC
+  otlp: false # 4317, gRPC
+
+service:
+  type: ClusterIP
+  annotations: {}
+# More names and addresses for the server certificates, such as that of a load balancer.
+tlsNames: []
+clusterDomain: cluster.local
+
+# Continuous, encrypted backups. Set either url or existingClaim.
+backup:
+  # s3://BUCKET/PREFIX?endpoint=URL
+  url: ""
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ""
+  # A ReadWriteMany claim, which is mounted at /backups.
+  existingClaim: ""
+  # The interval between full backups, and how far back you can restore.
+  every: 24h
+  keepFor: 168h
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}
+
+# Other settings of docs/settings.md, such as "telemetry.log_format: json". Pass secret ones in extraEnv.
+settings: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+resources:
+  requests: { cpu: 500m, memory: 2Gi }
+  limits: { memory: 2Gi }
+
+# "required" never puts two voters on one machine. Use it in production.
+antiAffinity: preferred
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+podAnnotations: {}
+serviceAccountAnnotations: {}

@@ -108,7 +108,7 @@ var writesTwice = map[string]string{
 	"services/peer.Service.join":                         "the handshake stores only what a node learns about its cluster",
 	"cmd/nekoq/internal/cli/auth.app.authLogin":          savedLogin,
 	"cmd/nekoq/internal/cli/cluster.Founding.Create":     savedLogin,
-	"cmd/nekoq/internal/cli/cluster.app.clusterJoin":     savedLogin,
+	"cmd/nekoq/internal/cli/cluster.app.join":            savedLogin,
 	"cmd/nekoq/internal/cli/contexts.app.delete":         savedLogin,
 	"cmd/nekoq/internal/cli/cluster.app.clusterRecover":  offline,
 	"server/internal/offline.Node.Recover":               offline,

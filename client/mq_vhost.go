@@ -23,7 +23,8 @@ func (m MQ) CreateVirtualHost(ctx context.Context, name string, spec VirtualHost
 	return value(Call(ctx, m.c, &api.SetVirtualHost, &api.SetVirtualHostRequest{VirtualHost: name, VirtualHostSpec: spec}))
 }
 
-// VirtualHosts returns the virtual hosts that the caller may open or administer.
+// VirtualHosts returns the virtual hosts that the caller may open or administer. If there are others, it
+// needs [Config.OnPartialList].
 func (m MQ) VirtualHosts(ctx context.Context) ([]VirtualHost, error) {
 	var r api.ListVirtualHostsRequest
 	return appendPages(ctx, m.c, nil, &api.ListVirtualHosts, &r, &r.Page, func(l *api.VirtualHostList) ([]VirtualHost, string) {

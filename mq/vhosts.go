@@ -80,7 +80,11 @@ func (s *Service) ListVirtualHosts(ctx context.Context, req *api.ListVirtualHost
 
 	list, from := &api.VirtualHostList{VirtualHosts: []api.VirtualHost{}}, string(req.Cursor())
 	for name, host := range topo.VirtualHosts() {
-		if name < from || !may(auth.Read, name) && !may(auth.Admin, name) {
+		if name < from {
+			continue
+		}
+		if !may(auth.Read, name) && !may(auth.Admin, name) {
+			list.Filtered = true
 			continue
 		}
 		if operation.IsPageFull(&req.Page, list.VirtualHosts) {

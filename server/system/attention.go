@@ -23,13 +23,17 @@ const peerTimeout = 2 * time.Second
 // Attention returns the notices, the problems that need an operator's attention, of the whole cluster. If
 // req names a node, it returns only this node's local notices.
 func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Attention, error) {
+	local, filtered := s.readableNotices(ctx, s.localNotices(ctx))
 	if req.Node != "" {
-		return &api.Attention{Notices: s.localNotices(ctx)}, nil
+		return &api.Attention{Notices: local, Filtered: filtered}, nil
 	}
 
 	// Nodes that do not respond are skipped; clusterNotices reports those that are down.
-	notices := append(s.clusterNotices(ctx), s.localNotices(ctx)...)
-	callPeers(ctx, s, &api.GetAttention, api.On, func(resp *api.Attention) { notices = append(notices, resp.Notices...) })
+	notices := append(s.clusterNotices(ctx), local...)
+	callPeers(ctx, s, &api.GetAttention, api.On, func(resp *api.Attention) {
+		notices = append(notices, resp.Notices...)
+		filtered = filtered || resp.Filtered
+	})
 
 	// Every node reports problems of the replicated state. Of such duplicates, keep the oldest.
 	slices.SortStableFunc(notices, func(a, b api.Notice) int {
@@ -48,7 +52,7 @@ func (s *Service) Attention(ctx context.Context, req *api.NodeRequest) (*api.Att
 		return w
 	}
 	slices.SortStableFunc(notices, func(a, b api.Notice) int { return cmp.Compare(rank(a), rank(b)) })
-	return &api.Attention{Notices: notices}, nil
+	return &api.Attention{Notices: notices, Filtered: filtered}, nil
 }
 
 // callPeers calls all other nodes concurrently and passes their responses to collect, one at a time. It
@@ -78,7 +82,7 @@ func callPeers[Q, A any](ctx context.Context, s *Service, call *operation.Call[Q
 	wg.Wait()
 }
 
-// localNotices evaluates nodeRules and the services' rules on this node, and returns what the caller may read.
+// localNotices evaluates nodeRules and the services' rules on this node.
 func (s *Service) localNotices(ctx context.Context) []api.Notice {
 	notices := []api.Notice{}
 	for _, rule := range nodeRules {
@@ -90,9 +94,15 @@ func (s *Service) localNotices(ctx context.Context) []api.Notice {
 	for _, rule := range s.Rules() {
 		notices = append(notices, rule.Judge(ctx)...)
 	}
-	return slices.DeleteFunc(s.localTracker.fillSince(punctuate(notices), s.Clock.Now()), func(n api.Notice) bool {
+	return s.localTracker.fillSince(punctuate(notices), s.Clock.Now())
+}
+
+// readableNotices removes the notices that the caller may not read, and reports whether there were any.
+func (s *Service) readableNotices(ctx context.Context, all []api.Notice) (readable []api.Notice, filtered bool) {
+	readable = slices.DeleteFunc(all, func(n api.Notice) bool {
 		return n.Source != auth.Resource{} && !auth.May(auth.Unconfirmed(ctx), s.Auth, []auth.Demand{{Action: auth.Read, Resource: n.Source}})
 	})
+	return readable, len(readable) < len(all)
 }
 
 // clusterNotices evaluates clusterRules on this node's view of the cluster, and warns if the cluster has

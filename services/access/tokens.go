@@ -50,7 +50,7 @@ func (s *Service) listTokens(ctx context.Context, _ *operation.Empty) (*api.Toke
 		return nil, err
 	}
 
-	out := &api.TokenList{Tokens: []api.Token{}}
+	out := &api.TokenList{Tokens: []api.Token{}, Filtered: !all}
 	for _, id := range d.TokenIDs() {
 		if t, _ := d.Token(id); all || t.Name == p.Name {
 			out.Tokens = append(out.Tokens, toAPIToken(t.Token))

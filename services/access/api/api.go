@@ -262,6 +262,8 @@ type Token struct {
 // TokenList is the response of ListTokens.
 type TokenList struct {
 	Tokens []Token `json:"tokens" doc:"API tokens, sorted by ID."`
+	// Filtered is not an operation.Part, which would make the SDK reject the list of a user's own tokens.
+	Filtered bool `json:"filtered,omitempty" doc:"True if the caller may list only its own tokens."`
 }
 
 // CreateTokenRequest creates an API token.

@@ -18,7 +18,8 @@ var GetAttention = operation.Call[NodeRequest, Attention]{
 
 // Attention lists the active alerts.
 type Attention struct {
-	Notices []Notice `json:"notices" doc:"Active alerts, most severe first."`
+	Notices  []Notice `json:"notices" doc:"Active alerts, most severe first."`
+	Filtered bool     `json:"filtered,omitempty" doc:"True if alerts were omitted because the caller lacks permission to read their subjects."`
 }
 
 // Notice is an active alert with its remedy.

@@ -36,6 +36,7 @@ func (a *app) authToken() *cobra.Command {
 	cmd.AddCommand(create, &cobra.Command{
 		Use: "list", Short: "List API tokens", Args: cobra.NoArgs,
 		RunE: invocation.RunCall(a.State, &api.ListTokens, &operation.Empty{}, func(t *output.Table, all *api.TokenList) {
+			a.WarnIfFiltered(all.Filtered)
 			t.Row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
 			for _, token := range all.Tokens {
 				expires := "never"

@@ -22,6 +22,7 @@ func (a *app) clusterAttention() *cobra.Command {
 	return &cobra.Command{
 		Use: "attention", Short: "List current problems and how to fix them", Args: cobra.NoArgs,
 		RunE: invocation.RunCall(a.State, &api.GetAttention, &api.NodeRequest{}, func(t *output.Table, resp *api.Attention) {
+			a.WarnIfFiltered(resp.Filtered)
 			if len(resp.Notices) == 0 {
 				t.Row("nothing needs attention")
 			}

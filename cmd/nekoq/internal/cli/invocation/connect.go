@@ -201,9 +201,7 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	}
 
 	warnPartialList := sync.OnceFunc(func() {
-		if !s.SuppressPartialListWarning {
-			s.Notef("the result is incomplete: items that you have no permission to read are omitted")
-		}
+		s.WarnIfFiltered(!s.SuppressPartialListWarning)
 	})
 	c, err := s.Connect(client.Config{
 		OnPartialList: func(string) { warnPartialList() },

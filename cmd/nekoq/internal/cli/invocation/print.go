@@ -45,6 +45,13 @@ func (s *State) PrintResponse(err error, v any, printTable func(t *output.Table)
 // Notef prints a notice or warning to standard error.
 func (s *State) Notef(text string, args ...any) { fmt.Fprintf(s.Stderr, "nekoq: "+text+"\n", args...) }
 
+// WarnIfFiltered says that permissions hide part of a list. The client calls it for responses that embed operation.Part.
+func (s *State) WarnIfFiltered(filtered bool) {
+	if filtered {
+		s.Notef("the result is incomplete: items that you have no permission to read are omitted")
+	}
+}
+
 // RetryDenials makes a denial of background work a warning. A slip in a role must not stop a service.
 func (s *State) RetryDenials() {
 	warnings := rate.Sometimes{Interval: time.Minute}

@@ -217,7 +217,7 @@ func (s *Service) deadLetterNotices(ctx context.Context) (notices []console.Noti
 		}
 		notices = append(notices, console.Notice{
 			Code: "dead_letters", Severity: console.Warn, Subject: subject, Link: groupLink(g, url.Values{"show": {"dead"}}),
-			Text: "The " + subject + " has " + letters, Remedy: "Inspect the dead letters, then redeliver or delete them", Source: queueSource(g.Queue),
+			Text: "The " + subject + " has " + letters, Remedy: "Inspect the dead letters, then redrive or delete them", Source: queueSource(g.Queue),
 		})
 	})
 	return notices

@@ -9,7 +9,7 @@ import (
 )
 
 // A first-time user creates a topic and a queue, publishes a message and finds it, and then edits and
-// redelivers a dead letter.
+// redrives a dead letter.
 func TestMessages(t *testing.T) {
 	t.Parallel()
 	server := portaltest.Start(t)
@@ -63,7 +63,7 @@ func TestMessages(t *testing.T) {
 	page.WaitText("Dead letter reason: no address")
 	page.Fill("Content", "two cats")
 	page.Picture("messages-dead")
-	page.Click("Redeliver with changes")
+	page.Click("Redrive with changes")
 	page.WaitText("No dead letters.")
 	require.Contains(t, server.Do("GET", "/v1/mq/queues/mail/messages", ""), "two cats")
 

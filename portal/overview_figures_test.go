@@ -37,7 +37,7 @@ func TestOverviewFigures(t *testing.T) {
 	} {
 		page.WaitText(text)
 	}
-	page.Click("Inspect the dead letters, then redeliver or delete them")
+	page.Click("Inspect the dead letters, then redrive or delete them")
 	page.WaitText("no address")
 
 	page.Click("Services")

@@ -174,7 +174,7 @@ var (
 	}
 	Redrive = operation.Call[RedriveRequest, Moved]{
 		Name: "mq.redrive", Method: 0x0517, Long: true, Effect: operation.Repeat,
-		Route: "POST " + route + "/queues/{queue}/dead/redrive", Summary: "Redeliver dead letters",
+		Route: "POST " + route + "/queues/{queue}/dead/redrive", Summary: "Redrive dead letters",
 		Text:  "Redelivers the listed dead letters, or all of them, optionally at a limited rate. A single dead letter can be given new content.",
 		Needs: func(r *RedriveRequest) []auth.Demand { return onQueue(auth.Write, r.Queue) },
 	}

@@ -82,10 +82,10 @@ function DeadLetters({url, path, group, dead}) {
 	const columns = [...messageColumns(), {name: 'reason', head: t`Reason`, value: (m) => m.death.reason}, {name: 'attempts', head: t`Deliveries`, value: (m) => m.attempt, num: true}];
 	const move = (how, messages, body = {}) => call('POST', `${path}/dead/${how}`, {group, ids: messages.map((m) => m.id), ...body})
 		.then((moved) => { setMoves((n) => n + 1); return moved; }); // the list is another one now
-	return html`${dead > 0 && html`<p data-writes class="soft">${t`Select dead letters to redeliver or delete them. Open one to correct its content first.`}</p>`}
+	return html`${dead > 0 && html`<p data-writes class="soft">${t`Select dead letters to redrive them to their queue, or to delete them. Open one to correct its content first.`}</p>`}
 		<${List} key=${`${dead ?? 0} ${moves}`} url=${url} path=${`${path}/dead?group=${group}`} field="messages" columns=${columns} idOf=${(m) => m.id} open=${show}
 			empty=${t`No dead letters.`} actions=${[
-				{name: t`Redeliver`, run: (messages, done) => move('redrive', messages).then(done)},
+				{name: t`Redrive`, run: (messages, done) => move('redrive', messages).then(done)},
 				{name: t`Delete …`, danger: true, run: (messages, done) => ask({messages, done})}]} />
 		${open && html`<${Mend} message=${open} move=${move} close=${() => show(null)} />`}
 		${asked && html`<${Confirm} danger title=${many(asked.messages.length, 'Delete 1 dead letter?', 'Delete {} dead letters?')} verb=${t`Delete`} close=${() => ask(null)}
@@ -97,9 +97,9 @@ function Mend({message, move, close}) {
 	const [text, write] = useState(message.text ?? ''), {busy, run} = useAction(), changed = text !== (message.text ?? '');
 	const {key, headers, priority, reply_to} = message;
 	const send = () => run(() => move('redrive', [message], changed ? {message: {key, headers, priority, reply_to, text}} : {})).then((done) => done && close());
-	return html`<${Drawer} message=${message} close=${close}>${message.text != null && html`<section><h2>${t`Edit before redelivery`}</h2>
+	return html`<${Drawer} message=${message} close=${close}>${message.text != null && html`<section><h2>${t`Edit before the redrive`}</h2>
 		<textarea class="mono wide" rows="8" aria-label=${t`Content`} spellcheck="false" value=${text} onInput=${(e) => write(e.target.value)}></textarea></section>`}
-		<p class="row ends"><button data-writes class="main" disabled=${busy} onClick=${send}>${changed ? t`Redeliver with changes` : t`Redeliver`}</button></p><//>`;
+		<p class="row ends"><button data-writes class="main" disabled=${busy} onClick=${send}>${changed ? t`Redrive with changes` : t`Redrive`}</button></p><//>`;
 }
 
 // Seek has a group read messages again that its topic has kept.

@@ -68,7 +68,7 @@ func TestCommandForEachMessage(t *testing.T) {
 	require.ElementsMatch(t, []string{"good order.a 1", "bad order.b 1", "good order.a 2"}, strings.Split(strings.TrimSpace(string(text)), "\n"))
 
 	require.Regexp(t, `bad +command exited with code 65 \(1 delivery\)`, s.mq("", "dlq", "list", "mail"))
-	require.Equal(t, "1 message will be redelivered\n", s.mq("", "dlq", "redrive", "mail"))
+	require.Equal(t, "1 message redriven\n", s.mq("", "dlq", "redrive", "mail"))
 	require.Regexp(t, `bad`, s.mq("", "pull", "mail"))
 }
 

@@ -44,13 +44,13 @@ func (a *app) deadLetterList() *cobra.Command {
 
 func (a *app) deadLetterRedrive() *cobra.Command {
 	req := client.RedriveMessages{}
-	cmd := &cobra.Command{Use: "redrive QUEUE [ID...]", Short: "Redeliver the given dead letters, or all of them", Args: cobra.MinimumNArgs(1)}
+	cmd := &cobra.Command{Use: "redrive QUEUE [ID...]", Short: "Return the given dead letters, or all, to their queue", Args: cobra.MinimumNArgs(1)}
 	group := addGroupFlag(cmd)
 	cmd.Flags().Float64Var(&req.Rate, "rate", 0, "maximum messages per second (0 is unlimited)")
 	cmd.RunE = a.RunWithLongTimeout(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Queue, req.Group, req.IDs = args[0], *group, args[1:]
 		count, err := c.MQ().Redrive(ctx, req)
-		return a.printMessageCount(err, count, "will be redelivered")
+		return a.printMessageCount(err, count, "redriven")
 	})
 	return cmd
 }

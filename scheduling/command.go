@@ -42,7 +42,7 @@ func (n *executor) runCommand(ctx context.Context, a *assignment, texts *rendere
 	out.flush()
 	end := table.AttemptResult{Outcome: table.Succeeded, Output: secrets.Text(out.last)}
 	if err != nil {
-		end.Outcome, end.Status, end.Reason = table.Failed, -1, outputTail(err.Error())
+		end.Outcome, end.Status, end.Reason = table.Failed, -1, fitReason(err.Error())
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			end.Status = int64(exit.ExitCode())
 		}

@@ -381,7 +381,7 @@ func reasonOf(err error) string {
 	if errs.Has(err, errs.Internal) {
 		text = err.Error()
 	}
-	return outputTail(text)
+	return fitReason(text)
 }
 
 // publish executes a run whose target is a message.

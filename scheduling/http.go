@@ -108,7 +108,7 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 				ex.backOffAfterLoss(ctx, losses)
 				end, _ = ex.send(ctx, a, texts, host)
 			}
-			ends[i] = table.AttemptResult{Outcome: end.Outcome, Status: end.Status, Reason: outputTail(end.Reason)}
+			ends[i] = table.AttemptResult{Outcome: end.Outcome, Status: end.Status, Reason: fitReason(end.Reason)}
 			return nil
 		})
 	}
@@ -123,7 +123,7 @@ func (ex *executor) sendToAll(ctx context.Context, a *assignment, texts *rendere
 		}
 	}
 	if len(failures) > 0 {
-		all.Outcome, all.Reason = table.Failed, outputTail(fmt.Sprintf("%d of %d: %s", len(failures), len(hosts), strings.Join(failures, "; ")))
+		all.Outcome, all.Reason = table.Failed, fitReason(fmt.Sprintf("%d of %d: %s", len(failures), len(hosts), strings.Join(failures, "; ")))
 	}
 	if a.failsWhenLost() && slices.ContainsFunc(ends, func(e table.AttemptResult) bool { return e.Outcome == table.Lost }) {
 		all.Outcome = table.Lost
@@ -153,9 +153,9 @@ func (ex *executor) send(ctx context.Context, a *assignment, texts *rendered, ho
 		return ex.readResponse(ctx, a, response, secrets), true
 	}
 
-	end = table.AttemptResult{Outcome: table.Failed, Reason: outputTail(secrets.Text(outgoing.RedactError(err).Error()))}
+	end = table.AttemptResult{Outcome: table.Failed, Reason: fitReason(secrets.Text(outgoing.RedactError(err).Error()))}
 	if x.sent.Load() && !x.responded.Load() {
-		end.Outcome, end.Reason = table.Lost, outputTail("the request was sent, but no response arrived: "+end.Reason)
+		end.Outcome, end.Reason = table.Lost, fitReason("the request was sent, but no response arrived: "+end.Reason)
 	}
 	return end, x.sent.Load() || x.redirected
 }

@@ -40,13 +40,13 @@ func (ex *executor) readResponse(
 	case err != nil && ctx.Err() != nil: // the target may still be working
 		end.Outcome, end.Reason = table.Lost, "the response did not complete"
 	case err != nil:
-		end.Reason = outputTail(fmt.Sprintf("the response was cut off: %s", secrets.Error(err)))
+		end.Reason = fitReason(fmt.Sprintf("the response was cut off: %s", secrets.Error(err)))
 	case !isSuccess(response.StatusCode, target.Success):
 		end.Reason = "the target responded with " + response.Status
 		if response.StatusCode/100 == 3 {
 			end.Reason += " to " + outgoing.RedactURL(response.Header.Get("Location"))
 		}
-		end.Reason = outputTail(secrets.Text(end.Reason))
+		end.Reason = fitReason(secrets.Text(end.Reason))
 	case !scan.found:
 		end.Reason = fmt.Sprintf("the response does not contain %.200q", target.Contains)
 	default:

@@ -139,6 +139,22 @@ func rejectionOf(run string, status byte) *api.RefusedRun {
 	return nil
 }
 
+// maxReasonBytes limits the error that a run's history keeps.
+const maxReasonBytes = 1024
+
+// fitReason returns an error's text as valid UTF-8, for storing in a row. A text over the limit loses its
+// middle, because its start says what failed and its end says why.
+func fitReason(text string) string {
+	const gap = " […] "
+	const half = (maxReasonBytes - len(gap)) / 2
+
+	text = strings.TrimSpace(text)
+	if len(text) > maxReasonBytes {
+		text = text[:half] + gap + text[len(text)-half:]
+	}
+	return strings.ToValidUTF8(text, "")
+}
+
 // outputTail returns at most the last table.MaxOutput bytes of output as valid UTF-8, for storing in a row.
 func outputTail(output string) string {
 	output = strings.TrimSpace(output)

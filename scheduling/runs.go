@@ -592,9 +592,9 @@ func endingFromReport(d *api.DoneRun) (table.AttemptResult, error) {
 		end.Outcome = table.Succeeded
 	case api.Failed:
 		// The output of a failure becomes its reason, which is carried over to retries and from parts to their run.
-		end.Outcome, end.Reason, end.Output = table.Failed, cmp.Or(end.Output, "the worker reported a failure"), ""
+		end.Outcome, end.Reason, end.Output = table.Failed, cmp.Or(fitReason(d.Output), "the worker reported a failure"), ""
 		if d.Status != 0 {
-			end.Reason = outputTail(fmt.Sprintf("%s (status %d)", end.Reason, d.Status))
+			end.Reason = fitReason(fmt.Sprintf("%s (status %d)", end.Reason, d.Status))
 		}
 	case api.Killed:
 		end.Outcome, end.Reason = table.Killed, "cancelled"

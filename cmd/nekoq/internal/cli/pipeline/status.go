@@ -25,7 +25,7 @@ func (a *app) list() *cobra.Command {
 				t.Row("PIPELINE", "STATE", "READ", "WRITTEN", "ERRORS", "LAG", "REASON")
 				for i := range all {
 					p := &all[i]
-					t.Row(p.Name, formatState(&p.Status), p.Counts.Read, p.Counts.Written, p.Counts.Errors, formatLag(&p.Status), truncate(p.Reason))
+					t.Row(p.Name, formatState(&p.Status), p.Counts.Read, p.Counts.Written, p.Counts.Errors, formatLag(&p.Status), p.Reason)
 				}
 			})
 		}),
@@ -87,7 +87,7 @@ func showPipeline(t *output.Table, p *api.Pipeline) {
 	t.Row("TASK", "STATE", "RUNTIME", "RECORDS/S", "LAG", "REASON")
 	for i := range p.Tasks {
 		task := &p.Tasks[i]
-		t.Row(task.Index, formatState(&task.Status), task.Runtime, formatRate(&task.Status), formatLag(&task.Status), truncate(task.Reason))
+		t.Row(task.Index, formatState(&task.Status), task.Runtime, formatRate(&task.Status), formatLag(&task.Status), task.Reason)
 	}
 }
 

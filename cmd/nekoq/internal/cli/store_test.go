@@ -157,7 +157,7 @@ func TestTxnErrors(t *testing.T) {
 		{"", "too_many_operations", strings.Split(strings.Repeat("--then=get a,", 129), ",")[:129], exit.Usage},
 		{"", "--holding: \"lock:a\" is not valid: want lock:NAME=TOKEN", []string{"--holding", "lock:a"}, exit.Usage},
 		{"", "stale_token", []string{"--holding", "lock:a=7", "--then", "put a b"}, exit.Conflict},
-		{"", "FILE: ", []string{"/does/not/exist"}, exit.Usage},
+		{"", "/does/not/exist: no such file", []string{"/does/not/exist"}, exit.Usage},
 		{"{}", "given twice", []string{"-", "--then", "get a"}, exit.Usage},
 		{"{", "not a valid JSON body for POST /v1/warehouse/txn", []string{"-"}, exit.Usage},
 		{`{"when":[]}`, `unknown field "when"`, []string{"-"}, exit.Usage},

@@ -107,7 +107,7 @@ With - as the token, it is read from standard input, which keeps it out of the p
 			return err
 		}
 		if opts.Token = args[0]; opts.Token == "-" {
-			text, err := a.ReadTextFile("TOKEN", "-")
+			text, err := a.ReadTextFile("", "-")
 			if err != nil {
 				return err
 			}

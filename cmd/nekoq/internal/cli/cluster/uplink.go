@@ -27,7 +27,7 @@ who has none at first. While authentication is disabled here, they are all allow
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Token = args[0]; req.Token == "-" {
-			text, err := a.ReadTextFile("token", "-")
+			text, err := a.ReadTextFile("", "-")
 			if err != nil {
 				return err
 			}

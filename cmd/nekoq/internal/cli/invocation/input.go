@@ -2,6 +2,7 @@ package invocation
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -38,8 +39,8 @@ func IsFile(name string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// ReadFile reads the named file, or standard input if name is "-". label identifies the flag or argument
-// in error messages.
+// ReadFile reads the named file, or standard input if name is "-". label is the flag that named the file,
+// for error messages, or "" for an argument.
 func (s *State) ReadFile(label, name string) ([]byte, error) {
 	return s.ReadFileUpTo(label, name, format.MaxFileBytes)
 }
@@ -55,9 +56,20 @@ func (s *State) ReadFileUpTo(label, name string, maxBytes int) ([]byte, error) {
 	}
 	b, err := format.ReadFile(name, maxBytes)
 	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, "%s: %v", label, err).Wrap(err)
+		return nil, FileError(label, name, err)
 	}
 	return b, nil
+}
+
+// FileError returns err as a usage error that names the file once.
+func FileError(label, name string, err error) error {
+	if name == "-" {
+		name = "standard input"
+	}
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
+		err = pathErr.Err
+	}
+	return errs.New(errs.InvalidArgument, "%s: %v", strings.TrimSpace(label+" "+name), err).Wrap(err)
 }
 
 // ReadTextFile is ReadFile for text, which it converts to UTF-8.
@@ -67,7 +79,7 @@ func (s *State) ReadTextFile(label, name string) ([]byte, error) {
 		return nil, err
 	}
 	if b, err = confapi.PlainText(b); err != nil {
-		return nil, errs.New(errs.InvalidArgument, "%s: %v", label, err)
+		return nil, FileError(label, name, err)
 	}
 	return b, nil
 }

@@ -57,7 +57,7 @@ Importing a crontab again updates its jobs. It is identified by its queue and pa
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		opts.Queue = cmp.Or(opts.Queue, "cron")
-		raw, err := a.ReadFile("FILE", args[0])
+		raw, err := a.ReadFile("", args[0])
 		if err != nil {
 			return err
 		}

@@ -93,7 +93,7 @@ func (a *app) readTxn(args []string, lines txnLines) (*keys.Txn, error) {
 		return nil, errs.New(errs.InvalidArgument, "the transaction is given twice: in %s, and with --if, --then or --else", args[0])
 	default:
 		var text []byte
-		if text, err = a.ReadTextFile("FILE", args[0]); err != nil {
+		if text, err = a.ReadTextFile("", args[0]); err != nil {
 			return nil, err
 		}
 		if t, err = parseTxn(text); err == nil {

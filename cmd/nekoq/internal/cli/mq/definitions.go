@@ -28,7 +28,7 @@ RabbitMQ's format. Without --vhost, a file covers all virtual hosts.`,
 }
 
 func (a *app) importDefinitions(ctx context.Context, c *client.Client, args []string) error {
-	file, err := a.ReadFileUpTo("FILE", args[0], mqapi.MaxDefinitionsFile)
+	file, err := a.ReadFileUpTo("", args[0], mqapi.MaxDefinitionsFile)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ func TestGroupCommands(t *testing.T) {
 	s.has("auth user set bob")
 	s.has("auth service set orders")
 
-	s.has("auth group set team --role system:reader --member alice,service/orders", "alice, service/orders")
+	s.has("auth group set team --role system:reader --member alice,service/orders", "saved group team")
 	s.has("auth group set team --add bob --remove alice")
 	s.has("auth group list", "system:reader", " bob,service/orders")
 	s.has("auth group delete team")

@@ -67,8 +67,10 @@ func newShell(t *testing.T) shell {
 func TestAreaCommands(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := newShell(t)
-		s.has("area create eu --description Europe", "name eu", "parent default", "description Europe")
-		s.has("area create north --parent eu", "parent eu")
+		s.has("area create eu --description Europe", "created area eu")
+		s.has("area get eu", "name eu", "parent default", "description Europe")
+		s.has("area create north --parent eu")
+		s.has("area get north", "parent eu")
 		s.has("area tree", "AREA DESCRIPTION", "\n eu Europe", "\n north")
 		s.has("area list", "AREA DESCRIPTION", "\n eu Europe", "\n north")
 		s.has("area levels north", "north\neu\ndefault\n")

@@ -123,3 +123,23 @@ func TestQueueWithControlCharactersInItsName(t *testing.T) {
 	s.mq("", "unbind", "orders", name, "--id", cells[len(cells)-1])
 	require.NotContains(t, s.mq("", "bindings"), "region")
 }
+
+func TestCreateCommandsConfirmInOneLine(t *testing.T) {
+	s := newTerminal(t)
+	for _, c := range [][2]string{
+		{"mq topics create orders", "created topic orders"},
+		{"mq queues create mail", "created queue mail"},
+		{"mq bind orders mail", `bound queue mail to topic orders with ID \S+`},
+		{"mq groups create mail a", "created consumer group a"},
+		{"mq vhosts create test", "created virtual host test"},
+		{"mq queues create mail --vhost test", "created queue mail"},
+		{"mq policies set cap . max-length=3", "saved policy cap"},
+		{"auth role set shop", "saved role shop"},
+		{"auth user set ann --role shop", "saved user ann"},
+		{"auth service set till", "saved service account till"},
+		{"alert set full --backlog 9 --topic orders", "saved alert rule full"},
+	} {
+		require.Regexp(t, "^"+c[1]+"\n$", s.run("", strings.Fields(c[0])...).out)
+	}
+	require.Contains(t, s.mq("", "queues", "create", "audit", "-o", "json"), `"ack_wait": "5s"`)
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"nekoq/client"
-	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
@@ -80,7 +79,7 @@ target it watches every service, queue, pipeline, host or app, and each has its 
 		}
 		rule.Email = strings.Join(*recipients, ",")
 		stored, err := c.Alerts().SetRule(ctx, args[0], rule)
-		return a.PrintResponse(err, stored, func(t *output.Table) { printRules(t, stored) })
+		return a.PrintSaved(err, stored, "alert rule", args[0])
 	})
 	return cmd
 }

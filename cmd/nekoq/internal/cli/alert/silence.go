@@ -43,7 +43,9 @@ func (a *app) silence() *cobra.Command {
 			}
 		}
 		stored, err := c.Alerts().SetSilence(ctx, args[0], silence)
-		return a.PrintResponse(err, stored, func(t *output.Table) { printSilences(t, stored) })
+		return a.PrintResponse(err, stored, func(t *output.Table) {
+			t.Row("saved silence " + stored.Name + ", which ends at " + output.Time(stored.Ends))
+		})
 	})
 	return cmd
 }

@@ -65,7 +65,8 @@ func (a *app) areaCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an area", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.printArea(c.Areas().Create(ctx, args[0], parent, description))
+			area, err := c.Areas().Create(ctx, args[0], parent, description)
+			return a.PrintCreated(err, area, "area", args[0])
 		}),
 	}
 	cmd.Flags().StringVar(&parent, "parent", "default", "parent area")

@@ -62,11 +62,7 @@ func (a *app) authGroupSet() *cobra.Command {
 		req.Description = syntax.IfChanged(f, "description", &description)
 
 		g, err := client.Call(ctx, c, &api.SetGroup, &req)
-		return a.PrintResponse(err, g, func(t *output.Table) {
-			t.Row("group", g.Name)
-			t.Row("roles", strings.Join(g.Roles, ", "))
-			t.Row("members", strings.Join(g.Members, ", "))
-		})
+		return a.PrintSaved(err, g, "group", args[0])
 	})
 	return cmd
 }

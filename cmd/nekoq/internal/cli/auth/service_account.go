@@ -74,12 +74,7 @@ func (a *app) authServiceSet() *cobra.Command {
 		req.Description = syntax.IfChanged(f, "description", &description)
 		req.Disabled = syntax.IfChanged(f, "disabled", &disabled)
 		account, err := client.Call(ctx, c, &api.SetAccount, &req)
-		return a.PrintResponse(err, account, func(t *output.Table) {
-			t.Row("service", account.Service)
-			t.Row("roles", strings.Join(account.Roles, ", "))
-			t.Row("keys", len(account.Keys))
-			t.Row("disabled", account.Disabled)
-		})
+		return a.PrintSaved(err, account, "service account", args[0])
 	})
 	return cmd
 }

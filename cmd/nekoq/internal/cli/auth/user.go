@@ -83,12 +83,7 @@ func (a *app) authUserSet() *cobra.Command {
 				return errs.New(errs.NotFound, "user %q not found; to create a disabled user, also pass --role or --password", req.User)
 			}
 			u, err := client.Call(ctx, c, &api.SetUser, &req)
-			return a.PrintResponse(err, u, func(t *output.Table) {
-				t.Row("user", u.Name)
-				t.Row("roles", strings.Join(u.Roles, ", "))
-				t.Row("password", u.Password)
-				t.Row("disabled", u.Disabled)
-			})
+			return a.PrintSaved(err, u, "user", args[0])
 		})
 	}
 	return cmd
@@ -138,11 +133,7 @@ and anything that no rule allows is denied.`,
 			if err == nil {
 				a.warn(role.Warnings...)
 			}
-			return a.PrintResponse(err, role, func(t *output.Table) {
-				for _, rule := range role.Rules {
-					t.Row(rule)
-				}
-			})
+			return a.PrintSaved(err, role, "role", args[0])
 		}),
 	}
 	set.Flags().StringArrayVar(&req.Rules, "rule", nil, "permission rule of the role (repeatable)")

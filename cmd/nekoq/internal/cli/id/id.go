@@ -60,7 +60,7 @@ different ones are a conflict.`,
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.Name = args[0]
 			g, err := c.Numgen().Create(ctx, req)
-			return a.PrintResponse(err, g, func(t *output.Table) { printGenerator(t, g) })
+			return a.PrintResponse(err, g, func(t *output.Table) { t.Confirm("created "+g.Kind+" generator", g.Name) })
 		}),
 	}
 	cmd.Flags().StringVar(&req.Kind, "kind", "", "generator kind: "+strings.Join(idgen.Kinds(), ", ")+" (default: set by the server)")

@@ -65,6 +65,16 @@ func (s *State) Progressf(text string, args ...any) {
 	}
 }
 
+// PrintCreated is PrintResponse for a command that creates something, which it confirms in one line.
+func (s *State) PrintCreated(err error, v any, kind, name string) error {
+	return s.PrintResponse(err, v, func(t *output.Table) { t.Confirm("created "+kind, name) })
+}
+
+// PrintSaved is PrintCreated for a command that may also replace or update.
+func (s *State) PrintSaved(err error, v any, kind, name string) error {
+	return s.PrintResponse(err, v, func(t *output.Table) { t.Confirm("saved "+kind, name) })
+}
+
 // PrintDeleted returns err if the request failed, and otherwise confirms the deletion.
 func (s *State) PrintDeleted(name string, err error) error {
 	return s.PrintResponse(err, map[string]any{"name": name, "deleted": true}, func(t *output.Table) { t.Row("deleted " + name) })

@@ -56,7 +56,10 @@ receives one copy even if several bindings match.`,
 		if err == nil {
 			b, err = c.MQ().Bind(ctx, b)
 		}
-		return a.PrintResponse(err, b, func(t *output.Table) { showBindings(t, []client.Binding{b}) })
+		return a.PrintResponse(err, b, func(t *output.Table) {
+			queue, topic := output.Printable([]byte(vhost.Local(b.Queue)), 0), output.Printable([]byte(vhost.Local(b.Topic)), 0)
+			t.Row(fmt.Sprintf("bound queue %s to topic %s with ID %s", queue, topic, b.ID))
+		})
 	})
 	return cmd
 }

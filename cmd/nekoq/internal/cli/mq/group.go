@@ -39,10 +39,13 @@ messages. A queue without groups has a default consumer group.`,
 			queue, err := queueWithActivity(ctx, c, args[0])
 			return a.PrintResponse(err, map[string]any{"groups": queue.Groups}, func(t *output.Table) { showGroups(t, []client.Queue{queue}) })
 		}),
-	}, groupCommand("create",
-		"Create a consumer group, which receives messages from now on", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
-			return mq.CreateGroup(ctx, queue, group)
-		}), groupCommand("pause",
+	}, &cobra.Command{
+		Use: "create QUEUE GROUP", Short: "Create a consumer group, which receives messages from now on", Args: cobra.ExactArgs(2),
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+			group, err := c.MQ().CreateGroup(ctx, args[0], args[1])
+			return a.PrintCreated(err, group, "consumer group", args[1])
+		}),
+	}, groupCommand("pause",
 		"Pause delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
 			return mq.PauseGroup(ctx, queue, group, true)
 		}), groupCommand("resume",

@@ -46,7 +46,7 @@ func (a *app) policySet() *cobra.Command {
 				return err
 			}
 			policy, err := client.Call(ctx, c, &mqapi.SetPolicy, &req)
-			return a.PrintResponse(err, policy, func(t *output.Table) { showPolicies(t, *policy) })
+			return a.PrintSaved(err, policy, "policy", args[0])
 		}),
 	}
 	cmd.Flags().StringVar(&req.ApplyTo, "apply-to", "", "kind of objects: all (default), queues, classic_queues, quorum_queues or exchanges")

@@ -170,7 +170,8 @@ func (a *app) queueCreate() *cobra.Command {
 		Use: "create QUEUE", Short: "Create a queue", Args: cobra.ExactArgs(1),
 		Example: "  nekoq mq queues create mail\n  nekoq mq queues create reports --ack-wait 1m --back-off 1m,10m,1h --max-deliveries 4 --max-messages 10000",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.showQueue(c.MQ().CreateQueue(ctx, args[0], spec))
+			queue, err := c.MQ().CreateQueue(ctx, args[0], spec)
+			return a.PrintCreated(err, &queue, "queue", vhost.Local(args[0]))
 		}),
 	}
 	addQueueFlags(cmd.Flags(), &spec)

@@ -134,7 +134,8 @@ func (a *app) topicCreate() *cobra.Command {
 		Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1),
 		Example: "  nekoq mq topics create orders\n  nekoq mq topics create payments --level exactly_once --order-by header:account --keep-age 168h",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.showTopic(c.MQ().CreateTopic(ctx, args[0], spec))
+			topic, err := c.MQ().CreateTopic(ctx, args[0], spec)
+			return a.PrintCreated(err, &topic, "topic", vhost.Local(args[0]))
 		}),
 	}
 	addTopicFlags(cmd.Flags(), &spec)

@@ -69,7 +69,7 @@ func (a *app) mqVirtualHosts() *cobra.Command {
 		Use: "create NAME", Short: "Create a virtual host", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			host, err := c.MQ().CreateVirtualHost(ctx, args[0], spec)
-			return a.PrintResponse(err, host, func(t *output.Table) { showVirtualHosts(t, host) })
+			return a.PrintCreated(err, host, "virtual host", args[0])
 		}),
 	}
 	addVirtualHostFlags(create.Flags(), &spec)

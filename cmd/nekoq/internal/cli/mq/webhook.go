@@ -12,6 +12,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
+	"nekoq/internal/vhost"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -71,7 +72,7 @@ func (a *app) webhookCreate() *cobra.Command {
 		}
 
 		stored, err := client.Call(ctx, c, &mqapi.SetWebhook, &hook)
-		return a.PrintResponse(err, stored, func(t *output.Table) { showWebhooks(t, []mqapi.Webhook{*stored}) })
+		return a.PrintSaved(err, stored, "the webhook of queue", vhost.Local(args[0]))
 	})
 	return cmd
 }

@@ -32,6 +32,9 @@ func (t *Table) Row(cells ...any) {
 	t.Text(strings.Join(texts, "\t") + "\n")
 }
 
+// Confirm writes one line that says what was done to the named thing.
+func (t *Table) Confirm(done, name string) { t.Row(done + " " + Printable([]byte(name), 0)) }
+
 // OptionalRow writes a row with a name and its value, unless the value is empty.
 func (t *Table) OptionalRow(name, value string) {
 	if value != "" {

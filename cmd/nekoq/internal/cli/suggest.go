@@ -36,6 +36,8 @@ var synonyms = map[string][]string{
 	"put":        {"set", "write", "add"},
 	"remove":     {"delete", "del"},
 	"retry":      {"nack", "nak", "requeue"},
+	"redrive":    {"redeliver", "requeue", "retry", "replay"},
+	"set":        {"create", "add", "new", "update"},
 	"register":   {"add", "create"},
 	"status":     {"info", "health"},
 	"sub":        {"consume", "listen", "watch"},
@@ -43,16 +45,28 @@ var synonyms = map[string][]string{
 	"watch":      {"listen", "follow", "subscribe"},
 }
 
+// topLevelGuesses maps words that users try after "nekoq" to commands, where a search by name finds none or too many.
+var topLevelGuesses = map[string]string{
+	"status": "cluster status", "health": "cluster status", "info": "cluster status", "members": "cluster status", "nodes": "cluster status",
+	"whoami": "auth status", "start": "serve", "server": "serve", "cron": "job", "service": "svc",
+	"key": "kv", "keys": "kv", "get": "kv get", "put": "kv put", "exchange": "mq topics", "consume": "mq sub",
+}
+
 // addSuggestions adds aliases and "did you mean" errors to c and all its subcommands.
 func addSuggestions(c *cobra.Command) {
 	c.Aliases = append(c.Aliases, aliases[c.Name()]...)
 	c.SetFlagErrorFunc(suggestFlag)
-	if c.HasSubCommands() && c.Annotations[syntax.ArgumentsAnnotation] == "" {
+	if isGroup(c) {
 		c.Args = rejectUnknownCommand
 	}
 	for _, sub := range c.Commands() {
 		addSuggestions(sub)
 	}
+}
+
+// isGroup reports whether c takes only subcommands as its arguments.
+func isGroup(c *cobra.Command) bool {
+	return c.HasSubCommands() && c.Annotations[syntax.ArgumentsAnnotation] == ""
 }
 
 // rejectUnknownCommand validates the arguments of a command group, where any argument is an unknown subcommand.
@@ -68,15 +82,22 @@ func rejectUnknownCommand(c *cobra.Command, args []string) error {
 		With(errs.Detail{Field: "command", Value: args[0], Help: help})
 }
 
-// suggestCommands returns the subcommands that have word as a synonym or, if there are none, those with
-// the smallest edit distance to word.
+// suggestCommands returns the commands below c that word may mean: subcommands that have it as a synonym or
+// plural, or else deeper commands of that name, or else the subcommands with the smallest edit distance.
 func suggestCommands(c *cobra.Command, word string) (names []string) {
+	if guess, ok := topLevelGuesses[word]; ok && !c.HasParent() {
+		return []string{guess}
+	}
+
 	var all []string
 	for _, sub := range c.Commands() {
 		all = append(all, sub.Name())
-		if slices.Contains(synonyms[sub.Name()], word) {
+		if slices.Contains(synonyms[sub.Name()], word) || word == sub.Name()+"s" {
 			names = append(names, sub.Name())
 		}
+	}
+	if len(names) == 0 {
+		names = findNested(c, word)
 	}
 	if nearest := errs.Nearest(word, all); len(names) == 0 && nearest != "" {
 		edits := errs.Distance(word, nearest, len(word))
@@ -89,8 +110,27 @@ func suggestCommands(c *cobra.Command, word string) (names []string) {
 	return names
 }
 
+// findNested returns the paths from c to the least deeply nested commands named word, in the singular or plural.
+func findNested(c *cobra.Command, word string) (paths []string) {
+	for level := c.Commands(); len(level) > 0 && len(paths) == 0; {
+		var next []*cobra.Command
+		for _, sub := range level {
+			if !sub.Hidden && (strings.TrimSuffix(sub.Name(), "s") == strings.TrimSuffix(word, "s") || sub.HasAlias(word)) {
+				paths = append(paths, strings.TrimPrefix(sub.CommandPath(), c.CommandPath()+" "))
+			}
+			next = append(next, sub.Commands()...)
+		}
+		level = next
+	}
+	return paths
+}
+
 // suggestFlag replaces cobra's error for an unknown flag with one that suggests the most similar flag.
 func suggestFlag(c *cobra.Command, err error) error {
+	if args := c.Flags().Args(); isGroup(c) && len(args) > 0 { // the flag belongs to the command that was meant
+		return rejectUnknownCommand(c, args)
+	}
+
 	name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --")
 	if !unknown {
 		return err

@@ -35,16 +35,19 @@ func (a *app) authToken() *cobra.Command {
 
 	cmd.AddCommand(create, &cobra.Command{
 		Use: "list", Short: "List API tokens", Args: cobra.NoArgs,
-		RunE: invocation.RunCall(a.State, &api.ListTokens, &operation.Empty{}, func(t *output.Table, all *api.TokenList) {
-			a.WarnIfFiltered(all.Filtered)
-			t.Row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
-			for _, token := range all.Tokens {
-				expires := "never"
-				if !token.Expires.IsZero() {
-					expires = output.Time(token.Expires)
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			all, err := client.Call(ctx, c, &api.ListTokens, &operation.Empty{})
+			a.WarnIfFiltered(err == nil && all.Filtered)
+			return a.PrintResponse(err, all, func(t *output.Table) {
+				t.Row("ID", "USER", "NAME", "RULES", "CREATED", "EXPIRES")
+				for _, token := range all.Tokens {
+					expires := "never"
+					if !token.Expires.IsZero() {
+						expires = output.Time(token.Expires)
+					}
+					t.Row(token.ID, token.User, token.Name, strings.Join(token.Rules, "; "), output.Time(token.Created), expires)
 				}
-				t.Row(token.ID, token.User, token.Name, strings.Join(token.Rules, "; "), output.Time(token.Created), expires)
-			}
+			})
 		}),
 	}, a.authTokenRevoke())
 	return cmd

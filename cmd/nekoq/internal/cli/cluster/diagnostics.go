@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
-	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/operation"
@@ -21,19 +20,22 @@ import (
 func (a *app) clusterAttention() *cobra.Command {
 	return &cobra.Command{
 		Use: "attention", Short: "List current problems and how to fix them", Args: cobra.NoArgs,
-		RunE: invocation.RunCall(a.State, &api.GetAttention, &api.NodeRequest{}, func(t *output.Table, resp *api.Attention) {
-			a.WarnIfFiltered(resp.Filtered)
-			if len(resp.Notices) == 0 {
-				t.Row("nothing needs attention")
-			}
-			for _, n := range resp.Notices {
-				text, isSentence := strings.CutSuffix(n.Text, ".")
-				if !isSentence { // older nodes leave out the subject
-					text = n.Subject + ": " + text
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			resp, err := client.Call(ctx, c, &api.GetAttention, &api.NodeRequest{})
+			a.WarnIfFiltered(err == nil && resp.Filtered)
+			return a.PrintResponse(err, resp, func(t *output.Table) {
+				if len(resp.Notices) == 0 {
+					t.Row("nothing needs attention")
 				}
-				t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, n.Since.UTC().Format(time.RFC3339)))
-				t.Row("      " + n.Remedy)
-			}
+				for _, n := range resp.Notices {
+					text, isSentence := strings.CutSuffix(n.Text, ".")
+					if !isSentence { // older nodes leave out the subject
+						text = n.Subject + ": " + text
+					}
+					t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, n.Since.UTC().Format(time.RFC3339)))
+					t.Row("      " + n.Remedy)
+				}
+			})
 		}),
 	}
 }

@@ -2,6 +2,8 @@ package client_test
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,6 +25,15 @@ func TestJobResultAsJSON(t *testing.T) {
 		for want := range results {
 			require.Equal(t, want, run(want).Output)
 		}
+	})
+}
+
+func TestRunHistoryKeepsALongError(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		run := startJob(t, func(_ context.Context, run *client.JobRun) error { return errors.New(run.Params["case"]) })
+		text := "cannot export: " + strings.Repeat("é", 400) + ": disk full"
+		require.Equal(t, text, run(text).Reason)
+		require.Regexp(t, `^cannot export: é+ \[…\] é+: disk full$`, run(text+text).Reason)
 	})
 }
 

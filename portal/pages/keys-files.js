@@ -15,10 +15,12 @@ export async function exportKeys(folder, chosen) {
 	do {
 		const next = page && '&page_token=' + encodeURIComponent(page);
 		const answer = await call('GET', `/v1/warehouse/kv?limit=1000&prefix=${encodeURIComponent(folder)}${next}`);
+		if (answer.filtered && !wanted) throw {detail: t`You may read only some of these keys. Select the keys to export.`};
 		for (const item of answer.items) {
 			if (wanted && !wanted.has(item.key)) continue;
 			const text = exactTextOf(item.value);
-			keys.push(text === null ? {key: item.key, value: item.value} : {key: item.key, text});
+			const name = item.key_base64 ? {key_base64: item.key_base64} : {key: item.key};
+			keys.push({...name, ...text === null ? {value: item.value} : {text}, ...item.lease && {leased: true}});
 			size += item.value.length;
 		}
 		if (size > mostBytes) throw {detail: t`This prefix is too large for one file. Export smaller prefixes.`};
@@ -33,6 +35,7 @@ export async function exportKeys(folder, chosen) {
 async function readFile(file) {
 	let data;
 	try { data = JSON.parse(await file.text()); } catch (error) { throw {detail: t`The file is not valid JSON: ${error.message}`}; }
+	if (data?.keys?.some?.((k) => k?.key_base64 || k?.flags)) throw {detail: t`The file has binary key names or Consul's flags. Import it with nekoq kv import.`};
 	const good = (k) => typeof k?.key === 'string' && k.key && (typeof k.text === 'string' || typeof k.value === 'string');
 	if (!Array.isArray(data?.keys) || !data.keys.every(good)) {
 		throw {detail: t`The file must have the format of “Export values”: ${'{"keys": [{"key": "app/db", "text": "…"}]}'}.`};
@@ -100,7 +103,7 @@ export function Import({folder, close}) {
 		if (wanted.length && await run(() => writeKeys(wanted, found.there))) close();
 	};
 	return html`<${Dialog} kind="box" label=${t`Import values`} close=${close}><form onSubmit=${submit}><h1>${t`Import values`}</h1>
-		<${Field} label=${t`File`} hint=${t`JSON in the format of “Export values”.`}>
+		<${Field} name="file" label=${t`File`} hint=${t`JSON in the format of “Export values”.`}>
 			<input type="file" accept=".json,application/json" onChange=${read} /><//>
 		${found && html`<${Found} found=${found} wanted=${wanted} folder=${folder} />`}
 		${found?.there.size > 0 && html`<label class="row">
@@ -114,8 +117,11 @@ export function Import({folder, close}) {
 // Found says what would be written, before it is.
 function Found({found, wanted, folder}) {
 	const outside = found.keys.filter((k) => !k.key.startsWith(folder)).length;
+	const leased = wanted.filter((k) => k.leased && !found.there.has(k.key)).length;
 	return html`<p>${many(wanted.length, '1 key will be written:', '{} keys will be written:')}</p>
 		<${First} keys=${wanted.slice(0, 20).map((k) => k.key)} count=${wanted.length} />
+		${leased > 0 && html`<div class="note warn">
+			${many(leased, '1 key had a lease, and will be permanent.', '{} keys had a lease, and will be permanent.')}</div>`}
 		${outside > 0 && html`<div class="note warn">
 			${many(outside, '1 key is outside this prefix.', '{} keys are outside this prefix.')}</div>`}`;
 }

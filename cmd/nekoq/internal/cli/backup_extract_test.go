@@ -55,7 +55,7 @@ func TestBackupExtract(t *testing.T) {
 		extract(exit.Usage, "queue", moment)
 		extract(0, "create 0, overwrite 0, unchanged 1", "--keys=app/")
 		extract(exit.NotFound, `no key with the prefix "b"`, moment, "--keys=b")
-		extract(exit.Conflict, "app/a  it has changed since", moment, "--keys=app/")
+		extract(exit.Conflict, "app/a  it differs in the cluster", moment, "--keys=app/")
 		extract(0, "overwrite 1", moment, "--keys=app/", "--overwrite", "--dry-run")
 		says(0, "new", "kv", "get", "app/a")
 		for line := range strings.Lines(extract(0, `"phase":"result"`, moment, "--keys=app/", "--overwrite", "-o", "json").out) {

@@ -1,4 +1,5 @@
-// Package extract copies keys or a queue from the state of a backup into a running cluster, through its API.
+// Package extract copies keys or a queue from the state of a backup, or keys from a file, into a running
+// cluster, through its API.
 //
 // The same code runs twice, first to plan and then to write, so that nothing has to be kept in memory.
 // A Run is not safe for concurrent use. Only the command line imports it.
@@ -41,21 +42,23 @@ type Run struct {
 	Past      *state.View
 	Keyring   *seal.Keyring
 	Overwrite bool
+	Keep      bool // an item that differs counts as unchanged
 	Write     bool // false while it plans
+	Validate  bool // the plan also has the cluster check the limits and permissions of the keys' writes
 	Report    func(Item)
 	Progress  func(done int) // called after each batch, with its size
 
 	planned uint64 // the key revision at which the plan began
 }
 
-var errNewer = errs.New(errs.Conflict, "it has changed since; --overwrite replaces it")
+var errNewer = errs.New(errs.Conflict, "it differs in the cluster; --overwrite replaces it")
 
 // decide returns the action for an item, or why it is skipped.
 func (r *Run) decide(exists, equal bool) (string, error) {
 	switch {
 	case !exists:
 		return Create, nil
-	case equal:
+	case equal, r.Keep:
 		return Unchanged, nil
 	case r.Overwrite:
 		return Overwrite, nil

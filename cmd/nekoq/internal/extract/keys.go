@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"nekoq/cmd/nekoq/internal/keyfile"
 	"nekoq/internal/consulkv"
 	"nekoq/services/errs"
 	"nekoq/warehouse"
@@ -34,8 +35,8 @@ func decodeMeta(value []byte) (meta consulkv.Meta) {
 
 // Keys brings back the keys that start with prefix.
 func (r *Run) Keys(ctx context.Context, prefix []byte) error {
-	flagged, err := invoke(ctx, r, &api.Range, &api.RangeRequest{Span: api.Prefix(metaKey(prefix)), Limit: 1, SkipCount: true})
-	if err != nil && !errs.Has(err, errs.Forbidden) {
+	flagged, err := r.hasFlags(ctx, prefix)
+	if err != nil {
 		return err
 	}
 
@@ -53,7 +54,7 @@ func (r *Run) Keys(ctx context.Context, prefix []byte) error {
 		}
 
 		key := pastKey{KV: kv}
-		if flagged != nil && len(flagged.Items) > 0 {
+		if flagged {
 			key.meta = &consulkv.Meta{}
 		}
 		err := warehouse.ScanKeys(r.Past, api.One(metaKey(kv.Key)), func(meta api.KV) error {
@@ -70,6 +71,33 @@ func (r *Run) Keys(ctx context.Context, prefix []byte) error {
 		return errs.New(errs.NotFound, "the backup has no key with the prefix %q at that moment; check the prefix, or choose an earlier moment", prefix)
 	}
 	return r.copyKeys(ctx, batch)
+}
+
+// Import writes the keys of a file, without leases.
+func (r *Run) Import(ctx context.Context, keys []keyfile.Key) error {
+	flagged, err := r.hasFlags(ctx, nil)
+	for err == nil && len(keys) > 0 {
+		var batch []pastKey
+		for size := 0; len(keys) > 0 && len(batch) < batchKeys && size < batchBytes; keys = keys[1:] {
+			key := pastKey{KV: api.KV{Key: keys[0].Name, Value: keys[0].Value}}
+			if flags := keys[0].Flags; flags != nil && (flagged || *flags != 0) {
+				key.meta = &consulkv.Meta{Flags: *flags}
+			}
+			batch, size = append(batch, key), size+len(key.Key)+len(key.Value)
+		}
+		err = r.copyKeys(ctx, batch)
+		r.Progress(len(batch))
+	}
+	return err
+}
+
+// hasFlags reports whether the caller can see Consul's metadata for any key with the prefix.
+func (r *Run) hasFlags(ctx context.Context, prefix []byte) (bool, error) {
+	found, err := invoke(ctx, r, &api.Range, &api.RangeRequest{Span: api.Prefix(metaKey(prefix)), Limit: 1, SkipCount: true})
+	if errs.Has(err, errs.Forbidden) {
+		return false, nil
+	}
+	return err == nil && len(found.Items) > 0, err
 }
 
 // copyKeys halves a rejected batch, until it fits the cluster's limits or the key at fault is alone.
@@ -119,7 +147,10 @@ func (r *Run) tryKeys(ctx context.Context, batch []pastKey) error {
 		}
 	}
 
-	if r.Write && len(txn.Then) > 0 {
+	if (r.Write || r.Validate) && len(txn.Then) > 0 {
+		if !r.Write {
+			txn = api.Txn{Else: txn.Then} // the cluster checks both branches, and never runs this one
+		}
 		if result, err := invoke(ctx, r, &api.Transact, &txn); err != nil || !result.Succeeded {
 			return cmp.Or[error](err, errRaced)
 		}

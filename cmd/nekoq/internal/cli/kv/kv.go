@@ -34,10 +34,10 @@ func Command(state *invocation.State) *cobra.Command {
   nekoq kv watch --prefix app/`,
 	}
 	cmd.AddCommand(a.kvPut(), a.kvGet(), a.kvDel(), a.kvList(), a.kvTree(), a.kvCopy(false /* move */),
-		a.kvCopy(true /* move */), a.kvWatch(), a.kvHistory(), a.kvCompact(), a.kvStatus())
+		a.kvCopy(true /* move */), a.kvWatch(), a.kvHistory(), a.kvCompact(), a.kvStatus(), a.kvExport())
 	a.CompleteSubcommands(cmd, keyNames, "compact")
 	cmd.AddCommand(
-		a.kvTxn(), a.kvDiff(), a.kvRollback(), a.kvFolder(), a.kvQuota(), a.kvSpace(), a.kvDefrag(), a.kvLease(),
+		a.kvImport(), a.kvTxn(), a.kvDiff(), a.kvRollback(), a.kvFolder(), a.kvQuota(), a.kvSpace(), a.kvDefrag(), a.kvLease(),
 		a.kvClaims("lock", "locks", "Acquire a lock with \"nekoq lock\".", func(c *client.Client) claimReader { return c.Locks() }),
 		a.kvClaims("election", "elections", "Campaign with \"nekoq elect\".", func(c *client.Client) claimReader {
 			return elections{c.Elections()}

@@ -77,4 +77,7 @@ func TestFiguresWithFewPermissions(t *testing.T) {
 	page.Go("/portal/")
 	page.WaitText("1 service has no healthy instance")
 	page.WaitText("some items hidden by permissions")
+
+	page.Go("/portal/services")
+	waitIn(page, "footer", "some items hidden by permissions")
 }

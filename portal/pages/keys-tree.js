@@ -2,6 +2,7 @@
 import {html, useEffect, useMemo, useRef, useState} from '../lib/preact.js';
 import {draft, go, pathOf, useDrafts} from '../ui/address.js';
 import {Levels, parentOf} from '../ui/levels.js';
+import {noteFiltered} from '../ui/standing.js';
 import {useLive} from '../ui/live.js';
 import {num, t} from '../ui/text.js';
 
@@ -23,6 +24,12 @@ function useLevels(open) {
 	const levels = useMemo(() => new Levels(() => redraw((n) => n + 1)), []);
 	useLive('keys:', (message) => levels.note(message));
 	useEffect(() => { for (const folder of open) if (!levels.known.has(folder)) levels.load(folder); }, [open]);
+	const filtered = [...open].some((folder) => levels.known.get(folder)?.filtered);
+	useEffect(() => {
+		const shown = new AbortController();
+		noteFiltered(shown.signal, filtered);
+		return () => shown.abort();
+	}, [filtered]);
 	return [levels, useMemo(() => levels.layOut(open), [version, open])];
 }
 

@@ -53,7 +53,7 @@ export class Levels {
 			const last = answer.children.at(-1)?.name, at = answer.more ? findChild(children, last) : children.length;
 			const end = children[at]?.name === last ? at + 1 : at;
 			Object.assign(level, {
-				read, error: null, children: children.slice(0, from).concat(answer.children, children.slice(end)),
+				read, error: null, filtered: answer.filtered, children: children.slice(0, from).concat(answer.children, children.slice(end)),
 				more: answer.more && (end >= children.length || level.more),
 			});
 		} catch (error) {

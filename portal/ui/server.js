@@ -1,7 +1,7 @@
 // How the pages speak with the server. No page calls fetch or opens a stream by itself.
 import {useEffect, useState} from '../lib/preact.js';
 import {follow, onLive} from './live.js';
-import {isDown, noteAnswer, noteFailure, retryPause} from './standing.js';
+import {isDown, noteAnswer, noteFailure, noteFiltered, retryPause} from './standing.js';
 import {t} from './text.js';
 
 const patience = {GET: 15_000, other: 60_000}; // ms; the server gives up after 10 s, and then says why
@@ -69,6 +69,7 @@ export async function read(path, signal, take) {
 		const own = await call('GET', `${path}${path.includes('?') ? '&' : '?'}stale=true`, undefined, {}, signal).catch(() => null);
 		if (!own || done || signal.aborted) return;
 		noteFailure(path, {status: 503}, signal);
+		noteFiltered(signal, own.filtered);
 		take(own);
 	};
 	const late = hasStale.test(path.split('?')[0]) && !path.includes('stale=') && setTimeout(takeOwnState, slow);
@@ -77,6 +78,7 @@ export async function read(path, signal, take) {
 		const data = await call('GET', path, undefined, {}, signal);
 		done = true;
 		noteAnswer(path);
+		noteFiltered(signal, data?.filtered);
 		take(data);
 	} catch (error) {
 		done = true;
@@ -156,6 +158,7 @@ export function useGet(path, {of = '', every = 0} = {}) {
 			if (event !== 'state' || path !== '/v1/system/' + of) return ask();
 			failed = false;
 			noteAnswer(path);
+			noteFiltered(leaving.signal, value?.filtered);
 			set({path, data: value, error: null});
 		};
 		const leave = of && follow(of, follows);

@@ -88,7 +88,7 @@ function Fresh() {
 
 // Foot: how fresh the page is, what runs, and the calls behind the page.
 function Foot() {
-	const {paths} = useLastCalls(), [copied, setCopied] = useState(false);
+	const {paths} = useLastCalls(), {filtered} = useStanding(), [copied, setCopied] = useState(false);
 	const curl = paths.map((path) => `curl '${location.origin}${path.replaceAll("'", '%27')}'`).join('\n');
 	const copy = async () => {
 		await navigator.clipboard.writeText(curl);
@@ -96,6 +96,7 @@ function Foot() {
 		setTimeout(() => setCopied(false), 1500);
 	};
 	return html`<footer><${Fresh} /><${Tasks} /><${Self} />
+		${filtered && html`<span class="badge warn" role="status">${t`some items hidden by permissions`}</span>`}
 		<span class="soft zone">${t`Times in ${zone}`}</span>
 		${paths.length > 0 && html`<span class="call push">GET ${decodeURI(paths[0])}${paths.length > 1 && t` and ${paths.length - 1} more`}</span>
 			<button class="bare copy" onClick=${copy}>${copied ? t`Copied` : t`Copy as curl`}</button>`}</footer>`;

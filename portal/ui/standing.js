@@ -19,13 +19,26 @@ export function noteFailure(path, error, signal) {
 	tell();
 }
 
+const filteredReads = new Set(); // their abort signals
+
+// noteFiltered records whether permissions hide part of a response, until its reader leaves and signal aborts.
+export function noteFiltered(signal, filtered) {
+	if (!filtered || signal.aborted) {
+		if (filteredReads.delete(signal)) tell();
+	} else if (!filteredReads.has(signal)) {
+		filteredReads.add(signal);
+		signal.addEventListener('abort', () => noteFiltered(signal, false), {once: true});
+		tell();
+	}
+}
+
 // isDown tells a server that can't answer from one that refuses.
 export const isDown = (error) => error.status === 0 || error.status >= 500 && error.code !== 'service_off';
 
 export const retryPause = 3000; // ms until what could not be read is asked for again
 
 // useStanding gives {dead, old}: since when the server gives no answer at all, and since when it can't confirm part of what one
-// sees. Each is null while that is not so.
+// sees. Each is null while that is not so. It also gives filtered: whether permissions hide items of the page.
 export function useStanding() {
 	const [, redraw] = useState(0), {live} = useLiveState();
 	useEffect(() => {
@@ -35,7 +48,7 @@ export function useStanding() {
 	}, []);
 
 	const first = (all) => all.length ? all.reduce((a, b) => a.since < b.since ? a : b).since : null, all = [...missing.values()];
-	return {dead: live ? null : first(all.filter((one) => one.silent)), old: first(all)};
+	return {dead: live ? null : first(all.filter((one) => one.silent)), old: first(all), filtered: filteredReads.size > 0};
 }
 
 export const clock = (time) => time.toTimeString().slice(0, 8);

@@ -62,6 +62,6 @@ func TestInvalidGeneratorIsRejected(t *testing.T) {
 	page.Click("New generator …")
 	page.Fill("Name", "orders")
 	page.Click("Create")
-	page.WaitText("already_exists")
+	waitAtField(page, "Name", "exists")
 	page.Click("Cancel")
 }

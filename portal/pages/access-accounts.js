@@ -53,7 +53,7 @@ export function Accounts({url}) {
 /** @param {{account: Account, change: (fields: Partial<Account>) => void}} props */
 function AccountFields({account, change}) {
 	return html`<${Choices} legend=${t`Roles`} kind="roles" chosen=${account.roles} choose=${(/** @type {string[]} */ roles) => change({roles})} />
-		<${Field} label=${t`Description`}><input value=${account.description ?? ''} onInput=${(/** @type {InputEvent} */ e) => change({description: e.target.value})} /><//>`;
+		<${Field} name="description" label=${t`Description`}><input value=${account.description ?? ''} onInput=${(/** @type {InputEvent} */ e) => change({description: e.target.value})} /><//>`;
 }
 
 /**
@@ -80,7 +80,7 @@ function NewAccount({showSecret, close}) {
 
 	const taken = /** @type {{code?: string} | null} */ (error)?.code === 'already_exists';
 	return html`<${Dialog} kind="box" label=${t`New service account`} close=${close}><form onSubmit=${submit}><h1>${t`New service account`}</h1>
-		<${Field} label=${t`Name`} hint=${t`Usually the application's name, such as orders.`} error=${taken && t`This name is already in use.`}>
+		<${Field} name="service name" label=${t`Name`} hint=${t`Usually the application's name, such as orders.`} error=${taken && t`This name is already in use.`}>
 			<input class="mono" value=${account.service} readonly=${created} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => change({service: e.target.value})} /><//>
 		<${AccountFields} account=${account} change=${change} />
 		${error && !taken && html`<${Problem} error=${error} />`}

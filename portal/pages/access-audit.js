@@ -26,11 +26,11 @@ export function Audit({url}) {
 // Choose has the server look through all lines, not only through those that are here.
 function Choose({url}) {
 	const [asked, set] = useState(Object.fromEntries(filters.map((name) => [name, url.searchParams.get(name) ?? ''])));
-	const field = (name, label, hint) => html`<${Field} label=${label}><input class="mono" value=${asked[name]} spellcheck="false" placeholder=${hint}
+	const field = (name, label, hint) => html`<${Field} name=${name} label=${label}><input class="mono" value=${asked[name]} spellcheck="false" placeholder=${hint}
 		onInput=${(e) => set({...asked, [name]: e.target.value})} /><//>`;
 	return html`<form class="row asks" onSubmit=${(e) => { e.preventDefault(); setQuery(asked); }}>
 		${field('who', t`User`, 'alice')}${field('name', t`Resource`, 'app/db')}${field('action', t`Action`, 'delete')}
-		<${Field} label=${t`Result`}><select value=${asked.result} onChange=${(e) => set({...asked, result: e.target.value})}><option value="">${t`all`}</option>
+		<${Field} name="result" label=${t`Result`}><select value=${asked.result} onChange=${(e) => set({...asked, result: e.target.value})}><option value="">${t`all`}</option>
 			<option value="done">${t`succeeded`}</option><option value="refused">${t`denied`}</option></select><//>
 		<button>${t`Search`}</button></form>`;
 }

@@ -18,10 +18,10 @@ export function Test({url}) {
 	};
 
 	return html`<form class="row asks" onSubmit=${submit}>
-			<${Field} label=${t`User`}><input class="mono" value=${asked.user} spellcheck="false" placeholder=${t`current user`} onInput=${input('user')} /><//>
-			<${Field} label=${t`Action`}>${choice('action', actions)}<//>
-			<${Field} label=${t`Resource`}><input class="mono" value=${asked.resource} spellcheck="false" placeholder="key/shop/a" onInput=${input('resource')} /><//>
-			<${Field} label=${t`Protocol`}>${choice('door', doors)}<//>
+			<${Field} name="user" label=${t`User`}><input class="mono" value=${asked.user} spellcheck="false" placeholder=${t`current user`} onInput=${input('user')} /><//>
+			<${Field} name="action" label=${t`Action`}>${choice('action', actions)}<//>
+			<${Field} name="resource" label=${t`Resource`}><input class="mono" value=${asked.resource} spellcheck="false" placeholder="key/shop/a" onInput=${input('resource')} /><//>
+			<${Field} name="door" label=${t`Protocol`}>${choice('door', doors)}<//>
 			<button class="main" disabled=${!asked.resource}>${t`Check`}</button></form>
 		${given('resource', '') && html`<${Verdict} asked=${{user: given('user', ''), action: given('action', 'read'), resource: given('resource', ''), door: given('door', 'http')}} />`}`;
 }

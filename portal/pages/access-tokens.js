@@ -61,7 +61,7 @@ function NewToken({close}) {
 		const answer = await run(() => call('POST', '/v1/auth/tokens', {name: token.name, rules, ...(token.user && {user: token.user}), ...(token.ttl && {ttl: token.ttl})}));
 		if (answer) keep(answer);
 	};
-	const field = (name, label, hint) => html`<${Field} label=${label} hint=${hint}>
+	const field = (name, label, hint) => html`<${Field} name=${name} label=${label} hint=${hint}>
 		<input class="mono" value=${token[name]} spellcheck="false" onInput=${(e) => set({...token, [name]: e.target.value})} /><//>`;
 
 	if (made) return html`<${Dialog} kind="box" label=${t`New token`} close=${close}><h1>${t`Copy the token now`}</h1>
@@ -72,7 +72,7 @@ function NewToken({close}) {
 		${field('name', t`Name`, t`What the token is for, such as backup or ci.`)}
 		${field('user', t`User`, t`The user whose permissions the token has. Leave empty for yourself.`)}
 		${field('ttl', t`Expires after`, t`For example, 720h. Leave empty for no expiry.`)}
-		<${Field} label=${t`Permissions`} hint=${t`One rule per line. Leave empty for all of the user's permissions.`}>
+		<${Field} name="rules" label=${t`Permissions`} hint=${t`One rule per line. Leave empty for all of the user's permissions.`}>
 			<textarea class="mono" rows="3" spellcheck="false" value=${token.rules} onInput=${(e) => set({...token, rules: e.target.value})}></textarea><//>
 		<${RuleMeanings} rules=${rules} />
 		${error && html`<${Problem} error=${error} />`}

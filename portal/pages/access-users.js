@@ -53,11 +53,11 @@ function EditUser({old, close}) {
 	});
 
 	return html`<${Form} title=${old.name ? t`User ${old.name}` : t`New user`} creates=${!old.name} verb=${t`Save`} ready=${user.name} submit=${submit} close=${close}>
-		${!old.name && html`<${NameField}><input class="mono" value=${user.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
-		<${Field} label=${old.name ? t`New password` : t`Password`} hint=${old.name ? t`Leave empty to keep the current password.` : t`Leave empty to allow only tokens.`}>
+		${!old.name && html`<${NameField} name="user name"><input class="mono" value=${user.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
+		<${Field} name="password" label=${old.name ? t`New password` : t`Password`} hint=${old.name ? t`Leave empty to keep the current password.` : t`Leave empty to allow only tokens.`}>
 			<input type="password" autocomplete="new-password" value=${user.password} onInput=${(e) => change({password: e.target.value})} /><//>
 		<${Choices} legend=${t`Roles`} kind="roles" chosen=${user.roles} choose=${(roles) => change({roles})} />
-		<${Field} label=${t`Description`}><input value=${user.description} onInput=${(e) => change({description: e.target.value})} /><//>
+		<${Field} name="description" label=${t`Description`}><input value=${user.description} onInput=${(e) => change({description: e.target.value})} /><//>
 		<label class="row"><input type="checkbox" checked=${user.disabled} onChange=${(e) => change({disabled: e.target.checked})} />${t`Disabled: deny all requests`}</label><//>`;
 }
 
@@ -81,10 +81,10 @@ function EditGroup({old, close}) {
 	});
 
 	return html`<${Form} title=${old.name ? t`Group ${old.name}` : t`New group`} creates=${!old.name} verb=${t`Save`} ready=${group.name} submit=${submit} close=${close}>
-		${!old.name && html`<${NameField}><input class="mono" value=${group.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
+		${!old.name && html`<${NameField} name="group name"><input class="mono" value=${group.name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>`}
 		<${Choices} legend=${t`Roles`} kind="roles" chosen=${group.roles} choose=${(roles) => change({roles})} />
 		<${Choices} legend=${t`Members`} kind="users" chosen=${group.members} choose=${(members) => change({members})} />
-		<${Field} label=${t`Description`}><input value=${group.description} onInput=${(e) => change({description: e.target.value})} /><//><//>`;
+		<${Field} name="description" label=${t`Description`}><input value=${group.description} onInput=${(e) => change({description: e.target.value})} /><//><//>`;
 }
 
 export function Roles({url}) {
@@ -109,9 +109,9 @@ function EditRole({old, close}) {
 		<p class="row ends"><button class="main" autofocus onClick=${close}>${t`Done`}</button></p><//>`;
 	return html`<${Form} title=${old.name ? t`Role ${old.name}` : t`New role`} creates=${!old.name} verb=${t`Save`} ready=${name && !old.built_in} submit=${submit} close=${finish}>
 		${old.built_in && html`<p class="note">${t`Built-in roles cannot be changed.`}</p>`}
-		${!old.name && html`<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>`}
-		<${Field} label=${t`Rules`} hint=${t`One per line, for example: allow read,write key/shop/*`}>
+		${!old.name && html`<${NameField} name="role name"><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>`}
+		<${Field} name="rules" label=${t`Rules`} hint=${t`One per line, for example: allow read,write key/shop/*`}>
 			<textarea class="mono" rows="8" spellcheck="false" value=${rules} readonly=${old.built_in} onInput=${(e) => write(e.target.value)}></textarea><//>
-		<${Field} label=${t`Description`}><input value=${description} readonly=${old.built_in} onInput=${(e) => describe(e.target.value)} /><//>
+		<${Field} name="description" label=${t`Description`}><input value=${description} readonly=${old.built_in} onInput=${(e) => describe(e.target.value)} /><//>
 		<${RuleMeanings} rules=${lines} /><//>`;
 }

@@ -48,6 +48,6 @@ function Enable({close}) {
 	};
 	return html`<${Form} title=${t`Enable authentication`} verb=${t`Enable`} ready=${password} submit=${submit} close=${close}>
 		<p>${t`Every request will need credentials, on all protocols. Unauthenticated clients are rejected immediately, so create their users and tokens first.`}</p>
-		<${Field} label=${t`Password for root`} hint=${t`root has all permissions. If it already exists, enter its current password.`}>
+		<${Field} name="password root_password" label=${t`Password for root`} hint=${t`root has all permissions. If it already exists, enter its current password.`}>
 			<input type="password" autocomplete="new-password" value=${password} autofocus onInput=${(e) => type(e.target.value)} /><//><//>`;
 }

@@ -110,19 +110,20 @@ function RuleForm({rule, saved, close}) {
 
 	return html`<${Form} kind="drawer" title=${rule ? t`Edit the rule ${rule.name}` : t`New rule`} creates=${!rule} verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
 		<${NameField}><input class="mono" required disabled=${Boolean(rule)} ...${input('name')} /><//>
-		<${Field} label=${t`Condition`}><select value=${fields.on} onChange=${input('on').onInput}>
+		<${Field} name="on" label=${t`Condition`}><select value=${fields.on} onChange=${input('on').onInput}>
 			${Object.entries(conditions()).map(([on, {name}]) => html`<option value=${on}>${name}</option>`)}</select><//>
-		${target && html`<${Field} label=${target} hint=${t`Leave empty to watch each one.`}><input class="mono" ...${input('target')} /><//>`}
-		${unit && html`<${Field} label=${t`Threshold (${unit})`}><input type="number" min="0" step="any" required ...${input('above')} /><//>`}
-		${ofSpans && html`<${Field} label=${t`Operation`} hint=${t`Leave empty for all requests.`}><input class="mono" ...${input('operation')} /><//>
-			<${Field} label=${t`Evaluation window`}><input class="mono" placeholder="5m" ...${input('window')} /><//>`}
-		<${Field} label=${t`Pending period`} hint=${t`How long the condition must hold before the alert fires.`}>
+		${target && html`<${Field} name="target" label=${target} hint=${t`Leave empty to watch each one.`}><input class="mono" ...${input('target')} /><//>`}
+		${unit && html`<${Field} name="above" label=${t`Threshold (${unit})`} invalid=${unit === '%' && t`Enter a percentage from 0 to less than 100.`}>
+				<input type="number" min="0" step="any" required ...${input('above')} /><//>`}
+		${ofSpans && html`<${Field} name="operation" label=${t`Operation`} hint=${t`Leave empty for all requests.`}><input class="mono" ...${input('operation')} /><//>
+			<${Field} name="window" label=${t`Evaluation window`}><input class="mono" placeholder="5m" ...${input('window')} /><//>`}
+		<${Field} name="for" label=${t`Pending period`} hint=${t`How long the condition must hold before the alert fires.`}>
 			<input class="mono" placeholder=${fields.on === 'pipeline_stalled' ? '5m' : '0s'} ...${input('for')} /><//>
-		<${Field} label=${t`Reminder interval`} hint=${t`Such as 4h. Leave empty for none.`}><input class="mono" ...${input('repeat')} /><//></div>
+		<${Field} name="repeat" label=${t`Reminder interval`} hint=${t`Such as 4h. Leave empty for none.`}><input class="mono" ...${input('repeat')} /><//></div>
 		<${Field} label=${t`Notifies`}><select value=${fields.destination} onChange=${input('destination').onInput}>
 			<option value="url">${t`Webhook`}</option><option value="topic">${t`Topic`}</option><option value="email">${t`Email`}</option></select><//>
-		${isWebhook ? html`<${Field} label=${t`Webhook URL`}><input class="mono" type="url" required ...${input('url')} /><//>
-			<${Field} label=${t`Signing key`} hint=${t`Optional. A Standard Webhooks key, which begins with whsec_.`}><input class="mono" ...${input('secret')} /><//>`
-		: isEmail ? html`<${Field} label=${t`Recipients`} hint=${t`Comma-separated addresses.`}><input required ...${input('email')} /><//>`
-		: html`<${Field} label=${t`Topic`}><input class="mono" required ...${input('topic')} /><//>`}<//>`;
+		${isWebhook ? html`<${Field} name="url" label=${t`Webhook URL`}><input class="mono" type="url" required ...${input('url')} /><//>
+			<${Field} name="secret" label=${t`Signing key`} hint=${t`Optional. A Standard Webhooks key, which begins with whsec_.`}><input class="mono" ...${input('secret')} /><//>`
+		: isEmail ? html`<${Field} name="email" label=${t`Recipients`} hint=${t`Comma-separated addresses.`}><input required ...${input('email')} /><//>`
+		: html`<${Field} name="topic" label=${t`Topic`}><input class="mono" required ...${input('topic')} /><//>`}<//>`;
 }

@@ -62,10 +62,10 @@ export function SilenceForm({preset, saved, close}) {
 
 	return html`<${Form} kind="drawer" title=${t`New silence`} creates verb=${t`Save`} submit=${submit} close=${close}><div class="fields">
 		<${NameField}><input class="mono" required ...${input('name')} /><//>
-		<${Field} label=${t`Rule`} hint=${hint}><input class="mono" ...${input('rule')} /><//>
-		<${Field} label=${t`Watched item`} hint=${hint}><input class="mono" ...${input('target')} /><//>
-		<${Field} label=${t`Job`} hint=${hint}><input class="mono" ...${input('job')} /><//>
-		<${Field} label=${t`Starts`} hint=${t`Leave empty to start now.`}><input type="datetime-local" ...${input('starts')} /><//>
-		<${Field} label=${t`Length of the silence`}><input class="mono" required ...${input('for')} /><//></div>
-		<${Field} label=${t`Comment`}><input ...${input('comment')} /><//><//>`;
+		<${Field} name="rule" label=${t`Rule`} hint=${hint}><input class="mono" ...${input('rule')} /><//>
+		<${Field} name="target" label=${t`Watched item`} hint=${hint}><input class="mono" ...${input('target')} /><//>
+		<${Field} name="job" label=${t`Job`} hint=${hint}><input class="mono" ...${input('job')} /><//>
+		<${Field} name="starts" label=${t`Starts`} hint=${t`Leave empty to start now.`}><input type="datetime-local" ...${input('starts')} /><//>
+		<${Field} name="for" label=${t`Length of the silence`}><input class="mono" required ...${input('for')} /><//></div>
+		<${Field} name="comment" label=${t`Comment`}><input ...${input('comment')} /><//><//>`;
 }

@@ -37,7 +37,7 @@ function Rest({member, close}) {
 	return html`<${Confirm} title=${on ? t`Put ${member.id} into maintenance mode?` : t`Take ${member.id} out of maintenance mode?`} verb=${on ? t`Start maintenance` : t`End maintenance`}
 		close=${close} action=${() => forced.attempt((force) => call('PUT', pathOfMember(member) + '/maintenance', {on, force, ...reason && {reason}}))}>
 		${on ? html`<p>${t`The node finishes its current work, leaves new work to the other nodes and keeps replicating data. You can then stop it without affecting clients.`}</p>
-			<${Field} label=${t`Reason`}><input value=${reason} placeholder=${t`new disk`} onInput=${(e) => type(e.target.value)} /><//>
+			<${Field} name="reason" label=${t`Reason`}><input value=${reason} placeholder=${t`new disk`} onInput=${(e) => type(e.target.value)} /><//>
 			${forced.isOffered && forced.checkbox(t`Start maintenance anyway`)}`
 			: member.maintenance.reason && html`<p>${t`Maintenance reason: ${member.maintenance.reason}`}</p>`}<//>`;
 }
@@ -76,9 +76,9 @@ function AddMember({cluster, close}) {
 	};
 
 	return html`<${Dialog} kind="drawer" label=${t`Add a node`} close=${close}><form onSubmit=${invite}><h1>${t`Add a node`}</h1>
-		<${Field} label=${t`Node ID`} hint=${t`The ID cannot be changed later.`}>
+		<${Field} name="id node node_id" label=${t`Node ID`} hint=${t`The ID cannot be changed later.`}>
 			<input value=${id} autofocus onInput=${(e) => { setID(e.target.value.trim()); setMade(null); }} /><//>
-		<${Field} label=${t`Node address`} hint=${t`Host name or IP address at which the other nodes reach this one.`}>
+		<${Field} name="address host hosts" label=${t`Node address`} hint=${t`Host name or IP address at which the other nodes reach this one.`}>
 			<input value=${host} placeholder="HOST" onInput=${(e) => { setHost(e.target.value.trim()); setMade(null); }} /><//>
 		<label class="row"><input type="checkbox" checked=${replica} onChange=${() => { setReplica(!replica); setMade(null); }} />
 			${t`Read replica: serves clients, but does not vote`}</label>

@@ -47,9 +47,9 @@ function Make({area, done, close}) {
 	const make = () => call('POST', '/v1/warehouse/areas', {...now, parent: area.name}).then(done);
 
 	return html`<${Confirm} title=${t`New area under ${area.name}`} verb=${t`Create`} action=${make} close=${close}>
-		<${Field} label=${t`Name`} hint=${t`Letters, digits, _ and -, separated by dots. For example, eu or eu.north.`}>
+		<${Field} name="name" label=${t`Name`} hint=${t`Letters, digits, _ and -, separated by dots. For example, eu or eu.north.`}>
 			<input class="mono" required maxlength="128" autocomplete="off" spellcheck="false" autofocus value=${now.name} onInput=${change('name')} /><//>
-		<${Field} label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//><//>`;
+		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//><//>`;
 }
 
 // Change moves an area, or describes it. What is below it can't become its parent.
@@ -62,12 +62,12 @@ function Change({area, areas, done, close}) {
 	const end = rows.findIndex((r, i) => i > at && r.depth <= rows[at].depth), size = (end < 0 ? rows.length : end) - at - 1;
 	const parents = rows.toSpliced(at, size + 1).map((r) => r.area.name);
 	return html`<${Confirm} title=${t`Edit ${area.name}`} verb=${t`Save`} action=${save} close=${close}>
-		<${Field} label=${t`Parent area`}><select value=${now.parent} onChange=${change('parent')}>
+		<${Field} name="parent" label=${t`Parent area`}><select value=${now.parent} onChange=${change('parent')}>
 			${parents.map((name) => html`<option value=${name}>${name}</option>`)}</select><//>
 		${now.parent !== area.parent && html`<div class="note warn">
 			${t`Clients in ${area.name} will inherit from ${now.parent} instead of ${area.parent}.`}
 			${size > 0 && ' ' + many(size, '1 descendant area moves with it.', '{} descendant areas move with it.')}</div>`}
-		<${Field} label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//><//>`;
+		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//><//>`;
 }
 
 // Remove: the server refuses what is in use, and says by what.

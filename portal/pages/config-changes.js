@@ -62,8 +62,8 @@ export function PublishDrafts({items: chosen, done, close}) {
 		<h1>${t`Publish ${many(items.length, '1 draft', '{} drafts')}?`}</h1>${items.length > 1 && html`<p class="soft">${t`The drafts are published atomically.`}</p>`}
 		${items.map((i) => html`<${OneDraft} key=${nameOf(i)} item=${i} show=${(revision) => note((old) => ({...old, [nameOf(i)]: revision}))} />`)}
 		<div class="fields">
-			<${Field} label=${t`Publish at`} hint=${t`Leave empty to publish now.`}><input type="datetime-local" value=${when} onInput=${(e) => set(e.target.value)} /><//>
-			<${Field} label=${t`Comment`}><input maxlength="256" value=${comment} onInput=${(e) => write(e.target.value)} /><//></div>
+			<${Field} name="at" label=${t`Publish at`} hint=${t`Leave empty to publish now.`}><input type="datetime-local" value=${when} onInput=${(e) => set(e.target.value)} /><//>
+			<${Field} name="comment" label=${t`Comment`}><input maxlength="256" value=${comment} onInput=${(e) => write(e.target.value)} /><//></div>
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
 			<button class="main" disabled=${busy || !ready} autofocus>${busy ? t`Working …` : t`Publish`}</button></p></form><//>`;

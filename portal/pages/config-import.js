@@ -17,9 +17,9 @@ export default function Import({close}) {
 	const change = (setting) => (value) => { setting(value); show(null); };
 
 	return html`<${Dialog} kind="box" label=${t`Import`} close=${close}><form onSubmit=${look}><h1>${t`Import configuration`}</h1>
-		<${Field} label=${t`Archive`} hint=${t`A zip file with paths of the form area/group/key, such as an export.`}>
+		<${Field} name="zip body file" label=${t`Archive`} hint=${t`A zip file with paths of the form area/group/key, such as an export.`}>
 			<input type="file" accept=".zip" required onChange=${(e) => change(choose)(e.target.files[0])} /><//>
-		<${Field} label=${t`Existing items`}><select value=${exists} onChange=${(e) => change(set)(e.target.value)}>
+		<${Field} name="exists" label=${t`Existing items`}><select value=${exists} onChange=${(e) => change(set)(e.target.value)}>
 			<option value="overwrite">${t`overwrite`}</option><option value="skip">${t`skip`}</option></select><//>
 		${error && html`<${Problem} error=${error} />`}${plan && html`<${Plan} steps=${plan} />`}
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>

@@ -20,14 +20,14 @@ export default function NewValue({group = '', area = 'default', close}) {
 
 	const name = {required: true, pattern: names, title: t`Letters, digits, _, - and . without spaces`, autocomplete: 'off', spellcheck: false};
 	return html`<form onSubmit=${open}>
-		<${Field} label=${t`Group`} hint=${t`Usually the application's name. A new name creates a group.`}>
+		<${Field} name="group" label=${t`Group`} hint=${t`Usually the application's name. A new name creates a group.`}>
 			<input class="mono" list="groups" placeholder="shop" maxlength="128"
 				autofocus=${!group} value=${at.group} onInput=${change('group')} ...${name} />
 			<datalist id="groups">${groups.map((g) => html`<option value=${g.name} />`)}</datalist><//>
-		<${Field} label=${t`Key`}
+		<${Field} name="key" label=${t`Key`}
 			hint=${t`The extension sets the format: app.yaml, app.json, app.toml, app.properties. Any other name is plain text.`}>
 			<input class="mono" placeholder="app.yaml" maxlength="256" autofocus=${!!group} value=${at.key} onInput=${change('key')} ...${name} /><//>
-		<${Field} label=${t`Area`}
+		<${Field} name="area" label=${t`Area`}
 			hint=${t`A value in default applies everywhere. Choose another area to override it there.`}>
 			<select value=${at.area} onChange=${change('area')}>
 				${areas.map((a) => html`<option value=${a.name}>${a.name}</option>`)}</select><//>

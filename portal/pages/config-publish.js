@@ -78,7 +78,7 @@ export default function Publish({at, own, above, now, text, typed, done, reload,
 		${replaced && html`<${Replaced} ...${{at, text, choice, set}} gray=${replaced} />`}
 		${(typed || !own?.draft) && html`<label class="row"><input type="checkbox" checked=${choice.secret} onChange=${(e) => set({...choice, secret: e.target.checked})} />
 			${t`Secret: stored encrypted; revealing it needs permission to read secrets`}</label>`}
-		<${Field} label=${t`Comment`}><input maxlength="256" placeholder=${t`Shown in the history`} value=${choice.comment}
+		<${Field} name="comment" label=${t`Comment`}><input maxlength="256" placeholder=${t`Shown in the history`} value=${choice.comment}
 			onInput=${(e) => set({...choice, comment: e.target.value})} /><//><//>`;
 }
 
@@ -116,9 +116,9 @@ function Replaced({at, gray, text, choice, set}) {
 export function RuleFields({of, change, hasName}) {
 	const field = (name) => ({value: of[name], onInput: (e) => change({...of, [name]: e.target.value})});
 	return html`<div class="fields">
-		${!hasName && html`<${Field} label=${t`Name`}><input class="mono" required pattern="[A-Za-z0-9_.\\-]+" maxlength="128" ...${field('name')} /><//>`}
-		<${Field} label=${t`Percentage of clients`}><input type="number" min="0.01" max="100" step="0.01" ...${field('percent')} /><//>
-		<${Field} label=${t`Addresses`}><input class="mono" placeholder="10.1.0.0/16" ...${field('ips')} /><//>
-		<${Field} label=${t`Labels`}><input class="mono" placeholder="tier=gold" ...${field('labels')} /><//>
+		${!hasName && html`<${Field} name="name" label=${t`Name`}><input class="mono" required pattern="[A-Za-z0-9_.\\-]+" maxlength="128" ...${field('name')} /><//>`}
+		<${Field} name="percent" label=${t`Percentage of clients`}><input type="number" min="0.01" max="100" step="0.01" ...${field('percent')} /><//>
+		<${Field} name="ips" label=${t`Addresses`}><input class="mono" placeholder="10.1.0.0/16" ...${field('ips')} /><//>
+		<${Field} name="labels" label=${t`Labels`}><input class="mono" placeholder="tier=gold" ...${field('labels')} /><//>
 		<p class="soft">${t`A client must match all fields that you fill in.`}</p></div>`;
 }

@@ -32,6 +32,6 @@ function Make({areas, taken, done, close}) {
 	const isTaken = taken.some((s) => s.name === now.name);
 	return html`<${Confirm} title=${t`New rule`} verb=${t`Create`} ready=${!isTaken} action=${make} close=${close}>
 		<${RuleFields} of=${now} change=${set} />${isTaken && html`<div class="note warn">${t`A rule with this name already exists.`}</div>`}
-		<${Field} label=${t`Assigned area`}><select value=${now.area} onChange=${(e) => set({...now, area: e.target.value})}>
+		<${Field} name="area" label=${t`Assigned area`}><select value=${now.area} onChange=${(e) => set({...now, area: e.target.value})}>
 			${areas.map((a) => html`<option value=${a.name}>${a.name}</option>`)}</select><//><//>`;
 }

@@ -24,8 +24,8 @@ function ItemFields({at, own, schema, reload, close}) {
 	const change = (name) => (e) => set({...now, [name]: e.target.value});
 
 	return html`<${Confirm} title=${t`Settings`} verb=${t`Save`} action=${save} close=${close}><p class="mono soft">${nameOf(at)}</p>
-		<${Field} label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//>
-		<${Field} label=${t`JSON Schema`} hint=${t`Content that does not match the schema is rejected.`}>
+		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//>
+		<${Field} name="schema" label=${t`JSON Schema`} hint=${t`Content that does not match the schema is rejected.`}>
 			<textarea class="mono" rows="8" spellcheck="false" value=${now.schema} onInput=${change('schema')} /><//>
 		<label class="row"><input type="checkbox" checked=${now.read_only} onChange=${(e) => set({...now, read_only: e.target.checked})} />
 			${t`Read-only: reject all content changes`}</label><//>`;
@@ -40,8 +40,8 @@ export default function GroupSettings({group, close}) {
 	const link = html`<a href="${api}/export?group=${name}" download>${t`export the group as a zip file`}</a>`;
 
 	return html`<${Confirm} title=${t`Group ${group.name}`} verb=${t`Save`} action=${save} close=${close}>
-		<${Field} label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//>
-		<${Field} label=${t`Included groups`}
+		<${Field} name="description" label=${t`Description`}><input maxlength="256" value=${now.description} onInput=${change('description')} /><//>
+		<${Field} name="quotes" label=${t`Included groups`}
 			hint=${t`Keys that this group does not define come from the first included group that does. Every group includes global.`}>
 			<input class="mono" placeholder="lib, common" value=${now.quotes} onInput=${change('quotes')} /><//>
 		<p data-writes class="soft">${t`You can also ${link}.`}</p><//>`;

@@ -73,7 +73,7 @@ function Edit({host: latest, close}) {
 
 	return html`<${Form} title=${t`Area and labels of ${name}`} verb=${t`Save`} submit=${submit} close=${close}>
 		<p class="soft">${t`The area and the labels decide which apps and secrets a host gets.`}</p>
-		<${Field} label=${t`Area`}><input class="mono" required ...${input('area')} /><//>
+		<${Field} name="area" label=${t`Area`}><input class="mono" required ...${input('area')} /><//>
 		<${LabelsField} input=${input('labels')} /><//>`;
 }
 

@@ -54,11 +54,11 @@ function InviteForm({created, close}) {
 
 	return html`<${Form} title=${t`Invite hosts`} verb=${t`Create token`} submit=${submit} close=${close}>
 		<p class="soft">${t`The area and the labels decide which apps and secrets a host gets.`}</p>
-		<${Field} label=${t`Area`}><input class="mono" required ...${input('area')} /><//>
+		<${Field} name="area" label=${t`Area`}><input class="mono" required ...${input('area')} /><//>
 		<${LabelsField} input=${input('labels')} />
 		<div class="fields">
-			<${Field} label=${t`Number of hosts`}><input type="number" min="1" required ...${input('uses')} /><//>
-			<${Field} label=${t`Valid for`} hint=${t`For example, 30m or 24h.`}><input class="mono" required ...${input('ttl')} /><//></div><//>`;
+			<${Field} name="uses" label=${t`Number of hosts`}><input type="number" min="1" required ...${input('uses')} /><//>
+			<${Field} name="ttl" label=${t`Valid for`} hint=${t`For example, 30m or 24h.`}><input class="mono" required ...${input('ttl')} /><//></div><//>`;
 }
 
 /** @param {{invite: Invite, close: () => void}} props */

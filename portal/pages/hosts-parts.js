@@ -89,13 +89,13 @@ export const linesOf = (text) => text.split('\n').filter((line) => line.trim());
 export function parseLabels(text) {
 	return Object.fromEntries(linesOf(text).map((line) => {
 		const at = line.indexOf('=');
-		if (at < 1) throw new Error(`${t`The label "${line}" must have the form NAME=VALUE.`}`);
+		if (at < 1) throw {detail: t`The label "${line}" must have the form NAME=VALUE.`, errors: [{field: 'labels'}]};
 		return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
 	}));
 }
 
 /** @param {{input: object}} props */
-export const LabelsField = ({input}) => html`<${Field} label=${t`Labels`} hint=${t`One per line, such as role=web.`}>
+export const LabelsField = ({input}) => html`<${Field} name="labels" label=${t`Labels`} hint=${t`One per line, such as role=web.`}>
 	<textarea class="mono" rows="3" placeholder="role=web" ...${input}></textarea><//>`;
 
 /** @param {{labels?: Labels}} props */

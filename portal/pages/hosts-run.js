@@ -36,20 +36,20 @@ export function RunForm({hosts = [], close}) {
 	const selects = by === 'all' || Boolean((by === 'names' ? fields.hosts : fields.labels).trim());
 
 	return html`<${Form} kind="drawer run-form" title=${t`Run a command`} verb=${t`Run`} ready=${selects && Boolean(fields.command.trim())} submit=${submit} close=${close}>
-		<${Field} label=${t`Command`} hint=${t`A name from the agent.toml of the hosts.`}><input class="mono" autofocus ...${input('command')} /><//>
-		<${Field} label=${t`Arguments`} hint=${t`One per line. They are not interpreted by a shell.`}><textarea class="mono" rows="2" ...${input('args')}></textarea><//>
+		<${Field} name="command" label=${t`Command`} hint=${t`A name from the agent.toml of the hosts.`}><input class="mono" autofocus ...${input('command')} /><//>
+		<${Field} name="args" label=${t`Arguments`} hint=${t`One per line. They are not interpreted by a shell.`}><textarea class="mono" rows="2" ...${input('args')}></textarea><//>
 		<${Field} label=${t`Run on`}><select value=${by} onChange=${(/** @type {InputEvent} */ e) => setBy(e.target.value)}>
 			<option value="labels">${t`Hosts with labels`}</option><option value="names">${t`Hosts by name`}</option><option value="all">${t`All hosts`}</option></select><//>
 		${by === 'labels' && html`<${LabelsField} input=${input('labels')} />`}
-		${by === 'names' && html`<${Field} label=${t`Host names`} hint=${t`Separated by commas.`}><input class="mono" ...${input('hosts')} /><//>`}
+		${by === 'names' && html`<${Field} name="names hosts" label=${t`Host names`} hint=${t`Separated by commas.`}><input class="mono" ...${input('hosts')} /><//>`}
 		<label class="row"><input type="checkbox" checked=${deep} onChange=${(/** @type {InputEvent} */ e) => setDeep(e.target.checked)} />
 			${t`Include attached clusters`}</label>
 		<${Matches} selector=${selects ? selector : null} />
 		<div class="fields">
-			<${Field} label=${t`Timeout`}><input class="mono" placeholder="1m" ...${input('timeout')} /><//>
-			<${Field} label=${t`Wait for offline hosts`} hint=${t`For example, 1h. By default they fail at once.`}><input class="mono" ...${input('expire')} /><//>
-			<${Field} label=${t`Hosts per batch`} hint=${t`For example, 3 or 10%. Leave empty for all at once.`}><input class="mono" ...${input('batch')} /><//>
-			<${Field} label=${t`Failed hosts tolerated`} hint=${t`With more, the remaining batches are skipped.`}><input type="number" min="0" ...${input('maxFailed')} /><//></div><//>`;
+			<${Field} name="timeout" label=${t`Timeout`}><input class="mono" placeholder="1m" ...${input('timeout')} /><//>
+			<${Field} name="expire" label=${t`Wait for offline hosts`} hint=${t`For example, 1h. By default they fail at once.`}><input class="mono" ...${input('expire')} /><//>
+			<${Field} name="batch" label=${t`Hosts per batch`} hint=${t`For example, 3 or 10%. Leave empty for all at once.`}><input class="mono" ...${input('batch')} /><//>
+			<${Field} name="max_failed" label=${t`Failed hosts tolerated`} hint=${t`With more, the remaining batches are skipped.`}><input type="number" min="0" ...${input('maxFailed')} /><//></div><//>`;
 }
 
 /** @type {(host: Host, selector: Selector) => boolean} */

@@ -27,20 +27,20 @@ export function CreateGenerator({close}) {
 	};
 
 	return html`<${Confirm} title=${t`New generator`} verb=${t`Create`} action=${create} close=${close}>
-		<${Field} label=${t`Name`}><input class="mono" value=${name} required autofocus autocomplete="off" spellcheck="false"
+		<${Field} name="name" label=${t`Name`}><input class="mono" value=${name} required autofocus autocomplete="off" spellcheck="false"
 			placeholder="orders" onInput=${(e) => setName(e.target.value)} /><//>
-		<${Field} label=${t`Type`} hint=${kinds[kind][1]()}>
+		<${Field} name="kind" label=${t`Type`} hint=${kinds[kind][1]()}>
 			<select value=${kind} onChange=${(e) => { setKind(e.target.value); setOptions({}); }}>
 				${Object.entries(kinds).map(([value, [sample]]) => html`<option value=${value}>${value} · ${sample}</option>`)}</select><//>
 		${kind === 'format' && html`
-			<${Field} label=${t`Template`} hint=${t`{n:6} is the number with 6 digits; {yyyy}, {MM} and {dd} are the date.`}>
+			<${Field} name="template" label=${t`Template`} hint=${t`{n:6} is the number with 6 digits; {yyyy}, {MM} and {dd} are the date.`}>
 				<input class="mono" value=${options.template ?? ''} required placeholder="INV-{yyyy}-{n:6}" onInput=${change('template')} /><//>
-			<${Field} label=${t`Reset the counter`}><select value=${options.reset ?? ''} onChange=${change('reset')}>
+			<${Field} name="reset" label=${t`Reset the counter`}><select value=${options.reset ?? ''} onChange=${change('reset')}>
 				${[['', t`never`], ['day', t`daily`], ['month', t`monthly`], ['year', t`yearly`]].map(([value, text]) =>
 					html`<option value=${value}>${text}</option>`)}</select><//>`}
-		${['segment', 'sequence', 'format'].includes(kind) && html`<${Field} label=${t`First number`}>
+		${['segment', 'sequence', 'format'].includes(kind) && html`<${Field} name="start" label=${t`First number`}>
 			<input value=${options.start ?? ''} inputmode="numeric" placeholder="1" onInput=${change('start')} /><//>`}
-		<${Field} label=${t`Description`}><input value=${description} maxlength="256" onInput=${(e) => describe(e.target.value)} /><//><//>`;
+		<${Field} name="description" label=${t`Description`}><input value=${description} maxlength="256" onInput=${(e) => describe(e.target.value)} /><//><//>`;
 }
 
 const pick = (options, kind) => ['segment', 'sequence'].includes(kind) && options.start ? {start: options.start} : {};

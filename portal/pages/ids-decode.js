@@ -11,10 +11,10 @@ export function Decode({url, generator}) {
 	const path = id && from && `/v1/numgen/generators/${encodeURIComponent(from)}/decode/${encodeURIComponent(id)}`;
 
 	return html`<section class="decode">
-		${!generator && html`<${Field} label=${t`Generator`}>
+		${!generator && html`<${Field} name="generator" label=${t`Generator`}>
 			<select value=${from} onChange=${(e) => setQuery({of: e.target.value})}>
 				<option value="">${t`Select …`}</option>${generators.map((g) => html`<option>${g.name}</option>`)}</select><//>`}
-		<${Field} label=${t`ID`}><input class="mono" value=${id} autocomplete="off" spellcheck="false"
+		<${Field} name="id" label=${t`ID`}><input class="mono" value=${id} autocomplete="off" spellcheck="false"
 			onInput=${(e) => setQuery({id: e.target.value.trim()})} /><//>
 		${path && html`<${Decoded} path=${path} />`}</section>`;
 }

@@ -40,12 +40,12 @@ function Take({name}) {
 function Change({generator, close}) {
 	const [description, describe] = useState(), [steps, setSteps] = useState({});
 	const change = () => call('PATCH', pathOfGenerator(generator.name), {description, ...steps});
-	const step = (name, label) => html`<${Field} label=${label}><input type="number" min="1" value=${steps[name] ?? generator.options[name]}
+	const step = (name, label) => html`<${Field} name=${name} label=${label}><input type="number" min="1" value=${steps[name] ?? generator.options[name]}
 		onInput=${(e) => setSteps({...steps, [name]: Number(e.target.value)})} /><//>`;
 
 	return html`<${Confirm} title=${t`Edit ${generator.name}`} verb=${t`Save`} action=${change} close=${close}>
 		<p class="soft">${t`The ID format cannot be changed, because that could produce duplicates.`}</p>
-		<${Field} label=${t`Description`}><input value=${description ?? generator.description ?? ''} maxlength="256" autofocus onInput=${(e) => describe(e.target.value)} /><//>
+		<${Field} name="description" label=${t`Description`}><input value=${description ?? generator.description ?? ''} maxlength="256" autofocus onInput=${(e) => describe(e.target.value)} /><//>
 		${generator.kind === 'segment' && [
 			step('min_step', t`Minimum segment size`), step('max_step', t`Maximum segment size`),
 		]}<//>`;

@@ -23,6 +23,7 @@ function useSpec(job) {
 export function Edit({job, saved}) {
 	const [{name, area, spec}, change, clear, changed] = useSpec(job), {busy, error, run} = useAction(), [asText, showText] = useState(false);
 	const setSpec = (part) => change({spec: {...spec, ...part}}), at = job ?? {area: area || 'default', name};
+	const taken = !job && ['already_exists', 'revision_mismatch'].includes(error?.code);
 	const save = async (e) => {
 		e.preventDefault();
 		const done = await run(() => call('PUT', `${jobPath(at)}&if_revision=${job?.revision ?? 0}`, spec));
@@ -33,14 +34,15 @@ export function Edit({job, saved}) {
 
 	return html`${!job && html`<div class="soft"><a href=${base}>${t`Jobs`}</a></div><h1>${t`New job`}</h1>`}
 		<form class="job-form" onSubmit=${save}>
-			${!job && html`<div class="fields"><${Field} label=${t`Name`} hint=${t`Letters, digits, underscores, hyphens and dots. For example, close-month.`}>
+			${!job && html`<div class="fields"><${Field} name="job name" label=${t`Name`} hint=${t`Letters, digits, underscores, hyphens and dots. For example, close-month.`}
+				error=${taken && t`This name is already in use.`}>
 				<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => change({name: e.target.value})} /><//>
 				<${Area} area=${area} choose=${(next) => change({area: next})} /></div>`}
 			${asText ? html`<${Text} spec=${spec} change=${(next) => change({spec: next})} />` : html`
 				<${Due} at=${at} spec=${spec} set=${setSpec} /><${Target} target=${spec.target} set=${(target) => setSpec({target})} />
-				<div class="fields"><${Pairs} label=${t`Parameters`} pairs=${spec.params} set=${(params) => setSpec({params})} />
-					<${Pairs} label=${t`Labels`} pairs=${spec.labels} set=${(labels) => setSpec({labels})} /></div><${Care} spec=${spec} set=${setSpec} />`}
-			${error && html`<${Problem} error=${error} />`}
+				<div class="fields"><${Pairs} name="params" label=${t`Parameters`} pairs=${spec.params} set=${(params) => setSpec({params})} />
+					<${Pairs} name="labels" label=${t`Labels`} pairs=${spec.labels} set=${(labels) => setSpec({labels})} /></div><${Care} spec=${spec} set=${setSpec} />`}
+			${error && !taken && html`<${Problem} error=${error} />`}
 			<p class="row"><button data-writes class="main" disabled=${busy || !at.name || job && !changed}>${job ? t`Save` : t`Create`}</button>
 				${changed && html`<button type="button" onClick=${clear}>${t`Discard`}</button>`}
 				<button type="button" class="bare" onClick=${() => showText(!asText)}>${asText ? t`Edit as a form` : t`Edit as JSON`}</button></p></form>`;
@@ -50,7 +52,7 @@ export function Edit({job, saved}) {
 function Area({area, choose}) {
 	const names = useGet('/v1/warehouse/areas?limit=1000').data?.areas?.map((one) => one.name) ?? [];
 	if (!names.some((name) => name !== 'default')) return '';
-	return html`<${Field} label=${t`Area`}><select value=${area} onChange=${(e) => choose(e.target.value)}>
+	return html`<${Field} name="area" label=${t`Area`}><select value=${area} onChange=${(e) => choose(e.target.value)}>
 		${[...new Set(['default', ...names])].map((name) => html`<option>${name}</option>`)}</select><//>`;
 }
 
@@ -67,11 +69,11 @@ function Due({at, spec, set}) {
 
 	return html`<section><h2>${t`Schedule`}</h2><div class="halves"><div>
 			<${Field} label=${t`Schedule type`}><select value=${kind} onChange=${(e) => choose(e.target.value)}>${Object.entries(kinds()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
-			${kind === 'at' && html`<${Field} label=${t`Time`} hint=${t`With a UTC offset, such as 2027-05-01T10:00:00+02:00.`}><input class="mono" value=${value} onInput=${(e) => setValue('at', e.target.value)} /><//>`}
-			${['every', 'after_end'].includes(kind) && html`<${Field} label=${t`Interval`} hint=${t`For example, 30s, 15m or 168h.`}><input class="mono" value=${value} onInput=${(e) => setValue(kind, e.target.value)} /><//>`}
-			${kind === 'cron' && html`<${Field} label="Cron" hint=${t`Minute, hour, day of the month, month, day of the week.`}><input class="mono" value=${value} spellcheck="false" onInput=${(e) => setValue('cron', e.target.value)} /><//>
+			${kind === 'at' && html`<${Field} name="schedule.at" label=${t`Time`} hint=${t`With a UTC offset, such as 2027-05-01T10:00:00+02:00.`}><input class="mono" value=${value} onInput=${(e) => setValue('at', e.target.value)} /><//>`}
+			${['every', 'after_end'].includes(kind) && html`<${Field} name="schedule.${kind}" label=${t`Interval`} hint=${t`For example, 30s, 15m or 168h.`}><input class="mono" value=${value} onInput=${(e) => setValue(kind, e.target.value)} /><//>`}
+			${kind === 'cron' && html`<${Field} name="schedule.cron" label="Cron" hint=${t`Minute, hour, day of the month, month, day of the week.`}><input class="mono" value=${value} spellcheck="false" onInput=${(e) => setValue('cron', e.target.value)} /><//>
 				<p class="row examples">${examples().map(([text, name]) => html`<button type="button" class="pick" onClick=${() => setValue('cron', text)}>${name}</button>`)}</p>
-				<${Field} label=${t`Time zone`}><input class="mono" list="zones" value=${zone ?? ''} placeholder="UTC" onInput=${(e) => set({schedule: {...schedule, zone: e.target.value}})} /><//>
+				<${Field} name="schedule.zone" label=${t`Time zone`}><input class="mono" list="zones" value=${zone ?? ''} placeholder="UTC" onInput=${(e) => set({schedule: {...schedule, zone: e.target.value}})} /><//>
 				<datalist id="zones">${Intl.supportedValuesOf('timeZone').map((name) => html`<option value=${name} />`)}</datalist>`}
 			<${After} spec=${spec} set=${set} /></div>
 		<div class="preview" role="status">${next?.problem ? html`<${Problem} error=${next.problem} />` : next?.words && html`<h2>${next.words}</h2><${Times} times=${next.times} zone=${zone || 'UTC'} />`}</div></div></section>`;
@@ -85,7 +87,7 @@ function After({spec, set}) {
 		type(text);
 		set({after: names.length ? names.map((job) => before.find((d) => d.job === job) ?? {job}) : undefined});
 	};
-	return html`<${Field} label=${t`Depends on`} hint=${t`The job runs after all of these jobs have succeeded. Separate names with commas.`}><input class="mono" value=${typed} spellcheck="false" onInput=${(e) => change(e.target.value)} /><//>`;
+	return html`<${Field} name="after" label=${t`Depends on`} hint=${t`The job runs after all of these jobs have succeeded. Separate names with commas.`}><input class="mono" value=${typed} spellcheck="false" onInput=${(e) => change(e.target.value)} /><//>`;
 }
 
 const misses = () => ({once: t`run the latest missed one`, skip: t`skip missed runs`, all: t`run all missed ones`});
@@ -95,14 +97,14 @@ const overlaps = () => ({forbid: t`skip the new run`, allow: t`run both`, replac
 function Care({spec, set}) {
 	const value = (text) => text === '' ? undefined : text;
 	return html`<section><h2>${t`Failure handling`}</h2><div class="fields">
-		<${Field} label=${t`If the previous run is still active`}><select value=${spec.concurrency || 'forbid'} onChange=${(e) => set({concurrency: e.target.value})}>
+		<${Field} name="concurrency" label=${t`If the previous run is still active`}><select value=${spec.concurrency || 'forbid'} onChange=${(e) => set({concurrency: e.target.value})}>
 			${Object.entries(overlaps()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
-		<${Field} label=${t`If runs were missed (misfire policy)`}><select value=${spec.misfire?.policy || 'once'} onChange=${(e) => set({misfire: {...spec.misfire, policy: e.target.value}})}>
+		<${Field} name="misfire" label=${t`If runs were missed (misfire policy)`}><select value=${spec.misfire?.policy || 'once'} onChange=${(e) => set({misfire: {...spec.misfire, policy: e.target.value}})}>
 			${Object.entries(misses()).map(([name, text]) => html`<option value=${name}>${text}</option>`)}</select><//>
-		<${Field} label=${t`Timeout`}><input class="mono" value=${spec.timeout ?? ''} placeholder="1h" onInput=${(e) => set({timeout: value(e.target.value)})} /><//>
-		<${Field} label=${t`Maximum retries`}><input type="number" min="0" max="100" value=${spec.retry?.most ?? ''} placeholder="0"
+		<${Field} name="timeout" label=${t`Timeout`}><input class="mono" value=${spec.timeout ?? ''} placeholder="1h" onInput=${(e) => set({timeout: value(e.target.value)})} /><//>
+		<${Field} name="retry.most" label=${t`Maximum retries`}><input type="number" min="0" max="100" value=${spec.retry?.most ?? ''} placeholder="0"
 			onInput=${(e) => set({retry: {...spec.retry, most: Number(e.target.value) || undefined}})} /><//>
-		<${Field} label=${t`Description`}><input value=${spec.description ?? ''} onInput=${(e) => set({description: value(e.target.value)})} /><//></div></section>`;
+		<${Field} name="description" label=${t`Description`}><input value=${spec.description ?? ''} onInput=${(e) => set({description: value(e.target.value)})} /><//></div></section>`;
 }
 
 // Text is the whole definition. What is no JSON yet changes nothing.

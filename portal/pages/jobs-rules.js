@@ -1,5 +1,6 @@
 // What jobs share: calendars, limits, and who is told when something goes wrong.
 import {html, useState} from '../lib/preact.js';
+import {numberOf} from '../ui/field-errors.js';
 import {Answer, Confirm, Field, Form, NameField, Owner, Table} from '../ui/parts.js';
 import {call, useGet} from '../ui/server.js';
 import {num, t} from '../ui/text.js';
@@ -13,7 +14,7 @@ const things = () => [
 		columns: [[t`Days`, (c) => c.days.slice(0, 8).join(', ') + (c.days.length > 8 ? ' …' : '')]],
 		fields: [['days', t`Days`, t`One per line: 2027-12-24, 12-25 for every year, sat, or a range such as 12-24/01-06.`, (days) => days.join('\n'), lines, true]]},
 	{kind: 'limit', path: '/limits', field: 'limits', title: t`Concurrency limits`, add: t`New limit …`, about: t`The maximum number of concurrent runs across all jobs that use the limit. The limit named all applies to every job.`,
-		columns: [[t`Maximum`, (l) => num(l.most), 'num'], [t`Running`, (l) => num(l.running ?? 0), 'num']], fields: [['most', t`Maximum concurrent runs`, '', String, Number]]},
+		columns: [[t`Maximum`, (l) => num(l.most), 'num'], [t`Running`, (l) => num(l.running ?? 0), 'num']], fields: [['most', t`Maximum concurrent runs`, '', String, numberOf]]},
 	{kind: 'alarm', path: '/alarms', field: 'alarms', title: t`Alerts`, add: t`New alert …`, about: t`An alert sends a notification when runs fail, are late, skipped or missing, and when the job recovers.`,
 		columns: [[t`Conditions`, (a) => a.on?.join(', ') || t`all`], [t`Destination`, (a) => html`<span class="mono">${a.url || a.topic || a.email}</span>`], [t`Owner`, (a) => html`<${Owner} of=${a} />`]],
 		fields: [['on', t`Conditions`, t`failed, late, skipped, missing. Leave empty for all.`, (on) => on.join(', '), lines], ['url', t`URL`, t`Receives each notification as a POST request.`, String, String],
@@ -44,9 +45,9 @@ function EditThing({of, one, close, saved}) {
 	};
 	const input = ([field, label, hint, read, , long]) => {
 		const props = {class: 'mono', spellcheck: false, value: typed[field] ?? (now[field] === undefined ? '' : read(now[field])), onInput: (e) => type({...typed, [field]: e.target.value})};
-		return html`<${Field} label=${label} hint=${hint}>${long ? html`<textarea rows="6" ...${props}></textarea>` : html`<input ...${props} />`}<//>`;
+		return html`<${Field} name=${field} label=${label} hint=${hint}>${long ? html`<textarea rows="6" ...${props}></textarea>` : html`<input ...${props} />`}<//>`;
 	};
 	return html`<${Form} title=${before ?? of.add.replace(' …', '')} creates=${!before} verb=${t`Save`} ready=${name} submit=${submit} close=${close}>
-		${!before && html`<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => rename(e.target.value)} /><//>`}
+		${!before && html`<${NameField} name="${of.kind} name"><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => rename(e.target.value)} /><//>`}
 		${of.fields.map(input)}<//>`;
 }

@@ -51,9 +51,9 @@ export function CopyDialog({from, move, close}) {
 		: move ? many(plan.copied, 'Rename 1 key', 'Rename {} keys') : many(plan.copied, 'Copy 1 key', 'Copy {} keys');
 	return html`<${Dialog} kind="box" label=${title} close=${close}><form onSubmit=${submit}>
 		<h1>${title}</h1><p class="mono soft name">${from}</p>
-		<${Field} label=${t`New name`}><input class="mono" value=${to} spellcheck="false" autofocus onInput=${change(setTo)} /><//>
+		<${Field} name="to" label=${t`New name`}><input class="mono" value=${to} spellcheck="false" autofocus onInput=${change(setTo)} /><//>
 		${plan && html`<${Plan} plan=${plan} exists=${exists} move=${move} />`}
-		${(plan?.existing > 0 || exists !== 'refuse') && html`<${Field} label=${t`If a key already exists`}>
+		${(plan?.existing > 0 || exists !== 'refuse') && html`<${Field} name="exists" label=${t`If a key already exists`}>
 			<select value=${exists} onChange=${change(choose)}><option value="refuse">${t`abort`}</option>
 				<option value="skip">${t`skip`}</option><option value="replace">${t`overwrite`}</option></select><//>`}
 		${error && html`<${Problem} error=${error} />`}

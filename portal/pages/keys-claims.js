@@ -109,10 +109,10 @@ function Quota({quota, all, close}) {
 	};
 
 	const isTaken = quota.isNew && all.some((q) => q.prefix === now.prefix);
-	const limit = (name, label, hint) => html`<${Field} label=${label} hint=${hint}>
+	const limit = (name, label, hint) => html`<${Field} name=${name} label=${label} hint=${hint}>
 		<input type="number" min="0" value=${now[name] || ''} placeholder="–" onInput=${change(name)} /><//>`;
 	return html`<${Dialog} kind="box" label=${t`Quota`} close=${close}><form onSubmit=${submit}><h1>${t`Quota`}</h1>
-		<${Field} label=${t`Prefix`} hint=${t`For example, tenant-a/. Leave empty for all keys.`}>
+		<${Field} name="prefix" label=${t`Prefix`} hint=${t`For example, tenant-a/. Leave empty for all keys.`}>
 			<input class="mono" value=${now.prefix} disabled=${!quota.isNew} onInput=${change('prefix')} /><//>
 		<div class="fields">${limit('max_keys', t`Maximum keys`)}${limit('max_bytes', t`Maximum bytes`, now.max_bytes > 1023 && bytes(now.max_bytes))}
 			${limit('max_watches', t`Maximum watches`)}${limit('write_rate', t`Writes per second`)}</div>

@@ -32,8 +32,8 @@ export function Lifetime({name, now, close}) {
 	const input = (value, set) => html`<input value=${value} onInput=${(e) => set(e.target.value)} />`;
 	return html`<${Confirm} title=${t`Key expiry`} verb=${t`Save`} close=${close} action=${put}>
 		<div class="choices life">${option('ever', t`Never expire`)}${option('ttl', t`Expire after a TTL`)}
-			${kind === 'ttl' && html`<${Field} label=${t`TTL`} hint=${t`For example, 30s or 2h. Minimum 1s.`}>${input(ttl, setTTL)}<//>`}
+			${kind === 'ttl' && html`<${Field} name="ttl" label=${t`TTL`} hint=${t`For example, 30s or 2h. Minimum 1s.`}>${input(ttl, setTTL)}<//>`}
 			${option('lease', t`Attach to a lease`)}
-			${kind === 'lease' && html`<${Field} label=${t`Lease`} hint=${t`The ID of an existing lease.`}>${input(lease, setLease)}<//>`}
+			${kind === 'lease' && html`<${Field} name="lease" label=${t`Lease`} hint=${t`The ID of an existing lease.`}>${input(lease, setLease)}<//>`}
 		</div><//>`;
 }

@@ -52,7 +52,7 @@ function NewKey({folder, close}) {
 		go(addressOf(name));
 	};
 	return html`<${Dialog} kind="box" label=${t`New key`} close=${close}><form onSubmit=${submit}><h1>${t`New key`}</h1>
-		<${Field} label=${t`Name`} hint=${t`Slashes group keys in the tree. The extensions .json, .yaml and .toml enable syntax highlighting and validation.`} error=${wrong}>
+		<${Field} name="key" label=${t`Name`} hint=${t`Slashes group keys in the tree. The extensions .json, .yaml and .toml enable syntax highlighting and validation.`} error=${wrong}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
 		<p class="row ends"><button type="button" onClick=${close}>${t`Cancel`}</button>
 			<button class="main" disabled=${!name || isFolder || isStep}>${t`Next`}</button></p></form><//>`;

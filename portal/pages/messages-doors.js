@@ -52,16 +52,16 @@ function NewWebhook({close}) {
 	const input = (name) => (e) => set({...hook, [name]: e.target.value});
 	const submit = () => call('PUT', `/v1/mq/queues/${segmentOf(hook.queue)}/webhook?new=true`, Object.fromEntries(Object.entries({...hook, headers: headersOf(hook.headers)}).filter(([name, value]) => value && name !== 'queue')));
 	return html`<${Form} title=${t`New webhook`} creates verb=${t`Create`} ready=${hook.queue && hook.url} submit=${submit} close=${close}>
-		<${NameField} label=${t`Queue`} taken=${t`This consumer group already has a webhook.`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
+		<${NameField} name="queue" label=${t`Queue`} taken=${t`This consumer group already has a webhook.`}><select value=${hook.queue} onChange=${input('queue')}><option value="" disabled>${t`Select …`}</option>
 			${queues.map((q) => html`<option value=${q.name}>${localName(q.name)}</option>`)}</select><//>
-		${groups.length > 0 && html`<${Field} label=${t`Consumer group`}><select value=${hook.group} onChange=${input('group')}><option value="">${t`(default)`}</option>
+		${groups.length > 0 && html`<${Field} name="group" label=${t`Consumer group`}><select value=${hook.group} onChange=${input('group')}><option value="">${t`(default)`}</option>
 			${groups.map((name) => html`<option>${name}</option>`)}</select><//>`}
-		<${Field} label=${t`URL`}><input class="mono" type="url" value=${hook.url} placeholder="https://shop.example/hooks" spellcheck="false" onInput=${input('url')} /><//>
-		<${Field} label=${t`Signing secret`} hint=${t`whsec_ followed by base64, as in Standard Webhooks. It will not be shown again.`}>
+		<${Field} name="url" label=${t`URL`}><input class="mono" type="url" value=${hook.url} placeholder="https://shop.example/hooks" spellcheck="false" onInput=${input('url')} /><//>
+		<${Field} name="secret" label=${t`Signing secret`} hint=${t`whsec_ followed by base64, as in Standard Webhooks. It will not be shown again.`}>
 			<input class="mono" type="password" autocomplete="off" value=${hook.secret} onInput=${input('secret')} /><//>
-		<${Field} label=${t`Headers`} hint=${t`One per line, such as Authorization: Bearer TOKEN. The values will not be shown again.`}>
+		<${Field} name="headers" label=${t`Headers`} hint=${t`One per line, such as Authorization: Bearer TOKEN. The values will not be shown again.`}>
 			<textarea class="mono" rows="2" autocomplete="off" value=${hook.headers} spellcheck="false" onInput=${input('headers')}></textarea><//>
-		<${Field} label=${t`Origin`} hint=${t`DNS name of the sender, if the endpoint requires the CloudEvents validation handshake.`}>
+		<${Field} name="origin" label=${t`Origin`} hint=${t`DNS name of the sender, if the endpoint requires the CloudEvents validation handshake.`}>
 			<input class="mono" value=${hook.origin} spellcheck="false" onInput=${input('origin')} /><//><//>`;
 }
 
@@ -69,7 +69,7 @@ function NewWebhook({close}) {
 export function Connections({url}) {
 	const cluster = useGet('/v1/system/cluster', {of: 'cluster'}), nodes = cluster.data?.nodes.map((n) => n.id) ?? [], node = url.searchParams.get('node') ?? '';
 	const door = useGet('/v1/mq/nats' + (node ? '?node=' + encodeURIComponent(node) : ''), {every: 5000});
-	return html`${nodes.length > 1 && html`<${Field} label=${t`Node`}><select value=${node || door.data?.node} onChange=${(e) => setQuery({node: e.target.value})}>
+	return html`${nodes.length > 1 && html`<${Field} name="node" label=${t`Node`}><select value=${node || door.data?.node} onChange=${(e) => setQuery({node: e.target.value})}>
 			${nodes.map((id) => html`<option>${id}</option>`)}</select><//>`}
 		<${Answer} of=${door}>${(d) => html`
 			<p class="soft">${d.serving ? t`NATS clients connect to ${html`<code>${d.address}</code>`}.` : t`This node is not accepting NATS connections.`}</p>

@@ -112,7 +112,7 @@ function SkipStream({problem, skipped, close}) {
 	return html`<${Form} danger title=${t`Skip a stream?`} verb=${t`Skip stream`} ready=${stream !== ''} close=${close}
 			submit=${() => call('POST', api + '/import/skip', {stream})}>
 		<p>${t`The rest of the stream is not imported, so clients lose what it holds. The stream itself is kept.`}</p>
-		<${Field} label=${t`Stream`}><select value=${stream} onChange=${(/** @type {InputEvent} */ e) => setStream(e.target.value)}>
+		<${Field} name="stream" label=${t`Stream`}><select value=${stream} onChange=${(/** @type {InputEvent} */ e) => setStream(e.target.value)}>
 			<option value="" disabled>${t`Select …`}</option>${remaining.map((name) => html`<option>${name}</option>`)}</select><//><//>`;
 }
 
@@ -139,7 +139,7 @@ function Search({query, labels, children}) {
 	};
 
 	return html`<form class="row asks" onSubmit=${submit}>${Object.entries(labels).map(([name, label]) => html`
-		<${Field} label=${label}><input class="mono" value=${typed[name] ?? query[name]} spellcheck="false"
+		<${Field} name=${name} label=${label}><input class="mono" value=${typed[name] ?? query[name]} spellcheck="false"
 			onInput=${(/** @type {InputEvent} */ e) => setTyped({...typed, [name]: e.target.value})} /><//>`)}
 		${children}<button>${t`Search`}</button></form>`;
 }
@@ -183,7 +183,7 @@ function Sessions({url, confirm}) {
 	};
 
 	return html`<${Search} query=${query} labels=${{search: t`Client ID, user or address`}}>
-			<${Field} label=${t`State`}><select value=${query.state} onChange=${(/** @type {InputEvent} */ e) => setQuery({state: e.target.value})}>
+			<${Field} name="state" label=${t`State`}><select value=${query.state} onChange=${(/** @type {InputEvent} */ e) => setQuery({state: e.target.value})}>
 				<option value="">${t`all`}</option><option value="connected">${t`connected`}</option><option value="offline">${t`offline`}</option>
 				<option value="dropping">${t`has dropped messages`}</option></select><//><//>
 		<${List} key=${path} url=${url} path=${path} field="sessions" every=${refreshMs} columns=${sessionColumns()} open=${open}

@@ -10,9 +10,9 @@ export function NewTopic({close}) {
 	const [name, type] = useState(''), [level, choose] = useState('at_least_once');
 	const submit = () => call('PUT', '/v1/mq/topics/' + segmentOf(storedName(name)) + '?if_revision=0', {level}).then((topic) => { go('/portal/messages/topics/' + segmentOf(storedName(name))); return topic; });
 	return html`<${Form} title=${t`New topic`} creates verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
-		<${NameField} hint=${t`Such as orders. NATS and MQTT clients need letters, digits, _ and - only.`}>
+		<${NameField} name="topic name" hint=${t`Such as orders. NATS and MQTT clients need letters, digits, _ and - only.`}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
-		<${Field} label=${t`Delivery guarantee`} hint=${t`At least once: a message is redelivered until a consumer acknowledges it.`}>
+		<${Field} name="level" label=${t`Delivery guarantee`} hint=${t`At least once: a message is redelivered until a consumer acknowledges it.`}>
 			<select value=${level} onChange=${(e) => choose(e.target.value)}><option value="at_least_once">${t`at least once`}</option>
 				<option value="exactly_once">${t`exactly once`}</option><option value="at_most_once">${t`at most once`}</option></select><//><//>`;
 }
@@ -21,17 +21,18 @@ export function NewTopic({close}) {
 export function NewQueue({close}) {
 	const [name, type] = useState(''), [topic, choose] = useState(''), [key, filter] = useState('');
 	const topics = useGet(inHost('/v1/mq/topics?limit=1000'), {of: 'messages'}).data?.topics ?? [];
+	const [created, setCreated] = useState(''); // so that a rejected binding can be corrected
 	const submit = async () => {
-		const queue = await call('PUT', '/v1/mq/queues/' + segmentOf(storedName(name)) + '?if_revision=0', {});
+		if (created !== name) await call('PUT', '/v1/mq/queues/' + segmentOf(storedName(name)) + '?if_revision=0', {});
+		setCreated(name);
 		if (topic) await call('POST', '/v1/mq/bindings', {topic, queue: storedName(name), key});
 		go('/portal/messages/queues/' + segmentOf(storedName(name)));
-		return queue;
 	};
 	return html`<${Form} title=${t`New queue`} creates verb=${t`Create`} ready=${name} submit=${submit} close=${close}>
-		<${NameField} hint=${t`Such as mail. NATS clients need letters, digits, _ and - only.`}>
+		<${NameField} name="queue name" hint=${t`Such as mail. NATS clients need letters, digits, _ and - only.`}>
 			<input class="mono" value=${name} spellcheck="false" autofocus onInput=${(e) => type(e.target.value)} /><//>
-		<${Field} label=${t`Bind to topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}>
+		<${Field} name="topic" label=${t`Bind to topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}>
 			<option value="">${t`none`}</option>${topics.map((one) => html`<option value=${one.name}>${localName(one.name)}</option>`)}</select><//>
-		${topic && html`<${Field} label=${t`Routing key pattern`} hint=${t`Words separated by dots: * matches one word, and a final > matches the rest. Leave empty to match every message.`}>
+		${topic && html`<${Field} name="key" label=${t`Routing key pattern`} hint=${t`Words separated by dots: * matches one word, and a final > matches the rest. Leave empty to match every message.`}>
 			<input class="mono" value=${key} placeholder="order.*" onInput=${(e) => filter(e.target.value)} /><//>`}<//>`;
 }

@@ -23,12 +23,12 @@ export function Publish({topic: given = '', queue = '', close}) {
 	};
 
 	return html`<${Dialog} kind="box" label=${t`Publish`} close=${close}><form onSubmit=${submit}><h1>${t`Publish a message`}</h1>
-		${!queue && html`<${Field} label=${t`Topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
+		${!queue && html`<${Field} name="topic" label=${t`Topic`}><select value=${topic} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
 			${topics.map((one) => html`<option value=${one.name}>${localName(one.name)}</option>`)}</select><//>
-		<${Field} label=${t`Routing key`} hint=${t`Bindings match this key, such as order.created.`}><input class="mono" value=${key} spellcheck="false" onInput=${(e) => type(e.target.value)} /><//>`}
-		<${Field} label=${t`Content`}><textarea class="mono" rows="6" value=${text} spellcheck="false" onInput=${(e) => write(e.target.value)}></textarea><//>
-		<${Field} label=${t`Headers`} hint=${t`One per line, such as kind: new.`}><textarea class="mono" rows="2" value=${headers} spellcheck="false" onInput=${(e) => head(e.target.value)}></textarea><//>
-		${!queue && html`<${Field} label=${t`Delay`} hint=${t`For example, 30s or 1h30m. Leave empty to deliver immediately.`}><input class="mono" value=${delay} onInput=${(e) => later(e.target.value)} /><//>`}
+		<${Field} name="key" label=${t`Routing key`} hint=${t`Bindings match this key, such as order.created.`}><input class="mono" value=${key} spellcheck="false" onInput=${(e) => type(e.target.value)} /><//>`}
+		<${Field} name="text data" label=${t`Content`}><textarea class="mono" rows="6" value=${text} spellcheck="false" onInput=${(e) => write(e.target.value)}></textarea><//>
+		<${Field} name="headers" label=${t`Headers`} hint=${t`One per line, such as kind: new.`}><textarea class="mono" rows="2" value=${headers} spellcheck="false" onInput=${(e) => head(e.target.value)}></textarea><//>
+		${!queue && html`<${Field} name="delay" label=${t`Delay`} hint=${t`For example, 30s or 1h30m. Leave empty to deliver immediately.`}><input class="mono" value=${delay} onInput=${(e) => later(e.target.value)} /><//>`}
 		${error && html`<${Problem} error=${error} />`}
 		${sent && html`<p class="note" role="status">${sent.unrouted ? t`Published, but no binding matches this routing key, so no queue received it.`
 			: t`Published with ID ${sent.ids[0]}.`}${sent.duplicates > 0 && ' ' + many(sent.duplicates, 'It was a duplicate.', '{} were duplicates.')}</p>`}

@@ -108,8 +108,8 @@ function Seek({name, path, group, close}) {
 	const from = topic || topics[0], submit = () => call('POST', path + '/seek', {topic: from, ...(group.name && {group: group.name}), ...(time && {time: new Date(time).toISOString()})});
 	return html`<${Form} title=${t`Replay messages`} verb=${t`Replay`} ready=${from} submit=${submit} close=${close}>
 		<p>${t`If the topic retains messages, the consumer group receives them again, including those it has acknowledged.`}</p>
-		<${Field} label=${t`Topic`}><select value=${from} onChange=${(e) => choose(e.target.value)}>${[...new Set(topics)].map((one) => html`<option value=${one}>${one}</option>`)}</select><//>
-		<${Field} label=${t`Start time`} hint=${t`Leave empty to start with the oldest retained message.`}><input type="datetime-local" value=${time} onInput=${(e) => type(e.target.value)} /><//><//>`;
+		<${Field} name="topic" label=${t`Topic`}><select value=${from} onChange=${(e) => choose(e.target.value)}>${[...new Set(topics)].map((one) => html`<option value=${one}>${one}</option>`)}</select><//>
+		<${Field} name="time" label=${t`Start time`} hint=${t`Leave empty to start with the oldest retained message.`}><input type="datetime-local" value=${time} onInput=${(e) => type(e.target.value)} /><//><//>`;
 }
 
 function Question({what, name, path, group, all, close}) {

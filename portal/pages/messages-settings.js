@@ -1,6 +1,7 @@
 // Settings of a queue. What is left empty has the default that stands in the field.
 import {html, useState} from '../lib/preact.js';
 import {segmentOf} from '../ui/address.js';
+import {numberOf} from '../ui/field-errors.js';
 import {Field, Problem} from '../ui/parts.js';
 import {call, useAction} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -21,7 +22,7 @@ export function Settings({queue, reload}) {
 	const save = async (e) => {
 		e.preventDefault();
 		const next = {...now, ...changed};
-		for (const field in next) if (numbers.includes(field)) next[field] = Number(next[field]) || 0;
+		for (const field in next) if (numbers.includes(field)) next[field] = numberOf(next[field]);
 		for (const field in next) if (next[field] === '') delete next[field];
 		if (!await run(() => call('PUT', `/v1/mq/queues/${segmentOf(name)}?if_revision=${seen ?? revision}`, next))) return see(null);
 		change({});
@@ -31,9 +32,9 @@ export function Settings({queue, reload}) {
 	};
 
 	return html`<form onSubmit=${save}>${amqp && html`<p class="soft">${t`The AMQP arguments apply in addition to these settings, and cannot be changed.`}</p>`}
-		${fields().map(([field, label, usual]) => html`<${Field} label=${label}>
+		${fields().map(([field, label, usual]) => html`<${Field} name=${field} label=${label}>
 			<input class=${field === 'description' ? '' : 'mono'} value=${changed[field] ?? now[field] ?? ''} placeholder=${usual} onInput=${(e) => set(field, e.target.value)} /><//>`)}
-		<${Field} label=${t`When the queue is full`}><select value=${changed.when_full ?? now.when_full} onChange=${(e) => set('when_full', e.target.value)}>
+		<${Field} name="when_full" label=${t`When the queue is full`}><select value=${changed.when_full ?? now.when_full} onChange=${(e) => set('when_full', e.target.value)}>
 			<option value="refuse">${t`reject new messages`}</option><option value="drop_oldest">${t`drop the oldest messages`}</option></select><//>
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row"><button data-writes class="main" disabled=${busy || !Object.keys(changed).length}>${t`Save`}</button>${saved && html`<span role="status" class="soft">${t`Saved`}</span>`}</p></form>`;

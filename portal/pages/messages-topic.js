@@ -40,9 +40,9 @@ function Question({name, asked, close}) {
 	switch (asked?.what) {
 		case 'publish': return html`<${Publish} topic=${name} close=${close} />`;
 		case 'bind': return html`<${Form} title=${t`Bind a queue`} verb=${t`Bind`} ready=${queue} close=${close} submit=${() => call('POST', '/v1/mq/bindings', {topic: name, queue, key})}>
-			<${Field} label=${t`Queue`}><select value=${queue} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
+			<${Field} name="queue" label=${t`Queue`}><select value=${queue} onChange=${(e) => choose(e.target.value)}><option value="" disabled>${t`Select …`}</option>
 				${queues.map((q) => html`<option value=${q.name}>${localName(q.name)}</option>`)}</select><//>
-			<${Field} label=${t`Routing key pattern`} hint=${t`Words separated by dots: * matches one word, and a final > matches the rest. Leave empty to match every message.`}>
+			<${Field} name="key" label=${t`Routing key pattern`} hint=${t`Words separated by dots: * matches one word, and a final > matches the rest. Leave empty to match every message.`}>
 				<input class="mono" value=${key} placeholder="order.*" onInput=${(e) => type(e.target.value)} /><//><//>`;
 		case 'unbind': return html`<${Confirm} title=${t`Unbind ${asked.binding.destination ?? asked.binding.queue}?`} verb=${t`Unbind`} close=${close} action=${() => unbind(asked.binding)}>
 			<p>${t`The queue keeps its messages, but receives no new ones through this binding.`}</p><//>`;

@@ -66,7 +66,7 @@ function NewHost({close}) {
 	const [name, setName] = useState('');
 	return html`<${Form} title=${t`New virtual host`} creates verb=${t`Create`} ready=${name} close=${close}
 		submit=${() => call('PUT', `/v1/mq/vhosts/${segmentOf(name)}?if_revision=0`, {})}>
-		<${NameField}><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => setName(e.target.value)} /><//><//>`;
+		<${NameField} name="vhost virtual_host name"><input class="mono" value=${name} spellcheck="false" autofocus onInput=${(/** @type {InputEvent} */ e) => setName(e.target.value)} /><//><//>`;
 }
 
 /** @param {{host: VirtualHost, close: () => void}} props */

@@ -53,7 +53,7 @@ function Playground({steps, pipeline = ''}) {
 
 	return html`<p class="soft intro">${t`See what steps make of an event. Nothing is stored.`}</p>
 		<div class="halves trial">
-			<div><${Field} label=${t`Steps`} hint=${t`The steps of a pipeline file, as a JSON list.`}><textarea class="mono" rows="14" ...${input('steps')}></textarea><//></div>
+			<div><${Field} name="steps" label=${t`Steps`} hint=${t`The steps of a pipeline file, as a JSON list.`}><textarea class="mono" rows="14" ...${input('steps')}></textarea><//></div>
 			<${Trial} pipeline=${pipeline} version=${fields.steps} loadSteps=${async () => fields.steps} /></div>`;
 }
 
@@ -72,7 +72,7 @@ export function Trial({pipeline, sample = exampleEvent, version, loadSteps}) {
 	const current = last.version === version && last.event === fields.event;
 
 	return html`<form class="trial" onSubmit=${submit}>
-		<${Field} label=${t`Sample event`} hint=${t`A CloudEvent, or any other JSON value as its data.`}><textarea class="mono" rows="14" ...${input('event')}></textarea><//>
+		<${Field} name="event events" label=${t`Sample event`} hint=${t`A CloudEvent, or any other JSON value as its data.`}><textarea class="mono" rows="14" ...${input('event')}></textarea><//>
 		<button disabled=${busy}>${t`Run steps`}</button>
 		<div role="status"><h2 class="lead">${t`Result`}</h2>
 			${current && error ? html`<${Problem} error=${error} />` : html`<${Results} results=${current ? last.results : undefined} />`}</div></form>`;

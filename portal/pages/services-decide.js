@@ -1,5 +1,6 @@
 // Decide is the question before requests are kept from instances, or their share is changed.
 import {html, useState} from '../lib/preact.js';
+import {numberOf} from '../ui/field-errors.js';
 import {Field, Form} from '../ui/parts.js';
 import {call} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
@@ -9,7 +10,7 @@ const changes = {
 	drain: (edit) => ({...edit, drain: true, offline: undefined}),
 	offline: (edit) => ({...edit, offline: true, drain: undefined}),
 	online: (edit) => ({...edit, offline: undefined, drain: undefined}),
-	weight: (edit, weight) => ({...edit, weight: weight === '' ? undefined : Number(weight)}),
+	weight: (edit, weight) => ({...edit, weight: weight === '' ? undefined : numberOf(weight)}),
 };
 
 const questions = () => ({
@@ -34,7 +35,7 @@ export function Decide({path, of, what, instances, done, close}) {
 
 	return html`<${Form} title=${title(instances.length)} verb=${verb} submit=${submit} close=${close}>
 		<p>${effect} ${what !== 'online' && t`This override survives restarts until you change it.`}</p>
-		${what === 'weight' && html`<${Field} label=${t`Weight`} hint=${t`The default is 1; 0.1 receives a tenth of that, and 0 nothing. Leave empty to use the registered weight.`}>
+		${what === 'weight' && html`<${Field} name="weight" label=${t`Weight`} hint=${t`The default is 1; 0.1 receives a tenth of that, and 0 nothing. Leave empty to use the registered weight.`}>
 			<input class="mono" inputmode="decimal" value=${weight} onInput=${(e) => weigh(e.target.value)} /><//>`}
-		${what !== 'online' && html`<${Field} label=${t`Reason`} hint=${t`Shown next to the instance.`}><input value=${reason} onInput=${(e) => say(e.target.value)} /><//>`}<//>`;
+		${what !== 'online' && html`<${Field} name="reason" label=${t`Reason`} hint=${t`Shown next to the instance.`}><input value=${reason} onInput=${(e) => say(e.target.value)} /><//>`}<//>`;
 }

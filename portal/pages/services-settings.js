@@ -1,6 +1,7 @@
 // Settings of a service: what people want to know of it, and how its callers are protected.
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
+import {numberOf} from '../ui/field-errors.js';
 import {Answer, Confirm, Field, Problem} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {t} from '../ui/text.js';
@@ -28,7 +29,7 @@ function Definition({name, area, now, reload}) {
 	const value = (field, usual) => changed[field] ?? now[field] ?? usual;
 	const save = async (e) => {
 		e.preventDefault();
-		const next = {owner: value('owner', ''), description: value('description', ''), balance: value('balance', 'weighted'), protect: Number(value('protect', 0)), check: now.check};
+		const next = {owner: value('owner', ''), description: value('description', ''), balance: value('balance', 'weighted'), protect: numberOf(value('protect', 0)), check: now.check};
 		if (!await run(() => call('PUT', `${path}?${of}&if_revision=${now.revision ?? 0}`, next))) return;
 		change({});
 		setSaved(true);
@@ -36,11 +37,11 @@ function Definition({name, area, now, reload}) {
 	};
 
 	return html`<form onSubmit=${save}>
-		<${Field} label=${t`Owner`} hint=${t`The team or person responsible for the service.`}><input value=${value('owner', '')} onInput=${(e) => set('owner', e.target.value)} /><//>
-		<${Field} label=${t`Description`}><input value=${value('description', '')} onInput=${(e) => set('description', e.target.value)} /><//>
-		<${Field} label=${t`Protection threshold`} hint=${t`If the healthy fraction of instances falls below this, callers receive the last good list for up to 5 minutes. 0.3 is 30%; 0 disables it.`}>
+		<${Field} name="owner" label=${t`Owner`} hint=${t`The team or person responsible for the service.`}><input value=${value('owner', '')} onInput=${(e) => set('owner', e.target.value)} /><//>
+		<${Field} name="description" label=${t`Description`}><input value=${value('description', '')} onInput=${(e) => set('description', e.target.value)} /><//>
+		<${Field} name="protect" label=${t`Protection threshold`} hint=${t`If the healthy fraction of instances falls below this, callers receive the last good list for up to 5 minutes. 0.3 is 30%; 0 disables it.`}>
 			<input class="mono" inputmode="decimal" value=${value('protect', 0)} onInput=${(e) => set('protect', e.target.value)} /><//>
-		<${Field} label=${t`Load balancing`}><select value=${value('balance', 'weighted')} onChange=${(e) => set('balance', e.target.value)}>
+		<${Field} name="balance" label=${t`Load balancing`}><select value=${value('balance', 'weighted')} onChange=${(e) => set('balance', e.target.value)}>
 			<option value="weighted">${t`weighted`}</option><option value="round_robin">${t`round robin`}</option><option value="least_busy">${t`least busy`}</option>
 			<option value="hash">${t`request hash`}</option></select><//>
 		${error && html`<${Problem} error=${error} />`}

@@ -111,17 +111,17 @@ function SearchForm({conditions, search}) {
 		${Object.entries(options).map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select>`;
 
 	return html`<form class="trace-search" onSubmit=${submit}>
-		<${Field} label=${t`Service`}><input list="trace-services" placeholder=${t`All services`} ...${input('service')} /><//>
-		<${Field} label=${t`Operation`}><input list="trace-operations" placeholder=${t`All operations`} ...${input('operation')} /><//>
-		<${Field} label=${t`Minimum duration`}><input placeholder=${t`such as ${'100ms'}`} ...${input('min_duration')} /><//>
-		<${Field} label=${t`Maximum duration`}><input placeholder=${t`such as ${'1.5s'}`} ...${input('max_duration')} /><//>
-		<${Field} label=${t`Status`}>${select('status', statuses())}<//>
-		<${Field} label=${t`Time range`}>${select('range', searchRanges())}<//>
-		${isCustom && html`<${Field} label=${t`Start time`}><input type="datetime-local" step="1" required ...${input('from')} /><//>
-			<${Field} label=${t`End time`} hint=${t`Leave empty to search up to now.`}><input type="datetime-local" step="1" ...${input('to')} /><//>`}
-		<${Field} label=${t`Attributes`}><input type="search" placeholder=${t`such as ${'order.id=4711 user.name="Ann Lee"'}`} ...${input('attributes')} /><//>
-		<${Field} label=${t`Sort order`}>${select('order', {newest: t`Newest first`, slowest: t`Slowest first`})}<//>
-		<${Field} label=${t`Maximum results`}><input type="number" min="1" max="1000" required ...${input('limit')} /><//>
+		<${Field} name="service" label=${t`Service`}><input list="trace-services" placeholder=${t`All services`} ...${input('service')} /><//>
+		<${Field} name="operation" label=${t`Operation`}><input list="trace-operations" placeholder=${t`All operations`} ...${input('operation')} /><//>
+		<${Field} name="min_duration" label=${t`Minimum duration`}><input placeholder=${t`such as ${'100ms'}`} ...${input('min_duration')} /><//>
+		<${Field} name="max_duration" label=${t`Maximum duration`}><input placeholder=${t`such as ${'1.5s'}`} ...${input('max_duration')} /><//>
+		<${Field} name="status" label=${t`Status`}>${select('status', statuses())}<//>
+		<${Field} name="since" label=${t`Time range`}>${select('range', searchRanges())}<//>
+		${isCustom && html`<${Field} name="from" label=${t`Start time`}><input type="datetime-local" step="1" required ...${input('from')} /><//>
+			<${Field} name="to" label=${t`End time`} hint=${t`Leave empty to search up to now.`}><input type="datetime-local" step="1" ...${input('to')} /><//>`}
+		<${Field} name="attributes" label=${t`Attributes`}><input type="search" placeholder=${t`such as ${'order.id=4711 user.name="Ann Lee"'}`} ...${input('attributes')} /><//>
+		<${Field} name="order" label=${t`Sort order`}>${select('order', {newest: t`Newest first`, slowest: t`Slowest first`})}<//>
+		<${Field} name="limit" label=${t`Maximum results`}><input type="number" min="1" max="1000" required ...${input('limit')} /><//>
 		<button class="main">${t`Search`}</button>
 		<${Suggestions} service=${fields.service.trim()} period=${periodOf(isCustom ? conditions : fields)} /></form>`;
 }

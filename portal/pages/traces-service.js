@@ -97,6 +97,6 @@ function SamplingForm({service, rate, saved, close}) {
 
 	return html`<${Form} title=${t`Sampling rate`} verb=${t`Save`} submit=${submit} close=${close}>
 		<p class="soft">${t`The service applies the rate, so its SDK needs a remote sampler. NekoQ stores every span that it receives.`}</p>
-		<${Field} label=${t`Percentage of traces to record`} hint=${t`Leave empty for the default rate.`}>
+		<${Field} name="rate" label=${t`Percentage of traces to record`} hint=${t`Leave empty for the default rate.`}>
 			<input type="number" min="0" max="100" step="any" ...${input('percent')} /><//><//>`;
 }

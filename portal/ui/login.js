@@ -26,9 +26,9 @@ export function LogIn() {
 	const close = () => now?.user === 'anonymous' ? logIns.done(false) : openAgain((n) => n + 1);
 	return html`<${Dialog} key=${round} kind="box" label=${t`Log in`} close=${close}><form onSubmit=${submit}>
 		<h1>${t`Log in`}</h1><p>${t`Authentication is required. Your action continues after you log in.`}</p>
-		<${Field} label=${t`User`}><input name="user" value=${user} autocomplete="username" autofocus onInput=${(e) => setUser(e.target.value)} /><//>
-		<${Field} label=${t`Password`}><input name="password" type="password" value=${password} autocomplete="current-password" onInput=${(e) => setPassword(e.target.value)} /><//>
-		<${Field} label=${t`Or an API token`}><input name="token" type="password" value=${token} autocomplete="off" placeholder="nqt_…" onInput=${(e) => setToken(e.target.value)} /><//>
+		<${Field} name="user" label=${t`User`}><input name="user" value=${user} autocomplete="username" autofocus onInput=${(e) => setUser(e.target.value)} /><//>
+		<${Field} name="password" label=${t`Password`}><input name="password" type="password" value=${password} autocomplete="current-password" onInput=${(e) => setPassword(e.target.value)} /><//>
+		<${Field} name="token" label=${t`Or an API token`}><input name="token" type="password" value=${token} autocomplete="off" placeholder="nqt_…" onInput=${(e) => setToken(e.target.value)} /><//>
 		${error && html`<${Problem} error=${error} />`}
 		<p class="row ends">${elsewhere && html`<a class="push" href=${'/v1/auth/oidc?return=' + encodeURIComponent(location.pathname + location.search)}>${t`Log in with ${elsewhere}`}</a>`}
 			<button class="main" disabled=${busy || !token && !(user && password)}>${busy ? t`Working …` : t`Log in`}</button></p>

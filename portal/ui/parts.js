@@ -1,5 +1,6 @@
 // The parts that every page is made of.
 import {createContext, html, useContext, useEffect, useErrorBoundary, useRef, useState} from '../lib/preact.js';
+import {useFieldError, usePlacement} from './field-errors.js';
 import {ago, moment, t} from './text.js';
 import {useAction} from './server.js';
 
@@ -18,13 +19,19 @@ export function Answer({of, empty, none, children}) {
 
 	const down = error?.status === 0 || error?.status >= 500; // then the foot of the page says so, and nothing moves
 	return html`${error && !(data && down) && html`<${Problem} error=${error} retry=${of.reload} />`}
-		${data && (none?.(data) ? html`<p class="empty">${empty}</p>` : children(data))}`;
+		${data && (none?.(data) ? html`<p class="empty">${empty}</p>` : children(data))}
+		${data?.filtered && none && html`<p class="soft">${t`some items hidden by permissions`}</p>`}`;
 }
 
-// Problem shows what the server refused, in its words, with the page that explains the code.
-export const Problem = ({error, retry}) => html`<div class="note bad" role="alert">
-	${error.detail || error.title} ${error.code && html`<a href="/docs#code-${error.code}" target="_blank">${error.code}</a>`}
-	${retry && html` <button class="bare" onClick=${retry}>${t`Retry`}</button>`}</div>`;
+// Problem shows what the server refused: at the Field that it names, or else here with the page that explains the code.
+export function Problem({error, retry}) {
+	const {ref, placed} = usePlacement(error);
+	if (placed) return html`<div ref=${ref} hidden></div>`;
+
+	return html`<div ref=${ref} class="note bad" role="alert">
+		${error.detail || error.title} ${error.code && html`<a href="/docs#code-${error.code}" target="_blank">${error.code}</a>`}
+		${retry && html` <button class="bare" onClick=${retry}>${t`Retry`}</button>`}</div>`;
+}
 
 // Guard keeps a mistake in one page from taking the shell with it.
 export function Guard({children}) {
@@ -106,10 +113,14 @@ export const Tabs = ({tabs, at, label}) => html`<div class="tabs" role="navigati
 	${tabs.map(([name, href]) => html`<a href=${href} aria-current=${href === at ? 'page' : undefined}>${name}</a>`)}</div>`;
 
 // Field is a labelled input. hint says what may be typed, error what was wrong with it.
-export const Field = ({label, hint, error, children}) => html`<label class="field"><span>${label}</span>${children}
-	${hint && html`<span class="soft">${hint}</span>`}${error && html`<span class="bad" role="alert">${error}</span>`}</label>`;
+// name lists what the server's errors call it, separated by spaces. invalid replaces their text if the API has another unit.
+export function Field({hint, children, ...field}) {
+	const {ref, shown} = useFieldError(field);
+	return html`<label ref=${ref} class="field"><span>${field.label}</span>${children}
+		${hint && html`<span class="soft">${hint}</span>`}${shown && html`<span class="bad" role="alert">${shown}</span>`}</label>`;
+}
 
 // NameField is the Field that identifies what a Form creates. It shows the text taken if that already exists.
-export function NameField({label = t`Name`, hint, taken = t`This name is already in use.`, children}) {
-	return html`<${Field} label=${label} hint=${hint} error=${useContext(NameTaken) && taken}>${children}<//>`;
+export function NameField({name = 'name', label = t`Name`, hint, taken = t`This name is already in use.`, children}) {
+	return html`<${Field} name=${name} label=${label} hint=${hint} error=${useContext(NameTaken) && taken}>${children}<//>`;
 }

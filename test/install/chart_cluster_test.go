@@ -126,7 +126,7 @@ func (r *release) scale() {
 	r.awaitVoters(5)
 	r.awaitReady(r.pods...)
 	require.Regexp(r.t, `nekoq-replica-0 +replica`, r.await("nekoq", "cluster", "status"))
-	require.ErrorContains(r.t, r.checkScale("replicas=3"), "run `nekoq cluster remove nekoq-")
+	require.ErrorContains(r.t, r.checkScale("replicas=3"), "drop pod nekoq-")
 }
 
 // checkScale runs the hook of an upgrade.
@@ -139,7 +139,7 @@ func (r *release) checkScale(values string) error {
 			c.Env[i].Value = r.secret(e.ValueFrom.Secret)
 		}
 	}
-	_, err := output("", nil, job.enter(job.command(c, slices.Concat(c.Command, c.Args, []string{"--timeout", wait.Timeout.String()})...))...)
+	_, err := output("", nil, job.enter(job.command(c, slices.Concat(c.Command, c.Args)...))...)
 	return err
 }
 

@@ -17,7 +17,17 @@ spec:
       restartPolicy: Never
       containers:
         - name: check-scale
-          command: [nekoq, cluster, pod, check-scale, --timeout=30s]
+          # It passes if the cluster cannot be asked, because the upgrade may be what repairs it.
+          command:
+            - sh
+            - -c
+            - |
+              for pod in $(nekoq cluster status -o json | grep -o '[a-z0-9-]*\.{{ include "nekoq.peerDomain" . }}' | cut -d. -f1); do
+                printf '%s\n' "$@" | grep -qx "$pod" && continue
+                echo "The new values drop pod $pod. Remove its node first with 'nekoq cluster remove'."
+                exit 1
+              done
+            - check-scale
           args:
             {{- range $group := include "nekoq.groups" . | fromYaml }}
             {{- range until (int $group.replicas) }}
@@ -28,6 +38,7 @@ spec:
           resources: {{ include "nekoq.smallResources" . }}
           env:
             - { name: NEKOQ_ENDPOINTS, value: "{{ include "nekoq.voters" . }},{{ .Release.Name }}.{{ .Release.Namespace }}.svc:9313" }
+            - { name: NEKOQ_TIMEOUT, value: 1m }
             - { name: NEKOQ_CA, value: /run/nekoq/ca.pem }
             - name: NEKOQ_TOKEN
               valueFrom: { secretKeyRef: { name: {{ .Release.Name }}-cluster, key: root-token, optional: true } }

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +21,6 @@ import (
 	accessapi "nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/datafile"
-	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
@@ -68,12 +66,9 @@ func (a *app) clusterPod() *cobra.Command {
 			}
 		},
 	}
-	check := &cobra.Command{
-		Use: "check-scale POD...", Short: "Fail if the cluster has a node outside these pods", Args: cobra.MinimumNArgs(1), RunE: a.checkScale,
-	}
 
 	cmd := &cobra.Command{Use: "pod", Short: "Run a container of the Helm chart", Hidden: true, Args: cobra.NoArgs, RunE: syntax.ShowHelp}
-	cmd.AddCommand(setup, publish, check)
+	cmd.AddCommand(setup, publish)
 	return cmd
 }
 
@@ -222,24 +217,6 @@ func (p *pod) publish(ctx context.Context) error {
 		}
 		return s.Update(ctx, map[string][]byte{metricsTokenKey: []byte(token.Text)})
 	})
-}
-
-// checkScale passes if the cluster cannot be asked, because the upgrade may be what repairs it.
-func (a *app) checkScale(cmd *cobra.Command, pods []string) error {
-	var status api.Cluster
-	err := a.WithClient(cmd, func(ctx context.Context, c *client.Client) (err error) {
-		status, err = c.ClusterStatus(ctx)
-		return err
-	})
-	if err != nil {
-		a.Notef("the number of pods was not checked: %v", err)
-	}
-	for _, n := range status.Nodes {
-		if !slices.Contains(pods, podOf(n.Address)) {
-			return errs.New(errs.Conflict, "the new values have no pod for node %[1]s; run `nekoq cluster remove %[1]s` first", n.ID)
-		}
-	}
-	return nil
 }
 
 func (p *pod) getSecret(ctx context.Context) (*kube.Secret, error) {

@@ -28,8 +28,11 @@ check_arguments() {
 
 # version_of prints the version that a binary reports.
 version_of() {
-  local version=${VERSION:-$("$GO" version -m "$1" | awk '$1 == "mod" { print $3 }')}
-  [[ $version != "(devel)" ]] || fail "Go found no git commit to take the version from; set VERSION, such as VERSION=v1.2.3"
+  local version=${VERSION:-} release
+  if [[ -z $version ]]; then
+    release=$(sed -n 's/^const Release = "\(.*\)"$/\1/p' server/version.go)
+    version=$("$GO" version -m "$1" | awk '$1 == "mod" { print $3 }' | sed -E "s/^(v0\.0\.0|\(devel\))/$release/")
+  fi
   echo "${version#v}"
 }
 

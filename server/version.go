@@ -7,6 +7,10 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
+// Release is the version number of this source. The SDKs and the Helm chart repeat it, and a release is tagged with it.
+const Release = "0.5.0"
+
+// unknownVersion shows that the linker has set no version.
 const unknownVersion = "dev"
 
 // version keeps the linker symbol that it had in nekoq/services/app. Build scripts set it by that name, also
@@ -15,12 +19,16 @@ const unknownVersion = "dev"
 //go:linkname version nekoq/services/app.Version
 var version = unknownVersion
 
-// Version returns the version of NekoQ. It comes from the build information, unless the linker sets it with
-// -X nekoq/services/app.Version=VERSION.
+// Version returns the version of NekoQ. It is Release, followed by the commit if that is known. A git tag takes
+// precedence, and so does the linker flag -X nekoq/services/app.Version=VERSION.
 func Version() string { return version }
 
 func init() {
-	if info, ok := debug.ReadBuildInfo(); ok && version == unknownVersion {
+	if version != unknownVersion {
+		return
+	}
+	version = "v" + Release
+	if info, ok := debug.ReadBuildInfo(); ok {
 		version = moduleVersion(info, strings.TrimSuffix(reflect.TypeFor[App]().PkgPath(), "/server"))
 	}
 }
@@ -36,16 +44,19 @@ func moduleVersion(info *debug.BuildInfo, path string) string {
 			m = m.Replace
 		}
 		// In a git checkout Go derives it from the tag or the commit, and adds +dirty for local changes.
+		if commit, untagged := strings.CutPrefix(m.Version, "v0.0.0"); untagged {
+			return "v" + Release + commit
+		}
 		if m.Version != "" && m.Version != "(devel)" {
 			return m.Version
 		}
 	}
 	if info.Main.Path != path {
-		return unknownVersion
+		return "v" + Release
 	}
 
 	// Other version control systems may report only a revision.
-	name, suffix := unknownVersion, ""
+	name, suffix := "v"+Release, ""
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":

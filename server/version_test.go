@@ -1,6 +1,7 @@
 package server
 
 import (
+	"os"
 	"runtime/debug"
 	"testing"
 
@@ -19,11 +20,23 @@ func TestModuleVersion(t *testing.T) {
 		want string
 	}{
 		"tag":                  {debug.BuildInfo{Main: debug.Module{Path: "nekoq", Version: "v1.2.3+dirty"}, Settings: vcs}, "v1.2.3+dirty"},
-		"revision only":        {debug.BuildInfo{Main: debug.Module{Path: "nekoq", Version: "(devel)"}, Settings: vcs}, "dev-0123456789ab+dirty"},
-		"no version control":   {debug.BuildInfo{Main: debug.Module{Path: "nekoq", Version: "(devel)"}}, "dev"},
+		"no tag":               {debug.BuildInfo{Main: debug.Module{Path: "nekoq", Version: "v0.0.0-20260102030405-0123456789ab"}}, "v" + Release + "-20260102030405-0123456789ab"},
+		"revision only":        {debug.BuildInfo{Main: debug.Module{Path: "nekoq", Version: "(devel)"}, Settings: vcs}, "v" + Release + "-0123456789ab+dirty"},
+		"no version control":   {debug.BuildInfo{Main: debug.Module{Path: "nekoq", Version: "(devel)"}}, "v" + Release},
 		"embedded":             {debug.BuildInfo{Main: shop, Deps: replaced("v1.2.3"), Settings: vcs}, "v1.2.3"},
-		"embedded from a path": {debug.BuildInfo{Main: shop, Deps: replaced("(devel)"), Settings: vcs}, "dev"},
+		"embedded from a path": {debug.BuildInfo{Main: shop, Deps: replaced("(devel)"), Settings: vcs}, "v" + Release},
 	} {
 		assert.Equal(t, c.want, moduleVersion(&c.info, "nekoq"), name)
+	}
+}
+
+func TestPackagesHaveTheVersionOfTheSource(t *testing.T) {
+	for _, file := range []string{
+		"client/python/setup.py", "client/python/src/nekoq/_version.py", "package.json", "client/typescript/package.json",
+		"client/typescript/package-lock.json", "client/typescript/finish-build.mjs", "client/typescript/src/version.ts",
+	} {
+		text, err := os.ReadFile("../" + file)
+		assert.NoError(t, err)
+		assert.Contains(t, string(text), `"`+Release+`"`, file)
 	}
 }

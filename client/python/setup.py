@@ -10,6 +10,7 @@ from pathlib import Path
 from setuptools import setup  # type: ignore[import-untyped,import-not-found,unused-ignore]
 
 HERE = Path(__file__).parent
+RELEASE = "0.5.0"
 
 
 def git(*arguments: str) -> str:
@@ -25,14 +26,14 @@ def version_of_commit() -> str:
     """Return the tag of HEAD, or else a pseudo-version that sorts after the previous tag."""
     head = git("rev-list", "--max-count=1", "--timestamp", "HEAD")
     if not head:
-        return "0.0.0"
+        return RELEASE
     seconds, commit = head.split()
     suffix = f"{time.strftime('%Y%m%d%H%M%S', time.gmtime(int(seconds)))}-{commit[:12]}"
 
     described = git("describe", "--tags", "--long", "--match=v[0-9]*.[0-9]*.[0-9]*")
     found = re.fullmatch(r"v(\d+\.\d+)\.(\d+)(-.+|)-(\d+)-g\w+", described)
     if not found:
-        return f"0.0.0-{suffix}"
+        return f"{RELEASE}-{suffix}"
 
     minor, patch, prerelease, distance = found.groups()
     if distance == "0":

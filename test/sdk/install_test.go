@@ -45,7 +45,7 @@ func TestInstallTypeScript(t *testing.T) {
 			runExample(t, "node", writeExample(t, "ts", dir, "shop.mjs")) // it has no type annotations
 
 			versions := output(t, command(t, dir, "node", "-p", `require("nekoq").version + " " + require("nekoq/package.json").version`))
-			require.Regexp(t, `^((1\.2\.3|0\.0\.0-\d{14}-\w{12})\s){2}$`, versions)
+			require.Regexp(t, `^((1\.2\.3|\d+\.\d+\.\d+-\d{14}-\w{12})\s){2}$`, versions)
 		})
 	}
 }

@@ -19,11 +19,12 @@ def test_each_commit_has_its_own_version(tmp_path: Path) -> None:
             runpy.run_path(str(script))
         return str(setuptools.setup.call_args.kwargs["version"])
 
+    release = re.findall('RELEASE = "(.*)"', Path(script).read_text())[0]
     seen = set()
     for command, pattern in [
-        ("init", "0.0.0"),
-        (commit, rf"0.0.0.dev0\+{suffix}"),
-        (commit, rf"0.0.0.dev0\+{suffix}"),
+        ("init", release),
+        (commit, rf"{release}.dev0\+{suffix}"),
+        (commit, rf"{release}.dev0\+{suffix}"),
         ("tag v1.2.3-rc.1", "1.2.3-rc.1"),
         (commit, rf"1.2.3-rc.1\+0.{suffix}"),
         ("tag v1.2.3", "1.2.3"),

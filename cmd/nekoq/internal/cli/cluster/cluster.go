@@ -73,13 +73,13 @@ func printCluster(t *output.Table, s api.Cluster) {
 	if h := s.Hashes; h != nil {
 		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashSummary(h), h.Index, h.At.UTC().Format(time.RFC3339)))
 	}
-	t.Row("ID", "ROLE", "STATE", "LAG", "HASH", "CLUSTER", "NATIVE", "HTTP", "NOTE")
+	t.Row("ID", "ROLE", "STATE", "LAG", "HASH", "CLUSTER", "NATIVE", "HTTP", "VERSION", "NOTE")
 	for _, n := range s.Nodes {
 		var lag any = n.Lag
 		if !n.Alive && n.LastSeen == nil {
 			lag = "unknown"
 		}
-		t.Row(n.ID, output.NodeRole(n), output.NodeState(n), lag, n.State, n.Address, n.NativeAddress, n.HTTPAddress, n.Reason)
+		t.Row(n.ID, output.NodeRole(n), output.NodeState(n), lag, n.State, n.Address, n.NativeAddress, n.HTTPAddress, n.Software, n.Reason)
 	}
 }
 

@@ -43,6 +43,11 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (api.Done, e
 	return value(Call(ctx, c, &api.TransferLeadership, &api.TransferRequest{To: to}))
 }
 
+// FinalizeUpgrade raises the cluster version if cluster.auto_upgrade is off. The previous binary cannot return afterwards.
+func (c *Client) FinalizeUpgrade(ctx context.Context) (api.Finalized, error) {
+	return value(Call(ctx, c, &api.FinalizeUpgrade, &operation.Empty{}))
+}
+
 // CompareHashes compares the state hashes of all members now. content also
 // compares the hash over all rows, which reads the whole state on every node.
 func (c *Client) CompareHashes(ctx context.Context, content bool) (api.HashReport, error) {

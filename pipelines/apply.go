@@ -158,7 +158,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	}
 
 	if len(c.spec.Accept) > 0 && view.ClusterVersion() < acceptSince {
-		return errs.New(errs.VersionTooOld, "accept needs cluster version %d; upgrade all nodes first", acceptSince)
+		return state.ErrVersionTooOld("accept", acceptSince, view.ClusterVersion())
 	}
 
 	if view.ClusterVersion() >= owner.Since {

@@ -3,7 +3,6 @@ package pipelines
 import (
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/table"
-	"nekoq/services/errs"
 	"nekoq/services/state"
 )
 
@@ -20,8 +19,7 @@ func requireProtocol(view *state.View, feature string) error {
 	if feature == "" || protocolOf(view) > 0 {
 		return nil
 	}
-	return errs.New(errs.VersionTooOld, "%s needs cluster version %d, but the cluster has version %d; upgrade all nodes first",
-		feature, table.ProtocolSince, view.ClusterVersion())
+	return state.ErrVersionTooOld(feature, table.ProtocolSince, view.ClusterVersion())
 }
 
 // newFeature names an option of a resolved definition that nodes and runtimes of protocol 0 would ignore, or returns "".

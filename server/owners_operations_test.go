@@ -34,7 +34,7 @@ var withoutScenario = map[string]string{
 		packages: upload delete
 		pipelines: delete try preview
 		scheduling: job_delete run_kill calendar_set calendar_delete limit_set limit_delete alarm_delete
-		system: session_open session_close member_remove member_promote leader_transfer resume handover compare_hashes invite
+		system: session_open session_close member_remove member_promote leader_transfer finalize resume handover compare_hashes invite
 		system: security_change clients_redirect clients_refuse maintenance task_cancel
 		traces: export sampling_set sampling_delete
 		warehouse: put delete delete_range copy txn lease_grant lease_keepalive lease_revoke compact rollback quota_set limit_set defrag

@@ -49,6 +49,7 @@ func (r *replication) create(ctx context.Context) error {
 func (r *replication) createLocal() error {
 	l, err := local.New(local.Options{
 		NodeID: r.cfg.Node.ID, Machine: r.machine, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Config: r.cfg.LocalSwitch,
+		ManualUpgrade: !r.cfg.Cluster.Peer.AutoUpgrade,
 	})
 	if err != nil {
 		return err

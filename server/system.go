@@ -31,7 +31,7 @@ func (w systemWiring) start(context.Context) error {
 	if !w.isCluster() {
 		members = &system.Alone{
 			ID: w.cfg.Node.ID, HTTP: w.cfg.HTTP.Listen, Native: w.cfg.Native.Listen, Software: version, Clock: w.clock, Machine: w.machine,
-			Disk: w.diskSpace,
+			Replica: w.replica, Disk: w.diskSpace,
 		}
 	}
 	members = system.WithStreams{Cluster: withMaintenance{withSite{members, w.site}, w.maintenance}, Streams: streamHealth(w).list}

@@ -2,7 +2,7 @@
 import {html, useState} from '../lib/preact.js';
 import {go} from '../ui/address.js';
 import {Elsewhere, Health, MemberName, lagOf, memberState} from '../ui/health.js';
-import {Answer, Dot, Problem, Table, When} from '../ui/parts.js';
+import {Answer, Confirm, Dot, Problem, Table, When} from '../ui/parts.js';
 import {call, useAction, useGet} from '../ui/server.js';
 import {bytes, num, t} from '../ui/text.js';
 import {Actions, Question} from './cluster-actions.js';
@@ -21,12 +21,26 @@ export default function Cluster({url, rest}) {
 			${c.nodes[0].address && html`<button data-writes class="push" onClick=${() => ask({what: 'add'})}>${t`Add a node …`}</button>`}</div>
 		<${Elsewhere} cluster=${c} />
 		<${Site} mode=${c.site} reload=${cluster.reload} />
+		${c.pending_version && html`<${Upgrade} version=${c.pending_version} reload=${cluster.reload} />`}
 		<p class="soft">${t`Reported by ${c.seen_from}. Quorum: ${num(c.quorum.needed)} of ${num(c.quorum.voters)} voters.`}</p>
 		<section><${Members} nodes=${c.nodes} ask=${ask} /></section>
 		${c.streams && html`<${Streams} streams=${c.streams} />`}
 		<${Compare} cluster=${c} />
 		<${Backups} />
 		<${Question} cluster=${c} asked=${asked} close=${() => { ask(null); cluster.reload(); }} />`}<//>`;
+}
+
+function Upgrade({version, reload}) {
+	const [asking, setAsking] = useState(false);
+	const close = () => {
+		setAsking(false);
+		reload();
+	};
+	return html`<p class="note warn row"><span>${t`The upgrade to cluster version ${version} is not finalized, so its new features are off.`}</span>
+			<button data-writes class="push" onClick=${() => setAsking(true)}>${t`Finalize the upgrade …`}</button></p>
+		${asking && html`<${Confirm} title=${t`Finalize the upgrade`} verb=${t`Raise the cluster version`} close=${close}
+			action=${() => call('POST', '/v1/system/cluster/finalize')}>
+			<p>${t`The nodes cannot return to the previous binary afterwards.`}</p><//>`}`;
 }
 
 const Members = ({nodes, ask}) => html`<${Table} label=${t`Nodes`} rows=${nodes} open=${(n) => go('/portal/cluster/' + n.id)} columns=${[

@@ -42,6 +42,9 @@ func (s *Service) Operations(hello func() wire.ServerInfo) []*operation.Operatio
 		api.RemoveMember.Do(byValue(s.Cluster.Remove)),
 		api.PromoteMember.Do(byValue(s.Cluster.Promote)),
 		api.TransferLeadership.Do(byValue(s.Cluster.Transfer)),
+		api.FinalizeUpgrade.Do(func(ctx context.Context, _ *operation.Empty) (*api.Finalized, error) {
+			return pointerTo(s.Cluster.Finalize(ctx))
+		}),
 		api.CompareHashes.Do(byValue(s.Cluster.CompareHashes)),
 	}
 }

@@ -118,7 +118,7 @@ func checkClockStep(s *Service, ctx context.Context) *api.Notice {
 }
 
 // clusterRules check the cluster's status.
-var clusterRules = []func(c *api.Cluster) []api.Notice{checkQuorum, checkMembers, checkVersions, checkClocks, checkStreams}
+var clusterRules = []func(c *api.Cluster) []api.Notice{checkQuorum, checkMembers, checkVersions, checkUpgrade, checkClocks, checkStreams}
 
 func checkQuorum(c *api.Cluster) []api.Notice {
 	q := c.Quorum
@@ -200,6 +200,17 @@ func checkVersions(c *api.Cluster) []api.Notice {
 		Code: "versions_differ", Severity: api.Warn, Subject: clusterSubject,
 		Text:   "The nodes run different versions: " + strings.Join(nodeVersions, ", "),
 		Remedy: "Finish the upgrade: restart the older nodes with the new version, one at a time", Link: linkCluster,
+	}}
+}
+
+func checkUpgrade(c *api.Cluster) []api.Notice {
+	if c.PendingVersion == 0 {
+		return nil
+	}
+	return []api.Notice{{
+		Code: "upgrade_pending", Severity: api.Warn, Subject: clusterSubject, Link: linkCluster,
+		Text:   fmt.Sprintf("The upgrade from cluster version %d to %d is not finalized, so its new features are off", c.Version, c.PendingVersion),
+		Remedy: "Finalize the upgrade, or return to the previous binary",
 	}}
 }
 

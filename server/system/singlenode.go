@@ -8,6 +8,7 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -17,6 +18,7 @@ type Alone struct {
 	ID, HTTP, Native, Software string
 	Clock                      clock.Clock
 	Machine                    *state.Machine
+	Replica                    replica.Replica
 	Disk                       func() (free, reserve int64, err error) // may be nil
 }
 
@@ -29,9 +31,14 @@ func (a *Alone) Status(context.Context) (api.Cluster, error) {
 	}
 	version := view.ClusterVersion()
 	view.Release()
+	var pending uint32
+	if version < state.MaxClusterVersion {
+		pending = state.MaxClusterVersion
+	}
+
 	now := a.Clock.Now()
 	return api.Cluster{
-		ClusterID: "localswitch", SeenFrom: a.ID, LeaderID: a.ID, Term: max(term, 1), Version: version,
+		ClusterID: "localswitch", SeenFrom: a.ID, LeaderID: a.ID, Term: max(term, 1), Version: version, PendingVersion: pending,
 		Quorum: api.Quorum{Voters: 1, Needed: 1, Alive: 1, State: "healthy"},
 		Nodes: []api.Node{{
 			ID: a.ID, HTTPAddress: a.HTTP, NativeAddress: a.Native, Role: "voter", Leader: true, Alive: true,
@@ -39,6 +46,16 @@ func (a *Alone) Status(context.Context) (api.Cluster, error) {
 			Disk: a.disk(),
 		}},
 	}, nil
+}
+
+// Finalize raises the cluster version to that of this binary.
+func (a *Alone) Finalize(ctx context.Context) (api.Finalized, error) {
+	current, err := replica.Read(ctx, a.Replica, replica.Linearizable, (*state.View).ClusterVersion)
+	if err == nil && current < state.MaxClusterVersion {
+		cmd := state.SetClusterVersion(state.MaxClusterVersion)
+		_, err = replica.Submit(ctx, a.Replica, cmd.Kind, cmd.Payload)
+	}
+	return api.Finalized{Previous: current, Version: state.MaxClusterVersion}, err
 }
 
 // disk returns nil if the free space is unknown.

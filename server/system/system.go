@@ -38,6 +38,7 @@ type Cluster interface {
 	Promote(ctx context.Context, r api.PromoteRequest) (api.Done, error)
 	Transfer(ctx context.Context, r api.TransferRequest) (api.Done, error)
 	CompareHashes(ctx context.Context, r api.HashRequest) (api.HashReport, error)
+	Finalize(ctx context.Context) (api.Finalized, error)
 	Admission
 }
 

@@ -20,6 +20,7 @@ type Config struct {
 	Join             []string      `koanf:"join" doc:"Addresses (host:port) of existing nodes. A new node asks them to join an insecure cluster. In a secure cluster, it announces itself to them after nekoq cluster join."`
 	JoinToken        string        `koanf:"join_token" secret:"true" doc:"Shared secret that a node must send to join an insecure cluster through cluster.join. Empty requires none. A secure cluster uses invitations instead."`
 	Replica          bool          `koanf:"replica" doc:"Join an insecure cluster as a read replica, which does not vote until nekoq cluster promote. In a secure cluster, the invitation sets the role."`
+	AutoUpgrade      bool          `koanf:"auto_upgrade" doc:"Raise the cluster version as soon as all nodes support a newer one. If false on any node, or on a LocalSwitch, the previous binary can return until nekoq cluster finalize."`
 	BootstrapWait    time.Duration `koanf:"bootstrap_wait" doc:"How long the first start waits for all peers before a majority of them is enough."`
 	DialTimeout      time.Duration `koanf:"dial_timeout" doc:"Timeout for opening a connection to another node."`
 	HandshakeTimeout time.Duration `koanf:"handshake_timeout" doc:"Timeout for the handshake of a node-to-node connection."`
@@ -41,6 +42,7 @@ func DefaultConfig() Config {
 		Listen:           "127.0.0.1:9311",
 		Peers:            []string{},
 		Join:             []string{},
+		AutoUpgrade:      true,
 		BootstrapWait:    10 * time.Second,
 		DialTimeout:      2 * time.Second,
 		HandshakeTimeout: 5 * time.Second,

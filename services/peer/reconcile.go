@@ -19,7 +19,6 @@ import (
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
 // runLeader runs while this node is the leader. It reconciles the member table with the Raft
@@ -293,19 +292,4 @@ func (r *reconciler) staysCaughtUp(ctx context.Context, id string) bool {
 		since = now
 	}
 	return now.Sub(since) >= r.cfg.CatchUpHold
-}
-
-// raiseVersion proposes the newest cluster version that every member supports, except for absent read replicas.
-func (r *reconciler) raiseVersion(ctx context.Context, members []table.Member) error {
-	lowest := r.deps.Version
-	for _, m := range members {
-		if !r.isAbsentReplica(m.ID) {
-			lowest = min(lowest, m.Version) // 0 for a member that has not been seen yet
-		}
-	}
-	if len(members) == 0 || lowest <= r.refreshIfChanged().ClusterVersion {
-		return nil
-	}
-	r.log.Info("upgrading the cluster version", "version", lowest)
-	return r.propose(ctx, state.SetClusterVersion(lowest))
 }

@@ -64,6 +64,7 @@ type Service struct {
 	timeMu       sync.Mutex // serializes compareClocks
 	clockIsWrong atomic.Bool
 	isReplica    atomic.Bool
+	isFounder    atomic.Bool // this process started without data, as an initial node
 	caughtUp     atomic.Bool // set by monitorLag
 
 	attached          Attached
@@ -181,7 +182,7 @@ func (s *Service) Attach(attached Attached) {
 // Start opens the port and forms the cluster in the background. Ready reports the progress, and Failed
 // any fatal error.
 func (s *Service) Start(context.Context) error {
-	s.refresh()
+	s.isFounder.Store(s.refresh().Revision == 0 && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
 	if v := s.members().ClusterVersion; v > s.deps.Version {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)
@@ -536,7 +537,7 @@ func (s *Service) report() api.Report {
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
 		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
 		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.diskStatus(),
-		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime(),
+		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
 	}
 	r.Ready = r.Reason == ""
 	r.AppliedIndex, _ = s.attached.Store.Applied()

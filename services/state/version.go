@@ -128,7 +128,8 @@ func (h *kind) checkSince(version uint32) error {
 // use it only for what CheckVersion cannot see, such as a new function in a stored template.
 func ErrVersionTooOld(feature string, needed, current uint32) error {
 	return errs.New(errs.VersionTooOld,
-		"cluster version %d is required for %s, and the cluster is at %d: upgrade and start all nodes first; nothing was changed",
+		"cluster version %d is required for %s, and the cluster is at %d: upgrade and start all nodes first, "+
+			"and run `nekoq cluster finalize` if cluster.auto_upgrade is off; nothing was changed",
 		needed, feature, current)
 }
 

@@ -34,6 +34,7 @@ const (
 	MethodInvite         Method = 0x0012
 	MethodSecurity       Method = 0x0013
 	MethodSecurityChange Method = 0x0014
+	MethodFinalize       Method = 0x0015
 
 	MethodClients         Method = 0x0060
 	MethodClientsRedirect Method = 0x0061

@@ -19,8 +19,14 @@ var changedByRestore = []string{"used_bytes", "jobs.state.running", "jobs.state.
 // requireSameData requires a node to return everything that read.txt returned before.
 func (s *scripts) requireSameData(t *testing.T, n *process.Nekoq, before []response, ignore ...string) {
 	t.Helper()
+	requireSameResponses(t, n, before, s.run(t, n, "read.txt"), ignore...)
+}
+
+// requireSameResponses compares the responses of the release with those of the current build, which may have more fields.
+func requireSameResponses(t *testing.T, n *process.Nekoq, before, current []response, ignore ...string) {
+	t.Helper()
 	var lost []string
-	for i, now := range s.run(t, n, "read.txt") {
+	for i, now := range current {
 		if now.skipped || now.body == before[i].body {
 			continue
 		}

@@ -48,8 +48,7 @@ func requireProtocol(view *state.View, spec *api.AppSpec) error {
 	if option == "" || view.ClusterVersion() >= table.ProtocolSince {
 		return nil
 	}
-	return errs.New(errs.VersionTooOld, "%s needs cluster version %d, but the cluster has version %d; upgrade all nodes first",
-		option, table.ProtocolSince, view.ClusterVersion()).With(errs.Detail{Field: option})
+	return errs.From(state.ErrVersionTooOld(option, table.ProtocolSince, view.ClusterVersion())).With(errs.Detail{Field: option})
 }
 
 // guardNewOptions makes older agents reject a release with a new option, as they do any release with an error.

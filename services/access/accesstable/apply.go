@@ -337,19 +337,19 @@ func checkRules(tx *state.Tx, lines []string) error {
 
 	for i := range rules {
 		if isRabbitKind(rules[i].Kind) {
-			return errs.New(errs.VersionTooOld, "rules: the kind %s needs cluster version 4; upgrade all nodes first", rules[i].Kind)
+			return state.ErrVersionTooOld("rules of the kind "+rules[i].Kind, 4, tx.ClusterVersion())
 		}
 		if tx.ClusterVersion() < 3 && slices.Contains(rules[i].Doors, "amqp") {
-			return errs.New(errs.VersionTooOld, "rules: via amqp needs cluster version 3; upgrade all nodes first")
+			return state.ErrVersionTooOld("rules with via amqp", 3, tx.ClusterVersion())
 		}
 		if tx.ClusterVersion() >= 2 {
 			continue
 		}
 		if kind := rules[i].Kind; slices.Contains(policy.Kinds(), kind) && !slices.Contains(kindsOfVersion1, kind) {
-			return errs.New(errs.VersionTooOld, "rules: the kind %s needs cluster version 2; upgrade all nodes first", kind)
+			return state.ErrVersionTooOld("rules of the kind "+kind, 2, tx.ClusterVersion())
 		}
 		if slices.Contains(rules[i].Doors, "grpc") {
-			return errs.New(errs.VersionTooOld, "rules: via grpc needs cluster version 2; upgrade all nodes first")
+			return state.ErrVersionTooOld("rules with via grpc", 2, tx.ClusterVersion())
 		}
 	}
 	return nil

@@ -27,6 +27,8 @@ type Cluster struct {
 	Streams *Streams `json:"streams,omitempty"`
 	// Site is empty in the response of an earlier release.
 	Site string `json:"site,omitempty" enum:"active,held,handing_over,handed_over,replaced" doc:"Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients."`
+
+	PendingVersion uint32 `json:"pending_version,omitempty" doc:"Cluster version that finalizing the upgrade would enable; absent if no upgrade waits for that."`
 }
 
 // Quorum reports whether writes are possible, and how many more nodes may fail.
@@ -133,6 +135,8 @@ type Report struct {
 	Silence map[string]int64 `json:"silence,omitempty"`
 	// Trust is the node's certificate and key status, or nil in an insecure cluster.
 	Trust *Standing `json:"trust,omitempty"`
+	// ManualUpgrade is true if the node has cluster.auto_upgrade = false.
+	ManualUpgrade bool `json:"manual_upgrade,omitempty"`
 }
 
 // Standing is a node's progress in applying the cluster's configuration of CAs and keys.
@@ -213,6 +217,12 @@ type PromoteRequest struct {
 // over all rows, which reads the whole state on every node.
 type HashRequest struct {
 	Content bool `json:"content,omitempty"`
+}
+
+// Finalized is the response of [FinalizeUpgrade].
+type Finalized struct {
+	Previous uint32 `json:"previous_version" doc:"Cluster version before the request."`
+	Version  uint32 `json:"cluster_version" doc:"Cluster version now."`
 }
 
 // Done is the response of an operation that returns only the leader's ID.

@@ -64,6 +64,12 @@ var (
 		Effect: operation.Repeat, Noted: "transfer", Route: "POST /v1/system/cluster/leader",
 		Summary: "Transfer leadership to a given node or the most up-to-date one", Needs: operation.OnSystem[TransferRequest](auth.Admin, "leader"),
 	}
+	FinalizeUpgrade = operation.Call[operation.Empty, Finalized]{
+		Name: "system.finalize", Method: wire.MethodFinalize, InMaintenance: true,
+		Effect: operation.Repeat, Route: "POST /v1/system/cluster/finalize",
+		Summary: "Finalize an upgrade by raising the cluster version", Needs: operation.OnSystem[operation.Empty](auth.Admin, "version"),
+		Text: "Needed only with cluster.auto_upgrade = false. All nodes must run the new binary, and the previous one cannot return afterwards.",
+	}
 	CompareHashes = operation.Call[HashRequest, HashReport]{
 		Name: "system.compare_hashes", Long: true, Method: wire.MethodCompareHashes, InMaintenance: true,
 		Effect: operation.Repeat, Route: "POST /v1/system/cluster/hashes",

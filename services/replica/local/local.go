@@ -54,6 +54,8 @@ type Options struct {
 	Logger  *slog.Logger
 	Metrics prometheus.Registerer // optional
 	Config  Config
+	// ManualUpgrade leaves existing data at its cluster version, until a command raises that.
+	ManualUpgrade bool
 }
 
 // Replica is the only replica of its state.
@@ -71,7 +73,8 @@ type Replica struct {
 	failOnce sync.Once
 	err      error // set before failed is closed
 
-	upgraded bool // the state is at the newest cluster version; owned by the writer
+	keepsVersion bool // see Options.ManualUpgrade
+	upgraded     bool // raiseVersion has nothing left to do; owned by the writer
 }
 
 var _ replica.Replica = (*Replica)(nil)
@@ -82,12 +85,13 @@ func New(opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	applied, _ := opts.Machine.Applied()
 	return &Replica{
 		id: opts.NodeID, machine: opts.Machine, clock: opts.Clock, log: opts.Logger,
 		queue: group.New(group.Options{
 			MaxCount: opts.Config.MaxPending, MaxBytes: opts.Config.MaxPendingBytes, Slots: 1, Service: opts.Machine.ServiceOf,
 		}),
-		metrics: m,
+		metrics: m, keepsVersion: opts.ManualUpgrade && applied > 0,
 		stopped: make(chan struct{}), failed: make(chan struct{}),
 	}, nil
 }
@@ -110,7 +114,7 @@ func (r *Replica) raiseVersion() {
 	if v == nil {
 		return
 	}
-	r.upgraded = v.ClusterVersion() >= state.MaxClusterVersion
+	r.upgraded = r.keepsVersion || v.ClusterVersion() >= state.MaxClusterVersion
 	v.Release()
 	if r.upgraded {
 		return
@@ -245,6 +249,11 @@ func ResultOf(index uint64, s *state.Result) (replica.Result, error) {
 
 // Propose implements replica.Proposer.
 func (r *Replica) Propose(ctx context.Context, cmd command.Command) (replica.Result, error) {
+	if r.keepsVersion {
+		if err := r.machine.CheckVersion(&cmd); err != nil {
+			return replica.Result{}, err
+		}
+	}
 	return r.queue.Do(ctx, &cmd)
 }
 

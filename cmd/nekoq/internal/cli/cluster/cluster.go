@@ -36,7 +36,7 @@ func Command(state *invocation.State) *cobra.Command {
 		a.clusterNode(), a.clusterInit(), a.clusterJoin(), a.clusterInvite(), a.clusterPromote(), a.clusterRemove(),
 		a.clusterTransfer(), a.clusterVerify(), a.clusterSecure(), a.clusterCA(), a.clusterKey(), a.clusterCSR(),
 		a.clusterSign(), a.clusterInstall(), a.clusterMaintenance(), a.clusterRecover(), a.clusterSkipEntry())
-	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink(), a.clusterResume(), a.clusterHandover())
+	cmd.AddCommand(a.clusterAttach(), a.clusterDetach(), a.clusterUplink(), a.clusterResume(), a.clusterHandover(), a.clusterFinalize())
 	a.CompleteSubcommands(cmd, invocation.NodeNames, "join", "invite", "maintenance", "sign", "install", "attach")
 	cmd.AddCommand(a.clusterPod())
 	return cmd
@@ -64,6 +64,9 @@ func printCluster(t *output.Table, s api.Cluster) {
 	t.Row(fmt.Sprintf("cluster %s seen from %s: leader %s, term %d, version %d", s.ClusterID, s.SeenFrom, leader, s.Term, s.Version))
 	t.Row(fmt.Sprintf("quorum %s: %d of %d voters live, %d needed, %d more may fail%s",
 		s.Quorum.State, s.Quorum.Alive, s.Quorum.Voters, s.Quorum.Needed, s.Quorum.MayFail, exceptions(s)))
+	if s.PendingVersion != 0 {
+		t.Row(fmt.Sprintf("upgrade to version %d pending: the previous binary can return until you run `nekoq cluster finalize`", s.PendingVersion))
+	}
 	if note := siteNotes[s.Site]; note != "" {
 		t.Row(note)
 	}
@@ -183,6 +186,24 @@ func (a *app) clusterTransfer() *cobra.Command {
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			resp, err := c.TransferLeadership(ctx, syntax.OptionalNode(args).Node)
 			return a.printDone(err, resp, "leadership transferred")
+		}),
+	}
+}
+
+func (a *app) clusterFinalize() *cobra.Command {
+	return &cobra.Command{
+		Use: "finalize", Short: "Finalize an upgrade and enable its new features", Args: cobra.NoArgs,
+		Long: `Finalize an upgrade by raising the cluster version, which waits for this command if cluster.auto_upgrade
+is false. All nodes must run the new binary. The previous binary cannot return afterwards.`,
+		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			resp, err := c.FinalizeUpgrade(ctx)
+			return a.PrintResponse(err, resp, func(t *output.Table) {
+				if resp.Previous == resp.Version {
+					t.Row(fmt.Sprintf("the cluster is already at version %d", resp.Version))
+				} else {
+					t.Row(fmt.Sprintf("raised the cluster version from %d to %d", resp.Previous, resp.Version))
+				}
+			})
 		}),
 	}
 }

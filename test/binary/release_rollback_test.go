@@ -1,0 +1,114 @@
+package binary_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/state"
+	"nekoq/services/testkit/process"
+	"nekoq/services/testkit/wait"
+	mqtt "nekoq/test/mqttclient"
+	"nekoq/test/release"
+)
+
+// The current build writes to every service before the upgrade is finalized, and the release continues with it.
+func TestReturnToTheRelease(t *testing.T) {
+	t.Parallel()
+	for _, nodes := range []int{0, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			c, s := startRelease(t, release.Commit, nodes)
+			first := c.nodes[0]
+			f := startFleet(c, s)
+			s.run(t, first, "fill.txt")
+			s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
+			f.requireWork(first, "released")
+
+			c.upgradeWithoutFinalizing()
+			f.requireWork(first, "pending")
+			s.vars["id"] = "before-return"
+			s.run(t, first, "mixed.txt")
+			fillStreams(t, first)
+			fillAMQP(t, first)
+
+			for _, n := range c.nodes {
+				current := s.run(t, n, "read.txt")
+				c.downgrade(n)
+				requireSameResponses(t, n, s.run(t, n, "read.txt"), current)
+			}
+			f.requireWork(first, "returned")
+			useStreams(t, first)
+			useAMQP(t, first)
+			c.requireEqualHashes()
+
+			c.upgradeWithoutFinalizing()
+			c.finalize()
+			c.awaitMessage("3 to 4", "audit", "--who", "root", "--kind", "system")
+			s.run(t, first, "use.txt")
+			c.requireEqualHashes()
+		})
+	}
+}
+
+// MQTT's sessions stay in the release's streams until the upgrade is finalized.
+func TestReturnToTheReleaseWithMQTT(t *testing.T) {
+	t.Parallel()
+	c := startMQTTRelease(t, 0)
+	n := c.nodes[0]
+	c.upgradeWithoutFinalizing()
+	s := fillMQTT(c, n)
+
+	c.downgrade(n)
+	late := s.connect(t, n, "bob", "late")
+	require.True(t, late.isResumed)
+	late.expect(mqtt.Publish)
+	late.disconnect()
+
+	c.upgradeWithoutFinalizing()
+	c.finalize()
+	c.awaitMQTTStreams(n, "$MQTT_msgs")
+	s.use(c, n)
+}
+
+// upgradeWithoutFinalizing turns cluster.auto_upgrade off only on the last node, which cannot be leading when it returns.
+func (c *cluster) upgradeWithoutFinalizing() {
+	last := c.nodes[len(c.nodes)-1]
+	for _, n := range c.nodes[:len(c.nodes)-1] {
+		c.upgrade(n)
+	}
+	last.Terminate()
+	last.UseBinary(bin)
+	require.NoError(c.t, last.Start("--set", "cluster.auto_upgrade=false"))
+	c.allReady()
+
+	c.awaitMessage("nekoq cluster finalize", "cluster", "status")
+	c.awaitMessage("is not finalized", "cluster", "attention")
+	c.awaitMessage("nekoq cluster finalize", "mq", "vhosts", "create", "new")
+}
+
+func (c *cluster) downgrade(n *process.Nekoq) {
+	n.Terminate()
+	n.UseBinary(c.releaseCLI())
+	c.restart(n)
+}
+
+func (c *cluster) finalize() {
+	require.Equal(c.t, "3", c.clusterVersion())
+	c.awaitMessage("already at version", "cluster", "finalize")
+	c.awaitClusterVersion(state.MaxClusterVersion)
+}
+
+// awaitMessage repeats a command until it prints want, as its result or its error.
+func (c *cluster) awaitMessage(want string, args ...string) {
+	c.t.Helper()
+	wait.NoError(c.t, "the command prints "+want, func() error {
+		if out, err := runCLI(c.t, bin, c.nodes[0], args...); !strings.Contains(out, want) {
+			return fmt.Errorf("%v: %s (%v)", args, out, err)
+		}
+		return nil
+	})
+}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"nekoq/internal/clustertime"
@@ -15,6 +16,7 @@ import (
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica/local"
 	"nekoq/services/replica/raftnode"
+	"nekoq/warehouse"
 	"nekoq/warehouse/areas"
 )
 
@@ -70,7 +72,7 @@ func (r *replication) createRaft(ctx context.Context) error {
 	p, err := peer.New(peer.Deps{
 		NodeID: r.cfg.Node.ID, DataDir: r.dir.Path, HTTP: r.cfg.HTTPAdvertise(), Native: r.cfg.NativeAdvertise(), Door: r.inbound.Door("cluster"),
 		Software: version, Clock: r.clock, Logger: r.log, Metrics: r.metrics, Trust: keeper, FirstStart: r.firstStart, Dial: r.deps.DialPeer,
-		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved, HandOver: namingWiring{r.node}.handOver,
+		Version: r.deps.ClusterVersion, OnRemoved: r.onRemoved, HandOver: namingWiring{r.node}.handOver, JoinSettings: r.joinSettings(),
 	}, r.cfg.Cluster.Peer)
 	if err != nil {
 		return err
@@ -92,6 +94,17 @@ func (r *replication) createRaft(ctx context.Context) error {
 	r.access.Attach(raft)
 	r.background.run(func(ctx context.Context) { <-ctx.Done(); _ = p.Stop(ctx) }) // for a start that fails before the consensus runs
 	p.LearnTime(ctx)
+	return nil
+}
+
+// joinSettings passes automatic compaction on to new nodes, because the settings of whichever node leads apply.
+func (r *replication) joinSettings() []string {
+	switch c := r.cfg.Warehouse; c.CompactMode {
+	case warehouse.CompactPeriodic:
+		return []string{"warehouse.compact_mode=periodic", fmt.Sprint("warehouse.compact_retention=", c.CompactRetention)}
+	case warehouse.CompactRevision:
+		return []string{"warehouse.compact_mode=revision", fmt.Sprint("warehouse.compact_revisions=", c.CompactRevisions)}
+	}
 	return nil
 }
 

@@ -14,7 +14,30 @@ const quotaWarnRatio = 0.8
 
 // Rules returns the console's rules for warning that the store or a quota is nearly full.
 func (s *Service) Rules() []console.Rule {
-	return []console.Rule{{Code: "store_nearly_full", Judge: s.spaceNotices}, {Code: "quota_nearly_used", Judge: s.quotaNotices}}
+	return []console.Rule{
+		{Code: "store_nearly_full", Judge: s.spaceNotices},
+		{Code: "history_large", Judge: s.historyNotices},
+		{Code: "quota_nearly_used", Judge: s.quotaNotices},
+	}
+}
+
+// historyNotices returns a notice if the history takes half of the store's size limit.
+func (s *Service) historyNotices(ctx context.Context) []console.Notice {
+	v, err := s.view(ctx, true /* stale */)
+	if err != nil {
+		return nil
+	}
+	defer v.Release()
+
+	percent := 100 * v.meta.HistoryBytes / v.meta.StoreLimit()
+	if percent < 50 {
+		return nil
+	}
+	return []console.Notice{{
+		Code: "history_large", Severity: console.Warn, Subject: "store", Link: "/portal/keys?show=quotas",
+		Text:   fmt.Sprintf("The history of keys fills %d%% of the key-value store", percent),
+		Remedy: "Compact it (nekoq kv compact), or set warehouse.compact_mode = periodic and a short enough compact_retention on every node",
+	}}
 }
 
 // spaceNotices returns a notice for the most severe space alarm, if any.

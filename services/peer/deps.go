@@ -42,6 +42,8 @@ type Deps struct {
 	OnRemoved func()
 	// HandOver, if set, follows OnRemoved. It returns once another node has what this one confirmed without the log.
 	HandOver func(ctx context.Context) error
+	// JoinSettings are KEY=VALUE pairs for the nodes that this one admits. Every release must know their keys.
+	JoinSettings []string
 	// Version overrides SupportedVersion in tests.
 	Version uint32
 }

@@ -192,7 +192,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 	s.wakeReconciler()
 	snap = s.refresh()
 	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
-	out.Members, out.Replica = knownMembers(snap), invitation.Replica
+	out.Members, out.Replica, out.Settings = knownMembers(snap), invitation.Replica, s.deps.JoinSettings
 	s.log.Info("a node was admitted to the cluster", "node", m.ID, "address", m.Address)
 	return out, nil
 }

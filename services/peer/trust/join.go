@@ -52,6 +52,8 @@ type Grant struct {
 	Keys      string  `json:"keys"`  // the cluster keys, one per line
 	Members   []Known `json:"members"`
 	Replica   bool    `json:"replica,omitempty"`
+	// Settings are KEY=VALUE pairs that the new node takes over from the leader.
+	Settings []string `json:"settings,omitempty"`
 }
 
 // SignsByHand reports whether the new node needs manually signed certificates before it can start.

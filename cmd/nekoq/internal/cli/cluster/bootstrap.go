@@ -163,7 +163,7 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 				return err
 			}
 
-			if _, err := os.Stat(filepath.Join(f.founder.DataDir, "state.db")); err == nil {
+			if f.HasData {
 				a.Notef("%s already holds data, which becomes the cluster's at the next start; if a server is running on it, stop that first",
 					f.founder.DataDir)
 			}
@@ -180,6 +180,8 @@ node with "nekoq serve", and the same --data-dir if you set one.`,
 type Founding struct {
 	// Defaults holds KEY=VALUE settings that the flags can override.
 	Defaults []string
+	// HasData says that the cluster continues with existing data. Prepare sets it if the directory has a state file.
+	HasData bool
 
 	node      newNodeFlags
 	id        string
@@ -209,6 +211,14 @@ func (f *Founding) Prepare(a *invocation.State) error {
 	if err != nil {
 		return err
 	}
+
+	if _, err := os.Stat(filepath.Join(l.Node.DataDir, "state.db")); err == nil {
+		f.HasData = true
+	}
+	if !f.HasData && l.Origin("warehouse.compact_mode") == "default" { // existing data keeps its history
+		base = append(base, "warehouse.compact_mode=periodic", "warehouse.compact_retention="+l.Warehouse.CompactRetention.String())
+	}
+
 	address := l.Cluster.Peer.Advertise // loading the settings has added the port
 	if f.settings, err = f.node.loadSettings(a, append(base, "cluster.peers="+f.id+"="+address)...); err != nil {
 		return err
@@ -321,7 +331,8 @@ func (a *app) join(ctx context.Context, n *newNodeFlags, token pki.JoinToken) (*
 	}
 
 	l, err := n.loadSettings(a.State,
-		append(listenSettings(host), "node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
+		append(slices.Concat(grant.Settings, listenSettings(host)),
+			"node.id="+grant.Node, "node.advertise="+host, "cluster.join="+strings.Join(token.Addresses, ","))...)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 // othersLabel is the label value under which the groups and topics beyond Config.MetricsSeries are summed.
 // So is a queue or topic of that name, because a duplicate series would fail the scrape.
+// These series always exist, so that a new cluster has the metrics too.
 const othersLabel = "(others)"
 
 // groupMetrics lists the metrics of each consumer group. They come from the replicated state, so only the
@@ -108,7 +109,7 @@ type groupSeries struct {
 
 // collectGroups exports the first maxSeries groups in name order individually, and the rest together.
 func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, consumers map[uint64]int, maxSeries int) {
-	seen, all := 0, map[groupKey]*groupSeries{}
+	seen, all := 0, map[groupKey]*groupSeries{{queue: othersLabel}: {counters: make([]uint64, len(groupMetrics))}}
 	topology.Read(view).AscendGroups(func(g topology.NamedGroup) bool {
 		key := groupKey{g.Queue, g.Name}
 		if seen++; seen > maxSeries || g.Queue == othersLabel {
@@ -153,7 +154,5 @@ func collectTopics(ch chan<- prometheus.Metric, view *state.View, maxSeries int)
 		ch <- prometheus.MustNewConstMetric(unroutedDesc, prometheus.CounterValue, float64(unrouted.Messages), name)
 		return true
 	})
-	if rest > 0 {
-		ch <- prometheus.MustNewConstMetric(unroutedDesc, prometheus.CounterValue, float64(rest), othersLabel)
-	}
+	ch <- prometheus.MustNewConstMetric(unroutedDesc, prometheus.CounterValue, float64(rest), othersLabel)
 }

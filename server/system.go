@@ -43,6 +43,7 @@ func (w systemWiring) start(context.Context) error {
 		Log: w.telemetry.Tail, Settings: w.settings.list, Rules: w.catalog.attentionRules, Auth: w.auth,
 		Disk: w.diskSpace, Doors: w.connections, Rates: w.inbound.Rates,
 	})
+	w.scrapeMetrics.MustRegister(w.system.Collector(), w.certs)
 	w.system.Start()
 
 	w.catalog.add(running{

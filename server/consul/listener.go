@@ -143,6 +143,10 @@ func newRequestCounter(reg prometheus.Registerer) *prometheus.CounterVec {
 	requests := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "nekoq_consul_requests_total", Help: "Requests that the Consul listener has served, by code (ok or the error code).",
 	}, []string{"code"})
+	requests.WithLabelValues("ok")
+	for _, e := range errs.Table { // Prometheus sees no increase in a series that first appears with 1
+		requests.WithLabelValues(string(e.Code))
+	}
 	if reg != nil {
 		reg.MustRegister(requests)
 	}

@@ -90,6 +90,7 @@ type Store interface {
 type Service struct {
 	Deps
 	localTracker, clusterTracker noticeTracker // for localNotices and clusterNotices
+	metrics                      attentionMetrics
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -120,8 +121,7 @@ func (s *Service) sampleLoop(ctx context.Context, ticker clock.Ticker) {
 	defer ticker.Stop()
 	for wake.Wait(ctx, ticker.C()) {
 		s.Past.sample()
-		s.localNotices(ctx)
-		s.clusterNotices(ctx)
+		s.metrics.notices.Store(new(append(s.localNotices(ctx), s.clusterNotices(ctx)...)))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 var (
 	noticeLiteral = regexp.MustCompile(`(?s)(console|api)\.Notice\{.*Severity`)
 	noticeCode    = regexp.MustCompile(`(?:Code: |\.Code\b[^=\n]*= |\.rule\(|(?:[cC]ode|\talert)\w* += )"([a-z_]+)"`)
+	portalCodes   = regexp.MustCompile(`server says: (.*)`)
 	portalPage    = regexp.MustCompile(`(?:"/portal/|console\.Link\(")([a-z]+)`)
 	quotedCommand = regexp.MustCompile(`"[^"\n]*?\bnekoq ([^"\n]*)`)
 
@@ -34,6 +35,8 @@ func TestNoticesLeadToTheirFix(t *testing.T) {
 		return string(data)
 	}
 	pages, translations := read(root, "portal/ui/places.js"), read(root, "portal/texts/zh/overview.json")
+
+	metrics := read(root, "server/system/attention_metrics.go")
 
 	codes := map[string]bool{}
 	for _, p := range listAll(t) {
@@ -58,6 +61,16 @@ func TestNoticesLeadToTheirFix(t *testing.T) {
 		}
 	}
 	require.Greater(t, len(codes), 50, "the test no longer finds the notices")
+
+	// The portal's list also has the codes that are declared apart from their notices.
+	for _, list := range portalCodes.FindAllStringSubmatch(read(root, "portal/pages/overview-attention.js"), -1) {
+		for code := range strings.SplitSeq(list[1], ", ") {
+			codes[code] = true
+		}
+	}
+	for code := range codes {
+		assert.True(t, strings.Contains(metrics, `"`+code+`"`), "add %s to noticeCodes in server/system", code)
+	}
 }
 
 // checkNoticeFields checks each function that builds a notice, which it recognises by the field Severity in a literal.

@@ -37,6 +37,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Name: "nekoq_etcd_failed_requests_total", Help: "Failed requests to the etcd listener, excluding streams, by gRPC status code.",
 		}, []string{"code"}),
 	}
+	for code := codes.Canceled; code <= codes.Unauthenticated; code++ { // so that the first failure is an increase
+		m.failed.WithLabelValues(code.String())
+	}
 	if reg != nil {
 		reg.MustRegister(ops, m.events, m.watches, m.failed)
 	}

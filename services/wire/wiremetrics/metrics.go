@@ -54,6 +54,7 @@ func New(reg prometheus.Registerer, listener string) *Metrics {
 		Name: "nekoq_wire_sent_bytes_total", Help: "Payload bytes of responses and stream messages.",
 	}, []string{"method"})
 
+	m.requests.WithLabelValues("none", string(errs.Internal)) // so that a sum of server errors starts at 0
 	m.reg.MustRegister(m.requests, m.seconds, m.in, m.out)
 	m.byMethod.Store(&map[string]*counters{})
 	return m

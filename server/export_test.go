@@ -23,3 +23,6 @@ func ServiceNames() (names []string) {
 	}
 	return names
 }
+
+// Gatherer returns the source of /metrics.
+func (a *App) Gatherer() prometheus.Gatherer { return a.node.gatherer }

@@ -162,6 +162,9 @@ func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a 
 	q.Kind, q.Names = policy.OfDemand(auth.Demand{Action: a, Resource: r})
 	if s.areas != nil && policy.HasAreas(q.Kind) {
 		q.Areas = s.areas()
+		if p.Areas != nil {
+			q.Areas = p.Areas
+		}
 	}
 	return q
 }

@@ -27,6 +27,8 @@ type Principal struct {
 	Granted *Grants
 	// Permit is set for a request that can wait.
 	Permit *Permit
+	// Areas, if set, is the tree of areas that rules apply to, for a request that changes that tree as it goes.
+	Areas AreaTree
 }
 
 // Anonymous is the user name of an unauthenticated caller.
@@ -165,4 +167,10 @@ func (r Resource) String() string {
 		s += ".." + r.End
 	}
 	return s
+}
+
+// AreaTree is an immutable tree of areas.
+type AreaTree interface {
+	Below(area string) []string  // all descendants
+	Levels(area string) []string // the area and its ancestors, or nil if it does not exist
 }

@@ -24,6 +24,9 @@ func Submit(ctx context.Context, p Proposer, kind command.Kind, payload []byte) 
 	if s, _ := ctx.Value(stepKey{}).(*runningStep); s != nil {
 		return s.submit(kind, payload)
 	}
+	if d := DraftOf(ctx); d != nil {
+		return d.submit(ctx, kind, payload)
+	}
 
 	once := command.OnceFrom(ctx)
 	if first := once.UsedBy(); first != 0 {

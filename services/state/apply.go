@@ -149,7 +149,7 @@ func (m *Machine) applyBatch(index, term uint64, entry []byte) (results []Result
 // refreezeIndex replaces the frozen copy of index i. It copies the slice, which published generations share.
 func (m *Machine) refreezeIndex(i int) {
 	next := append([]any(nil), m.frozenIndexes...)
-	next[i] = m.indexes[i].Freeze()
+	next[i] = m.index(i).Freeze()
 	m.frozenIndexes = next
 	m.tx.dirtyIndexes[i] = false
 }

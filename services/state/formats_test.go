@@ -63,5 +63,6 @@ func TestFormats(t *testing.T) {
 		sample(state.ClockBack()),
 		sample(state.SetSite(state.SiteActive, state.SiteHandedOver)),
 		sample(state.SetSite(state.SiteHandedOver, state.SiteActive)),
+		{Kind: state.KindBatch, Payload: state.Steps([]state.Step{{Kind: kindAsk, Payload: []byte("yes")}})},
 	})
 }

@@ -84,29 +84,44 @@ func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.Invalid("steps", len(steps), "up to "+strconv.Itoa(MaxSteps)+" steps")
 	}
 
-	undo := tx.save()
-	results, size, start := make(stepResults, len(steps)), 0, tx.meter.total
+	results, size := make(stepResults, 0, len(steps)), 0
+	err = tx.runSteps(cmd, steps, func(result StepResult) error {
+		if results, size = append(results, result), size+len(result.Data); size > MaxStepAnswer {
+			return errs.New(errs.TooLarge, "the responses of the steps exceed %d bytes in total; read less in one transaction", MaxStepAnswer)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return record.Encode(&results), nil
+}
+
+// runSteps applies all steps or none. accept gets the result of each, and may reject it.
+func (tx *Tx) runSteps(cmd *command.Command, steps []Step, accept func(StepResult) error) error {
+	undo, start := tx.save(), tx.meter.total
 	for i := range steps {
 		inner := *cmd
 		inner.Kind, inner.Payload = steps[i].Kind, steps[i].Payload
+
+		var result StepResult
 		err := tx.checkStepBytes(start)
 		if err == nil {
-			err = tx.runStep(&inner, &results[i])
+			err = tx.runStep(&inner, &result)
+		}
+		if err == nil {
+			err = accept(result)
 		}
 
-		if size += len(results[i].Data); err == nil && size > MaxStepAnswer {
-			err = errs.New(errs.TooLarge, "the responses of the steps exceed %d bytes in total; read less in one transaction", MaxStepAnswer)
-		}
 		if rejection, ok := errors.AsType[*errs.Error](err); ok {
 			undo()
-			return nil, StepRefused(i, rejection)
+			return StepRefused(i, rejection)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("step %d of kind %#x: %w", i+1, uint16(inner.Kind), err)
+			return fmt.Errorf("step %d of kind %#x: %w", i+1, uint16(inner.Kind), err)
 		}
 	}
-
-	return record.Encode(&results), nil
+	return nil
 }
 
 // CanBeStep reports whether k is allowed as a step. Guards, quiet kinds and the built-in kinds of this

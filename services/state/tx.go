@@ -90,13 +90,13 @@ func (tx *Tx) RaiseRevision(floor uint64) {
 func (tx *Tx) Index(name string) Index {
 	i := tx.m.reg.index(name)
 	tx.usedIndexes |= 1 << i
-	return tx.m.indexes[i]
+	return tx.m.index(i)
 }
 
 // PeekIndex implements IndexReader.
 func (tx *Tx) PeekIndex(name string) any {
 	if i := tx.m.reg.findIndex(name); i >= 0 {
-		return tx.m.indexes[i]
+		return tx.m.index(i)
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (tx *Tx) write(t TableID, slot int, key, value []byte) {
 	for _, i := range tx.m.reg.tables[slot].indexes {
 		if x, ok := tx.m.indexes[i].(RowIndex); ok {
 			x.ChangeRow(tx, t, key, value)
-		} else {
+		} else if tx.m.indexes[i] != nil {
 			tx.m.indexes[i].Change(t, key, value)
 		}
 		tx.dirtyIndexes[i] = true

@@ -70,12 +70,18 @@ func (tx *Tx) save() (undo func()) {
 	start := tx.mark()
 	indexes := make([]func(), len(tx.m.indexes))
 	for i, x := range tx.m.indexes {
-		indexes[i] = x.Save()
+		if x != nil {
+			indexes[i] = x.Save()
+		}
 	}
 
 	return func() {
 		tx.rewind(start)
 		for i, restore := range indexes {
+			if restore == nil { // a Draft had not built this index yet
+				tx.m.indexes[i] = nil
+				continue
+			}
 			restore()
 			tx.dirtyIndexes[i] = true
 		}
@@ -105,7 +111,7 @@ func (tx *Tx) run(h *kind, cmd *command.Command) (data []byte, err error) {
 
 		tx.rewind(start)
 		for i, x := range tx.m.indexes {
-			if tx.usedIndexes&(1<<i) != 0 {
+			if x != nil && tx.usedIndexes&(1<<i) != 0 {
 				x.Rebuild(tx)
 				tx.dirtyIndexes[i] = true
 			}

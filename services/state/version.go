@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -100,6 +101,18 @@ func (m *Machine) KindOf(cmd *command.Command) command.Kind {
 	return step.Kind
 }
 
+// Contains reports whether a command, or one that is nested in it, has a kind that matches.
+func (m *Machine) Contains(k command.Kind, payload []byte, matches func(command.Kind) bool) bool {
+	var nested []Step
+	if h := m.reg.kinds[k]; h != nil {
+		nested, _ = h.nestedCommands(payload)
+	}
+	if len(nested) == 0 {
+		return matches(k)
+	}
+	return slices.ContainsFunc(nested, func(s Step) bool { return m.Contains(s.Kind, s.Payload, matches) })
+}
+
 // nestedCommands returns the commands under a guard, under an idempotency key, or in a transaction.
 func (h *kind) nestedCommands(payload []byte) ([]Step, error) {
 	switch {
@@ -109,7 +122,7 @@ func (h *kind) nestedCommands(payload []byte) ([]Step, error) {
 	case h.kind == KindIdempotent:
 		k, err := record.Decode[keyedPayload](payload)
 		return []Step{{k.Kind, k.Data}}, err
-	case h.kind == KindSteps:
+	case h.kind == KindSteps, h.kind == KindBatch:
 		return record.Decode[stepList](payload)
 	}
 	return nil, nil

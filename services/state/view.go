@@ -41,6 +41,7 @@ type generation struct {
 	meta      meta
 	version   uint32
 	indexes   []any
+	draft     bool
 	refs      atomic.Int64
 	openViews *atomic.Int64 // the machine's count of open views
 }

@@ -271,6 +271,9 @@ func (r *Replica) View(ctx context.Context, _ replica.Consistency) (*state.View,
 	if err := ctx.Err(); err != nil {
 		return nil, replica.Lag{}, errs.From(err)
 	}
+	if d := replica.DraftOf(ctx); d != nil {
+		return d.View(), replica.Lag{Known: true}, nil
+	}
 	v := r.machine.View()
 	if v == nil {
 		return nil, replica.Lag{}, errs.New(errs.ShuttingDown, "the node has stopped")

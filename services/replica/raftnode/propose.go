@@ -45,7 +45,7 @@ func (n *Node) Propose(ctx context.Context, cmd command.Command) (replica.Result
 	for {
 		res, err := n.proposeOnce(timeout.ctx, &cmd)
 		if err == nil {
-			if res.Changed && n.everywhere != nil && n.everywhere(n.machine.KindOf(&cmd)) {
+			if res.Changed && n.everywhere != nil && n.machine.Contains(cmd.Kind, cmd.Payload, n.everywhere) {
 				n.awaitMembers(ctx, res.Index)
 			}
 			return res, nil

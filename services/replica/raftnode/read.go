@@ -35,6 +35,9 @@ func (n *Node) View(ctx context.Context, c replica.Consistency) (*state.View, re
 	if err := ctx.Err(); err != nil {
 		return nil, replica.Lag{}, errs.From(err)
 	}
+	if d := replica.DraftOf(ctx); d != nil {
+		return d.View(), replica.Lag{Known: true}, nil
+	}
 	if err := n.machine.Trusted(); err != nil {
 		return nil, replica.Lag{}, err
 	}

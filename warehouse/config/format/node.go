@@ -28,7 +28,7 @@ type Node struct {
 	Text    string  // a Scalar's text, or a Null's spelling
 	Items   []*Node // a List's items
 	Fields  []Field // a Map's entries, in file order
-	Quoted  bool    // explicitly a string: in JSON, or in YAML through quotes, a block or a tag
+	Quoted  bool    // explicitly a string: in JSON or TOML, or in YAML through quotes, a block or a tag
 	Aliased bool    // a YAML alias refers to this node
 }
 

@@ -82,6 +82,6 @@ func (r tomlReader) fill(n *Node, value *unstable.Node) {
 			r.assign(n, fields.Node())
 		}
 	default:
-		n.Kind, n.Text = Scalar, string(value.Data)
+		n.Kind, n.Text, n.Quoted = Scalar, string(value.Data), value.Kind == unstable.String
 	}
 }

@@ -3,12 +3,14 @@ package hosts
 import (
 	"context"
 	"io"
+	"math"
 	"path/filepath"
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/agents"
 	"nekoq/hosts/internal/packages"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -35,4 +37,9 @@ func RestorePackage(dataDir, hash string, size int64, content io.Reader) error {
 func (s *Service) hostHasPackage(ctx context.Context, view *state.View, hash string) (bool, error) {
 	host, err := agents.Caller(ctx, view)
 	return err == nil && s.apps.HostHasPackage(view, host, hash), err
+}
+
+// AssumePackage makes an app's package exist in the draft of ctx, which must be a dry run.
+func AssumePackage(ctx context.Context, p replica.Proposer, app api.AppRef, hash string) error {
+	return replica.Step(p, table.KindPutPackage, &table.PutPackage{Hash: hash, App: app.String(), Size: 1, MaxTotalBytes: math.MaxInt64})(ctx)
 }

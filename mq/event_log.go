@@ -71,6 +71,10 @@ func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topi
 	if err != nil {
 		return nil, err
 	}
+	if replica.DraftOf(ctx) != nil {
+		return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return network.SetLog(ctx, topic) })
+	}
+
 	// A retry gets the command's original result even if it was reverted since, so compare it with the current topic.
 	if current, _ := s.topology().GetTopic(set.Name); !reflect.DeepEqual(toAPITopic(set.Name, &current).TopicSpec, topic.TopicSpec) {
 		return nil, errs.New(errs.Conflict, "topic %q was changed or deleted while its stream was being set up; set it again", set.Name)
@@ -120,5 +124,5 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 	if err != nil {
 		return true, err
 	}
-	return true, network.DeleteLog(ctx, deletion.Name)
+	return true, replica.AfterCommit(ctx, func(ctx context.Context) error { return network.DeleteLog(ctx, deletion.Name) })
 }

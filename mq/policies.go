@@ -51,6 +51,11 @@ func (s *Service) DeletePolicy(ctx context.Context, req *api.DeletePolicyRequest
 
 // awaitPolicyScan reports no error, because the change is stored and the scan goes on.
 func (n *node) awaitPolicyScan(ctx context.Context, host string) {
+	if replica.DraftOf(ctx) != nil {
+		_ = replica.AfterCommit(ctx, func(ctx context.Context) error { n.awaitPolicyScan(ctx, host); return nil })
+		return
+	}
+
 	changes := watch.Follow(n.events, watch.Filter{Topic: topology.TopicPolicyScans}, 0)
 	defer changes.Close()
 

@@ -106,6 +106,9 @@ func (s *Service) DeleteVirtualHost(ctx context.Context, req *api.DeleteVirtualH
 	if err != nil {
 		return nil, err
 	}
+	if replica.DraftOf(ctx) != nil {
+		return &api.Deleted{Revision: marked.Revision}, nil
+	}
 	return longpoll.Until(ctx, func(ctx context.Context) (*api.Deleted, longpoll.Wait, error) {
 		topo, err := s.linearizableTopology(ctx)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/webhook"
+	"nekoq/services/auth"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
@@ -149,9 +150,9 @@ func (s *Service) ListWebhooks(ctx context.Context, req *api.ListWebhooksRequest
 		return nil, err
 	}
 	defer view.Release()
-	list := &api.WebhookList{Webhooks: []api.Webhook{}}
+	list, visible := &api.WebhookList{Webhooks: []api.Webhook{}}, auth.SightOf(ctx, "mq", "queue")
 	err = topology.ScanWebhooks(view, func(queue, group string, w topology.Webhook) {
-		if selects(req.VirtualHost, req.Queue, queue) {
+		if selects(req.VirtualHost, req.Queue, queue) && visible.Shows(queue) {
 			list.Webhooks = append(list.Webhooks, *s.webhooks.toAPI(queue, group, &w))
 		}
 	})

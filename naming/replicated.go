@@ -12,6 +12,7 @@ import (
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -24,8 +25,8 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	area, err := s.checkArea("area", req.Area)
-	if err != nil {
+	area, drafted := cmp.Or(req.Area, rootArea), auth.FromContext(ctx).Areas
+	if _, err := s.checkArea("area", area); err != nil && (drafted == nil || drafted.Levels(area) == nil) {
 		return nil, err
 	}
 	if !(req.Protect >= 0 && req.Protect <= 1) {
@@ -67,6 +68,14 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 		return nil, err
 	}
 	return &api.Defined{Name: row.Title, Area: area, ServiceSpec: apiSpec(&row.Spec), Revision: row.Revision}, nil
+}
+
+// Definitions returns the service definitions of a view, with their secrets hidden.
+func Definitions(v *state.View) (all []api.Defined) {
+	v.Frozen(table.IndexName).(*table.Directory).AllServices(func(area, _ string, x *table.Service) {
+		all = append(all, api.Defined{Name: x.Title, Area: area, ServiceSpec: apiSpec(&x.Spec), Revision: x.Revision})
+	})
+	return all
 }
 
 // DeleteService deletes a service definition. Its instances remain.

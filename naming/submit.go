@@ -23,7 +23,7 @@ func submit[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind co
 // submitTo is submit with a Proposer from replica.CreateOnly.
 func submitTo[A any, P record.Pointer[A]](ctx context.Context, s *Service, to replica.Proposer, kind command.Kind, payload record.Fields) (A, error) {
 	result, res, err := replica.SubmitFor[A, P](ctx, to, kind, payload)
-	if err == nil && res.Changed {
+	if err == nil && res.Changed && replica.DraftOf(ctx) == nil {
 		ctx, cancel := context.WithTimeout(ctx, maxFollowWait)
 		defer cancel()
 		s.followed.await(ctx, res.Revision)

@@ -262,8 +262,10 @@ func (s *Service) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	s.applyEvent(table.Event{Generator: g, Deleted: true}) // do not wait for the event on this node
-	return nil
+	return replica.AfterCommit(ctx, func(context.Context) error {
+		s.applyEvent(table.Event{Generator: g, Deleted: true}) // do not wait for the event on this node
+		return nil
+	})
 }
 
 // Workers lists the worker numbers that were ever used.

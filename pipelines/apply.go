@@ -14,6 +14,7 @@ import (
 	"nekoq/pipelines/steps"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
@@ -296,8 +297,12 @@ func (s *Service) dryRun(ctx context.Context, r *api.ApplyRequest) (*api.Applied
 	}
 
 	hideAll(c.spec)
-	pipeline.Spec = *c.spec
-	return &api.Applied{Outcome: c.outcome, Pipeline: *pipeline}, nil
+	applied := &api.Applied{Outcome: c.outcome, Pipeline: *pipeline}
+	applied.Pipeline.Spec = *c.spec
+	if c.old != nil && auth.May(ctx, s.deps.Auth, api.Get.Needs(&r.Ref)) {
+		applied.Fields = fielddiff.Shorten(fielddiff.Compare(&pipeline.Spec, c.spec))
+	}
+	return applied, nil
 }
 
 // holdsLog reports whether the source has a replication slot.

@@ -56,6 +56,10 @@ func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) 
 		return nil, err
 	}
 
+	if hasSlot && replica.DraftOf(ctx) != nil {
+		return nil, errs.New(errs.FailedPrecond,
+			"dropping its replication slot cannot be part of a transaction; run nekoq pipeline delete %s first", r.Name)
+	}
 	if hasSlot {
 		if _, err := replica.Submit(replica.Continued(ctx), s.deps.Replica, table.KindStop, record.Encode(&table.Ref{Name: r.Name})); err != nil {
 			return nil, err

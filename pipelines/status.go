@@ -11,6 +11,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -71,7 +72,11 @@ func (s *Service) loadEach(ctx context.Context, c replica.Consistency, from stri
 	return replica.WithView(ctx, s.deps.Replica, c, func(view *state.View) (failure error) {
 		err := table.Scan(view, from, func(e *table.Entry) bool {
 			var d *described
-			d, failure = s.load(e)
+			if d, failure = s.load(e); failure == nil && view.IsDraft() { // the leader knows no draft, so this is its only status
+				if r, err := s.resolveStored(ctx, view, &e.Pipeline); err == nil {
+					d.Reason = owner.Reason(s.checkApproval(e, r))
+				}
+			}
 			return failure == nil && fn(d)
 		})
 		return cmp.Or(err, failure)
@@ -80,7 +85,7 @@ func (s *Service) loadEach(ctx context.Context, c replica.Consistency, from stri
 
 // addStatus asks the leader for the reports. Without its response no task is shown as running.
 func (s *Service) addStatus(ctx context.Context, all ...*described) {
-	if len(all) == 0 {
+	if len(all) == 0 || replica.DraftOf(ctx) != nil {
 		return
 	}
 	observing, cancel := context.WithTimeout(ctx, shareOfDeadline(ctx, observeTime))

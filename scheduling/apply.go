@@ -8,6 +8,7 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -66,8 +67,8 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 		}
 
 		// The request's size does not bound the diffs, because a small definition may replace a large one.
-		if n := jsonSize(change.Diff); diffBytes+n > maxDiffBytes {
-			change.Diff, change.DiffOmitted = nil, true
+		if n := jsonSize(change.Diff) + len(fielddiff.Text(change.Fields)); diffBytes+n > maxDiffBytes {
+			change.Diff, change.Fields, change.DiffOmitted = nil, nil, true
 		} else {
 			diffBytes += n
 		}
@@ -162,6 +163,9 @@ func (s *Service) describeChange(ctx context.Context, v *state.View, d *table.De
 	change.Action = "changed"
 	if s.mayReadJob(ctx, d.Area, d.Name) { // the diff shows the stored definition
 		change.Diff = diff(old.Definition, d.Definition)
+		before, _ := decodeRedactedSpec(old.Definition) // Diff shows an error
+		after, _ := decodeRedactedSpec(d.Definition)
+		change.Fields = fielddiff.Shorten(fielddiff.Compare(before, after))
 	}
 	return change, nil
 }

@@ -47,7 +47,7 @@ const maxHostTimeout = 24 * time.Hour
 var errHostsDisabled = errs.New(errs.ServiceOff, "service hosts is disabled on this node (services.hosts)")
 
 // checkHostsTarget validates and authorizes a job's "hosts" target, if it has one.
-func (s *Service) checkHostsTarget(ctx context.Context, spec *api.JobSpec, clusterVersion uint32) error {
+func (s *Service) checkHostsTarget(ctx context.Context, r state.Reader, spec *api.JobSpec) error {
 	t := spec.Target.Hosts
 	invalid := func(field, text string) error {
 		return errs.New(errs.InvalidArgument, "%s: %s", field, text).With(errs.Detail{Field: field})
@@ -56,14 +56,16 @@ func (s *Service) checkHostsTarget(ctx context.Context, spec *api.JobSpec, clust
 	switch {
 	case t == nil:
 		return nil
-	case clusterVersion < 2:
-		return state.ErrVersionTooOld("target.hosts", 2, clusterVersion)
+	case r.ClusterVersion() < 2:
+		return state.ErrVersionTooOld("target.hosts", 2, r.ClusterVersion())
 	case s.outside.Hosts == nil:
 		return errHostsDisabled
 	case (t.Command == "") == (t.Type == ""):
 		return invalid("target.hosts", "specify either command or type")
 	case spec.Routing != api.Routing{} && spec.Routing != api.Routing{Mode: "any"}:
 		return invalid("routing", "not supported with the target hosts; choose hosts with its all, names or labels")
+	case t.Area != "" && s.hasArea != nil && !s.hasArea(r, t.Area):
+		return errs.Invalid("target.hosts.area", t.Area, "an existing area")
 	}
 
 	if err := s.outside.Hosts.Check(t); err != nil {

@@ -93,7 +93,7 @@ func (s *Service) schedulesOf(v *state.View, job uint32, head *table.Head) func(
 
 		var parsed *schedule.Schedule
 		var err error
-		if len(head.Rules.Calendars) > 0 { // not cached, because calendars can change
+		if len(head.Rules.Calendars) > 0 || v.IsDraft() { // not cached, because these can change
 			parsed, err = parse()
 		} else {
 			parsed, err = s.schedules.get(versionKey{job, version}, parse)

@@ -36,6 +36,14 @@ func Parse(name string, b []byte) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ParseDocument(name, doc)
+}
+
+// Lines returns the lines of the app's fields.
+func (f *File) Lines() bind.Lines { return f.lines }
+
+// ParseDocument is Parse for the map with an app's fields.
+func ParseDocument(name string, doc *format.Node) (*File, error) {
 	if bind.Lookup(doc, "apiVersion") != nil {
 		return nil, bind.ErrorAt(name, doc.Line, "apiVersion", "this is a Kubernetes manifest; see docs/apps.md for the fields of an app")
 	}

@@ -52,6 +52,7 @@ type ListWebhooksRequest struct {
 // WebhookList holds all matching webhooks. It is not paginated.
 type WebhookList struct {
 	Webhooks []Webhook `json:"webhooks" doc:"Webhooks, sorted by queue."`
+	operation.Part
 }
 
 // The operations on webhooks.
@@ -66,7 +67,7 @@ var (
 		},
 	}
 	ListWebhooks = operation.Call[ListWebhooksRequest, WebhookList]{
-		Name: "mq.webhook_list", Method: 0x0524, Route: "GET " + route + "/webhooks", Summary: "List webhooks",
+		Name: "mq.webhook_list", Method: 0x0524, Route: "GET " + route + "/webhooks", Summary: "List webhooks", Partial: true,
 		Needs: func(r *ListWebhooksRequest) []auth.Demand { return toList("queue", r.VirtualHost, r.Queue) },
 	}
 	DeleteWebhook = operation.Call[DeleteWebhookRequest, Deleted]{

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/services/auth"
+	"nekoq/services/fielddiff"
 	"nekoq/services/operation"
 )
 
@@ -101,6 +102,8 @@ const (
 type Applied struct {
 	Outcome  string   `json:"outcome" enum:"created,updated,unchanged" doc:"What the request did, or would do in a dry run."`
 	Pipeline Pipeline `json:"pipeline" doc:"The pipeline after the request."`
+
+	Fields []fielddiff.FieldChange `json:"fields,omitempty" doc:"In a dry run, the fields that differ from the stored definition."`
 }
 
 // ListRequest lists pipelines.

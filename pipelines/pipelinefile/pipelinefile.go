@@ -140,6 +140,16 @@ func (d *Definition) decode(file string, doc *format.Node) (err error) {
 	return err
 }
 
+// ParseDocument reads the map with a pipeline's fields. Like Decode, it leaves the validation to the server.
+func ParseDocument(file string, doc *format.Node) (Pipeline, bind.Lines, error) {
+	var d Definition
+	doc, err := prepare(file, doc, new(maxExpandedBytes))
+	if err == nil {
+		err = d.decode(file, doc)
+	}
+	return d.Pipeline, d.lines, err
+}
+
 // CheckUnique rejects two definitions of one name.
 func CheckUnique(defs []Definition) error {
 	seen := map[string]*Definition{}
@@ -200,12 +210,19 @@ func documents(file string, b []byte, parse func([]byte) ([]*format.Node, error)
 			return nil, 0, errs.New(errs.InvalidArgument, "%s: line %d: want the fields of a pipeline, not %s; separate several pipelines with ---",
 				file, doc.Line, bind.Describe(doc))
 		}
-		if problem := measure(doc, 0, &budget); problem != "" {
-			return nil, 0, errs.New(errs.InvalidArgument, "%s: line %d: %s", file, doc.Line, problem)
+		if docs[i], err = prepare(file, doc, &budget); err != nil {
+			return nil, 0, err
 		}
-		docs[i] = &format.Node{Kind: format.Map, Line: doc.Line, Fields: slices.DeleteFunc(slices.Clone(doc.Fields), isExtension)}
 	}
 	return docs, maxExpandedBytes - budget, nil
+}
+
+// prepare takes the size of a pipeline from the budget, and returns it without its extensions.
+func prepare(file string, doc *format.Node, budget *int) (*format.Node, error) {
+	if problem := measure(doc, 0, budget); problem != "" {
+		return nil, errs.New(errs.InvalidArgument, "%s: line %d: %s", file, doc.Line, problem)
+	}
+	return &format.Node{Kind: format.Map, Line: doc.Line, Fields: slices.DeleteFunc(slices.Clone(doc.Fields), isExtension)}, nil
 }
 
 func isExtension(f format.Field) bool { return f.Name == "$schema" || strings.HasPrefix(f.Name, "x-") }

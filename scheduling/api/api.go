@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/ascii"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 	"nekoq/services/operation"
 )
 
@@ -285,6 +286,8 @@ type JobChange struct {
 
 	DiffOmitted bool   `json:"diff_omitted,omitempty" doc:"Whether the diff was left out because the diffs of one response are limited to 12 MiB."`
 	NewOwner    string `json:"new_owner,omitempty" doc:"User who takes over a job whose definition is unchanged."`
+
+	Fields []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that differ from the stored definition."`
 }
 
 // Line is one line of a diff between two job definitions formatted as JSON.

@@ -26,6 +26,9 @@ type Job struct {
 	lines bind.Lines
 }
 
+// Lines returns the lines of the job's fields.
+func (j *Job) Lines() bind.Lines { return j.lines }
+
 // Parse parses b, the contents of the named file. Each document is a job, a list of jobs, or a map with a
 // list named "jobs".
 func Parse(file string, b []byte) (jobs []Job, err error) {
@@ -38,7 +41,7 @@ func Parse(file string, b []byte) (jobs []Job, err error) {
 	}
 
 	for _, doc := range docs {
-		more, err := parseDocument(file, doc)
+		more, err := ParseDocument(file, doc)
 		if err != nil {
 			return nil, err
 		}
@@ -50,9 +53,9 @@ func Parse(file string, b []byte) (jobs []Job, err error) {
 	return jobs, nil
 }
 
-// parseDocument returns the jobs of one document. The top-level fields other than "jobs" either define a
+// ParseDocument returns the jobs of one document. The top-level fields other than "jobs" either define a
 // job themselves or set the default area of the list.
-func parseDocument(file string, doc *format.Node) ([]Job, error) {
+func ParseDocument(file string, doc *format.Node) ([]Job, error) {
 	switch {
 	case doc.Kind == format.Null:
 		return nil, nil
@@ -68,7 +71,7 @@ func parseDocument(file string, doc *format.Node) ([]Job, error) {
 		switch {
 		case strings.EqualFold(f.Name, "jobs") && list == nil:
 			list = f.Value
-		case !isAuxiliary(f):
+		case !IsAuxiliary(f):
 			rest.Fields = append(rest.Fields, f)
 		}
 	}
@@ -88,9 +91,9 @@ func parseDocument(file string, doc *format.Node) ([]Job, error) {
 	return append(listed, jobs...), err
 }
 
-// isAuxiliary reports whether a top-level field can be ignored: $schema, an x- extension, or a field that
+// IsAuxiliary reports whether a top-level field can be ignored: $schema, an x- extension, or a field that
 // holds YAML anchors and is not a list of jobs.
-func isAuxiliary(f format.Field) bool {
+func IsAuxiliary(f format.Field) bool {
 	if bind.HasField[api.NamedSpec](f.Name) {
 		return false
 	}

@@ -399,7 +399,7 @@ func (s *Service) Settings(ctx context.Context, req api.SettingsRequest) (*api.I
 		if err != nil {
 			return nil, err
 		}
-		if req.IfRevision == nil {
+		if req.IfRevision == nil && replica.DraftOf(ctx) == nil { // a draft has revisions of its own
 			op.IfRevision = &rev // the item must still be as it was validated
 		}
 		item, err := s.writeOne(ctx, op)

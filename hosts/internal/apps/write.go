@@ -37,7 +37,7 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 
 	var config *resolved
 	err := s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
-		if s.Areas().Levels(r.Area) == nil {
+		if s.Areas().Levels(r.Area) == nil && !view.IsDraft() { // the applier knows a draft's areas
 			return errs.New(errs.NotFound, "area: area %q not found; create it first", r.Area).With(errs.Detail{Field: "area", Value: r.Area})
 		}
 		if err := cmp.Or(requireProtocol(view, &spec), s.checkPlatforms(view, r.Area, &spec), s.checkSelector(view, r.AppRef, &spec)); err != nil {

@@ -20,7 +20,6 @@ import (
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/leader"
 	"nekoq/services/command"
-	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -111,13 +110,6 @@ func (s *Service) Operations() []*operation.Operation {
 		api.DownloadPackage.Open(s.download), api.DownloadAsHost.Open(s.downloadAsHost),
 		api.FindUpload.Do(s.findUpload), api.ReplicatePackage.Do(s.serveReplicate), s.copyOp,
 	}
-}
-
-func (s *Service) checkApp(app api.AppRef) error {
-	if app.Area != "" && s.Areas().Levels(app.Area) == nil {
-		return errs.Invalid("area", app.Area, "an area that exists")
-	}
-	return api.CheckName("name", app.Name)
 }
 
 func checkRef(ref api.PackageRef) error {

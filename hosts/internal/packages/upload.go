@@ -10,6 +10,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/ascii"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -62,6 +63,8 @@ func checkPart(q *api.PackagePart) error {
 	switch {
 	case q.Size > api.MaxPackageBytes:
 		return errs.New(errs.TooLarge, "size: the package has %d bytes; the limit is %d (1 GiB)", q.Size, api.MaxPackageBytes)
+	case q.Area != "" && !ascii.IsAlnumOr(q.Area, "._-"): // a manifest may create the area after the upload
+		return errs.Invalid("area", q.Area, "the name of an area")
 	case q.Size < 1:
 		return errs.Invalid("size", q.Size, "the size of the whole package, 1 byte to 1 GiB")
 	case q.Offset < 0 || q.Offset > q.Size-int64(len(q.Data)):
@@ -76,9 +79,6 @@ func (s *Service) begin(ctx context.Context, q *api.PackagePart, offset int64) (
 
 	var row table.Package
 	err = s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
-		if err := s.checkApp(q.AppRef); err != nil {
-			return err
-		}
 		if row, err = table.GetPackageRow(view, q.AppRef.String(), q.Hash); errs.Has(err, errs.NotFound) {
 			return table.CheckPackageQuota(view, pkg, s.opts.MaxTotalBytes)
 		}

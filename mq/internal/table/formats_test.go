@@ -184,6 +184,7 @@ func restoreSamples() []formats.Command {
 	return []formats.Command{
 		{Kind: queuetable.KindRestoreQueue, Payload: record.Encode(&queuetable.RestoreQueue{Name: "back", Groups: map[string]bool{"a": true, "b": false}})},
 		restore(queuetable.ListQueued, 0), restore(queuetable.ListDead, 1),
+		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"}), Refused: true},
 		{Kind: topology.KindDeleteQueue, Payload: record.Encode(&topology.Named{Name: "back"})},
 	}
 }

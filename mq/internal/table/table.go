@@ -35,6 +35,8 @@ func Register(reg *state.Registry) {
 	reg.Handle(topology.KindDeleteQueue, "mq_delete_queue", 1, statetable.Decoded(applyDeleteQueue))
 	reg.Handle(topology.KindDeleteGroup, "mq_delete_group", 1, statetable.WithCommand(applyDeleteGroup))
 	reg.Audited(topology.KindDeleteQueue, topology.KindDeleteGroup)
+	reg.Handle(KindRequireEmpty, "mq_require_empty", state.BatchSince, statetable.Decoded(applyRequireEmpty))
+	reg.Unaudited("it changes nothing", KindRequireEmpty)
 }
 
 func applyDeleteQueue(tx *state.Tx, p topology.Named) ([]byte, error) {

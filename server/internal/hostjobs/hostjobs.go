@@ -39,9 +39,6 @@ func (h Runner) Check(t *jobs.HostsTarget) error {
 		return errs.New(errs.InvalidArgument, "target.hosts: select hosts either with all, or with names and labels").
 			With(errs.Detail{Field: "target.hosts"})
 	}
-	if t.Area != "" && areas.Present(h.Replica).Levels(t.Area) == nil {
-		return errs.Invalid("target.hosts.area", t.Area, "an existing area")
-	}
 
 	if err := dispatchRequest("", t).Validate(); err != nil {
 		return errs.New(errs.InvalidArgument, "target.hosts: %s", errs.From(err).Message).With(errs.Detail{Field: "target.hosts"})

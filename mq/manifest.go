@@ -1,0 +1,37 @@
+package mq
+
+import (
+	"context"
+	"slices"
+
+	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+// RequireEmpty submits the condition that a topic, a queue or a virtual host is empty. One name is given.
+// It fails with failed_precondition, and checks no permission.
+func RequireEmpty(ctx context.Context, p replica.Proposer, topic, queue, virtualHost string) error {
+	return replica.Step(p, table.KindRequireEmpty, &table.RequireEmpty{Topic: topic, Queue: queue, VirtualHost: virtualHost})(ctx)
+}
+
+// DeclaredBy reports whether a topic or a queue has settings that only AMQP or JetStream clients can declare.
+func DeclaredBy(v *state.View, topic, queue string) (amqp, jetStream bool) {
+	topo := topology.Read(v)
+	t, _ := topo.GetTopic(topic)
+	q, _ := topo.GetQueue(queue)
+	groups := topo.GroupsOf(queue)
+	onlyConsumers := len(groups) > 0 && !slices.ContainsFunc(groups, func(g topology.NamedGroup) bool { return g.Consumer == nil })
+	return t.Exchange != nil || q.AMQP != nil, t.Stream != nil || onlyConsumers
+}
+
+// VirtualHostNames returns the virtual hosts that are not being deleted.
+func VirtualHostNames(v *state.View) (names []string) {
+	for name, host := range topology.Read(v).VirtualHosts() {
+		if !host.Deleting {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -42,6 +42,7 @@ var services = []service{
 	siteService,
 	backupService,
 	migrationService,
+	manifestService,
 	portalService,
 }
 

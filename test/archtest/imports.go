@@ -96,7 +96,7 @@ const demoPackage = "cmd/nekoq/internal/demo"
 
 // demoMayImport reports whether pkg is the Go client or declares its types. internal/sleep knows nothing of NekoQ.
 func demoMayImport(pkg string) bool {
-	return path.Base(pkg) == "api" || under("client", "services/errs", "services/operation", "internal/sleep")(pkg)
+	return path.Base(pkg) == "api" || under("client", "manifest/manifestfile", "services/errs", "services/operation", "internal/sleep")(pkg)
 }
 
 // CheckImports returns a message for each import that breaks a rule, and for each package without a layer.

@@ -18,11 +18,13 @@ var productServices = []string{"numgen", "naming", "warehouse", "mq", "schedulin
 // upperLayers lists the layers above the platform, from the bottom up. Packages on one line do not import each other.
 var upperLayers = [][]string{
 	productServices,
+	{"manifest/api"},
 	{"client", "portal", "server/consul", "server/internal/format3"},
 	{"hosts/appfile", "scheduling/jobfile", "scheduling/cronjob", "pipelines/connector", "pipelines/internal/quota"},
 	{"hosts/enrol", "pipelines/steps"},
 	{"hosts/agent", "hosts/uplink", "pipelines/internal", "pipelines/pipelinefile"},
 	{"pipelines", "pipelines/connect"},
+	{"manifest"},
 	{"configs"},
 	{"server"},
 	{"services/localswitch", "services/app", "services/gateway"},

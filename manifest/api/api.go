@@ -1,0 +1,79 @@
+// Package api declares manifests, which describe the definitions of all services in one document, and the
+// operations that apply and export them. The server and its clients share it.
+package api
+
+import (
+	"nekoq/services/fielddiff"
+	"nekoq/services/operation"
+)
+
+// Limits of a manifest.
+const (
+	MaxBytes = 15 << 20 // as JSON; a frame of the client port has room for it
+	MaxItems = 50_000
+)
+
+// The operations.
+var (
+	Apply = operation.Call[ApplyManifestRequest, AppliedManifest]{
+		Name: "system.apply", Method: 0x0048, Effect: operation.Repeat, Long: true, Route: "POST /v1/apply", Summary: "Apply a manifest",
+		Text: "Creates and updates the items of a manifest in one atomic change, in whatever order they are listed. It is idempotent. " +
+			"Each item needs the permissions to read it and to set it, also in a dry run. A manifest has up to 50,000 items and 15 MiB.",
+		Needs: operation.LoggedIn[ApplyManifestRequest],
+	}
+	Export = operation.Call[ExportManifestRequest, ExportedManifest]{
+		Name: "system.export", Method: 0x0049, Effect: operation.ReadMuch, Long: true, Route: "GET /v1/export", Summary: "Export a manifest",
+		Text:  "Returns the definitions that the caller may read, as of one revision, without data and without the values of secrets.",
+		Needs: operation.LoggedIn[ExportManifestRequest],
+	}
+)
+
+// ApplyManifestRequest is the request of [Apply].
+type ApplyManifestRequest struct {
+	Manifest
+	Source string `json:"source,omitempty" maxBytes:"4096" doc:"Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."`
+	DryRun bool   `json:"dry_run,omitempty" doc:"Return the changes without making them."`
+	Prune  bool   `json:"prune,omitempty" doc:"Delete the items that this set applied earlier, and that no set lists any more."`
+	Force  bool   `json:"force,omitempty" doc:"Also make the deletions that have a warning, such as those of messages."`
+
+	Confirmed []string `json:"confirmed,omitempty" maxCount:"50000" maxBytes:"131072" doc:"Like force, for single items, each as LIST/NAME of a dry run's change."`
+	Uploads   []string `json:"uploads,omitempty" maxCount:"10000" maxBytes:"64" doc:"Hashes of the packages that a dry run takes as uploaded."`
+}
+
+// AppliedManifest is the response of [Apply].
+type AppliedManifest struct {
+	Changes   []ItemChange `json:"changes" doc:"The items that change, in the order in which they do."`
+	Unchanged int          `json:"unchanged" doc:"Number of items that are already as described."`
+	Notes     []string     `json:"notes,omitempty" doc:"What is left to do, such as secrets that have no value."`
+	Revision  uint64       `json:"revision,omitempty" doc:"Store revision after the change. Absent if nothing was written."`
+}
+
+// The actions of an [ItemChange].
+const (
+	Created = "created"
+	Changed = "changed"
+	Deleted = "deleted"
+)
+
+// ItemChange is the change of one item.
+type ItemChange struct {
+	List    string                  `json:"list" doc:"List of the item, such as queues."`
+	Name    string                  `json:"name" doc:"What identifies the item in its list."`
+	Action  string                  `json:"action" enum:"created,changed,deleted" doc:"What happens to the item."`
+	Fields  []fielddiff.FieldChange `json:"fields,omitempty" doc:"The fields that change. Absent once the response has 4 MiB of them."`
+	Warning string                  `json:"warning,omitempty" doc:"Why the change needs force."`
+}
+
+// ID returns the value for ApplyManifestRequest.Confirmed.
+func (c *ItemChange) ID() string { return c.List + "/" + c.Name }
+
+// ExportManifestRequest is the request of [Export].
+type ExportManifestRequest struct {
+	Lists []string `json:"lists,omitempty" maxCount:"32" maxBytes:"32" doc:"Lists to export, such as queues. Default: all."`
+}
+
+// ExportedManifest is the response of [Export].
+type ExportedManifest struct {
+	Manifest Manifest `json:"manifest" doc:"The definitions, as the body of a request to apply them."`
+	Notes    []string `json:"notes,omitempty" doc:"What was left out, and why."`
+}

@@ -1,0 +1,323 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"nekoq/internal/statetable"
+	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
+	"nekoq/services/memory"
+	"nekoq/services/record"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+)
+
+const (
+	maxPlans     = 20 // how often an apply starts over because others have changed its objects
+	maxDiffBytes = 4 << 20
+	maxNotes     = 100
+)
+
+// plan is one attempt to apply a manifest.
+type plan struct {
+	*draft
+	req *api.ApplyManifestRequest
+	out api.AppliedManifest
+
+	entries   map[string]*entry      // the manifest's items, by ID
+	records   map[string]*table.Item // those that change, by ID
+	steps     []state.Step           // to commit
+	parts     []string               // IDs of the objects that belong to pruned ones
+	diffBytes int
+}
+
+// entry is an item of the manifest, or one that is pruned.
+type entry struct {
+	kind  *kind
+	name  string
+	index int // in its list; -1 if it is pruned
+	item  any
+	old   *object
+
+	wrote, changed bool // in the draft; in a way that counts
+}
+
+func (e *entry) id() string { return e.kind.list + "/" + e.name }
+
+// failure names the item in an error. Its last detail has the position, such as queues[2].ttl.
+func (e *entry) failure(err error) error {
+	failure := *errs.From(err)
+	failure.Message = fmt.Sprintf("%s %.300q: %s", e.kind.list, e.name, failure.Message)
+	if e.index < 0 {
+		failure.Message = "cannot prune " + failure.Message
+		return &failure
+	}
+
+	position := fmt.Sprintf("%s[%d]", e.kind.list, e.index)
+	if len(failure.Details) > 0 && failure.Details[0].Field != "" {
+		position += "." + failure.Details[0].Field
+	}
+	return failure.With(errs.Detail{Field: position})
+}
+
+func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
+	if err := checkRequest(req); err != nil {
+		return nil, err
+	}
+
+	for attempt := 1; ; attempt++ {
+		p := &plan{req: req, out: api.AppliedManifest{Changes: []api.ItemChange{}}, entries: map[string]*entry{}, records: map[string]*table.Item{}}
+		if err := s.inDraft(ctx, p.make); err != nil || req.DryRun {
+			return &p.out, err
+		}
+
+		// The draft accepted every step, so a rejected one means that the state has changed.
+		err := p.commit(ctx)
+		outdated := err != nil && !errs.Has(err, errs.TooLarge) &&
+			slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == "steps" })
+		if !outdated || attempt == maxPlans {
+			return &p.out, err
+		}
+	}
+}
+
+func checkRequest(req *api.ApplyManifestRequest) error {
+	items := 0
+	for _, list := range req.Lists() {
+		items += list.Len()
+	}
+
+	switch {
+	case items > api.MaxItems:
+		return errs.New(errs.TooLarge, "the manifest has %d items, and the limit is %d; split it into several sets", items, api.MaxItems)
+	case req.Prune && req.Set == "":
+		return errs.Invalid("set", "", "the name of the set to prune")
+	case len(req.Uploads) > 0 && !req.DryRun:
+		return errs.Invalid("uploads", req.Uploads[0], "none outside a dry run; upload the packages first")
+	}
+	return nil
+}
+
+// make tries the whole request on a draft, and collects the steps that change something.
+func (p *plan) make(d *draft) error {
+	p.draft = d
+	if version := peek(d, (*state.View).ClusterVersion); version < state.BatchSince {
+		return state.ErrVersionTooOld("manifests", state.BatchSince, version)
+	}
+	last := table.Record{Set: p.req.Set, Base: peek(d, (*state.View).Revision)}
+
+	lists := maps.Collect(p.req.Lists())
+	for _, k := range kinds {
+		entries, err := p.entriesOf(k, lists[k.list])
+		if err == nil && len(entries) > 0 {
+			err = p.putAll(k, entries)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if p.req.Prune {
+		if err := p.prune(); err != nil {
+			return err
+		}
+	}
+
+	for _, id := range slices.Sorted(maps.Keys(p.records)) {
+		last.Items = append(last.Items, *p.records[id])
+	}
+	if len(p.steps)+len(last.Items) > 0 {
+		p.steps = append(p.steps, state.Step{Kind: table.KindRecord, Payload: record.Encode(&last)})
+	}
+	if size := len(state.Steps(p.steps)); size > replica.MaxBatchBytes {
+		return errs.New(errs.TooLarge, "the changes take %d bytes, and the limit is %d; split the manifest into several sets", size, replica.MaxBatchBytes)
+	}
+	return memory.FromContext(d.ctx).Cover(memory.SizeOf(&p.out))
+}
+
+func (p *plan) commit(ctx context.Context) (err error) {
+	if len(p.steps) > 0 {
+		res, err := replica.Submit(ctx, p.deps.Replica, state.KindBatch, state.Steps(p.steps))
+		if err != nil {
+			return err
+		}
+		p.out.Revision = res.Revision
+	}
+
+	// These also run for unchanged items, so that a repeated request completes them.
+	for _, effect := range p.Deferred {
+		err = cmp.Or(err, effect(ctx))
+	}
+	return replica.Partial(err, "the manifest was applied (apply it again to set up its event logs)")
+}
+
+func (p *plan) entriesOf(k *kind, list reflect.Value) (entries []*entry, err error) {
+	for i := range list.Len() {
+		item := list.Index(i).Addr().Interface()
+		e := &entry{kind: k, name: k.name(item), index: i, item: item}
+		if first := p.entries[e.id()]; first != nil {
+			twice := errs.New(errs.InvalidArgument, "defined twice")
+			return nil, e.failure(twice.With(errs.Detail{Field: "name", Value: fmt.Sprintf("%s[%d]", k.list, first.index)}))
+		}
+		for name, field := range api.StatusFields(k.list, item) {
+			if !field.IsZero() {
+				return nil, e.failure(errs.New(errs.InvalidArgument, "%s: not part of a definition; remove it", name).With(errs.Detail{Field: name}))
+			}
+		}
+		p.entries[e.id()], entries = e, append(entries, e)
+	}
+	return entries, nil
+}
+
+// putAll applies the items of one list, and compares their objects before and after.
+func (p *plan) putAll(k *kind, entries []*entry) error {
+	before, err := p.read(k)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		e.old = cmp.Or(before.objects[e.name], &object{})
+		if err := e.old.complete(); err != nil {
+			return e.failure(err)
+		}
+	}
+
+	var authors []*entry // of p.Steps
+	p.Steps = nil
+	err = p.inAnyOrder(entries, func(e *entry) error {
+		writes := p.Writes
+		item, err := clone(e.item) // handlers may change their requests
+		if err == nil {
+			err = k.put(p, item, e.old)
+		}
+		e.wrote = e.wrote || p.Writes > writes
+		authors = append(authors, slices.Repeat([]*entry{e}, len(p.Steps)-len(authors))...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	after, err := p.read(k)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := p.compare(e, after.objects[e.name]); err != nil {
+			return e.failure(err)
+		}
+	}
+	for i, e := range authors {
+		if e.changed {
+			p.steps = append(p.steps, p.Steps[i])
+		}
+	}
+	return nil
+}
+
+func clone(item any) (any, error) {
+	copied := reflect.New(reflect.TypeOf(item).Elem()).Interface()
+	return copied, json.Unmarshal([]byte(fielddiff.Text(item)), copied)
+}
+
+// inAnyOrder calls do for the entries of one list. If they can refer to each other, it repeats those that
+// fail for as long as others succeed.
+func (p *plan) inAnyOrder(entries []*entry, do func(*entry) error) error {
+	for len(entries) > 0 {
+		var failed []*entry
+		var cause error
+		for _, e := range entries {
+			if err := cmp.Or(p.ctx.Err(), memory.CheckHeap()); err != nil {
+				return errs.From(err)
+			}
+			err := do(e)
+			if err == nil {
+				continue
+			}
+			if !e.kind.linked {
+				return e.failure(err)
+			}
+			if cause == nil || errs.Has(cause, errs.NotFound) && !errs.Has(err, errs.NotFound) { // the former may follow from the latter
+				cause = e.failure(err)
+			}
+			failed = append(failed, e)
+		}
+
+		if len(failed) == len(entries) {
+			return cause
+		}
+		slices.Reverse(failed) // a chain that is listed backwards then takes one more round
+		entries = failed
+	}
+	return nil
+}
+
+// compare decides whether an item has changed its object, and updates its record.
+func (p *plan) compare(e *entry, now *object) error {
+	if now == nil {
+		return errs.New(errs.Forbidden, "applying it also needs the permission to read it")
+	}
+	stored, err := p.recordOf(e.id())
+	if err := cmp.Or(err, now.complete()); err != nil {
+		return err
+	}
+
+	fields := append(fielddiff.Compare(e.old.item, now.item), fielddiff.Compare(e.old.inputs, now.inputs)...)
+	secrets, hidden := secretsOf(e.item, now.item)
+	if secrets != "" && !p.hasReceipt(e.id(), e.old, secrets) {
+		for _, field := range hidden {
+			if !slices.ContainsFunc(fields, func(f fielddiff.FieldChange) bool { return f.Path == field.Path }) {
+				fields = append(fields, field)
+			}
+		}
+	}
+
+	switch e.changed = e.wrote && len(fields) > 0; {
+	case !e.changed:
+		p.out.Unchanged++
+	case e.old.item == nil:
+		p.report(e, api.Created, nil, "")
+	default:
+		p.report(e, api.Changed, fields, "")
+	}
+
+	if e.changed && secrets != "" {
+		stored.Receipt, stored.Revision, p.records[stored.ID] = p.receipt(e.id(), now, secrets), 0, stored
+	}
+	if _, listed := stored.Sets[p.req.Set]; !listed && p.req.Set != "" {
+		stored.Sets[p.req.Set], p.records[stored.ID] = p.req.Source, stored
+	}
+	return nil
+}
+
+func (p *plan) recordOf(id string) (*table.Item, error) {
+	view := p.View()
+	defer view.Release()
+	item, _, err := statetable.Read[table.Item](view, table.Items, []byte(id))
+	if item.ID = id; item.Sets == nil {
+		item.Sets = map[string]string{}
+	}
+	return &item, err
+}
+
+func (p *plan) report(e *entry, action string, fields []fielddiff.FieldChange, warning string) {
+	if p.diffBytes += len(fielddiff.Text(fielddiff.Shorten(fields))); p.diffBytes > maxDiffBytes {
+		fields = nil
+	}
+	p.out.Changes = append(p.out.Changes, api.ItemChange{List: e.kind.list, Name: e.name, Action: action, Fields: fields, Warning: warning})
+}
+
+func (p *plan) notef(format string, args ...any) {
+	if len(p.out.Notes) < maxNotes {
+		p.out.Notes = append(p.out.Notes, fmt.Sprintf(format, args...))
+	} else {
+		p.out.Notes[maxNotes-1] = "further notes are left out"
+	}
+}

@@ -1,0 +1,136 @@
+package manifest
+
+import (
+	"context"
+	"reflect"
+
+	"nekoq/manifest/api"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/memory"
+	"nekoq/services/operation"
+	"nekoq/services/replica"
+	"nekoq/services/state"
+	"nekoq/warehouse/areas"
+)
+
+// draft calls operations on a replica.Draft, as the caller of one request.
+type draft struct {
+	*Service
+	*replica.Draft
+	ctx context.Context
+
+	incomplete string // why the kind that is being read may lack objects
+}
+
+func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
+	select {
+	case s.drafts <- struct{}{}:
+		defer func() { <-s.drafts }()
+	case <-ctx.Done():
+		return errs.From(ctx.Err())
+	}
+
+	ctx = operation.WithBegin(ctx, func(*operation.Operation, []auth.Demand) error { return nil }) // the request has begun
+	return replica.WithDraft(ctx, s.deps.Replica, func(ctx context.Context, d *replica.Draft) error {
+		return fn(&draft{Service: s, Draft: d, ctx: ctx})
+	})
+}
+
+// peek reads the draft directly, without a check of permissions.
+func peek[T any](d *draft, get func(*state.View) T) T {
+	view := d.View()
+	defer view.Release()
+	return get(view)
+}
+
+// context makes the rules that name an area cover the areas that the draft has put below it.
+func (d *draft) context() context.Context {
+	caller := auth.FromContext(d.ctx)
+	caller.Areas = peek(d, areas.TreeOf)
+	return auth.NewContext(d.ctx, caller)
+}
+
+func (d *draft) operation(name string) (*operation.Operation, error) {
+	if op := d.operations()[name]; op != nil {
+		return op, nil
+	}
+	return nil, errs.New(errs.ServiceOff, "its service is disabled on this node; see the section [services] of the settings")
+}
+
+// do runs an operation through the gate, which checks its limits and permissions.
+func (d *draft) do(name string, req any) (any, error) {
+	op, err := d.operation(name)
+	if err != nil {
+		return nil, err
+	}
+	return d.deps.Gate.Do(d.context(), op, req)
+}
+
+func call[Q, A any](d *draft, c *operation.Call[Q, A], req *Q) (*A, error) {
+	resp, err := d.do(c.Name, req)
+	typed, _ := resp.(*A)
+	return typed, err
+}
+
+func run[Q, A any](p *plan, c *operation.Call[Q, A], req *Q) error {
+	_, err := p.do(c.Name, req)
+	return err
+}
+
+const hiddenByPermissions = "left out what you may not read"
+
+// each calls fn for the entries on all pages of a list, which are the first field of its response.
+// A list that the caller may not read counts as empty.
+func each[Q, A, E any](d *draft, c *operation.Call[Q, A], req *Q, fn func(*E)) error {
+	return d.eachEntry(c.Name, req, func(entry any) { fn(entry.(*E)) })
+}
+
+func (d *draft) eachEntry(name string, req any, fn func(any)) error {
+	for {
+		resp, err := d.do(name, req)
+		if part, ok := resp.(interface{ IsFiltered() bool }); ok && part.IsFiltered() {
+			d.incomplete = hiddenByPermissions
+		}
+		if errs.Has(err, errs.Forbidden) {
+			d.incomplete = hiddenByPermissions
+			return nil
+		} else if err != nil {
+			return err
+		}
+
+		page := reflect.ValueOf(resp).Elem()
+		for _, entry := range page.Field(0).Seq2() {
+			fn(entry.Addr().Interface())
+		}
+		next := page.FieldByName("NextPageToken")
+		if !next.IsValid() || next.IsZero() {
+			return nil
+		}
+		if err := memory.CheckHeap(); err != nil {
+			return err
+		}
+		reflect.ValueOf(req).Elem().FieldByName("Page").Set(reflect.ValueOf(operation.Page{PageToken: next.String()}))
+	}
+}
+
+// listing holds the objects of one kind that the caller may read, by name.
+type listing struct {
+	objects    map[string]*object
+	incomplete string // why there may be others
+}
+
+func (d *draft) read(k *kind) (listing, error) {
+	objects := map[string]*object{}
+	d.incomplete = ""
+	err := k.read(d, func(o object) {
+		objects[k.name(o.item)] = &o
+		for _, field := range api.StatusFields(k.list, o.item) {
+			field.SetZero()
+		}
+	})
+	if errs.Has(err, errs.ServiceOff) {
+		return listing{incomplete: "left out, because the service is disabled on this node"}, nil
+	}
+	return listing{objects, d.incomplete}, err
+}

@@ -1,0 +1,77 @@
+package manifest
+
+// kinds lists each kind after those that its items can refer to. Pruning takes the reverse order.
+//
+// Virtual hosts precede all accounts, because their command names the revision of the accounts, and a
+// draft's would include the commands that are left out as unchanged.
+var kinds = []*kind{
+	areaKind, virtualHostKind, roleKind, userKind, accountKind, generatorKind, configGroupKind, configKind,
+	topicKind, queueKind, policyKind, pipelineKind, bindingKind, webhookKind,
+	serviceKind, appKind, calendarKind, limitKind, jobKind, alertKind,
+}
+
+// kindOf connects a list of the manifest with the operations of its service. T points to an item.
+type kindOf[T any] struct {
+	list string
+	// name identifies an item in its list. It is stored, so it must stay the same in every release.
+	name func(T) string
+	read func(d *draft, add func(object)) error
+	// put creates or replaces an object. old is the zero object if there is none. It may run more than once.
+	put    func(p *plan, item T, old *object) error
+	remove func(p *plan, item T, old *object) error
+
+	// requireEmpty, if set, fails with failed_precondition if removing the object would lose data.
+	requireEmpty func(p *plan, item T) error
+	// linked is set if items can refer to others of their list.
+	linked bool
+}
+
+type kind = kindOf[any]
+
+// define erases the type of a kind's items.
+func define[T any](k kindOf[T]) *kind {
+	erased := &kind{
+		list: k.list, read: k.read, linked: k.linked,
+		name:   func(item any) string { return k.name(item.(T)) },
+		put:    func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
+		remove: func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },
+	}
+	if k.requireEmpty != nil {
+		erased.requireEmpty = func(p *plan, item any) error { return k.requireEmpty(p, item.(T)) }
+	}
+	return erased
+}
+
+// object is a stored definition.
+type object struct {
+	item     any          // as an export shows it
+	load     func() error // if set, adds the parts of item that its list lacks
+	revision uint64       // of its last change, if it has one
+	salt     []byte       // changes with the secrets of an object that has no revision
+
+	// inputs holds what changes the object although it is no field of its item.
+	inputs any
+
+	builtIn  bool   // pruning leaves it
+	implicit bool   // an export leaves it out, because it exists without an item
+	foreign  string // why no item can describe it
+}
+
+func (o *object) complete() error {
+	if load := o.load; load != nil {
+		o.load = nil
+		return load()
+	}
+	return nil
+}
+
+// blocked is the input of work that an apply resumes, by making the caller its owner.
+func blocked(reason string) map[string]any { return map[string]any{"blocked": reason != ""} }
+
+// when returns text if the condition holds, and otherwise "".
+func when(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}

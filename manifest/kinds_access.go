@@ -1,0 +1,119 @@
+package manifest
+
+import (
+	"slices"
+	"strings"
+
+	"nekoq/manifest/api"
+	"nekoq/services/access/accesstable"
+	access "nekoq/services/access/api"
+	"nekoq/services/operation"
+	"nekoq/services/state"
+)
+
+func directory(d *draft) *accesstable.Directory {
+	return peek(d, func(v *state.View) any { return v.Frozen(accesstable.IndexName) }).(*accesstable.Directory)
+}
+
+// splitRoles separates the roles that hold permissions in virtual hosts, which RabbitMQ's API manages.
+func splitRoles(d *draft, roles []string) (plain, grants []string) {
+	for _, name := range roles {
+		if role, _ := directory(d).Role(name); role.Grant.User == "" {
+			plain = append(plain, name)
+		} else {
+			grants = append(grants, name)
+		}
+	}
+	return plain, grants
+}
+
+// withGrants returns the roles that a user has after an item has set these.
+func withGrants(d *draft, user string, roles []string) *[]string {
+	if stored, ok := directory(d).User(user); ok {
+		_, grants := splitRoles(d, stored.Roles)
+		roles = slices.Concat(roles, grants)
+	}
+	return &roles
+}
+
+func accountOf(d *draft, name, description string, roles, networks []string, disabled bool) api.AccountItem {
+	item := api.AccountItem{Name: name, Description: description, Networks: networks}
+	if item.Roles, _ = splitRoles(d, roles); disabled {
+		item.Disabled = &disabled
+	}
+	return item
+}
+
+var roleKind = define(kindOf[*api.RoleItem]{
+	list: "roles", name: func(r *api.RoleItem) string { return r.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &access.ListRoles, &operation.Empty{}, func(r *access.Role) {
+			stored, _ := directory(d).Role(r.Name)
+			add(object{
+				item:    &api.RoleItem{Name: r.Name, Description: r.Description, Rules: r.Rules},
+				builtIn: r.BuiltIn, implicit: r.BuiltIn, foreign: when(stored.Grant.User != "", ofAMQP),
+			})
+		})
+	},
+	put: func(p *plan, r *api.RoleItem, _ *object) error {
+		stored, _ := directory(p.draft).Role(r.Name)
+		ofEtcd := stored.PermissionRules() // they are listed as rules, and stay
+		rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule string) bool { return slices.Contains(ofEtcd, rule) })
+		if len(r.Rules)-len(rules) < len(ofEtcd) {
+			p.notef("role %s keeps the permissions that an etcd client has granted; revoke them with etcdctl", r.Name)
+		}
+
+		role, err := call(p.draft, &access.SetRole, &access.SetRoleRequest{Role: r.Name, Description: r.Description, Rules: rules})
+		if err == nil && len(role.Warnings) > 0 {
+			p.notef("role %s: %s", r.Name, role.Warnings[0])
+		}
+		return err
+	},
+	remove: func(p *plan, r *api.RoleItem, _ *object) error {
+		return run(p, &access.DeleteRole, &access.RoleRequest{Role: r.Name})
+	},
+})
+
+var userKind = define(kindOf[*api.UserItem]{
+	list: "users", name: func(u *api.UserItem) string { return u.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &access.ListUsers, &operation.Empty{}, func(u *access.User) {
+			stored, _ := directory(d).User(u.Name)
+			add(object{
+				item: &api.UserItem{AccountItem: accountOf(d, u.Name, u.Description, u.Roles, u.Networks, u.Disabled)}, salt: stored.Hash,
+				builtIn: u.Name == accesstable.Root, implicit: u.Name == accesstable.Root || strings.HasPrefix(u.Name, accesstable.ServicePrefix),
+				foreign: when(stored.Confined, ofAMQP),
+			})
+		})
+	},
+	put: func(p *plan, u *api.UserItem, old *object) error {
+		req := &access.SetUserRequest{
+			User: u.Name, Description: &u.Description, Roles: withGrants(p.draft, u.Name, u.Roles), Networks: &u.Networks, Disabled: u.Disabled,
+		}
+		if password, _ := secretsOf(u, nil); password != "" && !p.hasReceipt("users/"+u.Name, old, password) {
+			req.Password = u.Password // setting it ends the user's sessions
+		}
+		return run(p, &access.SetUser, req)
+	},
+	remove: func(p *plan, u *api.UserItem, _ *object) error {
+		return run(p, &access.DeleteUser, &access.UserRequest{User: u.Name})
+	},
+})
+
+var accountKind = define(kindOf[*api.AccountItem]{
+	list: "service_accounts", name: func(a *api.AccountItem) string { return a.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &access.ListAccounts, &operation.Empty{}, func(a *access.Account) {
+			add(object{item: new(accountOf(d, a.Service, a.Description, a.Roles, a.Networks, a.Disabled))})
+		})
+	},
+	put: func(p *plan, a *api.AccountItem, _ *object) error {
+		return run(p, &access.SetAccount, &access.SetAccountRequest{
+			Service: a.Name, Description: &a.Description, Roles: withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles),
+			Networks: &a.Networks, Disabled: a.Disabled,
+		})
+	},
+	remove: func(p *plan, a *api.AccountItem, _ *object) error {
+		return run(p, &access.DeleteAccount, &access.AccountRequest{Service: a.Name})
+	},
+})

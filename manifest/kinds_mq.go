@@ -1,0 +1,181 @@
+package manifest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"nekoq/internal/vhost"
+	"nekoq/manifest/api"
+	mqservice "nekoq/mq"
+	mq "nekoq/mq/api"
+	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
+	"nekoq/services/outgoing"
+	"nekoq/services/state"
+)
+
+// Why an export leaves an object out.
+const (
+	ofAMQP      = `of AMQP clients; "nekoq mq definitions export" has them`
+	ofJetStream = "of JetStream clients"
+)
+
+// originOf returns the foreign field for an object that belongs to a topic, a queue or both.
+func originOf(d *draft, topic, queue string) string {
+	return peek(d, func(v *state.View) string {
+		amqp, jetStream := mqservice.DeclaredBy(v, topic, queue)
+		return cmp.Or(when(amqp, ofAMQP), when(jetStream, ofJetStream))
+	})
+}
+
+// inEachHost returns the read function of a kind that is listed by virtual host.
+func inEachHost(read func(d *draft, host string, add func(object)) error) func(*draft, func(object)) error {
+	return func(d *draft, add func(object)) error {
+		for _, host := range peek(d, mqservice.VirtualHostNames) {
+			if err := read(d, host, add); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
+	list: "virtual_hosts", name: func(h *api.VirtualHostItem) string { return h.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &mq.ListVirtualHosts, &mq.ListVirtualHostsRequest{}, func(h *mq.VirtualHost) {
+			if !h.Deleting {
+				add(object{
+					item: &api.VirtualHostItem{Name: h.Name, VirtualHostSpec: h.VirtualHostSpec}, revision: h.Revision,
+					builtIn: h.Name == vhost.Default, implicit: h.Name == vhost.Default && fielddiff.Text(h.VirtualHostSpec) == "{}",
+				})
+			}
+		})
+	},
+	put: func(p *plan, h *api.VirtualHostItem, old *object) error {
+		return run(p, &mq.SetVirtualHost, &mq.SetVirtualHostRequest{VirtualHost: h.Name, VirtualHostSpec: h.VirtualHostSpec, IfRevision: &old.revision})
+	},
+	remove: func(p *plan, h *api.VirtualHostItem, _ *object) error {
+		inUse := mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", "", h.Name)
+		return cmp.Or(run(p, &mq.DeleteVirtualHost, &mq.DeleteVirtualHostRequest{VirtualHost: h.Name}), inUse) // a denial comes first
+	},
+})
+
+var topicKind = define(kindOf[*api.TopicItem]{
+	list: "topics", name: func(t *api.TopicItem) string { return t.Name }, linked: true,
+	read: inEachHost(func(d *draft, host string, add func(object)) error {
+		return each(d, &mq.ListTopics, &mq.ListTopicsRequest{VirtualHost: host}, func(t *mq.Topic) {
+			add(object{item: &api.TopicItem{Name: t.Name, TopicSpec: t.TopicSpec}, revision: t.Revision, foreign: originOf(d, t.Name, "")})
+		})
+	}),
+	put: func(p *plan, t *api.TopicItem, old *object) error {
+		return run(p, &mq.SetTopic, &mq.SetTopicRequest{Topic: t.Name, TopicSpec: t.TopicSpec, IfRevision: &old.revision})
+	},
+	requireEmpty: func(p *plan, t *api.TopicItem) error {
+		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, t.Name, "", "")
+	},
+	remove: func(p *plan, t *api.TopicItem, _ *object) error {
+		return run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: t.Name})
+	},
+})
+
+var queueKind = define(kindOf[*api.QueueItem]{
+	list: "queues", name: func(q *api.QueueItem) string { return q.Name },
+	read: inEachHost(func(d *draft, host string, add func(object)) error {
+		return each(d, &mq.ListQueues, &mq.ListQueuesRequest{VirtualHost: host}, func(q *mq.Queue) {
+			item := &api.QueueItem{Name: q.Name, QueueSpec: q.QueueSpec}
+			for _, group := range q.Groups {
+				if group.Name != "" || len(q.Groups) > 1 {
+					item.Groups = append(item.Groups, group.Name)
+				}
+			}
+			add(object{item: item, revision: q.Revision, foreign: originOf(d, "", q.Name)})
+		})
+	}),
+	put: func(p *plan, q *api.QueueItem, old *object) error {
+		err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision})
+
+		// The default group comes last, because a named one replaces it while it is unused.
+		for _, group := range slices.Backward(slices.Sorted(slices.Values(q.Groups))) {
+			if err == nil {
+				err = run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name, Group: group})
+			}
+		}
+		return err
+	},
+	requireEmpty: func(p *plan, q *api.QueueItem) error {
+		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", q.Name, "")
+	},
+	remove: func(p *plan, q *api.QueueItem, _ *object) error {
+		return run(p, &mq.DeleteQueue, &mq.DeleteQueueRequest{Queue: q.Name})
+	},
+})
+
+// word quotes a part of a name if it could be mistaken for several.
+func word(text string) string {
+	return cmp.Or(when(strings.ContainsAny(text, ` "`), fielddiff.Text(text)), text)
+}
+
+var bindingKind = define(kindOf[*api.BindingItem]{
+	list: "bindings",
+	name: func(b *api.BindingItem) string {
+		return word(b.Topic) + " -> " + word(b.Queue+b.Destination) + when(b.Key != "", " key "+word(b.Key)) +
+			when(len(b.Headers) > 0, " "+cmp.Or(b.Match, "all")+" of "+fielddiff.Text(b.Headers)) + when(b.AMQP.Type != "", " id "+b.ID)
+	},
+	read: inEachHost(func(d *draft, host string, add func(object)) error {
+		return each(d, &mq.ListBindings, &mq.ListBindingsRequest{VirtualHost: host}, func(b *mq.Binding) {
+			add(object{item: &api.BindingItem{Binding: *b}, foreign: cmp.Or(when(b.AMQP.Type != "", ofAMQP), originOf(d, b.Topic, b.Queue))})
+		})
+	}),
+	put: func(p *plan, b *api.BindingItem, _ *object) error { return run(p, &mq.Bind, &b.Binding) },
+	remove: func(p *plan, b *api.BindingItem, _ *object) error {
+		return run(p, &mq.Unbind, &mq.UnbindRequest{Binding: b.Binding})
+	},
+})
+
+var webhookKind = define(kindOf[*api.WebhookItem]{
+	list: "webhooks", name: func(w *api.WebhookItem) string {
+		return word(cmp.Or(w.Queue, w.Name)) + when(w.Group != "", " group "+w.Group)
+	},
+	read: inEachHost(func(d *draft, host string, add func(object)) error {
+		return each(d, &mq.ListWebhooks, &mq.ListWebhooksRequest{VirtualHost: host}, func(w *mq.Webhook) {
+			w.Secret = when(w.Signed, outgoing.Hidden)
+			add(object{item: &api.WebhookItem{Webhook: *w}, revision: w.Revision, inputs: blocked(w.Blocked), foreign: originOf(d, "", w.Queue)})
+		})
+	}),
+	put: func(p *plan, w *api.WebhookItem, old *object) error {
+		hook := w.Webhook
+		hook.Queue, hook.IfRevision = cmp.Or(w.Queue, w.Name), &old.revision
+		if hook.Secret == outgoing.Hidden {
+			hook.Secret, hook.Signed = "", true
+		}
+
+		err := run(p, &mq.SetWebhook, &hook)
+		if errs.Has(err, errs.InvalidArgument) && strings.HasPrefix(errs.From(err).Message, "signed") {
+			return outgoing.ErrSecretNeeded("secret", "url")
+		}
+		return err
+	},
+	remove: func(p *plan, w *api.WebhookItem, _ *object) error {
+		return run(p, &mq.DeleteWebhook, &mq.DeleteWebhookRequest{Queue: w.Queue, Group: w.Group})
+	},
+})
+
+var policyKind = define(kindOf[*api.PolicyItem]{
+	list: "policies",
+	name: func(p *api.PolicyItem) string {
+		return word(p.Name) + " in " + word(cmp.Or(p.VirtualHost, vhost.Default)) + when(p.Operator, " (operator)")
+	},
+	read: inEachHost(func(d *draft, host string, add func(object)) error {
+		return each(d, &mq.ListPolicies, &mq.ListPoliciesRequest{VirtualHost: host}, func(p *mq.Policy) {
+			add(object{item: &api.PolicyItem{PolicyID: p.PolicyID, PolicySpec: p.PolicySpec}})
+		})
+	}),
+	put: func(p *plan, policy *api.PolicyItem, _ *object) error {
+		return run(p, &mq.SetPolicy, &mq.SetPolicyRequest{PolicyID: policy.PolicyID, PolicySpec: policy.PolicySpec})
+	},
+	remove: func(p *plan, policy *api.PolicyItem, _ *object) error {
+		return run(p, &mq.DeletePolicy, &mq.DeletePolicyRequest{PolicyID: policy.PolicyID})
+	},
+})

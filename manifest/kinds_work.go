@@ -1,0 +1,183 @@
+package manifest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	hostsservice "nekoq/hosts"
+	hosts "nekoq/hosts/api"
+	"nekoq/manifest/api"
+	mqservice "nekoq/mq"
+	namingservice "nekoq/naming"
+	naming "nekoq/naming/api"
+	numgen "nekoq/numgen/api"
+	pipelines "nekoq/pipelines/api"
+	jobs "nekoq/scheduling/api"
+	alerts "nekoq/services/alerts/api"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/operation"
+)
+
+var generatorKind = define(kindOf[*numgen.CreateRequest]{
+	list: "generators", name: func(g *numgen.CreateRequest) string { return g.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &numgen.List, &numgen.ListRequest{}, func(g *numgen.Generator) {
+			add(object{item: &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: g.Options}})
+		})
+	},
+	// After an update of what can change, creating the generator again fails if anything else differs.
+	put: func(p *plan, g *numgen.CreateRequest, old *object) (err error) {
+		if was, exists := old.item.(*numgen.CreateRequest); exists {
+			update, o := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description}, &g.Options
+			if was.Options.MinStep > 0 {
+				o.MinStep, o.MaxStep = cmp.Or(o.MinStep, was.Options.MinStep), cmp.Or(o.MaxStep, was.Options.MaxStep)
+				update.MinStep, update.MaxStep = &o.MinStep, &o.MaxStep
+			}
+			err = run(p, &numgen.Update, update)
+		}
+		return cmp.Or(err, run(p, &numgen.Create, g))
+	},
+	requireEmpty: func(_ *plan, g *numgen.CreateRequest) error {
+		if g.Options.Start == 0 {
+			return nil
+		}
+		return errs.New(errs.FailedPrecond, "it holds a counter, so a new generator would repeat its numbers")
+	},
+	remove: func(p *plan, g *numgen.CreateRequest, _ *object) error {
+		return run(p, &numgen.Delete, &numgen.DeleteRequest{Name: g.Name})
+	},
+})
+
+var serviceKind = define(kindOf[*api.ServiceItem]{
+	list: "services", name: func(s *api.ServiceItem) string { return inArea(s.Area, strings.ToLower(s.Name)) },
+	// The list of services comes from memory, which knows no draft.
+	read: func(d *draft, add func(object)) error {
+		if _, err := d.operation(naming.List.Name); err != nil {
+			return err
+		}
+		for _, s := range peek(d, namingservice.Definitions) {
+			resource := auth.Resource{Service: "naming", Kind: "service", Name: naming.ResourceOf(s.Area, strings.ToLower(s.Name))}
+			if auth.May(d.context(), d.deps.Auth, []auth.Demand{{Action: auth.Read, Resource: resource}}) {
+				add(object{item: &api.ServiceItem{Name: s.Name, Area: s.Area, ServiceSpec: s.ServiceSpec}, revision: s.Revision})
+			} else {
+				d.incomplete = hiddenByPermissions
+			}
+		}
+		return nil
+	},
+	put: func(p *plan, s *api.ServiceItem, old *object) error {
+		return run(p, &naming.SetService, &naming.SetServiceRequest{Service: s.Name, Area: s.Area, ServiceSpec: s.ServiceSpec, IfRevision: &old.revision})
+	},
+	remove: func(p *plan, s *api.ServiceItem, _ *object) error {
+		return run(p, &naming.DeleteService, &naming.DeleteServiceRequest{Service: s.Name, Area: s.Area})
+	},
+})
+
+var calendarKind = define(kindOf[*api.CalendarItem]{
+	list: "calendars", name: func(c *api.CalendarItem) string { return c.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &jobs.ListCalendars, &operation.Empty{}, func(c *jobs.Calendar) {
+			add(object{item: &api.CalendarItem{Name: c.Calendar, Description: c.Description, Days: c.Days}})
+		})
+	},
+	put: func(p *plan, c *api.CalendarItem, _ *object) error {
+		return run(p, &jobs.SetCalendar, &jobs.Calendar{Calendar: c.Name, Description: c.Description, Days: c.Days})
+	},
+	remove: func(p *plan, c *api.CalendarItem, _ *object) error {
+		return run(p, &jobs.DeleteCalendar, &jobs.CalendarRequest{Calendar: c.Name})
+	},
+})
+
+var limitKind = define(kindOf[*api.LimitItem]{
+	list: "limits", name: func(l *api.LimitItem) string { return l.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &jobs.ListLimits, &operation.Empty{}, func(l *jobs.Limit) {
+			add(object{item: &api.LimitItem{Name: l.Limit, Description: l.Description, Most: &l.Most}})
+		})
+	},
+	put: func(p *plan, l *api.LimitItem, _ *object) error {
+		if l.Most == nil {
+			return errs.Invalid("most", "", "the maximum of concurrent runs")
+		}
+		return run(p, &jobs.SetLimit, &jobs.Limit{Limit: l.Name, Description: l.Description, Most: *l.Most})
+	},
+	remove: func(p *plan, l *api.LimitItem, _ *object) error {
+		return run(p, &jobs.DeleteLimit, &jobs.LimitRequest{Limit: l.Name})
+	},
+})
+
+var jobKind = define(kindOf[*jobs.NamedSpec]{
+	list: "jobs", name: func(j *jobs.NamedSpec) string { return inArea(j.Area, j.Name) }, linked: true,
+	read: func(d *draft, add func(object)) error {
+		return each(d, &jobs.ListJobs, &jobs.ListJobsRequest{}, func(j *jobs.Job) {
+			add(object{item: &jobs.NamedSpec{Area: j.Area, Name: j.Name, JobSpec: j.JobSpec}, revision: j.Revision, inputs: blocked(j.State.Blocked)})
+		})
+	},
+	put: func(p *plan, j *jobs.NamedSpec, old *object) error {
+		return run(p, &jobs.SetJob, &jobs.SetJobRequest{Area: j.Area, Job: j.Name, JobSpec: j.JobSpec, IfRevision: &old.revision})
+	},
+	remove: func(p *plan, j *jobs.NamedSpec, _ *object) error {
+		return run(p, &jobs.DeleteJob, &jobs.DeleteJobRequest{Area: j.Area, Job: j.Name})
+	},
+})
+
+var pipelineKind = define(kindOf[*api.PipelineItem]{
+	list: "pipelines", name: func(p *api.PipelineItem) string { return p.Name }, linked: true,
+	read: func(d *draft, add func(object)) error {
+		return each(d, &pipelines.List, &pipelines.ListRequest{}, func(p *pipelines.Pipeline) {
+			add(object{item: &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec}, revision: p.Revision, inputs: blocked(p.Reason)})
+		})
+	},
+	put: func(p *plan, item *api.PipelineItem, _ *object) error {
+		return run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
+	},
+	requireEmpty: func(p *plan, item *api.PipelineItem) error {
+		if item.Source.Topic == "" {
+			return nil
+		}
+		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", pipelines.SourceQueue(item.Name, &item.Source), "")
+	},
+	remove: func(p *plan, item *api.PipelineItem, _ *object) error {
+		if item.Source.Topic != "" { // its queue and its binding go with it
+			queue := pipelines.SourceQueue(item.Name, &item.Source)
+			p.parts = append(p.parts, "queues/"+queue, "bindings/"+word(item.Source.Topic)+" -> "+word(queue))
+		}
+		return run(p, &pipelines.Delete, &item.Ref)
+	},
+})
+
+var appKind = define(kindOf[*api.AppItem]{
+	list: "apps", name: func(a *api.AppItem) string { return inArea(a.Area, a.Name) },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &hosts.ListApps, &hosts.ListAppsRequest{}, func(a *hosts.App) {
+			inputs := blocked(a.Blocked)
+			inputs["release"] = a.Latest.Number // a new one also follows from new configuration, or from a failed one
+			add(object{item: &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec}, inputs: inputs})
+		})
+	},
+	put: func(p *plan, a *api.AppItem, _ *object) (err error) {
+		for _, hash := range a.Package {
+			if err == nil && slices.Contains(p.req.Uploads, hash) {
+				err = hostsservice.AssumePackage(p.ctx, p.deps.Replica, a.AppRef, hash)
+			}
+		}
+		return cmp.Or(err, run(p, &hosts.ApplyApp, &hosts.ApplyAppRequest{AppRef: a.AppRef, AppSpec: a.AppSpec}))
+	},
+	remove: func(p *plan, a *api.AppItem, _ *object) error { return run(p, &hosts.DeleteApp, &a.AppRef) },
+})
+
+var alertKind = define(kindOf[*alerts.Rule]{
+	list: "alerts", name: func(r *alerts.Rule) string { return r.Name },
+	read: func(d *draft, add func(object)) error {
+		return each(d, &alerts.ListRules, &operation.Empty{}, func(r *alerts.Rule) {
+			add(object{item: r, revision: r.Revision, inputs: blocked(r.Blocked)})
+		})
+	},
+	put: func(p *plan, r *alerts.Rule, old *object) error {
+		r.IfRevision = &old.revision
+		return run(p, &alerts.SetRule, r)
+	},
+	remove: func(p *plan, r *alerts.Rule, _ *object) error { return run(p, &alerts.DeleteRule, &r.Ref) },
+})

@@ -1,0 +1,75 @@
+package manifestfile
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"nekoq/client"
+	hosts "nekoq/hosts/api"
+	"nekoq/hosts/appfile"
+	"nekoq/manifest/api"
+)
+
+// Apply applies the files with the options of req. The packages of apps are uploaded first, but only after
+// a dry run has succeeded.
+func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManifestRequest) (*api.AppliedManifest, error) {
+	req.Manifest, req.Source = f.Manifest, f.Source
+	trial := req
+	trial.DryRun = true
+	err := f.resolvePackages(ctx, func(_ context.Context, _ hosts.AppRef, path string) (hosts.Package, error) {
+		hash, err := hashFile(path)
+		trial.Uploads = append(trial.Uploads, hash)
+		return hosts.Package{Hash: hash}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if req.DryRun || len(trial.Uploads) > 0 {
+		if planned, err := f.send(ctx, c, &trial); err != nil || req.DryRun {
+			return planned, err
+		}
+		if err := f.resolvePackages(ctx, c.Packages().Upload); err != nil {
+			return nil, err
+		}
+	}
+	return f.send(ctx, c, &req)
+}
+
+func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
+	applied, err := client.Call(ctx, c, &api.Apply, req)
+	if err != nil {
+		return nil, f.locate(err)
+	}
+	return applied, nil
+}
+
+// resolvePackages puts hashes in place of the paths of packages. An export has hashes already.
+func (f *Files) resolvePackages(ctx context.Context, upload appfile.UploadFunc) (err error) {
+	isPath := func(text string) bool { return hosts.CheckHash("package", text) != nil }
+	for i, app := range f.apps {
+		if err == nil && slices.ContainsFunc(slices.Collect(maps.Values(app.Spec.Package)), isPath) {
+			f.Apps[i].AppSpec, err = app.Upload(ctx, filepath.Dir(f.places[fmt.Sprintf("apps[%d]", i)].file), upload)
+		}
+	}
+	return err
+}
+
+func hashFile(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+
+	hash := sha256.New()
+	_, err = io.Copy(hash, file)
+	return hex.EncodeToString(hash.Sum(nil)), err
+}

@@ -1,0 +1,142 @@
+package manifest
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"nekoq/internal/statetable"
+	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
+	"nekoq/services/state"
+)
+
+// prune deletes what the set applied earlier, and no set lists any more.
+func (p *plan) prune() error {
+	dropped := map[string][]*table.Item{} // by list
+	err := peek(p.draft, func(view *state.View) error {
+		return statetable.Scan(view, table.Items, nil, nil, func(_ []byte, item table.Item) bool {
+			if _, listed := item.Sets[p.req.Set]; listed && p.entries[item.ID] == nil {
+				list, _, _ := strings.Cut(item.ID, "/")
+				dropped[list] = append(dropped[list], &item)
+			}
+			return true
+		})
+	})
+	if err != nil || len(dropped) == 0 {
+		return err
+	}
+
+	before := map[*kind]listing{}
+	for _, k := range kinds {
+		if before[k], err = p.read(k); err != nil {
+			return err
+		}
+	}
+
+	p.Steps = nil
+	for _, k := range slices.Backward(kinds) {
+		if err := p.removeAll(k, dropped[k.list], before[k]); err != nil {
+			return err
+		}
+	}
+	p.steps = append(p.steps, p.Steps...)
+
+	for _, k := range kinds {
+		if err := p.reportCascade(k, before[k]); err != nil {
+			return err
+		}
+	}
+	return p.checkConfirmed()
+}
+
+// removeAll takes items out of the set, deletes their objects, and takes those out of before.
+func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
+	if len(dropped) == 0 {
+		return nil
+	}
+	current, err := p.read(k) // an earlier deletion may have taken some with it
+	if err != nil {
+		return err
+	}
+
+	var entries []*entry
+	warnings := map[*entry]string{}
+	for _, item := range dropped {
+		name, source := strings.TrimPrefix(item.ID, k.list+"/"), item.Sets[p.req.Set]
+		o := current.objects[name]
+		if o == nil && current.incomplete != "" {
+			p.notef("%s: an item of the set was not pruned: it is gone, you may not read it, or its service is disabled", k.list)
+			continue
+		}
+
+		delete(item.Sets, p.req.Set)
+		p.records[item.ID] = item
+		if o == nil || o.builtIn || len(item.Sets) > 0 {
+			continue
+		}
+
+		e := &entry{kind: k, name: name, index: -1, item: o.item, old: o}
+		if p.req.Source != "" && source != p.req.Source {
+			warnings[e] = "it was applied from " + cmp.Or(source, "another file") + ", under the same name of the set"
+		}
+		entries, item.Receipt = append(entries, e), ""
+		delete(before.objects, name)
+	}
+
+	return p.inAnyOrder(entries, func(e *entry) error {
+		warning := warnings[e]
+		if k.requireEmpty != nil && (!p.req.Force || p.req.DryRun) {
+			if err := k.requireEmpty(p, e.item); errs.Has(err, errs.FailedPrecond) {
+				warning = strings.TrimPrefix(warning+"; "+errs.From(err).Message, "; ")
+			} else if err != nil {
+				return err
+			}
+		}
+		if err := k.remove(p, e.item, e.old); err != nil {
+			return err
+		}
+		p.report(e, api.Deleted, nil, warning)
+		return nil
+	})
+}
+
+// reportCascade reports what the deletions have done to other objects, such as the bindings of a queue.
+func (p *plan) reportCascade(k *kind, before listing) error {
+	after, err := p.read(k)
+	if err != nil {
+		return err
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(before.objects)) {
+		old, e, action := before.objects[name], &entry{kind: k, name: name}, api.Deleted
+		var fields []fielddiff.FieldChange
+		if now := after.objects[name]; now != nil {
+			if action, fields = api.Changed, fielddiff.Compare(old.item, now.item); len(fields) == 0 {
+				continue
+			}
+		}
+
+		if listed := p.entries[e.id()]; listed != nil {
+			return listed.failure(errs.New(errs.FailedPrecond, "it refers to an item that would be pruned; keep that item, or remove the reference"))
+		}
+		if !old.implicit {
+			p.report(e, action, fields, when(!slices.Contains(p.parts, e.id()), "it is not in the set, but refers to an item that is deleted"))
+		}
+	}
+	return nil
+}
+
+func (p *plan) checkConfirmed() error {
+	slices.Sort(p.req.Confirmed)
+	for _, c := range p.out.Changes {
+		if _, confirmed := slices.BinarySearch(p.req.Confirmed, c.ID()); c.Warning != "" && !confirmed && !p.req.Force && !p.req.DryRun {
+			return errs.New(errs.FailedPrecond, "pruning needs a confirmation for %s %q: %s; nothing was changed", c.List, c.Name, c.Warning).
+				With(errs.Detail{Field: "force", Help: "review a dry run, and set force (nekoq apply --prune --yes)"})
+		}
+	}
+	return nil
+}

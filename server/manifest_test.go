@@ -1,0 +1,319 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"nekoq/client"
+	"nekoq/manifest/api"
+	"nekoq/manifest/manifestfile"
+	mqapi "nekoq/mq/api"
+	jobsapi "nekoq/scheduling/api"
+	"nekoq/server"
+	accessapi "nekoq/services/access/api"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
+	"nekoq/services/testkit/virtual"
+	"nekoq/services/testkit/wait"
+)
+
+type applyOptions = api.ApplyManifestRequest
+
+// manifests applies texts as the file shop.yaml.
+type manifests struct {
+	t *testing.T
+	*client.Client
+}
+
+func newManifests(t *testing.T) manifests { return manifests{t, dial(t, inProcess(t, nil), "")} }
+
+func (m manifests) try(text string, options applyOptions) (*api.AppliedManifest, error) {
+	files := manifestfile.Files{Source: options.Source}
+	if err := files.Parse("shop.yaml", []byte(text)); err != nil {
+		return nil, err
+	}
+	return files.Apply(m.t.Context(), m.Client, options)
+}
+
+// apply returns a line for each change.
+func (m manifests) apply(text string, options applyOptions) (lines []string) {
+	m.t.Helper()
+	applied, err := m.try(text, options)
+	require.NoError(m.t, err)
+	for _, c := range applied.Changes {
+		line := c.Action + " " + c.ID()
+		for _, f := range c.Fields {
+			line += " " + f.Path
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// rejects checks that nothing has changed, too.
+func (m manifests) rejects(text string, options applyOptions, message string) {
+	m.t.Helper()
+	before := m.export()
+	_, err := m.try(text, options)
+	assert.ErrorContains(m.t, err, message)
+	assert.Equal(m.t, before, m.export())
+}
+
+func (m manifests) export() string {
+	m.t.Helper()
+	text, err := manifestfile.YAML(&call(m.t, m.Client, &api.Export, &api.ExportManifestRequest{}).Manifest)
+	require.NoError(m.t, err)
+	return text
+}
+
+func everything(t *testing.T) string {
+	text, err := os.ReadFile("testdata/everything.yaml")
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestManifestRoundTrip(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m, text := newManifests(t), everything(t)
+		planned := m.apply(text, applyOptions{DryRun: true})
+		require.Equal(t, "{}\n", m.export())
+		require.Equal(t, planned, m.apply(text, applyOptions{}))
+
+		exported := m.export()
+		for list := range new(api.Manifest).Lists() {
+			assert.Contains(t, "\n"+exported, "\n"+list+":\n", "everything.yaml has every list")
+		}
+		assert.Contains(t, exported, "9007199254740993")
+		for _, same := range []string{text, exported} {
+			again, err := m.try(same, applyOptions{})
+			require.NoError(t, err)
+			assert.Empty(t, again.Changes)
+			assert.Zero(t, again.Revision, "nothing is written")
+		}
+
+		other := newManifests(t)
+		other.apply(exported, applyOptions{})
+		assert.Equal(t, exported, other.export())
+
+		changed := strings.NewReplacer("[1s, 1m]", "[1s, 2m]", `"n"`, `"m"`, "example.com", "example.org", "parent: eu}", "parent: eu, description: x}").Replace(text)
+		assert.Equal(t, []string{
+			"changed areas/eu-west description", "changed config/default/shop/host content", "changed config/eu/shop/limits.json content schema",
+			"changed queues/work back_off[1]", "changed apps/eu-west/web release",
+		}, m.apply(changed, applyOptions{}))
+
+		m.apply("set: shop", applyOptions{Prune: true, Force: true})
+		assert.Equal(t, "{}\n", m.export())
+	})
+}
+
+func TestManifestErrorsNameTheLineAndChangeNothing(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		for text, message := range map[string]string{
+			"queus: []":                                                          `shop.yaml: line 2: queus: unknown list; did you mean "queues"?`,
+			"queues:\n- name: q\n  ttl: soon":                                    "shop.yaml: line 4: ttl:",
+			"queues:\n- name: q\n  ttl:":                                         "shop.yaml: line 4: ttl: empty",
+			"queues:\n- name: q\n- name: q":                                      `shop.yaml: line 4: queues "q": defined twice, first in shop.yaml, line 3`,
+			"topics:\n- name: t\n  level: all":                                   "shop.yaml: line 4: ",
+			"topics: [{name: t}]\nbindings:\n- topic: t\n  queue: q":             `shop.yaml: line 5: bindings "t -> q": `,
+			"alerts:\n- name: a\n  owner: root":                                  `shop.yaml: line 4: alerts "a": owner: not part of a definition`,
+			"services:\n- name: s\n  area: nowhere":                              `shop.yaml: line 4: services "nowhere/s": area:`,
+			"config: [{name: default/g/k}]":                                      "content: missing",
+			"jobs: [{name: a, after: [{job: b}], target: {worker: {queue: q}}}]": `shop.yaml: line 2: jobs "default/a": `,
+			"queues: [{name: q}]\nwebhooks:\n- {queue: q, url: 'http://127.0.0.1:1', secret: (hidden)}": `shop.yaml: line 4: webhooks "q": secret`,
+		} {
+			m.rejects("areas: [{name: eu}]\n"+text, applyOptions{}, message)
+		}
+		m.rejects("# nothing", applyOptions{}, "shop.yaml is empty")
+	})
+}
+
+// The cache of schedules is keyed by job and version, which a dry run uses too.
+func TestManifestDryRunLeavesNoSchedule(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const job = "{name: j, schedule: {cron: '0 %d * * *'}, target: {worker: {queue: q}}}"
+		m := newManifests(t)
+		m.apply(fmt.Sprintf(job, 3), applyOptions{DryRun: true})
+		m.apply(fmt.Sprintf(job, 7), applyOptions{})
+		assert.Equal(t, 7, call(t, m.Client, &jobsapi.GetJob, &jobsapi.JobRequest{Job: "j"}).State.Next.UTC().Hour())
+	})
+}
+
+func TestManifestPrunesOnlyItsSet(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m, prune := newManifests(t), applyOptions{Prune: true}
+		m.apply("{set: a, queues: [{name: mine}, {name: shared}, {name: full}, {name: bound}], virtual_hosts: [{name: v}]}", applyOptions{})
+		m.apply("{set: b, queues: [{name: shared}]}", applyOptions{})
+		m.apply("{topics: [{name: t}], queues: [{name: amq.vhost/v/q}], bindings: [{topic: t, queue: bound}]}", applyOptions{})
+		call(t, m.Client, &mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: "full", Messages: []mqapi.NewMessage{{}}})
+
+		const rest = "{set: a, virtual_hosts: [{name: v}], %s}"
+		m.rejects("set: a", applyOptions{Prune: true, Force: true}, `it still has the queue "q"`)
+		m.rejects(fmt.Sprintf(rest, "queues: [{name: bound}]"), prune, `queues "full": it holds messages (1)`)
+		m.rejects(fmt.Sprintf(rest, "queues: [{name: full}]"), prune, `bindings "t -> bound": it is not in the set`)
+		m.rejects(fmt.Sprintf(rest, "bindings: [{topic: t, queue: mine}]"), prune, "it refers to an item that would be pruned")
+
+		kept := fmt.Sprintf(rest, "queues: [{name: full}, {name: bound}]")
+		m.rejects(kept, applyOptions{Prune: true, Source: "/other/a.yaml"}, "under the same name of the set")
+		assert.Equal(t, []string{"deleted queues/mine"}, m.apply(kept, prune))
+		assert.Equal(t, []string{"deleted queues/shared"}, m.apply("set: b", prune))
+		assert.Equal(t, []string{"deleted queues/full"},
+			m.apply(fmt.Sprintf(rest, "queues: [{name: bound}]"), applyOptions{Prune: true, Confirmed: []string{"queues/full"}}))
+	})
+}
+
+// interrupter calls a function at the first check of a permission to delete, which is in the middle of a draft.
+type interrupter struct {
+	once sync.Once
+	do   func()
+}
+
+func (i *interrupter) Allow(_ context.Context, _ auth.Principal, a auth.Action, r auth.Resource) error {
+	if a == auth.Delete && r.Kind == "area" {
+		i.once.Do(i.do)
+	}
+	return nil
+}
+
+func TestManifestKeepsAMessageThatArrivesWhileItPrunes(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var meanwhile interrupter
+		m := manifests{t, dial(t, inProcess(t, &meanwhile), "")}
+		meanwhile.do = func() {
+			call(t, m.Client, &mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: "q", Messages: []mqapi.NewMessage{{}}})
+		}
+		m.apply("{set: a, areas: [{name: eu}], queues: [{name: q}]}", applyOptions{})
+		m.rejects("{set: a, topics: [{name: t}]}", applyOptions{Prune: true}, "it holds messages (1)")
+	})
+}
+
+func TestManifestSecrets(t *testing.T) {
+	const text = `
+users: [{name: ann, password: VALUE}]
+config: [{name: default/g/k, secret: true, content: VALUE}]
+queues: [{name: q}]
+webhooks: [{queue: q, url: "http://127.0.0.1:1/", secret: VALUE-of-the-webhook, headers: {authorization: VALUE}}]
+pipelines: [{name: p, source: {queue: q}, sink: {http: {url: "http://u:VALUE@127.0.0.1:1/"}}}]
+services: [{name: s, check: {type: http, target: /, headers: {Authorization: [VALUE]}}}]
+jobs: [{name: j, target: {http: {url: "http://127.0.0.1:1/", secret: VALUE}}}]
+alerts: [{name: a, on: host_offline, url: "http://127.0.0.1:1/", secret: VALUE}]`
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		enableAuth(t, a)
+		addUser(t, a, "eve", "secret", "root")
+		m, guesser := manifests{t, dial(t, a, basic("root", "secret"))}, manifests{t, dial(t, a, basic("eve", "secret"))}
+		m.apply(text, applyOptions{})
+		assert.Empty(t, m.apply(text, applyOptions{}))
+		assert.NotContains(t, m.export(), "VALUE")
+		assert.Empty(t, m.apply(m.export(), applyOptions{}))
+		assert.Contains(t, guesser.apply(text, applyOptions{DryRun: true}), "changed users/ann password", "a right guess is not confirmed")
+
+		rotated := strings.ReplaceAll(text, "VALUE", "VALUE2")
+		applied, err := m.try(rotated, applyOptions{})
+		require.NoError(t, err)
+		assert.Equal(t, 1, applied.Unchanged, "%v", applied.Changes)
+		assert.NotContains(t, fielddiff.Text(applied), "VALUE")
+
+		// Secrets that were replaced by other means are drift.
+		call(t, m.Client, &accessapi.SetUser, &accessapi.SetUserRequest{User: "ann", Password: new("")})
+		call(t, m.Client, &jobsapi.SetJob, &jobsapi.SetJobRequest{
+			Job: "j", JobSpec: jobsapi.JobSpec{Target: jobsapi.Target{HTTP: &jobsapi.HTTPTarget{URL: "http://127.0.0.1:1/", Secret: "other"}}},
+		})
+		assert.Equal(t, []string{"changed users/ann password", "changed jobs/default/j target.http.secret"}, m.apply(rotated, applyOptions{}))
+
+		const withoutValue = "config:\n  - name: default/g/k\n    content_type: text\n    secret: true\n    content: (hidden)\n"
+		require.Contains(t, m.export(), withoutValue)
+		empty := newManifests(t)
+		applied, err = empty.try(withoutValue, applyOptions{})
+		require.NoError(t, err)
+		assert.Contains(t, applied.Notes[0], "default/g/k has no value")
+		assert.Equal(t, withoutValue, empty.export())
+	})
+}
+
+func TestManifestPermissions(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		enableAuth(t, a)
+		root := manifests{t, dial(t, a, basic("root", "secret"))}
+		root.apply(`
+set: all
+areas: [{name: prod}]
+queues: [{name: private}]
+webhooks: [{queue: private, url: "http://127.0.0.1:1/"}]
+services: [{name: private}]
+jobs: [{name: j, area: prod, target: {worker: {queue: q}}}]
+roles:
+  - name: team
+    rules: ["allow read,write,delete,admin queue/team-*", "allow read,write area/*", "allow read,write job/*", "deny write job/prod/*"]`, applyOptions{})
+		addUser(t, a, "ann", "secret", "team")
+		m := manifests{t, dial(t, a, basic("ann", "secret"))}
+
+		m.apply("{queues: [{name: team-a}], webhooks: [{queue: team-a, url: 'http://127.0.0.1:1/'}]}", applyOptions{})
+		assert.NotContains(t, m.export(), "private")
+		assert.Contains(t, call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Notes, "queues: left out what you may not read")
+
+		before := root.export()
+		for _, text := range []string{
+			"queues: [{name: team-b}, {name: private}]",
+			"users: [{name: ann, roles: [root]}]",
+			"{areas: [{name: below, parent: prod}], jobs: [{name: j, area: below, target: {worker: {queue: q}}}]}",
+			"set: all",
+		} {
+			for _, dryRun := range []bool{true, false} {
+				_, err := m.try(text, applyOptions{DryRun: dryRun, Prune: text == "set: all", Force: true})
+				assert.Equal(t, errs.Forbidden, errs.CodeOf(err), "%s: %v", text, err)
+			}
+		}
+		assert.Equal(t, before, root.export())
+	})
+}
+
+func TestManifestBeyondTheStepsOfATransaction(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var text strings.Builder
+		for i := range 1200 {
+			fmt.Fprintf(&text, "\n- name: q%d", i)
+		}
+		m := newManifests(t)
+		assert.Len(t, m.apply("queues:"+text.String(), applyOptions{}), 1200)
+		assert.Equal(t, 1200, strings.Count(m.export(), "- name: q"))
+	})
+}
+
+func TestManifestUploadsPackagesAndSetsUpEventLogs(t *testing.T) {
+	a, ctx := startInProcess(t, server.Deps{}, withNATS), wait.Context(t)
+	c, dir := connectInProcess(t, a, client.Config{Timeout: time.Minute}), t.TempDir()
+	for name, text := range map[string]string{
+		"run":       "#!/bin/sh\n",
+		"app.yaml":  "{name: web, area: eu, package: run, command: [./run]}",
+		"rest.toml": "[[areas]]\nname = 'eu'\n[[topics]]\nname = 'history'\nkind = 'log'\n",
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
+	}
+	files, err := manifestfile.Read([]string{dir}, nil)
+	require.NoError(t, err)
+	assert.Equal(t, filepath.Base(dir), files.Set)
+
+	for i, changes := range []int{3, 3, 0} {
+		applied, err := files.Apply(ctx, c, applyOptions{DryRun: i == 0})
+		require.NoError(t, err)
+		assert.Len(t, applied.Changes, changes)
+	}
+	m := manifests{t, c}
+	assert.Empty(t, m.apply(m.export(), applyOptions{}))
+
+	call(t, c, &mqapi.Publish, &mqapi.PublishRequest{Topic: "history", Messages: []mqapi.NewMessage{{Key: "k"}}})
+	assert.Len(t, m.apply("set: '"+files.Set+"'", applyOptions{Prune: true, DryRun: true}), 3)
+	assert.Len(t, call(t, c, &mqapi.ReadLog, &mqapi.LogRequest{Topic: "history"}).Messages, 1, "a dry run deletes no stream")
+}

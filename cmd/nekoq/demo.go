@@ -26,13 +26,9 @@ func serveDemo(ctx context.Context, loaded *configs.Loaded) error {
 	if err != nil {
 		return err
 	}
-	plan, err := node.Graph().Plan()
-	if err != nil {
-		return err
-	}
 
 	var shop *demo.Shop
-	component := lifecycle.Component{
+	return runWithLast(ctx, node, lifecycle.Component{
 		Name: "demo",
 		Start: func(ctx context.Context) (err error) {
 			shop, err = demo.Start(ctx, node.NativeAddr().String())
@@ -42,13 +38,5 @@ func serveDemo(ctx context.Context, loaded *configs.Loaded) error {
 			shop.Stop()
 			return nil
 		},
-	}
-	for _, planned := range plan {
-		if planned.Off == "" {
-			component.Needs = append(component.Needs, planned.Name)
-		}
-	}
-
-	node.Graph().Add(component)
-	return node.Run(ctx)
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"google.golang.org/grpc/grpclog"
 
@@ -17,6 +18,7 @@ import (
 	"nekoq/internal/proctree"
 	"nekoq/internal/reaper"
 	"nekoq/server"
+	"nekoq/services/lifecycle"
 )
 
 func main() { os.Exit(reaper.Run(run)) }
@@ -29,7 +31,7 @@ func run() int {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	env := invocation.ProcessEnv()
 	env.Version = server.Version()
-	env.Serve, env.ServeDemo = serve, serveDemo
+	env.Serve, env.ServePrepared, env.ServeDemo = serve, servePrepared, serveDemo
 	env.Recovery = server.Recovery
 	env.Inspect = func(cfg configs.Config, log io.Writer) (*invocation.Survivor, error) {
 		s, err := server.LookAtSurvivor(cfg, log)
@@ -46,6 +48,12 @@ func run() int {
 }
 
 func serve(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error {
+	return servePrepared(ctx, loaded, reload, nil)
+}
+
+func servePrepared(
+	ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error), prepare func(context.Context, string) error,
+) error {
 	surviveBrokenPipes()
 	proctree.KillOrphans() // of the previous process, even if their jobs never run again
 
@@ -53,6 +61,28 @@ func serve(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.
 	if err != nil {
 		return err
 	}
+	if prepare == nil {
+		return node.Run(ctx)
+	}
+	return runWithLast(ctx, node, lifecycle.Component{
+		Name: "apply", StartTimeout: 10 * time.Minute,
+		Start: func(ctx context.Context) error { return prepare(ctx, node.NativeAddr().String()) },
+	})
+}
+
+// runWithLast runs a node with a further component, which starts after all others and stops first.
+func runWithLast(ctx context.Context, node *server.App, last lifecycle.Component) error {
+	plan, err := node.Graph().Plan()
+	if err != nil {
+		return err
+	}
+	for _, planned := range plan {
+		if planned.Off == "" {
+			last.Needs = append(last.Needs, planned.Name)
+		}
+	}
+
+	node.Graph().Add(last)
 	return node.Run(ctx)
 }
 

@@ -17,6 +17,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/agent"
 	"nekoq/cmd/nekoq/internal/cli/alert"
 	apps "nekoq/cmd/nekoq/internal/cli/app"
+	"nekoq/cmd/nekoq/internal/cli/apply"
 	"nekoq/cmd/nekoq/internal/cli/area"
 	"nekoq/cmd/nekoq/internal/cli/audit"
 	"nekoq/cmd/nekoq/internal/cli/auth"
@@ -63,6 +64,8 @@ var commands = []struct {
 	{backup.StandbyCommand, serverGroup, false},
 	{agent.Command, serverGroup, false},
 	{connect.Command, serverGroup, true},
+	{apply.Command, serviceGroup, true},
+	{apply.ExportCommand, serviceGroup, true},
 	{id.Command, serviceGroup, true},
 	{kv.Command, serviceGroup, true},
 	{lock.Command, serviceGroup, true},

@@ -8,9 +8,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/apply"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/hosts/api"
 	"nekoq/hosts/appfile"
+	manifestapi "nekoq/manifest/api"
+	"nekoq/manifest/manifestfile"
 	"nekoq/services/errs"
 )
 
@@ -25,6 +28,8 @@ With --follow, the exit code is 1 unless the release completes or awaits promoti
 	}
 	files := cmd.Flags().StringArrayP("file", "f", nil, "app `FILE` in YAML, JSON or TOML, or - for standard input")
 	follow := followFlag(cmd)
+	dryRun := cmd.Flags().Bool("dry-run", false, "show the changes without uploading or applying anything")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "follow")
 	_ = cmd.MarkFlagRequired("file")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json", "toml")
 
@@ -32,6 +37,14 @@ With --follow, the exit code is 1 unless the release completes or awaits promoti
 		if len(*files) > 1 {
 			return errs.New(errs.InvalidArgument, "--file is given %d times; apply one app at a time", len(*files))
 		}
+		if *dryRun {
+			manifest, err := manifestfile.Read(*files, a.Stdin)
+			if err == nil {
+				_, err = apply.Run(ctx, a.State, c, manifest, manifestapi.ApplyManifestRequest{DryRun: true})
+			}
+			return err
+		}
+
 		applied, err := a.applyFile(ctx, c, (*files)[0])
 		if err != nil {
 			return err

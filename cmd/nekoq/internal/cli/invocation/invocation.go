@@ -30,6 +30,10 @@ type Env struct {
 	Terminal bool
 	// Serve runs a node until a signal or ctx stops it. reload reads the settings again from the sources of loaded.
 	Serve func(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error
+	// ServePrepared is Serve for a node that is ready only after prepare, which gets its client port.
+	ServePrepared func(
+		ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error), prepare func(context.Context, string) error,
+	) error
 	// ServeDemo is Serve for a node that also runs the demo's shop.
 	ServeDemo func(ctx context.Context, loaded *configs.Loaded) error
 	// Recovery processes backups without a running server. It writes its log to log.

@@ -1,9 +1,7 @@
 package job
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -103,40 +101,26 @@ func (a *app) applyJobs(ctx context.Context, c *client.Client, req *api.ApplyReq
 	}
 
 	return a.PrintResponse(err, resp, func(t *output.Table) {
-		verbs := map[string]string{"created": "created", "changed": "changed", "deleted": "deleted"}
-		if req.DryRun {
-			verbs = map[string]string{"created": "would create", "changed": "would change", "deleted": "would delete"}
-		}
-		counts := map[string]int{}
+		changes := output.Changes{Table: t, DryRun: req.DryRun}
 		for _, change := range resp.Changes {
 			if change.Action == "unchanged" && change.NewOwner != "" {
 				change.Action, change.Diff = "changed", []api.Line{{Sign: "added", Text: "owner " + change.NewOwner}}
 			}
-			counts[change.Action]++
 			if change.Action == "unchanged" {
+				changes.Unchanged++
 				continue
 			}
-			t.Row(verbs[change.Action] + " " + joinJob(change.Area, change.Name))
+
+			changes.Add(change.Action, joinJob(change.Area, change.Name), change.Fields)
 			switch {
 			case change.Action != "changed":
 			case change.DiffOmitted:
 				t.Text("  (diff omitted: the response is too large; apply fewer jobs at a time to see it)\n")
-			default:
+			case change.Fields == nil: // a new owner, or an older server
 				showDiff(t, change.Diff)
 			}
 		}
-
-		var summary []string
-		for _, action := range []string{"created", "changed", "deleted", "unchanged"} {
-			if n := counts[action]; n > 0 {
-				summary = append(summary, fmt.Sprintf("%d %s", n, action))
-			}
-		}
-		text := cmp.Or(strings.Join(summary, ", "), "no jobs")
-		if req.DryRun {
-			text = "dry run: " + text
-		}
-		t.Row(text)
+		changes.Summarize("no jobs")
 	})
 }
 

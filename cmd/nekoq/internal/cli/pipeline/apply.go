@@ -125,6 +125,7 @@ func showApplied(t *output.Table, r *api.Applied, dryRun bool) {
 	p := &r.Pipeline
 	if dryRun {
 		t.Row(p.Name + ": would be " + r.Outcome)
+		t.Fields(r.Fields)
 		return
 	}
 

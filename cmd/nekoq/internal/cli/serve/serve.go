@@ -19,6 +19,7 @@ func Command(state *invocation.State) *cobra.Command {
 	a := &app{State: state}
 	var f Flags
 	var demo bool
+	var manifests []string
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a server",
@@ -34,6 +35,7 @@ existing data directory, and deletes its own when it stops, which it also does o
 has no credentials, so it stands still while authentication is enabled.`,
 		Example: `  nekoq serve
   nekoq serve --demo
+  nekoq serve --data-dir "" --apply shop.yaml
   nekoq serve --data-dir "" --set http.listen=127.0.0.1:8080
   nekoq serve --insecure --config configs/samples/n1.toml      # a node of a test cluster`,
 		Args: cobra.NoArgs,
@@ -46,7 +48,7 @@ has no credentials, so it stands still while authentication is enabled.`,
 			if err != nil {
 				return err
 			}
-			return a.Serve(cmd.Context(), loaded, func() (*configs.Loaded, error) {
+			reload := func() (*configs.Loaded, error) {
 				// This function reloads the settings. A pipe can be read only once: a second read would
 				// block forever, or return nothing and so reset the settings to their defaults.
 				if file, err := os.Stat(f.file); err == nil && !file.Mode().IsRegular() {
@@ -54,10 +56,21 @@ has no credentials, so it stands still while authentication is enabled.`,
 						"configuration file %s is not a regular file and cannot be read again; restart the server to change its settings", f.file)
 				}
 				return f.Load(a.State, cmd)
-			})
+			}
+			if len(manifests) == 0 {
+				return a.Serve(cmd.Context(), loaded, reload)
+			}
+
+			prepare, err := a.prepareApply(&loaded.Config, manifests)
+			if err != nil {
+				return err
+			}
+			return a.ServePrepared(cmd.Context(), loaded, reload, prepare)
 		},
 	}
 	f.Add(a.State, cmd)
 	cmd.Flags().BoolVar(&demo, "demo", false, "run a small shop on a temporary LocalSwitch, to explore the portal and the CLI")
+	cmd.Flags().StringArrayVar(&manifests, "apply", nil, "apply a manifest `FILE` or directory before LocalSwitch becomes ready (repeatable)")
+	cmd.MarkFlagsMutuallyExclusive("demo", "apply")
 	return cmd
 }

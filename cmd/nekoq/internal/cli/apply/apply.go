@@ -1,0 +1,142 @@
+// Package apply implements "nekoq apply" and "nekoq export".
+package apply
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/exit"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
+	"nekoq/cmd/nekoq/internal/cli/output"
+	"nekoq/manifest/api"
+	"nekoq/manifest/manifestfile"
+	"nekoq/services/errs"
+)
+
+// Command returns "nekoq apply".
+func Command(s *invocation.State) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "apply -f FILE", Short: "Create or update the definitions of all services from files", Args: cobra.NoArgs,
+		Long: `Apply manifests: files in YAML, JSON or TOML with lists such as topics, queues, roles and jobs. Job,
+pipeline and app files work too. All changes take effect, or none. See docs/manifests.md.
+
+The cluster remembers which set has applied an item. The set is named by --set, or by the field "set" of
+a file, or else after the only file or directory. --prune deletes what that set no longer lists, and
+asks before it deletes messages.`,
+		Example: "  nekoq apply -f shop.yaml --dry-run\n  nekoq apply -f shop/ --prune\n  nekoq apply -f shop.yaml --check",
+	}
+	var req api.ApplyManifestRequest
+	f := cmd.Flags()
+	paths := f.StringArrayP("file", "f", nil, "manifest `FILE` or directory; - is standard input (repeatable)")
+	set := f.String("set", "", "`NAME` under which the cluster remembers the items")
+	check := f.Bool("check", false, "like --dry-run, but exit with 4 if anything would change")
+	f.BoolVar(&req.DryRun, "dry-run", false, "show the changes without making them")
+	f.BoolVar(&req.Prune, "prune", false, "delete the items that the set applied earlier and no longer lists")
+	f.BoolVarP(&req.Force, "yes", "y", false, "with --prune, do not ask for confirmation")
+	_ = cmd.MarkFlagRequired("file")
+
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		files, err := manifestfile.Read(*paths, s.Stdin)
+		if err != nil {
+			return err
+		}
+		if f.Changed("set") {
+			files.Set, files.Source = *set, ""
+		}
+		if req.Prune && files.Set == "" {
+			return errs.New(errs.InvalidArgument, `--prune needs the name of a set; pass --set NAME, or add "set: NAME" to a file`)
+		}
+
+		req.DryRun = req.DryRun || *check
+		return s.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
+			changes, err := Run(ctx, s, c, files, req)
+			if err == nil && *check && changes > 0 {
+				return exit.Status(exit.Conflict)
+			}
+			return err
+		})
+	}
+	return cmd
+}
+
+// Run applies files, prints the changes and returns their number.
+func Run(ctx context.Context, s *invocation.State, c *client.Client, files *manifestfile.Files, req api.ApplyManifestRequest) (int, error) {
+	if req.Prune && !req.Force && !req.DryRun {
+		planned, err := files.Apply(ctx, c, api.ApplyManifestRequest{Prune: true, DryRun: true})
+		if err == nil {
+			req.Confirmed, err = confirm(s, planned.Changes)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+
+	applied, err := files.Apply(ctx, c, req)
+	if err != nil {
+		return 0, err
+	}
+	defer printNotes(s, applied.Notes)
+	return len(applied.Changes), s.Print(applied, func(t *output.Table) {
+		changes := output.Changes{Table: t, DryRun: req.DryRun, Unchanged: applied.Unchanged}
+		for _, c := range applied.Changes {
+			changes.Add(c.Action, c.ID(), c.Fields)
+			if c.Warning != "" && req.DryRun {
+				t.Text("  warning: " + output.Neutralize(c.Warning) + "\n")
+			}
+		}
+		changes.Summarize("no items")
+	})
+}
+
+// confirm asks about the changes that have a warning, and returns their IDs.
+func confirm(s *invocation.State, changes []api.ItemChange) (ids []string, err error) {
+	for _, c := range changes {
+		if c.Warning != "" {
+			ids = append(ids, c.ID())
+			fmt.Fprintln(s.Stderr, output.Neutralize(c.ID()+" will be "+c.Action+", although "+c.Warning))
+		}
+	}
+	if len(ids) > 0 && !s.Confirm(`Type "yes" to continue: `, "yes") {
+		return nil, errs.New(errs.FailedPrecond, "not confirmed, so nothing was changed; --yes prunes without asking")
+	}
+	return ids, nil
+}
+
+func printNotes(s *invocation.State, notes []string) {
+	for _, note := range notes {
+		s.Notef("%s", output.Neutralize(note))
+	}
+}
+
+// ExportCommand returns "nekoq export".
+func ExportCommand(s *invocation.State) *cobra.Command {
+	return &cobra.Command{
+		Use: "export [LIST...]", Short: "Print the definitions of all services as a manifest",
+		Long: `Print the definitions that you may read, as a file for "nekoq apply". It has no data, such as keys or
+messages. Secrets appear as (hidden), which keeps the stored value when it is applied.`,
+		Example: "  nekoq export > shop.yaml\n  nekoq export topics queues bindings -o json",
+		Args:    cobra.ArbitraryArgs, ValidArgs: slices.Sorted(maps.Keys(maps.Collect(new(api.Manifest).Lists()))),
+		RunE: s.RunWithLongTimeout(func(ctx context.Context, c *client.Client, lists []string) error {
+			exported, err := client.Call(ctx, c, &api.Export, &api.ExportManifestRequest{Lists: lists})
+			if err != nil {
+				return err
+			}
+			defer printNotes(s, exported.Notes)
+			if s.Output == "json" {
+				return s.Print(&exported.Manifest, nil)
+			}
+
+			text, err := manifestfile.YAML(&exported.Manifest)
+			if err == nil {
+				_, err = io.WriteString(s.Stdout, text)
+			}
+			return err
+		}),
+	}
+}

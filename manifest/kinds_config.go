@@ -37,13 +37,17 @@ var areaKind = define(kindOf[*areas.CreateRequest]{
 	},
 })
 
-var configGroupKind = define(kindOf[*config.Group]{
-	list: "config_groups", name: func(g *config.Group) string { return g.Name }, linked: true,
+var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
+	list: "config_groups", name: func(g *api.ConfigGroupItem) string { return g.Name }, linked: true,
 	read: func(d *draft, add func(object)) error {
-		return each(d, &config.ListGroups, &config.ListRequest{}, func(g *config.Group) { add(object{item: g}) })
+		return each(d, &config.ListGroups, &config.ListRequest{}, func(g *config.Group) {
+			add(object{item: &api.ConfigGroupItem{Name: g.Name, Description: g.Description, Quotes: g.Quotes}})
+		})
 	},
-	put: func(p *plan, g *config.Group, _ *object) error { return run(p, &config.PutGroup, g) },
-	remove: func(p *plan, g *config.Group, _ *object) error {
+	put: func(p *plan, g *api.ConfigGroupItem, _ *object) error {
+		return run(p, &config.PutGroup, &config.Group{Name: g.Name, Description: g.Description, Quotes: g.Quotes})
+	},
+	remove: func(p *plan, g *api.ConfigGroupItem, _ *object) error {
 		return run(p, &config.DeleteGroup, &config.NameRequest{Name: g.Name})
 	},
 })

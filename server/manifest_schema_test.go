@@ -3,10 +3,12 @@ package server_test
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"os"
 	"path"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -120,4 +122,34 @@ func TestManifestSchema(t *testing.T) {
 	for _, text := range []string{"queus: []", "queues: [{name: q, tll: 1s}]", "queues: [{name: q, when_full: never}]", "topics: [{}]"} {
 		assert.Error(t, validate(text), text)
 	}
+}
+
+// A new field of a request cannot be left out of manifests unnoticed.
+func TestManifestItemsHaveTheFieldsOfTheirRequests(t *testing.T) {
+	requests := map[string]string{ // the list, and the fields that its items lack
+		"areas.create": "areas", "auth.role_set": "roles role if_rules", "auth.user_set": "users user if_roles",
+		"auth.account_set": "service_accounts service if_roles", "numgen.create": "generators", "mq.vhost_set": "virtual_hosts vhost",
+		"mq.topic_set": "topics topic", "mq.queue_set": "queues queue", "mq.bind": "bindings", "mq.webhook_set": "webhooks",
+		"mq.policy_set": "policies", "config.group_put": "config_groups changed", "config.publish": "config at", "config.settings": "config",
+		"naming.service_set": "services service", "scheduling.calendar_set": "calendars calendar revision updated actor",
+		"scheduling.limit_set": "limits limit running revision updated actor", "scheduling.job_set": "jobs job",
+		"pipelines.apply": "pipelines dry_run reset", "apps.apply": "apps", "alerts.rule_set": "alerts",
+	}
+	fieldsOf := func(t reflect.Type) (names []string) {
+		for _, f := range reflect.VisibleFields(t) {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !slices.Contains([]string{"", "new", "if_revision"}, name) {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
+
+	lists := maps.Collect(new(api.Manifest).Lists())
+	for _, o := range inProcess(t, nil).Operations() {
+		if words := strings.Fields(requests[o.Name]); len(words) > 0 {
+			assert.Subset(t, append(fieldsOf(lists[words[0]].Type().Elem()), words[1:]...), fieldsOf(o.Request), o.Name)
+			delete(requests, o.Name)
+		}
+	}
+	assert.Empty(t, requests)
 }

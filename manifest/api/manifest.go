@@ -14,7 +14,6 @@ import (
 	jobs "nekoq/scheduling/api"
 	alerts "nekoq/services/alerts/api"
 	areas "nekoq/warehouse/areas/api"
-	config "nekoq/warehouse/config/api"
 )
 
 // Manifest describes definitions. An item has its name and the fields of the request that sets it. A field
@@ -33,7 +32,7 @@ type Manifest struct {
 	Bindings        []BindingItem          `json:"bindings,omitempty" maxCount:"50000" doc:"Bindings of topics to queues."`
 	Webhooks        []WebhookItem          `json:"webhooks,omitempty" maxCount:"50000" doc:"Webhooks of queues."`
 	Policies        []PolicyItem           `json:"policies,omitempty" maxCount:"50000" doc:"Policies of queues and exchanges."`
-	ConfigGroups    []config.Group         `json:"config_groups,omitempty" maxCount:"50000" doc:"Settings of configuration groups."`
+	ConfigGroups    []ConfigGroupItem      `json:"config_groups,omitempty" maxCount:"50000" doc:"Settings of configuration groups."`
 	Config          []ConfigItem           `json:"config,omitempty" maxCount:"50000" doc:"Published configuration items."`
 	Services        []ServiceItem          `json:"services,omitempty" maxCount:"50000" doc:"Service definitions, without their instances."`
 	Calendars       []CalendarItem         `json:"calendars,omitempty" maxCount:"50000" doc:"Calendars of jobs."`
@@ -57,10 +56,9 @@ func (m *Manifest) Lists() iter.Seq2[string, reflect.Value] {
 
 // statusFields lists what a manifest rejects in the types that are both a request and a response.
 var statusFields = map[string][]string{
-	"bindings":      {"revision", "updated", "actor", "id", "destination", "amqp"},
-	"webhooks":      {"revision", "updated", "actor", "new", "if_revision", "owner", "blocked", "signed", "paused_until", "error"},
-	"config_groups": {"changed", "new", "if_revision"},
-	"alerts":        {"revision", "new", "if_revision", "owner", "blocked"},
+	"bindings": {"revision", "updated", "actor", "id", "destination", "amqp"},
+	"webhooks": {"revision", "updated", "actor", "new", "if_revision", "owner", "blocked", "signed", "paused_until", "error"},
+	"alerts":   {"revision", "new", "if_revision", "owner", "blocked"},
 }
 
 // StatusFields yields the fields of an item that report a status or set a condition. item is a pointer.
@@ -137,6 +135,13 @@ type WebhookItem struct {
 type PolicyItem struct {
 	mq.PolicyID
 	mq.PolicySpec
+}
+
+// ConfigGroupItem describes the settings of a configuration group.
+type ConfigGroupItem struct {
+	Name        string   `json:"name" maxBytes:"128" doc:"Name of the group."`
+	Description string   `json:"description,omitempty" maxBytes:"256" doc:"Free-text description."`
+	Quotes      []string `json:"quotes,omitempty" maxCount:"32" maxBytes:"512" doc:"Groups to include."`
 }
 
 // ConfigItem describes a configuration item with its release.

@@ -72,8 +72,8 @@ func TestTraceSearch(t *testing.T) {
 		{"status=ok", "2 traces", "3,2"},
 		{"operation=GET+/cart&limit=1", "The newest trace", "3"},
 		{"from=2020-01-01T00:00:00Z&to=2020-01-02T00:00:00Z", "No traces match", ""},
-		{"min_duration=2s&max_duration=1s", "at least min_duration (2s)", ""},
-		{"from=yesterday", "invalid_argument", ""},
+		{"min_duration=2s&max_duration=1s", "at least Minimum duration (2s)", ""},
+		{"from=yesterday", `"yesterday" is not valid`, ""},
 		{"attributes=order%3Dexpired&service=pay&range=6h", "1 trace", "1"},
 	} {
 		page.Go("/portal/traces/search?" + c.query)

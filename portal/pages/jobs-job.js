@@ -89,7 +89,7 @@ function History({job, url, show}) {
 			: isLate(run, job.late_after) ? html`<strong>${tookText(secondsOf(run.late))}</strong>` : tookText(secondsOf(run.late))},
 		{name: 'took', head: t`Duration`, value: (run) => took(run) ?? 0, num: true, cell: (run) => took(run) === null ? '–' : tookText(took(run))},
 		{name: 'by', head: t`Worker`, value: (run) => run.worker ?? ''},
-		{name: 'output', head: t`Output`, value: (run) => run.reason || run.output || '', cell: (run) => html`<span class="mono soft ${run.reason ? 'reason' : 'one-line'}">${run.reason || run.output}</span>`},
+		{name: 'output', head: t`Output`, value: (run) => run.reason || run.output || '', cell: (run) => html`<span class="mono soft ${run.reason ? 'run-error' : 'one-line'}">${run.reason || run.output}</span>`},
 	];
 	const states = show && `&states=${show}`;
 	return html`<div class="row picks" role="group" aria-label=${t`Filter runs`}>${choices().map(([value, name]) => html`

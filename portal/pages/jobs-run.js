@@ -54,7 +54,7 @@ function Facts({run}) {
 
 const Parts = ({parts}) => html`<section><h2>${t`Shards`}</h2><${Table} label=${t`Shards`} rows=${parts} columns=${[
 	[t`Shard`, (p) => t`${num((p.shard ?? 0) + 1)} of ${num(p.shards)}`], [t`State`, (p) => html`<${State} of=${p.state} />`], [t`Worker`, (p) => p.worker ?? '–'],
-	[t`Duration`, (p) => took(p) === null ? '–' : tookText(took(p)), 'num'], [t`Output`, (p) => html`<span class="mono reason">${p.reason}</span><span class="mono one-line">${p.output}</span>`]]} /></section>`;
+	[t`Duration`, (p) => took(p) === null ? '–' : tookText(took(p)), 'num'], [t`Output`, (p) => html`<span class="mono run-error">${p.reason}</span><span class="mono one-line">${p.output}</span>`]]} /></section>`;
 
 const mostLines = 1000;
 

@@ -295,7 +295,6 @@ func TestAliasesAndSuggestions(t *testing.T) {
 		"login ann":                    "did you mean nekoq auth login?",
 		"queue create a --ttl 1h":      "did you mean nekoq mq queues?",
 		"users":                        "did you mean nekoq auth user?",
-		"jobs":                         "did you mean nekoq job?",
 		"auth user add a --role b":     "did you mean nekoq auth user set?",
 		"mq dlq redeliver a":           "did you mean nekoq mq dlq redrive?",
 		"kv zebra":                     "see nekoq kv --help",

@@ -31,7 +31,7 @@ func TestKeysSurviveImportAndExport(t *testing.T) {
 	require.Equal(t, "would create 1103 keys, overwrite 0 and leave 0 unchanged\n", s.run(file, "kv", "import", "-", "--dry-run").out)
 	require.Empty(t, s.exportedKeys())
 	require.Equal(t, "created 1103 keys, overwrote 0 and left 0 unchanged\n", s.run(file, "kv", "import", "-").out)
-	require.Equal(t, "\x00\xff", s.run("", "kv", "get", "a/\xff").out)
+	require.Equal(t, "\x00\xff", s.run("", "kv", "get", "a/\xff", "--raw").out)
 	require.Equal(t, want, s.exportedKeys())
 
 	file = s.run("", "kv", "export", "a/").out

@@ -82,8 +82,8 @@ func rejectUnknownCommand(c *cobra.Command, args []string) error {
 		With(errs.Detail{Field: "command", Value: args[0], Help: help})
 }
 
-// suggestCommands returns the commands below c that word may mean: subcommands that have it as a synonym or
-// plural, or else deeper commands of that name, or else the subcommands with the smallest edit distance.
+// suggestCommands returns the commands below c that word may mean: subcommands that have it as a synonym,
+// or else commands of that name at any depth, or else the subcommands with the smallest edit distance.
 func suggestCommands(c *cobra.Command, word string) (names []string) {
 	if guess, ok := topLevelGuesses[word]; ok && !c.HasParent() {
 		return []string{guess}
@@ -92,7 +92,7 @@ func suggestCommands(c *cobra.Command, word string) (names []string) {
 	var all []string
 	for _, sub := range c.Commands() {
 		all = append(all, sub.Name())
-		if slices.Contains(synonyms[sub.Name()], word) || word == sub.Name()+"s" {
+		if slices.Contains(synonyms[sub.Name()], word) {
 			names = append(names, sub.Name())
 		}
 	}

@@ -28,7 +28,7 @@ export function Tokens({url}) {
 	return html`<p class="row"><span class="soft">${t`An API token has its user's permissions or a subset of them, and can be revoked individually.`}</span>
 			<button class="push" onClick=${() => ask(true)}>${t`New token …`}</button></p>
 		${left.length > 0 && html`<p class="note warn" role="status">${t`These credentials were created with a revoked token, and are still valid: ${left.map((c) => `${c.id} (${c.user})`).join(', ')}`}</p>`}
-		<${List} key=${round} url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
+		<${List} listsOwn key=${round} url=${url} path="/v1/auth/tokens" whole field="tokens" columns=${columns} idOf=${(k) => k.id} empty=${t`No API tokens yet.`}
 			actions=${[{name: t`Revoke …`, danger: true, run: (rows, done) => doom({rows, done})}]} />
 		${asked && html`<${NewToken} close=${() => { ask(false); begin(round + 1); }} />`}
 		${doomed && html`<${Confirm} danger title=${many(doomed.rows.length, 'Revoke 1 token?', 'Revoke {} tokens?')} verb=${t`Revoke`} action=${revoke} close=${() => doom(null)}>

@@ -126,12 +126,13 @@ function useChoice(idOf, shown) {
 //	every         milliseconds between reloads, for a list without such a subject
 //	loaded(data)  receives each response, for its other fields
 //	keep(row)     false for a row that the list leaves out
+//	listsOwn      users always see their own items, so the empty text also holds for a filtered list
 //	columns       [{name, head, value(row), cell(row), num}]: value is what is filtered, sorted and compared; cell how it looks
 //	idOf(row)     needed for actions
 //	open(row)     click or Enter on a row
 //	actions       [{name, run(rows, done), danger}] on the chosen rows
 //	empty         what stands there when there is nothing, with the way to make the first one
-export function List({url, path, whole, field, of, every, loaded, columns, idOf, open, actions, empty, name = field, keep = () => true}) {
+export function List({url, path, whole, field, of, every, loaded, columns, idOf, open, actions, empty, listsOwn, name = field, keep = () => true}) {
 	const list = useRows(path, field, of, whole, every, loaded, keep), [limit, setLimit] = useState(firstRows);
 	const filter = url.searchParams.get('filter') ?? '', [order, down] = (url.searchParams.get('sort') ?? '').split(' ');
 	const column = columns.find((c) => c.name === order && c.value);
@@ -146,7 +147,7 @@ export function List({url, path, whole, field, of, every, loaded, columns, idOf,
 
 	if (!list.rows.length && !list.done) return list.error ? html`<${Problem} error=${list.error} retry=${list.reload} />`
 		: html`<div aria-busy="true" role="progressbar" aria-label=${t`loading`}><div class="wait"></div><div class="wait"></div></div>`;
-	if (!list.rows.length) return html`<div class="empty">${list.cut ? t`You do not have permission to view these items.` : empty}</div>`;
+	if (!list.rows.length) return html`<div class="empty">${list.cut && !listsOwn ? t`You do not have permission to view these items.` : empty}</div>`;
 	const picked = found.filter((row) => choice.chosen.has(idOf?.(row)));
 	return html`<div class="list">
 		<div class="row tools"><input type="search" aria-label=${t`Filter`} placeholder=${t`Filter: word, -word, column:word`} value=${filter}

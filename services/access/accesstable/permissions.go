@@ -3,8 +3,11 @@ package accesstable
 import (
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"unicode/utf8"
 	"unsafe"
 
 	"nekoq/services/access/policy"
@@ -298,11 +301,32 @@ func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 	return rules
 }
 
+// OnlyInEtcd ends the text of an etcd permission that no rule can express, and makes it invalid as a rule.
+const OnlyInEtcd = " (only in etcd)"
+
+// exactText returns a text that allows the same keys when it is written back as a rule. A key of etcd may
+// contain spaces, *, .. or any other bytes.
+func exactText(rule *policy.Rule) string {
+	start, _, _ := strings.Cut(rule.Text, "/")
+	names := rule.Names
+	if names == (policy.Span{From: "\x00"}) { // no key is empty
+		names = policy.Span{}
+	}
+
+	asRange := strconv.Quote(names.From + ".." + names.To)
+	for _, form := range []string{names.String(), strconv.Quote(names.String()), asRange} {
+		if parsed, err := policy.Parse("", start+"/"+form); err == nil && parsed.Names == names && utf8.ValidString(form) {
+			return start + "/" + form
+		}
+	}
+	return start + "/" + asRange + OnlyInEtcd
+}
+
 // PermissionRules returns the role's etcd permissions in rule syntax.
 func (r *Role) PermissionRules() (out []string) {
 	for i := range r.Permissions {
 		for _, rule := range r.Permissions[i].rules() {
-			out = append(out, rule.Text)
+			out = append(out, exactText(&rule))
 		}
 	}
 	return out

@@ -11,7 +11,7 @@ var fixedNames = map[string][]string{
 	"management": strings.Fields("management monitoring policymaker administrator"),
 	"auth":       strings.Fields("users/ groups/ roles/ tokens/ enabled signing_keys audit"),
 	"system": strings.Fields(`attention backup changes clients cluster hashes history leader log member/ metrics migration node pprof search
-		security services session settings tasks transactions uplink hosts/ mq/ numgen/ scheduling/ warehouse/`),
+		security services session settings tasks transactions uplink version hosts/ mq/ numgen/ scheduling/ warehouse/`),
 }
 
 // listenerKinds lists the kinds of the listeners that serve only some.

@@ -47,6 +47,27 @@ func TestRouteCheckFails(t *testing.T) {
 	})
 }
 
+// The SDKs name their types after the schemas, and the first operation that uses a type name gets it.
+func TestSchemasKeepTheirNames(t *testing.T) {
+	var old, now struct {
+		Components struct {
+			Schemas map[string]struct{ Properties map[string]any }
+		}
+	}
+	oldText, nowText := readBoth(t, openAPIFile)
+	require.NoError(t, json.Unmarshal([]byte(oldText), &old))
+	require.NoError(t, json.Unmarshal([]byte(nowText), &now))
+	require.NotEmpty(t, old.Components.Schemas)
+
+	for name, schema := range old.Components.Schemas {
+		for field := range schema.Properties {
+			if now.Components.Schemas[name].Properties[field] == nil {
+				t.Errorf("the schema %s has lost %s; if a new type has taken its name, rename that", name, field)
+			}
+		}
+	}
+}
+
 type openAPI struct {
 	Paths      map[string]map[string]route
 	Components struct{ Schemas map[string]*schema }

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 
-	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
@@ -47,7 +46,7 @@ type entry struct {
 	item  any
 	old   *object
 
-	wrote, changed bool // in the draft; in a way that counts
+	wrote, changed bool // its commands have written in the draft; they are committed
 }
 
 func (e *entry) id() string { return e.kind.list + "/" + e.name }
@@ -193,10 +192,7 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	p.Steps = nil
 	err = p.inAnyOrder(entries, func(e *entry) error {
 		writes := p.Writes
-		item, err := clone(e.item) // handlers may change their requests
-		if err == nil {
-			err = k.put(p, item, e.old)
-		}
+		err := p.put(e, e.old)
 		e.wrote = e.wrote || p.Writes > writes
 		authors = append(authors, slices.Repeat([]*entry{e}, len(p.Steps)-len(authors))...)
 		return err
@@ -222,9 +218,13 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	return nil
 }
 
-func clone(item any) (any, error) {
-	copied := reflect.New(reflect.TypeOf(item).Elem()).Interface()
-	return copied, json.Unmarshal([]byte(fielddiff.Text(item)), copied)
+// put passes a copy of the item, because handlers may change their requests.
+func (p *plan) put(e *entry, old *object) error {
+	item := reflect.New(reflect.TypeOf(e.item).Elem()).Interface()
+	if err := json.Unmarshal([]byte(fielddiff.Text(e.item)), item); err != nil {
+		return err
+	}
+	return e.kind.put(p, item, old)
 }
 
 // inAnyOrder calls do for the entries of one list. If they can refer to each other, it repeats those that
@@ -259,54 +259,6 @@ func (p *plan) inAnyOrder(entries []*entry, do func(*entry) error) error {
 	return nil
 }
 
-// compare decides whether an item has changed its object, and updates its record.
-func (p *plan) compare(e *entry, now *object) error {
-	if now == nil {
-		return errs.New(errs.Forbidden, "applying it also needs the permission to read it")
-	}
-	stored, err := p.recordOf(e.id())
-	if err := cmp.Or(err, now.complete()); err != nil {
-		return err
-	}
-
-	fields := append(fielddiff.Compare(e.old.item, now.item), fielddiff.Compare(e.old.inputs, now.inputs)...)
-	secrets, hidden := secretsOf(e.item, now.item)
-	if secrets != "" && !p.hasReceipt(e.id(), e.old, secrets) {
-		for _, field := range hidden {
-			if !slices.ContainsFunc(fields, func(f fielddiff.FieldChange) bool { return f.Path == field.Path }) {
-				fields = append(fields, field)
-			}
-		}
-	}
-
-	switch e.changed = e.wrote && len(fields) > 0; {
-	case !e.changed:
-		p.out.Unchanged++
-	case e.old.item == nil:
-		p.report(e, api.Created, nil, "")
-	default:
-		p.report(e, api.Changed, fields, "")
-	}
-
-	if e.changed && secrets != "" {
-		stored.Receipt, stored.Revision, p.records[stored.ID] = p.receipt(e.id(), now, secrets), 0, stored
-	}
-	if _, listed := stored.Sets[p.req.Set]; !listed && p.req.Set != "" {
-		stored.Sets[p.req.Set], p.records[stored.ID] = p.req.Source, stored
-	}
-	return nil
-}
-
-func (p *plan) recordOf(id string) (*table.Item, error) {
-	view := p.View()
-	defer view.Release()
-	item, _, err := statetable.Read[table.Item](view, table.Items, []byte(id))
-	if item.ID = id; item.Sets == nil {
-		item.Sets = map[string]string{}
-	}
-	return &item, err
-}
-
 func (p *plan) report(e *entry, action string, fields []fielddiff.FieldChange, warning string) {
 	if p.diffBytes += len(fielddiff.Text(fielddiff.Shorten(fields))); p.diffBytes > maxDiffBytes {
 		fields = nil
@@ -315,9 +267,11 @@ func (p *plan) report(e *entry, action string, fields []fielddiff.FieldChange, w
 }
 
 func (p *plan) notef(format string, args ...any) {
-	if len(p.out.Notes) < maxNotes {
-		p.out.Notes = append(p.out.Notes, fmt.Sprintf(format, args...))
-	} else {
+	switch note := fmt.Sprintf(format, args...); {
+	case slices.Contains(p.out.Notes, note):
+	case len(p.out.Notes) < maxNotes:
+		p.out.Notes = append(p.out.Notes, note)
+	default:
 		p.out.Notes[maxNotes-1] = "further notes are left out"
 	}
 }

@@ -3,7 +3,7 @@ package manifest
 // kinds lists each kind after those that its items can refer to. Pruning takes the reverse order.
 //
 // Virtual hosts precede all accounts, because their command names the revision of the accounts, and a
-// draft's would include the commands that are left out as unchanged.
+// draft's would include the commands that are left out as unchanged. Queues precede policies for a like reason.
 var kinds = []*kind{
 	areaKind, virtualHostKind, roleKind, userKind, accountKind, generatorKind, configGroupKind, configKind,
 	topicKind, queueKind, policyKind, pipelineKind, bindingKind, webhookKind,
@@ -20,10 +20,12 @@ type kindOf[T any] struct {
 	put    func(p *plan, item T, old *object) error
 	remove func(p *plan, item T, old *object) error
 
-	// requireEmpty, if set, fails with failed_precondition if removing the object would lose data.
-	requireEmpty func(p *plan, item T) error
+	// caution, if set, fails with failed_precondition if removing the object needs a confirmation.
+	caution func(p *plan, item T) error
 	// linked is set if items can refer to others of their list.
 	linked bool
+	// loose is set if the objects that an item needs can be deleted under it.
+	loose bool
 }
 
 type kind = kindOf[any]
@@ -31,13 +33,13 @@ type kind = kindOf[any]
 // define erases the type of a kind's items.
 func define[T any](k kindOf[T]) *kind {
 	erased := &kind{
-		list: k.list, read: k.read, linked: k.linked,
+		list: k.list, read: k.read, linked: k.linked, loose: k.loose,
 		name:   func(item any) string { return k.name(item.(T)) },
 		put:    func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
 		remove: func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },
 	}
-	if k.requireEmpty != nil {
-		erased.requireEmpty = func(p *plan, item any) error { return k.requireEmpty(p, item.(T)) }
+	if k.caution != nil {
+		erased.caution = func(p *plan, item any) error { return k.caution(p, item.(T)) }
 	}
 	return erased
 }
@@ -47,14 +49,16 @@ type object struct {
 	item     any          // as an export shows it
 	load     func() error // if set, adds the parts of item that its list lacks
 	revision uint64       // of its last change, if it has one
+	owner    *string      // of stored work
 	salt     []byte       // changes with the secrets of an object that has no revision
 
 	// inputs holds what changes the object although it is no field of its item.
-	inputs any
+	inputs map[string]any
 
 	builtIn  bool   // pruning leaves it
 	implicit bool   // an export leaves it out, because it exists without an item
 	foreign  string // why no item can describe it
+	lacks    string // what its item cannot describe
 }
 
 func (o *object) complete() error {

@@ -7,6 +7,8 @@ import (
 	"nekoq/manifest/api"
 	"nekoq/services/access/accesstable"
 	access "nekoq/services/access/api"
+	"nekoq/services/auth"
+	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/state"
 )
@@ -49,18 +51,23 @@ var roleKind = define(kindOf[*api.RoleItem]{
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListRoles, &operation.Empty{}, func(r *access.Role) {
 			stored, _ := directory(d).Role(r.Name)
+			rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule string) bool { return strings.HasSuffix(rule, accesstable.OnlyInEtcd) })
 			add(object{
-				item:    &api.RoleItem{Name: r.Name, Description: r.Description, Rules: r.Rules},
+				item:    &api.RoleItem{Name: r.Name, Description: r.Description, Rules: rules},
+				lacks:   when(len(rules) < len(r.Rules), "etcd permissions that no rule can express"),
 				builtIn: r.BuiltIn, implicit: r.BuiltIn, foreign: when(stored.Grant.User != "", ofAMQP),
 			})
 		})
 	},
 	put: func(p *plan, r *api.RoleItem, _ *object) error {
 		stored, _ := directory(p.draft).Role(r.Name)
-		ofEtcd := stored.PermissionRules() // they are listed as rules, and stay
-		rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule string) bool { return slices.Contains(ofEtcd, rule) })
-		if len(r.Rules)-len(rules) < len(ofEtcd) {
-			p.notef("role %s keeps the permissions that an etcd client has granted; revoke them with etcdctl", r.Name)
+		rules := r.Rules
+		for _, rule := range slices.Backward(stored.PermissionRules()) { // etcd's permissions are listed as the last rules, and stay
+			if last := len(rules) - 1; last >= 0 && rules[last] == rule {
+				rules = rules[:last]
+			} else if !slices.Contains(rules, rule) {
+				p.notef("role %s keeps a permission that an etcd client has granted: %s; etcdctl can revoke it", r.Name, rule)
+			}
 		}
 
 		role, err := call(p.draft, &access.SetRole, &access.SetRoleRequest{Role: r.Name, Description: r.Description, Rules: rules})
@@ -94,6 +101,12 @@ var userKind = define(kindOf[*api.UserItem]{
 			req.Password = u.Password // setting it ends the user's sessions
 		}
 		return run(p, &access.SetUser, req)
+	},
+	caution: func(p *plan, u *api.UserItem) error {
+		if u.Name == auth.FromContext(p.ctx).Name {
+			return errs.New(errs.FailedPrecond, "it is your own user")
+		}
+		return nil
 	},
 	remove: func(p *plan, u *api.UserItem, _ *object) error {
 		return run(p, &access.DeleteUser, &access.UserRequest{User: u.Name})

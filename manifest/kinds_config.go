@@ -53,7 +53,7 @@ var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
 })
 
 var configKind = define(kindOf[*api.ConfigItem]{
-	list: "config", name: configName, linked: true,
+	list: "config", name: configName, linked: true, loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &config.ListItems, &config.ItemsRequest{}, func(i *config.Item) { add(configObject(d, i)) })
 	},
@@ -84,7 +84,7 @@ func addressOf(c *api.ConfigItem) (config.Address, error) {
 
 func configObject(d *draft, i *config.Item) object {
 	item := &api.ConfigItem{Name: i.Path(), Description: i.Description, ReadOnly: i.ReadOnly}
-	o := object{item: item, revision: i.Revision, inputs: map[string]bool{"published": i.Release != nil}}
+	o := object{item: item, revision: i.Revision, inputs: map[string]any{"published": i.Release != nil}}
 	switch {
 	case i.Release != nil && !i.Release.Secret:
 		item.Type = i.Release.Type

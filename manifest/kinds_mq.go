@@ -17,7 +17,7 @@ import (
 
 // Why an export leaves an object out.
 const (
-	ofAMQP      = `of AMQP clients; "nekoq mq definitions export" has them`
+	ofAMQP      = `of AMQP clients; "nekoq mq definitions export" has most of them`
 	ofJetStream = "of JetStream clients"
 )
 
@@ -72,7 +72,7 @@ var topicKind = define(kindOf[*api.TopicItem]{
 	put: func(p *plan, t *api.TopicItem, old *object) error {
 		return run(p, &mq.SetTopic, &mq.SetTopicRequest{Topic: t.Name, TopicSpec: t.TopicSpec, IfRevision: &old.revision})
 	},
-	requireEmpty: func(p *plan, t *api.TopicItem) error {
+	caution: func(p *plan, t *api.TopicItem) error {
 		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, t.Name, "", "")
 	},
 	remove: func(p *plan, t *api.TopicItem, _ *object) error {
@@ -85,6 +85,9 @@ var queueKind = define(kindOf[*api.QueueItem]{
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListQueues, &mq.ListQueuesRequest{VirtualHost: host}, func(q *mq.Queue) {
 			item := &api.QueueItem{Name: q.Name, QueueSpec: q.QueueSpec}
+			if q.AMQP != nil {
+				item.Settings = q.AMQP.Settings
+			}
 			for _, group := range q.Groups {
 				if group.Name != "" || len(q.Groups) > 1 {
 					item.Groups = append(item.Groups, group.Name)
@@ -95,6 +98,9 @@ var queueKind = define(kindOf[*api.QueueItem]{
 	}),
 	put: func(p *plan, q *api.QueueItem, old *object) error {
 		err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision})
+		if was, exists := old.item.(*api.QueueItem); err == nil && (q.Settings != nil || exists && was.Settings != nil) {
+			err = run(p, &mq.ConfigureQueue, &mq.ConfigureQueueRequest{Queue: q.Name, Settings: []byte(cmp.Or(string(q.Settings), "{}"))})
+		}
 
 		// The default group comes last, because a named one replaces it while it is unused.
 		for _, group := range slices.Backward(slices.Sorted(slices.Values(q.Groups))) {
@@ -104,7 +110,7 @@ var queueKind = define(kindOf[*api.QueueItem]{
 		}
 		return err
 	},
-	requireEmpty: func(p *plan, q *api.QueueItem) error {
+	caution: func(p *plan, q *api.QueueItem) error {
 		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", q.Name, "")
 	},
 	remove: func(p *plan, q *api.QueueItem, _ *object) error {
@@ -141,7 +147,10 @@ var webhookKind = define(kindOf[*api.WebhookItem]{
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListWebhooks, &mq.ListWebhooksRequest{VirtualHost: host}, func(w *mq.Webhook) {
 			w.Secret = when(w.Signed, outgoing.Hidden)
-			add(object{item: &api.WebhookItem{Webhook: *w}, revision: w.Revision, inputs: blocked(w.Blocked), foreign: originOf(d, "", w.Queue)})
+			add(object{
+				item: &api.WebhookItem{Webhook: *w}, revision: w.Revision,
+				owner: &w.Owner, inputs: blocked(w.Blocked), foreign: originOf(d, "", w.Queue),
+			})
 		})
 	}),
 	put: func(p *plan, w *api.WebhookItem, old *object) error {

@@ -39,7 +39,7 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 		}
 		return cmp.Or(err, run(p, &numgen.Create, g))
 	},
-	requireEmpty: func(_ *plan, g *numgen.CreateRequest) error {
+	caution: func(_ *plan, g *numgen.CreateRequest) error {
 		if g.Options.Start == 0 {
 			return nil
 		}
@@ -109,10 +109,13 @@ var limitKind = define(kindOf[*api.LimitItem]{
 })
 
 var jobKind = define(kindOf[*jobs.NamedSpec]{
-	list: "jobs", name: func(j *jobs.NamedSpec) string { return inArea(j.Area, j.Name) }, linked: true,
+	list: "jobs", name: func(j *jobs.NamedSpec) string { return inArea(j.Area, j.Name) }, linked: true, loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &jobs.ListJobs, &jobs.ListJobsRequest{}, func(j *jobs.Job) {
-			add(object{item: &jobs.NamedSpec{Area: j.Area, Name: j.Name, JobSpec: j.JobSpec}, revision: j.Revision, inputs: blocked(j.State.Blocked)})
+			add(object{
+				item: &jobs.NamedSpec{Area: j.Area, Name: j.Name, JobSpec: j.JobSpec}, revision: j.Revision,
+				owner: &j.State.Owner, inputs: blocked(j.State.Blocked),
+			})
 		})
 	},
 	put: func(p *plan, j *jobs.NamedSpec, old *object) error {
@@ -124,16 +127,24 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 })
 
 var pipelineKind = define(kindOf[*api.PipelineItem]{
-	list: "pipelines", name: func(p *api.PipelineItem) string { return p.Name }, linked: true,
+	list: "pipelines", name: func(p *api.PipelineItem) string { return p.Name }, linked: true, loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &pipelines.List, &pipelines.ListRequest{}, func(p *pipelines.Pipeline) {
-			add(object{item: &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec}, revision: p.Revision, inputs: blocked(p.Reason)})
+			add(object{
+				item: &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec}, revision: p.Revision,
+				owner: &p.Owner, inputs: blocked(p.Reason),
+			})
 		})
 	},
-	put: func(p *plan, item *api.PipelineItem, _ *object) error {
-		return run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
+	put: func(p *plan, item *api.PipelineItem, old *object) error {
+		steps := len(p.Steps)
+		err := run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
+		if len(p.Steps) > steps+1 && old.item != nil { // it has created some of its topics, its queue or its binding
+			old.inputs["topology"] = "incomplete"
+		}
+		return err
 	},
-	requireEmpty: func(p *plan, item *api.PipelineItem) error {
+	caution: func(p *plan, item *api.PipelineItem) error {
 		if item.Source.Topic == "" {
 			return nil
 		}
@@ -149,12 +160,12 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 })
 
 var appKind = define(kindOf[*api.AppItem]{
-	list: "apps", name: func(a *api.AppItem) string { return inArea(a.Area, a.Name) },
+	list: "apps", name: func(a *api.AppItem) string { return inArea(a.Area, a.Name) }, loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &hosts.ListApps, &hosts.ListAppsRequest{}, func(a *hosts.App) {
 			inputs := blocked(a.Blocked)
 			inputs["release"] = a.Latest.Number // a new one also follows from new configuration, or from a failed one
-			add(object{item: &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec}, inputs: inputs})
+			add(object{item: &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec}, owner: &a.Owner, inputs: inputs})
 		})
 	},
 	put: func(p *plan, a *api.AppItem, _ *object) (err error) {
@@ -169,10 +180,10 @@ var appKind = define(kindOf[*api.AppItem]{
 })
 
 var alertKind = define(kindOf[*alerts.Rule]{
-	list: "alerts", name: func(r *alerts.Rule) string { return r.Name },
+	list: "alerts", name: func(r *alerts.Rule) string { return r.Name }, loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &alerts.ListRules, &operation.Empty{}, func(r *alerts.Rule) {
-			add(object{item: r, revision: r.Revision, inputs: blocked(r.Blocked)})
+			add(object{item: r, revision: r.Revision, owner: new(r.Owner), inputs: blocked(r.Blocked)})
 		})
 	},
 	put: func(p *plan, r *alerts.Rule, old *object) error {

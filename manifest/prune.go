@@ -9,6 +9,9 @@ import (
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
+	pipelines "nekoq/pipelines/api"
+	jobs "nekoq/scheduling/api"
+	alerts "nekoq/services/alerts/api"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/state"
@@ -50,7 +53,60 @@ func (p *plan) prune() error {
 			return err
 		}
 	}
-	return p.checkConfirmed()
+	return cmp.Or(p.checkLoose(), p.checkConfirmed())
+}
+
+var errStillNeeded = errs.New(errs.FailedPrecond, "it refers to an item that would be pruned; keep that item, or remove the reference")
+
+// checkLoose finds the objects that need a deleted one. The commands of its puts are not committed.
+func (p *plan) checkLoose() error {
+	deleted := map[string]*api.ItemChange{}
+	for i, c := range p.out.Changes {
+		if c.Action == api.Deleted {
+			deleted[c.ID()] = &p.out.Changes[i]
+		}
+	}
+
+	for _, k := range slices.DeleteFunc(slices.Clone(kinds), func(k *kind) bool { return !k.loose }) {
+		current, err := p.read(k)
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(current.objects)) {
+			listed, o := p.entries[k.list+"/"+name], current.objects[name]
+			for _, id := range referencesOf(o.item) {
+				if c := deleted[id]; c != nil && listed != nil {
+					return listed.failure(errStillNeeded)
+				} else if c != nil && !strings.HasSuffix(c.Warning, " uses it") {
+					c.Warning = strings.TrimPrefix(c.Warning+"; "+k.list+"/"+name+" uses it", "; ")
+				}
+			}
+
+			if listed == nil {
+				continue
+			}
+			if err := cmp.Or(o.complete(), p.put(listed, o)); err != nil {
+				return listed.failure(errs.New(errs.CodeOf(err), "it would be invalid after pruning: %s", errs.From(err).Message))
+			}
+		}
+	}
+	return nil
+}
+
+// referencesOf returns the IDs of the topics and queues that an item names.
+func referencesOf(item any) (ids []string) {
+	switch item := item.(type) {
+	case *api.PipelineItem:
+		for _, topic := range item.Topics() {
+			ids = append(ids, "topics/"+topic)
+		}
+		return append(ids, "queues/"+pipelines.SourceQueue(item.Name, &item.Source))
+	case *jobs.NamedSpec:
+		return []string{"topics/" + cmp.Or(item.Target.Message, &jobs.MessageTarget{}).Topic}
+	case *alerts.Rule:
+		return []string{"topics/" + item.Topic}
+	}
+	return nil
 }
 
 // removeAll takes items out of the set, deletes their objects, and takes those out of before.
@@ -82,15 +138,17 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 		e := &entry{kind: k, name: name, index: -1, item: o.item, old: o}
 		if p.req.Source != "" && source != p.req.Source {
 			warnings[e] = "it was applied from " + cmp.Or(source, "another file") + ", under the same name of the set"
+		} else if o.foreign != "" {
+			warnings[e] = "an export leaves it out"
 		}
-		entries, item.Receipt = append(entries, e), ""
+		entries, *item = append(entries, e), table.Item{ID: item.ID}
 		delete(before.objects, name)
 	}
 
 	return p.inAnyOrder(entries, func(e *entry) error {
 		warning := warnings[e]
-		if k.requireEmpty != nil && (!p.req.Force || p.req.DryRun) {
-			if err := k.requireEmpty(p, e.item); errs.Has(err, errs.FailedPrecond) {
+		if k.caution != nil && (!p.req.Force || p.req.DryRun) {
+			if err := k.caution(p, e.item); errs.Has(err, errs.FailedPrecond) {
 				warning = strings.TrimPrefix(warning+"; "+errs.From(err).Message, "; ")
 			} else if err != nil {
 				return err
@@ -121,7 +179,7 @@ func (p *plan) reportCascade(k *kind, before listing) error {
 		}
 
 		if listed := p.entries[e.id()]; listed != nil {
-			return listed.failure(errs.New(errs.FailedPrecond, "it refers to an item that would be pruned; keep that item, or remove the reference"))
+			return listed.failure(errStillNeeded)
 		}
 		if !old.implicit {
 			p.report(e, action, fields, when(!slices.Contains(p.parts, e.id()), "it is not in the set, but refers to an item that is deleted"))

@@ -20,6 +20,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/operation"
+	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
@@ -33,6 +34,7 @@ type Deps struct {
 	Replica replica.Replica
 	Gate    *operation.Gate
 	Auth    auth.Authorizer
+	Owners  owner.Checker
 	Keys    *seal.Keyring
 	// Operations returns the operations of all services. It is called once, at the first request.
 	Operations func() []*operation.Operation
@@ -99,6 +101,9 @@ func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*
 				}
 				if size += len(fielddiff.Text(o.item)); size > api.MaxBytes {
 					return operation.ResponseTooLarge(api.MaxBytes, "export fewer lists at a time")
+				}
+				if o.lacks != "" {
+					out.Notes = append(out.Notes, k.list+"/"+name+": left out "+o.lacks)
 				}
 				lists[k.list].Set(reflect.Append(lists[k.list], reflect.ValueOf(o.item).Elem()))
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"nekoq/mq/internal/table"
+	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -23,7 +24,8 @@ func DeclaredBy(v *state.View, topic, queue string) (amqp, jetStream bool) {
 	q, _ := topo.GetQueue(queue)
 	groups := topo.GroupsOf(queue)
 	onlyConsumers := len(groups) > 0 && !slices.ContainsFunc(groups, func(g topology.NamedGroup) bool { return g.Consumer == nil })
-	return t.Exchange != nil || q.AMQP != nil, t.Stream != nil || onlyConsumers
+	onlyConfigured := q.AMQP != nil && len(q.AMQP.Arguments) == 0 && q.AMQP.MaxPriority == stored.MaxPriority // see ConfigureQueue
+	return t.Exchange != nil || q.AMQP != nil && !onlyConfigured, t.Stream != nil || onlyConsumers
 }
 
 // VirtualHostNames returns the virtual hosts that are not being deleted.

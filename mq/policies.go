@@ -112,6 +112,9 @@ func (s *Service) ConfigureQueue(ctx context.Context, req *api.ConfigureQueueReq
 	change := &amqptable.ConfigureQueue{
 		Name: req.Queue, Revision: *cmp.Or(req.IfRevision, &queue.Revision), PolicyRevision: topo.PolicyScan(vhost.Of(req.Queue)).Revision,
 	}
+	if replica.DraftOf(ctx) != nil {
+		change.Revision = amqptable.AnyRevision
+	}
 	if change.Config, err = declaration.Configure(topo, req.Queue, &queue, settings.Arguments); err != nil {
 		return nil, err
 	}

@@ -50,6 +50,7 @@ var needsNoClockBack = map[string]string{
 	"migration":   "its times are only displayed",
 	"site":        "its times are only displayed",
 	"console":     "it stores no time",
+	"manifest":    "it stores no time",
 	"txn":         "it stores no time",
 	"reseal":      "it stores no time",
 	"portal":      "it stores no time",

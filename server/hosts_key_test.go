@@ -31,6 +31,9 @@ var hostKeyOperations = []string{
 	// These find only the caller's own clients, tokens, invitations and virtual hosts.
 	"naming.heartbeat", "naming.client_deregister", "auth.token_delete", "auth.token_revoke", "hosts.invite_list", "mq.vhost_list",
 
+	// These authorize each item.
+	"system.apply", "system.export",
+
 	// Any caller may use these.
 	"system.ping", "hosts.agent_endpoints", "hosts.agent_enrol",
 	"auth.self", "auth.can", "auth.rules_explain", "auth.logout", "auth.public_keys", "auth.oidc", "auth.oidc_callback", "auth.device", "auth.device_session",

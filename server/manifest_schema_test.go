@@ -56,7 +56,7 @@ func manifestSchema(t *testing.T) []byte {
 			}
 		}
 	}
-	root := doc.Components.Schemas["Manifest"]
+	root := doc.Components.Schemas["ManifestManifest"]
 	collect(root)
 
 	// at returns the name of the schema that a path of fields leads to, through lists.

@@ -105,10 +105,11 @@ func TestManifestRoundTrip(t *testing.T) {
 		other.apply(exported, applyOptions{})
 		assert.Equal(t, exported, other.export())
 
-		changed := strings.NewReplacer("[1s, 1m]", "[1s, 2m]", `"n"`, `"m"`, "example.com", "example.org", "parent: eu}", "parent: eu, description: x}").Replace(text)
+		changed := strings.NewReplacer("[1s, 1m]", "[1s, 2m]", `"n"`, `"m"`, "example.com", "example.org", ", settings: {max-length: 5}", "",
+			"parent: eu}", "parent: eu, description: x}").Replace(text)
 		assert.Equal(t, []string{
 			"changed areas/eu-west description", "changed config/default/shop/host content", "changed config/eu/shop/limits.json content schema",
-			"changed queues/work back_off[1]", "changed apps/eu-west/web release",
+			"changed queues/work back_off[1]", "changed queues/short settings.max-length", "changed apps/eu-west/web release",
 		}, m.apply(changed, applyOptions{}))
 
 		m.apply("set: shop", applyOptions{Prune: true, Force: true})
@@ -172,6 +173,22 @@ func TestManifestPrunesOnlyItsSet(t *testing.T) {
 	})
 }
 
+func TestManifestKeepsWhatItsItemsNeed(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const pipeline = "set: a\npipelines: [{name: p, source: {topic: in}, sink: {topic: out}}]"
+		m, prune := newManifests(t), applyOptions{Prune: true}
+		m.apply(pipeline+"\ntopics: [{name: out}]", applyOptions{})
+		m.rejects(pipeline, prune, `line 2: pipelines "p": it refers to an item that would be pruned`)
+		m.apply("{set: b, jobs: [{name: j, target: {message: {topic: out}}}], config: [{name: default/g/k, content: x}]}", applyOptions{})
+		m.rejects("set: a", prune, `topics "out": jobs/default/j uses it`)
+		m.rejects("{set: b, apps: [{name: a, command: [/bin/true], env: {K: '${g/k}'}}]}", prune, "it would be invalid after pruning")
+
+		call(t, m.Client, &mqapi.DeleteQueue, &mqapi.DeleteQueueRequest{Queue: "pipeline-p"})
+		assert.Equal(t, []string{"changed pipelines/p topology"}, m.apply(pipeline, applyOptions{}))
+		assert.Contains(t, m.export(), "name: pipeline-p")
+	})
+}
+
 // interrupter calls a function at the first check of a permission to delete, which is in the middle of a draft.
 type interrupter struct {
 	once sync.Once
@@ -213,7 +230,9 @@ alerts: [{name: a, on: host_offline, url: "http://127.0.0.1:1/", secret: VALUE}]
 		addUser(t, a, "eve", "secret", "root")
 		m, guesser := manifests{t, dial(t, a, basic("root", "secret"))}, manifests{t, dial(t, a, basic("eve", "secret"))}
 		m.apply(text, applyOptions{})
-		assert.Empty(t, m.apply(text, applyOptions{}))
+		again, err := m.try(text, applyOptions{})
+		require.NoError(t, err)
+		assert.Equal(t, api.AppliedManifest{Changes: []api.ItemChange{}, Unchanged: 8}, *again)
 		assert.NotContains(t, m.export(), "VALUE")
 		assert.Empty(t, m.apply(m.export(), applyOptions{}))
 		assert.Contains(t, guesser.apply(text, applyOptions{DryRun: true}), "changed users/ann password", "a right guess is not confirmed")

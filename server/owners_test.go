@@ -55,8 +55,12 @@ var storedWorks = []storedWork{
 	jobWork("scheduling.job_set", "PUT "+jobPath+` {"target": {"hosts": {"all": true, "command": "df"}}}`, nil, "write command/df", "write host/*"),
 	jobWork("scheduling.apply", `POST /v1/scheduling/apply {"jobs": [{"name": "work", `+hookTarget+`}]}`, (*ownerSite).runJob),
 	jobWork("scheduling.rollback", "POST "+jobPath+`/rollback {"version": 1}`, (*ownerSite).runJob),
-	jobWork("system.apply", `POST /v1/apply {"jobs": [{"name": "work", "description": "new", `+hookTarget+`}]}`, (*ownerSite).runJob),
+	jobWork("system.apply", `POST /v1/apply {"jobs": [{"name": "work", `+hookTarget+`}]}`, (*ownerSite).runJob),
 	jobWork("system.txn", `POST /v1/txn {"steps": [{"do": "scheduling.job_set", "with": {"job": "work", `+hookTarget+`}}]}`, (*ownerSite).runJob),
+	{
+		operation: "system.apply", subject: "webhook in", apply: `POST /v1/apply {"webhooks": [{"queue": "in", "url": "$HOOK"}]}`,
+		show: "/v1/mq/webhooks", provoke: (*ownerSite).publish,
+	},
 	{
 		operation: "scheduling.alarm_set", subject: "job alert work", setup: []string{forwardsOut},
 		apply: `PUT /v1/scheduling/alarms/work {"topic": "out"}`, show: "/v1/scheduling/alarms",

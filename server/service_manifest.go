@@ -12,7 +12,9 @@ var manifestService = service{
 	name:     "manifest",
 	register: func(reg *state.Registry, _ byType) { manifest.Register(reg) },
 	start: func(_ context.Context, n *node) (running, error) {
-		s := manifest.New(manifest.Deps{Replica: n.replica, Gate: n.newGate(), Auth: n.auth, Keys: n.keys, Operations: n.catalog.operations})
+		s := manifest.New(manifest.Deps{
+			Replica: n.replica, Gate: n.newGate(), Auth: n.auth, Owners: n.owners, Keys: n.keys, Operations: n.catalog.operations,
+		})
 		return running{operations: s.Operations()}, nil
 	},
 }

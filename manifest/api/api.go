@@ -13,16 +13,16 @@ const (
 	MaxItems = 50_000
 )
 
-// The operations.
+// The operations. Their numbers follow those of all services, which thus name the OpenAPI schemas of their own types.
 var (
 	Apply = operation.Call[ApplyManifestRequest, AppliedManifest]{
-		Name: "system.apply", Method: 0x0048, Effect: operation.Repeat, Long: true, Route: "POST /v1/apply", Summary: "Apply a manifest",
+		Name: "system.apply", Method: 0x0e80, Effect: operation.Repeat, Long: true, Route: "POST /v1/apply", Summary: "Apply a manifest",
 		Text: "Creates and updates the items of a manifest in one atomic change, in whatever order they are listed. It is idempotent. " +
 			"Each item needs the permissions to read it and to set it, also in a dry run. A manifest has up to 50,000 items and 15 MiB.",
 		Needs: operation.LoggedIn[ApplyManifestRequest],
 	}
 	Export = operation.Call[ExportManifestRequest, ExportedManifest]{
-		Name: "system.export", Method: 0x0049, Effect: operation.ReadMuch, Long: true, Route: "GET /v1/export", Summary: "Export a manifest",
+		Name: "system.export", Method: 0x0e81, Effect: operation.ReadMuch, Long: true, Route: "GET /v1/export", Summary: "Export a manifest",
 		Text:  "Returns the definitions that the caller may read, as of one revision, without data and without the values of secrets.",
 		Needs: operation.LoggedIn[ExportManifestRequest],
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"iter"
 	"reflect"
 	"slices"
@@ -116,7 +117,8 @@ type TopicItem struct {
 type QueueItem struct {
 	Name string `json:"name" maxBytes:"521" doc:"Name of the queue; in another virtual host, amq.vhost/HOST/NAME."`
 	mq.QueueSpec
-	Groups []string `json:"groups,omitempty" maxCount:"10000" maxBytes:"128" doc:"Consumer groups to create. Others stay. An empty name is the default group."`
+	Settings json.RawMessage `json:"settings,omitempty" maxBytes:"2048" doc:"Keys of a policy that apply to this queue alone."`
+	Groups   []string        `json:"groups,omitempty" maxCount:"10000" maxBytes:"128" doc:"Consumer groups to create. Others stay. An empty name is the default group."`
 }
 
 // BindingItem describes a binding, which all its fields identify.

@@ -35,6 +35,7 @@ bindings:
   - {topic: orders, queue: work, headers: {kind: gift}, match: any}
 queues:
   - {name: work, max_bytes: 5_000_000_000, back_off: [1s, 1m], dead_retention: -1s, groups: [mail, pack, ""]}
+  - {name: short, settings: {max-length: 5}}
   - {name: amq.vhost/staging/work}
 topics:
   - {name: orders, alternate: unrouted, dedupe_window: -1s}

@@ -238,6 +238,19 @@ export interface AccountDigests {
   users: Record<string, string>;
 }
 
+export interface AccountItem {
+  /** Description of the account. */
+  description?: string;
+  /** Disable the account. Without this field, a disabled account stays so. */
+  disabled?: boolean;
+  /** Name of the account. */
+  name: string;
+  /** Networks from which it may connect; a leading ! denies one. Default: all. */
+  networks?: string[];
+  /** Complete list of its roles. */
+  roles?: string[];
+}
+
 export interface AccountList {
   /** Service accounts, sorted by name. */
   accounts: Account[];
@@ -459,6 +472,41 @@ export interface App {
   state: "rolling_out" | "awaiting_promotion" | "rolling_back" | "running" | "failed" | "stopped";
 }
 
+export interface AppItem {
+  /** Area of the app. Defaults to default. */
+  area?: string;
+  /** A command that runs once before each release, such as a database migration. */
+  before_release?: HookSpec;
+  /** Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar. */
+  command?: string[];
+  /** Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign. */
+  env?: Record<string, string>;
+  /** Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them. */
+  files?: Record<string, string>;
+  /** Message types that the app handles as a processor. */
+  handles?: string[];
+  /** The app runs on the hosts in its area or below it that have all of these labels. */
+  hosts?: Record<string, string>;
+  /** Name of the app, which is also its name in discovery. */
+  name: string;
+  /** SHA-256 of an uploaded package by platform, such as linux/amd64, or any. */
+  package?: Record<string, string>;
+  /** If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar. */
+  package_file?: string;
+  /** Reasons for a restart, besides the end of the process. */
+  restart?: RestartSpec;
+  /** Registers the app in discovery. */
+  service?: ServiceSpec;
+  /** How the processes are stopped. */
+  stop?: StopSpec;
+  /** How releases are rolled out. */
+  update?: UpdateSpec;
+  /** User to run as. Defaults to the agent's user. */
+  user?: string;
+  /** Services to call through the sidecar. Each gives a variable such as ORDERS_URL. */
+  uses?: string[];
+}
+
 export interface AppList {
   /** Apps in the order of their areas and names. */
   apps: App[];
@@ -537,6 +585,74 @@ export interface AppliedApp {
   rollout?: Rollout;
   /** State of the app. */
   state: "rolling_out" | "awaiting_promotion" | "rolling_back" | "running" | "failed" | "stopped";
+}
+
+export interface AppliedManifest {
+  /** The items that change, in the order in which they do. */
+  changes: ItemChange[];
+  /** What is left to do, such as secrets that have no value. */
+  notes?: string[];
+  /** Store revision after the change. Absent if nothing was written. */
+  revision?: number;
+  /** Number of items that are already as described. */
+  unchanged: number;
+}
+
+export interface ApplyManifestRequest {
+  /** Alert rules. */
+  alerts?: AlertsRule[];
+  /** Apps. */
+  apps?: AppItem[];
+  /** Areas. */
+  areas?: WarehouseCreateRequest[];
+  /** Bindings of topics to queues. */
+  bindings?: BindingItem[];
+  /** Calendars of jobs. */
+  calendars?: CalendarItem[];
+  /** Published configuration items. */
+  config?: ConfigItem[];
+  /** Settings of configuration groups. */
+  config_groups?: ConfigGroupItem[];
+  /** Like force, for single items, each as LIST/NAME of a dry run's change. */
+  confirmed?: string[];
+  /** Return the changes without making them. */
+  dry_run?: boolean;
+  /** Also make the deletions that have a warning, such as those of messages. */
+  force?: boolean;
+  /** ID generators. */
+  generators?: CreateRequest[];
+  /** Jobs. */
+  jobs?: NamedSpec[];
+  /** Concurrency limits of jobs. */
+  limits?: LimitItem[];
+  /** Pipelines. */
+  pipelines?: PipelineItem[];
+  /** Policies of queues and exchanges. */
+  policies?: PolicyItem[];
+  /** Delete the items that this set applied earlier, and that no set lists any more. */
+  prune?: boolean;
+  /** Queues. */
+  queues?: QueueItem[];
+  /** Roles. */
+  roles?: RoleItem[];
+  /** Service accounts, without their keys. */
+  service_accounts?: AccountItem[];
+  /** Service definitions, without their instances. */
+  services?: ServiceItem[];
+  /** Name under which the cluster remembers the items, for pruning. */
+  set?: string;
+  /** Path from which the name of the set was derived, if it was. Pruning what came from another path needs force. */
+  source?: string;
+  /** Topics. */
+  topics?: TopicItem[];
+  /** Hashes of the packages that a dry run takes as uploaded. */
+  uploads?: string[];
+  /** Users. */
+  users?: UserItem[];
+  /** Virtual hosts. */
+  virtual_hosts?: VirtualHostItem[];
+  /** Webhooks of queues. */
+  webhooks?: WebhookItem[];
 }
 
 export interface ApplyRequest {
@@ -676,6 +792,8 @@ export interface Attempt {
 }
 
 export interface Attention {
+  /** True if alerts were omitted because the caller lacks permission to read their subjects. */
+  filtered?: boolean;
   /** Active alerts, most severe first. */
   notices: Notice[];
 }
@@ -938,6 +1056,33 @@ export interface Binding {
   updated?: string;
 }
 
+export interface BindingItem {
+  /** Author of the last change, as listener:principal. */
+  actor?: string;
+  /** In responses: set if the binding matches by the rules of AMQP. */
+  amqp?: AMQPBinding;
+  /** Topic that receives the messages in place of a queue. Only AMQP clients create such bindings. */
+  destination?: string;
+  /** Headers that a message must also have. */
+  headers?: Record<string, string>;
+  /** In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match. */
+  id?: string;
+  /** Pattern that the routing key must match, such as order.* or order.>. Empty matches every key. */
+  key?: string;
+  /** Whether a message must match all of the headers or any of them. Default all. */
+  match?: "all" | "any";
+  /** Label for the reader of the manifest. It is not stored. */
+  name?: string;
+  /** Name of the queue. */
+  queue: string;
+  /** Store revision of the last change. */
+  revision?: number;
+  /** Name of the topic. */
+  topic: string;
+  /** Time of the last change. */
+  updated?: string;
+}
+
 export interface BindingList {
   /** Bindings, sorted by topic and queue. */
   bindings: Binding[];
@@ -962,6 +1107,15 @@ export interface Calendar {
   revision?: number;
   /** Time of the last change. */
   updated?: string;
+}
+
+export interface CalendarItem {
+  /** Dates (2027-12-24), annual dates (12-25), weekdays (sat), or ranges of these. */
+  days: string[];
+  /** Free-text description. */
+  description?: string;
+  /** Name of the calendar. */
+  name: string;
 }
 
 export interface CalendarList {
@@ -1207,6 +1361,8 @@ export interface Cluster {
   hashes?: HashReport;
   leader_id: string;
   nodes: Node[];
+  /** Cluster version that finalizing the upgrade would enable; absent if no upgrade waits for that. */
+  pending_version?: number;
   quorum: Quorum;
   seen_from: string;
   /** Mode of the cluster. held: a restored copy that does not act on other systems. The last three reject clients. */
@@ -1364,6 +1520,15 @@ export interface ConfigGrayBody {
   secret?: boolean;
 }
 
+export interface ConfigGroupItem {
+  /** Free-text description. */
+  description?: string;
+  /** Name of the group. */
+  name: string;
+  /** Groups to include. */
+  quotes?: string[];
+}
+
 export interface ConfigGroupPutBody {
   /** Revision, time and author of the last change. */
   changed?: Stamp;
@@ -1371,6 +1536,31 @@ export interface ConfigGroupPutBody {
   description?: string;
   /** Groups to include. A key that this group lacks is taken from the first included group that has it. */
   quotes?: string[];
+}
+
+export interface ConfigItem {
+  /** Area of the item, if group is set. Default: the area named default. */
+  area?: string;
+  /** Comment of the release, if the content changes. */
+  comment?: string;
+  /** Content to publish. For a secret, (hidden) keeps the stored one. */
+  content?: string;
+  /** Content type. Defaults to the current one, or else to that of the key's extension. */
+  content_type?: "text" | "json" | "yaml" | "toml" | "properties";
+  /** Free-text description. */
+  description?: string;
+  /** Configuration group, such as an application name. */
+  group?: string;
+  /** Key of the item, in place of name. */
+  key?: string;
+  /** AREA/GROUP/KEY, or only the key if group is set. */
+  name?: string;
+  /** Reject changes of the content, except by a manifest. */
+  read_only?: boolean;
+  /** JSON Schema, as text, that the content must match. */
+  schema?: string;
+  /** Encrypt the content. Without this field, a secret stays one. */
+  secret?: boolean;
 }
 
 export interface ConfigPublishBody {
@@ -2010,6 +2200,13 @@ export interface Explanations {
   rules: Explanation[];
 }
 
+export interface ExportedManifest {
+  /** The definitions, as the body of a request to apply them. */
+  manifest: ManifestManifest;
+  /** What was left out, and why. */
+  notes?: string[];
+}
+
 export interface Facts {
   /** Address under which the host's apps are registered in discovery. */
   address?: string;
@@ -2040,6 +2237,15 @@ export interface Fence {
   system: string;
   /** Fencing token from the beginning of the migration. */
   token: number;
+}
+
+export interface FieldChange {
+  /** New value, in the same form. */
+  after?: string;
+  /** Old value as JSON, shortened if it is long. Absent if the field was not set. */
+  before?: string;
+  /** Path of the field, such as target.http.url or steps[1].filter. */
+  path: string;
 }
 
 export interface Figures {
@@ -2093,6 +2299,13 @@ export interface FileSource {
   multiline?: Multiline;
   /** File or glob pattern, relative to the runtime's directory. */
   path: string;
+}
+
+export interface Finalized {
+  /** Cluster version now. */
+  cluster_version: number;
+  /** Cluster version before the request. */
+  previous_version: number;
 }
 
 export interface FolderStep {
@@ -2879,6 +3092,19 @@ export interface Item {
   schema?: Content;
 }
 
+export interface ItemChange {
+  /** What happens to the item. */
+  action: "created" | "changed" | "deleted";
+  /** The fields that change. Absent once the response has 4 MiB of them. */
+  fields?: FieldChange[];
+  /** List of the item, such as queues. */
+  list: string;
+  /** What identifies the item in its list. */
+  name: string;
+  /** Why the change needs force. */
+  warning?: string;
+}
+
 export interface ItemContent {
   /** Name of the area. */
   area: string;
@@ -3008,6 +3234,8 @@ export interface JobChange {
   diff?: Line[];
   /** Whether the diff was left out because the diffs of one response are limited to 12 MiB. */
   diff_omitted?: boolean;
+  /** The fields that differ from the stored definition. */
+  fields?: FieldChange[];
   /** Name of the job. */
   name: string;
   /** User who takes over a job whose definition is unchanged. */
@@ -3411,6 +3639,15 @@ export interface Limit {
   updated?: string;
 }
 
+export interface LimitItem {
+  /** Free-text description. */
+  description?: string;
+  /** Maximum concurrent runs. 0 blocks all runs. */
+  most: number | null;
+  /** Name of the concurrency limit. */
+  name: string;
+}
+
 export interface LimitList {
   /** Concurrency limits, sorted by name. */
   limits: Limit[];
@@ -3782,6 +4019,51 @@ export interface Manifest {
   streams: BackupStream[];
   /** When the backup was taken. */
   taken: string;
+}
+
+export interface ManifestManifest {
+  /** Alert rules. */
+  alerts?: AlertsRule[];
+  /** Apps. */
+  apps?: AppItem[];
+  /** Areas. */
+  areas?: WarehouseCreateRequest[];
+  /** Bindings of topics to queues. */
+  bindings?: BindingItem[];
+  /** Calendars of jobs. */
+  calendars?: CalendarItem[];
+  /** Published configuration items. */
+  config?: ConfigItem[];
+  /** Settings of configuration groups. */
+  config_groups?: ConfigGroupItem[];
+  /** ID generators. */
+  generators?: CreateRequest[];
+  /** Jobs. */
+  jobs?: NamedSpec[];
+  /** Concurrency limits of jobs. */
+  limits?: LimitItem[];
+  /** Pipelines. */
+  pipelines?: PipelineItem[];
+  /** Policies of queues and exchanges. */
+  policies?: PolicyItem[];
+  /** Queues. */
+  queues?: QueueItem[];
+  /** Roles. */
+  roles?: RoleItem[];
+  /** Service accounts, without their keys. */
+  service_accounts?: AccountItem[];
+  /** Service definitions, without their instances. */
+  services?: ServiceItem[];
+  /** Name under which the cluster remembers the items, for pruning. */
+  set?: string;
+  /** Topics. */
+  topics?: TopicItem[];
+  /** Users. */
+  users?: UserItem[];
+  /** Virtual hosts. */
+  virtual_hosts?: VirtualHostItem[];
+  /** Webhooks of queues. */
+  webhooks?: WebhookItem[];
 }
 
 export interface Many {
@@ -4880,6 +5162,27 @@ export interface PipelineHistory {
   samples: PipelineSample[];
 }
 
+export interface PipelineItem {
+  /** Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files. */
+  accept?: string[];
+  /** The pipeline runs only on runtimes that have all of these labels. */
+  labels?: Record<string, string>;
+  /** copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both. */
+  mode?: "copy" | "follow" | "copy_and_follow";
+  /** Name of the pipeline. */
+  name: string;
+  /** Where bad records go. By default a bad record fails the task. */
+  on_error?: OnError;
+  /** Number of tasks for a queue source, 1 to 64. Defaults to 1. */
+  parallel?: number;
+  /** Where records go. */
+  sink: Sink;
+  /** Where records come from. Changing it requires a reset, except for tables, columns and credentials. */
+  source: Source;
+  /** Steps that each record passes, in order. */
+  steps?: PipelinesStep[];
+}
+
 export interface PipelineList {
   /** True if items were omitted because the caller lacks permission to read them. */
   filtered?: boolean;
@@ -4910,6 +5213,8 @@ export interface PipelineSample {
 }
 
 export interface PipelinesApplied {
+  /** In a dry run, the fields that differ from the stored definition. */
+  fields?: FieldChange[];
   /** What the request did, or would do in a dry run. */
   outcome: "created" | "updated" | "unchanged";
   /** The pipeline after the request. */
@@ -5046,6 +5351,23 @@ export interface Policy {
   revision?: number;
   /** Time of the last change. */
   updated?: string;
+  /** Virtual host of the policy. Default: /. */
+  vhost?: string;
+}
+
+export interface PolicyItem {
+  /** Kind of objects. Default: all. */
+  apply_to?: "all" | "queues" | "classic_queues" | "quorum_queues" | "exchanges";
+  /** An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange. */
+  definition: unknown;
+  /** Name of the policy. */
+  name: string;
+  /** Whether it is an operator policy, which caps the limits of queues and of other policies. */
+  operator?: boolean;
+  /** Regular expression, which may match any part of a name. */
+  pattern: string;
+  /** Only the matching policy with the highest priority applies. The first name wins a tie. */
+  priority?: number;
   /** Virtual host of the policy. Default: /. */
   vhost?: string;
 }
@@ -5236,6 +5558,39 @@ export interface Queue {
   ttl?: string;
   /** Time of the last change. */
   updated?: string;
+  /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
+  when_full?: "refuse" | "drop_oldest";
+}
+
+export interface QueueItem {
+  /** Time within which a consumer must acknowledge a message before it is redelivered. Default 5s. */
+  ack_wait?: string;
+  /** Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries. */
+  back_off?: string[];
+  /** Whether dead letters are kept or dropped. Default keep. */
+  dead_letters?: "keep" | "drop";
+  /** Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes. */
+  dead_max_bytes?: number;
+  /** Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set. */
+  dead_max_messages?: number;
+  /** Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever. */
+  dead_retention?: string;
+  /** Free-text description. Maximum 256 bytes. */
+  description?: string;
+  /** Consumer groups to create. Others stay. An empty name is the default group. */
+  groups?: string[];
+  /** Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB. */
+  max_bytes?: number;
+  /** Number of deliveries after which a message becomes a dead letter. Default 16. */
+  max_deliveries?: number;
+  /** Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit. */
+  max_messages?: number;
+  /** Name of the queue; in another virtual host, amq.vhost/HOST/NAME. */
+  name: string;
+  /** Keys of a policy that apply to this queue alone. */
+  settings?: unknown;
+  /** Time after which an undelivered message expires. */
+  ttl?: string;
   /** Overflow behaviour when a publish would exceed a limit. Default refuse. */
   when_full?: "refuse" | "drop_oldest";
 }
@@ -5664,6 +6019,15 @@ export interface Role {
   rules: string[];
   /** The rules that probably match nothing, with the likely corrections. */
   warnings?: string[];
+}
+
+export interface RoleItem {
+  /** Description of the role. */
+  description?: string;
+  /** Role name. */
+  name: string;
+  /** The role's rules, such as allow read,write key/app/* */
+  rules?: string[];
 }
 
 export interface RoleList {
@@ -6309,6 +6673,23 @@ export interface Service {
   tags?: string[];
 }
 
+export interface ServiceItem {
+  /** Area of the service. Default: the area named default. */
+  area?: string;
+  /** Load-balancing hint for clients. Default: weighted. */
+  balance?: "weighted" | "round_robin" | "least_busy" | "hash";
+  /** Default health check for instances that register without one. */
+  check?: Check;
+  /** Description of the service, up to 256 bytes. */
+  description?: string;
+  /** Service name. */
+  name: string;
+  /** Person or team that owns the service. */
+  owner?: string;
+  /** Protection threshold: while the fraction of healthy instances is below it, callers get the last good list, for at most 5 minutes. Default: 0, disabled. */
+  protect?: number;
+}
+
 export interface ServiceList {
   /** True if items were omitted because the caller lacks permission to read them. */
   filtered?: boolean;
@@ -6877,6 +7258,8 @@ export interface Token {
 }
 
 export interface TokenList {
+  /** True if the caller may list only its own tokens. */
+  filtered?: boolean;
   /** API tokens, sorted by ID. */
   tokens: Token[];
 }
@@ -6920,6 +7303,33 @@ export interface Topic {
   unrouted?: Unrouted;
   /** Time of the last change. */
   updated?: string;
+}
+
+export interface TopicItem {
+  /** Topic that receives the messages that match no binding. */
+  alternate?: string;
+  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  dedupe_window?: string;
+  /** Free-text description. Maximum 256 bytes. */
+  description?: string;
+  /** Retention period of messages for replay, whether or not they were consumed. */
+  keep_age?: string;
+  /** Maximum bytes retained for replay. */
+  keep_bytes?: number;
+  /** Maximum number of messages retained for replay. */
+  keep_messages?: number;
+  /** Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue. */
+  kind?: "queue" | "log";
+  /** Delivery guarantee. Default at_least_once. */
+  level?: "at_least_once" | "at_most_once" | "exactly_once";
+  /** Maximum size of a message including its headers, in bytes. Defaults to mq.max_message_bytes and cannot exceed it. */
+  max_message_bytes?: number;
+  /** Name of the topic; in another virtual host, amq.vhost/HOST/NAME. */
+  name: string;
+  /** Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none. */
+  order_by?: string;
+  /** Producer groups allowed to publish. Empty allows all. */
+  producers?: string[];
 }
 
 export interface TopicList {
@@ -7160,6 +7570,21 @@ export interface UserGroupList {
   groups: UserGroup[];
 }
 
+export interface UserItem {
+  /** Description of the account. */
+  description?: string;
+  /** Disable the account. Without this field, a disabled account stays so. */
+  disabled?: boolean;
+  /** Name of the account. */
+  name: string;
+  /** Networks from which it may connect; a leading ! denies one. Default: all. */
+  networks?: string[];
+  /** Password; an empty one removes it. Without this field, the user keeps the password. */
+  password?: string;
+  /** Complete list of its roles. */
+  roles?: string[];
+}
+
 export interface UserList {
   /** True if items were omitted because the caller lacks permission to read them. */
   filtered?: boolean;
@@ -7281,6 +7706,17 @@ export interface VirtualHost {
   tags?: string[];
   /** Time of the last change. */
   updated?: string;
+}
+
+export interface VirtualHostItem {
+  /** Type of the durable AMQP queues that are declared without x-queue-type. Default: classic. */
+  default_queue_type?: "classic" | "quorum";
+  /** Description for people. */
+  description?: string;
+  /** Name of the virtual host. */
+  name: string;
+  /** Labels for people. */
+  tags?: string[];
 }
 
 export interface VirtualHostList {
@@ -7421,7 +7857,58 @@ export interface Webhook {
   url: string;
 }
 
+export interface WebhookItem {
+  /** Author of the last change, as listener:principal. */
+  actor?: string;
+  /** In responses: why its messages wait, if its owner is gone or lacks a permission. */
+  blocked?: string;
+  /** Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it. */
+  disabled?: boolean;
+  /** In responses: the reason why the endpoint receives no messages or fails all of them. */
+  error?: string;
+  /** Request format: raw sends the message body with its metadata in headers, and cloudevents sends a CloudEvent in JSON format. Default raw. */
+  format?: "raw" | "cloudevents";
+  /** Consumer group. Omit it for the queue's default group. */
+  group?: string;
+  /** Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged. */
+  headers?: Record<string, string>;
+  /** Apply only if the webhook is at this revision. 0 requires that there is none. */
+  if_revision?: number;
+  /** Label for the reader of the manifest, and the default of queue. */
+  name?: string;
+  /** Fail if the consumer group already has a webhook. */
+  new?: boolean;
+  /** DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake. */
+  origin?: string;
+  /** In responses: the user who set it last, and whose permissions it needs. */
+  owner?: string;
+  /** Maximum concurrent requests, from 1 to 100. Default 4. */
+  parallel?: number;
+  /** In responses: the end of a pause that the endpoint requested with Retry-After. */
+  paused_until?: string;
+  /** Second signing key for key rotation: requests carry both signatures. It is never returned. */
+  previous_secret?: string;
+  /** Name of the queue. */
+  queue: string;
+  /** Maximum requests per minute. The endpoint may allow fewer in the handshake. Default 0 (no limit). */
+  rate?: number;
+  /** Store revision of the last change. */
+  revision?: number;
+  /** Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned. */
+  secret?: string;
+  /** Whether the webhook has a secret. In a request without secret, true keeps the stored keys if the destination is unchanged. */
+  signed?: boolean;
+  /** Request timeout, from 100ms to 10m. Default 10s. */
+  timeout?: string;
+  /** Time of the last change. */
+  updated?: string;
+  /** URL that receives each message as a POST request. A 2xx response acknowledges the message. */
+  url: string;
+}
+
 export interface WebhookList {
+  /** True if items were omitted because the caller lacks permission to read them. */
+  filtered?: boolean;
   /** Webhooks, sorted by queue. */
   webhooks: Webhook[];
 }
@@ -9920,7 +10407,7 @@ export interface MqRatesGetInput {
 
 export type MqRatesGetOutput = Rates;
 
-/** Redeliver dead letters. */
+/** Redrive dead letters. */
 export interface MqRedriveInput {
   /** Name of the queue. */
   queue: string;
@@ -11573,6 +12060,66 @@ export interface SchedulingWorkerRegisterInput {
 
 export type SchedulingWorkerRegisterOutput = SchedulingRegistered;
 
+/** Apply a manifest. */
+export interface SystemApplyInput {
+  /** Alert rules. */
+  alerts?: AlertsRule[];
+  /** Apps. */
+  apps?: AppItem[];
+  /** Areas. */
+  areas?: WarehouseCreateRequest[];
+  /** Bindings of topics to queues. */
+  bindings?: BindingItem[];
+  /** Calendars of jobs. */
+  calendars?: CalendarItem[];
+  /** Published configuration items. */
+  config?: ConfigItem[];
+  /** Settings of configuration groups. */
+  config_groups?: ConfigGroupItem[];
+  /** Like force, for single items, each as LIST/NAME of a dry run's change. */
+  confirmed?: string[];
+  /** Return the changes without making them. */
+  dry_run?: boolean;
+  /** Also make the deletions that have a warning, such as those of messages. */
+  force?: boolean;
+  /** ID generators. */
+  generators?: CreateRequest[];
+  /** Jobs. */
+  jobs?: NamedSpec[];
+  /** Concurrency limits of jobs. */
+  limits?: LimitItem[];
+  /** Pipelines. */
+  pipelines?: PipelineItem[];
+  /** Policies of queues and exchanges. */
+  policies?: PolicyItem[];
+  /** Delete the items that this set applied earlier, and that no set lists any more. */
+  prune?: boolean;
+  /** Queues. */
+  queues?: QueueItem[];
+  /** Roles. */
+  roles?: RoleItem[];
+  /** Service accounts, without their keys. */
+  service_accounts?: AccountItem[];
+  /** Service definitions, without their instances. */
+  services?: ServiceItem[];
+  /** Name under which the cluster remembers the items, for pruning. */
+  set?: string;
+  /** Path from which the name of the set was derived, if it was. Pruning what came from another path needs force. */
+  source?: string;
+  /** Topics. */
+  topics?: TopicItem[];
+  /** Hashes of the packages that a dry run takes as uploaded. */
+  uploads?: string[];
+  /** Users. */
+  users?: UserItem[];
+  /** Virtual hosts. */
+  virtual_hosts?: VirtualHostItem[];
+  /** Webhooks of queues. */
+  webhooks?: WebhookItem[];
+}
+
+export type SystemApplyOutput = AppliedManifest;
+
 /** List active alerts with their remedies, most severe first. */
 export interface SystemAttentionInput {
   /** ID of the node that should respond. Defaults to the node that receives the request. */
@@ -11626,6 +12173,19 @@ export interface SystemCompareHashesInput {
 }
 
 export type SystemCompareHashesOutput = HashReport;
+
+/** Export a manifest. */
+export interface SystemExportInput {
+  /** Lists to export, such as queues. Default: all. */
+  lists?: string[];
+}
+
+export type SystemExportOutput = ExportedManifest;
+
+/** Finalize an upgrade by raising the cluster version. */
+export type SystemFinalizeInput = Record<string, never>;
+
+export type SystemFinalizeOutput = Finalized;
 
 /** Hand the cluster over to its standby, or undo that. */
 export interface SystemHandoverInput {
@@ -12761,12 +13321,15 @@ export interface Operations {
   "scheduling-worker-list": { request: SchedulingWorkerListInput; response: SchedulingWorkerListOutput };
   "scheduling-worker-poll": { request: SchedulingWorkerPollInput; response: SchedulingWorkerPollOutput };
   "scheduling-worker-register": { request: SchedulingWorkerRegisterInput; response: SchedulingWorkerRegisterOutput };
+  "system-apply": { request: SystemApplyInput; response: SystemApplyOutput };
   "system-attention": { request: SystemAttentionInput; response: SystemAttentionOutput };
   "system-clients": { request: SystemClientsInput; response: SystemClientsOutput };
   "system-clients-redirect": { request: SystemClientsRedirectInput; response: SystemClientsRedirectOutput };
   "system-clients-refuse": { request: SystemClientsRefuseInput; response: SystemClientsRefuseOutput };
   "system-cluster": { request: SystemClusterInput; response: SystemClusterOutput };
   "system-compare-hashes": { request: SystemCompareHashesInput; response: SystemCompareHashesOutput };
+  "system-export": { request: SystemExportInput; response: SystemExportOutput };
+  "system-finalize": { request: SystemFinalizeInput; response: SystemFinalizeOutput };
   "system-handover": { request: SystemHandoverInput; response: SystemHandoverOutput };
   "system-history": { request: SystemHistoryInput; response: SystemHistoryOutput };
   "system-invite": { request: SystemInviteInput; response: SystemInviteOutput };
@@ -13129,12 +13692,15 @@ export const OPERATIONS: Readonly<Record<OperationName, OperationInfo>> = {
   "scheduling-worker-list": { method: "GET", path: "/v1/scheduling/workers", pathParams: [], queryParams: ["limit", "page_token", "area", "queue", "stale", "consistency"], body: null, idempotencyKey: false, streams: false },
   "scheduling-worker-poll": { method: "POST", path: "/v1/scheduling/workers/{worker}/poll", pathParams: ["worker"], queryParams: ["wait"], body: "json", idempotencyKey: true, streams: false },
   "scheduling-worker-register": { method: "POST", path: "/v1/scheduling/workers", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "system-apply": { method: "POST", path: "/v1/apply", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-attention": { method: "GET", path: "/v1/system/attention", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "system-clients": { method: "GET", path: "/v1/system/clients", pathParams: [], queryParams: ["node"], body: null, idempotencyKey: false, streams: false },
   "system-clients-redirect": { method: "POST", path: "/v1/system/clients/redirect", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-clients-refuse": { method: "POST", path: "/v1/system/clients/refuse", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-cluster": { method: "GET", path: "/v1/system/cluster", pathParams: [], queryParams: [], body: null, idempotencyKey: false, streams: false },
   "system-compare-hashes": { method: "POST", path: "/v1/system/cluster/hashes", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
+  "system-export": { method: "GET", path: "/v1/export", pathParams: [], queryParams: ["lists"], body: null, idempotencyKey: false, streams: false },
+  "system-finalize": { method: "POST", path: "/v1/system/cluster/finalize", pathParams: [], queryParams: [], body: null, idempotencyKey: true, streams: false },
   "system-handover": { method: "POST", path: "/v1/system/cluster/handover", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
   "system-history": { method: "GET", path: "/v1/system/history", pathParams: [], queryParams: ["node", "series", "cluster", "since", "step"], body: null, idempotencyKey: false, streams: false },
   "system-invite": { method: "POST", path: "/v1/system/cluster/invitations", pathParams: [], queryParams: [], body: "json", idempotencyKey: true, streams: false },
@@ -13560,12 +14126,34 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "RunningRun": { "progress": "", "run": "", "token": "" },
   "scheduling-worker-poll": { "worker": "", "wait": "", "done": "DoneRun", "leaving": "", "log": "LogText", "report_only": "", "running": "RunningRun", "trace_context": "" },
   "scheduling-worker-register": { "area": "", "labels": "", "name": "", "queues": "", "slots": "", "weight": "" },
+  "AlertsRule": { "above": "", "blocked": "", "email": "", "for": "", "if_revision": "", "name": "", "new": "", "on": "", "operation": "", "owner": "", "repeat": "", "revision": "", "secret": "", "target": "", "topic": "", "url": "", "window": "" },
+  "AppItem": { "area": "", "before_release": "HookSpec", "command": "", "env": "", "files": "", "handles": "", "hosts": "", "name": "", "package": "", "package_file": "", "restart": "RestartSpec", "service": "ServiceSpec", "stop": "StopSpec", "update": "UpdateSpec", "user": "", "uses": "" },
+  "WarehouseCreateRequest": { "description": "", "name": "", "parent": "" },
+  "BindingItem": { "actor": "", "amqp": "AMQPBinding", "destination": "", "headers": "", "id": "", "key": "", "match": "", "name": "", "queue": "", "revision": "", "topic": "", "updated": "" },
+  "CalendarItem": { "days": "", "description": "", "name": "" },
+  "ConfigItem": { "area": "", "comment": "", "content": "", "content_type": "", "description": "", "group": "", "key": "", "name": "", "read_only": "", "schema": "", "secret": "" },
+  "ConfigGroupItem": { "description": "", "name": "", "quotes": "" },
+  "CreateRequest": { "description": "", "kind": "", "name": "", "options": "Options" },
+  "LimitItem": { "description": "", "most": "", "name": "" },
+  "PipelineItem": { "accept": "", "labels": "", "mode": "", "name": "", "on_error": "OnError", "parallel": "", "sink": "Sink", "source": "Source", "steps": "PipelinesStep" },
+  "PolicyItem": { "apply_to": "", "definition": "", "name": "", "operator": "", "pattern": "", "priority": "", "vhost": "" },
+  "QueueItem": { "ack_wait": "", "back_off": "", "dead_letters": "", "dead_max_bytes": "", "dead_max_messages": "", "dead_retention": "", "description": "", "groups": "", "max_bytes": "", "max_deliveries": "", "max_messages": "", "name": "", "settings": "", "ttl": "", "when_full": "" },
+  "RoleItem": { "description": "", "name": "", "rules": "" },
+  "AccountItem": { "description": "", "disabled": "", "name": "", "networks": "", "roles": "" },
+  "ServiceItem": { "area": "", "balance": "", "check": "Check", "description": "", "name": "", "owner": "", "protect": "" },
+  "TopicItem": { "alternate": "", "dedupe_window": "", "description": "", "keep_age": "", "keep_bytes": "", "keep_messages": "", "kind": "", "level": "", "max_message_bytes": "", "name": "", "order_by": "", "producers": "" },
+  "UserItem": { "description": "", "disabled": "", "name": "", "networks": "", "password": "", "roles": "" },
+  "VirtualHostItem": { "default_queue_type": "", "description": "", "name": "", "tags": "" },
+  "WebhookItem": { "actor": "", "blocked": "", "disabled": "", "error": "", "format": "", "group": "", "headers": "", "if_revision": "", "name": "", "new": "", "origin": "", "owner": "", "parallel": "", "paused_until": "", "previous_secret": "", "queue": "", "rate": "", "revision": "", "secret": "", "signed": "", "timeout": "", "updated": "", "url": "" },
+  "system-apply": { "alerts": "AlertsRule", "apps": "AppItem", "areas": "WarehouseCreateRequest", "bindings": "BindingItem", "calendars": "CalendarItem", "config": "ConfigItem", "config_groups": "ConfigGroupItem", "confirmed": "", "dry_run": "", "force": "", "generators": "CreateRequest", "jobs": "NamedSpec", "limits": "LimitItem", "pipelines": "PipelineItem", "policies": "PolicyItem", "prune": "", "queues": "QueueItem", "roles": "RoleItem", "service_accounts": "AccountItem", "services": "ServiceItem", "set": "", "source": "", "topics": "TopicItem", "uploads": "", "users": "UserItem", "virtual_hosts": "VirtualHostItem", "webhooks": "WebhookItem" },
   "system-attention": { "node": "" },
   "system-clients": { "node": "" },
   "system-clients-redirect": { "address": "", "name": "", "node": "" },
   "system-clients-refuse": { "address": "", "for": "", "name": "", "node": "" },
   "system-cluster": {  },
   "system-compare-hashes": { "content": "" },
+  "system-export": { "lists": "" },
+  "system-finalize": {  },
   "system-handover": { "force": "", "node": "", "undo": "" },
   "system-history": { "node": "", "series": "", "cluster": "", "since": "", "step": "" },
   "system-invite": { "host": "", "id": "", "replica": "", "ttl": "" },

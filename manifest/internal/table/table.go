@@ -33,9 +33,10 @@ func Register(reg *state.Registry) {
 type Item struct {
 	ID   string            // LIST/NAME
 	Sets map[string]string // the source of each set that lists it
-	// Receipt is an encrypted digest of the secrets that were sent, and Revision the store revision after that.
-	Receipt  string
-	Revision uint64
+
+	Receipt  string // an encrypted digest of the secrets that were sent
+	Owner    string // the user and the credential that applied stored work
+	Revision uint64 // the store revision at which these two were true
 }
 
 // Fields defines the stored encoding.
@@ -43,6 +44,7 @@ func (i *Item) Fields(c *record.Codec) {
 	c.String(&i.ID)
 	record.Map(c, &i.Sets, (*record.Codec).String)
 	c.String(&i.Receipt)
+	c.String(&i.Owner)
 	c.Uint(&i.Revision)
 }
 
@@ -50,7 +52,7 @@ func (i *Item) Fields(c *record.Codec) {
 type Record struct {
 	Set   string
 	Base  uint64 // the store revision at which the draft began
-	Items []Item // one without sets and a receipt is deleted; a Revision of 0 stands for that of this step
+	Items []Item // an empty one is deleted; a Revision of 0 stands for that of this step
 }
 
 // Fields defines the stored encoding.
@@ -77,13 +79,13 @@ func applyRecord(tx *state.Tx, p Record) ([]byte, error) {
 		if item.Revision == 0 {
 			item.Revision = tx.Next()
 		}
-		if len(item.Sets) == 0 && item.Receipt == "" {
+		if len(item.Sets) == 0 && item.Receipt+item.Owner == "" {
 			tx.Delete(Items, []byte(item.ID))
 		} else {
 			tx.Put(Items, []byte(item.ID), record.Encode(&item))
 		}
 	}
 	tx.Put(Meta, lastKey, record.Encode(&lastRecord{tx.Next()}))
-	tx.Note(state.Note{Kind: "system", Name: []byte("manifest"), Action: "apply", Detail: p.Set})
+	tx.Note(state.Note{Kind: "system", Name: []byte("manifest"), Action: state.Changed, Detail: p.Set})
 	return nil, nil
 }

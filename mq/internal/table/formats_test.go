@@ -99,7 +99,9 @@ func TestFormats(t *testing.T) {
 		})},
 		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
-	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples()))
+	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
+		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
+	}))
 }
 
 func acknowledgeSamples() []formats.Command {
@@ -184,7 +186,6 @@ func restoreSamples() []formats.Command {
 	return []formats.Command{
 		{Kind: queuetable.KindRestoreQueue, Payload: record.Encode(&queuetable.RestoreQueue{Name: "back", Groups: map[string]bool{"a": true, "b": false}})},
 		restore(queuetable.ListQueued, 0), restore(queuetable.ListDead, 1),
-		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"}), Refused: true},
 		{Kind: topology.KindDeleteQueue, Payload: record.Encode(&topology.Named{Name: "back"})},
 	}
 }

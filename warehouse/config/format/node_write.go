@@ -41,7 +41,7 @@ func yamlNode(n *Node) *yaml.Node {
 }
 
 // nonString matches the texts that some readers take for a boolean or a number unless they are quoted.
-var nonString = regexp.MustCompile(`(?i)^(true|false|[-+]?(\.?nan|\.inf|infinity|\.?\d[\d_]*\.?[\d_]*(e[-+]?\d+)?|0[xob][\da-f_]+))$`)
+var nonString = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|[-+]?(\.?nan|\.inf|infinity|\.?\d[\d_]*\.?[\d_]*(e[-+]?\d+)?|0[xob][\da-f_]+))$`)
 
 // yamlText returns a string node in a style that preserves text exactly.
 func yamlText(text string) *yaml.Node {

@@ -251,6 +251,19 @@ class AccountDigests(TypedDict):
     """Digest by user name; empty for a user of another origin."""
 
 
+class AccountItem(TypedDict):
+    description: NotRequired[str]
+    """Description of the account."""
+    disabled: NotRequired[bool]
+    """Disable the account. Without this field, a disabled account stays so."""
+    name: str
+    """Name of the account."""
+    networks: NotRequired[list[str]]
+    """Networks from which it may connect; a leading ! denies one. Default: all."""
+    roles: NotRequired[list[str]]
+    """Complete list of its roles."""
+
+
 class AccountList(TypedDict):
     accounts: list[Account]
     """Service accounts, sorted by name."""
@@ -435,6 +448,41 @@ class App(TypedDict):
     """State of the app."""
 
 
+class AppItem(TypedDict):
+    area: NotRequired[str]
+    """Area of the app. Defaults to default."""
+    before_release: NotRequired[HookSpec]
+    """A command that runs once before each release, such as a database migration."""
+    command: NotRequired[list[str]]
+    """Program and arguments. A relative path is inside the package. Without a command the app is only a sidecar."""
+    env: NotRequired[dict[str, str]]
+    """Environment variables. ${GROUP/KEY} inserts a configuration item or secret, and $$ a dollar sign."""
+    files: NotRequired[dict[str, str]]
+    """Contents of files by their path in the release's directory, with the references of env. Only the app's user can read them."""
+    handles: NotRequired[list[str]]
+    """Message types that the app handles as a processor."""
+    hosts: NotRequired[dict[str, str]]
+    """The app runs on the hosts in its area or below it that have all of these labels."""
+    name: str
+    """Name of the app, which is also its name in discovery."""
+    package: NotRequired[dict[str, str]]
+    """SHA-256 of an uploaded package by platform, such as linux/amd64, or any."""
+    package_file: NotRequired[str]
+    """If set, the package is not unpacked, but becomes one executable file with this path, such as shop.jar."""
+    restart: NotRequired[RestartSpec]
+    """Reasons for a restart, besides the end of the process."""
+    service: NotRequired[ServiceSpec]
+    """Registers the app in discovery."""
+    stop: NotRequired[StopSpec]
+    """How the processes are stopped."""
+    update: NotRequired[UpdateSpec]
+    """How releases are rolled out."""
+    user: NotRequired[str]
+    """User to run as. Defaults to the agent's user."""
+    uses: NotRequired[list[str]]
+    """Services to call through the sidecar. Each gives a variable such as ORDERS_URL."""
+
+
 class AppList(TypedDict):
     apps: list[App]
     """Apps in the order of their areas and names."""
@@ -513,6 +561,74 @@ class AppliedApp(TypedDict):
     """The rollout that is under way."""
     state: Literal["rolling_out", "awaiting_promotion", "rolling_back", "running", "failed", "stopped"]
     """State of the app."""
+
+
+class AppliedManifest(TypedDict):
+    changes: list[ItemChange]
+    """The items that change, in the order in which they do."""
+    notes: NotRequired[list[str]]
+    """What is left to do, such as secrets that have no value."""
+    revision: NotRequired[int]
+    """Store revision after the change. Absent if nothing was written."""
+    unchanged: int
+    """Number of items that are already as described."""
+
+
+class ApplyManifestRequest(TypedDict):
+    alerts: NotRequired[list[AlertsRule]]
+    """Alert rules."""
+    apps: NotRequired[list[AppItem]]
+    """Apps."""
+    areas: NotRequired[list[WarehouseCreateRequest]]
+    """Areas."""
+    bindings: NotRequired[list[BindingItem]]
+    """Bindings of topics to queues."""
+    calendars: NotRequired[list[CalendarItem]]
+    """Calendars of jobs."""
+    config: NotRequired[list[ConfigItem]]
+    """Published configuration items."""
+    config_groups: NotRequired[list[ConfigGroupItem]]
+    """Settings of configuration groups."""
+    confirmed: NotRequired[list[str]]
+    """Like force, for single items, each as LIST/NAME of a dry run's change."""
+    dry_run: NotRequired[bool]
+    """Return the changes without making them."""
+    force: NotRequired[bool]
+    """Also make the deletions that have a warning, such as those of messages."""
+    generators: NotRequired[list[CreateRequest]]
+    """ID generators."""
+    jobs: NotRequired[list[NamedSpec]]
+    """Jobs."""
+    limits: NotRequired[list[LimitItem]]
+    """Concurrency limits of jobs."""
+    pipelines: NotRequired[list[PipelineItem]]
+    """Pipelines."""
+    policies: NotRequired[list[PolicyItem]]
+    """Policies of queues and exchanges."""
+    prune: NotRequired[bool]
+    """Delete the items that this set applied earlier, and that no set lists any more."""
+    queues: NotRequired[list[QueueItem]]
+    """Queues."""
+    roles: NotRequired[list[RoleItem]]
+    """Roles."""
+    service_accounts: NotRequired[list[AccountItem]]
+    """Service accounts, without their keys."""
+    services: NotRequired[list[ServiceItem]]
+    """Service definitions, without their instances."""
+    set: NotRequired[str]
+    """Name under which the cluster remembers the items, for pruning."""
+    source: NotRequired[str]
+    """Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."""
+    topics: NotRequired[list[TopicItem]]
+    """Topics."""
+    uploads: NotRequired[list[str]]
+    """Hashes of the packages that a dry run takes as uploaded."""
+    users: NotRequired[list[UserItem]]
+    """Users."""
+    virtual_hosts: NotRequired[list[VirtualHostItem]]
+    """Virtual hosts."""
+    webhooks: NotRequired[list[WebhookItem]]
+    """Webhooks of queues."""
 
 
 class ApplyRequest(TypedDict):
@@ -652,6 +768,8 @@ class Attempt(TypedDict):
 
 
 class Attention(TypedDict):
+    filtered: NotRequired[bool]
+    """True if alerts were omitted because the caller lacks permission to read their subjects."""
     notices: list[Notice]
     """Active alerts, most severe first."""
 
@@ -883,6 +1001,33 @@ class Binding(TypedDict):
     """Time of the last change."""
 
 
+class BindingItem(TypedDict):
+    actor: NotRequired[str]
+    """Author of the last change, as listener:principal."""
+    amqp: NotRequired[AMQPBinding]
+    """In responses: set if the binding matches by the rules of AMQP."""
+    destination: NotRequired[str]
+    """Topic that receives the messages in place of a queue. Only AMQP clients create such bindings."""
+    headers: NotRequired[dict[str, str]]
+    """Headers that a message must also have."""
+    id: NotRequired[str]
+    """In responses: the ID of the binding. To delete a binding, pass it in place of key, headers and match."""
+    key: NotRequired[str]
+    """Pattern that the routing key must match, such as order.* or order.>. Empty matches every key."""
+    match: NotRequired[Literal["all", "any"]]
+    """Whether a message must match all of the headers or any of them. Default all."""
+    name: NotRequired[str]
+    """Label for the reader of the manifest. It is not stored."""
+    queue: str
+    """Name of the queue."""
+    revision: NotRequired[int]
+    """Store revision of the last change."""
+    topic: str
+    """Name of the topic."""
+    updated: NotRequired[str]
+    """Time of the last change."""
+
+
 class BindingList(TypedDict):
     bindings: list[Binding]
     """Bindings, sorted by topic and queue."""
@@ -907,6 +1052,15 @@ class Calendar(TypedDict):
     """Store revision of the last change."""
     updated: NotRequired[str]
     """Time of the last change."""
+
+
+class CalendarItem(TypedDict):
+    days: list[str]
+    """Dates (2027-12-24), annual dates (12-25), weekdays (sat), or ranges of these."""
+    description: NotRequired[str]
+    """Free-text description."""
+    name: str
+    """Name of the calendar."""
 
 
 class CalendarList(TypedDict):
@@ -1149,6 +1303,8 @@ class Cluster(TypedDict):
     hashes: NotRequired[HashReport]
     leader_id: str
     nodes: list[Node]
+    pending_version: NotRequired[int]
+    """Cluster version that finalizing the upgrade would enable; absent if no upgrade waits for that."""
     quorum: Quorum
     seen_from: str
     site: NotRequired[Literal["active", "held", "handing_over", "handed_over", "replaced"]]
@@ -1297,6 +1453,15 @@ class ConfigGrayBody(TypedDict):
     """Encrypt the content and return it only to callers with permission to read secrets. Defaults to true if the item already has secret content."""
 
 
+class ConfigGroupItem(TypedDict):
+    description: NotRequired[str]
+    """Free-text description."""
+    name: str
+    """Name of the group."""
+    quotes: NotRequired[list[str]]
+    """Groups to include."""
+
+
 class ConfigGroupPutBody(TypedDict):
     changed: NotRequired[Stamp]
     """Revision, time and author of the last change."""
@@ -1304,6 +1469,31 @@ class ConfigGroupPutBody(TypedDict):
     """Free-text description."""
     quotes: NotRequired[list[str]]
     """Groups to include. A key that this group lacks is taken from the first included group that has it."""
+
+
+class ConfigItem(TypedDict):
+    area: NotRequired[str]
+    """Area of the item, if group is set. Default: the area named default."""
+    comment: NotRequired[str]
+    """Comment of the release, if the content changes."""
+    content: NotRequired[str]
+    """Content to publish. For a secret, (hidden) keeps the stored one."""
+    content_type: NotRequired[Literal["text", "json", "yaml", "toml", "properties"]]
+    """Content type. Defaults to the current one, or else to that of the key's extension."""
+    description: NotRequired[str]
+    """Free-text description."""
+    group: NotRequired[str]
+    """Configuration group, such as an application name."""
+    key: NotRequired[str]
+    """Key of the item, in place of name."""
+    name: NotRequired[str]
+    """AREA/GROUP/KEY, or only the key if group is set."""
+    read_only: NotRequired[bool]
+    """Reject changes of the content, except by a manifest."""
+    schema: NotRequired[str]
+    """JSON Schema, as text, that the content must match."""
+    secret: NotRequired[bool]
+    """Encrypt the content. Without this field, a secret stays one."""
 
 
 class ConfigPublishBody(TypedDict):
@@ -1919,6 +2109,13 @@ class Explanations(TypedDict):
     """One item for each rule of the request."""
 
 
+class ExportedManifest(TypedDict):
+    manifest: ManifestManifest
+    """The definitions, as the body of a request to apply them."""
+    notes: NotRequired[list[str]]
+    """What was left out, and why."""
+
+
 class Facts(TypedDict):
     address: NotRequired[str]
     """Address under which the host's apps are registered in discovery."""
@@ -1949,6 +2146,15 @@ class Fence(TypedDict):
     """Kind of source: etcd, consul, rabbitmq or nats."""
     token: int
     """Fencing token from the beginning of the migration."""
+
+
+class FieldChange(TypedDict):
+    after: NotRequired[str]
+    """New value, in the same form."""
+    before: NotRequired[str]
+    """Old value as JSON, shortened if it is long. Absent if the field was not set."""
+    path: str
+    """Path of the field, such as target.http.url or steps[1].filter."""
 
 
 class Figures(TypedDict):
@@ -1999,6 +2205,13 @@ class FileSource(TypedDict):
     """Joins lines into one record, such as those of a stack trace."""
     path: str
     """File or glob pattern, relative to the runtime's directory."""
+
+
+class Finalized(TypedDict):
+    cluster_version: int
+    """Cluster version now."""
+    previous_version: int
+    """Cluster version before the request."""
 
 
 class FolderStep(TypedDict):
@@ -2782,6 +2995,15 @@ class Item(TypedDict):
     """JSON Schema that the content must match."""
 
 
+ItemChange = TypedDict("ItemChange", {  # noqa: RUF100, UP013
+    "action": "Literal['created', 'changed', 'deleted']",
+    "fields": "NotRequired[list[FieldChange]]",
+    "list": "str",
+    "name": "str",
+    "warning": "NotRequired[str]",
+})
+
+
 class ItemContent(TypedDict):
     area: str
     """Name of the area."""
@@ -2911,6 +3133,8 @@ class JobChange(TypedDict):
     """Changes to the job's definition."""
     diff_omitted: NotRequired[bool]
     """Whether the diff was left out because the diffs of one response are limited to 12 MiB."""
+    fields: NotRequired[list[FieldChange]]
+    """The fields that differ from the stored definition."""
     name: str
     """Name of the job."""
     new_owner: NotRequired[str]
@@ -3311,6 +3535,15 @@ class Limit(TypedDict):
     """Time of the last change."""
 
 
+class LimitItem(TypedDict):
+    description: NotRequired[str]
+    """Free-text description."""
+    most: int | None
+    """Maximum concurrent runs. 0 blocks all runs."""
+    name: str
+    """Name of the concurrency limit."""
+
+
 class LimitList(TypedDict):
     limits: list[Limit]
     """Concurrency limits, sorted by name."""
@@ -3674,6 +3907,51 @@ class Manifest(TypedDict):
     """JetStream streams, as of the start of the backup."""
     taken: str
     """When the backup was taken."""
+
+
+class ManifestManifest(TypedDict):
+    alerts: NotRequired[list[AlertsRule]]
+    """Alert rules."""
+    apps: NotRequired[list[AppItem]]
+    """Apps."""
+    areas: NotRequired[list[WarehouseCreateRequest]]
+    """Areas."""
+    bindings: NotRequired[list[BindingItem]]
+    """Bindings of topics to queues."""
+    calendars: NotRequired[list[CalendarItem]]
+    """Calendars of jobs."""
+    config: NotRequired[list[ConfigItem]]
+    """Published configuration items."""
+    config_groups: NotRequired[list[ConfigGroupItem]]
+    """Settings of configuration groups."""
+    generators: NotRequired[list[CreateRequest]]
+    """ID generators."""
+    jobs: NotRequired[list[NamedSpec]]
+    """Jobs."""
+    limits: NotRequired[list[LimitItem]]
+    """Concurrency limits of jobs."""
+    pipelines: NotRequired[list[PipelineItem]]
+    """Pipelines."""
+    policies: NotRequired[list[PolicyItem]]
+    """Policies of queues and exchanges."""
+    queues: NotRequired[list[QueueItem]]
+    """Queues."""
+    roles: NotRequired[list[RoleItem]]
+    """Roles."""
+    service_accounts: NotRequired[list[AccountItem]]
+    """Service accounts, without their keys."""
+    services: NotRequired[list[ServiceItem]]
+    """Service definitions, without their instances."""
+    set: NotRequired[str]
+    """Name under which the cluster remembers the items, for pruning."""
+    topics: NotRequired[list[TopicItem]]
+    """Topics."""
+    users: NotRequired[list[UserItem]]
+    """Users."""
+    virtual_hosts: NotRequired[list[VirtualHostItem]]
+    """Virtual hosts."""
+    webhooks: NotRequired[list[WebhookItem]]
+    """Webhooks of queues."""
 
 
 class Many(TypedDict):
@@ -4735,6 +5013,27 @@ class PipelineHistory(TypedDict):
     """Up to 360 samples, 10 seconds apart, oldest first."""
 
 
+class PipelineItem(TypedDict):
+    accept: NotRequired[list[str]]
+    """Findings that only cause a warning instead of stopping the pipeline: skipped_rows, different_key, cascades, renames, restored_target or lost_files."""
+    labels: NotRequired[dict[str, str]]
+    """The pipeline runs only on runtimes that have all of these labels."""
+    mode: NotRequired[Literal["copy", "follow", "copy_and_follow"]]
+    """copy reads what exists and completes, follow reads what is added from the first start on, and copy_and_follow (the default) does both."""
+    name: str
+    """Name of the pipeline."""
+    on_error: NotRequired[OnError]
+    """Where bad records go. By default a bad record fails the task."""
+    parallel: NotRequired[int]
+    """Number of tasks for a queue source, 1 to 64. Defaults to 1."""
+    sink: Sink
+    """Where records go."""
+    source: Source
+    """Where records come from. Changing it requires a reset, except for tables, columns and credentials."""
+    steps: NotRequired[list[PipelinesStep]]
+    """Steps that each record passes, in order."""
+
+
 class PipelineList(TypedDict):
     filtered: NotRequired[bool]
     """True if items were omitted because the caller lacks permission to read them."""
@@ -4765,6 +5064,8 @@ class PipelineSample(TypedDict):
 
 
 class PipelinesApplied(TypedDict):
+    fields: NotRequired[list[FieldChange]]
+    """In a dry run, the fields that differ from the stored definition."""
     outcome: Literal["created", "updated", "unchanged"]
     """What the request did, or would do in a dry run."""
     pipeline: Pipeline
@@ -4901,6 +5202,23 @@ class Policy(TypedDict):
     """Store revision of the last change."""
     updated: NotRequired[str]
     """Time of the last change."""
+    vhost: NotRequired[str]
+    """Virtual host of the policy. Default: /."""
+
+
+class PolicyItem(TypedDict):
+    apply_to: NotRequired[Literal["all", "queues", "classic_queues", "quorum_queues", "exchanges"]]
+    """Kind of objects. Default: all."""
+    definition: Any
+    """An object with RabbitMQ's keys, such as message-ttl or dead-letter-exchange."""
+    name: str
+    """Name of the policy."""
+    operator: NotRequired[bool]
+    """Whether it is an operator policy, which caps the limits of queues and of other policies."""
+    pattern: str
+    """Regular expression, which may match any part of a name."""
+    priority: NotRequired[int]
+    """Only the matching policy with the highest priority applies. The first name wins a tie."""
     vhost: NotRequired[str]
     """Virtual host of the policy. Default: /."""
 
@@ -5086,6 +5404,39 @@ class Queue(TypedDict):
     """Time after which an undelivered message expires."""
     updated: NotRequired[str]
     """Time of the last change."""
+    when_full: NotRequired[Literal["refuse", "drop_oldest"]]
+    """Overflow behaviour when a publish would exceed a limit. Default refuse."""
+
+
+class QueueItem(TypedDict):
+    ack_wait: NotRequired[str]
+    """Time within which a consumer must acknowledge a message before it is redelivered. Default 5s."""
+    back_off: NotRequired[list[str]]
+    """Acknowledgement timeouts for the first, second and later deliveries, in place of ack_wait. The last value applies to all further deliveries."""
+    dead_letters: NotRequired[Literal["keep", "drop"]]
+    """Whether dead letters are kept or dropped. Default keep."""
+    dead_max_bytes: NotRequired[int]
+    """Maximum bytes of dead letters per consumer group; the oldest are dropped. Defaults to max_bytes."""
+    dead_max_messages: NotRequired[int]
+    """Maximum dead letters per consumer group; the oldest are dropped. Defaults to max_messages, or to 1,000,000 if that is not set."""
+    dead_retention: NotRequired[str]
+    """Retention period of dead letters. Default 336h (14 days). A negative value keeps them forever."""
+    description: NotRequired[str]
+    """Free-text description. Maximum 256 bytes."""
+    groups: NotRequired[list[str]]
+    """Consumer groups to create. Others stay. An empty name is the default group."""
+    max_bytes: NotRequired[int]
+    """Maximum size of the ready, unacknowledged, delayed and prepared messages per consumer group, in bytes. Default 1 GiB."""
+    max_deliveries: NotRequired[int]
+    """Number of deliveries after which a message becomes a dead letter. Default 16."""
+    max_messages: NotRequired[int]
+    """Maximum ready, unacknowledged, delayed and prepared messages per consumer group. 0 means no limit."""
+    name: str
+    """Name of the queue; in another virtual host, amq.vhost/HOST/NAME."""
+    settings: NotRequired[Any]
+    """Keys of a policy that apply to this queue alone."""
+    ttl: NotRequired[str]
+    """Time after which an undelivered message expires."""
     when_full: NotRequired[Literal["refuse", "drop_oldest"]]
     """Overflow behaviour when a publish would exceed a limit. Default refuse."""
 
@@ -5481,6 +5832,15 @@ class Role(TypedDict):
     """The role's rules, including permissions granted through the etcd API."""
     warnings: NotRequired[list[str]]
     """The rules that probably match nothing, with the likely corrections."""
+
+
+class RoleItem(TypedDict):
+    description: NotRequired[str]
+    """Description of the role."""
+    name: str
+    """Role name."""
+    rules: NotRequired[list[str]]
+    """The role's rules, such as allow read,write key/app/*"""
 
 
 class RoleList(TypedDict):
@@ -6123,6 +6483,23 @@ class Service(TypedDict):
     """Tags of the service's instances."""
 
 
+class ServiceItem(TypedDict):
+    area: NotRequired[str]
+    """Area of the service. Default: the area named default."""
+    balance: NotRequired[Literal["weighted", "round_robin", "least_busy", "hash"]]
+    """Load-balancing hint for clients. Default: weighted."""
+    check: NotRequired[Check]
+    """Default health check for instances that register without one."""
+    description: NotRequired[str]
+    """Description of the service, up to 256 bytes."""
+    name: str
+    """Service name."""
+    owner: NotRequired[str]
+    """Person or team that owns the service."""
+    protect: NotRequired[float]
+    """Protection threshold: while the fraction of healthy instances is below it, callers get the last good list, for at most 5 minutes. Default: 0, disabled."""
+
+
 class ServiceList(TypedDict):
     filtered: NotRequired[bool]
     """True if items were omitted because the caller lacks permission to read them."""
@@ -6676,6 +7053,8 @@ class Token(TypedDict):
 
 
 class TokenList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if the caller may list only its own tokens."""
     tokens: list[Token]
     """API tokens, sorted by ID."""
 
@@ -6719,6 +7098,33 @@ class Topic(TypedDict):
     """Messages that were not routed to any queue."""
     updated: NotRequired[str]
     """Time of the last change."""
+
+
+class TopicItem(TypedDict):
+    alternate: NotRequired[str]
+    """Topic that receives the messages that match no binding."""
+    dedupe_window: NotRequired[str]
+    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
+    description: NotRequired[str]
+    """Free-text description. Maximum 256 bytes."""
+    keep_age: NotRequired[str]
+    """Retention period of messages for replay, whether or not they were consumed."""
+    keep_bytes: NotRequired[int]
+    """Maximum bytes retained for replay."""
+    keep_messages: NotRequired[int]
+    """Maximum number of messages retained for replay."""
+    kind: NotRequired[Literal["queue", "log"]]
+    """Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."""
+    level: NotRequired[Literal["at_least_once", "at_most_once", "exactly_once"]]
+    """Delivery guarantee. Default at_least_once."""
+    max_message_bytes: NotRequired[int]
+    """Maximum size of a message including its headers, in bytes. Defaults to mq.max_message_bytes and cannot exceed it."""
+    name: str
+    """Name of the topic; in another virtual host, amq.vhost/HOST/NAME."""
+    order_by: NotRequired[str]
+    """Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."""
+    producers: NotRequired[list[str]]
+    """Producer groups allowed to publish. Empty allows all."""
 
 
 class TopicList(TypedDict):
@@ -6956,6 +7362,21 @@ class UserGroupList(TypedDict):
     """Groups, sorted by name."""
 
 
+class UserItem(TypedDict):
+    description: NotRequired[str]
+    """Description of the account."""
+    disabled: NotRequired[bool]
+    """Disable the account. Without this field, a disabled account stays so."""
+    name: str
+    """Name of the account."""
+    networks: NotRequired[list[str]]
+    """Networks from which it may connect; a leading ! denies one. Default: all."""
+    password: NotRequired[str]
+    """Password; an empty one removes it. Without this field, the user keeps the password."""
+    roles: NotRequired[list[str]]
+    """Complete list of its roles."""
+
+
 class UserList(TypedDict):
     filtered: NotRequired[bool]
     """True if items were omitted because the caller lacks permission to read them."""
@@ -7077,6 +7498,17 @@ class VirtualHost(TypedDict):
     """Labels for people."""
     updated: NotRequired[str]
     """Time of the last change."""
+
+
+class VirtualHostItem(TypedDict):
+    default_queue_type: NotRequired[Literal["classic", "quorum"]]
+    """Type of the durable AMQP queues that are declared without x-queue-type. Default: classic."""
+    description: NotRequired[str]
+    """Description for people."""
+    name: str
+    """Name of the virtual host."""
+    tags: NotRequired[list[str]]
+    """Labels for people."""
 
 
 class VirtualHostList(TypedDict):
@@ -7213,7 +7645,58 @@ class Webhook(TypedDict):
     """URL that receives each message as a POST request. A 2xx response acknowledges the message."""
 
 
+class WebhookItem(TypedDict):
+    actor: NotRequired[str]
+    """Author of the last change, as listener:principal."""
+    blocked: NotRequired[str]
+    """In responses: why its messages wait, if its owner is gone or lacks a permission."""
+    disabled: NotRequired[bool]
+    """Whether delivery is suspended; messages wait in the queue. A 410 Gone response sets it. To resume, set the webhook again without it."""
+    error: NotRequired[str]
+    """In responses: the reason why the endpoint receives no messages or fails all of them."""
+    format: NotRequired[Literal["raw", "cloudevents"]]
+    """Request format: raw sends the message body with its metadata in headers, and cloudevents sends a CloudEvent in JSON format. Default raw."""
+    group: NotRequired[str]
+    """Consumer group. Omit it for the queue's default group."""
+    headers: NotRequired[dict[str, str]]
+    """Headers to send with every request, such as Authorization. Values are stored encrypted and returned as (hidden). Sending (hidden) keeps the stored value if the destination is unchanged."""
+    if_revision: NotRequired[int]
+    """Apply only if the webhook is at this revision. 0 requires that there is none."""
+    name: NotRequired[str]
+    """Label for the reader of the manifest, and the default of queue."""
+    new: NotRequired[bool]
+    """Fail if the consumer group already has a webhook."""
+    origin: NotRequired[str]
+    """DNS name of the sender. If set, messages wait until the endpoint consents in the CloudEvents validation handshake."""
+    owner: NotRequired[str]
+    """In responses: the user who set it last, and whose permissions it needs."""
+    parallel: NotRequired[int]
+    """Maximum concurrent requests, from 1 to 100. Default 4."""
+    paused_until: NotRequired[str]
+    """In responses: the end of a pause that the endpoint requested with Retry-After."""
+    previous_secret: NotRequired[str]
+    """Second signing key for key rotation: requests carry both signatures. It is never returned."""
+    queue: str
+    """Name of the queue."""
+    rate: NotRequired[int]
+    """Maximum requests per minute. The endpoint may allow fewer in the handshake. Default 0 (no limit)."""
+    revision: NotRequired[int]
+    """Store revision of the last change."""
+    secret: NotRequired[str]
+    """Standard Webhooks signing key: whsec_ followed by an HMAC key in base64, whsk_ followed by an Ed25519 private key in base64, or any other text as an HMAC key. It is never returned."""
+    signed: NotRequired[bool]
+    """Whether the webhook has a secret. In a request without secret, true keeps the stored keys if the destination is unchanged."""
+    timeout: NotRequired[str]
+    """Request timeout, from 100ms to 10m. Default 10s."""
+    updated: NotRequired[str]
+    """Time of the last change."""
+    url: str
+    """URL that receives each message as a POST request. A 2xx response acknowledges the message."""
+
+
 class WebhookList(TypedDict):
+    filtered: NotRequired[bool]
+    """True if items were omitted because the caller lacks permission to read them."""
     webhooks: list[Webhook]
     """Webhooks, sorted by queue."""
 
@@ -9828,7 +10311,7 @@ MqRatesGetOutput: TypeAlias = Rates
 
 
 class MqRedriveInput(TypedDict):
-    """Redeliver dead letters."""
+    """Redrive dead letters."""
     queue: str
     """Name of the queue."""
     group: NotRequired[str]
@@ -11573,6 +12056,67 @@ class SchedulingWorkerRegisterInput(TypedDict):
 SchedulingWorkerRegisterOutput: TypeAlias = SchedulingRegistered
 
 
+class SystemApplyInput(TypedDict):
+    """Apply a manifest."""
+    alerts: NotRequired[list[AlertsRule]]
+    """Alert rules."""
+    apps: NotRequired[list[AppItem]]
+    """Apps."""
+    areas: NotRequired[list[WarehouseCreateRequest]]
+    """Areas."""
+    bindings: NotRequired[list[BindingItem]]
+    """Bindings of topics to queues."""
+    calendars: NotRequired[list[CalendarItem]]
+    """Calendars of jobs."""
+    config: NotRequired[list[ConfigItem]]
+    """Published configuration items."""
+    config_groups: NotRequired[list[ConfigGroupItem]]
+    """Settings of configuration groups."""
+    confirmed: NotRequired[list[str]]
+    """Like force, for single items, each as LIST/NAME of a dry run's change."""
+    dry_run: NotRequired[bool]
+    """Return the changes without making them."""
+    force: NotRequired[bool]
+    """Also make the deletions that have a warning, such as those of messages."""
+    generators: NotRequired[list[CreateRequest]]
+    """ID generators."""
+    jobs: NotRequired[list[NamedSpec]]
+    """Jobs."""
+    limits: NotRequired[list[LimitItem]]
+    """Concurrency limits of jobs."""
+    pipelines: NotRequired[list[PipelineItem]]
+    """Pipelines."""
+    policies: NotRequired[list[PolicyItem]]
+    """Policies of queues and exchanges."""
+    prune: NotRequired[bool]
+    """Delete the items that this set applied earlier, and that no set lists any more."""
+    queues: NotRequired[list[QueueItem]]
+    """Queues."""
+    roles: NotRequired[list[RoleItem]]
+    """Roles."""
+    service_accounts: NotRequired[list[AccountItem]]
+    """Service accounts, without their keys."""
+    services: NotRequired[list[ServiceItem]]
+    """Service definitions, without their instances."""
+    set: NotRequired[str]
+    """Name under which the cluster remembers the items, for pruning."""
+    source: NotRequired[str]
+    """Path from which the name of the set was derived, if it was. Pruning what came from another path needs force."""
+    topics: NotRequired[list[TopicItem]]
+    """Topics."""
+    uploads: NotRequired[list[str]]
+    """Hashes of the packages that a dry run takes as uploaded."""
+    users: NotRequired[list[UserItem]]
+    """Users."""
+    virtual_hosts: NotRequired[list[VirtualHostItem]]
+    """Virtual hosts."""
+    webhooks: NotRequired[list[WebhookItem]]
+    """Webhooks of queues."""
+
+
+SystemApplyOutput: TypeAlias = AppliedManifest
+
+
 class SystemAttentionInput(TypedDict):
     """List active alerts with their remedies, most severe first."""
     node: NotRequired[str]
@@ -11628,6 +12172,22 @@ class SystemCompareHashesInput(TypedDict):
 
 
 SystemCompareHashesOutput: TypeAlias = HashReport
+
+
+class SystemExportInput(TypedDict):
+    """Export a manifest."""
+    lists: NotRequired[list[str]]
+    """Lists to export, such as queues. Default: all."""
+
+
+SystemExportOutput: TypeAlias = ExportedManifest
+
+
+class SystemFinalizeInput(TypedDict):
+    """Finalize an upgrade by raising the cluster version."""
+
+
+SystemFinalizeOutput: TypeAlias = Finalized
 
 
 class SystemHandoverInput(TypedDict):
@@ -12795,12 +13355,15 @@ OPERATIONS: dict[str, OperationInfo] = {
     "scheduling-worker-list": OperationInfo("GET", "/v1/scheduling/workers", (), ("limit", "page_token", "area", "queue", "stale", "consistency"), None, False, False),
     "scheduling-worker-poll": OperationInfo("POST", "/v1/scheduling/workers/{worker}/poll", ("worker",), ("wait",), "json", True, False),
     "scheduling-worker-register": OperationInfo("POST", "/v1/scheduling/workers", (), (), "json", True, False),
+    "system-apply": OperationInfo("POST", "/v1/apply", (), (), "json", True, False),
     "system-attention": OperationInfo("GET", "/v1/system/attention", (), ("node",), None, False, False),
     "system-clients": OperationInfo("GET", "/v1/system/clients", (), ("node",), None, False, False),
     "system-clients-redirect": OperationInfo("POST", "/v1/system/clients/redirect", (), (), "json", True, False),
     "system-clients-refuse": OperationInfo("POST", "/v1/system/clients/refuse", (), (), "json", True, False),
     "system-cluster": OperationInfo("GET", "/v1/system/cluster", (), (), None, False, False),
     "system-compare-hashes": OperationInfo("POST", "/v1/system/cluster/hashes", (), (), "json", True, False),
+    "system-export": OperationInfo("GET", "/v1/export", (), ("lists",), None, False, False),
+    "system-finalize": OperationInfo("POST", "/v1/system/cluster/finalize", (), (), None, True, False),
     "system-handover": OperationInfo("POST", "/v1/system/cluster/handover", (), (), "json", True, False),
     "system-history": OperationInfo("GET", "/v1/system/history", (), ("node", "series", "cluster", "since", "step"), None, False, False),
     "system-invite": OperationInfo("POST", "/v1/system/cluster/invitations", (), (), "json", True, False),

@@ -2,6 +2,7 @@ package amqptable
 
 import (
 	"cmp"
+	"math"
 
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
@@ -33,6 +34,9 @@ func (q *QueueConfig) setOn(queue *topology.Queue) {
 	queue.AMQP, queue.Policy, queue.Applied, queue.MaxDeliveries = &q.Definition, q.Policy, q.Applied, q.MaxDeliveries
 }
 
+// AnyRevision is the Revision of a ConfigureQueue whose queue an earlier step has set.
+const AnyRevision = math.MaxUint64
+
 // ConfigureQueue is the payload of KindConfigureQueue.
 type ConfigureQueue struct {
 	Name                     string
@@ -52,6 +56,9 @@ func applyConfigureQueue(tx *state.Tx, p ConfigureQueue) ([]byte, error) {
 	queue, exists := topology.Of(tx).GetQueue(p.Name)
 	if !exists {
 		return nil, topology.NotFound("queue", p.Name)
+	}
+	if p.Revision == AnyRevision {
+		p.Revision = queue.Revision
 	}
 	changed := topology.CheckChange("queue", p.Name, queue.Revision, false /* equal */, true /* change */, &p.Revision)
 	if err := cmp.Or(changed, checkPolicyRevision(tx, p.Name, p.PolicyRevision)); err != nil {

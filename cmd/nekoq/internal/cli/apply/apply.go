@@ -22,7 +22,7 @@ import (
 // Command returns "nekoq apply".
 func Command(s *invocation.State) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "apply -f FILE", Short: "Create or update the definitions of all services from files", Args: cobra.NoArgs,
+		Use: "apply -f FILE [FILE...]", Short: "Create or update the definitions of all services from files", Args: cobra.ArbitraryArgs,
 		Long: `Apply manifests: files in YAML, JSON or TOML with lists such as topics, queues, roles and jobs. Job,
 pipeline and app files work too. All changes take effect, or none. See docs/manifests.md.
 
@@ -41,8 +41,8 @@ asks before it deletes messages.`,
 	f.BoolVarP(&req.Force, "yes", "y", false, "with --prune, do not ask for confirmation")
 	_ = cmd.MarkFlagRequired("file")
 
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		files, err := manifestfile.Read(*paths, s.Stdin)
+	cmd.RunE = func(cmd *cobra.Command, more []string) error {
+		files, err := manifestfile.Read(append(*paths, more...), s.Stdin)
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,89 @@
+package manifest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"nekoq/internal/statetable"
+	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
+	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
+)
+
+// compare decides whether an item has changed its object, and updates its record.
+func (p *plan) compare(e *entry, now *object) error {
+	if now == nil {
+		return errs.New(errs.Forbidden, "applying it also needs the permission to read it")
+	}
+	stored, err := p.recordOf(e.id())
+	if err := cmp.Or(err, now.complete()); err != nil {
+		return err
+	}
+
+	fields := append(fielddiff.Compare(e.old.item, now.item), fielddiff.Compare(e.old.inputs, now.inputs)...)
+	secrets, hidden := secretsOf(e.item, now.item)
+	if secrets != "" && !p.hasReceipt(e.id(), e.old, secrets) {
+		for _, field := range hidden {
+			if !slices.ContainsFunc(fields, func(f fielddiff.FieldChange) bool { return f.Path == field.Path }) {
+				fields = append(fields, field)
+			}
+		}
+	}
+
+	switch e.changed = e.wrote && len(fields) > 0; {
+	case !e.changed:
+		p.out.Unchanged++
+	case e.old.item == nil:
+		p.report(e, api.Created, nil, "")
+	default:
+		p.report(e, api.Changed, fields, "")
+	}
+
+	if err := p.takeOver(e, now, stored); err != nil {
+		return err
+	}
+	if e.changed && (secrets != "" || stored.Owner != "") {
+		if secrets != "" {
+			stored.Receipt = p.receipt(e.id(), now, secrets)
+		} else if len(fields) > 0 || e.old.revision > stored.Revision {
+			stored.Receipt = ""
+		}
+		stored.Revision, p.records[stored.ID] = 0, stored
+	}
+	if _, listed := stored.Sets[p.req.Set]; !listed && p.req.Set != "" {
+		stored.Sets[p.req.Set], p.records[stored.ID] = p.req.Source, stored
+	}
+	return nil
+}
+
+// takeOver keeps the commands of unchanged work if they make the caller, with its current token, the owner.
+// That is no drift, so it is only noted.
+func (p *plan) takeOver(e *entry, now *object, stored *table.Item) error {
+	if now.owner == nil || !e.wrote {
+		return nil
+	}
+	caller, err := p.deps.Owners.Caller(p.ctx)
+	if err != nil || caller.IsZero() {
+		return err
+	}
+
+	identity, otherUser := fmt.Sprint(caller.User, " ", caller.Credential), e.old.owner != nil && *e.old.owner != caller.User
+	if otherUser {
+		p.notef("applying %s makes %s its owner", e.id(), caller.User)
+	}
+	e.changed = e.changed || otherUser || stored.Owner != identity || e.old.revision > stored.Revision
+	stored.Owner = identity
+	return nil
+}
+
+func (p *plan) recordOf(id string) (*table.Item, error) {
+	view := p.View()
+	defer view.Release()
+	item, _, err := statetable.Read[table.Item](view, table.Items, []byte(id))
+	if item.ID = id; item.Sets == nil {
+		item.Sets = map[string]string{}
+	}
+	return &item, err
+}

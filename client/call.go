@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"time"
 
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -33,6 +34,10 @@ func (c *Client) invoke(ctx context.Context, name string, method wire.Method, ef
 		send = c.write
 	case operation.ReadMuch:
 		send = c.readLarge
+	case operation.Repeat:
+		if _, polls := req.(interface{ Waits() time.Duration }); !polls {
+			send = c.repeat
+		}
 	}
 	encoded, err := send(ctx, method, payload)
 	if err != nil {

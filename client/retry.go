@@ -355,3 +355,22 @@ func (f *failures) hint() string {
 	}
 	return "; is `nekoq serve` running?"
 }
+
+// repeat sends an idempotent change. Its errors are those of a read, since it is as safe to retry, but they say
+// if an attempt may have taken effect.
+func (c *Client) repeat(ctx context.Context, m wire.Method, req []byte) ([]byte, error) {
+	r := retrier{c: c, req: wire.Request{Method: m, Payload: req}}
+	resp, err := r.run(ctx)
+	if code := errs.CodeOf(err); r.maybeApplied && !c.closed.Load() && (canFailOver(code) || code == errs.DeadlineExceeded) {
+		return nil, errs.From(err).With(unconfirmedDetail)
+	}
+	return resp, err
+}
+
+var unconfirmedDetail = errs.Detail{Field: "request", Help: "it may have taken effect, and is safe to repeat"}
+
+// IsUnconfirmed reports whether err ended an idempotent change that was sent, and may have taken effect.
+// Other writes fail with the code outcome_unknown.
+func IsUnconfirmed(err error) bool {
+	return err != nil && slices.Contains(errs.From(err).Details, unconfirmedDetail)
+}

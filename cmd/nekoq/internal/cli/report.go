@@ -44,6 +44,9 @@ func (a *app) reportError(cmd *cobra.Command, err error) int {
 	}
 
 	e := errs.From(err)
+	if client.IsUnconfirmed(e) {
+		e = errs.New(errs.OutcomeUnknown, "the request was sent and may have taken effect: %s", e.Message)
+	}
 	message := e.Message
 	if client.ReachedNoServer(e) && !strings.Contains(message, "TLS") {
 		message = strings.TrimSuffix(message, "; is `nekoq serve` running?") +

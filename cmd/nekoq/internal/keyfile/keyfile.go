@@ -17,7 +17,7 @@ import (
 )
 
 // MaxBytes limits a file, which is held in memory.
-const MaxBytes = 256 << 20
+const MaxBytes = 64 << 20
 
 // Key is a key of a file.
 type Key struct {

@@ -18,7 +18,7 @@ func (a *app) kvExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export [PREFIX]", Short: "Print keys and their values as a JSON file", Args: cobra.MaximumNArgs(1),
 		Long: `Print the keys with a prefix, or all keys, as they are at one revision. The command prints nothing
-and fails if you may read only some of them, or if the file would exceed 256 MiB.`,
+and fails if you may read only some of them, or if the file would exceed 64 MiB.`,
 		Example: "  nekoq kv export app/ > app.json",
 	}
 	revision := cmd.Flags().Uint64("revision", 0, "read at this key revision")

@@ -546,7 +546,7 @@ func selectBindings(topo *topology.Topology, topic, queue string) (bindings []to
 
 func checkNonNegative[N ~int64](field string, value N) error {
 	if value < 0 {
-		return errs.Invalid(field, "a negative value", "0 or more")
+		return errs.Invalid(field, value, "0 or more")
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package scheduling
 
 import (
 	"context"
+	"strings"
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/schedule"
@@ -27,7 +28,7 @@ func (s *Service) SetCalendar(ctx context.Context, req *api.Calendar) (*api.Cale
 	// Validate the days by parsing a dummy schedule that excludes them.
 	_, err := schedule.Parse(schedule.Spec{Every: schedule.MinEvery, Exclude: []schedule.Calendar{{Name: req.Calendar, Days: req.Days}}})
 	if err != nil {
-		return nil, err
+		return nil, errs.New(errs.CodeOf(err), "%s", strings.TrimPrefix(errs.From(err).Message, "exclude[0].")).With(errs.Detail{Field: "days"})
 	}
 	to := replica.Conditional(s.replica, req.New, req.IfRevision, state.RowByName(table.Calendars, "calendar", req.Calendar))
 	stored, _, err := replica.SubmitFor[table.Calendar](ctx, to, table.KindSetCalendar,

@@ -216,7 +216,7 @@ func (d *decoder) unknownField(loc location, name string, known []string) error 
 	if near := errs.Nearest(strings.ToLower(name), known); near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
-	return d.fail(loc, "unknown field %q; want one of %s%s", name, strings.Join(known, ", "), hint)
+	return d.fail(loc, "unknown field %.200q; want one of %s%s", name, strings.Join(known, ", "), hint)
 }
 
 func jsonName(f reflect.StructField) string {

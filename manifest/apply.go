@@ -35,6 +35,7 @@ type plan struct {
 	records   map[string]*table.Item // those that change, by ID
 	steps     []state.Step           // to commit
 	parts     []string               // IDs of the objects that belong to pruned ones
+	spent     int64                  // by steps
 	diffBytes int
 }
 
@@ -45,6 +46,7 @@ type entry struct {
 	index int // in its list; -1 if it is pruned
 	item  any
 	old   *object
+	spent int64 // by its commands
 
 	wrote, changed bool // its commands have written in the draft; they are committed
 }
@@ -135,8 +137,9 @@ func (p *plan) make(d *draft) error {
 	if len(p.steps)+len(last.Items) > 0 {
 		p.steps = append(p.steps, state.Step{Kind: table.KindRecord, Payload: record.Encode(&last)})
 	}
-	if size := len(state.Steps(p.steps)); size > replica.MaxBatchBytes {
-		return errs.New(errs.TooLarge, "the changes take %d bytes, and the limit is %d; split the manifest into several sets", size, replica.MaxBatchBytes)
+	if size := len(state.Steps(p.steps)); size > replica.MaxBatchBytes || p.spent > state.MaxAtomicBytes {
+		return errs.New(errs.TooLarge, "the changes take %d bytes in the log and %d in the state, and the limits are %d and %d; apply fewer at a time",
+			size, p.spent, replica.MaxBatchBytes, state.MaxAtomicBytes)
 	}
 	return memory.FromContext(d.ctx).Cover(memory.SizeOf(&p.out))
 }
@@ -191,9 +194,9 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	var authors []*entry // of p.Steps
 	p.Steps = nil
 	err = p.inAnyOrder(entries, func(e *entry) error {
-		writes := p.Writes
+		writes, spent := p.Writes, p.Spent()
 		err := p.put(e, e.old)
-		e.wrote = e.wrote || p.Writes > writes
+		e.wrote, e.spent = e.wrote || p.Writes > writes, e.spent+p.Spent()-spent
 		authors = append(authors, slices.Repeat([]*entry{e}, len(p.Steps)-len(authors))...)
 		return err
 	})
@@ -208,6 +211,9 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	for _, e := range entries {
 		if err := p.compare(e, after.objects[e.name]); err != nil {
 			return e.failure(err)
+		}
+		if e.changed {
+			p.spent += e.spent
 		}
 	}
 	for i, e := range authors {

@@ -3,8 +3,10 @@ package manifest
 import (
 	"context"
 	"reflect"
+	"strings"
 
 	"nekoq/manifest/api"
+	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -19,6 +21,10 @@ type draft struct {
 	*Service
 	*replica.Draft
 	ctx context.Context
+
+	// A view freezes every index that has changed, so these are kept instead of taking one for each item.
+	areas    *areas.Tree
+	accounts *accesstable.Directory // as of the last read
 
 	incomplete string // why the kind that is being read may lack objects
 }
@@ -46,8 +52,11 @@ func peek[T any](d *draft, get func(*state.View) T) T {
 
 // context makes the rules that name an area cover the areas that the draft has put below it.
 func (d *draft) context() context.Context {
+	if d.areas == nil {
+		d.areas = peek(d, areas.TreeOf)
+	}
 	caller := auth.FromContext(d.ctx)
-	caller.Areas = peek(d, areas.TreeOf)
+	caller.Areas = d.areas
 	return auth.NewContext(d.ctx, caller)
 }
 
@@ -64,7 +73,11 @@ func (d *draft) do(name string, req any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.deps.Gate.Do(d.context(), op, req)
+	resp, err := d.deps.Gate.Do(d.context(), op, req)
+	if strings.HasPrefix(name, "areas.") {
+		d.areas = nil
+	}
+	return resp, err
 }
 
 func call[Q, A any](d *draft, c *operation.Call[Q, A], req *Q) (*A, error) {
@@ -123,6 +136,7 @@ type listing struct {
 func (d *draft) read(k *kind) (listing, error) {
 	objects := map[string]*object{}
 	d.incomplete = ""
+	d.accounts = peek(d, func(v *state.View) any { return v.Frozen(accesstable.IndexName) }).(*accesstable.Directory)
 	err := k.read(d, func(o object) {
 		objects[k.name(o.item)] = &o
 		for _, field := range api.StatusFields(k.list, o.item) {

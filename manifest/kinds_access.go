@@ -10,17 +10,12 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/state"
 )
-
-func directory(d *draft) *accesstable.Directory {
-	return peek(d, func(v *state.View) any { return v.Frozen(accesstable.IndexName) }).(*accesstable.Directory)
-}
 
 // splitRoles separates the roles that hold permissions in virtual hosts, which RabbitMQ's API manages.
 func splitRoles(d *draft, roles []string) (plain, grants []string) {
 	for _, name := range roles {
-		if role, _ := directory(d).Role(name); role.Grant.User == "" {
+		if role, _ := d.accounts.Role(name); role.Grant.User == "" {
 			plain = append(plain, name)
 		} else {
 			grants = append(grants, name)
@@ -31,7 +26,7 @@ func splitRoles(d *draft, roles []string) (plain, grants []string) {
 
 // withGrants returns the roles that a user has after an item has set these.
 func withGrants(d *draft, user string, roles []string) *[]string {
-	if stored, ok := directory(d).User(user); ok {
+	if stored, ok := d.accounts.User(user); ok {
 		_, grants := splitRoles(d, stored.Roles)
 		roles = slices.Concat(roles, grants)
 	}
@@ -50,7 +45,7 @@ var roleKind = define(kindOf[*api.RoleItem]{
 	list: "roles", name: func(r *api.RoleItem) string { return r.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListRoles, &operation.Empty{}, func(r *access.Role) {
-			stored, _ := directory(d).Role(r.Name)
+			stored, _ := d.accounts.Role(r.Name)
 			rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule string) bool { return strings.HasSuffix(rule, accesstable.OnlyInEtcd) })
 			add(object{
 				item:    &api.RoleItem{Name: r.Name, Description: r.Description, Rules: rules},
@@ -60,7 +55,7 @@ var roleKind = define(kindOf[*api.RoleItem]{
 		})
 	},
 	put: func(p *plan, r *api.RoleItem, _ *object) error {
-		stored, _ := directory(p.draft).Role(r.Name)
+		stored, _ := p.accounts.Role(r.Name)
 		rules := r.Rules
 		for _, rule := range slices.Backward(stored.PermissionRules()) { // etcd's permissions are listed as the last rules, and stay
 			if last := len(rules) - 1; last >= 0 && rules[last] == rule {
@@ -85,7 +80,7 @@ var userKind = define(kindOf[*api.UserItem]{
 	list: "users", name: func(u *api.UserItem) string { return u.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListUsers, &operation.Empty{}, func(u *access.User) {
-			stored, _ := directory(d).User(u.Name)
+			stored, _ := d.accounts.User(u.Name)
 			add(object{
 				item: &api.UserItem{AccountItem: accountOf(d, u.Name, u.Description, u.Roles, u.Networks, u.Disabled)}, salt: stored.Hash,
 				builtIn: u.Name == accesstable.Root, implicit: u.Name == accesstable.Root || strings.HasPrefix(u.Name, accesstable.ServicePrefix),

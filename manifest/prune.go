@@ -40,13 +40,14 @@ func (p *plan) prune() error {
 		}
 	}
 
+	spent := p.Spent()
 	p.Steps = nil
 	for _, k := range slices.Backward(kinds) {
 		if err := p.removeAll(k, dropped[k.list], before[k]); err != nil {
 			return err
 		}
 	}
-	p.steps = append(p.steps, p.Steps...)
+	p.steps, p.spent = append(p.steps, p.Steps...), p.spent+p.Spent()-spent
 
 	for _, k := range kinds {
 		if err := p.reportCascade(k, before[k]); err != nil {

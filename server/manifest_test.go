@@ -129,6 +129,7 @@ func TestManifestErrorsNameTheLineAndChangeNothing(t *testing.T) {
 			"topics: [{name: t}]\nbindings:\n- topic: t\n  queue: q":             `shop.yaml: line 5: bindings "t -> q": `,
 			"alerts:\n- name: a\n  owner: root":                                  `shop.yaml: line 4: alerts "a": owner: not part of a definition`,
 			"services:\n- name: s\n  area: nowhere":                              `shop.yaml: line 4: services "nowhere/s": area:`,
+			"calendars:\n- name: c\n  days: [02-30]":                             `line 4: calendars "c": days[0]`,
 			"config: [{name: default/g/k}]":                                      "content: missing",
 			"jobs: [{name: a, after: [{job: b}], target: {worker: {queue: q}}}]": `shop.yaml: line 2: jobs "default/a": `,
 			"queues: [{name: q}]\nwebhooks:\n- {queue: q, url: 'http://127.0.0.1:1', secret: (hidden)}": `shop.yaml: line 4: webhooks "q": secret`,
@@ -177,6 +178,7 @@ func TestManifestKeepsWhatItsItemsNeed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const pipeline = "set: a\npipelines: [{name: p, source: {topic: in}, sink: {topic: out}}]"
 		m, prune := newManifests(t), applyOptions{Prune: true}
+		m.apply("topics: [{name: in}]", applyOptions{})
 		m.apply(pipeline+"\ntopics: [{name: out}]", applyOptions{})
 		m.rejects(pipeline, prune, `line 2: pipelines "p": it refers to an item that would be pruned`)
 		m.apply("{set: b, jobs: [{name: j, target: {message: {topic: out}}}], config: [{name: default/g/k, content: x}]}", applyOptions{})
@@ -211,6 +213,20 @@ func TestManifestKeepsAMessageThatArrivesWhileItPrunes(t *testing.T) {
 		}
 		m.apply("{set: a, areas: [{name: eu}], queues: [{name: q}]}", applyOptions{})
 		m.rejects("{set: a, topics: [{name: t}]}", applyOptions{Prune: true}, "it holds messages (1)")
+	})
+}
+
+func TestUnansweredManifestMayHaveTakenEffect(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		slow := interrupter{do: func() { time.Sleep(2 * time.Second) }}
+		m := manifests{t, connectInProcess(t, inProcess(t, &slow), client.Config{Timeout: time.Second})}
+		m.apply("{set: a, areas: [{name: eu}]}", applyOptions{})
+
+		_, err := m.try("set: a", applyOptions{Prune: true})
+		assert.True(t, client.IsUnconfirmed(err), "%v", err)
+		_, err = m.try("areas: [{name: /}]", applyOptions{})
+		assert.False(t, client.IsUnconfirmed(err), "%v", err)
+		time.Sleep(2 * time.Second)
 	})
 }
 

@@ -47,7 +47,9 @@ func (f *Files) addDocument(file string, doc *format.Node) error {
 
 func (f *Files) addField(file string, field format.Field) error {
 	name, value := strings.ToLower(field.Name), field.Value
-	fail := func(problem string) error { return bind.ErrorAt(file, field.Line, field.Name, problem) }
+	fail := func(problem string) error {
+		return bind.ErrorAt(file, field.Line, fmt.Sprintf("%.200s", field.Name), problem)
+	}
 	known := slices.Sorted(maps.Keys(maps.Collect(f.Lists())))
 
 	switch {

@@ -5,7 +5,7 @@
 package manifestfile
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +17,7 @@ import (
 	"nekoq/manifest/api"
 	"nekoq/services/dirtree"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 	confapi "nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/bind"
 	"nekoq/warehouse/config/format"
@@ -152,15 +153,26 @@ func (f *Files) locate(err error) error {
 	return err
 }
 
-// YAML encodes a manifest as a file that Parse reads back.
+// YAML encodes the lists of a manifest as a file that Parse reads back. It goes item by item, because the
+// encoder takes a hundred times the memory of its output.
 func YAML(m *api.Manifest) (string, error) {
-	text, err := json.Marshal(m)
-	if err != nil {
-		return "", err
+	var out strings.Builder
+	for name, list := range m.Lists() {
+		for i := range list.Len() {
+			docs, err := format.Documents(confapi.JSON, []byte(fielddiff.Text(map[string]any{name: list.Slice(i, i+1).Interface()})))
+			if err != nil {
+				return "", err
+			}
+			text, err := format.YAML(docs[0])
+			if err != nil {
+				return "", err
+			}
+
+			if i > 0 {
+				text = strings.TrimPrefix(text, name+":\n")
+			}
+			out.WriteString(text)
+		}
 	}
-	docs, err := format.Documents(confapi.JSON, text)
-	if err != nil {
-		return "", err
-	}
-	return format.YAML(docs[0])
+	return cmp.Or(out.String(), "{}\n"), nil
 }

@@ -22,6 +22,7 @@ config:
   - {name: eu/shop/url, content: "http://${shop/host}/"}
   - {group: shop, key: host, content: example.com, description: Public name}
   - {name: eu/shop/limits.json, content: '{"n": 1}', read_only: true, schema: '{"required": ["n"]}'}
+  - {name: eu/shop/blank-lines, content: "a\n...\n\n\n"}
   - {name: eu/shop/empty, content: ""}
 config_groups:
   - {name: shop, description: The shop}

@@ -44,6 +44,9 @@ func DraftOf(ctx context.Context) *Draft {
 // View returns a view of the draft. The caller must release it.
 func (d *Draft) View() *state.View { return d.state.View() }
 
+// Spent is state.Draft.Spent.
+func (d *Draft) Spent() int64 { return d.state.Spent() }
+
 // AfterCommit calls effect at once or, in a draft, leaves it to whoever commits the draft.
 func AfterCommit(ctx context.Context, effect func(context.Context) error) error {
 	if d := DraftOf(ctx); d != nil {

@@ -67,6 +67,9 @@ func (d *Draft) Apply(cmd *command.Command) (result Result, steps []Step, err er
 	return result, steps, err
 }
 
+// Spent returns the bytes that all commands so far count towards MaxAtomicBytes.
+func (d *Draft) Spent() int64 { return d.m.tx.meter.total }
+
 // View returns a view of the draft. The caller must release it.
 func (d *Draft) View() *View {
 	m := &d.m

@@ -17,8 +17,10 @@ import (
 func chartArgs(t *testing.T, values string) []string {
 	dir, err := os.Getwd()
 	require.NoError(t, err)
-	return []string{"nekoq", filepath.Join(dir, "../../deploy/helm/nekoq"), "--namespace", namespace,
-		"--values", filepath.Join(dir, "testdata/values.yaml"), "--set", values}
+	return []string{
+		"nekoq", filepath.Join(dir, "../../deploy/helm/nekoq"), "--namespace", namespace,
+		"--values", filepath.Join(dir, "testdata/values.yaml"), "--set", values,
+	}
 }
 
 func template(t *testing.T, values string, flags ...string) (string, error) {

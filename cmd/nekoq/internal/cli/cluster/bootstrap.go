@@ -109,8 +109,10 @@ type NodeInfo struct {
 }
 
 // These match deploy/systemd/nekoq.service.
-const systemdDataDir = "/var/lib/nekoq"
-const systemdStart = "sudo systemctl enable --now nekoq"
+const (
+	systemdDataDir = "/var/lib/nekoq"
+	systemdStart   = "sudo systemctl enable --now nekoq"
+)
 
 // usesSystemd reports whether the unit is installed and serves this data directory.
 func usesSystemd(dataDir string) bool {

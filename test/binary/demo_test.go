@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -53,6 +54,17 @@ func TestDemo(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, left)
 	}
+}
+
+func TestServeIsReadyWithItsManifest(t *testing.T) {
+	t.Parallel()
+	manifest, err := filepath.Abs("../../cmd/nekoq/internal/demo/shop.yaml")
+	require.NoError(t, err)
+	node := process.StartServing(t, bin, []string{"--data-dir", t.TempDir(), "--apply", manifest}, nil)
+
+	queue, err := node.Get(wait.Context(t), "/v1/mq/queues/shipping")
+	require.NoError(t, err)
+	require.Contains(t, string(queue), "packers")
 }
 
 type demoShop struct{ *client.Client }

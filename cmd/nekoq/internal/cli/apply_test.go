@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/cmd/nekoq/internal/cli/exit"
+)
+
+func TestApplyChecksAndAsksBeforeItDeletesMessages(t *testing.T) {
+	s, file := newTerminal(t), filepath.Join(t.TempDir(), "shop.yaml")
+	apply := func(text, answer string, code int, flags ...string) string {
+		t.Helper()
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		r := s.run(answer, append([]string{"apply", "-f", file}, flags...)...)
+		require.Equal(t, code, r.code, r.errOut)
+		return r.out + r.errOut
+	}
+
+	const topic = "topics: [{name: t, keep_messages: 5}]"
+	require.Equal(t, "created topics/t\n1 created\n", apply(topic, "", exit.OK))
+	require.Equal(t, "dry run: 1 unchanged\n", apply(topic, "", exit.OK, "--check"))
+	require.Contains(t, apply("topics: [{name: t}]", "", exit.Conflict, "--check"), "would change topics/t\n  keep_messages: 5 -> (not set)\n")
+
+	s.ok(t, "", "mq pub t hello")
+	require.Contains(t, apply("topics: []", "", exit.Conflict, "--prune"), "topics/t will be deleted, although it holds messages (1)")
+	require.Contains(t, s.run("", "export", "topics").out, "name: t\n")
+	require.Equal(t, exit.Usage, s.run("topics: []", "apply", "-f", "-", "--prune").code, "standard input names no set")
+	require.Contains(t, apply("topics: []", "yes\n", exit.OK, "--prune"), "deleted topics/t")
+}
+
+func TestEveryDryRunShowsThePathOfAField(t *testing.T) {
+	s := newTerminal(t)
+	s.ok(t, "", "mq queues create q")
+	for command, c := range map[string]struct{ file, path string }{
+		"job":      {"name: x\ntarget:\n  worker:\n    queue: ", "target.worker.queue"},
+		"pipeline": {"name: x\nsource: {queue: q}\nsink:\n  topic: ", "sink.topic"},
+		"app":      {"name: x\ncommand: [/bin/true]\nenv:\n  K: ", "env.K"},
+	} {
+		s.ok(t, c.file+"a", "apply -f -")
+		require.Contains(t, s.run(c.file+"b", command, "apply", "-f", "-", "--dry-run").out, c.path+`: "a" -> "b"`)
+	}
+}

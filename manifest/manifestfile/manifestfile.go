@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -59,7 +60,7 @@ func Read(paths []string, stdin io.Reader) (*Files, error) {
 		}
 	}
 
-	if f.Set == "" && len(paths) == 1 && paths[0] != "-" && !strings.HasPrefix(paths[0], "/dev/") {
+	if f.Set == "" && len(paths) == 1 && !descriptor.MatchString(paths[0]) {
 		source, err := filepath.Abs(paths[0])
 		if f.Source, f.Set = source, filepath.Base(source); isManifest(source) {
 			f.Set = strings.TrimSuffix(f.Set, filepath.Ext(source))
@@ -68,6 +69,9 @@ func Read(paths []string, stdin io.Reader) (*Files, error) {
 	}
 	return f, nil
 }
+
+// descriptor matches the paths of standard input and of a shell's pipes, which make no name.
+var descriptor = regexp.MustCompile(`^(-|/dev/stdin|/(dev|proc/\w+)/fd/\d+)$`)
 
 func isManifest(name string) bool {
 	return slices.Contains([]string{confapi.YAML, confapi.JSON, confapi.TOML}, format.TypeOf(name))

@@ -69,7 +69,7 @@ func TestJobsAsFiles(t *testing.T) {
 	require.Equal(t, exit.Usage, r.code)
 	require.Contains(t, r.errOut, "select jobs with --area")
 	out := job("", "apply", "-f", folder, "--prune", "--all")
-	require.Regexp(t, `changed report\n(?s).*- +"day": "today"\n.*\+ +"day": "monday"`, out)
+	require.Regexp(t, `changed report\n(?s).*params.day: "today" -> "monday"`, out)
 	require.Contains(t, out, "1 changed, 3 deleted")
 
 	require.Regexp(t, `version 2,`, job("", "versions", "report"))

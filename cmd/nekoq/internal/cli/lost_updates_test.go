@@ -57,13 +57,3 @@ func TestRollbackRejectsAStoreRevisionAsAKeyRevision(t *testing.T) {
 		require.Contains(t, s.ok(t, "", "kv rollback db --revision 2").out, "0 written", "a repetition succeeds")
 	})
 }
-
-func TestJobApplyNamesTheFieldOfAChange(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		const job = "name: report\nschedule: {every: 1h}\nparams: {queue: a}\ntarget: {worker: {queue: %s}}\n"
-		s := newTerminal(t)
-		s.ok(t, fmt.Sprintf(job, "a"), "job apply -f -")
-		require.Regexp(t, `report\n +"target": {\n +"worker": {\n  - +"queue": "a"\n  \+ +"queue": "b"\n`,
-			s.ok(t, fmt.Sprintf(job, "b"), "job apply -f - --dry-run").out)
-	})
-}

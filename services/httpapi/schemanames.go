@@ -15,6 +15,9 @@ type schemaNames struct {
 	assigned map[schemaKey]string
 }
 
+// releasedSchemas reserves released names for their services, although a newer type of that name comes first.
+var releasedSchemas = map[string]string{"Credential": "Pipelines", "Stream": "Backup"}
+
 type schemaKey struct {
 	t    reflect.Type
 	base string
@@ -39,7 +42,7 @@ func (n *schemaNames) name(t reflect.Type, hint string) string {
 	}
 
 	name := base
-	if n.isTaken(name, t) {
+	if owner, reserved := releasedSchemas[base]; n.isTaken(name, t) || reserved && owner != serviceOf(t) {
 		name = serviceOf(t) + base
 	}
 	for i := 2; n.isTaken(name, t); i++ {

@@ -137,6 +137,17 @@ export interface AMQPQueue {
   settings?: unknown;
 }
 
+export interface AccessCredential {
+  /** ID of the token or key. */
+  id: string;
+  /** Kind of the credential. */
+  kind: "token" | "key";
+  /** Label of the token. */
+  name?: string;
+  /** User whose permissions it has. */
+  user: string;
+}
+
 export interface AccessKey {
   /** Who created the key. */
   actor?: string;
@@ -996,12 +1007,6 @@ export interface BackupStatus {
   url: string;
 }
 
-export interface BackupStream {
-  bytes: number;
-  messages: number;
-  name: string;
-}
-
 export interface Backups {
   /** The node's backup directory (backup.dir); empty if none is configured. */
   dir: string;
@@ -1731,21 +1736,17 @@ export interface CreateTokenRequest {
 }
 
 export interface Credential {
-  /** ID of the token or key. */
-  id: string;
-  /** Kind of the credential. */
-  kind: "token" | "key";
-  /** Label of the token. */
-  name?: string;
-  /** User whose permissions it has. */
-  user: string;
+  /** Secret or configuration item that holds the text, as AREA/GROUP/KEY. */
+  secret?: string;
+  /** The text itself. Responses show confidential parts as (hidden). */
+  value?: string;
 }
 
 export interface DatabaseSink {
   /** Table to write to. Defaults to the table that a change comes from. */
   table?: string;
   /** Connection URL. */
-  url: PipelinesCredential;
+  url: Credential;
 }
 
 export interface DatabaseSource {
@@ -1754,7 +1755,7 @@ export interface DatabaseSource {
   /** Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key. */
   tables: string[];
   /** Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database. */
-  url: PipelinesCredential;
+  url: Credential;
 }
 
 export interface Death {
@@ -2466,17 +2467,17 @@ export interface HTTPSink {
   /** Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order. */
   concurrency?: number;
   /** Additional request headers. */
-  headers?: Record<string, PipelinesCredential>;
+  headers?: Record<string, Credential>;
   /** Maximum requests per minute of the whole pipeline. Default 0 (no limit). */
   rate?: number;
   /** Standard Webhooks signing key. */
-  secret?: PipelinesCredential;
+  secret?: Credential;
   /** Time limit of a request, 100ms to 10m. Defaults to 30s. */
   timeout?: string;
   /** Also send records of one key concurrently. Requires a concurrency above 1. */
   unordered?: boolean;
   /** URL to post to. */
-  url: PipelinesCredential;
+  url: Credential;
 }
 
 export interface HTTPTarget {
@@ -3339,7 +3340,7 @@ export interface Kafka {
   /** Bootstrap servers, as HOST:PORT. */
   brokers: string[];
   /** CA certificates in PEM for TLS. Defaults to the system's. */
-  ca?: PipelinesCredential;
+  ca?: Credential;
   /** Authentication. */
   sasl?: SASL;
   /** Connect with TLS. */
@@ -4016,7 +4017,7 @@ export interface Manifest {
   /** Size of the state in bytes. */
   state_bytes: number;
   /** JetStream streams, as of the start of the backup. */
-  streams: BackupStream[];
+  streams: Stream[];
   /** When the backup was taken. */
   taken: string;
 }
@@ -5081,6 +5082,23 @@ export interface Paused {
   revision?: number;
 }
 
+export interface PeerStream {
+  /** Nodes that respond and have an up-to-date copy. */
+  current: string[];
+  /** How many more of its nodes may fail before the stream or one of its consumers stops. */
+  may_fail: number;
+  /** Name of the stream or event log. */
+  name: string;
+  /** Nodes to which the stream is assigned; empty if they are unknown. */
+  replicas: string[];
+  /** Durable consumers with one replica, although the stream has more; at most one for each node. */
+  single_consumers?: SingleConsumer[];
+  /** Replication state. */
+  state: "healthy" | "under_replicated" | "no_leader" | "lost";
+  /** Number of replicas that the stream should have. */
+  wanted: number;
+}
+
 export interface Pending {
   /** Total size of these delayed and prepared messages, in bytes. */
   bytes: number;
@@ -5246,13 +5264,6 @@ export interface PipelinesApplyBody {
   steps?: PipelinesStep[];
 }
 
-export interface PipelinesCredential {
-  /** Secret or configuration item that holds the text, as AREA/GROUP/KEY. */
-  secret?: string;
-  /** The text itself. Responses show confidential parts as (hidden). */
-  value?: string;
-}
-
 export interface PipelinesDeleted {
   /** What could not be removed from databases, and how to remove it. */
   leftovers?: string[];
@@ -5314,7 +5325,7 @@ export interface Plugin {
   /** Name that the runtime gives the plug-in. */
   name: string;
   /** Confidential settings for the plug-in. */
-  secrets?: Record<string, PipelinesCredential>;
+  secrets?: Record<string, Credential>;
 }
 
 export interface Point {
@@ -6005,7 +6016,7 @@ export interface Revocation {
   /** Whether they were revoked too. */
   cascade: boolean;
   /** The credentials that the token created, directly or through others. Only an administrator of all users sees those of other users. */
-  created: Credential[];
+  created: AccessCredential[];
 }
 
 export interface Role {
@@ -6221,7 +6232,7 @@ export interface SASL {
   /** SASL mechanism. */
   mechanism: "plain" | "scram-sha-256" | "scram-sha-512";
   /** Password. */
-  password: PipelinesCredential;
+  password: Credential;
   /** User name. */
   user: string;
 }
@@ -7042,25 +7053,14 @@ export interface StoredPackage {
 }
 
 export interface Stream {
-  /** Nodes that respond and have an up-to-date copy. */
-  current: string[];
-  /** How many more of its nodes may fail before the stream or one of its consumers stops. */
-  may_fail: number;
-  /** Name of the stream or event log. */
+  bytes: number;
+  messages: number;
   name: string;
-  /** Nodes to which the stream is assigned; empty if they are unknown. */
-  replicas: string[];
-  /** Durable consumers with one replica, although the stream has more; at most one for each node. */
-  single_consumers?: SingleConsumer[];
-  /** Replication state. */
-  state: "healthy" | "under_replicated" | "no_leader" | "lost";
-  /** Number of replicas that the stream should have. */
-  wanted: number;
 }
 
 export interface Streams {
   /** Up to 100 of the streams that are unhealthy or exceptions, the worst first. */
-  affected: Stream[];
+  affected: PeerStream[];
   /** Streams that tolerate fewer failures than quorum.may_fail. */
   exceptions: number;
   /** Streams whose messages were lost. */
@@ -14041,17 +14041,17 @@ export const FIELDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "packages-upload": { "name": "", "hash": "", "area": "", "size": "", "offset": "", "node": "", "body": "" },
   "OnError": { "topic": "" },
   "FileSink": { "content": "", "path": "" },
-  "PipelinesCredential": { "secret": "", "value": "" },
-  "HTTPSink": { "batch": "", "concurrency": "", "headers": "*PipelinesCredential", "rate": "", "secret": "PipelinesCredential", "timeout": "", "unordered": "", "url": "PipelinesCredential" },
-  "SASL": { "mechanism": "", "password": "PipelinesCredential", "user": "" },
-  "Kafka": { "brokers": "", "ca": "PipelinesCredential", "sasl": "SASL", "tls": "", "topic": "" },
-  "DatabaseSink": { "table": "", "url": "PipelinesCredential" },
-  "Plugin": { "config": "", "name": "", "secrets": "*PipelinesCredential" },
+  "Credential": { "secret": "", "value": "" },
+  "HTTPSink": { "batch": "", "concurrency": "", "headers": "*Credential", "rate": "", "secret": "Credential", "timeout": "", "unordered": "", "url": "Credential" },
+  "SASL": { "mechanism": "", "password": "Credential", "user": "" },
+  "Kafka": { "brokers": "", "ca": "Credential", "sasl": "SASL", "tls": "", "topic": "" },
+  "DatabaseSink": { "table": "", "url": "Credential" },
+  "Plugin": { "config": "", "name": "", "secrets": "*Credential" },
   "Sink": { "file": "FileSink", "http": "HTTPSink", "kafka": "Kafka", "mysql": "DatabaseSink", "plugin": "Plugin", "postgres": "DatabaseSink", "topic": "" },
   "FileMove": { "settle": "", "to": "" },
   "Multiline": { "continuation": "", "end": "", "max_lines": "", "start": "", "timeout": "" },
   "FileSource": { "delimiter": "", "exclude": "", "format": "", "move": "FileMove", "multiline": "Multiline", "path": "" },
-  "DatabaseSource": { "exclude_columns": "", "tables": "", "url": "PipelinesCredential" },
+  "DatabaseSource": { "exclude_columns": "", "tables": "", "url": "Credential" },
   "Source": { "file": "FileSource", "group": "", "kafka": "Kafka", "mysql": "DatabaseSource", "plugin": "Plugin", "postgres": "DatabaseSource", "queue": "", "topic": "" },
   "Route": { "topic": "", "when": "" },
   "PipelinesStep": { "constant": "", "filter": "", "jq": "", "original": "", "plugin": "Plugin", "route": "Route", "template": "" },

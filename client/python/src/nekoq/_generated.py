@@ -150,6 +150,17 @@ class AMQPQueue(TypedDict):
     """An object with the keys of a policy that were set on this queue. They override the declared arguments."""
 
 
+class AccessCredential(TypedDict):
+    id: str
+    """ID of the token or key."""
+    kind: Literal["token", "key"]
+    """Kind of the credential."""
+    name: NotRequired[str]
+    """Label of the token."""
+    user: str
+    """User whose permissions it has."""
+
+
 class AccessKey(TypedDict):
     actor: NotRequired[str]
     """Who created the key."""
@@ -940,13 +951,6 @@ class BackupStatus(TypedDict):
     """The node's backup.url; empty if none is configured."""
 
 
-BackupStream = TypedDict("BackupStream", {  # noqa: RUF100, UP013
-    "bytes": "int",
-    "messages": "int",
-    "name": "str",
-})
-
-
 class Backups(TypedDict):
     dir: str
     """The node's backup directory (backup.dir); empty if none is configured."""
@@ -1660,20 +1664,16 @@ class CreateTokenRequest(TypedDict):
 
 
 class Credential(TypedDict):
-    id: str
-    """ID of the token or key."""
-    kind: Literal["token", "key"]
-    """Kind of the credential."""
-    name: NotRequired[str]
-    """Label of the token."""
-    user: str
-    """User whose permissions it has."""
+    secret: NotRequired[str]
+    """Secret or configuration item that holds the text, as AREA/GROUP/KEY."""
+    value: NotRequired[str]
+    """The text itself. Responses show confidential parts as (hidden)."""
 
 
 class DatabaseSink(TypedDict):
     table: NotRequired[str]
     """Table to write to. Defaults to the table that a change comes from."""
-    url: PipelinesCredential
+    url: Credential
     """Connection URL."""
 
 
@@ -1682,7 +1682,7 @@ class DatabaseSource(TypedDict):
     """Columns to leave out, as TABLE.COLUMN or SCHEMA.TABLE.COLUMN, where * matches any characters."""
     tables: list[str]
     """Tables to read, as TABLE or SCHEMA.TABLE, where * matches any characters. Each needs a primary key."""
-    url: PipelinesCredential
+    url: Credential
     """Connection URL, such as postgres://user:password@host/database or mysql://user:password@host/database."""
 
 
@@ -2368,17 +2368,17 @@ class HTTPSink(TypedDict):
     """Send each batch as one request in the CloudEvents batch format, instead of one request for each record."""
     concurrency: NotRequired[int]
     """Concurrent requests of each task, 1 (the default) to 64. Each key keeps its order."""
-    headers: NotRequired[dict[str, PipelinesCredential]]
+    headers: NotRequired[dict[str, Credential]]
     """Additional request headers."""
     rate: NotRequired[int]
     """Maximum requests per minute of the whole pipeline. Default 0 (no limit)."""
-    secret: NotRequired[PipelinesCredential]
+    secret: NotRequired[Credential]
     """Standard Webhooks signing key."""
     timeout: NotRequired[str]
     """Time limit of a request, 100ms to 10m. Defaults to 30s."""
     unordered: NotRequired[bool]
     """Also send records of one key concurrently. Requires a concurrency above 1."""
-    url: PipelinesCredential
+    url: Credential
     """URL to post to."""
 
 
@@ -3237,7 +3237,7 @@ class JobState(TypedDict):
 class Kafka(TypedDict):
     brokers: list[str]
     """Bootstrap servers, as HOST:PORT."""
-    ca: NotRequired[PipelinesCredential]
+    ca: NotRequired[Credential]
     """CA certificates in PEM for TLS. Defaults to the system's."""
     sasl: NotRequired[SASL]
     """Authentication."""
@@ -3903,7 +3903,7 @@ class Manifest(TypedDict):
     """NekoQ version that created the backup."""
     state_bytes: int
     """Size of the state in bytes."""
-    streams: list[BackupStream]
+    streams: list[Stream]
     """JetStream streams, as of the start of the backup."""
     taken: str
     """When the backup was taken."""
@@ -4936,6 +4936,23 @@ class Paused(TypedDict):
     """Store revision of the change. 0 if nothing changed."""
 
 
+class PeerStream(TypedDict):
+    current: list[str]
+    """Nodes that respond and have an up-to-date copy."""
+    may_fail: int
+    """How many more of its nodes may fail before the stream or one of its consumers stops."""
+    name: str
+    """Name of the stream or event log."""
+    replicas: list[str]
+    """Nodes to which the stream is assigned; empty if they are unknown."""
+    single_consumers: NotRequired[list[SingleConsumer]]
+    """Durable consumers with one replica, although the stream has more; at most one for each node."""
+    state: Literal["healthy", "under_replicated", "no_leader", "lost"]
+    """Replication state."""
+    wanted: int
+    """Number of replicas that the stream should have."""
+
+
 Pending = TypedDict("Pending", {  # noqa: RUF100, UP013
     "bytes": "int",
     "delayed": "int",
@@ -5097,13 +5114,6 @@ class PipelinesApplyBody(TypedDict):
     """Steps that each record passes, in order."""
 
 
-class PipelinesCredential(TypedDict):
-    secret: NotRequired[str]
-    """Secret or configuration item that holds the text, as AREA/GROUP/KEY."""
-    value: NotRequired[str]
-    """The text itself. Responses show confidential parts as (hidden)."""
-
-
 class PipelinesDeleted(TypedDict):
     leftovers: NotRequired[list[str]]
     """What could not be removed from databases, and how to remove it."""
@@ -5164,7 +5174,7 @@ class Plugin(TypedDict):
     """Settings for the plug-in, as any JSON value."""
     name: str
     """Name that the runtime gives the plug-in."""
-    secrets: NotRequired[dict[str, PipelinesCredential]]
+    secrets: NotRequired[dict[str, Credential]]
     """Confidential settings for the plug-in."""
 
 
@@ -5817,7 +5827,7 @@ class Retry(TypedDict):
 class Revocation(TypedDict):
     cascade: bool
     """Whether they were revoked too."""
-    created: list[Credential]
+    created: list[AccessCredential]
     """The credentials that the token created, directly or through others. Only an administrator of all users sees those of other users."""
 
 
@@ -6033,7 +6043,7 @@ class RuntimeStatus(TypedDict):
 class SASL(TypedDict):
     mechanism: Literal["plain", "scram-sha-256", "scram-sha-512"]
     """SASL mechanism."""
-    password: PipelinesCredential
+    password: Credential
     """Password."""
     user: str
     """User name."""
@@ -6836,25 +6846,15 @@ class StoredPackage(TypedDict):
     """When it was last uploaded."""
 
 
-class Stream(TypedDict):
-    current: list[str]
-    """Nodes that respond and have an up-to-date copy."""
-    may_fail: int
-    """How many more of its nodes may fail before the stream or one of its consumers stops."""
-    name: str
-    """Name of the stream or event log."""
-    replicas: list[str]
-    """Nodes to which the stream is assigned; empty if they are unknown."""
-    single_consumers: NotRequired[list[SingleConsumer]]
-    """Durable consumers with one replica, although the stream has more; at most one for each node."""
-    state: Literal["healthy", "under_replicated", "no_leader", "lost"]
-    """Replication state."""
-    wanted: int
-    """Number of replicas that the stream should have."""
+Stream = TypedDict("Stream", {  # noqa: RUF100, UP013
+    "bytes": "int",
+    "messages": "int",
+    "name": "str",
+})
 
 
 class Streams(TypedDict):
-    affected: list[Stream]
+    affected: list[PeerStream]
     """Up to 100 of the streams that are unhealthy or exceptions, the worst first."""
     exceptions: int
     """Streams that tolerate fewer failures than quorum.may_fail."""

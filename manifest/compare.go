@@ -82,7 +82,8 @@ func (p *plan) recordOf(id string) (*table.Item, error) {
 	view := p.View()
 	defer view.Release()
 	item, _, err := statetable.Read[table.Item](view, table.Items, []byte(id))
-	if item.ID = id; item.Sets == nil {
+	item.ID = id
+	if item.Sets == nil {
 		item.Sets = map[string]string{}
 	}
 	return &item, err

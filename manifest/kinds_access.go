@@ -35,7 +35,8 @@ func withGrants(d *draft, user string, roles []string) *[]string {
 
 func accountOf(d *draft, name, description string, roles, networks []string, disabled bool) api.AccountItem {
 	item := api.AccountItem{Name: name, Description: description, Networks: networks}
-	if item.Roles, _ = splitRoles(d, roles); disabled {
+	item.Roles, _ = splitRoles(d, roles)
+	if disabled {
 		item.Disabled = &disabled
 	}
 	return item

@@ -174,7 +174,8 @@ func (p *plan) reportCascade(k *kind, before listing) error {
 		old, e, action := before.objects[name], &entry{kind: k, name: name}, api.Deleted
 		var fields []fielddiff.FieldChange
 		if now := after.objects[name]; now != nil {
-			if action, fields = api.Changed, fielddiff.Compare(old.item, now.item); len(fields) == 0 {
+			action, fields = api.Changed, fielddiff.Compare(old.item, now.item)
+			if len(fields) == 0 {
 				continue
 			}
 		}

@@ -38,7 +38,8 @@ func manifestSchema(t *testing.T) []byte {
 		case object:
 			if ref, ok := v["$ref"].(string); ok {
 				name := path.Base(ref)
-				if v["$ref"] = "#/$defs/" + name; defs[name] == nil {
+				v["$ref"] = "#/$defs/" + name
+				if defs[name] == nil {
 					defs[name] = doc.Components.Schemas[name]
 					collect(defs[name])
 				}

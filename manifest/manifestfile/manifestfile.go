@@ -62,7 +62,8 @@ func Read(paths []string, stdin io.Reader) (*Files, error) {
 
 	if f.Set == "" && len(paths) == 1 && !descriptor.MatchString(paths[0]) {
 		source, err := filepath.Abs(paths[0])
-		if f.Source, f.Set = source, filepath.Base(source); isManifest(source) {
+		f.Source, f.Set = source, filepath.Base(source)
+		if isManifest(source) {
 			f.Set = strings.TrimSuffix(f.Set, filepath.Ext(source))
 		}
 		return f, err

@@ -210,7 +210,7 @@ func checkUpgrade(c *api.Cluster) []api.Notice {
 	return []api.Notice{{
 		Code: "upgrade_pending", Severity: api.Warn, Subject: clusterSubject, Link: linkCluster,
 		Text:   fmt.Sprintf("The upgrade from cluster version %d to %d is not finalized, so its new features are off", c.Version, c.PendingVersion),
-		Remedy: "Finalize the upgrade (nekoq cluster finalize), or return to the previous binary",
+		Remedy: "Finalize the upgrade, or return to the previous binary",
 	}}
 }
 

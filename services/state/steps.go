@@ -86,7 +86,8 @@ func applySteps(tx *Tx, cmd *command.Command) ([]byte, error) {
 
 	results, size := make(stepResults, 0, len(steps)), 0
 	err = tx.runSteps(cmd, steps, func(result StepResult) error {
-		if results, size = append(results, result), size+len(result.Data); size > MaxStepAnswer {
+		results, size = append(results, result), size+len(result.Data)
+		if size > MaxStepAnswer {
 			return errs.New(errs.TooLarge, "the responses of the steps exceed %d bytes in total; read less in one transaction", MaxStepAnswer)
 		}
 		return nil

@@ -16,6 +16,7 @@ const (
 	readOnlyTxn    = "the earlier transactions only read"
 	conversation   = "each message, delivery, report or heartbeat stands alone"
 	handover       = "the store must see each mode before the next; the cluster rejects writes in between, and the request can be repeated"
+	inDraft        = "it writes to a draft, which is committed as one command"
 	background     = "it is background work, which the next round completes"
 )
 
@@ -203,4 +204,14 @@ var writesTwice = map[string]string{
 	"services/reseal.Loop.reencryptAll":                    background,
 	"services/reseal.Loop.reencryptOnce":                   background,
 	"warehouse/config.Service.prune":                       background,
+
+	"cmd/nekoq/internal/cli/apply.Run":  "the first request is a dry run",
+	"manifest/manifestfile.Files.Apply": upload,
+	"manifest.Service.apply":            inDraft,
+	"manifest.init":                     inDraft,
+	"manifest.plan.checkLoose":          inDraft,
+	"manifest.plan.make":                inDraft,
+	"manifest.plan.prune":               inDraft,
+	"manifest.plan.removeAll":           inDraft,
+	"manifest.putConfig":                inDraft,
 }

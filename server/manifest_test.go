@@ -35,7 +35,9 @@ type manifests struct {
 	*client.Client
 }
 
-func newManifests(t *testing.T) manifests { return manifests{t, dial(t, inProcess(t, nil), "")} }
+func newManifests(t *testing.T) manifests {
+	return manifests{t, connectInProcess(t, inProcess(t, nil), client.Config{Timeout: wait.Timeout})}
+}
 
 func (m manifests) try(text string, options applyOptions) (*api.AppliedManifest, error) {
 	files := manifestfile.Files{Source: options.Source}

@@ -279,7 +279,7 @@ func TestPackagesOverHTTP(t *testing.T) {
 		{"PUT", otherAt, p.content[:other.Size], 400, "do not match"},
 		{"GET", otherAt, nil, 404, "not found"},
 		{"PUT", "shop/packages/abc", other.content, 400, "64 lowercase hexadecimal"},
-		{"PUT", otherAt + "?area=nowhere", other.content, 400, "area"},
+		{"PUT", otherAt + "?area=no%20name", other.content, 400, "area"},
 		{"PUT", otherAt, nil, 400, "size"},
 		{"PUT", otherAt + "?size=1073741825", nil, 413, "1 GiB"},
 		{"PUT", otherAt + "?size=10", other.content, 400, "offset"},

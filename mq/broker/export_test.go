@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/natsserver"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -252,6 +253,6 @@ func (d *Door) Reauthorize() { d.access.reauthorizeAll() }
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
 	m := &mover{supervisor: d.supervisor, ctx: ctx}
 	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
-	_, err := m.beginRestore(ctx, d.currentBridge().conn, &server.JSApiStreamRestoreRequest{Config: config})
+	_, err := m.beginRestore(ctx, natsserver.Over(d.currentBridge().conn), &server.JSApiStreamRestoreRequest{Config: config})
 	return func() error { return m.moveStream(from, from.Conn(), info) }, err
 }

@@ -33,7 +33,7 @@ type mover struct {
 	*supervisor
 	ctx           context.Context // replaces the supervisor's
 	announcements announcements
-	begun         sync.Map // names of the streams whose restore the cluster has accepted
+	begun         sync.Map // names of the streams whose restore the cluster may have accepted
 }
 
 // startMove moves the streams in the background, until stop is called.
@@ -150,7 +150,7 @@ func (s *mover) moveFrom(from *nats.Conn) (unmoved int) {
 		default:
 			s.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
 			if srv := s.replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
-				infos = append(infos[1:], info)
+				infos = postpone(infos)
 			}
 			sleep.On(s.ctx, s.deps.Clock, moveRetryDelay)
 			continue
@@ -254,9 +254,9 @@ func isStaged(c *jetstream.StreamConfig) bool {
 	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
-func (s *mover) beginRestore(ctx context.Context, to *nats.Conn, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
-	writeChunk, err = natsserver.Over(to).BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: s.stage(original.Config), State: original.State})
-	if err == nil {
+func (s *mover) beginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
+	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: s.stage(original.Config), State: original.State})
+	if _, rejected := errors.AsType[*server.ApiError](err); !rejected { // the response may have been lost
 		s.begun.Store(original.Config.Name, true)
 	}
 	return writeChunk, err
@@ -272,7 +272,7 @@ func (s *mover) copyStream(from, to *nats.Conn, name string, positions *natsserv
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
 		original = req
-		writeChunk, err = s.beginRestore(ctx, to, req)
+		writeChunk, err = s.beginRestore(ctx, natsserver.Over(to), req)
 		return err
 	}
 

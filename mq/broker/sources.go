@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -36,6 +37,23 @@ func originsFirst(infos []*jetstream.StreamInfo) (sorted []*jetstream.StreamInfo
 		add(info.Config.Name)
 	}
 	return sorted
+}
+
+// postpone moves the first of the sorted streams to the end, together with those that read it. They must not
+// pass it: a stream that has seen an abandoned copy of its origin reads the next one from the start.
+func postpone(infos []*jetstream.StreamInfo) []*jetstream.StreamInfo {
+	var now, later []*jetstream.StreamInfo
+	postponed := map[string]bool{}
+	isPostponed := func(origin *jetstream.StreamSource) bool { return origin != nil && postponed[origin.Name] }
+
+	for i, info := range infos {
+		if i == 0 || isPostponed(info.Config.Mirror) || slices.ContainsFunc(info.Config.Sources, isPostponed) {
+			postponed[info.Config.Name], later = true, append(later, info)
+		} else {
+			now = append(now, info)
+		}
+	}
+	return append(now, later...)
 }
 
 // positionsOf returns nil for a stream without sources.

@@ -85,15 +85,19 @@ func shortestHeaders(headers mqapi.Headers, room int) mqapi.Headers {
 	return headers
 }
 
-// split spreads the data of a record over messages. Those beyond maxParts are counted, but left out.
+// split spreads the data of a record over messages. A record that needs more than maxParts stays whole, so
+// the topic rejects it and the pipeline stops.
 func split(r connector.Record, limit int) (parts []connector.Record) {
 	if messageSize(&r) <= limit || len(r.Data) == 0 {
 		return []connector.Record{r}
 	}
 	room := max(limit-(messageSize(&r)-len(r.Data))-splitOverhead, 1)
 	total := (len(r.Data) + room - 1) / room
+	if total > maxParts {
+		return []connector.Record{r}
+	}
 
-	for data := range slices.Chunk(r.Data[:min(len(r.Data), maxParts*room)], room) {
+	for data := range slices.Chunk(r.Data, room) {
 		headers := append(slices.Clip(r.Headers),
 			mqapi.Header{Name: partHeader, Value: fmt.Sprintf("%d/%d", len(parts)+1, total)},
 			mqapi.Header{Name: sizeHeader, Value: strconv.Itoa(len(r.Data))})

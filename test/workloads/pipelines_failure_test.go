@@ -79,7 +79,7 @@ func TestLateFailureOfAnOldDefinitionIsNotStored(t *testing.T) {
 }
 
 func TestBadRecordFitsIntoOnError(t *testing.T) {
-	for _, c := range []struct{ limit, size, parts, kept int }{{0, 2_000_000, 2, 2}, {4096, 10_000, 3, 3}, {1024, 100_000, 0, 64}} {
+	for _, c := range []struct{ limit, raised, size, parts int }{{0, 0, 2_000_000, 2}, {4096, 0, 10_000, 3}, {1024, 60_000, 100_000, 2}} {
 		t.Run(strconv.Itoa(c.limit), func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				dir, line := t.TempDir(), strings.Repeat("x", c.size)
@@ -95,10 +95,15 @@ func TestBadRecordFitsIntoOnError(t *testing.T) {
 				s.apply("p", route)
 				s.await("p", api.Failed, "accepts at most")
 				s.apply("p", route, `"on_error":{"topic":"bad"}`)
+				if c.raised > 0 { // it needs too many parts
+					s.await("p", api.Failed, "on_error does not accept it")
+					succeed(t, s.root, &mq.SetTopic, &mq.SetTopicRequest{Topic: "bad", TopicSpec: mq.TopicSpec{MaxMessageBytes: int64(c.raised)}})
+					s.do(&api.Restart, "p")
+				}
 				require.Equal(t, api.Counts{Read: 3, Written: 2, Errors: 1}, s.await("p", api.Complete, "").Counts)
 
 				var data []byte
-				for i := range c.kept {
+				for i := range c.parts {
 					m := succeed(t, s.root, &mq.Take, &mq.TakeRequest{Queue: "bad"}).Messages[0]
 					require.Contains(t, m.Headers.Get("nekoq-error"), "accepts at most")
 					require.Regexp(t, fmt.Sprintf(`^%d/\d+$`, i+1), m.Headers.Get("nekoq-part"))
@@ -106,7 +111,7 @@ func TestBadRecordFitsIntoOnError(t *testing.T) {
 					data = append(data, m.Bytes()...)
 				}
 				require.Empty(t, succeed(t, s.root, &mq.Take, &mq.TakeRequest{Queue: "bad"}).Messages)
-				require.Equal(t, c.parts == c.kept, line == string(data))
+				require.Equal(t, line, string(data))
 			})
 		})
 	}

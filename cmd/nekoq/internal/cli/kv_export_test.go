@@ -43,13 +43,13 @@ func TestKeysSurviveImportAndExport(t *testing.T) {
 	require.Equal(t, want, s.exportedKeys("a/"))
 }
 
-func TestKeyImportReadsEtcdAndConsulAndOmitsLeasedKeys(t *testing.T) {
+func TestKeyImportReadsConsulAndOmitsLeasedKeys(t *testing.T) {
 	s := newTerminal(t)
-	const etcd = `{"header":{"revision":3},"kvs":[{"key":"YQ==","version":1,"value":"MQ=="},{"key":"Yg==","lease":7}],"count":2}`
-	require.Contains(t, s.run(etcd, "kv", "import", "-").errOut, "omitting 1 key that had a lease")
+	const leased = `[{"key":"a","text":"1"},{"key":"b","text":"","leased":true}]`
+	require.Contains(t, s.run(leased, "kv", "import", "-").errOut, "omitting 1 key that had a lease")
 	require.Equal(t, `{"key":"a","text":"1"}`, s.exportedKeys())
 
-	s.ok(t, etcd, "kv import - --include-leased")
+	s.ok(t, leased, "kv import - --include-leased")
 	s.ok(t, `[{"key":"c/","flags":0,"value":""},{"key":"d","flags":42,"value":"Mg=="}]`, "kv import -")
 	s.ok(t, "", "kv put e 3 --ttl 1h")
 	require.Equal(t, `{"key":"a","text":"1"},
@@ -73,8 +73,7 @@ func TestKeyImportChecksTheWholeFileFirst(t *testing.T) {
 		"base64":                good + `{"key":"b","value":"plain text"}]`,
 		"invalid JSON at line":  good,
 		"standard input: want ": `{"a":"1"}`,
-		"only 1 of 2 keys":      `{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":2}`,
-		"--keys-only":           `{"header":{},"kvs":[{"key":"YQ=="}],"count":1}`,
+		"nekoq migrate etcd":    `{"header":{},"kvs":[{"key":"YQ=="}],"count":1}`,
 	} {
 		r := s.run(file, "kv", "import", "-")
 		require.NotZero(t, r.code, want)

@@ -1,5 +1,5 @@
 // Package keyfile reads and writes the file of "nekoq kv export", whose format the portal shares. It also
-// reads the output of "consul kv export" and "etcdctl get -w json".
+// reads the output of "consul kv export".
 //
 // It holds no state. Only the command line imports it.
 package keyfile
@@ -61,12 +61,7 @@ func Parse(file []byte) ([]Key, error) {
 		return nil, err
 	}
 
-	var doc struct {
-		Keys   json.RawMessage
-		Header json.RawMessage // this and the rest are etcd's
-		KVs    json.RawMessage
-		Count  int
-	}
+	var doc struct{ Keys json.RawMessage }
 	err = json.Unmarshal(text, &doc)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return nil, fmt.Errorf("invalid JSON at %s: %w", textfile.PlaceOf(text, max(0, int(syntax.Offset)-1)), err)
@@ -74,33 +69,21 @@ func Parse(file []byte) ([]Key, error) {
 
 	switch {
 	case isList(text):
-		return parseList(text, decodeEntry)
+		return parseList(text)
 	case isList(doc.Keys):
-		return parseList(doc.Keys, decodeEntry)
-	case err != nil || doc.Header == nil || doc.KVs != nil && !isList(doc.KVs):
-		return nil, errors.New(`want the output of "nekoq kv export", "consul kv export" or "etcdctl get -w json"`)
+		return parseList(doc.Keys)
 	}
-
-	keys, err := parseList(doc.KVs, decodeEtcd)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(keys) < doc.Count:
-		return nil, fmt.Errorf("it has only %d of %d keys; run etcdctl without --limit", len(keys), doc.Count)
-	case len(keys) > 0 && !slices.ContainsFunc(keys, func(k Key) bool { return k.Value != nil }):
-		return nil, errors.New("it has no values; run etcdctl without --keys-only")
-	}
-	return keys, nil
+	return nil, errors.New(`want the output of "nekoq kv export" or "consul kv export"; for etcd, use "nekoq migrate etcd"`)
 }
 
 func isList(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) }
 
-// parseList decodes a JSON list, whose syntax is valid. An empty text has no keys.
-func parseList(list []byte, decode func(*json.Decoder) (Key, error)) (keys []Key, err error) {
+// parseList decodes a JSON list, whose syntax is valid.
+func parseList(list []byte) (keys []Key, err error) {
 	dec := json.NewDecoder(bytes.NewReader(list))
 	_, _ = dec.Token() // the opening bracket
 	for dec.More() {
-		key, err := decode(dec)
+		key, err := decodeEntry(dec)
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			err = fmt.Errorf("unexpected %s in field %q", wrong.Value, wrong.Field)
 		}
@@ -136,16 +119,4 @@ func decodeEntry(dec *json.Decoder) (Key, error) {
 		key.Value = []byte(*e.Text)
 	}
 	return key, nil
-}
-
-func decodeEtcd(dec *json.Decoder) (Key, error) {
-	var e struct {
-		Key, Value []byte
-		Lease      int64
-	}
-	err := dec.Decode(&e)
-	if err == nil && len(e.Key) == 0 {
-		err = errors.New(`want "key" in base64`)
-	}
-	return Key{Name: e.Key, Value: e.Value, Leased: e.Lease != 0}, err
 }

@@ -18,10 +18,10 @@ import (
 func (a *app) kvImport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import FILE|-", Short: "Write the keys of an exported file", Args: cobra.ExactArgs(1),
-		Long: `Write the keys of a file of up to 64 MiB from "nekoq kv export", the portal, "consul kv export" or
-"etcdctl get -w json". Nothing is written if a key is invalid, is not permitted, or exists with another
-value. The keys are written in batches; after an interruption or a full quota, run the command again.`,
-		Example: "  nekoq kv import app.json --dry-run\n  etcdctl get --prefix app/ -w json | nekoq kv import - --overwrite",
+		Long: `Write the keys of a file of up to 64 MiB from "nekoq kv export", the portal or "consul kv export".
+Nothing is written if a key is invalid, is not permitted, or exists with another value.
+The keys are written in batches; after an interruption or a full quota, run the command again.`,
+		Example: "  nekoq kv import app.json --dry-run\n  consul kv export app/ | nekoq kv import - --overwrite",
 	}
 	run := &extract.Run{Validate: true, Progress: func(int) {}}
 	cmd.Flags().BoolVar(&run.Overwrite, "overwrite", false, "replace keys that have another value or a lease")

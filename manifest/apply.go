@@ -8,12 +8,14 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/memory"
+	"nekoq/services/outgoing"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -48,7 +50,8 @@ type entry struct {
 	old   *object
 	spent int64 // by its commands
 
-	wrote, changed bool // its commands have written in the draft; they are committed
+	wrote, changed bool  // its commands have written in the draft; they are committed
+	missingSecret  error // why it was created with outgoing.Unset
 }
 
 func (e *entry) id() string { return e.kind.list + "/" + e.name }
@@ -224,10 +227,22 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	return nil
 }
 
-// put passes a copy of the item, because handlers may change their requests.
+// put applies an item. A new one may hide its secrets, as an export does, except when pruning: the item may
+// then be a renamed one, whose secrets would be lost.
 func (p *plan) put(e *entry, old *object) error {
+	text := fielddiff.Text(e.item)
+	err := p.putJSON(e, text, old)
+	if old.item == nil && !p.req.Prune && needsSecret(err) {
+		e.missingSecret = err
+		return p.putJSON(e, strings.ReplaceAll(text, outgoing.Hidden, outgoing.Unset), old)
+	}
+	return err
+}
+
+// putJSON passes a copy of the item, because handlers may change their requests.
+func (p *plan) putJSON(e *entry, text string, old *object) error {
 	item := reflect.New(reflect.TypeOf(e.item).Elem()).Interface()
-	if err := json.Unmarshal([]byte(fielddiff.Text(e.item)), item); err != nil {
+	if err := json.Unmarshal([]byte(text), item); err != nil {
 		return err
 	}
 	return e.kind.put(p, item, old)

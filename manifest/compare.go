@@ -10,6 +10,7 @@ import (
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
+	"nekoq/services/outgoing"
 )
 
 // compare decides whether an item has changed its object, and updates its record.
@@ -20,6 +21,13 @@ func (p *plan) compare(e *entry, now *object) error {
 	stored, err := p.recordOf(e.id())
 	if err := cmp.Or(err, now.complete()); err != nil {
 		return err
+	}
+
+	if e.missingSecret != nil {
+		if outgoing.RequireSecrets(now.item) != nil { // the placeholder was also part of another text
+			return e.missingSecret
+		}
+		p.notef("%s has no value for its secrets yet; apply it with the values in place of %s", e.id(), outgoing.Hidden)
 	}
 
 	fields := append(fielddiff.Compare(e.old.item, now.item), fielddiff.Compare(e.old.inputs, now.inputs)...)

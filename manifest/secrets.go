@@ -7,6 +7,7 @@ import (
 
 	"nekoq/manifest/api"
 	"nekoq/services/auth"
+	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
 )
@@ -59,4 +60,9 @@ func (p *plan) hasReceipt(id string, o *object, secrets string) bool {
 	}
 	digest, err := p.deps.Keys.OpenText("manifest/"+id, stored.Receipt)
 	return err == nil && digest == p.digest(o, secrets)
+}
+
+// needsSecret reports whether err is an outgoing.ErrSecretNeeded.
+func needsSecret(err error) bool {
+	return err != nil && slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Value == outgoing.Hidden })
 }

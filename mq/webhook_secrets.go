@@ -138,7 +138,7 @@ func (h *webhooks) decryptSecrets(id groupKey, hook topology.Webhook, to *webhoo
 		}
 		to.Keys = append(to.Keys, key)
 	}
-	return nil
+	return outgoing.RequireSecrets(to.URL, hook.Headers, hook.Secret, hook.PreviousSecret)
 }
 
 // Reseal re-encrypts the webhook secrets that use an older key or none, and yields each changed row.

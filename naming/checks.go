@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -15,6 +16,7 @@ import (
 	"nekoq/naming/internal/check"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
+	"nekoq/services/outgoing"
 )
 
 // checkScheduler holds the health checks that this node runs. Checks are assigned to the live nodes by
@@ -218,7 +220,8 @@ func (c *checkScheduler) upsertTask(key checkKey, spec *checkSpec, r *api.CheckR
 // check has been critical for RemoveAfter.
 func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	status, output := api.Critical, "node "+spec.lostNode+" is down, and only it can reach this loopback address"
-	if opened, err := s.openCheck(spec.check); err != nil {
+	opened, err := s.openCheck(spec.check)
+	if err := cmp.Or(err, outgoing.RequireSecrets(opened.Target, opened.Headers)); err != nil {
 		output = err.Error()
 	} else if spec.lostNode == "" {
 		status, output = c.runner.Run(s.ctx, &opened, spec.addr)

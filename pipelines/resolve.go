@@ -1,6 +1,7 @@
 package pipelines
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/outgoing"
 	"nekoq/services/state"
 )
 
@@ -101,7 +103,7 @@ func (s *Service) resolveStored(ctx context.Context, view *state.View, p *table.
 	if err != nil {
 		return nil, err
 	}
-	if err := s.unseal(p.Name, spec); err != nil {
+	if err := cmp.Or(s.unseal(p.Name, spec), outgoing.RequireSecrets(literals(spec))); err != nil {
 		return nil, err
 	}
 

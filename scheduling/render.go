@@ -242,7 +242,7 @@ type definition struct {
 	bytes  int // estimated memory
 	zone   *time.Location
 	legacy bool // saved by a release that did not escape template values; see legacy.go
-	// invalid is the compile error of a job that was stored under other limits. Its runs fail with this error.
+	// invalid says that a secret has no value, or that the job was stored under other limits. Its runs fail with this error.
 	invalid error
 }
 
@@ -261,7 +261,7 @@ func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, ve
 		t, err := compileTexts(memory.NewScratch(context.Background()), spec) // the cache bounds its memory
 		return &definition{
 			spec: spec, texts: t, bytes: 1<<10 + 2*len(stored.Definition) + t.bytes,
-			zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: err,
+			zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: cmp.Or(err, outgoing.RequireSecrets(spec.Target)),
 		}, nil
 	})
 }

@@ -17,9 +17,12 @@ import (
 	"nekoq/manifest/api"
 	"nekoq/manifest/manifestfile"
 	mqapi "nekoq/mq/api"
+	namingapi "nekoq/naming/api"
+	pipelinesapi "nekoq/pipelines/api"
 	jobsapi "nekoq/scheduling/api"
 	"nekoq/server"
 	accessapi "nekoq/services/access/api"
+	alertsapi "nekoq/services/alerts/api"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
@@ -134,7 +137,6 @@ func TestManifestErrorsNameTheLineAndChangeNothing(t *testing.T) {
 			"calendars:\n- name: c\n  days: [02-30]":                             `line 4: calendars "c": days[0]`,
 			"config: [{name: default/g/k}]":                                      "content: missing",
 			"jobs: [{name: a, after: [{job: b}], target: {worker: {queue: q}}}]": `shop.yaml: line 2: jobs "default/a": `,
-			"queues: [{name: q}]\nwebhooks:\n- {queue: q, url: 'http://127.0.0.1:1', secret: (hidden)}": `shop.yaml: line 4: webhooks "q": secret`,
 		} {
 			m.rejects("areas: [{name: eu}]\n"+text, applyOptions{}, message)
 		}
@@ -232,8 +234,7 @@ func TestUnansweredManifestMayHaveTakenEffect(t *testing.T) {
 	})
 }
 
-func TestManifestSecrets(t *testing.T) {
-	const text = `
+const withSecrets = `
 users: [{name: ann, password: VALUE}]
 config: [{name: default/g/k, secret: true, content: VALUE}]
 queues: [{name: q}]
@@ -242,7 +243,10 @@ pipelines: [{name: p, source: {queue: q}, sink: {http: {url: "http://u:VALUE@127
 services: [{name: s, check: {type: http, target: /, headers: {Authorization: [VALUE]}}}]
 jobs: [{name: j, target: {http: {url: "http://127.0.0.1:1/", secret: VALUE}}}]
 alerts: [{name: a, on: host_offline, url: "http://127.0.0.1:1/", secret: VALUE}]`
+
+func TestManifestSecrets(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
+		const text = withSecrets
 		a := inProcess(t, nil)
 		enableAuth(t, a)
 		addUser(t, a, "eve", "secret", "root")
@@ -267,14 +271,44 @@ alerts: [{name: a, on: host_offline, url: "http://127.0.0.1:1/", secret: VALUE}]
 			Job: "j", JobSpec: jobsapi.JobSpec{Target: jobsapi.Target{HTTP: &jobsapi.HTTPTarget{URL: "http://127.0.0.1:1/", Secret: "other"}}},
 		})
 		assert.Equal(t, []string{"changed users/ann password", "changed jobs/default/j target.http.secret"}, m.apply(rotated, applyOptions{}))
+	})
+}
 
-		const withoutValue = "config:\n  - name: default/g/k\n    content_type: text\n    secret: true\n    content: (hidden)\n"
-		require.Contains(t, m.export(), withoutValue)
-		empty := newManifests(t)
-		applied, err = empty.try(withoutValue, applyOptions{})
+func TestExportWithHiddenSecretsAppliesToAnEmptyCluster(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		original, m := newManifests(t), newManifests(t)
+		original.apply(withSecrets, applyOptions{})
+		exported := original.export()
+
+		m.rejects("set: s\n"+exported, applyOptions{Prune: true}, "send the secret again")
+		m.rejects("{name: j, description: (hidden), target: {http: {url: 'http://127.0.0.1:1', secret: (hidden)}}}", applyOptions{}, "send the secret again")
+		applied, err := m.try(exported, applyOptions{})
 		require.NoError(t, err)
-		assert.Contains(t, applied.Notes[0], "default/g/k has no value")
-		assert.Equal(t, withoutValue, empty.export())
+		assert.Len(t, applied.Notes, 6)
+		assert.Equal(t, exported, m.export())
+		assert.Empty(t, m.apply(exported, applyOptions{}))
+
+		const reason = "a secret has no value yet"
+		_, err = client.Call(t.Context(), m.Client, &alertsapi.TestRule, &alertsapi.Ref{Name: "a"})
+		assert.ErrorContains(t, err, reason)
+		run := call(t, m.Client, &jobsapi.RunJob, &jobsapi.RunJobRequest{Job: "j"})
+		call(t, m.Client, &mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: "q", Messages: []mqapi.NewMessage{{}}})
+		call(t, m.Client, &namingapi.Register, &namingapi.RegisterRequest{Instances: []namingapi.Registration{
+			{Service: "s", InstanceSpec: namingapi.InstanceSpec{Addresses: []string{"127.0.0.1"}, Port: 1, Persistent: true}},
+		}})
+		time.Sleep(time.Minute)
+
+		result, err := m.Jobs().GetRun(t.Context(), run.ID)
+		require.NoError(t, err)
+		for _, status := range []any{
+			result,
+			call(t, m.Client, &mqapi.ListWebhooks, &mqapi.ListWebhooksRequest{}),
+			call(t, m.Client, &pipelinesapi.Get, &pipelinesapi.Ref{Name: "p"}),
+			call(t, m.Client, &namingapi.Query, &namingapi.QueryRequest{Service: "s"}),
+		} {
+			assert.Contains(t, fielddiff.Text(status), reason)
+		}
+		assert.Len(t, m.apply(withSecrets, applyOptions{DryRun: true}), 7)
 	})
 }
 

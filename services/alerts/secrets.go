@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -58,7 +59,7 @@ func (s *Service) decryptDestination(r *table.Receiver) (to notify.Destination, 
 		return to, err
 	}
 	secret, err := s.deps.Keys.OpenText(secretPurpose(r.Rule), r.Secret)
-	if err != nil || secret == "" {
+	if err := cmp.Or(err, outgoing.RequireSecrets(to.URL, secret)); err != nil || secret == "" {
 		return to, err
 	}
 

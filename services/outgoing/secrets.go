@@ -1,6 +1,8 @@
 package outgoing
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
@@ -14,6 +16,19 @@ import (
 // Hidden replaces a secret in responses. A definition that is written back with it keeps the stored
 // secret, as long as its destination is the same.
 const Hidden = "(hidden)"
+
+// Unset is stored in place of a secret that was hidden in the manifest that created a definition. It looks
+// like a token, so responses hide it in every place where they hid the secret.
+const Unset = "NekoqSecretWithoutAValue0000"
+
+// RequireSecrets fails if decrypted values contain Unset. Call it before they are used.
+func RequireSecrets(values ...any) error {
+	text, err := json.Marshal(values)
+	if bytes.Contains(text, []byte(Unset)) {
+		return errs.New(errs.FailedPrecond, "a secret has no value yet; apply the definition with the value in place of %s", Hidden)
+	}
+	return err
+}
 
 var (
 	secretName     = regexp.MustCompile(`(?i)authorization|cookie|token|secret|passw|passphrase|credential|api.?key|private.?key`)

@@ -83,13 +83,9 @@ func (c Conf) Subscribe(ctx context.Context, sub ConfSubscription) (*ConfListene
 	}
 
 	cached, cerr := l.loadCache()
-	if cerr != nil {
-		l.Close()
-		return nil, cerr
-	}
 	if cached == nil {
 		l.Close()
-		return nil, err
+		return nil, cmp.Or(cerr, err)
 	}
 
 	if l.cur.CompareAndSwap(nil, cached) {
@@ -317,16 +313,15 @@ func (l *ConfListener) loadCache() (*ConfSet, error) {
 
 // ConfBound holds the latest value of one key, decoded as a T. Create one with [BindConf].
 type ConfBound[T any] struct {
-	cur      atomic.Pointer[T]
-	err      atomic.Pointer[error]
-	onChange func(*T)
+	cur atomic.Pointer[T]
+	err atomic.Pointer[error]
 }
 
 // BindConf decodes a key into a T and keeps it up to date. If new content cannot be decoded, the previous
 // value stays and Err reports the failure. onChange, which may be nil, is called whenever the value
 // changes.
 func BindConf[T any](l *ConfListener, key string, onChange func(*T)) (*ConfBound[T], error) {
-	b := &ConfBound[T]{onChange: onChange}
+	b := &ConfBound[T]{}
 	set := func(s *ConfSet) error {
 		v := new(T)
 		if err := s.Decode(key, v); err != nil {
@@ -336,8 +331,8 @@ func BindConf[T any](l *ConfListener, key string, onChange func(*T)) (*ConfBound
 
 		b.err.Store(nil)
 		old := b.cur.Swap(v)
-		if old != nil && b.onChange != nil && !reflect.DeepEqual(old, v) {
-			b.onChange(v)
+		if old != nil && onChange != nil && !reflect.DeepEqual(old, v) {
+			onChange(v)
 		}
 		return nil
 	}

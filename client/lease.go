@@ -4,9 +4,9 @@ import (
 	"context"
 	"iter"
 	"strconv"
-	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/warehouse/api"
@@ -96,10 +96,8 @@ type Session struct {
 	ttl      time.Duration
 	stop     context.CancelFunc
 	loopDone chan struct{} // closed when keepAlive returns
-	done     chan struct{}
-	once     sync.Once
-	mu       sync.Mutex
-	err      error
+	alive    context.Context
+	end      context.CancelCauseFunc // ends alive; the first reason counts
 }
 
 // Session grants a lease and keeps it alive.
@@ -110,7 +108,8 @@ func (l *Leases) Session(ctx context.Context, ttl time.Duration) (*Session, erro
 		return nil, err
 	}
 	loopCtx, stop := context.WithCancel(context.Background())
-	s := &Session{leases: l, id: lease.ID, ttl: time.Duration(lease.TTL), stop: stop, loopDone: make(chan struct{}), done: make(chan struct{})}
+	s := &Session{leases: l, id: lease.ID, ttl: time.Duration(lease.TTL), stop: stop, loopDone: make(chan struct{})}
+	s.alive, s.end = context.WithCancelCause(context.Background())
 	go s.keepAlive(loopCtx, start)
 	return s, nil
 }
@@ -120,23 +119,10 @@ func (s *Session) ID() uint64 { return s.id }
 
 // Done returns a channel that is closed when the lease is lost or the session is closed. Work that relies
 // on the lease must then stop.
-func (s *Session) Done() <-chan struct{} { return s.done }
+func (s *Session) Done() <-chan struct{} { return s.alive.Done() }
 
 // Err returns the reason why the session ended, or nil while it is alive.
-func (s *Session) Err() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.err
-}
-
-func (s *Session) end(err error) {
-	s.once.Do(func() {
-		s.mu.Lock()
-		s.err = err
-		s.mu.Unlock()
-		close(s.done)
-	})
-}
+func (s *Session) Err() error { return context.Cause(s.alive) }
 
 // keepAlive renews the lease three times per TTL. lastRenewal is when the last successful renewal was
 // sent. One TTL later the lease may have expired, so the session ends even if no server has said so.
@@ -146,13 +132,7 @@ func (s *Session) keepAlive(ctx context.Context, lastRenewal time.Time) {
 	defer tick.Stop()
 
 	var cause error
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-
+	for wake.Wait(ctx, tick.C) {
 		sent := time.Now()
 		attemptCtx, stop := context.WithDeadline(ctx, lastRenewal.Add(s.ttl))
 		_, err := s.leases.KeepAlive(attemptCtx, s.id)

@@ -19,7 +19,7 @@ type (
 // Call sends a request on a subject of an at_most_once topic, and waits for replies. If the subject has
 // no responder, it fails immediately with the code failed_precondition.
 func (m MQ) Call(ctx context.Context, r CallTopic) ([]MessageAnswer, error) {
-	ctx, stop := m.withWaitTimeout(ctx, r.Waits())
+	ctx, stop := m.c.withWaitTimeout(ctx, r.Waits())
 	defer stop()
 	r.Headers = r.Headers.WithTrace(Traceparent(ctx))
 	resp, err := value(Call(ctx, m.c, &api.CallTopic, &r))
@@ -29,7 +29,7 @@ func (m MQ) Call(ctx context.Context, r CallTopic) ([]MessageAnswer, error) {
 // Ask sends a request to every member of a consumer group that is waiting for messages, on any node. It
 // returns when all have replied, or at the timeout with the replies received so far.
 func (m MQ) Ask(ctx context.Context, r AskMembers) ([]MessageAnswer, error) {
-	ctx, stop := m.withWaitTimeout(ctx, r.Waits())
+	ctx, stop := m.c.withWaitTimeout(ctx, r.Waits())
 	defer stop()
 	r.Headers = r.Headers.WithTrace(Traceparent(ctx))
 	resp, err := value(Call(ctx, m.c, &api.Ask, &r))
@@ -43,9 +43,9 @@ func (m MQ) Reply(ctx context.Context, to *Message, content []byte) error {
 }
 
 // withWaitTimeout gives a context without a deadline a timeout of wait plus Config.Timeout.
-func (m MQ) withWaitTimeout(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
+func (c *Client) withWaitTimeout(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	if _, hasDeadline := ctx.Deadline(); hasDeadline {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, wait+m.c.cfg.Timeout)
+	return context.WithTimeout(ctx, wait+c.cfg.Timeout)
 }

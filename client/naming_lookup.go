@@ -134,11 +134,8 @@ func (l *lookup) await(ctx context.Context) (*Instances, error) {
 	if list := l.cur.Load(); list != nil {
 		return list, nil
 	}
-	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
-		var stop context.CancelFunc
-		ctx, stop = context.WithTimeout(ctx, l.owner.c.cfg.Timeout)
-		defer stop()
-	}
+	ctx, stop := l.owner.c.withWaitTimeout(ctx, 0)
+	defer stop()
 
 	for {
 		list, changed, finalErr := l.snapshot()

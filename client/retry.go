@@ -296,12 +296,7 @@ func (f *failures) has(ep *endpoint) bool {
 }
 
 func (f *failures) tried(ep *endpoint) bool {
-	for i := range f.all {
-		if f.all[i].ep == ep {
-			return f.all[i].tried
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.all, func(x failure) bool { return x.ep == ep && x.tried })
 }
 
 func (f *failures) newRound() {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
@@ -28,7 +29,7 @@ type sessions struct {
 	mu      sync.Mutex
 	list    []*session
 	opening *opening
-	freed   chan struct{} // closed when a window advances or a session is dropped; nil without waiters
+	freed   wake.Broadcast // notified when a window advances or a session is dropped
 }
 
 // opening is a request for a new session that is in flight. err is valid once done is closed.
@@ -66,10 +67,7 @@ func (ss *sessions) nextRequestID(ctx context.Context, c *Client, deadline time.
 		}
 
 		if len(ss.list) >= maxSessions {
-			if ss.freed == nil {
-				ss.freed = make(chan struct{})
-			}
-			freed := ss.freed
+			freed := ss.freed.Next()
 			ss.mu.Unlock()
 			if err := await(ctx, c, freed, deadline); err != nil {
 				return nil, command.RequestID{}, err
@@ -167,17 +165,8 @@ func (ss *sessions) closeAll(p *pool) {
 func (ss *sessions) drop(s *session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	if i := slices.Index(ss.list, s); i >= 0 {
-		ss.list = slices.Delete(ss.list, i, i+1)
-	}
-	ss.wakeLocked()
-}
-
-func (ss *sessions) wakeLocked() {
-	if ss.freed != nil {
-		close(ss.freed)
-		ss.freed = nil
-	}
+	ss.list = slices.DeleteFunc(ss.list, func(other *session) bool { return other == s })
+	ss.freed.Notify()
 }
 
 // finish records that the result of write seq is no longer needed, and advances the window past all finished writes.
@@ -205,6 +194,6 @@ func (s *session) finish(seq uint64) {
 
 	if oldestPending != s.oldestPending.Load() {
 		s.oldestPending.Store(oldestPending)
-		s.owner.wakeLocked()
+		s.owner.freed.Notify()
 	}
 }

@@ -100,19 +100,12 @@ func (t *Transport) send(req *http.Request) (resp *http.Response, sent bool, err
 		if resp != nil {
 			_ = resp.Body.Close() // discard the previous attempt's response
 		}
-		resp, err = t.base().RoundTrip(next)
+		resp, err = cmp.Or(t.Base, http.DefaultTransport).RoundTrip(next)
 		retry := recordOutcome(target, req, resp, err)
 		if !retry || len(tried) == maxAttempts || req.Context().Err() != nil {
 			return resp, true, err
 		}
 	}
-}
-
-func (t *Transport) base() http.RoundTripper {
-	if t.Base != nil {
-		return t.Base
-	}
-	return http.DefaultTransport
 }
 
 // requestFor returns a copy of req that is addressed to target. ok is false for a retry whose body cannot be rewound.

@@ -149,9 +149,7 @@ func (c *Config) Warnings() []string {
 
 // deriveDefaults sets the values that follow from other settings. It runs before validation.
 func (c *Config) deriveDefaults() {
-	if c.Cluster.Peer.Advertise == "" {
-		c.Cluster.Peer.Advertise = c.advertised(c.Cluster.Peer.Listen)
-	}
+	c.Cluster.Peer.Advertise = cmp.Or(c.Cluster.Peer.Advertise, c.advertised(c.Cluster.Peer.Listen))
 }
 
 // HTTPAdvertise returns the address of the HTTP listener that is advertised to clients and other nodes.
@@ -163,17 +161,13 @@ func (c *Config) NativeAdvertise() string {
 }
 
 // EtcdAdvertise returns the advertised address of the etcd listener, or "" to use its listen address.
+// The port is 0 if it is chosen only at startup.
 func (c *Config) EtcdAdvertise() string {
-	return cmp.Or(c.advertised(c.Etcd.Listen), c.advertisedWithoutPort(c.Etcd.Listen))
-}
-
-// advertisedWithoutPort returns node.advertise with port 0 if the listener's port is chosen only at
-// startup, and otherwise "".
-func (c *Config) advertisedWithoutPort(listen string) string {
-	if _, port, err := net.SplitHostPort(listen); c.Node.Advertise != "" && err == nil && port == "0" {
-		return net.JoinHostPort(c.Node.Advertise, "0")
+	_, port, err := net.SplitHostPort(c.Etcd.Listen)
+	if c.Node.Advertise == "" || err != nil {
+		return ""
 	}
-	return ""
+	return net.JoinHostPort(c.Node.Advertise, port)
 }
 
 // advertised joins node.advertise with the port of listen. It returns "" if either is unknown.

@@ -258,3 +258,11 @@ func (r *Run) phase() string {
 	}
 	return r.Record.Phase
 }
+
+// IgnoreNotFound returns err, unless it says that something does not exist.
+func IgnoreNotFound(err error) error {
+	if errs.Has(err, errs.NotFound) {
+		return nil
+	}
+	return err
+}

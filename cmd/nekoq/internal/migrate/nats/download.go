@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
@@ -70,7 +71,7 @@ func (c *connection) getMessages(ctx context.Context, s *stream, w *natsserver.S
 	for next := max(state.FirstSeq, 1); next <= state.LastSeq; {
 		var resp struct{ Message server.StoredMsg }
 		err := c.call(ctx, "STREAM.MSG.GET."+s.Config.Name, server.JSApiMsgGetRequest{Seq: next, NextFor: ">"}, &resp)
-		if ignoreNotFound(err) != nil {
+		if migrate.IgnoreNotFound(err) != nil {
 			return err
 		}
 		m := resp.Message

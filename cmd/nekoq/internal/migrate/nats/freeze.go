@@ -88,7 +88,7 @@ func (s *source) Freeze(ctx context.Context, run *migrate.Run) error {
 	}
 
 	for _, m := range moves {
-		if err := s.conn.freezeStream(ctx, run, m.Config.Name); ignoreNotFound(err) != nil {
+		if err := s.conn.freezeStream(ctx, run, m.Config.Name); migrate.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}

@@ -65,7 +65,7 @@ func (s *source) checkMessages(ctx context.Context, t *target, m move) error {
 	t.run.Progress("checking the message sizes of stream %s", m.Config.Name)
 	snap, err := s.conn.snapshot(ctx, m.stream)
 	if err != nil {
-		return ignoreNotFound(err)
+		return migrate.IgnoreNotFound(err)
 	}
 	defer snap.close()
 	return t.checkSnapshot(snap)
@@ -136,7 +136,7 @@ func (t *target) ownStreams(ctx context.Context, records map[string]copyRecord) 
 			continue
 		}
 		info, err := t.read.streamInfo(ctx, name)
-		if ignoreNotFound(err) != nil {
+		if migrate.IgnoreNotFound(err) != nil {
 			return nil, err
 		}
 		if err == nil && !isStaged(&info.Config) {

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/internal/natsserver"
 	"nekoq/services/errs"
 )
@@ -167,14 +168,7 @@ func (j jetStream) pause(ctx context.Context, c *server.ConsumerInfo, until *tim
 	if until != nil {
 		req.PauseUntil = *until
 	}
-	return ignoreNotFound(j.call(ctx, "CONSUMER.PAUSE."+c.Stream+"."+c.Name, req, nil))
-}
-
-func ignoreNotFound(err error) error {
-	if errs.Has(err, errs.NotFound) {
-		return nil
-	}
-	return err
+	return migrate.IgnoreNotFound(j.call(ctx, "CONSUMER.PAUSE."+c.Stream+"."+c.Name, req, nil))
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

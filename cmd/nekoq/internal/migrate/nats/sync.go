@@ -32,7 +32,7 @@ func (s *source) Sync(ctx context.Context, run *migrate.Run) error {
 	run.Lag(int64(len(stale)), "streams")
 	for _, m := range stale {
 		restored, err := s.copy(ctx, t, m)
-		if ignoreNotFound(err) != nil { // the next pass discards the copy of a stream that was deleted meanwhile
+		if migrate.IgnoreNotFound(err) != nil { // the next pass discards the copy of a stream that was deleted meanwhile
 			return err
 		}
 		if restored != nil {

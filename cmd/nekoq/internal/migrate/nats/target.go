@@ -88,7 +88,7 @@ func (t *target) deleteCopy(ctx context.Context, name string, incomplete bool) e
 	case err != nil:
 		return err
 	}
-	return ignoreNotFound(t.write.call(ctx, "STREAM.DELETE."+name, nil, nil))
+	return migrate.IgnoreNotFound(t.write.call(ctx, "STREAM.DELETE."+name, nil, nil))
 }
 
 func (t *target) snapshot(ctx context.Context, name string) (*snapshot, error) {

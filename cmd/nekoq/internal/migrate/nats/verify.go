@@ -59,7 +59,7 @@ func (s *source) verifyEarly(ctx context.Context, t *target, moves []move) error
 		if err == nil && copied != nil {
 			_, err = s.compareMessages(ctx, t, m, copied)
 		}
-		if ignoreNotFound(err) != nil {
+		if migrate.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}

@@ -55,7 +55,7 @@ func (s *source) closeClients(ctx context.Context, run *migrate.Run, permissions
 
 func (s *source) closeConnections(ctx context.Context, names []string) error {
 	for _, name := range names {
-		if _, err := s.request(ctx, http.MethodDelete, pathOf("connections", name)+withoutStatistics, nil); ignoreNotFound(err) != nil {
+		if _, err := s.request(ctx, http.MethodDelete, pathOf("connections", name)+withoutStatistics, nil); migrate.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func (s *source) endLockout(ctx context.Context, run *migrate.Run) error {
 		if limit == "0" {
 			err = s.setConnectionLimit(ctx, host, string(earlier))
 		}
-		if ignoreNotFound(err) != nil {
+		if migrate.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}

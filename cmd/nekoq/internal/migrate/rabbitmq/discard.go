@@ -60,7 +60,7 @@ func discardHost(ctx context.Context, run *migrate.Run, host string, created []a
 		return nil, syncPolicies(ctx, run, host, nil)
 	}
 	_, err = migrate.Call(ctx, run, &api.DeleteVirtualHost, &api.DeleteVirtualHostRequest{VirtualHost: host})
-	return nil, ignoreNotFound(err)
+	return nil, migrate.IgnoreNotFound(err)
 }
 
 // usedObjects returns the queues and exchanges of a virtual host, except for the created ones that nothing uses.

@@ -2,6 +2,7 @@ package rabbitmq
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -60,12 +61,7 @@ func (k *keepAlive) run(ctx context.Context, run *migrate.Run) {
 
 // set replaces the queues to renew.
 func (k *keepAlive) set(queues []*queue) {
-	var expiring []*queue
-	for _, q := range queues {
-		if q.expires() > 0 {
-			expiring = append(expiring, q)
-		}
-	}
+	expiring := slices.DeleteFunc(slices.Clone(queues), func(q *queue) bool { return q.expires() <= 0 })
 	k.queues.Store(&expiring)
 }
 

@@ -73,7 +73,7 @@ type policyDiff struct {
 func comparePolicies(ctx context.Context, run *migrate.Run, host string, wanted []api.Policy) (diff policyDiff, _ error) {
 	list, err := migrate.Call(ctx, run, &api.ListPolicies, &api.ListPoliciesRequest{VirtualHost: host})
 	if err != nil {
-		return policyDiff{set: wanted}, ignoreNotFound(err)
+		return policyDiff{set: wanted}, migrate.IgnoreNotFound(err)
 	}
 	stored, tracked := map[api.PolicyID]api.Policy{}, run.Tracked(policyType)
 	for _, p := range list.Policies {
@@ -128,7 +128,7 @@ func syncPolicies(ctx context.Context, run *migrate.Run, host string, wanted []a
 		if err == nil {
 			_, err = migrate.Call(ctx, run, &api.DeletePolicy, &api.DeletePolicyRequest{PolicyID: p.PolicyID})
 		}
-		if ignoreNotFound(err) == nil {
+		if migrate.IgnoreNotFound(err) == nil {
 			err = run.Untrack(ctx, policyType, policyKey(p.PolicyID))
 		}
 	}

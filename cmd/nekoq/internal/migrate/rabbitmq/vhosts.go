@@ -116,7 +116,7 @@ func objectsIn(ctx context.Context, run *migrate.Run, host string) (objects []ap
 	for req, more := (&api.ListQueuesRequest{VirtualHost: host}), true; more; more = req.PageToken != "" {
 		page, err := migrate.Call(ctx, run, &api.ListQueues, req)
 		if err != nil {
-			return nil, ignoreNotFound(err)
+			return nil, migrate.IgnoreNotFound(err)
 		}
 		for _, q := range page.Queues {
 			add(api.QueueDefinition, q.Name, q.AMQP != nil)
@@ -134,13 +134,6 @@ func objectsIn(ctx context.Context, run *migrate.Run, host string) (objects []ap
 		req.PageToken = page.NextPageToken
 	}
 	return objects, nil
-}
-
-func ignoreNotFound(err error) error {
-	if errs.Has(err, errs.NotFound) {
-		return nil
-	}
-	return err
 }
 
 // createHosts creates the virtual hosts that NekoQ lacks. The others keep their settings.

@@ -64,11 +64,7 @@ To upgrade the agent, replace the binary and restart the unit; apps keep running
 			}
 
 			unit := fmt.Sprintf(unitFormat, user, command)
-			if a.Output == "json" {
-				return a.PrintJSONLine(map[string]string{"unit": unit})
-			}
-			_, err = fmt.Fprint(a.Stdout, unit)
-			return err
+			return a.PrintJSONOrText(map[string]string{"unit": unit}, unit)
 		},
 	}
 }

@@ -3,8 +3,6 @@ package audit
 
 import (
 	"context"
-	"errors"
-	"io"
 	"strconv"
 	"strings"
 
@@ -179,27 +177,11 @@ func (a *app) auditExport() *cobra.Command {
 		}
 		return a.WithLongTimeout(cmd, func(ctx context.Context, c *client.Client) error {
 			// After a reconnect, the export resumes after the last entry received.
-			lines, err := client.Watch(ctx, c, &api.Export, func() *api.ExportRequest {
-				return &api.ExportRequest{Filter: filter.Filter, After: after}
-			})
-			if err != nil {
-				return err
-			}
-			defer lines.Close()
-
-			for {
-				line, err := lines.Next(ctx)
-				if errors.Is(err, io.EOF) {
-					return nil
-				}
-				if err != nil {
-					return err
-				}
+			request := func() *api.ExportRequest { return &api.ExportRequest{Filter: filter.Filter, After: after} }
+			return invocation.ReadStream(ctx, c, &api.Export, request, func(line *api.Line) error {
 				after = line.Number
-				if err := a.PrintJSONLine(line); err != nil {
-					return err
-				}
-			}
+				return a.PrintJSONLine(line)
+			})
 		})
 	}
 	return cmd

@@ -2,6 +2,8 @@ package invocation
 
 import (
 	"context"
+	"errors"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -62,5 +64,27 @@ func ListAll[Q, A, T any](
 			return all, nil
 		}
 		page.PageToken = next
+	}
+}
+
+// ReadStream calls visit for each message of a stream, until the server ends it. request is as for client.Watch.
+func ReadStream[Q, M any](ctx context.Context, c *client.Client, op *operation.Stream[Q, M], request func() *Q, visit func(*M) error) error {
+	messages, err := client.Watch(ctx, c, op, request)
+	if err != nil {
+		return err
+	}
+	defer messages.Close()
+
+	for {
+		m, err := messages.Next(ctx)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := visit(m); err != nil {
+			return err
+		}
 	}
 }

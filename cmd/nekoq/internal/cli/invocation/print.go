@@ -21,6 +21,15 @@ func (s *State) WriteJSONLine(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
+// PrintJSONOrText prints v as one line with --output json, and otherwise text.
+func (s *State) PrintJSONOrText(v any, text string) error {
+	if s.Output == "json" {
+		return s.PrintJSONLine(v)
+	}
+	_, err := io.WriteString(s.Stdout, text)
+	return err
+}
+
 // Print prints v with --output json, and otherwise calls printTable.
 func (s *State) Print(v any, printTable func(t *output.Table)) error {
 	if s.Output == "json" {

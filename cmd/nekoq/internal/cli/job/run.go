@@ -2,9 +2,7 @@ package job
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -12,6 +10,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/exit"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/scheduling/api"
@@ -36,38 +35,28 @@ func (a *app) jobRun() *cobra.Command {
 			return a.PrintResponse(err, run, func(t *output.Table) { t.Row("run " + run.ID) })
 		}
 		a.Notef("run %s", run.ID)
-		return a.followRun(ctx, c, run.ID, api.LogRequest{Run: run.ID})
+		return a.followRun(ctx, c, api.LogRequest{Run: run.ID})
 	})
 	return cmd
 }
 
 // followRun streams a run's log until the run ends, and returns a nonzero exit status unless it
 // succeeded. After a reconnect, the stream resumes after the last printed line.
-func (a *app) followRun(ctx context.Context, c *client.Client, id string, req api.LogRequest) error {
-	lines, err := client.Watch(ctx, c, &api.FollowLog, func() *api.LogRequest { resume := req; return &resume })
+func (a *app) followRun(ctx context.Context, c *client.Client, req api.LogRequest) error {
+	request := func() *api.LogRequest { return new(req) }
+	err := invocation.ReadStream(ctx, c, &api.FollowLog, request, func(line *api.LogLine) error {
+		req.After, req.Tail = line.Number, 0
+		return a.printLogLine(line)
+	})
 	if err != nil {
 		return err
-	}
-	defer lines.Close()
-	for {
-		line, err := lines.Next(ctx)
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		req.After, req.Tail = line.Number, 0
-		if err := a.printLogLine(line); err != nil {
-			return err
-		}
 	}
 
-	run, err := client.Call(ctx, c, &api.GetRun, &api.RunRequest{Run: id})
+	run, err := client.Call(ctx, c, &api.GetRun, &api.RunRequest{Run: req.Run})
 	if err != nil {
 		return err
 	}
-	a.Notef("run %s: %s", id, describeRun(run))
+	a.Notef("run %s: %s", req.Run, describeRun(run))
 	if run.State != api.Succeeded {
 		return exit.Status(exit.Error)
 	}
@@ -75,11 +64,7 @@ func (a *app) followRun(ctx context.Context, c *client.Client, id string, req ap
 }
 
 func (a *app) printLogLine(line *api.LogLine) error {
-	if a.Output == "json" {
-		return a.PrintJSONLine(line)
-	}
-	_, err := io.WriteString(a.Stdout, strings.TrimSuffix(line.Text, "\n")+"\n")
-	return err
+	return a.PrintJSONOrText(line, strings.TrimSuffix(line.Text, "\n")+"\n")
 }
 
 // describeRun formats a run's state, with its status code and reason if it has them.
@@ -110,7 +95,7 @@ func (a *app) jobLogs() *cobra.Command {
 			return err
 		}
 		if *follow {
-			return a.followRun(ctx, c, req.Run, req)
+			return a.followRun(ctx, c, req)
 		}
 
 		log, err := client.Call(ctx, c, &api.GetLog, &req)

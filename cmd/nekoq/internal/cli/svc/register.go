@@ -188,11 +188,8 @@ func (a *app) registerWhileRunning(cmd *cobra.Command, f *registerFlags, command
 
 		if len(command) == 0 {
 			defer deregister()
-			if a.Output == "json" {
-				err = a.PrintJSONLine(registeredJSON{f.registration.Service, instance.ID()})
-			} else {
-				_, err = fmt.Fprintf(a.Stdout, "registered %s of %s until interrupted\n", instance.ID(), f.registration.Service)
-			}
+			text := fmt.Sprintf("registered %s of %s until interrupted\n", instance.ID(), f.registration.Service)
+			err = a.PrintJSONOrText(registeredJSON{f.registration.Service, instance.ID()}, text)
 			if err == nil {
 				<-ctx.Done()
 			}

@@ -3,7 +3,6 @@ package trace
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -120,11 +119,7 @@ func (a *app) followLogs(ctx context.Context, traces client.Traces, req api.Logs
 
 func (a *app) printRecords(records []api.LogRecord) (err error) {
 	for i := range records {
-		if a.Output == "json" {
-			err = a.PrintJSONLine(&records[i])
-		} else {
-			_, err = io.WriteString(a.Stdout, formatRecord(&records[i], a.logDetails))
-		}
+		err = a.PrintJSONOrText(&records[i], formatRecord(&records[i], a.logDetails))
 		if err != nil {
 			return err
 		}

@@ -111,9 +111,7 @@ func (a *app) test() *cobra.Command {
 func (a *app) delete() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a rule and resolve its alerts", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.PrintDeleted(args[0], c.Alerts().DeleteRule(ctx, args[0]))
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteRule, func(name string) api.Ref { return api.Ref{Name: name} }),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/alerts/api"
@@ -63,9 +64,7 @@ func (a *app) silences() *cobra.Command {
 func (a *app) unsilence() *cobra.Command {
 	return &cobra.Command{
 		Use: "unsilence NAME", Short: "End and delete a silence", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.PrintDeleted(args[0], c.Alerts().DeleteSilence(ctx, args[0]))
-		}),
+		RunE: invocation.RunDelete(a.State, &api.DeleteSilence, func(name string) api.SilenceRef { return api.SilenceRef{Name: name} }),
 	}
 }
 

@@ -36,10 +36,7 @@ parent. The root area is "default".`,
 }
 
 func areaNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	all, err := c.Areas().List(ctx, "")
-	if err != nil {
-		return nil
-	}
+	all, _ := c.Areas().List(ctx, "")
 	for _, area := range all {
 		if strings.HasPrefix(area.Name, prefix) {
 			names = append(names, area.Name)

@@ -118,14 +118,14 @@ func (a *app) takeBackup(ctx context.Context, c *client.Client, req client.Backu
 	})
 }
 
-func printOmissions(t *output.Table, m *api.Manifest) {
-	for _, omission := range m.Omissions() {
+func printOmissions(t *output.Table, omissions []string) {
+	for _, omission := range omissions {
 		t.Row("the backup is incomplete: it lacks " + omission)
 	}
 }
 
 func printCaveats(t *output.Table, m *api.Manifest) {
-	printOmissions(t, m)
+	printOmissions(t, m.Omissions())
 	if len(m.ClusterKeys) > 0 {
 		t.Row("secrets in the backup are encrypted with cluster key " + strings.Join(m.ClusterKeys, ", ") + "; store that key separately")
 	}
@@ -321,7 +321,7 @@ func (a *app) saveCommand(op *operation.Call[api.SaveRequest, api.File], use, sh
 			f, err := client.Call(ctx, c, op, &api.SaveRequest{OnNode: syntax.OptionalNode(args), AllowIncomplete: allowIncomplete})
 			return a.PrintResponse(err, f, func(t *output.Table) {
 				t.Row(fmt.Sprintf("%s: %s, store revision %d", f.Name, bytesize.Format(f.Bytes), f.Manifest.Revision))
-				printOmissions(t, &f.Manifest)
+				printOmissions(t, f.Manifest.Omissions())
 			})
 		}),
 	}

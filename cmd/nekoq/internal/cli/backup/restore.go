@@ -144,9 +144,7 @@ func (r *restore) print(restored *api.Restored, summary ...string) error {
 }
 
 func printRestored(t *output.Table, r *api.Restored) {
-	for _, omission := range r.Incomplete {
-		t.Row("the backup is incomplete: it lacks " + omission)
-	}
+	printOmissions(t, r.Incomplete)
 	if r.Held {
 		t.Row(heldNotice)
 	}

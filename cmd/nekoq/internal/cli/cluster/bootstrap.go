@@ -214,7 +214,7 @@ func (f *Founding) Prepare(a *invocation.State) error {
 		return err
 	}
 
-	if _, err := os.Stat(filepath.Join(l.Node.DataDir, "state.db")); err == nil {
+	if exists(filepath.Join(l.Node.DataDir, "state.db")) {
 		f.HasData = true
 	}
 	if !f.HasData && l.Origin("warehouse.compact_mode") == "default" { // existing data keeps its history

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 )
 
@@ -100,10 +102,8 @@ func hashSummary(h *api.HashReport) string {
 	if h.Equal {
 		return "equal"
 	}
-	for _, n := range h.Nodes {
-		if n.Verdict == api.HashDiverged {
-			return "DIVERGED"
-		}
+	if slices.ContainsFunc(h.Nodes, func(n api.NodeHash) bool { return n.Verdict == api.HashDiverged }) {
+		return "DIVERGED"
 	}
 	return "incomplete"
 }
@@ -195,15 +195,12 @@ func (a *app) clusterFinalize() *cobra.Command {
 		Use: "finalize", Short: "Finalize an upgrade and enable its new features", Args: cobra.NoArgs,
 		Long: `Finalize an upgrade by raising the cluster version, which waits for this command if cluster.auto_upgrade
 is false. All nodes must run the new binary. The previous binary cannot return afterwards.`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			resp, err := c.FinalizeUpgrade(ctx)
-			return a.PrintResponse(err, resp, func(t *output.Table) {
-				if resp.Previous == resp.Version {
-					t.Row(fmt.Sprintf("the cluster is already at version %d", resp.Version))
-				} else {
-					t.Row(fmt.Sprintf("raised the cluster version from %d to %d", resp.Previous, resp.Version))
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.FinalizeUpgrade, &operation.Empty{}, func(t *output.Table, resp *api.Finalized) {
+			if resp.Previous == resp.Version {
+				t.Row(fmt.Sprintf("the cluster is already at version %d", resp.Version))
+			} else {
+				t.Row(fmt.Sprintf("raised the cluster version from %d to %d", resp.Previous, resp.Version))
+			}
 		}),
 	}
 }

@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
-	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
@@ -24,15 +22,12 @@ func (a *app) clusterResume() *cobra.Command {
 		Use: "resume", Short: "Let a restored cluster act on other systems", Args: cobra.NoArgs,
 		Long: `Start the jobs, webhooks, pipelines, rollouts, alerts and uploads of a restored cluster that is held.
 Stop the original cluster first, or both do this work. Jobs skip the times that were due meanwhile.`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			resp, err := client.Call(ctx, c, &api.Resume, &operation.Empty{})
-			return a.PrintResponse(err, resp, func(t *output.Table) {
-				if resp.WasHeld {
-					t.Row("resumed: jobs, webhooks, pipelines, rollouts, alerts and uploads now run")
-				} else {
-					t.Row("the cluster is not held; nothing was changed")
-				}
-			})
+		RunE: invocation.RunCall(a.State, &api.Resume, &operation.Empty{}, func(t *output.Table, resp *api.Resumed) {
+			if resp.WasHeld {
+				t.Row("resumed: jobs, webhooks, pipelines, rollouts, alerts and uploads now run")
+			} else {
+				t.Row("the cluster is not held; nothing was changed")
+			}
 		}),
 	}
 }

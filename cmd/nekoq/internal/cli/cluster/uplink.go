@@ -49,11 +49,8 @@ func (a *app) clusterDetach() *cobra.Command {
 		Use: "detach", Short: "Detach this cluster from its parent", Args: cobra.NoArgs,
 		Long: `Detach this cluster from its parent. Commands that have started run to the end. The parent lists
 this cluster as an offline host until "nekoq host remove" is run there.`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			resp, err := client.Call(ctx, c, &api.Detach, &operation.Empty{})
-			return a.PrintResponse(err, resp, func(t *output.Table) {
-				t.Row("Detached. Remove this cluster from the parent with `nekoq host remove`.")
-			})
+		RunE: invocation.RunCall(a.State, &api.Detach, &operation.Empty{}, func(t *output.Table, _ *operation.Empty) {
+			t.Row("Detached. Remove this cluster from the parent with `nekoq host remove`.")
 		}),
 	}
 }

@@ -59,10 +59,7 @@ or a release number.`,
 }
 
 func itemNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	all, err := c.Conf().Items(ctx, "", "", "", false /* deleted */)
-	if err != nil {
-		return nil
-	}
+	all, _ := c.Conf().Items(ctx, "", "", "", false /* deleted */)
 	for i := range all {
 		if p := all[i].Path(); strings.HasPrefix(p, prefix) && len(names) < invocation.MaxCompletions {
 			names = append(names, p)
@@ -94,20 +91,13 @@ func parseGroupAddress(s string) (area, group string, err error) {
 // standard input for "-", or from the file. It returns nil if no content was given.
 func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, error) {
 	file := cmd.Flags().StringP("file", "f", "", "read the content from this file; - is standard input")
-	read := func(field, name string) ([]byte, error) {
-		b, err := a.ReadFile(field, name)
-		if err == nil && b == nil {
-			b = []byte{} // nil would mean that no content was given
-		}
-		return b, err
-	}
 
 	return func(args []string) ([]byte, error) {
 		switch {
 		case len(args) > 0 && *file != "":
 			return nil, errs.Invalid("--file", *file, "either CONTENT or --file")
 		case len(args) > 0 && args[0] == "-":
-			return read("", "-")
+			return a.ReadFile("", "-")
 		case len(args) > 0 && looksLikeFileName(args[0]):
 			return nil, errs.New(errs.InvalidArgument,
 				"CONTENT: %q looks like a file name, and clients would receive that name; use --file %s, or pass the literal text on standard input with -",
@@ -116,7 +106,7 @@ func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, erro
 		case len(args) > 0:
 			return []byte(args[0]), nil
 		case *file != "":
-			return read("--file", *file)
+			return a.ReadFile("--file", *file)
 		}
 		return nil, nil
 	}
@@ -301,13 +291,10 @@ effective" shows what clients receive.`,
 
 func (a *app) confDelete() *cobra.Command {
 	var comment string
-	cmd := &cobra.Command{Use: "delete ITEM", Short: "Delete an item, retaining its history for a time", Args: cobra.ExactArgs(1)}
-	rev := itemRevisionFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			return rev.Apply(c).Delete(ctx, addr, comment)
+	cmd := a.itemCommand("delete", "Delete an item, retaining its history for a time",
+		func(c client.Conf, ctx context.Context, addr client.ConfAddress) (client.ConfItem, error) {
+			return c.Delete(ctx, addr, comment)
 		})
-	}
 	cmd.Flags().StringVar(&comment, "comment", "", "comment for the history")
 	return cmd
 }

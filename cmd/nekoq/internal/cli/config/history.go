@@ -77,14 +77,11 @@ func (a *app) confDiff() *cobra.Command {
 
 func (a *app) confRollback() *cobra.Command {
 	var req client.ConfRollback
-	cmd := &cobra.Command{Use: "rollback ITEM", Short: "Republish an earlier release, also of a deleted item", Args: cobra.ExactArgs(1)}
-	rev := itemRevisionFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			req.Address, req.IfRevision = addr, rev.Get()
+	cmd := a.itemCommand("rollback", "Republish an earlier release, also of a deleted item",
+		func(c client.Conf, ctx context.Context, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address = addr
 			return c.Rollback(ctx, req)
 		})
-	}
 	cmd.Flags().Uint64Var(&req.Number, "to", 0, "number of the release to republish")
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	_ = cmd.MarkFlagRequired("to")

@@ -122,7 +122,7 @@ AREA/GROUP --has draft" and "nekoq config diff".`,
 	return cmd
 }
 
-// itemCommand returns a command that takes only an item and --if-revision, and changes the item with call.
+// itemCommand returns a command that takes an item and --if-revision, and changes the item with call.
 func (a *app) itemCommand(name, short string, call func(client.Conf, context.Context, client.ConfAddress) (client.ConfItem, error)) *cobra.Command {
 	cmd := &cobra.Command{Use: name + " ITEM", Short: short, Args: cobra.ExactArgs(1)}
 	rev := itemRevisionFlag(cmd)

@@ -176,9 +176,7 @@ func (a *app) idUpdate() *cobra.Command {
 func (a *app) idDelete() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete an ID generator", Args: cobra.ExactArgs(1),
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.PrintDeleted(args[0], c.Numgen().Delete(ctx, args[0]))
-		}),
+		RunE: invocation.RunDelete(a.State, &ids.Delete, func(name string) ids.DeleteRequest { return ids.DeleteRequest{Name: name} }),
 	}
 }
 

@@ -48,10 +48,7 @@ func (s *State) CompleteSubcommands(cmd *cobra.Command, list func(context.Contex
 
 // NodeNames returns the node IDs for shell completion, each with its role and state.
 func NodeNames(ctx context.Context, c *client.Client, _ string) (names []string) {
-	s, err := c.ClusterStatus(ctx)
-	if err != nil {
-		return nil
-	}
+	s, _ := c.ClusterStatus(ctx)
 	for _, n := range s.Nodes {
 		names = append(names, n.ID+"\t"+output.NodeRole(n)+", "+output.NodeState(n))
 	}

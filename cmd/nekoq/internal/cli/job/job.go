@@ -214,11 +214,7 @@ func (a *app) showJob(job *api.Job, next *api.Preview) error {
 	definition, err := jobfile.Definition(&job.JobSpec)
 	return a.PrintResponse(err, job, func(t *output.Table) {
 		t.Row("job", joinJob(job.Area, job.Name))
-		if next.Words != "" {
-			t.Row("schedule", next.Words)
-		} else {
-			t.Row("schedule", describeSchedule(&job.JobSpec))
-		}
+		t.Row("schedule", cmp.Or(next.Words, describeSchedule(&job.JobSpec)))
 		for i, due := range next.Times {
 			title := ""
 			if i == 0 {

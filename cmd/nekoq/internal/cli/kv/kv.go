@@ -359,10 +359,7 @@ func showKeys(t *output.Table, all []keys.KV, keysOnly bool) {
 
 // keyNames returns shell completions for a key argument. It omits keys that are not printable.
 func keyNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
-	page, err := c.KV().List(ctx, prefix, client.KeysOnly(), client.Stale(), client.WithLimit(invocation.MaxCompletions))
-	if err != nil {
-		return nil
-	}
+	page, _ := c.KV().List(ctx, prefix, client.KeysOnly(), client.Stale(), client.WithLimit(invocation.MaxCompletions))
 	for _, kv := range page.Items {
 		if text := output.Printable(kv.Key, 0); text == string(kv.Key) {
 			names = append(names, text)

@@ -23,23 +23,14 @@ func (l txnLines) empty() bool {
 
 func (l txnLines) parse() (*form.Txn, error) {
 	t := &form.Txn{}
-	for _, line := range l.conditions {
-		c, err := parseCondition(line)
-		if err != nil {
-			return nil, err
-		}
-		t.If = append(t.If, c)
-	}
-
-	for _, line := range l.holding {
-		h, err := parseHolding(line)
-		if err != nil {
-			return nil, err
-		}
-		t.Holding = append(t.Holding, h)
-	}
-
 	var err error
+	if t.If, err = parseEach(l.conditions, parseCondition); err != nil {
+		return nil, err
+	}
+	if t.Holding, err = parseEach(l.holding, parseHolding); err != nil {
+		return nil, err
+	}
+
 	if t.Then, err = parseOperations("--then", l.then); err != nil {
 		return nil, err
 	}
@@ -233,13 +224,17 @@ func parseHolding(line string) (h form.Held, err error) {
 	return h, nil
 }
 
-func parseOperations(flag string, lines []string) (out []form.Operation, err error) {
+func parseOperations(flag string, lines []string) ([]form.Operation, error) {
+	return parseEach(lines, func(line string) (form.Operation, error) { return parseOperation(flag, strings.TrimSpace(line)) })
+}
+
+func parseEach[T any](lines []string, parse func(string) (T, error)) (out []T, err error) {
 	for _, line := range lines {
-		op, err := parseOperation(flag, strings.TrimSpace(line))
+		item, err := parse(line)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, op)
+		out = append(out, item)
 	}
 	return out, nil
 }

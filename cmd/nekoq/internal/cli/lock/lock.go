@@ -238,10 +238,8 @@ func (a *app) runAndRelease(
 
 	var runErr error
 	if len(command) == 0 {
-		select {
-		case <-l.Done():
+		if wake.Wait(ctx, l.Done()) {
 			return lostErr()
-		case <-ctx.Done():
 		}
 	} else {
 		runErr = a.runCommand(ctx, kind, f, l, session, name, command)
@@ -267,11 +265,8 @@ func (a *app) runCommand(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		select {
-		case <-l.Done():
-			cancel()
-		case <-ctx.Done():
-		}
+		wake.Wait(ctx, l.Done())
+		cancel()
 	}()
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = a.Stdin, a.Stdout, a.Stderr

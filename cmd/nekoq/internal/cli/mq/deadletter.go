@@ -10,7 +10,6 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	mqapi "nekoq/mq/api"
-	"nekoq/services/operation"
 )
 
 func (a *app) mqDeadLetters() *cobra.Command {
@@ -24,17 +23,14 @@ func (a *app) mqDeadLetters() *cobra.Command {
 }
 
 func (a *app) deadLetterList() *cobra.Command {
+	var req mqapi.DeadRequest
 	cmd := &cobra.Command{Use: "list QUEUE", Short: "List or search dead letters", Args: cobra.ExactArgs(1)}
 	group := addGroupFlag(cmd)
-	limit := cmd.Flags().IntP("limit", "n", 20, "maximum number of messages")
-	query := cmd.Flags().String("search", "", "filter by words in the reason, key, headers or content")
+	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages")
+	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the reason, key, headers or content")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		list, err := client.Call(ctx, c, &mqapi.ListDead, &mqapi.DeadRequest{
-			Page:  operation.Page{Limit: *limit},
-			Queue: args[0],
-			Group: *group,
-			Query: *query,
-		})
+		req.Queue, req.Group = args[0], *group
+		list, err := client.Call(ctx, c, &mqapi.ListDead, &req)
 		return a.printMessages(err, list, "REASON", func(m *client.Message) any {
 			return fmt.Sprintf("%s (%s)", m.Death.Reason, output.Count(m.Attempt, "delivery"))
 		})

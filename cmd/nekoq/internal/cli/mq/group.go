@@ -12,7 +12,6 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 )
 
 func (a *app) mqGroups() *cobra.Command {
@@ -21,11 +20,11 @@ func (a *app) mqGroups() *cobra.Command {
 		Long: `Manage consumer groups. Each group receives every message of its queue, and its consumers share the
 messages. A queue without groups has a default consumer group.`,
 	}
-	groupCommand := func(verb, short string, do func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error)) *cobra.Command {
+	pauseCommand := func(verb, short string, paused bool) *cobra.Command {
 		return &cobra.Command{
 			Use: verb + " QUEUE GROUP", Short: short, Args: cobra.ExactArgs(2),
 			RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-				group, err := do(ctx, c.MQ(), args[0], args[1])
+				group, err := c.MQ().PauseGroup(ctx, args[0], args[1], paused)
 				return a.PrintResponse(err, group, func(t *output.Table) {
 					showGroups(t, []client.Queue{{Name: args[0], Groups: []client.QueueGroup{group}}})
 				})
@@ -45,18 +44,14 @@ messages. A queue without groups has a default consumer group.`,
 			group, err := c.MQ().CreateGroup(ctx, args[0], args[1])
 			return a.PrintCreated(err, group, "consumer group", args[1])
 		}),
-	}, groupCommand("pause",
-		"Pause delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
-			return mq.PauseGroup(ctx, queue, group, true)
-		}), groupCommand("resume",
-		"Resume delivery to a consumer group", func(ctx context.Context, mq client.MQ, queue, group string) (client.QueueGroup, error) {
-			return mq.PauseGroup(ctx, queue, group, false)
-		}), &cobra.Command{
+	}, &cobra.Command{
 		Use: "delete QUEUE GROUP", Short: "Delete a consumer group and its messages", Args: cobra.ExactArgs(2),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.PrintDeleted(args[1], c.MQ().DeleteGroup(ctx, args[0], args[1]))
 		}),
 	})
+	cmd.AddCommand(pauseCommand("pause", "Pause delivery to a consumer group", true /* paused */))
+	cmd.AddCommand(pauseCommand("resume", "Resume delivery to a consumer group", false /* paused */))
 
 	a.CompleteSubcommands(cmd, a.queueNames)
 	return cmd
@@ -103,6 +98,7 @@ func addGroupFlag(cmd *cobra.Command) *string {
 }
 
 func (a *app) mqPeek() *cobra.Command {
+	var req mqapi.PeekRequest
 	cmd := &cobra.Command{
 		Use:               "peek QUEUE",
 		Short:             "Show messages and their consumers without receiving them",
@@ -110,16 +106,12 @@ func (a *app) mqPeek() *cobra.Command {
 		ValidArgsFunction: a.Complete(a.queueNames),
 	}
 	group := addGroupFlag(cmd)
-	limit := cmd.Flags().IntP("limit", "n", 20, "maximum number of messages")
-	query := cmd.Flags().String("search", "", "filter by words in the key, headers or content")
+	cmd.Flags().IntVarP(&req.Limit, "limit", "n", 20, "maximum number of messages")
+	cmd.Flags().StringVar(&req.Query, "search", "", "filter by words in the key, headers or content")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		list, err := client.Call(ctx, c, &mqapi.Peek, &mqapi.PeekRequest{
-			Page:  operation.Page{Limit: *limit},
-			Queue: args[0],
-			Group: *group,
-			Query: *query,
-		})
+		req.Queue, req.Group = args[0], *group
+		list, err := client.Call(ctx, c, &mqapi.Peek, &req)
 		return a.printMessages(err, list, "CONSUMER", func(m *client.Message) any {
 			switch {
 			case m.Holder == nil:

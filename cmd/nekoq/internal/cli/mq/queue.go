@@ -120,15 +120,9 @@ func describeMaxBytes(limit int64) string {
 func showAMQPQueue(t *output.Table, q *mqapi.AMQPQueue) {
 	t.Row("amqp flags", describeFlags(map[string]bool{"durable": q.Durable, "exclusive": q.Exclusive, "auto-delete": q.AutoDelete}))
 	t.Row("amqp arguments", string(q.Arguments))
-	if len(q.Settings) > 0 {
-		t.Row("settings", string(q.Settings))
-	}
-	if q.PolicyName != "" {
-		t.Row("policy", q.PolicyName)
-	}
-	if q.OperatorPolicyName != "" {
-		t.Row("operator policy", q.OperatorPolicyName)
-	}
+	t.OptionalRow("settings", string(q.Settings))
+	t.OptionalRow("policy", q.PolicyName)
+	t.OptionalRow("operator policy", q.OperatorPolicyName)
 	if q.Policy != nil {
 		t.Row("amqp policy", string(q.Policy))
 	}

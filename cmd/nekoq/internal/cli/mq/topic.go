@@ -82,9 +82,7 @@ func (a *app) showTopic(topic client.Topic, err error) error {
 		if e := topic.Exchange; e != nil {
 			t.Row("exchange type", e.Type)
 			t.Row("exchange flags", describeFlags(map[string]bool{"durable": e.Durable, "auto-delete": e.AutoDelete, "internal": e.Internal}))
-			if e.PolicyName != "" {
-				t.Row("policy", e.PolicyName)
-			}
+			t.OptionalRow("policy", e.PolicyName)
 		}
 		if topic.MaxMessageBytes > 0 {
 			t.Row("max message bytes", topic.MaxMessageBytes)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/bytesize"
@@ -192,19 +193,16 @@ func describeSteps(steps []api.Step) string {
 func (a *app) runtimes() *cobra.Command {
 	return &cobra.Command{
 		Use: "runtimes", Short: "List the connected runtimes", Args: cobra.NoArgs,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := c.Pipelines().Runtimes(ctx)
-			return a.PrintResponse(err, api.RuntimeList{Runtimes: all}, func(t *output.Table) {
-				t.Row("RUNTIME", "INSTANCE", "LABELS", "PLUG-INS", "FILES", "LAST SEEN", "TASKS")
-				for i := range all {
-					r, files := &all[i], "no"
-					if r.Files {
-						files = "yes"
-					}
-					t.Row(r.Name, r.Instance, output.Labels(r.Labels), strings.Join(r.Plugins, ","),
-						files, output.Time(r.LastSeen), truncate(strings.Join(r.Tasks, " ")))
+		RunE: invocation.RunCall(a.State, &api.ListRuntimes, &operation.Empty{}, func(t *output.Table, list *api.RuntimeList) {
+			t.Row("RUNTIME", "INSTANCE", "LABELS", "PLUG-INS", "FILES", "LAST SEEN", "TASKS")
+			for i := range list.Runtimes {
+				r, files := &list.Runtimes[i], "no"
+				if r.Files {
+					files = "yes"
 				}
-			})
+				t.Row(r.Name, r.Instance, output.Labels(r.Labels), strings.Join(r.Plugins, ","),
+					files, output.Time(r.LastSeen), truncate(strings.Join(r.Tasks, " ")))
+			}
 		}),
 	}
 }

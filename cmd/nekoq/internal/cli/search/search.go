@@ -16,12 +16,8 @@ import (
 	"nekoq/services/console/api"
 )
 
-// app builds the commands of this package for one invocation.
-type app struct{ *invocation.State }
-
 // Command returns "nekoq search".
 func Command(state *invocation.State) *cobra.Command {
-	a := &app{State: state}
 	var req console.SearchRequest
 	cmd := &cobra.Command{
 		Use: "search WORD...", Short: "Search keys, values, configuration and more", Args: cobra.MinimumNArgs(1),
@@ -29,10 +25,10 @@ func Command(state *invocation.State) *cobra.Command {
 documents for all of the words. The best matches come first.`,
 		Example: `  nekoq search 8080
   nekoq search mail password --kind keys,config`,
-		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: state.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			req.Words = strings.Join(args, " ")
 			resp, err := client.Call(ctx, c, &api.Search, &req)
-			return a.PrintResponse(err, resp, func(t *output.Table) { showResults(t, resp) })
+			return state.PrintResponse(err, resp, func(t *output.Table) { showResults(t, resp) })
 		}),
 	}
 

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -47,10 +48,7 @@ follow on standard error.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := printFlags.Load(a.State, cmd)
-			if perr := loaded.Print(a.Stdout, origin); perr != nil {
-				return perr
-			}
-			return err
+			return cmp.Or(loaded.Print(a.Stdout, origin), err)
 		},
 	}
 	printFlags.Add(a.State, show)

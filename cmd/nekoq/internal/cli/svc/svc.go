@@ -221,17 +221,15 @@ between servers. With -o json, each line is the complete list.`,
 	addFilterFlags(cmd.Flags(), &filter)
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "exit after this many lines (0 is unlimited)")
 
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = a.RunWithRetryingClient(func(ctx context.Context, c *client.Client, args []string) error {
 		filter.Disabled = !filter.Healthy
-		return a.WithRetryingClient(func(c *client.Client) error {
-			watch, err := c.Naming().Watch(args[0], filter)
-			if err != nil {
-				return err
-			}
-			defer watch.Close()
-			return a.printChanges(cmd.Context(), watch, count)
-		})
-	}
+		watch, err := c.Naming().Watch(args[0], filter)
+		if err != nil {
+			return err
+		}
+		defer watch.Close()
+		return a.printChanges(ctx, watch, count)
+	})
 	return cmd
 }
 

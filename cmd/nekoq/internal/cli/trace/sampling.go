@@ -8,8 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/services/errs"
+	"nekoq/services/operation"
 	"nekoq/traces/api"
 )
 
@@ -22,15 +24,12 @@ func (a *app) sampling() *cobra.Command {
 NekoQ stores every span that it receives.`,
 		Example: "  nekoq trace sampling set shop 10%\n  nekoq trace sampling set 50%\n  nekoq trace sampling unset shop",
 	}
-	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, _ []string) error {
-		list, err := c.Traces().Sampling(ctx)
-		return a.PrintResponse(err, list, func(t *output.Table) {
-			t.Row("SERVICE", "RATE")
-			t.Row("(default)", formatPercent(list.Default, rateSignificantDigits))
-			for _, s := range list.Services {
-				t.Row(s.Service, formatPercent(s.Rate, rateSignificantDigits))
-			}
-		})
+	cmd.RunE = invocation.RunCall(a.State, &api.ListSampling, &operation.Empty{}, func(t *output.Table, list *api.SamplingList) {
+		t.Row("SERVICE", "RATE")
+		t.Row("(default)", formatPercent(list.Default, rateSignificantDigits))
+		for _, s := range list.Services {
+			t.Row(s.Service, formatPercent(s.Rate, rateSignificantDigits))
+		}
 	})
 
 	cmd.AddCommand(a.setSampling(), a.unsetSampling())

@@ -27,7 +27,6 @@ const (
 
 var (
 	platformPattern = regexp.MustCompile(`^[a-z0-9]+/[a-z0-9]+$`)
-	hashPattern     = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	variablePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	userPattern     = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
 	sizePattern     = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?([A-Za-z]*)$`)
@@ -80,7 +79,7 @@ func (s *AppSpec) validatePackage() error {
 		if platform != AnyPlatform && !platformPattern.MatchString(platform) {
 			return errs.Invalid("package", platform, "a platform such as linux/amd64, or any")
 		}
-		if !hashPattern.MatchString(s.Package[platform]) {
+		if CheckHash("package", s.Package[platform]) != nil {
 			return errs.Invalid("package."+platform, s.Package[platform], "the SHA-256 of an uploaded package, in lowercase hexadecimal")
 		}
 	}

@@ -235,12 +235,8 @@ func (s *Service) setStatus(status linkStatus) {
 	s.status = status
 }
 
-func (s *Service) read(ctx context.Context, c replica.Consistency) (row *table.Uplink, err error) {
-	err = s.Read(ctx, c, func(view *state.View) (err error) {
-		row, err = table.GetUplink(view)
-		return err
-	})
-	return row, err
+func (s *Service) read(ctx context.Context, c replica.Consistency) (*table.Uplink, error) {
+	return platform.Fetch(ctx, &s.Deps.Deps, c, func(view *state.View) (*table.Uplink, error) { return table.GetUplink(view) })
 }
 
 // encodeConnection encodes credentials without their secret.

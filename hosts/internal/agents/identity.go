@@ -96,12 +96,8 @@ func ReadAsCaller(ctx context.Context, d *platform.Deps, c replica.Consistency, 
 	})
 }
 
-func (r *Registry) caller(ctx context.Context, c replica.Consistency) (host *table.Host, err error) {
-	err = r.Read(ctx, c, func(view *state.View) error {
-		host, err = Caller(ctx, view)
-		return err
-	})
-	return host, err
+func (r *Registry) caller(ctx context.Context, c replica.Consistency) (*table.Host, error) {
+	return platform.Fetch(ctx, &r.Deps, c, func(view *state.View) (*table.Host, error) { return Caller(ctx, view) })
 }
 
 // HostOf returns the host of a principal, unless it was removed since it authenticated.

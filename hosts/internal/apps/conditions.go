@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/alerts"
 	alertsapi "nekoq/services/alerts/api"
@@ -43,31 +44,21 @@ func measureEach(view *state.View, r *alertsapi.Rule, measure func(*table.App) (
 	return reading, err
 }
 
-func (s *Service) measureCrashLoops(ctx context.Context, r *alertsapi.Rule) (reading alerts.Reading, err error) {
-	err = s.Read(ctx, replica.Stale, func(view *state.View) error {
-		restarted := map[string][]*table.Host{} // by app
-		err := table.ScanInstances(view, func(name string, report *table.Instance) {
-			if report.Restarts < crashLoopRestarts {
-				return
-			}
-			if host, err := table.GetHost(view, name); err == nil {
-				restarted[report.App] = append(restarted[report.App], host)
-			}
-		})
+func (s *Service) measureCrashLoops(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+	return platform.Fetch(ctx, &s.Deps, replica.Stale, func(view *state.View) (alerts.Reading, error) {
+		restarted, err := table.ReportingHosts(view, func(report *table.Instance) bool { return report.Restarts >= crashLoopRestarts })
 		if err != nil {
-			return err
+			return alerts.Reading{}, err
 		}
 
-		reading, err = measureEach(view, r, func(app *table.App) (alerts.Measurement, error) {
+		return measureEach(view, r, func(app *table.App) (alerts.Measurement, error) {
 			if app.Stopped {
 				return alerts.Measurement{Text: "App " + app.Key + " is stopped"}, nil
 			}
 			instances, err := s.viewOf(view, app).instances(restarted[app.Key])
 			return measureCrashLoop(app, instances, s.Clock.Now()), err
 		})
-		return err
 	})
-	return reading, err
 }
 
 // measureCrashLoop counts the hosts that are in a crash loop, among those that have restarted the app often.
@@ -85,12 +76,10 @@ func measureCrashLoop(app *table.App, instances []instance, now time.Time) alert
 	return m
 }
 
-func (s *Service) measureRollbacks(ctx context.Context, r *alertsapi.Rule) (reading alerts.Reading, err error) {
-	err = s.Read(ctx, replica.Stale, func(view *state.View) error {
-		reading, err = measureEach(view, r, func(app *table.App) (alerts.Measurement, error) { return measureRollback(app, s.Clock.Now()), nil })
-		return err
+func (s *Service) measureRollbacks(ctx context.Context, r *alertsapi.Rule) (alerts.Reading, error) {
+	return platform.Fetch(ctx, &s.Deps, replica.Stale, func(view *state.View) (alerts.Reading, error) {
+		return measureEach(view, r, func(app *table.App) (alerts.Measurement, error) { return measureRollback(app, s.Clock.Now()), nil })
 	})
-	return reading, err
 }
 
 func measureRollback(app *table.App, now time.Time) alerts.Measurement {

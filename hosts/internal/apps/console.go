@@ -101,15 +101,7 @@ func (s *Service) notices(ctx context.Context) []console.Notice {
 }
 
 func (s *Service) findNotices(view *state.View) (notices []console.Notice, err error) {
-	crashing := map[string][]*table.Host{} // by app
-	err = table.ScanInstances(view, func(name string, report *table.Instance) {
-		if crashLoop(report) == "" {
-			return
-		}
-		if host, err := table.GetHost(view, name); err == nil && host.Online {
-			crashing[report.App] = append(crashing[report.App], host)
-		}
-	})
+	crashing, err := table.ReportingHosts(view, func(report *table.Instance) bool { return crashLoop(report) != "" })
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +128,8 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 			notices = append(notices, owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err).About(appSource(app.Key)))
 		}
 
-		instances, err := a.instances(crashing[app.Key])
+		online := slices.DeleteFunc(crashing[app.Key], func(host *table.Host) bool { return !host.Online })
+		instances, err := a.instances(online)
 		instances = slices.DeleteFunc(instances, func(i instance) bool { return crashLoop(i.report) == "" })
 		if len(instances) > 0 {
 			text := "is in a crash loop"

@@ -108,11 +108,7 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 
 // round proposes the next step of each app that has one. It returns false if it must be repeated.
 func (l *controller) round(ctx context.Context, w *work) (ok bool) {
-	var proposals []*proposal
-	err := l.Read(ctx, replica.Stale, func(view *state.View) error {
-		proposals = l.plan(ctx, view, w)
-		return nil
-	})
+	proposals, err := replica.Read(ctx, l.Replica, replica.Stale, func(view *state.View) []*proposal { return l.plan(ctx, view, w) })
 	if ok = err == nil; !ok && ctx.Err() == nil {
 		l.Logger.Warn("apps: cannot read the state; will retry", "error", err)
 	}

@@ -71,7 +71,7 @@ func (s *Service) findDue(ctx context.Context, elected time.Time) (*dueWork, err
 	}
 
 	return due, s.Read(ctx, replica.Stale, func(view *state.View) error {
-		err := table.ScanOpen(view, "", func(d *table.Deadline) bool {
+		err := table.ScanOpen(view, "", func(d *table.Deadline) {
 			due.open++
 			at := time.Unix(0, d.At).Add(reportGrace)
 			if d.Running && at.Before(elected) { // its result may be waiting on the host's disk
@@ -80,7 +80,6 @@ func (s *Service) findDue(ctx context.Context, elected time.Time) (*dueWork, err
 			if isDue(at) {
 				due.expired = append(due.expired, *d)
 			}
-			return true
 		})
 		if err != nil {
 			return err

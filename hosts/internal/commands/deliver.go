@@ -33,13 +33,12 @@ func (s *Service) taskFeed() agents.Feed {
 
 		var unsent []table.Deadline
 		stillOpen := map[table.Deadline]bool{}
-		err := table.ScanOpen(view, host.Name, func(d *table.Deadline) bool {
+		err := table.ScanOpen(view, host.Name, func(d *table.Deadline) {
 			if sent[*d] {
 				stillOpen[*d] = true
 			} else if d.Running {
 				unsent = append(unsent, *d)
 			}
-			return true
 		})
 		if err != nil {
 			return err
@@ -66,11 +65,10 @@ func (s *Service) taskFeed() agents.Feed {
 // runningKeys returns the task keys of the commands that await a host's result.
 func runningKeys(view *state.View, host string) (keys []string, err error) {
 	var ids []uint64
-	err = table.ScanOpen(view, host, func(d *table.Deadline) bool {
+	err = table.ScanOpen(view, host, func(d *table.Deadline) {
 		if d.Running {
 			ids = append(ids, d.Command)
 		}
-		return true
 	})
 	if err != nil {
 		return nil, err

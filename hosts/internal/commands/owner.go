@@ -35,11 +35,7 @@ func (s *Service) enforceOwners(ctx context.Context, _ uint64) {
 }
 
 func (s *Service) cancelForbidden(ctx context.Context) error {
-	var forbidden []*table.Cancel
-	err := s.Read(ctx, replica.Stale, func(view *state.View) (err error) {
-		forbidden, err = s.findForbidden(view)
-		return err
-	})
+	forbidden, err := platform.Fetch(ctx, &s.Deps, replica.Stale, s.findForbidden)
 	if err != nil {
 		return err
 	}
@@ -54,9 +50,8 @@ func (s *Service) cancelForbidden(ctx context.Context) error {
 
 func (s *Service) findForbidden(view *state.View) (forbidden []*table.Cancel, err error) {
 	unfinished := map[uint64]bool{}
-	err = table.ScanOpen(view, "", func(d *table.Deadline) bool {
+	err = table.ScanOpen(view, "", func(d *table.Deadline) {
 		unfinished[d.Command] = true
-		return true
 	})
 	if err != nil {
 		return nil, err

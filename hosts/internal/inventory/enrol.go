@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -93,10 +94,8 @@ func (s *Service) deleteInvite(ctx context.Context, r *api.DeleteInviteRequest) 
 	if r.Invite == "" {
 		return nil, errs.Invalid("invite", r.Invite, "the ID of an enrolment token")
 	}
-	var invite *table.Invite
-	err := s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
-		invite, err = table.GetInvite(view, r.Invite)
-		return err
+	invite, err := platform.Fetch(ctx, &s.Deps, replica.Linearizable, func(view *state.View) (*table.Invite, error) {
+		return table.GetInvite(view, r.Invite)
 	})
 	if err != nil {
 		return nil, err

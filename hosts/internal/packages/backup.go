@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -15,12 +16,8 @@ import (
 )
 
 // Recent returns the sizes, by hash, of the packages of current, previous and rolling releases.
-func (s *Service) Recent(ctx context.Context) (sizes map[string]int64, err error) {
-	err = s.Read(ctx, replica.Stale, func(view *state.View) (err error) {
-		sizes, err = Recent(view)
-		return err
-	})
-	return sizes, err
+func (s *Service) Recent(ctx context.Context) (map[string]int64, error) {
+	return platform.Fetch(ctx, &s.Deps, replica.Stale, Recent)
 }
 
 // Recent is Service.Recent for any state.

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -22,10 +23,8 @@ func (s *Service) download(ctx context.Context, q *api.DownloadRequest) (operati
 		return nil, err
 	}
 
-	var row table.Package
-	err := s.Read(ctx, replica.Linearizable, func(view *state.View) (err error) {
-		row, err = table.GetPackageRow(view, q.AppRef.String(), q.Hash)
-		return err
+	row, err := platform.Fetch(ctx, &s.Deps, replica.Linearizable, func(view *state.View) (table.Package, error) {
+		return table.GetPackageRow(view, q.AppRef.String(), q.Hash)
 	})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/backoff"
 	"nekoq/internal/leader"
@@ -78,10 +79,8 @@ func (s *Service) collectRows(cutoff time.Time) error {
 		return nil
 	}
 
-	var unused []table.Package
-	err := s.Read(s.ctx, replica.Stale, func(view *state.View) (err error) {
-		unused, err = table.UnusedPackages(view, cutoff)
-		return err
+	unused, err := platform.Fetch(s.ctx, &s.Deps, replica.Stale, func(view *state.View) ([]table.Package, error) {
+		return table.UnusedPackages(view, cutoff)
 	})
 	if err != nil || len(unused) == 0 {
 		return err

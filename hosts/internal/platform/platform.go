@@ -70,13 +70,18 @@ func (d *Deps) Read(ctx context.Context, c replica.Consistency, fn func(view *st
 	return replica.WithView(ctx, d.Replica, c, fn)
 }
 
-// ReadHost returns a host, or not_found.
-func ReadHost(ctx context.Context, d *Deps, c replica.Consistency, name string) (host *table.Host, err error) {
+// Fetch returns what get finds in a view. The result must not share bytes with the rows.
+func Fetch[T any](ctx context.Context, d *Deps, c replica.Consistency, get func(*state.View) (T, error)) (value T, err error) {
 	err = d.Read(ctx, c, func(view *state.View) error {
-		host, err = table.GetHost(view, name)
+		value, err = get(view)
 		return err
 	})
-	return host, err
+	return value, err
+}
+
+// ReadHost returns a host, or not_found.
+func ReadHost(ctx context.Context, d *Deps, c replica.Consistency, name string) (*table.Host, error) {
+	return Fetch(ctx, d, c, func(view *state.View) (*table.Host, error) { return table.GetHost(view, name) })
 }
 
 // Require checks that the caller may do at least one of the actions. The error names the first.

@@ -303,7 +303,8 @@ func GetRelease(r state.Reader, app string, number uint64) (*Release, error) {
 
 // Releases returns the kept releases of an app, oldest first. Their bytes are valid as long as r is.
 func Releases(r state.Reader, app string) (all []Release, err error) {
-	scanOwned(r, AppReleases, app, func(_, row []byte) bool {
+	start, end := ownedRange(app)
+	r.Scan(AppReleases, start, end, func(_, row []byte) bool {
 		var release Release
 		release, err = record.Decode[Release](row)
 		all = append(all, release)
@@ -321,10 +322,16 @@ func GetInstance(r state.Reader, app *App, host string) (*Instance, error) {
 	return instance, err
 }
 
-// ScanInstances calls fn for the reports of all hosts, including those about apps that are gone.
-func ScanInstances(r state.Reader, fn func(host string, instance *Instance)) error {
-	return statetable.Scan(r, AppInstances, nil, nil, func(key []byte, instance Instance) bool {
-		fn(string(key[:bytes.IndexByte(key, 0)]), &instance)
+// ReportingHosts returns, by app, the hosts whose report matches. It includes apps that are gone.
+func ReportingHosts(r state.Reader, match func(*Instance) bool) (map[string][]*Host, error) {
+	hosts := map[string][]*Host{}
+	return hosts, statetable.Scan(r, AppInstances, nil, nil, func(key []byte, report Instance) bool {
+		if !match(&report) {
+			return true
+		}
+		if host, err := GetHost(r, string(key[:bytes.IndexByte(key, 0)])); err == nil {
+			hosts[report.App] = append(hosts[report.App], host)
+		}
 		return true
 	})
 }

@@ -282,7 +282,8 @@ func applyInstanceReport(tx *state.Tx, p ReportInstances) ([]byte, error) {
 			tx.Emit(TopicApps, []byte(app), AppEvent{Report: true})
 		}
 	}
-	scanOwned(tx, AppInstances, host.Name, func(key, _ []byte) bool {
+	start, end := ownedRange(host.Name)
+	tx.Scan(AppInstances, start, end, func(key, _ []byte) bool {
 		if !reported[string(key[len(host.Name)+1:])] {
 			tx.Delete(AppInstances, slices.Clone(key))
 		}

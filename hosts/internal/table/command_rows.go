@@ -168,12 +168,12 @@ func (d *Deadline) Fields(c *record.Codec) {
 }
 
 // CommandKey is the key of a command in its tables and events.
-func CommandKey(id uint64) []byte { return numberKey(id) }
+func CommandKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 
-func resultKey(id uint64, host string) []byte { return append(numberKey(id), host...) }
+func resultKey(id uint64, host string) []byte { return append(CommandKey(id), host...) }
 
 func outcomeKey(id uint64, ordinal int) []byte {
-	return binary.BigEndian.AppendUint64(numberKey(id), uint64(ordinal))
+	return binary.BigEndian.AppendUint64(CommandKey(id), uint64(ordinal))
 }
 
 func commandNotFound(id uint64) error {
@@ -183,7 +183,7 @@ func commandNotFound(id uint64) error {
 
 // GetCommand returns the progress of a command, or not_found.
 func GetCommand(r state.Reader, id uint64) (*Command, error) {
-	c, err := statetable.Get[Command](r, Commands, numberKey(id))
+	c, err := statetable.Get[Command](r, Commands, CommandKey(id))
 	if err == nil && c == nil {
 		return nil, commandNotFound(id)
 	}
@@ -192,7 +192,7 @@ func GetCommand(r state.Reader, id uint64) (*Command, error) {
 
 // GetSpec returns the definition of a command, or not_found.
 func GetSpec(r state.Reader, id uint64) (*Spec, error) {
-	s, err := statetable.Get[Spec](r, Specs, numberKey(id))
+	s, err := statetable.Get[Spec](r, Specs, CommandKey(id))
 	if err == nil && s == nil {
 		return nil, commandNotFound(id)
 	}
@@ -241,7 +241,7 @@ func HasResult(r state.Reader, id uint64, host string) bool {
 
 // ScanResults calls fn for the results of a command, starting at the host from, until it returns false.
 func ScanResults(r state.Reader, id uint64, from string, fn func(*Result) bool) error {
-	return statetable.Scan(r, Results, resultKey(id, from), numberKey(id+1), func(_ []byte, res Result) bool { return fn(&res) })
+	return statetable.Scan(r, Results, resultKey(id, from), CommandKey(id+1), func(_ []byte, res Result) bool { return fn(&res) })
 }
 
 // GetOutcome returns the result that was the ordinal-th to become final, counted from 0.
@@ -250,12 +250,14 @@ func GetOutcome(r state.Reader, id uint64, ordinal int) (*Result, error) {
 	return GetResult(r, id, string(host))
 }
 
-// ScanOpen calls fn for the running and waiting results of a host, or of all hosts if it is empty,
-// until it returns false.
-func ScanOpen(r state.Reader, host string, fn func(*Deadline) bool) error {
+// ScanOpen calls fn for the running and waiting results of a host, or of all hosts if it is empty.
+func ScanOpen(r state.Reader, host string, fn func(*Deadline)) error {
 	var start, end []byte
 	if host != "" {
 		start, end = ownedRange(host)
 	}
-	return statetable.Scan(r, Open, start, end, func(_ []byte, d Deadline) bool { return fn(&d) })
+	return statetable.Scan(r, Open, start, end, func(_ []byte, d Deadline) bool {
+		fn(&d)
+		return true
+	})
 }

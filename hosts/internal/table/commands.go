@@ -119,9 +119,9 @@ func applyDispatch(tx *state.Tx, p Dispatch) ([]byte, error) {
 	e := execution{tx: tx, spec: &p.Spec, Command: &Command{
 		ID: tx.Next(), Name: p.Spec.Message.Name(), Created: tx.Time(), Total: len(p.Hosts), Queued: len(p.Hosts),
 	}}
-	tx.Put(Specs, numberKey(e.ID), spec)
+	tx.Put(Specs, CommandKey(e.ID), spec)
 	if p.Spec.DedupeKey != "" {
-		tx.Put(CommandKeys, []byte(p.Spec.DedupeKey), numberKey(e.ID))
+		tx.Put(CommandKeys, []byte(p.Spec.DedupeKey), CommandKey(e.ID))
 	}
 	for _, host := range p.Hosts {
 		e.put(&Result{Host: host, Outcome: Outcome{State: api.Queued}})
@@ -231,9 +231,8 @@ func abandonResults(tx *state.Tx, host string) error {
 
 func eachOpenResult(tx *state.Tx, host string, fn func(*execution, *Result) error) error {
 	var ids []uint64
-	if err := ScanOpen(tx, host, func(d *Deadline) bool {
+	if err := ScanOpen(tx, host, func(d *Deadline) {
 		ids = append(ids, d.Command)
-		return true
 	}); err != nil {
 		return err
 	}
@@ -324,7 +323,7 @@ func applyPrune(tx *state.Tx, p CommandRef) ([]byte, error) {
 	}
 
 	for _, t := range []state.TableID{Specs, Commands, Results, Outcomes} {
-		statetable.DeleteRange(tx, t, numberKey(p.ID), numberKey(p.ID+1))
+		statetable.DeleteRange(tx, t, CommandKey(p.ID), CommandKey(p.ID+1))
 	}
 	if e.spec.DedupeKey != "" {
 		tx.Delete(CommandKeys, []byte(e.spec.DedupeKey))

@@ -82,9 +82,8 @@ func (f *fleet) hosts() (refs []HostRef) {
 func (f *fleet) open() (all []Deadline) {
 	view := f.machine.View()
 	defer view.Release()
-	require.NoError(f.t, ScanOpen(view, "", func(d *Deadline) bool {
+	require.NoError(f.t, ScanOpen(view, "", func(d *Deadline) {
 		all = append(all, *d)
-		return true
 	}))
 	return all
 }

@@ -135,7 +135,7 @@ func (e *execution) finish(res *Result, outcome Outcome) {
 	}
 	e.Outcomes[outcome.State]++
 	e.Done++
-	e.tx.Emit(TopicResults, numberKey(e.ID), nil)
+	e.tx.Emit(TopicResults, CommandKey(e.ID), nil)
 }
 
 // skipRest ends the results that are queued or waiting.
@@ -194,22 +194,21 @@ func (e *execution) advance() (stored []byte, err error) {
 		e.tx.Emit(TopicDeadlines, nil, nil)
 	}
 	stored = record.Encode(e.Command)
-	e.tx.Put(Commands, numberKey(e.ID), stored)
+	e.tx.Put(Commands, CommandKey(e.ID), stored)
 	return stored, nil
 }
 
 // rewindDeadlines restarts the timeouts and expiries that began in the future. MaxResults bounds its work.
 func rewindDeadlines(tx *state.Tx, _ int64) {
-	_ = ScanOpen(tx, "", func(d *Deadline) bool { // its readers report a corrupt row
+	_ = ScanOpen(tx, "", func(d *Deadline) { // its readers report a corrupt row
 		if e, res, err := loadOpen(tx, d.Command, d.Host); err == nil && res != nil {
 			e.Rewound, res.Started = min(cmp.Or(e.Rewound, e.Created), tx.Time()), min(res.Started, tx.Time())
-			tx.Put(Commands, numberKey(e.ID), record.Encode(e.Command))
+			tx.Put(Commands, CommandKey(e.ID), record.Encode(e.Command))
 			if d.Running {
 				e.open(res, api.Running, res.Started+e.spec.Timeout)
 			} else {
 				e.wait(res)
 			}
 		}
-		return true
 	})
 }

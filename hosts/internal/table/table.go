@@ -46,9 +46,6 @@ func WakeAgent(tx *state.Tx, host string) { tx.Emit(TopicAgents, []byte(host), n
 // WakeAgents is WakeAgent for all hosts.
 func WakeAgents(tx *state.Tx) { tx.Emit(TopicAgents, nil, nil) }
 
-// numberKey encodes a number so that keys sort by it.
-func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
-
 // pairKey is the key of a row that belongs to an app, a host or a file.
 func pairKey(owner, rest string) []byte { return []byte(owner + "\x00" + rest) }
 
@@ -59,12 +56,6 @@ func hostKey(host string, n uint64) []byte {
 
 // ownedRange covers every pairKey of an owner.
 func ownedRange(owner string) (start, end []byte) { return pairKey(owner, ""), []byte(owner + "\x01") }
-
-// scanOwned calls fn for the rows that belong to an app or a host.
-func scanOwned(r state.Reader, t state.TableID, owner string, fn func(key, row []byte) bool) {
-	start, end := ownedRange(owner)
-	r.Scan(t, start, end, fn)
-}
 
 func deleteOwned(tx *state.Tx, t state.TableID, owner string) {
 	start, end := ownedRange(owner)

@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/proctree"
+	"nekoq/internal/wake"
 )
 
 // Start starts a process in a new session, and in a new cgroup if the agent's is delegated.
@@ -86,13 +87,11 @@ func (p *Process) Stop(ctx context.Context, signal string, grace time.Duration) 
 		return err
 	}
 
-	select {
-	case <-p.done:
-		p.Release()
-		return nil
-	case <-ctx.Done():
+	if !wake.Wait(ctx, p.done) {
 		return ctx.Err()
 	}
+	p.Release()
+	return nil
 }
 
 // MemoryAbove reports whether the process and all that it has started use more than limit bytes.

@@ -21,7 +21,6 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/replica"
-	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -195,11 +194,7 @@ func (l *coordinator) poll(ctx context.Context, q *api.PollRequest) (*api.Assign
 	}
 
 	// A response extends the lease, which a deposed leader must not do.
-	var protocol int
-	err = replica.WithView(ctx, l.deps.Replica, replica.Linearizable, func(view *state.View) error {
-		protocol = protocolOf(view)
-		return nil
-	})
+	protocol, err := replica.Read(ctx, l.deps.Replica, replica.Linearizable, protocolOf)
 	if err != nil {
 		return nil, err
 	}

@@ -113,11 +113,8 @@ func (s *Service) AwaitUse(ctx context.Context) error {
 	defer changes.Close()
 
 	for {
-		exists := false
-		_ = replica.WithView(ctx, s.deps.Replica, replica.Stale, func(view *state.View) error { // a failed read counts as no pipeline
-			exists = table.Count(view) > 0
-			return nil
-		})
+		// A failed read counts as no pipeline.
+		exists, _ := replica.Read(ctx, s.deps.Replica, replica.Stale, func(view *state.View) bool { return table.Count(view) > 0 })
 		if exists {
 			return nil
 		}

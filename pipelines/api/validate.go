@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"nekoq/internal/ascii"
 	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
 )
@@ -291,11 +292,8 @@ func (k *Kafka) validate(field string) error {
 		}
 	}
 
-	illegal := func(r rune) bool {
-		return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r)
-	}
 	switch {
-	case k.Topic == "" || k.Topic == "." || k.Topic == ".." || strings.ContainsFunc(k.Topic, illegal):
+	case k.Topic == "" || k.Topic == "." || k.Topic == ".." || !ascii.IsAlnumOr(k.Topic, "._-"):
 		return errs.Invalid(field+".topic", k.Topic, "1 to 249 letters, digits, ., _ or -")
 	case k.CA != nil && !k.TLS:
 		return rejected(field+".ca", "it has no effect without tls; set tls to true")

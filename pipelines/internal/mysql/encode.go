@@ -124,8 +124,7 @@ func (e *encoder) appendValue(ctx context.Context, b []byte, c *column, v any) (
 	}
 	switch {
 	case c.kind != kindJSON:
-		b, _ = change.AppendString(b, text)
-		return b, nil
+		return change.AppendValidString(b, text), nil
 	case c.charset == "":
 		return appendJSON(b, text)
 	case !json.Valid(text):

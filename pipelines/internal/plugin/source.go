@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
 )
@@ -79,9 +80,7 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 			return s.batchOf(r)
 		}
 
-		select {
-		case <-next:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, next) {
 			return connector.Batch{}, ctx.Err()
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"nekoq/internal/wake"
 )
 
 const (
@@ -27,10 +29,8 @@ func (s *source) watch() {
 			s.measure()
 			measured = time.Now()
 		}
-		select {
-		case <-s.ctx.Done():
+		if !wake.Wait(s.ctx, ticker.C) {
 			return
-		case <-ticker.C:
 		}
 
 		// A fast shutdown ends the SQL connection. A smart one only refuses new connections.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/big"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -161,12 +162,7 @@ func (t *Type) convertNumber(v value) ([]byte, error) {
 }
 
 func isDigits(text []byte) bool {
-	for _, c := range text {
-		if c-'0' > 9 {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(text, func(c byte) bool { return c-'0' > 9 })
 }
 
 // bitsOf returns a number in binary, as wide as the column or else as its source, and a string as it is.

@@ -60,7 +60,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindAddConsumer, "mq_add_consumer", stored.AMQPVersion, statetable.Decoded(applyAddConsumer))
 	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", stored.AMQPVersion, statetable.Decoded(applyRemoveConsumers))
 	reg.Handle(KindCloseClient, "mq_close_client", stored.AMQPVersion, statetable.Decoded(applyCloseClient))
-	reg.Handle(KindDeliver, "mq_deliver", stored.AMQPVersion, applyDeliver)
+	reg.Handle(KindDeliver, "mq_deliver", stored.AMQPVersion, statetable.WithCommand(applyDeliver))
 	reg.Feature("AMQP", KindAddConsumer, KindRemoveConsumers, KindCloseClient, KindDeliver)
 	reg.Unaudited("consumers and temporary queues are data traffic", KindAddConsumer, KindRemoveConsumers, KindCloseClient)
 

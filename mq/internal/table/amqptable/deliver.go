@@ -42,11 +42,7 @@ func (d *Deliver) Fields(c *record.Codec) {
 	c.Bool(&d.Overtake)
 }
 
-func applyDeliver(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Deliver](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyDeliver(tx *state.Tx, cmd *command.Command, p Deliver) ([]byte, error) {
 	if err := CheckLease(tx, p.Client.Lease); err != nil {
 		return nil, err
 	}

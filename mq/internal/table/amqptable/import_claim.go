@@ -129,12 +129,7 @@ func (u *Usage) reachedFrom(exchange string) []string {
 }
 
 func (u *Usage) leadsToQueue(exchange string) bool {
-	for _, queue := range u.reachedFrom(exchange) {
-		if u.queues[queue] {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(u.reachedFrom(exchange), func(queue string) bool { return u.queues[queue] })
 }
 
 // InUse reports whether the stored queue must stay.

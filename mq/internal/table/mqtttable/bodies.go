@@ -30,8 +30,8 @@ type bodies struct {
 
 type body struct {
 	ref
-	number, size uint64
-	unwritten    []byte
+	number    uint64
+	unwritten []byte
 }
 
 // newContent returns the Content of a publication, which is stored if a row refers to it.
@@ -60,7 +60,7 @@ func (all *bodies) get(c *Content) *body {
 		if all.byID == nil {
 			all.byID = map[uint64]*body{}
 		}
-		b = &body{ref: stored.MustRead[ref](all.tx, Refs, numberKey(c.Body)), number: c.Body, size: c.Size}
+		b = &body{ref: stored.MustRead[ref](all.tx, Refs, numberKey(c.Body)), number: c.Body}
 		all.byID[c.Body], all.touched = b, append(all.touched, b)
 	}
 	return b

@@ -28,11 +28,7 @@ type Acknowledge struct{ Settles []Settle }
 // Fields defines the stored encoding.
 func (a *Acknowledge) Fields(c *record.Codec) { record.List(c, &a.Settles, record.Struct[Settle]) }
 
-func applyAcknowledge(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Acknowledge](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyAcknowledge(tx *state.Tx, cmd *command.Command, p Acknowledge) ([]byte, error) {
 	if err := checkSettleSize(tx, p.Settles...); err != nil {
 		return nil, err
 	}

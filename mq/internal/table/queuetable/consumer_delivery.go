@@ -140,11 +140,7 @@ func (t *takeOp) pick() (at slot, row []byte, ok bool) {
 		return t.popFirstFree()
 	}
 
-	anyFree := false
-	t.work.free.Ascend(location{group: t.group}, func(p location) bool {
-		anyFree = p.group == t.group
-		return false
-	})
+	_, anyFree := t.work.firstFree(t.group)
 	if !anyFree {
 		return at, nil, false
 	}

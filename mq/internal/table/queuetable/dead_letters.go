@@ -73,15 +73,12 @@ func deadKey(group uint64, id stored.ID) []byte { return id.Append(stored.GroupP
 
 // ScanDead calls fn for each dead letter of a group, starting at from, until fn returns false.
 func ScanDead(r state.Reader, group uint64, from stored.ID, fn func(id stored.ID, d DeadLetter) bool) (err error) {
-	r.Scan(Dead, deadKey(group, from), stored.PrefixEnd(stored.GroupPrefix(group)), func(k, v []byte) bool {
-		var letter DeadLetter
+	scanErr := statetable.Scan(r, Dead, deadKey(group, from), stored.PrefixEnd(stored.GroupPrefix(group)), func(k []byte, letter DeadLetter) bool {
 		id := stored.ReadID(k[stored.PrefixBytes:])
-		if letter, err = record.Decode[DeadLetter](v); err == nil {
-			err = letter.load(r, id)
-		}
+		err = letter.load(r, id)
 		return err == nil && fn(id, letter)
 	})
-	return err
+	return cmp.Or(scanErr, err)
 }
 
 // GetDead returns a dead letter with its message loaded, and reports whether it exists.

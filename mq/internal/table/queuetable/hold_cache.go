@@ -148,13 +148,11 @@ func unheldRows(tx *state.Tx, scope holdScope, rank byte) nextRow {
 	return func() (key, value []byte, ok bool) {
 		c := holdsOf(tx, scope)
 		for more := true; more; more = !ok && c.readAhead(tx, rank) {
-			c.unheld.Ascend(from, func(at slot) bool {
-				if at.rank == rank {
-					key, from.ID = at.key(scope.group), at.Next()
-					value, ok = tx.Get(Messages, key)
-				}
-				return false
-			})
+			at, found := firstFrom(c.unheld, from)
+			if found && at.rank == rank {
+				key, from.ID = at.key(scope.group), at.Next()
+				value, ok = tx.Get(Messages, key)
+			}
 		}
 		return key, value, ok
 	}

@@ -58,11 +58,8 @@ func (w *workIndex) dropLeased(at location, h *Hold) {
 }
 
 func (w *workIndex) firstLeased(lease uint64) (at location, ok bool) {
-	w.leased.Ascend(leasedHold{lease: lease}, func(h leasedHold) bool {
-		at, ok = h.location, h.lease == lease
-		return false
-	})
-	return at, ok
+	first, ok := firstFrom(w.leased, leasedHold{lease: lease})
+	return first.location, ok && first.lease == lease
 }
 
 // ReleaseHolds requeues a batch of the messages that an ended lease held, and reports whether none is left.

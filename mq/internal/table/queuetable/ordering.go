@@ -3,6 +3,7 @@ package queuetable
 import (
 	"cmp"
 
+	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/state"
@@ -98,11 +99,8 @@ func (w *workIndex) unblockNext(key orderingKey) {
 
 // firstBlocked returns the first blocked message of a key, or else of the group's next key.
 func (w *workIndex) firstBlocked(key orderingKey) (first blockedMessage, ok bool) {
-	w.blocked.Ascend(blockedMessage{key.hash, location{group: key.group}}, func(b blockedMessage) bool {
-		first, ok = b, b.group == key.group
-		return false
-	})
-	return first, ok
+	first, ok = firstFrom(w.blocked, blockedMessage{key.hash, location{group: key.group}})
+	return first, ok && first.group == key.group
 }
 
 // joinBacklog blocks a new message if it follows a long backlog of its key, and reports whether it did.
@@ -142,10 +140,7 @@ func (w *workIndex) spanBefore(at location) (s span, covers bool) {
 func (s *span) extend(r state.Reader, at location) {
 	joins := s.rows > 0
 	if next := s.last.Next(); joins && next != at.ID {
-		r.Scan(Messages, slot{at.rank, next}.key(at.group), at.key(at.group), func(_, _ []byte) bool {
-			joins = false
-			return false
-		})
+		joins = !statetable.Any(r, Messages, slot{at.rank, next}.key(at.group), at.key(at.group))
 	}
 
 	if !joins {

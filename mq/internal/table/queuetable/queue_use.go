@@ -73,21 +73,15 @@ func (u QueueUse) Write(tx *state.Tx, group, expires uint64) {
 // ConsumerCount returns the number of a group's AMQP consumers on all nodes.
 func ConsumerCount(r state.Reader, group uint64) uint64 { return ReadUse(r, group).Consumers }
 
-// ActiveConsumer returns a group's exclusive or single active consumer. If there is none, all get messages.
-func ActiveConsumer(r state.Reader, group uint64) (id ConsumerID, ok bool) {
-	id = ReadUse(r, group).Active
-	return id, id != ConsumerID{}
-}
-
 // AdmitTake rejects a take that would break a queue's exclusivity, and otherwise counts it as a use of the
 // queue. It may write, so it must be the last check. by is zero for other protocols. The AMQP listener
-// follows ActiveConsumer itself, because RabbitMQ allows basic.get beside such a consumer.
+// follows QueueUse.Active itself, because RabbitMQ allows basic.get beside such a consumer.
 func AdmitTake(tx *state.Tx, name string, queue *topology.Queue, group uint64, by topology.Client) error {
 	if err := queue.CheckOwner(name, by); err != nil {
 		return err
 	}
 	if by == (topology.Client{}) {
-		if _, reserved := ActiveConsumer(tx, group); reserved {
+		if ReadUse(tx, group).Active != (ConsumerID{}) {
 			return errs.New(errs.Conflict, "queue %q has an exclusive or single active AMQP consumer; try again when it has left", name)
 		}
 	}

@@ -176,14 +176,14 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Audited(KindRestoreQueue, KindRestore)
 
 	reg.Handle(KindPublish, "mq_publish", 1, applyPublish)
-	reg.Handle(KindTake, "mq_take", 1, applyTake)
-	reg.Handle(KindSettle, "mq_settle", 1, applySettle)
+	reg.Handle(KindTake, "mq_take", 1, statetable.WithCommand(applyTake))
+	reg.Handle(KindSettle, "mq_settle", 1, statetable.WithCommand(applySettle))
 	reg.Handle(KindPrepare, "mq_prepare", 1, applyPrepare)
 	reg.Handle(KindFinish, "mq_finish", 1, statetable.WithCommand(applyFinish))
 	reg.Handle(KindCancel, "mq_cancel", 1, statetable.Decoded(applyCancel))
-	reg.Handle(KindTransfer, "mq_transfer", stored.AMQPVersion, applyTransfer)
+	reg.Handle(KindTransfer, "mq_transfer", stored.AMQPVersion, statetable.WithCommand(applyTransfer))
 	reg.Feature("AMQP", KindTransfer)
-	reg.Handle(KindAcknowledge, "mq_acknowledge", AcknowledgeVersion, applyAcknowledge)
+	reg.Handle(KindAcknowledge, "mq_acknowledge", AcknowledgeVersion, statetable.WithCommand(applyAcknowledge))
 	reg.Unaudited("operations on individual messages are data traffic",
 		KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
 	state.Payload[Take](reg, KindTake)

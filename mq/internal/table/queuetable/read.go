@@ -91,8 +91,7 @@ func IsHeld(r state.Reader, receipt Receipt) bool {
 
 // HasPendingCleanup reports whether rows of deleted groups, topics or bindings remain for KindTrim to delete.
 func HasPendingCleanup(v *state.View) bool {
-	keys, _ := stored.FirstKeys(v, topology.Leaving, nil, nil, 1)
-	return len(keys) > 0 || topology.Read(v).HasTombstones()
+	return statetable.Any(v, topology.Leaving, nil, nil) || topology.Read(v).HasTombstones()
 }
 
 // ScanTaken calls fn with the message of each slot, and skips messages that have since been removed. The

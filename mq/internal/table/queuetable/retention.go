@@ -1,6 +1,8 @@
 package queuetable
 
 import (
+	"cmp"
+
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -68,11 +70,11 @@ func (p *publishPlan) trimLog() {
 	if !p.topic.Keeps() {
 		return
 	}
-	overLimit := func(l *Log) bool {
+	overLimit := func(l *Log, _ uint64) bool {
 		return p.topic.KeepMessages > 0 && l.Messages > p.topic.KeepMessages || p.topic.KeepBytes > 0 && l.Bytes > p.topic.KeepBytes
 	}
 	full := func(dropped int) bool { return dropped == 2*len(p.messages) }
-	trimRetained(p.tx, p.topic.Number, full, func(l *Log, _ uint64) bool { return overLimit(l) })
+	trimRetained(p.tx, p.topic.Number, full, overLimit)
 }
 
 // batchLimit returns the stop condition of trimRetained for a command of the leader's loop.
@@ -193,10 +195,7 @@ func applySeek(tx *state.Tx, cmd *command.Command, p Seek) ([]byte, error) {
 		wall:  uint64(cmd.Time) / 1e6,
 		count: StoredCount(tx, group.Number),
 	}
-	s.result.Until = p.Until
-	if p.Until == 0 {
-		s.result.Until = tx.Next()
-	}
+	s.result.Until = cmp.Or(p.Until, tx.Next())
 	if err := s.run(); err != nil {
 		return nil, err
 	}

@@ -105,12 +105,7 @@ func checkSettleStep(_ *command.Command, result []byte) error {
 		With(errs.Detail{Field: "receipts"})
 }
 
-func applySettle(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Settle](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applySettle(tx *state.Tx, cmd *command.Command, p Settle) ([]byte, error) {
 	if err := checkSettleSize(tx, p); err != nil {
 		return nil, err
 	}

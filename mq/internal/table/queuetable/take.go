@@ -149,11 +149,7 @@ func (t *Taken) Fields(c *record.Codec) {
 
 func rankOfPriority(p uint64) byte { return byte(255 - p) }
 
-func applyTake(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Take](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyTake(tx *state.Tx, cmd *command.Command, p Take) ([]byte, error) {
 	queue, group, err := topology.FindGroup(tx, p.Queue, p.Group)
 	if err != nil {
 		return nil, err
@@ -433,11 +429,7 @@ func (t *takeOp) popFirstFree() (at slot, row []byte, ok bool) {
 	if t.next.row == nil {
 		t.next = t.scan()
 	}
-	var free location
-	t.work.free.Ascend(location{group: t.group}, func(p location) bool {
-		free, ok = p, p.group == t.group
-		return false
-	})
+	free, ok := t.work.firstFree(t.group)
 	if ok && (t.next.row == nil || free.slot.less(t.next.slot)) {
 		t.work.visited++
 		t.work.free.Delete(free)

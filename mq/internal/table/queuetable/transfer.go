@@ -63,12 +63,7 @@ const (
 	OutcomePartlyFull         // like OutcomeFull, but another queue took the message
 )
 
-func applyTransfer(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	p, err := record.Decode[Transfer](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
-
+func applyTransfer(tx *state.Tx, cmd *command.Command, p Transfer) ([]byte, error) {
 	t := beginTransfer(tx, uint64(cmd.Time)/1e6)
 	t.atomic = p.Atomic
 	if err := t.checkSize(&p); err != nil {

@@ -344,11 +344,13 @@ func (w *workIndex) expireHolds(group uint64, now instant) (at location, final b
 }
 
 func (w *workIndex) firstTimer(group uint64) (first timer, ok bool) {
-	w.timers.Ascend(timer{location: location{group: group}}, func(t timer) bool {
-		first, ok = t, t.group == group
-		return false
-	})
-	return first, ok
+	first, ok = firstFrom(w.timers, timer{location: location{group: group}})
+	return first, ok && first.group == group
+}
+
+func (w *workIndex) firstFree(group uint64) (first location, ok bool) {
+	first, ok = firstFrom(w.free, location{group: group})
+	return first, ok && first.group == group
 }
 
 // addEntry indexes a new row of Messages. Most rows sort after the cursor, where the scan finds them. A
@@ -437,16 +439,20 @@ func (w *workIndex) dropGroup(group uint64) {
 	deleteFrom(w.spans, span{location: location{group: group}}, func(s span) bool { return s.group == group })
 }
 
+// firstFrom returns the first item at or after from.
+func firstFrom[T any](tree *btree.BTreeG[T], from T) (first T, ok bool) {
+	tree.Ascend(from, func(item T) bool {
+		first, ok = item, true
+		return false
+	})
+	return first, ok
+}
+
 // deleteFrom deletes consecutive items, starting at first, while belongs returns true.
 func deleteFrom[T any](tree *btree.BTreeG[T], first T, belongs func(T) bool) {
 	for {
-		var found T
-		ok := false
-		tree.Ascend(first, func(item T) bool {
-			found, ok = item, belongs(item)
-			return false
-		})
-		if !ok {
+		found, ok := firstFrom(tree, first)
+		if !ok || !belongs(found) {
 			return
 		}
 		tree.Delete(found)
@@ -472,11 +478,8 @@ func Deliverable(v *state.View, group, wall uint64) (ready bool, recheckIn uint6
 	w := v.Frozen(IndexWork).(*workIndex)
 	count := StoredCount(v, group)
 	g, _ := topology.Read(v).GetGroupByNumber(group)
-	ready = count.Messages > count.Held && (g.Consumer == nil || !atMaxAckPending(g.Consumer, &count))
-	w.free.Ascend(location{group: group}, func(p location) bool {
-		ready = ready || p.group == group
-		return false
-	})
+	_, anyFree := w.firstFree(group)
+	ready = anyFree || count.Messages > count.Held && (g.Consumer == nil || !atMaxAckPending(g.Consumer, &count))
 
 	left, held := w.untilFirstEnd(group, instantOf(v).atLeast(wall))
 	switch {

@@ -242,11 +242,7 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	case Topics:
 		x.changeTopic(name, value)
 	case Queues:
-		if queue, err := record.Decode[Queue](slices.Clone(value)); value != nil && err == nil {
-			x.queues.Set(name, queue)
-		} else if value == nil {
-			x.queues.Delete(name)
-		}
+		indexRow(x.queues, name, slices.Clone(value))
 	case Groups:
 		if group, err := record.Decode[Group](value); value != nil && err == nil {
 			queue, groupName, _ := strings.Cut(name, "\x00")
@@ -259,21 +255,21 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 	case Bindings:
 		x.changeBinding(name, value)
 	case Tombstones:
-		if stone, err := record.Decode[tombstone](value); value != nil && err == nil {
-			x.tombstones.Set(name, stone)
-		} else if value == nil {
-			x.tombstones.Delete(name)
-		}
+		indexRow(x.tombstones, name, value)
 	case Policies:
 		x.changePolicy(name, value)
 	case PolicyScans:
-		x.changePolicyScan(name, value)
+		indexRow(x.policyScans, name, value)
 	case VirtualHosts:
-		if host, err := record.Decode[VirtualHost](value); value != nil && err == nil {
-			x.hosts.Set(name, host)
-		} else if value == nil {
-			x.hosts.Delete(name)
-		}
+		indexRow(x.hosts, name, value)
+	}
+}
+
+func indexRow[T any, P record.Pointer[T]](tree *btree.Map[string, T], key string, value []byte) {
+	if value == nil {
+		tree.Delete(key)
+	} else if row, err := record.Decode[T, P](value); err == nil {
+		tree.Set(key, row)
 	}
 }
 

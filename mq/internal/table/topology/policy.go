@@ -173,11 +173,3 @@ func (x *topologyIndex) changePolicy(key string, value []byte) {
 		x.policies.Set(key, &policy)
 	}
 }
-
-func (x *topologyIndex) changePolicyScan(host string, value []byte) {
-	if value == nil {
-		x.policyScans.Delete(host)
-	} else if scan, err := record.Decode[PolicyScan](value); err == nil {
-		x.policyScans.Set(host, scan)
-	}
-}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/definitions"
 	"nekoq/mq/internal/table/amqptable"
@@ -105,12 +106,10 @@ func (s *Service) AwaitDefinitions(ctx context.Context) error {
 	if s.startup.pending == nil {
 		return nil
 	}
-	select {
-	case <-s.startup.pending:
-		return nil
-	case <-ctx.Done():
+	if !wake.Wait(ctx, s.startup.pending) {
 		return errs.New(errs.Unavailable, "the node is importing mq.definitions_file")
 	}
+	return nil
 }
 
 func (s *Service) definitionsNotices(context.Context) []console.Notice {

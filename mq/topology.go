@@ -402,12 +402,9 @@ func (s *Service) SetGroup(ctx context.Context, req *api.SetGroupRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Release()
-	return describeGroup(view, &topology.NamedGroup{Queue: req.Queue, Name: req.Group, Group: stored}), nil
+	return replica.Read(ctx, s.replica, replica.Stale, func(view *state.View) *api.Group {
+		return describeGroup(view, &topology.NamedGroup{Queue: req.Queue, Name: req.Group, Group: stored})
+	})
 }
 
 // DeleteGroup deletes a consumer group with its messages.

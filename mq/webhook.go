@@ -24,6 +24,7 @@ import (
 	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
+	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
@@ -172,12 +173,9 @@ func (h *webhooks) checkOwner(queue string, hook *topology.Webhook) error {
 
 // forEach calls fn for the webhooks of a stale read.
 func (h *webhooks) forEach(ctx context.Context, fn func(queue, group string, hook topology.Webhook)) {
-	view, err := h.view(ctx, true /* stale */)
-	if err != nil {
-		return
-	}
-	defer view.Release()
-	_ = topology.ScanWebhooks(view, fn) // the leader logs corrupt rows
+	_ = replica.WithView(ctx, h.replica, replica.Stale, func(view *state.View) error {
+		return topology.ScanWebhooks(view, fn) // the leader logs corrupt rows
+	})
 }
 
 // blockedNotices reports the webhooks that their owners may no longer run.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/amqp/internal/frame"
 	"nekoq/mq/internal/buffers"
 )
@@ -37,7 +38,7 @@ type output struct {
 	replies   int     // bytes of pending that are not deliveries
 	unwritten int     // pending, and what the writer has taken
 	memory    buffers.Reservation
-	drained   chan struct{} // closed when the writer advances; nil without waiters
+	drained   wake.Broadcast // notified when the writer advances
 	heartbeat *time.Timer
 	closed    bool
 }
@@ -129,7 +130,7 @@ func (o *output) room() (n int, drained <-chan struct{}) {
 		window = buffers.UncountedBytes / 2
 	}
 	if o.closed || o.unwritten >= window || o.unwritten > o.memory.Used {
-		return 0, o.drainedLocked()
+		return 0, o.drained.Next()
 	}
 	return window - o.unwritten, nil
 }
@@ -155,13 +156,6 @@ func (o *output) holdsMemory() bool {
 	return o.unwritten >= buffers.UncountedBytes
 }
 
-func (o *output) drainedLocked() <-chan struct{} {
-	if o.drained == nil {
-		o.drained = make(chan struct{})
-	}
-	return o.drained
-}
-
 // awaitReader waits while too many replies are unread. It returns false if the client has stopped reading.
 func (o *output) awaitReader() bool {
 	for {
@@ -170,7 +164,7 @@ func (o *output) awaitReader() bool {
 			o.mu.Unlock()
 			return true
 		}
-		drained := o.drainedLocked()
+		drained := o.drained.Next()
 		o.mu.Unlock()
 
 		select {
@@ -202,10 +196,7 @@ func (o *output) write() {
 		if *buffer = (*buffer)[:0]; cap(*buffer) <= 2*outputWindow {
 			outputBuffers.Put(buffer)
 		}
-		if o.drained != nil {
-			close(o.drained)
-			o.drained = nil
-		}
+		o.drained.Notify()
 	}
 }
 

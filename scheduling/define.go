@@ -129,72 +129,48 @@ func checkParams(params map[string]string) error {
 }
 
 // parseEnum returns the index of word in words. The first word is the default for "".
-func parseEnum(field, word string, words ...string) (uint8, error) {
-	if word == "" {
-		return 0, nil
-	}
-	i := slices.Index(words, word)
-	if i < 0 {
-		return 0, errs.Invalid(field, word, strings.Join(words, ", "))
-	}
-	return uint8(i), nil
+func parseEnum(problems *errs.Limits, field, word string, words ...string) uint8 {
+	i := slices.Index(words, cmp.Or(word, words[0]))
+	problems.Want(i >= 0, field, word, strings.Join(words, ", "))
+	return uint8(i)
 }
 
 // boundedMillis checks that d, or def if d is 0, is within [lo, hi], and returns it in milliseconds.
-func boundedMillis(field string, d operation.Duration, def, lo, hi time.Duration) (uint64, error) {
+func boundedMillis(problems *errs.Limits, field string, d operation.Duration, def, lo, hi time.Duration) uint64 {
 	v := cmp.Or(time.Duration(d), def)
-	if v < lo || v > hi {
-		return 0, errs.Invalid(field, d, lo.String()+" to "+hi.String())
-	}
-	return uint64(v.Milliseconds()), nil
+	problems.Want(v >= lo && v <= hi, field, d, lo.String()+" to "+hi.String())
+	return uint64(v.Milliseconds())
 }
 
 // boundedCount checks that n is within [0, hi] and returns it, or def if n is 0.
-func boundedCount(field string, n, def, hi int) (uint64, error) {
-	if n < 0 || n > hi {
-		return 0, errs.Invalid(field, n, "0 to "+strconv.Itoa(hi))
-	}
-	return uint64(cmp.Or(n, def)), nil
+func boundedCount(problems *errs.Limits, field string, n, def, hi int) uint64 {
+	problems.Want(n >= 0 && n <= hi, field, n, "0 to "+strconv.Itoa(hi))
+	return uint64(cmp.Or(n, def))
 }
 
 // setRules validates a job's policies and dependencies, and copies them to rules with defaults applied.
 func (s *Service) setRules(rules *table.Rules, area string, spec *api.JobSpec) error {
 	const year = 365 * 24 * time.Hour
-	results := make([]error, 0, 16)
-	collect := func(err error) { results = append(results, err) }
-	var err error
+	var problems errs.Limits
 
 	rules.Labels = spec.Labels
-	rules.Concurrency, err = parseEnum("concurrency", spec.Concurrency, api.Forbid, api.Allow, api.Replace, api.Queue)
-	collect(err)
-	rules.MaxQueued, err = boundedCount("queue_most", spec.QueueMost, 1, table.MaxOpen)
-	collect(err)
-	rules.Timeout, err = boundedMillis("timeout", spec.Timeout, time.Hour, 100*time.Millisecond, time.Duration(api.NoTimeout))
-	collect(err)
-	rules.Retries, err = boundedCount("retry.most", spec.Retry.Most, 0, 100)
-	collect(err)
-	rules.Wait, err = boundedMillis("retry.wait", spec.Retry.Wait, 10*time.Second, time.Millisecond, year)
-	collect(err)
-	rules.MaxWait, err = boundedMillis("retry.max_wait", spec.Retry.MaxWait, time.Hour, time.Millisecond, year)
-	collect(err)
-	lost, err := parseEnum("on_lost", spec.OnLost, "retry", "fail")
-	collect(err)
+	rules.Concurrency = parseEnum(&problems, "concurrency", spec.Concurrency, api.Forbid, api.Allow, api.Replace, api.Queue)
+	rules.MaxQueued = boundedCount(&problems, "queue_most", spec.QueueMost, 1, table.MaxOpen)
+	rules.Timeout = boundedMillis(&problems, "timeout", spec.Timeout, time.Hour, 100*time.Millisecond, time.Duration(api.NoTimeout))
+	rules.Retries = boundedCount(&problems, "retry.most", spec.Retry.Most, 0, 100)
+	rules.Wait = boundedMillis(&problems, "retry.wait", spec.Retry.Wait, 10*time.Second, time.Millisecond, year)
+	rules.MaxWait = boundedMillis(&problems, "retry.max_wait", spec.Retry.MaxWait, time.Hour, time.Millisecond, year)
+	lost := parseEnum(&problems, "on_lost", spec.OnLost, "retry", "fail")
 	rules.FailLost = lost == 1
-	rules.LateAfter, err = boundedMillis("late_after", spec.LateAfter, time.Minute, time.Millisecond, year)
-	collect(err)
-	rules.KeepRuns, err = boundedCount("keep_runs", spec.KeepRuns, 100, 100_000)
-	collect(err)
-	rules.Missed, err = parseEnum("misfire.policy", spec.Misfire.Policy, "once", "skip", "all")
-	collect(err)
-	rules.Grace, err = boundedMillis("misfire.grace", spec.Misfire.Grace, 10*time.Second, time.Millisecond, time.Hour)
-	collect(err)
-	rules.MissedWindow, err = boundedMillis("misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)
-	collect(err)
-	rules.MaxMissed, err = boundedCount("misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
-	collect(err)
+	rules.LateAfter = boundedMillis(&problems, "late_after", spec.LateAfter, time.Minute, time.Millisecond, year)
+	rules.KeepRuns = boundedCount(&problems, "keep_runs", spec.KeepRuns, 100, 100_000)
+	rules.Missed = parseEnum(&problems, "misfire.policy", spec.Misfire.Policy, "once", "skip", "all")
+	rules.Grace = boundedMillis(&problems, "misfire.grace", spec.Misfire.Grace, 10*time.Second, time.Millisecond, time.Hour)
+	rules.MissedWindow = boundedMillis(&problems, "misfire.window", spec.Misfire.Window, 24*time.Hour, time.Millisecond, 10*year)
+	rules.MaxMissed = boundedCount(&problems, "misfire.most", spec.Misfire.Most, 100, maxRunsPerDecision)
 
-	if err := cmp.Or(results...); err != nil {
-		return err
+	if len(problems) > 0 {
+		return problems[0]
 	}
 	return setDependencies(rules, area, spec)
 }
@@ -205,9 +181,10 @@ func setDependencies(rules *table.Rules, area string, spec *api.JobSpec) error {
 		return errs.Invalid("after", len(spec.After), "at most 100 jobs")
 	}
 	for _, d := range spec.After {
-		on, err := parseEnum("after.on", d.On, "success", "failure", "end")
-		if err != nil {
-			return err
+		var problems errs.Limits
+		on := parseEnum(&problems, "after.on", d.On, "success", "failure", "end")
+		if len(problems) > 0 {
+			return problems[0]
 		}
 		need := table.Dependency{Area: cmp.Or(d.Area, area), Name: d.Job, On: on}
 		if slices.ContainsFunc(rules.After, func(n table.Dependency) bool { return n.Area == need.Area && n.Name == need.Name }) {
@@ -273,12 +250,12 @@ func setTarget(rules *table.Rules, area string, spec *api.JobSpec) error {
 	return nil
 }
 
-func setRouting(rules *table.Rules, spec *api.JobSpec) (err error) {
-	if rules.Mode, err = parseEnum("routing.mode", spec.Routing.Mode, routeNames...); err != nil {
-		return err
-	}
-	if rules.Shards, err = boundedCount("routing.shards", spec.Routing.Shards, 0, api.MaxShards); err != nil {
-		return err
+func setRouting(rules *table.Rules, spec *api.JobSpec) error {
+	var problems errs.Limits
+	rules.Mode = parseEnum(&problems, "routing.mode", spec.Routing.Mode, routeNames...)
+	rules.Shards = boundedCount(&problems, "routing.shards", spec.Routing.Shards, 0, api.MaxShards)
+	if len(problems) > 0 {
+		return problems[0]
 	}
 
 	addresses := spec.Target.HTTP != nil && (spec.Target.HTTP.Service != "" || len(spec.Target.HTTP.Addresses) > 0)

@@ -35,8 +35,10 @@ func (s *Service) checkEmail(e *api.Email, clusterVersion uint32) error {
 	if clusterVersion < table.EmailSince {
 		return state.ErrVersionTooOld("email", table.EmailSince, clusterVersion)
 	}
-	if _, err := parseEnum("email.on", e.On, api.EmailOnOutput, api.EmailOnFailure, api.EmailAlways); err != nil {
-		return err
+	var problems errs.Limits
+	parseEnum(&problems, "email.on", e.On, api.EmailOnOutput, api.EmailOnFailure, api.EmailAlways)
+	if len(problems) > 0 {
+		return problems[0]
 	}
 	_, err := s.alerts.Sender.Email.Recipients("email.to", e.To)
 	return err

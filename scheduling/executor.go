@@ -255,8 +255,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 	}
 	var timeout time.Duration
 	if err != nil {
-		copied := *run
-		a = &assignment{key: k, run: &copied}
+		a = &assignment{key: k, run: new(*run)}
 	} else {
 		timeout = cmp.Or(time.Duration(a.spec.Timeout), time.Hour)
 		a.dropLargeDefinition()

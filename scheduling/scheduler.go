@@ -258,10 +258,8 @@ func (sc *scheduler) rewindJobs(ctx context.Context) (more bool) {
 
 // reapHolders ends the attempts of dead holders as lost.
 func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
-	var gone []table.Candidate
-	err := sc.withView(ctx, func(v *state.View) error {
-		gone = slices.Collect(table.PoolOf(v).All(table.Dead, ""))
-		return nil
+	gone, err := replica.Read(ctx, sc.replica, replica.Stale, func(v *state.View) []table.Candidate {
+		return slices.Collect(table.PoolOf(v).All(table.Dead, ""))
 	})
 
 	for _, holder := range gone {

@@ -225,11 +225,9 @@ func (s *Service) awaitRuns(
 
 // retire stops new assignments to a holder, which keeps its current runs.
 func (s *Service) retire(ctx context.Context, id uint64) error {
-	serves := false
-	err := s.withView(ctx, func(v *state.View) error {
+	serves, err := replica.Read(ctx, s.replica, replica.Stale, func(v *state.View) bool {
 		h := table.GetHolder(v, id)
-		serves = h != nil && h.Slots > 0
-		return nil
+		return h != nil && h.Slots > 0
 	})
 	if err != nil || !serves {
 		return err

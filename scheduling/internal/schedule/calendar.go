@@ -78,13 +78,13 @@ func (c *calendar) add(text string) bool {
 		}
 	}
 
-	if first, last, ok := parseDates(time.DateOnly, from, to); ok {
+	if first, last, ok := parseDates(from, to); ok {
 		c.spans = append(c.spans, daySpan{first.Unix() / secondsPerDay, last.Unix() / secondsPerDay})
 		return !last.Before(first)
 	}
 
 	// Parse annual dates in the leap year 2000, so that 29 February is valid.
-	first, last, ok := parseDates(time.DateOnly, "2000-"+from, "2000-"+to)
+	first, last, ok := parseDates("2000-"+from, "2000-"+to)
 	if !ok {
 		return false
 	}
@@ -97,12 +97,12 @@ func (c *calendar) add(text string) bool {
 	}
 }
 
-func parseDates(layout, from, to string) (first, last time.Time, ok bool) {
-	first, err := time.Parse(layout, from)
+func parseDates(from, to string) (first, last time.Time, ok bool) {
+	first, err := time.Parse(time.DateOnly, from)
 	if err != nil {
 		return first, last, false
 	}
-	last, err = time.Parse(layout, to)
+	last, err = time.Parse(time.DateOnly, to)
 	return first, last, err == nil
 }
 

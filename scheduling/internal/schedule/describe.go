@@ -3,7 +3,6 @@ package schedule
 import (
 	"fmt"
 	"math/bits"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -399,7 +398,6 @@ func clockTimes(c *cron) []string {
 			list = append(list, text)
 		}
 	}
-	slices.Sort(list)
 	return list
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/datafile"
 	"nekoq/services/disk"
@@ -114,11 +115,7 @@ func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 	ticker := s.clock.NewTicker(saveInterval)
 	defer ticker.Stop()
 	for stopping := false; !stopping; {
-		select {
-		case <-s.ctx.Done():
-			stopping = true
-		case <-ticker.C():
-		}
+		stopping = !wake.Wait(s.ctx, ticker.C())
 		now, ready := s.clock.Now(), s.Ready(s.ctx) == nil
 		if ready && s.mesh != nil {
 			unsaved = s.saveUnsavedSum(unsaved)

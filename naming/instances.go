@@ -87,9 +87,7 @@ func (s *Service) readEphemeral(entries *registry.Listing, i int, c *candidate) 
 	results := entries.Results(i)
 	addResults(&c.Instance, results)
 	for _, r := range results {
-		if r.Since.After(c.changed) {
-			c.changed = r.Since
-		}
+		c.changed = later(c.changed, r.Since)
 	}
 }
 
@@ -181,9 +179,7 @@ func (s *Service) applyOverride(c *candidate, area, lower string, d *table.Direc
 	}
 
 	c.Edited = apiEdit(area, c.Service, id, e)
-	if at := time.Unix(0, e.Time).UTC(); at.After(c.changed) {
-		c.changed = at
-	}
+	c.changed = later(c.changed, time.Unix(0, e.Time).UTC())
 	c.Weight = cmp.Or(e.Weight, c.Weight)
 	if e.Offline != nil {
 		c.Disabled = *e.Offline

@@ -237,11 +237,10 @@ func storedInstance(service string, in *api.InstanceSpec) table.Instance {
 }
 
 func apiInstance(area string, x *table.Instance) api.Instance {
-	weight := x.Weight
 	out := api.Instance{
 		Service: x.Service, Area: area, Registered: time.Unix(0, x.Time).UTC(), Token: "r" + itoa(int(x.Revision)),
 		InstanceSpec: api.InstanceSpec{
-			ID: x.ID, Addresses: x.Addresses, Tags: x.Tags, Port: int(x.Port), Weight: &weight, Version: x.Version, Zone: x.Zone, Data: x.Data,
+			ID: x.ID, Addresses: x.Addresses, Tags: x.Tags, Port: int(x.Port), Weight: new(x.Weight), Version: x.Version, Zone: x.Zone, Data: x.Data,
 			Metadata: x.Metadata, Disabled: x.Disabled, Persistent: true,
 		},
 	}

@@ -161,7 +161,7 @@ func (n *normalizer) normalizeEndpoint(prefix string, in *api.InstanceSpec) erro
 	}
 
 	if in.ID == "" {
-		in.ID = net.JoinHostPort(in.Addresses[0], itoa(in.Port))
+		in.ID = hostPort(in)
 	}
 	return checkID(prefix+"id", in.ID)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -177,10 +178,8 @@ const optBytes = 11
 // copyCase restores the client's spelling of the name in the encoded question. Resolvers randomize the
 // case and check that it is echoed, to detect forged responses.
 func copyCase(question []byte, name string) {
-	for i := range len(name) {
-		if name[i] == '\\' {
-			return // with escapes, offsets in name and question differ
-		}
+	if strings.Contains(name, `\`) {
+		return // with escapes, offsets in name and question differ
 	}
 	for i := range len(name) {
 		if name[i] != '.' {

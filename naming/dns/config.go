@@ -60,15 +60,7 @@ func isAddress(addr string) bool {
 }
 
 func isDomain(name string) bool {
-	if name == "" || len(name) > 100 {
-		return false
-	}
-	for label := range strings.SplitSeq(name, ".") {
-		if !isHostLabel(label) {
-			return false
-		}
-	}
-	return true
+	return len(name) <= 100 && !strings.HasSuffix(name, ".") && isHostName(name)
 }
 
 // isHostLabel reports whether label is valid in a host name. Underscores are allowed.

@@ -80,11 +80,7 @@ func New(d Deps, cfg Config) (*Door, error) {
 		Help: "DNS responses, by response code.",
 	}, []string{"rcode"})
 	for code := range s.responses {
-		if text, known := dns.RcodeToString[code]; known {
-			s.responses[code] = all.WithLabelValues(text)
-		} else {
-			s.responses[code] = all.WithLabelValues("other")
-		}
+		s.responses[code] = all.WithLabelValues(cmp.Or(dns.RcodeToString[code], "other"))
 	}
 	if d.Metrics != nil {
 		d.Metrics.MustRegister(all)

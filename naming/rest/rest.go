@@ -22,8 +22,7 @@ func documentTargets(s *httpapi.Server, doc *huma.Operation) {
 	param := func(name, text string, repeated bool) *huma.Param {
 		p := &huma.Param{Name: name, In: "query", Description: text, Schema: &huma.Schema{Type: "string"}}
 		if repeated {
-			explode := true
-			p.Schema, p.Explode = &huma.Schema{Type: "array", Items: p.Schema}, &explode
+			p.Schema, p.Explode = &huma.Schema{Type: "array", Items: p.Schema}, new(true)
 		}
 		return p
 	}

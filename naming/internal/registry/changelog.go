@@ -1,12 +1,14 @@
 package registry
 
+import "nekoq/internal/wake"
+
 // changeLog is a ring buffer of recent changes, for replication. A change only refers to its entry, which
 // is read when it is sent, so an entry that changed several times is sent once.
 type changeLog struct {
 	list     []change
 	next     uint64 // position of the next change
 	capacity int
-	wake     chan struct{} // closed by the next change; nil if there is no waiter
+	added    wake.Broadcast // notified by each change
 }
 
 // change refers to a changed entry. It has no pointers, so the garbage collector does not scan the log.
@@ -26,10 +28,7 @@ func (l *changeLog) add(c change) {
 		l.list[l.next%uint64(l.capacity)] = c
 	}
 	l.next++
-	if l.wake != nil {
-		close(l.wake)
-		l.wake = nil
-	}
+	l.added.Notify()
 }
 
 func (l *changeLog) oldest() uint64 { return l.next - uint64(len(l.list)) }
@@ -50,10 +49,7 @@ func (r *Registry) Wait(pos uint64) <-chan struct{} {
 		close(done)
 		return done
 	}
-	if r.changeLog.wake == nil {
-		r.changeLog.wake = make(chan struct{})
-	}
-	return r.changeLog.wake
+	return r.changeLog.added.Next()
 }
 
 // Changes returns the changes starting at pos, as a chunk of about limit bytes for the peer named to. It

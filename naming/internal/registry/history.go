@@ -9,7 +9,6 @@ type history struct {
 }
 
 type historyEvent struct {
-	set    uint32
 	hash   uint64 // identifies the set, since set numbers are reused
 	at     int64  // Unix milliseconds
 	id     string
@@ -30,7 +29,7 @@ func (r *Registry) addHistory(s *set, id, status, reason string) {
 	if r.opts.HistorySize == 0 {
 		return
 	}
-	m := historyEvent{set: s.number, hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
+	m := historyEvent{hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
 	if len(h.list) < r.opts.HistorySize {
 		h.list = append(h.list, m)
 	} else {

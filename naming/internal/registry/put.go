@@ -155,10 +155,7 @@ func (r *Registry) releaseEntry(s *set, old *entry) {
 	}
 	r.leaveSession(s, old, false /* replaced */)
 	r.heads.release(old.head)
-	if old.kind == kindInstance {
-		s.live--
-		r.counts.Instances--
-	}
+	r.updateCounts(s, old, true /* wasAlive */, false /* isAlive */)
 	if old.saved {
 		r.savedChanges.Add(1)
 	}

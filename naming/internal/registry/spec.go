@@ -225,8 +225,7 @@ func (h *head) decodeInstance(rec string, out *api.InstanceSpec) {
 		out.Data = t.text()
 	}
 
-	weight := h.weight
-	out.Weight, out.Version, out.Zone, out.Tags, out.Ports, out.Disabled = &weight, h.version, h.zone, h.tags, h.ports, h.disabled
+	out.Weight, out.Version, out.Zone, out.Tags, out.Ports, out.Disabled = new(h.weight), h.version, h.zone, h.tags, h.ports, h.disabled
 	if h.checks != "" {
 		_ = json.Unmarshal([]byte(h.checks), &out.Checks) // encode wrote them
 	}

@@ -3,6 +3,7 @@ package idgen
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,9 +99,6 @@ func ParseTemplate(text, zone string, reset Reset) (*Template, error) {
 }
 
 func loadZone(zone string) (*time.Location, error) {
-	if zone == "" || zone == "UTC" {
-		return time.UTC, nil
-	}
 	loc, err := time.LoadLocation(zone)
 	if err != nil || zone == "Local" { // Local differs from node to node
 		return nil, errs.Invalid("time_zone", zone, "an IANA time zone, such as Europe/Berlin")
@@ -421,16 +419,8 @@ func appendDate(dst []byte, tokens string, at time.Time) []byte {
 }
 
 func appendPadded(dst []byte, v, width int) []byte {
-	for div := pow10(width - 1); div > 0; div /= 10 {
+	for div := int(math.Pow10(width - 1)); div > 0; div /= 10 {
 		dst = append(dst, byte('0'+v/div%10))
 	}
 	return dst
-}
-
-func pow10(n int) int {
-	p := 1
-	for range n {
-		p *= 10
-	}
-	return p
 }

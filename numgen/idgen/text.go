@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"math/bits"
 	"strconv"
+	"strings"
 
 	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
@@ -134,13 +135,8 @@ func (k Kind) ParseText(text string) (Number, error) {
 	switch k {
 	case ID128:
 		var b [16]byte
-		if len(text) != 32 {
+		if len(text) != 32 || strings.Trim(text, "0123456789abcdef") != "" {
 			return Number{}, errs.Invalid("id", text, "32 lower-case hex digits")
-		}
-		for i := range len(text) {
-			if c := text[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-				return Number{}, errs.Invalid("id", text, "32 lower-case hex digits")
-			}
 		}
 		_, _ = hex.Decode(b[:], []byte(text))
 		return Unpack(b[:]), nil

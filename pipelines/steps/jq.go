@@ -12,8 +12,8 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/rawjson"
 	"nekoq/pipelines/steps/internal/template"
 	"nekoq/services/sandbox"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
 	"nekoq/pipelines/steps/internal/pattern"
-	"nekoq/pipelines/steps/internal/rawjson"
 	"nekoq/pipelines/steps/internal/template"
 	"nekoq/services/record"
 )

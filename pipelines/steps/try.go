@@ -9,7 +9,7 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/steps/internal/rawjson"
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/sandbox"

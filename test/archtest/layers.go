@@ -20,7 +20,7 @@ var upperLayers = [][]string{
 	productServices,
 	{"manifest/api"},
 	{"client", "portal", "server/consul", "server/internal/format3"},
-	{"hosts/appfile", "scheduling/jobfile", "scheduling/cronjob", "pipelines/connector", "pipelines/internal/quota"},
+	{"hosts/appfile", "scheduling/jobfile", "scheduling/cronjob", "pipelines/connector", "pipelines/internal/quota", "pipelines/internal/rawjson"},
 	{"hosts/enrol", "pipelines/steps"},
 	{"hosts/agent", "hosts/uplink", "pipelines/internal", "pipelines/pipelinefile"},
 	{"pipelines", "pipelines/connect"},

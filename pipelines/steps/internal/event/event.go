@@ -10,7 +10,7 @@ import (
 
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/steps/internal/rawjson"
+	"nekoq/pipelines/internal/rawjson"
 )
 
 // maxWork bounds what patterns and paths may do with one event, to roughly a second. A unit is a value

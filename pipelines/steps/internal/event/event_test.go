@@ -8,7 +8,7 @@ import (
 	mqapi "nekoq/mq/api"
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/steps/internal/rawjson"
+	"nekoq/pipelines/internal/rawjson"
 )
 
 // FuzzMember checks that the shortcuts agree with the JSON format of package cloudevents.

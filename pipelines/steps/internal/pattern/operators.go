@@ -6,8 +6,8 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/rawjson"
 )
 
 // test examines a value that is neither an array nor an object.

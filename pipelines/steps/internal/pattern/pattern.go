@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/rawjson"
 )
 
 // maxDepth limits the names in the path of a field.

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/connector"
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/rawjson"
 )
 
 // cases has patterns for data, and data that does and does not match, separated by |.

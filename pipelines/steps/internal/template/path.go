@@ -7,8 +7,8 @@ import (
 	"github.com/theory/jsonpath"
 	"github.com/theory/jsonpath/spec"
 
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/rawjson"
 )
 
 // maxSelected limits the values that each segment of a path may select.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"nekoq/pipelines/api"
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/steps/internal/event"
-	"nekoq/pipelines/steps/internal/rawjson"
 )
 
 // ErrTooLarge reports data beyond the limit of a record.

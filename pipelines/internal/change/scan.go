@@ -1,6 +1,10 @@
 package change
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"nekoq/pipelines/internal/rawjson"
+)
 
 // scanner splits and validates JSON objects in one pass. After a syntax error it is at the end of
 // its data and has failed.
@@ -36,13 +40,10 @@ func (s *scanner) take(c byte) bool {
 	return true
 }
 
-func (s *scanner) literal(word string) bool {
+func (s *scanner) literal(word string) (found bool) {
 	s.peek()
-	if end := s.at + len(word); end <= len(s.data) && string(s.data[s.at:end]) == word {
-		s.at = end
-		return true
-	}
-	return false
+	s.at, found = rawjson.ScanWord(s.data, s.at, word)
+	return found
 }
 
 // member moves to the value of an object's first or next member, or past the object's end.
@@ -102,7 +103,7 @@ func (s *scanner) skipString() (escaped bool) {
 			s.at = i + 1
 			return escaped
 		}
-		_, size := unescape(data[i:])
+		_, size := rawjson.Unescape(data[i:])
 		if size == 0 {
 			break
 		}
@@ -113,33 +114,9 @@ func (s *scanner) skipString() (escaped bool) {
 }
 
 func (s *scanner) skipNumber() {
-	s.skipOne('-', '-')
-	if !s.skipOne('0', '0') {
-		s.skipDigits()
-	}
-	if s.skipOne('.', '.') {
-		s.skipDigits()
-	}
-	if s.skipOne('e', 'E') {
-		s.skipOne('+', '-')
-		s.skipDigits()
-	}
-}
-
-func (s *scanner) skipOne(a, b byte) bool {
-	if s.at == len(s.data) || s.data[s.at] != a && s.data[s.at] != b {
-		return false
-	}
-	s.at++
-	return true
-}
-
-func (s *scanner) skipDigits() {
-	start := s.at
-	for s.at < len(s.data) && s.data[s.at]-'0' <= 9 {
-		s.at++
-	}
-	if s.at == start {
+	end, ok := rawjson.ScanNumber(s.data, s.at)
+	s.at = end
+	if !ok {
 		s.fail()
 	}
 }

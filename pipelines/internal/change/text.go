@@ -6,9 +6,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/bits"
-	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"nekoq/pipelines/internal/rawjson"
 )
 
 var errEscape = errors.New("a string has an escape sequence that is not a Unicode character")
@@ -94,9 +95,9 @@ func Text(value []byte) ([]byte, error) {
 		}
 		text, rest = append(text, rest[:i]...), rest[i:]
 
-		r, size := unescape(rest)
+		r, size := rawjson.Unescape(rest)
 		if utf16.IsSurrogate(r) {
-			low, more := unescape(rest[size:])
+			low, more := rawjson.Unescape(rest[size:])
 			r, size = utf16.DecodeRune(r, low), size+more
 			if r == utf8.RuneError {
 				return nil, errEscape
@@ -107,20 +108,4 @@ func Text(value []byte) ([]byte, error) {
 		}
 		text, rest = utf8.AppendRune(text, r), rest[size:]
 	}
-}
-
-// unescape decodes the escape sequence at the start of b. The size is 0 if there is none.
-func unescape(b []byte) (r rune, size int) {
-	if len(b) < 2 || b[0] != '\\' {
-		return 0, 0
-	}
-	if i := bytes.IndexByte([]byte(`"\/bfnrt`), b[1]); i >= 0 {
-		return rune("\"\\/\b\f\n\r\t"[i]), 2
-	}
-	if b[1] == 'u' && len(b) >= 6 {
-		if code, err := strconv.ParseUint(string(b[2:6]), 16, 16); err == nil {
-			return rune(code), 6
-		}
-	}
-	return 0, 0
 }

@@ -96,15 +96,15 @@ func (p *Parser) value(i, depth int) (end int, ok bool) {
 	case '[':
 		return p.container(i, depth, Array, ']')
 	case 't':
-		end, ok = scanWord(p.text, i, "true")
+		end, ok = ScanWord(p.text, i, "true")
 	case 'f':
-		end, ok = scanWord(p.text, i, "false")
+		end, ok = ScanWord(p.text, i, "false")
 	case 'n':
 		kind = Null
-		end, ok = scanWord(p.text, i, "null")
+		end, ok = ScanWord(p.text, i, "null")
 	default:
 		kind = Number
-		end, ok = scanNumber(p.text, i)
+		end, ok = ScanNumber(p.text, i)
 	}
 	p.nodes = append(p.nodes, node{start: int32(i), end: int32(end), size: 1, kind: kind})
 	return end, ok
@@ -165,7 +165,7 @@ func (p *Parser) string(start int) (end int, ok bool) {
 			p.nodes = append(p.nodes, node{start: int32(start), end: int32(i + 1), size: 1, kind: String, escaped: escaped})
 			return i + 1, true
 		case c == '\\':
-			_, n := unescape(text[i:])
+			_, n := Unescape(text[i:])
 			if n == 0 {
 				return i, false
 			}
@@ -199,14 +199,16 @@ func skipPlain(text []byte, i int) int {
 	return i
 }
 
-func scanWord(text []byte, i int, word string) (end int, ok bool) {
+// ScanWord returns the end of word if it is at i, and otherwise i and false.
+func ScanWord(text []byte, i int, word string) (end int, ok bool) {
 	if end = i + len(word); end > len(text) || string(text[i:end]) != word {
 		return i, false
 	}
 	return end, true
 }
 
-func scanNumber(text []byte, i int) (end int, ok bool) {
+// ScanNumber returns the end of the number at i, or the position of its syntax error and false.
+func ScanNumber(text []byte, i int) (end int, ok bool) {
 	if at(text, i) == '-' {
 		i++
 	}

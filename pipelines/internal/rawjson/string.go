@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// unescape reads the escape sequence at the start of text. Its length is 0 if it is invalid.
-func unescape(text []byte) (r rune, length int) {
+// Unescape reads the escape sequence at the start of text. Its length is 0 if it is invalid.
+func Unescape(text []byte) (r rune, length int) {
 	if at(text, 0) != '\\' {
 		return 0, 0
 	}
@@ -36,14 +36,14 @@ func unquote(text []byte) []byte {
 		if i < 0 {
 			return append(out, text...)
 		}
-		r, n := unescape(text[i:])
+		r, n := Unescape(text[i:])
 		out, text = append(out, text[:i]...), text[i+n:]
 		if !utf16.IsSurrogate(r) {
 			out = utf8.AppendRune(out, r)
 			continue
 		}
 
-		low, n := unescape(text)
+		low, n := Unescape(text)
 		if pair := utf16.DecodeRune(r, low); pair != utf8.RuneError {
 			out, text = utf8.AppendRune(out, pair), text[n:]
 		} else {

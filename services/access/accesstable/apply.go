@@ -15,22 +15,26 @@ import (
 	"nekoq/services/state"
 )
 
-// outcomeApplier applies an etcd-compatible command, whose result is an Outcome.
-type outcomeApplier func(tx *state.Tx, payload []byte) (Outcome, error)
-
-// authApplier returns an applier that decodes the payload, reads the current AuthMeta and passes both to apply.
-func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta, p *P) (Outcome, error)) outcomeApplier {
-	return func(tx *state.Tx, payload []byte) (Outcome, error) {
-		p, err := record.Decode[P, F](payload)
-		if err != nil {
-			return 0, err
-		}
+// withMeta returns an applier that decodes the payload, reads the current AuthMeta and passes both to apply.
+func withMeta[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta, p P) ([]byte, error)) state.Applier {
+	return statetable.Decoded[P, F](func(tx *state.Tx, p P) ([]byte, error) {
 		m, err := ReadMeta(tx)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		return apply(tx, m, &p)
-	}
+		return apply(tx, m, p)
+	})
+}
+
+// authApplier is withMeta for an etcd-compatible command, whose result is an Outcome.
+func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta, p *P) (Outcome, error)) state.Applier {
+	return withMeta[P, F](func(tx *state.Tx, m AuthMeta, p P) ([]byte, error) {
+		outcome, err := apply(tx, m, &p)
+		if err != nil {
+			return nil, err
+		}
+		return EncodeResult(tx, outcome)
+	})
 }
 
 // raiseRevision stores m with the next auth revision, and returns that revision.
@@ -405,11 +409,7 @@ const (
 	MaxTokens      = 10_000 // across all users
 )
 
-func applyUserSet(tx *state.Tx, p UserSettings) ([]byte, error) {
-	m, err := ReadMeta(tx)
-	if err != nil {
-		return nil, err
-	}
+func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
 	u, exists, err := getUser(tx, p.Name)
 	switch {
 	case err != nil:
@@ -478,11 +478,7 @@ func applyHashRenew(tx *state.Tx, p NewHash) ([]byte, error) {
 	return nil, nil
 }
 
-func applyRoleSet(tx *state.Tx, p RoleRules) ([]byte, error) {
-	m, err := ReadMeta(tx)
-	if err != nil {
-		return nil, err
-	}
+func applyRoleSet(tx *state.Tx, m AuthMeta, p RoleRules) ([]byte, error) {
 	r, _, err := getRole(tx, p.Name)
 	switch {
 	case err != nil:

@@ -30,11 +30,7 @@ type GroupSettings struct {
 // so it cannot be a setting.
 const maxMembers = 10_000
 
-func applyGroupSet(tx *state.Tx, p GroupSettings) ([]byte, error) {
-	m, err := ReadMeta(tx)
-	if err != nil {
-		return nil, err
-	}
+func applyGroupSet(tx *state.Tx, m AuthMeta, p GroupSettings) ([]byte, error) {
 	if err := p.validate(tx); err != nil {
 		return nil, err
 	}
@@ -104,11 +100,7 @@ func (p *GroupSettings) applyTo(g *Group) {
 	})
 }
 
-func applyGroupDelete(tx *state.Tx, p Name) ([]byte, error) {
-	m, err := ReadMeta(tx)
-	if err != nil {
-		return nil, err
-	}
+func applyGroupDelete(tx *state.Tx, m AuthMeta, p Name) ([]byte, error) {
 	if _, ok := tx.Get(Groups, []byte(p.Name)); !ok {
 		return nil, errs.New(errs.NotFound, "group: group %q not found", p.Name).With(errs.Detail{Field: "group", Value: p.Name})
 	}

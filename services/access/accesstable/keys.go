@@ -1,6 +1,7 @@
 package accesstable
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -156,9 +157,6 @@ func readSigningKeys(r state.Reader) (keys []SigningKey, err error) {
 
 func sortSigningKeys(keys []SigningKey) {
 	slices.SortFunc(keys, func(a, b SigningKey) int {
-		if a.From != b.From {
-			return int(min(max(a.From-b.From, -1), 1))
-		}
-		return strings.Compare(a.ID, b.ID)
+		return cmp.Or(cmp.Compare(a.From, b.From), strings.Compare(a.ID, b.ID))
 	})
 }

@@ -102,11 +102,7 @@ func applySessionEnd(tx *state.Tx, cmd *command.Command, p Name) ([]byte, error)
 
 // applyUserSessionsEnd revokes all sessions of a user, including unlisted ones, and the user's access and
 // refresh tokens.
-func applyUserSessionsEnd(tx *state.Tx, p Name) ([]byte, error) {
-	m, err := ReadMeta(tx)
-	if err != nil {
-		return nil, err
-	}
+func applyUserSessionsEnd(tx *state.Tx, m AuthMeta, p Name) ([]byte, error) {
 	u, ok, err := getUser(tx, p.Name)
 	switch {
 	case err != nil:

@@ -269,34 +269,20 @@ func Register(reg *state.Registry) {
 	statetable.Versioned(reg, Roles, func(x *Role) any { return x.Rules })
 	reg.Table(Revoked, "auth_revoked")
 
-	for _, k := range []struct {
-		kind  command.Kind
-		name  string
-		apply outcomeApplier
-	}{
-		{KindEnable, "auth_enable", authApplier(applyEnable)},
-		{KindDisable, "auth_disable", authApplier(applyDisable)},
-		{KindUserAdd, "auth_user_add", authApplier(applyUserAdd)},
-		{KindUserDelete, "auth_user_delete", authApplier(applyUserDelete)},
-		{KindUserPassword, "auth_user_password", authApplier(applyUserPassword)},
-		{KindUserGrant, "auth_user_grant", authApplier(applyUserGrant)},
-		{KindUserRevoke, "auth_user_revoke", authApplier(applyUserRevoke)},
-		{KindRoleAdd, "auth_role_add", authApplier(applyRoleAdd)},
-		{KindRoleDelete, "auth_role_delete", authApplier(applyRoleDelete)},
-		{KindPermissionGrant, "auth_permission_grant", authApplier(applyPermissionGrant)},
-		{KindPermissionRevoke, "auth_permission_revoke", authApplier(applyPermissionRevoke)},
-	} {
-		reg.Handle(k.kind, k.name, 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-			outcome, err := k.apply(tx, cmd.Payload)
-			if err != nil {
-				return nil, err
-			}
-			return EncodeResult(tx, outcome)
-		})
-	}
+	reg.Handle(KindEnable, "auth_enable", 1, authApplier(applyEnable))
+	reg.Handle(KindDisable, "auth_disable", 1, authApplier(applyDisable))
+	reg.Handle(KindUserAdd, "auth_user_add", 1, authApplier(applyUserAdd))
+	reg.Handle(KindUserDelete, "auth_user_delete", 1, authApplier(applyUserDelete))
+	reg.Handle(KindUserPassword, "auth_user_password", 1, authApplier(applyUserPassword))
+	reg.Handle(KindUserGrant, "auth_user_grant", 1, authApplier(applyUserGrant))
+	reg.Handle(KindUserRevoke, "auth_user_revoke", 1, authApplier(applyUserRevoke))
+	reg.Handle(KindRoleAdd, "auth_role_add", 1, authApplier(applyRoleAdd))
+	reg.Handle(KindRoleDelete, "auth_role_delete", 1, authApplier(applyRoleDelete))
+	reg.Handle(KindPermissionGrant, "auth_permission_grant", 1, authApplier(applyPermissionGrant))
+	reg.Handle(KindPermissionRevoke, "auth_permission_revoke", 1, authApplier(applyPermissionRevoke))
 
-	reg.Handle(KindUserSet, "auth_user_set", 1, statetable.Decoded(applyUserSet))
-	reg.Handle(KindRoleSet, "auth_role_set", 1, statetable.Decoded(applyRoleSet))
+	reg.Handle(KindUserSet, "auth_user_set", 1, withMeta(applyUserSet))
+	reg.Handle(KindRoleSet, "auth_role_set", 1, withMeta(applyRoleSet))
 	reg.Handle(KindTokenAdd, "auth_token_add", 1, statetable.WithCommand(applyTokenAdd))
 	reg.Handle(KindTokenDelete, "auth_token_delete", 1, statetable.Decoded(applyTokenDelete))
 	reg.Handle(KindHashRenew, "auth_hash_renew", 1, statetable.Decoded(applyHashRenew))
@@ -305,10 +291,10 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindSigningKeyAdd, "auth_signing_key_add", 1, statetable.WithCommand(applySigningKeyAdd))
 	reg.Handle(KindSessionAdd, "auth_session_add", 1, statetable.WithCommand(applySessionAdd))
 	reg.Handle(KindSessionEnd, "auth_session_end", 1, statetable.WithCommand(applySessionEnd))
-	reg.Handle(KindUserSessionsEnd, "auth_user_sessions_end", 1, statetable.Decoded(applyUserSessionsEnd))
+	reg.Handle(KindUserSessionsEnd, "auth_user_sessions_end", 1, withMeta(applyUserSessionsEnd))
 	reg.Handle(KindRecover, "auth_recover", 1, statetable.WithCommand(applyRecover))
-	reg.Handle(KindGroupSet, "auth_group_set", 1, statetable.Decoded(applyGroupSet))
-	reg.Handle(KindGroupDelete, "auth_group_delete", 1, statetable.Decoded(applyGroupDelete))
+	reg.Handle(KindGroupSet, "auth_group_set", 1, withMeta(applyGroupSet))
+	reg.Handle(KindGroupDelete, "auth_group_delete", 1, withMeta(applyGroupDelete))
 	reg.Handle(KindImport, "auth_import", migrationtable.Version, statetable.WithCommand(applyImport))
 	reg.Handle(KindTokenRevoke, "auth_token_revoke", RevokeSince, statetable.Decoded(applyTokenRevoke))
 	reg.Handle(KindRabbitChange, "auth_rabbitmq_change", RabbitSince, statetable.Decoded(applyRabbitChange))

@@ -152,7 +152,7 @@ func Read(r state.Reader) (*Snapshot, error) {
 		s.ClusterID = string(id)
 	}
 
-	err := eachMember(r, func(m Member) {
+	err := eachRow(r, Members, func(m Member) {
 		s.Members[m.ID] = m
 		s.Order = append(s.Order, m.ID)
 	})
@@ -163,7 +163,7 @@ func Read(r state.Reader) (*Snapshot, error) {
 	if s.Trust, err = readTrust(r); err != nil {
 		return nil, err
 	}
-	if err := eachInvitation(r, func(i Invitation) { s.Invitations[i.ID] = i }); err != nil {
+	if err := eachRow(r, Invitations, func(i Invitation) { s.Invitations[i.ID] = i }); err != nil {
 		return nil, err
 	}
 

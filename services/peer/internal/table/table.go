@@ -203,7 +203,7 @@ func addMember(tx *state.Tx, m Member, role State) ([]byte, error) {
 	var count int
 	var addressOwner string
 	var existing *Member
-	err := eachMember(tx, func(other Member) {
+	err := eachRow(tx, Members, func(other Member) {
 		count++
 		switch {
 		case other.ID == m.ID:
@@ -358,9 +358,9 @@ func getMember(tx *state.Tx, id string, inc Incarnation) (Member, error) {
 
 func putMember(tx *state.Tx, m Member) { tx.Put(Members, []byte(m.ID), record.Encode(&m)) }
 
-func eachMember(r state.Reader, fn func(Member)) error {
-	return statetable.Scan(r, Members, nil, nil, func(_ []byte, m Member) bool {
-		fn(m)
+func eachRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn func(T)) error {
+	return statetable.Scan[T, P](r, t, nil, nil, func(_ []byte, row T) bool {
+		fn(row)
 		return true
 	})
 }
@@ -373,13 +373,10 @@ func merge(existing, m Member) Member {
 		next.Incarnation = m.Incarnation
 	}
 
-	for _, f := range [...]struct{ to, from *string }{
-		{&next.Address, &m.Address}, {&next.HTTP, &m.HTTP}, {&next.Native, &m.Native}, {&next.Software, &m.Software},
-	} {
-		if *f.from != "" {
-			*f.to = *f.from
-		}
-	}
+	next.Address = cmp.Or(m.Address, next.Address)
+	next.HTTP = cmp.Or(m.HTTP, next.HTTP)
+	next.Native = cmp.Or(m.Native, next.Native)
+	next.Software = cmp.Or(m.Software, next.Software)
 
 	next.Version = cmp.Or(m.Version, next.Version)
 	if next.Key.IsZero() {

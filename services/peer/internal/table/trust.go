@@ -228,7 +228,7 @@ func applyInvite(tx *state.Tx, cmd *command.Command, i Invitation) ([]byte, erro
 
 	var obsolete [][]byte
 	open := 0
-	err := eachInvitation(tx, func(other Invitation) {
+	err := eachRow(tx, Invitations, func(other Invitation) {
 		if other.Expires <= state.RetentionTime(tx, tx.Time()) || other.Node == i.Node {
 			obsolete = append(obsolete, other.ID[:])
 		} else if other.Expires > tx.Time() {
@@ -292,10 +292,3 @@ func (i *Invitation) Check(secret, key pki.Pin, now int64) error {
 
 // Name returns the invitation's ID in hex, for display.
 func (i *Invitation) Name() string { return hex.EncodeToString(i.ID[:]) }
-
-func eachInvitation(r state.Reader, fn func(Invitation)) error {
-	return statetable.Scan(r, Invitations, nil, nil, func(_ []byte, i Invitation) bool {
-		fn(i)
-		return true
-	})
-}

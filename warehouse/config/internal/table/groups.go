@@ -32,16 +32,12 @@ func putNamed(tx *state.Tx, t state.TableID, name string, value record.Fields, e
 	return row, nil
 }
 
-func applyGroupDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	return nil, deleteNamed(tx, Groups, cmd, "name: group %q has no settings", groupEvent)
+func applyGroupDelete(tx *state.Tx, p Name) ([]byte, error) {
+	return nil, deleteNamed(tx, Groups, p, "name: group %q has no settings", groupEvent)
 }
 
-// deleteNamed deletes the group settings or the scope that cmd names from the table t.
-func deleteNamed(tx *state.Tx, t state.TableID, cmd *command.Command, notFoundFormat string, eventKey []byte) error {
-	p, err := record.Decode[Name](cmd.Payload)
-	if err != nil {
-		return err
-	}
+// deleteNamed deletes the group settings or the scope that p names from the table t.
+func deleteNamed(tx *state.Tx, t state.TableID, p Name, notFoundFormat string, eventKey []byte) error {
 	name := []byte(p.Name)
 	if _, ok := tx.Get(t, name); !ok {
 		return errs.New(errs.NotFound, notFoundFormat, name).With(errs.Detail{Field: "name", Value: string(name)})
@@ -63,11 +59,7 @@ func deleteNamed(tx *state.Tx, t state.TableID, cmd *command.Command, notFoundFo
 	return nil
 }
 
-func applyScopePut(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, error) {
-	s, err := record.Decode[Scope](cmd.Payload)
-	if err != nil {
-		return nil, err
-	}
+func applyScopePut(tx *state.Tx, cmd *command.Command, s Scope, areas Areas) ([]byte, error) {
 	if !areas.Exists(tx, s.Area) {
 		return nil, errs.New(errs.NotFound, "area %q not found", s.Area).With(errs.Detail{Field: "area", Value: s.Area})
 	}
@@ -81,6 +73,6 @@ func applyScopePut(tx *state.Tx, cmd *command.Command, areas Areas) ([]byte, err
 	return putNamed(tx, Scopes, s.Name, &s, scopeEvent, "scope")
 }
 
-func applyScopeDelete(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-	return nil, deleteNamed(tx, Scopes, cmd, "scope %q not found", scopeEvent)
+func applyScopeDelete(tx *state.Tx, p Name) ([]byte, error) {
+	return nil, deleteNamed(tx, Scopes, p, "scope %q not found", scopeEvent)
 }

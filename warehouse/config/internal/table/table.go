@@ -79,11 +79,11 @@ func Register(reg *state.Registry, areas Areas) {
 	})
 	reg.Handle(KindPrune, "conf_prune", 1, statetable.Decoded(applyPrune))
 	reg.Handle(KindGroupPut, "conf_group_put", 1, statetable.WithCommand(applyGroupPut))
-	reg.Handle(KindGroupDelete, "conf_group_delete", 1, applyGroupDelete)
-	reg.Handle(KindScopePut, "conf_scope_put", 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-		return applyScopePut(tx, cmd, areas)
-	})
-	reg.Handle(KindScopeDelete, "conf_scope_delete", 1, applyScopeDelete)
+	reg.Handle(KindGroupDelete, "conf_group_delete", 1, statetable.Decoded(applyGroupDelete))
+	reg.Handle(KindScopePut, "conf_scope_put", 1, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, s Scope) ([]byte, error) {
+		return applyScopePut(tx, cmd, s, areas)
+	}))
+	reg.Handle(KindScopeDelete, "conf_scope_delete", 1, statetable.Decoded(applyScopeDelete))
 	reg.Handle(KindReport, "conf_report", 1, statetable.Decoded(applyReport))
 	reg.Handle(KindForget, "conf_forget", 1, statetable.Decoded(applyDeleteReports))
 

@@ -96,11 +96,7 @@ func addressTaken(tx *state.Tx, e *AddedMember) (taken bool, err error) {
 }
 
 // applyMemberAdd stores a new, unstarted member.
-func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
-	p, err := record.Decode[AddedMember](payload)
-	if err != nil {
-		return 0, err
-	}
+func applyMemberAdd(tx *state.Tx, p AddedMember) (Outcome, error) {
 	if p.ID == 0 || !p.hasURLs() {
 		return MemberInvalid, nil
 	}
@@ -112,11 +108,7 @@ func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 		return AddressTaken, err
 	}
 
-	n := 0
-	if err := eachAddedMember(tx, func(*AddedMember) bool { n++; return true }); err != nil {
-		return 0, err
-	}
-	if n >= MaxAddedMembers {
+	if statetable.Count(tx, Announced, nil, nil) >= MaxAddedMembers {
 		return TooManyMembers, nil
 	}
 
@@ -127,12 +119,8 @@ func applyMemberAdd(tx *state.Tx, payload []byte) (Outcome, error) {
 
 // memberApplier returns the applier of a command on an existing added member. It validates the payload p,
 // loads the member's row e, and calls apply.
-func memberApplier(valid func(p *AddedMember) bool, apply func(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, error)) applier {
-	return func(tx *state.Tx, payload []byte) (Outcome, error) {
-		p, err := record.Decode[AddedMember](payload)
-		if err != nil {
-			return 0, err
-		}
+func memberApplier(valid func(p *AddedMember) bool, apply func(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, error)) state.Applier {
+	return withOutcome(func(tx *state.Tx, p AddedMember) (Outcome, error) {
 		if !valid(&p) {
 			return MemberInvalid, nil
 		}
@@ -142,7 +130,7 @@ func memberApplier(valid func(p *AddedMember) bool, apply func(tx *state.Tx, e A
 			return MemberNotFound, err
 		}
 		return apply(tx, e, &p)
-	}
+	})
 }
 
 // applyMemberUpdate changes the peer URLs of an unstarted member.
@@ -203,11 +191,7 @@ func auditMember(tx *state.Tx, e *AddedMember, action string) {
 }
 
 // applyClientURLs stores the client URLs of a node, or deletes its row if the payload has none.
-func applyClientURLs(tx *state.Tx, payload []byte) (Outcome, error) {
-	p, err := record.Decode[NodeURLs](payload)
-	if err != nil {
-		return 0, err
-	}
+func applyClientURLs(tx *state.Tx, p NodeURLs) (Outcome, error) {
 	if !accesstable.ValidName(p.ID) {
 		return accesstable.InvalidManagement, nil
 	}

@@ -9,9 +9,10 @@
 package table
 
 import (
+	"nekoq/internal/statetable"
 	"nekoq/services/access/accesstable"
-
 	"nekoq/services/command"
+	"nekoq/services/record"
 	"nekoq/services/state"
 )
 
@@ -54,25 +55,11 @@ func Register(reg *state.Registry) {
 	reg.Table(Members, "etcd_members")
 	reg.Table(Announced, "etcd_announced")
 
-	for _, k := range []struct {
-		kind  command.Kind
-		name  string
-		apply applier
-	}{
-		{KindMember, "etcd_member", applyClientURLs},
-		{KindMemberAdd, "etcd_member_add", applyMemberAdd},
-		{KindMemberUpdate, "etcd_member_update", memberApplier((*AddedMember).hasURLs, applyMemberUpdate)},
-		{KindMemberStart, "etcd_member_start", memberApplier((*AddedMember).hasNode, applyMemberStart)},
-		{KindMemberForget, "etcd_member_forget", memberApplier((*AddedMember).alwaysValid, applyMemberForget)},
-	} {
-		reg.Handle(k.kind, k.name, 1, func(tx *state.Tx, cmd *command.Command) ([]byte, error) {
-			out, err := k.apply(tx, cmd.Payload)
-			if err != nil {
-				return nil, err
-			}
-			return accesstable.EncodeResult(tx, out)
-		})
-	}
+	reg.Handle(KindMember, "etcd_member", 1, withOutcome(applyClientURLs))
+	reg.Handle(KindMemberAdd, "etcd_member_add", 1, withOutcome(applyMemberAdd))
+	reg.Handle(KindMemberUpdate, "etcd_member_update", 1, memberApplier((*AddedMember).hasURLs, applyMemberUpdate))
+	reg.Handle(KindMemberStart, "etcd_member_start", 1, memberApplier((*AddedMember).hasNode, applyMemberStart))
+	reg.Handle(KindMemberForget, "etcd_member_forget", 1, memberApplier((*AddedMember).alwaysValid, applyMemberForget))
 
 	reg.Audited(KindMemberAdd, KindMemberUpdate, KindMemberForget)
 	reg.Unaudited("nodes report their own URLs and startup", KindMember, KindMemberStart)
@@ -81,5 +68,13 @@ func Register(reg *state.Registry) {
 	reg.Current(IndexName) // requests read it without a view
 }
 
-// applier applies the payload of one command.
-type applier func(tx *state.Tx, payload []byte) (Outcome, error)
+// withOutcome returns an applier that passes the payload to apply, and encodes the Outcome as its result.
+func withOutcome[P any, F record.Pointer[P]](apply func(tx *state.Tx, p P) (Outcome, error)) state.Applier {
+	return statetable.Decoded[P, F](func(tx *state.Tx, p P) ([]byte, error) {
+		out, err := apply(tx, p)
+		if err != nil {
+			return nil, err
+		}
+		return accesstable.EncodeResult(tx, out)
+	})
+}

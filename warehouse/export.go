@@ -80,9 +80,7 @@ func ScanKeys(v *state.View, span api.Span, fn func(api.KV) error) (err error) {
 	start, end := span.Bounds()
 	scanErr := table.Range(v, table.Meta{}, start, end, 0, func(key []byte, rec *table.Record) bool {
 		if !bytes.HasPrefix(key, []byte(table.SystemPrefix)) {
-			var kv api.KV
-			table.FillKV(&kv, key, rec)
-			err = fn(kv)
+			err = fn(table.NewKV(key, rec))
 		}
 		return err == nil
 	})

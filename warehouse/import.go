@@ -7,6 +7,7 @@ import (
 	"nekoq/services/migration/migrationtable"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/warehouse/api"
 	"nekoq/warehouse/internal/table"
 )
@@ -76,12 +77,7 @@ func (s *Service) importedLeases(ctx context.Context, req *api.ImportedLeasesReq
 // check that themselves, so it is for writes that may be answered without a command.
 func (s *Service) CheckWritable(ctx context.Context) error {
 	check := func(c replica.Consistency) error {
-		v, _, err := s.replica.View(ctx, c)
-		if err != nil {
-			return err
-		}
-		defer v.Release()
-		return migrationtable.CheckKeysWritable(v)
+		return replica.WithView(ctx, s.replica, c, func(v *state.View) error { return migrationtable.CheckKeysWritable(v) })
 	}
 
 	if check(replica.Stale) == nil {

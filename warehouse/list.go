@@ -18,10 +18,7 @@ import (
 
 // ListClaims returns a page of the locks or elections that are currently held.
 func (s *Service) ListClaims(ctx context.Context, req *api.ListClaimsRequest) (*api.ClaimList, error) {
-	if err := s.requireLeases(); err != nil {
-		return nil, err
-	}
-	v, err := s.view(ctx, req.Stale)
+	v, err := s.leaseView(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +65,7 @@ func (s *Service) ListClaims(ctx context.Context, req *api.ListClaimsRequest) (*
 
 // ListLeases returns a page of the leases that users granted, ordered by ID.
 func (s *Service) ListLeases(ctx context.Context, req *api.ListLeasesRequest) (*api.LeaseList, error) {
-	if err := s.requireLeases(); err != nil {
-		return nil, err
-	}
-	v, err := s.view(ctx, req.Stale)
+	v, err := s.leaseView(ctx, req.Stale)
 	if err != nil {
 		return nil, err
 	}

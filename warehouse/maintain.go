@@ -22,13 +22,6 @@ type Storage interface {
 	Defragment(ctx context.Context) error
 }
 
-func (s *Service) requireStorage() error {
-	if s.storage == nil {
-		return errs.New(errs.ServiceOff, "state file maintenance is not available on this node")
-	}
-	return nil
-}
-
 // Sizes returns the size of this node's state file, and the store's usage and limit.
 func (s *Service) Sizes() (out api.Space) {
 	if s.storage != nil {
@@ -43,8 +36,8 @@ func (s *Service) Sizes() (out api.Space) {
 
 // Defragment returns the unused space in this node's state file to the file system. The node keeps serving requests.
 func (s *Service) Defragment(ctx context.Context) error {
-	if err := s.requireStorage(); err != nil {
-		return err
+	if s.storage == nil {
+		return errs.New(errs.ServiceOff, "state file maintenance is not available on this node")
 	}
 	return s.storage.Defragment(ctx)
 }

@@ -89,7 +89,8 @@ func (s *Service) leaseOperations() []*operation.Operation {
 			return leaseResponse(s.KeepLease(ctx, req.ID))
 		}),
 		api.RevokeLease.Do(func(ctx context.Context, req *api.LeaseRequest) (*api.Changed, error) {
-			return changedAt(s.RevokeLease(s.withRevokeCheck(ctx, req.ID), req.ID))
+			rev, err := s.RevokeLease(s.withRevokeCheck(ctx, req.ID), req.ID)
+			return toPointer(api.Changed{Revision: rev}, err)
 		}),
 		api.GetLease.Do(func(ctx context.Context, req *api.GetLeaseRequest) (*api.Lease, error) {
 			resp, err := leaseResponse(s.LeaseTTL(ctx, req.ID, req.Keys))
@@ -100,13 +101,6 @@ func (s *Service) leaseOperations() []*operation.Operation {
 		}),
 		api.ListLeases.Do(s.ListLeases),
 	}
-}
-
-func changedAt(revision uint64, err error) (*api.Changed, error) {
-	if err != nil {
-		return nil, err
-	}
-	return &api.Changed{Revision: revision}, nil
 }
 
 func leaseResponse(l Leased, err error) (*api.Lease, error) {
@@ -148,7 +142,7 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 
 			req.Kind = c.Kind
 			h, err := s.Release(ctx, req)
-			return changedAt(h.Revision, err)
+			return toPointer(api.Changed{Revision: h.Revision}, err)
 		}),
 
 		c.Get.Do(func(ctx context.Context, req *api.GetClaimRequest) (*api.Claim, error) {
@@ -159,10 +153,7 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 		c.Watch.Open(func(ctx context.Context, req *api.WatchClaimRequest) (operation.Source[api.Claim], error) {
 			req.Kind = c.Kind
 			o, err := s.WatchClaim(ctx, req)
-			if err != nil {
-				return nil, err
-			}
-			return claimSource{o}, nil
+			return asSource[api.Claim](claimSource{o}, err)
 		}),
 	}
 }

@@ -165,8 +165,7 @@ func (s *Service) History(ctx context.Context, req *api.HistoryRequest) (api.His
 			rec.Value = nil
 		}
 		bytesLeft -= int64(len(req.Key) + len(rec.Value))
-		var kv api.KV
-		table.FillKV(&kv, req.Key, rec)
+		kv := table.NewKV(req.Key, rec)
 		kv.Value = bytes.Clone(kv.Value)
 		out.Items = append(out.Items, kv)
 		return true
@@ -181,10 +180,7 @@ func (s *Service) pageLimit(requested int) (int, error) {
 	if requested < 0 || requested > s.cfg.Load().MaxListLimit {
 		return 0, errs.Invalid("limit", requested, "1 to "+itoa(int64(s.cfg.Load().MaxListLimit)))
 	}
-	if requested == 0 {
-		return s.cfg.Load().DefaultListLimit, nil
-	}
-	return requested, nil
+	return cmp.Or(requested, s.cfg.Load().DefaultListLimit), nil
 }
 
 // nilIfEmpty converts an empty range end to nil, which means unbounded in package table.

@@ -296,6 +296,14 @@ func (s *Service) requireLeases() error {
 	return nil
 }
 
+// leaseView is view for a read that needs the lease service.
+func (s *Service) leaseView(ctx context.Context, stale bool) (view, error) {
+	if err := s.requireLeases(); err != nil {
+		return view{}, err
+	}
+	return s.view(ctx, stale)
+}
+
 func (s *Service) leaseResult(ctx context.Context, id uint64, ttl, remaining time.Duration, token uint64, err error) (Leased, error) {
 	if err != nil {
 		return Leased{}, err
@@ -360,11 +368,7 @@ func (s *Service) RevokeLease(ctx context.Context, id uint64) (uint64, error) {
 
 // LeaseTTL returns a lease's remaining time and, if keys is set, its keys in order.
 func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, error) {
-	if err := s.requireLeases(); err != nil {
-		return Leased{}, err
-	}
-
-	v, err := s.view(ctx, false /* stale */)
+	v, err := s.leaseView(ctx, false /* stale */)
 	if err != nil {
 		return Leased{}, err
 	}
@@ -386,10 +390,7 @@ func (s *Service) LeaseTTL(ctx context.Context, id uint64, keys bool) (Leased, e
 
 // Leases returns the IDs of all leases that users granted, ordered by expiry.
 func (s *Service) Leases(ctx context.Context) (ids []uint64, revision uint64, err error) {
-	if err := s.requireLeases(); err != nil {
-		return nil, 0, err
-	}
-	v, err := s.view(ctx, false /* stale */)
+	v, err := s.leaseView(ctx, false /* stale */)
 	if err != nil {
 		return nil, 0, err
 	}

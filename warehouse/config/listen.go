@@ -194,10 +194,8 @@ func (res *resolver) findRequested(area string, query *effectiveQuery) []match {
 // areas. A change wakes all listening clients, but only the first with each cacheKey pays for an
 // evaluation. Cached results must not be modified.
 type effectiveCache struct {
-	mu                           sync.Mutex
-	itemsRevision, areasRevision uint64 // the entries are valid at these revisions
-	entries                      map[cacheKey]evaluation
-	bytes                        int // total size of the cached values
+	revisionCache[cacheKey, evaluation]
+	bytes int // total size of the cached values
 }
 
 type cacheKey struct{ area, group, key string }
@@ -208,13 +206,20 @@ const (
 	maxCachedBytes = 16 << 20
 )
 
-func (c *effectiveCache) get(k cacheKey, res *resolver) (evaluation, bool) {
+// revisionCache holds results that are valid for one revision of the items and one of the areas.
+type revisionCache[K comparable, V any] struct {
+	mu                           sync.Mutex
+	itemsRevision, areasRevision uint64
+	entries                      map[K]V
+}
+
+func (c *revisionCache[K, V]) get(k K, res *resolver) (e V, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.itemsRevision != res.index.Counters.Revision || c.areasRevision != res.tree.Revision() {
-		return evaluation{}, false
+		return e, false
 	}
-	e, ok := c.entries[k]
+	e, ok = c.entries[k]
 	return e, ok
 }
 

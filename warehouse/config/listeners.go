@@ -321,9 +321,7 @@ func (s *Service) versionFor(ctx context.Context, v *state.View, l *api.Listener
 // versionCache holds the results of versionFor that depend on the client, until the next change of items
 // or areas. Open portal pages request them repeatedly.
 type versionCache struct {
-	mu                           sync.Mutex
-	itemsRevision, areasRevision uint64 // the entries are valid at these revisions
-	versions                     map[listenerID]listenerVersion
+	revisionCache[listenerID, listenerVersion]
 }
 
 type listenerID struct {
@@ -336,24 +334,14 @@ type listenerVersion struct {
 	canaries []string
 }
 
-func (c *versionCache) get(id listenerID, res *resolver) (listenerVersion, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.itemsRevision != res.index.Counters.Revision || c.areasRevision != res.tree.Revision() {
-		return listenerVersion{}, false
-	}
-	v, ok := c.versions[id]
-	return v, ok
-}
-
 func (c *versionCache) put(id listenerID, res *resolver, v listenerVersion) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	itemsRevision, areasRevision := res.index.Counters.Revision, res.tree.Revision()
-	if c.versions == nil || itemsRevision != c.itemsRevision || areasRevision != c.areasRevision || len(c.versions) >= maxCached {
-		c.itemsRevision, c.areasRevision, c.versions = itemsRevision, areasRevision, map[listenerID]listenerVersion{}
+	if c.entries == nil || itemsRevision != c.itemsRevision || areasRevision != c.areasRevision || len(c.entries) >= maxCached {
+		c.itemsRevision, c.areasRevision, c.entries = itemsRevision, areasRevision, map[listenerID]listenerVersion{}
 	}
-	c.versions[id] = v
+	c.entries[id] = v
 }
 
 // listenerSortKey returns a listener's position in the sorted list, which also serves as the page cursor.

@@ -162,9 +162,7 @@ func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) 
 	if err != nil || item.Through == 0 || oldest == 0 {
 		return item, 0, err
 	}
-	if item.Through >= oldest+maxPruneReleases { // leave the rest for the next run
-		item.Through = oldest + maxPruneReleases - 1
-	}
+	item.Through = min(item.Through, oldest+maxPruneReleases-1) // leave the rest for the next run
 
 	n = int(item.Through - oldest + 1)
 	if row.Release != nil && row.Release.Number >= oldest && row.Release.Number <= item.Through {

@@ -17,11 +17,6 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
-	if r.Serializable {
-		if err := s.requireLeader(ctx, nil); err != nil {
-			return nil, err
-		}
-	}
 
 	acc, err := s.authorizeRange(ctx, r)
 	if err != nil {
@@ -42,6 +37,12 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 // that is then read may be newer than they are, so the caller must follow with recheckAccess. A denied
 // linearizable read is checked again against the latest users and roles.
 func (s *Door) authorizeRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
+	if r.Serializable {
+		if err := s.requireLeader(ctx, nil); err != nil {
+			return access{}, err
+		}
+	}
+
 	acc, err := s.resolveAccess(ctx, false /* final */)
 	if r.Serializable {
 		acc.markFinal(ctx, s)

@@ -20,11 +20,6 @@ func (s *Door) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer) e
 		return err
 	}
 	ctx := stream.Context()
-	if r.Serializable {
-		if err := s.requireLeader(ctx, nil); err != nil {
-			return err
-		}
-	}
 
 	acc, err := s.authorizeRange(ctx, r)
 	if err != nil {

@@ -323,17 +323,7 @@ func watchRequest(r *pb.WatchCreateRequest) *api.WatchRequest {
 func (w *watchStream) cancel(id int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.removeWatch(id) {
-		return nil
-	}
-	h, err := w.listener.currentHeader(w.ctx)
-	if err != nil {
-		return err
-	}
-	if err := w.stream.Send(&pb.WatchResponse{Header: h, WatchId: id, Canceled: true}); err != nil {
-		return err
-	}
-	return w.recordProgress(id, 0)
+	return w.endWatch(id, nil)
 }
 
 // removeWatch removes a watch and reports whether it existed. The caller holds w.mu.
@@ -474,7 +464,8 @@ func (w *watchStream) reauthorize(watch *watchState) error {
 	return nil
 }
 
-// endWatch cancels a watch because of err, and notifies the client. The caller holds w.mu.
+// endWatch cancels a watch because of err, or at the client's request if err is nil, and notifies the client.
+// The caller holds w.mu.
 func (w *watchStream) endWatch(id int64, err error) error {
 	watch := w.watches[id]
 	if !w.removeWatch(id) {
@@ -493,7 +484,7 @@ func (w *watchStream) endWatch(id int64, err error) error {
 		}
 	} else if errs.Has(err, errs.Compacted) {
 		out.CompactRevision = h.Revision
-	} else {
+	} else if err != nil {
 		out.CancelReason = grpcError(w.ctx, err).Error()
 	}
 	if serr := w.stream.Send(out); serr != nil {

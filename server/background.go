@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"sync"
+
+	"nekoq/internal/wake"
 )
 
 // background runs the goroutines that live until the node closes its data directory.
@@ -39,12 +41,10 @@ func (b *background) forward(to chan<- error, from <-chan error) {
 // forwardCause is forward for an object that closes done when it ends, and whose cause is nil after a clean stop.
 func (b *background) forwardCause(to chan<- error, done <-chan struct{}, cause func() error) {
 	b.run(func(ctx context.Context) {
-		select {
-		case <-done:
+		if wake.Wait(ctx, done) {
 			if err := cause(); err != nil {
 				to <- err
 			}
-		case <-ctx.Done():
 		}
 	})
 }

@@ -220,12 +220,9 @@ func (s *Service) linearizableDirectory(ctx context.Context) (*accesstable.Direc
 	if r == nil {
 		return nil, errs.New(errs.Unavailable, "the node is starting")
 	}
-	view, _, err := (*r).View(ctx, replica.Linearizable)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Release()
-	return view.Frozen(accesstable.IndexName).(*accesstable.Directory), nil
+	return replica.Read(ctx, *r, replica.Linearizable, func(v *state.View) *accesstable.Directory {
+		return v.Frozen(accesstable.IndexName).(*accesstable.Directory)
+	})
 }
 
 // Operations returns the service's operations, bound to their handlers.

@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"context"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 )
 
@@ -24,10 +25,8 @@ func UntilDrain(ctx context.Context, cause error) (context.Context, context.Canc
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		select {
-		case <-s.c.goingAway:
+		if wake.Wait(ctx, s.c.goingAway) {
 			cancel(cause)
-		case <-ctx.Done():
 		}
 	}()
 	return ctx, func() { cancel(nil) }

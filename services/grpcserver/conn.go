@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/status"
 
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/internal/link"
@@ -366,9 +367,7 @@ func (c *conn) acquireWindow(s *stream, want int, reservation *sendReservation) 
 			return 0, errSendBufferFull.Err()
 		}
 		c.w.Flush(false /* lone */) // the client extends the window only after it gets the buffered data
-		select {
-		case <-windowChanged:
-		case <-s.Done():
+		if !wake.Wait(s, windowChanged) {
 			return 0, s.Err()
 		}
 	}

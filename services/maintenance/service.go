@@ -207,12 +207,8 @@ func (s *Service) transferLeadership(ctx context.Context, inMaintenance map[stri
 	if !s.Replica.IsLeader() {
 		return
 	}
-	status, err := s.Cluster.Status(ctx)
-	if err != nil {
-		return
-	}
-	for _, n := range status.Nodes {
-		if _, excluded := inMaintenance[n.ID]; excluded || !n.Alive || n.Role != "voter" || n.ID == s.Replica.NodeID() {
+	for _, n := range s.servingNodes(ctx, inMaintenance) {
+		if n.Role != "voter" {
 			continue
 		}
 		if _, err := s.Cluster.Transfer(ctx, peer.TransferRequest{To: n.ID}); err == nil {

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -137,10 +138,8 @@ func (r *Keyring) Keys() []Key {
 func (r *Keyring) Add(k Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, old := range r.keys {
-		if old == k {
-			return
-		}
+	if slices.Contains(r.keys, k) {
+		return
 	}
 	r.keys = append(r.keys, k)
 	r.changed.Notify()

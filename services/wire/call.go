@@ -96,10 +96,7 @@ func (c *call) takeCredit(n int) error {
 			return nil
 		}
 		c.mu.Unlock()
-		select {
-		case <-c.creditAdded:
-		case <-c.Done():
-		}
+		wake.Wait(c, c.creditAdded)
 	}
 }
 

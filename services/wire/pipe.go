@@ -83,10 +83,7 @@ func (d *pipeDeadline) set(h *halfPipe, t time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	d.at = t
-	if d.timer != nil {
-		d.timer.Stop()
-		d.timer = nil
-	}
+	d.stop()
 	if !t.IsZero() && time.Until(t) > 0 {
 		d.timer = time.AfterFunc(time.Until(t), h.wakeAll)
 	}

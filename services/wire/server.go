@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -108,9 +109,7 @@ func (s *Server) release(sc *serverConn) {
 }
 
 func (s *Server) closeIdle() {
-	select {
-	case <-s.idle:
-	default:
+	if !wake.IsClosed(s.idle) {
 		close(s.idle)
 	}
 }
@@ -197,10 +196,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		}
 	}
 
-	select {
-	case <-s.idle:
+	if wake.Wait(ctx, s.idle) {
 		return nil
-	case <-ctx.Done():
 	}
 
 	for _, sc := range conns {

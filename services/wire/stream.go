@@ -101,9 +101,7 @@ func (s *Stream) Recv(ctx context.Context) ([]byte, error) {
 			return nil, err
 		}
 
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
+		if !wake.Wait(ctx, s.wake) {
 			return nil, errs.From(ctx.Err())
 		}
 	}

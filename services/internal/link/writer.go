@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -353,9 +354,7 @@ func (w *Writer) Stop(err error) {
 	w.err = cmp.Or(w.err, err)
 	w.Memory.Set(0)
 	w.Memory.Share = nil // a write still in progress must not reserve memory again
-	select {
-	case <-w.stopped:
-	default:
+	if !wake.IsClosed(w.stopped) {
 		close(w.stopped)
 	}
 }

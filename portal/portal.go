@@ -41,8 +41,8 @@ func (c Config) Validate() []error {
 	}
 	if _, err := os.Stat(path.Join(c.Files, indexFile)); err != nil {
 		return []error{errs.New(errs.InvalidArgument,
-			"portal.files = %q does not contain %s; set it to the portal directory of the source tree, or leave it empty", c.Files, indexFile).
-			With(errs.Detail{Field: "portal.files", Value: c.Files})}
+			"files = %q does not contain %s; set it to the portal directory of the source tree, or leave it empty", c.Files, indexFile).
+			With(errs.Detail{Field: "files", Value: c.Files})}
 	}
 	return nil
 }

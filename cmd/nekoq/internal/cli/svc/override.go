@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -107,8 +109,8 @@ func describeOverride(e *naming.EditSpec) string {
 	if e.Priority != nil {
 		parts = append(parts, fmt.Sprintf("priority %d", *e.Priority))
 	}
-	for name, value := range e.Metadata {
-		parts = append(parts, name+"="+value)
+	for _, name := range slices.Sorted(maps.Keys(e.Metadata)) {
+		parts = append(parts, name+"="+e.Metadata[name])
 	}
 	return strings.Join(parts, ", ")
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -292,7 +293,7 @@ func changedLines(prev map[string]string, current *client.Instances) (lines []st
 		}
 	}
 
-	for id := range prev {
+	for _, id := range slices.Sorted(maps.Keys(prev)) {
 		if !present[id] {
 			delete(prev, id)
 			lines = append(lines, output.Printable([]byte(id), 0)+" gone")

@@ -216,6 +216,12 @@ func TestRulesBetweenSections(t *testing.T) {
 	}
 }
 
+func TestErrorsNameTheirSectionOnce(t *testing.T) {
+	got := problems(t, Source{Set: []string{"portal.files=" + t.TempDir()}})
+	require.Contains(t, got[0], "portal.files = ")
+	require.NotContains(t, got[0], "portal.portal")
+}
+
 func TestAdvertisedAddresses(t *testing.T) {
 	l, err := Load(Source{Set: []string{"node.advertise=db1.example"}})
 	require.NoError(t, err)

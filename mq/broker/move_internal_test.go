@@ -35,7 +35,7 @@ func TestRestoreWithoutAResponseMayHaveTakenTheName(t *testing.T) {
 		reject := func(context.Context, string, []byte) ([]byte, error) {
 			return []byte(`{"error":{"code":400,"err_code":10130}}`), lost
 		}
-		_, err := s.beginRestore(t.Context(), reject, &server.JSApiStreamRestoreRequest{Config: server.StreamConfig{Name: "s"}})
+		_, err := s.beginRestore(t.Context(), reject, &server.JSApiStreamRestoreRequest{Config: server.StreamConfig{Name: "s", Storage: server.FileStorage}})
 		require.Error(t, err)
 
 		_, begun := s.begun.Load("s")

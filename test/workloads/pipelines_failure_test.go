@@ -97,7 +97,9 @@ func TestBadRecordFitsIntoOnError(t *testing.T) {
 				s.apply("p", route, `"on_error":{"topic":"bad"}`)
 				if c.raised > 0 { // it needs too many parts
 					s.await("p", api.Failed, "on_error does not accept it")
-					succeed(t, s.root, &mq.SetTopic, &mq.SetTopicRequest{Topic: "bad", TopicSpec: mq.TopicSpec{MaxMessageBytes: int64(c.raised)}})
+					bad := succeed(t, s.root, &mq.GetTopic, &mq.GetTopicRequest{Topic: "bad"})
+					bad.MaxMessageBytes = int64(c.raised)
+					succeed(t, s.root, &mq.SetTopic, &mq.SetTopicRequest{Topic: "bad", TopicSpec: bad.TopicSpec, IfRevision: &bad.Revision})
 					s.do(&api.Restart, "p")
 				}
 				require.Equal(t, api.Counts{Read: 3, Written: 2, Errors: 1}, s.await("p", api.Complete, "").Counts)

@@ -255,6 +255,7 @@ func (f *Founding) Print(a *invocation.State, info *NodeInfo) {
 	out := a.Stdout
 	fmt.Fprintf(out, "Created node %s of the new cluster %s, advertised at %s. %s\n",
 		info.Node, info.ClusterID, info.Address, info.startInstructions(a.DataDir()))
+
 	if len(info.Join) > 0 {
 		join, flags, nextStep := "nekoq cluster join", "", "`nekoq serve`"
 		if usesSystemd(info.DataDir) {
@@ -272,6 +273,7 @@ func (f *Founding) Print(a *invocation.State, info *NodeInfo) {
 		}
 		fmt.Fprintln(out)
 	}
+
 	fmt.Fprintf(out, "API token of the superuser root (shown only once):\n\n  %s\n", info.RootToken)
 	if info.Context != "" {
 		fmt.Fprintf(out, "\nIt is saved in context %q, which is now current; see `nekoq context --help`.\n", info.Context)

@@ -78,6 +78,7 @@ func printCluster(t *output.Table, s api.Cluster) {
 	if h := s.Hashes; h != nil {
 		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashSummary(h), h.Index, h.At.UTC().Format(time.RFC3339)))
 	}
+
 	t.Row("ID", "ROLE", "STATE", "LAG", "HASH", "CLUSTER", "NATIVE", "HTTP", "VERSION", "NOTE")
 	for _, n := range s.Nodes {
 		var lag any = n.Lag

@@ -88,7 +88,7 @@ func (l *clientListener) Accept() (net.Conn, error) {
 	if l.owner.tls == nil {
 		return &plainConn{TCPConn: conn.(*net.TCPConn), filter: l.owner.newFilter(conn)}, nil
 	}
-	c := &upgradingConn{optionalTLSConn: optionalTLSConn{Conn: conn, owner: l.owner, rejection: "-ERR 'Secure Connection - TLS Required'\r\n"}}
+	c := &upgradingConn{Conn: conn, owner: l.owner}
 	c.filter = l.owner.newFilter(readerFunc(c.readPlaintext))
 	return c, nil
 }
@@ -130,21 +130,23 @@ func (c *plainConn) Close() error {
 	return c.TCPConn.Close()
 }
 
-// optionalTLSConn terminates TLS on the first read, if the broker has TLS and the client starts a handshake.
-type optionalTLSConn struct {
+// upgradingConn implements the TLS upgrade of NATS: the server sends INFO in plaintext, then the client
+// starts the handshake, which runs on the first read.
+type upgradingConn struct {
 	net.Conn
-	owner     *listener
-	rejection string // sent to a client that lacks required TLS
+	owner  *listener
+	filter *filter
 
+	announced atomic.Bool              // INFO was sent
 	secured   atomic.Pointer[tls.Conn] // set when the client starts the handshake
 	plaintext io.Reader                // nil until the client's first byte
 }
 
-func (c *optionalTLSConn) isTLSRequired() bool {
+func (c *upgradingConn) isTLSRequired() bool {
 	return c.owner.certificates.Mode("nats") != tlsdoor.Optional
 }
 
-func (c *optionalTLSConn) readPlaintext(p []byte) (n int, err error) {
+func (c *upgradingConn) readPlaintext(p []byte) (n int, err error) {
 	if c.plaintext == nil {
 		if c.plaintext, err = c.upgrade(); err != nil {
 			return 0, err
@@ -154,11 +156,8 @@ func (c *optionalTLSConn) readPlaintext(p []byte) (n int, err error) {
 }
 
 // upgrade runs the handshake, unless TLS is optional and the client starts without.
-func (c *optionalTLSConn) upgrade() (io.Reader, error) {
+func (c *upgradingConn) upgrade() (io.Reader, error) {
 	const handshakeRecord = 0x16
-	if c.owner.tls == nil {
-		return c.Conn, nil
-	}
 
 	_ = c.SetReadDeadline(time.Now().Add(handshakeTimeout))
 	defer func() { _ = c.SetReadDeadline(time.Time{}) }()
@@ -172,7 +171,7 @@ func (c *optionalTLSConn) upgrade() (io.Reader, error) {
 		if !c.isTLSRequired() {
 			return conn, nil
 		}
-		_, _ = io.WriteString(c.Conn, c.rejection)
+		_, _ = io.WriteString(c.Conn, "-ERR 'Secure Connection - TLS Required'\r\n")
 		return nil, errors.New("TLS is required")
 	}
 
@@ -181,37 +180,17 @@ func (c *optionalTLSConn) upgrade() (io.Reader, error) {
 	return secured, c.owner.handshake(secured)
 }
 
-func (c *optionalTLSConn) Write(p []byte) (int, error) {
-	if secured := c.secured.Load(); secured != nil {
-		return secured.Write(p)
-	}
-	return c.Conn.Write(p)
-}
-
-func (c *optionalTLSConn) Close() error {
-	if secured := c.secured.Load(); secured != nil {
-		go secured.Close() // the close alert may block for seconds, and the server holds a lock
-		return nil
-	}
-	return c.Conn.Close()
-}
-
-// upgradingConn implements the TLS upgrade of NATS: the server sends INFO in plaintext, then the client
-// starts the handshake.
-type upgradingConn struct {
-	optionalTLSConn
-	filter    *filter
-	announced atomic.Bool // INFO was sent
-}
-
 func (c *upgradingConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
 
 func (c *upgradingConn) Write(p []byte) (int, error) {
 	if err := c.filter.checkAccess(); err != nil {
 		return 0, err
 	}
-	if c.secured.Load() != nil || c.announced.Swap(true) {
-		return c.optionalTLSConn.Write(p)
+	if secured := c.secured.Load(); secured != nil {
+		return secured.Write(p)
+	}
+	if c.announced.Swap(true) {
+		return c.Conn.Write(p)
 	}
 
 	announcement := `{"tls_available":true,`
@@ -230,7 +209,11 @@ func (c *upgradingConn) RemoteAddr() net.Addr {
 
 func (c *upgradingConn) Close() error {
 	c.filter.close()
-	return c.optionalTLSConn.Close()
+	if secured := c.secured.Load(); secured != nil {
+		go secured.Close() // the close alert may block for seconds, and the server holds a lock
+		return nil
+	}
+	return c.Conn.Close()
 }
 
 // handshake completes TLS with a client, and logs a failure at most every 10 s.

@@ -211,19 +211,20 @@ const promotedMarker = "promoted"
 
 // MarkPromoted tells the cluster that the standby with this ID takes over.
 func (r *Repo) MarkPromoted(ctx context.Context, standby string) error {
-	var object bytes.Buffer
-	err := r.encrypt(promotedMarker, &object, func(w io.Writer) error {
-		_, err := io.WriteString(w, standby)
+	return r.put(ctx, promotedMarker, []byte(standby), nil /* scratch */)
+}
+
+// put encrypts content and stores it. It reuses the memory of scratch.
+func (r *Repo) put(ctx context.Context, name string, content, scratch []byte) error {
+	object := bytes.NewBuffer(scratch[:0])
+	err := r.encrypt(name, object, func(w io.Writer) error {
+		_, err := w.Write(content)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return r.put(ctx, promotedMarker, object.Bytes())
-}
-
-func (r *Repo) put(ctx context.Context, name string, encrypted []byte) error {
-	return r.Store.Put(ctx, r.Path(name), bytes.NewReader(encrypted), int64(len(encrypted)))
+	return r.Store.Put(ctx, r.Path(name), bytes.NewReader(object.Bytes()), int64(object.Len()))
 }
 
 // UnmarkPromoted withdraws a promotion that was not carried out.

@@ -1,7 +1,6 @@
 package backuprepo
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -113,15 +112,7 @@ const (
 func (r *Repo) PutSegment(ctx context.Context, s Segment, c *Content) error {
 	plain := record.Append(make([]byte, 0, int(s.Bytes)+16*len(c.Entries)+4096), c)
 	compressed := s2.Encode(nil, plain)
-	object := bytes.NewBuffer(plain[:0])
-	err := r.encrypt(s.Name(), object, func(w io.Writer) error {
-		_, err := w.Write(compressed)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	return r.put(ctx, s.Name(), object.Bytes())
+	return r.put(ctx, s.Name(), compressed, plain)
 }
 
 // GetSegment reads and authenticates a whole segment. It returns version_too_old for one that this binary cannot apply.

@@ -56,13 +56,14 @@ func (r Requester) Call(ctx context.Context, method string, req, resp any) (err 
 	if body, err = r(ctx, server.JSApiPrefix+"."+method, body); err != nil {
 		return err
 	}
-	if err := errorIn(body); err != nil || resp == nil {
+	if err := ErrorIn(body); err != nil || resp == nil {
 		return err
 	}
 	return json.Unmarshal(body, resp)
 }
 
-func errorIn(response []byte) error {
+// ErrorIn returns the error that a response of the JetStream API reports, or nil.
+func ErrorIn(response []byte) error {
 	var resp server.ApiResponse
 	if err := json.Unmarshal(response, &resp); err != nil {
 		return err
@@ -144,6 +145,6 @@ func (r Requester) BeginRestore(ctx context.Context, req *server.JSApiStreamRest
 		if err != nil || len(response) == 0 { // empty except after the last chunk or a failure
 			return err
 		}
-		return errorIn(response)
+		return ErrorIn(response)
 	}, nil
 }

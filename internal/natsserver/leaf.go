@@ -72,7 +72,7 @@ func DialLeaf(srv *server.Server, user, password, name string, receive func(m *n
 	go func() {
 		_ = l.readUntil(r, "")
 		l.closed.Store(true)
-		l.signalPong() // unblocks a waiting flush
+		wake.Notify(l.pong) // unblocks a waiting flush
 		onClose()
 	}()
 	return l, nil
@@ -93,7 +93,7 @@ func (l *Leaf) readUntil(r *bufio.Reader, line string) error {
 				return err
 			}
 		case "PONG":
-			l.signalPong()
+			wake.Notify(l.pong)
 		case "-ERR":
 			return fmt.Errorf("the server responded with %s", rest)
 		case "LMSG", "HMSG":
@@ -174,8 +174,6 @@ func (l *Leaf) Flush() error {
 		return errs.New(errs.DeadlineExceeded, "the embedded server did not respond within %s", leafTimeout)
 	}
 }
-
-func (l *Leaf) signalPong() { wake.Notify(l.pong) }
 
 func (l *Leaf) write(line string) error {
 	l.mu.Lock()

@@ -55,13 +55,7 @@ type bridgeDeps struct {
 // supervise replaces the bridge when one of its connections closes. The server closes all of them
 // when its routes are reloaded.
 func (k *bridgeKeeper) supervise() {
-	for {
-		select {
-		case <-k.down:
-		case <-k.ctx.Done():
-			return
-		}
-
+	for wake.Wait(k.ctx, k.down) {
 		old := k.currentBridge()
 		if old == nil || old.isConnected() {
 			continue

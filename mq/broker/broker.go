@@ -20,6 +20,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -27,6 +28,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/internal/clustertime"
+	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/legacymqtt"
@@ -248,12 +250,10 @@ func (d *Door) Stop(ctx context.Context) error {
 		d.expiry.round(0)
 		d.logs.external.close()
 	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
+	if !wake.Wait(ctx, done) {
 		return errs.New(errs.DeadlineExceeded, "the NATS listener did not stop in time").Wrap(ctx.Err())
 	}
+	return nil
 }
 
 // Status returns the broker's address, routes and client connections.
@@ -281,7 +281,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: d.listener.web.addressOf(c.Cid, net.JoinHostPort(c.IP, itoa(c.Port))),
+			ID: c.Cid, Address: d.listener.web.addressOf(c.Cid, net.JoinHostPort(c.IP, strconv.Itoa(c.Port))),
 			Name: cmp.Or(c.Name, c.MQTTClient), User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})

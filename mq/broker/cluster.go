@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -253,14 +254,14 @@ func (s *supervisor) fetchRouteAddr(m peerapi.Member) string {
 		return ""
 	}
 	if m.ID == s.deps.NodeID {
-		return net.JoinHostPort(host, itoa(s.routes.port))
+		return net.JoinHostPort(host, strconv.Itoa(s.routes.port))
 	}
 
 	status, err := s.ask(m.ID)
 	if err != nil || status.RoutesPort == 0 {
 		return ""
 	}
-	return net.JoinHostPort(host, itoa(status.RoutesPort))
+	return net.JoinHostPort(host, strconv.Itoa(status.RoutesPort))
 }
 
 // ownRouteAddr returns the route address that this node advertises.

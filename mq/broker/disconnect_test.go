@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -18,12 +19,12 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 	defer srv.Shutdown()
 	require.True(t, srv.ReadyForConnections(time.Minute))
 	for i := range maxListedConnections + 1 {
-		conn, err := nats.Connect("", nats.InProcessServer(srv), nats.NoReconnect(), nats.Timeout(time.Minute), nats.Name(itoa(i)))
+		conn, err := nats.Connect("", nats.InProcessServer(srv), nats.NoReconnect(), nats.Timeout(time.Minute), nats.Name(strconv.Itoa(i)))
 		require.NoError(t, err)
 		t.Cleanup(conn.Close)
 	}
 
 	d := &Door{running: &running{}, listener: &listener{}, supervisor: &supervisor{}}
 	d.current.Store(&bridge{server: srv})
-	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == itoa(maxListedConnections) }))
+	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == strconv.Itoa(maxListedConnections) }))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/legacymqtt"
 )
 
@@ -99,9 +100,7 @@ func (k *bridgeKeeper) followLeader() {
 		if b := k.currentBridge(); b != nil {
 			b.setLeading(isLeader)
 		}
-		select {
-		case <-changed:
-		case <-k.ctx.Done():
+		if !wake.Wait(k.ctx, changed) {
 			return
 		}
 	}

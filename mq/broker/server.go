@@ -212,7 +212,5 @@ func splitAddress(addr string) (host string, port int, err error) {
 	return cmp.Or(host, "0.0.0.0"), cmp.Or(port, -1), nil
 }
 
-func itoa(n int) string { return strconv.Itoa(n) }
-
 // clusterPoll is how often a node checks for membership changes.
 const clusterPoll = time.Second

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/internal/clustertime"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 )
 
@@ -23,16 +24,11 @@ func (s *supervisor) yieldWhileClockIsWrong(clusterTime clock.Clock) {
 // yieldLeadership hands over each stream and consumer that has another current replica. The next call repeats what fails.
 func yieldLeadership(srv *server.Server) {
 	const account = server.DEFAULT_GLOBAL_ACCOUNT
-	local, err := srv.JszAccount(&server.JSzOptions{Account: account, Streams: true, Consumer: true})
-	if err != nil {
-		return
-	}
 
 	canYield := func(c *server.ClusterInfo) bool {
 		return c != nil && c.Leader == srv.Name() && slices.ContainsFunc(c.Replicas, func(p *server.PeerInfo) bool { return p.Current })
 	}
-	for i := range local.Streams {
-		stream := &local.Streams[i]
+	for _, stream := range replicas.LocalStreams(srv, server.JSzOptions{Consumer: true}) {
 		if canYield(stream.Cluster) {
 			_ = srv.JetStreamStepdownStream(account, stream.Name)
 		}

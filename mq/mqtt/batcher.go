@@ -129,12 +129,7 @@ func (b *batcher) list(c *connection) {
 }
 
 func (b *batcher) run() {
-	for {
-		select {
-		case <-b.woken:
-		case <-b.listener.ctx.Done():
-			return
-		}
+	for wake.Wait(b.listener.ctx, b.woken) {
 		for turns := b.take(); len(turns) > 0; turns = b.take() {
 			results, err := b.submit(turns)
 			for i := range turns {

@@ -113,9 +113,7 @@ func (c *connection) awaitCredit(ctx context.Context) int {
 		d.mu.Unlock()
 
 		if credit <= 0 {
-			select {
-			case <-freed:
-			case <-ctx.Done():
+			if !wake.Wait(ctx, freed) {
 				return 0
 			}
 		} else if c.out.pendingBytes() < maxStoredOutput || !sleep.For(ctx, buffers.RetryDelay) {

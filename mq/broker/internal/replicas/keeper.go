@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/sync/errgroup"
 
+	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/table"
 	"nekoq/services/errs"
@@ -172,12 +173,7 @@ func callSystem(srv *Server, subject string, request any) error {
 	if err != nil {
 		return err
 	}
-
-	var resp server.ApiResponse
-	if err := json.Unmarshal(m.Data, &resp); err != nil {
-		return err
-	}
-	return resp.ToError()
+	return natsserver.ErrorIn(m.Data)
 }
 
 // resize changes the replica counts that differ from their targets.

@@ -83,14 +83,14 @@ func (b *bridge) serveCalls() (err error) {
 // askNodes returns the responses of all nodes to a request in the system account, and after a timeout
 // those that have arrived. It asks nobody if this node is the only one.
 func (b *bridge) askNodes(subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
-	nodes := b.server.SystemAccount().Interest(subject)
-	if nodes <= 1 {
+	if b.server.SystemAccount().Interest(subject) <= 1 {
 		return nil, nil
 	}
-	return b.ask(nodes, subject, request, timeout)
+	return b.ask(subject, request, timeout)
 }
 
-func (b *bridge) ask(nodes int, subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
+func (b *bridge) ask(subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
+	nodes := b.server.SystemAccount().Interest(subject)
 	if nodes == 0 {
 		return nil, nil
 	}

@@ -234,14 +234,10 @@ func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
 	}
 
 	request, _ := json.Marshal(c) // strings always encode
-	ask := func(subject string) ([][]byte, error) {
-		return b.ask(b.server.SystemAccount().Interest(subject), subject, request, conflictTimeout)
-	}
-
-	responses, err := ask(conflictSubject)
+	responses, err := b.ask(conflictSubject, request, conflictTimeout)
 	if c.Subject != c.root()+".*" || b.server.GlobalAccount().SubscriptionInterest(c.Subject) ||
 		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(b.server), c.Subject) {
-		more, replicaErr := ask(replicaConflictSubject)
+		more, replicaErr := b.ask(replicaConflictSubject, request, conflictTimeout)
 		responses, err = append(responses, more...), errors.Join(err, replicaErr)
 	}
 	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {

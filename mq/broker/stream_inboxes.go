@@ -134,7 +134,7 @@ func (a *accessControl) isStreamInbox(subject string) bool {
 	}
 
 	c.version, c.remotes, c.subjects = version, b.server.NumRemotes(), map[string][]string{}
-	responses, _ := b.ask(b.server.SystemAccount().Interest(streamInboxSubject), streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
+	responses, _ := b.ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
 	for _, data := range responses {
 		var inboxes []streamInbox
 		_ = json.Unmarshal(data, &inboxes) // serveStreamInboxes has encoded it

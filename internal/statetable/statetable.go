@@ -56,6 +56,14 @@ func Scan[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, en
 	return err
 }
 
+// Each calls fn for all rows from start up to end, until a row is corrupt.
+func Each[T any, P record.Pointer[T]](r state.Reader, t state.TableID, start, end []byte, fn func(row *T)) error {
+	return Scan[T, P](r, t, start, end, func(_ []byte, row T) bool {
+		fn(&row)
+		return true
+	})
+}
+
 // Count returns the number of rows from start up to end.
 func Count(r state.Reader, t state.TableID, start, end []byte) (n int) {
 	r.Scan(t, start, end, func(_, _ []byte) bool {

@@ -256,8 +256,5 @@ func ScanOpen(r state.Reader, host string, fn func(*Deadline)) error {
 	if host != "" {
 		start, end = ownedRange(host)
 	}
-	return statetable.Scan(r, Open, start, end, func(_ []byte, d Deadline) bool {
-		fn(&d)
-		return true
-	})
+	return statetable.Each(r, Open, start, end, fn)
 }

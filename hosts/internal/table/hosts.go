@@ -191,10 +191,7 @@ func ScanHosts(r state.Reader, from string, fn func(*Host) bool) error {
 // ScanHistory calls fn for the events of a host, oldest first.
 func ScanHistory(r state.Reader, host string, fn func(*Event)) error {
 	start, end := ownedRange(host)
-	return statetable.Scan(r, History, start, end, func(_ []byte, e Event) bool {
-		fn(&e)
-		return true
-	})
+	return statetable.Each(r, History, start, end, fn)
 }
 
 // resolveHost returns the host that ref names, unless it was moved or replaced since.

@@ -89,10 +89,7 @@ func GetInvite(r state.Reader, id string) (*Invite, error) {
 
 // ScanInvites calls fn for all enrolment tokens, also for those that are no longer valid.
 func ScanInvites(r state.Reader, fn func(*Invite)) error {
-	return statetable.Scan(r, Invites, nil, nil, func(_ []byte, i Invite) bool {
-		fn(&i)
-		return true
-	})
+	return statetable.Each(r, Invites, nil, nil, fn)
 }
 
 func applyInviteCreate(tx *state.Tx, invite Invite, areas Areas) ([]byte, error) {

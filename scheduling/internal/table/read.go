@@ -221,10 +221,7 @@ func ReadNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, name
 
 // EachNamed calls fn for all rows of calendars, limits or alarms in the order of their names.
 func EachNamed[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn func(row *T)) error {
-	return statetable.Scan[T, P](r, t, nil, nil, func(_ []byte, row T) bool {
-		fn(&row)
-		return true
-	})
+	return statetable.Each[T, P](r, t, nil, nil, fn)
 }
 
 // ScanVersions calls fn for every stored version of every job, until fn returns false.

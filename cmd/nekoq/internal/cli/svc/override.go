@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -109,9 +107,7 @@ func describeOverride(e *naming.EditSpec) string {
 	if e.Priority != nil {
 		parts = append(parts, fmt.Sprintf("priority %d", *e.Priority))
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.Metadata)) {
-		parts = append(parts, name+"="+e.Metadata[name])
-	}
+	parts = append(parts, output.LabelPairs(e.Metadata)...)
 	return strings.Join(parts, ", ")
 }
 

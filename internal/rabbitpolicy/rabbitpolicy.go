@@ -98,15 +98,16 @@ func Overrides(arguments, user, operator map[string]any, queueType string) map[s
 
 // resolve returns the stricter of two limits, of which a negative one is none, and the first of other values.
 func resolve(first, second any) any {
-	a, firstIsLimit := integer(first)
-	b, secondIsLimit := integer(second)
+	a, firstIsLimit := Integer(first)
+	b, secondIsLimit := Integer(second)
 	if first == nil || firstIsLimit && secondIsLimit && uint64(b) < uint64(a) {
 		return second
 	}
 	return first
 }
 
-func integer(value any) (int64, bool) {
+// Integer returns the value of a key or argument, if it is a whole json.Number.
+func Integer(value any) (int64, bool) {
 	number, _ := value.(json.Number)
 	n, err := number.Int64()
 	return n, err == nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/services/errs"
 )
 
@@ -32,7 +33,7 @@ func decodeReturns(data []byte) (r returns) {
 }
 
 func (q *queue) deliveryLimit() (limit int64, limited bool) {
-	limit, ok := integer(q.effective("x-delivery-limit"))
+	limit, ok := rabbitpolicy.Integer(q.effective("x-delivery-limit"))
 	return limit, ok && limit >= 0
 }
 

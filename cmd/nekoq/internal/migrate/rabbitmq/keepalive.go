@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/cmd/nekoq/internal/migrate"
+	"nekoq/internal/rabbitpolicy"
 	"nekoq/internal/sleep"
 	"nekoq/mq/amqp/pull"
 	"nekoq/services/errs"
@@ -25,7 +26,7 @@ type keepAlive struct {
 }
 
 func (q *queue) expires() (milliseconds int64) {
-	milliseconds, _ = integer(q.effective("x-expires"))
+	milliseconds, _ = rabbitpolicy.Integer(q.effective("x-expires"))
 	return milliseconds
 }
 

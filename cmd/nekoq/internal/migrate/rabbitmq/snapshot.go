@@ -82,12 +82,6 @@ func (a arguments) encode() json.RawMessage {
 	return text
 }
 
-func integer(value any) (int64, bool) {
-	number, _ := value.(json.Number)
-	n, err := number.Int64()
-	return n, err == nil
-}
-
 // effective returns the value that an argument has under the queue's policies, or nil.
 func (q *queue) effective(name string) any {
 	if value, ok := q.overrides[name]; ok {

@@ -114,6 +114,9 @@ func (p *publication) explain(err error) error {
 	case p.parts[step].indexes == nil:
 		if limit := sizeLimitIn(err); limit > 0 && limit != p.errorLimit {
 			return errorTopicLimit{err, limit}
+		} else if limit > 0 {
+			err = errs.New(errs.TooLarge, "it exceeds %d messages of %d bytes; raise the topic's max_message_bytes and restart the pipeline, or skip the record",
+				maxParts, limit)
 		}
 		r := p.parts[step].bad[message]
 		return blockedBy(r, fmt.Errorf("record %s is bad (%w), and on_error does not accept it: %w", describe(r), r.Err, err))

@@ -96,7 +96,7 @@ func TestBadRecordFitsIntoOnError(t *testing.T) {
 				s.await("p", api.Failed, "accepts at most")
 				s.apply("p", route, `"on_error":{"topic":"bad"}`)
 				if c.raised > 0 { // it needs too many parts
-					s.await("p", api.Failed, "on_error does not accept it")
+					s.await("p", api.Failed, "exceeds 64 messages of 1024 bytes")
 					bad := succeed(t, s.root, &mq.GetTopic, &mq.GetTopicRequest{Topic: "bad"})
 					bad.MaxMessageBytes = int64(c.raised)
 					succeed(t, s.root, &mq.SetTopic, &mq.SetTopicRequest{Topic: "bad", TopicSpec: bad.TopicSpec, IfRevision: &bad.Revision})

@@ -232,11 +232,14 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 func (p *plan) put(e *entry, old *object) error {
 	text := fielddiff.Text(e.item)
 	err := p.putJSON(e, text, old)
-	if old.item == nil && !p.req.Prune && needsSecret(err) {
-		e.missingSecret = err
-		return p.putJSON(e, strings.ReplaceAll(text, outgoing.Hidden, outgoing.Unset), old)
+	if old.item != nil || !needsSecret(err) {
+		return err
 	}
-	return err
+	if p.req.Prune {
+		return errs.New(errs.InvalidArgument, "it is new, and has %s for a secret; fill in the value, or apply without pruning", outgoing.Hidden)
+	}
+	e.missingSecret = err
+	return p.putJSON(e, strings.ReplaceAll(text, outgoing.Hidden, outgoing.Unset), old)
 }
 
 // putJSON passes a copy of the item, because handlers may change their requests.

@@ -151,13 +151,19 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", pipelines.SourceQueue(item.Name, &item.Source), "")
 	},
 	remove: func(p *plan, item *api.PipelineItem, _ *object) error {
-		if item.Source.Topic != "" { // its queue and its binding go with it
-			queue := pipelines.SourceQueue(item.Name, &item.Source)
-			p.parts = append(p.parts, "queues/"+queue, "bindings/"+word(item.Source.Topic)+" -> "+word(queue))
-		}
+		p.parts = append(p.parts, partsOf(item)...)
 		return run(p, &pipelines.Delete, &item.Ref)
 	},
 })
+
+// partsOf returns the IDs of the queue and the binding that are created and deleted with a pipeline.
+func partsOf(item *api.PipelineItem) []string {
+	if item.Source.Topic == "" {
+		return nil
+	}
+	queue := pipelines.SourceQueue(item.Name, &item.Source)
+	return []string{"queues/" + queue, "bindings/" + word(item.Source.Topic) + " -> " + word(queue)}
+}
 
 var appKind = define(kindOf[*api.AppItem]{
 	list: "apps", name: func(a *api.AppItem) string { return inArea(a.Area, a.Name) }, loose: true,

@@ -57,7 +57,9 @@ func (p *plan) prune() error {
 	return cmp.Or(p.checkLoose(), p.checkConfirmed())
 }
 
-var errStillNeeded = errs.New(errs.FailedPrecond, "it refers to an item that would be pruned; keep that item, or remove the reference")
+func errStillNeeded(what string) error {
+	return errs.New(errs.FailedPrecond, "it refers to %s that would be pruned; keep that item, or remove the reference", what)
+}
 
 // checkLoose finds the objects that need a deleted one. The commands of its puts are not committed.
 func (p *plan) checkLoose() error {
@@ -77,7 +79,7 @@ func (p *plan) checkLoose() error {
 			listed, o := p.entries[k.list+"/"+name], current.objects[name]
 			for _, id := range referencesOf(o.item) {
 				if c := deleted[id]; c != nil && listed != nil {
-					return listed.failure(errStillNeeded)
+					return listed.failure(errStillNeeded("an item (" + id + ")"))
 				} else if c != nil && !strings.HasSuffix(c.Warning, " uses it") {
 					c.Warning = strings.TrimPrefix(c.Warning+"; "+k.list+"/"+name+" uses it", "; ")
 				}
@@ -94,10 +96,11 @@ func (p *plan) checkLoose() error {
 	return nil
 }
 
-// referencesOf returns the IDs of the topics and queues that an item names.
+// referencesOf returns the IDs of the topics, queues and bindings that an item needs.
 func referencesOf(item any) (ids []string) {
 	switch item := item.(type) {
 	case *api.PipelineItem:
+		ids = partsOf(item)
 		for _, topic := range item.Topics() {
 			ids = append(ids, "topics/"+topic)
 		}
@@ -120,6 +123,11 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 		return err
 	}
 
+	var implied []string // an export lists them, but a file need not
+	for i := range p.req.Pipelines {
+		implied = append(implied, partsOf(&p.req.Pipelines[i])...)
+	}
+
 	var entries []*entry
 	warnings := map[*entry]string{}
 	for _, item := range dropped {
@@ -132,7 +140,7 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 
 		delete(item.Sets, p.req.Set)
 		p.records[item.ID] = item
-		if o == nil || o.builtIn || len(item.Sets) > 0 {
+		if o == nil || o.builtIn || len(item.Sets) > 0 || slices.Contains(implied, item.ID) {
 			continue
 		}
 
@@ -181,7 +189,7 @@ func (p *plan) reportCascade(k *kind, before listing) error {
 		}
 
 		if listed := p.entries[e.id()]; listed != nil {
-			return listed.failure(errStillNeeded)
+			return listed.failure(errStillNeeded("an item"))
 		}
 		if !old.implicit {
 			p.report(e, action, fields, when(!slices.Contains(p.parts, e.id()), "it is not in the set, but refers to an item that is deleted"))

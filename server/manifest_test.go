@@ -26,6 +26,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
+	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
@@ -184,7 +185,7 @@ func TestManifestKeepsWhatItsItemsNeed(t *testing.T) {
 		m, prune := newManifests(t), applyOptions{Prune: true}
 		m.apply("topics: [{name: in}]", applyOptions{})
 		m.apply(pipeline+"\ntopics: [{name: out}]", applyOptions{})
-		m.rejects(pipeline, prune, `line 2: pipelines "p": it refers to an item that would be pruned`)
+		m.rejects(pipeline, prune, `line 2: pipelines "p": it refers to an item (topics/out) that would be pruned`)
 		m.apply("{set: b, jobs: [{name: j, target: {message: {topic: out}}}], config: [{name: default/g/k, content: x}]}", applyOptions{})
 		m.rejects("set: a", prune, `topics "out": jobs/default/j uses it`)
 		m.rejects("{set: b, apps: [{name: a, command: [/bin/true], env: {K: '${g/k}'}}]}", prune, "it would be invalid after pruning")
@@ -192,6 +193,19 @@ func TestManifestKeepsWhatItsItemsNeed(t *testing.T) {
 		call(t, m.Client, &mqapi.DeleteQueue, &mqapi.DeleteQueueRequest{Queue: "pipeline-p"})
 		assert.Equal(t, []string{"changed pipelines/p topology"}, m.apply(pipeline, applyOptions{}))
 		assert.Contains(t, m.export(), "name: pipeline-p")
+	})
+}
+
+func TestPruningKeepsTheQueueAndBindingOfAPipeline(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const text = "set: a\ntopics: [{name: in}, {name: out}]\npipelines: [{name: p, source: {topic: in}, sink: {topic: out}}]"
+		m, prune := newManifests(t), applyOptions{Prune: true}
+		m.apply(text, applyOptions{})
+		m.apply("set: a\n"+m.export(), applyOptions{})
+		assert.Empty(t, m.apply(text, prune))
+
+		m.apply("{set: b, bindings: [{topic: in, queue: pipeline-p}]}", applyOptions{})
+		m.rejects("set: b", prune, "pipelines/p uses it")
 	})
 }
 
@@ -280,7 +294,7 @@ func TestExportWithHiddenSecretsAppliesToAnEmptyCluster(t *testing.T) {
 		original.apply(withSecrets, applyOptions{})
 		exported := original.export()
 
-		m.rejects("set: s\n"+exported, applyOptions{Prune: true}, "send the secret again")
+		m.rejects("set: s\n"+exported, applyOptions{Prune: true}, "apply without pruning")
 		m.rejects("{name: j, description: (hidden), target: {http: {url: 'http://127.0.0.1:1', secret: (hidden)}}}", applyOptions{}, "send the secret again")
 		applied, err := m.try(exported, applyOptions{})
 		require.NoError(t, err)
@@ -292,11 +306,13 @@ func TestExportWithHiddenSecretsAppliesToAnEmptyCluster(t *testing.T) {
 		_, err = client.Call(t.Context(), m.Client, &alertsapi.TestRule, &alertsapi.Ref{Name: "a"})
 		assert.ErrorContains(t, err, reason)
 		run := call(t, m.Client, &jobsapi.RunJob, &jobsapi.RunJobRequest{Job: "j"})
-		call(t, m.Client, &mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: "q", Messages: []mqapi.NewMessage{{}}})
+		call(t, m.Client, &mqapi.Enqueue, &mqapi.EnqueueRequest{Queue: "q", Messages: make([]mqapi.NewMessage, 3)})
 		call(t, m.Client, &namingapi.Register, &namingapi.RegisterRequest{Instances: []namingapi.Registration{
 			{Service: "s", InstanceSpec: namingapi.InstanceSpec{Addresses: []string{"127.0.0.1"}, Port: 1, Persistent: true}},
 		}})
-		time.Sleep(time.Minute)
+		m.apply("alerts: [{name: b, on: backlog, target: q, above: 1, url: 'http://127.0.0.1:1/?token=(hidden)'}]", applyOptions{})
+		time.Sleep(5 * time.Minute)
+		assert.Empty(t, call(t, m.Client, &alertsapi.List, &operation.Empty{}).Alerts, "its notifications could never be delivered")
 
 		result, err := m.Jobs().GetRun(t.Context(), run.ID)
 		require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/internal/table"
 	"nekoq/services/errs"
+	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
@@ -106,7 +107,10 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 			return err
 		}
 		ctx = owner.NewContext(ctx, receiver.Owner)
-		return s.checkOwner(receiver)
+
+		// Notifications stay with their URL, so none may be queued for one that lacks its secret.
+		url, _ := s.deps.Keys.OpenText(urlPurpose(t.Name), receiver.URL) // deliveries report a lost key
+		return cmp.Or(s.checkOwner(receiver), outgoing.RequireSecrets(url))
 	})
 	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // The owner lacks a permission, or the rule was just deleted.
 		t.holdsSince = nil

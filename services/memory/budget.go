@@ -3,6 +3,7 @@ package memory
 import (
 	"sync"
 
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 )
 
@@ -19,8 +20,8 @@ var ErrBusy = errs.New(errs.TooManyRequests,
 type Budget struct {
 	mu         sync.Mutex
 	size, used int64
-	waiters    int64         // see AddWaiter
-	freed      chan struct{} // closed when memory is released; nil until an acquire fails
+	waiters    int64          // see AddWaiter
+	freed      wake.Broadcast // notified when memory is released
 }
 
 // NewBudget returns a budget of size bytes.
@@ -86,10 +87,7 @@ func (b *Budget) acquire(held, want int64) (freed <-chan struct{}, err error) {
 			With(errs.Detail{Field: errs.ResponseField})
 	}
 	if b.used+want-held > b.size {
-		if b.freed == nil {
-			b.freed = make(chan struct{})
-		}
-		return b.freed, ErrBusy
+		return b.freed.Next(), ErrBusy
 	}
 
 	b.used += want - held
@@ -101,8 +99,5 @@ func (b *Budget) release(n int64) {
 	defer b.mu.Unlock()
 
 	b.used -= n
-	if b.freed != nil {
-		close(b.freed)
-		b.freed = nil
-	}
+	b.freed.Notify()
 }

@@ -1,6 +1,10 @@
 package link
 
-import "sync"
+import (
+	"sync"
+
+	"nekoq/internal/wake"
+)
 
 // Budget is a limited resource that Shares draw from, such as the memory for requests in progress. Each
 // share has a small reserved part, and the rest is first come, first served. A share that exhausts the
@@ -10,7 +14,7 @@ type Budget struct {
 
 	mu         sync.Mutex
 	commonFree int64
-	freed      chan struct{} // closed by Return; nil if there are no waiters
+	freed      wake.Broadcast // notified by Return
 }
 
 // maxShares is the number of shares for which a Budget reserves a part. Together these parts are a
@@ -64,10 +68,7 @@ func (s *Share) TakeOrWait(n int64) <-chan struct{} {
 	if s.takeLocked(n) {
 		return nil
 	}
-	if b.freed == nil {
-		b.freed = make(chan struct{})
-	}
-	return b.freed
+	return b.freed.Next()
 }
 
 // Used returns the number of units that the share holds.
@@ -89,10 +90,7 @@ func (s *Share) Return(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.takeLocked(-n)
-	if b.freed != nil {
-		close(b.freed)
-		b.freed = nil
-	}
+	b.freed.Notify()
 }
 
 // Reservation is the memory that one connection has reserved from a Share. Up to unreservedBytes are not counted,

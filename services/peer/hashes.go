@@ -276,10 +276,7 @@ func markDiverged(rep *api.HashReport, voters []string, hash func(api.NodeHash) 
 	rep.Equal = true
 	for i, n := range rep.Nodes {
 		switch h := hash(n); {
-		case h == "" || majority == "":
-			if n.Verdict != api.HashDiverged {
-				continue
-			}
+		case h == "" || majority == "": // nothing to compare
 		case h != majority:
 			rep.Nodes[i].Verdict = api.HashDiverged
 		case n.Verdict != api.HashDiverged:

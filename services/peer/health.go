@@ -170,12 +170,11 @@ func (s *Service) Others() []string {
 
 	if snap.ClusterID == "" {
 		out = slices.AppendSeq(out, maps.Keys(s.staticPeers))
-		s.learnedAddrs.Range(func(id, _ any) bool { // from a join response or a handshake
+		for id := range s.learnedAddrs.Range { // from a join response or a handshake
 			if _, ok := s.staticPeers[id.(string)]; !ok {
 				out = append(out, id.(string))
 			}
-			return true
-		})
+		}
 	}
 	return out
 }

@@ -23,58 +23,49 @@ type metrics struct {
 }
 
 func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
-	const ns, sub = "nekoq", "peer"
 	m := &metrics{
 		reg: reg,
 		calls: prometheus.NewCounter(prometheus.CounterOpts{
-			Namespace: ns,
-			Subsystem: sub,
-			Name:      "calls_total",
-			Help:      "Calls made to other nodes.",
+			Name: "nekoq_peer_calls_total",
+			Help: "Calls made to other nodes.",
 		}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: ns, Subsystem: sub, Name: "call_failures_total", Help: "Calls to other nodes that failed, by error code.",
+			Name: "nekoq_peer_call_failures_total", Help: "Calls to other nodes that failed, by error code.",
 		}, []string{"code"}),
 		latency: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Namespace: ns, Subsystem: sub, Name: "call_seconds", Help: "Duration of calls to other nodes, in seconds, excluding long polls.",
+			Name: "nekoq_peer_call_seconds", Help: "Duration of calls to other nodes, in seconds, excluding long polls.",
 			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1, 5},
 		}),
 		dialFailures: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: ns, Subsystem: sub, Name: "dial_failures_total", Help: "Failed attempts to open a call connection, by node.",
+			Name: "nekoq_peer_dial_failures_total", Help: "Failed attempts to open a call connection, by node.",
 		}, []string{"node"}),
 		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: ns, Subsystem: sub, Name: "refusals_total", Help: "Handshakes that either side rejected, by reason.",
+			Name: "nekoq_peer_refusals_total", Help: "Handshakes that either side rejected, by reason.",
 		}, []string{"reason"}),
 		diskHandovers: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: ns, Subsystem: sub, Name: "disk_handovers_total",
+			Name: "nekoq_peer_disk_handovers_total",
 			Help: "Attempts by this node to transfer leadership because its disk was full, by outcome: done, failed, nobody.",
 		}, []string{"outcome"}),
 		comparisons: prometheus.NewCounter(prometheus.CounterOpts{
-			Namespace: ns,
-			Subsystem: sub,
-			Name:      "hash_comparisons_total",
-			Help:      "State hash comparisons known to this node.",
+			Name: "nekoq_peer_hash_comparisons_total",
+			Help: "State hash comparisons known to this node.",
 		}),
 		diverged: prometheus.NewGauge(prometheus.GaugeOpts{
-			Namespace: ns,
-			Subsystem: sub,
-			Name:      "diverged_nodes",
-			Help:      "Nodes whose state differed in the last comparison; any value above 0 is critical.",
+			Name: "nekoq_peer_diverged_nodes",
+			Help: "Nodes whose state differed in the last comparison; any value above 0 is critical.",
 		}),
 	}
 
 	m.all = []prometheus.Collector{
 		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Namespace: ns, Subsystem: sub, Name: "clock_offset_seconds", Help: "How far this node's clock is ahead of the cluster's time.",
+			Name: "nekoq_peer_clock_offset_seconds", Help: "How far this node's clock is ahead of the cluster's time.",
 		}, func() float64 { return s.clockOffset(s.nodeID).Seconds() }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub, Name: "nodes", Help: "Other nodes that this node monitors."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_peer_nodes", Help: "Other nodes that this node monitors."},
 			func() float64 { return float64(len(s.Others())) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Namespace: ns,
-			Subsystem: sub,
-			Name:      "nodes_alive",
-			Help:      "Other nodes that have responded recently.",
+			Name: "nekoq_peer_nodes_alive",
+			Help: "Other nodes that have responded recently.",
 		},
 			func() float64 {
 				n := 0

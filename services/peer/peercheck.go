@@ -16,8 +16,8 @@ type peerChecker struct {
 	table *table.Snapshot
 	// pinned returns the incarnation with which a peer was accepted before.
 	pinned func(id string) (table.Incarnation, bool)
-	// static holds the IDs of cluster.peers.
-	static map[string]bool
+	// static holds the addresses of cluster.peers, by ID.
+	static map[string]string
 	// joining is set while this node waits for admission to a cluster whose ID it does not know yet.
 	joining bool
 	// upToDate is set if a linearizable read has just confirmed the table, so a node that is missing from
@@ -82,7 +82,7 @@ func (c *peerChecker) check(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	if _, member := c.table.Members[h.NodeID]; member {
 		return c.checkPeerLists(h) // an initial node that has not been seen yet
 	}
-	if c.table.ClusterID == "" && (c.static[h.NodeID] || cluster != "" && h.ClusterID == cluster) {
+	if c.table.ClusterID == "" && (c.static[h.NodeID] != "" || cluster != "" && h.ClusterID == cluster) {
 		return c.checkPeerLists(h)
 	}
 	return c.rejectNonMember(h)

@@ -24,7 +24,7 @@ func established() *peerChecker {
 		self:   handshake.Hello{NodeID: "n1", Incarnation: life(1), ClusterID: "c1", Address: "10.0.0.1:9311", Peers: "n1,n2,n3"},
 		table:  snap,
 		pinned: func(string) (table.Incarnation, bool) { return table.Incarnation{}, false },
-		static: map[string]bool{"n2": true, "n3": true},
+		static: map[string]string{"n2": "n2:9311", "n3": "n3:9311"},
 	}
 }
 

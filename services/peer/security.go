@@ -19,6 +19,7 @@ import (
 	"nekoq/services/pki"
 	"nekoq/services/replica"
 	"nekoq/services/seal"
+	"nekoq/services/state"
 	"nekoq/services/wire"
 )
 
@@ -54,12 +55,8 @@ func (s *Service) confirmMembers() bool {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, min(s.cfg.CallTimeout, time.Second))
 	defer cancel()
-	view, _, err := s.attached.Replica.View(ctx, replica.Linearizable)
-	if err != nil {
-		return false
-	}
-	view.Release()
-	return true
+	_, err := replica.Read(ctx, s.attached.Replica, replica.Linearizable, (*state.View).Index)
+	return err == nil
 }
 
 // certNumbers tracks the highest certificate number seen for each node key. A node increments its number

@@ -450,15 +450,11 @@ func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Ve
 }
 
 func (s *Service) newPeerChecker() *peerChecker {
-	static := make(map[string]bool, len(s.staticPeers))
-	for id := range s.staticPeers {
-		static[id] = true
-	}
 	return &peerChecker{
 		self:    s.hello(""),
 		table:   s.refresh(),
 		pinned:  s.identity.Pinned,
-		static:  static,
+		static:  s.staticPeers,
 		joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load(),
 	}
 }

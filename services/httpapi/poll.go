@@ -45,12 +45,7 @@ func WaitOf(c *gin.Context) (Wait, error) {
 // WaitParams documents the parameters that WaitOf parses.
 func WaitParams() []*huma.Param {
 	return []*huma.Param{
-		{
-			Name:        "wait",
-			In:          "query",
-			Description: "Long poll: wait up to this duration (such as 30s; maximum http.max_wait) for a change after revision.",
-			Schema:      &huma.Schema{Type: "string"},
-		},
+		queryParam("wait", "Long poll: wait up to this duration (such as 30s; maximum http.max_wait) for a change after revision."),
 		{
 			Name:        "revision",
 			In:          "query",

@@ -225,3 +225,7 @@ func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
 	}
 	s.invalidateSpec()
 }
+
+func queryParam(name, doc string) *huma.Param {
+	return &huma.Param{Name: name, In: "query", Description: doc, Schema: &huma.Schema{Type: "string"}}
+}

@@ -50,14 +50,7 @@ func Text(description string) *huma.Response {
 }
 
 func (s *Server) addSystemRoutes(deps Deps) {
-	verbose := []*huma.Param{
-		{
-			Name:        "verbose",
-			In:          "query",
-			Description: "If present, add one line per component to the response.",
-			Schema:      &huma.Schema{Type: "string"},
-		},
-	}
+	verbose := []*huma.Param{queryParam("verbose", "If present, add one line per component to the response.")}
 	health := func(check func(context.Context) error) gin.HandlerFunc {
 		return func(c *gin.Context) {
 			if check != nil {
@@ -143,10 +136,8 @@ func (s *Server) addReadyRoute(deps Deps, params []*huma.Param, checkProcess gin
 
 	handler := checkProcess
 	if deps.ReadyFor != nil {
-		op.Parameters = append(slices.Clone(params), &huma.Param{
-			Name: "service", In: "query", Description: "Check only this service. Discovery (naming) is ready even without a leader.",
-			Schema: &huma.Schema{Type: "string"},
-		})
+		op.Parameters = append(slices.Clone(params),
+			queryParam("service", "Check only this service. Discovery (naming) is ready even without a leader."))
 		handler = func(c *gin.Context) {
 			service := c.Query("service")
 			if service == "" {

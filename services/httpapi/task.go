@@ -130,10 +130,8 @@ func (s *Server) prefersTask(h http.Header) bool {
 
 // documentTask documents the Prefer header and the 202 response of a long operation.
 func documentTask(s *Server, doc *huma.Operation) {
-	doc.Parameters = append(doc.Parameters, &huma.Param{
-		Name: "Prefer", In: "header", Description: "With respond-async, the operation runs in the background and the response is a task.",
-		Schema: &huma.Schema{Type: "string"},
-	})
+	doc.Parameters = append(doc.Parameters,
+		headerParam("Prefer", "With respond-async, the operation runs in the background and the response is a task."))
 	doc.Responses["202"] = JSON[begunTask](s, "Accepted: the operation continues as the task at Location")
 	doc.Responses["202"].Headers = map[string]*huma.Param{"Location": {Description: "URL of the task.", Schema: &huma.Schema{Type: "string"}}}
 }

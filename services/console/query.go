@@ -222,11 +222,7 @@ func cutSnippet(content []byte, at int) string {
 
 // cleanText converts arbitrary bytes to a single line of valid UTF-8.
 func cleanText(b []byte) string {
-	text := strings.Map(func(r rune) rune {
-		if unicode.IsSpace(r) || unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(string(b), "\uFFFD"))
-	return strings.Join(strings.Fields(text), " ")
+	text := strings.ToValidUTF8(string(b), "\uFFFD")
+	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
+	return strings.Join(words, " ")
 }

@@ -397,9 +397,8 @@ func Own[S, M any](ctx context.Context, src Source[M]) Owned[S] {
 		inner = t.Messages
 	}
 	if f, ok := inner.(*authorizedStream); ok {
-		bounded, cancel := context.WithCancelCause(ctx)
-		stopPropagation := context.AfterFunc(f.permissionCtx, func() { cancel(context.Cause(f.permissionCtx)) })
-		own.Context, own.Release, own.Check = bounded, func() { stopPropagation(); cancel(nil) }, f.reauthorize
+		own.Context, own.Release = until(ctx, f.permissionCtx)
+		own.Check = f.reauthorize
 		inner = f.Messages
 	}
 	if m, ok := inner.(untypedSource[M]); ok {

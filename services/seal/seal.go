@@ -51,10 +51,9 @@ func (k Key) ID() string {
 	return hex.EncodeToString(id[:])
 }
 
-func (k Key) id() (id [idBytes]byte) {
+func (k Key) id() [idBytes]byte {
 	sum := sha256.Sum256(append([]byte("nekoq cluster key "), k[:]...))
-	copy(id[:], sum[:])
-	return id
+	return [idBytes]byte(sum[:])
 }
 
 // String returns only the key's ID, to keep the key out of logs.

@@ -99,7 +99,7 @@ func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, appended <-chan st
 	words := strings.Fields(strings.ToLower(f.Words))
 	if f.After > 0 {
 		for _, b := range blocks {
-			for number, text := range b.numberedLines() {
+			for number, text := range b.numberedLines {
 				if number <= f.After {
 					continue
 				}
@@ -116,7 +116,7 @@ func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, appended <-chan st
 
 	for _, b := range slices.Backward(blocks) {
 		var found []Line
-		for number, text := range b.numberedLines() {
+		for number, text := range b.numberedLines {
 			if line, ok := t.match(number, text, words, f.Level); ok {
 				found = append(found, line)
 			}
@@ -133,15 +133,13 @@ func (t *Tail) Read(f LineFilter) (lines []Line, upTo uint64, appended <-chan st
 }
 
 // numberedLines iterates over the block's lines and their numbers.
-func (b block) numberedLines() func(yield func(uint64, string) bool) {
-	return func(yield func(uint64, string) bool) {
-		number := b.first
-		for text := range strings.Lines(b.lines) {
-			if !yield(number, strings.TrimSuffix(text, "\n")) {
-				return
-			}
-			number++
+func (b block) numberedLines(yield func(uint64, string) bool) {
+	number := b.first
+	for text := range strings.Lines(b.lines) {
+		if !yield(number, strings.TrimSuffix(text, "\n")) {
+			return
 		}
+		number++
 	}
 }
 

@@ -1,6 +1,7 @@
 package tlsdoor
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -166,10 +167,7 @@ func (l *listener) handleConn(c net.Conn) {
 	l.mu.Unlock()
 	if err != nil {
 		l.logFailure(c, err)
-		if ready == nil {
-			ready = c
-		}
-		_ = ready.Close()
+		_ = cmp.Or(ready, c).Close()
 		return
 	}
 	if !l.deliver(ready, nil) {

@@ -80,16 +80,11 @@ func (h *History) add(at time.Time, point []float32) {
 }
 
 // latest returns the values of the last n points of a series, omitting points without a value.
-func (h *History) latest(name string, n int) (out []float64) {
+func (h *History) latest(name string, n int) []float64 {
 	i := slices.IndexFunc(allSeries, func(s series) bool { return s.name == name })
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, v := range h.values[i][max(0, len(h.values[i])-n):] {
-		if !math.IsNaN(float64(v)) {
-			out = append(out, float64(v))
-		}
-	}
-	return out
+	return knownValues(h.values[i][max(0, len(h.values[i])-n):])
 }
 
 // History returns this node's history or, with req.Cluster, the merged history of all nodes that respond.
@@ -199,22 +194,22 @@ func (h *History) read(selected []int, since, step time.Duration) *api.History {
 		out.Series["time"] = append(out.Series["time"], &at)
 		for _, i := range selected {
 			s := &allSeries[i]
-			out.Series[s.name] = append(out.Series[s.name], s.mergePoints(h.values[i][from:to]))
+			out.Series[s.name] = append(out.Series[s.name], aggregateRounded(knownValues(h.values[i][from:to]), s.overTime))
 		}
 		from = to
 	}
 	return out
 }
 
-// mergePoints merges consecutive points, ignoring those without a value. It returns nil if no point has a value.
-func (s *series) mergePoints(points []float32) *float64 {
+// knownValues returns the values of the points that have one.
+func knownValues(points []float32) []float64 {
 	known := make([]float64, 0, len(points))
 	for _, v := range points {
 		if !math.IsNaN(float64(v)) {
 			known = append(known, float64(v))
 		}
 	}
-	return aggregateRounded(known, s.overTime)
+	return known
 }
 
 // aggregateRounded aggregates values and rounds the result to four significant digits. It returns nil if

@@ -239,10 +239,7 @@ func p99(cur, prev reading, _ float64) float64 {
 // quantile estimates a quantile by linear interpolation within its bucket. counts must have every upper
 // bound, including those of empty buckets.
 func quantile(counts map[float64]float64, q float64) float64 {
-	total := 0.0
-	for _, n := range counts {
-		total += n
-	}
+	total := sum(slices.Collect(maps.Values(counts)))
 	if total <= 0 {
 		return noValue
 	}

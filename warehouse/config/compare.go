@@ -13,15 +13,11 @@ import (
 // Compare compares two groups key by key.
 func (s *Service) Compare(ctx context.Context, req api.CompareRequest) (*api.Comparison, error) {
 	req.RightGroup = cmp.Or(req.RightGroup, req.LeftGroup)
-	for _, c := range []struct{ field, area, groupField, group string }{
-		{"left_area", req.LeftArea, "left_group", req.LeftGroup}, {"right_area", req.RightArea, "right_group", req.RightGroup},
-	} {
-		if err := areasapi.CheckName(c.field, c.area); err != nil {
-			return nil, err
-		}
-		if err := api.CheckGroup(c.groupField, c.group); err != nil {
-			return nil, err
-		}
+	err := cmp.Or(
+		areasapi.CheckName("left_area", req.LeftArea), api.CheckGroup("left_group", req.LeftGroup),
+		areasapi.CheckName("right_area", req.RightArea), api.CheckGroup("right_group", req.RightGroup))
+	if err != nil {
+		return nil, err
 	}
 	v, err := s.view(ctx, req.Stale)
 	if err != nil {

@@ -312,18 +312,11 @@ func (s *Service) prepareImportContent(
 func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome, error) {
 	req.ToGroup = cmp.Or(req.ToGroup, req.FromGroup)
 
-	for _, c := range []struct {
-		field, name string
-		check       func(field, name string) error
-	}{
-		{"from_area", req.FromArea, areasapi.CheckName},
-		{"from_group", req.FromGroup, api.CheckGroup},
-		{"to_area", req.ToArea, areasapi.CheckName},
-		{"to_group", req.ToGroup, api.CheckGroup},
-	} {
-		if err := c.check(c.field, c.name); err != nil {
-			return nil, err
-		}
+	err := cmp.Or(
+		areasapi.CheckName("from_area", req.FromArea), api.CheckGroup("from_group", req.FromGroup),
+		areasapi.CheckName("to_area", req.ToArea), api.CheckGroup("to_group", req.ToGroup))
+	if err != nil {
+		return nil, err
 	}
 
 	if req.FromArea == req.ToArea && req.FromGroup == req.ToGroup {

@@ -60,11 +60,12 @@ func TestServerLoadsStoredPositions(t *testing.T) {
 		_, err = js.UpdateStream(t.Context(), jetstream.StreamConfig{Name: name, Sources: sources})
 		require.NoError(t, err)
 
-		var now *Positions
 		wait.For(t, "all sources are current", func() bool {
-			now, err = api.Positions(t.Context(), name)
+			now, err := api.Positions(t.Context(), name)
 			return err == nil && now.Read["ORIGIN > >"] == 3 && now.Read["ORIGIN a >"] == 3 && now.Read["ORIGIN a\fb c\f>"] == 3
 		})
+		now, err := api.Positions(t.Context(), name) // again, since the server reads AsOf before the positions
+		require.NoError(t, err)
 		require.Equal(t, 3*(3-c.want), now.AsOf, name)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	loopbacknet "nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
@@ -149,11 +150,67 @@ func TestRecoveryKeepsPositionsThatAreNewerThanTheSnapshot(t *testing.T) {
 	}
 
 	api := natsserver.Over(p.crashAndRecover("n1").conn)
-	var positions *natsserver.Positions
 	wait.For(t, "the source is current", func() bool {
-		var err error
-		positions, err = api.Positions(t.Context(), "all")
+		positions, err := api.Positions(t.Context(), "all")
 		return err == nil && positions.Read["orders > >"] == 2
 	})
+	positions, err := api.Positions(t.Context(), "all") // again, since the server reads AsOf before the positions
+	require.NoError(t, err)
 	require.EqualValues(t, 2, positions.AsOf)
+}
+
+// A follower is current and empty for as long as a restore takes, and then gets the messages outside its log.
+func TestRecoveryKeepsAStreamWhoseRestoreTookLong(t *testing.T) {
+	slow.Test(t, "JetStream's elections take real time")
+	t.Parallel()
+	p := startPair(t)
+	p.create(jetstream.StreamConfig{Name: "orders"})
+	p.publish("1")
+
+	var request *server.JSApiStreamRestoreRequest
+	var chunks [][]byte
+	wait.NoError(t, "the stream is saved", func() error {
+		chunks = nil
+		return natsserver.Snapshot{Conn: p.js.Conn(), Stream: "orders"}.Take(t.Context(),
+			func(r *server.JSApiStreamRestoreRequest) error { request = r; return nil },
+			func(chunk []byte) error { chunks = append(chunks, chunk); return nil })
+	})
+
+	snapshotters := map[string]*replicas.Snapshotter{"n1": {}, "n2": {}}
+	runRounds := func(messages uint64) (follower string) {
+		wait.For(t, "the follower is current", func() bool {
+			for name, s := range p.servers {
+				for _, local := range replicas.LocalStreams(s.server, server.JSzOptions{}) {
+					if leader := local.Cluster.Leader; leader != "" && leader != name && local.State.Msgs == messages {
+						follower = name
+						return s.server.JetStreamIsStreamCurrent(server.DEFAULT_GLOBAL_ACCOUNT, "orders")
+					}
+				}
+			}
+			return false
+		})
+		for range 20 {
+			snapshotters[follower].SecureNewGroups(p.servers[follower].server)
+		}
+		return follower
+	}
+
+	wait.NoError(t, "the stream is restored", func() error {
+		_ = p.js.DeleteStream(context.Background(), "orders") // if it remains, the restore fails
+		writeChunk, err := natsserver.Over(p.js.Conn()).BeginRestore(t.Context(), request)
+		if err == nil {
+			runRounds(0)
+		}
+		for _, chunk := range append(chunks, nil) {
+			if err == nil {
+				err = writeChunk(chunk)
+			}
+		}
+		return err
+	})
+	p.publish("2")
+
+	info, err := p.crashAndRecover(runRounds(2)).server.Jsz(nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, info.Messages)
 }

@@ -27,7 +27,7 @@ type Keeper struct {
 	Holds *Holds
 	Log   *slog.Logger
 
-	snapshots snapshotter
+	snapshots Snapshotter
 	failures  map[string]failure // by stream
 }
 
@@ -55,7 +55,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			continue
 		}
 
-		streams = k.snapshots.secureNewGroups(srv.Server)
+		streams = k.snapshots.SecureNewGroups(srv.Server)
 		if err := k.round(replica.AsNode(ctx, "streams"), srv); err != nil && ctx.Err() == nil {
 			k.Log.Debug("nats: cannot supervise the streams now", "error", err)
 		}

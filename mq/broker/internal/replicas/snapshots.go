@@ -18,8 +18,8 @@ import (
 // Messages that entered the stream outside the log are gone then: those of a restore, and those written
 // while it had one replica. The server takes its next snapshot only after minutes.
 
-// snapshotter takes the snapshots of this server's new replicas.
-type snapshotter struct {
+// Snapshotter takes the snapshots of this server's new replicas.
+type Snapshotter struct {
 	left map[string]int // by Raft group, the snapshots still to take
 }
 
@@ -27,8 +27,8 @@ type snapshotter struct {
 // because a follower is also current just before it learns what it lacks.
 const snapshotRounds = 5
 
-// secureNewGroups takes the snapshots of one round, and returns the number of local streams.
-func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
+// SecureNewGroups takes the snapshots of one round, and returns the number of local streams.
+func (s *Snapshotter) SecureNewGroups(srv *server.Server) (streams int) {
 	local, left := LocalStreams(srv, server.JSzOptions{}), map[string]int{}
 	for _, stream := range local {
 		group := stream.Cluster.RaftGroup
@@ -39,7 +39,9 @@ func (s *snapshotter) secureNewGroups(srv *server.Server) (streams int) {
 		if !known || stream.Cluster.Desired != nil {
 			rounds = snapshotRounds
 		}
-		if group != "" && rounds > 0 && Snapshot(srv, stream.Name, group) {
+		// Until its first message, a follower may be waiting for a restore or an election, however long that takes.
+		isUnused := stream.State.LastSeq < max(stream.Config.FirstSeq, 1)
+		if group != "" && rounds > 0 && !isUnused && Snapshot(srv, stream.Name, group) {
 			rounds--
 		}
 		left[group] = rounds

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 	"golang.org/x/crypto/argon2"
 
 	"nekoq/client"
@@ -31,10 +30,7 @@ import (
 	"nekoq/test/nodes"
 )
 
-func TestMain(m *testing.M) {
-	// After its shutdown, nats-server still waits up to 30 s for the response of a stream's source.
-	leaks.Main(m, goleak.IgnoreTopFunction("github.com/nats-io/nats-server/v2/server.(*stream).trySetupSourceConsumer.func3"))
-}
+func TestMain(m *testing.M) { leaks.Main(m) }
 
 // testLog sends log lines to the test.
 type testLog struct{ t testing.TB }

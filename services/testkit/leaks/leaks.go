@@ -20,6 +20,8 @@ func Main(m *testing.M, options ...goleak.Option) {
 		os.Exit(code)
 	}
 
+	// After its shutdown, nats-server still waits up to 30 s for the response of a stream's source.
+	options = append(options, goleak.IgnoreTopFunction("github.com/nats-io/nats-server/v2/server.(*stream).trySetupSourceConsumer.func3"))
 	for deadline := time.Now().Add(grace); ; {
 		last := time.Now().After(deadline)
 		err := goleak.Find(options...)

@@ -322,8 +322,24 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 		Since:  s.clock.Now().UTC(),
 		Node:   s.deps.NodeID,
 	}
+	// One entry has the results of all checks, and a node stores only what differs from its copy.
+	isKnown := func(r api.CheckResult) bool {
+		return r.Name == check.Name && r.Status == req.Status && (r.Output == output || len(x.Checks) == 1)
+	}
+	if !slices.ContainsFunc(x.Results, isKnown) {
+		defer s.LockInstances(ctx, registry.OwnClient(area, lower, req.ID))()
+	}
 	s.registry.SetResult(area, req.Service, req.ID, result, registry.StatusOf(initialStatus(check, x.Persistent)))
 	return &operation.Empty{}, nil
+}
+
+// LockInstances excludes the other nodes' callers with the same key, and gives this node their changes of
+// ephemeral instances. That holds among the nodes that reach each other; it needs no quorum.
+func (s *Service) LockInstances(ctx context.Context, key string) (unlock func()) {
+	if s.mesh == nil {
+		return func() {}
+	}
+	return s.mesh.Lock(ctx, key)
 }
 
 // pushTombstones sends a deregistration to the peers, and waits briefly for one of them to acknowledge it.

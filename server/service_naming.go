@@ -119,7 +119,7 @@ func (w namingWiring) startConsul(ctx context.Context) (runningListener, error) 
 
 	d, err := consul.New(consul.Deps{
 		Gate: w.newGate(), Operations: w.catalog.operations(), Clients: discovery.ClientInstances, HasArea: discovery.HasArea,
-		Members: w.consulMembers, Replica: w.replica, Groups: discovery, Instance: discovery.QueryInstance,
+		Members: w.consulMembers, Replica: w.replica, Groups: discovery, Instance: discovery.QueryInstance, Lock: discovery.LockInstances,
 		Identify: w.access.Identify, ByCertificate: w.authn.ByCertificate, Auth: w.auth, Admit: w.checkCurrent,
 		Version: version, Door: w.inbound.Door("consul"), History: history, Clock: w.clock, Logger: w.log, Metrics: w.metrics,
 	}, w.cfg.Consul)

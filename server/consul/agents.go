@@ -60,11 +60,19 @@ func (a agent) checkHost(serviceAddress string) string {
 	return strings.Trim(cmp.Or(serviceAddress, a.host), "[]")
 }
 
-// lockAgent serializes this node's changes to an agent, because each reads a registration and then replaces it.
-func (s *Door) lockAgent(a agent) (unlock func()) {
-	mu := &s.agentLocks[xxh3.HashString(a.name)%uint64(len(s.agentLocks))]
+// lockAgent serializes the changes to the request's agent, because each reads a registration and then replaces it.
+func (s *Door) lockAgent(r *request) (unlock func()) {
+	mu := &s.agentLocks[xxh3.HashString(r.agent.name)%uint64(len(s.agentLocks))]
 	mu.Lock()
-	return mu.Unlock
+	if s.deps.Lock == nil {
+		return mu.Unlock
+	}
+
+	release := s.deps.Lock(r.Context(), r.agent.clientID(""))
+	return func() {
+		release()
+		mu.Unlock()
+	}
 }
 
 // nodeName returns the catalog name of a host. An IP address becomes a label that the DNS listener can

@@ -27,7 +27,7 @@ func (s *Door) registerCheck(r *request) error {
 		return unsupportedError("node-level checks (without ServiceID) are not supported: every check belongs to a service")
 	}
 
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	in, err := s.requireAgentInstance(r, def.ServiceID)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (s *Door) findCheckOwner(r *request, id string) (*api.Instance, error) {
 }
 
 func (s *Door) deregisterCheck(r *request) error {
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	in, err := s.findCheckOwner(r, r.pathArg)
 	if err != nil {
 		return err

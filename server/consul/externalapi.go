@@ -121,6 +121,12 @@ func (s *Door) deregisterFromCatalog(r *request) error {
 	})
 	if req.ServiceID != "" || req.CheckID == "" {
 		cs.deregister(req.ServiceID, "")
+		for i, remove := range cs.changes[1:] { // the first may wait for a leader, so it runs without the lock
+			cs.changes[1+i] = func() error {
+				defer s.lockAgent(r)()
+				return remove()
+			}
+		}
 	} else {
 		cs.changes = append(cs.changes, func() error { return s.removeAgentCheck(r, req.CheckID) })
 	}
@@ -130,7 +136,7 @@ func (s *Door) deregisterFromCatalog(r *request) error {
 
 // removeAgentCheck removes a check from those services of the request's agent that have it.
 func (s *Door) removeAgentCheck(r *request, id string) error {
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	all, err := s.visibleInstances(r)
 	if err != nil {
 		return err

@@ -128,7 +128,7 @@ func (d *draft) succeedImport(prev *api.Instance) {
 
 // adoptImport makes a copy the caller's own, so that the migration no longer changes or removes it.
 func (s *Door) adoptImport(r *request, serviceID string) {
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	if in, err := s.requireAgentInstance(r, serviceID); err == nil {
 		_ = s.amend(r, func(*draft) {}, in) // the caller's report must still count, and its next one tries again
 	}

@@ -57,6 +57,8 @@ type Deps struct {
 	// Instance returns one instance, or nil. If the function is nil, the whole service is queried instead.
 	Instance func(ctx context.Context, ref *api.RegisteredInstance) (*api.Instance, error)
 	Groups   Groups // nil disables catalog/register and catalog/deregister
+	// Lock excludes the other nodes' holders of a key, and gives this node their changes. It may be nil.
+	Lock func(ctx context.Context, key string) (unlock func())
 	// HasArea reports whether an area exists; nil accepts every name.
 	HasArea func(area string) bool
 	Members func() []Member
@@ -85,7 +87,7 @@ type Door struct {
 	indexes    catalogIndexes
 	catalog    catalogCache
 	requests   *prometheus.CounterVec
-	agentLocks [64]sync.Mutex // see lockAgent
+	agentLocks [64]clock.Mutex // see lockAgent
 
 	queryInstance call[api.RegisteredInstance, api.Instances]
 

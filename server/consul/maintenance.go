@@ -46,7 +46,7 @@ func (s *Door) setServiceMaintenance(r *request) error {
 		return errMissingEnable
 	}
 
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	in, err := s.requireAgentInstance(r, r.pathArg)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (s *Door) setAgentMaintenance(r *request) error {
 		return errMissingEnable
 	}
 
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	if r.flag("enable") && len(s.agentInstanceRefs(r, "")) == 0 {
 		return errs.New(errs.NotFound,
 			"enable=true: agent %s has no services, and an agent exists only through its services; register one first", r.agent.name)

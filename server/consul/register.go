@@ -139,7 +139,7 @@ func (s *Door) registerService(r *request) error {
 		}
 	}
 
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	d := newDraft(r.agent, r.area, &def)
 	prev, err := s.findAgentInstance(r, d.data.ID)
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *Door) registerService(r *request) error {
 }
 
 func (s *Door) deregisterService(r *request) error {
-	defer s.lockAgent(r.agent)()
+	defer s.lockAgent(r)()
 	if len(s.agentInstanceRefs(r, r.pathArg)) == 0 {
 		return unknownService(r, r.pathArg)
 	}

@@ -19,6 +19,7 @@ type link struct {
 	open atomic.Bool // the change stream is open and has delivered a message
 	// caughtUp means that the peer had no backlog after its latest message.
 	caughtUp atomic.Bool
+	resume   atomic.Value // a changesRequest for what the stream has not delivered yet
 
 	// peerRun identifies the peer's process, to whose change log pos refers. A node picks a new random
 	// run ID each time it starts.
@@ -93,6 +94,7 @@ func (l *link) follow(ctx context.Context) error {
 			if err := l.applyChanges(ctx, msg); err != nil {
 				return err
 			}
+			l.resume.Store(changesRequest{l.m.reg.Node(), l.peerRun, l.pos, l.direct})
 		}
 
 		if time.Now().Before(l.roundDeadline) {

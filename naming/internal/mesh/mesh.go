@@ -60,6 +60,7 @@ const (
 	methodCopy    wire.Method = 0x0f81 // streams the entries of selected buckets
 	methodDigest  wire.Method = 0x0f82
 	methodPush    wire.Method = 0x0f83 // merges a chunk immediately
+	methodLock    wire.Method = 0x0f84 // holds a lock while the stream is open
 )
 
 const (
@@ -98,6 +99,7 @@ type Mesh struct {
 	running        sync.WaitGroup
 	copyMu         clock.Mutex  // one copy at a time
 	completeCopies atomic.Int32 // copies in progress from peers with a complete table
+	locks          sync.Map     // by key, a channel that the last in line closes
 }
 
 // The states of a node's table.
@@ -335,10 +337,13 @@ func (m *Mesh) keyOwnership(silence map[string]time.Duration) (owns func(key uin
 	}, liveHash
 }
 
-// FollowsAllPeers reports whether this node receives the changes of every peer. Silent packet loss takes 2 s to detect.
+// reachablePeers returns the sorted IDs of the peers whose changes arrive. Silent packet loss takes 2 s to detect.
+func (m *Mesh) reachablePeers() []string {
+	return slices.DeleteFunc(m.followedPeers(), func(id string) bool { return m.opts.Peers.Silence(id) > digestInterval })
+}
+
+// FollowsAllPeers reports whether this node receives the changes of every peer.
 func (m *Mesh) FollowsAllPeers() bool {
-	followed := m.followedPeers()
-	return !slices.ContainsFunc(m.opts.Peers.Others(), func(id string) bool {
-		return !slices.Contains(followed, id) || m.opts.Peers.Silence(id) > digestInterval
-	})
+	reachable := m.reachablePeers()
+	return !slices.ContainsFunc(m.opts.Peers.Others(), func(id string) bool { return !slices.Contains(reachable, id) })
 }

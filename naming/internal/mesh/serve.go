@@ -16,6 +16,7 @@ import (
 func (m *Mesh) Serve(mux *wire.Mux) {
 	mux.Streaming(methodChanges, "naming.changes", m.sendChanges)
 	mux.Streaming(methodCopy, "naming.copy", m.sendCopy)
+	mux.Streaming(methodLock, "naming.lock", m.serveLock)
 	mux.Unary(methodDigest, "naming.digest", func(_ context.Context, _, dst []byte) ([]byte, error) {
 		return digestResponse{m.advertisedState(), m.isRestored(), m.reg.Digest()}.append(dst), nil
 	})

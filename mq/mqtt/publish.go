@@ -115,11 +115,13 @@ func (c *connection) prepare(r *request) error {
 		c.loggedTopics |= topic
 	}
 
-	op := &mqtttable.Publish{Publication: p.publication(), Mode: mqtttable.Patient}
+	op := &mqtttable.Publish{Publication: p.publication(), Mode: mqtttable.Final}
 	switch {
 	case p.qos == 0:
 		op.Mode = mqtttable.BestEffort
-	case c.peer.Version == packet.V5 && !p.isHeld:
+	case p.isHeld: // the client no longer has it
+		op.Mode = mqtttable.Patient
+	case c.peer.Version == packet.V5:
 		op.Mode = mqtttable.Strict
 	}
 	r.op = mqtttable.Op{Backlog: c.backlog, Publish: op}
@@ -146,6 +148,8 @@ func (s *Service) addressRequest(r *request) {
 	r.publish.rejection = s.address(r.op.Publish, r.publish.message)
 	if r.publish.rejection != nil && r.op.Publish.Mode == mqtttable.Strict {
 		r.publish.refusal, r.op.Publish = r.publish.rejection, nil
+	} else if r.publish.rejection != nil && r.op.Publish.Mode == mqtttable.Final {
+		r.op.Publish.Message = nil // the log rejects it in its turn
 	}
 }
 
@@ -178,8 +182,13 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 		c.fail(errTakenOver)
 	case outcome == mqtttable.Later:
 		return false
-	case isFull && r.op.Publish.Mode == mqtttable.Patient:
+	case isFull && r.op.Publish.Mode.Blocks(mqtttable.Full):
 		return wake.IsClosed(c.done) // the client repeats it after its reconnect
+	case outcome == mqtttable.Rejected && r.op.Publish.Mode == mqtttable.Final: // MQTT 3.1.1 has no other way to refuse it
+		cause := cmp.Or(p.rejection, errNotTaken(r.op.Publish.Topic, outcome))
+		s.metrics.drop(droppedRejected, p.Topic, cause)
+		c.requests.failed = true
+		c.fail(cause)
 	case outcome == outcomeDiskFull:
 		c.refuse(p, errDiskFull)
 	case isFull || outcome == mqtttable.Rejected:

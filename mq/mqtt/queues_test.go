@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -77,10 +78,20 @@ func TestMessageThatItsTopicRejects(t *testing.T) {
 		call(b, &api.SetTopic, &api.SetTopicRequest{Topic: "closed", TopicSpec: api.TopicSpec{Producers: []string{"others"}}})
 		watcher := b.connect(mqtt.Options{}).subscribe("#", 1)
 
+		large := strings.Repeat("x", 100)
 		for _, topic := range []string{"small", "closed"} {
-			require.Equal(t, byte(0x83), b.connect(mqtt.Options{}).publish(topic, strings.Repeat("5", 100)))
-			require.Zero(t, b.connect(mqtt.Options{Version: 4}).publish(topic, strings.Repeat("3", 100)))
-			require.Equal(t, strings.Repeat("3", 100), watcher.receive().Payload)
+			require.Equal(t, byte(0x83), b.connect(mqtt.Options{}).publish(topic, large))
+
+			// MQTT 3.1.1 has no reason codes. The client repeats what is unacknowledged, so nobody may get that.
+			old := b.connect(mqtt.Options{Version: 4})
+			old.send(mqtt.Message{Topic: "other", Payload: "before", QoS: 1})
+			old.send(mqtt.Message{Topic: topic, Payload: large, QoS: 1})
+			_ = old.Publish(3, mqtt.Message{Topic: "other", Payload: "after", QoS: 1}) // the connection may have ended
+			old.expect(mqtt.PubAck)
+			_, err := old.Next()
+			require.ErrorIs(t, err, io.EOF)
+			require.Equal(t, "before", watcher.receive().Payload)
+			watcher.expectNothing(time.Second)
 		}
 	})
 }

@@ -104,7 +104,7 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 		if op.Publish == nil || !waiting[op.Connection] {
 			result = u.apply(topology.Client{Lease: p.Lease, Connection: op.Connection}, op)
 		}
-		if op.Publish != nil && op.Connection != 0 && (result.Outcome == Later || result.Outcome == Full && op.Publish.Mode == Patient) {
+		if op.Publish != nil && op.Connection != 0 && op.Publish.Mode.Blocks(result.Outcome) {
 			waiting[op.Connection] = true
 		}
 		results = append(results, result)

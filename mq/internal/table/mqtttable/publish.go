@@ -32,7 +32,13 @@ const (
 	Strict     Mode = iota // nobody gets it
 	Patient                // the node repeats it while a queue is full; if it is rejected, the subscribers still get it
 	BestEffort             // the subscribers still get it
+	Final                  // like Patient, but if it is rejected, nobody gets it or the connection's later messages
 )
+
+// Blocks reports whether the later publishes of a connection must not pass one with this outcome.
+func (m Mode) Blocks(o Outcome) bool {
+	return o == Later || o == Full && (m == Patient || m == Final) || o == Rejected && m == Final
+}
 
 // Fields defines the stored encoding.
 func (p *Publish) Fields(c *record.Codec) {
@@ -68,7 +74,7 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		return Later
 	}
 	outcome := u.storeInTopic(p, m.Payload)
-	if outcome == Full && p.Mode != BestEffort || outcome == Rejected && p.Mode == Strict {
+	if outcome == Full && p.Mode != BestEffort || outcome == Rejected && (p.Mode == Strict || p.Mode == Final) {
 		return outcome
 	}
 

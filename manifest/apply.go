@@ -52,6 +52,7 @@ type entry struct {
 
 	wrote, changed bool  // its commands have written in the draft; they are committed
 	missingSecret  error // why it was created with outgoing.Unset
+	awaited        error // see replica.Awaits
 }
 
 func (e *entry) id() string { return e.kind.list + "/" + e.name }
@@ -227,6 +228,8 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	return nil
 }
 
+var errHiddenWithPrune = errs.New(errs.InvalidArgument, "it is new, and has %s for a secret; fill in the value, or apply without pruning", outgoing.Hidden)
+
 // put applies an item. A new one may hide its secrets, as an export does, except when pruning: the item may
 // then be a renamed one, whose secrets would be lost.
 func (p *plan) put(e *entry, old *object) error {
@@ -236,7 +239,7 @@ func (p *plan) put(e *entry, old *object) error {
 		return err
 	}
 	if p.req.Prune {
-		return errs.New(errs.InvalidArgument, "it is new, and has %s for a secret; fill in the value, or apply without pruning", outgoing.Hidden)
+		return errHiddenWithPrune
 	}
 	e.missingSecret = err
 	return p.putJSON(e, strings.ReplaceAll(text, outgoing.Hidden, outgoing.Unset), old)
@@ -248,7 +251,9 @@ func (p *plan) putJSON(e *entry, text string, old *object) error {
 	if err := json.Unmarshal([]byte(text), item); err != nil {
 		return err
 	}
-	return e.kind.put(p, item, old)
+	err := e.kind.put(p, item, old)
+	e.awaited, p.Awaited = p.Awaited, nil
+	return err
 }
 
 // inAnyOrder calls do for the entries of one list. If they can refer to each other, it repeats those that

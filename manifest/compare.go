@@ -49,6 +49,13 @@ func (p *plan) compare(e *entry, now *object) error {
 		p.report(e, api.Changed, fields, "")
 	}
 
+	if e.awaited != nil {
+		if e.changed && (e.old.item != nil || p.req.Prune) { // it would take the place of one that works
+			return e.awaited
+		}
+		p.notef("%s cannot run yet: %s, and apply it again", e.id(), errs.From(e.awaited).Message)
+	}
+
 	if err := p.takeOver(e, now, stored); err != nil {
 		return err
 	}

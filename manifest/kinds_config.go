@@ -156,6 +156,8 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) erro
 		return auth.Require(p.context(), p.deps.Auth, config.Publish.Needs(publish))
 	case !secret || was.Name != "":
 		return errs.New(errs.InvalidArgument, "content: missing; only a secret can keep its stored content").With(errs.Detail{Field: "content"})
+	case p.req.Prune:
+		return errHiddenWithPrune
 	}
 
 	// An empty draft marks the item as secret, and reaches no client.

@@ -196,7 +196,9 @@ func (s *Service) grantSecrets(ctx context.Context, view *state.View, c *change)
 		c.Grants = append(c.Grants, d.Resource.String())
 		return s.require(ctx, d)
 	})
-	if err != nil {
+	if replica.Awaits(ctx, err) {
+		r = &resolved{spec: spec} // approves no destination
+	} else if err != nil {
 		return nil, err
 	}
 

@@ -73,9 +73,11 @@ func (s *Service) loadEach(ctx context.Context, c replica.Consistency, from stri
 		err := table.Scan(view, from, func(e *table.Entry) bool {
 			var d *described
 			if d, failure = s.load(e); failure == nil && view.IsDraft() { // the leader knows no draft, so this is its only status
-				if r, err := s.resolveStored(ctx, view, &e.Pipeline); err == nil {
-					d.Reason = owner.Reason(s.checkApproval(e, r))
+				r, err := s.resolveStored(ctx, view, &e.Pipeline)
+				if err == nil {
+					err = s.checkApproval(e, r)
 				}
+				d.Reason = owner.Reason(err)
 			}
 			return failure == nil && fn(d)
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	hostsapi "nekoq/hosts/api"
 	"nekoq/manifest/api"
 	"nekoq/manifest/manifestfile"
 	mqapi "nekoq/mq/api"
@@ -325,6 +326,58 @@ func TestExportWithHiddenSecretsAppliesToAnEmptyCluster(t *testing.T) {
 			assert.Contains(t, fielddiff.Text(status), reason)
 		}
 		assert.Len(t, m.apply(withSecrets, applyOptions{DryRun: true}), 7)
+	})
+}
+
+func TestExportThatNeedsPackagesAndSecretConfigurationAppliesToAnEmptyCluster(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "run")
+	require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\n"), 0o700))
+	text := `
+set: s
+config:
+  - {name: default/g/token, secret: true, content: VALUE}
+  - {name: default/g/url, content: "http://u:${g/token}@127.0.0.1:1/"}
+queues: [{name: q}]
+pipelines:
+  - {name: direct, source: {queue: q}, sink: {http: {url: "http://127.0.0.1:1/", headers: {token: {secret: default/g/token}}}}}
+  - {name: nested, source: {queue: q}, sink: {http: {url: {secret: default/g/url}}}}
+apps:
+  - {name: configured, command: [/bin/true], env: {TOKEN: "${g/token}"}}
+  - {name: packaged, command: [./run], package: "` + program + `"}`
+
+	virtual.Test(t, func(t *testing.T) {
+		a := inProcess(t, nil)
+		enableAuth(t, a)
+		original, m := newManifests(t), manifests{t, dial(t, a, basic("root", "secret"))}
+		original.apply(text, applyOptions{})
+		exported := original.export()
+		requireBlocked := func(want bool) {
+			time.Sleep(time.Minute)
+			for _, name := range []string{"direct", "nested"} {
+				p := call(t, m.Client, &pipelinesapi.Get, &pipelinesapi.Ref{Name: name})
+				require.Equal(t, want, strings.HasPrefix(p.Reason, "sink."), p.Reason)
+			}
+			for _, name := range []string{"configured", "packaged"} {
+				app := call(t, m.Client, &hostsapi.GetApp, &hostsapi.AppRef{Name: name})
+				require.Equal(t, []bool{want, want}, []bool{app.Blocked != "", app.Current == 0}, name)
+			}
+		}
+
+		empty := newManifests(t)
+		empty.apply(exported, applyOptions{})
+		assert.Equal(t, exported, empty.export())
+
+		m.apply(exported, applyOptions{})
+		assert.Empty(t, m.apply(exported, applyOptions{}))
+		requireBlocked(true)
+		m.apply(text, applyOptions{})
+		requireBlocked(false)
+
+		// Nothing incomplete takes the place of what works, and a mistyped name is still an error.
+		m.rejects("set: s\n"+strings.ReplaceAll(exported, "packaged", "renamed"), applyOptions{Prune: true}, "upload it")
+		m.rejects("set: s\n"+strings.ReplaceAll(exported, "g/token", "g/renamed"), applyOptions{Prune: true}, "apply without pruning")
+		m.rejects(strings.ReplaceAll(exported, "g/token", "g/renamed"), applyOptions{}, "not published")
+		m.rejects(`apps: [{name: new, command: [/bin/true], env: {A: "${g/typo}"}}]`, applyOptions{}, "not published")
 	})
 }
 

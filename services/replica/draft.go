@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"nekoq/services/auth"
 	"nekoq/services/command"
@@ -18,6 +19,7 @@ type Draft struct {
 	Steps    []state.Step                  // the commands that were accepted
 	Writes   int                           // how many commands have changed something
 	Deferred []func(context.Context) error // from AfterCommit
+	Awaited  error                         // from Awaits
 
 	state *state.Draft
 }
@@ -54,6 +56,20 @@ func AfterCommit(ctx context.Context, effect func(context.Context) error) error 
 		return nil
 	}
 	return effect(ctx)
+}
+
+// ErrAwaited is the cause of the errors about what no export holds: a package, or the value of a secret.
+var ErrAwaited = errors.New("it has not been supplied yet")
+
+// Awaits reports whether an operation may store a definition despite err, provided that it does not run.
+// Only a draft allows that, and whoever commits it must look at Awaited.
+func Awaits(ctx context.Context, err error) bool {
+	d := DraftOf(ctx)
+	if d == nil || !errors.Is(err, ErrAwaited) {
+		return false
+	}
+	d.Awaited = err
+	return true
 }
 
 func (d *Draft) submit(ctx context.Context, kind command.Kind, payload []byte) (Result, error) {

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 )
@@ -46,6 +47,9 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 		return denied == nil
 	}
 	item, ok := res.find(a.Area, a.Group, a.Key)
+	if !ok && res.sawUnpublished {
+		return nil, Parts{}, errUnpublished(errs.NotFound, a)
+	}
 	if !ok || api.Hidden(a.Key) {
 		return nil, Parts{}, errs.New(errs.NotFound, "configuration item %s/%s is not published in area %s or its ancestors",
 			a.Group, a.Key, a.Area)
@@ -57,6 +61,8 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 		return nil, Parts{}, err
 	case denied != nil:
 		return nil, Parts{}, denied
+	case len(e.values[0].Problems) > 0 && res.sawUnpublished:
+		return nil, Parts{}, errUnpublished(errs.FailedPrecond, a)
 	case len(e.values[0].Problems) > 0 && e.values[0].Secret: // a problem would quote part of the secret
 		return nil, Parts{}, errs.New(errs.FailedPrecond,
 			"configuration item %s has unresolved references; read it with its secrets to see them", item.address.Path())
@@ -67,4 +73,8 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 
 	plain := slices.DeleteFunc(slices.Clone(res.loadedHashes), func(hash string) bool { return isSecret[hash] })
 	return &e.values[0], Parts{Count: len(res.loadedHashes), PlainHash: hashOf("", []byte(strings.Join(plain, "\n")))}, nil
+}
+
+func errUnpublished(code errs.Code, a api.Address) error {
+	return errs.New(code, "configuration item %s is or contains a secret that is not published; publish its value", a.Path()).Wrap(replica.ErrAwaited)
 }

@@ -22,6 +22,9 @@ import (
 // maxConfigItems limits the configuration items that an app names.
 const maxConfigItems = 256
 
+// reasonIncomplete is stored in a release that lacks a package or a secret. It keeps the definition, and reaches no host.
+const reasonIncomplete = "incomplete"
+
 // resolved are the present values of the configuration items that a definition names, by GROUP/KEY.
 type resolved struct {
 	values, hashes map[string]string
@@ -95,6 +98,9 @@ func (s *Service) define(ref api.AppRef, spec *api.AppSpec, config *resolved, re
 		fmt.Fprintf(digest, "\n%s=%s", item, config.hashes[item])
 	}
 	d.Digest = hex.EncodeToString(digest.Sum(nil))
+	if reason == reasonIncomplete {
+		d.Packages, d.Digest = nil, reason+d.Digest
+	}
 
 	payload := &table.ApplyApp{Area: ref.Area, Name: ref.Name, Definition: d, Hashes: config.hashes}
 	if spec.BeforeRelease != nil {

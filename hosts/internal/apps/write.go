@@ -44,13 +44,16 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 			return err
 		}
 		config, err = s.resolve(ctx, view, r.Area, &spec, func(d auth.Demand) error { return s.Require(ctx, d.Resource, d.Action) })
-		return err
+		return cmp.Or(err, checkUploads(view, r.AppRef, &spec))
 	})
-	if err != nil {
+	reason := "applied"
+	if replica.Awaits(ctx, err) {
+		config, reason = &resolved{}, reasonIncomplete
+	} else if err != nil {
 		return nil, err
 	}
 
-	payload, err := s.define(r.AppRef, &spec, config, "applied")
+	payload, err := s.define(r.AppRef, &spec, config, reason)
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +74,14 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		return nil, err
 	}
 	return &api.AppliedApp{App: *app, Changed: applied.Changed}, nil
+}
+
+// checkUploads anticipates the applier's check of the packages for a draft.
+func checkUploads(view *state.View, ref api.AppRef, spec *api.AppSpec) error {
+	if err := table.CheckPackages(view, ref, spec.Package); err != nil && view.IsDraft() {
+		return errs.From(err).Wrap(replica.ErrAwaited)
+	}
+	return nil
 }
 
 // checkSelector rejects a definition that would take an app off all of its hosts, as a mistyped label does.

@@ -49,8 +49,11 @@ func (p *plan) compare(e *entry, now *object) error {
 		p.report(e, api.Changed, fields, "")
 	}
 
+	if now.warning != "" {
+		p.notef("%s %s", e.id(), now.warning)
+	}
 	if e.awaited != nil {
-		if e.changed && (e.old.item != nil || p.req.Prune) { // it would take the place of one that works
+		if e.changed && !e.old.idle && (e.old.item != nil || p.req.Prune) { // it would take the place of one that works
 			return e.awaited
 		}
 		p.notef("%s cannot run yet: %s, and apply it again", e.id(), errs.From(e.awaited).Message)

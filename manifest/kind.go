@@ -59,6 +59,8 @@ type object struct {
 	implicit bool   // an export leaves it out, because it exists without an item
 	foreign  string // why no item can describe it
 	lacks    string // what its item cannot describe
+	warning  string // for whoever applies it
+	idle     bool   // it is work that cannot run
 }
 
 func (o *object) complete() error {

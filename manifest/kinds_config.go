@@ -90,8 +90,9 @@ func configObject(d *draft, i *config.Item) object {
 		item.Type = i.Release.Type
 	case i.Release != nil:
 		item.Type, item.Secret, item.Content = i.Release.Type, new(true), new(outgoing.Hidden)
-	case i.Draft != nil && i.Draft.Secret:
+	case i.Draft.IsPlaceholder():
 		item.Type, item.Secret, item.Content = i.Draft.Type, new(true), new(outgoing.Hidden)
+		o.warning = "has no value yet, so clients get an inherited one or none; fill in its content, or publish it"
 	default:
 		o.foreign = "without a release"
 	}
@@ -160,8 +161,8 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) erro
 		return errHiddenWithPrune
 	}
 
-	// An empty draft marks the item as secret, and reaches no client.
-	p.notef("the secret %s has no value yet; publish it with nekoq config publish", address.Path())
 	empty := when(cmp.Or(c.Type, format.TypeOf(address.Key)) == config.JSON, "{}")
-	return run(p, &config.WriteDraft, &config.WriteRequest{Address: address, Type: c.Type, Secret: &secret, Bytes: append([]byte{}, empty...)})
+	return run(p, &config.WriteDraft, &config.WriteRequest{
+		Address: address, Type: c.Type, Secret: &secret, Bytes: append([]byte{}, empty...), Comment: config.PlaceholderComment,
+	})
 }

@@ -132,7 +132,7 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 		return each(d, &pipelines.List, &pipelines.ListRequest{}, func(p *pipelines.Pipeline) {
 			add(object{
 				item: &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec}, revision: p.Revision,
-				owner: &p.Owner, inputs: blocked(p.Reason),
+				owner: &p.Owner, inputs: blocked(p.Reason), idle: p.Reason != "",
 			})
 		})
 	},
@@ -171,7 +171,7 @@ var appKind = define(kindOf[*api.AppItem]{
 		return each(d, &hosts.ListApps, &hosts.ListAppsRequest{}, func(a *hosts.App) {
 			inputs := blocked(a.Blocked)
 			inputs["release"] = a.Latest.Number // a new one also follows from new configuration, or from a failed one
-			add(object{item: &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec}, owner: &a.Owner, inputs: inputs})
+			add(object{item: &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec}, owner: &a.Owner, inputs: inputs, idle: a.Blocked != "" && a.Current == 0})
 		})
 	},
 	put: func(p *plan, a *api.AppItem, _ *object) (err error) {

@@ -30,6 +30,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
+	configapi "nekoq/warehouse/config/api"
 )
 
 type applyOptions = api.ApplyManifestRequest
@@ -336,6 +337,7 @@ func TestExportThatNeedsPackagesAndSecretConfigurationAppliesToAnEmptyCluster(t 
 set: s
 config:
   - {name: default/g/token, secret: true, content: VALUE}
+  - {name: default/global/token, content: inherited}
   - {name: default/g/url, content: "http://u:${g/token}@127.0.0.1:1/"}
 queues: [{name: q}]
 pipelines:
@@ -369,8 +371,16 @@ apps:
 
 		m.apply(exported, applyOptions{})
 		assert.Empty(t, m.apply(exported, applyOptions{}))
+		token := configapi.Address{Area: "default", Group: "g", Key: "token"}
+		_, err := client.Call(t.Context(), m.Client, &configapi.Publish, &configapi.PublishRequest{Address: token})
+		require.ErrorContains(t, err, "has no value yet")
+		call(t, m.Client, &hostsapi.StopApp, &hostsapi.AppRef{Name: "packaged"})
+		assert.Len(t, m.apply(strings.ReplaceAll(exported, "//127.0.0.1:1", "//127.0.0.1:2"), applyOptions{}), 2)
 		requireBlocked(true)
+
 		m.apply(text, applyOptions{})
+		_, err = client.Call(t.Context(), m.Client, &configapi.Publish, &configapi.PublishRequest{Address: token})
+		require.ErrorContains(t, err, "has no draft")
 		requireBlocked(false)
 
 		// Nothing incomplete takes the place of what works, and a mistyped name is still an error.

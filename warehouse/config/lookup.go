@@ -47,8 +47,8 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 		return denied == nil
 	}
 	item, ok := res.find(a.Area, a.Group, a.Key)
-	if !ok && res.sawUnpublished {
-		return nil, Parts{}, errUnpublished(errs.NotFound, a)
+	if res.placeholder != nil { // an inherited value must not take its place
+		return nil, Parts{}, errUnpublished(res.placeholder.Path())
 	}
 	if !ok || api.Hidden(a.Key) {
 		return nil, Parts{}, errs.New(errs.NotFound, "configuration item %s/%s is not published in area %s or its ancestors",
@@ -61,8 +61,8 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 		return nil, Parts{}, err
 	case denied != nil:
 		return nil, Parts{}, denied
-	case len(e.values[0].Problems) > 0 && res.sawUnpublished:
-		return nil, Parts{}, errUnpublished(errs.FailedPrecond, a)
+	case res.placeholder != nil:
+		return nil, Parts{}, errUnpublished(res.placeholder.Path())
 	case len(e.values[0].Problems) > 0 && e.values[0].Secret: // a problem would quote part of the secret
 		return nil, Parts{}, errs.New(errs.FailedPrecond,
 			"configuration item %s has unresolved references; read it with its secrets to see them", item.address.Path())
@@ -75,6 +75,6 @@ func (s *Service) LookupParts(ctx context.Context, v *state.View, a api.Address,
 	return &e.values[0], Parts{Count: len(res.loadedHashes), PlainHash: hashOf("", []byte(strings.Join(plain, "\n")))}, nil
 }
 
-func errUnpublished(code errs.Code, a api.Address) error {
-	return errs.New(code, "configuration item %s is or contains a secret that is not published; publish its value", a.Path()).Wrap(replica.ErrAwaited)
+func errUnpublished(path string) error {
+	return errs.New(errs.FailedPrecond, "the secret %s is not published; publish its value", path).Wrap(replica.ErrAwaited)
 }

@@ -34,14 +34,14 @@ type resolver struct {
 	// mayReadSecret authorizes each secret content; nil allows all. sawSecret records that there was one,
 	// so the result depends on the caller. With listWithheld, denied secrets appear among the values,
 	// without their bytes.
-	keyring        *seal.Keyring
-	mayReadSecret  func(api.Address) bool
-	sawSecret      bool
-	listWithheld   bool
-	decrypted      int          // number of secrets read so far
-	denied         *api.Address // the last secret that mayReadSecret denied
-	loadedHashes   []string     // the stored contents that the last resolve read
-	sawUnpublished bool         // a secret was passed over, because it has only a draft
+	keyring       *seal.Keyring
+	mayReadSecret func(api.Address) bool
+	sawSecret     bool
+	listWithheld  bool
+	decrypted     int          // number of secrets read so far
+	denied        *api.Address // the last secret that mayReadSecret denied
+	loadedHashes  []string     // the stored contents that the last resolve read
+	placeholder   *table.Row   // the first item that was passed over, because its secret has no value yet
 
 	// During validation, contents that are not yet written override the stored ones. pending is the
 	// content being validated, and pendingBatch holds those published along with it.
@@ -140,7 +140,9 @@ func (res *resolver) selectNearest(area, group, key string) (selection, bool) {
 			if p, ok := res.selectContent(row); ok {
 				return p, true
 			}
-			res.sawUnpublished = res.sawUnpublished || row.Draft != nil && row.Draft.Secret
+			if row.Draft.IsPlaceholder() {
+				res.placeholder = cmp.Or(res.placeholder, row)
+			}
 		}
 	}
 	return selection{}, false

@@ -315,6 +315,9 @@ func draftOf(v *state.View, row *table.Row) (c api.Content, b []byte, err error)
 	if row.Draft == nil {
 		return c, nil, errs.New(errs.FailedPrecond, "item %s has no draft", row.Path()).With(errs.Detail{Field: "draft", Value: row.Path()})
 	}
+	if row.Draft.IsPlaceholder() {
+		return c, nil, errs.New(errs.InvalidArgument, "the secret %s has no value yet; publish it with its content", row.Path())
+	}
 	b, ok := table.Content(v, table.SlotKey(row.ID, table.SlotDraft))
 	if !ok {
 		return c, nil, errs.Damaged("a configuration draft", "it is missing")

@@ -22,8 +22,8 @@ import (
 // maxConfigItems limits the configuration items that an app names.
 const maxConfigItems = 256
 
-// reasonIncomplete is stored in a release that lacks a package or a secret. It keeps the definition, and reaches no host.
-const reasonIncomplete = "incomplete"
+// reasonIncomplete begins the stored reason of a release that lacks a package or a secret. It keeps the definition, and reaches no host.
+const reasonIncomplete = "it is incomplete: "
 
 // resolved are the present values of the configuration items that a definition names, by GROUP/KEY.
 type resolved struct {
@@ -98,7 +98,7 @@ func (s *Service) define(ref api.AppRef, spec *api.AppSpec, config *resolved, re
 		fmt.Fprintf(digest, "\n%s=%s", item, config.hashes[item])
 	}
 	d.Digest = hex.EncodeToString(digest.Sum(nil))
-	if reason == reasonIncomplete {
+	if strings.HasPrefix(reason, reasonIncomplete) {
 		d.Packages, d.Digest = nil, reason+d.Digest
 	}
 

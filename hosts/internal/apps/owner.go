@@ -78,8 +78,8 @@ func (a *appView) ownerOf(release *table.Release) owner.Owner {
 // checkOwner returns why a release is blocked: its owner could not apply it now. Hosts keep running
 // such a release, but get neither it nor newer configuration for it.
 func (a *appView) checkOwner(release *table.Release) error {
-	if release != nil && release.Reason == reasonIncomplete {
-		return errs.New(errs.FailedPrecond, "it lacks a package or the value of a secret; supply that, and apply the app again")
+	if release != nil && strings.HasPrefix(release.Reason, reasonIncomplete) {
+		return errs.New(errs.FailedPrecond, "%s, and apply the app again", release.Reason)
 	}
 	if release == nil || auth.AllowsAll(a.service.Auth) {
 		return nil

@@ -48,7 +48,7 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 	})
 	reason := "applied"
 	if replica.Awaits(ctx, err) {
-		config, reason = &resolved{}, reasonIncomplete
+		config, reason = &resolved{}, reasonIncomplete+errs.From(err).Message
 	} else if err != nil {
 		return nil, err
 	}
@@ -78,8 +78,11 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 
 // checkUploads anticipates the applier's check of the packages for a draft.
 func checkUploads(view *state.View, ref api.AppRef, spec *api.AppSpec) error {
-	if err := table.CheckPackages(view, ref, spec.Package); err != nil && view.IsDraft() {
-		return errs.From(err).Wrap(replica.ErrAwaited)
+	for _, hash := range slices.Sorted(maps.Values(spec.Package)) {
+		if _, found := table.GetPackage(view, ref, hash); !found && view.IsDraft() {
+			return errs.New(errs.NotFound, "package: %s not found; replace the hash with a path to upload it", hash).
+				With(errs.Detail{Field: "package", Value: hash}).Wrap(replica.ErrAwaited)
+		}
 	}
 	return nil
 }

@@ -171,8 +171,11 @@ func appToApply(tx *state.Tx, p *ApplyApp, areas Areas) (*App, error) {
 	if !areas.Exists(tx, p.Area) {
 		return nil, errs.New(errs.NotFound, "area: area %q not found", p.Area).With(errs.Detail{Field: "area", Value: p.Area})
 	}
-	if err := CheckPackages(tx, api.AppRef{Area: p.Area, Name: p.Name}, p.Packages); err != nil {
-		return nil, err
+	for _, platform := range record.SortedKeys(nil, p.Packages) {
+		if _, ok := GetPackage(tx, api.AppRef{Area: p.Area, Name: p.Name}, p.Packages[platform]); !ok {
+			return nil, errs.New(errs.NotFound, "package.%s: package %s not found; upload it for this app first", platform, p.Packages[platform]).
+				With(errs.Detail{Field: "package." + platform, Value: p.Packages[platform]})
+		}
 	}
 
 	key := p.Area + "/" + p.Name

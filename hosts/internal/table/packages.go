@@ -94,17 +94,6 @@ func GetPackage(r state.Reader, app api.AppRef, hash string) (api.Package, bool)
 	return p.File(), err == nil
 }
 
-// CheckPackages requires that an app's packages, which are hashes by platform, have been uploaded.
-func CheckPackages(r state.Reader, app api.AppRef, packages map[string]string) error {
-	for _, platform := range record.SortedKeys(nil, packages) {
-		if _, ok := GetPackage(r, app, packages[platform]); !ok {
-			return errs.New(errs.NotFound, "package.%s: package %s not found; upload it for this app first", platform, packages[platform]).
-				With(errs.Detail{Field: "package." + platform, Value: packages[platform]})
-		}
-	}
-	return nil
-}
-
 // GetPackageRow returns the row of a package of the app AREA/NAME, or not_found.
 func GetPackageRow(r state.Reader, app, hash string) (Package, error) {
 	stored, ok := r.Get(Packages, pairKey(hash, app))

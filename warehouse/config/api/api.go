@@ -143,6 +143,12 @@ type Draft struct {
 	Base uint64 `json:"base" doc:"Release that the draft is based on. 0 if there was none."`
 }
 
+// PlaceholderComment marks the draft that a manifest stores for a secret without a value.
+const PlaceholderComment = "placeholder for the value that a manifest has hidden"
+
+// IsPlaceholder reports whether d, which may be nil, is such a draft. It cannot be published, and a release removes it.
+func (d *Draft) IsPlaceholder() bool { return d != nil && d.Secret && d.Comment == PlaceholderComment }
+
 // Scheduled is content that will be published at a set time.
 type Scheduled struct {
 	Content

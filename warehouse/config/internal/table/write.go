@@ -306,6 +306,9 @@ func (w *writer) addRelease(row *Row, rel api.Release, content []byte) {
 	if row.Release != nil && row.Release.Content == rel.Content {
 		return
 	}
+	if row.Draft.IsPlaceholder() && w.tx.ClusterVersion() >= state.BatchSince {
+		w.dropDraft(row)
+	}
 	row.LastRelease++
 	rel.Number, rel.Stamp = row.LastRelease, w.stamp
 	row.Release = &rel

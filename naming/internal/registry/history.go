@@ -1,6 +1,9 @@
 package registry
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // history is a ring buffer of recent instance changes in all services, for display to users.
 type history struct {
@@ -29,6 +32,7 @@ func (r *Registry) addHistory(s *set, id, status, reason string) {
 	if r.opts.HistorySize == 0 {
 		return
 	}
+	id = strings.Clone(id) // or it would keep the whole record of its entry in memory
 	m := historyEvent{hash: s.hash, at: r.now.unixMilli, id: id, status: status, reason: reason}
 	if len(h.list) < r.opts.HistorySize {
 		h.list = append(h.list, m)

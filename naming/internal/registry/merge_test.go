@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -273,4 +274,14 @@ func TestResultsBeforeTheirInstance(t *testing.T) {
 
 	require.Len(t, r.ListOne("default", "web", "x").Results(0), 1)
 	require.Nil(t, r.CopySaved(&Cursor{}, 1<<20))
+}
+
+func TestHistoryDoesNotKeepOldRecordsInMemory(t *testing.T) {
+	r := at(0, new(time.Duration))
+	put(r, "a", "one", 1)
+	r.SetResult("default", "web", "one", Result{Check: "ttl", Status: Critical}, Passing)
+
+	event, stored := r.History("default", "web", "one", 1)[0], r.Find("web").find("default").findEntry("one", kindResults)
+	require.Equal(t, "critical", event.Status)
+	require.NotSame(t, unsafe.StringData(stored.id()), unsafe.StringData(event.ID))
 }

@@ -44,10 +44,10 @@ type checkTask struct {
 }
 
 type checkSpec struct {
-	displayName, addr string
-	check             api.Check
-	persistent        bool
-	lostNode          string // the only node that can reach the target, if it is down
+	addr       string
+	check      api.Check
+	persistent bool
+	lostNode   string // the only node that can reach the target, if it is down
 }
 
 const (
@@ -137,7 +137,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 			return
 		}
 
-		displayName, list := s.collectInstances(name, lower, area, d)
+		_, list := s.collectInstances(name, lower, area, d)
 		for i := range list {
 			for j := range list[i].Results {
 				r := &list[i].Results[j]
@@ -151,7 +151,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 				}
 
 				in := &list[i].Instance
-				spec := checkSpec{displayName: displayName, addr: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
+				spec := checkSpec{addr: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
 				if s.ownsCheck(key, &spec, in.Node, cluster) {
 					wanted[key] = true
 					next.keys = append(next.keys, key)
@@ -245,7 +245,7 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	}
 
 	initial := registry.StatusOf(initialStatus(&spec.check, spec.persistent))
-	s.registry.SetResult(t.key.area, spec.displayName, t.key.id, registry.Result{
+	s.setResult(s.ctx, &in, registry.Result{
 		Check: t.key.check, Status: registry.StatusOf(status), Output: output, Since: now.UTC(), Node: s.deps.NodeID,
 	}, initial)
 

@@ -83,7 +83,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 		}
 		s.forceNewVersionsIfPartitioned(list)
 		for i := range list {
-			s.dropStaleResults(&list[i])
+			s.dropStaleResults(ctx, &list[i])
 		}
 		for i, v := range s.registry.Register(s.registryClient(client, list), list) {
 			resp.Instances[i].Token = v.String()
@@ -102,7 +102,7 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 
 // dropStaleResults deletes the results of the checks that a registration adds or removes, so that a
 // re-added check starts with its initial status.
-func (s *Service) dropStaleResults(x *registry.Registration) {
+func (s *Service) dropStaleResults(ctx context.Context, x *registry.Registration) {
 	if len(x.Spec.Checks) == 0 {
 		return
 	}
@@ -112,10 +112,14 @@ func (s *Service) dropStaleResults(x *registry.Registration) {
 		return
 	}
 
-	s.registry.KeepResults(x.Area, lower, x.Spec.ID, func(name string) bool {
+	keep := func(name string) bool {
 		isNamed := func(c api.Check) bool { return c.Name == name }
 		return slices.ContainsFunc(old.Checks, isNamed) && slices.ContainsFunc(x.Spec.Checks, isNamed)
-	})
+	}
+	if slices.ContainsFunc(s.registry.Results(x.Area, lower, x.Spec.ID), func(r registry.Result) bool { return !keep(r.Check) }) {
+		defer s.lockResults(ctx, &old)()
+		s.registry.KeepResults(x.Area, lower, x.Spec.ID, keep)
+	}
 }
 
 // startTTLs restarts the timers of a registration's ttl checks, except those named in kept.
@@ -322,15 +326,25 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 		Since:  s.clock.Now().UTC(),
 		Node:   s.deps.NodeID,
 	}
-	// One entry has the results of all checks, and a node stores only what differs from its copy.
-	isKnown := func(r api.CheckResult) bool {
-		return r.Name == check.Name && r.Status == req.Status && (r.Output == output || len(x.Checks) == 1)
-	}
-	if !slices.ContainsFunc(x.Results, isKnown) {
-		defer s.LockInstances(ctx, registry.OwnClient(area, lower, req.ID))()
-	}
-	s.registry.SetResult(area, req.Service, req.ID, result, registry.StatusOf(initialStatus(check, x.Persistent)))
+	s.setResult(ctx, &x, result, registry.StatusOf(initialStatus(check, x.Persistent)))
 	return &operation.Empty{}, nil
+}
+
+// setResult stores the result of a check. A node stores only what differs from its copy, so the others must learn
+// of a new status at once.
+func (s *Service) setResult(ctx context.Context, in *api.Instance, result registry.Result, initial registry.Status) {
+	isKnown := func(r api.CheckResult) bool {
+		return r.Name == result.Check && registry.StatusOf(r.Status) == result.Status && (r.Output == result.Output || len(in.Results) == 1)
+	}
+	if slices.ContainsFunc(in.Checks, isTTL) && !slices.ContainsFunc(in.Results, isKnown) {
+		defer s.lockResults(ctx, in)()
+	}
+	s.registry.SetResult(in.Area, in.Service, in.ID, result, initial)
+}
+
+// lockResults guards the one entry that has the results of all checks of an instance.
+func (s *Service) lockResults(ctx context.Context, in *api.Instance) (unlock func()) {
+	return s.LockInstances(ctx, registry.OwnClient(in.Area, strings.ToLower(in.Service), in.ID))
 }
 
 // LockInstances excludes the other nodes' callers with the same key, and gives this node their changes of

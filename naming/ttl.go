@@ -105,9 +105,16 @@ func (s *Service) expireTTLs() {
 		}
 		s.renewFromPeers(overdue)
 		for _, key := range overdue {
-			s.inspectTTL(key, now, true /* expire */)
+			s.expireTTL(key, now)
 		}
 	}
+}
+
+func (s *Service) expireTTL(key checkKey, now time.Time) {
+	if in, _ := s.findInstance(key.area, key.service, key.id); len(in.Results) > 1 {
+		defer s.lockResults(s.ctx, &in)()
+	}
+	s.inspectTTL(key, now, true /* expire */)
 }
 
 // inspectTTL removes an instance whose check has been critical for too long, and reports whether the

@@ -41,8 +41,10 @@ func TestChangesOfAConsulAgentThroughSeveralNodesAllStay(t *testing.T) {
 					for _, id := range []string{n.ID() + "a", n.ID() + "b"} {
 						send(n, "PUT", "check/register", fmt.Sprintf(`{"Name":%q,"ServiceID":"web","TTL":"1h"}`, id))
 						send(n, "PUT", "check/pass/"+id, "")
-						send(via[0], "PUT", "check/warn/"+id, "")
+						send(via[0], "PUT", "check/fail/"+id, "")
 					}
+					send(n, "PUT", "check/deregister/"+n.ID()+"b", "")
+					send(n, "PUT", "check/warn/"+n.ID()+"a", "")
 				})
 			}
 			clients.Wait()
@@ -51,7 +53,7 @@ func TestChangesOfAConsulAgentThroughSeveralNodesAllStay(t *testing.T) {
 			for _, n := range via {
 				var checks map[string]struct{ Status string }
 				require.NoError(t, json.Unmarshal(send(n, "GET", "checks", ""), &checks))
-				require.Len(t, checks, 2*len(via))
+				require.Len(t, checks, len(via))
 				for id, check := range checks {
 					require.Equal(t, "warning", check.Status, id)
 				}

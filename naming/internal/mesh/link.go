@@ -19,7 +19,7 @@ type link struct {
 	open atomic.Bool // the change stream is open and has delivered a message
 	// caughtUp means that the peer had no backlog after its latest message.
 	caughtUp atomic.Bool
-	resume   atomic.Value // a changesRequest for what the stream has not delivered yet
+	broken   atomic.Bool // the stream has failed, and is not merely being reopened
 
 	// peerRun identifies the peer's process, to whose change log pos refers. A node picks a new random
 	// run ID each time it starts.
@@ -52,6 +52,7 @@ func (l *link) run(ctx context.Context) {
 	retry := backoff.Backoff{Min: batchInterval, Max: time.Second}
 	for ctx.Err() == nil {
 		err := l.follow(ctx)
+		l.broken.Store(err != nil)
 		if l.open.Swap(false) {
 			retry.Reset()
 		}
@@ -91,10 +92,10 @@ func (l *link) follow(ctx context.Context) error {
 			return err
 		default:
 			l.open.Store(true)
+			l.broken.Store(false)
 			if err := l.applyChanges(ctx, msg); err != nil {
 				return err
 			}
-			l.resume.Store(changesRequest{l.m.reg.Node(), l.peerRun, l.pos, l.direct})
 		}
 
 		if time.Now().Before(l.roundDeadline) {

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/services/record"
 )
 
-// lockTimeout limits each wait for a lock or for peers, so that a node that hangs does not stop the others.
-const lockTimeout = time.Second
+// lockTimeout limits each wait for a peer that hangs, but still responds to pings.
+const lockTimeout = 5 * time.Second
 
 // Lock orders the changes that read entries and then replace them: its holder has the changes of all earlier holders
 // of the key. The reachable voter with the lowest ID grants it. It needs no quorum and never fails, so each side of a
@@ -18,98 +19,134 @@ const lockTimeout = time.Second
 func (m *Mesh) Lock(ctx context.Context, key string) (unlock func()) {
 	ctx = context.WithoutCancel(ctx)
 	release := m.acquire(ctx, key)
-	if m.isReadReplica(m.reg.Node()) { // no holder waits for it
-		withEach(ctx, m.reachablePeers(), m.pullChanges)
+	if self := m.reg.Node(); m.isReadReplica(self) {
+		var calls sync.WaitGroup
+		for _, peer := range m.reachablePeers() {
+			calls.Go(func() {
+				if release, ok := m.lockAt(ctx, peer, pushesTo(self)); ok {
+					release()
+				}
+			})
+		}
+		calls.Wait()
 	}
 
 	pos := m.reg.Position()
 	return func() {
 		defer release()
 		for end := m.reg.Position(); pos < end; {
+			// It includes other nodes' changes, since a heartbeat there may have superseded one of this node.
 			var chunk []byte
-			chunk, pos, _ = m.reg.Changes(pos, "", m.opts.Peers.Others(), changesChunkBytes)
+			chunk, pos, _ = m.reg.Changes(pos, "", nil, changesChunkBytes)
 			if chunk != nil && m.advertisedState() != stateOutdated {
-				withEach(ctx, m.reachableVoters(), func(ctx context.Context, peer string) error { return m.pushTo(ctx, peer, chunk) })
+				m.pushToAll(ctx, chunk)
 			}
 		}
 	}
 }
 
-func (m *Mesh) acquire(ctx context.Context, key string) (release func()) {
-	voters, self := m.reachableVoters(), m.reg.Node()
-	if len(voters) == 0 || self < voters[0] && !m.isReadReplica(self) {
-		return m.lockLocally(key)
-	}
+// pushesTo is the key that is locked while pushes to a peer are on their way. No holder waits for a read replica,
+// so that waits for them instead.
+func pushesTo(peer string) string { return "\x00" + peer }
 
-	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
-	defer cancel()
-	stream, err := m.opts.Peers.Stream(ctx, voters[0], methodLock, []byte(key))
-	if err != nil {
-		return func() {}
+func (m *Mesh) pushToAll(ctx context.Context, chunk []byte) {
+	var voters sync.WaitGroup
+	for _, peer := range m.reachablePeers() {
+		push := func() {
+			ctx, cancel := m.whileReachable(ctx, peer)
+			defer cancel()
+			_ = m.pushTo(ctx, peer, chunk) // the change stream delivers the same entries
+		}
+		if !m.isReadReplica(peer) {
+			voters.Go(push)
+			continue
+		}
+
+		await := m.enqueue(pushesTo(peer))
+		go func() {
+			push()
+			release := await()
+			release()
+		}()
 	}
-	_, _ = stream.Recv(ctx) // the grant, unless the peer has failed or lacks the method
-	return stream.Close
+	voters.Wait()
+}
+
+func (m *Mesh) acquire(ctx context.Context, key string) (release func()) {
+	for _, peer := range slices.DeleteFunc(m.reachablePeers(), m.isReadReplica) {
+		if self := m.reg.Node(); self < peer && !m.isReadReplica(self) {
+			break
+		}
+		if release, ok := m.lockAt(ctx, peer, key); ok { // it may have just failed, or be too old for the method
+			return release
+		}
+	}
+	return m.enqueue(key)()
+}
+
+func (m *Mesh) lockAt(ctx context.Context, peer, key string) (release func(), ok bool) {
+	ctx, cancel := m.whileReachable(ctx, peer)
+	defer cancel()
+	stream, err := m.opts.Peers.Stream(ctx, peer, methodLock, encodePush(m.reg.Node(), []byte(key)))
+	if err != nil {
+		return nil, false
+	}
+	if _, err = stream.Recv(ctx); err != nil {
+		stream.Close()
+	}
+	return stream.Close, err == nil
 }
 
 // serveLock holds a lock until the peer closes the stream.
-func (m *Mesh) serveLock(ctx context.Context, key []byte, send func(msg []byte) error) error {
-	defer m.lockLocally(string(key))()
+func (m *Mesh) serveLock(ctx context.Context, payload []byte, send func(msg []byte) error) error {
+	r := record.NewReader(payload)
+	holder, key := string(r.Bytes()), string(r.Rest())
+	release := m.enqueue(key)()
+	defer release()
+
+	ctx, cancel := m.whileReachable(ctx, holder)
+	defer cancel()
 	if err := send(nil); err != nil {
 		return err
 	}
-	sleep.For(ctx, lockTimeout)
+	<-ctx.Done()
 	return nil
 }
 
-// lockLocally grants a lock in the order of the calls: each waits for its predecessor.
-func (m *Mesh) lockLocally(key string) (release func()) {
+// enqueue takes a place in the line for a lock of this node. await waits for the predecessor.
+func (m *Mesh) enqueue(key string) (await func() (release func())) {
 	released := make(chan struct{})
-	if predecessor, ok := m.locks.Swap(key, released); ok {
-		<-predecessor.(chan struct{})
-	}
-	return func() {
-		m.locks.CompareAndDelete(key, released)
-		close(released)
-	}
-}
-
-// pullChanges merges what the change stream of a peer has yet to deliver.
-func (m *Mesh) pullChanges(ctx context.Context, peer string) error {
-	m.mu.Lock()
-	req, _ := m.links[peer].resume.Load().(changesRequest)
-	m.mu.Unlock()
-	stream, err := m.opts.Peers.Stream(ctx, peer, methodChanges, req.append(nil))
-	if err != nil {
-		return err
-	}
-	defer stream.Close()
-
-	for {
-		msg, err := stream.Recv(ctx)
-		if err != nil {
-			return err
+	predecessor, mustWait := m.locks.Swap(key, released)
+	return func() func() {
+		if mustWait {
+			<-predecessor.(chan struct{})
 		}
-		c, err := readChanges(msg)
-		if err == nil {
-			_, err = m.reg.Merge(c.chunk, peer, false /* isCopy */, nil)
-		}
-		if err != nil || len(c.chunk) < changesChunkBytes {
-			return err
+		return func() {
+			m.locks.CompareAndDelete(key, released)
+			close(released)
 		}
 	}
 }
 
-// withEach calls f for all peers at once. It ignores failures, because the change streams deliver the same entries.
-func withEach(ctx context.Context, peers []string, f func(ctx context.Context, peer string) error) {
+// whileReachable returns a context that ends when a peer falls silent, or after lockTimeout.
+func (m *Mesh) whileReachable(ctx context.Context, peer string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
-	defer cancel()
-	var calls sync.WaitGroup
-	for _, peer := range peers {
-		calls.Go(func() { _ = f(ctx, peer) })
-	}
-	calls.Wait()
+	go func() {
+		for sleep.For(ctx, ackTimeout) {
+			if m.opts.Peers.Silence(peer) > digestInterval {
+				cancel()
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
-func (m *Mesh) reachableVoters() []string {
-	return slices.DeleteFunc(m.reachablePeers(), m.isReadReplica)
+// reachablePeers returns the sorted IDs of the peers that this node has contact with.
+func (m *Mesh) reachablePeers() []string {
+	others := slices.Sorted(slices.Values(m.opts.Peers.Others()))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.DeleteFunc(others, func(id string) bool {
+		return m.links[id] != nil && m.links[id].broken.Load() || m.opts.Peers.Silence(id) > digestInterval
+	})
 }

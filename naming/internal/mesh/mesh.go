@@ -337,13 +337,10 @@ func (m *Mesh) keyOwnership(silence map[string]time.Duration) (owns func(key uin
 	}, liveHash
 }
 
-// reachablePeers returns the sorted IDs of the peers whose changes arrive. Silent packet loss takes 2 s to detect.
-func (m *Mesh) reachablePeers() []string {
-	return slices.DeleteFunc(m.followedPeers(), func(id string) bool { return m.opts.Peers.Silence(id) > digestInterval })
-}
-
-// FollowsAllPeers reports whether this node receives the changes of every peer.
+// FollowsAllPeers reports whether this node receives the changes of every peer. Silent packet loss takes 2 s to detect.
 func (m *Mesh) FollowsAllPeers() bool {
-	reachable := m.reachablePeers()
-	return !slices.ContainsFunc(m.opts.Peers.Others(), func(id string) bool { return !slices.Contains(reachable, id) })
+	followed := m.followedPeers()
+	return !slices.ContainsFunc(m.opts.Peers.Others(), func(id string) bool {
+		return !slices.Contains(followed, id) || m.opts.Peers.Silence(id) > digestInterval
+	})
 }

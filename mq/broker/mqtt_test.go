@@ -306,3 +306,13 @@ func TestPrivateMQTTPortAdmitsNobody(t *testing.T) {
 	_, response := dialDevice(t, fmt.Sprint("127.0.0.1:", server.Find[*broker.Door](n.app).PrivateMQTTPort()), cleanSession, "local")
 	require.Equal(t, disconnected, response)
 }
+
+func TestMQTTDoesNotAcknowledgeWhatIsTooLargeForAnEventLog(t *testing.T) {
+	t.Parallel()
+	n, addr := legacyNode(t, nodes.Local(t, enableNATS, func(cfg *configs.Config) { cfg.MQTT.Listen = freeAddr(t) }))
+	call(n, &api.SetTopic, &api.SetTopicRequest{Topic: "events", TopicSpec: api.TopicSpec{Kind: "log", MaxMessageBytes: 200}})
+
+	d := connectDevice(t, addr)
+	require.Equal(t, "\x40\x02\x00\x01", d.exchange(0x32, mqttText("events/a")+"\x00\x01small"))
+	require.Equal(t, "EOF", d.exchange(0x32, mqttText("events/a")+"\x00\x02"+strings.Repeat("x", 200)))
+}

@@ -72,6 +72,11 @@ const maxKeyBytes = 1024
 // address directs p to NekoQ's topic that owns the subject now. It returns why that topic cannot take the message.
 func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	p.Topic, p.Head = s.topicOf(m.subject), nil
+	if t, _ := s.topology().GetTopic(p.Topic); t.Log {
+		if out := copyOf(m, true /* logged */); out != nil {
+			return s.checkSize(p.Topic, out.Size()-len(out.Subject))
+		}
+	}
 	if !s.deps.MQ.IsStored(p.Topic) {
 		return nil
 	}
@@ -97,11 +102,18 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	}
 
 	encoded := stored.EncodeMessage(&head)
-	if t, _ := s.topology().GetTopic(p.Topic); t.MaxMessageBytes > 0 && uint64(len(encoded)+len(m.Payload)) > t.MaxMessageBytes {
-		return errs.New(errs.TooLarge, "the message has %d bytes including its key and headers, but topic %q accepts at most %d; raise its max_message_bytes",
-			len(encoded)+len(m.Payload), p.Topic, t.MaxMessageBytes)
+	if err := s.checkSize(p.Topic, len(encoded)+len(m.Payload)); err != nil {
+		return err
 	}
 	p.Head = encoded
+	return nil
+}
+
+func (s *Service) checkSize(topic string, size int) error {
+	if t, _ := s.topology().GetTopic(topic); t.MaxMessageBytes > 0 && uint64(size) > t.MaxMessageBytes {
+		return errs.New(errs.TooLarge, "the message has %d bytes including its key and headers, but topic %q accepts at most %d; raise its max_message_bytes",
+			size, topic, t.MaxMessageBytes)
+	}
 	return nil
 }
 

@@ -22,6 +22,9 @@ import (
 // outcomeDiskFull stands for the result of a publish that was not submitted.
 const outcomeDiskFull mqtttable.Outcome = math.MaxUint8
 
+// repeatsBeforeClose gives a client about a second to complete its earlier messages of QoS 2, or it would send them again.
+const repeatsBeforeClose = 8
+
 var errDiskFull = errs.New(errs.StorageFull, "the disk of the node or of the leader is full; free some space")
 
 // publish is a client's PUBLISH that waits in its lane.
@@ -185,6 +188,9 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 	case isFull && r.op.Publish.Mode.Blocks(mqtttable.Full):
 		return wake.IsClosed(c.done) // the client repeats it after its reconnect
 	case outcome == mqtttable.Rejected && r.op.Publish.Mode == mqtttable.Final: // MQTT 3.1.1 has no other way to refuse it
+		if c.requests.repeats < repeatsBeforeClose {
+			return false
+		}
 		cause := cmp.Or(p.rejection, errNotTaken(r.op.Publish.Topic, outcome))
 		s.metrics.drop(droppedRejected, p.Topic, cause)
 		c.requests.failed = true

@@ -125,7 +125,11 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 			return false, err
 		}
 		if err := a.checkOwner(release); err != nil && stateOf(app) != api.AppStopped {
-			notices = append(notices, owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err).About(appSource(app.Key)))
+			n := owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err).About(appSource(app.Key))
+			if strings.HasPrefix(release.Reason, reasonIncomplete) {
+				n.Remedy = "Supply what it lacks, and apply it again"
+			}
+			notices = append(notices, n)
 		}
 
 		online := slices.DeleteFunc(crashing[app.Key], func(host *table.Host) bool { return !host.Online })

@@ -95,12 +95,14 @@ func OnSystem[Q any](a auth.Action, kind string) func(*Q) []auth.Demand {
 //
 //go:noinline
 func (c *Call[Q, A]) Do(do func(ctx context.Context, req *Q) (*A, error)) *Operation {
-	d := declaration{
-		name: c.Name, method: c.Method, route: c.Route, extraRoutes: c.Also, nativeOnly: c.NativeOnly,
-		status: c.Status, effect: c.Effect, long: c.Long, joins: c.Joins, auditVerb: c.Noted, partial: c.Partial,
-		inMaintenance: c.InMaintenance, credentials: c.Credentials, summary: c.Summary, text: c.Text, response: (*A)(nil),
+	op := &Operation{
+		Name: c.Name, Method: c.Method, NativeOnly: c.NativeOnly,
+		Status: c.Status, Effect: c.Effect, Long: c.Long, Joins: c.Joins, Noted: c.Noted, Partial: c.Partial,
+		InMaintenance: c.InMaintenance, Credentials: c.Credentials, Summary: c.Summary, Text: c.Text,
+		newRequest: func() any { return new(Q) }, needs: untypedNeeds(c.Needs), do: untypedDo(do),
 	}
-	return d.bindCall(func() any { return new(Q) }, untypedNeeds(c.Needs), untypedDo(do))
+	op.bind(c.Route, c.Also, (*A)(nil))
+	return op
 }
 
 // DoValue is Do for a handler that takes its request by value.
@@ -145,12 +147,12 @@ type Source[M any] interface {
 //
 //go:noinline
 func (s *Stream[Q, M]) Open(open func(ctx context.Context, req *Q) (Source[M], error)) *Operation {
-	d := declaration{
-		name: s.Name, method: s.Method, route: s.Route, extraRoutes: s.Also, nativeOnly: s.NativeOnly,
-		long: s.Long, auditVerb: s.Noted, inMaintenance: s.InMaintenance, summary: s.Summary, text: s.Text, response: (*M)(nil),
+	op := &Operation{
+		Name: s.Name, Method: s.Method, NativeOnly: s.NativeOnly, Streams: true,
+		Long: s.Long, Noted: s.Noted, InMaintenance: s.InMaintenance, Summary: s.Summary, Text: s.Text,
+		newRequest: func() any { return new(Q) }, needs: untypedNeeds(s.Needs),
 	}
-	op := d.newOperation(func() any { return new(Q) }, untypedNeeds(s.Needs))
-	op.Streams = true
+	op.bind(s.Route, s.Also, (*M)(nil))
 	op.receive = func(from *remoteStream) Messages { return untypedSource[M]{remoteSource[M]{from}} }
 	if s.HasBacklog != nil {
 		op.hasBacklog = func(ctx context.Context, nodes Nodes, req any) (bool, error) {

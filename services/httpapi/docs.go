@@ -48,17 +48,12 @@ func (s *Server) addDocsRoutes() {
 		c.Data(http.StatusOK, ct, b)
 	}
 
-	page := &huma.Response{Description: "HTML page", Content: map[string]*huma.MediaType{"text/html": {Schema: &huma.Schema{Type: "string"}}}}
-	Raw(s, huma.Operation{
-		OperationID: "docs", Method: "GET", Path: "/docs", Tags: []string{"system"}, Summary: "Browse the API reference",
-		Responses: map[string]*huma.Response{"200": page},
-	}, Public(), func(c *gin.Context) { serveFile(c, "index.html") })
-	Raw(s, huma.Operation{
-		OperationID: "docs-file", Method: "GET", Path: "/docs/{file}",
-		Tags: []string{"system"}, Summary: "Get an asset of the API reference page",
-		Parameters: []*huma.Param{{Name: "file", In: "path", Schema: &huma.Schema{Type: "string"}}},
-		Responses:  map[string]*huma.Response{"200": {Description: "Script or style sheet"}},
-	}, Public(), func(c *gin.Context) { serveFile(c, Param(c, "file")) })
+	page := mediaResponse("HTML page", "text/html", huma.TypeString)
+	Raw(s, systemRoute("docs", "/docs", "Browse the API reference", page), Public(), func(c *gin.Context) { serveFile(c, "index.html") })
+	asset := &huma.Response{Description: "Script or style sheet"}
+	file := &huma.Param{Name: "file", In: "path", Schema: &huma.Schema{Type: "string"}}
+	Raw(s, systemRoute("docs-file", "/docs/{file}", "Get an asset of the API reference page", asset, file),
+		Public(), func(c *gin.Context) { serveFile(c, Param(c, "file")) })
 }
 
 // errorCodes returns the error codes for the x-error-codes extension of the OpenAPI document.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -46,11 +45,23 @@ func (s *Server) withGzip(h http.Handler) (http.Handler, error) {
 
 // Text documents a plain-text response.
 func Text(description string) *huma.Response {
-	return &huma.Response{Description: description, Content: map[string]*huma.MediaType{"text/plain": {Schema: &huma.Schema{Type: "string"}}}}
+	return mediaResponse(description, "text/plain", huma.TypeString)
+}
+
+func mediaResponse(description, mediaType, schemaType string) *huma.Response {
+	return &huma.Response{Description: description, Content: map[string]*huma.MediaType{mediaType: {Schema: &huma.Schema{Type: schemaType}}}}
+}
+
+// systemRoute documents a GET route of the server itself.
+func systemRoute(id, path, summary string, ok *huma.Response, params ...*huma.Param) huma.Operation {
+	return huma.Operation{
+		OperationID: id, Method: "GET", Path: path, Tags: []string{"system"}, Summary: summary,
+		Parameters: params, Responses: map[string]*huma.Response{"200": ok},
+	}
 }
 
 func (s *Server) addSystemRoutes(deps Deps) {
-	verbose := []*huma.Param{queryParam("verbose", "If present, add one line per component to the response.")}
+	verbose := queryParam("verbose", "If present, add one line per component to the response.")
 	health := func(check func(context.Context) error) gin.HandlerFunc {
 		return func(c *gin.Context) {
 			if check != nil {
@@ -67,35 +78,14 @@ func (s *Server) addSystemRoutes(deps Deps) {
 		}
 	}
 
-	ok := map[string]*huma.Response{"200": Text("ok")}
-	Raw(s, huma.Operation{
-		OperationID: "healthz",
-		Method:      "GET",
-		Path:        "/healthz",
-		Tags:        []string{"system"},
-		Summary:     "Check liveness",
-		Parameters:  verbose,
-		Responses:   ok,
-	},
-		Public(), health(deps.Healthy))
+	Raw(s, systemRoute("healthz", "/healthz", "Check liveness", Text("ok"), verbose), Public(), health(deps.Healthy))
 	s.addReadyRoute(deps, verbose, health(deps.Ready))
-	Raw(s, huma.Operation{
-		OperationID: "openapi", Method: "GET", Path: "/openapi.json", Tags: []string{"system"}, Summary: "Get the OpenAPI document",
-		Responses: map[string]*huma.Response{
-			"200": {Description: "OpenAPI 3.1", Content: map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{Type: "object"}}}},
-		},
-	}, Public(), s.serveDocument)
+	document := mediaResponse("OpenAPI 3.1", jsonType, huma.TypeObject)
+	Raw(s, systemRoute("openapi", "/openapi.json", "Get the OpenAPI document", document), Public(), s.serveDocument)
 
 	s.addDocsRoutes()
 	if deps.Gatherer != nil {
-		Raw(s, huma.Operation{
-			OperationID: "metrics",
-			Method:      "GET",
-			Path:        "/metrics",
-			Tags:        []string{"system"},
-			Summary:     "Get Prometheus metrics",
-			Responses:   map[string]*huma.Response{"200": Text("Prometheus text format")},
-		},
+		Raw(s, systemRoute("metrics", "/metrics", "Get Prometheus metrics", Text("Prometheus text format")),
 			On(auth.Read, "system", "metrics"), gin.WrapH(promhttp.HandlerFor(deps.Gatherer, promhttp.HandlerOpts{DisableCompression: true})))
 	}
 	if deps.Authorities != nil {
@@ -109,14 +99,10 @@ func (s *Server) addSystemRoutes(deps Deps) {
 // addCARoute publishes the CA certificates without authentication. A client that fetches them over an
 // untrusted connection must verify them with the operator.
 func (s *Server) addCARoute(bundle func() []byte) {
-	Raw(s, huma.Operation{
-		OperationID: "authorities", Method: "GET", Path: "/.well-known/nekoq-ca.pem",
-		Tags: []string{"system"}, Summary: "Get the CA certificates that clients should trust",
-		Description: "Returns PEM. Responds with 404 if TLS is disabled, or if tls.cert_file does not include the CA certificate.",
-		Responses: map[string]*huma.Response{
-			"200": {Description: "PEM", Content: map[string]*huma.MediaType{"application/x-pem-file": {Schema: &huma.Schema{Type: "string"}}}},
-		},
-	}, Public(), func(c *gin.Context) {
+	pem := mediaResponse("PEM", "application/x-pem-file", huma.TypeString)
+	op := systemRoute("authorities", "/.well-known/nekoq-ca.pem", "Get the CA certificates that clients should trust", pem)
+	op.Description = "Returns PEM. Responds with 404 if TLS is disabled, or if tls.cert_file does not include the CA certificate."
+	Raw(s, op, Public(), func(c *gin.Context) {
 		text := bundle()
 		if len(text) == 0 {
 			Fail(c, errs.New(errs.NotFound, "no CA certificate is available: TLS is disabled, or tls.cert_file does not include the CA certificate"))
@@ -128,15 +114,12 @@ func (s *Server) addCARoute(bundle func() []byte) {
 
 // addReadyRoute serves the readiness of the process or of one service. Some services work without a
 // leader, and should then stay in their load balancer.
-func (s *Server) addReadyRoute(deps Deps, params []*huma.Param, checkProcess gin.HandlerFunc) {
-	op := huma.Operation{
-		OperationID: "readyz", Method: "GET", Path: "/readyz", Tags: []string{"system"}, Summary: "Check readiness",
-		Parameters: params, Responses: map[string]*huma.Response{"200": Text("ok")},
-	}
+func (s *Server) addReadyRoute(deps Deps, verbose *huma.Param, checkProcess gin.HandlerFunc) {
+	op := systemRoute("readyz", "/readyz", "Check readiness", Text("ok"), verbose)
 
 	handler := checkProcess
 	if deps.ReadyFor != nil {
-		op.Parameters = append(slices.Clone(params),
+		op.Parameters = append(op.Parameters,
 			queryParam("service", "Check only this service. Discovery (naming) is ready even without a leader."))
 		handler = func(c *gin.Context) {
 			service := c.Query("service")

@@ -63,25 +63,26 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 		}
 		isNew := nextAttempt.IsZero() || string(text) != lastLogged
 		nextAttempt = now.Add(recoveryVoteInterval)
+		logOnce := func(log func(string, ...any), message string, args ...any) {
+			if isNew {
+				log(message, args...)
+			}
+			lastLogged = string(text)
+		}
+
 		var id string
 		var hash []byte
 		if err == nil {
 			id, hash, err = parseRecovery(string(text))
 		}
 		if err != nil {
-			if isNew {
-				s.log.Error("cannot read the root recovery file", "file", path, "error", err)
-			}
-			lastLogged = string(text)
+			logOnce(s.log.Error, "cannot read the root recovery file", "file", path, "error", err)
 			return
 		}
 
 		need := quorum()
 		if need == 0 {
-			if isNew {
-				s.log.Error("a read replica has no vote in a root recovery; put the file on a majority of the voters", "file", path)
-			}
-			lastLogged = string(text)
+			logOnce(s.log.Error, "a read replica has no vote in a root recovery; put the file on a majority of the voters", "file", path)
 			return
 		}
 
@@ -92,11 +93,8 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 			return // Run retries, for example until there is a leader
 		}
 		if !out.Made {
-			if isNew {
-				s.log.Warn("ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file",
-					"file", path, "have", out.Have, "need", out.Need)
-			}
-			lastLogged = string(text)
+			logOnce(s.log.Warn, "ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file",
+				"file", path, "have", out.Have, "need", out.Need)
 			return
 		}
 		s.log.Warn("ROOT HAS A NEW TOKEN: a majority of the nodes has the recovery file in its data directory", "token", id)

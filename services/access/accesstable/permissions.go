@@ -290,7 +290,7 @@ func rulesOf(names []string, roles map[string]Role) (rules []policy.Rule) {
 			continue // the applier stores only valid rules
 		}
 		for i := range role.Permissions {
-			parsed = append(parsed, role.Permissions[i].rules()...)
+			parsed = append(parsed, role.Permissions[i].rule())
 		}
 
 		for i := range parsed {
@@ -325,15 +325,14 @@ func exactText(rule *policy.Rule) string {
 // PermissionRules returns the role's etcd permissions in rule syntax.
 func (r *Role) PermissionRules() (out []string) {
 	for i := range r.Permissions {
-		for _, rule := range r.Permissions[i].rules() {
-			out = append(out, exactText(&rule))
-		}
+		rule := r.Permissions[i].rule()
+		out = append(out, exactText(&rule))
 	}
 	return out
 }
 
-// rules converts an etcd permission to rules. A range that ends before it starts allows nothing.
-func (p *Permission) rules() []policy.Rule {
+// rule converts an etcd permission to a rule. A range that ends before it starts allows nothing.
+func (p *Permission) rule() policy.Rule {
 	names := policy.Span{From: string(p.Key), To: string(p.End)}
 	switch {
 	case len(p.End) == 0:
@@ -349,7 +348,7 @@ func (p *Permission) rules() []policy.Rule {
 	if p.Right != Read {
 		words = append(words, "write")
 	}
-	return []policy.Rule{policy.Allow(words, "key", names)}
+	return policy.Allow(words, "key", names)
 }
 
 // HasConditions reports whether the listener or client address can affect a permission check.

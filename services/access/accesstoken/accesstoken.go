@@ -182,7 +182,6 @@ type Cache struct {
 
 type cacheEntry struct {
 	claims   *Claims
-	keyID    string
 	audience string
 }
 
@@ -197,7 +196,7 @@ func (c *Cache) Verify(keys *KeySet, token, audience string, now time.Time) (*Cl
 	c.mu.Lock()
 	v, ok := c.entries[sum]
 	c.mu.Unlock()
-	if ok && v.audience == audience && keys.Has(v.keyID) && now.Before(v.claims.Expires()) {
+	if ok && v.audience == audience && keys.Has(v.claims.keyID) && now.Before(v.claims.Expires()) {
 		return v.claims, nil
 	}
 
@@ -213,6 +212,6 @@ func (c *Cache) Verify(keys *KeySet, token, audience string, now time.Time) (*Cl
 	if len(c.entries) >= maxCacheEntries {
 		clear(c.entries)
 	}
-	c.entries[sum] = cacheEntry{claims, KeyID(token), audience}
+	c.entries[sum] = cacheEntry{claims, audience}
 	return claims, nil
 }

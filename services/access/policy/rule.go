@@ -43,12 +43,14 @@ const (
 	allActions = canRead | canWatch | canWrite | canDelete | canAdmin
 )
 
-// actionWords maps the action keywords of rules to actions. As users expect, read includes watch and
-// write includes delete. The narrower keywords exist for deny rules.
-var actionWords = []struct {
+type actionWord struct {
 	word string
 	set  Actions
-}{
+}
+
+// actionWords maps the action keywords of rules to actions. As users expect, read includes watch and
+// write includes delete. The narrower keywords exist for deny rules.
+var actionWords = []actionWord{
 	{"read", canRead | canWatch},
 	{"watch", canWatch},
 	{"write", canWrite | canDelete},
@@ -106,13 +108,7 @@ func Parse(field, text string) (Rule, error) {
 
 	r.Deny = words[0] == "deny"
 	for word := range strings.SplitSeq(words[1], ",") {
-		i := slices.IndexFunc(actionWords, func(a struct {
-			word string
-			set  Actions
-		},
-		) bool {
-			return a.word == word
-		})
+		i := slices.IndexFunc(actionWords, func(a actionWord) bool { return a.word == word })
 		if i < 0 {
 			return r, syntaxError(1, "read, watch, write, delete, admin or *, separated by commas")
 		}

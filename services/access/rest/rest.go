@@ -69,13 +69,12 @@ func setCookie(c *gin.Context, value string, expires time.Time) {
 // the browser arrives at the callback from the provider's site.
 const flowCookie = "nekoq_oidc"
 
+func queryParam(name, doc string) *huma.Param {
+	return &huma.Param{Name: name, In: "query", Description: doc, Schema: &huma.Schema{Type: "string"}}
+}
+
 func documentBegin(_ *httpapi.Server, doc *huma.Operation) {
-	doc.Parameters = append(doc.Parameters, &huma.Param{
-		Name:        "return",
-		In:          "query",
-		Description: "Path on this server to which the browser is redirected after login. Default: /portal/.",
-		Schema:      &huma.Schema{Type: "string"},
-	})
+	doc.Parameters = append(doc.Parameters, queryParam("return", "Path on this server to which the browser is redirected after login. Default: /portal/."))
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the provider"}
 }
 
@@ -98,12 +97,7 @@ func beginOIDC(c *gin.Context, do func(ctx context.Context, req *api.OIDCRequest
 
 func documentFinish(_ *httpapi.Server, doc *huma.Operation) {
 	for _, name := range []string{"code", "state", "error", "error_description"} {
-		doc.Parameters = append(doc.Parameters, &huma.Param{
-			Name:        name,
-			In:          "query",
-			Description: "Set by the provider.",
-			Schema:      &huma.Schema{Type: "string"},
-		})
+		doc.Parameters = append(doc.Parameters, queryParam(name, "Set by the provider."))
 	}
 	doc.Responses["303"] = &huma.Response{Description: "Redirect to the original page, with the cookie " + access.CookieName}
 }
@@ -143,12 +137,11 @@ func getToken(c *gin.Context, do func(ctx context.Context, req *api.AccessTokenR
 	var req api.AccessTokenRequest
 	switch {
 	case c.ContentType() == formType:
-		form := func(name string) string { return c.PostForm(name) }
 		req = api.AccessTokenRequest{
-			Key:          form("client_id"),
-			Secret:       form("client_secret"),
-			RefreshToken: form("refresh_token"),
-			Audience:     form("audience"),
+			Key:          c.PostForm("client_id"),
+			Secret:       c.PostForm("client_secret"),
+			RefreshToken: c.PostForm("refresh_token"),
+			Audience:     c.PostForm("audience"),
 		}
 	case c.Request.ContentLength != 0:
 		if err := httpapi.ReadJSON(c, &req); err != nil {

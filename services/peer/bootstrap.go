@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
@@ -351,12 +352,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 	if req.Replica {
 		cmd = table.JoinReplica(m)
 	}
-	cmd.Actor = "peer:" + m.ID
-	res, err := s.attached.Replica.Propose(ctx, cmd)
-	if err != nil {
-		return out, s.explainJoinError(err, m)
-	}
-	joined, err := table.DecodeJoined(res.Data)
+	joined, err := s.proposeJoin(ctx, cmd, m)
 	if err != nil {
 		return out, err
 	}
@@ -375,13 +371,20 @@ func knownMembers(snap *table.Snapshot) (out []trust.Known) {
 	return out
 }
 
-// explainJoinError adds the remedy to an error caused by an incarnation mismatch.
-func (s *Service) explainJoinError(err error, m table.Member) error {
+// proposeJoin proposes cmd, which adds m, and returns the revision at which m joined. It adds the remedy
+// to an error caused by an incarnation mismatch.
+func (s *Service) proposeJoin(ctx context.Context, cmd command.Command, m table.Member) (uint64, error) {
+	cmd.Actor = "peer:" + m.ID
+	res, err := s.attached.Replica.Propose(ctx, cmd)
+	if err == nil {
+		return table.DecodeJoined(res.Data)
+	}
+
 	existing, ok := s.members().Members[m.ID]
 	if errs.Has(err, errs.IdentityRefused) && ok && existing.Incarnation != m.Incarnation {
 		checker := s.newPeerChecker()
 		v := checker.rejectIncarnation(handshake.Hello{NodeID: m.ID, Incarnation: m.Incarnation}, existing.Incarnation)
-		return errs.New(v.Code, "%s", v.Message).Wrap(err)
+		return 0, errs.New(v.Code, "%s", v.Message).Wrap(err)
 	}
-	return err
+	return 0, err
 }

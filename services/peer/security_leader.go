@@ -179,13 +179,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 		return out, err
 	}
 
-	cmd := table.Admit(id, secret, m)
-	cmd.Actor = "peer:" + m.ID
-	res, err := s.attached.Replica.Propose(ctx, cmd)
-	if err != nil {
-		return out, s.explainJoinError(err, m)
-	}
-	if out.Joined, err = table.DecodeJoined(res.Data); err != nil {
+	if out.Joined, err = s.proposeJoin(ctx, table.Admit(id, secret, m), m); err != nil {
 		return out, err
 	}
 

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -87,18 +88,13 @@ func HolderOf(c *x509.Certificate) (h Holder, err error) {
 	switch {
 	case h.Role == Node && len(segments) == 3:
 		h.Incarnation = segments[2]
-		if joined := u.Query().Get("joined"); joined != "" {
-			if h.Joined, err = strconv.ParseUint(joined, 10, 64); err != nil {
-				return Holder{}, errFormat
-			}
-		}
+		h.Joined, err = strconv.ParseUint(cmp.Or(u.Query().Get("joined"), "0"), 10, 64)
 	case (h.Role == Door || h.Role == User) && len(segments) == 2:
-		if created := u.Query().Get("created"); created != "" {
-			if h.Created, err = strconv.ParseUint(created, 10, 64); err != nil {
-				return Holder{}, errFormat
-			}
-		}
+		h.Created, err = strconv.ParseUint(cmp.Or(u.Query().Get("created"), "0"), 10, 64)
 	default:
+		return Holder{}, errFormat
+	}
+	if err != nil {
 		return Holder{}, errFormat
 	}
 	return h, nil

@@ -51,34 +51,28 @@ func Next(t table.Trust, members map[string]*api.Standing, now time.Time) (next 
 		slices.Sort(ids)
 		return strings.Join(ids, ", ")
 	}
+	advanceWhen := func(awaited string, ready func(*api.Standing) bool) (table.Trust, bool, string) {
+		if pending := pendingNodes(ready); pending != "" {
+			return t, false, awaited + pending
+		}
+		return next, true, ""
+	}
 
 	switch {
 	case t.Phase == table.Both:
-		if waitingFor = pendingNodes(func(s *api.Standing) bool { return s.Signer != "" }); waitingFor == "" {
-			next.Phase = table.Dialling
-			return next, true, ""
-		}
-		return t, false, "certificates for " + waitingFor
+		next.Phase = table.Dialling
+		return advanceWhen("certificates for ", func(s *api.Standing) bool { return s.Signer != "" })
 	case t.Phase == table.Dialling:
-		if waitingFor = pendingNodes(func(s *api.Standing) bool { return s.Plain == 0 }); waitingFor == "" {
-			next.Phase = table.Secure
-			return next, true, ""
-		}
-		return t, false, "TLS connections from " + waitingFor
+		next.Phase = table.Secure
+		return advanceWhen("TLS connections from ", func(s *api.Standing) bool { return s.Plain == 0 })
 
 	case t.NextKey != "":
-		if waitingFor = pendingNodes(func(s *api.Standing) bool { return slices.Contains(s.Keys, t.NextKey) }); waitingFor == "" {
-			next.Key, next.NextKey = t.NextKey, ""
-			return next, true, ""
-		}
-		return t, false, "the new cluster key on " + waitingFor
+		next.Key, next.NextKey = t.NextKey, ""
+		return advanceWhen("the new cluster key on ", func(s *api.Standing) bool { return slices.Contains(s.Keys, t.NextKey) })
 
 	case t.Signer != newest:
-		if waitingFor = pendingNodes(func(*api.Standing) bool { return true }); waitingFor == "" {
-			next.Signer = newest
-			return next, true, ""
-		}
-		return t, false, "the new CA on " + waitingFor
+		next.Signer = newest
+		return advanceWhen("the new CA on ", func(*api.Standing) bool { return true })
 	case len(t.Authorities) == 1:
 		return t, false, ""
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"strings"
 
+	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/pki"
 	"nekoq/services/record"
@@ -152,8 +153,8 @@ func Read(r state.Reader) (*Snapshot, error) {
 		s.ClusterID = string(id)
 	}
 
-	err := eachRow(r, Members, func(m Member) {
-		s.Members[m.ID] = m
+	err := statetable.Each(r, Members, nil, nil, func(m *Member) {
+		s.Members[m.ID] = *m
 		s.Order = append(s.Order, m.ID)
 	})
 	if err != nil {
@@ -163,7 +164,7 @@ func Read(r state.Reader) (*Snapshot, error) {
 	if s.Trust, err = readTrust(r); err != nil {
 		return nil, err
 	}
-	if err := eachRow(r, Invitations, func(i Invitation) { s.Invitations[i.ID] = i }); err != nil {
+	if err := statetable.Each(r, Invitations, nil, nil, func(i *Invitation) { s.Invitations[i.ID] = *i }); err != nil {
 		return nil, err
 	}
 

@@ -203,11 +203,11 @@ func addMember(tx *state.Tx, m Member, role State) ([]byte, error) {
 	var count int
 	var addressOwner string
 	var existing *Member
-	err := eachRow(tx, Members, func(other Member) {
+	err := statetable.Each(tx, Members, nil, nil, func(other *Member) {
 		count++
 		switch {
 		case other.ID == m.ID:
-			existing = &other
+			existing = other
 		case other.Address == m.Address:
 			addressOwner = other.ID
 		}
@@ -358,20 +358,11 @@ func getMember(tx *state.Tx, id string, inc Incarnation) (Member, error) {
 
 func putMember(tx *state.Tx, m Member) { tx.Put(Members, []byte(m.ID), record.Encode(&m)) }
 
-func eachRow[T any, P record.Pointer[T]](r state.Reader, t state.TableID, fn func(T)) error {
-	return statetable.Scan[T, P](r, t, nil, nil, func(_ []byte, row T) bool {
-		fn(row)
-		return true
-	})
-}
-
 // merge returns existing updated with the non-empty fields of m. The incarnation and the key are set only
 // once, and the stamp only advances.
 func merge(existing, m Member) Member {
 	next := existing
-	if next.Incarnation.IsZero() {
-		next.Incarnation = m.Incarnation
-	}
+	next.Incarnation = cmp.Or(next.Incarnation, m.Incarnation)
 
 	next.Address = cmp.Or(m.Address, next.Address)
 	next.HTTP = cmp.Or(m.HTTP, next.HTTP)
@@ -379,9 +370,7 @@ func merge(existing, m Member) Member {
 	next.Software = cmp.Or(m.Software, next.Software)
 
 	next.Version = cmp.Or(m.Version, next.Version)
-	if next.Key.IsZero() {
-		next.Key = m.Key
-	}
+	next.Key = cmp.Or(next.Key, m.Key)
 	if m.Stamp>>32 > next.Stamp>>32 {
 		next.Stamp = m.Stamp
 	}

@@ -228,7 +228,7 @@ func applyInvite(tx *state.Tx, cmd *command.Command, i Invitation) ([]byte, erro
 
 	var obsolete [][]byte
 	open := 0
-	err := eachRow(tx, Invitations, func(other Invitation) {
+	err := statetable.Each(tx, Invitations, nil, nil, func(other *Invitation) {
 		if other.Expires <= state.RetentionTime(tx, tx.Time()) || other.Node == i.Node {
 			obsolete = append(obsolete, other.ID[:])
 		} else if other.Expires > tx.Time() {

@@ -49,7 +49,7 @@ func (s *Service) ListSampling(ctx context.Context, _ *operation.Empty) (*api.Sa
 
 	all := api.ServiceResource("")
 	sight := auth.SightOf(ctx, all.Service, all.Kind)
-	return list, table.ScanServices(view, func(r table.Rate) {
+	return list, table.ScanServices(view, func(r *table.Rate) {
 		if sight.Shows(r.Service) {
 			list.Services = append(list.Services, api.Sampling{SamplingRequest: api.SamplingRequest{Service: r.Service}, Rate: r.Rate})
 		}

@@ -3,6 +3,7 @@ package errs
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -74,10 +75,7 @@ func IsShortage(err error) bool {
 // matchesErrno reports whether err is one of causes. It also searches the message, because bbolt does not
 // wrap all errors.
 func matchesErrno(err error, causes []syscall.Errno) bool {
-	for _, c := range causes {
-		if errors.Is(err, c) || err != nil && strings.Contains(err.Error(), c.Error()) {
-			return true
-		}
-	}
-	return false
+	return err != nil && slices.ContainsFunc(causes, func(c syscall.Errno) bool {
+		return errors.Is(err, c) || strings.Contains(err.Error(), c.Error())
+	})
 }

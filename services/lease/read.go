@@ -55,17 +55,7 @@ func (s *Service) List(ctx context.Context, from uint64, limit int, c replica.Co
 	defer v.Release()
 
 	_, now := leasetable.Clock(v)
-	leasetable.List(v, from, func(l leasetable.Lease) bool {
-		if l.Auto {
-			return true
-		}
-		if len(leases) == limit {
-			more = true
-			return false
-		}
-		leases = append(leases, describe(l, now))
-		return true
-	})
+	more = scanPage(v, from, limit, func(l leasetable.Lease) { leases = append(leases, describe(l, now)) })
 	return leases, more, nil
 }
 
@@ -75,18 +65,25 @@ func Page(v *state.View, after uint64, limit int) (ids []uint64, more bool) {
 	if after == math.MaxUint64 {
 		return nil, false
 	}
-	leasetable.List(v, after+1, func(l leasetable.Lease) bool {
+	more = scanPage(v, after+1, limit, func(l leasetable.Lease) { ids = append(ids, l.ID) })
+	return ids, more
+}
+
+// scanPage calls fn for up to limit leases that are not automatic, and reports whether there are more.
+func scanPage(v *state.View, from uint64, limit int, fn func(leasetable.Lease)) (more bool) {
+	leasetable.List(v, from, func(l leasetable.Lease) bool {
 		switch {
 		case l.Auto:
 			return true
-		case len(ids) == limit:
+		case limit == 0:
 			more = true
 			return false
 		}
-		ids = append(ids, l.ID)
+		limit--
+		fn(l)
 		return true
 	})
-	return ids, more
+	return more
 }
 
 // Each calls fn for every lease in ID order, including automatic leases, until fn returns false.

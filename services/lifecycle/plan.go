@@ -125,36 +125,32 @@ func (p *planner) reportDisabledNeeds() {
 	satisfied := make(map[string]bool)  // components that depend on no disabled component
 	var find func(c *Component, seen map[string]bool) []string
 	find = func(c *Component, seen map[string]bool) []string {
-		if seen[c.Name] || satisfied[c.Name] {
+		if c == nil || seen[c.Name] || satisfied[c.Name] {
 			return nil
+		}
+		if c.Off != "" {
+			return []string{c.Name}
 		}
 		seen[c.Name] = true
 		defer delete(seen, c.Name)
 
 		var best []string
 		for _, n := range planned(c).Needs {
-			next := p.byName[n]
-			if next == nil {
-				continue
-			}
-			chain := []string{n}
-			if next.Off == "" {
-				if chain = find(next, seen); chain == nil {
-					continue
-				}
-				chain = append([]string{n}, chain...)
-			}
-			if best == nil || len(chain) < len(best) {
+			chain := find(p.byName[n], seen)
+			if chain != nil && (best == nil || len(chain) < len(best)) {
 				best = chain
 			}
 		}
-		return best
+		if best == nil {
+			return nil
+		}
+		return append([]string{c.Name}, best...)
 	}
 
 	for _, c := range p.sorted() {
 		if c.Off == "" {
 			if chain := find(c, make(map[string]bool)); chain != nil {
-				chains[c.Name] = append([]string{c.Name}, chain...)
+				chains[c.Name] = chain
 			} else {
 				satisfied[c.Name] = true
 			}

@@ -47,7 +47,6 @@ type Switch struct {
 // Start starts a server and returns when it is ready. The caller must call Stop.
 func Start(ctx context.Context, o Options) (*Switch, error) {
 	cfg := configs.Default()
-	cfg.Node.ID = configs.DefaultNodeID
 	cfg.Node.DataDir = o.DataDir
 	if o.Change != nil {
 		o.Change(&cfg)
@@ -91,10 +90,7 @@ func (s *Switch) App() *server.App { return s.app }
 // Stop closes the client and shuts the server down gracefully.
 func (s *Switch) Stop(ctx context.Context) error {
 	err := s.client.Close()
-	if e := s.app.Stop(ctx); e != nil {
-		err = e
-	}
-	return err
+	return cmp.Or(s.app.Stop(ctx), err)
 }
 
 // handlerTransport is an http.RoundTripper that calls a handler directly.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -58,18 +59,13 @@ func (c *Config) Validate() []error {
 
 func (c *Config) withDefaults() Config {
 	out, d := *c, DefaultConfig()
-	fill := func(v *int64, def int64) {
-		if *v == 0 {
-			*v = def
-		}
-	}
-	fill(&out.FlushBytes, d.FlushBytes)
-	fill(&out.MaxLagBytes, d.MaxLagBytes)
-	fill(&out.MmapBytes, d.MmapBytes)
-	fill((*int64)(&out.FlushInterval), int64(d.FlushInterval))
-	fill((*int64)(&out.LockTimeout), int64(d.LockTimeout))
-	fill((*int64)(&out.CloseTimeout), int64(d.CloseTimeout))
-	fill(&out.DefragMinBytes, d.DefragMinBytes)
-	fill((*int64)(&out.DefragDelay), int64(d.DefragDelay))
+	out.FlushBytes = cmp.Or(out.FlushBytes, d.FlushBytes)
+	out.MaxLagBytes = cmp.Or(out.MaxLagBytes, d.MaxLagBytes)
+	out.MmapBytes = cmp.Or(out.MmapBytes, d.MmapBytes)
+	out.FlushInterval = cmp.Or(out.FlushInterval, d.FlushInterval)
+	out.LockTimeout = cmp.Or(out.LockTimeout, d.LockTimeout)
+	out.CloseTimeout = cmp.Or(out.CloseTimeout, d.CloseTimeout)
+	out.DefragMinBytes = cmp.Or(out.DefragMinBytes, d.DefragMinBytes)
+	out.DefragDelay = cmp.Or(out.DefragDelay, d.DefragDelay)
 	return out
 }

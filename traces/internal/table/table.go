@@ -93,9 +93,6 @@ func Effective(r state.Reader, service string) (float64, error) {
 }
 
 // ScanServices calls fn for each service that has a rate of its own, by name.
-func ScanServices(r state.Reader, fn func(Rate)) error {
-	return statetable.Scan(r, Rates, key("\x00"), nil, func(_ []byte, row Rate) bool {
-		fn(row)
-		return true
-	})
+func ScanServices(r state.Reader, fn func(*Rate)) error {
+	return statetable.Each(r, Rates, key("\x00"), nil, fn)
 }

@@ -3,6 +3,7 @@ package numgen
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -179,15 +180,12 @@ func (s *Service) issueFormat(ctx context.Context, h *handle, dst []byte, n int)
 
 	// Segment numbers have no timestamp and use the current time.
 	at := s.clock.Now()
-	for {
-		id, rest, ok := h.underlying.Next(packed)
-		if !ok {
-			return dst, nil
-		}
+	for id := range slices.Chunk(packed, h.underlying.Size()) {
 		num := idgen.Unpack(id)
 		if h.stream != nil {
 			at = h.layout.TimeOf(num)
 		}
-		dst, packed = t.AppendPacked(dst, num, at), rest
+		dst = t.AppendPacked(dst, num, at)
 	}
+	return dst, nil
 }

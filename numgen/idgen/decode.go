@@ -40,27 +40,24 @@ func (l Layout) Decode(text string) (Decoded, error) {
 
 func (l Layout) decodeNumber(n Number) Decoded {
 	d := Decoded{Kind: l.Kind.String()}
-	addTime := func(unixMS uint64) {
-		d.Time = time.UnixMilli(int64(unixMS)).UTC().Format(RFC3339ms)
-		d.Parts = append(d.Parts, decimalPart("unix_ms", unixMS))
+	if l.Kind.Timed() {
+		at := l.TimeOf(n)
+		d.Time = at.UTC().Format(RFC3339ms)
+		d.Parts = append(d.Parts, decimalPart("unix_ms", uint64(at.UnixMilli())))
 	}
 
 	switch l.Kind {
 	case ID128:
-		addTime(n.Hi>>16 + EpochMS)
 		d.Parts = append(d.Parts, decimalPart("ms", n.Hi>>16), decimalPart("worker", n.Hi&0xffff),
 			decimalPart("element", n.Lo>>32), decimalPart("sequence", n.Lo&0xffffffff))
 	case Snowflake:
 		ms := n.Lo >> (l.WorkerBits + l.SlotBits)
-		addTime(ms + uint64(l.Epoch))
 		d.Parts = append(d.Parts, decimalPart("ms", ms),
 			decimalPart("worker", n.Lo>>l.SlotBits&(1<<l.WorkerBits-1)), decimalPart("sequence", n.Lo&(1<<l.SlotBits-1)))
 	case UUIDv7:
-		addTime(n.Hi >> 16)
 		d.Parts = append(d.Parts, decimalPart("counter", n.Hi&0xfff<<10|n.Lo>>52&0x3ff), decimalPart("worker", n.Lo>>36&0xffff),
 			Part{Name: "random", Value: strconv.FormatUint(n.Lo&(1<<36-1), 16)})
 	case ULID:
-		addTime(n.Hi >> 16)
 		d.Parts = append(d.Parts, decimalPart("counter", n.Hi&0xffff<<8|n.Lo>>56), decimalPart("worker", n.Lo>>40&0xffff),
 			Part{Name: "random", Value: strconv.FormatUint(n.Lo&(1<<40-1), 16)})
 	default:
@@ -116,7 +113,7 @@ func (t *Template) Decode(text string, underlying Layout) (Decoded, error) {
 			}
 			number = n
 		case partDate:
-			parts, ok := decodeDate(p.text, s)
+			parts, ok := decodeDate(p.fields, s)
 			if !ok {
 				return invalid("a date in the format " + p.text + " at position " + strconv.Itoa(len(before)+1))
 			}
@@ -154,38 +151,24 @@ func (t *Template) parseDigits(s string) (n Number, ok bool) {
 	return n, true
 }
 
-var dateNames = map[string]string{
-	"yyyy": "year", "yy": "year", "MM": "month", "dd": "day", "DDD": "day_of_year",
-	"HH": "hour", "mm": "minute", "ss": "second", "SSS": "millisecond",
-}
+// decodeDate parses s, which must be as long as the tokens of the fields together.
+func decodeDate(fields []dateField, s string) (parts []Part, ok bool) {
+	for _, f := range fields {
+		text := s[:len(f.token)]
+		s = s[len(f.token):]
 
-// dateMax is the greatest value of each token.
-var dateMax = map[string]int{"yyyy": 9999, "yy": 99, "MM": 12, "dd": 31, "DDD": 366, "HH": 23, "mm": 59, "ss": 59, "SSS": 999}
-
-// decodeDate parses s according to the date pattern tokens, which must have the same length.
-func decodeDate(tokens, s string) (parts []Part, ok bool) {
-	for tokens != "" {
-		var tok string
-		tok, tokens = nextToken(tokens)
-		field := s[:len(tok)]
-		s = s[len(tok):]
-
-		name, isToken := dateNames[tok]
-		if !isToken {
-			if field != tok {
+		if f.value == nil {
+			if text != f.token {
 				return nil, false
 			}
 			continue
 		}
 
-		v, err := strconv.ParseUint(field, 10, 16)
-		if err != nil || int(v) > dateMax[tok] {
+		v, err := strconv.ParseUint(text, 10, 16)
+		if err != nil || v < f.min || v > f.max {
 			return nil, false
 		}
-		if (tok == "MM" || tok == "dd" || tok == "DDD") && v == 0 {
-			return nil, false
-		}
-		parts = append(parts, Part{Name: name, Value: field})
+		parts = append(parts, Part{Name: f.name, Value: text})
 	}
 	return parts, true
 }

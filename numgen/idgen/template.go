@@ -39,9 +39,10 @@ const (
 )
 
 type part struct {
-	kind  partKind
-	text  string // the literal text or the date pattern
-	width int    // in bytes; 0 for the number, whose width varies
+	kind   partKind
+	text   string      // the literal text or the date pattern
+	width  int         // in bytes; 0 for the number, whose width varies
+	fields []dateField // of a date
 }
 
 // Template is a parsed template for formatted IDs. It is immutable.
@@ -234,48 +235,59 @@ func (t *Template) parseCheck(text string, pos int, name string) error {
 	return nil
 }
 
-// dateTokens lists the fields of a date pattern. A token must come before any token that is its prefix.
-var dateTokens = []string{"yyyy", "yy", "MM", "dd", "DDD", "HH", "mm", "ss", "SSS"}
+// dateField is a token of a date pattern. A separator has no name, range or value.
+type dateField struct {
+	token, name string
+	min, max    uint64
+	value       func(time.Time) int // only its last len(token) digits are written
+}
+
+// dateFields lists the fields of a date pattern. A token must come before any token that is its prefix.
+var dateFields = []dateField{
+	{"yyyy", "year", 0, 9999, time.Time.Year},
+	{"yy", "year", 0, 99, time.Time.Year},
+	{"MM", "month", 1, 12, func(t time.Time) int { return int(t.Month()) }},
+	{"dd", "day", 1, 31, time.Time.Day},
+	{"DDD", "day_of_year", 1, 366, time.Time.YearDay},
+	{"HH", "hour", 0, 23, time.Time.Hour},
+	{"mm", "minute", 0, 59, time.Time.Minute},
+	{"ss", "second", 0, 59, time.Time.Second},
+	{"SSS", "millisecond", 0, 999, func(t time.Time) int { return t.Nanosecond() / 1e6 }},
+}
 
 const dateSeparators = "-._/:"
 
-// nextToken splits the first token or separator off a date pattern. token is empty if s starts with neither.
-func nextToken(s string) (token, rest string) {
-	for _, tok := range dateTokens {
-		if r, ok := strings.CutPrefix(s, tok); ok {
-			return tok, r
+// firstField returns the field or separator that a date pattern starts with, if any.
+func firstField(pattern string) (dateField, bool) {
+	for _, f := range dateFields {
+		if strings.HasPrefix(pattern, f.token) {
+			return f, true
 		}
 	}
-	if strings.IndexByte(dateSeparators, s[0]) >= 0 {
-		return s[:1], s[1:]
-	}
-	return "", s
+	return dateField{token: pattern[:1]}, strings.Contains(dateSeparators, pattern[:1])
 }
 
 func (t *Template) parseDate(text string, pos int, body string) error {
+	var fields []dateField
 	for rest := body; rest != ""; {
-		tok, r := nextToken(rest)
-		if tok == "" {
+		f, ok := firstField(rest)
+		if !ok {
 			return templateError(text, pos+len(body)-len(rest),
 				"%q is not n, check= or a date made of yyyy yy MM dd DDD HH mm ss SSS and %s", rest, dateSeparators)
 		}
-		rest = r
+		fields = append(fields, f)
+		rest = rest[len(f.token):]
 	}
 	t.hasDate = true
-	t.add(part{kind: partDate, text: body, width: len(body)})
+	t.add(part{kind: partDate, text: body, fields: fields, width: len(body)})
 	return nil
 }
 
 // hasDateToken reports whether any date part contains one of the tokens.
 func (t *Template) hasDateToken(tokens ...string) bool {
 	for _, p := range t.parts {
-		if p.kind != partDate {
-			continue
-		}
-		for rest := p.text; rest != ""; {
-			var tok string
-			tok, rest = nextToken(rest)
-			if slices.Contains(tokens, tok) {
+		for _, f := range p.fields {
+			if slices.Contains(tokens, f.token) {
 				return true
 			}
 		}
@@ -368,7 +380,7 @@ func (t *Template) Append(dst []byte, n Number, at time.Time) []byte {
 		case partNumber:
 			dst = t.appendNumber(dst, n)
 		case partDate:
-			dst = appendDate(dst, p.text, at)
+			dst = appendDate(dst, p.fields, at)
 		case partCheck:
 			dst = append(dst, t.check.checksum(dst[start:])...)
 		}
@@ -388,31 +400,12 @@ func (t *Template) appendNumber(dst []byte, n Number) []byte {
 	return append(dst, buf[i:]...)
 }
 
-func appendDate(dst []byte, tokens string, at time.Time) []byte {
-	for tokens != "" {
-		var tok string
-		tok, tokens = nextToken(tokens)
-		switch tok {
-		case "yyyy":
-			dst = appendPadded(dst, at.Year()%10000, 4)
-		case "yy":
-			dst = appendPadded(dst, at.Year()%100, 2)
-		case "MM":
-			dst = appendPadded(dst, int(at.Month()), 2)
-		case "dd":
-			dst = appendPadded(dst, at.Day(), 2)
-		case "DDD":
-			dst = appendPadded(dst, at.YearDay(), 3)
-		case "HH":
-			dst = appendPadded(dst, at.Hour(), 2)
-		case "mm":
-			dst = appendPadded(dst, at.Minute(), 2)
-		case "ss":
-			dst = appendPadded(dst, at.Second(), 2)
-		case "SSS":
-			dst = appendPadded(dst, at.Nanosecond()/1e6, 3)
-		default:
-			dst = append(dst, tok...)
+func appendDate(dst []byte, fields []dateField, at time.Time) []byte {
+	for _, f := range fields {
+		if f.value == nil {
+			dst = append(dst, f.token...)
+		} else {
+			dst = appendPadded(dst, f.value(at), len(f.token))
 		}
 	}
 	return dst

@@ -81,7 +81,7 @@ func (g *graphBuilder) connected(jobs []uint32) []uint32 {
 		}
 
 		found[job] = true
-		table.EachDependent(g.view, job, func(dependent uint32) { jobs = append(jobs, dependent) })
+		jobs = append(jobs, table.Dependents(g.view, job)...)
 		if err == nil && ok {
 			for _, n := range head.Rules.After {
 				jobs = append(jobs, n.Job)

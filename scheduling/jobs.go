@@ -440,11 +440,11 @@ func (s *Service) Pause(ctx context.Context, req *api.PauseRequest) (*api.Paused
 func withDependents(v *state.View, job uint32) []uint32 {
 	all := []uint32{job}
 	for i := 0; i < len(all); i++ {
-		table.EachDependent(v, all[i], func(after uint32) {
+		for _, after := range table.Dependents(v, all[i]) {
 			if !slices.Contains(all, after) {
 				all = append(all, after)
 			}
-		})
+		}
 	}
 	return all
 }

@@ -184,8 +184,7 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 				return nil, errs.Damaged("the schedule of a job", "%s", err)
 			}
 		}
-	}
-	if _, exists := table.FindJob(view, area, req.Job); input == nil && req.Job != "" && !exists {
+	} else if input == nil && req.Job != "" {
 		return nil, errs.New(errs.NotFound, "job \"%s/%s\" not found", area, req.Job).With(errs.Detail{Field: "job", Value: req.Job})
 	}
 	if input == nil {

@@ -283,9 +283,6 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		}
 	}
 
-	if len(ends) == 0 {
-		return nil
-	}
 	statuses, err := s.submitResults(ctx, ends)
 	if err != nil {
 		return err

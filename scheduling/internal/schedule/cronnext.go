@@ -273,9 +273,6 @@ func (m monthShape) daysOnWeekday(weekday int) uint32 {
 func (m monthShape) workdayNear(day int) int {
 	if day == 0 {
 		day = m.length
-		if weekday := (m.firstWeekday + day - 1) % 7; weekday == 0 {
-			return day - 2
-		}
 	}
 
 	switch (m.firstWeekday + day - 1) % 7 {

@@ -296,26 +296,19 @@ func (desc *describer) month(n int) string {
 func (desc *describer) calendars(format string, list []Calendar) string {
 	const maxListed = 4
 	var names []string
-	more := 0
 	for _, c := range list {
-		days := c.Days
 		if c.Name != "" {
-			days = []string{c.Name}
-		}
-		for _, day := range days {
-			if len(names) == maxListed {
-				more++
-				continue
-			}
-			names = append(names, day)
+			names = append(names, c.Name)
+		} else {
+			names = append(names, c.Days...)
 		}
 	}
 
 	if len(names) == 0 {
 		return ""
 	}
-	if more > 0 {
-		names = append(names, desc.sprintf("%d more", more))
+	if len(names) > maxListed {
+		names = append(names[:maxListed], desc.sprintf("%d more", len(names)-maxListed))
 	}
 	return desc.pick(", ", "，") + desc.sprintf(format, desc.join(names))
 }

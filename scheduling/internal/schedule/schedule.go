@@ -357,8 +357,5 @@ func spreadHash(seed, purpose string) uint64 {
 
 // floorMilli truncates t to milliseconds and converts it to UTC.
 func floorMilli(t time.Time) time.Time {
-	if t.IsZero() {
-		return time.Time{}
-	}
 	return time.UnixMilli(t.UnixMilli()).UTC()
 }

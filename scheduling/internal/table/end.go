@@ -270,9 +270,7 @@ func (rt *runTx) startSuccessors(head *Head, plan *Plan, job uint32, outcome uin
 		replan(rt.tx, job, plan)
 	}
 
-	var dependents []uint32
-	EachDependent(rt.tx, job, func(next uint32) { dependents = append(dependents, next) })
-	for _, next := range dependents {
+	for _, next := range Dependents(rt.tx, job) {
 		if err := rt.satisfyDependency(next, job, outcome, trace); err != nil {
 			return err
 		}

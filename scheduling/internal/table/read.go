@@ -206,12 +206,9 @@ func CountWaiting(r state.Reader, limit int) map[string]int {
 	return counts
 }
 
-// EachDependent calls fn for the jobs that depend directly on job.
-func EachDependent(r state.Reader, job uint32, fn func(dependent uint32)) {
-	r.Scan(Edges, key32(job), keyAfter(job), func(k, _ []byte) bool {
-		fn(decodeKey32(k[4:]))
-		return true
-	})
+// Dependents returns the jobs that depend directly on job.
+func Dependents(r state.Reader, job uint32) []uint32 {
+	return statetable.Keys(r, Edges, key32(job), keyAfter(job), func(k []byte) uint32 { return decodeKey32(k[4:]) })
 }
 
 // ReadNamed returns the row of a calendar, limit or alarm.

@@ -281,7 +281,6 @@ func (c *setChecker) checkDeletionSize(deletions []Deletion) error {
 // checkCycle rejects a job that would depend on itself. It searches the job's dependencies depth first.
 func (c *setChecker) checkCycle(d *Definition) error {
 	start := jobName{d.Area, d.Name}
-	seen := map[jobName]bool{}
 	parent := map[jobName]jobName{} // the job from which each job was reached
 	stack := []jobName{start}
 
@@ -304,15 +303,14 @@ func (c *setChecker) checkCycle(d *Definition) error {
 				return errs.New(errs.InvalidArgument, "after: the dependencies form a cycle: %s", formatCycle(parent, start, current)).
 					With(errs.Detail{Field: "after", Value: d.Name})
 			}
-			if seen[next] {
+			if _, seen := parent[next]; seen {
 				continue
 			}
-			seen[next] = true
-			if len(seen) > MaxGraph {
+			parent[next] = current
+			if len(parent) > MaxGraph {
 				return errs.New(errs.TooLarge, "after: job %s/%s depends on more than %d jobs", d.Area, d.Name, MaxGraph).
 					With(errs.Detail{Field: "after", Limit: fmt.Sprint(MaxGraph)})
 			}
-			parent[next] = current
 			stack = append(stack, next)
 		}
 	}

@@ -140,62 +140,50 @@ type appliers struct{ areas Areas }
 
 // Register declares the tables, the index and the appliers.
 func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
-	for _, t := range []state.Name[state.TableID]{
-		{ID: Jobs, Name: "jobs_names"},
-		{ID: Heads, Name: "jobs_heads"},
-		{ID: Versions, Name: "jobs_versions"},
-		{ID: Plans, Name: "jobs_plans"},
-		{ID: Due, Name: "jobs_due"},
-		{ID: Runs, Name: "jobs_runs"},
-		{ID: Waiting, Name: "jobs_waiting"},
-		{ID: Held, Name: "jobs_held"},
-		{ID: Holders, Name: "jobs_holders"},
-		{ID: History, Name: "jobs_history"},
-		{ID: Parts, Name: "jobs_parts"},
-		{ID: Edges, Name: "jobs_edges"},
-		{ID: Calendars, Name: "jobs_calendars"},
-		{ID: Uses, Name: "jobs_uses"},
-		{ID: Limits, Name: "jobs_limits"},
-		{ID: Alarms, Name: "jobs_alarms"},
-		{ID: Notices, Name: "jobs_notices"},
-		{ID: Numbers, Name: "jobs_numbers"},
-		{ID: OpenAlerts, Name: "jobs_open_alerts"},
-		{ID: Emails, Name: "jobs_emails"},
-	} {
-		reg.Table(t.ID, t.Name)
-	}
+	reg.Table(Jobs, "jobs_names")
+	reg.Table(Heads, "jobs_heads")
+	reg.Table(Versions, "jobs_versions")
+	reg.Table(Plans, "jobs_plans")
+	reg.Table(Due, "jobs_due")
+	reg.Table(Runs, "jobs_runs")
+	reg.Table(Waiting, "jobs_waiting")
+	reg.Table(Held, "jobs_held")
+	reg.Table(Holders, "jobs_holders")
+	reg.Table(History, "jobs_history")
+	reg.Table(Parts, "jobs_parts")
+	reg.Table(Edges, "jobs_edges")
+	reg.Table(Calendars, "jobs_calendars")
+	reg.Table(Uses, "jobs_uses")
+	reg.Table(Limits, "jobs_limits")
+	reg.Table(Alarms, "jobs_alarms")
+	reg.Table(Notices, "jobs_notices")
+	reg.Table(Numbers, "jobs_numbers")
+	reg.Table(OpenAlerts, "jobs_open_alerts")
+	reg.Table(Emails, "jobs_emails")
 	statetable.Versioned(reg, Calendars, func(x *Calendar) any { return x.Stamp.Revision })
 	statetable.Versioned(reg, Limits, func(x *Limit) any { return x.Stamp.Revision })
 	statetable.Versioned(reg, Alarms, func(x *Alarm) any { return x.Stamp.Revision })
 	reg.AddIndex(IndexHolders, []state.TableID{Holders}, newHolderIndex)
 
 	t := &appliers{areas}
-	for _, k := range []struct {
-		kind  command.Kind
-		name  string
-		apply state.Applier
-	}{
-		{KindSet, "jobs_set", statetable.WithCommand(t.applySet)},
-		{KindPause, "jobs_pause", statetable.Decoded(applyPause)},
-		{KindFire, "jobs_fire", statetable.Decoded(applyFire)},
-		{KindStart, "jobs_start", statetable.Decoded(applyStart)},
-		{KindGive, "jobs_give", statetable.Decoded(applyDispatch)},
-		{KindEnd, "jobs_end", statetable.Decoded(applyEnd)},
-		{KindCancel, "jobs_cancel", statetable.Decoded(applyCancel)},
-		{KindJoin, "jobs_join", statetable.Decoded(t.applyJoin)},
-		{KindLose, "jobs_lose", statetable.Decoded(applyLose)},
-		{KindRetire, "jobs_retire", statetable.Decoded(applyRetire)},
-		{KindSetCalendar, "jobs_set_calendar", statetable.WithCommand(applySetCalendar)},
-		{KindDeleteCalendar, "jobs_delete_calendar", statetable.Decoded(applyDeleteCalendar)},
-		{KindSetLimit, "jobs_set_limit", statetable.WithCommand(applySetLimit)},
-		{KindDeleteLimit, "jobs_delete_limit", statetable.Decoded(applyDeleteLimit)},
-		{KindSetAlarm, "jobs_set_alarm", statetable.WithCommand(applySetAlarm)},
-		{KindDeleteAlarm, "jobs_delete_alarm", statetable.Decoded(applyDeleteAlarm)},
-		{KindSent, "jobs_sent", statetable.Decoded(applySent)},
-		{KindMissing, "jobs_missing", statetable.Decoded(applyMissing)},
-	} {
-		reg.Handle(k.kind, k.name, 1, k.apply)
-	}
+	reg.Handle(KindSet, "jobs_set", 1, statetable.WithCommand(t.applySet))
+	reg.Handle(KindPause, "jobs_pause", 1, statetable.Decoded(applyPause))
+	reg.Handle(KindFire, "jobs_fire", 1, statetable.Decoded(applyFire))
+	reg.Handle(KindStart, "jobs_start", 1, statetable.Decoded(applyStart))
+	reg.Handle(KindGive, "jobs_give", 1, statetable.Decoded(applyDispatch))
+	reg.Handle(KindEnd, "jobs_end", 1, statetable.Decoded(applyEnd))
+	reg.Handle(KindCancel, "jobs_cancel", 1, statetable.Decoded(applyCancel))
+	reg.Handle(KindJoin, "jobs_join", 1, statetable.Decoded(t.applyJoin))
+	reg.Handle(KindLose, "jobs_lose", 1, statetable.Decoded(applyLose))
+	reg.Handle(KindRetire, "jobs_retire", 1, statetable.Decoded(applyRetire))
+	reg.Handle(KindSetCalendar, "jobs_set_calendar", 1, statetable.WithCommand(applySetCalendar))
+	reg.Handle(KindDeleteCalendar, "jobs_delete_calendar", 1, statetable.Decoded(applyDeleteCalendar))
+	reg.Handle(KindSetLimit, "jobs_set_limit", 1, statetable.WithCommand(applySetLimit))
+	reg.Handle(KindDeleteLimit, "jobs_delete_limit", 1, statetable.Decoded(applyDeleteLimit))
+	reg.Handle(KindSetAlarm, "jobs_set_alarm", 1, statetable.WithCommand(applySetAlarm))
+	reg.Handle(KindDeleteAlarm, "jobs_delete_alarm", 1, statetable.Decoded(applyDeleteAlarm))
+	reg.Handle(KindSent, "jobs_sent", 1, statetable.Decoded(applySent))
+	reg.Handle(KindMissing, "jobs_missing", 1, statetable.Decoded(applyMissing))
 	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, statetable.Decoded(applyStartTraced))
 	reg.Handle(KindRemind, "jobs_remind", EmailSince, statetable.Decoded(applyRemind))
 	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, statetable.Decoded(applyEmailed))

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"context"
 	"slices"
 
 	"nekoq/mq/amqp/internal/frame"
@@ -148,13 +149,8 @@ func (ch *channel) sendGetOk(queue string, got *queuetable.Delivered, noAck bool
 	if !c.out.awaitReader() { // other channels may have filled the output during the take
 		return false, errNotReading
 	}
-	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Stale)
-	if err != nil {
-		return false, err
-	}
-	defer view.Release()
 
-	err = queuetable.ScanTaken(view, got.Group, got.Slots, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
+	err = c.listener.scanTaken(c.ctx, &got.Taken, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
 		if !c.out.affords(len(stored)) {
 			return errLowMemory
 		}
@@ -176,4 +172,14 @@ func (ch *channel) sendGetOk(queue string, got *queuetable.Delivered, noAck bool
 		return nil
 	})
 	return sent, err
+}
+
+// scanTaken reads taken messages. A stale view is enough, because this node has applied the take.
+func (l *Listener) scanTaken(ctx context.Context, taken *queuetable.Taken, fn func(queuetable.Delivery, *queuetable.Entry, []byte) error) error {
+	view, _, err := l.deps.Replica.View(ctx, replica.Stale)
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+	return queuetable.ScanTaken(view, taken.Group, taken.Slots, fn)
 }

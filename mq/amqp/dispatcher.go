@@ -369,13 +369,7 @@ func (d *dispatcher) send(taken *queuetable.Taken, receiver func(queuetable.Deli
 		}
 	}()
 
-	view, _, err := d.listener.deps.Replica.View(d.listener.ctx, replica.Stale) // this node has applied the take
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-
-	err = queuetable.ScanTaken(view, taken.Group, taken.Slots, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
+	err := d.listener.scanTaken(d.listener.ctx, taken, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
 		c, receipt := receiver(slot), receiptOf(taken, slot)
 		if !c.offer(slot, receipt, entry, stored) {
 			c.postpone(taken, slot)

@@ -15,7 +15,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
-	"nekoq/services/replica"
 )
 
 // LocalChannel runs methods for a caller without a connection, with the validation and the permissions of a
@@ -145,14 +144,8 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 
 // copyTaken returns the messages of a take with their total size, which it charges to the request.
 func (c *connection) copyTaken(queue string, got *queuetable.Delivered) (messages []frame.BasicGetOk, size int, err error) {
-	view, _, err := c.listener.deps.Replica.View(c.ctx, replica.Stale)
-	if err != nil {
-		return nil, 0, err
-	}
-	defer view.Release()
-
 	left := got.Ready + uint64(len(got.Slots))
-	err = queuetable.ScanTaken(view, got.Group, got.Slots, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
+	err = c.listener.scanTaken(c.ctx, &got.Taken, func(slot queuetable.Delivery, entry *queuetable.Entry, stored []byte) error {
 		if err := memory.Reserve(c.ctx, len(stored)); err != nil {
 			return err
 		}

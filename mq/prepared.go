@@ -164,12 +164,10 @@ func (s *Service) commit(ctx context.Context, f *queuetable.Finish) (*api.Publis
 		return s.finish(ctx, f)
 	}
 
-	view, err := s.view(ctx, false /* stale */)
+	parts, err := replica.Read(ctx, s.replica, replica.Linearizable, func(v *state.View) [][]stored.ID { return queuetable.SplitCommit(v, f) })
 	if err != nil {
 		return nil, err
 	}
-	parts := queuetable.SplitCommit(view, f)
-	view.Release()
 	if len(parts) == 1 {
 		return s.finish(ctx, f)
 	}

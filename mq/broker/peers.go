@@ -13,7 +13,6 @@ import (
 	"nekoq/mq/broker/internal/table"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/datafile"
-	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -91,11 +90,9 @@ func (s *supervisor) loadServerName() (err error) {
 	// While a new node catches up, its state lists earlier members: perhaps a single one, or the node that it replaces.
 	ctx, cancel := context.WithTimeout(s.ctx, peerTimeout)
 	defer cancel()
-	view, _, err := s.deps.Service.Streams().View(ctx, replica.Linearizable)
-	if err != nil {
+	if err := s.deps.Service.Streams().CatchUp(ctx); err != nil {
 		return err
 	}
-	view.Release()
 
 	for _, m := range s.deps.Cluster.Members() {
 		if m.ID == s.deps.NodeID && m.Replaces {

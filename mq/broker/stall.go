@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-
-	"nekoq/services/replica"
 )
 
 // A change of access does not wait for a node that has stood still for stallTime. Such a node holds its
@@ -35,9 +33,7 @@ func (a *accessControl) recoverFromStall() {
 func (a *accessControl) syncPolicy(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
-	if view, _, err := a.deps.Service.Streams().View(ctx, replica.Linearizable); err == nil {
-		view.Release()
-	}
+	_ = a.deps.Service.Streams().CatchUp(ctx)
 }
 
 // heldDialer opens in-process connections whose messages go on to the clients of other listeners.

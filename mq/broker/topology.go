@@ -13,7 +13,6 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
-	"nekoq/services/replica"
 	"nekoq/services/watch"
 )
 
@@ -250,9 +249,7 @@ func (b *bridge) serveFollow(m *nats.Msg) {
 	if topic, _ := b.streams.Topology().GetTopic(r.Topic); topic.Revision < r.Revision {
 		ctx, cancel := context.WithTimeout(b.ctx, followTimeout)
 		defer cancel()
-		if view, _, err := b.streams.View(ctx, replica.ConsistencyOf(false /* stale */)); err == nil {
-			view.Release()
-		}
+		_ = b.streams.CatchUp(ctx)
 	}
 
 	b.syncTopic(r.Topic)

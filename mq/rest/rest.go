@@ -62,37 +62,26 @@ type queryParser struct {
 	err error
 }
 
+// parseQuery returns the value of a parameter, or the zero value if it is absent.
+func parseQuery[T any](p *queryParser, name string, parse func(string) (T, error), want string) (value T) {
+	text := p.c.Query(name)
+	if text == "" {
+		return value
+	}
+	value, err := parse(text)
+	if err != nil && p.err == nil {
+		p.err = errs.Invalid(name, text, want)
+	}
+	return value
+}
+
 func (p *queryParser) duration(name string) operation.Duration {
-	text := p.c.Query(name)
-	if text == "" {
-		return 0
-	}
-	d, err := operation.ParseDuration(text)
-	if err != nil && p.err == nil {
-		p.err = errs.Invalid(name, text, "a duration such as 1m30s")
-	}
-	return operation.Duration(d)
+	return operation.Duration(parseQuery(p, name, operation.ParseDuration, "a duration such as 1m30s"))
 }
 
-func (p *queryParser) priority() int {
-	text := p.c.Query("priority")
-	n, err := strconv.Atoi(text)
-	if text != "" && err != nil && p.err == nil {
-		p.err = errs.Invalid("priority", text, "0 to 9")
-	}
-	return n
-}
-
-func (p *queryParser) time(name string) (at time.Time) {
-	text := p.c.Query(name)
-	if text == "" {
-		return at
-	}
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil && p.err == nil {
-		p.err = errs.Invalid(name, text, "a time such as 2026-12-24T18:00:00Z")
-	}
-	return at
+func (p *queryParser) time(name string) time.Time {
+	parse := func(text string) (time.Time, error) { return time.Parse(time.RFC3339, text) }
+	return parseQuery(p, name, parse, "a time such as 2026-12-24T18:00:00Z")
 }
 
 func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*api.Published, error)) error {
@@ -101,7 +90,7 @@ func handleSend(c *gin.Context, do func(context.Context, *api.PublishRequest) (*
 	template := api.NewMessage{
 		Key:      c.Query("key"),
 		ID:       c.Query("id"),
-		Priority: p.priority(),
+		Priority: parseQuery(&p, "priority", strconv.Atoi, "0 to 9"),
 		TTL:      p.duration("ttl"),
 		ReplyTo:  c.Query("reply_to"),
 	}

@@ -20,6 +20,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 )
 
 // Store is the replicated state of topics and queues.
@@ -64,6 +65,11 @@ func (s *Store) Acknowledge(ctx context.Context, settles []queuetable.Settle) (s
 func (s *Store) Topology() *topology.Topology {
 	topo, _ := s.Current(topology.Index).(*topology.Topology)
 	return topo
+}
+
+// CatchUp waits until this node has applied all writes that were committed before the call.
+func (s *Store) CatchUp(ctx context.Context) error {
+	return replica.WithView(ctx, s, replica.Linearizable, func(*state.View) error { return nil })
 }
 
 // indexBits is the number of low bits of a sequence number that hold a message's index in its publish.

@@ -262,15 +262,9 @@ func (a *API) planDeletion(s *stream, g *topology.NamedGroup) func(context.Conte
 	ownsQueue := g.Name == topology.DefaultGroup || g.Consumer != nil && g.Consumer.OwnsQueue
 	switch {
 	case len(s.topology.GroupsOf(g.Queue)) > 1 || !ownsQueue:
-		return func(ctx context.Context) error {
-			_, err := a.Service.DeleteGroup(ctx, &api.DeleteGroupRequest{Queue: g.Queue, Group: g.Name})
-			return err
-		}
+		return replica.Step(a.store, topology.KindDeleteGroup, &topology.Named{Name: g.Queue, Group: g.Name})
 	case !s.topology.IsBoundElsewhere(g.Queue, s.name):
-		return func(ctx context.Context) error {
-			_, err := a.Service.DeleteQueue(ctx, &api.DeleteQueueRequest{Queue: g.Queue})
-			return err
-		}
+		return replica.Step(a.store, topology.KindDeleteQueue, &topology.Named{Name: g.Queue})
 	}
 
 	var steps []func(context.Context) error

@@ -34,11 +34,9 @@ func (a *API) ConfirmConsumer(ctx context.Context, stream, name string) (*Consum
 	if c := a.FindConsumer(stream, name); c != nil {
 		return c, nil
 	}
-	view, _, err := a.store.View(ctx, replica.Linearizable)
-	if err != nil {
+	if err := a.store.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	view.Release()
 	return a.FindConsumer(stream, name), nil
 }
 

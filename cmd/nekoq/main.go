@@ -31,7 +31,7 @@ func run() int {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	env := invocation.ProcessEnv()
 	env.Version = server.Version()
-	env.Serve, env.ServePrepared, env.ServeDemo = serve, servePrepared, serveDemo
+	env.Serve, env.ServeDemo = serve, serveDemo
 	env.Recovery = server.Recovery
 	env.Inspect = func(cfg configs.Config, log io.Writer) (*invocation.Survivor, error) {
 		s, err := server.LookAtSurvivor(cfg, log)
@@ -47,11 +47,7 @@ func run() int {
 	return cli.Main(ctx, os.Args[1:], env)
 }
 
-func serve(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error {
-	return servePrepared(ctx, loaded, reload, nil)
-}
-
-func servePrepared(
+func serve(
 	ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error), prepare func(context.Context, string) error,
 ) error {
 	surviveBrokenPipes()

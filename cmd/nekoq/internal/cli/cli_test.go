@@ -193,7 +193,7 @@ func run(t *testing.T, s setup, args ...string) result {
 	}
 	env := invocation.Env{
 		Stdin: strings.NewReader(s.stdin), Stdout: &out, Stderr: &errOut, Environ: s.environ, Version: "v1.2.3", Terminal: !s.pipe,
-		Serve: func(_ context.Context, cfg *configs.Loaded, again func() (*configs.Loaded, error)) error {
+		Serve: func(_ context.Context, cfg *configs.Loaded, again func() (*configs.Loaded, error), _ func(context.Context, string) error) error {
 			r.served, r.again = &cfg.Config, again
 			return s.serveErr
 		},

@@ -29,9 +29,8 @@ type Env struct {
 	// Terminal is true if Stdout is a terminal.
 	Terminal bool
 	// Serve runs a node until a signal or ctx stops it. reload reads the settings again from the sources of loaded.
-	Serve func(ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error)) error
-	// ServePrepared is Serve for a node that is ready only after prepare, which gets its client port.
-	ServePrepared func(
+	// If prepare is not nil, it gets the node's client port, and the node is ready only after it.
+	Serve func(
 		ctx context.Context, loaded *configs.Loaded, reload func() (*configs.Loaded, error), prepare func(context.Context, string) error,
 	) error
 	// ServeDemo is Serve for a node that also runs the demo's shop.

@@ -58,14 +58,14 @@ has no credentials, so it stands still while authentication is enabled.`,
 				return f.Load(a.State, cmd)
 			}
 			if len(manifests) == 0 {
-				return a.Serve(cmd.Context(), loaded, reload)
+				return a.Serve(cmd.Context(), loaded, reload, nil /* prepare */)
 			}
 
 			prepare, err := a.prepareApply(&loaded.Config, manifests)
 			if err != nil {
 				return err
 			}
-			return a.ServePrepared(cmd.Context(), loaded, reload, prepare)
+			return a.Serve(cmd.Context(), loaded, reload, prepare)
 		},
 	}
 	f.Add(a.State, cmd)

@@ -100,7 +100,7 @@ func (a *app) areaMove() *cobra.Command {
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return a.printArea(c.Areas().Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev.Get()}))
+			return a.printArea(c.Areas().Update(ctx, client.AreaChanges{Name: args[0], Parent: &parent, IfRevision: rev()}))
 		})
 	}
 
@@ -112,7 +112,7 @@ func (a *app) areaDescribe() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe NAME TEXT", Short: "Set the description of an area", Args: cobra.ExactArgs(2)}
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		return a.printArea(c.Areas().Update(ctx, client.AreaChanges{Name: args[0], Description: &args[1], IfRevision: rev.Get()}))
+		return a.printArea(c.Areas().Update(ctx, client.AreaChanges{Name: args[0], Description: &args[1], IfRevision: rev()}))
 	})
 	return cmd
 }
@@ -121,7 +121,7 @@ func (a *app) areaDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete an empty area", Args: cobra.ExactArgs(1)}
 	rev := syntax.IfRevisionFlag(cmd, "fail unless the area is at this revision")
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-		if revision := rev.Get(); revision != nil {
+		if revision := rev(); revision != nil {
 			return a.PrintDeleted(args[0], c.Areas().DeleteAt(ctx, args[0], *revision))
 		}
 		return a.PrintDeleted(args[0], c.Areas().Delete(ctx, args[0]))

@@ -48,7 +48,7 @@ func (a *app) confGray() *cobra.Command {
 		Long: `Create or update a canary (gray) release, which serves different content to matching clients. A new
 one needs content and a rule; an update changes only the given fields.`,
 	}
-	content, rev, rule := a.contentFlags(cmd), itemRevisionFlag(cmd), ruleFlags(cmd)
+	content, rev, rule := a.contentFlags(cmd, &req.Type), itemRevisionFlag(cmd), ruleFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var err error
 		if req.Bytes, err = content(args[2:]); err != nil {
@@ -59,14 +59,13 @@ one needs content and a rule; an update changes only the given fields.`,
 		}
 		req.Priority = syntax.IfChanged(cmd.Flags(), "priority", &priority)
 
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			req.Address, req.Name, req.IfRevision = addr, args[1], rev.Get()
+		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address, req.Name = addr, args[1]
 			return c.Gray(ctx, req)
 		})
 	}
 
 	cmd.Flags().IntVar(&priority, "priority", 0, "priority of the canary release; higher is matched first")
-	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
 }
@@ -83,11 +82,11 @@ func (a *app) confGrayEnd(name string) *cobra.Command {
 	rev := itemRevisionFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
 			if name == "gray-drop" {
-				return rev.Apply(c).GrayDrop(ctx, addr, args[1])
+				return c.GrayDrop(ctx, addr, args[1])
 			}
-			return rev.Apply(c).GrayPromote(ctx, addr, args[1], comment)
+			return c.GrayPromote(ctx, addr, args[1], comment)
 		})
 	}
 

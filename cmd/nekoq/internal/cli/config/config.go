@@ -87,10 +87,11 @@ func parseGroupAddress(s string) (area, group string, err error) {
 	return area, group, nil
 }
 
-// contentFlags adds --file to cmd. The returned function reads the content from the argument, from
+// contentFlags adds --file and --type to cmd. The returned function reads the content from the argument, from
 // standard input for "-", or from the file. It returns nil if no content was given.
-func (a *app) contentFlags(cmd *cobra.Command) func(args []string) ([]byte, error) {
+func (a *app) contentFlags(cmd *cobra.Command, contentType *string) func(args []string) ([]byte, error) {
 	file := cmd.Flags().StringP("file", "f", "", "read the content from this file; - is standard input")
+	cmd.Flags().StringVar(contentType, "type", "", "content type: text, json, yaml, toml or properties (default: the item's, or by extension)")
 
 	return func(args []string) ([]byte, error) {
 		switch {
@@ -124,22 +125,24 @@ func secretFlag(cmd *cobra.Command) func() *bool {
 	return func() *bool { return syntax.IfChanged(cmd.Flags(), "secret", secret) }
 }
 
-func itemRevisionFlag(cmd *cobra.Command) *syntax.RevisionFlag {
+func itemRevisionFlag(cmd *cobra.Command) func() *uint64 {
 	return syntax.IfRevisionFlag(cmd, "fail unless the item is at this revision (0: must not exist)")
 }
 
-const typeHelp = "content type: text, json, yaml, toml or properties (default: the item's, or by extension)"
-
 // updateItem parses an item's address, changes the item with call, and prints the result.
 func (a *app) updateItem(
-	cmd *cobra.Command, name string, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error),
+	cmd *cobra.Command, name string, ifRevision *uint64, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error),
 ) error {
 	addr, err := parseItemAddress(name)
 	if err != nil {
 		return err
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		item, err := call(ctx, c.Conf(), addr)
+		conf := c.Conf()
+		if ifRevision != nil {
+			conf = conf.IfRevision(*ifRevision)
+		}
+		item, err := call(ctx, conf, addr)
 		return a.PrintResponse(err, item, func(t *output.Table) { printItem(t, &item) })
 	})
 }

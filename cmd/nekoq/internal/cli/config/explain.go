@@ -64,7 +64,7 @@ Without CONTENT, checks the draft or the version selected by --which, such as a 
 want to roll back to.`,
 	}
 
-	content := a.contentFlags(cmd)
+	content := a.contentFlags(cmd, &req.Type)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		addr, err := parseItemAddress(args[0])
 		if err != nil {
@@ -95,7 +95,6 @@ want to roll back to.`,
 		})
 	}
 
-	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
 	cmd.Flags().StringVar(&req.Which, "which", "", "stored version to validate: draft, scheduled, gray:NAME or a release number")
 	return cmd
 }

@@ -19,7 +19,7 @@ func (a *app) confDraft() *cobra.Command {
 		Short: "Save a draft, which clients do not see until it is published",
 		Args:  cobra.RangeArgs(1, 2),
 	}
-	content, rev, secret := a.contentFlags(cmd), itemRevisionFlag(cmd), secretFlag(cmd)
+	content, rev, secret := a.contentFlags(cmd, &req.Type), itemRevisionFlag(cmd), secretFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		b, err := content(args[1:])
@@ -30,13 +30,12 @@ func (a *app) confDraft() *cobra.Command {
 			return errs.New(errs.InvalidArgument, "missing content: pass it as an argument, with --file, or on standard input with -")
 		}
 
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			req.Address, req.Bytes, req.Secret, req.IfRevision = addr, b, secret(), rev.Get()
+		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address, req.Bytes, req.Secret = addr, b, secret()
 			return c.Draft(ctx, req)
 		})
 	}
 
-	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
 }
@@ -49,7 +48,7 @@ func (a *app) confPublish() *cobra.Command {
 		Long: `Publish an item's draft, or the given content, now or at a scheduled time. Publishing unchanged
 content creates no new release.`,
 	}
-	content, rev, secret := a.contentFlags(cmd), itemRevisionFlag(cmd), secretFlag(cmd)
+	content, rev, secret := a.contentFlags(cmd, &req.Type), itemRevisionFlag(cmd), secretFlag(cmd)
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var err error
@@ -60,14 +59,13 @@ content creates no new release.`,
 			return err
 		}
 
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			req.Address, req.Secret, req.IfRevision = addr, secret(), rev.Get()
+		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			req.Address, req.Secret = addr, secret()
 			return c.Publish(ctx, req)
 		})
 	}
 
 	cmd.Flags().StringVar(&when, "at", "", "schedule the release for this time (RFC 3339)")
-	cmd.Flags().StringVar(&req.Type, "type", "", typeHelp)
 	cmd.Flags().StringVar(&req.Comment, "comment", "", "comment for the history")
 	return cmd
 }
@@ -127,8 +125,8 @@ func (a *app) itemCommand(name, short string, call func(client.Conf, context.Con
 	cmd := &cobra.Command{Use: name + " ITEM", Short: short, Args: cobra.ExactArgs(1)}
 	rev := itemRevisionFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
-			return call(rev.Apply(c), ctx, addr)
+		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+			return call(c, ctx, addr)
 		})
 	}
 	return cmd
@@ -163,9 +161,9 @@ func (a *app) confSet() *cobra.Command {
 			req.Schema = &text
 		}
 
-		return a.updateItem(cmd, args[0], func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
+		return a.updateItem(cmd, args[0], rev(), func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error) {
 			req.Address = addr
-			return rev.Apply(c).Settings(ctx, req)
+			return c.Settings(ctx, req)
 		})
 	}
 

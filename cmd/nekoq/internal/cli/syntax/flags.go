@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"nekoq/client"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 )
@@ -144,26 +143,8 @@ func ParseTime(flag, text string) (time.Time, error) {
 		"a time such as 2026-12-24T18:00:00Z, a UTC date such as 2026-12-24, or a duration ago such as 2h")
 }
 
-// RevisionFlag is the value of --if-revision.
-type RevisionFlag struct {
-	cmd *cobra.Command
-	rev uint64
+// IfRevisionFlag defines --if-revision. The returned function returns the revision, or nil if the flag is not set.
+func IfRevisionFlag(cmd *cobra.Command, usage string) func() *uint64 {
+	rev := cmd.Flags().Uint64("if-revision", 0, usage)
+	return func() *uint64 { return IfChanged(cmd.Flags(), "if-revision", rev) }
 }
-
-// IfRevisionFlag defines --if-revision.
-func IfRevisionFlag(cmd *cobra.Command, usage string) *RevisionFlag {
-	f := &RevisionFlag{cmd: cmd}
-	cmd.Flags().Uint64Var(&f.rev, "if-revision", 0, usage)
-	return f
-}
-
-// Apply returns a client whose changes require the revision, if the flag is set.
-func (f *RevisionFlag) Apply(c client.Conf) client.Conf {
-	if rev := f.Get(); rev != nil {
-		return c.IfRevision(*rev)
-	}
-	return c
-}
-
-// Get returns the revision, or nil if the flag is not set.
-func (f *RevisionFlag) Get() *uint64 { return IfChanged(f.cmd.Flags(), "if-revision", &f.rev) }

@@ -37,14 +37,9 @@ Refer to an app outside the default area as AREA/APP, or as APP if no other area
 	return cmd
 }
 
-func appNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
+func appNames(ctx context.Context, c *client.Client, prefix string) []string {
 	apps, _ := c.Apps().List(ctx, "") // completion has no way to report an error
-	for i := range apps {
-		if name := shortName(apps[i].AppRef); strings.HasPrefix(name, prefix) && len(names) < invocation.MaxCompletions {
-			names = append(names, name)
-		}
-	}
-	return names
+	return invocation.Candidates(apps, prefix, func(s *api.App) string { return shortName(s.AppRef) })
 }
 
 // shortName returns AREA/APP, or APP in the default area.

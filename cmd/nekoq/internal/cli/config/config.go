@@ -58,14 +58,9 @@ or a release number.`,
 	return cmd
 }
 
-func itemNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
+func itemNames(ctx context.Context, c *client.Client, prefix string) []string {
 	all, _ := c.Conf().Items(ctx, "", "", "", false /* deleted */)
-	for i := range all {
-		if p := all[i].Path(); strings.HasPrefix(p, prefix) && len(names) < invocation.MaxCompletions {
-			names = append(names, p)
-		}
-	}
-	return names
+	return invocation.Candidates(all, prefix, (*client.ConfItem).Path)
 }
 
 // parseItemAddress parses and validates AREA/GROUP/KEY.

@@ -45,14 +45,9 @@ agent.toml allows.`,
 	return cmd
 }
 
-func hostNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
+func hostNames(ctx context.Context, c *client.Client, prefix string) []string {
 	hosts, _ := c.Hosts().List(ctx, "") // completion has no way to report an error
-	for i := range hosts {
-		if strings.HasPrefix(hosts[i].Name, prefix) && len(names) < invocation.MaxCompletions {
-			names = append(names, hosts[i].Name)
-		}
-	}
-	return names
+	return invocation.Candidates(hosts, prefix, func(h *api.Host) string { return h.Name })
 }
 
 func status(h *api.Host) string {

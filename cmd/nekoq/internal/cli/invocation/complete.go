@@ -46,6 +46,16 @@ func (s *State) CompleteSubcommands(cmd *cobra.Command, list func(context.Contex
 	}
 }
 
+// Candidates returns the names of the items that begin with prefix, up to MaxCompletions.
+func Candidates[T any](items []T, prefix string, nameOf func(*T) string) (names []string) {
+	for i := range items {
+		if name := nameOf(&items[i]); strings.HasPrefix(name, prefix) && len(names) < MaxCompletions {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // NodeNames returns the node IDs for shell completion, each with its role and state.
 func NodeNames(ctx context.Context, c *client.Client, _ string) (names []string) {
 	s, _ := c.ClusterStatus(ctx)

@@ -48,14 +48,10 @@ A command with several names goes on after a failure, and exits with the code of
 
 // completeNames returns shell completions for the pipelines that are not yet among the arguments.
 func (a *app) completeNames(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	return a.Complete(func(ctx context.Context, c *client.Client, prefix string) (names []string) {
+	return a.Complete(func(ctx context.Context, c *client.Client, prefix string) []string {
 		all, _ := c.Pipelines().List(ctx) // completion has no way to report an error
-		for i := range all {
-			if name := all[i].Name; strings.HasPrefix(name, prefix) && !slices.Contains(args, name) && len(names) < invocation.MaxCompletions {
-				names = append(names, name)
-			}
-		}
-		return names
+		all = slices.DeleteFunc(all, func(p client.Pipeline) bool { return slices.Contains(args, p.Name) })
+		return invocation.Candidates(all, prefix, func(p *client.Pipeline) string { return p.Name })
 	})(cmd, nil, prefix)
 }
 

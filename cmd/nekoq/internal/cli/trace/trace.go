@@ -4,6 +4,7 @@ package trace
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,15 +42,11 @@ Results cover all nodes; a warning on standard error names the nodes that did no
 	return cmd
 }
 
-func (a *app) serviceNames(ctx context.Context, c *client.Client, prefix string) (names []string) {
+func (a *app) serviceNames(ctx context.Context, c *client.Client, prefix string) []string {
 	a.SuppressPartialListWarning = true
 	list, _ := c.Traces().Services(ctx, api.Period{Since: operation.Duration(24 * time.Hour)}) // completion has no way to report an error
-	for _, s := range list.Services {
-		if strings.HasPrefix(s.Name, prefix) && printable(s.Name) == s.Name && len(names) < invocation.MaxCompletions {
-			names = append(names, s.Name)
-		}
-	}
-	return names
+	services := slices.DeleteFunc(list.Services, func(s api.NamedFigures) bool { return printable(s.Name) != s.Name })
+	return invocation.Candidates(services, prefix, func(s *api.NamedFigures) string { return s.Name })
 }
 
 func (a *app) services() *cobra.Command {

@@ -130,8 +130,8 @@ func showTxn(t *output.Table, txn *keys.Txn, res *keys.TxnResult, indent string)
 }
 
 func showOp(t *output.Table, op *keys.Op, res *keys.OpResult, indent string) {
-	showPrev := func(kv *keys.KV) {
-		t.Row(indent+"  was "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth),
+	showVersion := func(label string, kv *keys.KV) {
+		t.Row(indent+label+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth),
 			fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
 	}
 
@@ -139,19 +139,17 @@ func showOp(t *output.Table, op *keys.Op, res *keys.OpResult, indent string) {
 	case res.Put != nil && op.Put != nil:
 		t.Row(indent+"put "+output.Printable(op.Put.Key, 0), fmt.Sprintf("revision %d, version %d", res.Put.Revision, res.Put.Version))
 		if res.Put.Prev != nil {
-			showPrev(res.Put.Prev)
+			showVersion("  was ", res.Put.Prev)
 		}
 	case res.Delete != nil && op.Delete != nil:
 		t.Row(indent+"del "+output.Printable(op.Delete.Span.Key, 0), fmt.Sprintf("%d deleted", res.Delete.Deleted))
 		for i := range res.Delete.Prev {
-			showPrev(&res.Delete.Prev[i])
+			showVersion("  was ", &res.Delete.Prev[i])
 		}
 	case res.Range != nil && op.Range != nil:
 		t.Row(indent+"get "+output.Printable(op.Range.Span.Key, 0), fmt.Sprintf("%d of %d", len(res.Range.Items), res.Range.Count))
 		for i := range res.Range.Items {
-			kv := &res.Range.Items[i]
-			t.Row(indent+"  "+output.Printable(kv.Key, 0), output.Printable(kv.Value, output.MaxValueWidth),
-				fmt.Sprintf("revision %d, version %d", kv.ModRevision, kv.Version))
+			showVersion("  ", &res.Range.Items[i])
 		}
 	case res.Txn != nil && op.Txn != nil:
 		t.Row(indent + "txn")

@@ -14,7 +14,7 @@ import (
 	"nekoq/warehouse/form"
 )
 
-// eventJSON is one line of the JSON output of "nekoq kv watch".
+// eventJSON is one line of the JSON output of "nekoq kv watch" and "nekoq kv folder".
 type eventJSON struct {
 	Type         string          `json:"type"`
 	KV           form.KeyVersion `json:"kv"`
@@ -108,12 +108,6 @@ func (a *app) printEvent(e keys.Event) error {
 	return err
 }
 
-// folderEventJSON is one line of the JSON output of "nekoq kv folder".
-type folderEventJSON struct {
-	Type string          `json:"type"`
-	KV   form.KeyVersion `json:"kv"`
-}
-
 func (a *app) kvFolder() *cobra.Command {
 	var count int
 	cmd := &cobra.Command{
@@ -139,7 +133,7 @@ interrupted. No event is lost or repeated, even on failover.`,
 func (a *app) printFolderEvent(e client.FolderEvent) error {
 	deleted := e.Kind == client.FolderDeleted
 	if a.Output == "json" {
-		return a.PrintJSONLine(folderEventJSON{Type: string(e.Kind), KV: form.VersionOf(&e.KV, !deleted)})
+		return a.PrintJSONLine(eventJSON{Type: string(e.Kind), KV: form.VersionOf(&e.KV, !deleted)})
 	}
 	text := fmt.Sprintf("%d %s %s", e.KV.ModRevision, e.Kind, output.Printable(e.KV.Key, 0))
 	if !deleted {

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"nekoq/client"
+	"nekoq/internal/wake"
 )
 
 const (
@@ -48,11 +49,8 @@ func (s backOffice) lead(ctx context.Context) error {
 	leading, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.tasks.Go(func() {
-		select {
-		case <-leadership.Done():
-			cancel()
-		case <-leading.Done():
-		}
+		wake.Wait(leading, leadership.Done())
+		cancel()
 	})
 
 	return s.client.Jobs().Work(leading, client.JobWorker{Queues: []string{jobQueue}, Name: s.instance, Slots: 3, Do: s.runJob})

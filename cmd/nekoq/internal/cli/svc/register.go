@@ -21,6 +21,7 @@ import (
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/syntax"
 	"nekoq/internal/sleep"
+	"nekoq/internal/wake"
 	naming "nekoq/naming/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
@@ -208,12 +209,7 @@ func (a *app) runRegistered(ctx context.Context, f *registerFlags, id string, de
 	exited, deregistered := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(deregistered)
-		select {
-		case <-exited:
-			deregister()
-			return
-		case <-ctx.Done():
-		}
+		wake.Wait(ctx, exited)
 		deregister()
 		sleep.Unless(exited, f.linger)
 		terminate()

@@ -7,7 +7,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/lifecycle"
 	"nekoq/services/maintenance"
-	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
 )
 
@@ -44,16 +43,4 @@ func (w maintenanceWiring) changed(on bool) {
 	if on { // the clients choose another node when they reconnect
 		w.clientPort.Reconnect(func(auth.Principal) bool { return true })
 	}
-}
-
-// withMaintenance marks the nodes that are in maintenance in the cluster's status.
-type withMaintenance struct {
-	system.Cluster
-	maintenance *maintenance.Service
-}
-
-func (m withMaintenance) Status(ctx context.Context) (peerapi.Cluster, error) {
-	status, err := m.Cluster.Status(ctx)
-	m.maintenance.Mark(ctx, &status)
-	return status, err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"nekoq/server/internal/site"
-	"nekoq/server/system"
 	"nekoq/services/grpclistener"
 	"nekoq/services/lifecycle"
 	"nekoq/services/operation"
@@ -70,15 +69,3 @@ func (n *node) admitListener() error {
 
 // checkCurrent returns an error if this node no longer learns of changes, so that even its stale reads must end.
 func (n *node) checkCurrent() error { return cmp.Or(n.checkNotRemoved(), n.site.CheckServing()) }
-
-// withSite adds the mode to the cluster's status.
-type withSite struct {
-	system.Cluster
-	site *site.Guard
-}
-
-func (s withSite) Status(ctx context.Context) (api.Cluster, error) {
-	status, err := s.Cluster.Status(ctx)
-	status.Site = s.site.Mode().String()
-	return status, err
-}

@@ -34,7 +34,7 @@ func (w systemWiring) start(context.Context) error {
 			Replica: w.replica, Disk: w.diskSpace,
 		}
 	}
-	members = system.WithStreams{Cluster: withMaintenance{withSite{members, w.site}, w.maintenance}, Streams: streamHealth(w).list}
+	members = system.WithStreams{Cluster: withModes{members, w.node}, Streams: streamHealth(w).list}
 	w.scrapeMetrics.MustRegister(system.StreamSource(streamHealth(w).list))
 
 	w.system = system.New(system.Deps{
@@ -140,4 +140,17 @@ func attentionSubject(s *system.Service) console.Subject {
 		Interval: 5 * time.Second,
 		Filtered: true,
 	}
+}
+
+// withModes adds the site's mode to the cluster's status, and marks the nodes that are in maintenance.
+type withModes struct {
+	system.Cluster
+	node *node
+}
+
+func (m withModes) Status(ctx context.Context) (api.Cluster, error) {
+	status, err := m.Cluster.Status(ctx)
+	status.Site = m.node.site.Mode().String()
+	m.node.maintenance.Mark(ctx, &status)
+	return status, err
 }

@@ -7,7 +7,7 @@ import (
 	"nekoq/internal/wake"
 )
 
-// background runs the goroutines that live until the node closes its data directory.
+// background runs goroutines until it is stopped. Those of node.background live until the node closes its data directory.
 type background struct {
 	ctx    context.Context
 	cancel context.CancelFunc

@@ -119,14 +119,13 @@ func (s backupSources) packages() backup.Packages {
 func (s backupSources) outOfReach(ctx context.Context, withStreams bool) (all []string, _ error) {
 	node := s.cfg.Node.ID
 	if off := s.disabledBy("hosts"); off != "" {
-		view, _, err := s.replica.View(ctx, replica.Stale)
+		hasPackages, err := replica.Read(ctx, s.replica, replica.Stale, hosts.HasRecentPackages)
 		if err != nil {
 			return nil, err
 		}
-		if hosts.HasRecentPackages(view) {
+		if hasPackages {
 			all = append(all, fmt.Sprintf("the packages of apps, because node %s has %s", node, off))
 		}
-		view.Release()
 	}
 	if !withStreams {
 		return all, nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"nekoq/configs"
@@ -199,7 +198,7 @@ func announceComponent(n *node, after stages) lifecycle.Component {
 		off = "naming.register_nodes = false"
 	}
 
-	r := &registrar{node: n, client: "node " + n.cfg.Node.ID, wake: leader.NewSignal()}
+	r := &registrar{node: n, client: "node " + n.cfg.Node.ID, wake: leader.NewSignal(), loop: newBackground()}
 	return lifecycle.Component{
 		Name: "announce", Needs: append([]string{compHTTP, compNative}, after.core...),
 		Off: off, Setting: "naming.register_nodes", Start: r.start, Drain: r.drain,
@@ -211,22 +210,19 @@ type registrar struct {
 	*node
 	client string        // the discovery client that owns the instance
 	wake   leader.Signal // signalled when maintenance begins or ends
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	loop   *background
 }
 
 func (r *registrar) start(context.Context) error {
 	r.catalog.add(running{onMaintenance: func(bool) { r.wake.Notify() }})
 
-	ctx := auth.NewContext(context.Background(), auth.Principal{Name: r.cfg.Node.ID, Door: "internal"})
-	ctx, r.cancel = context.WithCancel(ctx)
-	r.wg.Go(func() { r.run(ctx) })
+	self := auth.Principal{Name: r.cfg.Node.ID, Door: "internal"}
+	r.loop.run(func(ctx context.Context) { r.run(auth.NewContext(ctx, self)) })
 	return nil
 }
 
 func (r *registrar) drain(ctx context.Context) error {
-	r.cancel()
-	r.wg.Wait()
+	r.loop.stop()
 	return r.deregister(ctx)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"os"
-	"sync"
 
 	"nekoq/client"
 	"nekoq/pipelines"
@@ -71,8 +70,7 @@ func (w pipelinesWiring) hasRuntime() bool {
 // runtimeComponent runs the built-in runtime. It is drained before the listeners, which it needs to
 // hand its tasks over, and which must not wait for the polls of other runtimes.
 func (w pipelinesWiring) runtimeComponent() lifecycle.Component {
-	ctx, stop := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
+	runtime := newBackground()
 
 	return lifecycle.Component{
 		Name: compRuntime, Needs: []string{"pipelines", compHTTP, compNative},
@@ -91,12 +89,11 @@ func (w pipelinesWiring) runtimeComponent() lifecycle.Component {
 					w.log.Error("the built-in runtime of pipelines has stopped; fix the cause and restart the node", "error", err)
 				}
 			}
-			wg.Go(func() { w.site.While(ctx, site.IsActive, run) })
+			runtime.run(func(ctx context.Context) { w.site.While(ctx, site.IsActive, run) })
 			return nil
 		},
 		Drain: func(context.Context) error {
-			stop()
-			wg.Wait()
+			runtime.stop()
 			instance[*pipelines.Service](w.node).Drain()
 			return nil
 		},

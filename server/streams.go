@@ -9,6 +9,7 @@ import (
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/replica"
+	"nekoq/services/state"
 	"nekoq/services/wire"
 )
 
@@ -23,14 +24,9 @@ func (h streamHealth) list(ctx context.Context, fresh bool) (streams []peerapi.S
 		return d.Streams(ctx, fresh)
 	}
 
-	view, _, err := h.replica.View(ctx, replica.Stale)
-	if err != nil {
+	known, err := replica.Read(ctx, h.replica, replica.Stale, func(v *state.View) bool { return broker.KnowsStreams(v) })
+	if err != nil || !known {
 		return nil, err
-	}
-	known := broker.KnowsStreams(view)
-	view.Release()
-	if !known {
-		return nil, nil
 	}
 
 	req, _ := operation.Encode(nil, &fresh) // a boolean always encodes

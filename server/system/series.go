@@ -13,7 +13,7 @@ import (
 
 // series defines one time series of the history in terms of the node's metrics.
 type series struct {
-	name, description string
+	name string
 	// metrics names the metric families that are added up. fallback names the family to use on a node
 	// that has none of them.
 	metrics  []string
@@ -40,102 +40,90 @@ var noValue = math.NaN()
 // allSeries lists the series of the history, in the order of the documentation.
 var allSeries = []series{
 	{
-		name:        "writes",
-		description: "state changes per second, from all clients and nodes",
-		metrics:     []string{"nekoq_state_revision"},
-		compute:     rate,
-		overTime:    mean,
-		overNodes:   median, // every node applies each change, and one that catches up applies many at once
+		name:      "writes", // state changes per second, from all clients and nodes
+		metrics:   []string{"nekoq_state_revision"},
+		compute:   rate,
+		overTime:  mean,
+		overNodes: median, // every node applies each change, and one that catches up applies many at once
 	},
 	{
-		name:        "requests",
-		description: "requests per second on this node's listeners, except for AMQP, NATS and MQTT",
-		metrics:     requestCounts,
-		compute:     rate,
-		overTime:    mean,
-		overNodes:   sum,
+		name:      "requests", // requests per second on this node's listeners, except for AMQP, NATS and MQTT
+		metrics:   requestCounts,
+		compute:   rate,
+		overTime:  mean,
+		overNodes: sum,
 	},
 	{
-		name:        "errors",
-		description: "requests per second that failed with a server error",
-		metrics:     errorCounts,
-		filter:      isServerError,
-		compute:     rate,
-		overTime:    mean,
-		overNodes:   sum,
+		name:      "errors", // requests per second that failed with a server error
+		metrics:   errorCounts,
+		filter:    isServerError,
+		compute:   rate,
+		overTime:  mean,
+		overNodes: sum,
 	},
 	{
-		name:        "request_p99",
-		description: "99th percentile of request latency in seconds, excluding long polls and streams",
-		metrics:     []string{"nekoq_http_request_seconds", "nekoq_wire_request_seconds"},
-		compute:     p99,
-		overTime:    maximum,
-		overNodes:   maximum,
+		name:      "request_p99", // 99th percentile of request latency in seconds, excluding long polls and streams
+		metrics:   []string{"nekoq_http_request_seconds", "nekoq_wire_request_seconds"},
+		compute:   p99,
+		overTime:  maximum,
+		overNodes: maximum,
 	},
 	{
-		name:        "commit_p99",
-		description: "99th percentile of the commit latency of write batches in seconds; in a cluster, measured on the leader",
-		metrics:     []string{"nekoq_raftnode_commit_seconds", "nekoq_local_commit_seconds"},
-		compute:     p99,
-		overTime:    maximum,
-		overNodes:   maximum,
+		name:      "commit_p99", // 99th percentile of the commit latency of write batches in seconds; in a cluster, measured on the leader
+		metrics:   []string{"nekoq_raftnode_commit_seconds", "nekoq_local_commit_seconds"},
+		compute:   p99,
+		overTime:  maximum,
+		overNodes: maximum,
 	},
 	{
-		name:        "sync_p99",
-		description: "99th percentile of disk sync latency in seconds",
-		metrics:     []string{"nekoq_raftnode_log_sync_seconds"},
-		fallback:    "nekoq_state_commit_seconds",
-		compute:     p99,
-		overTime:    maximum,
-		overNodes:   maximum,
+		name:      "sync_p99", // 99th percentile of disk sync latency in seconds
+		metrics:   []string{"nekoq_raftnode_log_sync_seconds"},
+		fallback:  "nekoq_state_commit_seconds",
+		compute:   p99,
+		overTime:  maximum,
+		overNodes: maximum,
 	},
 	{
-		name:        "ids",
-		description: "IDs issued per second by this node",
-		metrics:     []string{"nekoq_numgen_ids_total"},
-		compute:     rate,
-		overTime:    mean,
-		overNodes:   sum,
+		name:      "ids", // IDs issued per second by this node
+		metrics:   []string{"nekoq_numgen_ids_total"},
+		compute:   rate,
+		overTime:  mean,
+		overNodes: sum,
 	},
 	{
-		name:        "cpu",
-		description: "CPU cores used by the process",
-		metrics:     []string{"process_cpu_seconds_total"},
-		compute:     rate,
-		overTime:    mean,
-		overNodes:   sum,
+		name:      "cpu", // CPU cores used by the process
+		metrics:   []string{"process_cpu_seconds_total"},
+		compute:   rate,
+		overTime:  mean,
+		overNodes: sum,
 	},
 	{
-		name:        "memory",
-		description: "memory used by the process, in bytes",
-		metrics:     []string{"process_resident_memory_bytes"},
-		compute:     gauge,
-		overTime:    maximum,
-		overNodes:   sum,
+		name:      "memory", // memory used by the process, in bytes
+		metrics:   []string{"process_resident_memory_bytes"},
+		compute:   gauge,
+		overTime:  maximum,
+		overNodes: sum,
 	},
 	{
-		name:        "state_bytes",
-		description: "size of the state file, in bytes",
-		metrics:     []string{"nekoq_state_file_bytes"},
-		compute:     gauge,
-		overTime:    maximum,
-		overNodes:   sum,
+		name:      "state_bytes", // size of the state file, in bytes
+		metrics:   []string{"nekoq_state_file_bytes"},
+		compute:   gauge,
+		overTime:  maximum,
+		overNodes: sum,
 	},
 	{
-		name:        "files",
-		description: "open file descriptors",
-		metrics:     []string{"process_open_fds"},
-		compute:     gauge,
-		overTime:    maximum,
-		overNodes:   sum,
+		name:      "files", // open file descriptors
+		metrics:   []string{"process_open_fds"},
+		compute:   gauge,
+		overTime:  maximum,
+		overNodes: sum,
 	},
 	{
-		name:        "files_limit",
-		description: "maximum number of open file descriptors",
-		metrics:     []string{"process_max_fds"},
-		compute:     gauge,
-		overTime:    maximum,
-		overNodes:   sum,
+		name:      "files_limit", // maximum number of open file descriptors
+		metrics:   []string{"process_max_fds"},
+		compute:   gauge,
+		overTime:  maximum,
+		overNodes: sum,
 	},
 }
 

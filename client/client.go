@@ -187,7 +187,7 @@ type Client struct {
 	pool *pool
 	sess sessions
 
-	generatorKinds sync.Map // generator name -> idgen.Kind; see Numgen
+	generatorKinds sync.Map // generator name -> idgen.Kind; see Numgen.Packed
 	denialLog      logLimit
 
 	registrar *registrar

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"sync"
 
 	"nekoq/numgen/api"
 	"nekoq/numgen/idgen"
@@ -10,15 +9,10 @@ import (
 )
 
 // Numgen generates unique IDs and manages their generators.
-type Numgen struct {
-	c *Client
-	// kinds caches the kind of each generator by name. Repeating a request for IDs that are generated in
-	// memory is harmless, so such a request needs no session.
-	kinds *sync.Map
-}
+type Numgen struct{ c *Client }
 
 // Numgen returns the API of ID generators.
-func (c *Client) Numgen() Numgen { return Numgen{c: c, kinds: &c.generatorKinds} }
+func (c *Client) Numgen() Numgen { return Numgen{c} }
 
 // IDs returns n increasing IDs from a generator. The generator is created on first use if the server
 // allows that. A retried request to a sequence returns the same numbers.
@@ -47,8 +41,9 @@ func (g Numgen) Packed(ctx context.Context, name string, n int) (kind idgen.Kind
 	if n < 1 {
 		return 0, nil, errs.Invalid("count", n, "1 or more")
 	}
+	// Repeating a request for IDs that are generated in memory is harmless, so such a request needs no session.
 	call := g.c.write
-	cachedKind, _ := g.kinds.Load(name)
+	cachedKind, _ := g.c.generatorKinds.Load(name)
 	if k, ok := cachedKind.(idgen.Kind); ok && k != idgen.Sequence && k != idgen.Format {
 		call = g.c.read
 	}
@@ -63,7 +58,7 @@ func (g Numgen) Packed(ctx context.Context, name string, n int) (kind idgen.Kind
 	}
 
 	if cachedKind != any(ids.Kind) {
-		g.kinds.Store(name, ids.Kind)
+		g.c.generatorKinds.Store(name, ids.Kind)
 	}
 	if ids.Created {
 		g.c.cfg.OnNewGenerator(name, ids.Kind.String())
@@ -98,7 +93,7 @@ func (g Numgen) Update(ctx context.Context, r api.UpdateRequest) (*api.Generator
 
 // Delete removes a generator.
 func (g Numgen) Delete(ctx context.Context, name string) error {
-	g.kinds.Delete(name)
+	g.c.generatorKinds.Delete(name)
 	_, err := Call(ctx, g.c, &api.Delete, &api.DeleteRequest{Name: name})
 	return err
 }

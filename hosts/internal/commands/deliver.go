@@ -24,13 +24,6 @@ const maxTasksPerMessage = 8
 func (s *Service) taskFeed() agents.Feed {
 	var sent map[table.Deadline]bool
 	return func(_ context.Context, view *state.View, host *table.Host, next *api.Assignment) error {
-		if sent == nil {
-			var err error
-			if next.Open, err = runningKeys(view, host.Name); err != nil {
-				return err
-			}
-		}
-
 		var unsent []table.Deadline
 		stillOpen := map[table.Deadline]bool{}
 		err := table.ScanOpen(view, host.Name, func(d *table.Deadline) {
@@ -42,6 +35,12 @@ func (s *Service) taskFeed() agents.Feed {
 		})
 		if err != nil {
 			return err
+		}
+
+		if sent == nil {
+			if next.Open, err = taskKeys(view, unsent); err != nil {
+				return err
+			}
 		}
 
 		sent = stillOpen
@@ -62,20 +61,10 @@ func (s *Service) taskFeed() agents.Feed {
 	}
 }
 
-// runningKeys returns the task keys of the commands that await a host's result.
-func runningKeys(view *state.View, host string) (keys []string, err error) {
-	var ids []uint64
-	err = table.ScanOpen(view, host, func(d *table.Deadline) {
-		if d.Running {
-			ids = append(ids, d.Command)
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-
-	for _, id := range ids {
-		c, err := table.GetCommand(view, id)
+// taskKeys returns the task keys of the commands that await a host's result.
+func taskKeys(view *state.View, running []table.Deadline) (keys []string, err error) {
+	for _, d := range running {
+		c, err := table.GetCommand(view, d.Command)
 		if err != nil {
 			return nil, err
 		}

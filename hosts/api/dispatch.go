@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -10,19 +11,12 @@ import (
 
 // Validate checks everything about a request that does not depend on the hosts.
 func (r *DispatchRequest) Validate() error {
-	if err := r.Selector.validate(); err != nil {
-		return err
-	}
-	if err := r.Message.validate(); err != nil {
-		return err
-	}
-
 	// Each level of a tree takes time off the timeout.
 	minTimeout := time.Second
 	if len(r.Path) > 0 {
 		minTimeout = 100 * time.Millisecond
 	}
-	return r.Pacing.validate(minTimeout)
+	return cmp.Or(r.Selector.validate(), r.Message.validate(), r.Pacing.validate(minTimeout))
 }
 
 func (s *Selector) validate() error {

@@ -24,7 +24,6 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 )
 
@@ -258,6 +257,5 @@ func (s *session) storeAncestors(ctx context.Context, lineage []string) error {
 
 func (s *session) storeLocked(ctx context.Context) error {
 	update := table.Parent{Revision: s.parent.Revision, Connection: s.parent.Connection, Ancestors: s.parent.Ancestors}
-	_, err := replica.Submit(ctx, s.Replica, table.KindUpdateUplink, record.Encode(&update))
-	return err
+	return s.Submit(ctx, table.KindUpdateUplink, &update)
 }

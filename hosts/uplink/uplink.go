@@ -134,8 +134,7 @@ func (s *Service) attach(ctx context.Context, r *api.AttachRequest) (*api.Uplink
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer stop()
 	err = s.retry(ctx, func() error {
-		_, err := replica.Submit(ctx, s.Replica, table.KindAttach, record.Encode(&parent))
-		return err
+		return s.Submit(ctx, table.KindAttach, &parent)
 	})
 	if err != nil {
 		return nil, errs.New(errs.FailedPrecond,

@@ -17,7 +17,6 @@ import (
 	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -154,8 +153,7 @@ func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Sourc
 		return nil, err
 	}
 	if facts := table.Facts(hello.Facts); facts != host.Facts {
-		if _, err := replica.Submit(platform.AsNode(ctx), r.Replica, table.KindFacts,
-			record.Encode(&table.NewFacts{Host: host.Ref(), Facts: facts})); err != nil {
+		if err := r.Submit(platform.AsNode(ctx), table.KindFacts, &table.NewFacts{Host: host.Ref(), Facts: facts}); err != nil {
 			return nil, err
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -82,8 +81,7 @@ func (r *Registry) noteAlive(ctx context.Context, host *table.Host) error {
 }
 
 func (r *Registry) setPresence(ctx context.Context, host string, online bool) error {
-	_, err := replica.Submit(platform.AsNode(ctx), r.Replica, table.KindPresence, record.Encode(&table.Presence{Host: host, Online: online}))
-	return err
+	return r.Submit(platform.AsNode(ctx), table.KindPresence, &table.Presence{Host: host, Online: online})
 }
 
 // forwardHeartbeats passes heartbeats on once in each period, and sleeps while there are none.

@@ -10,7 +10,6 @@ import (
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/leader"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -100,14 +99,12 @@ func (s *Service) settle(ctx context.Context, due *dueWork) error {
 	group.SetLimit(256)
 	for _, d := range due.expired {
 		group.Go(func() error {
-			_, err := replica.Submit(ctx, s.Replica, table.KindExpire, record.Encode(&d))
-			return err
+			return s.Submit(ctx, table.KindExpire, &d)
 		})
 	}
 	if due.prune != 0 {
 		group.Go(func() error {
-			_, err := replica.Submit(ctx, s.Replica, table.KindPrune, record.Encode(&table.CommandRef{ID: due.prune}))
-			return err
+			return s.Submit(ctx, table.KindPrune, &table.CommandRef{ID: due.prune})
 		})
 	}
 	return group.Wait()

@@ -50,7 +50,7 @@ func New(d platform.Deps, registry *agents.Registry, cfg Config) *Service {
 		Name: "nekoq_host_results_total", Help: "Command results that hosts reported to this node, by outcome.",
 	}, []string{"outcome"})
 	d.Metrics.MustRegister(s.reported)
-	for _, outcome := range []string{api.OK, api.Failed, api.Refused, api.TimedOut, api.Lost} {
+	for _, outcome := range reportable {
 		s.reported.WithLabelValues(outcome) // starts at 0, so that increase() sees the first one
 	}
 

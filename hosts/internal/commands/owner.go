@@ -8,7 +8,6 @@ import (
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/leader"
 	"nekoq/services/auth"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -41,7 +40,7 @@ func (s *Service) cancelForbidden(ctx context.Context) error {
 	}
 
 	for _, cancel := range forbidden {
-		if _, err := replica.Submit(ctx, s.Replica, table.KindCancel, record.Encode(cancel)); err != nil {
+		if err := s.Submit(ctx, table.KindCancel, cancel); err != nil {
 			return err
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/pki"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -104,8 +103,7 @@ func (s *Service) deleteInvite(ctx context.Context, r *api.DeleteInviteRequest) 
 		return nil, err
 	}
 
-	_, err = replica.Submit(ctx, s.Replica, table.KindInviteDelete, record.Encode(&table.Invite{ID: invite.ID}))
-	return &operation.Empty{}, err
+	return &operation.Empty{}, s.Submit(ctx, table.KindInviteDelete, &table.Invite{ID: invite.ID})
 }
 
 func (s *Service) enrol(ctx context.Context, r *api.EnrolRequest) (*api.Host, error) {

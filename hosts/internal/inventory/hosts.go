@@ -17,7 +17,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -161,7 +160,5 @@ func (s *Service) remove(ctx context.Context, r *api.HostRequest) (*operation.Em
 	if err != nil {
 		return nil, err
 	}
-	ref := h.Ref()
-	_, err = replica.Submit(ctx, s.Replica, table.KindHostRemove, record.Encode(&ref))
-	return &operation.Empty{}, err
+	return &operation.Empty{}, s.Submit(ctx, table.KindHostRemove, new(h.Ref()))
 }

@@ -19,9 +19,7 @@ import (
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
 	"nekoq/internal/leader"
-	"nekoq/services/command"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -168,11 +166,6 @@ func (s *Service) delete(ctx context.Context, q *api.PackageRef) (*operation.Emp
 	}
 
 	// Deleting is how an operator frees a full disk.
-	return &operation.Empty{}, s.submit(replica.Essential(ctx), table.KindDeletePackage,
+	return &operation.Empty{}, s.Submit(replica.Essential(ctx), table.KindDeletePackage,
 		&table.DeletePackage{Hash: q.Hash, App: q.AppRef.String()})
-}
-
-func (s *Service) submit(ctx context.Context, kind command.Kind, payload record.Fields) error {
-	_, err := replica.Submit(ctx, s.Replica, kind, record.Encode(payload))
-	return err
 }

@@ -110,7 +110,7 @@ func (s *Service) begin(ctx context.Context, q *api.PackagePart, offset int64) (
 
 func (s *Service) putRow(ctx context.Context, q *api.PackagePart) error {
 	put := &table.PutPackage{Hash: q.Hash, App: q.AppRef.String(), Size: q.Size, MaxTotalBytes: s.opts.MaxTotalBytes}
-	return s.submit(ctx, table.KindPutPackage, put)
+	return s.Submit(ctx, table.KindPutPackage, put)
 }
 
 // receive appends what is new in a part, and returns how many bytes have arrived. With the last one the

@@ -13,10 +13,12 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/command"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/owner"
+	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -82,6 +84,12 @@ func Fetch[T any](ctx context.Context, d *Deps, c replica.Consistency, get func(
 // ReadHost returns a host, or not_found.
 func ReadHost(ctx context.Context, d *Deps, c replica.Consistency, name string) (*table.Host, error) {
 	return Fetch(ctx, d, c, func(view *state.View) (*table.Host, error) { return table.GetHost(view, name) })
+}
+
+// Submit proposes a command whose result is not needed, and waits until it is applied.
+func (d *Deps) Submit(ctx context.Context, kind command.Kind, payload record.Fields) error {
+	_, err := replica.Submit(ctx, d.Replica, kind, record.Encode(payload))
+	return err
 }
 
 // Require checks that the caller may do at least one of the actions. The error names the first.

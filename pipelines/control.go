@@ -43,16 +43,12 @@ func (s *Service) Delete(ctx context.Context, r *api.Ref) (*api.Deleted, error) 
 	spec := new(api.Spec)
 	var id string
 	var hasSlot bool
-	err := replica.WithView(ctx, s.deps.Replica, replica.Linearizable, func(view *state.View) error {
-		e, err := table.Get(view, r.Name)
-		if err != nil {
-			return ignore(err, errs.NotFound) // the applier tells a retry from a mistake
-		}
+	err := s.readPipeline(ctx, replica.Linearizable, r.Name, func(_ *state.View, e *table.Entry) (err error) {
 		payload.Base, id, hasSlot = e.Revision, e.ID, e.HoldsLog
 		spec, err = storedSpec(&e.Pipeline)
 		return err
 	})
-	if err != nil {
+	if ignore(err, errs.NotFound) != nil { // the applier tells a retry from a mistake
 		return nil, err
 	}
 

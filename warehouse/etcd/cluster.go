@@ -49,22 +49,6 @@ func (s *Door) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.Mem
 	return &pb.MemberListResponse{Header: h, Members: members}, nil
 }
 
-func (s *Door) listMembers(ctx context.Context, linearizable bool) ([]*pb.Member, error) {
-	roster := s.localRoster()
-	if linearizable {
-		var err error
-		if roster, err = s.linearizableRoster(ctx); err != nil {
-			return nil, err
-		}
-	}
-	list := s.clusterMembers(roster)
-	out := make([]*pb.Member, len(list))
-	for i, m := range list {
-		out[i] = s.memberToProto(m, roster)
-	}
-	return out, nil
-}
-
 // MemberAdd reserves a member ID for a node that will join at one of the given peer URLs. It does not
 // change the quorum: the node is then started with cluster.join, catches up and becomes a voter
 // automatically.
@@ -221,9 +205,18 @@ func (s *Door) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*
 }
 
 func (s *Door) membersAndHeader(ctx context.Context, linearizable bool) ([]*pb.Member, *pb.ResponseHeader, error) {
-	members, err := s.listMembers(ctx, linearizable)
-	if err != nil {
-		return nil, nil, err
+	roster := s.localRoster()
+	if linearizable {
+		var err error
+		if roster, err = s.linearizableRoster(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+
+	list := s.clusterMembers(roster)
+	members := make([]*pb.Member, len(list))
+	for i, m := range list {
+		members[i] = s.memberToProto(m, roster)
 	}
 	h, err := s.currentHeader(ctx)
 	return members, h, err

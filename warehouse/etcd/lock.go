@@ -94,7 +94,7 @@ func (s *Door) enqueue(ctx context.Context, key string, value []byte, lease int6
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(cleanupTimeout, cancel) })()
 
 	res, err := s.Txn(txnCtx, &pb.TxnRequest{
-		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{}}},
+		Compare: createdAt([]byte(key), 0),
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: value, Lease: lease}}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(key)}}}},
 	})
@@ -174,12 +174,9 @@ func (s *Door) withdraw(ctx context.Context, key string, rev int64) {
 	}
 }
 
-// deleteIfCreatedAt deletes key if its create revision is rev.
-func (s *Door) deleteIfCreatedAt(ctx context.Context, key string, rev int64) (*pb.TxnResponse, error) {
-	return s.Txn(ctx, &pb.TxnRequest{
-		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: rev}}},
-		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte(key)}}}},
-	})
+// createdAt is the condition that a key was created at a revision, or does not exist if that is 0.
+func createdAt(key []byte, rev int64) []*pb.Compare {
+	return []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: rev}}}
 }
 
 var (
@@ -237,9 +234,7 @@ func (s *Door) Proclaim(ctx context.Context, r *electionpb.ProclaimRequest) (*el
 		return nil, errMissingLeaderKey
 	}
 	res, err := s.Txn(ctx, &pb.TxnRequest{
-		Compare: []*pb.Compare{
-			{Key: r.Leader.Key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: r.Leader.Rev}},
-		},
+		Compare: createdAt(r.Leader.Key, r.Leader.Rev),
 		Success: []*pb.RequestOp{
 			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: r.Leader.Key, Value: r.Value, Lease: r.Leader.Lease}}},
 		},
@@ -258,7 +253,10 @@ func (s *Door) Resign(ctx context.Context, r *electionpb.ResignRequest) (*electi
 	if r.Leader == nil {
 		return nil, errMissingLeaderKey
 	}
-	res, err := s.deleteIfCreatedAt(ctx, string(r.Leader.Key), r.Leader.Rev)
+	res, err := s.Txn(ctx, &pb.TxnRequest{
+		Compare: createdAt(r.Leader.Key, r.Leader.Rev),
+		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: r.Leader.Key}}}},
+	})
 	if err != nil {
 		return nil, err
 	}

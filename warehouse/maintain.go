@@ -226,10 +226,8 @@ func (s *Service) Diff(ctx context.Context, req *api.DiffRequest) (out api.Diffe
 	v.Until(ctx)
 
 	to := cmp.Or(req.To, v.meta.Revision)
-	for _, rev := range [...]uint64{req.From, to} {
-		if err := v.meta.CheckRevision(rev); err != nil {
-			return out, err
-		}
+	if err := cmp.Or(v.meta.CheckRevision(req.From), v.meta.CheckRevision(to)); err != nil {
+		return out, err
 	}
 
 	bytesLeft := s.cfg.Load().MaxPageBytes

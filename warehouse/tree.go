@@ -97,10 +97,8 @@ func (s *Service) Copy(ctx context.Context, req *api.CopyRequest) (out api.Copie
 
 func (s *Service) copyCommand(req *api.CopyRequest) (*table.CopyCommand, error) {
 	from, to := req.Spans()
-	for _, span := range []*api.Span{&from, &to} {
-		if err := s.checkSpan(span); err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(s.checkSpan(&from), s.checkSpan(&to)); err != nil {
+		return nil, err
 	}
 	switch {
 	case from.Single() != to.Single():

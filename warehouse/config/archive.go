@@ -94,7 +94,7 @@ func exportItem(v *state.View, row *table.Row, req *api.ExportRequest, emit func
 	for i := range parts {
 		p := &parts[i]
 		if p.key != nil {
-			b, err := contentAt(v, p.key)
+			b, err := contentAt(v, p.key, itemContent)
 			if err != nil {
 				return err
 			}
@@ -438,14 +438,14 @@ func partName(p *api.ArchivedPart) string {
 	return p.Kind
 }
 
-// preparePart validates one part. Old releases need not match the current schema, because a rollback validates them.
+// preparePart validates one part of an item that has passed Archived.Check. Old releases need not match
+// the current schema, because a rollback validates them.
 func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out table.Part, err error) {
 	if err := checkText("comment", p.Comment); err != nil {
 		return out, err
 	}
 
 	out = table.Part{Kind: p.Kind, Bytes: p.Bytes, Comment: p.Comment}
-	var c api.Content
 	switch p.Kind {
 	case api.PartHistory:
 		return s.prepareHistoryPart(p, out)
@@ -462,9 +462,6 @@ func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out ta
 			out.At = new(p.At.UTC())
 		}
 	case api.PartGray:
-		if err := api.CheckGroup("name", p.Name); err != nil {
-			return out, err
-		}
 		if p.Rule == nil {
 			return out, errs.Invalid("rule", "", "the rule of the canary release")
 		}
@@ -476,7 +473,7 @@ func (s *Service) preparePart(p *api.ArchivedPart, check contentChecker) (out ta
 		return out, errs.Invalid("kind", p.Kind, "draft, scheduled, gray or history")
 	}
 
-	c, err = check(p.Type, p.Bytes)
+	c, err := check(p.Type, p.Bytes)
 	out.Content = &c
 	return out, err
 }

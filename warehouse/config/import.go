@@ -408,14 +408,14 @@ func (s *Service) publishedItems(
 func toArchived(v *state.View, row *table.Row) (item api.Archived, err error) {
 	item = api.Archived{Address: row.Address, Description: row.Description, Unpublished: row.Release == nil}
 	if row.Release != nil {
-		b, err := contentAt(v, table.ReleaseKey(row.ID, row.Release.Number))
+		b, err := contentAt(v, table.ReleaseKey(row.ID, row.Release.Number), itemContent)
 		if err != nil {
 			return item, err
 		}
 		item.Type, item.Bytes, item.Secret = row.Release.Type, bytes.Clone(b), row.Release.Secret
 	}
 	if row.Schema != nil {
-		b, err := contentAt(v, table.SlotKey(row.ID, table.SlotSchema))
+		b, err := contentAt(v, table.SlotKey(row.ID, table.SlotSchema), itemContent)
 		if err != nil {
 			return item, err
 		}

@@ -165,15 +165,17 @@ func contentOf(v *state.View, row *table.Row, field, which string) (c api.Conten
 	if key == nil {
 		return c, nil, missing
 	}
-	b, err = contentAt(v, key)
+	b, err = contentAt(v, key, itemContent)
 	return c, b, err
 }
 
-// contentAt returns the bytes of a content that must exist. The slice belongs to the view.
-func contentAt(v *state.View, key []byte) ([]byte, error) {
+const itemContent = "the content of a configuration item"
+
+// contentAt returns the bytes of a content that must exist. what names it in the error. The slice belongs to the view.
+func contentAt(v *state.View, key []byte, what string) ([]byte, error) {
 	b, ok := table.Content(v, key)
 	if !ok {
-		return nil, errs.Damaged("the content of a configuration item", "it is missing")
+		return nil, errs.Damaged(what, "it is missing")
 	}
 	return b, nil
 }

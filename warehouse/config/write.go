@@ -30,11 +30,7 @@ func (s *Service) schemaOf(v *state.View, row *table.Row, known bool) (jsonSchem
 	if !known || row.Schema == nil {
 		return nil, nil
 	}
-	b, ok := table.Content(v, table.SlotKey(row.ID, table.SlotSchema))
-	if !ok {
-		return nil, errs.Damaged("the schema of a configuration item", "it is missing")
-	}
-	return b, nil
+	return contentAt(v, table.SlotKey(row.ID, table.SlotSchema), "the schema of a configuration item")
 }
 
 // writeContent validates a new content and proposes op with it. The first attempt uses the schema in this
@@ -173,10 +169,7 @@ func (s *Service) Delete(ctx context.Context, req api.ChangeRequest) (*api.Item,
 
 // changeItem proposes an op that needs no content.
 func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.ChangeRequest) (*api.Item, error) {
-	if err := req.Check(); err != nil {
-		return nil, err
-	}
-	if err := checkText("comment", req.Comment); err != nil {
+	if err := cmp.Or(req.Check(), checkText("comment", req.Comment)); err != nil {
 		return nil, err
 	}
 	return s.writeOne(ctx, table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment})
@@ -318,11 +311,8 @@ func draftOf(v *state.View, row *table.Row) (c api.Content, b []byte, err error)
 	if row.Draft.IsPlaceholder() {
 		return c, nil, errs.New(errs.InvalidArgument, "the secret %s has no value yet; publish it with its content", row.Path())
 	}
-	b, ok := table.Content(v, table.SlotKey(row.ID, table.SlotDraft))
-	if !ok {
-		return c, nil, errs.Damaged("a configuration draft", "it is missing")
-	}
-	return row.Draft.Content, b, nil
+	b, err = contentAt(v, table.SlotKey(row.ID, table.SlotDraft), "a configuration draft")
+	return row.Draft.Content, b, err
 }
 
 // Rollback publishes the content of an older release as a new release. It also restores a deleted item.
@@ -349,10 +339,8 @@ func releaseOf(v *state.View, row *table.Row, field string, number uint64) (c ap
 		return c, nil, errs.New(errs.NotFound, "%s: item %s has no release %d", field, row.Path(), number).
 			With(errs.Detail{Field: field, Value: strconv.FormatUint(number, 10)})
 	}
-	if b, ok = table.Content(v, table.ReleaseKey(row.ID, number)); !ok {
-		return c, nil, errs.Damaged("a configuration release", "it is missing")
-	}
-	return rel.Content, b, nil
+	b, err = contentAt(v, table.ReleaseKey(row.ID, number), "a configuration release")
+	return rel.Content, b, err
 }
 
 // Settings changes an item's description, read-only flag or schema. An empty schema removes the schema.
@@ -520,13 +508,7 @@ func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api
 }
 
 func newCanaryOp(verb table.Verb, a api.Address, name, comment string, ifRevision *uint64) (op table.Op, err error) {
-	if err := a.Check(); err != nil {
-		return op, err
-	}
-	if err := api.CheckGroup("gray", name); err != nil {
-		return op, err
-	}
-	if err := checkText("comment", comment); err != nil {
+	if err := cmp.Or(a.Check(), api.CheckGroup("gray", name), checkText("comment", comment)); err != nil {
 		return op, err
 	}
 	return table.Op{Verb: verb, Address: a, IfRevision: ifRevision, Gray: name, Comment: comment}, nil
@@ -534,10 +516,7 @@ func newCanaryOp(verb table.Verb, a api.Address, name, comment string, ifRevisio
 
 // GroupPut sets a group's description and the groups that it includes. These settings apply in every area.
 func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error) {
-	if err := api.CheckGroup("name", g.Name); err != nil {
-		return nil, err
-	}
-	if err := checkText("description", g.Description); err != nil {
+	if err := cmp.Or(api.CheckGroup("name", g.Name), checkText("description", g.Description)); err != nil {
 		return nil, err
 	}
 
@@ -563,13 +542,7 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 
 // ScopePut creates or replaces a scope: a rule that selects the area for clients that name none.
 func (s *Service) ScopePut(ctx context.Context, scope api.Scope) (*api.Scope, error) {
-	if err := api.CheckGroup("name", scope.Name); err != nil {
-		return nil, err
-	}
-	if err := areasapi.CheckName("area", scope.Area); err != nil {
-		return nil, err
-	}
-	if err := scope.Rule.Check("rule"); err != nil {
+	if err := cmp.Or(api.CheckGroup("name", scope.Name), areasapi.CheckName("area", scope.Area), scope.Rule.Check("rule")); err != nil {
 		return nil, err
 	}
 	scope.Stamp = api.Stamp{}

@@ -22,6 +22,6 @@ func DefaultConfig() Config {
 func (c Config) Validate() []error {
 	var bad errs.Limits
 	bad.Time("max_age", c.MaxAge, time.Hour, 100*365*24*time.Hour)
-	bad.Number("max_bytes", c.MaxBytes, 64<<10, 1<<40, " bytes")
+	bad.Number("max_bytes", c.MaxBytes, 64<<10, 1<<40, "bytes")
 	return bad
 }

@@ -33,13 +33,7 @@ func ParseIncarnation(s string) (Incarnation, error) {
 }
 
 // Fields defines the stored encoding.
-func (i *Incarnation) Fields(c *record.Codec) {
-	b := i[:]
-	c.Bytes(&b)
-	if copy(i[:], b) != len(i) || len(b) != len(i) {
-		c.Fail("an incarnation is not 16 bytes long")
-	}
-}
+func (i *Incarnation) Fields(c *record.Codec) { fixedBytes(c, i[:]) }
 
 // State is the stage of a member's join or removal.
 type State uint8

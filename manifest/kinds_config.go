@@ -90,7 +90,7 @@ func configObject(d *draft, i *config.Item) object {
 		item.Type = i.Release.Type
 	case i.Release != nil:
 		item.Type, item.Secret, item.Content = i.Release.Type, new(true), new(outgoing.Hidden)
-	case i.Draft.IsPlaceholder():
+	case i.AwaitsValue() && i.Draft != nil:
 		item.Type, item.Secret, item.Content = i.Draft.Type, new(true), new(outgoing.Hidden)
 		o.warning = "has no value yet, so clients get an inherited one or none; fill in its content, or publish it"
 	default:

@@ -369,10 +369,16 @@ apps:
 		empty.apply(exported, applyOptions{})
 		assert.Equal(t, exported, empty.export())
 
+		// Only a release ends the wait.
+		token := configapi.Address{Area: "default", Group: "g", Key: "token"}
+		call(t, empty.Client, &configapi.WriteDraft, &configapi.WriteRequest{Address: token, Bytes: []byte("VALUE")})
+		_, err := client.Call(t.Context(), empty.Client, &configapi.DiscardDraft, &configapi.ChangeRequest{Address: token})
+		require.ErrorContains(t, err, "has no value yet")
+		assert.Empty(t, empty.apply(exported, applyOptions{}))
+
 		m.apply(exported, applyOptions{})
 		assert.Empty(t, m.apply(exported, applyOptions{}))
-		token := configapi.Address{Area: "default", Group: "g", Key: "token"}
-		_, err := client.Call(t.Context(), m.Client, &configapi.Publish, &configapi.PublishRequest{Address: token})
+		_, err = client.Call(t.Context(), m.Client, &configapi.Publish, &configapi.PublishRequest{Address: token})
 		require.ErrorContains(t, err, "has no value yet")
 		call(t, m.Client, &hostsapi.StopApp, &hostsapi.AppRef{Name: "packaged"})
 		assert.Len(t, m.apply(strings.ReplaceAll(exported, "//127.0.0.1:1", "//127.0.0.1:2"), applyOptions{}), 2)

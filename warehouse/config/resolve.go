@@ -140,7 +140,7 @@ func (res *resolver) selectNearest(area, group, key string) (selection, bool) {
 			if p, ok := res.selectContent(row); ok {
 				return p, true
 			}
-			if row.Draft.IsPlaceholder() {
+			if row.AwaitsValue() {
 				res.placeholder = cmp.Or(res.placeholder, row)
 			}
 		}

@@ -180,6 +180,9 @@ type Item struct {
 	Gray        []Gray     `json:"gray,omitempty" doc:"Canary (gray) releases in evaluation order."`
 }
 
+// AwaitsValue reports whether the item was created with a placeholder, and has had no release since.
+func (i *Item) AwaitsValue() bool { return i.Release == nil && i.Created.Comment == PlaceholderComment }
+
 // Version returns the item's ETag.
 func (i *Item) Version() string { return strconv.FormatUint(i.Revision, 10) }
 

@@ -209,7 +209,9 @@ func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
 	}
 	row.Address = o.Address
 	row.Created = w.stamp
-	row.Created.Comment = ""
+	if o.Comment != api.PlaceholderComment || w.tx.ClusterVersion() < state.BatchSince {
+		row.Created.Comment = ""
+	}
 	return row, nil
 }
 
@@ -228,6 +230,9 @@ func (w *writer) applyVerb(o *Op, row *Row) error {
 	case DoDiscard:
 		if row.Draft == nil {
 			return errMissing(o, "draft")
+		}
+		if row.AwaitsValue() { // only the draft says that it is secret
+			return errs.New(errs.FailedPrecond, "the secret %s has no value yet; publish one, or delete the item", o.Path())
 		}
 		w.dropDraft(row)
 	case DoPublish:
@@ -306,7 +311,7 @@ func (w *writer) addRelease(row *Row, rel api.Release, content []byte) {
 	if row.Release != nil && row.Release.Content == rel.Content {
 		return
 	}
-	if row.Draft.IsPlaceholder() && w.tx.ClusterVersion() >= state.BatchSince {
+	if row.AwaitsValue() && row.Draft.IsPlaceholder() {
 		w.dropDraft(row)
 	}
 	row.LastRelease++

@@ -10,7 +10,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"nekoq/client"
-	"nekoq/internal/wake"
 )
 
 const (
@@ -49,8 +48,11 @@ func (s backOffice) lead(ctx context.Context) error {
 	leading, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.tasks.Go(func() {
-		wake.Wait(leading, leadership.Done())
-		cancel()
+		select {
+		case <-leadership.Done():
+			cancel()
+		case <-leading.Done():
+		}
 	})
 
 	return s.client.Jobs().Work(leading, client.JobWorker{Queues: []string{jobQueue}, Name: s.instance, Slots: 3, Do: s.runJob})

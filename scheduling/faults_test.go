@@ -100,6 +100,7 @@ func TestHistoryIsCompleteDespiteFaults(t *testing.T) {
 			_, err := s.Pause(ctx, &api.PauseRequest{Paused: true})
 			return err
 		})
+		time.Sleep(5 * time.Second) // a new leader has yet to start what was due before the pause
 		wait.Within(t, time.Minute, "every run has ended", func() error {
 			open, err := s.ListRuns(ctx, &api.ListRunsRequest{})
 			if err == nil && len(open.Runs) > 0 {

@@ -38,7 +38,7 @@ function useSearch(words) {
 	const ask = (late, more) => useGet(late && `/v1/search?q=${encodeURIComponent(late)}${more}`).data;
 	const names = ask(useLater(words, 80), '&limit=12&names=true'), all = ask(useLater(words, 250), '&limit=20');
 	const last = useRef(null);
-	last.current = words ? all ?? names ?? last.current : null;
+	last.current = words ? all ?? (names?.results.length ? names : last.current) : null;
 	return last.current ?? {results: []};
 }
 

@@ -175,6 +175,7 @@ func (c *connection) recheck(r *request) {
 func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finished bool) {
 	s, p := c.listener.service, r.publish
 	isFull := outcome == mqtttable.Full || outcome == outcomeDiskFull
+
 	switch {
 	case p.refusal != nil:
 		c.refuse(p, p.refusal)
@@ -191,6 +192,7 @@ func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finis
 		if c.requests.repeats < repeatsBeforeClose {
 			return false
 		}
+
 		cause := cmp.Or(p.rejection, errNotTaken(r.op.Publish.Topic, outcome))
 		s.metrics.drop(droppedRejected, p.Topic, cause)
 		c.requests.failed = true

@@ -158,7 +158,7 @@ func (a *appView) hookUpdate(host *table.Host, r *api.HookReport) (*table.Update
 		update.Error = "the host did not begin the command within before_release.timeout"
 	case release.State != api.ReleaseRollingOut:
 		update.Error = "the rollout ended before the command began"
-	case a.checkOwner(release) != nil:
+	case a.checkBlocked(release) != nil:
 		update.Error = "the app was blocked before the command began"
 	default:
 		return update, nil

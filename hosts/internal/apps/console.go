@@ -124,7 +124,7 @@ func (s *Service) findNotices(view *state.View) (notices []console.Notice, err e
 		if err != nil {
 			return false, err
 		}
-		if err := a.checkOwner(release); err != nil && stateOf(app) != api.AppStopped {
+		if err := a.checkBlocked(release); err != nil && stateOf(app) != api.AppStopped {
 			n := owner.Notice("app "+app.Key, console.Link("hosts/apps", app.Key), err).About(appSource(app.Key))
 			if strings.HasPrefix(release.Reason, reasonIncomplete) {
 				n.Remedy = "Supply what it lacks, and apply it again"

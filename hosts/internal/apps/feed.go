@@ -44,11 +44,11 @@ func (f *feed) fill(ctx context.Context, view *state.View, host *table.Host, nex
 	)
 	permissions := f.service.Owners.Changed()
 	err := f.service.eachPlacement(view, host, "", func(a *appView, p *placement) bool {
-		blocked := owner.Reason(a.checkOwner(p.run))
+		blocked := owner.Reason(a.checkBlocked(p.run))
 		if blocked != "" {
 			f.wakeAfter(ctx, permissions, host.Name)
 		}
-		if a.checkOwner(p.stage) != nil {
+		if a.checkBlocked(p.stage) != nil {
 			p.stage = nil // an error would fail the rollout, which only pauses
 			f.wakeAfter(ctx, permissions, host.Name)
 		}

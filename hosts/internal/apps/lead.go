@@ -231,7 +231,7 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.checkOwner(base) != nil {
+	if a.checkBlocked(base) != nil {
 		return nil, nil // that has an alert of its own
 	}
 

@@ -75,9 +75,9 @@ func (a *appView) ownerOf(release *table.Release) owner.Owner {
 	return owner.Owner{}
 }
 
-// checkOwner returns why a release is blocked: its owner could not apply it now. Hosts keep running
-// such a release, but get neither it nor newer configuration for it.
-func (a *appView) checkOwner(release *table.Release) error {
+// checkBlocked returns why a release is blocked: it is incomplete, or its owner could not apply it now. Hosts keep
+// running such a release, but get neither it nor newer configuration for it.
+func (a *appView) checkBlocked(release *table.Release) error {
 	if release != nil && strings.HasPrefix(release.Reason, reasonIncomplete) {
 		return errs.New(errs.FailedPrecond, "%s, and apply the app again", release.Reason)
 	}
@@ -146,5 +146,5 @@ func (a *appView) isPaused() bool {
 		return false
 	}
 	release, err := a.defining()
-	return err == nil && a.checkOwner(release) != nil
+	return err == nil && a.checkBlocked(release) != nil
 }

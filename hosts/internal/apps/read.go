@@ -127,7 +127,7 @@ func (a *appView) describe(hosts []*table.Host) (*api.App, error) {
 	}
 
 	out := &api.App{AppRef: refOf(a.App), State: stateOf(a.App), Current: a.Current, Failure: a.Failure, Hosts: len(instances), Revision: a.Revision}
-	out.Owner, out.Blocked = a.ownerOf(defining).User, owner.Reason(a.checkOwner(defining))
+	out.Owner, out.Blocked = a.ownerOf(defining).User, owner.Reason(a.checkBlocked(defining))
 	if out.Latest, err = describeRelease(latest); err != nil {
 		return nil, err
 	}

@@ -249,7 +249,7 @@ func (s *Service) startProcesses(ctx context.Context, kind command.Kind, r *api.
 			return err
 		}
 
-		if err := app.checkOwner(release); err != nil {
+		if err := app.checkBlocked(release); err != nil {
 			return errs.New(errs.Forbidden, "app %s is blocked: %s", app.Key, owner.Reason(err))
 		}
 		if kind == table.KindAppRestart && !app.Stopped {

@@ -87,7 +87,7 @@ func (m *Mesh) acquire(ctx context.Context, key string) (release func()) {
 func (m *Mesh) lockAt(ctx context.Context, peer, key string) (release func(), ok bool) {
 	ctx, cancel := m.whileReachable(ctx, peer)
 	defer cancel()
-	stream, err := m.opts.Peers.Stream(ctx, peer, methodLock, encodePush(m.reg.Node(), []byte(key)))
+	stream, err := m.opts.Peers.Stream(ctx, peer, methodLock, withSender(m.reg.Node(), []byte(key)))
 	if err != nil {
 		return nil, false
 	}

@@ -245,7 +245,7 @@ func (m *Mesh) Push(ctx context.Context, chunk []byte) {
 }
 
 func (m *Mesh) pushTo(ctx context.Context, peer string, chunk []byte) error {
-	_, err := m.opts.Peers.Call(ctx, peer, methodPush, encodePush(m.reg.Node(), chunk))
+	_, err := m.opts.Peers.Call(ctx, peer, methodPush, withSender(m.reg.Node(), chunk))
 	return err
 }
 

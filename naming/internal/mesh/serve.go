@@ -110,8 +110,8 @@ func (m *Mesh) sendBuckets(wanted *[registry.Buckets]bool, send func(chunk []byt
 // The messages of the replication protocol follow. Decoders accept bytes after the known fields, so that
 // nodes of different versions interoperate.
 
-func encodePush(node string, chunk []byte) []byte {
-	return append(record.AppendBytes(make([]byte, 0, len(node)+1+len(chunk)), node), chunk...)
+func withSender(node string, body []byte) []byte {
+	return append(record.AppendBytes(make([]byte, 0, len(node)+1+len(body)), node), body...)
 }
 
 // changesRequest opens a stream of the changes starting at pos.

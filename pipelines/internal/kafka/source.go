@@ -163,7 +163,10 @@ func (s *source) watch(ctx context.Context) {
 		s.mu.Lock()
 		failures++
 		if err == nil {
-			s.waiting = state.blockage(s.latest)
+			s.waiting = ""
+			if s.follows { // a copy ends before the first open transaction
+				s.waiting = state.blockage(s.latest)
+			}
 			s.latest, s.failure, failures = state, nil, 0
 		} else {
 			s.waiting = "waiting for the brokers: " + err.Error()

@@ -175,7 +175,14 @@ func TestOnlyCommittedTransactions(t *testing.T) {
 
 		f.expect("committed")
 		f.source.Committed(f.position)
+		time.Sleep(time.Second) // the source describes the topic again
 		require.Equal(t, api.Progress{}, f.source.Progress())
+
+		f.env.Task.Spec.Mode = api.ModeFollow
+		require.NoError(t, f.open())
+		wait.For(t, "the source names the transaction", func() bool { return strings.Contains(f.source.Progress().Waiting, "at offset 4") })
+		require.NoError(t, cl.EndTransaction(f.ctx, kgo.TryCommit))
+		f.expect("open")
 	})
 }
 

@@ -35,7 +35,7 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.checkNameSupported(ctx, req.Topic), memory.CheckHeap()); err != nil {
+	if err := cmp.Or(s.checkApplicable(req.Topic, &spec), s.checkNameSupported(ctx, req.Topic), memory.CheckHeap()); err != nil {
 		return nil, err
 	}
 
@@ -115,6 +115,32 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 		KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
 		Producers: req.Producers, Description: req.Description,
 	}, nil
+}
+
+// checkApplicable rejects options that need messages to be routed to queues or stored, unless the topic ignores them already.
+func (s *Service) checkApplicable(name string, spec *topology.TopicSpec) error {
+	current, _ := s.topology().GetTopic(name)
+	if ignored := ignoredOption(spec); ignored != "" && ignored != ignoredOption(&current.TopicSpec) {
+		return errs.New(errs.InvalidArgument, "%s would have no effect on topic %q; leave it out, or use the kind queue and the level at_least_once", ignored, name).
+			With(errs.Detail{Field: ignored})
+	}
+	return nil
+}
+
+func ignoredOption(spec *topology.TopicSpec) string {
+	switch isDirect := spec.Level == topology.AtMostOnce; {
+	case spec.Alternate != "" && (isDirect || spec.Log):
+		return "alternate"
+	case isDirect && spec.OrderBy != "":
+		return "order_by"
+	case isDirect && spec.KeepAge > 0:
+		return "keep_age"
+	case isDirect && spec.KeepBytes > 0:
+		return "keep_bytes"
+	case isDirect && spec.KeepMessages > 0:
+		return "keep_messages"
+	}
+	return ""
 }
 
 func toAPITopic(name string, t *topology.Topic) *api.Topic {

@@ -249,6 +249,16 @@ func (s *Service) IsLog(topic string) bool {
 	return known && t.Log
 }
 
+// CheckDirect applies the rules of a topic to a NATS or MQTT message that bypasses the replicated state.
+// Such a message names no producer group. The listeners apply the node's size limit, and an event log its own.
+func (s *Service) CheckDirect(topic string, size int) error {
+	t, _ := s.topology().GetTopic(topic)
+	if t.Level == topology.AtMostOnce && int64(t.MaxMessageBytes) < s.cfg.Load().MaxMessageBytes {
+		return cmp.Or(t.CheckProducer(topic, ""), t.CheckSize(topic, size))
+	}
+	return t.CheckProducer(topic, "")
+}
+
 // networkFor checks a publish that bypasses the replicated state, and returns the NATS listener that takes it.
 func (s *Service) networkFor(req *api.PublishRequest, topicKind string) (Network, error) {
 	if req.Delay != 0 || !req.At.IsZero() {
@@ -307,10 +317,11 @@ func (s *Service) Call(ctx context.Context, req *api.CallRequest) (*api.CallAnsw
 			"topic: %q stores its messages and does not support request-reply; use a topic with level at_most_once", req.Topic).
 			With(errs.Detail{Field: "topic", Value: req.Topic})
 	}
-	network, err := s.nats.get()
+	network, err := s.networkFor(&api.PublishRequest{Topic: req.Topic}, "at_most_once")
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	replies, err := network.Request(ctx, req.Topic, &message, max(req.Answers, 1))

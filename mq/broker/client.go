@@ -44,6 +44,14 @@ func (c *localClient) address() string {
 	return c.addr
 }
 
+// confirm does for a message that bypasses the server what the server does on receiving one.
+func (c *localClient) confirm() {
+	c.CountInbound()
+	if c.verbose {
+		c.Write([]byte("+OK\r\n"), 0)
+	}
+}
+
 // subscribe records a subscription if it is for an inbox.
 func (c *localClient) subscribe(subject, sid string) {
 	c.inboxMu.Lock()

@@ -59,6 +59,7 @@ type filter struct {
 	state       filterState
 	readBytes   int    // the size of the next read
 	unwanted    string // the last subject of the current read that the handoff did not want
+	unwantedMax int    // up to this size of a message
 	in, out     bytes.Buffer
 	payloadLeft int   // bytes of the current message that are still to be passed on
 	err         error // returned once out is drained
@@ -377,16 +378,16 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 
 // offer passes a message to the handoff, or else to the server.
 func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) bool {
-	if string(subjectField) == f.unwanted || len(subjectField)+len(reply) > server.MAX_CONTROL_LINE_SIZE {
+	if string(subjectField) == f.unwanted && size <= f.unwantedMax || len(subjectField)+len(reply) > server.MAX_CONTROL_LINE_SIZE {
 		return f.passMessage(line, size)
 	}
 	subject := string(subjectField)
-	topic, wanted := f.handoff.wants(subject)
+	topic, wanted, rejection := f.handoff.wants(subject, size)
 	if !wanted && topic != "" {
 		return f.passToTopic(line, subject, reply, headerBytes, size)
 	}
 	if !wanted {
-		f.unwanted = subject
+		f.unwanted, f.unwantedMax = subject, size
 		return f.passMessage(line, size)
 	}
 
@@ -397,7 +398,7 @@ func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 	}
 
 	body, wellFormed := bytes.CutSuffix(f.in.Bytes()[len(line):end], []byte("\r\n"))
-	if !wellFormed || !f.handoff.take(topic, subject, string(reply), body[:headerBytes], body[headerBytes:]) {
+	if !wellFormed || !f.handoff.take(topic, subject, string(reply), body[:headerBytes], body[headerBytes:], rejection) {
 		return f.passToTopic(line, subject, reply, headerBytes, size)
 	}
 	f.in.Next(end)

@@ -32,31 +32,37 @@ type handoff struct {
 }
 
 // wants reports whether messages for a subject should be offered to take. topic is the topic that stores
-// them, or "".
-func (h *handoff) wants(subject string) (topic string, wanted bool) {
+// them, or "". With a rejection, it is the topic that must not get a message of this size through the server.
+func (h *handoff) wants(subject string, size int) (topic string, wanted bool, rejection error) {
 	if h.bridge == nil {
 		h.bridge = h.running.currentBridge()
 	}
 
 	switch {
 	case h.bridge == nil || isInbox(subject):
-		return "", false
+		return "", false, nil
 	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix), isGet(subject):
-		return "", true
+		return "", true, nil
 	case strings.HasPrefix(subject, restorePrefix):
-		return "", h.bridge.server.ClusterAddr() != nil
+		return "", h.bridge.server.ClusterAddr() != nil, nil
 	}
 
 	topic = h.bridge.topicOf(subject)
-	if topic == "" || !h.bridge.service.IsStored(topic) {
-		return "", false
+	if topic == "" {
+		return "", false, nil
 	}
-	return topic, !h.proxied && !h.routed[topic]
+	if h.bridge.service.IsStored(topic) {
+		return topic, !h.proxied && !h.routed[topic], nil
+	}
+	if err := h.bridge.service.CheckDirect(topic, size); err != nil {
+		return topic, true, err
+	}
+	return "", false, nil
 }
 
 // take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
-func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool {
+func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejection error) bool {
 	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
 		return false
 	}
@@ -67,17 +73,18 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte) bool 
 
 	b := h.lockBridge()
 	defer b.drainMu.RUnlock()
+	if rejection != nil {
+		h.client.confirm()
+		b.ackPublish(topic, inbound{Msg: &nats.Msg{Subject: subject, Reply: reply}, from: h.client}, nil, 0, rejection)
+		return true
+	}
 	if b.draining || natsserver.IsReservedReply(reply) ||
 		topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, bridgeGroup)) {
 		h.route(topic)
 		return false
 	}
 
-	h.client.CountInbound()
-	if h.client.verbose {
-		h.client.Write([]byte("+OK\r\n"), 0)
-	}
-
+	h.client.confirm()
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
 	if isRestore {
 		b.restores.Add(1)

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -72,13 +73,14 @@ const maxKeyBytes = 1024
 // address directs p to NekoQ's topic that owns the subject now. It returns why that topic cannot take the message.
 func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	p.Topic, p.Head = s.topicOf(m.subject), nil
-	if t, _ := s.topology().GetTopic(p.Topic); t.Log {
+	topic, _ := s.topology().GetTopic(p.Topic)
+	if topic.Log {
 		if out := copyOf(m, true /* logged */); out != nil {
-			return s.checkSize(p.Topic, out.Size()-len(out.Subject))
+			return cmp.Or(s.checkDirect(p.Topic, m), topic.CheckSize(p.Topic, out.Size()-len(out.Subject)))
 		}
 	}
 	if !s.deps.MQ.IsStored(p.Topic) {
-		return nil
+		return s.checkDirect(p.Topic, m)
 	}
 
 	headers := m.textHeaders()
@@ -102,19 +104,16 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	}
 
 	encoded := stored.EncodeMessage(&head)
-	if err := s.checkSize(p.Topic, len(encoded)+len(m.Payload)); err != nil {
+	if err := topic.CheckSize(p.Topic, len(encoded)+len(m.Payload)); err != nil {
 		return err
 	}
 	p.Head = encoded
 	return nil
 }
 
-func (s *Service) checkSize(topic string, size int) error {
-	if t, _ := s.topology().GetTopic(topic); t.MaxMessageBytes > 0 && uint64(size) > t.MaxMessageBytes {
-		return errs.New(errs.TooLarge, "the message has %d bytes including its key and headers, but topic %q accepts at most %d; raise its max_message_bytes",
-			size, topic, t.MaxMessageBytes)
-	}
-	return nil
+// checkDirect returns why a topic that is not stored cannot take a message.
+func (s *Service) checkDirect(topic string, m *message) error {
+	return s.deps.MQ.CheckDirect(topic, len(m.Properties)+len(m.Payload))
 }
 
 // textHeaders returns the headers that other protocols receive.

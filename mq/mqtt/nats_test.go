@@ -80,6 +80,56 @@ func TestSameMessagesAsNATS(t *testing.T) {
 	require.Equal(t, []any{"mqtt", "meter", int64(3)}, []any{listed[1].Kind, listed[1].Name, listed[1].In})
 }
 
+func TestRulesOfTopicsThatAreNotStored(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, withNATS(t))
+	conn, d := b.nats(), b.connect(mqtt.Options{})
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+	large := strings.Repeat("x", 100)
+
+	for topic, c := range map[string]struct {
+		spec   api.TopicSpec
+		reason string
+	}{
+		"log":    {api.TopicSpec{Kind: "log", Producers: []string{"till"}}, "producer groups"},
+		"closed": {api.TopicSpec{Level: api.AtMostOnce, Producers: []string{"till"}}, "producer groups"},
+		"small":  {api.TopicSpec{Level: api.AtMostOnce, MaxMessageBytes: 64}, "at most 64"},
+	} {
+		call(b, &api.SetTopic, &api.SetTopicRequest{Topic: topic, TopicSpec: c.spec})
+		sub, err := conn.SubscribeSync(topic)
+		require.NoError(t, err)
+		require.NoError(t, conn.Flush())
+
+		d.send(mqtt.Message{Topic: topic, Payload: large})
+		require.NotZero(t, d.publish(topic, large), topic)
+		require.NoError(t, conn.Publish(topic, []byte(large)))
+		_, err = js.Publish(wait.Context(t), topic, []byte(large))
+		require.ErrorContains(t, err, c.reason)
+		if c.spec.Level == api.AtMostOnce {
+			_, err = client.Call(wait.Context(t), b.admin(), &api.CallTopic, &api.CallRequest{Topic: topic, Content: api.ContentOf([]byte(large))})
+			require.ErrorContains(t, err, c.reason)
+		}
+
+		call(b, &api.Publish, &api.PublishRequest{Topic: topic, Producer: "till", Messages: []api.NewMessage{{Content: api.ContentOf([]byte("allowed"))}}})
+		first, err := sub.NextMsg(wait.Timeout)
+		require.NoError(t, err)
+		require.Equal(t, "allowed", string(first.Data), topic)
+	}
+
+	// A message that fits does not clear the way for a larger one in the same read.
+	sub, err := conn.SubscribeSync("small.a")
+	require.NoError(t, err)
+	for _, text := range []string{"before", large, "after"} {
+		require.NoError(t, conn.Publish("small.a", []byte(text)))
+	}
+	for _, want := range []string{"before", "after"} {
+		m, err := sub.NextMsg(wait.Timeout)
+		require.NoError(t, err)
+		require.Equal(t, want, string(m.Data))
+	}
+}
+
 func TestQoS0BetweenNodes(t *testing.T) {
 	t.Parallel()
 	_, brokers := startCluster(t, withNATS(t))

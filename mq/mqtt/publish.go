@@ -141,10 +141,11 @@ func (c *connection) prepare(r *request) error {
 	})
 }
 
-// mustLog reports whether a message of QoS 0 changes the state.
+// mustLog reports whether a message of QoS 0 changes the state, or must reach its subscribers without a copy for NATS.
 func (s *Service) mustLog(m *message) bool {
 	filters, _ := s.deps.Replica.Current(mqtttable.IndexFilters).(*mqtttable.Filters)
-	return m.retain || s.deps.MQ.IsStored(s.topicOf(m.subject)) || filters.IsShared(m.Topic)
+	topic := s.topicOf(m.subject)
+	return m.retain || s.deps.MQ.IsStored(topic) || filters.IsShared(m.Topic) || s.checkDirect(topic, m) != nil
 }
 
 func (s *Service) addressRequest(r *request) {
@@ -226,7 +227,9 @@ func (s *Service) afterPublish(ctx context.Context, m *message, topic string, ou
 	if outcome == mqtttable.Unstored || rejection != nil {
 		s.metrics.drop(droppedRejected, m.Topic, cmp.Or(rejection, errNotTaken(topic, outcome)))
 	}
-	s.bus.publish(ctx, copyOf(m, true /* logged */))
+	if rejection == nil || s.deps.MQ.IsStored(topic) { // any other topic would take the copy
+		s.bus.publish(ctx, copyOf(m, true /* logged */))
+	}
 }
 
 // refuse tells the client why nobody gets its message. Where MQTT cannot, the message counts as dropped.

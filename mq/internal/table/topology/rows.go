@@ -107,6 +107,15 @@ func (t *Topic) CheckProducer(name, producer string) error {
 		With(errs.Detail{Field: "producer", Value: producer})
 }
 
+// CheckSize rejects a message that exceeds the topic's own limit.
+func (t *Topic) CheckSize(name string, size int) error {
+	if t.MaxMessageBytes == 0 || uint64(size) <= t.MaxMessageBytes {
+		return nil
+	}
+	return errs.New(errs.TooLarge, "the message has %d bytes including its key and headers, but topic %q accepts at most %d; raise its max_message_bytes",
+		size, name, t.MaxMessageBytes)
+}
+
 // Queue is a row of Queues.
 type Queue struct {
 	QueueSpec

@@ -105,9 +105,9 @@ func (a *app) confWatch() *cobra.Command {
 			if query.IP != "" {
 				return errs.Invalid("--address", query.IP, "no value: a watch uses the address of this connection")
 			}
-			return a.WithFailFastClient(func(c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				changes := make(chan *client.ConfSet)
-				ctx, cancel := context.WithCancel(cmd.Context())
+				ctx, cancel := context.WithCancel(ctx)
 				defer cancel()
 				l, err := c.Conf().Subscribe(ctx, client.ConfSubscription{
 					Group: args[0], Key: query.Key, Area: query.Area, Client: query.Client, Labels: query.Labels, Wait: a.Timeout,
@@ -130,7 +130,7 @@ func (a *app) confWatch() *cobra.Command {
 					}
 					select {
 					case current = <-changes:
-					case <-cmd.Context().Done():
+					case <-ctx.Done():
 						return nil
 					}
 				}

@@ -26,8 +26,8 @@ func (s *State) Complete(list func(ctx context.Context, c *client.Client, prefix
 	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		var candidates []string
 		if len(args) == 0 && s.ResolveConnection(cmd) == nil && !s.needsPassword() {
-			_ = s.WithFailFastClient(func(c *client.Client) error {
-				ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+			_ = s.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 				defer cancel()
 				candidates = list(ctx, c, prefix)
 				return nil

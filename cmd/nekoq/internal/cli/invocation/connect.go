@@ -52,10 +52,11 @@ func (s *State) AddConnectionFlags(cmd *cobra.Command) {
 	})
 }
 
-// WithClient calls fn with a fail-fast client. --timeout applies to each request and not to fn as a
-// whole, so that a list of many pages is read to its end.
+// WithClient calls fn with a fail-fast client, which gives up when every endpoint has failed once, and then
+// closes the client. --timeout applies to each request and not to fn as a whole, so that a list of many
+// pages is read to its end.
 func (s *State) WithClient(cmd *cobra.Command, fn func(ctx context.Context, c *client.Client) error) error {
-	return s.WithFailFastClient(func(c *client.Client) error { return fn(cmd.Context(), c) })
+	return s.withClient(true /* failFast */, func(c *client.Client) error { return fn(cmd.Context(), c) })
 }
 
 // RunWithClient returns a cobra RunE function that calls fn through WithClient.
@@ -163,12 +164,6 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	return tls.X509KeyPair(cert, key)
-}
-
-// WithFailFastClient calls fn with a client that gives up when every endpoint has failed once, and then
-// closes the client.
-func (s *State) WithFailFastClient(fn func(c *client.Client) error) error {
-	return s.withClient(true /* failFast */, fn)
 }
 
 // WithRetryingClient calls fn with a client that keeps reconnecting while servers are down, and then

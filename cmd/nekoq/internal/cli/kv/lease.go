@@ -76,23 +76,21 @@ func (a *app) printLease(l client.LeaseInfo, err error) error {
 	})
 }
 
-func (a *app) printLeaseDetails(cmd *cobra.Command, limit int) error {
-	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		out := []client.LeaseDetail{}
-		for d, err := range c.Leases().Details(ctx) {
-			if err != nil {
-				return err
-			}
-			if out = append(out, d); len(out) == limit {
-				break
-			}
+func (a *app) printLeaseDetails(ctx context.Context, c *client.Client, limit int) error {
+	out := []client.LeaseDetail{}
+	for d, err := range c.Leases().Details(ctx) {
+		if err != nil {
+			return err
 		}
-		return a.Print(map[string]any{"leases": out}, func(t *output.Table) {
-			t.Row("LEASE", "TTL", "REMAINING", "KEYS", "LOCKS", "ELECTIONS")
-			for _, d := range out {
-				t.Row(d.ID, d.TTL, d.Remaining, d.KeyCount, strings.Join(d.Locks, " "), strings.Join(d.Elections, " "))
-			}
-		})
+		if out = append(out, d); len(out) == limit {
+			break
+		}
+	}
+	return a.Print(map[string]any{"leases": out}, func(t *output.Table) {
+		t.Row("LEASE", "TTL", "REMAINING", "KEYS", "LOCKS", "ELECTIONS")
+		for _, d := range out {
+			t.Row(d.ID, d.TTL, d.Remaining, d.KeyCount, strings.Join(d.Locks, " "), strings.Join(d.Elections, " "))
+		}
 	})
 }
 
@@ -110,10 +108,10 @@ omitted.`,
 		if *limit < 0 {
 			return errs.Invalid("--limit", *limit, "0 or more")
 		}
-		if *detail {
-			return a.printLeaseDetails(cmd, *limit)
-		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if *detail {
+				return a.printLeaseDetails(ctx, c, *limit)
+			}
 			out := []string{}
 			for id, err := range c.Leases().All(ctx) {
 				if err != nil {

@@ -44,16 +44,18 @@ func (a *app) kvClaims(singular, plural, hint string, readerOf func(c *client.Cl
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "print a line for every change of holder or waiters until interrupted")
 	cmd.Flags().IntVarP(&count, "count", "n", 0, "with --watch, exit after this many lines (0 is unlimited)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		switch {
-		case watch && len(args) == 0:
+		if watch && len(args) == 0 {
 			return errs.New(errs.InvalidArgument, "--watch requires the NAME of one of the %s", plural)
-		case watch:
-			return a.observeClaim(cmd, args[0], count, readerOf)
-		case len(args) == 0:
-			return a.listClaims(cmd, readerOf)
 		}
 
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			switch {
+			case watch:
+				return a.observeClaim(ctx, readerOf(c), args[0], count)
+			case len(args) == 0:
+				return a.listClaims(ctx, readerOf(c))
+			}
+
 			claim, err := readerOf(c).Holder(ctx, args[0])
 			return a.PrintResponse(err, claim, func(t *output.Table) {
 				if claim.Token == 0 {
@@ -72,51 +74,46 @@ func (a *app) kvClaims(singular, plural, hint string, readerOf func(c *client.Cl
 	return cmd
 }
 
-func (a *app) listClaims(cmd *cobra.Command, readerOf func(c *client.Client) claimReader) error {
-	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		all, err := readerOf(c).List(ctx)
-		return a.PrintResponse(err, map[string]any{"claims": append([]client.NamedClaim{}, all...)}, func(t *output.Table) {
-			t.Row("NAME", "HOLDER", "TOKEN", "SINCE", "WAITING")
-			for _, n := range all {
-				t.Row(output.Printable([]byte(n.Name), 0), output.Printable([]byte(n.Holder), output.MaxValueWidth),
-					n.Token, n.Since.Format(time.RFC3339), len(n.Waiting))
-			}
-		})
+func (a *app) listClaims(ctx context.Context, claims claimReader) error {
+	all, err := claims.List(ctx)
+	return a.PrintResponse(err, map[string]any{"claims": append([]client.NamedClaim{}, all...)}, func(t *output.Table) {
+		t.Row("NAME", "HOLDER", "TOKEN", "SINCE", "WAITING")
+		for _, n := range all {
+			t.Row(output.Printable([]byte(n.Name), 0), output.Printable([]byte(n.Holder), output.MaxValueWidth),
+				n.Token, n.Since.Format(time.RFC3339), len(n.Waiting))
+		}
 	})
 }
 
 // observeClaim prints a line for each state of a lock or election, until it is interrupted or has printed
 // count lines.
-func (a *app) observeClaim(cmd *cobra.Command, name string, count int, readerOf func(c *client.Client) claimReader) error {
-	return a.WithFailFastClient(func(c *client.Client) error {
-		ctx := cmd.Context()
-		o, err := readerOf(c).Observe(ctx, name)
-		if err != nil {
+func (a *app) observeClaim(ctx context.Context, claims claimReader, name string, count int) error {
+	o, err := claims.Observe(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer o.Close()
+
+	var last client.Claim
+	for printed := 0; ; {
+		c, err := o.Next(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		case printed > 0 && sameClaim(&c, &last): // resent after a failover
+			continue
+		case a.Output == "json":
+			err = a.PrintJSONLine(c)
+		case c.Token == 0:
+			_, err = fmt.Fprintln(a.Stdout, "nobody")
+		default:
+			_, err = fmt.Fprintf(a.Stdout, "%s token %d waiting %d\n", output.Printable([]byte(c.Holder), 0), c.Token, len(c.Waiting))
+		}
+		last = c
+		if printed++; err != nil || printed == count {
 			return err
 		}
-		defer o.Close()
-
-		var last client.Claim
-		for printed := 0; ; {
-			c, err := o.Next(ctx)
-			switch {
-			case ctx.Err() != nil:
-				return nil
-			case err != nil:
-				return err
-			case printed > 0 && sameClaim(&c, &last): // resent after a failover
-				continue
-			case a.Output == "json":
-				err = a.PrintJSONLine(c)
-			case c.Token == 0:
-				_, err = fmt.Fprintln(a.Stdout, "nobody")
-			default:
-				_, err = fmt.Fprintf(a.Stdout, "%s token %d waiting %d\n", output.Printable([]byte(c.Holder), 0), c.Token, len(c.Waiting))
-			}
-			last = c
-			if printed++; err != nil || printed == count {
-				return err
-			}
-		}
-	})
+	}
 }

@@ -44,20 +44,20 @@ interrupted watch without a gap.`,
 			opts = append(opts, client.WithPrev())
 		}
 
-		return a.WithFailFastClient(func(c *client.Client) error {
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			watch := c.KV().WatchKey
 			if *prefix {
 				watch = c.KV().Watch
 			}
-			w, err := watch(cmd.Context(), strings.Join(args, ""), opts...)
+			w, err := watch(ctx, strings.Join(args, ""), opts...)
 			switch {
-			case cmd.Context().Err() != nil:
+			case ctx.Err() != nil:
 				return nil // interrupted
 			case err != nil:
 				return err
 			}
 			defer w.Close()
-			return printEvents(cmd.Context(), w.Next, *count, a.printEvent)
+			return printEvents(ctx, w.Next, *count, a.printEvent)
 		})
 	}
 	return cmd

@@ -142,7 +142,7 @@ func (a *app) execute(cmd *cobra.Command, run *migrate.Run, src migrate.Source) 
 	defer stop()
 
 	// Report a wrong address at once, and be patient from then on.
-	if err := a.WithFailFastClient(func(c *client.Client) error { return c.Ping(ctx) }); err != nil {
+	if err := a.WithClient(cmd, func(_ context.Context, c *client.Client) error { return c.Ping(ctx) }); err != nil {
 		return err
 	}
 	if !cmd.Flags().Changed("timeout") {

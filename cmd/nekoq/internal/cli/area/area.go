@@ -178,19 +178,12 @@ func (a *app) areaWatch() *cobra.Command {
 				return err
 			}
 			defer w.Close()
-			for seen := 0; count == 0 || seen < count; seen++ {
+
+			next := func(ctx context.Context) ([]client.AreaUpdate, error) {
 				u, err := w.Next(ctx)
-				if ctx.Err() != nil {
-					return nil
-				}
-				if err != nil {
-					return err
-				}
-				if err := a.printUpdate(u); err != nil {
-					return err
-				}
+				return []client.AreaUpdate{u}, err
 			}
-			return nil
+			return invocation.PrintEvents(ctx, next, count, a.printUpdate)
 		}),
 	}
 

@@ -88,3 +88,24 @@ func ReadStream[Q, M any](ctx context.Context, c *client.Client, op *operation.S
 		}
 	}
 }
+
+// PrintEvents prints the events of a watch until ctx ends or it has printed count events. A count of 0 is unlimited.
+func PrintEvents[E any](ctx context.Context, next func(context.Context) ([]E, error), count int, printEvent func(E) error) error {
+	for printed := 0; ; {
+		events, err := next(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, e := range events {
+			if err := printEvent(e); err != nil {
+				return err
+			}
+			if printed++; printed == count {
+				return nil
+			}
+		}
+	}
+}

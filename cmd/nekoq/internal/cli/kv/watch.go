@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/client"
+	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/services/errs"
 	keys "nekoq/warehouse/api"
@@ -57,31 +58,10 @@ interrupted watch without a gap.`,
 				return err
 			}
 			defer w.Close()
-			return printEvents(ctx, w.Next, *count, a.printEvent)
+			return invocation.PrintEvents(ctx, w.Next, *count, a.printEvent)
 		})
 	}
 	return cmd
-}
-
-// printEvents prints the events of a watch until ctx ends or it has printed count events. A count of 0 is unlimited.
-func printEvents[E any](ctx context.Context, next func(context.Context) ([]E, error), count int, printEvent func(E) error) error {
-	for printed := 0; ; {
-		events, err := next(ctx)
-		if ctx.Err() != nil {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		for _, e := range events {
-			if err := printEvent(e); err != nil {
-				return err
-			}
-			if printed++; printed == count {
-				return nil
-			}
-		}
-	}
 }
 
 func (a *app) printEvent(e keys.Event) error {
@@ -125,7 +105,7 @@ interrupted. No event is lost or repeated, even on failover.`,
 		}
 		defer w.Close()
 
-		return printEvents(ctx, w.Next, count, a.printFolderEvent)
+		return invocation.PrintEvents(ctx, w.Next, count, a.printFolderEvent)
 	})
 	return cmd
 }

@@ -20,15 +20,7 @@ func followFlag(cmd *cobra.Command) *bool {
 
 func (a *app) promote() *cobra.Command {
 	cmd := &cobra.Command{Use: "promote APP", Short: "Continue a rollout after its canary", Args: cobra.ExactArgs(1)}
-	follow := followFlag(cmd)
-
-	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
-		s, err := apps.Promote(ctx, ref)
-		if err != nil || !*follow {
-			return a.printState(&s, err)
-		}
-		return a.followRelease(ctx, apps, &s)
-	})
+	cmd.RunE = a.runRollout(cmd, client.Apps.Promote, a.followRelease)
 	return cmd
 }
 
@@ -40,18 +32,14 @@ func (a *app) rollback() *cobra.Command {
 		Example: "  nekoq app rollback shop --follow\n  nekoq app rollback shop --to 7",
 	}
 	to := cmd.Flags().Uint64("to", 0, "return to the completed release with this `NUMBER`")
-	follow := followFlag(cmd)
 
-	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+	rollback := func(apps client.Apps, ctx context.Context, ref api.AppRef) (api.App, error) {
 		if cmd.Flags().Changed("to") && *to == 0 {
-			return errs.Invalid("--to", *to, `the number of a release, as in "nekoq app history"`)
+			return api.App{}, errs.Invalid("--to", *to, `the number of a release, as in "nekoq app history"`)
 		}
-		s, err := apps.Rollback(ctx, ref, *to)
-		if err != nil || !*follow {
-			return a.printState(&s, err)
-		}
-		return a.followRollout(ctx, apps, &s)
-	})
+		return apps.Rollback(ctx, ref, *to)
+	}
+	cmd.RunE = a.runRollout(cmd, rollback, a.followRollout)
 	return cmd
 }
 
@@ -62,16 +50,22 @@ func (a *app) restart() *cobra.Command {
 		Short:   "Restart an app in batches, or start a stopped one",
 		Args:    cobra.ExactArgs(1),
 	}
-	follow := followFlag(cmd)
+	cmd.RunE = a.runRollout(cmd, client.Apps.Restart, a.followRollout)
+	return cmd
+}
 
-	cmd.RunE = a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
-		s, err := apps.Restart(ctx, ref)
+// runRollout adds --follow to cmd, and returns a RunE that sends the request and, with that flag, calls await.
+func (a *app) runRollout(
+	cmd *cobra.Command, request func(client.Apps, context.Context, api.AppRef) (api.App, error), await func(context.Context, client.Apps, *api.App) error,
+) func(*cobra.Command, []string) error {
+	follow := followFlag(cmd)
+	return a.runWithApp(func(ctx context.Context, apps client.Apps, ref api.AppRef) error {
+		s, err := request(apps, ctx, ref)
 		if err != nil || !*follow {
 			return a.printState(&s, err)
 		}
-		return a.followRollout(ctx, apps, &s)
+		return await(ctx, apps, &s)
 	})
-	return cmd
 }
 
 // printState returns err if the request failed, and otherwise prints the app in one line.

@@ -124,16 +124,20 @@ func itemRevisionFlag(cmd *cobra.Command) func() *uint64 {
 	return syntax.IfRevisionFlag(cmd, "fail unless the item is at this revision (0: must not exist)")
 }
 
-// updateItem parses an item's address, changes the item with call, and prints the result.
-func (a *app) updateItem(
-	cmd *cobra.Command, name string, ifRevision *uint64, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error),
-) error {
+// withItem parses an item's address, connects, and calls fn.
+func (a *app) withItem(cmd *cobra.Command, name string, fn func(context.Context, client.Conf, client.ConfAddress) error) error {
 	addr, err := parseItemAddress(name)
 	if err != nil {
 		return err
 	}
-	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		conf := c.Conf()
+	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c.Conf(), addr) })
+}
+
+// updateItem parses an item's address, changes the item with call, and prints the result.
+func (a *app) updateItem(
+	cmd *cobra.Command, name string, ifRevision *uint64, call func(ctx context.Context, c client.Conf, addr client.ConfAddress) (client.ConfItem, error),
+) error {
+	return a.withItem(cmd, name, func(ctx context.Context, conf client.Conf, addr client.ConfAddress) error {
 		if ifRevision != nil {
 			conf = conf.IfRevision(*ifRevision)
 		}
@@ -251,15 +255,10 @@ func (a *app) confGet() *cobra.Command {
 		Long: `Print the stored content of an item, without inheritance or resolved references. "nekoq config
 effective" shows what clients receive.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			addr, err := parseItemAddress(args[0])
-			if err != nil {
-				return err
-			}
-
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				get := c.Conf().Item
+			return a.withItem(cmd, args[0], func(ctx context.Context, conf client.Conf, addr client.ConfAddress) error {
+				get := conf.Item
 				if reveal {
-					get = c.Conf().Reveal
+					get = conf.Reveal
 				}
 				resp, err := get(ctx, addr, which)
 				if err != nil {

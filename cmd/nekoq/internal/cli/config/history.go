@@ -54,13 +54,8 @@ func (a *app) confDiff() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "diff ITEM", Short: "Compare two versions of an item", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			addr, err := parseItemAddress(args[0])
-			if err != nil {
-				return err
-			}
-
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				d, err := c.Conf().Diff(ctx, addr, from, to)
+			return a.withItem(cmd, args[0], func(ctx context.Context, conf client.Conf, addr client.ConfAddress) error {
+				d, err := conf.Diff(ctx, addr, from, to)
 				if err != nil || a.Output == "json" {
 					return a.PrintResponse(err, d, nil)
 				}

@@ -92,13 +92,8 @@ func (c *catalog) alertConditions() []alerts.Condition {
 	return collect(c, func(r *running) []alerts.Condition { return r.alertConditions })
 }
 
-func (c *catalog) resealSources() (sources []reseal.Source) {
-	for _, r := range c.all() {
-		if r.reseal != nil {
-			sources = append(sources, r.reseal)
-		}
-	}
-	return sources
+func (c *catalog) resealSources() []reseal.Source {
+	return collect(c, func(r *running) []reseal.Source { return r.reseal })
 }
 
 // collect concatenates one field of all contributions.

@@ -87,7 +87,7 @@ type running struct {
 	watchSubjects   []console.Subject  // for the portal's change stream
 	attentionRules  []console.Rule     // for the list of what needs attention
 	alertConditions []alerts.Condition // for alert rules
-	reseal          reseal.Source      // the rows to encrypt again after the cluster key has changed
+	reseal          []reseal.Source    // the rows to encrypt again after the cluster key has changed
 
 	reload        func(cfg *configs.Config)       // applies the settings with the tag live
 	onMaintenance func(on bool)                   // called when this node enters or leaves maintenance

@@ -7,6 +7,7 @@ import (
 	"nekoq/services/access/oidc"
 	"nekoq/services/access/rest"
 	"nekoq/services/peer/trust"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
 )
@@ -41,5 +42,5 @@ func startAccess(_ context.Context, n *node) (running, error) {
 			provider.Close()
 		}
 	})
-	return running{instance: n.access, operations: n.access.Operations(), forms: rest.Forms(), reseal: n.access.Reseal}, nil
+	return running{instance: n.access, operations: n.access.Operations(), forms: rest.Forms(), reseal: []reseal.Source{n.access.Reseal}}, nil
 }

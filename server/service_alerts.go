@@ -8,6 +8,7 @@ import (
 	"nekoq/services/alerts"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 )
 
@@ -22,7 +23,7 @@ var alertsService = service{
 		}, n.cfg.Alerts)
 		return running{
 			instance: s, operations: s.Operations(), searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
-			reseal: s.Reseal,
+			reseal: []reseal.Source{s.Reseal},
 		}, nil
 	},
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"nekoq/configs"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
 	"nekoq/warehouse/config"
@@ -23,7 +24,7 @@ var configService = service{
 		// Stop runs in the drain, because it needs the replica to withdraw the report of this node's watchers.
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Config) }, operations: s.Operations(),
-			watchSubjects: s.Subjects(), searchFinders: s.Finders(), forms: rest.Forms(), drain: s.Stop, reseal: s.Reseal,
+			watchSubjects: s.Subjects(), searchFinders: s.Finders(), forms: rest.Forms(), drain: s.Stop, reseal: []reseal.Source{s.Reseal},
 		}, s.Start(ctx)
 	},
 }

@@ -62,23 +62,8 @@ func startHosts(_ context.Context, n *node) (running, error) {
 	return running{
 		instance: s, operations: append(operations, link.Operations()...), forms: rest.Forms(), drain: s.Drain,
 		searchFinders: s.Finders(), attentionRules: s.Rules(), alertConditions: s.Conditions(),
-		watchSubjects: s.Subjects(), reseal: resealBoth(s.Reseal, link.Reseal),
+		watchSubjects: s.Subjects(), reseal: []reseal.Source{s.Reseal, link.Reseal},
 	}, nil
-}
-
-// resealBoth yields the rows of one source and then, if more are wanted, those of the other.
-func resealBoth(first, second reseal.Source) reseal.Source {
-	return func(v *state.View, yield func(state.TableID, []byte, []byte) bool) error {
-		more := true
-		err := first(v, func(t state.TableID, key, renewed []byte) bool {
-			more = yield(t, key, renewed)
-			return more
-		})
-		if err != nil || !more {
-			return err
-		}
-		return second(v, yield)
-	}
 }
 
 type hostsWiring struct{ *node }

@@ -20,6 +20,7 @@ import (
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/operation"
 	peerapi "nekoq/services/peer/api"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 	"nekoq/services/wire"
 )
@@ -56,7 +57,8 @@ var mqService = service{
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.MQ) }, operations: s.Operations(), forms: rest.Forms(), drain: s.Drain,
 			stop:          instance[*mqtt.Service](n).Stop,
-			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(), reseal: s.Reseal,
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), alertConditions: s.Conditions(),
+			reseal: []reseal.Source{s.Reseal},
 			peerCalls: func(mux *wire.Mux) {
 				s.ServePeers(mux)
 				mqWiring{n}.managementNode().ServePeers(mux)

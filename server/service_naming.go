@@ -21,6 +21,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/lifecycle"
 	"nekoq/services/operation"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 	"nekoq/warehouse"
 	"nekoq/warehouse/areas"
@@ -59,7 +60,7 @@ var namingService = service{
 		}
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Naming) }, operations: s.Operations(),
-			forms: rest.Forms(), drain: s.Drain, reseal: s.Reseal,
+			forms: rest.Forms(), drain: s.Drain, reseal: []reseal.Source{s.Reseal},
 			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
 		}, s.Start(ctx)
 	},

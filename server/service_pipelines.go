@@ -13,6 +13,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 	"nekoq/warehouse/areas"
@@ -36,7 +37,7 @@ var pipelinesService = service{
 		}, n.cfg.Pipelines)
 		return running{
 			instance: s, operations: s.Operations(), searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
-			alertConditions: s.Conditions(), reseal: s.Reseal, peerCalls: s.ServePeers,
+			alertConditions: s.Conditions(), reseal: []reseal.Source{s.Reseal}, peerCalls: s.ServePeers,
 		}, nil
 	},
 	late: func(n *node, _ stages) lifecycle.Component { return pipelinesWiring{n}.runtimeComponent() },

@@ -22,6 +22,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
+	"nekoq/services/reseal"
 	"nekoq/services/state"
 	"nekoq/warehouse/areas"
 )
@@ -50,7 +51,8 @@ var schedulingService = service{
 		})
 		return running{
 			instance: s, reload: func(c *configs.Config) { s.SetConfig(c.Scheduling) }, operations: s.Operations(), drain: s.Drain,
-			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(), reseal: s.Reseal, onMaintenance: w.pauseRuns(s),
+			searchFinders: s.Finders(), watchSubjects: s.Subjects(), attentionRules: s.Rules(),
+			reseal: []reseal.Source{s.Reseal}, onMaintenance: w.pauseRuns(s),
 		}, nil
 	},
 }

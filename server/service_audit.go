@@ -19,18 +19,14 @@ var auditService = service{
 		n.access.OnNoted(s.Note)
 
 		// The loop ends in the drain, while the replica can still store the last records.
-		ctx, cancel := context.WithCancel(context.Background())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			s.Run(ctx)
-		}()
+		loop := newBackground()
+		loop.run(s.Run)
 		return running{
 			instance: s, operations: s.Operations(), forms: rest.Forms(), watchSubjects: s.Subjects(),
 			reload: func(c *configs.Config) { s.SetConfig(c.Audit) },
 			drain: func(ctx context.Context) error {
-				cancel()
-				wake.Wait(ctx, done)
+				loop.cancel()
+				_ = wake.WaitGroup(ctx, &loop.wg)
 				return nil
 			},
 		}, nil

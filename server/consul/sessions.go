@@ -144,21 +144,16 @@ func (s *Door) findSession(ctx context.Context, area, id string) (*session, erro
 }
 
 func (s *Door) readSessions(ctx context.Context, sp keys.Span, stale bool) (list []*session, revision uint64, err error) {
-	res, err := s.calls.txn(ctx, &keys.Txn{Then: []keys.Op{{Range: &keys.RangeRequest{Span: sp, Stale: stale, SkipCount: true}}}})
-	if err != nil {
-		return nil, 0, err
-	}
 	list = []*session{}
-	for i := range res.Ops[0].Range.Items {
-		kv := &res.Ops[0].Range.Items[i]
+	revision, err = s.scan(ctx, []keys.Span{sp}, keys.RangeRequest{Stale: stale}, func(kv *keys.KV) {
 		sess := &session{}
 		if json.Unmarshal(kv.Value, sess) != nil {
-			continue // not a session: written through another API
+			return // not a session: written through another API
 		}
 		sess.CreateIndex, sess.ModifyIndex = kv.CreateRevision, kv.ModRevision
 		list = append(list, sess)
-	}
-	return list, res.Revision, nil
+	})
+	return list, revision, err
 }
 
 func (s *Door) destroySession(r *request) error {

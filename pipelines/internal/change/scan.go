@@ -98,7 +98,7 @@ func (s *scanner) value() []byte {
 
 func (s *scanner) skipString() (escaped bool) {
 	data := s.data
-	for i := SkipPlain(data, s.at+1); i < len(data); i = SkipPlain(data, i+1) {
+	for i := rawjson.IndexSpecial(data, s.at+1); i < len(data); i = rawjson.IndexSpecial(data, i+1) {
 		if data[i] == '"' {
 			s.at = i + 1
 			return escaped

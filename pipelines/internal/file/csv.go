@@ -7,7 +7,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/rawjson"
 )
 
 // maxHeaderBytes limits the start of a CSV file, up to the end of its header.
@@ -106,7 +106,7 @@ func (t *table) nameColumns() error {
 			return fmt.Errorf("columns %d and %d are both named %q; rename one", first, i+1, name)
 		}
 		columns[string(name)] = i + 1
-		t.keys[i] = append(change.AppendValidString(nil, name), ':')
+		t.keys[i] = append(rawjson.AppendString(nil, name), ':')
 	}
 
 	for len(t.keys) > 0 && t.keys[len(t.keys)-1] == nil {
@@ -212,7 +212,7 @@ func (t *table) object(size int) ([]byte, error) {
 			if len(out) > 1 {
 				out = append(out, ',')
 			}
-			out = change.AppendValidString(append(out, t.keys[i]...), field)
+			out = rawjson.AppendString(append(out, t.keys[i]...), field)
 		case len(field) > 0:
 			return nil, fmt.Errorf("field %d has no name in the header, which must be the first row; name the column, remove lines above the header, or quote values that contain %q",
 				i+1, t.delimiter)

@@ -18,7 +18,7 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connector"
-	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/services/disk"
 )
 
@@ -119,7 +119,7 @@ func dataAsJSON(r *connector.Record) ([]byte, error) {
 	case declared:
 		return nil, fmt.Errorf("the data is not JSON, although its content type is %s; use content: event, which writes it in base64", kind)
 	}
-	return change.AppendValidString(nil, r.Data), nil
+	return rawjson.AppendString(nil, r.Data), nil
 }
 
 // append adds whole lines durably. A lock keeps other runtimes from writing or repairing meanwhile.

@@ -13,6 +13,7 @@ import (
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/rawjson"
 )
 
 // encoder turns rows into JSON. The copy and the binary log share it, so that they agree on every type.
@@ -124,7 +125,7 @@ func (e *encoder) appendValue(ctx context.Context, b []byte, c *column, v any) (
 	}
 	switch {
 	case c.kind != kindJSON:
-		return change.AppendValidString(b, text), nil
+		return rawjson.AppendString(b, text), nil
 	case c.charset == "":
 		return appendJSON(b, text)
 	case !json.Valid(text):

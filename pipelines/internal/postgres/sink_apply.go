@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"nekoq/pipelines/internal/change"
+	"nekoq/pipelines/internal/rawjson"
 	"nekoq/pipelines/internal/sqlsink"
 )
 
@@ -206,7 +206,7 @@ func appendCopyCell(b, cell []byte) []byte {
 		return append(b, `\N`...)
 	}
 	start := 0
-	for i := change.SkipPlain(cell, 0); i < len(cell); i = change.SkipPlain(cell, i+1) {
+	for i := rawjson.IndexSpecial(cell, 0); i < len(cell); i = rawjson.IndexSpecial(cell, i+1) {
 		if letter := copyEscapes[cell[i]]; letter != 0 {
 			b, start = append(append(b, cell[start:i]...), '\\', letter), i+1
 		}

@@ -2,7 +2,9 @@ package rawjson
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
+	"math/bits"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -61,19 +63,37 @@ func AppendString[T string | []byte](out []byte, text T) []byte {
 func AppendEscaped[T string | []byte](out []byte, text T) []byte {
 	const digits = "0123456789abcdef"
 
-	start := 0
-	for i := range len(text) {
-		c := text[i]
-		if plain[c] || c >= utf8.RuneSelf {
-			continue
-		}
-
-		out, start = append(out, text[start:i]...), i+1
-		if short := strings.IndexByte("\"\\\n\r\t", c); short >= 0 {
-			out = append(out, '\\', `"\nrt`[short])
-		} else {
+	raw, start := []byte(text), 0 // only read, so a string is not copied
+	for i := IndexSpecial(raw, 0); i < len(raw); i = IndexSpecial(raw, i+1) {
+		out, start = append(out, raw[start:i]...), i+1
+		switch c := raw[i]; c {
+		case '"', '\\':
+			out = append(out, '\\', c)
+		case '\n':
+			out = append(out, '\\', 'n')
+		case '\r':
+			out = append(out, '\\', 'r')
+		case '\t':
+			out = append(out, '\\', 't')
+		default:
 			out = append(out, '\\', 'u', '0', '0', digits[c>>4], digits[c&15])
 		}
 	}
-	return append(out, text[start:]...)
+	return append(out, raw[start:]...)
+}
+
+// IndexSpecial returns the index of the first control character, quote or backslash from i on, or else the text's length.
+func IndexSpecial(text []byte, i int) int {
+	const ones, signs = 0x0101010101010101, 0x8080808080808080
+	for ; i+8 <= len(text); i += 8 {
+		// Each subtraction sets the sign of the bytes that it looks for. Its borrows only reach later bytes.
+		w := binary.LittleEndian.Uint64(text[i:])
+		if found := ((w - ones*' ') | ((w ^ ones*'"') - ones) | ((w ^ ones*'\\') - ones)) &^ w & signs; found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	for i < len(text) && (plain[text[i]] || text[i] >= utf8.RuneSelf) {
+		i++
+	}
+	return i
 }

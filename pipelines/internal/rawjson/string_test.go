@@ -1,11 +1,11 @@
-package change
+package rawjson
 
 import (
 	"bytes"
 	"testing"
 )
 
-func TestSkipPlainFindsEverySpecialByte(t *testing.T) {
+func TestIndexSpecialFindsEverySpecialByte(t *testing.T) {
 	for _, filler := range []byte{' ', '#', ']', 0x80, 0xa2, 0xff} {
 		for c := range 256 {
 			for at := range 19 {
@@ -15,7 +15,7 @@ func TestSkipPlainFindsEverySpecialByte(t *testing.T) {
 				if c < ' ' || c == '"' || c == '\\' {
 					want = at
 				}
-				if got := SkipPlain(text, 0); got != want {
+				if got := IndexSpecial(text, 0); got != want {
 					t.Fatalf("%q: got %d, want %d", text, got, want)
 				}
 			}

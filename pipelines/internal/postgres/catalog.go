@@ -124,7 +124,7 @@ func describeTables(ctx context.Context, db *session, s *tableset.Selection,
 			}
 			columns[i], t.Columns[i].excluded = c.Name, s.Excludes(row.Name, c.Name)
 		}
-		t.name, t.exclusionErr = tableName{row.Schema, row.Table}, s.CheckColumns(row.Name, columns, t.Key)
+		t.name, t.exclusionErr = row.Name, s.CheckColumns(row.Name, columns, t.Key)
 		tables[row.Name] = t
 	}
 	return tables, nil
@@ -132,11 +132,11 @@ func describeTables(ctx context.Context, db *session, s *tableset.Selection,
 
 // describeSource reads the definition of a table whose rows are about to be read. The error is errNoTable if there is none.
 func describeSource(ctx context.Context, db *session, s *tableset.Selection, name tableName) (*sourceTable, error) {
-	tables, err := describeTables(ctx, db, s, []tableset.Name{name.inSet()})
+	tables, err := describeTables(ctx, db, s, []tableset.Name{name})
 	if err != nil {
 		return nil, err
 	}
-	if t := tables[name.inSet()]; t != nil {
+	if t := tables[name]; t != nil {
 		return t, t.exclusionErr
 	}
 	return nil, fmt.Errorf("table %s %w", name, errNoTable)
@@ -160,9 +160,9 @@ func (t *sourceTable) published() []sourceColumn {
 // from returns the table for a FROM clause, with its partitions but without tables that inherit from it.
 func (t *sourceTable) from() string {
 	if t.Kind == "p" {
-		return t.name.quoted()
+		return quoteTable(t.name)
 	}
-	return "ONLY " + t.name.quoted()
+	return "ONLY " + quoteTable(t.name)
 }
 
 // compareKey returns a condition that compares columns with the parameters from $1 on.

@@ -135,14 +135,14 @@ func (t *sourceTable) readProblem(server serverFacts, earlier []*sourceTable) (m
 	case overlap >= 0:
 		return "shares its rows with " + earlier[overlap].name.String() + ", which is also listed", "List only one of them."
 	case len(t.Key) == 0:
-		return "has no primary key", "ALTER TABLE " + t.name.quoted() + " ADD PRIMARY KEY (...);"
+		return "has no primary key", "ALTER TABLE " + quoteTable(t.name) + " ADD PRIMARY KEY (...);"
 	case slices.ContainsFunc(t.Columns, func(c sourceColumn) bool { return c.Generated && slices.Contains(t.Key, c.Name) }):
 		return "has a generated column in its primary key", "Use a primary key of ordinary or identity columns."
 	case t.exclusionErr != nil:
 		return "does not fit " + t.exclusionErr.Error(), "Change exclude_columns."
 	case !t.Readable:
 		return "cannot be read by role " + server.Role,
-			fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %[2]s;", quoteIdentifier(t.name.schema), role, t.name.quoted())
+			fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %[2]s;", quoteIdentifier(t.name.Schema), role, quoteTable(t.name))
 	case t.RowSecurity:
 		return "has row-level security, which may hide rows from role " + server.Role, "ALTER ROLE " + role + " BYPASSRLS;"
 	}

@@ -121,7 +121,7 @@ func TestParseTableName(t *testing.T) {
 			require.Error(t, err, text)
 		} else {
 			require.NoError(t, err)
-			require.Equal(t, want, name.quoted())
+			require.Equal(t, want, quoteTable(name))
 		}
 	}
 }

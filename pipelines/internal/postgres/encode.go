@@ -123,7 +123,7 @@ func newLayout(pipeline string, name tableName, columns []layoutColumn) *layout 
 			key = append(key, i)
 		}
 	}
-	return &layout{name: name, columns: columns, changes: change.NewTable(pipeline, name.schema, name.name, typed, key)}
+	return &layout{name: name, columns: columns, changes: change.NewTable(pipeline, name.Schema, name.Table, typed, key)}
 }
 
 // encoder turns tuples into records, and reuses its memory.

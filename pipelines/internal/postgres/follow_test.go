@@ -269,7 +269,7 @@ func TestDecoderRejectsMalformedMessages(t *testing.T) {
 	for size := range len(row) + 1 {
 		d := newDecoder(&tracker{db: &session{}}, logPosition{}, &replayCheck{})
 		columns := []layoutColumn{{"id", asNumber, true}}
-		d.relations[1] = &relation{layout: newLayout("shop", tableName{"public", "items"}, columns), logged: columns, kept: []int{0}}
+		d.relations[1] = &relation{layout: newLayout("shop", tableName{Schema: "public", Table: "items"}, columns), logged: columns, kept: []int{0}}
 		err := d.decode(t.Context(), []byte(row[:size]))
 		if size < len(row) {
 			require.ErrorIs(t, err, errMalformed, "%d bytes", size)

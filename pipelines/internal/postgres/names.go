@@ -11,7 +11,7 @@ import (
 const maxNameBytes = 63
 
 // tableName has a table's names as the catalog stores them.
-type tableName struct{ schema, name string }
+type tableName = tableset.Name
 
 // parseTableName reads TABLE or SCHEMA.TABLE. As in SQL, a name is folded to lower case unless it is in
 // double quotes. The default schema is public.
@@ -20,13 +20,12 @@ func parseTableName(text string) (tableName, error) {
 	if max(len(n.Schema), len(n.Table)) > maxNameBytes {
 		return tableName{}, fmt.Errorf("%q is not a table name: names in PostgreSQL have at most %d bytes", text, maxNameBytes)
 	}
-	return tableName{n.Schema, n.Table}, err
+	return n, err
 }
 
-// String returns the name for messages and event types.
-func (t tableName) String() string { return t.schema + "." + t.name }
-
-// quoted returns the name for SQL.
-func (t tableName) quoted() string { return quoteIdentifier(t.schema) + "." + quoteIdentifier(t.name) }
+// quoteTable returns the name for SQL.
+func quoteTable(t tableName) string {
+	return quoteIdentifier(t.Schema) + "." + quoteIdentifier(t.Table)
+}
 
 func quoteIdentifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

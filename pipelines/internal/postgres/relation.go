@@ -39,7 +39,7 @@ type relation struct {
 // decodeRelation handles the message that precedes a table's first change, and the first after each
 // change of its definition.
 func (d *decoder) decodeRelation(m *cursor) {
-	r := &relation{oid: m.uint32(), loggedAs: tableName{m.string(), m.string()}, identity: m.byte(), version: -1}
+	r := &relation{oid: m.uint32(), loggedAs: tableName{Schema: m.string(), Table: m.string()}, identity: m.byte(), version: -1}
 	for count := m.uint16(); count > 0 && m.err == nil; count-- {
 		column := layoutColumn{key: m.byte()&1 != 0, name: m.string()}
 		typ := m.uint32()
@@ -74,7 +74,7 @@ func (d *decoder) resolve(ctx context.Context, r *relation) (err error) {
 		return nil
 	}
 	r.table, err = describeSource(ctx, d.db, t.selection, name)
-	if err != nil && (!errors.Is(err, errNoTable) || t.selection.Names(name.inSet())) {
+	if err != nil && (!errors.Is(err, errNoTable) || t.selection.Names(name)) {
 		return err
 	}
 
@@ -88,12 +88,12 @@ func (d *decoder) resolve(ctx context.Context, r *relation) (err error) {
 	for i, c := range columns {
 		names[i] = c.name
 	}
-	renamed := t.selection.CheckColumns(name.inSet(), names, nil) != nil
+	renamed := t.selection.CheckColumns(name, names, nil) != nil
 
 	var kept []layoutColumn
 	r.kept = nil
 	for i, c := range columns {
-		if t.selection.Excludes(name.inSet(), c.name) || renamed && (r.table == nil || r.table.column(c.name) < 0) {
+		if t.selection.Excludes(name, c.name) || renamed && (r.table == nil || r.table.column(c.name) < 0) {
 			r.keyless = r.keyless || c.key
 		} else {
 			kept, r.kept = append(kept, c), append(r.kept, i)

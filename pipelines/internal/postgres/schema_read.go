@@ -113,7 +113,7 @@ func (r *catalogReader) readTable(ctx context.Context, source *sourceTable) erro
 		return i < 0 || source.Columns[i].excluded
 	})
 
-	t := ddl.Table{Schema: source.name.schema, Name: source.name.name, Key: source.Key}
+	t := ddl.Table{Schema: source.name.Schema, Name: source.name.Table, Key: source.Key}
 	if source.Kind == "p" {
 		t.Note("The source table is partitioned. This table receives the rows of all partitions")
 	}

@@ -50,7 +50,7 @@ func placeTables(catalog *ddl.Catalog, sinkTable string) error {
 		if err != nil {
 			return err
 		}
-		return catalog.Merge(name.schema, name.name)
+		return catalog.Merge(name.Schema, name.Table)
 	}
 
 	count := map[string]int{}
@@ -118,7 +118,7 @@ func createTable(script *ddl.Script, t *ddl.Table) {
 	for _, name := range t.Key {
 		key = append(key, quoteIdentifier(name))
 	}
-	script.CreateTable(t.Notes, tableName{t.Schema, t.Name}.quoted(), columns, key, "")
+	script.CreateTable(t.Notes, quoteTable(tableName{Schema: t.Schema, Table: t.Name}), columns, key, "")
 }
 
 // typeSQL returns the narrowest type that holds a range of values.

@@ -28,8 +28,6 @@ SELECT coalesce(json_agg(json_build_object('Schema', nspname, 'Table', relname))
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 WHERE relkind IN ('r', 'p') AND NOT relispartition AND nspname !~ '^pg_' AND nspname <> 'information_schema'`
 
-func (t tableName) inSet() tableset.Name { return tableset.Name{Schema: t.schema, Table: t.name} }
-
 // selectTables resolves the definition's tables and checks each of them.
 func selectTables(ctx context.Context, db *session, server serverFacts, publication publicationState) (s selected, err error) {
 	spec := &db.env.Task.Spec

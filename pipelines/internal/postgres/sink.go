@@ -95,7 +95,7 @@ func (s *sinkSession) Resolve(ctx context.Context, target sqlsink.Name) (sqlsink
 	if err != nil {
 		return target, err
 	}
-	return sqlsink.Name{Schema: t.name.schema, Table: t.name.name}, nil
+	return t.name, nil
 }
 
 // identifySQL needs no privilege on the schema. Like rowDecoder.table, it falls back to public.
@@ -161,10 +161,10 @@ func (s *sinkSession) guard(ctx context.Context, rows []sinkRow) error {
 		guarded[t], deferred = true, deferred || t.ordered
 
 		// The lock has a statement of its own, so that the version is read after any wait for it.
-		if err := s.add(ctx, "SELECT FROM ONLY "+t.name.quoted()+" WHERE false", nil, nil); err != nil {
+		if err := s.add(ctx, "SELECT FROM ONLY "+quoteTable(t.name)+" WHERE false", nil, nil); err != nil {
 			return t.wrap(err)
 		}
-		err := s.add(ctx, "SELECT WHERE "+tableVersion+" = $2", textParams(t.name.quoted(), t.version), func(r *pgconn.Result) error {
+		err := s.add(ctx, "SELECT WHERE "+tableVersion+" = $2", textParams(quoteTable(t.name), t.version), func(r *pgconn.Result) error {
 			if r.CommandTag.RowsAffected() == 0 {
 				return fmt.Errorf("the table %s was altered while a batch was written", t.name)
 			}

@@ -189,7 +189,7 @@ func (s *sinkSession) copyRows(ctx context.Context, rows []sinkRow) error {
 	}
 	s.buffer = b
 
-	sql := "COPY " + shape.table.name.quoted() + " (" + shape.list("%[1]s", ", ", (*sinkColumn).stored) + ") FROM STDIN"
+	sql := "COPY " + quoteTable(shape.table.name) + " (" + shape.list("%[1]s", ", ", (*sinkColumn).stored) + ") FROM STDIN"
 	copied, err := s.conn.CopyFrom(ctx, bytes.NewReader(b), sql)
 	if err == nil && copied.RowsAffected() < int64(len(rows)) {
 		err = errShortfall

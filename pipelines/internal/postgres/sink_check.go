@@ -72,11 +72,11 @@ func (d *rowDecoder) checkTable(ctx context.Context, role string, name sqlsink.N
 	if fromDatabase && spec.Follows() {
 		privileges += ",DELETE,TRUNCATE"
 	}
-	problems := d.checkPrivileges(ctx, sinkTableField, role, t.name.quoted(), privileges)
+	problems := d.checkPrivileges(ctx, sinkTableField, role, quoteTable(t.name), privileges)
 	if len(t.key) == 0 && (spec.Sink.Postgres.Table == "" || fromDatabase && len(spec.Steps) == 0) {
 		problems = append(problems, api.Problem{
 			Field: sinkTableField, Message: fmt.Sprintf("the table %s needs a primary key to receive changes", t.name),
-			Fix: fmt.Sprintf("ALTER TABLE %s ADD PRIMARY KEY (...);", t.name.quoted()),
+			Fix: fmt.Sprintf("ALTER TABLE %s ADD PRIMARY KEY (...);", quoteTable(t.name)),
 		})
 	}
 	if !fromDatabase || len(spec.Steps) > 0 { // records may lack a serial column
@@ -96,7 +96,7 @@ const deniedSequencesSQL = `SELECT DISTINCT format('%I.%I', nspname, relname) FR
 
 // checkSequences finds the sequences that the table's defaults use and the role may not advance.
 func (d *rowDecoder) checkSequences(ctx context.Context, role string, table tableName) (problems []api.Problem) {
-	rows, err := query(ctx, d.conn, deniedSequencesSQL, table.quoted())
+	rows, err := query(ctx, d.conn, deniedSequencesSQL, quoteTable(table))
 	if err != nil {
 		return []api.Problem{{Field: sinkTableField, Message: err.Error()}}
 	}

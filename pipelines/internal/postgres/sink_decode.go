@@ -49,7 +49,7 @@ func newRowDecoder(env connector.Env) (d *rowDecoder, err error) {
 		}
 	}
 	d = &rowDecoder{env: env, sourceTriggers: map[tableName][][]string{}}
-	d.Decoder = sqlsink.NewDecoder(&env.Task.Spec, sqlsink.Name{Schema: table.schema, Table: table.name}, "")
+	d.Decoder = sqlsink.NewDecoder(&env.Task.Spec, table, "")
 	return d, nil
 }
 
@@ -71,10 +71,10 @@ func (d *rowDecoder) table(ctx context.Context, target sqlsink.Name) (*sinkTable
 		return t, nil
 	}
 
-	name, spec := tableName{schema: target.Schema, name: target.Table}, &d.env.Task.Spec
+	name, spec := target, &d.env.Task.Spec
 	t, err := loadSinkTable(ctx, d.conn, name)
 	if t == nil && err == nil && spec.Sink.Postgres.Table == "" && spec.Source.MySQL != nil {
-		name.schema = "public" // a MySQL database rarely has a schema of the same name
+		name.Schema = "public" // a MySQL database rarely has a schema of the same name
 		t, err = loadSinkTable(ctx, d.conn, name)
 	}
 	if err == nil && t != nil && t.ordered {

@@ -78,5 +78,5 @@ func (s *rowShape) reinsert(where string) string {
 		}
 	}
 	return "WITH deleted (" + names + ") AS (DELETE FROM " + s.table.only() + " t USING " + s.values() + " WHERE " + where +
-		" RETURNING " + values + ") INSERT INTO " + s.table.name.quoted() + " (" + names + ") OVERRIDING SYSTEM VALUE TABLE deleted"
+		" RETURNING " + values + ") INSERT INTO " + quoteTable(s.table.name) + " (" + names + ") OVERRIDING SYSTEM VALUE TABLE deleted"
 }

@@ -120,7 +120,7 @@ func (s *rowShape) unapplied() string {
 		return found + " AND NOT (" + same + ")"
 	}
 	// A trigger may have put the row into a table that inherits from this one.
-	return "SELECT FROM " + s.values() + " WHERE NOT EXISTS (SELECT FROM " + s.table.name.quoted() + " t WHERE " + s.match() + " AND " + same + ")"
+	return "SELECT FROM " + s.values() + " WHERE NOT EXISTS (SELECT FROM " + quoteTable(s.table.name) + " t WHERE " + s.match() + " AND " + same + ")"
 }
 
 // checkEmptied queues a query for the rows that a truncate by DELETE has left.

@@ -81,14 +81,14 @@ const describeSinkColumns = `SELECT a.attname, format_type(a.atttypid, a.atttypm
 
 // loadSinkTable reads a table's definition. It returns nil if the table does not exist.
 func loadSinkTable(ctx context.Context, conn *pgconn.PgConn, name tableName) (*sinkTable, error) {
-	found, err := query(ctx, conn, describeSinkTable, name.quoted(), name.name)
+	found, err := query(ctx, conn, describeSinkTable, quoteTable(name), name.Table)
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
 	if found[0][2] == "t" {
 		return nil, fmt.Errorf("the primary key of %s is deferrable, which PostgreSQL does not support in an upsert: make it NOT DEFERRABLE", name)
 	}
-	rows, err := query(ctx, conn, describeSinkColumns, name.quoted())
+	rows, err := query(ctx, conn, describeSinkColumns, quoteTable(name))
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func comparisonOf(r []string) connector.Column {
 }
 
 func sourceColumns(ctx context.Context, env connector.Env, schema, name string) (columns []connector.Column, _ error) {
-	rows, err := querySource(ctx, env, describeSinkColumns, tableName{schema: schema, name: name})
+	rows, err := querySource(ctx, env, describeSinkColumns, tableName{Schema: schema, Table: name})
 	for _, r := range rows {
 		columns = append(columns, comparisonOf(r))
 	}
@@ -143,9 +143,9 @@ func (c *sinkColumn) keyColumn(rules connector.Column) sqlsink.KeyColumn {
 // only names the table for a statement that must reach its partitions, but not the tables that inherit from it.
 func (t *sinkTable) only() string {
 	if t.partitioned {
-		return t.name.quoted()
+		return quoteTable(t.name)
 	}
-	return "ONLY " + t.name.quoted()
+	return "ONLY " + quoteTable(t.name)
 }
 
 // wrap adds the table and the server's details to an error.
@@ -268,7 +268,7 @@ func (s *rowShape) statement() string {
 		return s.update(updatable, s.match())
 	}
 
-	insert := "INSERT INTO " + s.table.name.quoted() + " (" + s.list("%[1]s", ", ", (*sinkColumn).stored) +
+	insert := "INSERT INTO " + quoteTable(s.table.name) + " (" + s.list("%[1]s", ", ", (*sinkColumn).stored) +
 		") OVERRIDING SYSTEM VALUE SELECT " + s.list("v.c%[2]d::%[3]s", ", ", (*sinkColumn).stored) + " FROM " + s.values()
 	if s.key == nil {
 		return insert

@@ -79,7 +79,7 @@ func (d *rowDecoder) loadTriggers(ctx context.Context, t *sinkTable) error {
 				"so they can reject or change rows that are valid in the source", t.name, role)}
 	}
 
-	cascades, err := query(ctx, d.conn, cascadeSQL, t.name.quoted())
+	cascades, err := query(ctx, d.conn, cascadeSQL, quoteTable(t.name))
 	if len(cascades) > 0 {
 		t.cascade, t.movesByDelete = sqlsink.CascadeError(t.name, cascades[0][0], fix), t.partitioned && !since15
 	}
@@ -92,7 +92,7 @@ func (d *rowDecoder) mirrorsSource(ctx context.Context, name tableName) (bool, e
 	if !d.Replicates() {
 		return false, nil
 	}
-	own, err := query(ctx, d.conn, triggersSQL, name.quoted())
+	own, err := query(ctx, d.conn, triggersSQL, quoteTable(name))
 	unread := func(row []string) bool { return !d.Reads(sqlsink.Name{Schema: row[1], Table: row[2]}) }
 	if err != nil || len(own) == 0 || slices.ContainsFunc(own, unread) {
 		return false, err
@@ -117,5 +117,5 @@ func querySource(ctx context.Context, env connector.Env, sql string, name tableN
 		return nil, err
 	}
 	defer disconnect(conn)
-	return query(ctx, conn, sql, name.quoted())
+	return query(ctx, conn, sql, quoteTable(name))
 }

@@ -113,7 +113,7 @@ func TestSourceResetAndCleanup(t *testing.T) {
 	requireReset(t, old.tryOpen(nil), "belongs to a later reset")
 	db := &session{env: old.env}
 	defer db.close()
-	require.ErrorIs(t, newSlot(db).publish(t.Context(), []*sourceTable{{name: tableName{"public", "other"}}}), connector.ErrFenced)
+	require.ErrorIs(t, newSlot(db).publish(t.Context(), []*sourceTable{{name: tableName{Schema: "public", Table: "other"}}}), connector.ErrFenced)
 	next.exec("INSERT INTO other VALUES (2); INSERT INTO items VALUES (2)")
 	next.expect(insertedItem(2))
 

@@ -103,7 +103,7 @@ func fingerprintOf(t *sourceTable, member uint32) fingerprint {
 
 func (f fingerprint) equal(other fingerprint) bool { return reflect.DeepEqual(f, other) }
 
-func (s *storage) name() tableName { return tableName{s.Schema, s.Name} }
+func (s *storage) name() tableName { return tableName{Schema: s.Schema, Table: s.Name} }
 
 // isCurrent reports whether there is nothing to examine.
 func (s *storage) isCurrent(now fingerprint) bool {
@@ -117,7 +117,7 @@ func (s *storage) isCurrent(now fingerprint) bool {
 
 // readStorage returns the present storage of a table.
 func readStorage(ctx context.Context, db *session, t *sourceTable, now fingerprint) (*storage, error) {
-	s := &storage{Schema: t.name.schema, Name: t.name.name, fingerprint: now, Parts: map[uint32]partStorage{}}
+	s := &storage{Schema: t.name.Schema, Name: t.name.Table, fingerprint: now, Parts: map[uint32]partStorage{}}
 	if t.Kind != "p" {
 		return s, nil
 	}

@@ -107,7 +107,7 @@ func (t *tracker) publish(ctx context.Context, found selected, p publicationStat
 			return p, t.db.env.NeedsReset("publication %s has a row filter or column list for table %s, so changes may be lost",
 				t.slot.publication, table.name)
 		case p.has(table):
-		case t.plan.Knows(t.selection, table.name.inSet()) && t.storage == nil: // nothing else would notice the gap
+		case t.plan.Knows(t.selection, table.name) && t.storage == nil: // nothing else would notice the gap
 			return p, t.db.env.NeedsReset("publication %s lacks changes of table %s, as after the table was dropped and created again",
 				t.slot.publication, table.name)
 		default:
@@ -146,13 +146,13 @@ func (t *tracker) use(tables []*sourceTable) {
 	// By asking for a recopy, the user accepts whatever has happened to a table so far.
 	count := len(t.storage)
 	t.storage = slices.DeleteFunc(t.storage, func(s *storage) bool {
-		name := s.name().inSet()
+		name := s.name()
 		return !t.selection.Matches(name) || t.plan.Following && t.selection.Requested(&t.db.env.Task, name, t.plan.Recopied)
 	})
 
 	names := make([]tableset.Name, len(tables))
 	for i, table := range tables {
-		names[i] = table.name.inSet()
+		names[i] = table.name
 	}
 	plan, changed := t.plan.Update(&t.db.env, t.selection, names)
 	if !slices.EqualFunc(tables, t.tables, func(a, b *sourceTable) bool { return a.OID == b.OID && a.name == b.name }) {
@@ -219,9 +219,9 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 	}
 
 	// Mode follow copies only the tables that appear under a pattern.
-	copies := env.Task.Spec.Copies() || s.OID != next.OID && !t.selection.Names(name.inSet())
+	copies := env.Task.Spec.Copies() || s.OID != next.OID && !t.selection.Names(name)
 	if found.written != "" && copies {
-		t.plan = t.plan.Recopy(t.selection, name.inSet())
+		t.plan = t.plan.Recopy(t.selection, name)
 		env.Warn(fmt.Errorf("copying table %s again, because %s; rows that only the sink has are not deleted", name, found.written))
 	} else if found.dropped {
 		env.Warn(fmt.Errorf("in table %s, a column was dropped, which makes no records; alter the target in the same way, "+
@@ -263,7 +263,7 @@ func (t *tracker) gap(s *storage, what string) connector.Record {
 }
 
 func (t *tracker) recopyCommand(name tableName) string {
-	return fmt.Sprintf("`nekoq pipeline recopy %s` for the table %s", t.db.env.Task.Pipeline, name.quoted())
+	return fmt.Sprintf("`nekoq pipeline recopy %s` for the table %s", t.db.env.Task.Pipeline, quoteTable(name))
 }
 
 // save brings a position up to date, and returns the bad records that go with it.

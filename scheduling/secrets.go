@@ -169,26 +169,18 @@ func restoreSealed(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error
 		return nil, outgoing.ErrSecretNeeded(field, changed)
 	}
 
-	restored := *spec
-	if spec.Target.HTTP != nil {
-		target := *spec.Target.HTTP
-		target.URL = stored.Target.HTTP.URL
-		restored.Target.HTTP = &target
-	}
-	if spec.Target.Message != nil {
-		target := *spec.Target.Message
-		target.Headers = maps.Clone(target.Headers)
-		for name, value := range target.Headers {
-			if value != hidden || !outgoing.IsSecretName(name) {
-				continue
-			}
-			if target.Headers[name] = stored.Target.Message.Headers[name]; target.Headers[name] == "" {
-				return nil, outgoing.ErrSecretNeeded("header "+name, "header "+name)
-			}
+	return mapSealed(spec, func(name, text string) (string, error) {
+		header := strings.TrimPrefix(name, "message header ")
+		switch {
+		case name == "url":
+			return stored.Target.HTTP.URL, nil
+		case text != hidden:
+			return text, nil
+		case stored.Target.Message.Headers[header] == "":
+			return "", outgoing.ErrSecretNeeded("header "+header, "header "+header)
 		}
-		restored.Target.Message = &target
-	}
-	return &restored, nil
+		return stored.Target.Message.Headers[header], nil
+	})
 }
 
 // newestSpec returns a job's newest definition, both encoded and decoded. It is empty if the job does not exist.

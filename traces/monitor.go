@@ -84,8 +84,7 @@ func (s *Service) Rules() []console.Rule {
 				if s.forwarder == nil {
 					return time.Time{}, ""
 				}
-				f := s.forwarder.LastFailure()
-				return f.Time, f.Reason
+				return s.forwarder.LastFailure()
 			}),
 	}
 }

@@ -71,11 +71,12 @@ type Forwarder struct {
 	stop    context.CancelFunc
 	sending sync.WaitGroup
 
-	mu      sync.Mutex
-	queue   chan *request
-	bytes   int64 // queued or being sent
-	closed  bool
-	failure Failure
+	mu       sync.Mutex
+	queue    chan *request
+	bytes    int64 // queued or being sent
+	closed   bool
+	failedAt time.Time
+	failure  string
 }
 
 type request struct {
@@ -84,13 +85,6 @@ type request struct {
 	via      string
 	records  int
 	deadline time.Time
-}
-
-// Failure is the latest reason for which records were delayed or dropped. It never includes text
-// from the endpoint, which could repeat the secret headers.
-type Failure struct {
-	Time   time.Time
-	Reason string
 }
 
 // Start starts the senders.
@@ -183,8 +177,8 @@ func (f *Forwarder) count(s otlp.Signal, outcome string, records int) {
 func (f *Forwarder) fail(reason string) {
 	now := f.cfg.Clock.Now()
 	f.mu.Lock()
-	last := f.failure.Time
-	f.failure = Failure{Time: now, Reason: reason}
+	last := f.failedAt
+	f.failedAt, f.failure = now, reason
 	f.mu.Unlock()
 
 	if !now.Truncate(time.Minute).Equal(last.Truncate(time.Minute)) {
@@ -192,11 +186,12 @@ func (f *Forwarder) fail(reason string) {
 	}
 }
 
-// LastFailure returns the zero Failure if there has been none.
-func (f *Forwarder) LastFailure() Failure {
+// LastFailure returns the latest reason for which records were delayed or dropped, or "" if there has been none.
+// It never includes text from the endpoint, which could repeat the secret headers.
+func (f *Forwarder) LastFailure() (at time.Time, reason string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.failure
+	return f.failedAt, f.failure
 }
 
 // deliver sends a request until it succeeds, fails permanently or expires.

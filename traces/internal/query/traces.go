@@ -10,13 +10,14 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/traces/api"
+	"nekoq/traces/internal/store"
 )
 
 // mapSample is the number of spans that each node contributes to the map.
 const mapSample = 20_000
 
 func (s *Service) getTrace(ctx context.Context, r *api.TraceRequest) (*api.Trace, error) {
-	id, err := parseTraceID(r.TraceID)
+	id, err := store.ParseTraceID(r.TraceID)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func traceNotFound(id string, missing []string) error {
 }
 
 func (s *Service) localTrace(ctx context.Context, r *nodeTraceRequest) (*api.Trace, error) {
-	id, err := parseTraceID(r.TraceID)
+	id, err := store.ParseTraceID(r.TraceID)
 	if err != nil {
 		return nil, err
 	}

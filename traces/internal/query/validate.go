@@ -2,7 +2,6 @@ package query
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/traces/api"
 	"nekoq/traces/internal/stats"
+	"nekoq/traces/internal/store"
 )
 
 const (
@@ -104,7 +104,7 @@ func resolveLogs(r api.LogsRequest, now time.Time) (_ api.LogsRequest, err error
 		return r, errs.Invalid("wait", wait.String(), "a duration from 0s to 1m")
 	}
 	if r.TraceID != "" {
-		if _, err := parseTraceID(r.TraceID); err != nil {
+		if _, err := store.ParseTraceID(r.TraceID); err != nil {
 			return r, err
 		}
 	}
@@ -128,12 +128,4 @@ func checkLimit(limit int) error {
 		return errs.Invalid("limit", limit, fmt.Sprintf("a number from 1 to %d", maxLimit))
 	}
 	return nil
-}
-
-func parseTraceID(text string) (id [16]byte, err error) {
-	b, err := hex.DecodeString(text)
-	if err != nil || len(b) != len(id) {
-		return id, errs.Invalid("trace_id", text, "32 hexadecimal digits")
-	}
-	return [16]byte(b), nil
 }

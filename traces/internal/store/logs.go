@@ -175,17 +175,24 @@ func newLogFilter(req *api.LogsRequest, visible func(string) bool) (*logFilter, 
 	}
 	f.level = byte(level)
 
+	var err error
 	if req.TraceID != "" {
-		id, err := hex.DecodeString(req.TraceID)
-		if err != nil || len(id) != len(f.traceID) {
-			return nil, errs.Invalid("trace_id", req.TraceID, "32 hexadecimal digits")
+		if f.traceID, err = ParseTraceID(req.TraceID); err != nil {
+			return nil, err
 		}
-		f.traceID = [16]byte(id)
 	}
 
-	var err error
 	f.attributes, err = api.ParseAttributeFilter(req.Attributes)
 	return f, err
+}
+
+// ParseTraceID decodes the trace_id of a request.
+func ParseTraceID(text string) (id [16]byte, err error) {
+	b, err := hex.DecodeString(text)
+	if err != nil || len(b) != len(id) {
+		return id, errs.Invalid("trace_id", text, "32 hexadecimal digits")
+	}
+	return [16]byte(b), nil
 }
 
 func (f *logFilter) admits(sum *summary) bool {

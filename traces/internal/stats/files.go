@@ -52,10 +52,9 @@ func (b bucket) age(now time.Time) time.Duration {
 // files keeps a file for each bucket. The caller serialises all use except of bytes. Files are only
 // appended to or replaced by a rename, so they can be read without a lock.
 type files struct {
-	dir       string
-	temporary bool
-	logger    *slog.Logger
-	disk      *disk.Account
+	dir    string
+	logger *slog.Logger
+	disk   *disk.Account
 
 	index map[bucket]*file
 	bytes atomic.Int64
@@ -67,10 +66,7 @@ type file struct {
 }
 
 func openFiles(dir string, account *disk.Account, logger *slog.Logger) (*files, error) {
-	f := &files{dir: dir, temporary: dir == "", disk: account, logger: logger, index: map[bucket]*file{}}
-	if f.temporary {
-		return f, nil
-	}
+	f := &files{dir: dir, disk: account, logger: logger, index: map[bucket]*file{}}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -96,14 +92,6 @@ func openFiles(dir string, account *disk.Account, logger *slog.Logger) (*files, 
 
 func (f *files) path(b bucket) string { return filepath.Join(f.dir, b.fileName()) }
 
-func (f *files) makeDir() (err error) {
-	if f.dir == "" {
-		f.dir, err = os.MkdirTemp("", "nekoq-span-metrics-")
-		return err
-	}
-	return os.MkdirAll(f.dir, 0o700)
-}
-
 func (f *files) append(b bucket, data []byte) error {
 	release, err := f.disk.Claim(writerName, disk.Expendable, int64(len(data)))
 	if err != nil {
@@ -112,7 +100,7 @@ func (f *files) append(b bucket, data []byte) error {
 	defer release()
 
 	if f.index[b] == nil {
-		if err := f.makeDir(); err != nil {
+		if err := os.MkdirAll(f.dir, 0o700); err != nil {
 			return err
 		}
 		f.index[b] = &file{intact: true}

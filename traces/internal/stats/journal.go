@@ -39,7 +39,7 @@ func (f *files) journalPath(j journal) string { return filepath.Join(f.dir, j.id
 
 // appendToJournal writes a batch. It may run during the flush of an earlier journal.
 func (f *files) appendToJournal(j *journal, batch Summaries[cell]) error {
-	if f.temporary || len(batch) == 0 {
+	if len(batch) == 0 {
 		return nil
 	}
 
@@ -57,7 +57,7 @@ func (f *files) appendToJournal(j *journal, batch Summaries[cell]) error {
 	defer release()
 
 	if j.size == 0 {
-		if err := f.makeDir(); err != nil {
+		if err := os.MkdirAll(f.dir, 0o700); err != nil {
 			return err
 		}
 	}
@@ -93,9 +93,6 @@ func (f *files) readJournal(j journal) (Summaries[cell], error) {
 func (f *files) checkpoint(j journal, content map[bucket]frames) (err error) {
 	for b, frames := range content {
 		err = cmp.Or(f.append(b, append(j.marker(), frames.encode()...)), err)
-	}
-	if f.temporary {
-		return err
 	}
 	return cmp.Or(os.RemoveAll(f.journalPath(j)), err)
 }

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -68,8 +67,7 @@ type cell struct {
 	minute int64 // Unix time of its start
 }
 
-// Open opens the metrics in dir, which is created with the first span. An empty dir means
-// a temporary directory, which Close removes.
+// Open opens the metrics in dir, which is created with the first span.
 func Open(dir string, cfg Config) (*Stats, error) {
 	cfg.Clock = cmp.Or(cfg.Clock, clock.System())
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
@@ -98,9 +96,6 @@ func (s *Stats) Close() error {
 		err = nil // the metrics are expendable
 	}
 	s.closed = true
-	if s.files.temporary {
-		err = errors.Join(err, os.RemoveAll(s.files.dir))
-	}
 	return err
 }
 

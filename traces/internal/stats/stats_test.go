@@ -108,7 +108,7 @@ func TestPercentilesAreWithinTwoPercent(t *testing.T) {
 		"uniform":    func() float64 { return 1e3 + 1e9*random.Float64() },
 		"two modes":  func() float64 { return (1 + random.Float64()) * []float64{1e5, 1e5, 1e5, 3e9}[random.IntN(4)] },
 	} {
-		f := open(t, "", 0)
+		f := open(t, t.TempDir(), 0)
 		var exact []time.Duration
 		for range 20 {
 			f.clock.Step(7 * time.Minute)
@@ -155,7 +155,7 @@ func TestWeight(t *testing.T) {
 }
 
 func TestRequestsAreServerConsumerAndRootSpans(t *testing.T) {
-	f := open(t, "", 0)
+	f := open(t, t.TempDir(), 0)
 	f.add("shop", 1, nil)
 	f.add("shop", 6, func(kind int, span ptrace.Span) {
 		span.SetKind(ptrace.SpanKind(kind))
@@ -171,7 +171,7 @@ func TestRequestsAreServerConsumerAndRootSpans(t *testing.T) {
 }
 
 func TestLateSpansAndWrongClocks(t *testing.T) {
-	f := open(t, "", 0)
+	f := open(t, t.TempDir(), 0)
 	late := noon.Add(-90 * time.Minute)
 	f.add("shop", 1, func(_ int, span ptrace.Span) { setTimes(span, late, time.Second) })
 	f.flush()
@@ -187,7 +187,7 @@ func TestLateSpansAndWrongClocks(t *testing.T) {
 }
 
 func TestIDsInNamesAreBounded(t *testing.T) {
-	f := open(t, "", 0)
+	f := open(t, t.TempDir(), 0)
 	for round := range 12 {
 		f.clock.Step(idleTime + time.Minute)
 		f.flush()
@@ -213,7 +213,7 @@ func TestIDsInNamesAreBounded(t *testing.T) {
 }
 
 func TestServicesAndAllSeriesAreBounded(t *testing.T) {
-	f := open(t, "", 0)
+	f := open(t, t.TempDir(), 0)
 	const services, each = api.MaxServices + 50, 12
 	for i := range services {
 		f.add(fmt.Sprint("s", i), each, func(i int, span ptrace.Span) { span.SetName(fmt.Sprint(i, strings.Repeat("é", 300))) })
@@ -327,7 +327,7 @@ func TestStoredFormatStaysReadable(t *testing.T) {
 }
 
 func BenchmarkAdd(b *testing.B) {
-	f := open(b, "", 0)
+	f := open(b, b.TempDir(), 0)
 	batch := f.batch("shop", 512, func(i int, span ptrace.Span) {
 		span.SetName(fmt.Sprint("GET /orders/", i%20))
 		setTimes(span, noon, time.Duration(rand.ExpFloat64()*1e7))

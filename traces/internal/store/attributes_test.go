@@ -25,7 +25,7 @@ func countTraces(t *testing.T, s *Store, service, filter string) int {
 }
 
 func TestSearchByAttributeReadsOnlyBlocksWithMatches(t *testing.T) {
-	s, shop := open(t, "", Config{MaxBytes: 2 << 20}), shoptraces.New(1)
+	s, shop := open(t, t.TempDir(), Config{MaxBytes: 2 << 20}), shoptraces.New(1)
 	s.work = 12 * blockBytes
 	td, _ := richSpan()
 	require.NoError(t, s.AddSpans(td))
@@ -48,7 +48,7 @@ func TestSearchByAttributeReadsOnlyBlocksWithMatches(t *testing.T) {
 }
 
 func TestInvalidAttributeFilters(t *testing.T) {
-	s := open(t, "", Config{})
+	s := open(t, t.TempDir(), Config{})
 	for _, filter := range []string{`a`, `=b`, `a=b c`, `a = b`, `a="b`, `a="b"c=d`, strings.Repeat("a=b ", api.MaxFilterAttributes+1)} {
 		_, _, err := s.Find(t.Context(), &api.FindRequest{Attributes: filter}, nil)
 		require.Equal(t, errs.InvalidArgument, errs.CodeOf(err), filter)
@@ -58,7 +58,7 @@ func TestInvalidAttributeFilters(t *testing.T) {
 }
 
 func TestLogsAreSearchedAndFollowedByAttribute(t *testing.T) {
-	s := open(t, "", Config{MaxBytes: 2 << 20})
+	s := open(t, t.TempDir(), Config{MaxBytes: 2 << 20})
 	for n := range 100 {
 		ld, l := logBatch("shop", fmt.Sprint("web-", n%3), fmt.Sprint(n, " ", noise(n, 4<<10)))
 		l.Attributes().PutInt("order", int64(n%11))

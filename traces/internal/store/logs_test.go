@@ -67,7 +67,7 @@ func drain(t *testing.T, s *Store, req api.LogsRequest, cursor uint64) (got []in
 }
 
 func TestLogFilters(t *testing.T) {
-	s := open(t, "", Config{MaxBytes: 2 << 20, Clock: fakeclock.New(epoch.Add(time.Hour))})
+	s := open(t, t.TempDir(), Config{MaxBytes: 2 << 20, Clock: fakeclock.New(epoch.Add(time.Hour))})
 	ld, l := logBatch("bank", "db-1", "1 Payment of ÉMILE failed")
 	l.SetSeverityNumber(plog.SeverityNumberError4)
 	l.SetTraceID(traceID(1))
@@ -127,7 +127,7 @@ func TestLogFilters(t *testing.T) {
 }
 
 func TestLogQueriesAreBounded(t *testing.T) {
-	s := open(t, "", Config{})
+	s := open(t, t.TempDir(), Config{})
 	for n := range 100 {
 		ld, _ := logBatch("shop", "", fmt.Sprint(n, " ", strings.Repeat("x", 60<<10)))
 		require.NoError(t, s.AddLogs(ld))
@@ -152,7 +152,7 @@ func TestLogQueriesAreBounded(t *testing.T) {
 
 func TestLimitsCountTheEncodedSize(t *testing.T) {
 	for _, unit := range []string{"\x01", "<", `"`, "\u2028", "a\xff"} {
-		s, value := open(t, "", Config{}), strings.Repeat(unit, 60<<10/len(unit))
+		s, value := open(t, t.TempDir(), Config{}), strings.Repeat(unit, 60<<10/len(unit))
 		for id := range 100 {
 			ld, _ := logBatch("shop", "", value)
 			require.NoError(t, s.AddLogs(ld))
@@ -201,7 +201,7 @@ func TestCursorsSurviveRestarts(t *testing.T) {
 
 func TestFollowWaitsForAMatch(t *testing.T) {
 	clock := fakeclock.New(epoch)
-	s, results := open(t, "", Config{Clock: clock}), make(chan []int)
+	s, results := open(t, t.TempDir(), Config{Clock: clock}), make(chan []int)
 	follow := func(query string) {
 		go func() {
 			records, _, _, err := s.Logs(t.Context(), &api.LogsRequest{Query: query, Limit: 10, Wait: operation.Duration(time.Minute)}, new(uint64), nil)
@@ -218,6 +218,7 @@ func TestFollowWaitsForAMatch(t *testing.T) {
 		require.NoError(t, s.AddLogs(ld))
 	}
 	assert.Equal(t, []int{2}, <-results)
+	clock.Advance(syncDelay) // so that only followers wait for the clock
 
 	follow("never")
 	clock.Advance(time.Minute)

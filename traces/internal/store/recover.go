@@ -24,13 +24,6 @@ const (
 
 // createDir creates the directory with its format file.
 func (s *Store) createDir() error {
-	if s.dir == "" {
-		dir, err := os.MkdirTemp("", "nekoq-traces-")
-		if err != nil {
-			return err
-		}
-		s.publish(func() { s.dir = dir })
-	}
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
@@ -49,15 +42,12 @@ func (s *Store) checkFormat() error {
 }
 
 func (s *Store) recover() error {
-	var files []fs.DirEntry
-	if !s.temporary {
-		var err error
-		if files, err = os.ReadDir(s.dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if err := s.checkFormat(); err != nil {
-			return err
-		}
+	files, err := os.ReadDir(s.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := s.checkFormat(); err != nil {
+		return err
 	}
 
 	for _, st := range s.streams() {

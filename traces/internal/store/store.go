@@ -21,7 +21,6 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,12 +70,11 @@ type Store struct {
 	repairMu sync.Mutex
 
 	// writeMu serialises all changes, and is held during their I/O.
-	writeMu   sync.Mutex
-	temporary bool
-	created   bool // whether createDir has run
-	closed    bool
-	syncDue   bool
-	frame     []byte // reused for each frame
+	writeMu sync.Mutex
+	created bool // whether createDir has run
+	closed  bool
+	syncDue bool
+	frame   []byte // reused for each frame
 
 	// mu guards what queries see, and is never held during I/O. A change needs both mutexes.
 	mu          sync.Mutex
@@ -84,8 +82,7 @@ type Store struct {
 	spans, logs stream
 }
 
-// Open recovers the store in dir. It creates no file before the first batch. With an empty dir,
-// the store uses a temporary directory, which Close removes.
+// Open recovers the store in dir. It creates no file before the first batch.
 func Open(dir string, cfg Config) (*Store, error) {
 	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, defaultMaxBytes)
 	cfg.Clock = cmp.Or(cfg.Clock, clock.System())
@@ -94,7 +91,7 @@ func Open(dir string, cfg Config) (*Store, error) {
 		cfg.Reserved = func() int64 { return 0 }
 	}
 
-	s := &Store{cfg: cfg, dir: dir, temporary: dir == "", closing: make(chan struct{}), work: maxWork}
+	s := &Store{cfg: cfg, dir: dir, closing: make(chan struct{}), work: maxWork}
 	s.spans.name, s.logs.name = "spans", "logs"
 	if err := s.recover(); err != nil {
 		return nil, s.fileError(err)
@@ -115,9 +112,6 @@ func (s *Store) Close() error {
 	s.closed = true
 	close(s.closing)
 
-	if s.temporary {
-		return os.RemoveAll(s.dir)
-	}
 	err := errors.Join(s.seal(&s.spans), s.seal(&s.logs), syncFiles(s.unsynced()...))
 	if errs.DiskFull(err) {
 		return nil // only an index is missing, which Open rebuilds

@@ -161,7 +161,7 @@ func richSpan() (ptrace.Traces, api.Span) {
 }
 
 func TestTraceJoinsSegmentsAndHead(t *testing.T) {
-	s := open(t, "", Config{MaxBytes: 2 << 20})
+	s := open(t, t.TempDir(), Config{MaxBytes: 2 << 20})
 	td, want := richSpan()
 	require.NoError(t, s.AddSpans(td))
 	addTraces(t, s, 0, 100)
@@ -181,7 +181,7 @@ func TestTraceJoinsSegmentsAndHead(t *testing.T) {
 }
 
 func TestTraceIsBounded(t *testing.T) {
-	s := open(t, "", Config{})
+	s := open(t, t.TempDir(), Config{})
 	var spans []testSpan
 	for id := range api.MaxTraceSpans + 1 {
 		spans = append(spans, testSpan{trace: 1, id: id})
@@ -211,7 +211,7 @@ func TestTraceIsBounded(t *testing.T) {
 }
 
 func TestFindAgreesWithAFullScan(t *testing.T) {
-	s, random := open(t, "", Config{MaxBytes: 2 << 20}), rand.New(rand.NewPCG(1, 2))
+	s, random := open(t, t.TempDir(), Config{MaxBytes: 2 << 20}), rand.New(rand.NewPCG(1, 2))
 	var all []testSpan
 	for len(all) < 6000 {
 		from := len(all)
@@ -271,7 +271,7 @@ func TestFindAgreesWithAFullScan(t *testing.T) {
 }
 
 func TestFindSkipsBlocksDespiteWrongClocks(t *testing.T) {
-	s := open(t, "", Config{MaxBytes: 1 << 20})
+	s := open(t, t.TempDir(), Config{MaxBytes: 1 << 20})
 	for n := range 100 {
 		x := testSpan{trace: n, name: "get", start: epoch.Add(time.Duration(n) * time.Second), duration: time.Millisecond, failed: n == 10, note: strings.Repeat("x", blockBytes)}
 		switch n {
@@ -304,7 +304,7 @@ func TestFindSkipsBlocksDespiteWrongClocks(t *testing.T) {
 func TestNodesSampleTheSameLinks(t *testing.T) {
 	var sampled [2][]Link
 	for node := range sampled {
-		s := open(t, "", Config{MaxBytes: 2 << 20})
+		s := open(t, t.TempDir(), Config{MaxBytes: 2 << 20})
 		for _, n := range rand.Perm(300) {
 			require.NoError(t, s.AddSpans(batch(testSpan{trace: n, id: node, failed: true, note: noise(n, 2000)}, testSpan{trace: 1000 + n, start: epoch.Add(time.Hour)})))
 		}
@@ -360,7 +360,7 @@ func TestRealisticSpansTakeAFifthOfTheirSize(t *testing.T) {
 }
 
 func TestMemoryDoesNotGrowWithWhatIsStored(t *testing.T) {
-	s, n := open(t, "", Config{}), 0
+	s, n := open(t, t.TempDir(), Config{}), 0
 	heapAfterSeal := func(segments int) int64 {
 		for len(s.spans.segments) <= segments {
 			spans := make([]testSpan, api.MaxServices)
@@ -390,16 +390,10 @@ func TestIdleStoreHasNoFiles(t *testing.T) {
 	require.NoError(t, s.Close())
 	assert.NoDirExists(t, dir)
 	assert.True(t, errs.Has(s.AddSpans(batch(testSpan{})), errs.Unavailable))
-
-	s = open(t, "", Config{})
-	addTraces(t, s, 0, 1)
-	require.DirExists(t, s.dir)
-	require.NoError(t, s.Close())
-	assert.NoDirExists(t, s.dir)
 }
 
 func TestStalledDiskRejectsBatches(t *testing.T) {
-	s, td := open(t, "", Config{}), batch(slices.Repeat([]testSpan{{note: strings.Repeat("x", maxValueBytes)}}, 192)...) // 12 MiB
+	s, td := open(t, t.TempDir(), Config{}), batch(slices.Repeat([]testSpan{{note: strings.Repeat("x", maxValueBytes)}}, 192)...) // 12 MiB
 	results := make(chan error)
 
 	s.writeMu.Lock()
@@ -414,7 +408,7 @@ func TestStalledDiskRejectsBatches(t *testing.T) {
 }
 
 func TestQueriesRunWhileSegmentsAreDropped(t *testing.T) {
-	s := open(t, "", Config{MaxBytes: 512 << 10})
+	s := open(t, t.TempDir(), Config{MaxBytes: 512 << 10})
 	var writers sync.WaitGroup
 	for w := range 3 {
 		writers.Go(func() {

@@ -189,7 +189,7 @@ func (s *Store) drop(st *stream, seg *segment) {
 
 // syncSoon has what was written synced after syncDelay. An idle store runs no goroutine.
 func (s *Store) syncSoon() {
-	if s.syncDue || s.temporary {
+	if s.syncDue {
 		return
 	}
 	s.syncDue = true

@@ -25,6 +25,9 @@ func Compare(before, after any) []FieldChange {
 	return appendChanges(nil, "", decoded(before), decoded(after))
 }
 
+// maxPathBytes bounds the work for nested values: what lies below a longer path is compared as a whole.
+const maxPathBytes = 256
+
 func appendChanges(changes []FieldChange, path string, before, after any) []FieldChange {
 	oldFields, wasMap := before.(map[string]any)
 	newFields, isMap := after.(map[string]any)
@@ -33,6 +36,8 @@ func appendChanges(changes []FieldChange, path string, before, after any) []Fiel
 
 	switch {
 	case reflect.DeepEqual(before, after):
+	case len(path) > maxPathBytes:
+		changes = append(changes, FieldChange{path, Text(before), Text(after)})
 	case (wasMap || before == nil) && (isMap || after == nil) && len(oldFields)+len(newFields) > 0:
 		names := slices.AppendSeq(slices.Collect(maps.Keys(oldFields)), maps.Keys(newFields))
 		slices.Sort(names)

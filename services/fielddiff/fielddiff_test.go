@@ -29,3 +29,13 @@ func TestShortenKeepsTheDifference(t *testing.T) {
 	assert.Regexp(t, `^\.\.\.é{20}oldé{100,200}\.\.\.$`, c.Before)
 	assert.Regexp(t, `^\.\.\.é{20}newé{100,200}\.\.\.$`, c.After)
 }
+
+func TestDeepValuesAreComparedAsAWhole(t *testing.T) {
+	nested := func(leaves string) json.RawMessage {
+		return json.RawMessage(strings.Repeat(`{"a":`, 1000) + leaves + strings.Repeat("}", 1000))
+	}
+	changes := Compare(nested("[1,1]"), nested("[2,2]"))
+	assert.Len(t, changes, 1)
+	assert.Len(t, changes[0].Path, maxPathBytes+1)
+	assert.Contains(t, changes[0].After, "[2,2]")
+}

@@ -17,10 +17,10 @@ import (
 )
 
 // Survivor describes a stopped node whose cluster may have lost its quorum.
-type Survivor = offline.Survivor
+type Survivor = recovery.Survivor
 
 // LogEntry describes an entry of a stopped node's Raft log.
-type LogEntry = offline.LogEntry
+type LogEntry = recovery.LogEntry
 
 // LookAtSurvivor describes a stopped node's data without changing it.
 func LookAtSurvivor(cfg configs.Config, log io.Writer) (*Survivor, error) {

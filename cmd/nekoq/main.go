@@ -33,15 +33,7 @@ func run() int {
 	env.Version = server.Version()
 	env.Serve, env.ServeDemo = serve, serveDemo
 	env.Recovery = server.Recovery
-	env.Inspect = func(cfg configs.Config, log io.Writer) (*invocation.Survivor, error) {
-		s, err := server.LookAtSurvivor(cfg, log)
-		return (*invocation.Survivor)(s), err
-	}
-	env.Recover = server.Recover
-	env.SkipEntry = func(cfg configs.Config, log io.Writer, index uint64, confirm func(*invocation.LogEntry) bool) (*invocation.LogEntry, error) {
-		e, err := server.SkipEntry(cfg, log, index, func(e *server.LogEntry) bool { return confirm((*invocation.LogEntry)(e)) })
-		return (*invocation.LogEntry)(e), err
-	}
+	env.Inspect, env.Recover, env.SkipEntry = server.LookAtSurvivor, server.Recover, server.SkipEntry
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	return cli.Main(ctx, os.Args[1:], env)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"nekoq/internal/recovery"
 	"nekoq/mq/broker"
 	"nekoq/server/internal/datadir"
 	"nekoq/services/backup"
@@ -18,20 +19,9 @@ import (
 	"nekoq/services/state"
 )
 
-// Survivor describes a stopped node whose cluster may have lost its quorum.
-type Survivor struct {
-	DataDir   string    `json:"data_dir"`
-	NodeID    string    `json:"node_id"`
-	ClusterID string    `json:"cluster_id"`
-	Members   []string  `json:"members"`
-	Index     uint64    `json:"index"`    // the index of the node's last log entry
-	Revision  uint64    `json:"revision"` // the revision of the state file; the log may be ahead of it
-	Written   time.Time `json:"written"`  // when the state file last changed
-}
-
 // Inspect describes the node's data without changing it.
-func (n *Node) Inspect() (*Survivor, error) {
-	out := &Survivor{DataDir: n.dir.Path, NodeID: n.cfg.Node.ID}
+func (n *Node) Inspect() (*recovery.Survivor, error) {
+	out := &recovery.Survivor{DataDir: n.dir.Path, NodeID: n.cfg.Node.ID}
 	err := n.withState(func(m *state.Machine) (err error) {
 		view := m.View()
 		defer view.Release()

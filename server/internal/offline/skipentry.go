@@ -7,28 +7,16 @@ import (
 	"log/slog"
 	"time"
 
+	"nekoq/internal/recovery"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 )
 
-// LogEntry describes an entry of a stopped node's Raft log.
-type LogEntry struct {
-	NodeID  string `json:"node_id"`
-	Index   uint64 `json:"index"`
-	Term    uint64 `json:"term"`
-	Bytes   int    `json:"bytes"`
-	SHA256  string `json:"sha256"`
-	File    string `json:"file"` // where the entry is saved when it is skipped
-	Skipped bool   `json:"skipped"`
-	// Commands has a line for each command: its kind, size, actor and time.
-	Commands []string `json:"commands"`
-}
-
 // SkipEntry marks the log entry at index as skipped, if it cannot be applied and confirm returns true.
-func (n *Node) SkipEntry(index uint64, confirm func(*LogEntry) bool) (*LogEntry, error) {
-	var out *LogEntry
+func (n *Node) SkipEntry(index uint64, confirm func(*recovery.LogEntry) bool) (*recovery.LogEntry, error) {
+	var out *recovery.LogEntry
 	err := n.withState(func(m *state.Machine) error {
 		var e *raftnode.PendingEntry
 		err := n.withLog(m, func(r *raftnode.Node) (err error) {
@@ -76,8 +64,8 @@ func (n *Node) requireFailure(index uint64) error {
 		"or start it twice so that it records the entry", index)
 }
 
-func (n *Node) describeEntry(e *raftnode.PendingEntry) *LogEntry {
-	out := &LogEntry{
+func (n *Node) describeEntry(e *raftnode.PendingEntry) *recovery.LogEntry {
+	out := &recovery.LogEntry{
 		NodeID: n.cfg.Node.ID, Index: e.Index, Term: e.Term, Bytes: len(e.Data), SHA256: fmt.Sprintf("%x", sha256.Sum256(e.Data)),
 		File: e.File, Skipped: e.Skipped,
 	}

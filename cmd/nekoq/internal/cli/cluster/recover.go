@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/serve"
+	"nekoq/internal/recovery"
 	"nekoq/services/errs"
 	"nekoq/services/peer/trust"
 )
@@ -63,7 +63,7 @@ data directory.`,
 	return cmd
 }
 
-func (a *app) warnOfDataLoss(s *invocation.Survivor) {
+func (a *app) warnOfDataLoss(s *recovery.Survivor) {
 	fmt.Fprintf(a.Stderr, `Node %s of cluster %s (nodes: %s) has the log up to index %d. Its last write was at %s.
 
 Later writes that the other nodes acknowledged are permanently lost. Unacknowledged writes in this

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/serve"
+	"nekoq/internal/recovery"
 	"nekoq/services/errs"
 )
 
@@ -36,7 +36,7 @@ Do not skip an entry that any node has applied: the states of the nodes would di
 				return err
 			}
 
-			e, err := a.SkipEntry(loaded.Config, a.Stderr, index, func(e *invocation.LogEntry) bool { return yes || a.confirmSkip(e) })
+			e, err := a.SkipEntry(loaded.Config, a.Stderr, index, func(e *recovery.LogEntry) bool { return yes || a.confirmSkip(e) })
 			if err == nil && !e.Skipped {
 				err = errs.New(errs.FailedPrecond, "nothing was changed; --yes skips the entry without asking")
 			}
@@ -52,7 +52,7 @@ Do not skip an entry that any node has applied: the states of the nodes would di
 	return cmd
 }
 
-func (a *app) confirmSkip(e *invocation.LogEntry) bool {
+func (a *app) confirmSkip(e *recovery.LogEntry) bool {
 	fmt.Fprintf(a.Stderr, "Log entry %d (term %d, %d bytes) of node %s has these commands, which will not take effect:\n",
 		e.Index, e.Term, e.Bytes, e.NodeID)
 	for _, line := range e.Commands {

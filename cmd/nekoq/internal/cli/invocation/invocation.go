@@ -39,10 +39,10 @@ type Env struct {
 	Recovery func(log io.Writer, progress func(done, total int64), warnf func(format string, args ...any)) *recovery.Tool
 	// Inspect describes the data of a stopped node. Recover makes that node the first member of a new
 	// cluster, and returns the store revision at which the cluster continues.
-	Inspect func(cfg configs.Config, log io.Writer) (*Survivor, error)
+	Inspect func(cfg configs.Config, log io.Writer) (*recovery.Survivor, error)
 	Recover func(ctx context.Context, cfg configs.Config, log io.Writer) (revision uint64, err error)
 	// SkipEntry makes a stopped node skip an entry of its Raft log, if confirm agrees.
-	SkipEntry func(cfg configs.Config, log io.Writer, index uint64, confirm func(*LogEntry) bool) (*LogEntry, error)
+	SkipEntry func(cfg configs.Config, log io.Writer, index uint64, confirm func(*recovery.LogEntry) bool) (*recovery.LogEntry, error)
 	// Connect creates the client for commands that need a server. It is client.New, except in tests.
 	Connect func(client.Config) (*client.Client, error)
 }
@@ -95,29 +95,6 @@ func isTerminal(w io.Writer) bool {
 	}
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
-
-// Survivor describes a stopped node from which a cluster can be recovered.
-type Survivor struct {
-	DataDir   string    `json:"data_dir"`
-	NodeID    string    `json:"node_id"`
-	ClusterID string    `json:"cluster_id"`
-	Members   []string  `json:"members"`
-	Index     uint64    `json:"index"`
-	Revision  uint64    `json:"revision"`
-	Written   time.Time `json:"written"`
-}
-
-// LogEntry is an entry of a stopped node's Raft log.
-type LogEntry struct {
-	NodeID   string   `json:"node_id"`
-	Index    uint64   `json:"index"`
-	Term     uint64   `json:"term"`
-	Bytes    int      `json:"bytes"`
-	SHA256   string   `json:"sha256"`
-	File     string   `json:"file"`
-	Skipped  bool     `json:"skipped"`
-	Commands []string `json:"commands"`
 }
 
 // HasErrorCode reports whether err has one of the error codes of the API.

@@ -92,8 +92,8 @@ func nextChunkLen(text []byte) int {
 type pendingLog struct {
 	texts    []api.LogText
 	bytes    int
-	progress chan struct{} // closed and replaced when a server accepts output
-	stalled  bool          // no progress for logStallTimeout
+	progress wake.Broadcast // notified when a server accepts output
+	stalled  bool           // no progress for logStallTimeout
 }
 
 // appendLog buffers text for the next report, waiting for space if necessary. It returns false if the
@@ -111,14 +111,14 @@ func (s *workSession) appendLog(run *JobRun, text string) bool {
 			defer timer.Stop()
 			timeout = timer.C
 		}
-		progress := s.log.progress
+		progress := s.log.progress.Next()
 		s.mu.Unlock()
 		select {
 		case <-progress:
 			s.mu.Lock()
 		case <-timeout:
 			s.mu.Lock()
-			s.log.stalled = progress == s.log.progress // nothing was accepted meanwhile
+			s.log.stalled = !wake.IsClosed(progress) // nothing was accepted meanwhile
 			timeout = nil
 		}
 	}
@@ -162,7 +162,6 @@ func (l *pendingLog) removeSent(texts []api.LogText) {
 	l.texts = l.texts[n:]
 	if len(texts) > 0 {
 		l.stalled = false
-		close(l.progress)
-		l.progress = make(chan struct{})
+		l.progress.Notify()
 	}
 }

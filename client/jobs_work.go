@@ -187,7 +187,7 @@ func (j Jobs) register(ctx context.Context, w JobWorker, running *sync.WaitGroup
 	return &workSession{
 		c: j.c, worker: w, id: r.Worker, lease: time.Duration(r.Lease), running: running, traced: r.TraceContext,
 		reportNow: make(chan struct{}, 1), reportSoon: make(chan struct{}, 1), runs: map[string]*JobRun{},
-		finishedTokens: map[string]uint64{}, log: pendingLog{progress: make(chan struct{})},
+		finishedTokens: map[string]uint64{},
 	}, nil
 }
 

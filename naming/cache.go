@@ -180,7 +180,7 @@ func (s *Service) nextIndex(newest int64, hash uint64, old *cachedResponse) uint
 
 // cacheResponse stores entry in place of old, which may be nil. cache.mu must be held.
 func (s *Service) cacheResponse(cache *responseCache, key string, entry, old *cachedResponse) {
-	if old != nil && old.resp != nil {
+	if old != nil {
 		s.cacheBytes.Add(-old.size)
 	}
 	if cache.byFilter == nil {
@@ -197,9 +197,7 @@ func (s *Service) cacheResponse(cache *responseCache, key string, entry, old *ca
 // indexes. cache.mu must be held.
 func (s *Service) clearCache(cache *responseCache) {
 	for _, entry := range cache.byFilter {
-		if entry.resp != nil {
-			s.cacheBytes.Add(-entry.size)
-		}
+		s.cacheBytes.Add(-entry.size)
 		storeMax(&s.indexFloor, entry.index)
 	}
 	clear(cache.byFilter)

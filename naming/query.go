@@ -72,9 +72,6 @@ func (s *Service) History(_ context.Context, req *api.HistoryRequest) (*api.Hist
 	if err := api.CheckService("service", req.Service); err != nil {
 		return nil, err
 	}
-	resp := &api.History{Changes: []api.StatusChange{}}
-	for _, m := range s.registry.History(cmp.Or(req.Area, rootArea), strings.ToLower(req.Service), req.ID, maxHistory) {
-		resp.Changes = append(resp.Changes, api.StatusChange{ID: m.ID, Time: m.Time, Status: m.Status, Reason: m.Reason})
-	}
-	return resp, nil
+	changes := s.registry.History(cmp.Or(req.Area, rootArea), strings.ToLower(req.Service), req.ID, maxHistory)
+	return &api.History{Changes: changes}, nil
 }

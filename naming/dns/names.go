@@ -181,19 +181,8 @@ func (z *zone) area(labels []string) string {
 // stale and is unique to each host: 0a010203.addr.nekoq. is 10.1.2.3. An IPv4 and an IPv6 address are
 // separated by "-".
 func (z *zone) targetName(ipv4, ipv6 netip.Addr) string {
-	var b strings.Builder
-	if ipv4.IsValid() {
-		a := ipv4.As4()
-		b.WriteString(hex.EncodeToString(a[:]))
-	}
-	if ipv6.IsValid() {
-		if ipv4.IsValid() {
-			b.WriteByte('-')
-		}
-		a := ipv6.As16()
-		b.WriteString(hex.EncodeToString(a[:]))
-	}
-	return b.String() + ".addr." + z.name
+	label := hex.EncodeToString(ipv4.AsSlice()) + "-" + hex.EncodeToString(ipv6.AsSlice()) // a missing address is empty
+	return strings.Trim(label, "-") + ".addr." + z.name
 }
 
 // decodeAddresses decodes the first label of a targetName. It returns nil if the label is invalid.

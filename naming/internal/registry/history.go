@@ -3,6 +3,8 @@ package registry
 import (
 	"strings"
 	"time"
+
+	"nekoq/naming/api"
 )
 
 // history is a ring buffer of recent instance changes in all services, for display to users.
@@ -17,12 +19,6 @@ type historyEvent struct {
 	id     string
 	status string
 	reason string
-}
-
-// HistoryEvent is an event in the history of an instance.
-type HistoryEvent struct {
-	ID, Status, Reason string
-	Time               time.Time
 }
 
 func (h *history) init(size int) { h.list = make([]historyEvent, 0, min(size, 1024)); h.next = 0 }
@@ -74,16 +70,16 @@ func formatTenths(tenths uint32) string {
 }
 
 // History returns up to limit history events of a service in an area, newest first. An empty id selects all instances.
-func (r *Registry) History(area, lower, id string, limit int) []HistoryEvent {
+func (r *Registry) History(area, lower, id string, limit int) []api.StatusChange {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	hash := setHash(area, lower)
-	var out []HistoryEvent
+	out := []api.StatusChange{}
 	h := &r.history
 	for i := 1; i <= len(h.list) && len(out) < limit; i++ {
 		m := &h.list[(h.next-i)%len(h.list)]
 		if m.hash == hash && (id == "" || id == m.id) {
-			out = append(out, HistoryEvent{ID: m.id, Status: m.status, Reason: m.reason, Time: time.UnixMilli(m.at).UTC()})
+			out = append(out, api.StatusChange{ID: m.id, Status: m.status, Reason: m.reason, Time: time.UnixMilli(m.at).UTC()})
 		}
 	}
 	return out

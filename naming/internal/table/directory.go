@@ -87,30 +87,27 @@ func scanPrefix[T any](m *btree.Map[string, T], prefix string, f func(rest strin
 
 // AllServices calls f with every definition.
 func (d *Directory) AllServices(f func(area, lower string, x *Service)) {
-	d.services.Scan(func(key string, x *Service) bool {
+	scanPrefix(d.services, "", func(key string, x *Service) {
 		area, lower, _ := strings.Cut(key, "\x00")
 		f(area, lower, x)
-		return true
 	})
 }
 
 // AllInstances calls f with every persistent instance.
 func (d *Directory) AllInstances(f func(area, lower string, x *Instance)) {
-	d.instances.Scan(func(key string, x *Instance) bool {
+	scanPrefix(d.instances, "", func(key string, x *Instance) {
 		area, rest, _ := strings.Cut(key, "\x00")
 		lower, _, _ := strings.Cut(rest, "\x00")
 		f(area, lower, x)
-		return true
 	})
 }
 
 // AllEdits calls f with every override.
 func (d *Directory) AllEdits(f func(name Name, x *Edit)) {
-	d.edits.Scan(func(key string, x *Edit) bool {
+	scanPrefix(d.edits, "", func(key string, x *Edit) {
 		area, rest, _ := strings.Cut(key, "\x00")
 		lower, id, _ := strings.Cut(rest, "\x00")
 		f(Name{area, lower, id}, x)
-		return true
 	})
 }
 
@@ -118,21 +115,15 @@ func (d *Directory) AllEdits(f func(name Name, x *Edit)) {
 type index struct{ d Directory }
 
 func newIndex() *index {
-	x := &index{}
-	x.clear()
-	return x
-}
-
-func (x *index) clear() {
-	x.d = Directory{
+	return &index{Directory{
 		services: btree.NewMap[string, *Service](0), edits: btree.NewMap[string, *Edit](0), instances: btree.NewMap[string, *Instance](0),
 		rows: btree.NewMap[string, *Rows](0), bySuffix: btree.NewMap[string, *Instance](0),
-	}
+	}}
 }
 
 // Rebuild reloads the index from the tables.
 func (x *index) Rebuild(r state.Reader) {
-	x.clear()
+	*x = *newIndex()
 	state.FeedIndex(x, r, Services, Edits, Instances)
 }
 

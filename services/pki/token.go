@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"nekoq/services/record"
 )
 
 // TokenPrefix begins every join token.
@@ -126,43 +128,30 @@ func parseToken(text, prefix, source string) (t JoinToken, err error) {
 	if err != nil || len(b) < 4 || crc32.ChecksumIEEE(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return t, fmt.Errorf("the join token is incomplete or damaged (%d characters); copy it again, from %s to the end", len(text), prefix)
 	}
-	r := tokenReader(b[:len(b)-4])
-	for range r.take(1)[0] {
-		t.Addresses = append(t.Addresses, r.address())
+	r := record.NewReader(b[:len(b)-4])
+	for range r.Byte() {
+		t.Addresses = append(t.Addresses, readAddress(&r))
 	}
-	copy(t.Authority[:], r.take(len(t.Authority)))
-	copy(t.ID[:], r.take(len(t.ID)))
-	copy(t.Secret[:], r.take(len(t.Secret)))
-	if r == nil || len(r) > 0 || len(t.Addresses) == 0 {
+	copy(t.Authority[:], r.Take(uint64(len(t.Authority))))
+	copy(t.ID[:], r.Take(uint64(len(t.ID))))
+	copy(t.Secret[:], r.Take(uint64(len(t.Secret))))
+	if r.Failed() || r.Len() > 0 || len(t.Addresses) == 0 {
 		return JoinToken{}, errors.New("this version does not support the format of the join token")
 	}
 	return t, nil
 }
 
-// tokenReader holds the unread bytes of a token. It is nil after a failed read.
-type tokenReader []byte
-
-// take returns the next n bytes. If too few remain, it marks the reader as failed and returns zeros.
-func (r *tokenReader) take(n int) []byte {
-	if len(*r) < n {
-		*r = nil
-		return make([]byte, n)
-	}
-	b := (*r)[:n]
-	*r = (*r)[n:]
-	return b
-}
-
-func (r *tokenReader) address() string {
+func readAddress(r *record.Reader) string {
 	var host string
-	switch kind := r.take(1)[0]; kind {
+	switch kind := r.Byte(); kind {
 	case 0:
-		host = string(r.take(int(r.take(1)[0])))
+		host = string(r.Take(uint64(r.Byte())))
 	case 4, 6:
-		ip, _ := netip.AddrFromSlice(r.take(map[byte]int{4: 4, 6: 16}[kind]))
+		ip, _ := netip.AddrFromSlice(r.Take(map[byte]uint64{4: 4, 6: 16}[kind]))
 		host = ip.String()
 	default:
-		*r = nil
+		r.Fail("unknown kind of address")
 	}
-	return net.JoinHostPort(host, strconv.Itoa(int(binary.BigEndian.Uint16(r.take(2)))))
+	port := int(r.Byte())<<8 | int(r.Byte())
+	return net.JoinHostPort(host, strconv.Itoa(port))
 }

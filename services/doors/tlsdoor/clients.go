@@ -39,18 +39,14 @@ func (k *Keeper) loadClientTrust() error {
 	if err != nil {
 		return err
 	}
-	var cas []*x509.Certificate
-	for _, der := range pemBlocks(text, "CERTIFICATE") {
-		ca, err := x509.ParseCertificate(der)
-		if err != nil {
-			return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q: %v", k.cfg.ClientCAFile, err).Wrap(err)
-		}
-		cas = append(cas, ca)
-	}
-	trust.roots = pki.Bundle(cas).Pool()
-	if len(cas) == 0 {
+	if len(pemBlocks(text, "CERTIFICATE")) == 0 {
 		return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q contains no PEM certificate", k.cfg.ClientCAFile)
 	}
+	cas, err := pki.DecodeCertificates(text)
+	if err != nil {
+		return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q: %v", k.cfg.ClientCAFile, err).Wrap(err)
+	}
+	trust.roots = pki.Bundle(cas).Pool()
 
 	if k.cfg.ClientCRLFile != "" {
 		if err := k.loadCRLs(trust, cas); err != nil {

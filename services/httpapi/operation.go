@@ -90,6 +90,7 @@ func (s *Server) mountOperation(opRoute *operationRoute, op *operation.Operation
 		MaxBodyBytes: op.MaxBody,
 	}, Inside(), options)
 	opRoute.route.operation, opRoute.route.effect = op, op.Effect
+	opRoute.route.Operation = op.Name
 	s.mount(opRoute.route, func(c *gin.Context) {
 		s.bind()
 		opRoute.serve(c)
@@ -237,7 +238,7 @@ func (s *Server) documentOperation(rt *route, ep *endpoint) {
 	if op.Effect >= operation.Write && !rt.streamed {
 		documentIdempotency(&ep.doc)
 	}
-	ep.doc.Path, ep.maxBody = rt.path, rt.maxBody
+	ep.doc.Path, ep.maxBody = rt.Path, rt.maxBody
 	s.documentRoute(rt, &ep.doc)
 }
 

@@ -63,21 +63,17 @@ func Errors(write func(c *gin.Context, p *Problem)) Option {
 }
 
 // NoHead disables HEAD on a GET route with side effects, where HEAD would cause the effect and discard the result.
-func NoHead() Option { return func(r *route) { r.noHead = true } }
+func NoHead() Option { return func(r *route) { r.NoHead = true } }
 
 // route holds the settings and metrics of one method and path.
 type route struct {
-	method      string
-	path        string // OpenAPI template: /v1/warehouse/kv/{key}
-	ginPath     string
+	Route
 	access      Access
 	maxBody     int64
 	timeout     time.Duration
 	long        bool
 	queryParams []string // names of the accepted parameters
 	anyQuery    bool
-	noHead      bool
-	hidden      bool
 	streamed    bool
 	operation   *operation.Operation // nil for a Raw route
 	effect      operation.Effect
@@ -90,7 +86,7 @@ type route struct {
 
 // Route describes a registered route, for tests and documentation.
 type Route struct {
-	Method, Path, GinPath string
+	Method, Path, GinPath string // Path is an OpenAPI template: /v1/warehouse/kv/{key}
 	Public                bool
 	Hidden                bool // deliberately omitted from the OpenAPI document
 	Inside                bool // the handler checks permissions
@@ -118,17 +114,16 @@ func (s *Server) newRoute(op *huma.Operation, access Access, opts []Option) *rou
 		panic("httpapi: " + op.Method + " " + op.Path + " has no access rule; use On, Inside or Public")
 	}
 	rt := &route{
-		method:  op.Method,
+		Route:   Route{Method: op.Method, Public: access.public, Hidden: op.Hidden, Inside: access.inHandler},
 		access:  access,
-		hidden:  op.Hidden,
 		maxBody: s.cfg.Load().MaxBodyBytes,
 		timeout: s.cfg.Load().RequestTimeout,
 	}
 	if op.MaxBodyBytes > 0 {
 		rt.maxBody = op.MaxBodyBytes
 	}
-	rt.path, rt.ginPath = pathTemplates(op.Path)
-	op.Path = rt.path
+	rt.Path, rt.GinPath = pathTemplates(op.Path)
+	op.Path = rt.Path
 	for _, o := range opts {
 		o(rt)
 	}
@@ -205,23 +200,12 @@ func JSON[T any](s *Server, description string) *huma.Response {
 // mount registers the route with gin. A GET handler also serves HEAD, for which net/http drops the body
 // (RFC 9110, 9.3.2).
 func (s *Server) mount(rt *route, serve gin.HandlerFunc) {
-	s.routes = append(s.routes, Route{
-		Method:    rt.method,
-		Path:      rt.path,
-		GinPath:   rt.ginPath,
-		Public:    rt.access.public,
-		Hidden:    rt.hidden,
-		Inside:    rt.access.inHandler,
-		NoHead:    rt.noHead,
-		OwnErrors: rt.writeError != nil,
-	})
-	if rt.operation != nil {
-		s.routes[len(s.routes)-1].Operation = rt.operation.Name
-	}
-	rt.metrics = s.metrics.Route(rt.method, rt.path)
-	s.engine.Handle(rt.method, rt.ginPath, serve)
-	if rt.method == http.MethodGet && !rt.noHead {
-		s.engine.Handle(http.MethodHead, rt.ginPath, serve)
+	rt.OwnErrors = rt.writeError != nil
+	s.routes = append(s.routes, rt.Route)
+	rt.metrics = s.metrics.Route(rt.Method, rt.Path)
+	s.engine.Handle(rt.Method, rt.GinPath, serve)
+	if rt.Method == http.MethodGet && !rt.NoHead {
+		s.engine.Handle(http.MethodHead, rt.GinPath, serve)
 	}
 	s.invalidateSpec()
 }

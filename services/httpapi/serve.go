@@ -50,7 +50,7 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 		}
 		r.parent = tracecontext.NewContext(r.parent, tracecontext.FromHTTP(r.reqHeader))
 		if s.tracing != nil {
-			r.parent, r.endSpan = s.tracing.Request(context.WithValue(r.parent, latency.ContextKey, &r.wait), c.Request, rt.path)
+			r.parent, r.endSpan = s.tracing.Request(context.WithValue(r.parent, latency.ContextKey, &r.wait), c.Request, rt.Path)
 		}
 
 		admitErr := s.admit()
@@ -66,7 +66,7 @@ func (s *Server) wrap(rt *route, h gin.HandlerFunc) gin.HandlerFunc {
 			Fail(c, err)
 			return
 		}
-		if r.throttleDelay = s.connLimits.Rates.Early(&r.principal); r.throttleDelay > 0 && !isProbe(rt.path) {
+		if r.throttleDelay = s.connLimits.Rates.Early(&r.principal); r.throttleDelay > 0 && !isProbe(rt.Path) {
 			Fail(c, limits.Refused)
 			c.Writer.Flush()
 			return
@@ -98,7 +98,7 @@ func isProbe(path string) bool { return path == "/healthz" || path == "/readyz" 
 // throttleConnection delays the return from a rate-limited request, after its response has been sent.
 // This slows the client down, because net/http does not read the connection's next request until then.
 func (s *Server) throttleConnection(r *request) {
-	if r.throttleDelay > 0 && !isProbe(r.route.path) {
+	if r.throttleDelay > 0 && !isProbe(r.route.Path) {
 		limits.Pause(s.drainCtx, r.throttleDelay)
 	}
 }
@@ -214,7 +214,7 @@ func rejectBody(src io.Reader, rt *route) error {
 	if len(rt.queryParams) > 0 {
 		d.Help = "its query parameters are " + strings.Join(rt.queryParams, ", ")
 	}
-	return errs.New(errs.InvalidArgument, "body: %s %s accepts no body; %s", rt.method, rt.path, d.Help).With(d)
+	return errs.New(errs.InvalidArgument, "body: %s %s accepts no body; %s", rt.Method, rt.Path, d.Help).With(d)
 }
 
 // RequestTimeout is the header by which a client shortens the deadline of its
@@ -435,7 +435,7 @@ func (s *Server) handlePanic(c *gin.Context, r *request, p any) (abort bool) {
 		return true
 	}
 	s.log.Error("panic while serving a request", slog.String("request_id", r.id), slog.String("method", c.Request.Method),
-		slog.String("route", r.route.path), slog.Any("panic", p), slog.String("stack", string(debug.Stack())))
+		slog.String("route", r.route.Path), slog.Any("panic", p), slog.String("stack", string(debug.Stack())))
 	if c.Writer.Written() {
 		return true
 	}

@@ -170,7 +170,7 @@ func (s *Server) pseudoRoute(name string) *route {
 	metrics := s.metrics.Route("any", name)
 	metrics.Publish() // an idle node reports zero requests, not missing metrics
 	return &route{
-		path: name, access: Public(), anyQuery: true, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout,
+		Route: Route{Path: name}, access: Public(), anyQuery: true, maxBody: s.cfg.Load().MaxBodyBytes, timeout: s.cfg.Load().RequestTimeout,
 		metrics: metrics,
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -52,7 +51,7 @@ func (s *Server) serveTask(c *gin.Context, r *request, h gin.HandlerFunc) {
 
 	id, err := s.tasks.Start(r.principal, subject, func(ctx context.Context, begin operation.Begin) (json.RawMessage, error) {
 		defer account.Close()
-		out = responseRecorder{header: http.Header{}, status: http.StatusOK}
+		out = responseRecorder{capturedResponse{header: http.Header{}, status: http.StatusOK}}
 		s.runDetached(operation.WithBegin(memory.NewContext(ctx, account), begin), c, r, h, &out)
 		return out.result()
 	})
@@ -66,9 +65,7 @@ func (s *Server) serveTask(c *gin.Context, r *request, h gin.HandlerFunc) {
 	case out.header == nil:
 		Fail(c, err)
 	default:
-		maps.Copy(header, out.header)
-		c.Writer.WriteHeader(out.status)
-		_, _ = c.Writer.Write(out.body.Bytes())
+		out.send(c)
 	}
 }
 
@@ -92,23 +89,23 @@ func (s *Server) runDetached(ctx context.Context, c *gin.Context, r *request, h 
 }
 
 // responseRecorder is an http.ResponseWriter that stores a task's response.
-type responseRecorder struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-}
+type responseRecorder struct{ capturedResponse }
 
-func (r *responseRecorder) Header() http.Header         { return r.header }
-func (r *responseRecorder) WriteHeader(status int)      { r.status = status }
-func (r *responseRecorder) Write(b []byte) (int, error) { return r.body.Write(b) }
+func (r *responseRecorder) Header() http.Header    { return r.header }
+func (r *responseRecorder) WriteHeader(status int) { r.status = status }
+
+func (r *responseRecorder) Write(b []byte) (int, error) {
+	r.body = append(r.body, b...)
+	return len(b), nil
+}
 
 // result returns the recorded JSON body, or converts a recorded problem document to an error.
 func (r *responseRecorder) result() (json.RawMessage, error) {
 	if r.status < http.StatusBadRequest {
-		return bytes.TrimSpace(r.body.Bytes()), nil
+		return bytes.TrimSpace(r.body), nil
 	}
 	var p Problem
-	if err := json.Unmarshal(r.body.Bytes(), &p); err != nil {
+	if err := json.Unmarshal(r.body, &p); err != nil {
 		return nil, errs.New(errs.Internal, "internal error").Wrap(err)
 	}
 	return nil, errs.New(errs.Code(p.Code), "%s", p.Detail)

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -141,11 +142,7 @@ func ParsePeers(list []string) ([]Peer, []error) {
 		}
 
 		id, addr = strings.TrimSpace(id), strings.TrimSpace(addr)
-		if err := table.CheckID(field, id); err != nil {
-			problems = append(problems, err)
-			continue
-		}
-		if err := checkAddress(field, addr, false /* listen */); err != nil {
+		if err := cmp.Or(table.CheckID(field, id), checkAddress(field, addr, false /* listen */)); err != nil {
 			problems = append(problems, err)
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -400,10 +401,7 @@ func (h *Hub) deliverChunk(batches [][]Event, firstSeq uint64) {
 		for _, s := range g.subs {
 			visible := events
 			if s.startSeq > g.batchSeqs[0] { // skip batches published before s subscribed
-				k := 0
-				for k < len(g.batchSeqs) && g.batchSeqs[k] < s.startSeq {
-					k++
-				}
+				k, _ := slices.BinarySearch(g.batchSeqs, s.startSeq)
 				visible = events[k:]
 			}
 			if len(visible) == 0 {
@@ -512,9 +510,7 @@ func (s *Sub) Poll() ([]Event, error) {
 	if s.head++; s.head == len(s.queue) {
 		s.queue, s.head = s.queue[:0], 0
 	} else if s.head >= 64 && s.head*2 >= len(s.queue) {
-		n := copy(s.queue, s.queue[s.head:])
-		clear(s.queue[n:])
-		s.queue, s.head = s.queue[:n], 0
+		s.queue, s.head = slices.Delete(s.queue, 0, s.head), 0
 	}
 	return events, nil
 }

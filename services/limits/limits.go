@@ -217,11 +217,7 @@ func (c *Caller) take(maxWait int64) (pause time.Duration, ok bool) {
 	case r.bucket == nil:
 		return 0, true
 	}
-	return r.bucket.take(int64(c.limiter.now()), maxWait)
-}
-
-func (b *bucket) take(now, maxWait int64) (pause time.Duration, ok bool) {
-	wait, ok := advance(&b.due, now, b.interval, b.tolerance, maxWait)
+	wait, ok := advance(&r.bucket.due, int64(c.limiter.now()), r.bucket.interval, r.bucket.tolerance, maxWait)
 	return min(wait, MaxPause), ok
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/console"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 	areasapi "nekoq/warehouse/areas/api"
@@ -83,12 +84,8 @@ func (s *Service) changeOfEvent(group, area string, e *watch.Event) (console.Nam
 
 // changedSince implements console.Events.Since. It cannot list changes, so it succeeds only if there were none.
 func (s *Service) changedSince(ctx context.Context, revision uint64, _ int) ([]console.NamedChange, bool, error) {
-	v, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return nil, false, err
-	}
-	defer v.Release()
-	return nil, indexOf(v).Counters.Revision <= revision, nil
+	index, err := replica.Read(ctx, s.replica, replica.Stale, indexOf)
+	return nil, err == nil && index.Counters.Revision <= revision, err
 }
 
 // Finders returns the search finders for items. One searches names and descriptions. The other searches

@@ -390,7 +390,7 @@ func (s *Service) publishedItems(
 			return false
 		}
 		if item.Secret && mayReadSecret(item.Address) {
-			item.Bytes, err = s.decrypt(item.Address, &row.Release.Content, item.Bytes)
+			item.Bytes, err = decryptContent(s.keys, item.Address, &row.Release.Content, item.Bytes)
 		} else if item.Secret {
 			item.Bytes = nil
 		}

@@ -81,7 +81,7 @@ func newEffectiveQuery(req api.EffectiveRequest) (*effectiveQuery, error) {
 // Effective returns a client's effective configuration: all keys of a group, or one key. Hidden keys are
 // excluded. If req.Hash is still current, the response has no values.
 func (s *Service) Effective(ctx context.Context, req api.EffectiveRequest) (*api.Effective, error) {
-	req.IP = cmp.Or(req.IP, peerOf(ctx).Addr)
+	req.IP = cmp.Or(req.IP, callerIP(ctx))
 	query, err := newEffectiveQuery(req)
 	if err != nil {
 		return nil, err
@@ -275,8 +275,7 @@ func (s *Service) Listen(ctx context.Context, req api.EffectiveRequest) (*Listen
 	if req.Explain {
 		return nil, errs.Invalid("explain", "true", "no explain in a long poll or stream")
 	}
-	from := peerOf(ctx)
-	req.IP = cmp.Or(req.IP, from.Addr)
+	req.IP = cmp.Or(req.IP, callerIP(ctx))
 	query, err := newEffectiveQuery(req)
 	if err != nil {
 		return nil, err
@@ -285,26 +284,23 @@ func (s *Service) Listen(ctx context.Context, req api.EffectiveRequest) (*Listen
 	l := &Listening{s: s, query: query, principal: auth.FromContext(ctx), hash: req.Hash, minRevision: req.Revision, first: true, open: true}
 	l.principal.Granted = nil // the loss of a secret withholds it, and does not end the watch
 	l.lastRead = api.Effective{Area: req.Area, Group: req.Group, Hash: req.Hash, Revision: req.Revision}
-	l.entry, err = s.listeners.register(s, query, from)
+	l.entry, err = s.listeners.register(s, query, l.principal.Door)
 	if err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
-// peer is a request's IP address and protocol, for canary rules and the list of listening clients.
-type peer struct{ Addr, Door string }
-
-func peerOf(ctx context.Context) peer {
-	p := auth.FromContext(ctx)
-	host, _, err := net.SplitHostPort(p.Addr)
-	if err != nil {
-		host = p.Addr
+// callerIP returns a request's IP address, or "" if it has none.
+func callerIP(ctx context.Context) string {
+	addr := auth.FromContext(ctx).Addr
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
 	}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return peer{Addr: ip.Unmap().String(), Door: p.Door}
+	if ip, err := netip.ParseAddr(addr); err == nil {
+		return ip.Unmap().String()
 	}
-	return peer{Door: p.Door}
+	return ""
 }
 
 // leaderTimeout limits optional calls that need a leader, such as the linearizable first read of a watch,

@@ -44,7 +44,7 @@ func (r *listenerRegistry) count() int {
 	return r.active
 }
 
-func (r *listenerRegistry) register(s *Service, query *effectiveQuery, from peer) (*listenerEntry, error) {
+func (r *listenerRegistry) register(s *Service, query *effectiveQuery, door string) (*listenerEntry, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.active >= s.cfg.Load().MaxListeners {
@@ -58,12 +58,11 @@ func (r *listenerRegistry) register(s *Service, query *effectiveQuery, from peer
 		r.sweep(now, 0)
 	}
 
-	addr := cmp.Or(query.IP, from.Addr)
-	k := listenerKey{query.Client, addr, query.Area, query.Group, query.Key}
+	k := listenerKey{query.Client, query.IP, query.Area, query.Group, query.Key}
 	e := r.entries[k]
 	if e == nil {
 		e = &listenerEntry{registry: r, listener: api.Listener{
-			Client: cmp.Or(query.Client, addr), Addr: addr, Labels: query.Labels, Door: from.Door, Node: s.replica.NodeID(),
+			Client: cmp.Or(query.Client, query.IP), Addr: query.IP, Labels: query.Labels, Door: door, Node: s.replica.NodeID(),
 			Area: query.Area, Group: query.Group, Key: query.Key, Hash: query.Hash, Since: now.UTC(),
 		}}
 		r.entries[k] = e

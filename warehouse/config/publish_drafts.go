@@ -79,7 +79,7 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 			err = memory.Reserve(ctx, len(b)/memory.Copies)
 		}
 		if err == nil {
-			b, err = s.decrypt(addr, &c, b)
+			b, err = decryptContent(s.keys, addr, &c, b)
 		}
 		if err != nil {
 			return cmp.Or(future, err)

@@ -119,7 +119,7 @@ func (s *Service) Item(ctx context.Context, req api.ItemRequest) (*api.ItemConte
 		if err := memory.Reserve(ctx, len(b)); err != nil {
 			return nil, err
 		}
-		b, err = s.decrypt(req.Address, &c, b)
+		b, err = decryptContent(s.keys, req.Address, &c, b)
 		out.Bytes = bytes.Clone(b)
 		if c.Secret && err == nil {
 			auth.Note(s.auth, auth.FromContext(ctx), auth.Demand{Action: "reveal", Resource: api.SecretResource(req.Address)}, nil)

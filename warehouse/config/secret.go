@@ -33,10 +33,6 @@ func decryptContent(keys *seal.Keyring, a api.Address, c *api.Content, stored []
 	return plain, nil
 }
 
-func (s *Service) decrypt(a api.Address, c *api.Content, stored []byte) ([]byte, error) {
-	return decryptContent(s.keys, a, c, stored)
-}
-
 // encrypt returns the metadata and ciphertext of a secret content.
 //
 // Encryption is randomized, so publishing an unchanged secret would create a new release. To avoid that,
@@ -50,7 +46,7 @@ func (s *Service) encrypt(
 			continue
 		}
 		stored, _ := table.Content(v, key)
-		if plain, err := s.decrypt(a, existing, stored); err == nil && bytes.Equal(plain, b) {
+		if plain, err := decryptContent(s.keys, a, existing, stored); err == nil && bytes.Equal(plain, b) {
 			return *existing, bytes.Clone(stored), nil
 		}
 	}
@@ -128,7 +124,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, reencry
 		if !ok || !c.Secret || s.keys.IsNewest(stored) || err != nil || !more {
 			return
 		}
-		plain, e := s.decrypt(a, c, stored)
+		plain, e := decryptContent(s.keys, a, c, stored)
 		if e != nil {
 			err = e
 			return

@@ -84,7 +84,7 @@ func (s *Service) contentToValidate(
 	}
 	c, b, err := contentOf(v, &row, "which", req.Which)
 	if err == nil {
-		b, err = s.decrypt(addr, &c, b)
+		b, err = decryptContent(s.keys, addr, &c, b)
 	}
 	return c.Type, b, c.Secret, err
 }

@@ -280,7 +280,7 @@ func (s *Service) checkStored(
 
 	c, b, err := find(v, &row)
 	if err == nil {
-		b, err = s.decrypt(a, &c, b)
+		b, err = decryptContent(s.keys, a, &c, b)
 	}
 	if err != nil {
 		return rev, cmp.Or(future, err)

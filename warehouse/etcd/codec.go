@@ -38,11 +38,6 @@ type wireField struct {
 	b      []byte
 }
 
-func (f wireField) storeInt64(dst *int64) bool {
-	*dst = int64(f.n)
-	return f.varint
-}
-
 func (f wireField) storeBool(dst *bool) bool {
 	*dst = f.n != 0
 	return f.varint
@@ -53,8 +48,8 @@ func (f wireField) storeBytes(dst *[]byte) bool {
 	return !f.varint
 }
 
-func storeEnum[E ~int32](f wireField, dst *E) bool {
-	*dst = E(int32(f.n))
+func storeInt[T ~int32 | ~int64](f wireField, dst *T) bool {
+	*dst = T(f.n)
 	return f.varint
 }
 
@@ -98,9 +93,9 @@ func decodeFields(b []byte, dst ...any) bool {
 		case *[]byte:
 			return f.storeBytes(v)
 		case *int64:
-			return f.storeInt64(v)
+			return storeInt(f, v)
 		case *int32:
-			return storeEnum(f, v)
+			return storeInt(f, v)
 		case *bool:
 			return f.storeBool(v)
 		}
@@ -148,9 +143,9 @@ func decodeCompare(b []byte, m *pb.Compare) bool {
 	return eachField(b, func(n protowire.Number, f wireField) bool {
 		switch n {
 		case 1:
-			return storeEnum(f, &m.Result)
+			return storeInt(f, &m.Result)
 		case 2:
-			return storeEnum(f, &m.Target)
+			return storeInt(f, &m.Target)
 		case 3:
 			return f.storeBytes(&m.Key)
 
@@ -233,10 +228,7 @@ func appendVarint(b []byte, num protowire.Number, v uint64) []byte {
 }
 
 func appendBool(b []byte, num protowire.Number, v bool) []byte {
-	if !v {
-		return b
-	}
-	return appendVarint(b, num, 1)
+	return appendVarint(b, num, protowire.EncodeBool(v))
 }
 
 func appendBytes(b []byte, num protowire.Number, v []byte) []byte {

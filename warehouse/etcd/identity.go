@@ -72,19 +72,6 @@ func clientAddress(ctx context.Context) string {
 	return p.Addr
 }
 
-// principalCtx is a context that carries a principal, at the cost of one small allocation.
-type principalCtx struct {
-	context.Context
-	p *auth.Principal
-}
-
-func (c *principalCtx) Value(key any) any {
-	if key == auth.ContextKey {
-		return c.p
-	}
-	return c.Context.Value(key)
-}
-
 // withUser returns a context whose principal is user. An empty user keeps the connection's principal.
 func withUser(ctx context.Context, user string) context.Context {
 	if user == "" {
@@ -92,7 +79,7 @@ func withUser(ctx context.Context, user string) context.Context {
 	}
 	named := *principalOf(ctx)
 	named.Name = user
-	return &principalCtx{Context: ctx, p: &named}
+	return auth.NewContext(ctx, named)
 }
 
 // withAuthGuard is withUser for a write that acc authorized. It adds a guard, so that the write is
@@ -122,5 +109,5 @@ func withAuthGuard(ctx context.Context, acc *access, leases ...uint64) context.C
 		}
 		p.Name, p.Guard = acc.user, table.LeaseGuard(acc.authRevision, acc.user, token, acc.addr, leases)
 	}
-	return &principalCtx{Context: ctx, p: &p}
+	return auth.NewContext(ctx, p)
 }

@@ -27,7 +27,7 @@ func (s *Door) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse
 		return nil, grpcError(ctx, err)
 	}
 
-	if _, err = s.recheckAccess(ctx, acc, func(acc access) error { return acc.requireRead(r.Key, r.RangeEnd) }); err != nil {
+	if err = s.recheckAccess(ctx, acc, func(acc access) error { return acc.requireRead(r.Key, r.RangeEnd) }); err != nil {
 		return nil, err
 	}
 	return rangeResponse(s.header(res.Revision), &res), nil
@@ -64,17 +64,16 @@ func (s *Door) authorizeRead(ctx context.Context, acc access, key, end []byte) e
 
 // recheckAccess runs check again if users or roles changed during a read, because the data may be newer
 // than the permissions that allowed it. Otherwise it only checks that the token is still valid.
-func (s *Door) recheckAccess(ctx context.Context, acc access, check func(access) error) (access, error) {
+func (s *Door) recheckAccess(ctx context.Context, acc access, check func(access) error) error {
 	users := s.localAuth()
 	if users.Enabled == acc.authEnabled && users.Revision == acc.authRevision {
-		err := s.checkToken(&acc)
-		return acc, err
+		return s.checkToken(&acc)
 	}
 	acc, err := s.identify(ctx, users)
 	if err != nil {
-		return acc, err
+		return err
 	}
-	return acc, check(acc)
+	return check(acc)
 }
 
 // Put implements etcd's KV.

@@ -184,7 +184,6 @@ type keepAliveStream struct {
 
 // serve receives and handles batches of keep-alives until the stream ends.
 func (ka *keepAliveStream) serve(ctx context.Context) error {
-	callerCtx := withUser(ctx, "")
 	for {
 		// Wait for one request, then add the requests that have already arrived.
 		err := grpcserver.Receive(ctx, ka.stream, &ka.req)
@@ -197,7 +196,7 @@ func (ka *keepAliveStream) serve(ctx context.Context) error {
 		}
 
 		if len(ka.ids) > 0 {
-			if err := ka.handleBatch(callerCtx); err != nil {
+			if err := ka.handleBatch(ctx); err != nil {
 				return err
 			}
 			ka.ids = ka.ids[:0]

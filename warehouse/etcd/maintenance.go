@@ -152,14 +152,11 @@ func (s *Door) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.Def
 
 // Hash implements etcd's Maintenance. It returns the hash of HashKV at the latest revision.
 func (s *Door) Hash(ctx context.Context, _ *pb.HashRequest) (*pb.HashResponse, error) {
-	if _, err := s.requireRoot(ctx, "hash"); err != nil {
+	h, err := s.HashKV(ctx, &pb.HashKVRequest{})
+	if err != nil {
 		return nil, err
 	}
-	h, err := s.store.HashKV(ctx, 0)
-	if err != nil {
-		return nil, grpcError(ctx, err)
-	}
-	return &pb.HashResponse{Header: s.header(h.Revision), Hash: h.Hash}, nil
+	return &pb.HashResponse{Header: h.Header, Hash: h.Hash}, nil
 }
 
 // HashKV implements etcd's Maintenance.

@@ -30,7 +30,7 @@ func (s *Door) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer) e
 	req.SortBy, req.Order = api.SortByKey, api.Ascending // a sort target without an order is ignored
 	err = s.store.Parts(ctx, req, rangePartBytes, func(part *api.RangeResult, last bool) error {
 		// Check before every part, so that a revoked permission ends the stream.
-		if _, err := s.recheckAccess(ctx, acc, func(acc access) error { return acc.requireRead(r.Key, r.RangeEnd) }); err != nil {
+		if err := s.recheckAccess(ctx, acc, func(acc access) error { return acc.requireRead(r.Key, r.RangeEnd) }); err != nil {
 			return err
 		}
 		out := &pb.RangeResponse{Kvs: keyValues(part.Items)}

@@ -27,7 +27,6 @@ type splitter struct {
 	grpc, http *handoff.Listener
 
 	mu       sync.Mutex
-	closed   bool
 	sniffing map[net.Conn]struct{} // connections whose protocol is not known yet
 	wg       sync.WaitGroup
 	done     chan struct{}
@@ -74,7 +73,7 @@ func (s *splitter) serve() error {
 func (s *splitter) startSniff(c net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
+	if wake.IsClosed(s.done) {
 		return false
 	}
 	s.sniffing[c] = struct{}{}
@@ -118,11 +117,10 @@ func (s *splitter) dial(context.Context) (net.Conn, error) {
 // Close stops accepting connections. Connections that were already handed to a server stay open.
 func (s *splitter) Close() error {
 	s.mu.Lock()
-	if s.closed {
+	if wake.IsClosed(s.done) {
 		s.mu.Unlock()
 		return nil
 	}
-	s.closed = true
 	close(s.done)
 	_ = s.grpc.Close()
 	_ = s.http.Close()

@@ -62,7 +62,7 @@ func (s *Door) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, erro
 	}
 
 	if isRead {
-		if _, err := s.recheckAccess(ctx, acc, func(acc access) error { return s.authorizeTxn(ctx, acc, r) }); err != nil {
+		if err := s.recheckAccess(ctx, acc, func(acc access) error { return s.authorizeTxn(ctx, acc, r) }); err != nil {
 			return nil, err
 		}
 	}

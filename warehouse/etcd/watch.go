@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -309,14 +310,8 @@ func watchRequest(r *pb.WatchCreateRequest) *api.WatchRequest {
 		out.Start = nil
 	}
 
-	for _, f := range r.Filters {
-		switch f {
-		case pb.WatchCreateRequest_NOPUT:
-			out.NoPut = true
-		case pb.WatchCreateRequest_NODELETE:
-			out.NoDelete = true
-		}
-	}
+	out.NoPut = slices.Contains(r.Filters, pb.WatchCreateRequest_NOPUT)
+	out.NoDelete = slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE)
 	return out
 }
 
@@ -324,17 +319,6 @@ func (w *watchStream) cancel(id int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.endWatch(id, nil)
-}
-
-// removeWatch removes a watch and reports whether it existed. The caller holds w.mu.
-func (w *watchStream) removeWatch(id int64) bool {
-	if _, ok := w.watches[id]; !ok {
-		return false
-	}
-	delete(w.watches, id)
-	w.set.Remove(id)
-	w.listener.metrics.watches.Dec()
-	return true
 }
 
 // requestProgress handles a client's progress request by asking every watch for its revision. The
@@ -467,10 +451,14 @@ func (w *watchStream) reauthorize(watch *watchState) error {
 // endWatch cancels a watch because of err, or at the client's request if err is nil, and notifies the client.
 // The caller holds w.mu.
 func (w *watchStream) endWatch(id int64, err error) error {
-	watch := w.watches[id]
-	if !w.removeWatch(id) {
+	watch, ok := w.watches[id]
+	if !ok {
 		return nil
 	}
+	delete(w.watches, id)
+	w.set.Remove(id)
+	w.listener.metrics.watches.Dec()
+
 	h, herr := w.listener.currentHeader(w.ctx)
 	if herr != nil {
 		return herr

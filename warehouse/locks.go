@@ -210,7 +210,7 @@ func (q *claimQueue) acquire(ctx context.Context, req *api.ClaimRequest, lease u
 	for rev := res.Revision; ; {
 		var current api.RangeResult
 		err := q.awaitPredecessor(waitCtx, claims, rev, lease)
-		if err == nil {
+		if err == nil || errs.Has(err, errs.Compacted) { // after a compaction, only the queue shows what happened
 			current, err = q.s.readRange(waitCtx, q.rangeRequest(false /* stale */))
 		}
 		switch {
@@ -263,17 +263,11 @@ func (q *claimQueue) awaitPredecessor(ctx context.Context, claims []api.KV, rev,
 
 	w, err := q.s.watchSystem(ctx, &api.WatchRequest{Start: predecessor, Exact: true, From: rev + 1, NoPut: true})
 	if err != nil {
-		if errs.Has(err, errs.Compacted) {
-			return nil // the caller reads the queue again
-		}
 		return err
 	}
 	defer w.Close()
 
 	_, err = w.NextEvents(ctx)
-	if errs.Has(err, errs.Compacted) {
-		return nil
-	}
 	return err
 }
 

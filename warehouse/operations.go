@@ -36,14 +36,14 @@ func (s *Service) keyOperations() []*operation.Operation {
 		api.Range.Do(pointerHandler(s.Range)), api.Tree.Do(pointerHandler(s.Tree)), api.Copy.Do(pointerHandler(s.Copy)),
 		api.GetHistory.Do(pointerHandler(s.History)), api.Transact.Do(pointerHandler(s.Txn)),
 		api.WatchKey.Open(func(ctx context.Context, req *api.WatchKeyRequest) (operation.Source[api.GetResult], error) {
-			return asSource[api.GetResult](s.WatchKey(ctx, req))
+			return s.WatchKey(ctx, req)
 		}),
 		api.Watch.Open(func(ctx context.Context, req *api.WatchRequest) (operation.Source[api.WatchBatch], error) {
 			w, err := s.Watch(ctx, req)
-			return asSource[api.WatchBatch](&WatchSource{Watcher: w}, err)
+			return &WatchSource{Watcher: w}, err
 		}),
 		api.WatchFolder.Open(func(ctx context.Context, req *api.WatchFolderRequest) (operation.Source[api.FolderStep], error) {
-			return asSource[api.FolderStep](s.WatchFolder(ctx, req))
+			return s.WatchFolder(ctx, req)
 		}),
 	}
 }
@@ -51,14 +51,6 @@ func (s *Service) keyOperations() []*operation.Operation {
 // pointerHandler adapts a method that returns a value to a handler that returns a pointer.
 func pointerHandler[Q, A any](do func(context.Context, *Q) (A, error)) func(context.Context, *Q) (*A, error) {
 	return func(ctx context.Context, req *Q) (*A, error) { return toPointer(do(ctx, req)) }
-}
-
-// asSource returns a nil Source on error, instead of an interface that holds a nil pointer.
-func asSource[M any](src operation.Source[M], err error) (operation.Source[M], error) {
-	if err != nil {
-		return nil, err
-	}
-	return src, nil
 }
 
 // WatchSource adapts a Watcher to operation.Source.
@@ -153,7 +145,7 @@ func (s *Service) claimOperations(c *api.Claims) []*operation.Operation {
 		c.Watch.Open(func(ctx context.Context, req *api.WatchClaimRequest) (operation.Source[api.Claim], error) {
 			req.Kind = c.Kind
 			o, err := s.WatchClaim(ctx, req)
-			return asSource[api.Claim](claimSource{o}, err)
+			return claimSource{o}, err
 		}),
 	}
 }

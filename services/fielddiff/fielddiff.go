@@ -25,8 +25,8 @@ func Compare(before, after any) []FieldChange {
 	return appendChanges(nil, "", decoded(before), decoded(after))
 }
 
-// maxPathBytes bounds the work for nested values: what lies below a longer path is compared as a whole.
-const maxPathBytes = 256
+// A value with a longer path, or with more changes, counts as one change. That bounds the work and the result.
+const maxPathBytes, maxChanges = 256, 1000
 
 func appendChanges(changes []FieldChange, path string, before, after any) []FieldChange {
 	oldFields, wasMap := before.(map[string]any)
@@ -34,10 +34,11 @@ func appendChanges(changes []FieldChange, path string, before, after any) []Fiel
 	oldItems, _ := before.([]any)
 	newItems, _ := after.([]any)
 
+	start := len(changes)
 	switch {
 	case reflect.DeepEqual(before, after):
+		return changes
 	case len(path) > maxPathBytes:
-		changes = append(changes, FieldChange{path, Text(before), Text(after)})
 	case (wasMap || before == nil) && (isMap || after == nil) && len(oldFields)+len(newFields) > 0:
 		names := slices.AppendSeq(slices.Collect(maps.Keys(oldFields)), maps.Keys(newFields))
 		slices.Sort(names)
@@ -53,11 +54,13 @@ func appendChanges(changes []FieldChange, path string, before, after any) []Fiel
 			}
 		}
 	case len(oldItems) == len(newItems) && len(newItems) > 0:
-		for i := range newItems {
+		for i := 0; i < len(newItems) && len(changes)-start <= maxChanges; i++ {
 			changes = appendChanges(changes, fmt.Sprintf("%s[%d]", path, i), oldItems[i], newItems[i])
 		}
-	default:
-		changes = append(changes, FieldChange{path, Text(before), Text(after)})
+	}
+
+	if found := len(changes) - start; found == 0 || found > maxChanges {
+		return append(changes[:start], FieldChange{path, Text(before), Text(after)})
 	}
 	return changes
 }

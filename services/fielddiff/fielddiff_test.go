@@ -2,6 +2,7 @@ package fielddiff
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,4 +39,11 @@ func TestDeepValuesAreComparedAsAWhole(t *testing.T) {
 	assert.Len(t, changes, 1)
 	assert.Len(t, changes[0].Path, maxPathBytes+1)
 	assert.Contains(t, changes[0].After, "[2,2]")
+}
+
+func TestManyChangesCountAsOne(t *testing.T) {
+	wide := func(n int) any { return map[string]any{"list": slices.Repeat([]int{n}, maxChanges+1), "other": n} }
+	changes := Compare(wide(1), wide(2))
+	assert.Len(t, changes, 2)
+	assert.Equal(t, []string{"list", "other"}, []string{changes[0].Path, changes[1].Path})
 }

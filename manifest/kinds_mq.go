@@ -66,7 +66,11 @@ var topicKind = define(kindOf[*api.TopicItem]{
 	list: "topics", name: func(t *api.TopicItem) string { return t.Name }, linked: true,
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListTopics, &mq.ListTopicsRequest{VirtualHost: host}, func(t *mq.Topic) {
-			add(object{item: &api.TopicItem{Name: t.Name, TopicSpec: t.TopicSpec}, revision: t.Revision, foreign: originOf(d, t.Name, "")})
+			predeclared := t.Exchange != nil && strings.HasPrefix(vhost.Local(t.Name), "amq.")
+			add(object{
+				item: &api.TopicItem{Name: t.Name, TopicSpec: t.TopicSpec}, revision: t.Revision, foreign: originOf(d, t.Name, ""),
+				implicit: predeclared && t.KeepAge == 0 && t.KeepBytes == 0 && t.KeepMessages == 0,
+			})
 		})
 	}),
 	put: func(p *plan, t *api.TopicItem, old *object) error {

@@ -93,7 +93,7 @@ func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*
 			for _, name := range slices.Sorted(maps.Keys(found.objects)) {
 				o := found.objects[name]
 				if o.implicit || o.foreign != "" {
-					omitted[o.foreign]++
+					omitted[when(!o.implicit, o.foreign)]++
 					continue
 				}
 				if err := cmp.Or(o.complete(), ctx.Err()); err != nil {

@@ -67,39 +67,72 @@ func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topi
 		return nil, err
 	}
 
+	if checker, ok := network.(logChecker); ok && replica.DraftOf(ctx) != nil {
+		if err := checker.CheckLog(ctx, set.Name, int64(set.Spec.KeepBytes), s.growthOfLogs(prev, set)); err != nil {
+			return nil, err
+		}
+	}
+	var old *topology.TopicSpec
+	if t, existed := prev.GetTopic(set.Name); existed {
+		old = &t.TopicSpec
+	}
+
 	topic, err := s.submitTopic(ctx, set)
 	if err != nil {
 		return nil, err
 	}
-	if replica.DraftOf(ctx) != nil {
-		return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return network.SetLog(ctx, topic) })
+	return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return s.setUpStream(ctx, network, topic, old) })
+}
+
+// logChecker is a Network that can tell beforehand why SetLog would fail.
+type logChecker interface {
+	CheckLog(ctx context.Context, topic string, keepBytes, growth int64) error
+}
+
+// growthOfLogs returns how many more bytes all event logs reserve after a draft and set, or 0 if set adds none.
+func (s *Service) growthOfLogs(draft *topology.Topology, set *topology.SetTopic) int64 {
+	growthOf := func(name string, spec *topology.TopicSpec) int64 {
+		committed, _ := s.topology().GetTopic(name)
+		return int64(spec.KeepBytes) - int64(committed.KeepBytes)
+	}
+	total := growthOf(set.Name, &set.Spec)
+	if total <= 0 {
+		return 0
 	}
 
+	draft.AscendTopics("", func(name string, t topology.Topic) bool {
+		if t.Log && name != set.Name {
+			total += growthOf(name, &t.TopicSpec)
+		}
+		return true
+	})
+	return total
+}
+
+// setUpStream makes a stream match its stored topic. old is the earlier definition, or nil for a new topic.
+func (s *Service) setUpStream(ctx context.Context, network Network, topic *api.Topic, old *topology.TopicSpec) error {
 	// A retry gets the command's original result even if it was reverted since, so compare it with the current topic.
-	if current, _ := s.topology().GetTopic(set.Name); !reflect.DeepEqual(toAPITopic(set.Name, &current).TopicSpec, topic.TopicSpec) {
-		return nil, errs.New(errs.Conflict, "topic %q was changed or deleted while its stream was being set up; set it again", set.Name)
+	current, _ := s.topology().GetTopic(topic.Name)
+	if !reflect.DeepEqual(toAPITopic(topic.Name, &current).TopicSpec, topic.TopicSpec) {
+		return errs.New(errs.Conflict, "topic %q was changed or deleted while its stream was being set up; set it again", topic.Name)
 	}
 
 	// Revert only after a definite rejection. After any other error, the stream may have changed.
-	switch err := network.SetLog(ctx, topic); {
-	case err == nil:
-		return topic, nil
-	case errs.Has(err, errs.FailedPrecond) && s.revertTopic(ctx, prev, topic) == nil:
-		return nil, err
-	default:
-		return nil, replica.Partial(err, "the definition of event log %q was stored (set the topic again to set up its stream)", topic.Name)
+	err := network.SetLog(ctx, topic)
+	if errs.Has(err, errs.FailedPrecond) && s.revertTopic(ctx, topic.Name, current.Revision, old) == nil {
+		return errs.New(errs.FailedPrecond, "event log %q was not set: %s", topic.Name, errs.From(err).Message).Wrap(err)
 	}
+	return replica.Partial(err, "the definition of event log %q was stored (set the topic again to set up its stream)", topic.Name)
 }
 
-// revertTopic restores a topic's definition from prev, or deletes the topic if it was new. It fails if
+// revertTopic restores a topic's old definition, or deletes the topic if it was new. It fails if
 // the topic has changed again.
-func (s *Service) revertTopic(ctx context.Context, prev *topology.Topology, topic *api.Topic) (err error) {
+func (s *Service) revertTopic(ctx context.Context, name string, revision uint64, old *topology.TopicSpec) (err error) {
 	ctx = replica.Continued(ctx)
-	if old, existed := prev.GetTopic(topic.Name); existed {
-		_, err = s.submitTopic(ctx, &topology.SetTopic{Name: topic.Name, Spec: old.TopicSpec, Change: true, IfRevision: &topic.Revision})
+	if old != nil {
+		_, err = s.submitTopic(ctx, &topology.SetTopic{Name: name, Spec: *old, Change: true, IfRevision: &revision})
 	} else {
-		_, _, err = replica.SubmitFor[topology.Topic](ctx, s.replica,
-			topology.KindDeleteTopic, &topology.Named{Name: topic.Name, IfRevision: &topic.Revision})
+		_, _, err = replica.SubmitFor[topology.Topic](ctx, s.replica, topology.KindDeleteTopic, &topology.Named{Name: name, IfRevision: &revision})
 	}
 	return err
 }

@@ -10,10 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
+	"nekoq/configs"
 	hostsapi "nekoq/hosts/api"
 	"nekoq/manifest/api"
 	"nekoq/manifest/manifestfile"
@@ -178,6 +180,15 @@ func TestManifestPrunesOnlyItsSet(t *testing.T) {
 		assert.Equal(t, []string{"deleted queues/shared"}, m.apply("set: b", prune))
 		assert.Equal(t, []string{"deleted queues/full"},
 			m.apply(fmt.Sprintf(rest, "queues: [{name: bound}]"), applyOptions{Prune: true, Confirmed: []string{"queues/full"}}))
+	})
+}
+
+func TestManifestIgnoresPredeclaredExchanges(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		m.apply("{set: a, virtual_hosts: [{name: v}]}", applyOptions{})
+		assert.Empty(t, call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Notes)
+		assert.Equal(t, []string{"deleted virtual_hosts/v"}, m.apply("set: a", applyOptions{Prune: true}))
 	})
 }
 
@@ -472,4 +483,25 @@ func TestManifestUploadsPackagesAndSetsUpEventLogs(t *testing.T) {
 	call(t, c, &mqapi.Publish, &mqapi.PublishRequest{Topic: "history", Messages: []mqapi.NewMessage{{Key: "k"}}})
 	assert.Len(t, m.apply("set: '"+files.Set+"'", applyOptions{Prune: true, DryRun: true}), 3)
 	assert.Len(t, call(t, c, &mqapi.ReadLog, &mqapi.LogRequest{Topic: "history"}).Messages, 1, "a dry run deletes no stream")
+}
+
+func TestManifestWithAnEventLogThatJetStreamRejects(t *testing.T) {
+	sw, _ := startSwitch(t, t.TempDir(), func(cfg *configs.Config) { cfg.NATS.StreamBytes = 10_000_000 })
+	js, disconnect := jetStream(t, sw)
+	defer disconnect()
+	for _, config := range []jetstream.StreamConfig{{Name: "OTHER", Subjects: []string{"taken.a"}}, {Name: "memory", Storage: jetstream.MemoryStorage}} {
+		_, err := js.CreateStream(wait.Context(t), config)
+		require.NoError(t, err)
+	}
+	m := manifests{t, connectInProcess(t, sw.App(), client.Config{Timeout: wait.Timeout})}
+	m.apply("topics: [{name: a, kind: log, keep_bytes: 4000000}]", applyOptions{})
+
+	const two = "{queues: [{name: q}], topics: [{name: a, kind: log, keep_bytes: %d}, {name: %s, kind: log, keep_bytes: 4000000}]}"
+	for _, options := range []applyOptions{{DryRun: true}, {}} {
+		m.rejects(fmt.Sprintf(two, 10_000_001, "b"), options, "at most 10000000,")
+		m.rejects(fmt.Sprintf(two, 7_000_000, "b"), options, "at most 3000000,")
+		m.rejects(fmt.Sprintf(two, 5_000_000, "taken"), options, "already stores messages of taken.>")
+	}
+	m.rejects("topics: [{name: memory, kind: log}]", applyOptions{}, `event log "memory" was not set`)
+	assert.Len(t, m.apply(fmt.Sprintf(two, 6_000_000, "b"), applyOptions{}), 3)
 }

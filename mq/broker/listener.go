@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	porthandoff "nekoq/internal/handoff"
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/mqttlink"
@@ -225,19 +226,5 @@ func (l *listener) handshake(conn *tls.Conn) error {
 	return err
 }
 
-// prefixedConn returns bytes that were read ahead before those of the connection.
-type prefixedConn struct {
-	net.Conn
-	reader io.Reader
-}
-
-func prepend(ahead []byte, conn net.Conn) net.Conn {
-	return &prefixedConn{Conn: conn, reader: io.MultiReader(bytes.NewReader(ahead), conn)}
-}
-
-func (c *prefixedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
-
-func (c *prefixedConn) CloseWrite() error {
-	closeWrite(c.Conn)
-	return nil
-}
+// prepend returns a connection that yields the bytes that were read ahead before those of conn.
+func prepend(ahead []byte, conn net.Conn) net.Conn { return &porthandoff.Conn{Conn: conn, Head: ahead} }

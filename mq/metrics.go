@@ -83,10 +83,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	var queues []string
-	c.service.topology().AscendQueues("", func(name string, _ topology.Queue) bool {
+	for name := range c.service.topology().Queues() {
 		queues = append(queues, name)
-		return true
-	})
+	}
 	consumers := c.service.countConsumers(c.service.stopCtx, queues)
 
 	view, err := c.service.view(context.Background(), true /* stale */)
@@ -110,7 +109,7 @@ type groupSeries struct {
 // collectGroups exports the first maxSeries groups in name order individually, and the rest together.
 func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, consumers map[uint64]int, maxSeries int) {
 	seen, all := 0, map[groupKey]*groupSeries{{queue: othersLabel}: {counters: make([]uint64, len(groupMetrics))}}
-	topology.Read(view).AscendGroups(func(g topology.NamedGroup) bool {
+	for g := range topology.Read(view).AscendGroups {
 		key := groupKey{g.Queue, g.Name}
 		if seen++; seen > maxSeries || g.Queue == othersLabel {
 			key = groupKey{queue: othersLabel}
@@ -127,8 +126,7 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 		if published, ok := queuetable.OldestTime(view, g.Number); ok {
 			series.oldest = max(series.oldest, c.service.clock.Now().Sub(fromUnixMillis(published)))
 		}
-		return true
-	})
+	}
 
 	for key, series := range all {
 		for i, metric := range groupMetrics {
@@ -142,17 +140,16 @@ func (c collector) collectGroups(ch chan<- prometheus.Metric, view *state.View, 
 // collectTopics exports the number of unrouted messages for the topics that have any.
 func collectTopics(ch chan<- prometheus.Metric, view *state.View, maxSeries int) {
 	seen, rest := 0, uint64(0)
-	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
+	for name, topic := range topology.Read(view).Topics() {
 		unrouted, err := queuetable.ReadUnrouted(view, topic.Number)
 		if err != nil || unrouted.Messages == 0 {
-			return true
+			continue
 		}
 		if seen++; seen > maxSeries || name == othersLabel {
 			rest += unrouted.Messages
-			return true
+			continue
 		}
 		ch <- prometheus.MustNewConstMetric(unroutedDesc, prometheus.CounterValue, float64(unrouted.Messages), name)
-		return true
-	})
+	}
 	ch <- prometheus.MustNewConstMetric(unroutedDesc, prometheus.CounterValue, float64(rest), othersLabel)
 }

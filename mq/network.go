@@ -6,7 +6,6 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 )
 
@@ -81,18 +80,16 @@ type QueueNames struct {
 // Names returns all names in this node's topology, which may be stale.
 func (s *Service) Names() (out Names) {
 	topo := s.topology()
-	topo.AscendTopics("", func(name string, _ topology.Topic) bool {
+	for name := range topo.Topics() {
 		out.Topics = append(out.Topics, name)
-		return true
-	})
-	topo.AscendQueues("", func(name string, _ topology.Queue) bool {
+	}
+	for name := range topo.Queues() {
 		queue := QueueNames{Name: name}
 		for _, g := range topo.GroupsOf(name) {
 			queue.Groups = append(queue.Groups, g.Name)
 		}
 		out.Queues = append(out.Queues, queue)
-		return true
-	})
+	}
 	return out
 }
 

@@ -80,12 +80,11 @@ func (r *subjectRules) unreadableStreams(topo *topology.Topology) (subjects []st
 	if !r.defaultAllow {
 		subjects = []string{"$KV.>", "$O.>"}
 	}
-	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+	for name, topic := range topo.Topics() {
 		if topic.Log && !isInbox(name+".") && !r.may(auth.Read, "topic", name) {
 			subjects = append(subjects, subjectsOf(name)...)
 		}
-		return true
-	})
+	}
 	return subjects
 }
 
@@ -151,19 +150,18 @@ func (r *subjectRules) set(p *server.SubjectPermission, allowed bool, subjects .
 // addTopology adds the subjects of all topics, and those of their consumers.
 func (r *subjectRules) addTopology(topo *topology.Topology) {
 	mayConsume, bound := map[string]bool{}, map[string]bool{}
-	topo.AscendQueues("", func(name string, _ topology.Queue) bool {
+	for name := range topo.Queues() {
 		if !topo.InJetStream(name) {
-			return true
+			continue
 		}
 		read := r.may(auth.Read, "queue", name)
 		r.hasUnreadableQueue = r.hasUnreadableQueue || !read
 		mayConsume[name] = read && r.may(auth.Write, "queue", name)
-		return true
-	})
+	}
 
-	topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+	for name, topic := range topo.Topics() {
 		if !topology.IsPlainName(name) {
-			return true
+			continue
 		}
 		if !isInbox(name + ".") {
 			r.addTopic(name, topic.Subjects(name))
@@ -172,16 +170,14 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 			bound[g.Queue] = true
 			r.set(r.publish, mayConsume[g.Queue], subjectsToPull(name, g.ConsumerName(name))...)
 		}
-		return true
-	})
+	}
 
 	// Deny a queue even before it is bound, so that the rule is in place before the queue has messages.
-	topo.AscendGroups(func(g topology.NamedGroup) bool {
+	for g := range topo.AscendGroups {
 		if !bound[g.Queue] && !mayConsume[g.Queue] && topo.InJetStream(g.Queue) {
 			r.set(r.publish, false /* allowed */, subjectsToPull("*", g.ConsumerName(""))...)
 		}
-		return true
-	})
+	}
 }
 
 // addVisible is addTopology for a list without deny rules. It visits only the names in the ranges that

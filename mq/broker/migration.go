@@ -14,7 +14,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/replicas"
-	"nekoq/mq/internal/table/topology"
 	"nekoq/services/datafile"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
@@ -42,15 +41,14 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 	if d.access.isEnforced() {
 		out.Reserved[defaultInboxes+">"], out.Reserved[userInboxes+">"] = "private inboxes", "private inboxes"
 	}
-	d.deps.Service.Streams().Topology().AscendTopics("", func(name string, topic topology.Topic) bool {
+	for name, topic := range d.deps.Service.Streams().Topology().Topics() {
 		for _, subject := range topic.Subjects(name) {
 			out.Reserved[subject] = fmt.Sprintf("topic %q", name)
 		}
 		if d.logs.isExternal(name) {
 			out.ExternalLogs = append(out.ExternalLogs, name)
 		}
-		return true
-	})
+	}
 	return out, nil
 }
 

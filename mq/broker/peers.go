@@ -11,7 +11,6 @@ import (
 	"nekoq/internal/statetable"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/internal/table"
-	"nekoq/mq/internal/table/topology"
 	"nekoq/services/datafile"
 	"nekoq/services/state"
 )
@@ -54,12 +53,11 @@ func (s *supervisor) eventLogs() (names []string) {
 	if s.cfg.URL != "" || s.deps.Cluster != nil && !s.inCluster() {
 		return nil
 	}
-	s.deps.Service.Streams().Topology().AscendTopics("", func(name string, topic topology.Topic) bool {
+	for name, topic := range s.deps.Service.Streams().Topology().Topics() {
 		if topic.Log {
 			names = append(names, name)
 		}
-		return true
-	})
+	}
 	return names
 }
 

@@ -119,10 +119,9 @@ func (b *bridge) syncAllTopics() {
 	names := slices.Collect(maps.Keys(b.followed))
 	b.mu.Unlock()
 
-	b.streams.Topology().AscendTopics("", func(name string, _ topology.Topic) bool {
+	for name := range b.streams.Topology().Topics() {
 		names = append(names, name)
-		return true
-	})
+	}
 	b.syncTopics(names...)
 }
 

@@ -286,12 +286,11 @@ func listStreams[T any](ctx context.Context, a *API, r *request, limit int, desc
 
 	var names []string
 	matches := func(subject string) bool { return params.Subject == "" || topology.Overlap(subject, params.Subject) }
-	topology.Read(view).AscendTopics("", func(name string, topic topology.Topic) bool {
+	for name, topic := range topology.Read(view).Topics() {
 		if slices.ContainsFunc(topic.Subjects(name), matches) && a.mayRead(ctx, "topic", name) {
 			names = append(names, name)
 		}
-		return true
-	})
+	}
 
 	page.Streams, page.ApiPaged, err = pageOf(names, params.Offset, limit, func(name string) (T, error) {
 		s, _ := streamIn(view, name)

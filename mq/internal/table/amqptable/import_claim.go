@@ -56,18 +56,16 @@ type Usage struct {
 func ReadUsage(view *state.View) *Usage {
 	u := &Usage{view: view, topo: topology.Read(view), queues: map[string]bool{}}
 	var used []string
-	u.topo.AscendQueues("", func(name string, queue topology.Queue) bool {
+	for name, queue := range u.topo.Queues() {
 		if !queue.Imported || u.hasClients(name, &queue) {
 			used = append(used, name)
 		}
-		return true
-	})
-	u.topo.AscendTopics("", func(name string, topic topology.Topic) bool {
+	}
+	for name, topic := range u.topo.Topics() {
 		if topic.Exchange != nil && u.holdsMessages(&topic) {
 			used = append(used, u.reachedFrom(name)...)
 		}
-		return true
-	})
+	}
 
 	for exchanges := map[string]bool{}; len(used) > 0; used = used[1:] { // add the queues that get their dead letters
 		name := used[0]

@@ -111,6 +111,14 @@ func (t *Topology) TopicByNumber(number uint64) (Topic, bool) {
 	return t.GetTopic(name)
 }
 
+// Topics returns the topics of all virtual hosts in name order.
+func (t *Topology) Topics() iter.Seq2[string, Topic] {
+	return func(yield func(string, Topic) bool) { t.AscendTopics("", yield) }
+}
+
+// Queues returns the queues of all virtual hosts in name order.
+func (t *Topology) Queues() iter.Seq2[string, Queue] { return t.queues.Scan }
+
 // AscendTopics calls fn for each topic in name order, starting at from, until fn returns false.
 func (t *Topology) AscendTopics(from string, fn func(name string, topic Topic) bool) {
 	t.topics.Ascend(from, func(name string, topic *boundTopic) bool { return !topic.exists || fn(name, topic.Topic) })

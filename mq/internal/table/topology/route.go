@@ -197,19 +197,17 @@ func OrderedGroups(r state.Reader) (groups []uint64) {
 	topo.Rebuild(r)
 
 	var ordered []string
-	topo.AscendTopics("", func(name string, topic Topic) bool {
+	for name, topic := range topo.Topics() {
 		if topic.OrderBy != "" {
 			ordered = append(ordered, name)
 		}
-		return true
-	})
+	}
 
 	reached := topo.ReachableQueues(ordered)
-	topo.AscendGroups(func(g NamedGroup) bool {
+	for g := range topo.AscendGroups {
 		if reached[g.Queue] {
 			groups = append(groups, g.Number)
 		}
-		return true
-	})
+	}
 	return groups
 }

@@ -83,10 +83,5 @@ func (c *connection) follow(revoked func(denial error), demands ...auth.Demand) 
 		return func() {}
 	}
 
-	ctx, unfollow := c.listener.policy.Follow(context.WithoutCancel(c.ctx), c.resolve(demands, ""))
-	detach := context.AfterFunc(ctx, func() { revoked(context.Cause(ctx)) })
-	return func() {
-		detach()
-		unfollow()
-	}
+	return permission.Follow(context.WithoutCancel(c.ctx), c.listener.policy, c.resolve(demands, ""), revoked)
 }

@@ -16,11 +16,11 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
-	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -45,14 +45,10 @@ type channelConsuming struct {
 	checkScheduled bool                        // checkDeadlines will run
 }
 
-func consumeDemands(queue string) []auth.Demand {
-	return []auth.Demand{onQueue(auth.Read, queue), onQueue(auth.Write, queue)}
-}
-
 // submitToConsume applies a command if the client may consume from the queue. It works on a full disk too.
 func submitToConsume[R any, P record.Pointer[R]](c *connection, kind command.Kind, payload record.Fields, queue string) (result R, err error) {
 	err = c.guarded(func(ctx context.Context) (err error) {
-		if err = c.authorize(consumeDemands(queue)...); err != nil {
+		if err = c.authorize(permission.ToConsume(queue)...); err != nil {
 			return err
 		}
 		for b := range c.listener.localTopology().DirectBindings(queue) {
@@ -180,14 +176,14 @@ func (c *consumer) register(exclusive bool) (_ uint64, err error) {
 // followPermissions closes the channel when the client may no longer consume from the queue. After a
 // denial it checks again, because the client may have replaced the credential that expired.
 func (c *consumer) followPermissions() {
-	unfollow := c.ch.conn.follow(func(error) { c.followPermissions() }, consumeDemands(c.queue)...)
+	unfollow := c.ch.conn.follow(func(error) { c.followPermissions() }, permission.ToConsume(c.queue)...)
 	context.AfterFunc(c.ctx, unfollow)
 	c.failIfDenied()
 }
 
 // failIfDenied closes the channel if the client may not consume from the queue, and reports whether it did.
 func (c *consumer) failIfDenied() bool {
-	err := c.ch.conn.authorize(consumeDemands(c.queue)...)
+	err := c.ch.conn.authorize(permission.ToConsume(c.queue)...)
 	if err != nil {
 		c.fail(err)
 	}

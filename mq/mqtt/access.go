@@ -10,6 +10,7 @@ import (
 
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
@@ -33,15 +34,10 @@ func onTopic(action auth.Action, topic string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "topic", Name: topic}}
 }
 
-func toConsume(queue string) []auth.Demand {
-	resource := auth.Resource{Service: "mq", Kind: "queue", Name: queue}
-	return []auth.Demand{{Action: auth.Read, Resource: resource}, {Action: auth.Write, Resource: resource}}
-}
-
 // toSubscribe returns the permissions for a filter. Each message is checked again when it is delivered.
 func (s *Service) toSubscribe(text string) []auth.Demand {
 	if queue, ok := strings.CutPrefix(text, mqtttopic.QueuePrefix); ok {
-		return toConsume(queue)
+		return permission.ToConsume(queue)
 	}
 
 	filter, _ := mqtttopic.CutShare(text)
@@ -187,12 +183,8 @@ func (c *connection) followPermissions() {
 	}
 
 	demands := slices.AppendSeq([]auth.Demand{auth.LoggedIn()}, maps.Keys(c.granted))
-	ctx, unfollow := policy.Follow(c.unconfirmed, demands)
-	detach := context.AfterFunc(ctx, func() { c.fail(context.Cause(ctx)) })
+	unfollow := permission.Follow(c.unconfirmed, policy, demands, c.fail)
 
 	c.unfollow()
-	c.unfollow = func() {
-		detach()
-		unfollow()
-	}
+	c.unfollow = unfollow
 }

@@ -14,6 +14,7 @@ import (
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/buffers"
 	"nekoq/mq/internal/mqtttopic"
+	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/mqtttable"
 	"nekoq/mq/internal/table/queuetable"
@@ -50,7 +51,7 @@ func (c *connection) startConsumer(s *subscription, queue string) (stop func()) 
 		c.listener.serving.Go(c.keepHolds)
 	}
 
-	permit := auth.NewPermit(c.unconfirmed, c.listener.service.policy, toConsume(queue))
+	permit := auth.NewPermit(c.unconfirmed, c.listener.service.policy, permission.ToConsume(queue))
 	ctx, stop := context.WithCancel(c.asConsumer(c.ctx, permit))
 	c.listener.serving.Go(func() {
 		for pace := (consumerPace{batch: 1}); ctx.Err() == nil; {
@@ -75,7 +76,7 @@ type consumerPace struct {
 // consume sends one batch, and returns those of its messages for which the client has no room any more.
 func (c *connection) consume(ctx context.Context, s *subscription, queue string, pace *consumerPace) error {
 	credit := min(c.awaitCredit(ctx), pace.batch)
-	if err := cmp.Or(ctx.Err(), c.check(toConsume(queue)...)); err != nil {
+	if err := cmp.Or(ctx.Err(), c.check(permission.ToConsume(queue)...)); err != nil {
 		return err
 	}
 	taken, err := c.listener.service.deps.MQ.Take(ctx, &api.TakeRequest{Queue: queue, Max: credit, Wait: holdTime, AckWait: holdTime, Member: c.clientID})

@@ -12,6 +12,11 @@ func OnQueue(action auth.Action, name string) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "queue", Name: name}}
 }
 
+// ToConsume returns the permissions to receive and settle the messages of a queue.
+func ToConsume(queue string) []auth.Demand {
+	return []auth.Demand{OnQueue(auth.Read, queue), OnQueue(auth.Write, queue)}
+}
+
 // ToEnqueue is write on a queue. Unlike its other uses, that also reaches other users' server-named queues.
 func ToEnqueue(name string) auth.Demand {
 	return auth.Demand{Action: auth.Write, Resource: auth.Resource{Service: "mq", Kind: "queue_input", Name: name}}

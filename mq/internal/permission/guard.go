@@ -1,5 +1,5 @@
 // Package permission says which permissions the methods of AMQP need, for the AMQP listener and for the
-// callers that act without a connection. All names are stored names.
+// callers that act without a connection. MQTT shares some of it. All names are stored names.
 package permission
 
 import (
@@ -26,5 +26,15 @@ func Guarded(ctx context.Context, rules auth.Authorizer, do func(context.Context
 		if err == nil || attempt == maxAttempts || !policy.Outdated(err) {
 			return err
 		}
+	}
+}
+
+// Follow calls revoked in a new goroutine when the caller's login ends or loses one of the permissions, until stop is called.
+func Follow(ctx context.Context, policy auth.Policy, demands []auth.Demand, revoked func(denial error)) (stop func()) {
+	ctx, unfollow := policy.Follow(ctx, demands)
+	detach := context.AfterFunc(ctx, func() { revoked(context.Cause(ctx)) })
+	return func() {
+		detach()
+		unfollow()
 	}
 }

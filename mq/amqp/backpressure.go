@@ -8,6 +8,7 @@ import (
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
 	"nekoq/mq/internal/buffers"
+	"nekoq/mq/internal/session"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
@@ -17,11 +18,7 @@ import (
 
 const heapCheckInterval = 50 * time.Millisecond
 
-var (
-	errLowMemory = errs.New(errs.TooManyRequests, "the node is low on memory")
-	// errLowDisk also matches the error of a follower with a full disk, which wraps that code.
-	errLowDisk = &errs.Error{Code: errs.StorageFull}
-)
+var errLowMemory = errs.New(errs.TooManyRequests, "the node is low on memory")
 
 // pause waits for a rate limit. The methods that have already passed it take effect meanwhile.
 func (ch *channel) pause(d time.Duration) error {
@@ -55,7 +52,7 @@ func shortage(err error) string {
 	switch {
 	case err == errLowMemory:
 		return "low on memory"
-	case errors.Is(err, errLowDisk):
+	case errors.Is(err, session.ErrStorageFull):
 		return "low on disk"
 	}
 	return ""

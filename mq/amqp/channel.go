@@ -258,9 +258,9 @@ func (ch *channel) handle(m frame.Method) error {
 	case *frame.BasicGet:
 		return ch.basicGet(m)
 	case *frame.BasicRecover:
-		return ch.basicRecover(m)
+		return ch.basicRecover(m.Requeue, false /* async */)
 	case *frame.BasicRecoverAsync:
-		return ch.basicRecoverAsync(m)
+		return ch.basicRecover(m.Requeue, true /* async */)
 
 	case *frame.QueueDeclare:
 		return ch.conn.retryAfterFailover(func() error { return ch.queueDeclare(m) })
@@ -273,9 +273,9 @@ func (ch *channel) handle(m frame.Method) error {
 	case *frame.ExchangeDelete:
 		return ch.exchangeDelete(m)
 	case *frame.ExchangeBind:
-		return ch.exchangeBind(m)
+		return ch.exchangeBind(m, false /* remove */, &frame.ExchangeBindOk{})
 	case *frame.ExchangeUnbind:
-		return ch.exchangeUnbind(m)
+		return ch.exchangeBind((*frame.ExchangeBind)(m), true /* remove */, &frame.ExchangeUnbindOk{})
 	case *frame.QueueBind:
 		return ch.queueBind(m)
 	case *frame.QueueUnbind:

@@ -83,20 +83,13 @@ func (ch *channel) exchangeDelete(m *frame.ExchangeDelete) error {
 	return ch.reply(m.NoWait, &frame.ExchangeDeleteOk{})
 }
 
-func (ch *channel) exchangeBind(m *frame.ExchangeBind) error {
-	b := &amqptable.ChangeBinding{Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
+// exchangeBind also serves exchange.unbind, which has the same fields.
+func (ch *channel) exchangeBind(m *frame.ExchangeBind, remove bool, reply frame.Method) error {
+	b := &amqptable.ChangeBinding{Remove: remove, Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
 	if err := ch.changeExchangeBinding(b); err != nil {
 		return err
 	}
-	return ch.reply(m.NoWait, &frame.ExchangeBindOk{})
-}
-
-func (ch *channel) exchangeUnbind(m *frame.ExchangeUnbind) error {
-	b := &amqptable.ChangeBinding{Remove: true, Topic: m.Source, ToTopic: m.Destination, Key: m.RoutingKey, Arguments: m.Arguments}
-	if err := ch.changeExchangeBinding(b); err != nil {
-		return err
-	}
-	return ch.reply(m.NoWait, &frame.ExchangeUnbindOk{})
+	return ch.reply(m.NoWait, reply)
 }
 
 func (ch *channel) queueBind(m *frame.QueueBind) error {

@@ -142,20 +142,12 @@ func (ch *channel) settled(receipts int) {
 	}
 }
 
-func (ch *channel) basicRecover(m *frame.BasicRecover) error {
-	if err := ch.basicRecoverAsync(&frame.BasicRecoverAsync{Requeue: m.Requeue}); err != nil {
-		return err
-	}
-	ch.send(&frame.BasicRecoverOk{})
-	return nil
-}
-
-func (ch *channel) basicRecoverAsync(m *frame.BasicRecoverAsync) error {
-	if !m.Requeue {
+func (ch *channel) basicRecover(requeue, async bool) error {
+	if !requeue {
 		return frame.NotImplemented.Errorf("requeue=false")
 	}
 	ch.requeueUnacked(len(ch.consuming.settling)) // an open transaction keeps its settlements
-	return nil
+	return ch.reply(async, &frame.BasicRecoverOk{})
 }
 
 // requeueUnacked requeues all unacknowledged deliveries, and applies the buffered settlements from index start on.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -284,11 +283,8 @@ func argumentOrDefault(args content.Table, name string) content.Value {
 
 // formatArgument gives equal integers the same text, whatever their width.
 func formatArgument(v content.Value) string {
-	if n, ok := v.AsInt(); ok {
-		return "'" + strconv.FormatInt(n, 10) + "'"
-	}
-	if b, ok := v.AsBool(); ok {
-		return "'" + strconv.FormatBool(b) + "'"
+	if _, isInt := v.AsInt(); isInt || v.Type == content.TypeBool {
+		return "'" + v.Text() + "'"
 	}
 	if s, ok := v.AsString(); ok {
 		return "'" + s + "'"

@@ -22,8 +22,7 @@ func countsDeliveries(queue *topology.Queue) bool {
 		return true // it always has a delivery limit
 	}
 	_, limited := queue.EffectiveArguments().Get("x-delivery-limit")
-	argument, _ := queue.AMQP.Arguments.Get("x-queue-type")
-	queueType, _ := argument.AsString()
+	queueType := queue.AMQP.Arguments.GetString("x-queue-type")
 	return limited || queueType == "quorum"
 }
 

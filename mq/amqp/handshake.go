@@ -37,8 +37,7 @@ func capabilitiesOf(clientProperties content.Table) capabilities {
 		return on
 	}
 
-	field, _ = clientProperties.Get("product")
-	product, _ := field.AsString()
+	product := clientProperties.GetString("product")
 	return capabilities{blocked: has("connection.blocked"), cancelNotify: has("consumer_cancel_notify"), pyAMQP: product == "py-amqp"}
 }
 

@@ -44,8 +44,7 @@ func (r *request) describeQueue(name string) (object, error) {
 	}
 
 	q := cmp.Or(queue.AMQP, &topology.AMQPQueue{Durable: true})
-	argument, _ := q.Arguments.Get("x-queue-type")
-	queueType, _ := argument.AsString()
+	queueType := q.Arguments.GetString("x-queue-type")
 	item := object{
 		"name": vhost.Local(name), "vhost": vhost.Of(name), "type": cmp.Or(queueType, "classic"), "state": "running",
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": queue.Exclusive(), "arguments": tableJSON(q.Arguments),

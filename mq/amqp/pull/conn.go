@@ -68,8 +68,7 @@ func (c *Conn) handshake(virtualHost, user, password string) error {
 	if err != nil {
 		return err
 	}
-	cluster, _ := start.ServerProperties.Get("cluster_name")
-	c.Cluster, _ = cluster.AsString()
+	c.Cluster = start.ServerProperties.GetString("cluster_name")
 
 	capabilities := content.Table{}.Append("authentication_failure_close", content.Bool(true))
 	tune, err := call[*frame.ConnectionTune](c, 0, &frame.ConnectionStartOk{

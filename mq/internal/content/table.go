@@ -51,6 +51,13 @@ func (t Table) Get(name string) (Value, bool) {
 	return Value{}, false
 }
 
+// GetString returns the named field, or "" if it is missing or not a string.
+func (t Table) GetString(name string) string {
+	value, _ := t.Get(name)
+	text, _ := value.AsString()
+	return text
+}
+
 // Append adds a field. Like the built-in function, it may write to the spare capacity of t.
 func (t Table) Append(name string, value Value) Table {
 	return value.append(AppendShortString(t, name))

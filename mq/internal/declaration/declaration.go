@@ -202,7 +202,7 @@ func checkQueueArguments(queue string, args content.Table) error {
 func checkQuorumProperties(m *Queue) error {
 	var property string
 	switch {
-	case orZero(stringArgument(m.Arguments, "x-queue-type")) != "quorum":
+	case m.Arguments.GetString("x-queue-type") != "quorum":
 		return nil
 	case m.AutoDelete:
 		property = "auto-delete"

@@ -42,7 +42,7 @@ func (m *Exchange) Parse() (_ *amqptable.DeclareExchange, err error) {
 	e := topology.Exchange{Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Delayed: m.Type == topology.DelayedExchange}
 	matching, known := m.Type, false
 	if e.Delayed {
-		matching = orZero(stringArgument(m.Arguments, "x-delayed-type"))
+		matching = m.Arguments.GetString("x-delayed-type")
 	}
 	if e.Type, known = topology.ParseExchangeType(matching); !known {
 		return nil, errs.New(errs.FailedPrecond, "Invalid argument, 'x-delayed-type' must be an existing exchange type, not '%s'; use direct, fanout, topic or headers", matching)

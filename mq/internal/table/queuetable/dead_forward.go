@@ -295,12 +295,12 @@ func (f *forward) describeDeath(key string, e *stored.Envelope, expiration []byt
 // addDeath puts a death at the front of a history, which a client may have written. If the history has one
 // with the same queue and reason, that one moves to the front instead, and its count rises.
 func addDeath(history content.Value, death content.Table) content.Value {
-	queue, reason := stringField(death, "queue"), stringField(death, "reason")
+	queue, reason := death.GetString("queue"), death.GetString("reason")
 	var others []content.Value
 	for item := range history.Items() {
 		switch earlier, ok := item.AsTable(); {
 		case !ok:
-		case stringField(earlier, "queue") == queue && stringField(earlier, "reason") == reason:
+		case earlier.GetString("queue") == queue && earlier.GetString("reason") == reason:
 			field, _ := earlier.Get("count")
 			count, _ := field.AsInt()
 			death = earlier.With("count", content.Int(max(count, 1)+1))
@@ -309,10 +309,4 @@ func addDeath(history content.Value, death content.Table) content.Value {
 		}
 	}
 	return content.Array(slices.Insert(others, 0, content.Nested(death))...)
-}
-
-func stringField(t content.Table, name string) string {
-	value, _ := t.Get(name)
-	text, _ := value.AsString()
-	return text
 }

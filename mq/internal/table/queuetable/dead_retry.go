@@ -16,7 +16,7 @@ import (
 
 func retriesDead(tx *state.Tx, queue *topology.Queue) bool {
 	return tx.AtLeastVersion(stored.ManagementVersion) && queue.Forwards() &&
-		stringField(queue.EffectiveArguments(), "x-dead-letter-strategy") == "at-least-once"
+		queue.EffectiveArguments().GetString("x-dead-letter-strategy") == "at-least-once"
 }
 
 // scheduleRetry sets a timer. Its key has the time of death, so that it does not outlast a redrive.

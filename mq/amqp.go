@@ -9,6 +9,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -133,10 +134,7 @@ func (s *Service) ForwardCloudEvent(ctx context.Context, m *stored.Message) {
 		return
 	}
 
-	event := api.NewMessage{Key: m.Key, Content: api.Content{Data: m.Data}}
-	for _, h := range m.TextHeaders() {
-		event.Headers = append(event.Headers, api.Header(h))
-	}
+	event := api.NewMessage{Key: m.Key, Headers: streams.Headers(m.TextHeaders()), Content: api.Content{Data: m.Data}}
 	s.forwardCloudEvents(ctx, &api.PublishRequest{Topic: m.AMQP.Exchange, Messages: []api.NewMessage{event}}, &api.Published{})
 }
 

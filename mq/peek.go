@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"nekoq/mq/api"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -23,15 +24,11 @@ func toAPIMessage(id stored.ID, entry *queuetable.Entry, encoded []byte) (*api.M
 	if err != nil {
 		return nil, err
 	}
-	headers := m.TextHeaders()
 	msg := &api.Message{
 		ID: formatID(id), Topic: entry.Topic, Key: m.Key, UniqueID: m.UniqueID, Priority: int(m.Priority), ReplyTo: m.Reply,
-		Published: fromUnixMillis(entry.Time), Content: api.ContentOf(m.Data), Headers: make(api.Headers, len(headers)),
+		Published: fromUnixMillis(entry.Time), Content: api.ContentOf(m.Data), Headers: streams.Headers(m.TextHeaders()),
 	}
 	msg.Data = bytes.Clone(msg.Data) // Text is already a copy
-	for i, h := range headers {
-		msg.Headers[i] = api.Header(h)
-	}
 	if entry.Expires > 0 {
 		msg.Expires = new(fromUnixMillis(entry.Expires))
 	}

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/declaration"
+	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -115,10 +116,7 @@ func isPublishable(encoded []byte) bool {
 	if err == nil && m.AMQP != nil {
 		_, err = stored.NewAMQPMessage(m.AMQP.Exchange, m.Key, m.AMQP.Properties, nil)
 	}
-	head := api.NewMessage{Key: m.Key}
-	for _, h := range m.Headers {
-		head.Headers = append(head.Headers, api.Header(h))
-	}
+	head := api.NewMessage{Key: m.Key, Headers: streams.Headers(m.Headers)}
 	_, headErr := encodeMessage(&head, amqpRules)
 	return err == nil && headErr == nil && (m.AMQP == nil || len(vhost.Local(m.AMQP.Exchange)) <= content.MaxShortString)
 }

@@ -96,6 +96,15 @@ func ParseSequence(id string) uint64 {
 	return Sequence(stored.ID{Revision: revision, Place: uint32(place)})
 }
 
+// Headers converts the headers of a stored message.
+func Headers(from []stored.Header) api.Headers {
+	headers := make(api.Headers, len(from))
+	for i, h := range from {
+		headers[i] = api.Header(h)
+	}
+	return headers
+}
+
 // Address sets the key of a message that was published to subject. If the subject's first token is the
 // topic's name, the key is the rest. Otherwise the key is the whole subject, which stored.SubjectHeader
 // marks.

@@ -84,9 +84,7 @@ func (a *API) readMessage(ctx context.Context, name string, body []byte) (out *a
 
 		sequence = streams.Sequence(m.ID)
 		out = &api.Message{Topic: name, Key: m.Key, UniqueID: m.UniqueID, Published: timeFromMillis(m.Time), Content: api.Content{Data: slices.Clone(m.Data)}}
-		for _, h := range m.TextHeaders() {
-			out.Headers = append(out.Headers, api.Header(h))
-		}
+		out.Headers = streams.Headers(m.TextHeaders())
 		return nil
 	})
 	return out, sequence, err

@@ -211,17 +211,13 @@ func (a *API) readStream(ctx context.Context, name string, needs []auth.Demand, 
 
 // visitStream is like readStream, but checks no permissions. With replica.Stale, it reads back the caller's own write.
 func (a *API) visitStream(ctx context.Context, consistency replica.Consistency, name string, fn func(*stream) error) error {
-	view, _, err := a.store.View(ctx, consistency)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-
-	s, exists := streamIn(view, name)
-	if !exists {
-		return server.NewJSStreamNotFoundError()
-	}
-	return fn(s)
+	return replica.WithView(ctx, a.store, consistency, func(view *state.View) error {
+		s, exists := streamIn(view, name)
+		if !exists {
+			return server.NewJSStreamNotFoundError()
+		}
+		return fn(s)
+	})
 }
 
 // write authorizes and applies a change.

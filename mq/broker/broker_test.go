@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -228,4 +229,23 @@ func TestJetStreamSyncsEachWriteUnlessAnIntervalIsSet(t *testing.T) {
 
 	n = startNode(t, server.Deps{}, func(cfg *configs.Config) { cfg.Node.DataDir, cfg.NATS.SyncInterval = t.TempDir(), time.Second })
 	require.False(t, server.Find[*broker.Door](n.app).SyncsEachWrite())
+}
+
+func TestRejectedMessagesLeaveTheRestOfTheirBatchInOrder(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, server.Deps{}, nil)
+	n.makeQueue("orders", "work", api.QueueSpec{})
+	conn := n.connect()
+
+	var want []string
+	for i := range 300 {
+		m := &nats.Msg{Subject: "orders", Data: []byte(fmt.Sprint(i))}
+		if i%37 == 0 {
+			m.Subject += "." + strings.Repeat("k", 2000) // too long for a key
+		} else {
+			want = append(want, string(m.Data))
+		}
+		require.NoError(t, conn.PublishMsg(m))
+	}
+	require.Equal(t, want, n.takeTexts("work", len(want)))
 }

@@ -52,15 +52,17 @@ func (b *bridge) publish(topic string, msgs []inbound) {
 const maxCommandBytes = 1 << 20
 
 // publishBatch submits req and responds to sources, the NATS messages that it was built from. If the
-// batch is rejected, it retries each message separately, so that one bad message does not fail the
-// others.
+// batch is rejected, it retries each half, so that one bad message does not fail the others.
 func (b *bridge) publishBatch(req *api.PublishRequest, sources []inbound) {
 	published, err := b.submitPublish(req, sources)
 	if err != nil && len(sources) > 1 && isRejection(err) {
-		for i, m := range sources {
-			single := &api.PublishRequest{Topic: req.Topic, Messages: req.Messages[i : i+1]}
-			published, err := b.submitPublish(single, sources[i:i+1])
-			b.ackPublish(req.Topic, m, published, 0, err)
+		size := (len(sources) + 1) / 2
+		if errs.Has(err, errs.QuotaExceeded) { // a full queue would reject most halves too
+			size = 1
+		}
+		for i := 0; i < len(sources); i += size {
+			end := min(i+size, len(sources))
+			b.publishBatch(&api.PublishRequest{Topic: req.Topic, Messages: req.Messages[i:end]}, sources[i:end])
 		}
 		return
 	}

@@ -68,7 +68,7 @@ var topicKind = define(kindOf[*api.TopicItem]{
 		return each(d, &mq.ListTopics, &mq.ListTopicsRequest{VirtualHost: host}, func(t *mq.Topic) {
 			predeclared := t.Exchange != nil && strings.HasPrefix(vhost.Local(t.Name), "amq.")
 			add(object{
-				item: &api.TopicItem{Name: t.Name, TopicSpec: t.TopicSpec}, revision: t.Revision, foreign: originOf(d, t.Name, ""),
+				item: &api.TopicItem{Name: t.Name, TopicSpec: mqservice.EffectiveSpec(t.TopicSpec)}, revision: t.Revision, foreign: originOf(d, t.Name, ""),
 				implicit: predeclared && t.KeepAge == 0 && t.KeepBytes == 0 && t.KeepMessages == 0,
 			})
 		})

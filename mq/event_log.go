@@ -100,12 +100,11 @@ func (s *Service) growthOfLogs(draft *topology.Topology, set *topology.SetTopic)
 		return 0
 	}
 
-	draft.AscendTopics("", func(name string, t topology.Topic) bool {
+	for name, t := range draft.Topics() {
 		if t.Log && name != set.Name {
 			total += growthOf(name, &t.TopicSpec)
 		}
-		return true
-	})
+	}
 	return total
 }
 

@@ -15,6 +15,7 @@ import (
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -35,7 +36,7 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.checkApplicable(req.Topic, &spec), s.checkNameSupported(ctx, req.Topic), memory.CheckHeap()); err != nil {
+	if err := cmp.Or(s.checkApplicable(req), s.checkNameSupported(ctx, req.Topic), memory.CheckHeap()); err != nil {
 		return nil, err
 	}
 
@@ -117,30 +118,25 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 	}, nil
 }
 
-// checkApplicable rejects options that need messages to be routed to queues or stored, unless the topic ignores them already.
-func (s *Service) checkApplicable(name string, spec *topology.TopicSpec) error {
-	current, _ := s.topology().GetTopic(name)
-	if ignored := ignoredOption(spec); ignored != "" && ignored != ignoredOption(&current.TopicSpec) {
-		return errs.New(errs.InvalidArgument, "%s would have no effect on topic %q; leave it out, or use the kind queue and the level at_least_once", ignored, name).
-			With(errs.Detail{Field: ignored})
+// checkApplicable rejects options that would have no effect, unless the topic has such options already.
+func (s *Service) checkApplicable(req *api.SetTopicRequest) error {
+	ignoredBy := func(spec api.TopicSpec) []fielddiff.FieldChange { return fielddiff.Compare(spec, EffectiveSpec(spec)) }
+	current, _ := s.topology().GetTopic(req.Topic)
+	if ignored := ignoredBy(req.TopicSpec); len(ignored) > 0 && len(ignoredBy(toAPITopic(req.Topic, &current).TopicSpec)) == 0 {
+		return errs.New(errs.InvalidArgument, "%s would have no effect on topic %q; leave it out, or use the kind queue and the level at_least_once",
+			ignored[0].Path, req.Topic).With(errs.Detail{Field: ignored[0].Path})
 	}
 	return nil
 }
 
-func ignoredOption(spec *topology.TopicSpec) string {
-	switch isDirect := spec.Level == topology.AtMostOnce; {
-	case spec.Alternate != "" && (isDirect || spec.Log):
-		return "alternate"
-	case isDirect && spec.OrderBy != "":
-		return "order_by"
-	case isDirect && spec.KeepAge > 0:
-		return "keep_age"
-	case isDirect && spec.KeepBytes > 0:
-		return "keep_bytes"
-	case isDirect && spec.KeepMessages > 0:
-		return "keep_messages"
+// EffectiveSpec returns spec without the options that have no effect on its kind and level.
+func EffectiveSpec(spec api.TopicSpec) api.TopicSpec {
+	if spec.Level == api.AtMostOnce {
+		spec.Alternate, spec.OrderBy, spec.KeepAge, spec.KeepBytes, spec.KeepMessages = "", "", 0, 0, 0
+	} else if spec.Kind == "log" {
+		spec.Alternate = ""
 	}
-	return ""
+	return spec
 }
 
 func toAPITopic(name string, t *topology.Topic) *api.Topic {

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
@@ -47,6 +48,23 @@ func checkSize(spec *api.Spec) error {
 			size, maxSpecBytes)
 	}
 	return nil
+}
+
+// checkDepth keeps a definition within what a file can hold.
+func checkDepth(spec *api.Spec) error {
+	decoder := json.NewDecoder(strings.NewReader(fielddiff.Text(spec)))
+	decoder.UseNumber()
+	for depth := 0; depth <= api.MaxDepth; {
+		switch token, err := decoder.Token(); {
+		case err != nil: // the end
+			return nil
+		case token == json.Delim('{'), token == json.Delim('['):
+			depth++
+		case token == json.Delim('}'), token == json.Delim(']'):
+			depth--
+		}
+	}
+	return errs.New(errs.TooLarge, "the definition is nested more than %d levels deep; flatten it", api.MaxDepth)
 }
 
 // change is an Apply request after it has been compared with the stored pipeline.
@@ -145,7 +163,7 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	}
 
 	restored, err := restoreHidden(c.spec, c.old)
-	if err := cmp.Or(err, checkSize(c.spec), c.spec.Validate()); err != nil {
+	if err := cmp.Or(err, checkSize(c.spec), checkDepth(c.spec), c.spec.Validate()); err != nil {
 		return err
 	}
 	resolved, err := s.grantSecrets(ctx, view, c)

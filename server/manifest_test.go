@@ -498,10 +498,28 @@ func TestManifestWithAnEventLogThatJetStreamRejects(t *testing.T) {
 
 	const two = "{queues: [{name: q}], topics: [{name: a, kind: log, keep_bytes: %d}, {name: %s, kind: log, keep_bytes: 4000000}]}"
 	for _, options := range []applyOptions{{DryRun: true}, {}} {
-		m.rejects(fmt.Sprintf(two, 10_000_001, "b"), options, "at most 10000000,")
+		m.rejects(fmt.Sprintf(two, 10_000_001, "b"), options, `line 1: topics "a": keep_bytes`)
 		m.rejects(fmt.Sprintf(two, 7_000_000, "b"), options, "at most 3000000,")
 		m.rejects(fmt.Sprintf(two, 5_000_000, "taken"), options, "already stores messages of taken.>")
 	}
 	m.rejects("topics: [{name: memory, kind: log}]", applyOptions{}, `event log "memory" was not set`)
 	assert.Len(t, m.apply(fmt.Sprintf(two, 6_000_000, "b"), applyOptions{}), 3)
+}
+
+func TestTheDeepestPipelineCanBeExportedAndApplied(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := newManifests(t)
+		m.apply("topics: [{name: in}, {name: out}]", applyOptions{})
+		apply := func(depth int) error {
+			depth -= 3 // the definition, its steps and the step
+			_, err := client.Call(t.Context(), m.Client, &pipelinesapi.Apply, &pipelinesapi.ApplyRequest{Ref: pipelinesapi.Ref{Name: "p"}, Spec: pipelinesapi.Spec{
+				Source: pipelinesapi.Source{Topic: "in"}, Sink: pipelinesapi.Sink{Topic: "out"},
+				Steps: []pipelinesapi.Step{{Constant: []byte(strings.Repeat("[", depth) + "1" + strings.Repeat("]", depth))}},
+			}})
+			return err
+		}
+		require.ErrorContains(t, apply(pipelinesapi.MaxDepth+1), "nested more than 64 levels")
+		require.NoError(t, apply(pipelinesapi.MaxDepth))
+		assert.Empty(t, m.apply(m.export(), applyOptions{}))
+	})
 }

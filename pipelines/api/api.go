@@ -11,6 +11,7 @@ const route = "/v1/pipelines"
 const (
 	MaxPipelines = 1000
 	MaxParallel  = 64
+	MaxDepth     = 64 // of the nesting of a definition
 
 	MaxBatchRecords  = 1000
 	MaxBatchBytes    = 4 << 20 // a larger record is a batch of its own

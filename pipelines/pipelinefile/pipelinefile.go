@@ -30,7 +30,6 @@ const (
 
 	// maxExpandedBytes limits the keys and values of a file with its aliases expanded.
 	maxExpandedBytes = 4 * MaxBytes
-	maxDepth         = 64
 )
 
 // Pipeline is one document of a file.
@@ -233,8 +232,8 @@ func measure(n *format.Node, depth int, budget *int) (problem string) {
 	if *budget -= nodeBytes + len(n.Text); *budget < 0 {
 		return fmt.Sprintf("with its aliases expanded the file is larger than the limit of %d bytes; split it", maxExpandedBytes)
 	}
-	if depth > maxDepth {
-		return fmt.Sprintf("the value in line %d is nested more than %d levels deep; flatten it", n.Line, maxDepth)
+	if depth > api.MaxDepth {
+		return fmt.Sprintf("the value in line %d is nested more than %d levels deep; flatten it", n.Line, api.MaxDepth)
 	}
 
 	for _, item := range n.Items {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"errors"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"nekoq/pipelines/internal/rawjson"
@@ -37,25 +36,9 @@ func Text(value []byte) ([]byte, error) {
 		return rest, nil
 	}
 
-	text := make([]byte, 0, len(rest))
-	for {
-		i := bytes.IndexByte(rest, '\\')
-		if i < 0 {
-			return append(text, rest...), nil
-		}
-		text, rest = append(text, rest[:i]...), rest[i:]
-
-		r, size := rawjson.Unescape(rest)
-		if utf16.IsSurrogate(r) {
-			low, more := rawjson.Unescape(rest[size:])
-			r, size = utf16.DecodeRune(r, low), size+more
-			if r == utf8.RuneError {
-				return nil, errEscape
-			}
-		}
-		if size == 0 {
-			return nil, errEscape
-		}
-		text, rest = utf8.AppendRune(text, r), rest[size:]
+	text, ok := rawjson.Unquote(rest)
+	if !ok {
+		return nil, errEscape
 	}
+	return text, nil
 }

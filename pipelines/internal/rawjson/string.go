@@ -29,16 +29,20 @@ func Unescape(text []byte) (r rune, length int) {
 	return rune(code[0])<<8 | rune(code[1]), 6
 }
 
-// unquote decodes the contents of a valid string. An unpaired surrogate becomes invalid UTF-8 (as in
-// WTF-8) and not U+FFFD, so that it equals no other text and cannot be written out unnoticed.
-func unquote(text []byte) []byte {
-	out := make([]byte, 0, len(text))
+// Unquote decodes the contents of a string, and reports whether each escape sequence is a Unicode character.
+// An unpaired surrogate becomes invalid UTF-8 (as in WTF-8) and not U+FFFD, so that it equals no other
+// text and cannot be written out unnoticed.
+func Unquote(text []byte) ([]byte, bool) {
+	out, ok := make([]byte, 0, len(text)), true
 	for {
 		i := bytes.IndexByte(text, '\\')
 		if i < 0 {
-			return append(out, text...)
+			return append(out, text...), ok
 		}
 		r, n := Unescape(text[i:])
+		if n == 0 {
+			return nil, false
+		}
 		out, text = append(out, text[:i]...), text[i+n:]
 		if !utf16.IsSurrogate(r) {
 			out = utf8.AppendRune(out, r)
@@ -50,6 +54,7 @@ func unquote(text []byte) []byte {
 			out, text = utf8.AppendRune(out, pair), text[n:]
 		} else {
 			out = append(out, 0xed, 0x80|byte(r>>6)&0x3f, 0x80|byte(r)&0x3f)
+			ok = false
 		}
 	}
 }

@@ -48,7 +48,8 @@ func (v Value) Size() int { return len(v.nodes) }
 func (v Value) Text() []byte {
 	n := v.nodes[0]
 	if n.escaped {
-		return unquote(v.text[n.start+1 : n.end-1])
+		text, _ := Unquote(v.text[n.start+1 : n.end-1])
+		return text
 	}
 	return v.text[n.start+1 : n.end-1]
 }
@@ -82,13 +83,10 @@ func (v Value) Members() iter.Seq2[Value, Value] {
 
 // Elements yields the elements of an Array, and nothing for other kinds.
 func (v Value) Elements() iter.Seq[Value] {
-	return func(yield func(Value) bool) {
-		if v.Kind() != Array {
-			return
-		}
-		for i := 1; i < len(v.nodes) && yield(v.child(i)); i += int(v.nodes[i].size) {
-		}
+	if v.Kind() != Array {
+		v = Value{}
 	}
+	return v.Children()
 }
 
 // Children yields the elements of an Array or the values of an Object.

@@ -22,23 +22,21 @@ func (s *Service) Operations() []*operation.Operation {
 		api.Get.DoValue(s.Get), api.List.DoValue(s.List), api.Update.DoValue(s.Update),
 		api.Decode.DoValue(s.Decode), api.Workers.DoValue(s.Workers),
 		api.Delete.Do(func(ctx context.Context, req *api.DeleteRequest) (*operation.Empty, error) {
-			return emptyResponse(s.Delete(ctx, req.Name))
+			return &operation.Empty{}, s.Delete(ctx, req.Name)
 		}),
 
 		api.AcquireWorker.DoValue(s.AcquireWorker), api.ExtendWorker.DoValue(s.ExtendWorker), api.LeaseSegment.DoValue(s.LeaseSegment),
 		api.ReleaseWorker.Do(func(ctx context.Context, req *idgen.ReleaseRequest) (*operation.Empty, error) {
-			return emptyResponse(s.ReleaseWorker(ctx, *req))
+			return &operation.Empty{}, s.ReleaseWorker(ctx, *req)
 		}),
 		api.ReturnSegment.Do(func(ctx context.Context, req *api.ReturnSegmentRequest) (*operation.Empty, error) {
-			return emptyResponse(s.ReturnSegment(ctx, *req))
+			return &operation.Empty{}, s.ReturnSegment(ctx, *req)
 		}),
 		api.GetLeaseTerms.Do(func(ctx context.Context, req *api.DeleteRequest) (*api.LeaseTerms, error) {
 			return s.Terms(ctx, req.Name)
 		}),
 	}
 }
-
-func emptyResponse(err error) (*operation.Empty, error) { return &operation.Empty{}, err }
 
 // Issue generates req.Count IDs and appends them to req.Into.
 func (s *Service) Issue(ctx context.Context, req *api.IDsRequest) (*api.IDs, error) {

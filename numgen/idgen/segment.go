@@ -221,7 +221,7 @@ func (s *SegmentSource) nextStep(missing uint64) uint64 {
 // Close stops the source and returns its unused numbers to the leaser. It first retries an unconfirmed
 // lease, so that this block is returned too.
 func (s *SegmentSource) Close(ctx context.Context) error {
-	s.stop()
+	s.Discard()
 	s.leaseLock <- struct{}{} // waits for a lease in flight
 	defer func() { <-s.leaseLock }()
 	if s.pendingStep != 0 {
@@ -240,9 +240,7 @@ func (s *SegmentSource) Close(ctx context.Context) error {
 }
 
 // Discard stops the source without returning any numbers. Use it when the generator was deleted.
-func (s *SegmentSource) Discard() { s.stop() }
-
-func (s *SegmentSource) stop() {
+func (s *SegmentSource) Discard() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()

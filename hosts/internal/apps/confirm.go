@@ -14,7 +14,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -118,7 +117,7 @@ func (s *Service) ReportHook(ctx context.Context, r *api.HookReport) (*api.Permi
 		return err
 	})
 	if err == nil && update != nil {
-		_, err = replica.Submit(platform.AsNode(ctx), s.Replica, table.KindAppHook, record.Encode(update))
+		err = s.Submit(platform.AsNode(ctx), table.KindAppHook, update)
 	}
 	if err != nil {
 		return nil, err

@@ -62,7 +62,7 @@ func (s *Service) Report(ctx context.Context, r *api.InstanceReports) (*operatio
 		return nil
 	})
 	if err == nil && payload != nil {
-		_, err = replica.Submit(platform.AsNode(ctx), s.Replica, table.KindAppReport, record.Encode(payload))
+		err = s.Submit(platform.AsNode(ctx), table.KindAppReport, payload)
 	}
 	return &operation.Empty{}, err
 }

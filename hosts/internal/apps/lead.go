@@ -114,7 +114,7 @@ func (l *controller) round(ctx context.Context, w *work) (ok bool) {
 	}
 
 	for _, p := range proposals {
-		_, err := replica.Submit(ctx, l.Replica, p.kind, record.Encode(p.payload))
+		err := l.Submit(ctx, p.kind, p.payload)
 		switch {
 		case err == nil && p.outcome != "":
 			l.rollouts.WithLabelValues(p.outcome).Inc()

@@ -225,7 +225,7 @@ func (s *Service) Stop(ctx context.Context, r *api.AppRef) (*api.App, error) {
 	if err := checkRef(r); err != nil {
 		return nil, err
 	}
-	return s.submit(ctx, table.KindAppStop, r.String(), &table.AppName{Key: r.String()})
+	return s.submit(ctx, table.KindAppStop, r.String())
 }
 
 // Delete stops and deletes an app.
@@ -233,8 +233,7 @@ func (s *Service) Delete(ctx context.Context, r *api.AppRef) (*operation.Empty, 
 	if err := checkRef(r); err != nil {
 		return nil, err
 	}
-	_, err := replica.Submit(ctx, s.Replica, table.KindAppDelete, record.Encode(&table.AppName{Key: r.String()}))
-	return &operation.Empty{}, err
+	return &operation.Empty{}, s.Submit(ctx, table.KindAppDelete, &table.AppName{Key: r.String()})
 }
 
 // startProcesses promotes or restarts an app, unless it is blocked. The owner stays the same.
@@ -263,7 +262,7 @@ func (s *Service) startProcesses(ctx context.Context, kind command.Kind, r *api.
 	if err != nil {
 		return nil, err
 	}
-	return s.submit(ctx, kind, r.String(), &table.AppName{Key: r.String()})
+	return s.submit(ctx, kind, r.String())
 }
 
 // checkCanaries rejects a promotion unless all canaries are healthy now. If one fails just afterwards,
@@ -278,8 +277,8 @@ func (a *appView) checkCanaries() error {
 }
 
 // submit proposes a command, and returns its app afterwards.
-func (s *Service) submit(ctx context.Context, kind command.Kind, app string, payload record.Fields) (*api.App, error) {
-	if _, err := replica.Submit(ctx, s.Replica, kind, record.Encode(payload)); err != nil {
+func (s *Service) submit(ctx context.Context, kind command.Kind, app string) (*api.App, error) {
+	if err := s.Submit(ctx, kind, &table.AppName{Key: app}); err != nil {
 		return nil, err
 	}
 	return s.status(ctx, replica.Stale, app)

@@ -315,37 +315,21 @@ func (desc *describer) calendars(format string, list []Calendar) string {
 
 // duration formats d in words, such as "1 hour 30 minutes".
 func (desc *describer) duration(d time.Duration) string {
-	units := []struct {
-		size   time.Duration
-		en, zh string
-	}{
-		{24 * time.Hour, "day", "天"},
-		{time.Hour, "hour", "小时"},
-		{time.Minute, "minute", "分钟"},
+	var list []string
+	add := func(amount float64, en, zh string) {
+		if amount != 1 {
+			en += "s"
+		}
+		if amount > 0 {
+			list = append(list, strconv.FormatFloat(amount, 'f', -1, 64)+" "+desc.pick(en, zh))
+		}
 	}
 
-	var list []string
-	for _, unit := range units {
-		n := int(d / unit.size)
-		d %= unit.size
-		switch {
-		case n == 0:
-		case desc.zh:
-			list = append(list, fmt.Sprintf("%d %s", n, unit.zh))
-		case n == 1:
-			list = append(list, "1 "+unit.en)
-		default:
-			list = append(list, fmt.Sprintf("%d %ss", n, unit.en))
-		}
-	}
-	if d > 0 {
-		n := strconv.FormatFloat(d.Seconds(), 'f', -1, 64)
-		if n == "1" {
-			list = append(list, desc.pick("1 second", "1 秒"))
-		} else {
-			list = append(list, n+desc.pick(" seconds", " 秒"))
-		}
-	}
+	const day = 24 * time.Hour
+	add(float64(d/day), "day", "天")
+	add(float64(d%day/time.Hour), "hour", "小时")
+	add(float64(d%time.Hour/time.Minute), "minute", "分钟")
+	add((d % time.Minute).Seconds(), "second", "秒")
 	return strings.Join(list, " ")
 }
 

@@ -3,7 +3,6 @@ package scheduling
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -304,11 +303,7 @@ func (s *Service) Backfill(ctx context.Context, req *api.BackfillRequest) (*api.
 			return errs.New(errs.FailedPrecond, "job: %s/%s has no schedule that can be backfilled", area, req.Job).
 				With(errs.Detail{Field: "job", Value: req.Job})
 		}
-		var spec api.Schedule
-		if err := json.Unmarshal(head.Rules.Schedule, &spec); err != nil {
-			return errs.Damaged("the schedule of a job", "%s", err)
-		}
-		resp.Times = dueTimesBetween(parsed, &spec, req.From.Add(-time.Millisecond), req.Until, api.MaxBackfill+1)
+		resp.Times = dueTimesBetween(parsed, zoneOfJob(v, job), req.From.Add(-time.Millisecond), req.Until, api.MaxBackfill+1)
 		if req.DryRun && len(resp.Times) <= api.MaxBackfill {
 			return table.CheckOpenLimit(head, plan, len(resp.Times))
 		}

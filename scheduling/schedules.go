@@ -199,17 +199,16 @@ func (s *Service) Preview(ctx context.Context, req *api.PreviewRequest) (*api.Pr
 	if from.IsZero() {
 		from = s.clock.Now()
 	}
-	preview := &api.Preview{Times: dueTimesBetween(parsed, input, from, time.Time{}, count), Words: parsed.Describe(req.Lang)}
+	if input.AfterEnd != 0 {
+		count = 1 // later times depend on the duration of the runs
+	}
+	preview := &api.Preview{Times: dueTimesBetween(parsed, zoneOf(input), from, time.Time{}, count), Words: parsed.Describe(req.Lang)}
 	return preview, nil
 }
 
-// dueTimesBetween returns up to limit due times strictly between after and before, in the schedule's time
+// dueTimesBetween returns up to limit due times strictly between after and before, in the given time
 // zone. A zero before means no upper bound.
-func dueTimesBetween(parsed *schedule.Schedule, input *api.Schedule, after, before time.Time, limit int) []api.DueTime {
-	zone := zoneOf(input)
-	if input.AfterEnd != 0 {
-		limit = min(limit, 1) // later times depend on the duration of the runs
-	}
+func dueTimesBetween(parsed *schedule.Schedule, zone *time.Location, after, before time.Time, limit int) []api.DueTime {
 	times := []api.DueTime{}
 	for len(times) < limit {
 		next, ok := parsed.Next(after)

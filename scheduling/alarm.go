@@ -143,9 +143,9 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 		Text: table.DisplayReason(strings.TrimSpace(n.Text)), Alarm: a.Name, Number: number, Reminder: n.Reminder,
 	}
 
-	for _, t := range troubleCodes {
-		if !n.Recovered && n.Trouble == t.bit {
-			notice.Code = t.code
+	for i, code := range troubleCodes {
+		if !n.Recovered && n.Trouble == 1<<i {
+			notice.Code = code
 		}
 	}
 	if n.Run > 0 {

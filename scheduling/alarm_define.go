@@ -3,6 +3,7 @@ package scheduling
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"nekoq/internal/sealed"
@@ -16,11 +17,8 @@ import (
 	"nekoq/services/state"
 )
 
-// troubleCodes maps the stored bits of alert conditions to their codes in the API.
-var troubleCodes = []struct {
-	bit  uint8
-	code string
-}{{table.TroubleFailed, "failed"}, {table.TroubleLate, "late"}, {table.TroubleSkipped, "skipped"}, {table.TroubleMissing, "missing"}}
+// troubleCodes has the codes of alert conditions in the API, in the order of their stored bits.
+var troubleCodes = []string{"failed", "late", "skipped", "missing"}
 
 func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
 	out := &api.Alarm{
@@ -40,9 +38,9 @@ func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
 		out.Labels = append(out.Labels, name+"="+value)
 	}
 	out.Labels = sortedUnique(out.Labels)
-	for _, t := range troubleCodes {
-		if a.On&t.bit != 0 {
-			out.On = append(out.On, t.code)
+	for i, code := range troubleCodes {
+		if a.On&(1<<i) != 0 {
+			out.On = append(out.On, code)
 		}
 	}
 	if a.Secret != "" {
@@ -85,16 +83,11 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 		return nil, err
 	}
 	for _, code := range req.On {
-		bit := uint8(0)
-		for _, t := range troubleCodes {
-			if t.code == code {
-				bit = t.bit
-			}
-		}
-		a.On |= bit
-		if bit == 0 {
+		i := slices.Index(troubleCodes, code)
+		if i < 0 {
 			return nil, errs.Invalid("on", code, "failed, late, skipped or missing")
 		}
+		a.On |= 1 << i
 	}
 	if err := s.encryptAlarm(ctx, &a); err != nil {
 		return nil, err

@@ -147,46 +147,45 @@ func checkNodes(n parse.Node) error {
 func compileTexts(scratch *memory.Scratch, spec *api.JobSpec) (t *texts, err error) {
 	t = &texts{}
 	c := compiler{scratch: scratch, params: paramUse{names: map[string]bool{}}}
-	compileOne := func(to **text, field, source string) {
+	compileOne := func(field, source string) (compiled *text) {
 		if err == nil {
-			*to, err = c.compile(field, source)
+			compiled, err = c.compile(field, source)
 		}
+		return compiled
 	}
 	compileMap := func(field string, from map[string]string) map[string]*text {
 		all := map[string]*text{}
 		for _, name := range slices.Sorted(maps.Keys(from)) {
-			var compiled *text
-			compileOne(&compiled, field+"."+name, from[name])
-			all[name] = compiled
+			all[name] = compileOne(field+"."+name, from[name])
 		}
 		return all
 	}
 	compileList := func(field string, from []string) []*text {
 		all := make([]*text, len(from))
 		for i, source := range from {
-			compileOne(&all[i], field, source)
+			all[i] = compileOne(field, source)
 		}
 		return all
 	}
 
-	compileOne(&t.key, "routing.key", spec.Routing.Key)
+	t.key = compileOne("routing.key", spec.Routing.Key)
 	switch {
 	case spec.Target.HTTP != nil:
-		compileOne(&t.url, "target.http.url", spec.Target.HTTP.URL)
-		compileOne(&t.body, "target.http.body", spec.Target.HTTP.Body)
+		t.url = compileOne("target.http.url", spec.Target.HTTP.URL)
+		t.body = compileOne("target.http.body", spec.Target.HTTP.Body)
 		t.headers = compileMap("target.http.headers", spec.Target.HTTP.Headers)
 	case spec.Target.Message != nil:
-		compileOne(&t.messageKey, "target.message.key", spec.Target.Message.Key)
-		compileOne(&t.body, "target.message.content", spec.Target.Message.Content)
+		t.messageKey = compileOne("target.message.key", spec.Target.Message.Key)
+		t.body = compileOne("target.message.content", spec.Target.Message.Content)
 		t.headers = compileMap("target.message.headers", spec.Target.Message.Headers)
 	case spec.Target.Worker != nil:
-		compileOne(&t.input, "target.worker.input", spec.Target.Worker.Input)
+		t.input = compileOne("target.worker.input", spec.Target.Worker.Input)
 	case spec.Target.Command != nil:
-		compileOne(&t.stdin, "target.command.stdin", spec.Target.Command.Stdin)
+		t.stdin = compileOne("target.command.stdin", spec.Target.Command.Stdin)
 		t.env = compileMap("target.command.env", spec.Target.Command.Env)
 		t.args = compileList("target.command.args", spec.Target.Command.Args)
 	case spec.Target.Hosts != nil:
-		compileOne(&t.body, "target.hosts.input", spec.Target.Hosts.Input)
+		t.body = compileOne("target.hosts.input", spec.Target.Hosts.Input)
 		t.args = compileList("target.hosts.args", spec.Target.Hosts.Args)
 	}
 	t.bytes, t.params, t.hasLookups, t.usesRaw = c.memory(), c.params, c.lookups > 0, c.usesRaw

@@ -99,7 +99,7 @@ func (r *router) pickRun(rules *table.Rules, k table.RunKey, run *table.Run, key
 		return nil
 	}
 	if _, counted := r.parts[k.Job]; !counted {
-		r.parts[k.Job] = table.CountParts(r.view, k.Job, maxOpenParts)
+		r.parts[k.Job] = table.CountRows(r.view, table.Runs, k.Job, maxOpenParts)
 	}
 	if r.parts[k.Job] >= maxOpenParts {
 		return nil

@@ -311,14 +311,10 @@ func CheckOpenLimit(head *Head, plan *Plan, runs int) error {
 }
 
 func applyStart(tx *state.Tx, p Start) ([]byte, error) {
-	return startRuns(tx, &p, tracecontext.Trace{})
+	return applyStartTraced(tx, StartTraced{Start: p})
 }
 
 func applyStartTraced(tx *state.Tx, p StartTraced) ([]byte, error) {
-	return startRuns(tx, &p.Start, p.Trace)
-}
-
-func startRuns(tx *state.Tx, p *Start, trace tracecontext.Trace) ([]byte, error) {
 	job, ok := FindJob(tx, p.Area, p.Name)
 	if !ok {
 		return nil, errJobNotFound(p.Area, p.Name)
@@ -348,7 +344,7 @@ func startRuns(tx *state.Tx, p *Start, trace tracecontext.Trace) ([]byte, error)
 
 	started := Started{Job: job, First: plan.Seq + 1, Count: uint64(len(p.Runs))}
 	for _, r := range p.Runs {
-		run := Run{Due: r.Due, Moved: r.Moved, Cause: p.Cause, Version: head.Version, Params: p.Params, Trace: trace}
+		run := Run{Due: r.Due, Moved: r.Moved, Cause: p.Cause, Version: head.Version, Params: p.Params, Trace: p.Trace}
 		if err := rt.startRun(head, plan, job, run, nil, p.Cause == ByBackfill); err != nil {
 			return nil, err
 		}

@@ -105,12 +105,8 @@ func ReadRun(r state.Reader, k RunKey) (Run, bool, error) {
 	return run, true, err
 }
 
-// CountParts returns the number of open runs and parts of a job, up to limit.
-func CountParts(r state.Reader, job uint32, limit int) int {
-	return countRows(r, Runs, job, limit)
-}
-
-func countRows(r state.Reader, t state.TableID, job uint32, limit int) (rows int) {
+// CountRows returns the number of rows that a job has in a table, up to limit.
+func CountRows(r state.Reader, t state.TableID, job uint32, limit int) (rows int) {
 	state.ReadHeads(r, true /* heads */).Scan(t, key32(job), keyAfter(job), func(_, _ []byte) bool {
 		rows++
 		return rows < limit

@@ -266,7 +266,7 @@ func (c *setChecker) checkDeletionSize(deletions []Deletion) error {
 	for _, d := range deletions {
 		job, _ := FindJob(c.reader, d.Area, d.Name)
 		for _, t := range []state.TableID{Runs, History, Parts} {
-			rows += countRows(c.reader, t, job, maxSetRows)
+			rows += CountRows(c.reader, t, job, maxSetRows)
 		}
 		if rows > maxSetRows {
 			return errs.New(errs.TooLarge,

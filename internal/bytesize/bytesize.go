@@ -1,7 +1,10 @@
-// Package bytesize writes sizes for people to read.
+// Package bytesize writes sizes for people to read, and shortens text to a size.
 package bytesize
 
-import "fmt"
+import (
+	"fmt"
+	"unicode/utf8"
+)
 
 // Format formats a number of bytes in binary units, such as "1.5 MiB".
 func Format(bytes int64) string {
@@ -15,4 +18,15 @@ func Format(bytes int64) string {
 		digits = 4
 	}
 	return fmt.Sprintf("%.*g %s", digits, size, [...]string{"bytes", "KiB", "MiB", "GiB", "TiB"}[unit])
+}
+
+// Truncate shortens text to at most n bytes without splitting a rune. Appliers store its result.
+func Truncate[T string | []byte](text T, n int) T {
+	if len(text) <= n {
+		return text
+	}
+	for n > 0 && !utf8.RuneStart(text[n]) {
+		n--
+	}
+	return text[:n]
 }

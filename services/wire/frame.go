@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"time"
-	"unicode/utf8"
 
+	"nekoq/internal/bytesize"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -200,7 +200,7 @@ const (
 )
 
 func appendErrorBody(b []byte, e *errs.Error) []byte {
-	code := truncateUTF8(string(e.Code), 255)
+	code := bytesize.Truncate(string(e.Code), 255)
 	b = append(b, byte(len(code)))
 	b = append(b, code...)
 	b = appendString(b, e.Message)
@@ -252,18 +252,7 @@ func parseError(body []byte) (*errs.Error, error) {
 }
 
 func appendString(b []byte, s string) []byte {
-	s = truncateUTF8(s, maxErrorText)
+	s = bytesize.Truncate(s, maxErrorText)
 	b = binary.AppendUvarint(b, uint64(len(s)))
 	return append(b, s...)
-}
-
-// truncateUTF8 shortens s to at most n bytes without splitting a rune.
-func truncateUTF8(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
 }

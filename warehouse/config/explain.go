@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
+	"nekoq/internal/bytesize"
 	"nekoq/services/state"
 	"nekoq/warehouse/config/api"
 	"nekoq/warehouse/config/internal/table"
@@ -97,12 +97,8 @@ func (res *resolver) levelOf(row *table.Row, via string, remaining *int) (api.Le
 		return l, err
 	}
 	limit := min(maxLevelBytes, *remaining)
-	if l.Cut = len(b) > limit; l.Cut {
-		for limit > 0 && !utf8.RuneStart(b[limit]) {
-			limit--
-		}
-		b = b[:limit]
-	}
+	l.Cut = len(b) > limit
+	b = bytesize.Truncate(b, limit)
 	*remaining -= len(b)
 	l.Bytes = bytes.Clone(b)
 	return l, nil

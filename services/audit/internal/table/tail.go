@@ -5,10 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"strconv"
-	"unicode/utf8"
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/bytesize"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -178,9 +178,5 @@ func truncateDetail(text string) string {
 	if len(text) <= maxDetailBytes {
 		return text
 	}
-	end := maxDetailBytes - len("…")
-	for end > 0 && !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + "…"
+	return bytesize.Truncate(text, maxDetailBytes-len("…")) + "…"
 }

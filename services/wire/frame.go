@@ -253,6 +253,5 @@ func parseError(body []byte) (*errs.Error, error) {
 
 func appendString(b []byte, s string) []byte {
 	s = bytesize.Truncate(s, maxErrorText)
-	b = binary.AppendUvarint(b, uint64(len(s)))
-	return append(b, s...)
+	return record.AppendBytes(b, s)
 }

@@ -181,9 +181,7 @@ func (kv *KV) fields(c *codec) {
 	}
 
 	b := record.AppendBool(c.out, kv.Deleted)
-	for _, v := range [...]uint64{kv.ModRevision, kv.ModRevision - kv.CreateRevision, kv.Version, kv.Lease} {
-		b = binary.AppendUvarint(b, v)
-	}
+	b = record.AppendUints(b, kv.ModRevision, kv.ModRevision-kv.CreateRevision, kv.Version, kv.Lease)
 	for _, v := range [...]int64{int64(kv.StoreRevision - kv.ModRevision), kv.Modified, kv.Modified - kv.Created} {
 		b = binary.AppendVarint(b, v)
 	}

@@ -189,31 +189,24 @@ func appendOutcome(dst []byte, res replica.Result, err error) []byte {
 		dst = append(dst, outcomeOK)
 		dst = binary.AppendUvarint(dst, res.Index)
 		dst = binary.AppendUvarint(dst, res.Revision)
-		changed := byte(0)
-		if res.Changed {
-			changed = 1
-		}
-		return appendBytes(append(dst, changed), res.Data)
+		dst = record.AppendBool(dst, res.Changed)
+		return record.AppendBytes(dst, res.Data)
 	case errors.Is(err, errNotAccepted):
 		return append(dst, outcomeNotAccepted)
 	}
 
 	e := errs.From(err)
 	dst = binary.AppendUvarint(append(dst, outcomeError), res.Index)
-	dst = appendBytes(dst, e.Code)
-	dst = appendBytes(dst, e.Message)
+	dst = record.AppendBytes(dst, e.Code)
+	dst = record.AppendBytes(dst, e.Message)
 	dst = binary.AppendUvarint(dst, uint64(len(e.Details)))
 	for _, d := range e.Details {
 		for _, s := range []string{d.Field, d.Value, d.Limit, d.Help} {
-			dst = appendBytes(dst, s)
+			dst = record.AppendBytes(dst, s)
 		}
 	}
 
 	return dst
-}
-
-func appendBytes[T ~string | ~[]byte](dst []byte, s T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
 // finishAll decodes the leader's response, calls await with the highest index in it, and finishes each

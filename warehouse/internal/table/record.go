@@ -50,15 +50,14 @@ func appendRecord(b []byte, r *Record) []byte {
 	b = binary.AppendUvarint(b, r.ModRevision)
 	b = binary.AppendUvarint(b, r.ModRevision-r.CreateRevision)
 	if len(r.links) > 0 {
-		b = append(binary.AppendUvarint(b, uint64(len(r.links))), r.links...)
+		b = record.AppendBytes(b, r.links)
 	}
 	b = binary.AppendUvarint(b, r.Version)
 	b = binary.AppendUvarint(b, r.Lease)
 	b = binary.AppendUvarint(b, uint64(r.Modified))
 	b = binary.AppendVarint(b, r.Modified-r.Created)
 	b = binary.AppendVarint(b, int64(r.StoreRevision-r.ModRevision))
-	b = binary.AppendUvarint(b, uint64(len(r.Actor)))
-	b = append(b, r.Actor...)
+	b = record.AppendBytes(b, r.Actor)
 	return append(b, r.Value...)
 }
 
@@ -228,9 +227,9 @@ type LogRow struct {
 // plus one (0 if none), and that record.
 func (l *LogRow) append(b []byte) []byte {
 	b = append(b, byte(l.Kind))
-	b = append(binary.AppendUvarint(b, uint64(len(l.Key))), l.Key...)
+	b = record.AppendBytes(b, l.Key)
 	if l.Kind == Delete {
-		b = append(binary.AppendUvarint(b, uint64(len(l.tombstone))), l.tombstone...)
+		b = record.AppendBytes(b, l.tombstone)
 	}
 	distance := uint64(0)
 	if l.Prev != 0 {

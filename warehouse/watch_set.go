@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/longpoll"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/warehouse/api"
@@ -326,16 +327,11 @@ func (ws *Watches) waitReady(ctx context.Context) error {
 	if ws.onIdle != nil {
 		ws.onIdle()
 	}
-	t := ws.s.clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ws.wake:
-		return nil
-	case <-t.C():
-		return nil
-	case <-ctx.Done():
-		return errs.From(ctx.Err())
+	wait := longpoll.SignalOrAfter(ws.wake, ws.s.clock, d)
+	if err := wait(ctx); err != nil {
+		return errs.From(err)
 	}
+	return nil
 }
 
 // refreshIdle advances idle watches to the latest revision, and requeues watches with a pending progress request.

@@ -332,14 +332,12 @@ func (s *Server) Drain(ctx context.Context) error {
 
 	// All handlers have returned. Shutdown may still wait for the last bytes of a response, or five
 	// seconds for a connection that never sent a request. Allow time for the former only.
-	grace := time.NewTimer(time.Second)
-	defer grace.Stop()
 	select {
 	case err := <-closed:
 		if err != nil {
 			return s.drainTimeoutError(err)
 		}
-	case <-grace.C:
+	case <-time.After(time.Second):
 		cancel()
 		<-closed
 	}

@@ -67,12 +67,10 @@ func runHookWithCleanup(
 	case <-ctx.Done():
 	}
 	// Wait briefly, so that a hook that respects its context can return its own result.
-	grace := time.NewTimer(abortGrace)
-	defer grace.Stop()
 	select {
 	case err := <-res:
 		return err, ctx.Err() == context.DeadlineExceeded && errors.Is(err, context.DeadlineExceeded)
-	case <-grace.C:
+	case <-time.After(abortGrace):
 	}
 
 	// Check once more under mu, so that the result is either returned here or passed to onLateResult.

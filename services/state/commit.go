@@ -454,14 +454,12 @@ func (m *Machine) close() error {
 	h.release()
 
 	// Views that are still open keep the file open.
-	timer := time.NewTimer(m.cfg.CloseTimeout)
-	defer timer.Stop()
 	select {
 	case <-h.closed:
 		if h.err != nil {
 			return errs.New(errs.Internal, "closing the state file %s: %v", m.opts.Path, h.err).Wrap(h.err)
 		}
-	case <-timer.C:
+	case <-time.After(m.cfg.CloseTimeout):
 		return errs.New(errs.Internal, "the state file %s is still open: %d read views or snapshots were not released",
 			m.opts.Path, m.openViews.Load())
 	}

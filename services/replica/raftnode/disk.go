@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/services/clock"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
@@ -54,19 +53,6 @@ func (d *diskGuard) measure() {
 	}
 
 	d.critical.Store(free < d.reserve/4)
-}
-
-func (d *diskGuard) run(interval time.Duration, stop <-chan struct{}) {
-	t := clock.System().NewTicker(interval)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C():
-			d.measure()
-		case <-stop:
-			return
-		}
-	}
 }
 
 // Storage returns the reason why this node currently cannot write its log or state, or nil. The code is

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/internal/leader"
 	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -319,7 +320,7 @@ func (n *Node) Start() error {
 	n.helpers.Go(func() { n.runLeaderObserver(r, observations) })
 	n.helpers.Go(func() { n.runSnapshots(r) })
 	n.helpers.Go(func() { n.logs.runTrim(n.ctx.Done()) })
-	n.helpers.Go(func() { n.disk.run(n.cfg.DiskCheckInterval, n.ctx.Done()) })
+	n.helpers.Go(func() { leader.Every(n.ctx, clock.System(), n.cfg.DiskCheckInterval, n.disk.measure) })
 	n.helpers.Go(n.watchMachine)
 
 	if trans.inbox != nil {

@@ -64,9 +64,9 @@ func (s *leafTracker) countLeaves(b *base, rows layer) leafCounts {
 func (s *leafTracker) addLeaves(file *pages.Tree, slot int, t *tree) (revisited int) {
 	var end []byte // upper bound of the previous row's leaf; nil is the end of the table
 	started := false
-	t.scan(func(r row) bool {
+	for r := range t.scan {
 		if started && (end == nil || bytes.Compare(r.key, end) < 0) {
-			return true
+			continue
 		}
 
 		started = true
@@ -83,7 +83,6 @@ func (s *leafTracker) addLeaves(file *pages.Tree, slot int, t *tree) (revisited 
 			revisited++
 		}
 		s.current.first[firstHash], s.current.end[endHash] = struct{}{}, struct{}{}
-		return true
-	})
+	}
 	return revisited
 }

@@ -180,7 +180,7 @@ func (s *Service) withdrawReport(ctx context.Context) error {
 		return nil // the state is not available
 	}
 	hasReport := false
-	_ = table.Reports(v, func(r table.Report) { hasReport = hasReport || r.Node == s.replica.NodeID() })
+	_ = table.Reports(v, func(r *table.Report) { hasReport = hasReport || r.Node == s.replica.NodeID() })
 	v.Release()
 	if !hasReport {
 		return nil
@@ -211,7 +211,7 @@ func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api
 	now := s.clock.Now()
 	all, _ := s.listeners.list(now, s.cfg.Load().ListenerLinger)
 	out := &api.ListenerList{Listeners: []api.Listener{}}
-	err = table.Reports(v, func(report table.Report) {
+	err = table.Reports(v, func(report *table.Report) {
 		if report.Node != s.replica.NodeID() && now.Sub(report.Time) < staleIntervals*s.cfg.Load().ReportInterval {
 			all = append(all, report.Listeners...)
 			out.Left += report.Omitted

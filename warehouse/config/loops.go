@@ -179,7 +179,7 @@ func (s *Service) deleteStaleReports(ctx context.Context) error {
 		return err
 	}
 	hasStale := false
-	err = table.Reports(v, func(r table.Report) { hasStale = hasStale || r.Time.Before(cutoff) })
+	err = table.Reports(v, func(r *table.Report) { hasStale = hasStale || r.Time.Before(cutoff) })
 	v.Release()
 	if err != nil || !hasStale {
 		return err

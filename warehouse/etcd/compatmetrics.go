@@ -100,7 +100,7 @@ func (s *Door) computedFamilies() []*dto.MetricFamily {
 // handledFamily returns grpc_server_handled_total, which etcd exports through gRPC's Prometheus middleware.
 func (m *metrics) handledFamily() *dto.MetricFamily {
 	var out []*dto.Metric
-	m.handled.Range(func(k, v any) bool {
+	for k, v := range m.handled.Range {
 		service, method, _ := strings.Cut(strings.TrimPrefix(k.(string), "/"), "/")
 		h, kind := v.(*handled), "unary"
 		if h.stream {
@@ -114,8 +114,7 @@ func (m *metrics) handledFamily() *dto.MetricFamily {
 				out = append(out, counter(n, "grpc_code", codes.Code(code).String(), "grpc_method", method, "grpc_service", service, "grpc_type", kind))
 			}
 		}
-		return true
-	})
+	}
 	return family("grpc_server_handled_total", "Completed requests by method and code, including those of the JSON gateway.",
 		dto.MetricType_COUNTER, out...)
 }

@@ -69,14 +69,13 @@ func (x *deadlines) remove(d deadline) { x.tree.Delete(d) }
 
 // firstDue returns up to limit of the earliest deadlines at or before now, and whether more are due.
 func (x *deadlines) firstDue(now, limit uint64) (due []deadline, more bool) {
-	x.tree.Scan(func(d deadline) bool {
-		if more = d.at <= now && uint64(len(due)) == limit; more || d.at > now {
-			return false
+	for d := range x.tree.Scan {
+		if d.at > now || uint64(len(due)) == limit {
+			return due, d.at <= now
 		}
 		due = append(due, d)
-		return true
-	})
-	return due, more
+	}
+	return due, false
 }
 
 // removeFirst removes the n earliest deadlines.

@@ -137,14 +137,13 @@ func (l *lagCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	at, _ := l.n.machine.Applied()
-	l.n.progress.Range(func(k, v any) bool {
+	for k, v := range l.n.progress.Range {
 		lag := float64(0)
 		if applied := v.(uint64); applied < at {
 			lag = float64(at - applied)
 		}
 		ch <- prometheus.MustNewConstMetric(l.desc, prometheus.GaugeValue, lag, k.(string))
-		return true
-	})
+	}
 }
 
 var errNoRaft = errors.New("the node has not been started")

@@ -29,17 +29,14 @@ func applyReport(tx *state.Tx, r Report) ([]byte, error) {
 }
 
 // Reports calls fn with every node's report.
-func Reports(r state.Reader, fn func(Report)) error {
-	return statetable.Scan(r, Listeners, nil, nil, func(_ []byte, report Report) bool {
-		fn(report)
-		return true
-	})
+func Reports(r state.Reader, fn func(*Report)) error {
+	return statetable.Each(r, Listeners, nil, nil, fn)
 }
 
 // applyDeleteReports deletes the reports of nodes that have stopped reporting.
 func applyDeleteReports(tx *state.Tx, p DeleteReports) ([]byte, error) {
 	var staleNodes [][]byte
-	err := Reports(tx, func(r Report) {
+	err := Reports(tx, func(r *Report) {
 		if r.Time.Before(p.Before) {
 			staleNodes = append(staleNodes, []byte(r.Node))
 		}

@@ -370,7 +370,7 @@ func TestGroupsScopesAndReports(t *testing.T) {
 	reports := func() (n int) {
 		v := s.m.View()
 		defer v.Release()
-		if err := Reports(v, func(Report) { n++ }); err != nil {
+		if err := Reports(v, func(*Report) { n++ }); err != nil {
 			t.Fatal(err)
 		}
 		return n

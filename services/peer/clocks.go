@@ -52,6 +52,9 @@ func (s *Service) compareClocks() {
 		}
 	}
 	view := s.attached.Store.View()
+	if view == nil { // the state is closed
+		return
+	}
 	defer view.Release()
 	s.clockIsWrong.Store(s.time.Agree(machines, inUse, len(voters)/2+1, time.Unix(0, view.Time()), s.cfg.PingInterval*3/2))
 }

@@ -354,6 +354,9 @@ func (s *Service) refresh() *table.Snapshot {
 	defer s.refreshMu.Unlock()
 	writtenAt, _ := s.attached.Store.Written(peerTables...)
 	v := s.attached.Store.View()
+	if v == nil { // the state is closed
+		return s.members()
+	}
 	snap, err := table.Read(v)
 	v.Release()
 	if err != nil {

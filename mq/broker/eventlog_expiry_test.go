@@ -27,8 +27,11 @@ func logKeptFor(age time.Duration) *api.SetTopicRequest {
 func (n *node) logStream() *jetstream.StreamInfo {
 	js, err := jetstream.New(n.connect(), patientAPI)
 	require.NoError(n.t, err)
-	stream, err := js.Stream(n.t.Context(), "events")
-	require.NoError(n.t, err)
+	var stream jetstream.Stream
+	wait.NoError(n.t, "the stream responds", func() error {
+		stream, err = js.Stream(attempt(n.t), "events")
+		return err
+	})
 	return stream.CachedInfo()
 }
 
@@ -102,6 +105,11 @@ func TestEventLogExpiresInCluster(t *testing.T) {
 		stream, err := js.Stream(attempt(t), "events")
 		return setErr == nil && err == nil && stream.CachedInfo().Config.MaxAge == 0
 	})
+	wait.For(t, "the log has a leader and all its replicas", func() bool {
+		group := n.logStream().Cluster
+		return group != nil && group.Leader != "" && len(group.Replicas) == 2 && group.Replicas[0].Current && group.Replicas[1].Current
+	})
+
 	call(n, &api.Publish, publication("events", "a"))
 	stamped := n.logStream().State.LastTime
 	wait.For(t, "the message is old", func() bool { return time.Now().After(stamped.Add(minKeepAge)) })

@@ -234,9 +234,9 @@ func (d *Door) SlowConsumers() float64 { return d.slowConsumers() }
 // Reload makes a standalone server reload its options, as a node does when a member joins.
 func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }
 
-// ExpireLog checks the age of an event log's messages now.
+// ExpireLog checks the age of an event log's messages now. Like the leader, it tries again after a failure.
 func (d *Door) ExpireLog(t testing.TB, name string) {
-	require.NoError(t, d.logs.expire(t.Context(), name))
+	wait.NoError(t, "the log is checked", func() error { return d.logs.expire(t.Context(), name) })
 }
 
 // EndRetentionHold lets the running time pass for which retention waits after a step of the clock.

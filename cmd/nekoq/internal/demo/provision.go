@@ -8,6 +8,7 @@ import (
 	"nekoq/client"
 	"nekoq/manifest/api"
 	"nekoq/manifest/manifestfile"
+	"nekoq/services/errs"
 )
 
 //go:embed shop.yaml
@@ -44,7 +45,11 @@ func provision(ctx context.Context, endpoint string) error {
 		return err
 	}
 
-	// The first runs do not wait for the schedule.
-	_, err = c.Transact(ctx, client.RunJobStep(area, "restock", nil), client.RunJobStep(area, "check-storefront", nil))
-	return err
+	// The first runs do not wait for the schedule. A conflict means that it has just started one.
+	for _, job := range []string{"restock", "check-storefront"} {
+		if _, err := c.Transact(ctx, client.RunJobStep(area, job, nil)); err != nil && !errs.Has(err, errs.Conflict) {
+			return err
+		}
+	}
+	return nil
 }

@@ -44,7 +44,7 @@ func (r *listenerRegistry) count() int {
 	return r.active
 }
 
-func (r *listenerRegistry) register(s *Service, query *effectiveQuery, door string) (*listenerEntry, error) {
+func (r *listenerRegistry) register(s *Service, query *effectiveQuery, protocol string) (*listenerEntry, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.active >= s.cfg.Load().MaxListeners {
@@ -62,7 +62,7 @@ func (r *listenerRegistry) register(s *Service, query *effectiveQuery, door stri
 	e := r.entries[k]
 	if e == nil {
 		e = &listenerEntry{registry: r, listener: api.Listener{
-			Client: cmp.Or(query.Client, query.IP), Addr: query.IP, Labels: query.Labels, Door: door, Node: s.replica.NodeID(),
+			Client: cmp.Or(query.Client, query.IP), Addr: query.IP, Labels: query.Labels, Door: protocol, Node: s.replica.NodeID(),
 			Area: query.Area, Group: query.Group, Key: query.Key, Hash: query.Hash, Since: now.UTC(),
 		}}
 		r.entries[k] = e

@@ -134,7 +134,7 @@ func EffectiveSpec(spec api.TopicSpec) api.TopicSpec {
 	if spec.Level == api.AtMostOnce {
 		spec.Alternate, spec.OrderBy, spec.KeepAge, spec.KeepBytes, spec.KeepMessages = "", "", 0, 0, 0
 	} else if spec.Kind == "log" {
-		spec.Alternate = ""
+		spec.Alternate, spec.DedupeWindow = "", max(spec.DedupeWindow, 0) // JetStream always deduplicates
 	}
 	return spec
 }

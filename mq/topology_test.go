@@ -20,6 +20,7 @@ func TestOptionsWithoutEffectAreRejected(t *testing.T) {
 		g, s := startQueueIn(t)
 		for option, spec := range map[string]api.TopicSpec{
 			"alternate":     {Kind: "log", Alternate: "other"},
+			"dedupe_window": {Kind: "log", DedupeWindow: operation.Duration(-time.Second)},
 			"order_by":      {Level: api.AtMostOnce, OrderBy: "key"},
 			"keep_age":      {Level: api.AtMostOnce, KeepAge: operation.Duration(time.Hour)},
 			"keep_bytes":    {Level: api.AtMostOnce, KeepBytes: 1},

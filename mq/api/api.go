@@ -68,7 +68,7 @@ type TopicSpec struct {
 	Level           string             `json:"level,omitempty" enum:"at_least_once,at_most_once,exactly_once" doc:"Delivery guarantee. Default at_least_once."`
 	Kind            string             `json:"kind,omitempty" enum:"queue,log" doc:"Kind of topic: queue routes messages to the bound queues, and log is an event log that consumers read by position. Default queue."`
 	MaxMessageBytes int64              `json:"max_message_bytes,omitempty" doc:"Maximum size of a message including its headers, in bytes. Defaults to mq.max_message_bytes and cannot exceed it."`
-	DedupeWindow    operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."`
+	DedupeWindow    operation.Duration `json:"dedupe_window,omitempty" doc:"Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."`
 	OrderBy         string             `json:"order_by,omitempty" maxBytes:"1024" doc:"Ordering key: key or header:NAME. Messages with the same value are processed in order, one at a time. Default none."`
 	Alternate       string             `json:"alternate,omitempty" maxBytes:"521" doc:"Topic that receives the messages that match no binding."`
 	KeepAge         operation.Duration `json:"keep_age,omitempty" doc:"Retention period of messages for replay, whether or not they were consumed."`

@@ -4518,7 +4518,7 @@ export interface MqTakeBody {
 export interface MqTopicSetBody {
   /** Topic that receives the messages that match no binding. */
   alternate?: string;
-  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age. */
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
@@ -7269,7 +7269,7 @@ export interface Topic {
   actor?: string;
   /** Topic that receives the messages that match no binding. */
   alternate?: string;
-  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age. */
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
@@ -7308,7 +7308,7 @@ export interface Topic {
 export interface TopicItem {
   /** Topic that receives the messages that match no binding. */
   alternate?: string;
-  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age. */
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;
@@ -10655,7 +10655,7 @@ export interface MqTopicSetInput {
   if_revision?: number;
   /** Topic that receives the messages that match no binding. */
   alternate?: string;
-  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication. */
+  /** Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age. */
   dedupe_window?: string;
   /** Free-text description. Maximum 256 bytes. */
   description?: string;

@@ -4384,7 +4384,7 @@ class MqTopicSetBody(TypedDict):
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
     dedupe_window: NotRequired[str]
-    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
+    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     keep_age: NotRequired[str]
@@ -7065,7 +7065,7 @@ class Topic(TypedDict):
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
     dedupe_window: NotRequired[str]
-    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
+    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     exchange: NotRequired[Exchange]
@@ -7104,7 +7104,7 @@ class TopicItem(TypedDict):
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
     dedupe_window: NotRequired[str]
-    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
+    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     keep_age: NotRequired[str]
@@ -10563,7 +10563,7 @@ class MqTopicSetInput(TypedDict):
     alternate: NotRequired[str]
     """Topic that receives the messages that match no binding."""
     dedupe_window: NotRequired[str]
-    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication."""
+    """Period in which a message with the same ID is treated as a duplicate. Default 2m. A negative value disables deduplication, which an event log rejects. An event log limits the period to keep_age."""
     description: NotRequired[str]
     """Free-text description. Maximum 256 bytes."""
     keep_age: NotRequired[str]

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -37,6 +38,7 @@ type plan struct {
 	records   map[string]*table.Item // those that change, by ID
 	steps     []state.Step           // to commit
 	parts     []string               // IDs of the objects that belong to pruned ones
+	streams   []table.Item           // empty records, which replace those in streamList once the streams are deleted
 	spent     int64                  // by steps
 	diffBytes int
 }
@@ -48,7 +50,8 @@ type entry struct {
 	index int // in its list; -1 if it is pruned
 	item  any
 	old   *object
-	spent int64 // by its commands
+	spent int64                   // by its commands
+	drift []fielddiff.FieldChange // see replica.Draft
 
 	wrote, changed bool  // its commands have written in the draft; they are committed
 	missingSecret  error // why it was created with outgoing.Unset
@@ -161,7 +164,11 @@ func (p *plan) commit(ctx context.Context) (err error) {
 	for _, effect := range p.Deferred {
 		err = cmp.Or(err, effect(ctx))
 	}
-	return replica.Partial(err, "the manifest was applied (apply it again to set up its event logs)")
+	if err == nil && len(p.streams) > 0 {
+		deleted := &table.Record{Set: p.req.Set, Base: math.MaxUint64, Items: p.streams}
+		_, err = replica.Submit(replica.Continued(ctx), p.deps.Replica, table.KindRecord, record.Encode(deleted))
+	}
+	return replica.Partial(err, "the manifest was applied (apply it again to set up or delete the streams of its event logs)")
 }
 
 func (p *plan) entriesOf(k *kind, list reflect.Value) (entries []*entry, err error) {
@@ -253,6 +260,7 @@ func (p *plan) putJSON(e *entry, text string, old *object) error {
 	}
 	err := e.kind.put(p, item, old)
 	e.awaited, p.Awaited = p.Awaited, nil
+	e.drift, p.Drift = p.Drift, nil
 	return err
 }
 

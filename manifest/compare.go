@@ -41,12 +41,12 @@ func (p *plan) compare(e *entry, now *object) error {
 	}
 
 	switch e.changed = e.wrote && len(fields) > 0; {
-	case !e.changed:
+	case !e.changed && len(e.drift) == 0:
 		p.out.Unchanged++
 	case e.old.item == nil:
-		p.report(e, api.Created, nil, "")
+		p.report(e, api.Created, e.drift, "")
 	default:
-		p.report(e, api.Changed, fields, "")
+		p.report(e, api.Changed, slices.Concat(fields, e.drift), "")
 	}
 
 	if now.warning != "" {

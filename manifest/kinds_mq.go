@@ -7,6 +7,7 @@ import (
 
 	"nekoq/internal/vhost"
 	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
 	mqservice "nekoq/mq"
 	mq "nekoq/mq/api"
 	"nekoq/services/errs"
@@ -80,6 +81,11 @@ var topicKind = define(kindOf[*api.TopicItem]{
 		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, t.Name, "", "")
 	},
 	remove: func(p *plan, t *api.TopicItem, _ *object) error {
+		if t.Kind == "log" {
+			id := streamList + "/" + t.Name
+			p.records[id] = &table.Item{ID: id, Sets: map[string]string{p.req.Set: p.req.Source}}
+			p.streams = append(p.streams, table.Item{ID: id})
+		}
 		return run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: t.Name})
 	},
 })

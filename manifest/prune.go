@@ -9,6 +9,7 @@ import (
 	"nekoq/internal/statetable"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
+	mq "nekoq/mq/api"
 	pipelines "nekoq/pipelines/api"
 	jobs "nekoq/scheduling/api"
 	alerts "nekoq/services/alerts/api"
@@ -38,6 +39,10 @@ func (p *plan) prune() error {
 		if before[k], err = p.read(k); err != nil {
 			return err
 		}
+	}
+
+	if err := p.removeStreams(dropped[streamList], before[topicKind]); err != nil {
+		return err
 	}
 
 	spent := p.Spent()
@@ -169,6 +174,28 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 		p.report(e, api.Deleted, nil, warning)
 		return nil
 	})
+}
+
+// streamList records the streams of pruned event logs until they are deleted, which follows the commit.
+const streamList = "streams"
+
+// removeStreams completes the deletions of an interrupted apply.
+func (p *plan) removeStreams(left []*table.Item, topics listing) error {
+	for _, item := range left {
+		e := &entry{kind: topicKind, name: strings.TrimPrefix(item.ID, streamList+"/"), index: -1}
+		p.streams = append(p.streams, table.Item{ID: item.ID})
+		if topics.objects[e.name] != nil {
+			p.notef("%s exists again, so the stream that an interrupted apply may have left is kept", e.id())
+			continue
+		}
+
+		// The revision protects a topic that the caller cannot read.
+		if err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)}); !errs.Has(err, errs.NotFound) {
+			return e.failure(err)
+		}
+		p.report(e, api.Deleted, nil, "an interrupted apply may have left its stream, with the messages")
+	}
+	return nil
 }
 
 // reportCascade reports what the deletions have done to other objects, such as the bindings of a queue.

@@ -8,6 +8,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 	"nekoq/services/replica"
 )
 
@@ -67,26 +68,33 @@ func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topi
 		return nil, err
 	}
 
-	if checker, ok := network.(logChecker); ok && replica.DraftOf(ctx) != nil {
+	checker, canCheck := network.(logChecker)
+	draft := replica.DraftOf(ctx)
+	if canCheck && draft != nil {
 		if err := checker.CheckLog(ctx, set.Name, int64(set.Spec.KeepBytes), s.growthOfLogs(prev, set)); err != nil {
 			return nil, err
 		}
 	}
 	var old *topology.TopicSpec
-	if t, existed := prev.GetTopic(set.Name); existed {
-		old = &t.TopicSpec
+	stored, existed := prev.GetTopic(set.Name)
+	if existed {
+		old = &stored.TopicSpec
 	}
 
 	topic, err := s.submitTopic(ctx, set)
+	if err == nil && canCheck && draft != nil {
+		draft.Drift, err = checker.LogDrift(ctx, toAPITopic(set.Name, &stored), topic)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return s.setUpStream(ctx, network, topic, old) })
 }
 
-// logChecker is a Network that can tell beforehand why SetLog would fail.
+// logChecker is a Network that can tell beforehand what SetLog would do.
 type logChecker interface {
 	CheckLog(ctx context.Context, topic string, keepBytes, growth int64) error
+	LogDrift(ctx context.Context, old, topic *api.Topic) ([]fielddiff.FieldChange, error)
 }
 
 // growthOfLogs returns how many more bytes all event logs reserve after a draft and set, or 0 if set adds none.
@@ -138,14 +146,15 @@ func (s *Service) revertTopic(ctx context.Context, name string, revision uint64,
 
 // deleteLog deletes the stream of a topic if the topic is an event log and may be deleted. The stream
 // must be deleted before the topic: deleting a topic without a stream can be retried, but a stream
-// without a topic would leak.
+// without a topic would leak. A draft has to take the opposite order, so it also deletes the stream of a missing topic.
 func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLog bool, err error) {
 	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return false, err
 	}
-	topic, _ := topo.GetTopic(deletion.Name)
-	if !topic.Log {
+	topic, exists := topo.GetTopic(deletion.Name)
+	inDraft := replica.DraftOf(ctx) != nil
+	if !topic.Log && (exists || !inDraft) {
 		return false, nil
 	}
 	if err := topo.CheckDeletion(deletion, &topic); err != nil {
@@ -156,5 +165,10 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 	if err != nil {
 		return true, err
 	}
-	return true, replica.AfterCommit(ctx, func(ctx context.Context) error { return network.DeleteLog(ctx, deletion.Name) })
+	return true, replica.AfterCommit(ctx, func(ctx context.Context) error {
+		if inDraft && s.IsLog(deletion.Name) {
+			return errs.New(errs.Conflict, "event log %q was created again, so it keeps its messages", deletion.Name)
+		}
+		return network.DeleteLog(ctx, deletion.Name)
+	})
 }

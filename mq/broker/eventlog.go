@@ -75,6 +75,18 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
 
+	config := l.configOf(topic)
+	l.takeOverAge(ctx, &config)
+	err = setStream(ctx, js, config)
+
+	// JetStream reports an invalid configuration and a lack of storage with the status 500.
+	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
+		return errRejected(e)
+	}
+	return streamError(err)
+}
+
+func (l *eventLogs) configOf(topic *api.Topic) jetstream.StreamConfig {
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name),
 		Storage: jetstream.FileStorage, Replicas: replicasFor(l.cluster),
@@ -92,14 +104,7 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	if l.external != nil {
 		config.Replicas = 3
 	}
-	l.takeOverAge(ctx, &config)
-	err = setStream(ctx, js, config)
-
-	// JetStream reports an invalid configuration and a lack of storage with the status 500.
-	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
-		return errRejected(e)
-	}
-	return streamError(err)
+	return config
 }
 
 // setStream creates or updates a stream. An existing one keeps its replica count, which only the supervisor

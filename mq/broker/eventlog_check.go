@@ -1,10 +1,18 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"nekoq/mq/api"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 )
 
 // CheckLog reports what would make JetStream reject the stream of a topic, as far as this node can tell.
@@ -37,4 +45,41 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 		}
 	}
 	return nil
+}
+
+// LogDrift returns what SetLog would change in the stream of a topic, unless the stream matches old, the stored
+// definition. An interrupted request, a restore or a NATS client can make them differ. For a new topic, old has no revision.
+func (d *Door) LogDrift(ctx context.Context, old, topic *api.Topic) ([]fielddiff.FieldChange, error) {
+	js, err := d.logs.jetStream(topic.Name)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	defer cancel()
+
+	stream, err := js.Stream(ctx, topic.Name)
+	switch missing := errors.Is(err, jetstream.ErrStreamNotFound); {
+	case missing && old.Revision == 0:
+		return nil, nil
+	case missing:
+		return []fielddiff.FieldChange{{Path: "stream.name", After: fielddiff.Text(topic.Name)}}, nil
+	case err != nil:
+		return nil, streamError(err)
+	}
+
+	actual := streamFields(stream.CachedInfo().Config)
+	if old.Revision > 0 && len(fielddiff.Compare(actual, streamFields(d.logs.configOf(old)))) == 0 {
+		return nil, nil
+	}
+	return fielddiff.Compare(actual, streamFields(d.logs.configOf(topic))), nil
+}
+
+// streamFields returns the fields that setStream replaces, with the server's defaults filled in.
+func streamFields(c jetstream.StreamConfig) any {
+	keepAge, _ := time.ParseDuration(c.Metadata[keepAgeKey]) // 0 without the key
+	c.MaxAge, c.Metadata, c.Replicas = cmp.Or(c.MaxAge, keepAge), nil, 0
+	c.Duplicates = cmp.Or(c.Duplicates, min(c.MaxAge, server.StreamDefaultDuplicatesWindow), server.StreamDefaultDuplicatesWindow)
+	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize = cmp.Or(c.MaxMsgs, -1), cmp.Or(c.MaxBytes, -1), cmp.Or(c.MaxMsgSize, -1)
+	c.MaxMsgsPerSubject, c.MaxConsumers = cmp.Or(c.MaxMsgsPerSubject, -1), cmp.Or(c.MaxConsumers, -1)
+	return map[string]any{"stream": c}
 }

@@ -7,6 +7,7 @@ import (
 
 	"nekoq/services/auth"
 	"nekoq/services/command"
+	"nekoq/services/fielddiff"
 	"nekoq/services/state"
 )
 
@@ -19,6 +20,7 @@ type Draft struct {
 	Steps    []state.Step                  // the commands that were accepted
 	Writes   int                           // how many commands have changed something
 	Deferred []func(context.Context) error // from AfterCommit
+	Drift    []fielddiff.FieldChange       // what the last of these would change, beyond what its commands imply
 	Awaited  error                         // from Awaits
 
 	state *state.Draft

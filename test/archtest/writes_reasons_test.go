@@ -211,7 +211,6 @@ var writesTwice = map[string]string{
 	"manifest.init":                     inDraft,
 	"manifest.plan.checkLoose":          inDraft,
 	"manifest.plan.commit":              "the second command confirms that streams were deleted; without it, the next apply deletes them",
-	"manifest.plan.removeStreams":       inDraft,
 	"manifest.plan.make":                inDraft,
 	"manifest.plan.prune":               inDraft,
 	"manifest.plan.removeAll":           inDraft,

@@ -29,13 +29,10 @@ type Setting struct {
 func (l *Loaded) List() []Setting {
 	defaults := &Loaded{Config: Default()}
 	var out []Setting
-	for _, s := range schema {
-		for i := range s.fields {
-			f := &s.fields[i]
-			setting := Setting{Key: f.key, Value: l.displayValue(f), Default: defaults.displayValue(f), Live: f.live, Text: f.doc}
-			setting.Origin, setting.Source = l.originOf(f)
-			out = append(out, setting)
-		}
+	for _, f := range allFields {
+		setting := Setting{Key: f.key, Value: l.displayValue(f), Default: defaults.displayValue(f), Live: f.live, Text: f.doc}
+		setting.Origin, setting.Source = l.originOf(f)
+		out = append(out, setting)
 	}
 	return out
 }

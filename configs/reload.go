@@ -13,21 +13,19 @@ func (l *Loaded) TakeOver(next *Loaded) (out *Loaded, applied, restart []string)
 	maps.Copy(out.origins, l.origins)
 
 	current, desired := reflect.ValueOf(&out.Config).Elem(), reflect.ValueOf(next.Config)
-	for _, s := range schema {
-		for _, f := range s.fields {
-			old, value := current.FieldByIndex(f.index), desired.FieldByIndex(f.index)
-			if f.live {
-				out.origins[f.key] = next.Origin(f.key)
-			}
+	for _, f := range allFields {
+		old, value := current.FieldByIndex(f.index), desired.FieldByIndex(f.index)
+		if f.live {
+			out.origins[f.key] = next.Origin(f.key)
+		}
 
-			switch {
-			case reflect.DeepEqual(old.Interface(), value.Interface()):
-			case f.live:
-				old.Set(value)
-				applied = append(applied, f.key+" = "+tomlLiteral(value))
-			default:
-				restart = append(restart, f.key)
-			}
+		switch {
+		case reflect.DeepEqual(old.Interface(), value.Interface()):
+		case f.live:
+			old.Set(value)
+			applied = append(applied, f.key+" = "+tomlLiteral(value))
+		default:
+			restart = append(restart, f.key)
 		}
 	}
 

@@ -30,22 +30,10 @@ type section struct {
 }
 
 var (
-	schema      = buildSchema()
-	fieldsByKey = func() map[string]*field {
-		m := make(map[string]*field)
-		for i := range schema {
-			for j := range schema[i].fields {
-				f := &schema[i].fields[j]
-				if m[f.key] != nil {
-					panic("configs: two fields have the key " + f.key)
-				}
-				m[f.key] = f
-			}
-		}
-		return m
-	}()
-	durationType = reflect.TypeFor[time.Duration]()
-	textType     = reflect.TypeFor[encoding.TextUnmarshaler]()
+	schema                 = buildSchema()
+	allFields, fieldsByKey = indexFields(schema)
+	durationType           = reflect.TypeFor[time.Duration]()
+	textType               = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
 // buildSchema derives the sections and keys from the struct tags of Config. A nested struct becomes a
@@ -84,6 +72,21 @@ func buildSchema() []section {
 	return sections
 }
 
+// indexFields returns the fields of all sections, in order and by key.
+func indexFields(sections []section) (all []*field, byKey map[string]*field) {
+	byKey = make(map[string]*field)
+	for _, s := range sections {
+		for i := range s.fields {
+			f := &s.fields[i]
+			if byKey[f.key] != nil {
+				panic("configs: two fields have the key " + f.key)
+			}
+			all, byKey[f.key] = append(all, f), f
+		}
+	}
+	return all, byKey
+}
+
 // asSentence capitalizes a doc tag and ends it with a period.
 func asSentence(doc string) string {
 	doc = strings.TrimSpace(doc)
@@ -103,10 +106,8 @@ func isSection(key string) bool {
 // Keys returns all keys, in the order in which [Loaded.Print] writes them.
 func Keys() []string {
 	var out []string
-	for _, s := range schema {
-		for _, f := range s.fields {
-			out = append(out, f.key)
-		}
+	for _, f := range allFields {
+		out = append(out, f.key)
 	}
 	return out
 }

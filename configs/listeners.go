@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"nekoq/services/errs"
 )
@@ -54,6 +55,18 @@ func (c *Config) ListenAddress(key string) string {
 		panic("configs: " + key + " is not declared as a listener")
 	}
 	return reflect.ValueOf(c).Elem().FieldByIndex(fieldsByKey[key].index).String()
+}
+
+// ListenSettings returns key=value settings that bind each listener that is enabled by default to its
+// default port on host.
+func ListenSettings(host string) (out []string) {
+	for _, s := range (&Loaded{Config: Default()}).List() {
+		_, port, err := net.SplitHostPort(strings.Trim(s.Default, `"`))
+		if err == nil && strings.HasSuffix(s.Key, ".listen") {
+			out = append(out, s.Key+"="+net.JoinHostPort(host, port))
+		}
+	}
+	return out
 }
 
 // openListeners returns the listeners that this configuration opens. A malformed address is reported by its section.

@@ -3,12 +3,12 @@ package system
 import (
 	"cmp"
 	"context"
-	"net"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"nekoq/configs"
 	"nekoq/services/errs"
 	"nekoq/services/peer"
 	"nekoq/services/peer/api"
@@ -80,7 +80,7 @@ func (s *Service) inviteInsecure(ctx context.Context, req *api.InviteRequest) (*
 	if req.Replica {
 		out.Command = append(out.Command, "--set", "cluster.replica=true")
 	}
-	for _, address := range s.listenSettings(cmp.Or(req.Host, "HOST")) {
+	for _, address := range configs.ListenSettings(cmp.Or(req.Host, "HOST")) {
 		out.Command = append(out.Command, "--set", address)
 	}
 	out.Command = append(out.Command, s.backupFlags()...)
@@ -100,18 +100,6 @@ func (s *Service) backupFlags() (flags []string) {
 		return nil // scripts may take the last word of the command for the token
 	}
 	return flags
-}
-
-// listenSettings returns key=value settings that bind each listener that is enabled by default to its
-// default port on host.
-func (s *Service) listenSettings(host string) (out []string) {
-	for _, setting := range s.Settings() {
-		_, port, err := net.SplitHostPort(strings.Trim(setting.Default, `"`))
-		if err == nil && strings.HasSuffix(setting.Key, ".listen") {
-			out = append(out, setting.Key+"="+net.JoinHostPort(host, port))
-		}
-	}
-	return out
 }
 
 var shellSafeWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@%+-]+$`)

@@ -53,18 +53,11 @@ func (n *newNodeFlags) loadSettings(a *invocation.State, base ...string) (*confi
 // listenSettings returns KEY=VALUE settings that make the listeners that are enabled by default reachable
 // at host. They bind all interfaces, or only host if it is a loopback address, which no other machine can
 // reach anyway.
-func listenSettings(host string) (out []string) {
-	bindHost := ""
-	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
-		bindHost = host
+func listenSettings(host string) []string {
+	if net.ParseIP(host).IsLoopback() {
+		return configs.ListenSettings(host)
 	}
-	for _, s := range (&configs.Loaded{Config: configs.Default()}).List() {
-		_, port, err := net.SplitHostPort(strings.Trim(s.Default, `"`))
-		if err == nil && strings.HasSuffix(s.Key, ".listen") {
-			out = append(out, s.Key+"="+net.JoinHostPort(bindHost, port))
-		}
-	}
-	return out
+	return configs.ListenSettings("")
 }
 
 // outboundIP returns the local address of the default route, or 127.0.0.1 if there is none. Dialling UDP

@@ -105,7 +105,7 @@ func (a *app) list() *cobra.Command {
 				if s.Blocked != "" {
 					state += ", blocked"
 				}
-				t.Row(shortName(s.AppRef), state, formatNonZero(s.Current), fmt.Sprintf("%d/%d", s.Healthy, s.Hosts))
+				t.Row(shortName(s.AppRef), state, output.NonZero(s.Current), fmt.Sprintf("%d/%d", s.Healthy, s.Hosts))
 			}
 		})
 	})
@@ -127,14 +127,6 @@ func appState(s *api.App) string {
 	return "running"
 }
 
-// formatNonZero formats n, or returns "" for 0.
-func formatNonZero[T int | uint64](n T) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprint(n)
-}
-
 func (a *app) status() *cobra.Command {
 	return &cobra.Command{
 		Use: "status APP", Aliases: []string{"get", "show"},
@@ -149,7 +141,7 @@ func (a *app) status() *cobra.Command {
 func printApp(t *output.Table, s *api.App) {
 	t.Row("app", shortName(s.AppRef))
 	t.Row("state", appState(s))
-	t.Row("release", formatNonZero(s.Current))
+	t.Row("release", output.NonZero(s.Current))
 	if s.Rollout != nil {
 		t.Row("rollout", describeRollout(s))
 	}
@@ -162,12 +154,12 @@ func printApp(t *output.Table, s *api.App) {
 	t.Row("HOST", "STATE", "RELEASE", "PID", "PORT", "STARTED", "RESTARTS", "MESSAGE")
 	for i := range s.Instances {
 		in := &s.Instances[i]
-		release := formatNonZero(in.Release)
+		release := output.NonZero(in.Release)
 		if in.Wanted != 0 && in.Wanted != in.Release {
 			release = fmt.Sprintf("%s (wants %d)", output.OrDash(release), in.Wanted)
 		}
-		t.Row(in.Host, instanceState(in), release, formatNonZero(in.PID),
-			formatNonZero(in.Port), output.Time(in.Started), in.Restarts, in.Message)
+		t.Row(in.Host, instanceState(in), release, output.NonZero(in.PID),
+			output.NonZero(in.Port), output.Time(in.Started), in.Restarts, in.Message)
 	}
 
 	if run := s.Latest.BeforeRelease; run != nil {

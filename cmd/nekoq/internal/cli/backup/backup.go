@@ -289,7 +289,7 @@ func (a *app) backupList() *cobra.Command {
 					t.Row("last backup failed: " + resp.Error)
 				}
 				if resp.Next != nil {
-					t.Row("next backup at " + resp.Next.UTC().Format(time.RFC3339))
+					t.Row("next backup at " + output.UTC(*resp.Next))
 				}
 
 				t.Row("FILE", "TAKEN", "SIZE", "REVISION", "NOTE")
@@ -298,7 +298,7 @@ func (a *app) backupList() *cobra.Command {
 					if len(f.Manifest.Omissions()) > 0 {
 						note = "incomplete"
 					}
-					t.Row(filepath.Join(resp.Dir, f.Name), f.Manifest.Taken.UTC().Format(time.RFC3339), bytesize.Format(f.Bytes), f.Manifest.Revision, note)
+					t.Row(filepath.Join(resp.Dir, f.Name), output.UTC(f.Manifest.Taken), bytesize.Format(f.Bytes), f.Manifest.Revision, note)
 				}
 			})
 		}),

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -76,7 +75,7 @@ func printCluster(t *output.Table, s api.Cluster) {
 		t.Row(fmt.Sprintf("streams: %d in all, %d under-replicated, %d without a leader, %d lost", c.Total, c.UnderReplicated, c.NoLeader, c.Lost))
 	}
 	if h := s.Hashes; h != nil {
-		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashSummary(h), h.Index, h.At.UTC().Format(time.RFC3339)))
+		t.Row(fmt.Sprintf("state hashes %s at index %d (%s)", hashSummary(h), h.Index, output.UTC(h.At)))
 	}
 
 	t.Row("ID", "ROLE", "STATE", "LAG", "HASH", "CLUSTER", "NATIVE", "HTTP", "VERSION", "NOTE")

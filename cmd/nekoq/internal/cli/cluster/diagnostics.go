@@ -32,7 +32,7 @@ func (a *app) clusterAttention() *cobra.Command {
 					if !isSentence { // older nodes leave out the subject
 						text = n.Subject + ": " + text
 					}
-					t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, n.Since.UTC().Format(time.RFC3339)))
+					t.Row(fmt.Sprintf("%s  %s (since %s)", n.Severity, text, output.UTC(n.Since)))
 					t.Row("      " + n.Remedy)
 				}
 			})
@@ -181,7 +181,7 @@ func printHistory(t *output.Table, h *api.History) {
 	}
 	t.Row(header...)
 	for i, unixTime := range h.Series["time"] {
-		row := []any{time.Unix(int64(*unixTime), 0).UTC().Format(time.RFC3339)}
+		row := []any{output.UTC(time.Unix(int64(*unixTime), 0))}
 		for _, name := range names {
 			if v := h.Series[name][i]; v != nil {
 				row = append(row, fmt.Sprintf("%.4g", *v))

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -70,5 +69,5 @@ Later writes that the other nodes acknowledged are permanently lost. Unacknowled
 node's log take effect. Revisions, fencing tokens and IDs resume far above the old ones.
 Never restart the other nodes with their old data directories.
 
-`, s.NodeID, s.ClusterID, strings.Join(s.Members, ", "), s.Index, s.Written.UTC().Format(time.RFC3339))
+`, s.NodeID, s.ClusterID, strings.Join(s.Members, ", "), s.Index, output.UTC(s.Written))
 }

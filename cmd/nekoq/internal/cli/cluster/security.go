@@ -47,7 +47,7 @@ join token is single-use and shown only once. It replaces any earlier invitation
 				}
 				fmt.Fprintf(a.Stdout, "Run this on the machine of the new %s %s", kind, invitation.ID)
 				if invitation.Token != "" {
-					fmt.Fprintf(a.Stdout, " before %s, and then `nekoq serve`", invitation.Expires.UTC().Format(time.RFC3339))
+					fmt.Fprintf(a.Stdout, " before %s, and then `nekoq serve`", output.UTC(invitation.Expires))
 				} else if req.Host == "" {
 					fmt.Fprint(a.Stdout, ", replacing HOST with its address")
 				}
@@ -112,7 +112,7 @@ func printSecurity(t *output.Table, s *api.Security) {
 	}
 
 	for _, invitation := range s.Invitations {
-		note := "until " + invitation.Expires.UTC().Format(time.RFC3339)
+		note := "until " + output.UTC(invitation.Expires)
 		if invitation.Used {
 			note = "joined"
 		}

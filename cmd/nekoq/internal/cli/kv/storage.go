@@ -3,7 +3,6 @@ package kv
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,10 +23,12 @@ func (a *app) kvQuota() *cobra.Command {
 		quotas, err := c.KV().Quotas(ctx)
 		return a.PrintResponse(err, map[string]any{"quotas": quotas}, func(t *output.Table) {
 			t.Row("PREFIX", "KEYS", "BYTES", "WATCHES", "WRITES/S")
-			usage := func(used, limit uint64) string { return fmt.Sprintf("%d/%s", used, formatLimit(limit)) }
+			usage := func(used, limit uint64) string {
+				return fmt.Sprintf("%d/%s", used, output.OrDash(output.NonZero(limit)))
+			}
 			for _, q := range quotas {
 				t.Row(output.Printable([]byte(q.Prefix), output.MaxValueWidth), usage(q.Keys, q.MaxKeys),
-					usage(q.Bytes, q.MaxBytes), usage(q.Watches, q.MaxWatches), formatLimit(q.WriteRate))
+					usage(q.Bytes, q.MaxBytes), usage(q.Watches, q.MaxWatches), output.NonZero(q.WriteRate))
 			}
 		})
 	})
@@ -52,13 +53,6 @@ func (a *app) kvQuota() *cobra.Command {
 
 	cmd.AddCommand(list, set)
 	return cmd
-}
-
-func formatLimit(n uint64) string {
-	if n == 0 {
-		return "-"
-	}
-	return strconv.FormatUint(n, 10)
 }
 
 func (a *app) kvSpace() *cobra.Command {

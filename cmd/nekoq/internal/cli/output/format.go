@@ -56,6 +56,14 @@ func Time(t time.Time) string {
 	return t.Format(time.RFC3339)
 }
 
+// NonZero formats n, or returns "" for 0.
+func NonZero[T int | uint64](n T) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprint(n)
+}
+
 // OrDash returns text, or "-" if it is empty.
 func OrDash(text string) string { return cmp.Or(text, "-") }
 

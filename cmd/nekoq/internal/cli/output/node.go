@@ -1,8 +1,6 @@
 package output
 
 import (
-	"time"
-
 	"nekoq/services/peer/api"
 )
 
@@ -20,7 +18,7 @@ func NodeState(n api.Node) string {
 	case n.Alive && n.Maintenance != nil:
 		return "maintenance"
 	case !n.Alive && n.LastSeen != nil:
-		return "dead since " + n.LastSeen.UTC().Format(time.RFC3339)
+		return "dead since " + UTC(*n.LastSeen)
 	case !n.Alive:
 		return "dead"
 	case n.Ready:

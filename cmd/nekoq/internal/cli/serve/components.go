@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +26,7 @@ func ComponentsCommand(state *invocation.State) *cobra.Command {
 				t.Row("NAME", "STATE", "SINCE", "NEEDS", "NOTE")
 				for _, c := range resp.Services {
 					note := cmp.Or(c.OffReason, c.Error)
-					t.Row(c.Name, c.State, c.Since.UTC().Format(time.RFC3339), strings.Join(c.Needs, ","), note)
+					t.Row(c.Name, c.State, output.UTC(c.Since), strings.Join(c.Needs, ","), note)
 				}
 
 				if !resp.Ready {

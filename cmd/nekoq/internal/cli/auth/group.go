@@ -38,28 +38,24 @@ func (a *app) authGroup() *cobra.Command {
 }
 
 func (a *app) authGroupSet() *cobra.Command {
-	var (
-		req            api.SetUserGroupRequest
-		members, roles []string
-		description    string
-	)
+	var req api.SetUserGroupRequest
 	cmd := &cobra.Command{
 		Use: "set GROUP", Short: "Create a group, or update the given fields", Args: cobra.ExactArgs(1),
 		Example: `  nekoq auth group set shop-team --role shop --member alice,service/orders
   nekoq auth group set shop-team --add bob --remove alice`,
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&members, "member", nil, "replace the members: users, or service accounts as service/NAME")
+	members := f.StringSlice("member", nil, "replace the members: users, or service accounts as service/NAME")
 	f.StringSliceVar(&req.Add, "add", nil, "members to add")
 	f.StringSliceVar(&req.Remove, "remove", nil, "members to remove")
-	f.StringSliceVar(&roles, "role", nil, "replace the roles of the group")
-	f.StringVar(&description, "description", "", "description of the group")
+	roles := f.StringSlice("role", nil, "replace the roles of the group")
+	description := f.String("description", "", "description of the group")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req.Group = args[0]
-		req.Members = syntax.IfChanged(f, "member", &members)
-		req.Roles = syntax.IfChanged(f, "role", &roles)
-		req.Description = syntax.IfChanged(f, "description", &description)
+		req.Members = syntax.IfChanged(f, "member", members)
+		req.Roles = syntax.IfChanged(f, "role", roles)
+		req.Description = syntax.IfChanged(f, "description", description)
 
 		g, err := client.Call(ctx, c, &api.SetGroup, &req)
 		return a.PrintSaved(err, g, "group", args[0])

@@ -57,22 +57,19 @@ func (a *app) printKey(t *output.Table, k *api.NewKey) {
 }
 
 func (a *app) authServiceSet() *cobra.Command {
-	var roles, networks []string
-	var description string
-	var disabled bool
 	cmd := &cobra.Command{Use: "set SERVICE", Short: "Create a service account, or update the given fields", Args: cobra.ExactArgs(1)}
 	f := cmd.Flags()
-	f.StringSliceVar(&roles, "role", nil, "replace the roles of the account")
-	f.StringSliceVar(&networks, "network", nil, "allowed client networks, such as 10.0.0.0/8; a leading ! excludes one; empty allows all")
-	f.StringVar(&description, "description", "", "description of the account")
-	f.BoolVar(&disabled, "disabled", false, "disable the account; --disabled=false enables it")
+	roles := f.StringSlice("role", nil, "replace the roles of the account")
+	networks := f.StringSlice("network", nil, "allowed client networks, such as 10.0.0.0/8; a leading ! excludes one; empty allows all")
+	description := f.String("description", "", "description of the account")
+	disabled := f.Bool("disabled", false, "disable the account; --disabled=false enables it")
 
 	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		req := api.SetAccountRequest{Service: args[0]}
-		req.Roles = syntax.IfChanged(f, "role", &roles)
-		req.Networks = syntax.IfChanged(f, "network", &networks)
-		req.Description = syntax.IfChanged(f, "description", &description)
-		req.Disabled = syntax.IfChanged(f, "disabled", &disabled)
+		req.Roles = syntax.IfChanged(f, "role", roles)
+		req.Networks = syntax.IfChanged(f, "network", networks)
+		req.Description = syntax.IfChanged(f, "description", description)
+		req.Disabled = syntax.IfChanged(f, "disabled", disabled)
 		account, err := client.Call(ctx, c, &api.SetAccount, &req)
 		return a.PrintSaved(err, account, "service account", args[0])
 	})

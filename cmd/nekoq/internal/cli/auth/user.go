@@ -53,20 +53,18 @@ func (a *app) authUser() *cobra.Command {
 }
 
 func (a *app) authUserSet() *cobra.Command {
-	var password, description string
-	var roles, networks []string
-	var disabled bool
+	var password string
 	cmd := &cobra.Command{Use: "set USER", Short: "Create a user, or update the given fields", Args: cobra.ExactArgs(1)}
 	f := cmd.Flags()
 	f.StringVar(&password, "password", "", "new password; - reads it from standard input, and \"\" removes it")
-	f.StringSliceVar(&roles, "role", nil, "replace the roles of the user (built in: root, system:operator, system:reader, system:runtime)")
-	f.BoolVar(&disabled, "disabled", false, "disable the user; --disabled=false enables the user")
-	f.StringVar(&description, "description", "", "description of the user")
-	f.StringSliceVar(&networks, "network", nil, "allowed client networks, such as 10.0.0.0/8; a leading ! excludes one; empty allows all")
+	roles := f.StringSlice("role", nil, "replace the roles of the user (built in: root, system:operator, system:reader, system:runtime)")
+	disabled := f.Bool("disabled", false, "disable the user; --disabled=false enables the user")
+	description := f.String("description", "", "description of the user")
+	networks := f.StringSlice("network", nil, "allowed client networks, such as 10.0.0.0/8; a leading ! excludes one; empty allows all")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		req := api.SetUserRequest{User: args[0]}
-		req.Networks = syntax.IfChanged(f, "network", &networks)
+		req.Networks = syntax.IfChanged(f, "network", networks)
 		if f.Changed("password") {
 			if password == "-" {
 				if password, err = a.ReadPassword("password for " + args[0]); err != nil {
@@ -75,11 +73,11 @@ func (a *app) authUserSet() *cobra.Command {
 			}
 			req.Password = &password
 		}
-		req.Roles = syntax.IfChanged(f, "role", &roles)
-		req.Disabled = syntax.IfChanged(f, "disabled", &disabled)
-		req.Description = syntax.IfChanged(f, "description", &description)
+		req.Roles = syntax.IfChanged(f, "role", roles)
+		req.Disabled = syntax.IfChanged(f, "disabled", disabled)
+		req.Description = syntax.IfChanged(f, "description", description)
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if disabled && req.Password == nil && req.Roles == nil && isUnknownUser(ctx, c, req.User) {
+			if *disabled && req.Password == nil && req.Roles == nil && isUnknownUser(ctx, c, req.User) {
 				return errs.New(errs.NotFound, "user %q not found; to create a disabled user, also pass --role or --password", req.User)
 			}
 			u, err := client.Call(ctx, c, &api.SetUser, &req)

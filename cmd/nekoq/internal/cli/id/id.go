@@ -147,29 +147,22 @@ func (a *app) idGet() *cobra.Command {
 }
 
 func (a *app) idUpdate() *cobra.Command {
-	var (
-		description string
-		minStep     int64
-		maxStep     int64
-	)
 	cmd := &cobra.Command{
 		Use: "update NAME", Short: "Update the description or step sizes of a generator", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := ids.UpdateRequest{Name: args[0]}
-			req.Description = syntax.IfChanged(cmd.Flags(), "description", &description)
-			req.MinStep = syntax.IfChanged(cmd.Flags(), "min-step", &minStep)
-			req.MaxStep = syntax.IfChanged(cmd.Flags(), "max-step", &maxStep)
-
-			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				g, err := c.Numgen().Update(ctx, req)
-				return a.PrintResponse(err, g, func(t *output.Table) { printGenerator(t, g) })
-			})
-		},
 	}
+	description := cmd.Flags().String("description", "", "description of the generator")
+	minStep := cmd.Flags().Int64("min-step", 0, "segment: minimum numbers leased at a time")
+	maxStep := cmd.Flags().Int64("max-step", 0, "segment: maximum numbers leased at a time")
 
-	cmd.Flags().StringVar(&description, "description", "", "description of the generator")
-	cmd.Flags().Int64Var(&minStep, "min-step", 0, "segment: minimum numbers leased at a time")
-	cmd.Flags().Int64Var(&maxStep, "max-step", 0, "segment: maximum numbers leased at a time")
+	cmd.RunE = a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		req := ids.UpdateRequest{Name: args[0]}
+		req.Description = syntax.IfChanged(cmd.Flags(), "description", description)
+		req.MinStep = syntax.IfChanged(cmd.Flags(), "min-step", minStep)
+		req.MaxStep = syntax.IfChanged(cmd.Flags(), "max-step", maxStep)
+
+		g, err := c.Numgen().Update(ctx, req)
+		return a.PrintResponse(err, g, func(t *output.Table) { printGenerator(t, g) })
+	})
 	return cmd
 }
 

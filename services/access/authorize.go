@@ -211,7 +211,7 @@ func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.
 	reason := "no rule allows it"
 	if rule != nil && rule.Deny {
 		reason = "denied by " + rule.Text
-	} else if rule != nil && len(perms.ForeignQueues(&q)) > 0 {
+	} else if perms.LacksOnlyOwnership(&q) {
 		reason = foreignQueueHint
 	} else if rule != nil {
 		reason = rule.Text + " covers only part of it"

@@ -144,7 +144,7 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 		v.Rule, v.Role, v.Group = rule.Text, rule.Role, perms.GroupGiving(rule.Role)
 	}
 	v.Reason = explainVerdict(v, user, req.Action+" "+req.Resource)
-	if v.Rule != "" && len(perms.ForeignQueues(&q)) > 0 {
+	if perms.LacksOnlyOwnership(&q) {
 		v.Reason += "; " + foreignQueueHint
 	}
 	return v, nil

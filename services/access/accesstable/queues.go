@@ -35,3 +35,8 @@ func (r *Rights) ForeignQueues(q *Question) []policy.Span {
 	owned := policy.Intersect([]policy.Span{q.Names}, []policy.Span{ownedQueues})
 	return policy.Subtract(owned, []policy.Span{policy.PrefixSpan(prefix + queueowner.Prefix(r.Name, r.Created))})
 }
+
+// LacksOnlyOwnership reports whether the rules allow q, but it includes ForeignQueues.
+func (r *Rights) LacksOnlyOwnership(q *Question) bool {
+	return r.rulesAllow(q) && len(r.ForeignQueues(q)) > 0
+}

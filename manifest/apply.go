@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -60,6 +61,8 @@ type entry struct {
 
 func (e *entry) id() string { return e.kind.list + "/" + e.name }
 
+var leadingField = regexp.MustCompile(`^([\w.\[\]-]{1,256}): `)
+
 // failure names the item in an error. Its last detail has the position, such as queues[2].ttl.
 func (e *entry) failure(err error) error {
 	failure := *errs.From(err)
@@ -72,6 +75,8 @@ func (e *entry) failure(err error) error {
 	position := fmt.Sprintf("%s[%d]", e.kind.list, e.index)
 	if len(failure.Details) > 0 && failure.Details[0].Field != "" {
 		position += "." + failure.Details[0].Field
+	} else if field := leadingField.FindStringSubmatch(errs.From(err).Message); field != nil {
+		position += "." + field[1]
 	}
 	return failure.With(errs.Detail{Field: position})
 }

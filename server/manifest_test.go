@@ -140,6 +140,8 @@ func TestManifestErrorsNameTheLineAndChangeNothing(t *testing.T) {
 			"alerts:\n- name: a\n  owner: root":                                  `shop.yaml: line 4: alerts "a": owner: not part of a definition`,
 			"services:\n- name: s\n  area: nowhere":                              `shop.yaml: line 4: services "nowhere/s": area:`,
 			"calendars:\n- name: c\n  days: [02-30]":                             `line 4: calendars "c": days[0]`,
+			"policies:\n- name: p\n  definition: {max-length: 1}\n  pattern: (":  `line 5: policies`,
+			"policies:\n- name: p\n  pattern: a\n  definition: {max-length: x}":  `line 5: policies`,
 			"config: [{name: default/g/k}]":                                      "content: missing",
 			"jobs: [{name: a, after: [{job: b}], target: {worker: {queue: q}}}]": `shop.yaml: line 2: jobs "default/a": `,
 		} {
@@ -429,6 +431,8 @@ roles:
 		m.apply("{queues: [{name: team-a}], webhooks: [{queue: team-a, url: 'http://127.0.0.1:1/'}]}", applyOptions{})
 		assert.NotContains(t, m.export(), "private")
 		assert.Contains(t, call(t, m.Client, &api.Export, &api.ExportManifestRequest{}).Notes, "queues: left out what you may not read")
+		_, err := client.Call(t.Context(), m.Client, &mqapi.ListPolicies, &mqapi.ListPoliciesRequest{})
+		require.ErrorContains(t, err, "covers only part of it")
 
 		before := root.export()
 		for _, text := range []string{

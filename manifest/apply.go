@@ -212,6 +212,9 @@ func (p *plan) putAll(k *kind, entries []*entry) error {
 	err = p.inAnyOrder(entries, func(e *entry) error {
 		writes, spent := p.Writes, p.Spent()
 		err := p.put(e, e.old)
+		if errs.Has(err, errs.RevisionMismatch) && e.old.item == nil && before.incomplete != "" {
+			return errUnreadable
+		}
 		e.wrote, e.spent = e.wrote || p.Writes > writes, e.spent+p.Spent()-spent
 		authors = append(authors, slices.Repeat([]*entry{e}, len(p.Steps)-len(authors))...)
 		return err

@@ -13,10 +13,12 @@ import (
 	"nekoq/services/outgoing"
 )
 
+var errUnreadable = errs.New(errs.Forbidden, "applying it also needs the permission to read it")
+
 // compare decides whether an item has changed its object, and updates its record.
 func (p *plan) compare(e *entry, now *object) error {
 	if now == nil {
-		return errs.New(errs.Forbidden, "applying it also needs the permission to read it")
+		return errUnreadable
 	}
 	stored, err := p.recordOf(e.id())
 	if err := cmp.Or(err, now.complete()); err != nil {

@@ -41,7 +41,7 @@ func (p *plan) prune() error {
 		}
 	}
 
-	if err := p.removeStreams(dropped[streamList], before[topicKind]); err != nil {
+	if err := p.removeStreams(dropped[streamList]); err != nil {
 		return err
 	}
 
@@ -180,20 +180,21 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 const streamList = "streams"
 
 // removeStreams completes the deletions of an interrupted apply.
-func (p *plan) removeStreams(left []*table.Item, topics listing) error {
+func (p *plan) removeStreams(left []*table.Item) error {
 	for _, item := range left {
 		e := &entry{kind: topicKind, name: strings.TrimPrefix(item.ID, streamList+"/"), index: -1}
 		p.streams = append(p.streams, table.Item{ID: item.ID})
-		if topics.objects[e.name] != nil {
-			p.notef("%s exists again, so the stream that an interrupted apply may have left is kept", e.id())
-			continue
-		}
 
-		// The revision protects a topic that the caller cannot read.
-		if err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)}); !errs.Has(err, errs.NotFound) {
+		// At revision 0 this always fails, but first schedules the deletion of a stream that has no log.
+		effects, action := len(p.Deferred), api.Deleted
+		if err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)}); errs.Has(err, errs.RevisionMismatch) {
+			action = api.Changed // another topic has the name now
+		} else if !errs.Has(err, errs.NotFound) {
 			return e.failure(err)
 		}
-		p.report(e, api.Deleted, nil, "an interrupted apply may have left its stream, with the messages")
+		if len(p.Deferred) > effects {
+			p.report(e, action, nil, "an interrupted apply has left the stream of an event log of this name; its messages will be deleted")
+		}
 	}
 	return nil
 }

@@ -68,33 +68,29 @@ func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topi
 		return nil, err
 	}
 
-	checker, canCheck := network.(logChecker)
-	draft := replica.DraftOf(ctx)
-	if canCheck && draft != nil {
-		if err := checker.CheckLog(ctx, set.Name, int64(set.Spec.KeepBytes), s.growthOfLogs(prev, set)); err != nil {
-			return nil, err
-		}
-	}
 	var old *topology.TopicSpec
 	stored, existed := prev.GetTopic(set.Name)
 	if existed {
 		old = &stored.TopicSpec
 	}
+	if checker, ok := network.(logChecker); ok && replica.DraftOf(ctx) != nil {
+		next := toAPITopic(set.Name, &topology.Topic{TopicSpec: set.Spec})
+		if replica.DraftOf(ctx).Drift, err = checker.PlanLog(ctx, toAPITopic(set.Name, &stored), next, s.growthOfLogs(prev, set)); err != nil {
+			return nil, err
+		}
+	}
 
 	topic, err := s.submitTopic(ctx, set)
-	if err == nil && canCheck && draft != nil {
-		draft.Drift, err = checker.LogDrift(ctx, toAPITopic(set.Name, &stored), topic)
-	}
 	if err != nil {
 		return nil, err
 	}
 	return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return s.setUpStream(ctx, network, topic, old) })
 }
 
-// logChecker is a Network that can tell beforehand what SetLog would do.
+// logChecker is a Network that can tell beforehand what SetLog and DeleteLog would do.
 type logChecker interface {
-	CheckLog(ctx context.Context, topic string, keepBytes, growth int64) error
-	LogDrift(ctx context.Context, old, topic *api.Topic) ([]fielddiff.FieldChange, error)
+	PlanLog(ctx context.Context, old, topic *api.Topic, growth int64) ([]fielddiff.FieldChange, error)
+	HasLogStream(ctx context.Context, topic string) (bool, error)
 }
 
 // growthOfLogs returns how many more bytes all event logs reserve after a draft and set, or 0 if set adds none.
@@ -146,18 +142,20 @@ func (s *Service) revertTopic(ctx context.Context, name string, revision uint64,
 
 // deleteLog deletes the stream of a topic if the topic is an event log and may be deleted. The stream
 // must be deleted before the topic: deleting a topic without a stream can be retried, but a stream
-// without a topic would leak. A draft has to take the opposite order, so it also deletes the stream of a missing topic.
+// without a topic would leak. A draft has to take the opposite order, so there a deletion at revision 0,
+// which no topic has, removes such a stream.
 func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLog bool, err error) {
 	topo, err := s.linearizableTopology(ctx)
 	if err != nil {
 		return false, err
 	}
-	topic, exists := topo.GetTopic(deletion.Name)
+	topic, _ := topo.GetTopic(deletion.Name)
 	inDraft := replica.DraftOf(ctx) != nil
-	if !topic.Log && (exists || !inDraft) {
+	onlyStream := inDraft && !topic.Log && deletion.IfRevision != nil && *deletion.IfRevision == 0
+	if !topic.Log && !onlyStream {
 		return false, nil
 	}
-	if err := topo.CheckDeletion(deletion, &topic); err != nil {
+	if err := topo.CheckDeletion(deletion, &topic); err != nil && !onlyStream {
 		return true, err
 	}
 
@@ -165,6 +163,12 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 	if err != nil {
 		return true, err
 	}
+	if checker, ok := network.(logChecker); ok && inDraft {
+		if found, err := checker.HasLogStream(ctx, deletion.Name); err != nil || onlyStream && !found {
+			return false, err
+		}
+	}
+
 	return true, replica.AfterCommit(ctx, func(ctx context.Context) error {
 		if inDraft && s.IsLog(deletion.Name) {
 			return errs.New(errs.Conflict, "event log %q was created again, so it keeps its messages", deletion.Name)

@@ -33,18 +33,19 @@ func newLogManifests(t *testing.T) logManifests {
 }
 
 // frozenStreams fails every change of a stream.
-type frozenStreams struct{ *broker.Door }
+type frozenStreams struct {
+	*broker.Door
+	err error
+}
 
-var errInterrupted = errs.New(errs.Internal, "interrupted")
-
-func (frozenStreams) SetLog(context.Context, *mqapi.Topic) error { return errInterrupted }
-func (frozenStreams) DeleteLog(context.Context, string) error    { return errInterrupted }
+func (f frozenStreams) SetLog(context.Context, *mqapi.Topic) error { return f.err }
+func (f frozenStreams) DeleteLog(context.Context, string) error    { return f.err }
 
 // interrupt ends an apply after its commit, as a crash would.
 func (m logManifests) interrupt(text string, options applyOptions) {
 	m.t.Helper()
 	service, listener := server.Find[*mq.Service](m.app), server.Find[*broker.Door](m.app)
-	service.Attach(frozenStreams{listener})
+	service.Attach(frozenStreams{listener, errs.New(errs.Internal, "interrupted")})
 	defer service.Attach(listener)
 	_, err := m.try(text, options)
 	require.ErrorContains(m.t, err, "the manifest was applied")
@@ -96,21 +97,33 @@ func TestManifestCompletesThePruningOfEventLogs(t *testing.T) {
 	m := newLogManifests(t)
 	const none, otherSet = "{set: shop}", "{set: other}"
 	prune := applyOptions{Prune: true, Force: true}
-	m.apply("{set: shop, topics: [{name: a, kind: log}, {name: back, kind: log}]}", prune)
+	m.apply("{set: shop, topics: [{name: a, kind: log}, {name: plain, kind: log}, {name: reused, kind: log}, {name: back, kind: log}]}", prune)
 	m.interrupt(none, prune)
-	m.apply("{set: other, topics: [{name: back, kind: log}]}", applyOptions{})
+	m.apply("{set: other, topics: [{name: plain}, {name: back, kind: log}]}", applyOptions{})
+	_, err := m.js.UpdateStream(wait.Context(t), jetstream.StreamConfig{Name: "reused", Subjects: []string{"own"}})
+	require.NoError(t, err)
 
-	m.rejects(none, applyOptions{Prune: true}, "may have left its stream")
+	m.rejects(none, applyOptions{Prune: true}, "has left the stream")
 	assert.Equal(t, "a", m.streamConfig("a").Name)
-	m.converges(none, prune, "deleted topics/a")
-	_, err := m.js.Stream(wait.Context(t), "a")
-	require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
+	m.converges(none, prune, "deleted topics/a", "changed topics/plain")
+	for _, name := range []string{"a", "plain"} {
+		_, err = m.js.Stream(wait.Context(t), name)
+		require.ErrorIs(t, err, jetstream.ErrStreamNotFound)
+	}
+	assert.Equal(t, "reused", m.streamConfig("reused").Name)
 	assert.Equal(t, "back", m.streamConfig("back").Name)
 
 	// A completed deletion leaves no claim on the name.
-	m.converges(otherSet, prune, "deleted topics/back")
-	_, err = m.js.CreateStream(wait.Context(t), jetstream.StreamConfig{Name: "back"})
+	m.converges(otherSet, prune, "deleted topics/back", "deleted topics/plain")
+	_, err = m.js.CreateStream(wait.Context(t), jetstream.StreamConfig{Name: "back", Subjects: []string{"back", "back.>"}})
 	require.NoError(t, err)
 	m.converges(otherSet, prune)
 	assert.Equal(t, "back", m.streamConfig("back").Name)
+}
+
+func TestManifestRevertsAnEventLogThatIsRejectedAfterTheCommit(t *testing.T) {
+	m := newLogManifests(t)
+	m.apply("topics: [{name: a, kind: log}]", applyOptions{})
+	server.Find[*mq.Service](m.app).Attach(frozenStreams{server.Find[*broker.Door](m.app), errs.New(errs.FailedPrecond, "rejected")})
+	m.rejects("topics: [{name: a, kind: log, keep_messages: 1}, {name: b, kind: log}]", applyOptions{}, `event log "a" was not set`)
 }

@@ -418,13 +418,14 @@ func TestManifestPermissions(t *testing.T) {
 		root.apply(`
 set: all
 areas: [{name: prod}]
+topics: [{name: unreadable}]
 queues: [{name: private}]
 webhooks: [{queue: private, url: "http://127.0.0.1:1/"}]
 services: [{name: private}]
 jobs: [{name: j, area: prod, target: {worker: {queue: q}}}]
 roles:
   - name: team
-    rules: ["allow read,write,delete,admin queue/team-*", "allow read,write area/*", "allow read,write job/*", "deny write job/prod/*"]`, applyOptions{})
+    rules: ["allow read,write,delete,admin queue/team-*", "allow read,write area/*", "allow read,write job/*", "deny write job/prod/*", "allow admin topic/*"]`, applyOptions{})
 		addUser(t, a, "ann", "secret", "team")
 		m := manifests{t, dial(t, a, basic("ann", "secret"))}
 
@@ -439,6 +440,7 @@ roles:
 			"queues: [{name: team-b}, {name: private}]",
 			"users: [{name: ann, roles: [root]}]",
 			"{areas: [{name: below, parent: prod}], jobs: [{name: j, area: below, target: {worker: {queue: q}}}]}",
+			"topics: [{name: unreadable}]",
 			"set: all",
 		} {
 			for _, dryRun := range []bool{true, false} {
@@ -505,9 +507,22 @@ func TestManifestWithAnEventLogThatJetStreamRejects(t *testing.T) {
 		m.rejects(fmt.Sprintf(two, 10_000_001, "b"), options, `line 1: topics "a": keep_bytes`)
 		m.rejects(fmt.Sprintf(two, 7_000_000, "b"), options, "at most 3000000,")
 		m.rejects(fmt.Sprintf(two, 5_000_000, "taken"), options, "already stores messages of taken.>")
+		m.rejects(fmt.Sprintf(two, 5_000_000, "memory"), options, `its stream has storage = "memory"`)
+		m.rejects("topics: [{name: b, kind: log, keep_age: 50ms}]", options, "keep_age")
+		m.rejects("topics: [{name: b, kind: log, dedupe_window: 1ms}]", options, "dedupe_window")
 	}
-	m.rejects("topics: [{name: memory, kind: log}]", applyOptions{}, `event log "memory" was not set`)
 	assert.Len(t, m.apply(fmt.Sprintf(two, 6_000_000, "b"), applyOptions{}), 3)
+
+	// Another stream takes what a missing one needs.
+	require.NoError(t, js.DeleteStream(wait.Context(t), "b"))
+	for message, config := range map[string]jetstream.StreamConfig{
+		"already stores messages of b": {Name: "OTHER", Subjects: []string{"b"}},
+		"at most 3000000,":             {Name: "OTHER", MaxBytes: 1_000_000},
+	} {
+		_, err := js.UpdateStream(wait.Context(t), config)
+		require.NoError(t, err)
+		m.rejects(fmt.Sprintf(two, 6_000_000, "b"), applyOptions{DryRun: true}, message)
+	}
 }
 
 func TestTheDeepestPipelineCanBeExportedAndApplied(t *testing.T) {

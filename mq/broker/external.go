@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
@@ -74,7 +75,8 @@ func (c *externalCluster) jetStream() (jetstream.JetStream, error) {
 		return c.js, nil
 	}
 	return nil, errs.New(errs.Unavailable,
-		"this node cannot reach the external NATS cluster that stores the event logs (mq.nats.url = %q): %v", c.redactedURL, c.conn.LastError())
+		"this node cannot reach the external NATS cluster that stores the event logs (mq.nats.url = %q): %v",
+		c.redactedURL, cmp.Or(c.conn.LastError(), nats.ErrConnectionReconnecting))
 }
 
 // watchExternal creates missing event logs each time the connection to the external cluster is established.

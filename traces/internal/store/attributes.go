@@ -15,32 +15,32 @@ type attributeVisitor func(key, value []byte)
 
 func (visit attributeVisitor) list(d *decoder) {
 	for d.more() {
-		visit(d.bytes(), d.bytes())
+		visit(d.Bytes(), d.Bytes())
 	}
 }
 
-func (visit attributeVisitor) resource(r *record) { visit.list(&decoder{rest: r.resource}) }
+func (visit attributeVisitor) resource(r *record) { visit.list(newDecoder(r.resource)) }
 
 func (visit attributeVisitor) scope(r *record) {
-	visit.list(&decoder{rest: r.scopeDetail})
+	visit.list(newDecoder(r.scopeDetail))
 	visit(scopeNameKey, r.scope)
 }
 
 // own visits the attributes of a log record, or of a span and its events.
 func (visit attributeVisitor) own(st *stream, r *record) {
-	d := &decoder{rest: r.detail}
+	d := newDecoder(r.detail)
 	if st.holdsLogs() {
-		d.bytes() // the body
+		d.Bytes() // the body
 		visit.list(d)
 		visit(eventNameKey, r.name)
 		return
 	}
 
-	d.byte()  // the kind
-	d.bytes() // the status message
+	d.Byte()  // the kind
+	d.Bytes() // the status message
 	for visit.list(d); d.more(); visit.list(d) {
-		d.varint() // the time
-		visit(eventNameKey, d.bytes())
+		d.Int() // the time
+		visit(eventNameKey, d.Bytes())
 	}
 }
 

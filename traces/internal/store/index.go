@@ -234,26 +234,26 @@ func readSection(path string, section int) ([]byte, error) {
 
 func readExtent(path string) (extent, error) {
 	data, err := readSection(path, sectionExtent)
-	d := decoder{rest: data}
+	d := newDecoder(data)
 	return d.extent(), err
 }
 
 func (d *decoder) extent() extent {
 	return extent{
-		next:         d.uvarint(),
-		times:        period{int64(d.uvarint()), int64(d.uvarint())},
-		firstArrived: int64(d.uvarint()),
-		lastArrived:  int64(d.uvarint()),
+		next:         d.Uint(),
+		times:        period{d.number(), d.number()},
+		firstArrived: d.number(),
+		lastArrived:  d.number(),
 	}
 }
 
 // readShares returns no shares for a file that lacks them or is damaged.
 func readShares(path string) shares {
 	data, _ := readSection(path, sectionExtent)
-	d, all := decoder{rest: data}, shares{}
-	for d.extent(); len(d.rest) > 0; {
-		service := serviceKey(d.uvarint())
-		all[service] = int64(d.uvarint())
+	d, all := newDecoder(data), shares{}
+	for d.extent(); d.Len() > 0; {
+		service := serviceKey(d.Uint())
+		all[service] = d.number()
 	}
 	return all
 }
@@ -267,11 +267,11 @@ func readSummaries(path string) (summaries []summary, err error) {
 		return nil, errDamaged
 	}
 
-	for d := (decoder{rest: data}); len(d.rest) > 0; {
-		s := summary{service: string(d.bytes()), level: d.byte(), offset: int64(d.uvarint()), next: d.uvarint()}
-		s.times.from = int64(d.uvarint())
-		s.times.to = s.times.from + int64(d.uvarint())
-		s.longest, s.names, s.leastHash = int64(d.uvarint()), d.uvarint(), d.uvarint()
+	for d := newDecoder(data); d.Len() > 0; {
+		s := summary{service: string(d.Bytes()), level: d.Byte(), offset: d.number(), next: d.Uint()}
+		s.times.from = d.number()
+		s.times.to = s.times.from + d.number()
+		s.longest, s.names, s.leastHash = d.number(), d.Uint(), d.Uint()
 		summaries = append(summaries, s)
 	}
 	return summaries, nil
@@ -288,8 +288,8 @@ func readFilters(path string) (filters []blockFilter, err error) {
 		return nil, errOutdated
 	}
 	data, err := readSection(path, sectionFilters)
-	for d := (decoder{rest: data}); len(d.rest) > 0; {
-		filters = append(filters, blockFilter{serviceBlock{string(d.bytes()), d.number()}, d.bytes()})
+	for d := newDecoder(data); d.Len() > 0; {
+		filters = append(filters, blockFilter{serviceBlock{string(d.Bytes()), d.number()}, d.Bytes()})
 	}
 	return filters, err
 }

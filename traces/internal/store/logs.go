@@ -211,11 +211,11 @@ func (f *logFilter) hasWords(q *scan, r *record) bool {
 		return true
 	}
 
-	d := decoder{rest: r.detail}
-	f.text = appendLower(f.text[:0], d.bytes())
+	d := newDecoder(r.detail)
+	f.text = appendLower(f.text[:0], d.Bytes())
 	for d.more() {
-		d.bytes() // the key
-		f.text = appendLower(append(f.text, ' '), d.bytes())
+		d.Bytes() // the key
+		f.text = appendLower(append(f.text, ' '), d.Bytes())
 	}
 
 	for _, word := range f.words {

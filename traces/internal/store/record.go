@@ -1,7 +1,6 @@
 package store
 
 import (
-	"encoding/binary"
 	"encoding/hex"
 	"iter"
 	"math"
@@ -12,6 +11,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/ptrace"
 
 	"nekoq/services/operation"
+	codec "nekoq/services/record"
 	"nekoq/traces/api"
 )
 
@@ -71,26 +71,26 @@ func (b block) all() iter.Seq[*record] {
 	return func(yield func(*record) bool) {
 		r := record{seq: b.first}
 		var tag, previous byte
-		for d := (decoder{rest: b.data}); len(d.rest) > 0; previous = tag {
-			switch tag = d.byte(); tag {
+		for d := newDecoder(b.data); d.Len() > 0; previous = tag {
+			switch tag = d.Byte(); tag {
 			case tagResource:
-				r.service, r.host, r.resource, r.time = d.bytes(), d.bytes(), d.bytes(), 0
+				r.service, r.host, r.resource, r.time = d.Bytes(), d.Bytes(), d.Bytes(), 0
 				r.resources++
 			case tagScope:
 				r.scopeDetail = nil
 				if previous == tagScope {
 					r.scopeDetail = r.scope
 				}
-				r.scope = d.bytes()
+				r.scope = d.Bytes()
 				r.scopes++
 			case tagRecord:
-				copy(r.traceID[:], d.take(16))
-				copy(r.parentID[:], d.take(8))
-				copy(r.spanID[:], d.take(8))
-				r.time += d.varint()
-				r.duration, r.detail, r.level, r.name = int64(d.uvarint()), d.bytes(), d.byte(), d.bytes()
-				r.end = len(b.data) - len(d.rest)
-				if d.failed || !yield(&r) {
+				copy(r.traceID[:], d.Take(16))
+				copy(r.parentID[:], d.Take(8))
+				copy(r.spanID[:], d.Take(8))
+				r.time += d.Int()
+				r.duration, r.detail, r.level, r.name = int64(d.Uint()), d.Bytes(), d.Byte(), d.Bytes()
+				r.end = len(b.data) - d.Len()
+				if d.Failed() || !yield(&r) {
 					return
 				}
 				r.seq++
@@ -103,21 +103,21 @@ func (b block) all() iter.Seq[*record] {
 
 // span returns the record as a span, with an estimate of its size in a response.
 func (r *record) span() (api.Span, int) {
-	d := decoder{rest: r.detail}
+	d := newDecoder(r.detail)
 	s := api.Span{
 		SpanID: hex.EncodeToString(r.spanID[:]), ParentID: optionalID(r.parentID[:]),
 		Service: d.text(r.service), Name: d.text(r.name), Scope: d.text(r.scope),
 		Start: timeOf(r.time), Duration: operation.Duration(r.duration), Error: r.level == levelFailed,
-		Kind: nameOf(kinds, d.byte()), Message: d.text(d.bytes()), Attributes: d.attributes(),
+		Kind: nameOf(kinds, d.Byte()), Message: d.text(d.Bytes()), Attributes: d.attributes(),
 	}
 	for d.more() {
-		s.Events = append(s.Events, api.SpanEvent{Time: timeOf(r.time + d.varint()), Name: d.text(d.bytes()), Attributes: d.attributes()})
+		s.Events = append(s.Events, api.SpanEvent{Time: timeOf(r.time + d.Int()), Name: d.text(d.Bytes()), Attributes: d.attributes()})
 	}
 	for d.more() {
-		s.Links = append(s.Links, api.SpanLink{TraceID: hex.EncodeToString(d.take(16)), SpanID: hex.EncodeToString(d.take(8))})
+		s.Links = append(s.Links, api.SpanLink{TraceID: hex.EncodeToString(d.Take(16)), SpanID: hex.EncodeToString(d.Take(8))})
 	}
 
-	s.OK, s.TraceState, s.Flags = d.byte() == byte(ptrace.StatusCodeOk), d.text(d.bytes()), d.number()
+	s.OK, s.TraceState, s.Flags = d.Byte() == byte(ptrace.StatusCodeOk), d.text(d.Bytes()), d.number()
 	s.DroppedAttributes, s.DroppedEvents, s.DroppedLinks = d.number(), d.number(), d.number()
 	for i := range s.Events {
 		s.Events[i].DroppedAttributes = d.number()
@@ -127,7 +127,7 @@ func (r *record) span() (api.Span, int) {
 		if attributes := d.attributes(); attributes != nil {
 			link.Attributes = &attributes
 		}
-		link.DroppedAttributes, link.Flags, link.TraceState = d.number(), d.number(), d.text(d.bytes())
+		link.DroppedAttributes, link.Flags, link.TraceState = d.number(), d.number(), d.text(d.Bytes())
 	}
 
 	s.Resource, s.Origin = d.origin(r)
@@ -136,14 +136,14 @@ func (r *record) span() (api.Span, int) {
 
 // log returns the record as a log record, with an estimate of its size in a response.
 func (r *record) log() (api.LogRecord, int) {
-	d := decoder{rest: r.detail}
+	d := newDecoder(r.detail)
 	l := api.LogRecord{
 		Time: timeOf(r.time), Service: d.text(r.service), Host: d.text(r.host), Level: nameOf(levels, r.level),
-		TraceID: optionalID(r.traceID[:]), SpanID: optionalID(r.spanID[:]), Body: d.text(d.bytes()), Attributes: d.attributes(),
-		DroppedAttributes: d.number(), Flags: d.number(), SeverityNumber: int(d.number()), SeverityText: d.text(d.bytes()),
+		TraceID: optionalID(r.traceID[:]), SpanID: optionalID(r.spanID[:]), Body: d.text(d.Bytes()), Attributes: d.attributes(),
+		DroppedAttributes: d.number(), Flags: d.number(), SeverityNumber: int(d.number()), SeverityText: d.text(d.Bytes()),
 		Scope: d.text(r.scope), EventName: d.text(r.name),
 	}
-	if delay := d.varint(); delay != 0 {
+	if delay := d.Int(); delay != 0 {
 		l.ObservedTime = timeOf(r.time + delay)
 	}
 
@@ -153,11 +153,11 @@ func (r *record) log() (api.LogRecord, int) {
 
 // origin moves the decoder on to the details of a record's resource and scope.
 func (d *decoder) origin(r *record) (resource []api.Attribute, o api.Origin) {
-	d.rest = r.resource
-	resource, o.ResourceDroppedAttributes, o.ResourceSchemaURL = d.attributes(), d.number(), d.text(d.bytes())
-	d.rest = r.scopeDetail
+	d.Reader = codec.NewReader(r.resource)
+	resource, o.ResourceDroppedAttributes, o.ResourceSchemaURL = d.attributes(), d.number(), d.text(d.Bytes())
+	d.Reader = codec.NewReader(r.scopeDetail)
 	o.ScopeAttributes, o.ScopeDroppedAttributes = d.attributes(), d.number()
-	o.ScopeSchemaURL, o.ScopeVersion = d.text(d.bytes()), d.text(d.bytes())
+	o.ScopeSchemaURL, o.ScopeVersion = d.text(d.Bytes()), d.text(d.Bytes())
 	return resource, o
 }
 
@@ -208,47 +208,14 @@ func (p period) union(o period) period  { return period{min(p.from, o.from), max
 
 // decoder reads values from a buffer. Past its end it fails, and returns zeros.
 type decoder struct {
-	rest   []byte
+	codec.Reader
 	items  int // of all lists so far
 	growth int // bytes that JSON adds to all text so far
-	failed bool
 }
 
-func (d *decoder) take(n uint64) []byte {
-	if n > uint64(len(d.rest)) {
-		d.rest, d.failed = nil, true
-		return nil
-	}
-	b := d.rest[:n]
-	d.rest = d.rest[n:]
-	return b
-}
+func newDecoder(b []byte) *decoder { return &decoder{Reader: codec.NewReader(b)} }
 
-func (d *decoder) byte() byte {
-	if b := d.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.rest)
-	if n <= 0 {
-		d.rest, d.failed = nil, true
-		return 0
-	}
-	d.rest = d.rest[n:]
-	return v
-}
-
-func (d *decoder) number() int64 { return int64(d.uvarint()) }
-
-func (d *decoder) varint() int64 {
-	v := d.uvarint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-func (d *decoder) bytes() []byte { return d.take(d.uvarint()) }
+func (d *decoder) number() int64 { return int64(d.Uint()) }
 
 // text converts b for a response, and counts the bytes that encoding/json adds by escaping it.
 func (d *decoder) text(b []byte) string {
@@ -267,7 +234,7 @@ func (d *decoder) text(b []byte) string {
 
 // more reports whether a list has another item.
 func (d *decoder) more() bool {
-	if d.byte() == 0 {
+	if d.Byte() == 0 {
 		return false
 	}
 	d.items++
@@ -276,7 +243,7 @@ func (d *decoder) more() bool {
 
 func (d *decoder) attributes() (list []api.Attribute) {
 	for d.more() {
-		list = append(list, api.Attribute{Key: d.text(d.bytes()), Value: d.text(d.bytes())})
+		list = append(list, api.Attribute{Key: d.text(d.Bytes()), Value: d.text(d.Bytes())})
 	}
 	return list
 }

@@ -103,11 +103,9 @@ func decodeFrames(data []byte, wanted func(service string) bool, visit func(seri
 			return false
 		}
 
-		for rest := r.Rest(); len(rest) > 0; {
-			entry := record.NewReader(rest)
-			s, summary := series{service, string(entry.Bytes()), entry.Bool()}, entry.Bytes()
-			rest = entry.Rest()
-			if entry.Err("span metrics") != nil || visit(s, summary) != nil {
+		for r.Len() > 0 {
+			s, summary := series{service, string(r.Bytes()), r.Bool()}, r.Bytes()
+			if r.Failed() || visit(s, summary) != nil {
 				return false
 			}
 		}

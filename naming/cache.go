@@ -99,7 +99,7 @@ func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *
 	entry := &cachedResponse{version: s.versionOf(n, d)}
 	entry.used.Store(true)
 	area := cmp.Or(filter.Area, rootArea)
-	resolvedArea := s.nearestArea(n, n.Lower(), s.searchAreas(area, filter.Exact), d)
+	resolvedArea := s.nearestArea(n, s.searchAreas(area, filter.Exact), d)
 	displayName, list := s.collectInstances(n, n.Lower(), resolvedArea, d)
 	list, protected, expires := s.applyProtection(n, cache, resolvedArea, list, d)
 	entry.expires = expires
@@ -128,17 +128,14 @@ func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *
 
 // nearestArea returns the first of areas in which the service has ephemeral or persistent instances, or
 // areas[0] if it has none.
-func (s *Service) nearestArea(n *registry.Name, lower string, areas []string, d *table.Directory) string {
-	i := -1
-	if n != nil {
-		i = s.registry.NearestArea(n, areas)
-	}
+func (s *Service) nearestArea(n *registry.Name, areas []string, d *table.Directory) string {
+	i := s.registry.NearestArea(n, areas)
 	for j, area := range areas {
 		if i >= 0 && j >= i {
 			break
 		}
 		has := false
-		d.Instances(area, lower, func(*table.Instance) { has = true })
+		d.Instances(area, n.Lower(), func(*table.Instance) { has = true })
 		if has {
 			return area
 		}

@@ -192,7 +192,7 @@ func (rs *responder) build(ctx context.Context, key cacheKey, n name, walk *alia
 // hasAreaBelow reports whether a name without a marker is an ancestor of an area's names. It is always
 // true for a client that may not list services, which therefore learns nothing about areas.
 func (rs *responder) hasAreaBelow(ctx context.Context, n name) bool {
-	if rs.authorizeList(ctx) != nil || n.zone.isAreaSuffix(n.area, defaultArea) {
+	if auth.Require(ctx, rs.authz, readAllServices) != nil || n.zone.isAreaSuffix(n.area, defaultArea) {
 		return true
 	}
 	if rs.areas != nil {
@@ -203,13 +203,6 @@ func (rs *responder) hasAreaBelow(ctx context.Context, n name) bool {
 		}
 	}
 	return false
-}
-
-func (rs *responder) authorizeList(ctx context.Context) error {
-	if !rs.authEnabled() {
-		return nil
-	}
-	return auth.Ask(ctx, rs.authz, readAllServices)
 }
 
 func (rs *responder) addApex(b *builder, qtype uint16) {

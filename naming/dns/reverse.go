@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"nekoq/naming/api"
+	"nekoq/services/auth"
 	"nekoq/services/clock"
 )
 
@@ -35,7 +36,7 @@ const maxReverseAddrs = 100_000
 // It returns nil for other names, and for SOA queries if there are upstream servers, which own the
 // reverse zones.
 func (rs *responder) buildReverse(ctx context.Context, b *builder, qtype uint16, prefix netip.Prefix) (*dns.Msg, error) {
-	if err := rs.authorizeList(ctx); err != nil { // the index is shared by all clients
+	if err := auth.Require(ctx, rs.authz, readAllServices); err != nil { // the index is shared by all clients
 		return nil, err
 	}
 	services, known, err := rs.reverse.servicesAt(ctx, prefix)

@@ -75,7 +75,6 @@ type Door struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	failed chan error
 }
 
 type subscriberKey struct {
@@ -104,7 +103,7 @@ func Start(d Deps, cfg Config) (*Door, error) {
 	if d.Admit == nil {
 		d.Admit = func() error { return nil }
 	}
-	x := &Door{deps: d, cfg: cfg, conn: conn, subs: map[subscriberKey]*subscriber{}, failed: make(chan error, 1)}
+	x := &Door{deps: d, cfg: cfg, conn: conn, subs: map[subscriberKey]*subscriber{}}
 	_, _ = rand.Read(x.key[:]) // never fails (crypto/rand)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	x.wg.Go(x.readLoop)
@@ -116,7 +115,7 @@ func Start(d Deps, cfg Config) (*Door, error) {
 func (x *Door) Addr() net.Addr { return x.conn.LocalAddr() }
 
 // Failed returns the channel for fatal errors, of which this listener has none.
-func (x *Door) Failed() <-chan error { return x.failed }
+func (x *Door) Failed() <-chan error { return nil }
 
 // Drain stops responding and pushing. There are no requests to wait for.
 func (x *Door) Drain(context.Context) error {

@@ -81,13 +81,20 @@ func EncodeCertificates(certs ...*x509.Certificate) (out []byte) {
 	return out
 }
 
+// PEMBlocks returns the contents of the PEM blocks of the given type.
+func PEMBlocks(text []byte, kind string) (out [][]byte) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == kind {
+			out = append(out, block.Bytes)
+		}
+	}
+	return out
+}
+
 // DecodeCertificates parses all certificates in PEM text. It returns an error if there are none.
 func DecodeCertificates(text []byte) (out []*x509.Certificate, err error) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
+	for _, der := range PEMBlocks(text, "CERTIFICATE") {
+		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, err
 		}

@@ -30,11 +30,8 @@ func EncodeRequest(key *ecdsa.PrivateKey, o Order) ([]byte, error) {
 // nodes and listeners. The certificates are valid for life, but not beyond the CA's expiry.
 func (a *Authority) SignRequests(text []byte, life time.Duration, now time.Time) ([]*x509.Certificate, error) {
 	var signed []*x509.Certificate
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != requestBlock {
-			continue
-		}
-		c, err := a.signRequest(block.Bytes, min(life, a.Certificate.NotAfter.Sub(now)), now)
+	for _, der := range PEMBlocks(text, requestBlock) {
+		c, err := a.signRequest(der, min(life, a.Certificate.NotAfter.Sub(now)), now)
 		if err != nil {
 			return nil, err
 		}

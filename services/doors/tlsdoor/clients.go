@@ -3,7 +3,6 @@ package tlsdoor
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"slices"
 	"strings"
@@ -39,7 +38,7 @@ func (k *Keeper) loadClientTrust() error {
 	if err != nil {
 		return err
 	}
-	if len(pemBlocks(text, "CERTIFICATE")) == 0 {
+	if len(pki.PEMBlocks(text, "CERTIFICATE")) == 0 {
 		return errs.New(errs.InvalidArgument, "tls.client_ca_file = %q contains no PEM certificate", k.cfg.ClientCAFile)
 	}
 	cas, err := pki.DecodeCertificates(text)
@@ -63,7 +62,7 @@ func (k *Keeper) loadCRLs(trust *clientTrust, cas []*x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	lists := pemBlocks(text, "X509 CRL")
+	lists := pki.PEMBlocks(text, "X509 CRL")
 	if len(lists) == 0 {
 		return errs.New(errs.InvalidArgument, "tls.client_crl_file = %q contains no PEM certificate revocation list (X509 CRL)",
 			k.cfg.ClientCRLFile)
@@ -83,16 +82,6 @@ func (k *Keeper) loadCRLs(trust *clientTrust, cas []*x509.Certificate) error {
 		}
 	}
 	return nil
-}
-
-// pemBlocks returns the contents of the PEM blocks of the given type.
-func pemBlocks(text []byte, kind string) (out [][]byte) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == kind {
-			out = append(out, block.Bytes)
-		}
-	}
-	return out
 }
 
 // verifyClient rejects a client whose certificate is invalid. It accepts a client without a certificate.

@@ -140,18 +140,15 @@ func (l *Listener) Serve(socket net.Conn) {
 }
 
 // isLegacy reports whether the cluster is below the version that serves MQTT from its state.
-func (l *Listener) isLegacy() (legacy bool) {
+func (l *Listener) isLegacy() bool {
 	if l.isOpen.Load() {
 		return false
 	}
 
 	ctx, cancel := context.WithTimeout(l.ctx, connectTimeout)
 	defer cancel()
-	_ = l.service.read(ctx, replica.Linearizable, func(view *state.View) error { // after a failure, the client is told to retry
-		legacy = view.ClusterVersion() < stored.MQTTVersion
-		return nil
-	})
-	return legacy
+	version, err := replica.Read(ctx, l.service.deps.Replica, replica.Linearizable, (*state.View).ClusterVersion)
+	return err == nil && version < stored.MQTTVersion // after a failure, the client is told to retry
 }
 
 func (l *Listener) add(c *connection) bool {

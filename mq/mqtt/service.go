@@ -74,17 +74,13 @@ func (s *Service) Stop(context.Context) error {
 
 // read calls fn with a view.
 func (s *Service) read(ctx context.Context, c replica.Consistency, fn func(*state.View) error) error {
-	view, _, err := s.deps.Replica.View(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer view.Release()
-
-	view.Until(ctx)
-	if err := fn(view); err != nil {
-		return err
-	}
-	return view.Cut()
+	return replica.WithView(ctx, s.deps.Replica, c, func(view *state.View) error {
+		view.Until(ctx)
+		if err := fn(view); err != nil {
+			return err
+		}
+		return view.Cut()
+	})
 }
 
 // now returns the time in Unix milliseconds. It is not before the replicated time, by which deadlines are set.

@@ -7,6 +7,8 @@ import (
 	"math"
 	"math/bits"
 	"unsafe"
+
+	"nekoq/services/record"
 )
 
 // The format of an entry (all integers are unsigned varints in their shortest
@@ -112,18 +114,14 @@ func appendCommand(dst []byte, base int64, c *Command) []byte {
 	// the same way, so every value round-trips.
 	dst = binary.AppendVarint(dst, c.Time-base)
 	if flags&flagRequestID != 0 {
-		dst = binary.AppendUvarint(dst, c.Session)
-		dst = binary.AppendUvarint(dst, c.Seq)
-		dst = binary.AppendUvarint(dst, c.Acked)
+		dst = record.AppendUints(dst, c.Session, c.Seq, c.Acked)
 	}
 	for _, text := range [...]string{c.Actor, c.From, c.Request} {
 		if text != "" {
-			dst = binary.AppendUvarint(dst, uint64(len(text)))
-			dst = append(dst, text...)
+			dst = record.AppendBytes(dst, text)
 		}
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(c.Payload)))
-	return append(dst, c.Payload...)
+	return record.AppendBytes(dst, c.Payload)
 }
 
 // Count returns the number of commands in entry. It reads only the header.

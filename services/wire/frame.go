@@ -143,8 +143,7 @@ func appendRequest(b []byte, typ byte, id uint32, h requestHead, payload []byte)
 	}
 	if flags&flagRequestID != 0 {
 		b = binary.BigEndian.AppendUint64(b, h.id.Session)
-		b = binary.AppendUvarint(b, h.id.Seq)
-		b = binary.AppendUvarint(b, h.id.Acked)
+		b = record.AppendUints(b, h.id.Seq, h.id.Acked)
 	}
 
 	b = append(b, payload...)

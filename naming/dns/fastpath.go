@@ -29,7 +29,7 @@ func (r *fastPathReader) ReadUDP(conn *net.UDPConn, _ time.Duration) ([]byte, *d
 			return nil, nil, err
 		}
 		r.reply = r.server.responder.appendCached(r.reply[:0], r.packet[:n])
-		if len(r.reply) == 0 {
+		if len(r.reply) == 0 || r.server.servesNothing() {
 			return append([]byte(nil), r.packet[:n]...), from, nil
 		}
 		r.server.responses[dns.RcodeSuccess].Inc()

@@ -148,6 +148,8 @@ func (s *Door) Stop(context.Context) error {
 // buffers pools response buffers of up to 16 KiB.
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4096); return &b }}
 
+func (s *Door) servesNothing() bool { return s.deps.Admit != nil && s.deps.Admit() != nil }
+
 // ServeDNS responds to one query.
 func (s *Door) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	_, tcp := w.RemoteAddr().(*net.TCPAddr)
@@ -161,7 +163,7 @@ func (s *Door) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	out, handled := s.responder.appendResponse(ctx, (*buf)[:0], req, tcp)
 	if !handled {
 		out = s.responder.upstream.appendResponse(s.ctx, out, req, tcp)
-	} else if s.deps.Admit != nil && s.deps.Admit() != nil { // the response may come from the cache
+	} else if s.servesNothing() { // the response may come from the cache
 		out = appendError(out[:0], req, dns.RcodeServerFailure, s.deps.Admit())
 	}
 	if cap(out) <= 16<<10 {

@@ -119,7 +119,12 @@ func open(t *testing.T, find Discovery, change func(*Config)) *Door {
 	if change != nil {
 		change(&cfg)
 	}
-	d, err := New(Deps{Discovery: find, Datacenter: "dc1", Areas: slices.Values([]string{"default", "eu", "eu.north"})}, cfg)
+	return openWith(t, Deps{Discovery: find, Datacenter: "dc1", Areas: slices.Values([]string{"default", "eu", "eu.north"})}, cfg)
+}
+
+func openWith(t *testing.T, deps Deps, cfg Config) *Door {
+	t.Helper()
+	d, err := New(deps, cfg)
 	require.NoError(t, err)
 	require.NoError(t, d.Start(t.Context()))
 	t.Cleanup(func() {
@@ -165,6 +170,21 @@ func formatResponse(m *dns.Msg) string {
 		out = append(out, "authority "+rr.Header().Name)
 	}
 	return strings.Join(out, "; ")
+}
+
+func TestANodeThatServesNothingIgnoresItsCache(t *testing.T) {
+	find, cfg := &book{}, DefaultConfig()
+	find.set("default", "web", instance("a", 80, "10.0.0.1"))
+	cfg.Listen = "127.0.0.1:0"
+	serving, stop := context.WithCancel(t.Context())
+	defer stop()
+	d := openWith(t, Deps{Discovery: find, Admit: serving.Err}, cfg)
+	require.Len(t, ask(t, d, "web.service.consul.", dns.TypeA, 512).Answer, 1)
+
+	stop()
+	for _, size := range []uint16{0, 512} {
+		require.Equal(t, dns.RcodeServerFailure, ask(t, d, "web.service.consul.", dns.TypeA, size).Rcode, "size %d", size)
+	}
 }
 
 func TestNames(t *testing.T) {

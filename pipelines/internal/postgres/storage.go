@@ -11,7 +11,6 @@ import (
 	"io"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -125,7 +124,7 @@ func readStorage(ctx context.Context, db *session, t *sourceTable, now fingerpri
 	// If a partition is locked, none counts as empty.
 	const sql = "SELECT coalesce(json_agg(relid::oid::int8), '[]') FROM pg_partition_tree($1::oid) WHERE pg_relation_size(relid) = 0"
 	var empty []uint32
-	if err := db.object(ctx, &empty, sql, decimal(t.OID)); err != nil && sqlState(err) != stateLockTimeout {
+	if err := db.object(ctx, &empty, sql, fmt.Sprint(t.OID)); err != nil && sqlState(err) != stateLockTimeout {
 		return nil, err
 	}
 	for _, p := range t.Parts {
@@ -246,7 +245,7 @@ func (p tablePart) beforeAttachment() string {
 
 // hasRows reads a partition through its table, because the role may have no privilege on the partition itself.
 func (p tablePart) hasRows(ctx context.Context, db *session, t *sourceTable, condition string) (bool, error) {
-	bounds, err := db.row(ctx, "SELECT coalesce(pg_get_partition_constraintdef($1), 'true')", decimal(p.OID))
+	bounds, err := db.row(ctx, "SELECT coalesce(pg_get_partition_constraintdef($1), 'true')", fmt.Sprint(p.OID))
 	if err != nil {
 		return false, err
 	}
@@ -254,8 +253,6 @@ func (p tablePart) hasRows(ctx context.Context, db *session, t *sourceTable, con
 	rows, err := db.query(ctx, sql)
 	return len(rows) > 0, err
 }
-
-func decimal(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
 
 // packStorage returns compressed JSON in base64, because every batch stores it.
 func packStorage(tables []*storage) string {

@@ -157,12 +157,7 @@ func (s *step) appendResults(out []connector.Record, r, original *connector.Reco
 // withOriginal restores the data that the source read, and what described it.
 func withOriginal(current, original *connector.Record) connector.Record {
 	r := *current
-	r.Data, r.Headers = original.Data, nil
-	for _, h := range current.Headers {
-		if !describesData(h) && h.Name != cloudevents.TypesHeader {
-			r.Headers = append(r.Headers, h)
-		}
-	}
+	r.Data, r.Headers = original.Data, slices.DeleteFunc(slices.Clone(current.Headers), dependsOnData)
 	for _, h := range original.Headers {
 		if describesData(h) {
 			r.Headers = append(r.Headers, h)
@@ -179,7 +174,7 @@ func withOriginal(current, original *connector.Record) connector.Record {
 func withJSON(r connector.Record, data []byte) connector.Record {
 	headers := make(mqapi.Headers, 0, len(r.Headers)+1)
 	for _, h := range r.Headers {
-		if !describesData(h) && h.Name != cloudevents.TypesHeader {
+		if !dependsOnData(h) {
 			headers = append(headers, h)
 		}
 	}
@@ -189,6 +184,8 @@ func withJSON(r connector.Record, data []byte) connector.Record {
 	r.Data, r.Headers = data, appendTypes(headers, attributes)
 	return r
 }
+
+func dependsOnData(h mqapi.Header) bool { return describesData(h) || h.Name == cloudevents.TypesHeader }
 
 func describesData(h mqapi.Header) bool {
 	for _, name := range [...]string{cloudevents.ContentType, "content-encoding", "ce-datacontenttype", "ce-dataschema"} {

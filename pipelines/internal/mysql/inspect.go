@@ -17,16 +17,13 @@ type targetReader struct {
 }
 
 func openInspector(ctx context.Context, env connector.Env) (connector.Inspector, error) {
-	server, err := newServer(env, env.Task.Spec.Sink.MySQL.URL.Value)
+	d, err := newRowDecoder(env)
 	if err != nil {
 		return nil, err
 	}
-	r := &targetReader{}
-	r.session.server, r.encoder.charsets.session.server = server, server
-	if r.decoder, err = newRowDecoder(server); err != nil {
-		return nil, err
-	}
-	return sqlsink.NewInspector(ctx, r, r.decoder.Decoder)
+	r := &targetReader{decoder: d}
+	r.session.server, r.encoder.charsets.session.server = d.server, d.server
+	return sqlsink.NewInspector(ctx, r, d.Decoder)
 }
 
 func (r *targetReader) Close() error {

@@ -41,7 +41,7 @@ func (r sinkRow) reject(err error) connector.Rejection {
 // rowDecoder turns changes into rows of the sink's tables.
 type rowDecoder struct {
 	*sqlsink.Decoder
-	env    connector.Env
+	server
 	tables map[tableName]*table
 	keys   map[sqlsink.Name]*keyedTable
 }
@@ -58,18 +58,22 @@ type keyedTable struct {
 	seen   []bool
 }
 
-func newRowDecoder(s server) (d *rowDecoder, err error) {
+func newRowDecoder(env connector.Env) (*rowDecoder, error) {
+	s, err := newServer(env, env.Task.Spec.Sink.MySQL.URL.Value)
+	if err != nil {
+		return nil, err
+	}
 	if s.database == "" {
 		return nil, errors.New("the URL must name a database, as in mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
 	var name tableName
-	if text := s.env.Task.Spec.Sink.MySQL.Table; text != "" {
+	if text := env.Task.Spec.Sink.MySQL.Table; text != "" {
 		if name, err = parseTableName(text, s.database); err != nil {
 			return nil, err
 		}
 	}
-	d = &rowDecoder{env: s.env, tables: map[tableName]*table{}, keys: map[sqlsink.Name]*keyedTable{}}
-	d.Decoder = sqlsink.NewDecoder(&s.env.Task.Spec, sqlsink.Name{Schema: name.schema, Table: name.name}, s.database)
+	d := &rowDecoder{server: s, tables: map[tableName]*table{}, keys: map[sqlsink.Name]*keyedTable{}}
+	d.Decoder = sqlsink.NewDecoder(&env.Task.Spec, sqlsink.Name{Schema: name.schema, Table: name.name}, s.database)
 	return d, nil
 }
 

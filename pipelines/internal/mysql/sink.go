@@ -46,15 +46,11 @@ type sinkSession struct {
 }
 
 func openSink(_ context.Context, env connector.Env) (connector.Sink, error) {
-	server, err := newServer(env, env.Task.Spec.Sink.MySQL.URL.Value)
-	if err != nil {
-		return nil, err
-	}
-	decoder, err := newRowDecoder(server)
+	decoder, err := newRowDecoder(env)
 	if err != nil {
 		return nil, connector.Permanent(err)
 	}
-	return sqlsink.New(env, &sinkDatabase{server: server, decoder: decoder}, decoder.Decoder), nil
+	return sqlsink.New(env, &sinkDatabase{server: decoder.server, decoder: decoder}, decoder.Decoder), nil
 }
 
 func (d *sinkDatabase) Connect(ctx context.Context) (sqlsink.Session, error) {

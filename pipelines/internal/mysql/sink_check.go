@@ -30,15 +30,11 @@ func checkSink(ctx context.Context, env connector.Env) []api.Problem {
 }
 
 func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Problem, err error) {
-	server, err := newServer(env, env.Task.Spec.Sink.MySQL.URL.Value)
+	d, err := newRowDecoder(env)
 	if err != nil {
 		return nil, err
 	}
-	d, err := newRowDecoder(server)
-	if err != nil {
-		return nil, err
-	}
-	c, err := server.connect(ctx)
+	c, err := d.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +66,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		}
 	}
 
-	positions := tableName{server.database, sqlsink.PositionsTable}
+	positions := tableName{d.database, sqlsink.PositionsTable}
 	_, problem, err := probeTable(ctx, c, positions, false)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		err = c.permits(ctx, createPositions)

@@ -11,6 +11,7 @@ import (
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
+	"github.com/google/uuid"
 
 	"nekoq/pipelines/internal/change"
 )
@@ -210,7 +211,7 @@ func fixedBinary(length int, declared kind) (kind, func(any) any) {
 
 	switch {
 	case declared == kindUUID && length == 16:
-		return kindUUID, func(v any) any { return formatUUID(pad(v)) }
+		return kindUUID, func(v any) any { return uuid.UUID(pad(v)).String() }
 	case declared == kindInet && (length == 4 || length == 16):
 		return kindInet, func(v any) any {
 			addr, _ := netip.AddrFromSlice(pad(v))
@@ -218,8 +219,4 @@ func fixedBinary(length int, declared kind) (kind, func(any) any) {
 		}
 	}
 	return kindBytes, func(v any) any { return pad(v) }
-}
-
-func formatUUID(b []byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
+	"github.com/google/uuid"
 )
 
 // logFormat decodes the events of one file of the binary log.
@@ -194,7 +195,7 @@ func (r *logReader) handleControl(e event) error {
 }
 
 func mysqlTransaction(e *replication.GTIDEvent, committed time.Time) *transaction {
-	gtid := formatUUID(e.SID) + ":"
+	gtid := uuid.UUID(e.SID).String() + ":"
 	if tag := e.Tag.String(); tag != "" {
 		gtid += tag + ":"
 	}

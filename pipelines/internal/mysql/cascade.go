@@ -108,8 +108,9 @@ func (s *source) checkCascades(changes []connector.Record) error {
 	var parser change.Parser
 	for i := 0; i < len(changes) && len(risky) > 0; i++ {
 		c, err := parser.Parse(&changes[i])
+		changed := tableName{Schema: c.Schema, Table: c.Table}
 		for _, r := range risky {
-			if err != nil || s.selection.fold(r.parent) != s.selection.fold(tableName{c.Schema, c.Table}) || !r.isSetOffBy(&changes[i], c.Op) {
+			if err != nil || s.selection.fold(r.parent) != s.selection.fold(changed) || !r.isSetOffBy(&changes[i], c.Op) {
 				continue
 			}
 			return connector.Permanent(s.env.Doubt(api.AcceptCascades, fmt.Errorf(

@@ -13,7 +13,7 @@ import (
 	"nekoq/pipelines/internal/tableset"
 )
 
-type tableName struct{ schema, name string }
+type tableName = tableset.Name
 
 const maxNameLength = 64
 
@@ -23,12 +23,10 @@ func parseTableName(text, database string) (tableName, error) {
 	if max(utf8.RuneCountInString(n.Schema), utf8.RuneCountInString(n.Table)) > maxNameLength {
 		return tableName{}, fmt.Errorf("%q is not a table name: names in MySQL have at most %d characters", text, maxNameLength)
 	}
-	return tableName{n.Schema, n.Table}, err
+	return n, err
 }
 
-func (t tableName) String() string { return t.schema + "." + t.name }
-
-func (t tableName) quoted() string { return quote(t.schema) + "." + quote(t.name) }
+func quoteTable(t tableName) string { return quote(t.Schema) + "." + quote(t.Table) }
 
 func quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
@@ -113,19 +111,21 @@ type table struct {
 	foreignKeys []reference
 }
 
+func (t *table) quoted() string { return quoteTable(t.tableName) }
+
 var autoIncrementOption = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
 
 // describe reads a table's definition. It returns known, which may be nil, if that is still current.
 // Inside a transaction, the definition cannot change until the transaction ends.
 func describe(ctx context.Context, c *conn, name tableName, known *table) (*table, error) {
-	if _, err := c.exec(ctx, "SELECT 1 FROM "+name.quoted()+" LIMIT 0"); err != nil { // takes the metadata lock
+	if _, err := c.exec(ctx, "SELECT 1 FROM "+quoteTable(name)+" LIMIT 0"); err != nil { // takes the metadata lock
 		return nil, fmt.Errorf("table %s: %w", name, err)
 	}
 	return describeLocked(ctx, c, name, known)
 }
 
 func describeLocked(ctx context.Context, c *conn, name tableName, known *table) (*table, error) {
-	created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+name.quoted())
+	created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+quoteTable(name))
 	if err != nil {
 		return nil, fmt.Errorf("table %s: %w", name, err)
 	}
@@ -146,7 +146,7 @@ func describeLocked(ctx context.Context, c *conn, name tableName, known *table) 
 // catalog queries a table of information_schema for this table.
 func (t *table) catalog(ctx context.Context, c *conn, columns, from, rest string) ([][]string, error) {
 	rows, err := c.query(ctx,
-		"SELECT "+columns+" FROM information_schema."+from+" WHERE table_schema = ? AND table_name = ? "+rest, t.schema, t.name)
+		"SELECT "+columns+" FROM information_schema."+from+" WHERE table_schema = ? AND table_name = ? "+rest, t.Schema, t.Table)
 	if len(rows) > 0 && len(rows[0]) != strings.Count(columns, ",")+1 {
 		return nil, errors.New("the server sent a malformed response")
 	}

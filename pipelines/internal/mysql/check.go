@@ -107,7 +107,7 @@ func isDenied(err error) bool {
 func accessProblem(err error, name tableName, privileges, account string) api.Problem {
 	p := api.Problem{Message: err.Error()}
 	if isDenied(err) {
-		p.Fix = fmt.Sprintf("GRANT %s ON %s TO %s", privileges, name.quoted(), account)
+		p.Fix = fmt.Sprintf("GRANT %s ON %s TO %s", privileges, quoteTable(name), account)
 	} else if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		p.Fix = "create the table, or correct its name"
 	}
@@ -220,9 +220,9 @@ func (s *source) logProblems(ctx context.Context, c *conn) ([]api.Problem, error
 		return nil, err
 	}
 	for _, t := range s.tables {
-		if isFiltered(status, s.selection.fold(t.tableName).schema) {
+		if isFiltered(status, s.selection.fold(t.tableName).Schema) {
 			problems = append(problems, api.Problem{
-				Field: s.fieldOf(t.tableName), Message: "the binary log leaves out the database " + t.schema,
+				Field: s.fieldOf(t.tableName), Message: "the binary log leaves out the database " + t.Schema,
 				Fix: "restart the server with other values for --binlog-do-db and --binlog-ignore-db",
 			})
 		}

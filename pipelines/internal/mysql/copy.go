@@ -75,7 +75,7 @@ func (s *source) copyChunk(ctx context.Context) error {
 		return err
 	}
 
-	if isMissing(obstacle) && !s.selection.Names(name.setName()) {
+	if isMissing(obstacle) && !s.selection.Names(name) {
 		if err := s.review(ctx, nil); err != nil || s.unannounced {
 			return err
 		}
@@ -181,7 +181,7 @@ func (s *source) readChunk(ctx context.Context, c *conn, next *chunk) error {
 	var records []connector.Record
 	s.cursor.table, s.cursor.after = t, at.After
 	if current := s.tables[plan.Current()]; current != s.described {
-		s.described, s.changes = current, change.NewTable(s.env.Task.Pipeline, t.schema, t.name, changeColumns(t.columns), t.key)
+		s.described, s.changes = current, change.NewTable(s.env.Task.Pipeline, t.Schema, t.Table, changeColumns(t.columns), t.key)
 	}
 	s.cursor.limit = min(cmp.Or(s.cursor.limit, firstChunkRows), s.env.MaxRecords())
 	done, err := s.cursor.next(ctx, c, &s.encoder, func(row *change.Row, bad error) int {

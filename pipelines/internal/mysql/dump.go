@@ -132,7 +132,7 @@ func (e event) tableID() uint64 { return protocol.FixedLengthInt(e.body()[:6]) }
 func (e event) tableName() tableName {
 	schema := e.body()[8:]
 	name := schema[2+int(schema[0]):]
-	return tableName{string(schema[1 : 1+int(schema[0])]), string(name[1 : 1+int(name[0])])}
+	return tableName{Schema: string(schema[1 : 1+int(schema[0])]), Table: string(name[1 : 1+int(name[0])])}
 }
 
 // readEvent must run inside conn.call. It reuses the memory of spare, which may be nil.

@@ -74,7 +74,7 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 	if l.unreadable {
 		l.columns, l.key = nil, nil
 	}
-	l.changes = change.NewTable(f.env.Task.Pipeline, t.schema, t.name, changeColumns(l.columns), l.key)
+	l.changes = change.NewTable(f.env.Task.Pipeline, t.Schema, t.Table, changeColumns(l.columns), l.key)
 	return l, nil
 }
 
@@ -87,7 +87,7 @@ func (l *layout) exclude(s selection, current *table) error {
 	}
 
 	for i, c := range slices.Backward(l.columns) {
-		if !s.Excludes(current.setName(), c.name) {
+		if !s.Excludes(current.tableName, c.name) {
 			if !missing || current.find(c.name) >= 0 {
 				continue
 			}

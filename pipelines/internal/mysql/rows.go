@@ -73,7 +73,7 @@ func newRowDecoder(env connector.Env) (*rowDecoder, error) {
 		}
 	}
 	d := &rowDecoder{server: s, tables: map[tableName]*table{}, keys: map[sqlsink.Name]*keyedTable{}}
-	d.Decoder = sqlsink.NewDecoder(&env.Task.Spec, sqlsink.Name{Schema: name.schema, Table: name.name}, s.database)
+	d.Decoder = sqlsink.NewDecoder(&env.Task.Spec, name, s.database)
 	return d, nil
 }
 
@@ -117,8 +117,7 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 }
 
 // load keeps what is known of a target as long as its definition stays.
-func (d *rowDecoder) load(ctx context.Context, c *conn, target sqlsink.Name) (*keyedTable, error) {
-	name := tableName{target.Schema, target.Table}
+func (d *rowDecoder) load(ctx context.Context, c *conn, name tableName) (*keyedTable, error) {
 	triggered, err := lockTriggers(ctx, c, name)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		return nil, sqlsink.MissingTable(&d.env, name)
@@ -136,13 +135,13 @@ func (d *rowDecoder) load(ctx context.Context, c *conn, target sqlsink.Name) (*k
 	}
 	d.tables[name] = t
 
-	if known := d.keys[target]; known == nil || known.table != t {
-		d.keys[target] = &keyedTable{
+	if known := d.keys[name]; known == nil || known.table != t {
+		d.keys[name] = &keyedTable{
 			table: t, keyCheck: t.sinkKey(c), fields: make([]change.Field, len(t.columns)), seen: make([]bool, len(t.columns)),
 		}
 	}
-	d.keys[target].triggered = triggered
-	return d.keys[target], nil
+	d.keys[name].triggered = triggered
+	return d.keys[name], nil
 }
 
 // row converts a change. It leaves out generated columns, which the server computes.

@@ -55,7 +55,7 @@ func (c *conn) dialect() ddl.Dialect {
 }
 
 func portableTable(ctx context.Context, c *conn, source *table) (ddl.Table, error) {
-	t := ddl.Table{Schema: source.schema, Name: source.name}
+	t := ddl.Table{Schema: source.Schema, Name: source.Table}
 	for _, col := range source.columns {
 		native := ddl.Native{SQL: col.fullType, Charset: col.charset, Collation: col.collation}
 		switch {

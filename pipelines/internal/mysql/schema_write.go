@@ -40,12 +40,12 @@ func WriteSchema(ctx context.Context, env connector.Env, catalog *ddl.Catalog) (
 		if err != nil {
 			return "", err
 		}
-		if err := catalog.Merge(name.schema, name.name); err != nil {
+		if err := catalog.Merge(name.Schema, name.Table); err != nil {
 			return "", err
 		}
-		if name.schema != server.database {
-			w.script.Add("CREATE DATABASE IF NOT EXISTS " + quote(name.schema))
-			qualifier = quote(name.schema) + "."
+		if name.Schema != server.database {
+			w.script.Add("CREATE DATABASE IF NOT EXISTS " + quote(name.Schema))
+			qualifier = quote(name.Schema) + "."
 		}
 	}
 

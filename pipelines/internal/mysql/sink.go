@@ -102,7 +102,7 @@ func (s *sinkSession) configure(ctx context.Context) error {
 
 // preparePositions creates the table only if it is missing, because that needs a privilege of its own.
 func (s *sinkSession) preparePositions(ctx context.Context) error {
-	t, err := describe(ctx, s.conn, tableName{s.database, sqlsink.PositionsTable}, nil)
+	t, err := describe(ctx, s.conn, tableName{Schema: s.database, Table: sqlsink.PositionsTable}, nil)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		_, err = s.conn.exec(ctx, createPositions)
 	} else if err == nil {
@@ -148,8 +148,7 @@ func (s *sinkSession) Resolve(_ context.Context, target sqlsink.Name) (sqlsink.N
 
 // Identify relies on the time of creation. ALTER TABLE changes that too, so the definition is locked first.
 func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (ids map[string]string, scope string, _ error) {
-	name := tableName{target.Schema, target.Table}
-	t, err := describe(ctx, s.conn, name, s.decoder.tables[name])
+	t, err := describe(ctx, s.conn, target, s.decoder.tables[target])
 	if isMissing(err) || errorCode(err) == protocol.ER_TABLEACCESS_DENIED_ERROR {
 		return nil, "", nil
 	} else if err != nil {
@@ -157,7 +156,7 @@ func (s *sinkSession) Identify(ctx context.Context, target sqlsink.Name) (ids ma
 	}
 
 	const created = "(SELECT create_time FROM information_schema.tables WHERE table_schema = ? AND table_name = ?)"
-	times, err := s.conn.queryRow(ctx, 2, "SELECT "+created+", "+created, t.schema, t.name, s.database, sqlsink.PositionsTable)
+	times, err := s.conn.queryRow(ctx, 2, "SELECT "+created+", "+created, t.Schema, t.Table, s.database, sqlsink.PositionsTable)
 	if err != nil {
 		return nil, "", err
 	}

@@ -50,8 +50,7 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 	}
 
 	keys := map[sqlsink.Name]*sqlsink.Key{}
-	for _, target := range d.KnownTargets() {
-		name := tableName{target.Schema, target.Table}
+	for _, name := range d.KnownTargets() {
 		t, problem, err := probeTable(ctx, c, name, true)
 		if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 			problem.Message = sqlsink.MissingTable(&env, name).Error()
@@ -62,11 +61,11 @@ func sinkProblems(ctx context.Context, env connector.Env) (problems []api.Proble
 		if problem.Message != "" {
 			problems = append(problems, problem)
 		} else {
-			keys[target] = t.sinkKey(c)
+			keys[name] = t.sinkKey(c)
 		}
 	}
 
-	positions := tableName{d.database, sqlsink.PositionsTable}
+	positions := tableName{Schema: d.database, Table: sqlsink.PositionsTable}
 	_, problem, err := probeTable(ctx, c, positions, false)
 	if errorCode(err) == protocol.ER_NO_SUCH_TABLE {
 		err = c.permits(ctx, createPositions)

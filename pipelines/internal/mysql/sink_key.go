@@ -20,7 +20,7 @@ func sourceColumns(ctx context.Context, env connector.Env, database, name string
 	}
 	defer c.close()
 
-	t := table{tableName: tableName{database, name}}
+	t := table{tableName: tableName{Schema: database, Table: name}}
 	err = t.loadColumns(ctx, c)
 	for i := range t.columns {
 		columns = append(columns, t.columns[i].comparison())

@@ -30,7 +30,7 @@ var (
 // referencesFrom returns a table's foreign keys. It reads the server's own text of the definition, because MariaDB hides
 // referential_constraints, which has the actions, from an account with privileges only on tables.
 func referencesFrom(ctx context.Context, c *conn, child tableName) ([]reference, error) {
-	created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+child.quoted())
+	created, err := c.queryRow(ctx, 2, "SHOW CREATE TABLE "+quoteTable(child))
 	if err != nil {
 		return nil, fmt.Errorf("table %s: %w", child, err)
 	}
@@ -39,9 +39,9 @@ func referencesFrom(ctx context.Context, c *conn, child tableName) ([]reference,
 
 func parseReferences(child tableName, definition string) (all []reference) {
 	for _, m := range referencePattern.FindAllStringSubmatch(definition, -1) {
-		parent := tableName{child.schema, unquote(m[4])}
+		parent := tableName{Schema: child.Schema, Table: unquote(m[4])}
 		if m[3] != "" {
-			parent.schema = unquote(m[3])
+			parent.Schema = unquote(m[3])
 		}
 		all = append(all, reference{m[1], child, parent, m[2], m[5], m[6], m[7]})
 	}
@@ -66,12 +66,12 @@ func (s *sinkSession) referencesOf(ctx context.Context, row *sinkRow) (refs refe
 		return refs, nil
 	}
 
-	referrers, err := s.conn.query(ctx, referrersSQL, row.table.schema, row.table.name)
+	referrers, err := s.conn.query(ctx, referrersSQL, row.table.Schema, row.table.Table)
 	if err != nil {
 		return refs, err
 	}
 	for _, referrer := range referrers {
-		all, err := referencesFrom(ctx, s.conn, tableName{referrer[0], referrer[1]})
+		all, err := referencesFrom(ctx, s.conn, tableName{Schema: referrer[0], Table: referrer[1]})
 		if err != nil {
 			return refs, err
 		}
@@ -94,7 +94,7 @@ func (s *sinkSession) referencesOf(ctx context.Context, row *sinkRow) (refs refe
 // sourceHas reports whether a database of the source has all of some foreign keys, between tables that the pipeline reads.
 func (s *sinkSession) sourceHas(ctx context.Context, database string, refs []reference) (bool, error) {
 	reads := func(t tableName) bool {
-		return t.schema == s.database && s.decoder.Reads(sqlsink.Name{Schema: database, Table: t.name})
+		return t.Schema == s.database && s.decoder.Reads(sqlsink.Name{Schema: database, Table: t.Table})
 	}
 	if len(refs) == 0 || slices.ContainsFunc(refs, func(r reference) bool { return !reads(r.child) || !reads(r.parent) }) {
 		return false, nil
@@ -107,7 +107,7 @@ func (s *sinkSession) sourceHas(ctx context.Context, database string, refs []ref
 	defer c.close()
 
 	for _, want := range refs {
-		want.child.schema, want.parent.schema = database, database
+		want.child.Schema, want.parent.Schema = database, database
 		have, err := referencesFrom(ctx, c, want.child)
 		if err != nil && errorCode(err) != protocol.ER_NO_SUCH_TABLE {
 			return false, err
@@ -217,7 +217,7 @@ func (s *sinkSession) forbidCascade(ctx context.Context, row *sinkRow) error {
 	for _, r := range refs.incoming {
 		if r.onDelete != "" {
 			return sqlsink.CascadeError(row.table, r.name+" of "+r.child.String(),
-				"ALTER TABLE "+r.child.quoted()+" DROP FOREIGN KEY "+r.name)
+				"ALTER TABLE "+quoteTable(r.child)+" DROP FOREIGN KEY "+r.name)
 		}
 	}
 	return err

@@ -17,8 +17,8 @@ const maxReadBackRows = 128
 
 // lockTriggers takes a table's metadata lock, and returns for each action whether a trigger can alter or skip it.
 func lockTriggers(ctx context.Context, c *conn, name tableName) (triggered [sqlsink.Truncate + 1]bool, _ error) {
-	rows, err := c.query(ctx, `SELECT event_manipulation, (SELECT 1 FROM `+name.quoted()+` WHERE false) FROM information_schema.triggers
-		WHERE event_object_schema = ? AND event_object_table = ? AND action_timing = 'BEFORE'`, name.schema, name.name)
+	rows, err := c.query(ctx, `SELECT event_manipulation, (SELECT 1 FROM `+quoteTable(name)+` WHERE false) FROM information_schema.triggers
+		WHERE event_object_schema = ? AND event_object_table = ? AND action_timing = 'BEFORE'`, name.Schema, name.Table)
 	if err != nil {
 		return triggered, fmt.Errorf("table %s: %w", name, err)
 	}

@@ -44,12 +44,12 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 	}
 	reported := map[tableName]bool{}
 	for _, w := range writes {
-		name := tableName{w.Database, w.Table}
+		name := tableName{Schema: w.Database, Table: w.Table}
 		reason, needsCopy := unloggedReasons[w.Effect], false
 		switch {
 		case reported[name]:
 			continue
-		case w.Effect == statement.Filled && !f.selection.Names(name.setName()):
+		case w.Effect == statement.Filled && !f.selection.Names(name):
 			reason, needsCopy = "", true
 		case w.Effect == statement.Converted:
 			f.env.Warn(fmt.Errorf("a column of %s was added, dropped or redefined, which may change values without logging them%s",
@@ -86,7 +86,7 @@ func (f *follower) handleStatement(ctx context.Context, format *logFormat, e eve
 // isWaived reports whether a table's recopy was requested after the current transaction.
 func (f *follower) isWaived(name tableName) bool {
 	w := f.first.Waiver
-	return f.selection.Requested(&f.env.Task, name.setName(), w.After) && f.first.includes(w.GTIDs, f.out.gtid)
+	return f.selection.Requested(&f.env.Task, name, w.After) && f.first.includes(w.GTIDs, f.out.gtid)
 }
 
 // writesOf returns what a statement does to the tables that count.
@@ -109,7 +109,7 @@ func (f *follower) writesOf(ctx context.Context, q loggedQuery) (writes []statem
 
 	add := func(w statement.Write) {
 		for _, name := range f.tablesOf(w) {
-			w.Database, w.Table = name.schema, name.name
+			w.Database, w.Table = name.Schema, name.Table
 			if !slices.Contains(writes, w) {
 				writes = append(writes, w)
 			}
@@ -130,13 +130,13 @@ func (f *follower) writesOf(ctx context.Context, q loggedQuery) (writes []statem
 
 // tablesOf returns the tables that count among those of a write.
 func (f *follower) tablesOf(w statement.Write) []tableName {
-	name := f.selection.fold(tableName{w.Database, w.Table})
+	name := f.selection.fold(tableName{Schema: w.Database, Table: w.Table})
 	switch {
 	case w.Table == "" && w.Effect == statement.Dropped:
-		return f.tablesIn(name.schema)
+		return f.tablesIn(name.Schema)
 	case (w.Effect == statement.Unknown || w.Effect == statement.DroppedIfExists) && !f.hasSeen(name):
 		if w.Effect == statement.Unknown && f.selection.reads(name) { // the catalog tells whether it is a new table
-			f.redefine(tableName{anyName, anyName}, false)
+			f.redefine(tableName{Schema: anyName, Table: anyName}, false)
 		}
 		return nil
 	}
@@ -144,7 +144,7 @@ func (f *follower) tablesOf(w statement.Write) []tableName {
 		return []tableName{t.tableName}
 	}
 
-	if w.Effect == statement.Modified && !f.warned && !slices.Contains(systemDatabases, name.schema) {
+	if w.Effect == statement.Modified && !f.warned && !slices.Contains(systemDatabases, name.Schema) {
 		f.warned = true
 		f.env.Warn(fmt.Errorf("the transaction %s was logged as statements, so the pipeline misses what it changes through triggers, "+
 			"views or functions: keep binlog_format=ROW in all sessions", f.out.gtid))
@@ -154,8 +154,8 @@ func (f *follower) tablesOf(w statement.Write) []tableName {
 
 // hasSeen tells a table from a word that merely matches a pattern.
 func (f *follower) hasSeen(name tableName) bool {
-	return f.byName[name] != nil || f.first.Vanished.Knows(f.selection.Selection, name.setName()) ||
-		f.out.former != nil && f.out.former.Names(name.setName())
+	return f.byName[name] != nil || f.first.Vanished.Knows(f.selection.Selection, name) ||
+		f.out.former != nil && f.out.former.Names(name)
 }
 
 // anyName stands for the tables that patterns have matched, which the catalog may no longer have.
@@ -165,13 +165,13 @@ const anyName = "*"
 func (f *follower) tablesIn(database string) (names []tableName) {
 	s := cmp.Or(f.out.former, &f.selection)
 	named, _ := s.Resolve(nil) // fails only with a catalog
-	for _, n := range named {
-		if name := (tableName{n.Schema, n.Table}); database == anyName || s.fold(name).schema == database {
+	for _, name := range named {
+		if database == anyName || s.fold(name).Schema == database {
 			names = append(names, name)
 		}
 	}
 	if s.HasPatterns() && (database == anyName || s.CheckTable(quote(database)+".*") == nil) {
-		names = append(names, tableName{database, anyName})
+		names = append(names, tableName{Schema: database, Table: anyName})
 	}
 	return names
 }
@@ -190,8 +190,8 @@ func (f *follower) redefine(name tableName, needsCopy bool) {
 
 // emitFor emits a change without rows.
 func (f *follower) emitFor(ctx context.Context, name tableName, op change.Op, bad error) error {
-	f.out.muted = name.name != anyName && !f.selection.reads(name)
-	return f.emitChange(ctx, change.NewTable(f.env.Task.Pipeline, name.schema, name.name, nil, nil), op, nil, nil, bad)
+	f.out.muted = name.Table != anyName && !f.selection.reads(name)
+	return f.emitChange(ctx, change.NewTable(f.env.Task.Pipeline, name.Schema, name.Table, nil, nil), op, nil, nil, bad)
 }
 
 func (f *follower) recopyAdvice() string {

@@ -23,11 +23,9 @@ func newSelection(source *api.DatabaseSource, database string, foldCase bool) (s
 	return selection{parsed, foldCase}, err
 }
 
-func (t tableName) setName() tableset.Name { return tableset.Name{Schema: t.schema, Table: t.name} }
-
 func (s selection) fold(name tableName) tableName {
 	if s.foldCase {
-		return tableName{strings.ToLower(name.schema), strings.ToLower(name.name)}
+		return tableName{Schema: strings.ToLower(name.Schema), Table: strings.ToLower(name.Table)}
 	}
 	return name
 }
@@ -36,12 +34,12 @@ var systemDatabases = []string{"mysql", "sys", "information_schema", "performanc
 
 // reads reports whether a table is selected. Wildcards do not match system tables.
 func (s selection) reads(name tableName) bool {
-	return s.Matches(name.setName()) && (!slices.Contains(systemDatabases, name.schema) || s.Names(name.setName()))
+	return s.Matches(name) && (!slices.Contains(systemDatabases, name.Schema) || s.Names(name))
 }
 
 // list returns the tables that the definition names, and those that its patterns match now.
-func (s selection) list(ctx context.Context, c *conn) (names []tableName, err error) {
-	var catalog []tableset.Name
+func (s selection) list(ctx context.Context, c *conn) ([]tableName, error) {
+	var catalog []tableName
 	if s.HasPatterns() {
 		rows, err := c.query(ctx,
 			"SELECT table_schema, table_name FROM information_schema.tables WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')")
@@ -49,17 +47,13 @@ func (s selection) list(ctx context.Context, c *conn) (names []tableName, err er
 			return nil, err
 		}
 		for _, row := range rows {
-			if name := (tableName{row[0], row[len(row)-1]}); s.reads(name) {
-				catalog = append(catalog, name.setName())
+			if name := (tableName{Schema: row[0], Table: row[len(row)-1]}); s.reads(name) {
+				catalog = append(catalog, name)
 			}
 		}
 	}
 
-	resolved, err := s.Resolve(catalog)
-	for _, n := range resolved {
-		names = append(names, tableName{n.Schema, n.Table})
-	}
-	return names, err
+	return s.Resolve(catalog)
 }
 
 // problem returns why the source cannot read a table.
@@ -81,13 +75,13 @@ func (s selection) checkColumns(t *table) error {
 			key = append(key, c.name)
 		}
 	}
-	return s.CheckColumns(t.setName(), names, key)
+	return s.CheckColumns(t.tableName, names, key)
 }
 
 // project returns a table without its excluded columns.
 func (s selection) project(t *table) *table {
 	projected := *t
-	projected.columns = slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool { return s.Excludes(t.setName(), c.name) })
+	projected.columns = slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool { return s.Excludes(t.tableName, c.name) })
 	projected.key = nil
 	for _, i := range t.key {
 		projected.key = append(projected.key, projected.find(t.columns[i].name))
@@ -98,8 +92,8 @@ func (s selection) project(t *table) *table {
 // databases returns those of the tables that the position knows.
 func (s *source) databases() (names []string) {
 	for _, t := range s.tables {
-		if s.position.Plan.Knows(s.selection.Selection, t.setName()) {
-			names = append(names, s.selection.fold(t.tableName).schema)
+		if s.position.Plan.Knows(s.selection.Selection, t.tableName) {
+			names = append(names, s.selection.fold(t.tableName).Schema)
 		}
 	}
 	return slices.Compact(names)
@@ -107,9 +101,9 @@ func (s *source) databases() (names []string) {
 
 // updatePlan fits the plan to the source's tables.
 func (s *source) updatePlan() {
-	var names []tableset.Name
+	var names []tableName
 	for _, t := range s.tables {
-		names = append(names, t.setName())
+		names = append(names, t.tableName)
 	}
 	plan, changed := s.position.Plan.Update(&s.env, s.selection.Selection, names)
 	s.position.setPlan(plan)
@@ -141,7 +135,7 @@ func (s *source) review(ctx context.Context, redefined map[tableName]bool) error
 	s.updatePlan()
 	for _, t := range s.tables {
 		if redefined[s.selection.fold(t.tableName)] {
-			s.position.setPlan(s.position.Plan.Recopy(s.selection.Selection, t.setName()))
+			s.position.setPlan(s.position.Plan.Recopy(s.selection.Selection, t.tableName))
 		}
 	}
 	return nil
@@ -178,7 +172,7 @@ func (s *source) loadTables(
 			continue
 		}
 		problem.Field = s.fieldOf(name)
-		if cascades || started && !s.selection.Names(name.setName()) {
+		if cascades || started && !s.selection.Names(name) {
 			warnings = append(warnings, problem)
 		} else {
 			problems = append(problems, problem)

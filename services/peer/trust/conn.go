@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/handoff"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/pki"
@@ -68,14 +68,14 @@ func (k *Keeper) Server(ctx context.Context, c net.Conn) (net.Conn, *Peer, error
 		return c, nil, nil
 	}
 	if snap.trust.Phase < table.Secure {
-		p := &peekedConn{Conn: c, r: bufio.NewReaderSize(c, 16)}
+		first := make([]byte, 1)
 		stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
-		first, err := p.r.Peek(1)
+		_, err := io.ReadFull(c, first)
 		stop()
 		if err != nil {
 			return nil, nil, err
 		}
-		c = p
+		c = struct{ net.Conn }{&handoff.Conn{Conn: c, Head: first}} // hides CloseWrite
 		if first[0] != tlsRecord {
 			return c, nil, nil
 		}
@@ -191,23 +191,6 @@ func (k *Keeper) Explain(err error) error {
 // IsUntrusted reports whether an outgoing connection failed because one side does not trust the other's CA.
 func IsUntrusted(err error) bool {
 	return errors.Is(err, pki.ErrUnknownCA) || strings.Contains(err.Error(), "remote error: tls: bad certificate")
-}
-
-// peekedConn returns the bytes buffered by a peek before it reads from the connection again.
-type peekedConn struct {
-	net.Conn
-	r *bufio.Reader
-}
-
-func (p *peekedConn) Read(b []byte) (int, error) {
-	if p.r == nil {
-		return p.Conn.Read(b)
-	}
-	n, err := p.r.Read(b[:min(len(b), p.r.Buffered())])
-	if p.r.Buffered() == 0 {
-		p.r = nil
-	}
-	return n, err
 }
 
 // checkValidity returns an error if now is outside the certificate's validity period.

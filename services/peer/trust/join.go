@@ -321,10 +321,7 @@ func (j *Joiner) Keep(g *Grant) error {
 			i.Peers[m.ID] = m.Incarnation
 		}
 	}
-	if err := identity.Create(j.DataDir, i); err != nil {
-		return errs.File(filepath.Join(j.DataDir, identity.FileName), err, "")
-	}
-	return nil
+	return identity.Create(j.DataDir, i)
 }
 
 // checkUnused returns an error if dir already belongs to a node.

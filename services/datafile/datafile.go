@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
 )
@@ -48,6 +49,21 @@ func Commit(f *os.File, path string, err error) error {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
+}
+
+// Copy copies a file and syncs the copy, but is not atomic. ifExists is os.O_TRUNC or os.O_EXCL.
+func Copy(from, to string, ifExists int) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.Close() }()
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_WRONLY|ifExists, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Sync(), out.Close())
 }
 
 // SyncDir syncs a directory, which makes its entries durable.

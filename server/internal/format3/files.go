@@ -2,7 +2,6 @@ package format3
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -78,18 +77,7 @@ func linkOrCopy(from, to string) error {
 	if from, err := filepath.EvalSymlinks(from); err == nil && os.Link(from, to) == nil {
 		return nil
 	}
-
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Sync(), out.Close())
+	return datafile.Copy(from, to, os.O_EXCL)
 }
 
 // exists reports whether path exists. A path that cannot be examined counts as existing, so that the

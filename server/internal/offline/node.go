@@ -5,12 +5,12 @@ package offline
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"os"
 
 	"nekoq/configs"
 	"nekoq/server/internal/datadir"
+	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
@@ -70,24 +70,10 @@ func (n *Node) withLog(m *state.Machine, do func(r *raftnode.Node) error) error 
 // withCopy calls do with a copy of the state file, which stays until removeCopy. The caller must have the
 // original open.
 func (n *Node) withCopy(do func(m *state.Machine) error) error {
-	if err := copyFile(n.dir.Join(datadir.StateFile), n.dir.Join(copiedFile)); err != nil {
+	if err := datafile.Copy(n.dir.Join(datadir.StateFile), n.dir.Join(copiedFile), os.O_TRUNC); err != nil {
 		return errs.File("the copy of the state file, "+n.dir.Join(copiedFile), err, "")
 	}
 	return n.withStateFile(copiedFile, do)
 }
 
 func (n *Node) removeCopy() { _ = os.Remove(n.dir.Join(copiedFile)) }
-
-func copyFile(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = in.Close() }()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Sync(), out.Close())
-}

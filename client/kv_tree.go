@@ -92,17 +92,5 @@ func itemsOf[P, T any](pages iter.Seq2[P, error], items func(P) []T) iter.Seq2[T
 func appendPages[Q, A, T any](
 	ctx context.Context, c *Client, all []T, call *operation.Call[Q, A], req *Q, page *operation.Page, split func(*A) ([]T, string),
 ) ([]T, error) {
-	for {
-		resp, err := Call(ctx, c, call, req)
-		if err != nil {
-			return nil, err
-		}
-
-		items, next := split(resp)
-		all = append(all, items...)
-		if next == "" {
-			return all, nil
-		}
-		page.PageToken = next
-	}
+	return operation.AppendPages(all, page, func() (*A, error) { return Call(ctx, c, call, req) }, split)
 }

@@ -70,6 +70,24 @@ type Next struct {
 // GoOnAt records that more entries follow, and the cursor at which the next page begins.
 func (n *Next) GoOnAt(cursor []byte) { n.cursor = cursor }
 
+// AppendPages appends the items on all pages of a list to all. fetch sends the request that embeds page.
+// split returns the items of a response and its next page token.
+func AppendPages[A, T any](all []T, page *Page, fetch func() (*A, error), split func(*A) ([]T, string)) ([]T, error) {
+	for {
+		resp, err := fetch()
+		if err != nil {
+			return nil, err
+		}
+
+		items, next := split(resp)
+		all = append(all, items...)
+		if next == "" {
+			return all, nil
+		}
+		page.PageToken = next
+	}
+}
+
 type pagedRequest interface{ page() *Page }
 
 type pagedResponse interface{ next() *Next }

@@ -51,20 +51,7 @@ func (s *State) RunUpdate(fn func(ctx context.Context, c *client.Client, args []
 func ListAll[Q, A, T any](
 	ctx context.Context, c *client.Client, op *operation.Call[Q, A], req *Q, page *operation.Page, split func(*A) ([]T, string),
 ) ([]T, error) {
-	all := []T{}
-	for {
-		resp, err := client.Call(ctx, c, op, req)
-		if err != nil {
-			return nil, err
-		}
-
-		items, next := split(resp)
-		all = append(all, items...)
-		if next == "" {
-			return all, nil
-		}
-		page.PageToken = next
-	}
+	return operation.AppendPages([]T{}, page, func() (*A, error) { return client.Call(ctx, c, op, req) }, split)
 }
 
 // ReadStream calls visit for each message of a stream, until the server ends it. request is as for client.Watch.

@@ -36,18 +36,12 @@ func queueWithActivity(ctx context.Context, c *client.Client, name string) (clie
 	return *queue, nil
 }
 
-func queuesWithActivity(ctx context.Context, c *client.Client, prefix string) (all []client.Queue, err error) {
+func queuesWithActivity(ctx context.Context, c *client.Client, prefix string) ([]client.Queue, error) {
 	req := &mqapi.ListQueuesRequest{Page: operation.Page{Limit: 1000}, Prefix: prefix}
-	for {
-		page, err := callWithActivity(ctx, c, &mqapi.ListQueues, req, &req.Activity)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.Queues...)
-		if req.PageToken = page.NextPageToken; req.PageToken == "" {
-			return all, nil
-		}
+	fetch := func() (*mqapi.QueueList, error) {
+		return callWithActivity(ctx, c, &mqapi.ListQueues, req, &req.Activity)
 	}
+	return operation.AppendPages(nil, &req.Page, fetch, func(l *mqapi.QueueList) ([]client.Queue, string) { return l.Queues, l.NextPageToken })
 }
 
 // withActivityHeaders appends the headers of withActivity's cells. They come last, because scripts count columns.

@@ -49,18 +49,27 @@ func (r *retrier) setDeadline(ctx context.Context) {
 }
 
 // run retries the request until it succeeds, fails permanently or reaches its deadline.
-func (r *retrier) run(ctx context.Context) ([]byte, error) {
+func (r *retrier) run(ctx context.Context) (resp []byte, err error) {
+	err = r.retry(ctx, func(ep *endpoint) (err error) {
+		resp, err = r.attempt(ctx, ep)
+		return err
+	})
+	return resp, err
+}
+
+// retry calls attempt with one endpoint after another, and backs off when all have failed.
+func (r *retrier) retry(ctx context.Context, attempt func(*endpoint) error) error {
 	r.setDeadline(ctx)
 	for {
 		ep := r.c.pool.pick(&r.failed)
 		if ep != nil {
-			resp, err := r.attempt(ctx, ep)
+			err := attempt(ep)
 			if err == nil || !r.shouldRetry(ep, err) {
-				return resp, r.finalError(err)
+				return r.finalError(err)
 			}
 		}
 		if err := r.wait(ctx, ep == nil); err != nil {
-			return nil, r.finalError(err)
+			return r.finalError(err)
 		}
 	}
 }

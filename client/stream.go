@@ -51,27 +51,14 @@ func (c *Client) openStream(ctx context.Context, method wire.Method, buildReques
 
 	s := &stream{c: c, method: method, buildRequest: buildRequest, retry: backoff.Backoff{Min: retryMin, Max: c.cfg.BackoffMax}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
+
 	r := retrier{c: c}
-	r.setDeadline(ctx)
-
-	for {
-		ep := c.pool.pick(&r.failed)
-		if ep != nil {
-			err := s.connect(ep, req, r.req.Deadline)
-			if err == nil {
-				return s, nil
-			}
-			if !r.shouldRetry(ep, err) {
-				s.cancel()
-				return nil, r.finalError(err)
-			}
-		}
-
-		if err := r.wait(ctx, ep == nil); err != nil {
-			s.cancel()
-			return nil, r.finalError(err)
-		}
+	err = r.retry(ctx, func(ep *endpoint) error { return s.connect(ep, req, r.req.Deadline) })
+	if err != nil {
+		s.cancel()
+		return nil, err
 	}
+	return s, nil
 }
 
 var errStreamClosed = errs.New(errs.Canceled, "the stream is closed")

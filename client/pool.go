@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -86,13 +87,11 @@ func (p *pool) hasUntried(f *failures) bool {
 
 // untilReady returns the time until some endpoint leaves its backoff.
 func (p *pool) untilReady() time.Duration {
-	shortest := time.Duration(-1)
+	earliest := int64(math.MaxInt64)
 	for _, ep := range *p.endpoints.Load() {
-		if d := max(time.Until(time.Unix(0, ep.notBefore.Load())), 0); shortest < 0 || d < shortest {
-			shortest = d
-		}
+		earliest = min(earliest, ep.notBefore.Load())
 	}
-	return max(shortest, 0)
+	return max(time.Until(time.Unix(0, earliest)), 0)
 }
 
 // recordUnreachable adds to f the endpoints whose last dial failed, unless f already has them.

@@ -167,9 +167,7 @@ func (r *retrier) wait(ctx context.Context, noEndpoint bool) error {
 	if noEndpoint {
 		pause = max(pause, r.c.pool.untilReady())
 	}
-	if remaining := time.Until(r.req.Deadline); remaining <= pause {
-		pause = remaining
-	}
+	pause = min(pause, time.Until(r.req.Deadline))
 
 	if err := r.c.sleep(ctx, pause); err != nil {
 		return err

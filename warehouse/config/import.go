@@ -155,7 +155,7 @@ func (s *Service) pendingContents(v *state.View, batch *importBatch) candidates 
 		}
 		c, err := s.describeContent(contentTypeFor(item.Address, row, exists && item.Schema == "", item.Type), item.Bytes)
 		if err == nil { // otherwise planItem reports the error
-			out[item.Address] = &candidate{address: item.Address, content: c, bytes: item.Bytes}
+			out[item.Address] = &selection{address: item.Address, content: c, bytes: item.Bytes}
 		}
 	}
 	return out

@@ -84,7 +84,7 @@ func (s *Service) checkDrafts(ctx context.Context, ops []table.Op) error {
 		if err != nil {
 			return cmp.Or(future, err)
 		}
-		drafts[addr] = &candidate{address: addr, content: c, bytes: b}
+		drafts[addr] = &selection{address: addr, content: c, bytes: b}
 	}
 
 	for addr, draft := range drafts {

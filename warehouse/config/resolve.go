@@ -45,21 +45,14 @@ type resolver struct {
 
 	// During validation, contents that are not yet written override the stored ones. pending is the
 	// content being validated, and pendingBatch holds those published along with it.
-	pending      *candidate
+	pending      *selection
 	pendingBatch candidates
 
 	scratch *memory.Scratch // reserves the memory of the last resolved content
 }
 
-// candidate is a content that is about to be written.
-type candidate struct {
-	address api.Address
-	content api.Content
-	bytes   []byte
-}
-
 // candidates are the contents that one command publishes together.
-type candidates map[api.Address]*candidate
+type candidates map[api.Address]*selection
 
 func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client) *resolver {
 	return &resolver{
@@ -74,7 +67,7 @@ func (s *Service) newResolver(ctx context.Context, v *state.View, c *api.Client)
 	}
 }
 
-// selection is the content of an item that applies to the client.
+// selection is the content of an item that applies to the client, or a candidate that is about to be written.
 type selection struct {
 	address  api.Address
 	content  api.Content
@@ -134,7 +127,7 @@ func (res *resolver) selectNearest(area, group, key string) (selection, bool) {
 			c = res.pending
 		}
 		if c != nil {
-			return selection{address: a, content: c.content, bytes: c.bytes}, true
+			return *c, true
 		}
 		if row, ok := res.index.Item(a); ok {
 			if p, ok := res.selectContent(row); ok {
@@ -507,8 +500,8 @@ func (s *Service) checkWithSchema(
 
 	defer res.scratch.Release()
 	res.mayReadSecret = s.callerSecretAccess(ctx)
-	res.pending, res.pendingBatch = &candidate{address: a, content: c, bytes: b}, pendingBatch
-	resolved, problems, err := res.resolve(a.Area, &selection{address: a, content: c, bytes: b})
+	res.pending, res.pendingBatch = &selection{address: a, content: c, bytes: b}, pendingBatch
+	resolved, problems, err := res.resolve(a.Area, res.pending)
 	if err != nil {
 		return err
 	}

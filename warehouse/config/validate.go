@@ -56,8 +56,8 @@ func (s *Service) Validate(ctx context.Context, req api.ValidateRequest) (*api.V
 	}
 	res := s.newResolver(ctx, v, &api.Client{})
 	res.mayReadSecret = s.callerSecretAccess(ctx)
-	res.pending = &candidate{address: addr, content: c, bytes: content}
-	resolved, problems, err := res.resolve(addr.Area, &selection{address: addr, content: c, bytes: content})
+	res.pending = &selection{address: addr, content: c, bytes: content}
+	resolved, problems, err := res.resolve(addr.Area, res.pending)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ type effectiveQuery struct {
 	api.EffectiveRequest
 	client        api.Client
 	mayReadSecret func(api.Address) bool
-	authorizeArea func(area string) error // checks an area chosen by a scope; nil allows any
+	authorizeArea func(area string) error // checks an area chosen by a scope
 }
 
 func newEffectiveQuery(req api.EffectiveRequest) (*effectiveQuery, error) {
@@ -118,10 +118,8 @@ func (s *Service) effective(ctx context.Context, v *state.View, query *effective
 	area := query.Area
 	if area == "" {
 		area = res.areaByScope()
-		if query.authorizeArea != nil {
-			if err := query.authorizeArea(area); err != nil {
-				return nil, err
-			}
+		if err := query.authorizeArea(area); err != nil {
+			return nil, err
 		}
 	}
 	if _, ok := res.tree.Get(area); !ok {

@@ -175,13 +175,10 @@ func (s *Service) buildReport(list []api.Listener) table.Report {
 
 // withdrawReport deletes this node's report. It ignores failures, because the report expires anyway.
 func (s *Service) withdrawReport(ctx context.Context) error {
-	v, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return nil // the state is not available
-	}
 	hasReport := false
-	_ = table.Reports(v, func(r *table.Report) { hasReport = hasReport || r.Node == s.replica.NodeID() })
-	v.Release()
+	_ = replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) error { // the state may not be available
+		return table.Reports(v, func(r *table.Report) { hasReport = hasReport || r.Node == s.replica.NodeID() })
+	})
 	if !hasReport {
 		return nil
 	}

@@ -174,13 +174,10 @@ func (s *Service) findExpired(v state.Reader, row *table.Row, cutoff time.Time) 
 
 func (s *Service) deleteStaleReports(ctx context.Context) error {
 	cutoff := s.clock.Now().Add(-staleIntervals * s.cfg.Load().ReportInterval)
-	v, _, err := s.replica.View(ctx, replica.Stale)
-	if err != nil {
-		return err
-	}
 	hasStale := false
-	err = table.Reports(v, func(r *table.Report) { hasStale = hasStale || r.Time.Before(cutoff) })
-	v.Release()
+	err := replica.WithView(ctx, s.replica, replica.Stale, func(v *state.View) error {
+		return table.Reports(v, func(r *table.Report) { hasStale = hasStale || r.Time.Before(cutoff) })
+	})
 	if err != nil || !hasStale {
 		return err
 	}

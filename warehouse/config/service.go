@@ -80,9 +80,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 
 	s := &Service{replica: d.Replica, events: d.Events, keys: d.Keys, auth: d.Auth, clock: d.Clock, log: d.Logger}
 	s.cfg.Store(&cfg)
-	if s.keys == nil {
-		s.keys = seal.NewKeyring()
-	}
+	s.keys = cmp.Or(s.keys, seal.NewKeyring())
 	s.auth = cmp.Or[auth.Authorizer](s.auth, auth.AllowAll{})
 	s.clock = cmp.Or(s.clock, clock.System())
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))

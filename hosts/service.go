@@ -72,15 +72,14 @@ type Service struct {
 // New starts the service. Drain stops it.
 func New(d Deps, cfg Config) (*Service, error) {
 	s := &Service{platform: d.Platform, cfg: cfg}
+	s.samples = samples.New(d.Platform)
 	s.agents = agents.New(d.Platform, agents.Config{
 		HeartbeatInterval: cfg.HeartbeatInterval,
 		OfflineAfter:      cfg.OfflineAfter,
 		MetricsInterval:   cfg.MetricsInterval,
-	})
+	}, s.samples.Record)
 	s.inventory = inventory.New(d.Platform, s.agents, d.Endpoints)
 	s.commands = commands.New(d.Platform, s.agents, commands.Config{OutputBytes: cfg.OutputBytes, ReconnectTime: cfg.OfflineAfter})
-	s.samples = samples.New(d.Platform)
-	s.agents.OnSample(s.samples.Record)
 	s.apps = apps.New(d.Platform, d.Apps, s.agents)
 	s.packages = packages.New(d.Platform, packages.Options{
 		MaxTotalBytes: cfg.MaxPackageTotalBytes, Grace: cfg.PackageGrace, Room: d.Room, HostHasPackage: s.hostHasPackage,

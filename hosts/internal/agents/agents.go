@@ -39,14 +39,13 @@ type Registry struct {
 	onSample func(host string, s api.Sample)
 	liveness liveness
 
-	mu      sync.Mutex
-	streams map[*stream]struct{}
-	byHost  map[string][]*stream // newest last; an old one remains until its connection times out
+	mu     sync.Mutex
+	byHost map[string][]*stream // newest last; an old one remains until its connection times out
 }
 
-// New returns a registry. Run must be running for streams and heartbeats to work.
-func New(d platform.Deps, cfg Config) *Registry {
-	r := &Registry{Deps: d, cfg: cfg, streams: map[*stream]struct{}{}, byHost: map[string][]*stream{}, onSample: func(string, api.Sample) {}}
+// New returns a registry that passes metrics samples to onSample. Run must be running for streams and heartbeats to work.
+func New(d platform.Deps, cfg Config, onSample func(host string, s api.Sample)) *Registry {
+	r := &Registry{Deps: d, cfg: cfg, byHost: map[string][]*stream{}, onSample: onSample}
 	r.liveness.init(d.Clock, cfg.OfflineAfter)
 	r.AddFeed(lineageFeed)
 	d.Replica.OnLeader("hosts.liveness", r.detectFailures)
@@ -55,9 +54,6 @@ func New(d platform.Deps, cfg Config) *Registry {
 
 // AddFeed adds a source of assignments; open is called for each stream. Call it before serving.
 func (r *Registry) AddFeed(open func() Feed) { r.feeds = append(r.feeds, open) }
-
-// OnSample sets the receiver of metrics samples. Call it before serving.
-func (r *Registry) OnSample(fn func(host string, s api.Sample)) { r.onSample = fn }
 
 // Operations returns the operations of this part.
 func (r *Registry) Operations() []*operation.Operation {
@@ -111,8 +107,10 @@ func (r *Registry) Wake(host string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if host == "" {
-		for s := range r.streams {
-			s.wake.Notify()
+		for _, streams := range r.byHost {
+			for _, s := range streams {
+				s.wake.Notify()
+			}
 		}
 	}
 	for _, s := range r.byHost[host] {
@@ -180,7 +178,6 @@ func (r *Registry) watch(ctx context.Context, hello *api.Hello) (operation.Sourc
 		close(streams[0].replaced)
 		r.byHost[s.host] = streams[1:]
 	}
-	r.streams[s] = struct{}{}
 	r.byHost[s.host] = append(r.byHost[s.host], s)
 	return s, nil
 }
@@ -245,7 +242,6 @@ func (s *stream) Close() {
 	r := s.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.streams, s)
 	r.byHost[s.host] = slices.DeleteFunc(r.byHost[s.host], func(other *stream) bool { return other == s })
 	if len(r.byHost[s.host]) == 0 {
 		delete(r.byHost, s.host)

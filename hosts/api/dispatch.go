@@ -27,12 +27,7 @@ func (s *Selector) validate() error {
 	case s.All && narrowed:
 		return errs.Invalid("all", true, "either all, or hosts and labels")
 	}
-	for _, name := range s.Hosts {
-		if err := CheckName("hosts", name); err != nil {
-			return err
-		}
-	}
-	return CheckLabels("labels", s.Labels)
+	return cmp.Or(checkNames("hosts", s.Hosts), CheckLabels("labels", s.Labels))
 }
 
 func (m *Message) validate() error {

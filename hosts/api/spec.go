@@ -59,15 +59,16 @@ func (s *AppSpec) WithDefaults() AppSpec {
 func (s *AppSpec) Validate() error {
 	full := s.WithDefaults()
 	return cmp.Or(
-		full.validateHosts(), full.validatePackage(), full.validateProcess(), full.validateStop(), full.validateEnv(), full.validateService(),
+		checkNames("hosts", slices.Sorted(maps.Keys(full.Hosts))),
+		full.validatePackage(), full.validateProcess(), full.validateStop(), full.validateEnv(), full.validateService(),
 		full.validateRestart(), full.validateUses(), validateNames("handles", full.Handles), full.Update.validate(), full.validateHook(),
 		full.validateFiles(),
 	)
 }
 
-func (s *AppSpec) validateHosts() error {
-	for _, label := range slices.Sorted(maps.Keys(s.Hosts)) {
-		if err := CheckName("hosts", label); err != nil {
+func checkNames(field string, names []string) error {
+	for _, name := range names {
+		if err := CheckName(field, name); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@
 package packages
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -111,10 +112,7 @@ func (s *Service) Operations() []*operation.Operation {
 }
 
 func checkRef(ref api.PackageRef) error {
-	if err := api.CheckName("name", ref.Name); err != nil {
-		return err
-	}
-	return api.CheckHash("hash", ref.Hash)
+	return cmp.Or(api.CheckName("name", ref.Name), api.CheckHash("hash", ref.Hash))
 }
 
 func describe(row *table.Package, inUse map[string]bool) api.StoredPackage {

@@ -414,12 +414,14 @@ type runFilter struct {
 	since, until time.Time
 }
 
+var badStates = []string{api.Failed, api.TimedOut, api.Lost}
+
 func newRunFilter(states []string, since, until time.Time) (f runFilter, err error) {
 	f = runFilter{since: since, until: until}
 	for _, name := range states {
 		switch {
 		case name == "bad":
-			f.states = append(f.states, api.Failed, api.TimedOut, api.Lost)
+			f.states = append(f.states, badStates...)
 		case slices.Contains(stateNames, name):
 			f.states = append(f.states, name)
 		default:
@@ -535,13 +537,9 @@ func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.
 	if maxRuns < 0 || maxRuns > 1000 {
 		return nil, errs.Invalid("most", req.Most, "1 to 1000")
 	}
-	var states []string
+	wanted := runFilter{since: since, until: req.Until}
 	if req.Failed {
-		states = []string{"bad"}
-	}
-	wanted, err := newRunFilter(states, since, req.Until)
-	if err != nil {
-		return nil, err
+		wanted.states = badStates
 	}
 	view, err := s.view(ctx, true /* stale */)
 	if err != nil {

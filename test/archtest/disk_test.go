@@ -43,7 +43,7 @@ var unaccounted = map[string]string{
 // createsFiles are the functions that create files, by package.
 var createsFiles = map[string][]string{
 	"os":       {"Create", "CreateTemp", "OpenFile", "WriteFile", "CopyFS", "Mkdir", "MkdirAll", "MkdirTemp", "O_CREATE"},
-	"datafile": {"Replace", "ReplaceFunc", "SaveJSON"},
+	"datafile": {"Copy", "Replace", "ReplaceFunc", "SaveJSON"},
 	"bolt":     {"Open"},
 	"bbolt":    {"Open"},
 	"server":   {"NewServer"},

@@ -176,4 +176,4 @@ func (q *Queue) HasDefaultLimit() bool {
 const MaxQueues = 100_000
 
 // FreeQueues returns how many more queues can be declared.
-func (t *Topology) FreeQueues() int { return max(MaxQueues-t.queues.Len(), 0) }
+func (t *Topology) FreeQueues() int { return max(MaxQueues-treesOf(t).queues.Len(), 0) }

@@ -154,7 +154,7 @@ func QueueNameOf(tx *state.Tx, group uint64) string {
 
 // OwnerExists reports whether a group or topic has not been deleted.
 func OwnerExists(tx *state.Tx, number uint64) bool {
-	_, ok := Of(tx).byNumber.Get(number)
+	_, ok := treesOf(Of(tx)).byNumber.Get(number)
 	return ok
 }
 

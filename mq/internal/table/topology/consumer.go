@@ -83,8 +83,8 @@ func (g *NamedGroup) ConsumerName(stream string) string {
 
 // QueuesBoundTo returns the sorted names of the queues that are bound to a topic.
 func (t *Topology) QueuesBoundTo(topic string) (queues []string) {
-	if bound, ok := t.topics.Get(topic); ok {
-		for b := range t.live(bound.bindings, "") {
+	if bound, ok := treesOf(t).topics.Get(topic); ok {
+		for b := range live(t, bound.bindings, "") {
 			queues = append(queues, b.Queue)
 		}
 	}
@@ -110,7 +110,7 @@ func (t *Topology) ConsumersOf(stream string) []NamedGroup {
 
 // BindingsOf returns the bindings of a queue to a topic.
 func (t *Topology) BindingsOf(topic, queue string) (bindings []Binding) {
-	if bound, ok := t.topics.Get(topic); ok {
+	if bound, ok := treesOf(t).topics.Get(topic); ok {
 		bound.bindings.Ascend(topic+"\x00"+queue+"\x00", func(_ string, b *Binding) bool {
 			if b.Queue == queue && !t.isDeleted(b) {
 				bindings = append(bindings, *b)
@@ -135,7 +135,7 @@ func (t *Topology) IsBoundElsewhere(queue, topic string) bool {
 func (t *Topology) FindConsumer(stream, name string) (NamedGroup, bool) {
 	base, group, _ := strings.Cut(name, ":")
 	for _, queue := range queueNamesFor(stream, base) {
-		g, ok := t.groups.Get(string(GroupKey(queue, group)))
+		g, ok := treesOf(t).groups.Get(string(GroupKey(queue, group)))
 		if ok && IsPlainName(stream) && t.InJetStream(queue) && g.ConsumerName(stream) == name && len(t.BindingsOf(stream, queue)) > 0 {
 			return g, true
 		}

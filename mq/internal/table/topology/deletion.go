@@ -41,10 +41,10 @@ func (s *tombstone) Fields(c *record.Codec) {
 }
 
 // HasTombstones reports whether bindings, and so perhaps auto-delete exchanges, await their cleanup.
-func (t *Topology) HasTombstones() bool { return t.tombstones.Len() > 0 }
+func (t *Topology) HasTombstones() bool { return treesOf(t).tombstones.Len() > 0 }
 
 func (t *Topology) hides(end string, b *Binding) bool {
-	stone, ok := t.tombstones.Get(end)
+	stone, ok := treesOf(t).tombstones.Get(end)
 	return ok && b.Revision < stone.Revision
 }
 
@@ -53,7 +53,7 @@ func (t *Topology) isDeleted(b *Binding) bool {
 }
 
 // live is withPrefix without the deleted bindings.
-func (t *Topology) live(tree *btree.Map[string, *Binding], prefix string) iter.Seq[*Binding] {
+func live(t *Topology, tree *btree.Map[string, *Binding], prefix string) iter.Seq[*Binding] {
 	return func(yield func(*Binding) bool) {
 		tree.Ascend(prefix, func(key string, b *Binding) bool {
 			return strings.HasPrefix(key, prefix) && (t.isDeleted(b) || yield(b))
@@ -61,8 +61,8 @@ func (t *Topology) live(tree *btree.Map[string, *Binding], prefix string) iter.S
 	}
 }
 
-func (t *Topology) anyLive(tree *btree.Map[string, *Binding]) bool {
-	for range t.live(tree, "") {
+func anyLive(t *Topology, tree *btree.Map[string, *Binding]) bool {
+	for range live(t, tree, "") {
 		return true
 	}
 	return false
@@ -82,11 +82,11 @@ func (t *Topology) rowsAt(end, from string, limit int) (rows []*Binding) {
 
 	switch kind, name := end[:1], end[1:]; kind {
 	case endQueue:
-		collect(t.byQueue, name+"\x00")
+		collect(treesOf(t).byQueue, name+"\x00")
 	case endTopic:
-		collect(t.byToTopic, name+"\x00")
+		collect(treesOf(t).byToTopic, name+"\x00")
 	default:
-		if source, ok := t.topics.Get(name); ok {
+		if source, ok := treesOf(t).topics.Get(name); ok {
 			collect(source.toTopics, "")
 			collect(source.bindings, "")
 		}
@@ -126,7 +126,7 @@ func UnbindQueue(tx *state.Tx, name string) {
 // SweepBindings deletes a batch of the bindings that tombstones hide.
 func SweepBindings(tx *state.Tx) {
 	for d := beginDeletion(tx); d.left > 0 && Of(tx).HasTombstones(); d.left-- {
-		end, stone, _ := Of(tx).tombstones.Min()
+		end, stone, _ := treesOf(Of(tx)).tombstones.Min()
 		if queues := d.unbind(end, stone); len(queues) > 0 {
 			tx.Emit(TopicTopology, []byte(end[1:]), Event{Kind: "binding", Name: end[1:], Deleted: true, Queues: queues})
 		}
@@ -169,7 +169,7 @@ func (d *deletion) unbind(end string, stone tombstone) (queues []string) {
 		}
 	}
 
-	if _, ok := t.tombstones.Get(end); ok {
+	if _, ok := treesOf(t).tombstones.Get(end); ok {
 		d.tx.DeleteFound(Tombstones, []byte(end))
 	}
 	return slices.Compact(queues)

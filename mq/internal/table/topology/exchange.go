@@ -108,13 +108,13 @@ const BuiltinPrefix = "amq."
 
 // CheckExchangeDeletion reports whether an exchange exists and may be deleted, or why it may not.
 func (t *Topology) CheckExchangeDeletion(name string, ifUnused bool) (allowed bool, err error) {
-	topic, exists := t.topics.Get(name)
+	topic, exists := treesOf(t).topics.Get(name)
 	switch {
 	case t.IsBuiltin(name):
 		return false, errs.New(errs.Forbidden, "deletion of system %s not allowed", DescribeExchange(name))
 	case !exists || !topic.exists:
 		return false, nil
-	case ifUnused && (t.anyLive(topic.bindings) || t.anyLive(topic.toTopics)):
+	case ifUnused && (anyLive(t, topic.bindings) || anyLive(t, topic.toTopics)):
 		return false, errs.New(errs.FailedPrecond, "%s in use", DescribeExchange(name))
 	}
 	if err := topic.CheckServesAMQP(name); err != nil {
@@ -138,7 +138,7 @@ func (t *Topic) CheckServesAMQP(name string) error {
 // CheckAgainstAMQP rejects a topic's new definition if the name is reserved, or if the exchange or its AMQP
 // bindings would stop working.
 func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
-	topic, exists := t.topics.Get(name)
+	topic, exists := treesOf(t).topics.Get(name)
 	if !exists || !topic.exists {
 		if t.IsBuiltin(name) {
 			return errs.Invalid("topic", name, "another name: the prefix amq. is reserved for the built-in AMQP exchanges")
@@ -152,7 +152,7 @@ func (t *Topology) CheckAgainstAMQP(name string, next *Topic) error {
 	for range t.bindingsToTopic(name) {
 		return next.checkBindsExchanges(name, true /* destination */)
 	}
-	if t.anyLive(topic.toTopics) {
+	if anyLive(t, topic.toTopics) {
 		return next.checkBindsExchanges(name, false /* destination */)
 	}
 	if topic.Exchange != nil || slices.ContainsFunc(topic.bindings.Values(), func(b *Binding) bool { return b.AMQP != nil && !t.isDeleted(b) }) {

@@ -20,6 +20,14 @@ const Index = "mq_topology"
 // Topology is all topics, queues, groups and bindings at one revision. It is immutable once
 // frozen and may outlive the view that it came from.
 type Topology struct {
+	// hidden is a *trees. The compiler builds each generic type that an importer can reach, even through
+	// unexported fields and methods, once more in that importer. For these trees, that takes seconds.
+	hidden any
+}
+
+func treesOf(t *Topology) *trees { return t.hidden.(*trees) }
+
+type trees struct {
 	hosts           *btree.Map[string, VirtualHost]
 	topics          *btree.Map[string, *boundTopic]
 	queues          *btree.Map[string, Queue]
@@ -58,7 +66,7 @@ type boundTopic struct {
 
 // GetTopic returns the named topic and reports whether it exists.
 func (t *Topology) GetTopic(name string) (Topic, bool) {
-	topic, ok := t.topics.Get(name)
+	topic, ok := treesOf(t).topics.Get(name)
 	if !ok || !topic.exists {
 		return Topic{}, false
 	}
@@ -67,7 +75,7 @@ func (t *Topology) GetTopic(name string) (Topic, bool) {
 
 // SharedTopic is GetTopic without a copy, for the paths that run for each message. It may return nil.
 func (t *Topology) SharedTopic(name string) *Topic {
-	if bound, ok := t.topics.Get(name); ok && bound.exists {
+	if bound, ok := treesOf(t).topics.Get(name); ok && bound.exists {
 		return &bound.Topic
 	}
 	return nil
@@ -88,26 +96,26 @@ func (t *Topology) Replayable(name string) (Topic, error) {
 }
 
 // GetQueue returns the named queue and reports whether it exists.
-func (t *Topology) GetQueue(name string) (Queue, bool) { return t.queues.Get(name) }
+func (t *Topology) GetQueue(name string) (Queue, bool) { return treesOf(t).queues.Get(name) }
 
 // GetGroup returns the named group of a queue and reports whether it exists.
 func (t *Topology) GetGroup(queue, name string) (Group, bool) {
-	g, ok := t.groups.Get(string(GroupKey(queue, name)))
+	g, ok := treesOf(t).groups.Get(string(GroupKey(queue, name)))
 	return g.Group, ok
 }
 
 // GetGroupByNumber returns the group with the given number and reports whether it still exists.
 func (t *Topology) GetGroupByNumber(number uint64) (NamedGroup, bool) {
-	key, ok := t.byNumber.Get(number)
+	key, ok := treesOf(t).byNumber.Get(number)
 	if !ok {
 		return NamedGroup{}, false
 	}
-	return t.groups.Get(key)
+	return treesOf(t).groups.Get(key)
 }
 
 // TopicByNumber returns a topic that has not been deleted.
 func (t *Topology) TopicByNumber(number uint64) (Topic, bool) {
-	name, _ := t.byNumber.Get(number)
+	name, _ := treesOf(t).byNumber.Get(number)
 	return t.GetTopic(name)
 }
 
@@ -117,21 +125,21 @@ func (t *Topology) Topics() iter.Seq2[string, Topic] {
 }
 
 // Queues returns the queues of all virtual hosts in name order.
-func (t *Topology) Queues() iter.Seq2[string, Queue] { return t.queues.Scan }
+func (t *Topology) Queues() iter.Seq2[string, Queue] { return treesOf(t).queues.Scan }
 
 // AscendTopics calls fn for each topic in name order, starting at from, until fn returns false.
 func (t *Topology) AscendTopics(from string, fn func(name string, topic Topic) bool) {
-	t.topics.Ascend(from, func(name string, topic *boundTopic) bool { return !topic.exists || fn(name, topic.Topic) })
+	treesOf(t).topics.Ascend(from, func(name string, topic *boundTopic) bool { return !topic.exists || fn(name, topic.Topic) })
 }
 
 // AscendQueues calls fn for each queue in name order, starting at from, until fn returns false.
 func (t *Topology) AscendQueues(from string, fn func(name string, queue Queue) bool) {
-	t.queues.Ascend(from, fn)
+	treesOf(t).queues.Ascend(from, fn)
 }
 
 // AscendGroups calls fn for each group, ordered by queue and name, until fn returns false.
 func (t *Topology) AscendGroups(fn func(g NamedGroup) bool) {
-	t.groups.Scan(func(_ string, g NamedGroup) bool { return fn(g) })
+	treesOf(t).groups.Scan(func(_ string, g NamedGroup) bool { return fn(g) })
 }
 
 // GroupsOf returns the groups of a queue, sorted by name.
@@ -139,12 +147,12 @@ func (t *Topology) GroupsOf(queue string) []NamedGroup { return slices.Collect(t
 
 // EachGroup is GroupsOf without the slice.
 func (t *Topology) EachGroup(queue string) iter.Seq[NamedGroup] {
-	return withPrefix(t.groups, queue+"\x00")
+	return withPrefix(treesOf(t).groups, queue+"\x00")
 }
 
 // Bindings returns the bindings of a topic, or of all topics if topic is "".
 func (t *Topology) Bindings(topic string) (all []Binding) {
-	t.topics.Ascend(topic, func(name string, bound *boundTopic) bool {
+	treesOf(t).topics.Ascend(topic, func(name string, bound *boundTopic) bool {
 		if topic != "" && name != topic {
 			return false
 		}
@@ -160,27 +168,27 @@ func (t *Topology) Bindings(topic string) (all []Binding) {
 
 // BindingsOfQueue returns the bindings of a queue in the order of their topics.
 func (t *Topology) BindingsOfQueue(queue string) iter.Seq[*Binding] {
-	return t.live(t.byQueue, queue+"\x00")
+	return live(t, treesOf(t).byQueue, queue+"\x00")
 }
 
 // bindingsToTopic returns the bindings whose destination is the named exchange.
 func (t *Topology) bindingsToTopic(name string) iter.Seq[*Binding] {
-	return t.live(t.byToTopic, name+"\x00")
+	return live(t, treesOf(t).byToTopic, name+"\x00")
 }
 
 // bindingsBetween returns the bindings with the same source and destination as b.
 func (t *Topology) bindingsBetween(b *Binding) iter.Seq[*Binding] {
 	if b.ToTopic != "" {
-		return t.live(t.byToTopic, b.ToTopic+"\x00"+b.keyPrefix())
+		return live(t, treesOf(t).byToTopic, b.ToTopic+"\x00"+b.keyPrefix())
 	}
-	return t.live(t.byQueue, b.Queue+"\x00"+b.keyPrefix())
+	return live(t, treesOf(t).byQueue, b.Queue+"\x00"+b.keyPrefix())
 }
 
 // HasBinding reports whether a binding that equals b exists.
 func (t *Topology) HasBinding(b *Binding) bool {
-	tree := t.byQueue
+	tree := treesOf(t).byQueue
 	if b.ToTopic != "" {
-		tree = t.byToTopic
+		tree = treesOf(t).byToTopic
 	}
 	row, ok := tree.Get(b.destination() + "\x00" + string(b.RowKey()))
 	return ok && !t.isDeleted(row)
@@ -188,12 +196,12 @@ func (t *Topology) HasBinding(b *Binding) bool {
 
 // DirectBindings returns the bindings of a queue to at_most_once topics.
 func (t *Topology) DirectBindings(queue string) iter.Seq[*Binding] {
-	return t.live(t.direct, queue+"\x00")
+	return live(t, treesOf(t).direct, queue+"\x00")
 }
 
 // topicWithAlternate returns the first topic whose alternate is name, or "" if there is none.
 func (t *Topology) topicWithAlternate(name string) string {
-	for topic := range withPrefix(t.alternates, name+"\x00") {
+	for topic := range withPrefix(treesOf(t).alternates, name+"\x00") {
 		return topic
 	}
 	return ""
@@ -208,7 +216,8 @@ func withPrefix[V any](tree *btree.Map[string, V], prefix string) iter.Seq[V] {
 
 // topologyIndex is the state.Index that keeps a Topology in sync with the tables.
 type topologyIndex struct {
-	Topology
+	Topology // refers to trees
+	trees
 	unshared *boundTopic // copied since the last Freeze, so its bindings can change in place
 }
 
@@ -225,7 +234,8 @@ func newTopologyTree[K cmp.Ordered, V any]() *btree.Map[K, V] {
 }
 
 func (x *topologyIndex) clear() {
-	x.Topology = Topology{
+	x.hidden = &x.trees
+	x.trees = trees{
 		topics: newTopologyTree[string, *boundTopic](), queues: newTopologyTree[string, Queue](), groups: newTopologyTree[string, NamedGroup](),
 		byNumber: newTopologyTree[uint64, string](), streamsByPrefix: newTopologyTree[string, *Stream](),
 		byQueue: newTopologyTree[string, *Binding](), direct: newTopologyTree[string, *Binding](), alternates: newTopologyTree[string, string](),
@@ -405,17 +415,17 @@ func (x *topologyIndex) storeTopic(name string, bound *boundTopic) {
 // Save returns a function that restores the index, to roll back a command of several steps.
 func (x *topologyIndex) Save() func() {
 	prev := x.Freeze().(*Topology)
-	return func() { x.Topology = *prev }
+	return func() { x.trees = *treesOf(prev) }
 }
 
 // Freeze returns a copy-on-write snapshot for a view.
 func (x *topologyIndex) Freeze() any {
 	x.unshared = nil
-	return &Topology{
+	return &Topology{&trees{
 		topics: x.topics.Copy(), queues: x.queues.Copy(), groups: x.groups.Copy(), hosts: x.hosts.Copy(), tombstones: x.tombstones.Copy(),
 		byNumber: x.byNumber.Copy(), streamsByPrefix: x.streamsByPrefix.Copy(), policies: x.policies.Copy(), policyScans: x.policyScans.Copy(),
 		byQueue: x.byQueue.Copy(), direct: x.direct.Copy(), alternates: x.alternates.Copy(), byToTopic: x.byToTopic.Copy(),
-	}
+	}}
 }
 
 // Of returns the topology that a command sees, including its own changes.

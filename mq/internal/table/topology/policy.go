@@ -139,25 +139,27 @@ func (p *ExchangePolicy) Fields(c *record.Codec) {
 }
 
 // GetPolicy returns a policy and reports whether it exists.
-func (t *Topology) GetPolicy(id PolicyID) (*Policy, bool) { return t.policies.Get(string(id.Key())) }
+func (t *Topology) GetPolicy(id PolicyID) (*Policy, bool) {
+	return treesOf(t).policies.Get(string(id.Key()))
+}
 
 // PoliciesIn returns the policies and then the operator policies of a virtual host, each in name order.
 func (t *Topology) PoliciesIn(host string) iter.Seq[*Policy] {
-	return withPrefix(t.policies, host+"\x00")
+	return withPrefix(treesOf(t).policies, host+"\x00")
 }
 
 // CountPolicies returns the number of policies in all virtual hosts.
-func (t *Topology) CountPolicies() int { return t.policies.Len() }
+func (t *Topology) CountPolicies() int { return treesOf(t).policies.Len() }
 
 // PolicyScan returns the zero value for a virtual host that never had a policy.
 func (t *Topology) PolicyScan(host string) PolicyScan {
-	scan, _ := t.policyScans.Get(host)
+	scan, _ := treesOf(t).policyScans.Get(host)
 	return scan
 }
 
 // NextPolicyScan returns the first virtual host after the given one whose scan is running, or "".
 func (t *Topology) NextPolicyScan(after string) (next string) {
-	t.policyScans.Ascend(after+"\x00", func(host string, scan PolicyScan) bool {
+	treesOf(t).policyScans.Ascend(after+"\x00", func(host string, scan PolicyScan) bool {
 		if scan.Running() {
 			next = host
 		}

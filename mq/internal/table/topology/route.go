@@ -117,14 +117,14 @@ func (r *Router) match(name string) (alternate string) {
 	if IsDefaultExchange(name) {
 		for _, key := range r.keys {
 			queue := r.topology.Resolve(name, key)
-			if _, ok := r.topology.queues.Get(queue); ok {
+			if _, ok := treesOf(r.topology).queues.Get(queue); ok {
 				r.queues = append(r.queues, queue)
 			}
 		}
 		return ""
 	}
 
-	topic, ok := r.topology.topics.Get(name)
+	topic, ok := treesOf(r.topology).topics.Get(name)
 	if !ok {
 		return ""
 	}
@@ -175,14 +175,14 @@ func (r *Router) matchUnder(tree *btree.Map[string, *Binding], literal string, k
 func (t *Topology) ReachableQueues(topics []string) map[string]bool {
 	queues := map[string]bool{}
 	for r := (Router{}); len(topics) > 0; topics = topics[1:] {
-		topic, ok := t.topics.Get(topics[0])
+		topic, ok := treesOf(t).topics.Get(topics[0])
 		if !ok || !r.visit(topics[0]) {
 			continue
 		}
-		for b := range t.live(topic.bindings, "") {
+		for b := range live(t, topic.bindings, "") {
 			queues[b.Queue] = true
 		}
-		for b := range t.live(topic.toTopics, "") {
+		for b := range live(t, topic.toTopics, "") {
 			topics = append(topics, b.ToTopic)
 		}
 		topics = append(topics, topic.Alternate)

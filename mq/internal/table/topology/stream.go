@@ -114,7 +114,7 @@ func FirstToken(subject string) string {
 // TopicOf returns a topic other than except that receives subject. If subject is a pattern, any overlap is enough.
 func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	root := FirstToken(subject)
-	if topic, exists := t.topics.Get(root); exists && topic.exists && IsPlainName(root) &&
+	if topic, exists := treesOf(t).topics.Get(root); exists && topic.exists && IsPlainName(root) &&
 		root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
 		return root, true
 	}
@@ -137,14 +137,14 @@ func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {
 			token, rest, more = strings.Cut(rest, ".")
 			if token == "*" || token == ">" {
 				if prefix != "" {
-					withPrefix(t.streamsByPrefix, prefix)(yield)
+					withPrefix(treesOf(t).streamsByPrefix, prefix)(yield)
 				}
 				return
 			}
 
 			// The keys that end with this token sort before those that have further tokens.
 			prefix, deeper = prefix+token+".", false
-			t.streamsByPrefix.Ascend(prefix, func(key string, stream *Stream) bool {
+			treesOf(t).streamsByPrefix.Ascend(prefix, func(key string, stream *Stream) bool {
 				tail, found := strings.CutPrefix(key, prefix)
 				deeper = found && tail[0] != 0
 				return found && !deeper && yield(stream)

@@ -52,17 +52,17 @@ func (h *VirtualHost) Fields(c *record.Codec) {
 }
 
 // GetVirtualHost returns a virtual host, also while it is being deleted.
-func (t *Topology) GetVirtualHost(host string) (VirtualHost, bool) { return t.hosts.Get(host) }
+func (t *Topology) GetVirtualHost(host string) (VirtualHost, bool) { return treesOf(t).hosts.Get(host) }
 
 // VirtualHosts returns all virtual hosts in name order.
-func (t *Topology) VirtualHosts() iter.Seq2[string, VirtualHost] { return t.hosts.Scan }
+func (t *Topology) VirtualHosts() iter.Seq2[string, VirtualHost] { return treesOf(t).hosts.Scan }
 
 // FreeVirtualHosts returns how many more virtual hosts can be created.
-func (t *Topology) FreeVirtualHosts() int { return MaxVirtualHosts - t.hosts.Len() }
+func (t *Topology) FreeVirtualHosts() int { return MaxVirtualHosts - treesOf(t).hosts.Len() }
 
 // CheckVirtualHost rejects a virtual host that is missing or being deleted. The empty name is vhost.Default.
 func (t *Topology) CheckVirtualHost(host string) error {
-	if h, exists := t.hosts.Get(host); host != "" && (!exists || h.Deleting) {
+	if h, exists := treesOf(t).hosts.Get(host); host != "" && (!exists || h.Deleting) {
 		return errs.New(errs.NotFound, "vhost %s not found; create it with nekoq mq vhosts create", host).
 			With(errs.Detail{Field: "vhost", Value: host})
 	}
@@ -94,7 +94,7 @@ func (t *Topology) CheckSameHost(source, destination string) error {
 }
 
 // hasOtherHosts is false in older cluster versions, whose queues may have any name.
-func (t *Topology) hasOtherHosts() bool { return t.hosts.Len() > 1 }
+func (t *Topology) hasOtherHosts() bool { return treesOf(t).hosts.Len() > 1 }
 
 // Resolve returns the stored name for a client's name in the virtual host of the stored name sibling.
 func (t *Topology) Resolve(sibling, name string) string {
@@ -118,13 +118,13 @@ func (t *Topology) IsBuiltin(name string) bool {
 // TopicsIn returns the topics of a virtual host in the order of their stored names.
 func (t *Topology) TopicsIn(host string) iter.Seq2[string, Topic] {
 	return func(yield func(string, Topic) bool) {
-		ascendHost(t.topics, host, func(name string, topic *boundTopic) bool { return !topic.exists || yield(name, topic.Topic) })
+		ascendHost(treesOf(t).topics, host, func(name string, topic *boundTopic) bool { return !topic.exists || yield(name, topic.Topic) })
 	}
 }
 
 // QueuesIn returns the queues of a virtual host in the order of their stored names.
 func (t *Topology) QueuesIn(host string) iter.Seq2[string, Queue] {
-	return func(yield func(string, Queue) bool) { ascendHost(t.queues, host, yield) }
+	return func(yield func(string, Queue) bool) { ascendHost(treesOf(t).queues, host, yield) }
 }
 
 func ascendHost[V any](tree *btree.Map[string, V], host string, fn func(string, V) bool) {

@@ -132,7 +132,7 @@ func (r *Router) match(name string) (alternate string) {
 		r.DelayedBy = append(r.DelayedBy, name)
 		return ""
 	}
-	r.matchUnder(topic.patterns, "", r.keys)
+	matchUnder(r, topic.patterns, "", r.keys)
 	for i, key := range r.keys {
 		if !r.spend(lookupSteps+i+len(key), topic.Exchange != nil) {
 			return ""
@@ -140,9 +140,9 @@ func (r *Router) match(name string) (alternate string) {
 		if slices.Contains(r.keys[:i], key) {
 			continue
 		}
-		r.matchUnder(topic.exact, key, r.keys[i:i+1])
+		matchUnder(r, topic.exact, key, r.keys[i:i+1])
 		for start := key; start != "" && topic.patterns.Len() > 0; start = withoutLastWord(start) {
-			r.matchUnder(topic.patterns, start, r.keys[i:i+1])
+			matchUnder(r, topic.patterns, start, r.keys[i:i+1])
 		}
 	}
 	if !vhost.Same(name, topic.Alternate) { // an older release accepted any name
@@ -152,7 +152,7 @@ func (r *Router) match(name string) (alternate string) {
 }
 
 // matchUnder tests the bindings that a tree of boundTopic lists under the given literal words.
-func (r *Router) matchUnder(tree *btree.Map[string, *Binding], literal string, keys []string) {
+func matchUnder(r *Router, tree *btree.Map[string, *Binding], literal string, keys []string) {
 	tree.Ascend(literal, func(entry string, b *Binding) bool {
 		if rest, ok := strings.CutPrefix(entry, literal); !ok || rest >= "\x01" {
 			return false

@@ -9,22 +9,11 @@ import (
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
-	"nekoq/mq/internal/table/topology"
 	"nekoq/services/replica"
 )
 
 // contentHeaderOverhead is the size of a header frame without its properties.
 const contentHeaderOverhead = frame.Overhead + 12
-
-// countsDeliveries reports whether the redeliveries of a queue carry the header x-delivery-count.
-func countsDeliveries(queue *topology.Queue) bool {
-	if queue.AMQP == nil {
-		return true // it always has a delivery limit
-	}
-	_, limited := queue.EffectiveArguments().Get("x-delivery-limit")
-	queueType := queue.AMQP.Arguments.GetString("x-queue-type")
-	return limited || queueType == "quorum"
-}
 
 // toDeliver converts a taken message. The result has no tags, and aliases stored.
 func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *queuetable.Entry, encoded []byte) (frame.BasicDeliver, error) {
@@ -37,7 +26,7 @@ func (c *connection) toDeliver(queue string, slot queuetable.Delivery, entry *qu
 	m.Body = message.Data
 
 	if m.Redelivered {
-		if q, _ := c.listener.localTopology().GetQueue(queue); countsDeliveries(&q) {
+		if q, _ := c.listener.localTopology().GetQueue(queue); q.CountsDeliveries() {
 			p, _ := content.ParseProperties(m.Properties) // validated by the publish
 			p[content.Headers] = p.Headers().With("x-delivery-count", content.Int(int64(slot.Attempt-1)))
 			m.Properties = p.Append(nil)

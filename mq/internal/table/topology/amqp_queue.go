@@ -177,3 +177,12 @@ const MaxQueues = 100_000
 
 // FreeQueues returns how many more queues can be declared.
 func (t *Topology) FreeQueues() int { return max(MaxQueues-treesOf(t).queues.Len(), 0) }
+
+// CountsDeliveries reports whether the redeliveries of a queue carry the header x-delivery-count.
+func (q *Queue) CountsDeliveries() bool {
+	if q.AMQP == nil {
+		return true // it always has a delivery limit
+	}
+	_, limited := q.EffectiveArguments().Get("x-delivery-limit")
+	return limited || q.AMQP.Arguments.GetString("x-queue-type") == "quorum"
+}

@@ -1,4 +1,4 @@
-package amqp
+package topology
 
 import (
 	"testing"
@@ -6,13 +6,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table/topology"
 )
 
 func TestAPolicysDeliveryLimitAddsTheDeliveryCount(t *testing.T) {
-	queue := &topology.Queue{AMQP: &topology.AMQPQueue{}}
-	require.False(t, countsDeliveries(queue))
+	queue := &Queue{AMQP: &AMQPQueue{}}
+	require.False(t, queue.CountsDeliveries())
 
 	queue.Policy = content.Table{}.Append("x-delivery-limit", content.Int(3))
-	require.True(t, countsDeliveries(queue))
+	require.True(t, queue.CountsDeliveries())
 }

@@ -9,9 +9,10 @@ LDFLAGS := $(if $(VERSION),-X nekoq/services/app.Version=$(VERSION))
 
 # All targets use the same flags, so they share one build cache, also with other clones and with the older
 # commits that tests build (-trimpath). Builds are quicker without gin's MessagePack codec and without debug
-# information, and the race detector would spend minutes inside password hashes.
+# information, and the race detector would spend minutes inside password hashes. Optimising the generated
+# SQL parser takes 15 s, and it reads only the statements in a binary log, not its rows.
 export CGO_ENABLED ?= 0
-BUILD_FLAGS := -trimpath -tags=nomsgpack -gcflags=all=-dwarf=false \
+BUILD_FLAGS := -trimpath -tags=nomsgpack -gcflags=all=-dwarf=false '-gcflags=github.com/pingcap/tidb/pkg/parser=-dwarf=false -N -l' \
 	$(foreach hash,blowfish argon2,-gcflags=golang.org/x/crypto/$(hash)=-race=false)
 export GOFLAGS := $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS))
 # With GOGC, the compiler and the linker collect less garbage.
@@ -61,6 +62,8 @@ SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/.*/internal/table/.*' 'nekoq/sche
 EXTERNAL := $(SLOW) nekoq/test/manual
 # These take longest, so they start first and the others fill the gaps.
 LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/server nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
+# Long fault runs and further seeds, which test-full runs without the race detector.
+LONG_RUNS := ^TestSimulation$$/seed=[23]|^TestAMQPSurvives50|^TestEverythingOverFaults|^TestReplayOf(Queues|Streams)$$/^[12]
 packages_except = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vx $(addprefix -e ,$(1)))
 
 # test/exec gives the tests the usual collector. lint runs vet.
@@ -69,24 +72,27 @@ GO_TEST_RACE := CGO_ENABLED=1 $(GO_TEST) -race
 # Tests with real sockets often wait, so more packages run than there are processors.
 processors_plus = $$(($$(getconf _NPROCESSORS_ONLN) + $(1)))
 
-CHECKS := test test-full test-peers test-external test-race test-alone lint lint-go
+CHECKS := test test-full test-long test-peers test-external test-race test-alone lint lint-go
 # On a disk that the linker keeps busy, one fsync can outlast the election timeout of a test cluster.
 $(CHECKS): export TMPDIR := $(shell test/tmpdir)
 .PHONY: $(CHECKS)
 
 test: ## run the unit, cluster and listener tests and the simulation, or those of PACKAGES; needs only Go
-	$(GO_TEST) -p $(call processors_plus,2) -short $(or $(PACKAGES),$(LONGEST) $(call packages_except,$(STATIC) $(SLOW) $(LONGEST)))
+	$(GO_TEST) -p $(call processors_plus,2) -short $(or $(PACKAGES),-skip '$(LONG_RUNS)' $(LONGEST) $(call packages_except,$(STATIC) $(SLOW) $(LONGEST)))
 
 test-full: ## run the slow suites (binary, browser, upgrades, installation, real peers) and the race detector
 	@./.ci/deps full
 	@failed=0; \
 	$(MAKE) --no-print-directory -k -j2 test-external test-peers || failed=1; \
-	$(MAKE) --no-print-directory test-race || failed=1; \
+	$(MAKE) --no-print-directory -k test-long test-race || failed=1; \
 	exit $$failed
 
 test-stress: ## beside busy processors, run test STRESS_RUNS times (10) and test-full STRESS_FULL_RUNS times (2)
 	test/stress $(or $(STRESS_RUNS),10) $(MAKE) --no-print-directory test
 	test/stress $(or $(STRESS_FULL_RUNS),2) $(MAKE) --no-print-directory test-full
+
+test-long:
+	$(GO_TEST) -run '$(LONG_RUNS)' ./test/simulation ./warehouse ./mq/internal/table
 
 test-peers:
 	test/peers/patroni
@@ -96,10 +102,10 @@ test-external:
 	$(GO_TEST) -p 2 $(EXTERNAL)
 	cd test/oidc && $(GO_TEST) ./...
 
-# `make test` runs these, and they cost minutes with the race detector. One seed of the simulation has every workload
+# Other targets run these, and they cost minutes with the race detector. One seed of the simulation has every workload
 # and fault, TestSoakEverythingOverFaults is the same test on the real clock, and the diffs use one goroutine.
 # The test of tombstones needs a sync interval so short that nats-server's timer races with the opening of the store.
-WITHOUT_RACE := ^TestSimulation$$/seed=[23]|^TestAMQPSurvives50|^TestEverythingOverFaults|^TestApplyOmitsDiffs|^TestTheLastMessageOutlivesTheFiles
+WITHOUT_RACE := $(LONG_RUNS)|^TestApplyOmitsDiffs|^TestTheLastMessageOutlivesTheFiles
 test-race:
 	$(GO_TEST_RACE) -skip '$(WITHOUT_RACE)' -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
 

@@ -54,7 +54,7 @@ func (s *script) publish(topic, key string, headers ...stored.Header) {
 
 // A long random log on many queues has the same results on machines that differ in ways that must not
 // matter, including restarts that rebuild the index.
-func TestReplay(t *testing.T) {
+func TestReplayOfQueues(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { replay.Check(t, register, live(seed)) })
 	}

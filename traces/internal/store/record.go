@@ -76,6 +76,7 @@ func (b block) all() iter.Seq[*record] {
 			case tagResource:
 				r.service, r.host, r.resource, r.time = d.Bytes(), d.Bytes(), d.Bytes(), 0
 				r.resources++
+
 			case tagScope:
 				r.scopeDetail = nil
 				if previous == tagScope {
@@ -83,6 +84,7 @@ func (b block) all() iter.Seq[*record] {
 				}
 				r.scope = d.Bytes()
 				r.scopes++
+
 			case tagRecord:
 				copy(r.traceID[:], d.Take(16))
 				copy(r.parentID[:], d.Take(8))

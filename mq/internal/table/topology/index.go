@@ -261,6 +261,7 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 		x.changeTopic(name, value)
 	case Queues:
 		indexRow(x.queues, name, slices.Clone(value))
+
 	case Groups:
 		if group, err := record.Decode[Group](value); value != nil && err == nil {
 			queue, groupName, _ := strings.Cut(name, "\x00")
@@ -270,6 +271,7 @@ func (x *topologyIndex) Change(t state.TableID, key, value []byte) {
 			old, _ := x.groups.Delete(name)
 			x.byNumber.Delete(old.Number)
 		}
+
 	case Bindings:
 		x.changeBinding(name, value)
 	case Tombstones:

@@ -2,6 +2,8 @@ module nekoq
 
 go 1.27.0
 
+toolchain go1.27.3
+
 require (
 	filippo.io/age v1.3.2
 	github.com/BurntSushi/toml v1.6.0

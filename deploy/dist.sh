@@ -8,6 +8,8 @@ set -euo pipefail
 shopt -s inherit_errexit
 umask 022
 export LC_ALL=C CGO_ENABLED=0 GO=${GO:-go}
+GOTOOLCHAIN=$(deploy/toolchain.sh)
+export GOTOOLCHAIN
 
 fail() {
   echo "dist: $*" >&2

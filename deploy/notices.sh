@@ -4,6 +4,8 @@
 set -euo pipefail
 shopt -s inherit_errexit
 export LC_ALL=C CGO_ENABLED=0 GO=${GO:-go}
+GOTOOLCHAIN=$(deploy/toolchain.sh)
+export GOTOOLCHAIN
 
 # section prints a file under a heading.
 section() {

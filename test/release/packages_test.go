@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+
+	"nekoq/test/release"
 )
 
 // isStable reports whether an importable package is one whose whole API is promised.
@@ -151,7 +153,12 @@ func loadModule(t *testing.T, dir string) module {
 }
 
 func (m module) load(t *testing.T, mode packages.LoadMode, patterns ...string) []*packages.Package {
-	pkgs, err := packages.Load(&packages.Config{Context: t.Context(), Dir: m.dir, Mode: mode | packages.NeedName | packages.NeedFiles}, patterns...)
+	config := &packages.Config{Context: t.Context(), Dir: m.dir, Mode: mode | packages.NeedName | packages.NeedFiles}
+	if m.dir == oldTree {
+		config.Env = append(os.Environ(), release.GoEnv()...) // shares the compiled packages with the release's binary
+	}
+
+	pkgs, err := packages.Load(config, patterns...)
 	require.NoError(t, err)
 	for _, pkg := range pkgs {
 		require.Empty(t, pkg.Errors, pkg.PkgPath)

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
+	"syscall"
 
 	"nekoq/services/testkit/process"
 )
@@ -45,8 +45,21 @@ func Extract(ctx context.Context, root, commit, dir string) error {
 	return os.Remove(archive)
 }
 
-// Build builds the nekoq command of a commit as the file bin. With -trimpath in GOFLAGS, as make sets
-// it, the build cache has the packages of earlier runs and those that have not changed since the commit.
+// toolchain is the Go of all releases so far. A newer standard library would change their behaviour, such as
+// the output and the errors of encoding/json, and so hide a difference between a release and this tree.
+const toolchain = "go1.26.8"
+
+// buildFlags leave most code unoptimised, because tests take longer to compile a release than to run it.
+// With -trimpath, the releases share the packages that did not change between them.
+const buildFlags = "-trimpath -buildvcs=false -tags=nomsgpack '-gcflags=all=-dwarf=false -N -l' " +
+	"-gcflags=std=-dwarf=false -gcflags=golang.org/x/crypto/...=-dwarf=false"
+
+// GoEnv returns the additional environment of a go command that compiles the files of a release.
+func GoEnv() []string {
+	return []string{"GOTOOLCHAIN=" + toolchain, "GOFLAGS=" + buildFlags, "CGO_ENABLED=0", process.BuildGC}
+}
+
+// Build builds the nekoq command of a commit as the file bin.
 func Build(ctx context.Context, root, commit, bin string) error {
 	dir, err := os.MkdirTemp("", "nekoq-commit-")
 	if err != nil {
@@ -57,11 +70,15 @@ func Build(ctx context.Context, root, commit, bin string) error {
 	if err := Extract(ctx, root, commit, dir); err != nil {
 		return err
 	}
-	return process.BuildNekoq(ctx, dir, bin)
-}
 
-// building serialises the builds, which would otherwise each compile the packages that they share.
-var buildMu sync.Mutex
+	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", bin, "./cmd/nekoq")
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), GoEnv()...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build commit %s: %w\n%s", commit, err, out)
+	}
+	return nil
+}
 
 // Binary returns the path of the nekoq command of a commit, which is given by its full hash.
 // It builds the command once, and keeps it in the user's cache directory.
@@ -75,21 +92,40 @@ func Binary(ctx context.Context, commit string) (string, error) {
 		return bin, nil
 	}
 
-	buildMu.Lock()
-	defer buildMu.Unlock()
+	// Concurrent builds would each compile the packages that they share.
+	lock, err := lockDirectory(filepath.Dir(bin))
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
 	return bin, buildAtomically(ctx, commit, bin)
 }
 
+// lockDirectory creates a directory, and waits for its lock. Closing the file releases it.
+func lockDirectory(path string) (*os.File, error) {
+	if err := os.MkdirAll(path, 0o755); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+		_ = dir.Close()
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	return dir, nil
+}
+
 // buildAtomically builds into a temporary file and renames it, so that other processes never see a partial binary.
 func buildAtomically(ctx context.Context, commit, bin string) error {
 	root, err := Root(ctx)
 	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(bin), 0o755); err != nil {
 		return err
 	}
 

@@ -7,16 +7,25 @@ SOAK_TIME ?= 10m
 # The binary reads its version from Go's build information, unless VERSION is set.
 LDFLAGS := $(if $(VERSION),-X nekoq/services/app.Version=$(VERSION))
 
-# All targets use the same flags, so they share one build cache, also with other clones and with the older
-# commits that tests build (-trimpath). Builds are quicker without gin's MessagePack codec and without debug
-# information, and the race detector would spend minutes inside password hashes. Optimising the generated
-# SQL parser takes 15 s, and it reads only the statements in a binary log, not its rows.
+export GOTOOLCHAIN := $(shell GO='$(GO)' GOTOOLCHAIN='$(GOTOOLCHAIN)' deploy/toolchain.sh)
+
+# These packages take longer to optimise than to run. The generated SQL parser reads only the statements in a
+# binary log, not its rows, and only tests use the others.
+UNOPTIMISED := github.com/pingcap/tidb/pkg/parser \
+	github.com/chromedp/... github.com/evanw/esbuild/... github.com/hashicorp/consul/api github.com/twmb/franz-go/pkg/kfake \
+	$(addprefix nekoq/test/,amqp binary coordination etcd hosts install manual migrate mqtt pipelines recovery sdk simulation traces workloads)
+
+# All targets use the same flags, so they share one build cache, also with other clones (-trimpath). Builds are
+# quicker without gin's MessagePack codec and without debug information, and the race detector would spend
+# minutes inside password hashes.
 export CGO_ENABLED ?= 0
-BUILD_FLAGS := -trimpath -tags=nomsgpack -gcflags=all=-dwarf=false '-gcflags=github.com/pingcap/tidb/pkg/parser=-dwarf=false -N -l' \
+BUILD_FLAGS := -trimpath -tags=nomsgpack -gcflags=all=-dwarf=false \
+	$(foreach package,$(UNOPTIMISED),'-gcflags=$(package)=-dwarf=false -N -l') \
 	$(foreach hash,blowfish argon2,-gcflags=golang.org/x/crypto/$(hash)=-race=false)
 export GOFLAGS := $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS))
 # With GOGC, the compiler and the linker collect less garbage.
-GO_BUILD = GOGC=400 GOMEMLIMIT=1500MiB $(GO) build -buildvcs=auto -ldflags '-w $(LDFLAGS)'
+GO_BUILD = GOGC=400 GOMEMLIMIT=1500MiB $(GO) build -buildvcs=auto -ldflags '-w $(LDFLAGS)' $(MEASURE)
+MEASURE = $(if $(TEST_CPU_LOG),-toolexec '"$(CURDIR)/test/measure"')
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 .DEFAULT_GOAL := help
@@ -48,66 +57,73 @@ dist: ## build archives, Debian packages and checksums for PLATFORMS into dist/
 module: ## write a copy of the source with the module path MODULE into OUT (default bin/module)
 	@$(GO) run ./deploy/module '$(MODULE)' '$(or $(OUT),bin/module)'
 
-deps: ## install the programs that test-full and lint need (Debian, as root or with sudo)
-	@./.ci/deps full lint
+deps: ## install the programs that release-check and lint need (Debian, as root or with sudo)
+	@./.ci/deps $(or $(DEPS),full lint)
 
-# Rules about the source. They run in lint.
-STATIC := nekoq/test/archtest nekoq/test/release
-# Whole packages that only test-full runs: the built binary and the browser. The longest start first.
-# Single slow tests call services/testkit/slow instead.
-SLOW := nekoq/test/binary nekoq/portal $(addprefix nekoq/test/,sdk migrate pipelines hosts recovery amqp mqtt traces install)
-# Appliers and parsers start no goroutines, and the tests of their services also run them with the race detector.
-SEQUENTIAL := 'nekoq/.*/internal/table' 'nekoq/.*/internal/table/.*' 'nekoq/scheduling/cron.*' nekoq/scheduling/jobfile nekoq/warehouse/config/format nekoq/deploy/module
-# These drive a browser, or programs that are built without the race detector.
-EXTERNAL := $(SLOW) nekoq/test/manual
-# These take longest, so they start first and the others fill the gaps.
-LONGEST := nekoq/mq/broker nekoq/warehouse/etcd nekoq/server nekoq/warehouse $(addprefix nekoq/test/,workloads coordination simulation)
-# Long fault runs and further seeds, which test-full runs without the race detector.
-LONG_RUNS := ^TestSimulation$$/seed=[23]|^TestAMQPSurvives50|^TestEverythingOverFaults|^TestReplayOf(Queues|Streams)$$/^[12]
-packages_except = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vx $(addprefix -e ,$(1)))
+# Each name is a target test-NAME. test/suite/suites.go selects their tests, and docs/testing.md describes them.
+CI_PARTS := slow smoke race-core upgrade
+RACE_PARTS := race-server race-messaging race-rest
+EXTERNAL_PARTS := binary faults releases services differential migrate sdk browser manual install oidc
+RELEASE_PARTS := $(EXTERNAL_PARTS) pictures peers long soak $(RACE_PARTS) platforms
+PARTS ?= $(RELEASE_PARTS)
+ALL_PARTS := $(CI_PARTS) static $(RELEASE_PARTS)
+UNKNOWN_PARTS = $(filter-out $(ALL_PARTS),$(PARTS))
 
-# test/exec gives the tests the usual collector. lint runs vet.
-GO_TEST := GOGC=400 GORACE=atexit_sleep_ms=0 $(GO) test -exec '"$(CURDIR)/test/exec"' -vet=off -count=1 -parallel 4 -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
-GO_TEST_RACE := CGO_ENABLED=1 $(GO_TEST) -race
-# Tests with real sockets often wait, so more packages run than there are processors.
-processors_plus = $$(($$(getconf _NPROCESSORS_ONLN) + $(1)))
+run_suite = $(GO) run ./test/suite $(1) -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
+# For packages that the user names. lint runs vet.
+GO_TEST := $(GO) test -toolexec 'env GOGC=400' -vet=off -parallel 4 -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
+GO_TEST_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -count=1 -race
 
-CHECKS := test test-full test-long test-peers test-external test-race test-alone lint lint-go
+CHECKS := test $(addprefix test-,$(ALL_PARTS)) test-full test-external test-race test-alone release-check last-release lint lint-go
 # On a disk that the linker keeps busy, one fsync can outlast the election timeout of a test cluster.
 $(CHECKS): export TMPDIR := $(shell test/tmpdir)
 .PHONY: $(CHECKS)
 
 test: ## run the unit, cluster and listener tests and the simulation, or those of PACKAGES; needs only Go
-	$(GO_TEST) -p $(call processors_plus,2) -short $(or $(PACKAGES),-skip '$(LONG_RUNS)' $(LONGEST) $(call packages_except,$(STATIC) $(SLOW) $(LONGEST)))
+ifdef PACKAGES
+	$(GO_TEST) -count=1 -short $(PACKAGES)
+else
+	$(call run_suite,unit)
+endif
 
-test-full: ## run the slow suites (binary, browser, upgrades, installation, real peers) and the race detector
-	@./.ci/deps full
-	@failed=0; \
-	$(MAKE) --no-print-directory -k -j2 test-external test-peers || failed=1; \
-	$(MAKE) --no-print-directory -k test-long test-race || failed=1; \
-	exit $$failed
+release-check: ## run all that .ci/run leaves out, part by part, or only PARTS (docs/testing.md)
+	$(if $(UNKNOWN_PARTS),$(error unknown part "$(UNKNOWN_PARTS)"; set PARTS to some of: $(RELEASE_PARTS)))
+	@./.ci/release-check $(or $(PARTS),$(RELEASE_PARTS))
 
-test-stress: ## beside busy processors, run test STRESS_RUNS times (10) and test-full STRESS_FULL_RUNS times (2)
-	test/stress $(or $(STRESS_RUNS),10) $(MAKE) --no-print-directory test
-	test/stress $(or $(STRESS_FULL_RUNS),2) $(MAKE) --no-print-directory test-full
+$(addprefix test-,$(filter-out pictures peers platforms,$(ALL_PARTS))): test-%:
+	$(call run_suite,$*)
 
-test-long:
-	$(GO_TEST) -run '$(LONG_RUNS)' ./test/simulation ./warehouse ./mq/internal/table
+# It runs the tests that test has skipped.
+test-slow: test
+
+test-pictures: build
+	@mkdir -p bin/pictures
+	PICTURES='$(CURDIR)/bin/pictures' $(call run_suite,pictures) -warm-up 30s -pages overview,trace,run,command
 
 test-peers:
 	test/peers/patroni
 	test/peers/discovery
 
-test-external:
-	$(GO_TEST) -p 2 $(EXTERNAL)
-	cd test/oidc && $(GO_TEST) ./...
+test-platforms:
+	GO='$(GO)' test/platforms $(PLATFORMS)
 
-# Other targets run these, and they cost minutes with the race detector. One seed of the simulation has every workload
-# and fault, TestSoakEverythingOverFaults is the same test on the real clock, and the diffs use one goroutine.
-# The test of tombstones needs a sync interval so short that nats-server's timer races with the opening of the store.
-WITHOUT_RACE := $(LONG_RUNS)|^TestApplyOmitsDiffs|^TestTheLastMessageOutlivesTheFiles
-test-race:
-	$(GO_TEST_RACE) -skip '$(WITHOUT_RACE)' -p $(call processors_plus,1) $(LONGEST) $(call packages_except,$(STATIC) $(SEQUENTIAL) $(EXTERNAL) $(LONGEST))
+last-release:
+	$(GO) run ./test/release/build
+
+test-full: ## run the slow tests of .ci/run, and release-check
+	@./.ci/release-check $(CI_PARTS) $(RELEASE_PARTS)
+
+test-external: $(addprefix test-,smoke upgrade $(EXTERNAL_PARTS))
+
+test-race: $(addprefix test-,race-core $(RACE_PARTS))
+
+test-stress: ## beside busy processors, run test STRESS_RUNS times (10) and test-full STRESS_FULL_RUNS times (2)
+	test/stress $(or $(STRESS_RUNS),10) $(MAKE) --no-print-directory test-uncached
+	test/stress $(or $(STRESS_FULL_RUNS),2) $(MAKE) --no-print-directory test-full
+
+.PHONY: test-uncached
+test-uncached: override TESTFLAGS += -count=1
+test-uncached: test
 
 test-alone: ## run the tests of PACKAGES with the race detector, one package at a time
 	$(GO_TEST_RACE) -p 1 $(PACKAGES)
@@ -136,9 +152,8 @@ lint-go:
 	$(GO) vet -tags nomsgpack,pictures ./...
 	$(GO) tool staticcheck -tags nomsgpack,pictures ./...
 
-lint: verify-fmt lint-go ## static checks: gofumpt, vet, staticcheck, architecture, compatibility, ESLint, Ruff, mypy, shellcheck
+lint: verify-fmt lint-go test-static ## static checks: gofumpt, vet, staticcheck, architecture, compatibility, ESLint, Ruff, mypy, shellcheck
 	@./.ci/deps lint
-	$(GO_TEST) $(STATIC)
 	portal/lint
 	client/typescript/lint
 	test/traces/testdata/node/lint

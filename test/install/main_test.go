@@ -65,7 +65,7 @@ func setUp() (err error) {
 	os.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 
 	// An outer make passes its variables on, and they would override those of the tests.
-	for _, name := range []string{"MAKEFLAGS", "MAKELEVEL", "VERSION", "PREFIX", "DESTDIR", "OUT"} {
+	for _, name := range []string{"MAKEFLAGS", "MAKELEVEL", "VERSION", "PREFIX", "DESTDIR", "OUT", "TEST_CPU_LOG"} {
 		os.Unsetenv(name)
 	}
 	return publish("../..", upstream)

@@ -21,11 +21,6 @@ import (
 )
 
 func TestMQTTSurvives50KillsAndPartitions(t *testing.T) {
-	chosen := seeds(t)
-	if len(chosen) == 0 {
-		t.Skip("set NEKOQ_SEED to run it; TestSimulation has the same workload")
-	}
-
 	schedule := func(r *rand.Rand) (faults []fault) {
 		for _, i := range r.Perm(50) {
 			f := newFault(r, killsAndPartitions[i%len(killsAndPartitions)])
@@ -38,7 +33,7 @@ func TestMQTTSurvives50KillsAndPartitions(t *testing.T) {
 		return faults
 	}
 
-	for _, seed := range chosen {
+	for _, seed := range seeds(t, 1) {
 		simulate(t, seed, scenario{workloads: []string{"mqtt"}, schedule: schedule})
 	}
 }

@@ -62,7 +62,13 @@ type scenario struct {
 var everything = scenario{workloads: slices.Sorted(maps.Keys(workloads)), schedule: newSchedule}
 
 func TestSimulation(t *testing.T) {
-	for _, seed := range seeds(t, 1, 2, 3) {
+	for _, seed := range seeds(t, 1) {
+		simulate(t, seed, everything)
+	}
+}
+
+func TestSimulationWithMoreSeeds(t *testing.T) {
+	for _, seed := range seeds(t, 2, 3) {
 		simulate(t, seed, everything)
 	}
 }

@@ -32,9 +32,17 @@ func (s *script) addConsumer(name, filter string, maxAckPending uint64) {
 	})
 }
 
-// Deliveries to a consumer at its limit must depend only on the rows, even with ordering keys and priorities.
 func TestReplayOfStreams(t *testing.T) {
-	for retention := range topology.RetainWorkQueue + 1 {
+	replayStreams(t, topology.RetainLimits)
+}
+
+func TestReplayOfStreamsThatDeleteOnAck(t *testing.T) {
+	replayStreams(t, topology.RetainInterest, topology.RetainWorkQueue)
+}
+
+// Deliveries to a consumer at its limit must depend only on the rows, even with ordering keys and priorities.
+func replayStreams(t *testing.T, retentions ...topology.Retention) {
+	for _, retention := range retentions {
 		r := rand.New(rand.NewPCG(uint64(retention), 2))
 		s := newStreamScript(topology.TopicSpec{OrderBy: "key", KeepMessages: 25, KeepAge: 20_000}, retention)
 		s.addConsumer("a", "orders.eu.0", 2)

@@ -55,7 +55,11 @@ func (s *script) publish(topic, key string, headers ...stored.Header) {
 // A long random log on many queues has the same results on machines that differ in ways that must not
 // matter, including restarts that rebuild the index.
 func TestReplayOfQueues(t *testing.T) {
-	for seed := range uint64(3) {
+	replay.Check(t, register, live(0))
+}
+
+func TestReplayOfQueuesWithMoreSeeds(t *testing.T) {
+	for _, seed := range []uint64{1, 2} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { replay.Check(t, register, live(seed)) })
 	}
 }

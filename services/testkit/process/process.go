@@ -198,7 +198,7 @@ func Build(ctx context.Context, dir, pkg string) (string, error) {
 func BuildNekoq(ctx context.Context, dir, bin string) error {
 	cmd := exec.CommandContext(ctx, "go", "run", "-exec", "install", "nekoq/cmd/nekoq", bin)
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), BuildGC)
+	cmd.Env = append(cmd.Environ(), BuildGC, "CGO_ENABLED=0") // the race detector turns cgo on
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build nekoq in %s: %w\n%s", dir, err, out)
 	}

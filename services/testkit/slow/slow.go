@@ -1,4 +1,4 @@
-// Package slow marks the tests that `make test` leaves to `make test-full`. Test code only.
+// Package slow marks the tests that `make test` leaves to `make test-slow`. Test code only.
 package slow
 
 import "testing"
@@ -7,6 +7,6 @@ import "testing"
 func Test(t testing.TB, reason string) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("runs in make test-full: " + reason)
+		t.Skip("skipped by -short: " + reason)
 	}
 }

@@ -23,7 +23,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/amqp"
 	"nekoq/mq/amqp/management"
-	"nekoq/mq/broker"
+	brokersettings "nekoq/mq/broker/settings"
 	"nekoq/mq/grpcapi"
 	"nekoq/mq/mqtt"
 	"nekoq/naming"
@@ -72,48 +72,48 @@ type Config struct {
 	Mode     string `koanf:"mode" doc:"Server mode: localswitch (a single process without peers, on loopback only) or cluster."`
 	Insecure bool   `koanf:"insecure" doc:"Start a cluster without certificates, for tests only: anyone who can reach a node's ports has full access. A cluster created with nekoq cluster init does not need this."`
 
-	Node        Node              `koanf:"node" doc:"Identity, data directory and address of this node."`
-	Services    Services          `koanf:"services" doc:"Services that this node runs."`
-	Doors       doors.Config      `koanf:"doors" doc:"Settings shared by all listeners."`
-	TLS         tlsdoor.Config    `koanf:"tls" doc:"TLS for client listeners. Nodes use separate certificates with each other."`
-	Limits      limits.Config     `koanf:"limits" doc:"Request rate limits."`
-	HTTP        httpapi.Config    `koanf:"http" doc:"The HTTP listener: REST API, OpenAPI document, metrics and health checks."`
-	Native      Native            `koanf:"native" doc:"The client port, which serves the native protocol of the Go client and the command line."`
-	Cluster     Cluster           `koanf:"cluster" doc:"Node-to-node port, membership and Raft. Used only in cluster mode, but validated in both modes."`
-	LocalSwitch local.Config      `koanf:"localswitch" doc:"The write queue of LocalSwitch. Not used in cluster mode, but validated in both modes."`
-	State       state.Config      `koanf:"state" doc:"The state file, which stores the data of all services. A size or duration of 0 selects its default."`
-	Lease       lease.Config      `koanf:"lease" doc:"Lease expiry on the leader."`
-	Numgen      numgen.Config     `koanf:"numgen" doc:"ID generators."`
-	Warehouse   warehouse.Config  `koanf:"warehouse" doc:"The key-value store."`
-	Etcd        etcd.Config       `koanf:"warehouse.etcd" doc:"The etcd v3 listener of the key-value store."`
-	Txn         txn.Config        `koanf:"txn" doc:"Cross-service transactions."`
-	Areas       areas.Config      `koanf:"areas" doc:"The area tree. Enabled by services.warehouse."`
-	Config      config.Config     `koanf:"config" doc:"The configuration centre. Enabled by services.warehouse."`
-	Naming      naming.Config     `koanf:"naming" doc:"Service discovery."`
-	DNS         dns.Config        `koanf:"naming.dns" doc:"The DNS listener of service discovery."`
-	Consul      consul.Config     `koanf:"consul" doc:"The Consul-compatible listener for discovery and the key-value store."`
-	Push        push.Config       `koanf:"naming.push" doc:"UDP push of instance lists."`
-	MQ          mq.Config         `koanf:"mq" doc:"Messaging: topics and queues."`
-	NATS        broker.Config     `koanf:"mq.nats" doc:"The NATS listener."`
-	MQTT        broker.Port       `koanf:"mq.mqtt" doc:"The listener for MQTT 3.1.1 and 5. Requires the NATS listener."`
-	WebSocket   broker.WebSocket  `koanf:"mq.websocket" doc:"NATS and MQTT over WebSocket. Requires the NATS listener."`
-	GRPC        grpcapi.Config    `koanf:"mq.grpc" doc:"The gRPC listener for CloudEvents."`
-	AMQP        amqp.Config       `koanf:"mq.amqp" doc:"The AMQP 0-9-1 listener, for RabbitMQ clients."`
-	Management  management.Config `koanf:"mq.amqp.management" doc:"The RabbitMQ management API."`
-	Scheduling  scheduling.Config `koanf:"scheduling" doc:"Scheduled jobs."`
-	Hosts       hosts.Config      `koanf:"hosts" doc:"Hosts, commands and apps."`
-	Pipelines   pipelines.Config  `koanf:"pipelines" doc:"Pipelines and the built-in runtime."`
-	Traces      traces.Config     `koanf:"traces" doc:"Traces, span metrics and logs that services send by OTLP."`
-	Alerts      alerts.Config     `koanf:"alerts" doc:"Alert rules and their notifications."`
-	SMTP        email.Config      `koanf:"smtp" doc:"The SMTP server through which alerts and jobs send email."`
-	Backup      backup.Config     `koanf:"backup" doc:"Automatic backups."`
-	Portal      portal.Config     `koanf:"portal" doc:"The web portal."`
-	Auth        access.Config     `koanf:"auth" doc:"Authentication: users, roles and tokens."`
-	Audit       audit.Config      `koanf:"audit" doc:"The audit log."`
-	Outgoing    outgoing.Config   `koanf:"outgoing" doc:"Outgoing requests to user-supplied addresses: webhooks, HTTP jobs, alerts and health checks."`
-	Secrets     seal.Config       `koanf:"secrets" doc:"Cluster keys, which encrypt secrets in the Raft log, the state file and backups."`
-	OIDC        oidc.Config       `koanf:"auth.oidc" doc:"Single sign-on with an OpenID Connect provider."`
-	Telemetry   telemetry.Config  `koanf:"telemetry" doc:"Logging and tracing."`
+	Node        Node                     `koanf:"node" doc:"Identity, data directory and address of this node."`
+	Services    Services                 `koanf:"services" doc:"Services that this node runs."`
+	Doors       doors.Config             `koanf:"doors" doc:"Settings shared by all listeners."`
+	TLS         tlsdoor.Config           `koanf:"tls" doc:"TLS for client listeners. Nodes use separate certificates with each other."`
+	Limits      limits.Config            `koanf:"limits" doc:"Request rate limits."`
+	HTTP        httpapi.Config           `koanf:"http" doc:"The HTTP listener: REST API, OpenAPI document, metrics and health checks."`
+	Native      Native                   `koanf:"native" doc:"The client port, which serves the native protocol of the Go client and the command line."`
+	Cluster     Cluster                  `koanf:"cluster" doc:"Node-to-node port, membership and Raft. Used only in cluster mode, but validated in both modes."`
+	LocalSwitch local.Config             `koanf:"localswitch" doc:"The write queue of LocalSwitch. Not used in cluster mode, but validated in both modes."`
+	State       state.Config             `koanf:"state" doc:"The state file, which stores the data of all services. A size or duration of 0 selects its default."`
+	Lease       lease.Config             `koanf:"lease" doc:"Lease expiry on the leader."`
+	Numgen      numgen.Config            `koanf:"numgen" doc:"ID generators."`
+	Warehouse   warehouse.Config         `koanf:"warehouse" doc:"The key-value store."`
+	Etcd        etcd.Config              `koanf:"warehouse.etcd" doc:"The etcd v3 listener of the key-value store."`
+	Txn         txn.Config               `koanf:"txn" doc:"Cross-service transactions."`
+	Areas       areas.Config             `koanf:"areas" doc:"The area tree. Enabled by services.warehouse."`
+	Config      config.Config            `koanf:"config" doc:"The configuration centre. Enabled by services.warehouse."`
+	Naming      naming.Config            `koanf:"naming" doc:"Service discovery."`
+	DNS         dns.Config               `koanf:"naming.dns" doc:"The DNS listener of service discovery."`
+	Consul      consul.Config            `koanf:"consul" doc:"The Consul-compatible listener for discovery and the key-value store."`
+	Push        push.Config              `koanf:"naming.push" doc:"UDP push of instance lists."`
+	MQ          mq.Config                `koanf:"mq" doc:"Messaging: topics and queues."`
+	NATS        brokersettings.Config    `koanf:"mq.nats" doc:"The NATS listener."`
+	MQTT        brokersettings.Port      `koanf:"mq.mqtt" doc:"The listener for MQTT 3.1.1 and 5. Requires the NATS listener."`
+	WebSocket   brokersettings.WebSocket `koanf:"mq.websocket" doc:"NATS and MQTT over WebSocket. Requires the NATS listener."`
+	GRPC        grpcapi.Config           `koanf:"mq.grpc" doc:"The gRPC listener for CloudEvents."`
+	AMQP        amqp.Config              `koanf:"mq.amqp" doc:"The AMQP 0-9-1 listener, for RabbitMQ clients."`
+	Management  management.Config        `koanf:"mq.amqp.management" doc:"The RabbitMQ management API."`
+	Scheduling  scheduling.Config        `koanf:"scheduling" doc:"Scheduled jobs."`
+	Hosts       hosts.Config             `koanf:"hosts" doc:"Hosts, commands and apps."`
+	Pipelines   pipelines.Config         `koanf:"pipelines" doc:"Pipelines and the built-in runtime."`
+	Traces      traces.Config            `koanf:"traces" doc:"Traces, span metrics and logs that services send by OTLP."`
+	Alerts      alerts.Config            `koanf:"alerts" doc:"Alert rules and their notifications."`
+	SMTP        email.Config             `koanf:"smtp" doc:"The SMTP server through which alerts and jobs send email."`
+	Backup      backup.Config            `koanf:"backup" doc:"Automatic backups."`
+	Portal      portal.Config            `koanf:"portal" doc:"The web portal."`
+	Auth        access.Config            `koanf:"auth" doc:"Authentication: users, roles and tokens."`
+	Audit       audit.Config             `koanf:"audit" doc:"The audit log."`
+	Outgoing    outgoing.Config          `koanf:"outgoing" doc:"Outgoing requests to user-supplied addresses: webhooks, HTTP jobs, alerts and health checks."`
+	Secrets     seal.Config              `koanf:"secrets" doc:"Cluster keys, which encrypt secrets in the Raft log, the state file and backups."`
+	OIDC        oidc.Config              `koanf:"auth.oidc" doc:"Single sign-on with an OpenID Connect provider."`
+	Telemetry   telemetry.Config         `koanf:"telemetry" doc:"Logging and tracing."`
 }
 
 // Node is the section [node].
@@ -196,9 +196,9 @@ func Default() Config {
 		Consul:      consul.DefaultConfig(),
 		Push:        push.DefaultConfig(),
 		MQ:          mq.DefaultConfig(),
-		NATS:        broker.DefaultConfig(),
-		MQTT:        broker.Port(mqtt.DefaultConfig()),
-		WebSocket:   broker.WebSocket{Origins: []string{}},
+		NATS:        brokersettings.DefaultConfig(),
+		MQTT:        brokersettings.Port(mqtt.DefaultConfig()),
+		WebSocket:   brokersettings.WebSocket{Origins: []string{}},
 		AMQP:        amqp.Config{Listen: amqp.Auto},
 		Scheduling:  scheduling.DefaultConfig(),
 		Hosts:       hosts.DefaultConfig(),

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/url"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,6 +11,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/settings"
 	"nekoq/services/errs"
 )
 
@@ -35,7 +33,7 @@ func (l *eventLogs) dialExternal(cfg Config) (*externalCluster, error) {
 	if cfg.URL == "" {
 		return nil, nil
 	}
-	c := &externalCluster{redactedURL: withoutPasswords(cfg.URL)}
+	c := &externalCluster{redactedURL: settings.WithoutPasswords(cfg.URL)}
 	options := []nats.Option{
 		nats.Name("nekoq " + l.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
@@ -150,29 +148,4 @@ func (b *bridge) forwardToExternal(msgs []inbound) {
 			b.respond(m, resp)
 		}
 	}
-}
-
-// urlUserInfo matches from the start of a URL to its last "@". The group is the scheme, if any.
-var urlUserInfo = regexp.MustCompile(`(?s)^(\s*\w+://)?.*@`)
-
-// nextURL matches the start of a URL that follows another in a list.
-var nextURL = regexp.MustCompile(`,\s*\w+://`)
-
-// withoutPasswords hides the user information in a list of URLs, which may be malformed. It hides names
-// too, because a name without a password is a token.
-func withoutPasswords(urls string) string {
-	if next := nextURL.FindStringIndex(urls); next != nil {
-		return withoutPasswords(urls[:next[0]]) + "," + withoutPasswords(urls[next[0]+1:])
-	}
-	return urlUserInfo.ReplaceAllString(urls, "${1}xxxxx@")
-}
-
-func isURLList(urls string) bool {
-	for raw := range strings.SplitSeq(urls, ",") {
-		parsed, err := url.Parse(strings.TrimSpace(raw))
-		if err != nil || parsed.Host == "" || !strings.Contains(" nats tls ws wss ", " "+parsed.Scheme+" ") {
-			return false
-		}
-	}
-	return true
 }

@@ -111,6 +111,13 @@ type Node = after.Node
 	require.Contains(t, check("ID int", "Name int"), "nekoq/before: Node.ID: removed")
 	require.Contains(t, check("*after.Node", "[]after.Node"), "nekoq/client: Get: changed")
 	require.Contains(t, check("Node = after", "Node after"), "nekoq/client: Get: changed")
+
+	// Only one of the package's types moves.
+	const stays = "type Stays struct{}\n"
+	old = writeModule(t, sample+stays)
+	moved += stays
+	require.Empty(t, check("ID int", "ID, Port int"))
+	require.Contains(t, check("ID int", "Name int"), "nekoq/before: Node.ID: removed")
 }
 
 // writeModule loads a module from a text in which "-- name" begins each file.
@@ -209,6 +216,42 @@ func movedTo(was, is *types.Package) (target string) {
 	return target
 }
 
+// movedTypes returns the new package of each type that has become an alias of its namesake there.
+func movedTypes(was, is *types.Package) map[string]string {
+	moved := map[string]string{}
+	for _, name := range was.Scope().Names() {
+		old, ok := was.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !old.Exported() || old.IsAlias() {
+			continue
+		}
+		alias, ok := is.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !alias.IsAlias() {
+			continue
+		}
+		if named, ok := types.Unalias(alias.Type()).(*types.Named); ok && named.Obj().Name() == name {
+			moved[name] = named.Obj().Pkg().Path()
+		}
+	}
+	return moved
+}
+
+// changesOf compares a package with its successor, and each of its types that has moved with its new declaration.
+func changesOf(was *types.Package, is map[string]*types.Package) []apidiff.Change {
+	moved := movedTypes(was, is[was.Path()])
+	homes := append(slices.Compact(slices.Sorted(maps.Values(moved))), was.Path())
+
+	var changes []apidiff.Change
+	for _, home := range homes {
+		for _, change := range apidiff.Changes(was, is[home]).Changes {
+			name := changedName.FindString(change.Message)
+			if home == cmp.Or(moved[name], was.Path()) {
+				changes = append(changes, change)
+			}
+		}
+	}
+	return changes
+}
+
 // brokenPackages lists the packages that are gone, and the incompatible changes of stable packages and of
 // the types that these expose.
 func brokenPackages(t *testing.T, old, now module) (broken []string) {
@@ -224,6 +267,10 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 	for pkg := range was {
 		if target := is[cmp.Or(movedInternal[pkg], movedTo(was[pkg], is[pkg]))]; target != nil && !isStable(pkg) {
 			is[pkg], renames = target, append(renames, pkg+".", target.Path()+".")
+		} else if is[pkg] != nil {
+			for name, home := range movedTypes(was[pkg], is[pkg]) {
+				renames = append(renames, pkg+"."+name, home+"."+name)
+			}
 		}
 	}
 	moves := strings.NewReplacer(renames...)
@@ -237,7 +284,7 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 		if is[pkg] == nil {
 			continue // reported above, or as a change of the package that exposed it
 		}
-		for _, change := range apidiff.Changes(was[pkg], is[pkg]).Changes {
+		for _, change := range changesOf(was[pkg], is) {
 			if m := changedType.FindStringSubmatch(change.Message); m != nil && m[1] != m[2] && moves.Replace(m[1]) == m[2] {
 				continue // apidiff does not follow aliases into other packages
 			}

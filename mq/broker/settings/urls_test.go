@@ -1,4 +1,4 @@
-package broker
+package settings
 
 import (
 	"testing"
@@ -11,7 +11,7 @@ func TestExternalURLsHideTheirSecrets(t *testing.T) {
 		"nats://ann:s3cret@host", "nats://s3cret@host", "nats://host, tls://s3cret@other",
 		"nats://ann:s3cret@host:port", "ann:s3cret@host", "nats://ann:s3cret,s3cret@host", "nats://s3cret/s3cret@host",
 	} {
-		require.NotContains(t, withoutPasswords(urls), "s3cret")
-		require.Contains(t, withoutPasswords(urls), "host")
+		require.NotContains(t, WithoutPasswords(urls), "s3cret")
+		require.Contains(t, WithoutPasswords(urls), "host")
 	}
 }

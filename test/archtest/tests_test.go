@@ -14,8 +14,8 @@ import (
 
 // wholeNodeSuites are the packages whose tests link a whole node.
 var wholeNodeSuites = []string{
-	"cmd/nekoq/internal/cli", "mq/amqp", "mq/broker", "mq/mqtt", "portal", "server", "warehouse/etcd",
-	"test/binary", "test/coordination", "test/simulation", "test/workloads",
+	"cmd/nekoq/internal/cli", "mq/amqp", "mq/broker", "mq/mqtt", "portal", "server",
+	"test/binary", "test/coordination", "test/etcd", "test/simulation", "test/workloads",
 	"client", "services/localswitch", // An example must be in the package that it documents.
 }
 

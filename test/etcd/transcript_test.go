@@ -24,7 +24,7 @@ import (
 
 // The transcript was recorded from etcd 3.4.23:
 //
-//	etcd --data-dir $(mktemp -d) & go test ./warehouse/etcd -run Transcript -etcd 127.0.0.1:2379 -update
+//	etcd --data-dir $(mktemp -d) & go test ./test/etcd -run Transcript -etcd 127.0.0.1:2379 -update
 var (
 	realEtcd = flag.String("etcd", "", "address of an etcd to run the transcript against, with nothing in it")
 	update   = flag.Bool("update", false, "write the transcript")

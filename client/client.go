@@ -45,6 +45,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/syncmap"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -187,7 +188,7 @@ type Client struct {
 	pool *pool
 	sess sessions
 
-	generatorKinds sync.Map // generator name -> idgen.Kind; see Numgen.Packed
+	generatorKinds syncmap.Map // generator name -> idgen.Kind; see Numgen.Packed
 	denialLog      logLimit
 
 	registrar *registrar
@@ -209,7 +210,7 @@ func New(cfg Config) (*Client, error) {
 	discovery := cfg.Dialer == nil && !cfg.NoDiscovery
 	cfg.setDefaults()
 	cfg.tuneTLS()
-	c := &Client{cfg: cfg}
+	c := &Client{cfg: cfg, generatorKinds: syncmap.New()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.pool = newPool(c, cfg.Endpoints, discovery)
 	c.registrar, c.lookups = newRegistrar(c), &lookups{c: c, byKey: map[string]*lookup{}}

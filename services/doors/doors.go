@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/internal/syncmap"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
 	"nekoq/services/internal/link"
@@ -83,7 +84,7 @@ type Door struct {
 	Requests *memory.Budget
 	conns    *link.Share
 
-	open      *sync.Map // of *limitedConn; a pointer keeps Door comparable
+	open      syncmap.Map // of *limitedConn
 	suspended atomic.Bool
 }
 
@@ -93,12 +94,12 @@ func (d *Door) Name() string { return d.name }
 // Door returns the Door of the named listener, such as "http". If g is nil, its shares are unlimited.
 func (g *Guard) Door(name string) *Door {
 	if g == nil {
-		return &Door{name: name, open: new(sync.Map), guard: &Guard{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}}
+		return &Door{name: name, open: syncmap.New(), guard: &Guard{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}}
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.doors[name] == nil {
-		g.doors[name] = &Door{name: name, open: new(sync.Map), guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests, conns: g.files.Share()}
+		g.doors[name] = &Door{name: name, open: syncmap.New(), guard: g, Memory: g.memory.Share(), Rates: g.Rates, Requests: g.Requests, conns: g.files.Share()}
 	}
 	return g.doors[name]
 }

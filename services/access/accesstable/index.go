@@ -26,7 +26,7 @@ type Directory struct {
 	users  map[string]*Rights
 	roles  map[string]Role
 	groups []*Group
-	tokens *btree.Map[string, *Rights]
+	tokens tokenRights
 
 	importedTokens  map[string]*Token // by the hash of the secret
 	keys            map[string]*AccountKey
@@ -35,6 +35,15 @@ type Directory struct {
 	publicKeys      *accesstoken.KeySet
 	tokenCache      *accesstoken.Cache // shared between snapshots
 	guard           *command.Guard
+}
+
+// tokenRights is a *btree.Map by token ID. As the type of a field, the tree would be compiled again in
+// each package that can reach a Directory.
+type tokenRights interface {
+	Get(id string) (*Rights, bool)
+	Set(id string, rights *Rights) (*Rights, bool)
+	Delete(id string) (*Rights, bool)
+	Keys() []string
 }
 
 // User returns a user's permissions, even if the user is disabled.
@@ -283,7 +292,7 @@ func (x *index) changeToken(previous *Directory, id string, row []byte) {
 	}
 
 	x.frozen = new(*previous)
-	x.frozen.tokens = previous.tokens.Copy()
+	x.frozen.tokens = previous.tokens.(*btree.Map[string, *Rights]).Copy()
 	x.frozen.tokens.Delete(id)
 	if err == nil {
 		x.frozen.addToken(&t)

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"sync"
 
+	"nekoq/internal/syncmap"
 	"nekoq/internal/vhost"
 	"nekoq/services/auth"
 )
@@ -132,12 +133,12 @@ type Set struct {
 	conditional []int // indexes of the rules with "via" or "from"
 
 	unconditional func() *spanTable // built lazily from the other rules
-	byConditions  sync.Map          // cache: which conditional rules apply (one byte each) → *spanTable
+	byConditions  syncmap.Map       // cache: which conditional rules apply (one byte each) → *spanTable
 }
 
 // NewSet returns a set of rules. Its lookup tables are built on first use.
 func NewSet(rules []Rule) *Set {
-	s := &Set{rules: rules}
+	s := &Set{rules: rules, byConditions: syncmap.New()}
 	for i := range rules {
 		if rules[i].isConditional() {
 			s.conditional = append(s.conditional, i)

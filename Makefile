@@ -65,7 +65,6 @@ CI_PARTS := slow smoke race-core upgrade
 RACE_PARTS := race-server race-messaging race-rest
 EXTERNAL_PARTS := binary faults releases services differential migrate sdk browser manual install oidc
 RELEASE_PARTS := $(EXTERNAL_PARTS) pictures peers long soak $(RACE_PARTS) platforms
-PARTS ?= $(RELEASE_PARTS)
 ALL_PARTS := $(CI_PARTS) static $(RELEASE_PARTS)
 UNKNOWN_PARTS = $(filter-out $(ALL_PARTS),$(PARTS))
 

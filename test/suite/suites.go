@@ -7,7 +7,7 @@ var (
 	everything = []string{"./..."}
 
 	// staticPackages check rules about the source.
-	staticPackages = []string{"./test/archtest", "./test/release"}
+	staticPackages = []string{"./test/archtest", "./test/release", "./test/suite"}
 
 	// externalPackages drive the built binary, a browser or other programs in all their tests.
 	externalPackages = []string{
@@ -33,7 +33,7 @@ var (
 	// also run them with the race detector.
 	sequentialPackages = []string{
 		".../internal/table/...", "./scheduling/cronjob", "./scheduling/crontab", "./scheduling/jobfile",
-		"./warehouse/config/format", "./deploy/module", "./test/suite",
+		"./warehouse/config/format", "./deploy/module",
 	}
 
 	// longestPackages start first, so that the others fill the gaps.

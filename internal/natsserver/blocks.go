@@ -104,8 +104,8 @@ func (r *blockReader) accept(record []byte) []byte {
 	sequence := marked &^ (isErased | isTombstone)
 	r.last = max(r.last, sequence)
 	if marked&isTombstone != 0 {
-		// When the server drops a file that has only tombstones, it writes a false one for the stream's last sequence,
-		// and would delete that message after the next crash. That tombstone has no time.
+		// When nats-server 2.15.3 dropped a file that had only tombstones, it wrote a false one for the stream's last
+		// sequence. Any version would delete that message after the next crash. That tombstone has no time.
 		if sequence <= r.stored && le.Uint64(record[12:]) == 0 {
 			return nil
 		}

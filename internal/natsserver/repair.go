@@ -5,10 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"hash"
-	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -36,7 +34,7 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = writeMetaSum(dir, meta)
 	}
 
-	r := repair{store: store, dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
+	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(indexPath(dir))
 	changed := modTime(filepath.Join(dir, "msgs")).Add(-time.Second) // by the removal of a file, but not by the index itself
 	for _, path := range r.paths {
@@ -48,9 +46,6 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 	isOutdated := !changed.Before(indexed) || indexed.After(time.Now()) // the clock may have been set back
 	if isOutdated {
 		err = errors.Join(err, r.salvage(keep))
-	}
-	if config.Compression != server.NoCompression || !modTime(filepath.Join(dir, groupFile)).IsZero() {
-		err = errors.Join(err, r.decompressEnd(r.snapshotSequence(isOutdated)))
 	}
 	return r.hasLive && changed.After(indexed), err
 }
@@ -71,11 +66,11 @@ func modTime(path string) time.Time {
 }
 
 type repair struct {
-	store, dir string
-	paths      []string // of the message files
-	isReplica  bool
-	index      index
-	hasLive    bool // a single copy has a message
+	dir       string
+	paths     []string // of the message files
+	isReplica bool
+	index     index
+	hasLive   bool // a single copy has a message
 }
 
 func (r *repair) hashOf(path string) hash.Hash64 {
@@ -103,32 +98,26 @@ func (r *repair) salvage(keep func(file string, content []byte) error) error {
 		return keep("no-messages", nil)
 	}
 
-	var end [][]byte // the intact records of the file with the last message, and of those after it
-	mayMerge := true
 	for i, path := range r.paths {
 		content, records, err := r.open(path, &blocks)
-		intact, isDamaged := blocks.read(records, i == len(r.paths)-1)
-		if err == nil && isDamaged {
-			err = keep(filepath.Base(path), content)
-		}
-		if isDamaged && r.isReplica {
-			mayMerge = false
-		} else if err == nil && !bytes.Equal(intact, records) {
-			err = r.replace(path, intact, isDamaged /* changesIndex */)
-		}
 		if err != nil {
 			return err
 		}
 
-		if blocks.hasMessages {
-			end = nil
+		intact, isDamaged := blocks.read(records, i == len(r.paths)-1)
+		if isDamaged {
+			if err := keep(filepath.Base(path), content); err != nil {
+				return err
+			}
+			if r.isReplica {
+				continue
+			}
 		}
-		end = append(end, intact)
-	}
 
-	if mayMerge && len(end) > 1 && blocks.stored == blocks.last && !blocks.deleted.Exists(blocks.last) {
-		if err := r.merge(end[0], slices.Concat(end[1:]...), len(r.paths)-len(end)); err != nil {
-			return err
+		if !bytes.Equal(intact, records) {
+			if err := r.replace(path, intact, isDamaged /* changesIndex */); err != nil {
+				return err
+			}
 		}
 	}
 	return r.eraseStart(&blocks)
@@ -156,81 +145,4 @@ func (r *repair) eraseStart(blocks *blockReader) error {
 		}
 	}
 	return nil
-}
-
-// merge moves the tombstones of the last files into the file with the last message. The server would give those files
-// a time when it rebuilds its index, and a false tombstone from them would then look like a true one.
-func (r *repair) merge(records, tombstones []byte, holder int) error {
-	sum := r.hashOf(r.paths[holder])
-	for tombstone := range slices.Chunk(tombstones, minRecord) {
-		records = append(append(records, tombstone[:recordHead]...), checksum(sum, tombstone[4:20])...)
-	}
-
-	err := r.replace(r.paths[holder], records, true /* changesIndex */)
-	for _, path := range r.paths[holder+1:] {
-		if err == nil {
-			err = os.Remove(path)
-		}
-	}
-	r.paths = r.paths[:holder+1]
-	return err
-}
-
-// decompressEnd keeps the server from appending plain records to a compressed file, which makes that unreadable. After
-// a crash, the server cuts a replica back to the sequence of its snapshot, and continues the file of that message. It
-// neither notices that the file is compressed, nor stops compressing it. So it must not compress until its next
-// start; the cluster restores the setting.
-func (r *repair) decompressEnd(snapshot uint64) error {
-	var blocks blockReader
-	for _, path := range slices.Backward(r.paths) {
-		content, records, err := r.open(path, &blocks)
-		intact, isDamaged := blocks.read(records, false /* isLast */)
-		if !bytes.Equal(content, records) && !isDamaged {
-			err = datafile.Replace(path, records)
-		}
-		if err != nil {
-			return err
-		}
-
-		if len(intact) > 0 && le.Uint64(intact[4:])&^isErased <= snapshot { // a tombstone counts as later
-			break
-		}
-	}
-
-	if blocks.last <= snapshot {
-		return nil
-	}
-	return updateStreamMeta(r.dir, map[string]any{"compression": server.NoCompression})
-}
-
-// groupFile has the name of the Raft group of a compressed stream. The server keeps that only in the meta group.
-const groupFile = "raft-group"
-
-// NoteGroup tells a later Repair where the snapshots of a stream are.
-func NoteGroup(srv *server.Server, stream, group string) error {
-	return datafile.Replace(filepath.Join(StreamDir(filepath.Dir(srv.StoreDir()), stream), groupFile), []byte(group))
-}
-
-// snapshotSequence returns the lowest sequence to which the server may cut the stream back.
-func (r *repair) snapshotSequence(isOutdated bool) uint64 {
-	group, _ := os.ReadFile(filepath.Join(r.dir, groupFile))
-	snapshots := glob(RaftGroupDir(r.store, string(group)), "snapshots/snap.*")
-	if len(snapshots) == 0 && r.isReplica && isOutdated {
-		return 0
-	}
-
-	lowest := uint64(math.MaxUint64)
-	for _, path := range snapshots {
-		// term (8), index (8), length of the peers (4), peers, state, checksum (8)
-		file, err := os.ReadFile(path)
-		if err != nil || len(file) < 28 || len(file) < 28+int(le.Uint32(file[16:])) {
-			return 0
-		}
-		state, err := server.DecodeStreamState(file[20+le.Uint32(file[16:]) : len(file)-8])
-		if err != nil {
-			return 0
-		}
-		lowest = min(lowest, state.LastSeq)
-	}
-	return lowest
 }

@@ -358,14 +358,10 @@ func TestCompressedReplicasSurviveACrash(t *testing.T) {
 			pair := startBoth(t, stores)
 			js, config := jetStreamOf(t, pair[0]), compressedOrders
 			config.Replicas = 2
-			var group string
 			wait.NoError(t, "the stream is created", func() error {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				stream, err := js.CreateStream(ctx, config)
-				if err == nil {
-					group = stream.CachedInfo().Cluster.RaftGroup
-				}
+				_, err := js.CreateStream(ctx, config)
 				return err
 			})
 
@@ -373,7 +369,6 @@ func TestCompressedReplicasSurviveACrash(t *testing.T) {
 			for _, srv := range pair {
 				awaitMessages(t, srv, 40)
 				wait.NoError(t, "it has a snapshot", func() error { return srv.JetStreamSnapshotStream(server.DEFAULT_GLOBAL_ACCOUNT, "ORDERS") })
-				require.NoError(t, NoteGroup(srv, "ORDERS", group))
 			}
 			publishOrders(t, js, 40, atCrash)
 
@@ -395,11 +390,6 @@ func TestCompressedReplicasSurviveACrash(t *testing.T) {
 			for _, srv := range pair {
 				awaitMessages(t, srv, uint64(atCrash+3))
 			}
-			dir := StreamDir(crashed[0], "ORDERS")
-			wait.For(t, "the setting is back", func() bool {
-				meta, _ := os.ReadFile(filepath.Join(dir, server.JetStreamMetaFile))
-				return bytes.Contains(meta, []byte(`"compression":"s2"`))
-			})
 
 			for i, srv := range pair {
 				stop(srv)
@@ -407,7 +397,7 @@ func TestCompressedReplicasSurviveACrash(t *testing.T) {
 				require.Equal(t, atCrash+3, countReadable(t, crashed[i]))
 			}
 
-			first, err := os.ReadFile(blockPaths(dir)[0])
+			first, err := os.ReadFile(blockPaths(StreamDir(crashed[0], "ORDERS"))[0])
 			require.NoError(t, err)
 			require.Less(t, len(first), 10_000, "a file before the snapshot stays compressed")
 		})
@@ -448,15 +438,18 @@ func TestTheLastMessageOutlivesTheFilesOfTombstones(t *testing.T) {
 		require.EqualValues(t, backlog+1, stream.CachedInfo().State.LastSeq)
 	}
 
-	t.Run("a false tombstone is removed", func(t *testing.T) {
+	awaitDrop := func(t *testing.T, store string) {
+		wait.For(t, "the server drops a file of tombstones", func() bool {
+			return len(blockPaths(StreamDir(store, "ORDERS"))) <= 2
+		})
+	}
+
+	t.Run("it needs no repair", func(t *testing.T) {
 		store := t.TempDir()
 		srv := fill(t, store, 50*time.Millisecond)
-		falseTombstone := le.AppendUint64(le.AppendUint32(nil, minRecord), (backlog+1)|isTombstone)
-		wait.For(t, "the server makes its mistake", func() bool {
-			content, _ := os.ReadFile(slices.Max(blockPaths(StreamDir(store, "ORDERS"))))
-			return bytes.Contains(content, falseTombstone)
-		})
-		crash(t, srv, store)
+		awaitDrop(t, store)
+		stop(srv)
+		require.NoError(t, os.Remove(indexPath(StreamDir(store, "ORDERS"))))
 		_, _, stream := open(t, store, time.Hour)
 		requireLeft(t, stream, 1)
 	})
@@ -465,11 +458,10 @@ func TestTheLastMessageOutlivesTheFilesOfTombstones(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			store := t.TempDir()
 			crash(t, fill(t, store, time.Hour), store)
-			last, err := os.ReadFile(slices.Max(blockPaths(StreamDir(store, "ORDERS"))))
-			require.NoError(t, err)
-			require.Contains(t, string(last), "orders.new", "no file of tombstones is left to drop")
+			require.Greater(t, len(blockPaths(StreamDir(store, "ORDERS"))), 2)
 
-			srv, _, stream := open(t, store, time.Millisecond)
+			srv, _, stream := open(t, store, 50*time.Millisecond)
+			awaitDrop(t, store)
 			requireLeft(t, stream, 1)
 			if left == 0 {
 				require.NoError(t, stream.DeleteMsg(t.Context(), backlog+1))
@@ -506,6 +498,25 @@ func crashOrders(t *testing.T, from string) (store string) {
 	return store
 }
 
+func TestRepairRemovesTheFalseTombstoneOfAnEarlierServer(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	srv, _ := startOrders(t, store, jetstream.StreamConfig{}, 5, 5)
+	stop(srv)
+
+	head := make([]byte, recordHead)
+	le.PutUint32(head, minRecord)
+	le.PutUint64(head[4:], 2|isTombstone)
+	tombstone := slices.Concat(head, checksum(newHash("ORDERS-2"), head[4:20]))
+	require.NoError(t, os.WriteFile(filepath.Join(StreamDir(store, "ORDERS"), "msgs", "2.blk"), tombstone, 0o600))
+
+	_, stream := startOrders(t, crashOrders(t, store), jetstream.StreamConfig{})
+	require.Equal(t, []uint64{1, 2}, messagesOf(t, stream))
+
+	_, stream = startOrders(t, store, jetstream.StreamConfig{})
+	require.Equal(t, []uint64{1}, messagesOf(t, stream), "without the repair")
+}
+
 func TestADeletedFirstMessageOutlivesItsTombstone(t *testing.T) {
 	t.Parallel()
 	for _, crashes := range []bool{false, true} {
@@ -530,7 +541,7 @@ func TestADeletedFirstMessageOutlivesItsTombstone(t *testing.T) {
 	}
 }
 
-// The server keeps an emptied file for its tombstones, but writes none for the message that it deleted last.
+// The server keeps an emptied file for its tombstones.
 func TestAnEmptiedFileStaysEmpty(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()
@@ -539,8 +550,16 @@ func TestAnEmptiedFileStaysEmpty(t *testing.T) {
 	stop(srv)
 
 	srv, stream = startOrders(t, store, jetstream.StreamConfig{}, 5, 33_000)
+	earlier := crashOrders(t, store)
 	require.NoError(t, stream.DeleteMsg(t.Context(), 5))
 	stop(srv)
+
+	// nats-server 2.15.3 recorded that deletion only in its index.
+	saved, err := os.ReadFile(indexPath(StreamDir(store, "ORDERS")))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(indexPath(StreamDir(earlier, "ORDERS")), saved, 0o600))
+	_, stream = startOrders(t, crashOrders(t, earlier), jetstream.StreamConfig{})
+	require.Equal(t, []uint64{1, 3, 4, 6}, messagesOf(t, stream))
 
 	startOrders(t, store, jetstream.StreamConfig{}, 5)
 	_, stream = startOrders(t, crashOrders(t, store), jetstream.StreamConfig{})

@@ -122,7 +122,6 @@ var writesTwice = map[string]string{
 	"mq/broker.RecoverStreams":                           offline,
 	"internal/natsserver.SetSingleReplica":               offline,
 	"internal/natsserver.Repair":                         repair,
-	"internal/natsserver.repair.decompressEnd":           repair,
 	"internal/natsserver.repair.eraseStart":              repair,
 	"internal/natsserver.repair.salvage":                 repair,
 	"internal/natsserver.updateStreamMeta":               repair,

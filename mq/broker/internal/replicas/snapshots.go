@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 )
 
@@ -33,9 +32,6 @@ func (s *Snapshotter) SecureNewGroups(srv *server.Server) (streams int) {
 	for _, stream := range local {
 		group := stream.Cluster.RaftGroup
 		rounds, known := s.left[group]
-		if !known && stream.Config.Compression != server.NoCompression {
-			_ = natsserver.NoteGroup(srv, stream.Name, group) // without it, a repair decompresses the whole stream
-		}
 		if !known || stream.Cluster.Desired != nil {
 			rounds = snapshotRounds
 		}

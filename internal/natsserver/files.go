@@ -2,9 +2,6 @@ package natsserver
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"hash"
 	"io/fs"
 	"os"
@@ -12,8 +9,6 @@ import (
 
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
-
-	"nekoq/services/datafile"
 )
 
 // In these functions, store is the server's option StoreDir. Its layout is:
@@ -73,60 +68,4 @@ func checksum(h hash.Hash64, parts ...[]byte) []byte {
 		_, _ = h.Write(part) // it never fails
 	}
 	return h.Sum(nil)
-}
-
-// SetSingleReplica rewrites the metadata files of the stream in dir and of its consumers for one replica.
-func SetSingleReplica(dir string) error {
-	err := updateStreamMeta(dir, map[string]any{"num_replicas": 1, "placement": nil})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the stream is incomplete
-	}
-
-	for _, c := range glob(dir, "obs/*") {
-		if _, e := updateMeta(c, map[string]any{"num_replicas": 0}); e != nil && !errors.Is(e, fs.ErrNotExist) {
-			err = errors.Join(err, e)
-		}
-	}
-	return err
-}
-
-func updateStreamMeta(dir string, fields map[string]any) error {
-	text, err := updateMeta(dir, fields)
-	if err != nil {
-		return err
-	}
-	return writeMetaSum(dir, text)
-}
-
-func writeMetaSum(dir string, meta []byte) error {
-	return datafile.Replace(filepath.Join(dir, server.JetStreamMetaFileSum), hex.AppendEncode(nil, checksum(newHash(filepath.Base(dir)), meta)))
-}
-
-// updateMeta sets fields of the JSON metadata file in dir, and returns its new content. A nil value
-// removes the field.
-func updateMeta(dir string, fields map[string]any) ([]byte, error) {
-	path := filepath.Join(dir, server.JetStreamMetaFile)
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-
-	var meta map[string]json.RawMessage
-	if err := json.Unmarshal(text, &meta); err != nil {
-		return nil, err
-	}
-
-	for name, value := range fields {
-		delete(meta, name)
-		if value != nil {
-			if meta[name], err = json.Marshal(value); err != nil {
-				return nil, err
-			}
-		}
-	}
-
-	if text, err = json.Marshal(meta); err != nil {
-		return nil, err
-	}
-	return text, datafile.Replace(path, text)
 }

@@ -22,16 +22,18 @@ import (
 // single copy: the server does not record every removal at once, so the latest ones may be undone.
 func Repair(store, stream string, keep func(file string, content []byte) error) (mayRegain bool, _ error) {
 	dir := StreamDir(store, stream)
-	metaPath := filepath.Join(dir, server.JetStreamMetaFile)
+	meta := streamMeta(dir)
 	var config server.StreamConfig
-	meta, err := os.ReadFile(metaPath)
-	if err != nil || json.Unmarshal(meta, &config) != nil {
+	text, err := os.ReadFile(meta.path())
+	if err != nil || json.Unmarshal(text, &config) != nil {
 		return false, nil // the server does not load it
 	}
 
-	// The server skips the stream if a crash came between these two files.
-	if modTime(metaPath).After(modTime(filepath.Join(dir, server.JetStreamMetaFileSum))) {
-		err = writeMetaSum(dir, meta)
+	if meta.hasOlderSum() {
+		err = meta.writeSum(text)
+	}
+	for _, consumer := range consumerMetas(dir) {
+		err = errors.Join(err, repairConsumerSum(consumer))
 	}
 
 	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}

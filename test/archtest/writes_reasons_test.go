@@ -124,7 +124,7 @@ var writesTwice = map[string]string{
 	"internal/natsserver.Repair":                         repair,
 	"internal/natsserver.repair.eraseStart":              repair,
 	"internal/natsserver.repair.salvage":                 repair,
-	"internal/natsserver.updateStreamMeta":               repair,
+	"internal/natsserver.metaFiles.update":               repair,
 	"mq/broker.newServer":                                repair,
 	"mq/broker.supervisor.startServer":                   repair,
 	"cmd/nekoq/internal/cli/config.writeArchive":         "it exports to local files, which the next export overwrites",

@@ -1,0 +1,144 @@
+package natsserver
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/services/datafile"
+)
+
+// metaFiles are the metadata file of a stream or consumer, and its checksum. The server skips their owner unless
+// they match.
+type metaFiles struct {
+	dir string
+	key string // of the checksum
+}
+
+func streamMeta(dir string) metaFiles { return metaFiles{dir: dir, key: filepath.Base(dir)} }
+
+func consumerMetas(streamDir string) (consumers []metaFiles) {
+	for _, path := range glob(streamDir, "obs/*/"+server.JetStreamMetaFile) {
+		dir := filepath.Dir(path)
+		consumers = append(consumers, metaFiles{dir: dir, key: filepath.Base(streamDir) + "/" + filepath.Base(dir)})
+	}
+	return consumers
+}
+
+func (m metaFiles) path() string    { return filepath.Join(m.dir, server.JetStreamMetaFile) }
+func (m metaFiles) sumPath() string { return filepath.Join(m.dir, server.JetStreamMetaFileSum) }
+
+func (m metaFiles) sumOf(text []byte) []byte {
+	return hex.AppendEncode(nil, checksum(newHash(m.key), text))
+}
+
+func (m metaFiles) writeSum(text []byte) error { return datafile.Replace(m.sumPath(), m.sumOf(text)) }
+
+// hasOlderSum reports whether the metadata was written after its checksum: by an operator, or by nats-server 2.15.3
+// or update just before a crash. A failing disk changes no times.
+func (m metaFiles) hasOlderSum() bool { return modTime(m.path()).After(modTime(m.sumPath())) }
+
+// SetSingleReplica rewrites the metadata files of the stream in dir and of its consumers for one replica. It is idempotent.
+func SetSingleReplica(dir string) error {
+	err := streamMeta(dir).update(map[string]any{"num_replicas": 1, "placement": nil})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // the stream is incomplete
+	}
+
+	for _, consumer := range consumerMetas(dir) {
+		err = errors.Join(err, consumer.update(map[string]any{"num_replicas": 0}))
+	}
+	return err
+}
+
+// update is updateMeta with a new checksum.
+func (m metaFiles) update(fields map[string]any) error {
+	text, err := updateMeta(m.dir, fields)
+	if err != nil {
+		return err
+	}
+	return m.writeSum(text)
+}
+
+// updateMeta sets fields of the JSON metadata file in dir, and returns its new content. A nil value
+// removes the field.
+func updateMeta(dir string, fields map[string]any) ([]byte, error) {
+	path := filepath.Join(dir, server.JetStreamMetaFile)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+
+	var meta map[string]json.RawMessage
+	if err := json.Unmarshal(text, &meta); err != nil {
+		return nil, err
+	}
+
+	for name, value := range fields {
+		delete(meta, name)
+		if value != nil {
+			if meta[name], err = json.Marshal(value); err != nil {
+				return nil, err
+			}
+		}
+	}
+
+	if text, err = json.Marshal(meta); err != nil {
+		return nil, err
+	}
+	return text, datafile.Replace(path, text)
+}
+
+// repairConsumerSum replaces the checksum of a consumer if it is only outdated. nats-server 2.15.3 never checked it,
+// and our releases with that version did not update it in SetSingleReplica. The server reports damaged metadata.
+func repairConsumerSum(m metaFiles) error {
+	text, err := os.ReadFile(m.path())
+	if err != nil {
+		return err
+	}
+	sum, err := os.ReadFile(m.sumPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // the consumer is incomplete
+	}
+	if err != nil {
+		return err
+	}
+
+	if bytes.Equal(sum, m.sumOf(text)) || !isIntactConsumer(m, text, sum) {
+		return nil
+	}
+	return m.writeSum(text)
+}
+
+// isIntactConsumer reports whether something other than damage explains why text does not match sum.
+func isIntactConsumer(m metaFiles, text, sum []byte) bool {
+	var info server.FileConsumerInfo
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if !json.Valid(text) || decoder.Decode(&info) != nil {
+		return false
+	}
+	if m.hasOlderSum() {
+		return true
+	}
+
+	// A copy of the directory may have other times. SetSingleReplica changed only the order of the fields and the
+	// number of replicas, so the old checksum can still verify the rest.
+	if info.Replicas != 0 {
+		return false
+	}
+	for replicas := range server.StreamMaxReplicas + 1 {
+		info.Replicas = replicas
+		original, err := json.Marshal(&info)
+		if err == nil && bytes.Equal(sum, m.sumOf(original)) {
+			return true
+		}
+	}
+	return false
+}

@@ -75,3 +75,29 @@ func TestReplicaOpensOnAStandaloneServer(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, stream.CachedInfo().Config.Replicas)
 }
+
+// nats-server 2.15.3 looped forever in one of the last publishes.
+func TestTheLimitOfASubjectHoldsAfterACompaction(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	js := jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: store, SyncInterval: time.Second})))
+	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"a", "b"}, MaxMsgsPerSubject: 3, MaxBytes: 120_000})
+	require.NoError(t, err)
+
+	for _, subject := range []string{"a", "a", "a", "b"} {
+		_, err = js.Publish(t.Context(), subject, make([]byte, 10_000))
+		require.NoError(t, err)
+	}
+	require.NoError(t, stream.DeleteMsg(t.Context(), 3))
+	require.NoError(t, stream.DeleteMsg(t.Context(), 1))
+	wait.For(t, "the first file is compacted", func() bool {
+		info, err := os.Stat(blockPaths(StreamDir(store, "ORDERS"))[0])
+		return err == nil && info.Size() < 20_000
+	})
+
+	for range 4 {
+		_, err = js.Publish(t.Context(), "a", nil)
+		require.NoError(t, err)
+	}
+	require.Equal(t, []uint64{4, 6, 7, 8}, messagesOf(t, stream))
+}

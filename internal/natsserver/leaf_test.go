@@ -74,6 +74,32 @@ func TestLeafDeliversUnderAnotherSubject(t *testing.T) {
 	expect(member)
 }
 
+// A route marks the messages of a leaf node, and passes them in a form of their own.
+func TestLeafDeliversOverARoute(t *testing.T) {
+	t.Parallel()
+	near := start(t, newServer(t, server.Options{
+		Cluster:  server.ClusterOpts{Name: "pair", Host: "127.0.0.1", Port: -1},
+		LeafNode: server.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Username: "u", Password: "p"},
+	}))
+	leaf, err := DialLeaf(near, "u", "p", "bridge", func(*nats.Msg, []byte) {}, func() {})
+	require.NoError(t, err)
+	t.Cleanup(leaf.Close)
+
+	conn := connect(t, startMember(t, "far", "" /* store */, near.ClusterAddr()))
+	subs := []*nats.Subscription{subscribe(t, conn, "inbox", ""), subscribe(t, conn, "inbox", "workers")}
+	wait.For(t, "the subscriptions arrive", func() bool { return near.GlobalAccount().Interest("inbox") == 2 })
+
+	const ack = "$JS.ACK.orders.billing.1.1.1.1.0"
+	for _, headers := range [][]byte{nil, []byte("NATS/1.0\r\nA: b\r\n\r\n")} {
+		require.NoError(t, leaf.Send("inbox", []string{"workers"}, Delivery{Subject: "orders.new", Ack: ack, Headers: headers, Data: []byte("one")}))
+		for _, sub := range subs {
+			m := next(t, sub)
+			require.Equal(t, []string{"orders.new", ack, "one"}, []string{m.Subject, m.Reply, string(m.Data)})
+			require.Equal(t, headers != nil, m.Header.Get("A") == "b")
+		}
+	}
+}
+
 func TestFailedSendClosesTheLeaf(t *testing.T) {
 	t.Parallel()
 	_, leaf, _, closed := startWithLeaf(t)

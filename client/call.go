@@ -3,8 +3,13 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"io"
 	"time"
 
+	mqapi "nekoq/mq/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/wire"
@@ -65,19 +70,23 @@ func encodeRequest(req any) ([]byte, error) {
 		return payload, err
 	}
 
-	// encoding/json writes this escape only for an invalid byte. After an odd number of backslashes it is
-	// literal text and not an escape.
-	for rest := payload; ; {
-		i := bytes.Index(rest, []byte(`\ufffd`))
-		if i < 0 {
-			return payload, nil
-		}
-		before := rest[:i]
-		if (len(before)-len(bytes.TrimRight(before, `\`)))%2 == 0 {
-			return nil, errs.New(errs.InvalidArgument, "the request contains text that is not valid UTF-8, which this operation does not accept")
-		}
-		rest = rest[i+1:]
+	// The replacement character is either the caller's own, or stands for an invalid byte.
+	if bytes.Contains(payload, []byte("\uFFFD")) && !hasValidText(req) {
+		return nil, errs.New(errs.InvalidArgument, "the request contains text that is not valid UTF-8, which this operation does not accept")
 	}
+	return payload, nil
+}
+
+// hasValidText reports whether all strings of an encodable request are valid UTF-8.
+func hasValidText(req any) bool {
+	marshalers := jsonv2.JoinMarshalers(
+		// Headers.MarshalJSON would replace invalid bytes before the encoder sees them.
+		jsonv2.MarshalFunc(func(h mqapi.Headers) ([]byte, error) { return jsonv2.Marshal([]mqapi.Header(h)) }),
+		// Nothing is replaced in raw JSON.
+		jsonv2.MarshalFunc(func(json.RawMessage) ([]byte, error) { return []byte("null"), nil }),
+	)
+	err := jsonv2.MarshalWrite(io.Discard, req, json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false), jsonv2.WithMarshalers(marshalers))
+	return err == nil
 }
 
 // Watch opens any stream that a service's api package declares. The stream reconnects automatically, and

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -114,6 +115,9 @@ func (a *app) queueConfigure() *cobra.Command {
 func parsePolicyKeys(args, unset []string) (json.RawMessage, error) {
 	object := map[string]json.RawMessage{}
 	for _, arg := range args {
+		if !utf8.ValidString(arg) { // encoding/json would change it silently
+			return nil, errs.Invalid("argument", arg, "text in UTF-8")
+		}
 		if strings.HasPrefix(arg, "{") && json.Unmarshal([]byte(arg), &object) == nil {
 			continue
 		}

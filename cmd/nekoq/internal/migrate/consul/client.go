@@ -207,6 +207,7 @@ type response struct {
 	idle      *time.Timer
 	remaining int
 	broken    error // the failure of the connection, if any
+	exhausted bool  // the decoder has asked for more than the body has
 }
 
 func (r *response) Read(p []byte) (int, error) {
@@ -222,6 +223,10 @@ func (r *response) Read(p []byte) (int, error) {
 	if err != nil && err != io.EOF {
 		r.broken = err
 	}
+	if err == io.EOF && n > 0 {
+		return n, nil // only a further read shows that the decoder lacks something
+	}
+	r.exhausted = err == io.EOF
 	return n, err
 }
 
@@ -243,7 +248,7 @@ func (r *response) explain(err error) error {
 		return errs.New(errs.Unauthenticated, "cannot read %s: %v; set --source-ca to Consul's CA, and use a host name from its certificate", r.url, r.broken)
 	case errors.Is(err, errTooLarge):
 		return errs.New(errs.FailedPrecond, "%s has a value of more than %d MiB of JSON; shrink or delete it in Consul", r.url, maxValueBytes>>20)
-	case r.broken != nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+	case r.broken != nil || r.exhausted: // the decoder reports some truncations as plain syntax errors
 		err = cmp.Or(r.broken, io.ErrUnexpectedEOF)
 		return errs.New(errs.Unavailable, "cannot read %s: %.200v", r.url, err).Wrap(err)
 	}

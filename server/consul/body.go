@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
 )
@@ -36,7 +37,7 @@ func decode(b []byte, out any) error {
 
 	d = json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
-	return d.Decode(out)
+	return jsonerr.Refine(d.Decode(out), b, out)
 }
 
 // withoutUnderscores removes underscores from the field names of decoded JSON, because clients write both

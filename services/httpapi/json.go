@@ -15,6 +15,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/services/errs"
 	"nekoq/services/internal/shape"
 	"nekoq/services/operation"
@@ -31,7 +32,7 @@ func unmarshalJSON(body []byte, v any) error {
 		if err == nil {
 			return nil
 		}
-		reason = describeJSONError(err)
+		reason = describeJSONError(jsonerr.Refine(err, body, v))
 	}
 	return errs.New(errs.InvalidArgument, "body: %s", reason).With(errs.Detail{Field: "body", Limit: reason})
 }
@@ -96,9 +97,6 @@ func describeJSONError(err error) string {
 	}
 	if jsonErr, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return fmt.Sprintf("not valid JSON at byte %d: %s", jsonErr.Offset, text)
-	}
-	if _, values, ok := strings.Cut(text, "trying to unmarshal "); ok { // a field with the ",string" option
-		return strings.Replace(values, " into ", " cannot be decoded as ", 1)
 	}
 	return text
 }

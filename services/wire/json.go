@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"strings"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/services/errs"
 	"nekoq/services/internal/shape"
 )
@@ -28,7 +29,7 @@ func DecodeJSON(req []byte, in any) error {
 	dec := json.NewDecoder(bytes.NewReader(req))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(in); err != nil {
-		return jsonError(err, reflect.TypeOf(in).Elem())
+		return jsonError(jsonerr.Refine(err, req, in), reflect.TypeOf(in).Elem())
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return errs.New(errs.InvalidArgument, "the request contains more than one JSON value")

@@ -8,6 +8,17 @@ import (
 	"nekoq/services/errs"
 )
 
+func TestJSONErrorsInLists(t *testing.T) {
+	var in struct {
+		Items []struct {
+			ID    uint64 `json:"id,string"`
+			Value []byte `json:"value"`
+		} `json:"items"`
+	}
+	require.ErrorContains(t, DecodeJSON([]byte(`{"items":[{"id":1}]}`), &in), "items.id: a JSON number is not valid: want a string")
+	require.ErrorContains(t, DecodeJSON([]byte(`{"items":[{"value":"a b"}]}`), &in), "illegal base64 data")
+}
+
 func TestJSON(t *testing.T) {
 	type base struct {
 		Shared string `json:"shared"`

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/mq/amqp"
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/topology"
@@ -120,7 +121,7 @@ func (r *request) decode(out any) error {
 		return err
 	}
 	if err := json.Unmarshal(body, out); err != nil {
-		return errs.New(errs.InvalidArgument, "the request body is not the expected JSON: %.500v", err)
+		return errs.New(errs.InvalidArgument, "the request body is not the expected JSON: %.500v", jsonerr.Refine(err, body, out))
 	}
 	return nil
 }

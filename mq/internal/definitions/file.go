@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/internal/textfile"
 	"nekoq/mq/api"
 	"nekoq/services/access/rabbitmq"
@@ -151,7 +152,7 @@ func Parse(text []byte) (*File, error) {
 	}
 	if err := json.Unmarshal(text, &struct{}{}); err != nil {
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			return nil, errs.New(errs.InvalidArgument, "%s: invalid JSON: %v", textfile.PlaceOf(text, int(max(syntax.Offset-1, 0))), err)
+			return nil, errs.New(errs.InvalidArgument, "%s: invalid JSON: %v", textfile.PlaceOf(text, jsonerr.Offset(syntax, text)), err)
 		}
 		return nil, errNoDefinitions
 	}
@@ -222,7 +223,7 @@ func (p *parser) parseList(field string, newItem func() any) error {
 			continue
 		}
 		if err := json.Unmarshal(raw, item); err != nil {
-			return invalid(len(raw), describeMismatch(err))
+			return invalid(len(raw), describeMismatch(jsonerr.Refine(err, raw, item)))
 		}
 		p.file.warnings.Addf("%s: ignored the %.120s", field, strings.TrimPrefix(unknown.Error(), "json: "))
 	}

@@ -15,6 +15,7 @@ import (
 	"path"
 	"strings"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/warehouse/config/api"
@@ -85,7 +86,7 @@ func parseJSON(b []byte) (v any, err error) {
 	// Parse again with Unmarshal, which reports the position of every syntax error.
 	var whole json.RawMessage
 	if syntaxErr, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(b, &whole)); ok {
-		return nil, fmt.Errorf("%s: %w", api.PlaceOf(b, min(max(int(syntaxErr.Offset)-1, 0), len(b))), syntaxErr)
+		return nil, fmt.Errorf("%s: %w", api.PlaceOf(b, jsonerr.Offset(syntaxErr, b)), syntaxErr)
 	}
 	return nil, err
 }

@@ -6,12 +6,14 @@ package keyfile
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"unicode/utf8"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/internal/textfile"
 	"nekoq/warehouse/config/format"
 )
@@ -64,7 +66,7 @@ func Parse(file []byte) ([]Key, error) {
 	var doc struct{ Keys json.RawMessage }
 	err = json.Unmarshal(text, &doc)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("invalid JSON at %s: %w", textfile.PlaceOf(text, max(0, int(syntax.Offset)-1)), err)
+		return nil, fmt.Errorf("invalid JSON at %s: %w", textfile.PlaceOf(text, jsonerr.Offset(syntax, text)), err)
 	}
 
 	switch {
@@ -84,6 +86,9 @@ func parseList(list []byte) (keys []Key, err error) {
 	_, _ = dec.Token() // the opening bracket
 	for dec.More() {
 		key, err := decodeEntry(dec)
+		if corrupt, ok := errors.AsType[base64.CorruptInputError](err); ok {
+			err = corrupt // encoding/json wraps it in a type error, although a string is the right type
+		}
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			err = fmt.Errorf("unexpected %s in field %q", wrong.Value, wrong.Field)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"nekoq/internal/jsonerr"
 	"nekoq/services/errs"
 	"nekoq/warehouse/form"
 )
@@ -73,6 +74,7 @@ func parseJSON(source string, text []byte) (*form.Txn, error) {
 	d.DisallowUnknownFields()
 	t := &form.Txn{}
 	if err := d.Decode(t); err != nil {
+		err = jsonerr.Refine(err, text, t)
 		return nil, errs.New(errs.InvalidArgument, "%s is not a valid JSON body for POST /v1/warehouse/txn: %s",
 			source, strings.TrimPrefix(err.Error(), "json: ")).Wrap(err)
 	}

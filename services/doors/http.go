@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -28,6 +29,7 @@ import (
 // does not reach srv's handler.
 func (d *Door) ServeHTTP(srv *http.Server, ln net.Listener, reject Refuse) error {
 	srv.Handler = d.boundStreams(reserveBodies(d.ProtectPages(ln.Addr(), srv.Handler, reject)))
+	srv.MaxHeaderValueCount = math.MaxInt32 // listeners limit headers by their bytes, and a message may have thousands
 	srv.HTTP2 = &http.HTTP2Config{
 		MaxReceiveBufferPerConnection: streamBuffer,
 		MaxReceiveBufferPerStream:     streamBuffer,

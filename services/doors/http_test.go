@@ -146,6 +146,24 @@ func TestMissingBodyTimesOut(t *testing.T) {
 			if _, err := io.ReadAll(near); err != nil {
 				t.Errorf("%q: %v", head, err)
 			}
+
+			// net/http sleeps for half a second after it abandons a body, and the clock stops when this function returns.
+			time.Sleep(time.Second)
 		})
+	}
+}
+
+func TestManyHeadersAreAccepted(t *testing.T) {
+	addr := serveAt(t, (*Guard)(nil).Door("http"), &http.Server{Handler: http.NotFoundHandler()})
+	conn, err := net.Dial("tcp", addr.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+
+	_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: localhost\r\n"+strings.Repeat("A: b\r\n", 4096)+"\r\n")
+	status, err := bufio.NewReader(conn).ReadString('\n')
+	if !strings.HasPrefix(status, "HTTP/1.1 404") {
+		t.Errorf("got %q, %v", status, err)
 	}
 }

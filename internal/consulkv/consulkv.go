@@ -15,8 +15,7 @@ import (
 	"encoding/json"
 	"math"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // The prefixes of internal keys.

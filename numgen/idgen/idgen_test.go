@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 	"pgregory.net/rapid"
 
@@ -126,15 +126,15 @@ func TestIDsParseWithCommonLibraries(t *testing.T) {
 		t.Fatal(id)
 	}
 	packed, _ := w.Append(t.Context(), w.Stream(Layout{Kind: UUIDv7}), nil, 1)
-	u, err := uuid.FromBytes(packed)
+	u := uuid.UUID(packed)
 	if d, _ := (Layout{Kind: UUIDv7}).Decode(u.String()); d.Parts[1].Value != "3" { // another generator, the same counter
 		t.Fatal(d)
 	}
-	if err != nil || u.Version() != 7 || u.Variant() != uuid.RFC4122 || u.String() != UUIDv7.Texts(packed, 1)[0] {
-		t.Fatal(u, err)
+	if len(packed) != len(u) || u[6]>>4 != 7 || u[8]>>6 != 0b10 || u.String() != UUIDv7.Texts(packed, 1)[0] {
+		t.Fatal(u)
 	}
-	if sec, ns := u.Time().UnixTime(); sec != clk.Now().Unix() || ns/1e6 != 891 {
-		t.Fatal(sec, ns)
+	if ms := int64(binary.BigEndian.Uint64(packed) >> 16); ms/1000 != clk.Now().Unix() || ms%1000 != 891 {
+		t.Fatal(ms)
 	}
 	packed, _ = w.Append(t.Context(), w.Stream(Layout{Kind: ULID}), nil, 1)
 	x, err := ulid.ParseStrict(ULID.Texts(packed, 1)[0])

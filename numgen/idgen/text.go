@@ -6,8 +6,8 @@ import (
 	"math/bits"
 	"strconv"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 
 	"nekoq/services/errs"
@@ -142,7 +142,9 @@ func (k Kind) ParseText(text string) (Number, error) {
 		return Unpack(b[:]), nil
 	case UUIDv7:
 		u, err := uuid.Parse(text)
-		if err != nil || len(text) != 36 || u.Version() != 7 || u.Variant() != uuid.RFC4122 {
+		version := u[6] >> 4
+		variant := u[8] >> 6
+		if err != nil || len(text) != 36 || version != 7 || variant != 0b10 {
 			return Number{}, errs.Invalid("id", text, "a version 7 UUID, such as 0190163d-8694-739b-aea5-966c26f8ad91")
 		}
 		return Unpack(u[:]), nil

@@ -3,12 +3,13 @@ package consul
 import (
 	"cmp"
 	"context"
+	"crypto/sha1"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/zeebo/xxh3"
 
 	"nekoq/internal/ascii"
@@ -84,8 +85,18 @@ func nodeName(host string) string {
 	return host
 }
 
+var dnsNamespace = uuid.MustParse("6ba7b810-9dad-11d1-80b4-00c04fd430c8")
+
 // nodeID derives the UUID of a catalog node from its name, so that all NekoQ nodes report the same ID.
-func nodeID(name string) string { return uuid.NewSHA1(uuid.NameSpaceDNS, []byte(name)).String() }
+// It is a version 5 UUID (RFC 9562).
+func nodeID(name string) string {
+	sum := sha1.Sum(append(dnsNamespace[:], name...))
+
+	id := uuid.UUID(sum[:16])
+	id[6] = id[6]&0x0f | 0x50 // the version
+	id[8] = id[8]&0x3f | 0x80 // the variant
+	return id.String()
+}
 
 // clientID returns the discovery client ID for the agent's service id. Each service is a separate client,
 // so that its check does not keep other services alive.

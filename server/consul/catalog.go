@@ -8,8 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"nekoq/internal/longpoll"
 	"nekoq/naming/api"
@@ -444,7 +443,7 @@ func (s *Door) listNodes(r *request) error {
 // nodeEntries returns the instances of the catalog node whose name or ID is in the path.
 func (s *Door) nodeEntries(ctx context.Context, r *request) ([]entry, error) {
 	list, byNode, err := s.allEntries(ctx)
-	if uuid.Validate(r.pathArg) != nil { // it cannot be an ID
+	if _, err := uuid.Parse(r.pathArg); err != nil { // it cannot be an ID
 		list = byNode[strings.ToLower(r.pathArg)]
 	}
 

@@ -5,8 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"nekoq/naming/api"
 	"nekoq/services/errs"

@@ -8,8 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"nekoq/internal/consulkv"
 	"nekoq/services/auth"
@@ -55,7 +54,7 @@ func (s *Door) createSession(r *request) error {
 	}
 
 	sess := session{
-		ID: uuid.NewString(), Name: req.Name, Node: cmp.Or(req.Node, r.agent.name), Behavior: cmp.Or(req.Behavior, "release"), TTL: req.TTL,
+		ID: uuid.NewV4().String(), Name: req.Name, Node: cmp.Or(req.Node, r.agent.name), Behavior: cmp.Or(req.Behavior, "release"), TTL: req.TTL,
 		NodeChecks: []string{"serfHealth"}, ServiceChecks: []string{}, LockDelay: defaultLockDelay, Area: r.area,
 	}
 	if (req.Checks != nil || req.NodeChecks != nil) && len(req.Checks)+len(req.NodeChecks) == 0 {
@@ -133,7 +132,7 @@ func parseLockDelay(sess *session, raw json.RawMessage) error {
 
 // findSession returns the session id in area, or nil if it is unknown or has ended.
 func (s *Door) findSession(ctx context.Context, area, id string) (*session, error) {
-	if uuid.Validate(id) != nil {
+	if _, err := uuid.Parse(id); err != nil {
 		return nil, nil
 	}
 	list, _, err := s.readSessions(ctx, keys.One([]byte(consulkv.SessionPrefix+id)), false /* stale */)

@@ -131,6 +131,7 @@ func TestDeterminismCheckCatchesViolations(t *testing.T) {
 		"sleep":           {"time", "time.Sleep(1)", "time.Sleep"},
 		"zone":            {"time", "_ = time.Unix(0, 0).In(time.Local)", "time.Local"},
 		"local method":    {"time", "_ = time.Unix(0, 0).Local()", "local time zone"},
+		"uuid":            {"uuid", "_ = uuid.NewV4()", "uuid.NewV4"},
 		"location":        {"time", `_, _ = time.LoadLocation("x")`, "time.LoadLocation"},
 		"rand":            {"math/rand", "_ = rand.Int()", "imports math/rand"},
 		"rand v2":         {"math/rand/v2", "_ = rand.Int()", "imports math/rand/v2"},

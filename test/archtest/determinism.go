@@ -42,14 +42,7 @@ var forbiddenNames = map[string]map[string]string{
 		"Local":        "the time zone differs between nodes: use UTC",
 		"LoadLocation": "the time zone database differs between nodes: compute before proposing",
 	},
-	"github.com/google/uuid": {
-		"New":       idReason,
-		"NewString": idReason,
-		"NewUUID":   idReason,
-		"NewRandom": idReason,
-		"NewV7":     idReason,
-		"NewV6":     idReason,
-	},
+	"uuid":                     {"New": idReason, "NewV4": idReason, "NewV7": idReason},
 	"github.com/oklog/ulid/v2": {"Make": idReason, "Now": idReason, "DefaultEntropy": idReason},
 }
 

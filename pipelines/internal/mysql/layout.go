@@ -8,10 +8,10 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"uuid"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
-	"github.com/google/uuid"
 
 	"nekoq/pipelines/internal/change"
 )

@@ -8,9 +8,9 @@ import (
 	"io"
 	"strconv"
 	"time"
+	"uuid"
 
 	"github.com/go-mysql-org/go-mysql/replication"
-	"github.com/google/uuid"
 )
 
 // logFormat decodes the events of one file of the binary log.

@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"nekoq/cmd/nekoq/internal/migrate"
 	"nekoq/cmd/nekoq/internal/migrate/keycopy"
@@ -30,7 +29,7 @@ type indexes struct{ keys, sessions uint64 }
 func (i indexes) highest() uint64 { return max(i.keys, i.sessions) }
 
 // absent is the name of no key and no session.
-var absent = uuid.NewString()
+var absent = uuid.NewV4().String()
 
 // readIndexes asks for a key and a session that do not exist, for which Consul returns the index of the
 // whole table. A blocking query would send all keys again each time that it ends.

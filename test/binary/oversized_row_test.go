@@ -13,7 +13,7 @@ import (
 
 // The release of cluster version 1 commits a binding whose row key is too long, and then fails on that
 // entry at every start.
-func TestClusterThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
+func TestClusterOfVersion1ThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 3)
 	for _, n := range c.nodes {

@@ -20,8 +20,8 @@ func prepareMQTTCluster(t *testing.T, nodes int) *cluster {
 	return prepareCluster(t, nodes, process.StableLeader(process.WithMQTT)...)
 }
 
-// startMQTTRelease starts the release with MQTT as a secure cluster, or with 0 nodes as a LocalSwitch with authentication.
-func startMQTTRelease(t *testing.T, nodes int) *cluster {
+// startMQTTVersion3 starts the release with MQTT as a secure cluster, or with 0 nodes as a LocalSwitch with authentication.
+func startMQTTVersion3(t *testing.T, nodes int) *cluster {
 	c := prepareMQTTCluster(t, nodes)
 	c.startWith(c.releaseCLI())
 	c.awaitClusterVersion(3)

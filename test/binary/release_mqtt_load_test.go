@@ -19,9 +19,9 @@ import (
 	mqtt "nekoq/test/mqttclient"
 )
 
-func TestMQTTInARollingUpgrade(t *testing.T) {
+func TestMQTTInARollingUpgradeOfVersion3(t *testing.T) {
 	t.Parallel()
-	c := startMQTTRelease(t, 3)
+	c := startMQTTVersion3(t, 3)
 	first, last := c.nodes[0], c.nodes[2]
 	c.queues().route("load", client.TopicSpec{}, client.QueueSpec{}, "")
 	persistent := func(id string) mqtt.Options { return mqtt.Options{ID: id, Resume: true, Password: first.Token} }

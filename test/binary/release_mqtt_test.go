@@ -38,9 +38,9 @@ type storedMQTT struct {
 	meterQueued []string
 }
 
-func TestMQTTOfTheRelease(t *testing.T) {
+func TestMQTTOfVersion3(t *testing.T) {
 	t.Parallel()
-	c := startMQTTRelease(t, 0)
+	c := startMQTTVersion3(t, 0)
 	n := c.nodes[0]
 	s := fillMQTT(c, n)
 

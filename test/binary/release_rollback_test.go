@@ -55,9 +55,9 @@ func TestReturnToTheRelease(t *testing.T) {
 }
 
 // MQTT's sessions stay in the release's streams until the upgrade is finalized.
-func TestReturnToTheReleaseWithMQTT(t *testing.T) {
+func TestReturnToVersion3WithMQTT(t *testing.T) {
 	t.Parallel()
-	c := startMQTTRelease(t, 0)
+	c := startMQTTVersion3(t, 0)
 	n := c.nodes[0]
 	c.upgradeWithoutFinalizing()
 	s := fillMQTT(c, n)

@@ -20,30 +20,43 @@ import (
 	"nekoq/test/release"
 )
 
+func TestEveryOperationBesideTheRelease(t *testing.T) {
+	t.Parallel()
+	testEveryOperation(t, release.Commit, "new", "old")
+}
+
+func TestEveryOperationBesideVersion3(t *testing.T) {
+	t.Parallel()
+	testEveryOperation(t, release.Version3Commit, "new", "old")
+}
+
+// Each cluster takes long, so the oldest releases get only one kind of leader.
+func TestEveryOperationBesideVersion2(t *testing.T) {
+	t.Parallel()
+	testEveryOperation(t, release.Version2Commit, "old")
+}
+
+func TestEveryOperationBesideVersion1(t *testing.T) {
+	t.Parallel()
+	testEveryOperation(t, release.Version1Commit, "new")
+}
+
 // Every operation is sent to an upgraded node of a cluster whose other nodes run a release. Each write is
 // repeated once per field, so new operations and fields are covered automatically.
-func TestEveryOperationInAMixedCluster(t *testing.T) {
-	t.Parallel()
+func testEveryOperation(t *testing.T, commit string, leaders ...string) {
 	operations := declaredOperations(t)
 	slices.SortFunc(operations, func(a, b *operation.Operation) int { return strings.Compare(a.Name, b.Name) })
 
-	// Each cluster takes long, so only the last release gets both kinds of leader.
-	for _, mix := range []struct{ commit, leader string }{
-		{release.Version1Commit, "new"},
-		{release.Version2Commit, "old"},
-		{release.Commit, "new"},
-		{release.Commit, "old"},
-	} {
-		version := strconv.Itoa(clusterVersionOf[mix.commit])
-		t.Run("version "+version+", "+mix.leader+" leader", func(t *testing.T) {
+	for _, leader := range leaders {
+		t.Run(leader+" leader", func(t *testing.T) {
 			t.Parallel()
-			m := startMixed(t, mix.commit, map[string]int{"new": 0, "old": 1}[mix.leader], operations)
+			m := startMixed(t, commit, map[string]int{"new": 0, "old": 1}[leader], operations)
 			for _, o := range operations {
 				m.send(o)
 			}
 
 			m.requireEqualHashes()
-			require.Equal(t, version, m.clusterVersion())
+			require.Equal(t, strconv.Itoa(clusterVersionOf[commit]), m.clusterVersion())
 			t.Logf("%d operations, %d writes", len(operations), m.x.sent)
 		})
 	}

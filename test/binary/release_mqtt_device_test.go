@@ -20,15 +20,14 @@ func prepareMQTTCluster(t *testing.T, nodes int) *cluster {
 	return prepareCluster(t, nodes, process.StableLeader(process.WithMQTT)...)
 }
 
-// startMQTTVersion3 starts the release with MQTT as a secure cluster, or with 0 nodes as a LocalSwitch with authentication.
+// startMQTTVersion3 starts the release whose MQTT is that of nats-server, as a secure cluster,
+// or with 0 nodes as a LocalSwitch with authentication.
 func startMQTTVersion3(t *testing.T, nodes int) *cluster {
 	c := prepareMQTTCluster(t, nodes)
-	c.startWith(c.releaseCLI())
+	c.startWith(binaryOf(t, release.Version3Commit))
 	c.awaitClusterVersion(3)
 	return c
 }
-
-func (c *cluster) releaseCLI() string { return binaryOf(c.t, release.Commit) }
 
 // dialDevice returns the CONNACK. The default version is 3.1.1, and the connection fails after wait.Timeout.
 func dialDevice(n *process.Nekoq, o mqtt.Options) (*mqtt.Client, mqtt.Packet, error) {

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
 	mqtt "nekoq/test/mqttclient"
+	"nekoq/test/release"
 )
 
 const (
@@ -46,7 +47,7 @@ func TestMQTTOfVersion3(t *testing.T) {
 
 	t.Run("backup", func(t *testing.T) {
 		restored := prepareMQTTCluster(t, 0)
-		restored.restoreFrom(c.releaseCLI(), n)
+		restored.restoreFrom(binaryOf(t, release.Version3Commit), n)
 
 		// Unless the import is faster, this interrupts it within a backlog.
 		target := restored.nodes[0]

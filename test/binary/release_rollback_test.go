@@ -2,6 +2,7 @@ package binary_test
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -15,20 +16,29 @@ import (
 	"nekoq/test/release"
 )
 
-// The current build writes to every service before the upgrade is finalized, and the release continues with it.
 func TestReturnToTheRelease(t *testing.T) {
 	t.Parallel()
+	testReturn(t, release.Commit)
+}
+
+func TestReturnToVersion3(t *testing.T) {
+	t.Parallel()
+	testReturn(t, release.Version3Commit)
+}
+
+// The current build writes to every service before the upgrade is finalized, and the release continues with it.
+func testReturn(t *testing.T, commit string) {
 	for _, nodes := range []int{0, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			c, s := startRelease(t, release.Commit, nodes)
+			c, s := startRelease(t, commit, nodes)
 			first := c.nodes[0]
 			f := startFleet(c, s)
 			s.run(t, first, "fill.txt")
 			s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
 			f.requireWork(first, "released")
 
-			c.upgradeWithoutFinalizing()
+			c.upgradeWithoutFinalizing(s.version)
 			f.requireWork(first, "pending")
 			s.vars["id"] = "before-return"
 			s.run(t, first, "mixed.txt")
@@ -37,7 +47,7 @@ func TestReturnToTheRelease(t *testing.T) {
 
 			for _, n := range c.nodes {
 				current := s.run(t, n, "read.txt")
-				c.downgrade(n)
+				c.downgrade(n, commit)
 				requireSameResponses(t, n, s.run(t, n, "read.txt"), current)
 			}
 			f.requireWork(first, "returned")
@@ -45,9 +55,12 @@ func TestReturnToTheRelease(t *testing.T) {
 			useAMQP(t, first)
 			c.requireEqualHashes()
 
-			c.upgradeWithoutFinalizing()
-			c.finalize()
-			c.awaitMessage("3 to 4", "audit", "--who", "root", "--kind", "system")
+			c.upgradeWithoutFinalizing(s.version)
+			c.finalize(s.version)
+			if upgradeRaises(s.version) {
+				rise := fmt.Sprintf("%d to %d", s.version, state.MaxClusterVersion)
+				c.awaitMessage(rise, "audit", "--who", "root", "--kind", "system")
+			}
 			s.run(t, first, "use.txt")
 			c.requireEqualHashes()
 		})
@@ -59,23 +72,26 @@ func TestReturnToVersion3WithMQTT(t *testing.T) {
 	t.Parallel()
 	c := startMQTTVersion3(t, 0)
 	n := c.nodes[0]
-	c.upgradeWithoutFinalizing()
+	c.upgradeWithoutFinalizing(3)
 	s := fillMQTT(c, n)
 
-	c.downgrade(n)
+	c.downgrade(n, release.Version3Commit)
 	late := s.connect(t, n, "bob", "late")
 	require.True(t, late.isResumed)
 	late.expect(mqtt.Publish)
 	late.disconnect()
 
-	c.upgradeWithoutFinalizing()
-	c.finalize()
+	c.upgradeWithoutFinalizing(3)
+	c.finalize(3)
 	c.awaitMQTTStreams(n, "$MQTT_msgs")
 	s.use(c, n)
 }
 
+// upgradeRaises reports whether the current build has a newer cluster version than the given one.
+func upgradeRaises(version int) bool { return version < int(state.MaxClusterVersion) }
+
 // upgradeWithoutFinalizing turns cluster.auto_upgrade off only on the last node, which cannot be leading when it returns.
-func (c *cluster) upgradeWithoutFinalizing() {
+func (c *cluster) upgradeWithoutFinalizing(fromVersion int) {
 	last := c.nodes[len(c.nodes)-1]
 	for _, n := range c.nodes[:len(c.nodes)-1] {
 		c.upgrade(n)
@@ -85,19 +101,23 @@ func (c *cluster) upgradeWithoutFinalizing() {
 	require.NoError(c.t, last.Start("--set", "cluster.auto_upgrade=false"))
 	c.allReady()
 
-	c.awaitMessage("nekoq cluster finalize", "cluster", "status")
-	c.awaitMessage("is not finalized", "cluster", "attention")
-	c.awaitMessage("nekoq cluster finalize", "mq", "vhosts", "create", "new")
+	if upgradeRaises(fromVersion) {
+		c.awaitMessage("nekoq cluster finalize", "cluster", "status")
+		c.awaitMessage("is not finalized", "cluster", "attention")
+	}
+	if fromVersion < 4 {
+		c.awaitMessage("nekoq cluster finalize", "mq", "vhosts", "create", "new")
+	}
 }
 
-func (c *cluster) downgrade(n *process.Nekoq) {
+func (c *cluster) downgrade(n *process.Nekoq, commit string) {
 	n.Terminate()
-	n.UseBinary(c.releaseCLI())
+	n.UseBinary(binaryOf(c.t, commit))
 	c.restart(n)
 }
 
-func (c *cluster) finalize() {
-	require.Equal(c.t, "3", c.clusterVersion())
+func (c *cluster) finalize(fromVersion int) {
+	require.Equal(c.t, strconv.Itoa(fromVersion), c.clusterVersion())
 	c.awaitMessage("already at version", "cluster", "finalize")
 	c.awaitClusterVersion(state.MaxClusterVersion)
 }

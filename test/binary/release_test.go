@@ -25,7 +25,16 @@ import (
 
 func TestLocalSwitchOfTheRelease(t *testing.T) {
 	t.Parallel()
-	c, s := startRelease(t, release.Commit, 0)
+	testLocalSwitchUpgrade(t, release.Commit)
+}
+
+func TestLocalSwitchOfVersion3(t *testing.T) {
+	t.Parallel()
+	testLocalSwitchUpgrade(t, release.Version3Commit)
+}
+
+func testLocalSwitchUpgrade(t *testing.T, commit string) {
+	c, s := startRelease(t, commit, 0)
 	n := c.nodes[0]
 	f := startFleet(c, s)
 	s.fill(t, n)
@@ -48,7 +57,16 @@ func TestLocalSwitchOfTheRelease(t *testing.T) {
 
 func TestClusterOfTheRelease(t *testing.T) {
 	t.Parallel()
-	c, s := startRelease(t, release.Commit, 3)
+	testClusterUpgrade(t, release.Commit)
+}
+
+func TestClusterOfVersion3(t *testing.T) {
+	t.Parallel()
+	testClusterUpgrade(t, release.Version3Commit)
+}
+
+func testClusterUpgrade(t *testing.T, commit string) {
+	c, s := startRelease(t, commit, 3)
 	f := startFleet(c, s)
 	s.fill(t, c.nodes[0])
 	f.requireWork(c.nodes[0], "released")
@@ -160,7 +178,12 @@ func (c *cluster) startWith(build string) {
 	}
 }
 
-var clusterVersionOf = map[string]int{release.Version1Commit: 1, release.Version2Commit: 2, release.Commit: 3}
+var clusterVersionOf = map[string]int{
+	release.Version1Commit: 1,
+	release.Version2Commit: 2,
+	release.Version3Commit: 3,
+	release.Commit:         4,
+}
 
 func (s *scripts) settings() []string {
 	if s.version == 1 {

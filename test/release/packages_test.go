@@ -1,7 +1,6 @@
 package release_test
 
 import (
-	"cmp"
 	"go/types"
 	"maps"
 	"os"
@@ -188,10 +187,6 @@ var changedName = regexp.MustCompile(`\w+`)
 // changedType finds the old and the new type in a message of apidiff.
 var changedType = regexp.MustCompile(`: changed from (.+) to (.+)$`)
 
-// movedInternal has the new paths of internal packages whose types are exposed. They need no aliases, since no
-// program can import them, but their types are still compared.
-var movedInternal = map[string]string{"nekoq/services/internal/idempotency": "nekoq/internal/idempotency"}
-
 // movedTo returns the new path of a package whose exported types have all become aliases of their
 // namesakes in one other package, and otherwise "".
 func movedTo(was, is *types.Package) (target string) {
@@ -265,7 +260,7 @@ func brokenPackages(t *testing.T, old, now module) (broken []string) {
 
 	var renames []string
 	for pkg := range was {
-		if target := is[cmp.Or(movedInternal[pkg], movedTo(was[pkg], is[pkg]))]; target != nil && !isStable(pkg) {
+		if target := is[movedTo(was[pkg], is[pkg])]; target != nil && !isStable(pkg) {
 			is[pkg], renames = target, append(renames, pkg+".", target.Path()+".")
 		} else if is[pkg] != nil {
 			for name, home := range movedTypes(was[pkg], is[pkg]) {

@@ -18,7 +18,10 @@ import (
 
 const (
 	// Commit is the last release.
-	Commit = "b4c2d681af2a7d3cf94cdbbfdeeda07d9dd4c374"
+	Commit = "bcface707b5a2fd874a789a384a1fc6495eba09f"
+
+	// Version3Commit is the release whose clusters run at cluster version 3.
+	Version3Commit = "b4c2d681af2a7d3cf94cdbbfdeeda07d9dd4c374"
 
 	// Version2Commit is the release whose clusters run at cluster version 2.
 	Version2Commit = "51e4335d5073a5f215da3d515418634c9c77a963"

@@ -12,17 +12,23 @@ import (
 	"nekoq/test/release"
 )
 
-// oldestSupportedCommit is the first commit whose logs and state files every later version reads.
-const oldestSupportedCommit = "09eb363df34934406848a36d859ab3b860263a00"
-
-// TestRollingUpgrade upgrades a cluster node by node from oldestSupportedCommit to the current build. At
-// each step it writes to every service through old and new nodes, and requires equal states.
-func TestRollingUpgrade(t *testing.T) {
+func TestRollingUpgradeOfTheRelease(t *testing.T) {
 	t.Parallel()
-	old := binaryOf(t, oldestSupportedCommit)
+	testRollingUpgrade(t, release.Commit)
+}
+
+func TestRollingUpgradeOfVersion1(t *testing.T) {
+	t.Parallel()
+	testRollingUpgrade(t, release.Version1Commit)
+}
+
+// testRollingUpgrade upgrades an insecure cluster node by node from a release to the current build. At
+// each step it writes to every service through old and new nodes, and requires equal states.
+func testRollingUpgrade(t *testing.T, commit string) {
+	old := binaryOf(t, commit)
 
 	c := prepareCluster(t, 3)
-	c.secure = false // the old binary has no secure mode
+	c.secure = false
 	for _, n := range c.nodes {
 		n.UseBinary(old)
 	}

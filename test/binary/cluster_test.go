@@ -70,12 +70,12 @@ func writeScript(t *testing.T, path, text string) {
 
 // cluster is a set of nekoq processes and a client connected to all of them.
 type cluster struct {
-	t     *testing.T
-	dir   string
-	nodes []*process.Nekoq
-	c     *client.Client
+	T      *testing.T
+	Dir    string
+	Nodes  []*process.Nekoq
+	Client *client.Client
 
-	secure    bool               // start forms the cluster with init and join
+	Secure    bool               // start forms the cluster with init and join
 	company   *tlstest.Authority // issues a secure cluster's CA; nil for a self-signed CA
 	offlineCA *offlineCA         // set if the nodes must not hold the CA's key
 }
@@ -84,7 +84,7 @@ type cluster struct {
 func startCluster(t *testing.T, n int, set ...string) *cluster {
 	t.Helper()
 	c := prepareCluster(t, n, set...)
-	c.start()
+	c.Start()
 	return c
 }
 
@@ -92,8 +92,8 @@ func startCluster(t *testing.T, n int, set ...string) *cluster {
 func startInsecureCluster(t *testing.T, n int, set ...string) *cluster {
 	t.Helper()
 	c := prepareCluster(t, n, set...)
-	c.secure = false
-	c.start()
+	c.Secure = false
+	c.Start()
 	return c
 }
 
@@ -103,9 +103,9 @@ func prepareCluster(t *testing.T, n int, set ...string) *cluster {
 	dir := t.TempDir()
 	nodes, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir, Nodes: n, Set: set})
 	require.NoError(t, err)
-	c := &cluster{t: t, dir: dir, nodes: nodes, secure: n > 0}
+	c := &cluster{T: t, Dir: dir, Nodes: nodes, Secure: n > 0}
 	t.Cleanup(func() {
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			if n.Process != nil {
 				_ = n.Thaw()
 				n.Kill()
@@ -118,38 +118,38 @@ func prepareCluster(t *testing.T, n int, set ...string) *cluster {
 	return c
 }
 
-// start starts all nodes and waits until they serve.
-func (c *cluster) start() {
-	c.t.Helper()
-	if c.secure {
+// Start starts all nodes and waits until they serve.
+func (c *cluster) Start() {
+	c.T.Helper()
+	if c.Secure {
 		c.initAndJoin()
 	} else {
-		for _, n := range c.nodes {
-			require.NoError(c.t, n.Start())
+		for _, n := range c.Nodes {
+			require.NoError(c.T, n.Start())
 		}
 	}
 
-	c.allReady()
-	c.c = c.client(process.Endpoints(c.nodes)...)
+	c.WaitReady()
+	c.Client = c.ConnectTo(process.Endpoints(c.Nodes)...)
 }
 
 func (c *cluster) logTails() {
-	logs, _ := filepath.Glob(filepath.Join(c.dir, "*.log"))
+	logs, _ := filepath.Glob(filepath.Join(c.Dir, "*.log"))
 	for _, l := range logs {
 		b, _ := os.ReadFile(l)
 		lines := strings.Split(string(b), "\n")
-		c.t.Logf("%s:\n%s", filepath.Base(l), strings.Join(lines[max(0, len(lines)-30):], "\n"))
+		c.T.Logf("%s:\n%s", filepath.Base(l), strings.Join(lines[max(0, len(lines)-30):], "\n"))
 	}
 }
 
-func (c *cluster) client(endpoints ...string) *client.Client {
-	return c.clientAs(c.nodes[0].Token, endpoints...)
+func (c *cluster) ConnectTo(endpoints ...string) *client.Client {
+	return c.ConnectAs(c.Nodes[0].Token, endpoints...)
 }
 
-func (c *cluster) clientAs(token string, endpoints ...string) *client.Client {
-	cl, err := client.New(client.Config{Endpoints: endpoints, TLS: c.nodes[0].TLS, Token: token, Timeout: wait.Timeout, NoDiscovery: len(endpoints) == 1})
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { _ = cl.Close() })
+func (c *cluster) ConnectAs(token string, endpoints ...string) *client.Client {
+	cl, err := client.New(client.Config{Endpoints: endpoints, TLS: c.Nodes[0].TLS, Token: token, Timeout: wait.Timeout, NoDiscovery: len(endpoints) == 1})
+	require.NoError(c.T, err)
+	c.T.Cleanup(func() { _ = cl.Close() })
 	return cl
 }
 
@@ -169,16 +169,16 @@ func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
 	return nc
 }
 
-// leader finds the node that leads, by asking the nodes that run.
-func (c *cluster) leader() *process.Nekoq {
-	c.t.Helper()
+// Leader finds the node that leads, by asking the nodes that run.
+func (c *cluster) Leader() *process.Nekoq {
+	c.T.Helper()
 	var found *process.Nekoq
-	wait.NoError(c.t, "a node leads", func() error {
-		for _, n := range c.nodes {
+	wait.NoError(c.T, "a node leads", func() error {
+		for _, n := range c.Nodes {
 			if !running(n) {
 				continue
 			}
-			b, err := n.Get(c.t.Context(), "/v1/system/node")
+			b, err := n.Get(c.T.Context(), "/v1/system/node")
 			if err != nil {
 				continue
 			}
@@ -205,30 +205,30 @@ func running(n *process.Nekoq) bool {
 	}
 }
 
-// follower is a running node other than the leader.
-func (c *cluster) follower() *process.Nekoq {
-	return c.otherThan(c.leader())
+// Follower is a running node other than the leader.
+func (c *cluster) Follower() *process.Nekoq {
+	return c.OtherThan(c.Leader())
 }
 
-// otherThan returns another running node.
-func (c *cluster) otherThan(this *process.Nekoq) *process.Nekoq {
-	i := slices.IndexFunc(c.nodes, func(n *process.Nekoq) bool { return n != this && running(n) })
-	require.GreaterOrEqual(c.t, i, 0)
-	return c.nodes[i]
+// OtherThan returns another running node.
+func (c *cluster) OtherThan(this *process.Nekoq) *process.Nekoq {
+	i := slices.IndexFunc(c.Nodes, func(n *process.Nekoq) bool { return n != this && running(n) })
+	require.GreaterOrEqual(c.T, i, 0)
+	return c.Nodes[i]
 }
 
-// restart starts a node again and waits until it serves.
-func (c *cluster) restart(n *process.Nekoq) {
-	c.t.Helper()
-	require.False(c.t, n.Process != nil && running(n), "%s still runs, and would answer in place of the new process", n.ID)
-	require.NoError(c.t, n.Start())
-	n.WaitReady(c.t)
+// Restart starts a node again and waits until it serves.
+func (c *cluster) Restart(n *process.Nekoq) {
+	c.T.Helper()
+	require.False(c.T, n.Process != nil && running(n), "%s still runs, and would answer in place of the new process", n.ID)
+	require.NoError(c.T, n.Start())
+	n.WaitReady(c.T)
 }
 
-func (c *cluster) allReady() {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		n.WaitReady(c.t)
+func (c *cluster) WaitReady() {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		n.WaitReady(c.T)
 	}
 }
 
@@ -247,11 +247,11 @@ func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, strin
 	return res.StatusCode, string(b)
 }
 
-// requireEqualHashes compares the state hashes of all members. It retries while nodes are still catching up.
-func (c *cluster) requireEqualHashes() {
-	c.t.Helper()
-	wait.NoError(c.t, "the hashes are equal", func() error {
-		code, body := call(c.t, c.nodes[len(c.nodes)-1], "POST", "/v1/system/cluster/hashes", `{"content":true}`)
+// RequireEqualHashes compares the state hashes of all members. It retries while nodes are still catching up.
+func (c *cluster) RequireEqualHashes() {
+	c.T.Helper()
+	wait.NoError(c.T, "the hashes are equal", func() error {
+		code, body := call(c.T, c.Nodes[len(c.Nodes)-1], "POST", "/v1/system/cluster/hashes", `{"content":true}`)
 		if code != http.StatusOK {
 			return fmt.Errorf("%d: %s", code, body)
 		}
@@ -260,13 +260,13 @@ func (c *cluster) requireEqualHashes() {
 			return err
 		}
 		for _, n := range r.Nodes {
-			require.NotEqual(c.t, peerapi.HashDiverged, n.Verdict, body)
+			require.NotEqual(c.T, peerapi.HashDiverged, n.Verdict, body)
 			if n.Verdict != peerapi.HashEqual || n.Content == "" {
 				return fmt.Errorf("not compared yet: %s", body)
 			}
 		}
-		if len(r.Nodes) != len(c.nodes) {
-			return fmt.Errorf("%d nodes compared, want %d", len(r.Nodes), len(c.nodes))
+		if len(r.Nodes) != len(c.Nodes) {
+			return fmt.Errorf("%d nodes compared, want %d", len(r.Nodes), len(c.Nodes))
 		}
 		return nil
 	})
@@ -286,30 +286,30 @@ func (a *acked) add(key, value string) {
 
 // requireOnAllNodes checks that every node has every acknowledged value in its own state.
 func (a *acked) requireOnAllNodes(c *cluster) {
-	c.t.Helper()
+	c.T.Helper()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	require.NotEmpty(c.t, a.values, "nothing was acknowledged, so nothing was tested")
-	for _, n := range c.nodes {
-		cl := c.client(n.Native)
+	require.NotEmpty(c.T, a.values, "nothing was acknowledged, so nothing was tested")
+	for _, n := range c.Nodes {
+		cl := c.ConnectTo(n.Native)
 		// A linearizable read brings the node up to date; the stale ones after it see its own state.
-		_, err := cl.KV().Status(c.t.Context())
-		require.NoError(c.t, err)
+		_, err := cl.KV().Status(c.T.Context())
+		require.NoError(c.T, err)
 		have := map[string][]byte{}
-		for kv, err := range cl.KV().All(c.t.Context(), "w/", client.Stale()) {
-			require.NoError(c.t, err)
+		for kv, err := range cl.KV().All(c.T.Context(), "w/", client.Stale()) {
+			require.NoError(c.T, err)
 			have[string(kv.Key)] = kv.Value
 		}
 		lost := 0
 		for key, value := range a.values {
 			if !bytes.Equal(have[key], []byte(value)) {
 				lost++
-				c.t.Errorf("%s: key %s: acknowledged %q, found %q", n.ID, key, value, have[key])
+				c.T.Errorf("%s: key %s: acknowledged %q, found %q", n.ID, key, value, have[key])
 				if lost > 10 {
 					break
 				}
 			}
 		}
 	}
-	c.t.Logf("%d acknowledged writes found on %d nodes", len(a.values), len(c.nodes))
+	c.T.Logf("%d acknowledged writes found on %d nodes", len(a.values), len(c.Nodes))
 }

@@ -14,20 +14,20 @@ func TestOnlyANewClusterCompactsByDefault(t *testing.T) {
 	t.Parallel()
 	t.Run("new", func(t *testing.T) {
 		t.Parallel()
-		for _, n := range startCluster(t, 3).nodes {
+		for _, n := range startCluster(t, 3).Nodes {
 			require.Contains(t, readFile(t, filepath.Join(n.Dir, configs.FileName)), `compact_mode = "periodic"`, n.ID)
 		}
 	})
 
 	t.Run("with the data of a LocalSwitch", func(t *testing.T) {
 		t.Parallel()
-		local := startCluster(t, 0).nodes[0]
+		local := startCluster(t, 0).Nodes[0]
 		local.Terminate()
 
 		c := prepareCluster(t, 3)
-		require.NoError(t, os.Rename(local.Dir, c.nodes[0].Dir))
-		c.start()
-		for _, n := range c.nodes {
+		require.NoError(t, os.Rename(local.Dir, c.Nodes[0].Dir))
+		c.Start()
+		for _, n := range c.Nodes {
 			require.NotContains(t, readFile(t, filepath.Join(n.Dir, configs.FileName)), "compact_mode", n.ID)
 		}
 	})

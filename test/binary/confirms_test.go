@@ -20,20 +20,20 @@ const confirmedQueue = "confirmed"
 // publishWithConfirms starts an AMQP producer for each node, and returns after the first confirm. The
 // returned function stops them, and requires that the queue has every confirmed message once.
 func (c *cluster) publishWithConfirms() (requireConfirmed func()) {
-	_, err := c.c.MQ().CreateQueue(c.t.Context(), confirmedQueue, client.QueueSpec{AckWait: operation.Duration(time.Hour)})
-	require.NoError(c.t, err)
+	_, err := c.Client.MQ().CreateQueue(c.T.Context(), confirmedQueue, client.QueueSpec{AckWait: operation.Duration(time.Hour)})
+	require.NoError(c.T, err)
 
-	ctx, cancel := context.WithCancel(c.t.Context())
+	ctx, cancel := context.WithCancel(c.T.Context())
 	confirmed := &acked{values: map[string]string{}}
 	var producers sync.WaitGroup
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		producers.Go(func() {
 			for ; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
 				publishUntilFailure(ctx, n, confirmed)
 			}
 		})
 	}
-	wait.For(c.t, "a publish is confirmed", func() bool {
+	wait.For(c.T, "a publish is confirmed", func() bool {
 		confirmed.mu.Lock()
 		defer confirmed.mu.Unlock()
 		return len(confirmed.values) > 0
@@ -45,17 +45,17 @@ func (c *cluster) publishWithConfirms() (requireConfirmed func()) {
 
 		copies := map[string]int{}
 		for more := true; more; {
-			batch, err := c.c.MQ().Take(c.t.Context(), client.TakeMessages{Queue: confirmedQueue, Max: 1000})
-			require.NoError(c.t, err)
+			batch, err := c.Client.MQ().Take(c.T.Context(), client.TakeMessages{Queue: confirmedQueue, Max: 1000})
+			require.NoError(c.T, err)
 			for _, m := range batch {
 				copies[string(m.Bytes())]++
 			}
 			more = len(batch) > 0
 		}
 		for body, node := range confirmed.values {
-			require.Equal(c.t, 1, copies[body], "copies of %s, which %s confirmed", body, node)
+			require.Equal(c.T, 1, copies[body], "copies of %s, which %s confirmed", body, node)
 		}
-		c.t.Logf("%d messages confirmed, %d stored", len(confirmed.values), len(copies))
+		c.T.Logf("%d messages confirmed, %d stored", len(confirmed.values), len(copies))
 	}
 }
 

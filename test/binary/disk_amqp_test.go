@@ -21,9 +21,9 @@ func TestDiskFullBlocksAMQPPublishers(t *testing.T) {
 	}
 	const reserve = 16 << 20
 	c := prepareCluster(t, 1, process.WithAMQP, fmt.Sprintf("cluster.disk_reserve_bytes=%d", reserve), "cluster.wal_segment_bytes=262144")
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	mountDisk(t, n.Dir, 64<<20)
-	c.start()
+	c.Start()
 
 	var conn *amqp091.Connection
 	wait.NoError(t, "a connection", func() (err error) {

@@ -28,12 +28,12 @@ const smallReserve = 4 << 20
 func startOnSmallDisks(t *testing.T, nodes int, sizes ...int) *cluster {
 	backups := t.TempDir()
 	c := prepareCluster(t, nodes, process.StableLeader(fmt.Sprint("cluster.disk_reserve_bytes=", smallReserve), "cluster.wal_segment_bytes=262144", "backup.dir="+backups)...)
-	for i, n := range c.nodes {
+	for i, n := range c.Nodes {
 		mountDisk(t, n.Dir, sizes[i]<<20)
 	}
-	require.NoError(t, syscall.Mount(c.nodes[0].Dir, backups, "", syscall.MS_BIND, ""))
+	require.NoError(t, syscall.Mount(c.Nodes[0].Dir, backups, "", syscall.MS_BIND, ""))
 	t.Cleanup(func() { _ = syscall.Unmount(backups, syscall.MNT_DETACH) })
-	c.start()
+	c.Start()
 	return c
 }
 
@@ -45,40 +45,40 @@ func randomText(bytes int) string {
 
 // requireReserve checks that the reserve is free on all nodes, and that a key can be written.
 func (c *cluster) requireReserve() {
-	c.t.Helper()
-	for _, n := range c.nodes {
+	c.T.Helper()
+	for _, n := range c.Nodes {
 		free, err := disk.Free(n.Dir)
-		require.NoError(c.t, err)
-		require.Greater(c.t, free, int64(smallReserve), n.ID)
+		require.NoError(c.T, err)
+		require.Greater(c.T, free, int64(smallReserve), n.ID)
 	}
-	c.write(c.nodes[0], "PUT", "/v1/warehouse/kv/key", "value")
+	c.write(c.Nodes[0], "PUT", "/v1/warehouse/kv/key", "value")
 }
 
 func (c *cluster) sendLogs(mebibytes int) {
-	c.t.Helper()
+	c.T.Helper()
 	logs := plog.NewLogs()
 	records := logs.ResourceLogs().AppendEmpty().ScopeLogs().AppendEmpty().LogRecords()
 	for range 32 {
 		records.AppendEmpty().Body().SetStr(randomText(32 << 10))
 	}
 	body, err := new(plog.ProtoMarshaler).MarshalLogs(logs)
-	require.NoError(c.t, err)
+	require.NoError(c.T, err)
 
 	for range mebibytes {
-		_, err := c.c.Traces().Export(c.t.Context(), tracesapi.ExportRequest{Service: "flood", Logs: body})
-		require.NoError(c.t, err)
+		_, err := c.Client.Traces().Export(c.T.Context(), tracesapi.ExportRequest{Service: "flood", Logs: body})
+		require.NoError(c.T, err)
 	}
 }
 
 // floodUntilFull repeats a request until it gets storage_full. A # in the path stands for a new hash.
 func (c *cluster) floodUntilFull(method, path, body string) (accepted int) {
-	c.t.Helper()
+	c.T.Helper()
 	for ; ; accepted++ {
-		status, response := call(c.t, c.nodes[0], method, strings.Replace(path, "#", fmt.Sprintf("%064x", accepted), 1), body)
+		status, response := call(c.T, c.Nodes[0], method, strings.Replace(path, "#", fmt.Sprintf("%064x", accepted), 1), body)
 		c.requireReserve()
 		if status >= http.StatusMultipleChoices {
-			require.Equal(c.t, http.StatusInsufficientStorage, status, response)
-			require.Contains(c.t, response, "cluster.disk_reserve_bytes")
+			require.Equal(c.T, http.StatusInsufficientStorage, status, response)
+			require.Contains(c.T, response, "cluster.disk_reserve_bytes")
 			return accepted
 		}
 	}
@@ -93,8 +93,8 @@ func inBothModesOnASmallDisk(t *testing.T, test func(t *testing.T, c *cluster, n
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startOnSmallDisks(t, nodes, 28)
-			c.write(c.nodes[0], "PUT", "/v1/mq/topics/events", `{"kind":"log"}`)
-			test(t, c, c.nodes[0])
+			c.write(c.Nodes[0], "PUT", "/v1/mq/topics/events", `{"kind":"log"}`)
+			test(t, c, c.Nodes[0])
 		})
 	}
 }
@@ -157,7 +157,7 @@ func TestReplicatedStreamKeepsTheDiskReserve(t *testing.T) {
 		return
 	}
 	c := startOnSmallDisks(t, 3, 256, 24, 24)
-	js, err := jetstream.New(connectNATS(t, c.nodes[0], c.nodes[0].NATS))
+	js, err := jetstream.New(connectNATS(t, c.Nodes[0], c.Nodes[0].NATS))
 	require.NoError(t, err)
 	retry := func(what string, try func(ctx context.Context) error) {
 		wait.NoError(t, what, func() error {

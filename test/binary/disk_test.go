@@ -100,9 +100,9 @@ func (l *load) counts(code errs.Code) (acknowledged, rejected int) {
 // startLoad starts writers of values of the given size under unique keys. They write only a few hundred
 // per second, so that they do not fill the other disks.
 func (c *cluster) startLoad(prefix string, size int, endpoints ...string) *load {
-	ctx, cancel := context.WithCancel(c.t.Context())
+	ctx, cancel := context.WithCancel(c.T.Context())
 	l := &load{acked: acked{values: map[string]string{}}, errors: map[errs.Code]int{}}
-	cl := c.client(endpoints...)
+	cl := c.ConnectTo(endpoints...)
 	var wg sync.WaitGroup
 	for w := range 8 {
 		wg.Go(func() {
@@ -130,7 +130,7 @@ func (c *cluster) startLoad(prefix string, size int, endpoints ...string) *load 
 		})
 	}
 	l.stop = sync.OnceFunc(func() { cancel(); wg.Wait() })
-	c.t.Cleanup(l.stop)
+	c.T.Cleanup(l.stop)
 	return l
 }
 
@@ -149,50 +149,50 @@ func (l *load) until(t *testing.T, what string, f func(acknowledged int) bool) {
 
 // requireReadable checks that a node serves all kinds of reads over REST and the client port.
 func (c *cluster) requireReadable(n *process.Nekoq, key, value string) {
-	c.t.Helper()
-	require.True(c.t, running(n), n.Logs())
-	cl := c.client(n.Native)
+	c.T.Helper()
+	require.True(c.T, running(n), n.Logs())
+	cl := c.ConnectTo(n.Native)
 	for _, options := range [][]client.KVOption{nil, {client.Stale()}} {
-		got, err := cl.KV().Get(c.t.Context(), key, options...)
-		require.NoError(c.t, err, n.ID)
-		require.Equal(c.t, value, string(got.Value))
+		got, err := cl.KV().Get(c.T.Context(), key, options...)
+		require.NoError(c.T, err, n.ID)
+		require.Equal(c.T, value, string(got.Value))
 	}
-	code, body := call(c.t, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true", "")
-	require.Equal(c.t, http.StatusOK, code, body)
-	require.Equal(c.t, value, body)
+	code, body := call(c.T, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true", "")
+	require.Equal(c.T, http.StatusOK, code, body)
+	require.Equal(c.T, value, body)
 }
 
 // requireStaleReadsOnly checks a node that has no space for its log. It must serve stale reads, and
 // reject other reads with advice to use another node instead of timing out. A client that knows the other
 // nodes fails over automatically.
 func (c *cluster) requireStaleReadsOnly(n *process.Nekoq, key, value string) {
-	c.t.Helper()
-	code, body := call(c.t, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true&consistency=stale", "")
-	require.Equal(c.t, http.StatusOK, code, body)
-	require.Equal(c.t, value, body)
+	c.T.Helper()
+	code, body := call(c.T, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true&consistency=stale", "")
+	require.Equal(c.T, http.StatusOK, code, body)
+	require.Equal(c.T, value, body)
 
 	// A node that trims its log gains space, and catches up for a while.
-	wait.NoError(c.t, "the full node rejects reads", func() error {
-		fillDisk(c.t, filepath.Join(n.Dir, "raft"), 0)
-		code, body := call(c.t, n, "GET", "/v1/warehouse/kv/"+key, "")
+	wait.NoError(c.T, "the full node rejects reads", func() error {
+		fillDisk(c.T, filepath.Join(n.Dir, "raft"), 0)
+		code, body := call(c.T, n, "GET", "/v1/warehouse/kv/"+key, "")
 		if code != http.StatusInsufficientStorage || !strings.Contains(body, "try another node, or use a stale read") {
 			return fmt.Errorf("a read: %d %s", code, body)
 		}
-		if code, body = call(c.t, n, "GET", "/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "storage_full") {
+		if code, body = call(c.T, n, "GET", "/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "storage_full") {
 			return fmt.Errorf("/readyz: %d %s", code, body)
 		}
 		return nil
 	})
 
 	endpoints := []string{n.Native}
-	for _, other := range c.nodes {
+	for _, other := range c.Nodes {
 		if other != n {
 			endpoints = append(endpoints, other.Native)
 		}
 	}
-	got, err := c.client(endpoints...).KV().Get(c.t.Context(), key)
-	require.NoError(c.t, err)
-	require.Equal(c.t, value, string(got.Value))
+	got, err := c.ConnectTo(endpoints...).KV().Get(c.T.Context(), key)
+	require.NoError(c.T, err)
+	require.Equal(c.T, value, string(got.Value))
 }
 
 // The disk of a LocalSwitch fills up under load. Writes fail with an error that names the file, reads
@@ -204,10 +204,10 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 		return
 	}
 	c := prepareCluster(t, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	mountDisk(t, n.Dir, 64<<20)
-	c.start()
-	_, err := c.c.KV().Put(t.Context(), "before", []byte("here"))
+	c.Start()
+	_, err := c.Client.KV().Put(t.Context(), "before", []byte("here"))
 	require.NoError(t, err)
 	l := c.startLoad("local", 20_000, n.Native)
 	for round := range 2 {
@@ -235,7 +235,7 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 	l.stop()
 	t.Logf("%d acknowledged, errors %v", l.count, l.errors)
 	n.Kill()
-	c.restart(n)
+	c.Restart(n)
 	l.requireOnAllNodes(c)
 }
 
@@ -258,18 +258,18 @@ func TestDiskFullCluster(t *testing.T) {
 				"cluster.log_store="+run.store, fmt.Sprintf("cluster.disk_reserve_bytes=%d", run.reserve),
 				"cluster.wal_segment_bytes=262144", "cluster.snapshot_log_bytes=4194304", "cluster.trailing_log_bytes=4194304",
 			)...)
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				mountDisk(t, n.Dir, 256<<20)
 				mountDisk(t, filepath.Join(n.Dir, "raft"), 96<<20)
 			}
-			c.start()
-			_, err := c.c.KV().Put(t.Context(), "before", []byte("here"))
+			c.Start()
+			_, err := c.Client.KV().Put(t.Context(), "before", []byte("here"))
 			require.NoError(t, err)
 			for _, disk := range []string{"raft", "state"} {
 				for _, role := range []string{"leader", "follower"} {
 					t.Run(role+"'s "+disk, func(t *testing.T) {
 						sub := *c
-						sub.t = t
+						sub.T = t
 						sub.oneDiskFull(disk, role, run.reserve/2)
 					})
 				}
@@ -280,7 +280,7 @@ func TestDiskFullCluster(t *testing.T) {
 
 // oneDiskFull fills one disk of one node except for spare bytes, and then frees it.
 func (c *cluster) oneDiskFull(disk, role string, spare int64) {
-	t, folder := c.t, ""
+	t, folder := c.T, ""
 	if disk == "raft" {
 		folder = disk
 	}
@@ -288,12 +288,12 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	if spare > 0 && disk == "raft" {
 		size = 50 // a follower keeps writing below its reserve, and must not exhaust it
 	}
-	l := c.startLoad(fmt.Sprint(role, disk, spare), size, process.Endpoints(c.nodes)...)
+	l := c.startLoad(fmt.Sprint(role, disk, spare), size, process.Endpoints(c.Nodes)...)
 	l.until(t, "writes", func(count int) bool { return count > 50 })
 
-	n := c.leader() // as late as possible, because the start of the load may cause an election
+	n := c.Leader() // as late as possible, because the start of the load may cause an election
 	if role == "follower" {
-		n = c.otherThan(n)
+		n = c.OtherThan(n)
 	}
 	free := fillDisk(t, filepath.Join(n.Dir, folder), spare)
 	began, _ := l.counts("")
@@ -302,7 +302,7 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	} else {
 		l.until(t, "writes through the others while "+n.ID+" is full", func(count int) bool { return count > began+200 })
 	}
-	for _, other := range c.nodes {
+	for _, other := range c.Nodes {
 		if other != n || spare > 0 || disk == "state" {
 			c.requireReadable(other, "before", "here")
 		} else {
@@ -319,19 +319,19 @@ func (c *cluster) oneDiskFull(disk, role string, spare int64) {
 	l.until(t, "writes after space returned", func(now int) bool { return now > count+50 })
 	l.stop()
 	t.Logf("%s %s: %d acknowledged, errors %v", n.ID, role, l.count, l.errors)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.WaitReady(t)
 	}
 	l.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // awaitOtherLeader waits until a node other than n leads, and the cluster status reports that n's disk is full.
 func (c *cluster) awaitOtherLeader(n *process.Nekoq) {
-	c.t.Helper()
-	cl := c.client(process.Endpoints(c.nodes)...)
-	wait.NoError(c.t, "another node leads", func() error {
-		s, err := cl.ClusterStatus(c.t.Context())
+	c.T.Helper()
+	cl := c.ConnectTo(process.Endpoints(c.Nodes)...)
+	wait.NoError(c.T, "another node leads", func() error {
+		s, err := cl.ClusterStatus(c.T.Context())
 		if err != nil {
 			return err
 		}
@@ -356,16 +356,16 @@ func TestMembershipChangeWithAllDisksLow(t *testing.T) {
 	}
 	const reserve = 16 << 20
 	c := prepareCluster(t, 3, process.StableLeader(fmt.Sprintf("cluster.disk_reserve_bytes=%d", reserve), "cluster.wal_segment_bytes=262144")...)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		mountDisk(t, n.Dir, 64<<20)
 	}
-	c.start()
-	_, err := c.c.KV().Put(t.Context(), "before", []byte("here"))
+	c.Start()
+	_, err := c.Client.KV().Put(t.Context(), "before", []byte("here"))
 	require.NoError(t, err)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		fillDisk(t, n.Dir, reserve/2)
 	}
-	cl := c.client(process.Endpoints(c.nodes)...) // one without a session
+	cl := c.ConnectTo(process.Endpoints(c.Nodes)...) // one without a session
 	wait.NoError(t, "the status says that all disks are low", func() error {
 		s, err := cl.ClusterStatus(t.Context())
 		if err != nil {
@@ -378,10 +378,10 @@ func TestMembershipChangeWithAllDisksLow(t *testing.T) {
 		}
 		return fmt.Errorf("%+v", s.Nodes)
 	})
-	_, err = c.c.KV().Put(t.Context(), "refused", []byte("x"))
+	_, err = c.Client.KV().Put(t.Context(), "refused", []byte("x"))
 	require.Equal(t, errs.StorageFull, errs.CodeOf(err))
 
-	gone := c.follower()
+	gone := c.Follower()
 	for range 2 { // and it may be repeated
 		_, err = cl.RemoveMember(t.Context(), gone.ID, false)
 		require.NoError(t, err)
@@ -414,9 +414,9 @@ func TestStreamsRecoverFromAFullDisk(t *testing.T) {
 
 func fillDiskOfStreams(t *testing.T, nodes int) {
 	c := prepareCluster(t, nodes)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	mountDisk(t, n.Dir, 256<<20)
-	c.start()
+	c.Start()
 	c.write(n, "PUT", "/v1/mq/topics/events", `{"kind":"log"}`)
 	c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"before"}]}`)
 

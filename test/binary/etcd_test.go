@@ -31,42 +31,42 @@ func TestSoakEtcdAPI(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startCluster(t, 3)
 	password := "sesame"
-	_, err := client.Call(t.Context(), c.c, &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
+	_, err := client.Call(t.Context(), c.Client, &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
 	require.NoError(t, err)
 
-	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdEndpoints(c.nodes), Late: wait.Timeout, TLS: c.nodes[0].TLS, User: "alice", Password: password})
+	l := etcdload.Start(t, etcdload.Options{Endpoints: etcdEndpoints(c.Nodes), Late: wait.Timeout, TLS: c.Nodes[0].TLS, User: "alice", Password: password})
 	l.Progress()
 	r := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 3))
 	end := time.Now().Add(soak(t, 0))
 	for round := 0; round == 0 || time.Now().Before(end); round++ {
-		leader := c.leader()
+		leader := c.Leader()
 		t.Logf("%s killed", leader.ID)
 		leader.Kill()
-		c.leader()
+		c.Leader()
 		pause(t.Context(), random(r, time.Second))
-		c.restart(leader)
+		c.Restart(leader)
 		l.Progress()
 
-		leader = c.leader()
+		leader = c.Leader()
 		t.Logf("%s frozen", leader.ID)
 		require.NoError(t, leader.Freeze())
 		pause(t.Context(), 2500*time.Millisecond)
 		require.NoError(t, leader.Thaw())
-		c.allReady()
+		c.WaitReady()
 		l.Progress()
 
 		t.Log("all killed")
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			n.Kill()
 		}
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			require.NoError(t, n.Start())
 		}
-		c.allReady()
+		c.WaitReady()
 		l.Progress()
 	}
 	l.Finish()
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // memberIDs requires every node to list exactly these members and learners, and returns their IDs.
@@ -104,16 +104,16 @@ func TestMembershipThroughEtcdAPI(t *testing.T) {
 	// Keep a joining node a learner until it is promoted explicitly.
 	settings := process.StableLeader("cluster.catch_up_hold=10m")
 	c := startInsecureCluster(t, 3, settings...)
-	memberIDs(t, c.nodes)
-	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: settings}, "n4", c.nodes[:2])
+	memberIDs(t, c.Nodes)
+	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.Dir, Set: settings}, "n4", c.Nodes[:2])
 	require.NoError(t, err)
 	require.NoError(t, n4.Start())
-	c.nodes = append(c.nodes, n4)
+	c.Nodes = append(c.Nodes, n4)
 	n4.WaitReady(t)
-	ids := memberIDs(t, c.nodes, "n4")
+	ids := memberIDs(t, c.Nodes, "n4")
 	ctx := wait.Context(t)
 
-	door := etcdload.Client(t, c.follower().Etcd)
+	door := etcdload.Client(t, c.Follower().Etcd)
 	_, err = door.MemberPromote(ctx, ids["n1"])
 	require.ErrorIs(t, err, rpctypes.ErrMemberNotLearner)
 	_, err = door.MemberPromote(ctx, 12345)
@@ -131,16 +131,16 @@ func TestMembershipThroughEtcdAPI(t *testing.T) {
 			return err
 		})
 	}
-	moveLeader(c.follower, "n4", rpctypes.ErrNotLeader)
-	moveLeader(c.leader, "n4", rpctypes.ErrBadLeaderTransferee) // a learner
+	moveLeader(c.Follower, "n4", rpctypes.ErrNotLeader)
+	moveLeader(c.Leader, "n4", rpctypes.ErrBadLeaderTransferee) // a learner
 	promoted, err := door.MemberPromote(ctx, ids["n4"])
 	require.NoError(t, err)
 	require.Len(t, promoted.Members, 4)
-	memberIDs(t, c.nodes)
+	memberIDs(t, c.Nodes)
 
-	moveLeader(c.leader, "n4", nil)
+	moveLeader(c.Leader, "n4", nil)
 	wait.NoError(t, "n4 leads", func() error {
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			s, err := etcdload.Client(t, n.Etcd).Status(ctx, n.Etcd)
 			if err != nil {
 				return err
@@ -152,30 +152,30 @@ func TestMembershipThroughEtcdAPI(t *testing.T) {
 		return nil
 	})
 
-	gone := c.nodes[0]
-	c.nodes = c.nodes[1:]
-	removed, err := etcdload.Client(t, c.nodes[0].Etcd).MemberRemove(ctx, ids[gone.ID])
+	gone := c.Nodes[0]
+	c.Nodes = c.Nodes[1:]
+	removed, err := etcdload.Client(t, c.Nodes[0].Etcd).MemberRemove(ctx, ids[gone.ID])
 	require.NoError(t, err)
 	require.Len(t, removed.Members, 3)
-	memberIDs(t, c.nodes)
-	_, err = etcdload.Client(t, c.nodes[0].Etcd).MemberRemove(ctx, ids[gone.ID])
+	memberIDs(t, c.Nodes)
+	_, err = etcdload.Client(t, c.Nodes[0].Etcd).MemberRemove(ctx, ids[gone.ID])
 	require.ErrorIs(t, err, rpctypes.ErrMemberNotFound)
 	gone.Kill()
 
 	// A member that is asked to remove itself responds before it leaves.
-	gone = c.follower()
-	c.nodes = slices.DeleteFunc(c.nodes, func(n *process.Nekoq) bool { return n == gone })
+	gone = c.Follower()
+	c.Nodes = slices.DeleteFunc(c.Nodes, func(n *process.Nekoq) bool { return n == gone })
 	removed, err = etcdload.Client(t, gone.Etcd).MemberRemove(ctx, ids[gone.ID])
 	require.NoError(t, err)
 	require.Len(t, removed.Members, 2)
 	for _, m := range removed.Members {
 		require.NotEqual(t, ids[gone.ID], m.ID)
 	}
-	memberIDs(t, c.nodes)
+	memberIDs(t, c.Nodes)
 	gone.Kill()
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		_, err := etcdload.Client(t, n.Etcd).Put(ctx, "after", n.ID)
 		require.NoError(t, err)
 	}
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }

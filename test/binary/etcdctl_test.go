@@ -68,9 +68,9 @@ func runInBackground(t *testing.T, door, line string) (out func() string) {
 func TestEtcdctlOnEveryNode(t *testing.T) {
 	parallelUnlessSoaking(t)
 	c := startInsecureCluster(t, 3, process.StableLeader()...)
-	all := etcdEndpoints(c.nodes)
-	for i, n := range c.nodes {
-		here, next := []string{n.Etcd}, c.nodes[(i+1)%3].Etcd
+	all := etcdEndpoints(c.Nodes)
+	for i, n := range c.Nodes {
+		here, next := []string{n.Etcd}, c.Nodes[(i+1)%3].Etcd
 		k := n.ID
 		requireOutput(t, here, "", "put "+k+"/a 1", "OK")
 		requireOutput(t, here, "", "put "+k+"/a 2 --prev-kv", "OK", "1")
@@ -94,7 +94,7 @@ func TestEtcdctlOnEveryNode(t *testing.T) {
 		requireOutput(t, here, "", "role add "+k+"-role", "created")
 		requireOutput(t, []string{next}, "", "user grant-role "+k+"-user "+k+"-role", "is granted")
 		requireOutput(t, []string{next}, "", "user get "+k+"-user", k+"-role")
-		requireOutput(t, here, "", "member list", c.nodes[0].Etcd, c.nodes[1].Etcd, c.nodes[2].Etcd, "started")
+		requireOutput(t, here, "", "member list", c.Nodes[0].Etcd, c.Nodes[1].Etcd, c.Nodes[2].Etcd, "started")
 		requireOutput(t, here, "", "endpoint health --cluster", all[0]+" is healthy", all[1]+" is healthy", all[2]+" is healthy")
 		requireOutput(t, here, "", "endpoint status --cluster", all...)
 		require.Empty(t, requireOutput(t, here, "", "alarm list"))
@@ -136,9 +136,9 @@ func equalHashKV(t *testing.T, doors []string) {
 func TestEtcdctlSnapshotAndMirrorUnderLoad(t *testing.T) {
 	t.Parallel()
 	c, to := startInsecureCluster(t, 3, process.StableLeader()...), startCluster(t, 0)
-	all, target := etcdEndpoints(c.nodes), []string{to.nodes[0].Etcd}
+	all, target := etcdEndpoints(c.Nodes), []string{to.Nodes[0].Etcd}
 	requireOutput(t, all, "", "put w/base 0", "OK")
-	mirrored := runInBackground(t, c.nodes[0].Etcd, "make-mirror --prefix w/ "+target[0])
+	mirrored := runInBackground(t, c.Nodes[0].Etcd, "make-mirror --prefix w/ "+target[0])
 	wait.For(t, "the base is mirrored", func() bool { return strings.Contains(requireOutput(t, target, "", "get w/base"), "0") })
 	stop := c.writers(4)
 	for i, d := range all {

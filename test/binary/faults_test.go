@@ -26,22 +26,22 @@ func TestSoakLeaderKilledUnderLoad(t *testing.T) {
 	kills := 0
 	for ; kills < 5 || time.Now().Before(end); kills++ {
 		pause(t.Context(), 2*time.Second)
-		l := c.leader()
+		l := c.Leader()
 		l.Kill()
 		began := time.Now()
-		next := c.leader()
+		next := c.Leader()
 		took := time.Since(began)
 		t.Logf("%s killed, %s leads after %v", l.ID, next.ID, took)
-		c.restart(l)
+		c.Restart(l)
 	}
 	pause(t.Context(), 2*time.Second)
 	stopChanges()
 	a := stop()
 	h.requireLinearizable(t)
-	c.allReady()
+	c.WaitReady()
 	a.requireOnAllNodes(c)
 	requireConfirmed()
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 	require.GreaterOrEqual(t, kills, 5)
 }
 
@@ -56,15 +56,15 @@ func TestSoakFrozenLeader(t *testing.T) {
 	}
 	for range freezes {
 		pause(t.Context(), time.Second)
-		l := c.leader()
+		l := c.Leader()
 		require.NoError(t, l.Freeze())
 		pause(t.Context(), 3*time.Second)
 		require.NoError(t, l.Thaw())
-		c.allReady()
+		c.WaitReady()
 	}
 	pause(t.Context(), time.Second)
 	h.requireLinearizable(t)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // All three nodes are repeatedly killed at once, and no acknowledged write or confirmed message is lost.
@@ -74,38 +74,38 @@ func TestSoakAllKilledAtOnce(t *testing.T) {
 	stop, requireConfirmed := c.writers(32), c.publishWithConfirms()
 	for range 3 {
 		pause(t.Context(), 1500*time.Millisecond)
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			n.Kill()
 		}
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			require.NoError(t, n.Start())
 		}
-		c.allReady()
+		c.WaitReady()
 	}
 	pause(t.Context(), time.Second)
 	a := stop()
 	a.requireOnAllNodes(c)
 	requireConfirmed()
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // All nodes are killed right after they become voters, and the first node is not restarted.
 func TestNewClusterKilledAtOnce(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		c.write(n, "PUT", "/v1/warehouse/kv/before", "x") // so that its log lists all voters
 	}
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.Kill()
 	}
 
-	c.nodes = c.nodes[1:]
-	for _, n := range c.nodes {
+	c.Nodes = c.Nodes[1:]
+	for _, n := range c.Nodes {
 		require.NoError(t, n.Start())
 	}
-	c.allReady()
-	c.write(c.nodes[0], "PUT", "/v1/warehouse/kv/after", "x")
+	c.WaitReady()
+	c.write(c.Nodes[0], "PUT", "/v1/warehouse/kv/after", "x")
 }
 
 // Each node in turn is stopped gracefully and restarted under load.
@@ -113,17 +113,17 @@ func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	stop, h := c.writers(32), c.record("rolling", 6)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		pause(t.Context(), time.Second)
 		n.Terminate()
 		require.Zero(t, n.ExitCode(), n.Logs())
-		c.restart(n)
+		c.Restart(n)
 	}
 	pause(t.Context(), time.Second)
 	a := stop()
 	h.requireLinearizable(t)
 	a.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // reportsNoLeader repeats a request until it fails with no_leader. The server's deadline is only 100 ms before
@@ -145,20 +145,20 @@ func reportsNoLeader(t *testing.T, request func() error) {
 func TestNoQuorum(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	_, err := c.c.KV().Put(t.Context(), "before", []byte("here"))
+	_, err := c.Client.KV().Put(t.Context(), "before", []byte("here"))
 	require.NoError(t, err)
-	keep := c.follower()
-	for _, n := range c.nodes {
-		cl := c.client(n.Native)
+	keep := c.Follower()
+	for _, n := range c.Nodes {
+		cl := c.ConnectTo(n.Native)
 		_, err := cl.KV().Get(t.Context(), "before") // every node has it
 		require.NoError(t, err)
 	}
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		if n != keep {
 			n.Kill()
 		}
 	}
-	cl := c.client(keep.Native)
+	cl := c.ConnectTo(keep.Native)
 	got, err := cl.KV().Get(t.Context(), "before", client.Stale())
 	require.NoError(t, err)
 	require.Equal(t, "here", string(got.Value))
@@ -190,15 +190,15 @@ func TestNoQuorum(t *testing.T) {
 	res.Body.Close()
 	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
 
-	for _, n := range c.nodes { // and it heals
+	for _, n := range c.Nodes { // and it heals
 		if n != keep {
 			require.NoError(t, n.Start())
 		}
 	}
-	c.allReady()
+	c.WaitReady()
 	_, err = cl.KV().Put(t.Context(), "after", []byte("x"))
 	require.NoError(t, err)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // A fourth node joins, catches up and is promoted; the first is removed.
@@ -206,17 +206,17 @@ func TestJoinAndRemove(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, process.StableLeader()...)
 	stop := c.writers(16)
-	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: process.StableLeader()}, "n4", c.nodes[:2])
+	n4, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.Dir, Set: process.StableLeader()}, "n4", c.Nodes[:2])
 	require.NoError(t, err)
-	invited, err := client.Call(t.Context(), c.c, &peerapi.Invite, &peerapi.InviteRequest{ID: n4.ID})
+	invited, err := client.Call(t.Context(), c.Client, &peerapi.Invite, &peerapi.InviteRequest{ID: n4.ID})
 	require.NoError(t, err)
-	c.join(n4, invited.Token)
-	c.nodes = append(c.nodes, n4)
+	c.Join(n4, invited.Token)
+	c.Nodes = append(c.Nodes, n4)
 	n4.WaitReady(t)
-	c.awaitRole("n4", "voter")
-	n1 := c.nodes[0]
+	c.AwaitRole("n4", "voter")
+	n1 := c.Nodes[0]
 	c.write(n4, "DELETE", "/v1/system/cluster/members/n1", "")
-	c.nodes = c.nodes[1:]
+	c.Nodes = c.Nodes[1:]
 	wait.NoError(t, "the removed node is not ready", func() error {
 		_, err := n1.Get(t.Context(), "/readyz")
 		if err == nil {
@@ -228,7 +228,7 @@ func TestJoinAndRemove(t *testing.T) {
 	pause(t.Context(), time.Second)
 	a := stop()
 	a.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 	// The removed node does not come back under its old identity.
 	require.NoError(t, n1.Start())
 	wait.NoError(t, "the removed node does not serve", func() error {
@@ -244,10 +244,10 @@ func TestJoinAndRemove(t *testing.T) {
 	n1.Kill()
 }
 
-func (c *cluster) awaitRole(id, role string) {
-	c.t.Helper()
-	wait.NoError(c.t, id+" is a "+role, func() error {
-		code, body := call(c.t, c.nodes[1], "GET", "/v1/system/cluster", "")
+func (c *cluster) AwaitRole(id, role string) {
+	c.T.Helper()
+	wait.NoError(c.T, id+" is a "+role, func() error {
+		code, body := call(c.T, c.Nodes[1], "GET", "/v1/system/cluster", "")
 		if code != 200 {
 			return errs.New(errs.Unavailable, "%d %s", code, body)
 		}
@@ -264,10 +264,10 @@ func TestGracefulStopOfLocalSwitch(t *testing.T) {
 	c := startCluster(t, 0)
 	stop := c.writers(16)
 	pause(t.Context(), time.Second)
-	require.NoError(t, c.nodes[0].Signal(syscall.SIGTERM))
-	wait.Receive(t, "the process exits", c.nodes[0].Done())
-	require.Zero(t, c.nodes[0].ExitCode(), c.nodes[0].Logs())
-	c.restart(c.nodes[0])
+	require.NoError(t, c.Nodes[0].Signal(syscall.SIGTERM))
+	wait.Receive(t, "the process exits", c.Nodes[0].Done())
+	require.Zero(t, c.Nodes[0].ExitCode(), c.Nodes[0].Logs())
+	c.Restart(c.Nodes[0])
 	pause(t.Context(), 300*time.Millisecond)
 	stop().requireOnAllNodes(c)
 }
@@ -279,8 +279,8 @@ func TestKillLocalSwitch(t *testing.T) {
 	stop := c.writers(16)
 	for range 4 {
 		pause(t.Context(), 700*time.Millisecond)
-		c.nodes[0].Kill()
-		c.restart(c.nodes[0])
+		c.Nodes[0].Kill()
+		c.Restart(c.Nodes[0])
 	}
 	stop().requireOnAllNodes(c)
 }

@@ -59,13 +59,13 @@ func flood(t *testing.T, addr string, open int, greetings ...string) (stop func(
 func TestConnectionFloodOnNATSPorts(t *testing.T) {
 	const files = 512
 	c := prepareCluster(t, 3)
-	limited := filepath.Join(c.dir, "limited")
+	limited := filepath.Join(c.Dir, "limited")
 	writeScript(t, limited, fmt.Sprintf("#!/bin/sh\nulimit -n %d\nexec %q \"$@\"\n", files, bin))
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.UseBinary(limited)
 	}
-	c.start()
-	first, second := c.nodes[0], c.nodes[1]
+	c.Start()
+	first, second := c.Nodes[0], c.Nodes[1]
 	c.awaitRoute(first, second)
 
 	// Both are flooded, since a route may be made from either side.
@@ -79,7 +79,7 @@ func TestConnectionFloodOnNATSPorts(t *testing.T) {
 	c.awaitRoute(first, second)
 
 	stop := flood(t, web[0], files+100, "", halfOfTLS)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		c.write(n, "PUT", "/v1/warehouse/kv/"+n.ID, "flooded")
 		require.Less(t, c.metric(n, "process_open_fds"), float64(files*3/4))
 		require.NotContains(t, n.Logs(), "too many open files")
@@ -92,14 +92,14 @@ func TestConnectionFloodOnNATSPorts(t *testing.T) {
 
 // awaitRoute waits until a client of one node gets a reply from a client of another.
 func (c *cluster) awaitRoute(from, to *process.Nekoq) {
-	c.t.Helper()
-	asker, answerer := connectNATS(c.t, from, from.NATS), connectNATS(c.t, to, to.NATS)
+	c.T.Helper()
+	asker, answerer := connectNATS(c.T, from, from.NATS), connectNATS(c.T, to, to.NATS)
 	defer asker.Close()
 	defer answerer.Close()
 
 	_, err := answerer.Subscribe("echo", func(m *nats.Msg) { _ = m.Respond(nil) })
-	require.NoError(c.t, err)
-	wait.NoError(c.t, "a NATS route", func() error {
+	require.NoError(c.T, err)
+	wait.NoError(c.T, "a NATS route", func() error {
 		_, err := asker.Request("echo", nil, time.Second)
 		return err
 	})

@@ -56,7 +56,7 @@ func TestFormat3LocalSwitch(t *testing.T) {
 	t.Parallel()
 	old := format3Binary(t)
 	c := prepareCluster(t, 0, format3Settings...)
-	n, d := c.nodes[0], &format3Data{t: t, issued: map[string]bool{}}
+	n, d := c.Nodes[0], &format3Data{t: t, issued: map[string]bool{}}
 	startAll(t, old, n)
 	d.fill(n)
 	d.seen = d.read(n)
@@ -106,8 +106,8 @@ func TestFormat3Cluster(t *testing.T) {
 			t.Parallel()
 			old := format3Binary(t)
 			c, d := startFormat3Cluster(t, old, store)
-			leader := c.leader()
-			for _, n := range c.nodes {
+			leader := c.Leader()
+			for _, n := range c.Nodes {
 				n.Kill()
 			}
 
@@ -115,13 +115,13 @@ func TestFormat3Cluster(t *testing.T) {
 			require.NoError(t, leader.Start())
 			requireExitWith(t, leader, "files are unchanged", "start the old binary", "SIGTERM")
 
-			startAll(t, old, c.nodes...)
+			startAll(t, old, c.Nodes...)
 			c.stopFollowersFirst(d, (*process.Process).Terminate)
-			startAll(t, bin, c.nodes...)
-			for _, n := range c.nodes {
+			startAll(t, bin, c.Nodes...)
+			for _, n := range c.Nodes {
 				d.check(n)
 			}
-			d.checkHashes(c.nodes[0])
+			d.checkHashes(c.Nodes[0])
 			d.checkJoinToken(c)
 		})
 	}
@@ -132,20 +132,20 @@ func TestFormat3ClusterWithNodeAhead(t *testing.T) {
 	t.Parallel()
 	old := format3Binary(t)
 	c, d := startFormat3Cluster(t, old, "wal")
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.Kill() // a node that has issued IDs extends its worker lease, which is no housekeeping
 	}
-	startAll(t, old, c.nodes...)
+	startAll(t, old, c.Nodes...)
 	c.stopFollowersFirst(d, (*process.Process).Terminate)
 
-	startAll(t, old, c.nodes...)
+	startAll(t, old, c.Nodes...)
 	applied := func(n *process.Nekoq) float64 { return c.metric(n, "nekoq_state_applied_index") }
-	ahead := c.leader()
+	ahead := c.Leader()
 	start := applied(ahead)
 	wait.For(t, "steps of the lease clock", func() bool { return applied(ahead) > start+15 })
 	ahead = c.stopFollowersFirst(d, (*process.Process).Kill)
 
-	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *process.Nekoq) bool { return n == ahead })
+	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *process.Nekoq) bool { return n == ahead })
 	startAll(t, bin, others...)
 	d.token = d.login(others[0], "root")
 	d.must(others[0], "PUT /v1/warehouse/config/items/eu/other/key/draft {\"content\":\"after the migration\"}")
@@ -153,10 +153,10 @@ func TestFormat3ClusterWithNodeAhead(t *testing.T) {
 	assert.Contains(t, d.must(ahead, "GET /v1/warehouse/config/items/eu/other/key?which=draft"), "after the migration")
 	d.checkHashes(ahead)
 
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.Kill()
 	}
-	startAll(t, bin, c.nodes...)
+	startAll(t, bin, c.Nodes...)
 	d.checkHashes(ahead)
 }
 
@@ -168,24 +168,24 @@ func startFormat3Cluster(t *testing.T, old, store string) (*cluster, *format3Dat
 		"cluster.heartbeat_timeout=1s", "cluster.election_timeout=1s", "cluster.leader_lease_timeout=1s", // a stall must not start an election
 	}, format3Settings...)...)
 	d := &format3Data{t: t, issued: map[string]bool{}}
-	startAll(t, old, c.nodes...)
+	startAll(t, old, c.Nodes...)
 
-	d.fill(c.nodes[0])
-	d.must(c.nodes[0], `POST /v3/cluster/member/add {"peerURLs":["http://127.0.0.1:1"],"isLearner":true}`)
-	for _, n := range c.nodes[1:] {
+	d.fill(c.Nodes[0])
+	d.must(c.Nodes[0], `POST /v3/cluster/member/add {"peerURLs":["http://127.0.0.1:1"],"isLearner":true}`)
+	for _, n := range c.Nodes[1:] {
 		d.issueIDs(n)
 	}
-	d.seen = d.read(c.nodes[0])
+	d.seen = d.read(c.Nodes[0])
 	return c, d
 }
 
 // stopFollowersFirst waits until every node has applied all writes, ends the followers, and stops the leader, which it returns.
 func (c *cluster) stopFollowersFirst(d *format3Data, end func(*process.Process)) *process.Nekoq {
-	leader := c.leader()
-	for _, n := range c.nodes {
+	leader := c.Leader()
+	for _, n := range c.Nodes {
 		d.must(n, "GET /v1/warehouse/kv/last")
 	}
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		if n != leader {
 			end(n.Process)
 		}
@@ -208,9 +208,9 @@ func (d *format3Data) checkHashes(n *process.Nekoq) {
 
 // checkJoinToken lets a node join the migrated cluster, which it can only with cluster.join_token.
 func (d *format3Data) checkJoinToken(c *cluster) {
-	n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir}, "n4", c.nodes)
+	n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.Dir}, "n4", c.Nodes)
 	require.NoError(d.t, err)
-	c.nodes = append(c.nodes, n)
+	c.Nodes = append(c.Nodes, n)
 	require.NoError(d.t, n.Start())
 	requireExitWith(d.t, n, "cluster.join_token")
 
@@ -226,7 +226,7 @@ func (d *format3Data) checkJoinToken(c *cluster) {
 func TestFormat3Clients(t *testing.T) {
 	t.Parallel()
 	old := format3Binary(t)
-	n := startCluster(t, 0).nodes[0]
+	n := startCluster(t, 0).Nodes[0]
 	status, body := call(t, n, "PUT", "/v1/warehouse/kv/a", "value")
 	require.Less(t, status, 300, body)
 	run := func(line string) string {

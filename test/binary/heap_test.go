@@ -20,7 +20,7 @@ import (
 // Instances and the backlog of an ordering key are kept in memory, so a node runs out of it long
 // before naming.max_instances or a queue's max_bytes.
 func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
-	n := startWithMemory(t, 0, 512).nodes[0]
+	n := startWithMemory(t, 0, 512).Nodes[0]
 	mustCall(t, n, "PUT", "/v1/mq/topics/ordered", `{"order_by":"key"}`)
 	mustCall(t, n, "PUT", "/v1/mq/topics/plain", `{}`)
 	padding := strings.Repeat("v", 15_000)
@@ -56,7 +56,7 @@ func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
 }
 
 func TestIncompleteNATSMessagesDoNotCrashANode(t *testing.T) {
-	n := startWithMemory(t, 0, 512).nodes[0]
+	n := startWithMemory(t, 0, 512).Nodes[0]
 	message := []byte("PUB a 1000000\r\n" + strings.Repeat("x", 990_000))
 
 	for range 600 {
@@ -76,7 +76,7 @@ func TestIncompleteNATSMessagesDoNotCrashANode(t *testing.T) {
 }
 
 func TestNATSSubscriptionsDoNotCrashANode(t *testing.T) {
-	n := startWithMemory(t, 0, 512).nodes[0]
+	n := startWithMemory(t, 0, 512).Nodes[0]
 	conn, err := nats.Connect(n.NATS, nats.NoReconnect(), nats.Timeout(wait.Timeout))
 	require.NoError(t, err)
 	defer conn.Close()

@@ -65,7 +65,7 @@ func (r keyedRequest) send(t *testing.T, nodes ...*process.Nekoq) (res keyedResp
 func TestIdempotencyKey(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, process.StableLeader()...)
-	first := c.nodes[0]
+	first := c.Nodes[0]
 	c.write(first, "POST", "/v1/numgen/generators", `{"name":"invoices","kind":"sequence"}`)
 	c.write(first, "PUT", "/v1/mq/topics/orders", `{}`)
 	c.write(first, "PUT", "/v1/mq/queues/orders", `{}`)
@@ -99,7 +99,7 @@ func TestIdempotencyKey(t *testing.T) {
 	t.Run("a key belongs to one user and one request", func(t *testing.T) {
 		other := writes[3]
 		other.body = `{"messages":[{"text":"two"}]}`
-		require.Equal(t, http.StatusUnprocessableEntity, other.send(t, c.nodes[1]).status)
+		require.Equal(t, http.StatusUnprocessableEntity, other.send(t, c.Nodes[1]).status)
 
 		own := keyedRequest{key: writes[0].key, method: "PUT", path: "/v1/warehouse/kv/shop%2Fb", body: "1", user: "ann"}
 		require.Equal(t, http.StatusOK, own.send(t, first).status)
@@ -121,14 +121,14 @@ func TestIdempotencyKey(t *testing.T) {
 
 	// Every invoice is asked for on all nodes at once, and the leader dies in the middle.
 	const invoices = 30
-	leader := c.leader()
+	leader := c.Leader()
 	numbers := make([][3]keyedResponse, invoices)
 	for i := range invoices {
 		var wg sync.WaitGroup
-		for j := range c.nodes {
+		for j := range c.Nodes {
 			wg.Go(func() {
 				invoice := keyedRequest{key: fmt.Sprint("invoice-", i), method: "POST", path: writes[0].path}
-				numbers[i][j] = invoice.send(t, c.nodes[(j+1)%3], c.nodes[j], c.nodes[(j+2)%3])
+				numbers[i][j] = invoice.send(t, c.Nodes[(j+1)%3], c.Nodes[j], c.Nodes[(j+2)%3])
 			})
 		}
 		if i == invoices/2 {
@@ -141,11 +141,11 @@ func TestIdempotencyKey(t *testing.T) {
 		require.Equal(t, []string{same[0].body, same[0].body}, []string{same[1].body, same[2].body})
 	}
 
-	c.restart(leader)
-	for _, n := range c.nodes {
+	c.Restart(leader)
+	for _, n := range c.Nodes {
 		for i, w := range writes {
 			require.Equal(t, responses[i], w.send(t, n), "%s: %v", n.ID, w)
 		}
 	}
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }

@@ -33,7 +33,7 @@ func TestSoakIDsUnderFaults(t *testing.T) {
 	c := startCluster(t, 3)
 	var all []*ids
 	for _, kind := range []string{"id128", "snowflake", "uuidv7", "ulid", "segment", "sequence"} {
-		_, err := c.c.Numgen().Create(t.Context(), api.CreateRequest{Name: "x-" + kind, Kind: kind})
+		_, err := c.Client.Numgen().Create(t.Context(), api.CreateRequest{Name: "x-" + kind, Kind: kind})
 		require.NoError(t, err)
 		all = append(all, &ids{name: "x-" + kind, seen: map[string]string{}})
 	}
@@ -41,8 +41,8 @@ func TestSoakIDsUnderFaults(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	for _, n := range c.nodes {
-		cl := c.client(n.Native)
+	for _, n := range c.Nodes {
+		cl := c.ConnectTo(n.Native)
 		for _, x := range all {
 			wg.Go(func() { x.take(ctx, t, cl, n.ID, batch) })
 		}
@@ -53,7 +53,7 @@ func TestSoakIDsUnderFaults(t *testing.T) {
 	for faults, end := 0, time.Now().Add(soak(t, 8*time.Second)); faults < minFaults || time.Now().Before(end); faults++ {
 		pause(t.Context(), random(r, time.Second))
 		c.injectFault(r)
-		c.allReady()
+		c.WaitReady()
 	}
 	pause(t.Context(), time.Second)
 	for _, x := range all {

@@ -26,7 +26,7 @@ func TestJobsSurviveKilledNodes(t *testing.T) {
 	ctx := t.Context()
 	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer target.Close()
-	_, err := c.c.MQ().CreateTopic(ctx, "ticks", client.TopicSpec{})
+	_, err := c.Client.MQ().CreateTopic(ctx, "ticks", client.TopicSpec{})
 	require.NoError(t, err)
 
 	working, stop := context.WithCancel(ctx)
@@ -34,7 +34,7 @@ func TestJobsSurviveKilledNodes(t *testing.T) {
 	defer workers.Wait()
 	defer stop()
 	workers.Go(func() {
-		err := c.c.Jobs().Work(working, client.JobWorker{Queues: []string{"ticks"}, Slots: 10, Do: func(context.Context, *client.JobRun) error { return nil }})
+		err := c.Client.Jobs().Work(working, client.JobWorker{Queues: []string{"ticks"}, Slots: 10, Do: func(context.Context, *client.JobRun) error { return nil }})
 		if err != nil && ctx.Err() == nil {
 			t.Error(err)
 		}
@@ -49,52 +49,52 @@ func TestJobsSurviveKilledNodes(t *testing.T) {
 			Misfire: api.Misfire{Policy: "all"}, Retry: api.Retry{Most: 3, Wait: operation.Duration(100 * time.Millisecond)},
 		}})
 	}
-	_, err = client.Call(ctx, c.c, &api.Apply, apply)
+	_, err = client.Call(ctx, c.Client, &api.Apply, apply)
 	require.NoError(t, err)
 
 	due := time.Now().Truncate(time.Second).Add(3 * time.Second)
 	time.Sleep(time.Until(due)) // the leader is to die when runs are due
-	leader := c.leader()
+	leader := c.Leader()
 	leader.Kill()
-	c.restart(leader)
-	c.restartAll()
+	c.Restart(leader)
+	c.RestartAll()
 	c.count(apply.Jobs)
 }
 
 // count waits until no run is active, and requires a run for each second in the history.
 func (c *cluster) count(jobs []api.NamedSpec) {
-	c.t.Helper()
-	ctx := c.t.Context()
+	c.T.Helper()
+	ctx := c.T.Context()
 	// Pausing skips the runs that have not started, so those that were due during the faults must end first.
 	healed := time.Now()
 	for _, j := range jobs {
-		wait.For(c.t, j.Name+" runs after the last fault", func() bool {
-			rows, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Job: j.Name})
+		wait.For(c.T, j.Name+" runs after the last fault", func() bool {
+			rows, err := client.Call(ctx, c.Client, &api.ListRuns, &api.ListRunsRequest{Job: j.Name})
 			return err == nil && len(rows.Runs) > 6 && rows.Runs[0].Due.After(healed)
 		})
 	}
 	cutoff := time.Now()
-	wait.For(c.t, "the runs so far have ended", func() bool {
-		open, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Page: operation.Page{Limit: 1000}})
+	wait.For(c.T, "the runs so far have ended", func() bool {
+		open, err := client.Call(ctx, c.Client, &api.ListRuns, &api.ListRunsRequest{Page: operation.Page{Limit: 1000}})
 		return err == nil && !slices.ContainsFunc(open.Runs, func(r api.Run) bool { return r.Due.Before(cutoff) })
 	})
 
-	_, err := client.Call(ctx, c.c, &api.Pause, &api.PauseRequest{Paused: true})
-	require.NoError(c.t, err)
-	wait.For(c.t, "no run is open", func() bool {
-		open, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{})
+	_, err := client.Call(ctx, c.Client, &api.Pause, &api.PauseRequest{Paused: true})
+	require.NoError(c.T, err)
+	wait.For(c.T, "no run is open", func() bool {
+		open, err := client.Call(ctx, c.Client, &api.ListRuns, &api.ListRunsRequest{})
 		return err == nil && len(open.Runs) == 0
 	})
 
 	for _, j := range jobs {
-		rows, err := client.Call(ctx, c.c, &api.ListRuns, &api.ListRunsRequest{Job: j.Name, Page: operation.Page{Limit: 1000}})
-		require.NoError(c.t, err)
-		require.Greater(c.t, len(rows.Runs), 5)
+		rows, err := client.Call(ctx, c.Client, &api.ListRuns, &api.ListRunsRequest{Job: j.Name, Page: operation.Page{Limit: 1000}})
+		require.NoError(c.T, err)
+		require.Greater(c.T, len(rows.Runs), 5)
 		for i, r := range rows.Runs {
 			if r.Due.Before(healed) || r.Reason != "the job was paused" {
-				require.Equal(c.t, api.Succeeded, r.State, "%+v", r)
+				require.Equal(c.T, api.Succeeded, r.State, "%+v", r)
 			}
-			require.Equal(c.t, rows.Runs[0].Due.Add(-time.Duration(i)*time.Second), r.Due, "%s has a gap or a due time twice", j.Name)
+			require.Equal(c.T, rows.Runs[0].Due.Add(-time.Duration(i)*time.Second), r.Due, "%s has a gap or a due time twice", j.Name)
 		}
 	}
 }

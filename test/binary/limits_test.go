@@ -101,12 +101,12 @@ type inflater struct {
 func startInflating(t *testing.T) *inflater {
 	c := prepareCluster(t, 1, longRequests, "mq.max_message_bytes=17825792", "mq.max_publish_bytes=17825792", "warehouse.max_key_bytes=8192",
 		"warehouse.max_value_bytes=33554432", "warehouse.max_txn_ops=10000", "txn.max_steps=1000", "naming.max_metadata_bytes=1048576")
-	capped := filepath.Join(c.dir, "capped")
+	capped := filepath.Join(c.Dir, "capped")
 	writeScript(t, capped, fmt.Sprintf("#!/bin/sh\nulimit -d %d\nexec %q \"$@\"\n", 1<<20, bin))
-	c.nodes[0].UseBinary(capped)
-	require.NoError(t, c.nodes[0].Start())
-	c.allReady()
-	return newInflater(t, c.nodes[0], "samples.json")
+	c.Nodes[0].UseBinary(capped)
+	require.NoError(t, c.Nodes[0].Start())
+	c.WaitReady()
+	return newInflater(t, c.Nodes[0], "samples.json")
 }
 
 // newInflater connects to a node. A later file of samples overrides the scopes of an earlier one.

@@ -23,21 +23,21 @@ import (
 // acknowledgement. stop ends them and returns the acknowledged writes. Writes with an unknown outcome are
 // tolerated and not counted.
 func (c *cluster) writers(n int) (stop func() *acked) {
-	ctx, cancel := context.WithCancel(c.t.Context())
+	ctx, cancel := context.WithCancel(c.T.Context())
 	a := &acked{values: map[string]string{}}
 	var wg sync.WaitGroup
 	for w := range n {
 		wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				key, value := fmt.Sprintf("w/%03d/%06d", w, i), fmt.Sprintf("value %d of writer %d", i, w)
-				if _, err := c.c.KV().Put(ctx, key, []byte(value)); err == nil {
+				if _, err := c.Client.KV().Put(ctx, key, []byte(value)); err == nil {
 					a.add(key, value)
 				}
 			}
 		})
 	}
 
-	wait.For(c.t, "a write is acknowledged", func() bool {
+	wait.For(c.T, "a write is acknowledged", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return len(a.values) > 0
@@ -92,11 +92,11 @@ type history struct {
 // record drives clients, each keeping to one node, that read and write the hot
 // keys of this prefix until stop.
 func (c *cluster) record(prefix string, clients int) *history {
-	ctx, cancel := context.WithCancel(c.t.Context())
+	ctx, cancel := context.WithCancel(c.T.Context())
 	h := &history{end: cancel}
 	start := time.Now()
 	for id := range clients {
-		cl := c.client(process.Endpoints(c.nodes)[id%len(c.nodes)])
+		cl := c.ConnectTo(process.Endpoints(c.Nodes)[id%len(c.Nodes)])
 		h.wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				in := registerIn{key: fmt.Sprintf("%s/%d", prefix, i%3), write: (i+id)%3 == 0, value: fmt.Sprintf("%d-%d", id, i)}

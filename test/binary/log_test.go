@@ -19,7 +19,7 @@ import (
 // A client of the JSON gateway that disconnects during a response must not cause log lines in a library's own format.
 func TestAllLogLinesAreStructured(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 0).nodes[0]
+	n := startCluster(t, 0).Nodes[0]
 	client := &http.Client{Timeout: wait.Timeout}
 	for i := range 8 {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, fmt.Sprintf("http://%s/v1/warehouse/kv/k%d", n.HTTP, i), strings.NewReader(strings.Repeat("x", 1<<20)))

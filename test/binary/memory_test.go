@@ -28,14 +28,14 @@ import (
 func startWithMemory(t *testing.T, nodes, mib int, set ...string) *cluster {
 	t.Helper()
 	c := prepareCluster(t, nodes, set...)
-	c.secure = false
+	c.Secure = false
 
-	limited := filepath.Join(c.dir, "limited")
+	limited := filepath.Join(c.Dir, "limited")
 	writeScript(t, limited, fmt.Sprintf("#!/bin/sh\nunset GOMEMLIMIT\nulimit -d %d\nexec %q \"$@\"\n", mib<<10, bin))
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.UseBinary(limited)
 	}
-	c.start()
+	c.Start()
 	return c
 }
 
@@ -68,7 +68,7 @@ func TestLoadUnderAMemoryLimit(t *testing.T) {
 }
 
 func loadUnderAMemoryLimit(t *testing.T, c *cluster) {
-	n, value := c.nodes[0], strings.Repeat("x", 1<<20)
+	n, value := c.Nodes[0], strings.Repeat("x", 1<<20)
 	require.Contains(t, n.Logs(), "RLIMIT_DATA")
 	for i := range 15 {
 		c.write(n, "PUT", fmt.Sprint("/v1/warehouse/kv/big/", i), value)
@@ -154,7 +154,7 @@ func loadUnderAMemoryLimit(t *testing.T, c *cluster) {
 	}
 	wg.Wait()
 
-	for _, node := range c.nodes {
+	for _, node := range c.Nodes {
 		require.True(t, running(node), "%s has ended: %.3000s", node.ID, node.Logs())
 	}
 	t.Logf("%d requests were served and %d rejected; peak of %d MiB with mapped files", served.Load(), rejected.Load(), n.Peak()>>20)

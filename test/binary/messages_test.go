@@ -19,22 +19,22 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// restartAll kills all nodes at once and starts them again.
-func (c *cluster) restartAll() {
-	c.t.Helper()
-	for _, n := range c.nodes {
+// RestartAll kills all nodes at once and starts them again.
+func (c *cluster) RestartAll() {
+	c.T.Helper()
+	for _, n := range c.Nodes {
 		n.Kill()
 	}
-	for _, n := range c.nodes {
-		require.NoError(c.t, n.Start())
+	for _, n := range c.Nodes {
+		require.NoError(c.T, n.Start())
 	}
-	c.allReady()
+	c.WaitReady()
 }
 
 func TestMessagesSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	mq := c.c.MQ()
+	mq := c.Client.MQ()
 	t.Run("topology", func(t *testing.T) { testTopology(t, c, mq) })
 	t.Run("levels", func(t *testing.T) { testLevels(t, c, mq) })
 	t.Run("subscription", func(t *testing.T) { testSubscription(t, c, mq) })
@@ -59,8 +59,8 @@ func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 
 	same := func() {
 		var all []any
-		for _, n := range c.nodes {
-			at := c.client(n.Native).MQ()
+		for _, n := range c.Nodes {
+			at := c.ConnectTo(n.Native).MQ()
 			topics, err := at.Topics(ctx, "")
 			require.NoError(t, err)
 			queues, err := at.Queues(ctx, "")
@@ -74,14 +74,14 @@ func testTopology(t *testing.T, c *cluster, mq client.MQ) {
 		require.Equal(t, all[0], all[2])
 	}
 	same()
-	c.restartAll()
+	c.RestartAll()
 	same()
 
 	require.NoError(t, mq.Unbind(ctx, client.Binding{Topic: "orders", Queue: "mail", Key: "order.*"}))
 	require.NoError(t, mq.DeleteQueue(ctx, "mail"))
 	require.NoError(t, mq.DeleteTopic(ctx, "orders"))
-	for _, n := range c.nodes {
-		_, err := c.client(n.Native).MQ().GetTopic(ctx, "orders")
+	for _, n := range c.Nodes {
+		_, err := c.ConnectTo(n.Native).MQ().GetTopic(ctx, "orders")
 		require.Equal(t, errs.NotFound, errs.CodeOf(err), "%v", err)
 	}
 }
@@ -121,14 +121,14 @@ func testLevels(t *testing.T, c *cluster, mq client.MQ) {
 	prepared, err := mq.Prepare(ctx, client.Publication{Topic: "once", Producer: "shop", Messages: []client.NewMessage{client.NewMessageOf("", []byte("x"))}})
 	require.NoError(t, err)
 	require.Empty(t, take("once", 0))
-	c.restartAll()
+	c.RestartAll()
 	require.Empty(t, take("once", 0))
 	_, err = mq.Commit(ctx, "once", prepared.IDs...)
 	require.NoError(t, err)
 	messages := take("once", time.Minute)
 	require.Len(t, messages, 1)
 	require.NoError(t, mq.Ack(ctx, "once", messages...))
-	c.restartAll()
+	c.RestartAll()
 	require.NoError(t, mq.Ack(ctx, "once", messages...), "the worker can't know that it was heard")
 	_, err = mq.Settle(ctx, client.SettleMessages{Queue: "once", Action: api.Release, Receipts: []string{messages[0].Receipt}})
 	require.NoError(t, err)
@@ -160,11 +160,11 @@ func testSubscription(t *testing.T, c *cluster, mq client.MQ) {
 	require.NoError(t, err)
 	_, err = mq.Bind(ctx, client.Binding{Topic: "jobs", Queue: "calls"})
 	require.NoError(t, err)
-	_, err = client.Call(ctx, c.c, &api.SetWebhook, &api.Webhook{Queue: "calls", URL: far.URL})
+	_, err = client.Call(ctx, c.Client, &api.SetWebhook, &api.Webhook{Queue: "calls", URL: far.URL})
 	require.NoError(t, err)
 
 	ended := make(chan error, 1)
-	worker := c.client(process.Endpoints(c.nodes)...).MQ()
+	worker := c.ConnectTo(process.Endpoints(c.Nodes)...).MQ()
 	go func() {
 		ended <- worker.Subscribe(ctx, client.Subscription{Queue: "jobs", Workers: 4, Handle: func(_ context.Context, m *client.Message) error {
 			mu.Lock()
@@ -175,9 +175,9 @@ func testSubscription(t *testing.T, c *cluster, mq client.MQ) {
 	}()
 	for i := range all {
 		if i == all/3 {
-			leader := c.leader()
+			leader := c.Leader()
 			leader.Kill()
-			defer c.restart(leader)
+			defer c.Restart(leader)
 		}
 		_, err := mq.Publish(ctx, "jobs", client.NewMessageOf(strconv.Itoa(i), nil))
 		require.NoError(t, err)

@@ -48,16 +48,16 @@ func (o *offlineCA) certify(n *process.Nekoq, script string) {
 
 // runAsRoot runs a CLI command against n, trusting the company's root CA, and returns its output.
 func (c *cluster) runAsRoot(n *process.Nekoq, args ...string) string {
-	cmd := exec.CommandContext(c.t.Context(), bin, args...)
-	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_CA=" + tlstest.File(c.t, c.company.PEM()), "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
+	cmd := exec.CommandContext(c.T.Context(), bin, args...)
+	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_CA=" + tlstest.File(c.T, c.company.PEM()), "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
 	out, _ := cmd.CombinedOutput() // callers check the output instead
 	return string(out)
 }
 
 // awaitOutput repeats runAsRoot until it prints want.
 func (c *cluster) awaitOutput(n *process.Nekoq, want string, args ...string) {
-	c.t.Helper()
-	wait.NoError(c.t, "the command prints the text", func() error {
+	c.T.Helper()
+	wait.NoError(c.T, "the command prints the text", func() error {
 		if out := c.runAsRoot(n, args...); !strings.Contains(out, want) {
 			return errors.New(out)
 		}
@@ -68,11 +68,11 @@ func (c *cluster) awaitOutput(n *process.Nekoq, want string, args ...string) {
 // awaitServerCertsSignedBy waits until all nodes present a certificate signed by the given CA. Every
 // handshake until then must succeed.
 func (c *cluster) awaitServerCertsSignedBy(authority *x509.Certificate) {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		wait.NoError(c.t, "the CA has signed the certificate", func() error {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		wait.NoError(c.T, "the CA has signed the certificate", func() error {
 			conn, err := tls.Dial("tcp", n.HTTP, n.TLS)
-			require.NoError(c.t, err)
+			require.NoError(c.T, err)
 			defer conn.Close()
 			return conn.ConnectionState().PeerCertificates[0].CheckSignatureFrom(authority)
 		})
@@ -84,8 +84,8 @@ func TestOfflineCASigningAndRotation(t *testing.T) {
 	c := prepareCluster(t, 3, process.StableLeader()...)
 	c.company = tlstest.New(t, time.Now())
 	c.offlineCA = newOfflineCA(t, c.company)
-	c.start()
-	follower := c.follower()
+	c.Start()
+	follower := c.Follower()
 	c.awaitOutput(follower, "nekoq cluster csr", "cluster", "attention")
 
 	// The rotation to a second CA is never completed. That must not block a restart, a key rotation, or a
@@ -95,18 +95,18 @@ func TestOfflineCASigningAndRotation(t *testing.T) {
 	}
 	rotate(newOfflineCA(t, c.company))
 	follower.Kill()
-	c.restart(follower)
+	c.Restart(follower)
 	require.Contains(t, c.runAsRoot(follower, "cluster", "invite"), "install those certificates first")
 	require.Contains(t, c.runAsRoot(follower, "cluster", "key", "rotate"), "offline key")
 	third := newOfflineCA(t, c.company)
 	rotate(third)
 
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		third.certify(n, signWithOpenSSL)
 	}
 	c.awaitServerCertsSignedBy(third.certificate)
 	c.awaitOutput(follower, "cluster join", "cluster", "invite")
-	c.restartAll()
+	c.RestartAll()
 
 	// Rotate back to a CA whose key the nodes hold.
 	inside := newOfflineCA(t, c.company)

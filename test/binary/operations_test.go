@@ -55,7 +55,7 @@ func testEveryOperation(t *testing.T, commit string, leaders ...string) {
 				m.send(o)
 			}
 
-			m.requireEqualHashes()
+			m.RequireEqualHashes()
 			require.Equal(t, strconv.Itoa(clusterVersionOf[commit]), m.clusterVersion())
 			t.Logf("%d operations, %d writes", len(operations), m.x.sent)
 		})
@@ -81,14 +81,14 @@ type mixed struct {
 
 func startMixed(t *testing.T, commit string, leader int, operations []*operation.Operation) *mixed {
 	c := prepareCluster(t, 3, append(process.StableLeader(), "auth.self_registration=true", "backup.dir="+t.TempDir())...)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.UseBinary(binaryOf(t, commit))
 	}
-	c.start()
-	c.upgrade(c.nodes[0])
+	c.Start()
+	c.upgrade(c.Nodes[0])
 
-	m := &mixed{cluster: c, leader: c.nodes[leader], operations: map[string]*operation.Operation{}}
-	m.x = newInflater(t, c.nodes[0], "samples.json", "mixed_samples.json")
+	m := &mixed{cluster: c, leader: c.Nodes[leader], operations: map[string]*operation.Operation{}}
+	m.x = newInflater(t, c.Nodes[0], "samples.json", "mixed_samples.json")
 	require.NoError(t, json.Unmarshal([]byte(readFile(t, "testdata/mixed_samples.json")), &m.plan))
 	for _, o := range operations {
 		m.operations[o.Name] = o
@@ -121,7 +121,7 @@ func (m *mixed) send(o *operation.Operation) {
 
 	excused := slices.Contains(slices.Concat(slices.Collect(maps.Values(m.plan.Rejected))...), o.Name)
 	if !excused && !slices.Contains(codes, "") && !slices.Contains(codes, errs.VersionTooOld) {
-		m.t.Errorf("%s needs a valid sample in testdata/mixed_samples.json: %s", o.Name, message)
+		m.T.Errorf("%s needs a valid sample in testdata/mixed_samples.json: %s", o.Name, message)
 	}
 }
 
@@ -131,16 +131,16 @@ func (m *mixed) write(o *operation.Operation, request any) (errs.Code, string) {
 	last := ""
 	for _, name := range m.plan.Before[o.Name] {
 		setup := m.operations[name]
-		require.NotNil(m.t, setup, name)
+		require.NotNil(m.T, setup, name)
 		if code, message := m.call(setup, m.sample(setup), last); code != "" {
 			m.call(o, request, "")
 			return code, name + ": " + message
 		}
 
 		response := reflect.New(setup.Answer).Interface()
-		require.NoError(m.t, operation.Decode(m.x.response, response), name)
+		require.NoError(m.T, operation.Decode(m.x.response, response), name)
 		text, err := json.Marshal(response)
-		require.NoError(m.t, err)
+		require.NoError(m.T, err)
 		last = string(text)
 	}
 	return m.call(o, request, last)
@@ -151,11 +151,11 @@ var responseField = regexp.MustCompile(`"\$[\w.]+"`)
 // call sends one request, and requires that no node ends.
 func (m *mixed) call(o *operation.Operation, request any, lastResponse string) (errs.Code, string) {
 	text, err := json.Marshal(request)
-	require.NoError(m.t, err)
+	require.NoError(m.T, err)
 	text = responseField.ReplaceAllFunc(text, func(field []byte) []byte {
 		var value any
 		if lastResponse != "" {
-			value = jsonValue(m.t, lastResponse, strings.Trim(string(field), `"$`))
+			value = jsonValue(m.T, lastResponse, strings.Trim(string(field), `"$`))
 		}
 		encoded, _ := json.Marshal(value)
 		return encoded
@@ -164,11 +164,11 @@ func (m *mixed) call(o *operation.Operation, request any, lastResponse string) (
 		return notSent, err.Error() // a variation of the wrong type
 	}
 
-	code, message := m.x.sendNative(o, decodeJSON(m.t, string(text)).(object), 0)
-	for _, n := range m.nodes {
-		require.True(m.t, running(n), "%s %s has ended %s", o.Name, text, n.ID)
+	code, message := m.x.sendNative(o, decodeJSON(m.T, string(text)).(object), 0)
+	for _, n := range m.Nodes {
+		require.True(m.T, running(n), "%s %s has ended %s", o.Name, text, n.ID)
 	}
-	assert.NotContains(m.t, []errs.Code{errs.Internal, errs.OutcomeUnknown}, code, "%s %s: %s", o.Name, text, message)
+	assert.NotContains(m.T, []errs.Code{errs.Internal, errs.OutcomeUnknown}, code, "%s %s: %s", o.Name, text, message)
 	return code, message
 }
 

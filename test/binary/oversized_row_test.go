@@ -16,11 +16,11 @@ import (
 func TestClusterOfVersion1ThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 3)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.UseBinary(binaryOf(t, release.Version1Commit))
 	}
-	c.start()
-	leader := c.leader()
+	c.Start()
+	leader := c.Leader()
 	c.write(leader, "PUT", "/v1/warehouse/kv/before", "kept")
 	c.write(leader, "PUT", "/v1/mq/topics/orders", `{}`)
 	c.write(leader, "PUT", "/v1/mq/queues/mail", `{}`)
@@ -33,20 +33,20 @@ func TestClusterOfVersion1ThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	}
 	requireExitWith(t, leader, "panic: state: a row of")
 
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.Kill()
 	}
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.UseBinary(bin)
 		require.NoError(t, n.Start())
 	}
-	c.allReady()
-	for _, n := range c.nodes {
+	c.WaitReady()
+	for _, n := range c.Nodes {
 		_, value := call(t, n, "GET", "/v1/warehouse/kv/before?raw=true", "")
 		require.Equal(t, "kept", value)
 		status, bindings := call(t, n, "GET", "/v1/mq/bindings", "")
 		require.Equal(t, http.StatusOK, status, bindings)
 		require.NotContains(t, bindings, "region")
 	}
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }

@@ -33,18 +33,18 @@ func TestSoakNetworkPartition(t *testing.T) {
 	runIP(t, "link set lo up")
 	c := prepareCluster(t, 3)
 	c.spreadOverHosts()
-	c.start()
+	c.Start()
 	stopWriters, history, checkMessages := c.writers(4), c.record("cut", 3), c.publishNumbers()
 
 	for round, bothWays := range []bool{true, false} {
-		service, alone := fmt.Sprint("shop", round), c.leader()
-		other := c.otherThan(alone)
+		service, alone := fmt.Sprint("shop", round), c.Leader()
+		other := c.OtherThan(alone)
 		c.register(other, service, "ended")
 		c.awaitInstances(alone, service, "ended")
 
 		heal := c.cutOff(alone, bothWays)
 		c.write(other, "PUT", "/v1/warehouse/kv/"+service, "x")
-		_, err := client.Call(t.Context(), c.client(other.Native), &naming.Deregister, &naming.DeregisterRequest{Service: service, ID: "ended"})
+		_, err := client.Call(t.Context(), c.ConnectTo(other.Native), &naming.Deregister, &naming.DeregisterRequest{Service: service, ID: "ended"})
 		require.NoError(t, err)
 		c.register(other, service, "majority")
 		c.register(alone, service, "minority")
@@ -53,8 +53,8 @@ func TestSoakNetworkPartition(t *testing.T) {
 		}
 		heal()
 
-		c.allReady()
-		for _, n := range c.nodes {
+		c.WaitReady()
+		for _, n := range c.Nodes {
 			c.awaitInstances(n, service, "majority", "minority")
 		}
 		awaitRoute(t, alone, other)
@@ -64,26 +64,26 @@ func TestSoakNetworkPartition(t *testing.T) {
 	history.requireLinearizable(t)
 	checkMessages()
 	written.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // spreadOverHosts puts each node in its own network namespace. The test's namespace routes between them.
 func (c *cluster) spreadOverHosts() {
-	mountDisk(c.t, "/run", 1<<20) // ip keeps the names of namespaces there
-	require.NoError(c.t, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600))
+	mountDisk(c.T, "/run", 1<<20) // ip keeps the names of namespaces there
+	require.NoError(c.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600))
 
-	for i, n := range c.nodes {
+	for i, n := range c.Nodes {
 		router, host := fmt.Sprintf("10.93.%d.1", i), fmt.Sprintf("10.93.%d.2", i)
-		runIP(c.t, "netns add %s", n.ID)
-		runIP(c.t, "link add name %s up type veth peer name eth0 netns %[1]s", n.ID)
-		runIP(c.t, "address add %s/24 dev %s", router, n.ID)
-		runIP(c.t, "-n %s address add %s/24 dev eth0", n.ID, host)
-		runIP(c.t, "-n %s link set lo up", n.ID)
-		runIP(c.t, "-n %s link set eth0 up", n.ID)
-		runIP(c.t, "-n %s route add default via %s", n.ID, router)
+		runIP(c.T, "netns add %s", n.ID)
+		runIP(c.T, "link add name %s up type veth peer name eth0 netns %[1]s", n.ID)
+		runIP(c.T, "address add %s/24 dev %s", router, n.ID)
+		runIP(c.T, "-n %s address add %s/24 dev eth0", n.ID, host)
+		runIP(c.T, "-n %s link set lo up", n.ID)
+		runIP(c.T, "-n %s link set eth0 up", n.ID)
+		runIP(c.T, "-n %s route add default via %s", n.ID, router)
 
-		starter := filepath.Join(c.dir, n.ID+".sh")
-		writeScript(c.t, starter, fmt.Sprintf("#!/bin/sh\nexec nsenter --net=/run/netns/%s %q \"$@\"\n", n.ID, bin))
+		starter := filepath.Join(c.Dir, n.ID+".sh")
+		writeScript(c.T, starter, fmt.Sprintf("#!/bin/sh\nexec nsenter --net=/run/netns/%s %q \"$@\"\n", n.ID, bin))
 		n.UseBinary(starter)
 		n.UseHost(host)
 	}
@@ -92,10 +92,10 @@ func (c *cluster) spreadOverHosts() {
 // cutOff drops the packets from a node to the others and, with bothWays, those in the opposite direction.
 func (c *cluster) cutOff(alone *process.Nekoq, bothWays bool) (heal func()) {
 	changeRules := func(verb string) {
-		for _, n := range c.nodes {
-			runIP(c.t, "rule %s from %s to %s blackhole", verb, alone.Host(), n.Host())
+		for _, n := range c.Nodes {
+			runIP(c.T, "rule %s from %s to %s blackhole", verb, alone.Host(), n.Host())
 			if bothWays && n != alone {
-				runIP(c.t, "rule %s from %s to %s blackhole", verb, n.Host(), alone.Host())
+				runIP(c.T, "rule %s from %s to %s blackhole", verb, n.Host(), alone.Host())
 			}
 		}
 	}
@@ -113,18 +113,18 @@ func runIP(t *testing.T, format string, args ...any) {
 
 // register registers an instance that needs no heartbeats.
 func (c *cluster) register(n *process.Nekoq, service, id string) {
-	c.t.Helper()
-	_, err := client.Call(c.t.Context(), c.client(n.Native), &naming.Register, &naming.RegisterRequest{
+	c.T.Helper()
+	_, err := client.Call(c.T.Context(), c.ConnectTo(n.Native), &naming.Register, &naming.RegisterRequest{
 		Times: naming.Times{Forever: true}, Instances: []naming.Registration{{Service: service, InstanceSpec: naming.InstanceSpec{ID: id, Port: 80}}},
 	})
-	require.NoError(c.t, err)
+	require.NoError(c.T, err)
 }
 
 func (c *cluster) awaitInstances(n *process.Nekoq, service string, want ...string) {
-	c.t.Helper()
-	at := c.client(n.Native).Naming()
-	wait.NoError(c.t, n.ID+" lists the instances", func() error {
-		found, err := at.Query(c.t.Context(), client.QueryInstances{Service: service})
+	c.T.Helper()
+	at := c.ConnectTo(n.Native).Naming()
+	wait.NoError(c.T, n.ID+" lists the instances", func() error {
+		found, err := at.Query(c.T.Context(), client.QueryInstances{Service: service})
 		if err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func awaitRoute(t *testing.T, from, to *process.Nekoq) {
 // publishNumbers publishes to a queue until check is called. check requires each acknowledged number to
 // be in the queue, without duplicates.
 func (c *cluster) publishNumbers() (check func()) {
-	t, mq := c.t, c.c.MQ()
+	t, mq := c.T, c.Client.MQ()
 	_, err := mq.CreateTopic(t.Context(), "numbers", client.TopicSpec{})
 	require.NoError(t, err)
 	_, err = mq.CreateQueue(t.Context(), "numbers", client.QueueSpec{AckWait: operation.Duration(time.Hour)})

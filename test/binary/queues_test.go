@@ -27,7 +27,7 @@ import (
 func TestQueues(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, process.StableLeader()...)
-	q := &queues{cluster: c, t: t, mq: c.c.MQ()}
+	q := &queues{cluster: c, t: t, mq: c.Client.MQ()}
 	prepared := q.prepare()
 
 	t.Run("bindings are evaluated once", func(t *testing.T) { q.on(t).testRebinding() })
@@ -136,7 +136,7 @@ type worker func(queue string) (ack func() error)
 
 func (q *queues) workers() map[string]worker {
 	ctx := q.t.Context()
-	js := q.jetStream(q.nodes[1], "mq")
+	js := q.jetStream(q.Nodes[1], "mq")
 	return map[string]worker{
 		"go": func(queue string) func() error {
 			m, err := q.mq.Take(ctx, client.TakeMessages{Queue: queue, Wait: operation.Duration(time.Minute)})
@@ -145,13 +145,13 @@ func (q *queues) workers() map[string]worker {
 			return func() error { return q.mq.Ack(ctx, queue, m...) }
 		},
 		"rest": func(queue string) func() error {
-			status, body := call(q.t, q.nodes[2], http.MethodPost, "/v1/mq/queues/"+queue+"/take", `{"wait":"20s"}`)
+			status, body := call(q.t, q.Nodes[2], http.MethodPost, "/v1/mq/queues/"+queue+"/take", `{"wait":"20s"}`)
 			require.Equal(q.t, http.StatusOK, status, body)
 			var taken api.Taken
 			require.NoError(q.t, json.Unmarshal([]byte(body), &taken))
 			require.Len(q.t, taken.Messages, 1)
 			return func() error {
-				status, body := call(q.t, q.nodes[0], http.MethodPost, "/v1/mq/queues/"+queue+"/receipts/ack", `{"receipts":["`+taken.Messages[0].Receipt+`"]}`)
+				status, body := call(q.t, q.Nodes[0], http.MethodPost, "/v1/mq/queues/"+queue+"/receipts/ack", `{"receipts":["`+taken.Messages[0].Receipt+`"]}`)
 				if status != http.StatusOK {
 					return errors.New(body)
 				}
@@ -199,14 +199,14 @@ func (q *queues) testFullQueue() {
 	_, err := q.mq.Publish(ctx, "full", client.NewMessageOf("", nil))
 	require.Equal(q.t, errs.QuotaExceeded, errs.CodeOf(err), "%v", err)
 	require.ErrorContains(q.t, err, "10")
-	status, body := call(q.t, q.nodes[1], http.MethodPost, "/v1/mq/topics/full/publish", "x")
+	status, body := call(q.t, q.Nodes[1], http.MethodPost, "/v1/mq/topics/full/publish", "x")
 	require.NotEqual(q.t, http.StatusCreated, status)
 	require.Contains(q.t, body, "quota_exceeded")
-	_, err = q.jetStream(q.nodes[2], "").Publish(ctx, "full.x", nil)
+	_, err = q.jetStream(q.Nodes[2], "").Publish(ctx, "full.x", nil)
 	require.Error(q.t, err)
 	require.NotErrorIs(q.t, err, jetstream.ErrNoStreamResponse)
 
-	_, err = q.c.KV().Put(ctx, "beside", []byte("a full queue"))
+	_, err = q.Client.KV().Put(ctx, "beside", []byte("a full queue"))
 	require.NoError(q.t, err)
 	require.Len(q.t, q.drain("full", 10), 10)
 }
@@ -261,9 +261,9 @@ func compareNumbers(a, b string) int {
 func (q *queues) testAsk() {
 	ctx, stop := context.WithCancel(q.t.Context())
 	q.route("asked", client.TopicSpec{}, client.QueueSpec{}, "")
-	ended := make(chan error, len(q.nodes))
-	for _, n := range q.nodes {
-		mq := q.client(n.Native).MQ()
+	ended := make(chan error, len(q.Nodes))
+	for _, n := range q.Nodes {
+		mq := q.ConnectTo(n.Native).MQ()
 		go func() {
 			ended <- mq.Subscribe(ctx, client.Subscription{Queue: "asked", Member: n.ID, Handle: func(ctx context.Context, m *client.Message) error {
 				return mq.Reply(ctx, m, []byte(n.ID+" has "+string(m.Bytes())))
@@ -285,7 +285,7 @@ func (q *queues) testAsk() {
 	slices.Sort(answers)
 	require.Equal(q.t, []string{"n1 has work", "n2 has work", "n3 has work"}, answers)
 	stop()
-	for range q.nodes {
+	for range q.Nodes {
 		require.NoError(q.t, wait.Receive(q.t, "the subscription ends", ended))
 	}
 }
@@ -302,7 +302,7 @@ func (q *queues) testConfirmed() {
 		require.NoError(q.t, q.mq.Ack(q.t.Context(), "sure", messages[half*500:half*500+500]...))
 	}
 	q.publish("sure", "", 1000)
-	q.restartAll()
+	q.RestartAll()
 	require.Equal(q.t, numbers(1000), q.drain("sure", 1000))
 }
 
@@ -319,15 +319,15 @@ func (q *queues) prepare() client.Published {
 func (q *queues) testPrepared(p client.Published) {
 	ctx := q.t.Context()
 	ask := func() {
-		status, body := call(q.t, q.follower(), http.MethodGet, "/v1/mq/topics/prepared/prepared?producer=shop&asked=true&wait=20s", "")
+		status, body := call(q.t, q.Follower(), http.MethodGet, "/v1/mq/topics/prepared/prepared?producer=shop&asked=true&wait=20s", "")
 		require.Equal(q.t, http.StatusOK, status, body)
 		require.Contains(q.t, body, p.IDs[0])
 	}
 	invisible := func() {
 		require.Empty(q.t, q.drain("prepared", 0))
-		_, body := call(q.t, q.follower(), http.MethodGet, "/v1/mq/queues/prepared/messages", "")
+		_, body := call(q.t, q.Follower(), http.MethodGet, "/v1/mq/queues/prepared/messages", "")
 		require.NotContains(q.t, body, p.IDs[0])
-		consumer, err := q.jetStream(q.follower(), "mq").Consumer(ctx, "prepared", "prepared")
+		consumer, err := q.jetStream(q.Follower(), "mq").Consumer(ctx, "prepared", "prepared")
 		require.NoError(q.t, err)
 		_, err = consumer.Next(jetstream.FetchMaxWait(100 * time.Millisecond))
 		require.Error(q.t, err)
@@ -335,14 +335,14 @@ func (q *queues) testPrepared(p client.Published) {
 
 	ask()
 	invisible()
-	leader := q.leader()
+	leader := q.Leader()
 	leader.Kill()
 	ask()
 	require.NoError(q.t, q.mq.Rollback(ctx, "prepared", p.IDs...))
 	invisible()
 	_, err := q.mq.Commit(ctx, "prepared", p.IDs...)
 	require.Equal(q.t, errs.NotFound, errs.CodeOf(err), "%v", err)
-	q.restart(leader)
+	q.Restart(leader)
 }
 
 // Transactions combine a configuration change with its event while leaders are killed. Each takes effect
@@ -354,7 +354,7 @@ func TestSoakCrossServiceTransactions(t *testing.T) {
 		most = 200
 	}
 	c := startCluster(t, 3)
-	q := &queues{cluster: c, t: t, mq: c.c.MQ()}
+	q := &queues{cluster: c, t: t, mq: c.Client.MQ()}
 	q.route("changes", client.TopicSpec{}, client.QueueSpec{}, "")
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -364,8 +364,8 @@ func TestSoakCrossServiceTransactions(t *testing.T) {
 		var o outcome
 		for i := 0; ctx.Err() == nil; i++ {
 			n := []byte(strconv.Itoa(i))
-			_, err := c.c.Transact(t.Context(), client.ConfigStep("default", "shop", "n", n), client.PublishStep("changes", client.NewMessageOf("n", n)),
-				c.c.KV().Txn().If(client.IfMissing(fmt.Sprintf("n/%08d", i))).Then(client.OpPut(fmt.Sprintf("n/%08d", i), n)).Step())
+			_, err := c.Client.Transact(t.Context(), client.ConfigStep("default", "shop", "n", n), client.PublishStep("changes", client.NewMessageOf("n", n)),
+				c.Client.KV().Txn().If(client.IfMissing(fmt.Sprintf("n/%08d", i))).Then(client.OpPut(fmt.Sprintf("n/%08d", i), n)).Step())
 			if err != nil {
 				t.Logf("%d: %v", i, err)
 				o.unknown++
@@ -377,16 +377,16 @@ func TestSoakCrossServiceTransactions(t *testing.T) {
 	}()
 	kills := 0
 	for ; kills < most && time.Now().Before(until); kills++ {
-		leader := c.leader()
+		leader := c.Leader()
 		pause(t.Context(), 50*time.Millisecond)
 		leader.Kill()
-		c.restart(leader)
+		c.Restart(leader)
 	}
 	stop()
 	o := <-ended
 
 	var keys []string
-	for kv, err := range c.c.KV().All(t.Context(), "n/") {
+	for kv, err := range c.Client.KV().All(t.Context(), "n/") {
 		require.NoError(t, err)
 		keys = append(keys, string(kv.Value))
 	}
@@ -394,7 +394,7 @@ func TestSoakCrossServiceTransactions(t *testing.T) {
 	require.Equal(t, keys, events)
 	require.GreaterOrEqual(t, len(keys), o.done)
 	require.LessOrEqual(t, len(keys), o.done+o.unknown)
-	status, body := call(t, c.nodes[0], http.MethodGet, "/v1/warehouse/config/items/default/shop/n", "")
+	status, body := call(t, c.Nodes[0], http.MethodGet, "/v1/warehouse/config/items/default/shop/n", "")
 	require.Equal(t, http.StatusOK, status, body)
 	require.Contains(t, body, fmt.Sprintf(`"number":%d`, len(keys)))
 	t.Logf("%d leaders killed, %d transactions, %d without an answer", kills, o.done, o.unknown)
@@ -407,9 +407,9 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 	dir := t.TempDir()
 	alone, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir})
 	require.NoError(t, err)
-	c := &cluster{t: t, dir: dir, nodes: alone}
+	c := &cluster{T: t, Dir: dir, Nodes: alone}
 	t.Cleanup(func() {
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			if n.Process != nil {
 				n.Kill()
 			}
@@ -418,12 +418,12 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 			c.logTails()
 		}
 	})
-	c.start()
+	c.Start()
 	ctx := t.Context()
-	q := &queues{cluster: c, t: t, mq: c.c.MQ()}
+	q := &queues{cluster: c, t: t, mq: c.Client.MQ()}
 	q.route("orders", client.TopicSpec{}, client.QueueSpec{}, "")
 	q.publish("orders", "", 100)
-	_, err = c.c.KV().Put(ctx, "k", []byte("v"))
+	_, err = c.Client.KV().Put(ctx, "k", []byte("v"))
 	require.NoError(t, err)
 
 	js := q.jetStream(alone[0], "")
@@ -441,8 +441,8 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 
 	first, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir, Nodes: 1})
 	require.NoError(t, err)
-	c.nodes = first
-	c.start()
+	c.Nodes = first
+	c.Start()
 	js = q.jetStream(first[0], "")
 	wait.NoError(t, "a single-node cluster has the stream", func() error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -454,13 +454,13 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 		n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: dir}, id, first)
 		require.NoError(t, err)
 		require.NoError(t, n.Start())
-		c.nodes = append(c.nodes, n)
+		c.Nodes = append(c.Nodes, n)
 	}
-	c.allReady()
-	c.c = c.client(process.Endpoints(c.nodes)...)
-	q.mq = c.c.MQ()
+	c.WaitReady()
+	c.Client = c.ConnectTo(process.Endpoints(c.Nodes)...)
+	q.mq = c.Client.MQ()
 
-	js = q.jetStream(c.nodes[2], "")
+	js = q.jetStream(c.Nodes[2], "")
 	wait.NoError(t, "the grown cluster has the stream", func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a request that is too early gets no response
 		defer cancel()
@@ -482,14 +482,14 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 		return err
 	})
 
-	for _, n := range c.nodes[1:] {
-		c.awaitRole(n.ID, "voter")
+	for _, n := range c.Nodes[1:] {
+		c.AwaitRole(n.ID, "voter")
 	}
-	for _, n := range c.nodes[1:] {
+	for _, n := range c.Nodes[1:] {
 		c.write(n, "PUT", "/v1/warehouse/kv/voting", n.ID) // so that its log lists all voters
 	}
-	c.nodes[0].Kill()
-	kv, err := c.c.KV().Get(ctx, "k")
+	c.Nodes[0].Kill()
+	kv, err := c.Client.KV().Get(ctx, "k")
 	require.NoError(t, err)
 	require.Equal(t, "v", string(kv.Value))
 	require.Equal(t, numbers(100), q.drain("orders", 100))

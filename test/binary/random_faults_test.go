@@ -56,15 +56,15 @@ func mixedFaults(t *testing.T, store string, d time.Duration) {
 		pause(t.Context(), random(r, 1500*time.Millisecond))
 		c.injectFault(r)
 		if r.IntN(3) > 0 {
-			c.allReady()
+			c.WaitReady()
 		}
 	}
-	c.allReady()
+	c.WaitReady()
 	pause(t.Context(), time.Second)
 	a := stop()
 	h.requireLinearizable(t)
 	a.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 	t.Logf("%d faults, %d states taken over from another node", faults, c.logged("Installed remote snapshot"))
 }
 
@@ -74,11 +74,11 @@ func random(r *rand.Rand, most time.Duration) time.Duration {
 
 // injectFault applies a random fault to a node, which is the leader two times in three.
 func (c *cluster) injectFault(r *rand.Rand) {
-	t := c.t
+	t := c.T
 	t.Helper()
-	n := c.leader()
+	n := c.Leader()
 	if r.IntN(3) == 0 {
-		n = c.nodes[r.IntN(len(c.nodes))]
+		n = c.Nodes[r.IntN(len(c.Nodes))]
 	}
 	switch kind := r.IntN(8); {
 	case kind < 4:
@@ -103,7 +103,7 @@ func (c *cluster) injectFault(r *rand.Rand) {
 		n.Kill()
 		require.NoError(t, n.Start())
 	default:
-		other := c.nodes[r.IntN(len(c.nodes))]
+		other := c.Nodes[r.IntN(len(c.Nodes))]
 		t.Logf("%s and %s killed", n.ID, other.ID)
 		n.Kill()
 		if other != n {
@@ -116,11 +116,11 @@ func (c *cluster) injectFault(r *rand.Rand) {
 
 // logged counts the lines with these words in the logs of all nodes.
 func (c *cluster) logged(words string) (lines int) {
-	logs, err := filepath.Glob(filepath.Join(c.dir, "*.log"))
-	require.NoError(c.t, err)
+	logs, err := filepath.Glob(filepath.Join(c.Dir, "*.log"))
+	require.NoError(c.T, err)
 	for _, l := range logs {
 		b, err := os.ReadFile(l)
-		require.NoError(c.t, err)
+		require.NoError(c.T, err)
 		lines += strings.Count(string(b), words)
 	}
 	return lines
@@ -134,7 +134,7 @@ func TestKillDuringSnapshotTransfer(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	stop := c.writers(16)
 	for range 3 {
-		f := c.follower()
+		f := c.Follower()
 		f.Kill()
 		was := c.firstLog()
 		wait.NoError(t, "the leader trims its log", func() error {
@@ -148,28 +148,28 @@ func TestKillDuringSnapshotTransfer(t *testing.T) {
 			pause(t.Context(), random(r, 400*time.Millisecond))
 			f.Kill()
 		}
-		c.restart(f)
+		c.Restart(f)
 	}
 	a := stop()
 	a.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 	require.Positive(t, c.logged("Installed remote snapshot"), "no state was sent, so nothing was tested")
 }
 
 // firstLog is where the leader's log begins.
 func (c *cluster) firstLog() float64 {
-	c.t.Helper()
-	return c.metric(c.leader(), "nekoq_raftnode_first_log_index")
+	c.T.Helper()
+	return c.metric(c.Leader(), "nekoq_raftnode_first_log_index")
 }
 
 func (c *cluster) metric(n *process.Nekoq, name string) float64 {
-	c.t.Helper()
-	code, body := call(c.t, n, "GET", "/metrics", "")
-	require.Equal(c.t, 200, code)
+	c.T.Helper()
+	code, body := call(c.T, n, "GET", "/metrics", "")
+	require.Equal(c.T, 200, code)
 	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(body)
-	require.NotNil(c.t, found, "no metric %s on %s", name, n.ID)
+	require.NotNil(c.T, found, "no metric %s on %s", name, n.ID)
 	v, err := strconv.ParseFloat(found[1], 64)
-	require.NoError(c.t, err)
+	require.NoError(c.T, err)
 	return v
 }
 
@@ -181,17 +181,17 @@ func TestStoppedLeaderLosesNothing(t *testing.T) {
 	stop, h := c.writers(32), c.record("stopped", 6)
 	for range 3 {
 		pause(t.Context(), time.Second)
-		l := c.leader()
+		l := c.Leader()
 		require.NoError(t, l.Signal(syscall.SIGTERM))
 		wait.Receive(t, l.ID+" exits", l.Done())
 		require.Zero(t, l.ExitCode(), l.Logs())
-		c.restart(l)
+		c.Restart(l)
 	}
 	pause(t.Context(), time.Second)
 	a := stop()
 	h.requireLinearizable(t)
 	a.requireOnAllNodes(c)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // A follower forwards a write directly to the leader, in one hop.
@@ -200,14 +200,14 @@ func TestFollowersForwardToTheLeader(t *testing.T) {
 	c := startCluster(t, 3, process.StableLeader()...)
 	const writes = 50
 	forwarded := func() (all []float64) {
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			all = append(all, c.metric(n, "nekoq_raftnode_commands_forwarded_total"))
 		}
 		return all
 	}
-	leader := c.leader()
-	for i, n := range c.nodes {
-		cl := c.client(n.Native)
+	leader := c.Leader()
+	for i, n := range c.Nodes {
+		cl := c.ConnectTo(n.Native)
 		_, err := cl.KV().Put(t.Context(), "warm", nil) // opens the session
 		require.NoError(t, err)
 		before := forwarded()
@@ -215,11 +215,11 @@ func TestFollowersForwardToTheLeader(t *testing.T) {
 			_, err := cl.KV().Put(t.Context(), fmt.Sprintf("f/%s/%d", n.ID, w), []byte("x"))
 			require.NoError(t, err)
 		}
-		require.Equal(t, leader.ID, c.leader().ID)
+		require.Equal(t, leader.ID, c.Leader().ID)
 		for j, after := range forwarded() {
 			switch {
 			case j != i:
-				require.Less(t, after-before[j], float64(writes), "%s forwarded what came to %s", c.nodes[j].ID, n.ID)
+				require.Less(t, after-before[j], float64(writes), "%s forwarded what came to %s", c.Nodes[j].ID, n.ID)
 			case n == leader:
 				require.Less(t, after-before[j], float64(writes), "the leader forwards nothing")
 			default:
@@ -227,9 +227,9 @@ func TestFollowersForwardToTheLeader(t *testing.T) {
 			}
 		}
 	}
-	for _, n := range c.nodes {
-		for _, of := range c.nodes {
-			got, err := c.client(n.Native).KV().Get(t.Context(), fmt.Sprintf("f/%s/%d", of.ID, writes-1))
+	for _, n := range c.Nodes {
+		for _, of := range c.Nodes {
+			got, err := c.ConnectTo(n.Native).KV().Get(t.Context(), fmt.Sprintf("f/%s/%d", of.ID, writes-1))
 			require.NoError(t, err)
 			require.Equal(t, "x", string(got.Value))
 		}

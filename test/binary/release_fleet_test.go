@@ -47,23 +47,23 @@ func startFleet(c *cluster, s *scripts) *fleet {
 
 // nekoq runs the released command line against a node.
 func (f *fleet) nekoq(n *process.Nekoq, args ...string) string {
-	f.c.t.Helper()
-	out, err := runCLI(f.c.t, f.s.cli, n, args...)
-	require.NoError(f.c.t, err, out)
+	f.c.T.Helper()
+	out, err := runCLI(f.c.T, f.s.cli, n, args...)
+	require.NoError(f.c.T, err, out)
 	return out
 }
 
 // token returns the token that a POST request creates.
 func (f *fleet) token(n *process.Nekoq, path, body string) string {
-	_, created := call(f.c.t, n, "POST", path, body)
-	return jsonField(f.c.t, created, "token")
+	_, created := call(f.c.T, n, "POST", path, body)
+	return jsonField(f.c.T, created, "token")
 }
 
 func (f *fleet) enrolAgent() {
-	t, n := f.c.t, f.c.nodes[0]
+	t, n := f.c.T, f.c.Nodes[0]
 	me, err := user.Current()
 	require.NoError(t, err)
-	dir, machineID := filepath.Join(f.c.dir, "web1"), filepath.Join(f.c.dir, "machine-id")
+	dir, machineID := filepath.Join(f.c.Dir, "web1"), filepath.Join(f.c.Dir, "machine-id")
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	require.NoError(t, os.WriteFile(machineID, []byte(dir), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "agent.toml"), fmt.Appendf(nil, agentRules, machineID, me.Username), 0o600))
@@ -73,24 +73,24 @@ func (f *fleet) enrolAgent() {
 }
 
 func (f *fleet) authoriseRuntime() {
-	n := f.c.nodes[0]
+	n := f.c.Nodes[0]
 	f.c.write(n, "PUT", "/v1/auth/users/runtimes", `{"roles":["system:runtime"]}`)
 	args := []string{
 		"connect", "--name", "runtime1", "--label", "fleet=yes", "--dir", f.s.files,
-		"--endpoints", strings.Join(process.Endpoints(f.c.nodes), ","),
+		"--endpoints", strings.Join(process.Endpoints(f.c.Nodes), ","),
 		"--token", f.token(n, "/v1/auth/tokens", `{"name":"runtime","user":"runtimes"}`),
 	}
-	if f.c.secure {
+	if f.c.Secure {
 		args = append(args, "--ca", filepath.Join(n.Dir, trust.Folder, trust.AuthorityFile))
 	}
 	f.commands = append(f.commands, args)
 }
 
 func (f *fleet) attachToParent() {
-	f.parent = prepareCluster(f.c.t, 0).nodes[0]
-	startAll(f.c.t, f.s.cli, f.parent)
+	f.parent = prepareCluster(f.c.T, 0).Nodes[0]
+	startAll(f.c.T, f.s.cli, f.parent)
 
-	n := f.c.nodes[0]
+	n := f.c.Nodes[0]
 	f.c.write(n, "PUT", "/v1/auth/roles/parent", `{"rules":["allow write command/count","allow write host/*"]}`)
 	f.c.write(n, "PUT", "/v1/auth/users/parent", `{"roles":["parent"]}`)
 	f.nekoq(n, "cluster", "attach", f.token(f.parent, "/v1/hosts/invites", `{}`), "--name", "child")
@@ -100,12 +100,12 @@ func (f *fleet) attachToParent() {
 func (f *fleet) start(binary, label string) {
 	f.running = nil
 	for _, args := range f.commands {
-		p, err := process.Start(f.c.dir, args[0]+"."+label, nil, binary, args...)
-		require.NoError(f.c.t, err)
-		f.c.t.Cleanup(p.Kill)
+		p, err := process.Start(f.c.Dir, args[0]+"."+label, nil, binary, args...)
+		require.NoError(f.c.T, err)
+		f.c.T.Cleanup(p.Kill)
 		f.running = append(f.running, p)
 	}
-	wait.For(f.c.t, "the agent connects", func() bool { return strings.Contains(f.running[0].Logs(), "connected to the cluster") })
+	wait.For(f.c.T, "the agent connects", func() bool { return strings.Contains(f.running[0].Logs(), "connected to the cluster") })
 }
 
 // upgrade restarts the agent and the runtime with the current build.
@@ -120,6 +120,6 @@ func (f *fleet) upgrade() {
 // of the parent to reach the agent. id must differ at each call.
 func (f *fleet) requireWork(n *process.Nekoq, id string) {
 	f.s.vars["id"] = id
-	f.s.run(f.c.t, n, "work.txt")
-	require.Contains(f.c.t, f.nekoq(f.parent, "host", "run", "count", "3", "--all", "--deep", "--expire", "1h"), "child/web1 | 3")
+	f.s.run(f.c.T, n, "work.txt")
+	require.Contains(f.c.T, f.nekoq(f.parent, "host", "run", "count", "3", "--all", "--deep", "--expire", "1h"), "child/web1 | 3")
 }

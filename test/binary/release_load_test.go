@@ -22,7 +22,7 @@ const loadPrefix = "load-"
 // Two pipelines copy the messages and the lines. finish requires that no write has failed, that every node has
 // every key, and that each pipeline has delivered each number once.
 func (c *cluster) startPipelineLoad(dir string) (finish func()) {
-	n, input, file := c.nodes[0], loadPrefix+"input", filepath.Join(dir, "numbers.txt")
+	n, input, file := c.Nodes[0], loadPrefix+"input", filepath.Join(dir, "numbers.txt")
 	sources := map[string]string{
 		loadPrefix + "messages": `"source":{"queue":"` + input + `"},"labels":{"fleet":"yes"}`, // not on a LocalSwitch's own runtime
 		loadPrefix + "lines":    `"source":{"file":{"path":"numbers.*"}}`,
@@ -35,17 +35,17 @@ func (c *cluster) startPipelineLoad(dir string) (finish func()) {
 
 	keys := &acked{values: map[string]string{}}
 	write := func(number string) error {
-		if _, err := c.c.KV().Put(c.t.Context(), "w/"+number, []byte(number)); err != nil {
+		if _, err := c.Client.KV().Put(c.T.Context(), "w/"+number, []byte(number)); err != nil {
 			return err
 		}
 		keys.add("w/"+number, number)
-		if _, err := c.c.MQ().Publish(c.t.Context(), input, client.NewMessage{Content: mqapi.Content{Text: &number}}); err != nil {
+		if _, err := c.Client.MQ().Publish(c.T.Context(), input, client.NewMessage{Content: mqapi.Content{Text: &number}}); err != nil {
 			return err
 		}
 		return appendLine(file, number)
 	}
 
-	ctx, stop := context.WithCancel(c.t.Context())
+	ctx, stop := context.WithCancel(c.T.Context())
 	ended := make(chan error, 1)
 	go func() {
 		var err error
@@ -57,14 +57,14 @@ func (c *cluster) startPipelineLoad(dir string) (finish func()) {
 	}()
 
 	for name := range sources {
-		wait.For(c.t, name+" has a position", func() bool {
-			pipeline, err := c.c.Pipelines().Get(ctx, name)
+		wait.For(c.T, name+" has a position", func() bool {
+			pipeline, err := c.Client.Pipelines().Get(ctx, name)
 			return err == nil && pipeline.Counts.Written > 0
 		})
 	}
 	return func() {
 		stop()
-		require.NoError(c.t, wait.Receive(c.t, "the load ends", ended))
+		require.NoError(c.T, wait.Receive(c.T, "the load ends", ended))
 		keys.requireOnAllNodes(c)
 		for name := range sources {
 			c.requireEachNumberOnce(name, len(keys.values))
@@ -74,9 +74,9 @@ func (c *cluster) startPipelineLoad(dir string) (finish func()) {
 
 // createBoundQueue creates a topic and a queue of one name, and binds them.
 func (c *cluster) createBoundQueue(name string) {
-	c.write(c.nodes[0], "PUT", "/v1/mq/topics/"+name, `{}`)
-	c.write(c.nodes[0], "PUT", "/v1/mq/queues/"+name, `{}`)
-	c.write(c.nodes[0], "POST", "/v1/mq/bindings", `{"topic":"`+name+`","queue":"`+name+`"}`)
+	c.write(c.Nodes[0], "PUT", "/v1/mq/topics/"+name, `{}`)
+	c.write(c.Nodes[0], "PUT", "/v1/mq/queues/"+name, `{}`)
+	c.write(c.Nodes[0], "POST", "/v1/mq/bindings", `{"topic":"`+name+`","queue":"`+name+`"}`)
 }
 
 // requireEachNumberOnce empties a queue, which must receive the numbers below count.
@@ -86,12 +86,12 @@ func (c *cluster) requireEachNumberOnce(queue string, count int) {
 		missing[fmt.Sprintf(`{"n":%d}`, i)] = true
 	}
 
-	wait.NoError(c.t, queue+" has all records", func() error {
-		taken, err := c.c.MQ().Take(c.t.Context(), client.TakeMessages{Queue: queue, Max: 1000, AckWait: operation.Duration(time.Hour)})
-		require.NoError(c.t, err)
+	wait.NoError(c.T, queue+" has all records", func() error {
+		taken, err := c.Client.MQ().Take(c.T.Context(), client.TakeMessages{Queue: queue, Max: 1000, AckWait: operation.Duration(time.Hour)})
+		require.NoError(c.T, err)
 		for _, message := range taken {
 			record := string(message.Bytes())
-			require.True(c.t, missing[record], "%s: %s is repeated, or was never written", queue, record)
+			require.True(c.T, missing[record], "%s: %s is repeated, or was never written", queue, record)
 			delete(missing, record)
 		}
 

@@ -22,7 +22,7 @@ import (
 func TestMQTTInARollingUpgradeOfVersion3(t *testing.T) {
 	t.Parallel()
 	c := startMQTTVersion3(t, 3)
-	first, last := c.nodes[0], c.nodes[2]
+	first, last := c.Nodes[0], c.Nodes[2]
 	c.queues().route("load", client.TopicSpec{}, client.QueueSpec{}, "")
 	persistent := func(id string) mqtt.Options { return mqtt.Options{ID: id, Resume: true, Password: first.Token} }
 
@@ -46,7 +46,7 @@ func TestMQTTInARollingUpgradeOfVersion3(t *testing.T) {
 	late.disconnect()
 
 	load := startMQTTLoad(c)
-	for _, n := range c.nodes[:2] {
+	for _, n := range c.Nodes[:2] {
 		load.awaitProgress()
 		load.upgrade(n)
 	}
@@ -57,9 +57,9 @@ func TestMQTTInARollingUpgradeOfVersion3(t *testing.T) {
 	// A node fails between the rise of the version and the end of the import.
 	load.upgrade(last)
 	c.awaitClusterVersion(state.MaxClusterVersion)
-	c.nodes[1].Kill()
+	c.Nodes[1].Kill()
 	connectDevice(t, last, mqtt.Options{Version: 5, ID: "modern", Password: first.Token})
-	c.restart(c.nodes[1])
+	c.Restart(c.Nodes[1])
 	load.awaitProgress()
 
 	acknowledged, retained := load.finish()
@@ -71,7 +71,7 @@ func TestMQTTInARollingUpgradeOfVersion3(t *testing.T) {
 
 	c.awaitMQTTStreams(first)
 	require.Subset(t, c.queues().drain("load", len(acknowledged)), acknowledged)
-	c.requireEqualHashes()
+	c.RequireEqualHashes()
 }
 
 // mqttLoad is publishers and persistent subscribers that go to the next node when their connection fails.
@@ -87,8 +87,8 @@ type mqttLoad struct {
 }
 
 func startMQTTLoad(c *cluster) *mqttLoad {
-	l := &mqttLoad{c: c, ctx: c.t.Context()}
-	c.t.Cleanup(l.running.Wait)
+	l := &mqttLoad{c: c, ctx: c.T.Context()}
+	c.T.Cleanup(l.running.Wait)
 
 	l.subscribe("online")
 	for i := range l.acknowledged {
@@ -109,7 +109,7 @@ func (l *mqttLoad) upgrade(n *process.Nekoq) {
 // reconnect calls use with new connections until it returns nil.
 func (l *mqttLoad) reconnect(id string, use func(conn *mqtt.Client, isUpgraded bool) error) {
 	for i := 0; sleep.For(l.ctx, 100*time.Millisecond); i++ {
-		n := l.c.nodes[i%len(l.c.nodes)]
+		n := l.c.Nodes[i%len(l.c.Nodes)]
 		_, isUpgraded := l.upgraded.Load(n)
 		conn, ack, err := dialDevice(n, mqtt.Options{ID: id, Resume: true, Password: n.Token})
 		if err != nil || ack.Code != 0 {
@@ -183,7 +183,7 @@ func (l *mqttLoad) publish(publisher int) {
 func (l *mqttLoad) awaitProgress() {
 	for i := range l.acknowledged {
 		before := l.acknowledged[i].Load()
-		wait.For(l.c.t, "messages are acknowledged", func() bool { return l.acknowledged[i].Load() > before+5 })
+		wait.For(l.c.T, "messages are acknowledged", func() bool { return l.acknowledged[i].Load() > before+5 })
 	}
 }
 
@@ -199,12 +199,12 @@ func (l *mqttLoad) finish() (payloads, last []string) {
 		}
 		last = append(last, describeMessage(loadMessage(i, count-1)))
 	}
-	l.c.t.Logf("%d messages were acknowledged", len(payloads))
+	l.c.T.Logf("%d messages were acknowledged", len(payloads))
 	return payloads, last
 }
 
 func (l *mqttLoad) awaitReceived(id string, payloads []string) {
-	wait.NoError(l.c.t, id+" has every message", func() error {
+	wait.NoError(l.c.T, id+" has every message", func() error {
 		for _, payload := range payloads {
 			if _, ok := l.received.Load([2]string{id, payload}); !ok {
 				return fmt.Errorf("it lacks %s", payload)

@@ -42,7 +42,7 @@ type storedMQTT struct {
 func TestMQTTOfVersion3(t *testing.T) {
 	t.Parallel()
 	c := startMQTTVersion3(t, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	s := fillMQTT(c, n)
 
 	t.Run("backup", func(t *testing.T) {
@@ -50,23 +50,23 @@ func TestMQTTOfVersion3(t *testing.T) {
 		restored.restoreFrom(binaryOf(t, release.Version3Commit), n)
 
 		// Unless the import is faster, this interrupts it within a backlog.
-		target := restored.nodes[0]
+		target := restored.Nodes[0]
 		wait.For(t, "the import has begun", func() bool { return restored.mqttTotals(target).Backlog.Messages > 0 })
 		target.Kill()
-		restored.restart(target)
+		restored.Restart(target)
 		s.use(restored, target)
 	})
 
 	n.Terminate()
 	t.Run("missing stream", func(t *testing.T) {
 		damaged := prepareMQTTCluster(t, 0)
-		damaged.nodes[0].Token = n.Token
-		require.NoError(t, os.CopyFS(damaged.nodes[0].Dir, os.DirFS(n.Dir)))
-		s.skipRetained(damaged, damaged.nodes[0])
+		damaged.Nodes[0].Token = n.Token
+		require.NoError(t, os.CopyFS(damaged.Nodes[0].Dir, os.DirFS(n.Dir)))
+		s.skipRetained(damaged, damaged.Nodes[0])
 	})
 
 	n.UseBinary(bin)
-	c.restart(n)
+	c.Restart(n)
 	s.use(c, n)
 
 	// A second start imports nothing again.
@@ -76,14 +76,14 @@ func TestMQTTOfVersion3(t *testing.T) {
 	require.Empty(t, c.queues().drain("orders", 0))
 }
 
-func (c *cluster) queues() *queues { return &queues{c, c.t, c.c.MQ()} }
+func (c *cluster) queues() *queues { return &queues{c, c.T, c.Client.MQ()} }
 
 func (s *storedMQTT) connect(t *testing.T, n *process.Nekoq, user, id string) *device {
 	return connectDevice(t, n, mqtt.Options{ID: id, Resume: true, Password: s.tokens[user]})
 }
 
 func fillMQTT(c *cluster, n *process.Nekoq) *storedMQTT {
-	t, s := c.t, &storedMQTT{tokens: map[string]string{}}
+	t, s := c.T, &storedMQTT{tokens: map[string]string{}}
 	c.write(n, "PUT", "/v1/auth/roles/devices", `{"rules":["allow read,write topic/a","allow read,write topic/orders"]}`)
 	c.write(n, "PUT", "/v1/auth/users/ann", `{"roles":["devices"]}`)
 	c.write(n, "PUT", "/v1/auth/users/bob", `{"roles":["devices"]}`)
@@ -172,7 +172,7 @@ func (s *storedMQTT) fillExchanges(t *testing.T, n *process.Nekoq, writer *devic
 
 // use requires everything that fillMQTT has stored, and consumes it.
 func (s *storedMQTT) use(c *cluster, n *process.Nekoq) {
-	t := c.t
+	t := c.T
 	writer := connectDevice(t, n, mqtt.Options{ID: "writer", Password: s.tokens["root"]})
 	_, ack, err := dialDevice(n, mqtt.Options{ID: meterID, Password: s.tokens["bob"]})
 	require.NoError(t, err)
@@ -225,12 +225,12 @@ func (s *storedMQTT) finishExchanges(t *testing.T, n *process.Nekoq) {
 
 // skipRetained starts a node that has lost the stream of the retained messages.
 func (s *storedMQTT) skipRetained(c *cluster, n *process.Nekoq) {
-	t := c.t
+	t := c.T
 	lost, err := filepath.Glob(filepath.Join(n.Dir, "*/*/jetstream/*/streams/$MQTT_rmsgs"))
 	require.NoError(t, err)
 	require.Len(t, lost, 1)
 	require.NoError(t, os.RemoveAll(lost[0]))
-	c.start()
+	c.Start()
 
 	wait.For(t, "the problem is reported", func() bool {
 		_, notices := call(t, n, "GET", "/v1/system/attention", "")
@@ -247,15 +247,15 @@ func (s *storedMQTT) skipRetained(c *cluster, n *process.Nekoq) {
 }
 
 func (c *cluster) mqttTotals(n *process.Nekoq) (totals api.MQTT) {
-	status, body := call(c.t, n, "GET", "/v1/mq/mqtt", "")
-	require.Equal(c.t, http.StatusOK, status, body)
-	require.NoError(c.t, json.Unmarshal([]byte(body), &totals))
+	status, body := call(c.T, n, "GET", "/v1/mq/mqtt", "")
+	require.Equal(c.T, http.StatusOK, status, body)
+	require.NoError(c.T, json.Unmarshal([]byte(body), &totals))
 	return totals
 }
 
 func (c *cluster) retainedMQTT() (described []string) {
-	list, err := client.Call(c.t.Context(), c.c, &api.ListMQTTRetained, &api.ListMQTTRetainedRequest{})
-	require.NoError(c.t, err)
+	list, err := client.Call(c.T.Context(), c.Client, &api.ListMQTTRetained, &api.ListMQTTRetainedRequest{})
+	require.NoError(c.T, err)
 	for _, m := range list.Messages {
 		described = append(described, describeMessage(mqtt.Message{Topic: m.Topic, Payload: string(m.Bytes()), QoS: byte(m.QoS)}))
 	}
@@ -265,9 +265,9 @@ func (c *cluster) retainedMQTT() (described []string) {
 // awaitMQTTStreams waits until only the given streams of nats-server's MQTT are left.
 func (c *cluster) awaitMQTTStreams(n *process.Nekoq, want ...string) {
 	js := c.queues().jetStream(n, "")
-	wait.NoError(c.t, "the imported streams are deleted", func() error {
+	wait.NoError(c.T, "the imported streams are deleted", func() error {
 		var left []string
-		names := js.StreamNames(c.t.Context())
+		names := js.StreamNames(c.T.Context())
 		for name := range names.Name() {
 			if slices.Contains(api.MQTTStreams, name) {
 				left = append(left, name)

@@ -32,7 +32,7 @@ func testReturn(t *testing.T, commit string) {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			c, s := startRelease(t, commit, nodes)
-			first := c.nodes[0]
+			first := c.Nodes[0]
 			f := startFleet(c, s)
 			s.run(t, first, "fill.txt")
 			s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
@@ -45,7 +45,7 @@ func testReturn(t *testing.T, commit string) {
 			fillStreams(t, first)
 			fillAMQP(t, first)
 
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				current := s.run(t, n, "read.txt")
 				c.downgrade(n, commit)
 				requireSameResponses(t, n, s.run(t, n, "read.txt"), current)
@@ -53,7 +53,7 @@ func testReturn(t *testing.T, commit string) {
 			f.requireWork(first, "returned")
 			useStreams(t, first)
 			useAMQP(t, first)
-			c.requireEqualHashes()
+			c.RequireEqualHashes()
 
 			c.upgradeWithoutFinalizing(s.version)
 			c.finalize(s.version)
@@ -62,7 +62,7 @@ func testReturn(t *testing.T, commit string) {
 				c.awaitMessage(rise, "audit", "--who", "root", "--kind", "system")
 			}
 			s.run(t, first, "use.txt")
-			c.requireEqualHashes()
+			c.RequireEqualHashes()
 		})
 	}
 }
@@ -71,7 +71,7 @@ func testReturn(t *testing.T, commit string) {
 func TestReturnToVersion3WithMQTT(t *testing.T) {
 	t.Parallel()
 	c := startMQTTVersion3(t, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	c.upgradeWithoutFinalizing(3)
 	s := fillMQTT(c, n)
 
@@ -92,14 +92,14 @@ func upgradeRaises(version int) bool { return version < int(state.MaxClusterVers
 
 // upgradeWithoutFinalizing turns cluster.auto_upgrade off only on the last node, which cannot be leading when it returns.
 func (c *cluster) upgradeWithoutFinalizing(fromVersion int) {
-	last := c.nodes[len(c.nodes)-1]
-	for _, n := range c.nodes[:len(c.nodes)-1] {
+	last := c.Nodes[len(c.Nodes)-1]
+	for _, n := range c.Nodes[:len(c.Nodes)-1] {
 		c.upgrade(n)
 	}
 	last.Terminate()
 	last.UseBinary(bin)
-	require.NoError(c.t, last.Start("--set", "cluster.auto_upgrade=false"))
-	c.allReady()
+	require.NoError(c.T, last.Start("--set", "cluster.auto_upgrade=false"))
+	c.WaitReady()
 
 	if upgradeRaises(fromVersion) {
 		c.awaitMessage("nekoq cluster finalize", "cluster", "status")
@@ -112,21 +112,21 @@ func (c *cluster) upgradeWithoutFinalizing(fromVersion int) {
 
 func (c *cluster) downgrade(n *process.Nekoq, commit string) {
 	n.Terminate()
-	n.UseBinary(binaryOf(c.t, commit))
-	c.restart(n)
+	n.UseBinary(binaryOf(c.T, commit))
+	c.Restart(n)
 }
 
 func (c *cluster) finalize(fromVersion int) {
-	require.Equal(c.t, strconv.Itoa(fromVersion), c.clusterVersion())
+	require.Equal(c.T, strconv.Itoa(fromVersion), c.clusterVersion())
 	c.awaitMessage("already at version", "cluster", "finalize")
 	c.awaitClusterVersion(state.MaxClusterVersion)
 }
 
 // awaitMessage repeats a command until it prints want, as its result or its error.
 func (c *cluster) awaitMessage(want string, args ...string) {
-	c.t.Helper()
-	wait.NoError(c.t, "the command prints "+want, func() error {
-		if out, err := runCLI(c.t, bin, c.nodes[0], args...); !strings.Contains(out, want) {
+	c.T.Helper()
+	wait.NoError(c.T, "the command prints "+want, func() error {
+		if out, err := runCLI(c.T, bin, c.Nodes[0], args...); !strings.Contains(out, want) {
 			return fmt.Errorf("%v: %s (%v)", args, out, err)
 		}
 		return nil

@@ -35,7 +35,7 @@ func TestLocalSwitchOfVersion3(t *testing.T) {
 
 func testLocalSwitchUpgrade(t *testing.T, commit string) {
 	c, s := startRelease(t, commit, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	f := startFleet(c, s)
 	s.fill(t, n)
 	f.requireWork(n, "released")
@@ -68,27 +68,27 @@ func TestClusterOfVersion3(t *testing.T) {
 func testClusterUpgrade(t *testing.T, commit string) {
 	c, s := startRelease(t, commit, 3)
 	f := startFleet(c, s)
-	s.fill(t, c.nodes[0])
-	f.requireWork(c.nodes[0], "released")
-	s.restoreBackup(t, c.nodes[0])
+	s.fill(t, c.Nodes[0])
+	f.requireWork(c.Nodes[0], "released")
+	s.restoreBackup(t, c.Nodes[0])
 
 	finishLoad := c.startPipelineLoad(s.files)
-	s.upgradeCluster(c, func(leader *process.Nekoq) { f.requireWork(c.otherThan(leader), "led-by-"+leader.ID) })
-	f.requireWork(c.follower(), "upgraded")
+	s.upgradeCluster(c, func(leader *process.Nekoq) { f.requireWork(c.OtherThan(leader), "led-by-"+leader.ID) })
+	f.requireWork(c.Follower(), "upgraded")
 	f.upgrade()
-	f.requireWork(c.follower(), "fleet-upgraded")
+	f.requireWork(c.Follower(), "fleet-upgraded")
 	finishLoad()
 
-	s.use(t, c.follower())
-	s.runBothCLIs(t, c.follower())
-	s.run(t, c.leader(), "owner.txt")
-	c.requireEqualHashes()
+	s.use(t, c.Follower())
+	s.runBothCLIs(t, c.Follower())
+	s.run(t, c.Leader(), "owner.txt")
+	c.RequireEqualHashes()
 }
 
 func TestLocalSwitchOfVersion2(t *testing.T) {
 	t.Parallel()
 	c, s := startRelease(t, release.Version2Commit, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	f := startFleet(c, s)
 	s.fill(t, n)
 	f.requireWork(n, "released")
@@ -104,7 +104,7 @@ func TestLocalSwitchOfVersion2(t *testing.T) {
 func TestLocalSwitchOfVersion1(t *testing.T) {
 	t.Parallel()
 	c, s := startRelease(t, release.Version1Commit, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	s.fill(t, n)
 	s.restoreBackup(t, n)
 
@@ -116,29 +116,29 @@ func TestLocalSwitchOfVersion1(t *testing.T) {
 func TestClusterOfVersion1(t *testing.T) {
 	t.Parallel()
 	c, s := startRelease(t, release.Version1Commit, 3)
-	s.fill(t, c.nodes[0])
-	s.restoreBackup(t, c.nodes[0])
+	s.fill(t, c.Nodes[0])
+	s.restoreBackup(t, c.Nodes[0])
 
 	s.upgradeCluster(c, func(leader *process.Nekoq) {
 		rejected := c.storeError()
 		_, report := call(t, leader, "POST", "/v1/system/cluster/hashes", `{"content":true}`)
 		require.Contains(t, report, peerapi.HashUnknown, "new nodes abstain")
 		require.NotContains(t, report, peerapi.HashDiverged)
-		if leader == c.nodes[0] { // the second error remains until the upgrade is complete, and must compare as equal then
+		if leader == c.Nodes[0] { // the second error remains until the upgrade is complete, and must compare as equal then
 			require.NoError(t, rejected.Close())
 		}
 	})
 
-	s.use(t, c.follower())
-	s.runBothCLIs(t, c.follower())
-	c.requireEqualHashes()
+	s.use(t, c.Follower())
+	s.runBothCLIs(t, c.Follower())
+	c.RequireEqualHashes()
 }
 
 // storeError returns a client whose session stores an error that cluster version 1 words differently.
 func (c *cluster) storeError() *client.Client {
-	rejected := c.client(process.Endpoints(c.nodes)...)
-	_, err := rejected.Areas().Create(c.t.Context(), "default", "", "")
-	require.Equal(c.t, errs.AlreadyExists, errs.CodeOf(err), "%v", err)
+	rejected := c.ConnectTo(process.Endpoints(c.Nodes)...)
+	_, err := rejected.Areas().Create(c.T.Context(), "default", "", "")
+	require.Equal(c.T, errs.AlreadyExists, errs.CodeOf(err), "%v", err)
 	return rejected
 }
 
@@ -164,17 +164,17 @@ func startRelease(t *testing.T, commit string, nodes int) (*cluster, *scripts) {
 
 // startWith starts all nodes with another build, and enables authentication on a LocalSwitch.
 func (c *cluster) startWith(build string) {
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.UseBinary(build)
 	}
-	c.start()
+	c.Start()
 
-	t, first := c.t, c.nodes[0]
-	if !c.secure {
+	t, first := c.T, c.Nodes[0]
+	if !c.Secure {
 		c.write(first, "POST", "/v1/auth/enable", `{"password":"root's password"}`)
 		_, login := call(t, first, "POST", "/v1/auth/login", `{"user":"root","password":"root's password"}`)
 		first.Token = jsonField(t, login, "token")
-		c.c = c.client(first.Native)
+		c.Client = c.ConnectTo(first.Native)
 	}
 }
 
@@ -229,28 +229,28 @@ func (s *scripts) runBothCLIs(t *testing.T, n *process.Nekoq) {
 
 // upgradeNode requires a node to return the same data after its upgrade as before.
 func (s *scripts) upgradeNode(c *cluster, n *process.Nekoq) {
-	before := s.run(c.t, n, "read.txt")
+	before := s.run(c.T, n, "read.txt")
 	c.upgrade(n)
-	s.requireSameData(c.t, n, before)
+	s.requireSameData(c.T, n, before)
 }
 
 // upgradeCluster upgrades three nodes in turn. While versions are mixed, first a new node leads and then an old one.
 func (s *scripts) upgradeCluster(c *cluster, whileMixed func(leader *process.Nekoq)) {
-	newAndOld := []*process.Nekoq{c.nodes[0], c.nodes[2]}
+	newAndOld := []*process.Nekoq{c.Nodes[0], c.Nodes[2]}
 	for i, leader := range newAndOld {
-		s.upgradeNode(c, c.nodes[i])
+		s.upgradeNode(c, c.Nodes[i])
 		c.moveLeadership(leader)
 
 		for _, through := range newAndOld {
 			s.vars["id"] = "to-" + leader.ID + "-through-" + through.ID
-			s.run(c.t, through, "mixed.txt")
+			s.run(c.T, through, "mixed.txt")
 		}
-		c.requireEqualHashes()
-		require.Equal(c.t, strconv.Itoa(s.version), c.clusterVersion(), "while a node of the release is a member")
+		c.RequireEqualHashes()
+		require.Equal(c.T, strconv.Itoa(s.version), c.clusterVersion(), "while a node of the release is a member")
 		whileMixed(leader)
 	}
 
-	s.upgradeNode(c, c.nodes[2])
+	s.upgradeNode(c, c.Nodes[2])
 	c.awaitClusterVersion(state.MaxClusterVersion)
 }
 
@@ -276,12 +276,12 @@ func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq) {
 func (s *scripts) startFromBackup(t *testing.T, from *process.Nekoq) *process.Nekoq {
 	c := prepareCluster(t, 0, s.settings()...)
 	c.restoreFrom(s.cli, from)
-	return c.nodes[0]
+	return c.Nodes[0]
 }
 
 // restoreFrom starts a LocalSwitch from a backup that cli takes of another node.
 func (c *cluster) restoreFrom(cli string, from *process.Nekoq) {
-	t, n, file := c.t, c.nodes[0], filepath.Join(c.dir, "release.nqb")
+	t, n, file := c.T, c.Nodes[0], filepath.Join(c.Dir, "release.nqb")
 	run := func(bin string, args ...string) {
 		out, err := runCLI(t, bin, from, args...)
 		require.NoError(t, err, out)
@@ -294,34 +294,34 @@ func (c *cluster) restoreFrom(cli string, from *process.Nekoq) {
 	require.NoError(t, os.MkdirAll(filepath.Join(n.Dir, trust.Folder), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(n.Dir, key), []byte(readFile(t, filepath.Join(from.Dir, key))), 0o600))
 	n.Token = from.Token
-	c.start()
+	c.Start()
 }
 
 // upgrade restarts a node with the current build.
 func (c *cluster) upgrade(n *process.Nekoq) {
 	n.Terminate()
 	n.UseBinary(bin)
-	c.restart(n)
+	c.Restart(n)
 }
 
 func (c *cluster) moveLeadership(to *process.Nekoq) {
-	wait.NoError(c.t, to.ID+" leads", func() error {
-		if c.leader() == to {
+	wait.NoError(c.T, to.ID+" leads", func() error {
+		if c.Leader() == to {
 			return nil
 		}
-		_, body := call(c.t, to, "POST", "/v1/system/cluster/leader", `{"to":"`+to.ID+`"}`)
+		_, body := call(c.T, to, "POST", "/v1/system/cluster/leader", `{"to":"`+to.ID+`"}`)
 		return errors.New(body)
 	})
 }
 
 func (c *cluster) clusterVersion() string {
-	body, err := c.nodes[0].Get(c.t.Context(), "/v1/system/node")
-	require.NoError(c.t, err)
-	return jsonField(c.t, string(body), "cluster_version")
+	body, err := c.Nodes[0].Get(c.T.Context(), "/v1/system/node")
+	require.NoError(c.T, err)
+	return jsonField(c.T, string(body), "cluster_version")
 }
 
 func (c *cluster) awaitClusterVersion(want uint32) {
-	wait.NoError(c.t, "the cluster version rises", func() error {
+	wait.NoError(c.T, "the cluster version rises", func() error {
 		if is := c.clusterVersion(); is != strconv.Itoa(int(want)) {
 			return fmt.Errorf("cluster version %s, want %d", is, want)
 		}

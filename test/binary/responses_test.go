@@ -53,7 +53,7 @@ var longRequests = "http.request_timeout=" + wait.Timeout.String()
 func startWithConsul(t *testing.T) (n *process.Nekoq, consul string) {
 	addrs, err := process.FreePorts(1)
 	require.NoError(t, err)
-	return startWithMemory(t, 0, 1024, "consul.listen="+addrs[0], longRequests).nodes[0], addrs[0]
+	return startWithMemory(t, 0, 1024, "consul.listen="+addrs[0], longRequests).Nodes[0], addrs[0]
 }
 
 // Small requests that ask for huge responses are rejected before they change anything.

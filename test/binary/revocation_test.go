@@ -16,9 +16,9 @@ import (
 func TestAThawedNodeDeliversNothingToARevokedSubscriber(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	near, far := c.leader(), c.nodes[0]
+	near, far := c.Leader(), c.Nodes[0]
 	if far == near {
-		far = c.nodes[1]
+		far = c.Nodes[1]
 	}
 	connect := func(n *process.Nekoq, token string) (conn *nats.Conn) {
 		wait.NoError(t, "the client is admitted", func() (err error) {
@@ -29,7 +29,7 @@ func TestAThawedNodeDeliversNothingToARevokedSubscriber(t *testing.T) {
 		return conn
 	}
 
-	admin := c.clientAs(near.Token, near.Native)
+	admin := c.ConnectAs(near.Token, near.Native)
 	token, err := client.Call(wait.Context(t), admin, &api.CreateToken, &api.CreateTokenRequest{})
 	require.NoError(t, err)
 	publisher, subscriber, received := connect(near, near.Token), connect(far, token.Text), make(chan *nats.Msg, 1<<16)

@@ -32,9 +32,9 @@ import (
 // initAndJoin forms the cluster with init and join, as an operator does, and waits until all nodes are
 // voters. Its clients act as root.
 func (c *cluster) initAndJoin() {
-	t, first := c.t, c.nodes[0]
+	t, first := c.T, c.Nodes[0]
 	t.Helper()
-	command := []string{"init", "--nodes", strconv.Itoa(len(c.nodes))}
+	command := []string{"init", "--nodes", strconv.Itoa(len(c.Nodes))}
 	if c.offlineCA != nil {
 		command = append(command, "--ca-cert", c.offlineCA.cert, "--sign-by-hand")
 	} else if c.company != nil {
@@ -56,12 +56,12 @@ func (c *cluster) initAndJoin() {
 	require.NoError(t, first.Start("--set", "cluster.catch_up_hold=0s")) // the others vote a second sooner
 	first.WaitReady(t)
 
-	for i, n := range c.nodes[1:] {
-		c.join(n, made.Join[i].Token)
+	for i, n := range c.Nodes[1:] {
+		c.Join(n, made.Join[i].Token)
 	}
-	c.allReady()
-	for _, n := range c.nodes[1:] {
-		c.awaitRole(n.ID, "voter")
+	c.WaitReady()
+	for _, n := range c.Nodes[1:] {
+		c.AwaitRole(n.ID, "voter")
 	}
 }
 
@@ -71,24 +71,24 @@ func (c *cluster) roots() *x509.CertPool {
 		return c.company.Pool()
 	}
 
-	own, err := os.ReadFile(filepath.Join(c.nodes[0].Dir, trust.Folder, trust.AuthorityFile))
-	require.NoError(c.t, err)
+	own, err := os.ReadFile(filepath.Join(c.Nodes[0].Dir, trust.Folder, trust.AuthorityFile))
+	require.NoError(c.T, err)
 	pool := x509.NewCertPool()
-	require.True(c.t, pool.AppendCertsFromPEM(own))
+	require.True(c.T, pool.AppendCertsFromPEM(own))
 	return pool
 }
 
-// join adds a new node with a join token, and starts it.
-func (c *cluster) join(n *process.Nekoq, token string) {
-	c.t.Helper()
-	_, err := n.Enter(c.t.Context(), "join", token)
-	require.NoError(c.t, err)
+// Join adds a new node with a join token, and starts it.
+func (c *cluster) Join(n *process.Nekoq, token string) {
+	c.T.Helper()
+	_, err := n.Enter(c.T.Context(), "join", token)
+	require.NoError(c.T, err)
 	if c.offlineCA != nil {
 		c.offlineCA.certify(n, signWithNekoq)
 	}
 
-	n.TLS, n.Token = c.nodes[0].TLS, c.nodes[0].Token
-	require.NoError(c.t, n.Start())
+	n.TLS, n.Token = c.Nodes[0].TLS, c.Nodes[0].Token
+	require.NoError(c.T, n.Start())
 }
 
 // Clients that trust the company's root CA need no change when the cluster's CA is rotated.
@@ -97,9 +97,9 @@ func TestCompanyCARotation(t *testing.T) {
 	company := tlstest.New(t, time.Now())
 	c := prepareCluster(t, 3, process.StableLeader()...)
 	c.company = company
-	c.start()
+	c.Start()
 
-	follower := c.follower()
+	follower := c.Follower()
 	run := func(args ...string) string { return c.runAsRoot(follower, args...) }
 	require.Contains(t, run("cluster", "ca", "rotate"), "--self-signed")
 
@@ -118,7 +118,7 @@ func TestCompanyCARotation(t *testing.T) {
 	// Nodes do not present a CA that clients don't trust yet, even after a restart.
 	require.Contains(t, run("cluster", "ca", "rotate", "--self-signed"), ", signing")
 	follower.Kill()
-	c.restart(follower)
+	c.Restart(follower)
 	c.awaitOutput(follower, "revision", "kv", "put", "a", "b")
 }
 
@@ -126,18 +126,18 @@ func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 2, process.StableLeader()...)
 	c.company = tlstest.New(t, time.Now())
-	c.start()
-	first, ctx := c.nodes[0], t.Context()
-	_, err := client.Call(ctx, c.c, &access.SetUser, &access.SetUserRequest{User: "op", Password: new("sesame"), Roles: &[]string{"system:operator"}})
+	c.Start()
+	first, ctx := c.Nodes[0], t.Context()
+	_, err := client.Call(ctx, c.Client, &access.SetUser, &access.SetUserRequest{User: "op", Password: new("sesame"), Roles: &[]string{"system:operator"}})
 	require.NoError(t, err)
-	session, err := client.Call(ctx, c.c, &access.LogIn, &access.LogInRequest{User: "op", Password: "sesame"})
+	session, err := client.Call(ctx, c.Client, &access.LogIn, &access.LogInRequest{User: "op", Password: "sesame"})
 	require.NoError(t, err)
-	signed, err := client.Call(ctx, c.c, &access.GetAccessToken, &access.AccessTokenRequest{})
+	signed, err := client.Call(ctx, c.Client, &access.GetAccessToken, &access.AccessTokenRequest{})
 	require.NoError(t, err)
 
 	// The login is valid on the other node too. An operator may not install a CA, which could issue a
 	// certificate for root.
-	_, err = client.Call(ctx, c.clientAs(session.Token, c.nodes[1].Native), &peer.ChangeSecurity, &peer.SecurityRequest{Change: "authority", ByHand: true, Certificate: string(c.company.PEM())})
+	_, err = client.Call(ctx, c.ConnectAs(session.Token, c.Nodes[1].Native), &peer.ChangeSecurity, &peer.SecurityRequest{Change: "authority", ByHand: true, Certificate: string(c.company.PEM())})
 	require.ErrorContains(t, err, "deny write,admin auth")
 
 	require.Contains(t, c.runAsRoot(first, "cluster", "remove", "n2", "--stolen"), "CN=NekoQ cluster")
@@ -145,7 +145,7 @@ func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 	first.TLS = &tls.Config{RootCAs: c.roots()}
 	first.WaitReady(t)
 	for _, token := range []string{session.Token, signed.Text} {
-		_, err := c.clientAs(token, first.Native).KV().Get(ctx, "a")
+		_, err := c.ConnectAs(token, first.Native).KV().Get(ctx, "a")
 		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err), "%v", err)
 	}
 }
@@ -153,16 +153,16 @@ func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 func TestSecuredClusterCannotDisableAuthentication(t *testing.T) {
 	t.Parallel()
 	c, ctx := startInsecureCluster(t, 1), t.Context()
-	_, err := client.Call(ctx, c.c, &peer.ChangeSecurity, &peer.SecurityRequest{Change: "secure"})
+	_, err := client.Call(ctx, c.Client, &peer.ChangeSecurity, &peer.SecurityRequest{Change: "secure"})
 	require.NoError(t, err)
 	wait.For(t, "the cluster is secure", func() bool {
-		notices, _ := c.nodes[0].Get(ctx, "/v1/system/attention") // it is asked again
-		security, err := client.Call(ctx, c.c, &peer.GetSecurity, &operation.Empty{})
+		notices, _ := c.Nodes[0].Get(ctx, "/v1/system/attention") // it is asked again
+		security, err := client.Call(ctx, c.Client, &peer.GetSecurity, &operation.Empty{})
 		return err == nil && security.Phase == "secure" && bytes.Contains(notices, []byte("Enable authentication"))
 	})
 
-	root := c.clientAs("Basic "+base64.StdEncoding.EncodeToString([]byte("root:sesame")), c.nodes[0].Native)
-	_, err = client.Call(ctx, c.c, &access.Enable, &access.EnableRequest{Password: "sesame"})
+	root := c.ConnectAs("Basic "+base64.StdEncoding.EncodeToString([]byte("root:sesame")), c.Nodes[0].Native)
+	_, err = client.Call(ctx, c.Client, &access.Enable, &access.EnableRequest{Password: "sesame"})
 	require.NoError(t, err)
 	_, err = client.Call(ctx, root, &access.Disable, &operation.Empty{})
 	require.Equal(t, errs.Conflict, errs.CodeOf(err), "%v", err)
@@ -172,16 +172,16 @@ func TestSecuredClusterCannotDisableAuthentication(t *testing.T) {
 func TestLogInWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	last, password := c.follower(), "sesame"
-	_, err := client.Call(t.Context(), c.client(last.Native), &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
+	last, password := c.Follower(), "sesame"
+	_, err := client.Call(t.Context(), c.ConnectTo(last.Native), &access.SetUser, &access.SetUserRequest{User: "alice", Password: &password, Roles: &[]string{"root"}})
 	require.NoError(t, err)
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		if n != last {
 			n.Kill()
 		}
 	}
 
-	alice := c.clientAs("Basic "+base64.StdEncoding.EncodeToString([]byte("alice:"+password)), last.Native)
+	alice := c.ConnectAs("Basic "+base64.StdEncoding.EncodeToString([]byte("alice:"+password)), last.Native)
 	_, err = alice.KV().Get(t.Context(), "a", client.Stale())
 	require.Equal(t, errs.NotFound, errs.CodeOf(err), "%v", err)
 }
@@ -189,23 +189,23 @@ func TestLogInWithoutAMajority(t *testing.T) {
 // alternatePermissions switches a role between two lists of rules until stop is called. Both lists allow
 // the key "open" and deny the key "closed", which a partial or mixed list would not.
 func (c *cluster) alternatePermissions() (stop func()) {
-	t := c.t
+	t := c.T
 	ctx, cancel := context.WithCancel(t.Context())
 	rules := [][]string{{"allow write key/*", "deny write key/closed"}, {"allow write key/open"}}
-	_, err := client.Call(ctx, c.c, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: rules[1]})
+	_, err := client.Call(ctx, c.Client, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: rules[1]})
 	require.NoError(t, err)
-	_, err = client.Call(ctx, c.c, &access.SetUser, &access.SetUserRequest{User: "alice", Roles: &[]string{"shop"}})
+	_, err = client.Call(ctx, c.Client, &access.SetUser, &access.SetUserRequest{User: "alice", Roles: &[]string{"shop"}})
 	require.NoError(t, err)
-	token, err := client.Call(ctx, c.c, &access.CreateToken, &access.CreateTokenRequest{User: "alice"})
+	token, err := client.Call(ctx, c.Client, &access.CreateToken, &access.CreateTokenRequest{User: "alice"})
 	require.NoError(t, err)
-	alice := c.clientAs(token.Text, process.Endpoints(c.nodes)...)
+	alice := c.ConnectAs(token.Text, process.Endpoints(c.Nodes)...)
 
 	var wg sync.WaitGroup
 	allowed := 0
 	wg.Go(func() {
 		for round := 0; ctx.Err() == nil; round++ {
 			wg.Go(func() { // a kill may leave its outcome open
-				_, _ = client.Call(ctx, c.c, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: rules[round%2]})
+				_, _ = client.Call(ctx, c.Client, &access.SetRole, &access.SetRoleRequest{Role: "shop", Rules: rules[round%2]})
 			})
 			for range 5 {
 				_, err := alice.KV().Put(ctx, "closed", nil)
@@ -223,7 +223,7 @@ func (c *cluster) alternatePermissions() (stop func()) {
 		cancel()
 		wg.Wait()
 		require.Positive(t, allowed)
-		_, err := c.c.KV().Get(t.Context(), "closed")
+		_, err := c.Client.KV().Get(t.Context(), "closed")
 		require.Equal(t, errs.NotFound, errs.CodeOf(err))
 	}
 }

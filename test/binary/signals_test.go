@@ -20,11 +20,11 @@ import (
 func TestSIGHUPReloadsSettings(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 0)
-	n, file := c.nodes[0], filepath.Join(c.dir, "nekoq.toml")
+	n, file := c.Nodes[0], filepath.Join(c.Dir, "nekoq.toml")
 	write := func(text string) { require.NoError(t, os.WriteFile(file, []byte(text), 0o600)) }
 	write("")
 	require.NoError(t, n.Start("--config", file))
-	c.allReady()
+	c.WaitReady()
 
 	polled := make(chan int, 1)
 	go func() {
@@ -55,7 +55,7 @@ func TestSIGHUPReloadsSettings(t *testing.T) {
 func TestServerSurvivesClosedLogPipe(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 0, "http.access_log=all")
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
 	cmd := exec.Command(bin, n.Args()...)
@@ -81,9 +81,9 @@ func TestServerSurvivesClosedLogPipe(t *testing.T) {
 func TestCommandUnderALockEndsWithItsHolder(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 0)
-	n := c.nodes[0]
+	n := c.Nodes[0]
 	require.NoError(t, n.Start())
-	c.allReady()
+	c.WaitReady()
 
 	r, w, err := os.Pipe()
 	require.NoError(t, err)

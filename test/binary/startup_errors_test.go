@@ -41,7 +41,7 @@ func requireExitWith(t *testing.T, n *process.Nekoq, words ...string) {
 func TestPortInUseNamesTheSetting(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
-	for setting, addr := range map[string]string{"http.listen": c.nodes[0].HTTP, "native.listen": c.nodes[0].Native, "warehouse.etcd.listen": c.nodes[0].Etcd} {
+	for setting, addr := range map[string]string{"http.listen": c.Nodes[0].HTTP, "native.listen": c.Nodes[0].Native, "warehouse.etcd.listen": c.Nodes[0].Etcd} {
 		other, err := process.NewNekoq(process.Options{Bin: bin, Dir: t.TempDir()})
 		require.NoError(t, err)
 		require.NoError(t, other[0].Start("--set", setting+"="+addr))
@@ -59,7 +59,7 @@ func TestPortInUseNamesTheSetting(t *testing.T) {
 func TestDataDirInUse(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
-	other, err := process.NewNekoq(process.Options{Bin: bin, Dir: c.dir})
+	other, err := process.NewNekoq(process.Options{Bin: bin, Dir: c.Dir})
 	require.NoError(t, err)
 	require.NoError(t, other[0].Start())
 	requireExitWith(t, other[0], "state.db")
@@ -83,10 +83,10 @@ func damage(t *testing.T, path string) {
 func TestCorruptStateFileIsRejected(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0)
-	c.nodes[0].Kill()
-	damage(t, filepath.Join(c.nodes[0].Dir, "state.db"))
-	require.NoError(t, c.nodes[0].Start())
-	requireExitWith(t, c.nodes[0], filepath.Join(c.nodes[0].Dir, "state.db"))
+	c.Nodes[0].Kill()
+	damage(t, filepath.Join(c.Nodes[0].Dir, "state.db"))
+	require.NoError(t, c.Nodes[0].Start())
+	requireExitWith(t, c.Nodes[0], filepath.Join(c.Nodes[0].Dir, "state.db"))
 }
 
 func TestCorruptLogIsRejected(t *testing.T) {
@@ -95,13 +95,13 @@ func TestCorruptLogIsRejected(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			c := startCluster(t, 1, "cluster.log_store="+store)
 			for i := range 50 {
-				_, err := c.c.KV().Put(t.Context(), "k", []byte(strings.Repeat("v", i)))
+				_, err := c.Client.KV().Put(t.Context(), "k", []byte(strings.Repeat("v", i)))
 				require.NoError(t, err)
 			}
-			c.nodes[0].Kill()
+			c.Nodes[0].Kill()
 			var biggest string
 			var size int64
-			require.NoError(t, filepath.Walk(filepath.Join(c.nodes[0].Dir, "raft"), func(p string, info os.FileInfo, err error) error {
+			require.NoError(t, filepath.Walk(filepath.Join(c.Nodes[0].Dir, "raft"), func(p string, info os.FileInfo, err error) error {
 				if err == nil && !info.IsDir() && info.Size() > size {
 					biggest, size = p, info.Size()
 				}
@@ -109,8 +109,8 @@ func TestCorruptLogIsRejected(t *testing.T) {
 			}))
 			require.NotEmpty(t, biggest)
 			damage(t, biggest)
-			require.NoError(t, c.nodes[0].Start())
-			requireExitWith(t, c.nodes[0], filepath.Join(c.nodes[0].Dir, "raft"))
+			require.NoError(t, c.Nodes[0].Start())
+			requireExitWith(t, c.Nodes[0], filepath.Join(c.Nodes[0].Dir, "raft"))
 		})
 	}
 }
@@ -119,12 +119,12 @@ func TestCorruptLogIsRejected(t *testing.T) {
 func TestWipedNodeCannotReuseItsID(t *testing.T) {
 	t.Parallel()
 	c := startInsecureCluster(t, 3) // a secure node would lose its settings and its certificate too
-	n := c.follower()
+	n := c.Follower()
 	n.Kill()
 	require.NoError(t, os.RemoveAll(n.Dir))
 	require.NoError(t, n.Start())
 	requireExitWith(t, n, "cluster remove "+n.ID, "cluster invite "+n.ID)
-	_, err := c.c.KV().Put(t.Context(), "still", []byte("works"))
+	_, err := c.Client.KV().Put(t.Context(), "still", []byte("works"))
 	require.NoError(t, err)
 }
 
@@ -133,10 +133,10 @@ func TestDisabledServices(t *testing.T) {
 	t.Parallel()
 	for _, service := range []string{"numgen", "warehouse"} {
 		c := startCluster(t, 0, "services."+service+"=false")
-		code, body := call(t, c.nodes[0], "GET", "/readyz?verbose", "")
+		code, body := call(t, c.Nodes[0], "GET", "/readyz?verbose", "")
 		require.Equal(t, 200, code)
 		require.Contains(t, body, service+": off (services."+service+" = false)")
-		code, body = call(t, c.nodes[0], "GET", "/v1/"+service+"/x/1", "")
+		code, body = call(t, c.Nodes[0], "GET", "/v1/"+service+"/x/1", "")
 		require.Equal(t, 503, code)
 		require.Contains(t, body, "service_off")
 		require.Contains(t, body, "services."+service)
@@ -145,7 +145,7 @@ func TestDisabledServices(t *testing.T) {
 
 func TestEmptiedStateFileIsRejected(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 0).nodes[0]
+	n := startCluster(t, 0).Nodes[0]
 	n.Kill()
 	require.NoError(t, os.Truncate(filepath.Join(n.Dir, "state.db"), 0))
 	require.NoError(t, n.Start())
@@ -154,7 +154,7 @@ func TestEmptiedStateFileIsRejected(t *testing.T) {
 
 func TestMovedDataDirStopsTheServer(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 0).nodes[0]
+	n := startCluster(t, 0).Nodes[0]
 	require.NoError(t, os.Rename(n.Dir, n.Dir+".moved"))
 	requireExitWith(t, n, "moved or removed")
 }

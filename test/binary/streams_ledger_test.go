@@ -56,9 +56,9 @@ type account struct {
 
 func newLedger(c *cluster) *ledger {
 	l := &ledger{cluster: c, stopClients: func() {}}
-	c.t.Cleanup(func() {
+	c.T.Cleanup(func() {
 		l.stopClients()
-		if c.t.Failed() {
+		if c.T.Failed() {
 			l.report()
 		}
 	})
@@ -69,7 +69,7 @@ func newLedger(c *cluster) *ledger {
 func (l *ledger) open(prefix string, replicas int) {
 	log, stream := prefix+"-log", prefix+"-stream"
 	l.await("the streams are created", func(js jetstream.JetStream) error {
-		ctx, cancel := context.WithTimeout(l.t.Context(), 5*attemptTimeout)
+		ctx, cancel := context.WithTimeout(l.T.Context(), 5*attemptTimeout)
 		defer cancel()
 		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: stream, Replicas: replicas, Compression: jetstream.S2Compression})
 		if err != nil {
@@ -82,7 +82,7 @@ func (l *ledger) open(prefix string, replicas int) {
 		_, err = s.CreateOrUpdateConsumer(ctx, config)
 		return err
 	})
-	l.write(l.nodes[0], "PUT", "/v1/mq/topics/"+log, `{"kind":"log"}`)
+	l.write(l.Nodes[0], "PUT", "/v1/mq/topics/"+log, `{"kind":"log"}`)
 
 	for _, name := range []string{log, stream} {
 		l.accounts = append(l.accounts, &account{name: name, isLog: name == log, acked: map[int]bool{}, consumed: map[int]bool{}})
@@ -97,11 +97,11 @@ func (l *ledger) has(prefix string) bool {
 func (l *ledger) restartClients() {
 	l.stopClients()
 	var nodes []process.Nekoq // copies, because rounds change the originals
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		nodes = append(nodes, *n)
 	}
 
-	ctx, cancel := context.WithCancel(l.t.Context())
+	ctx, cancel := context.WithCancel(l.T.Context())
 	var clients sync.WaitGroup
 	l.stopClients = func() {
 		cancel()
@@ -140,20 +140,20 @@ func (l *ledger) requireIntact() {
 			return checkIncluded(acked, stored)
 		})
 		if !a.isLog {
-			wait.Within(l.t, *patience, "the consumer of "+a.name+" gets every acknowledged message", func() error {
+			wait.Within(l.T, *patience, "the consumer of "+a.name+" gets every acknowledged message", func() error {
 				return checkIncluded(acked, a.numbers(a.consumed))
 			})
 		}
 	}
 
-	wait.Within(l.t, *patience, "no stream needs attention", l.checkNotices)
+	wait.Within(l.T, *patience, "no stream needs attention", l.checkNotices)
 }
 
 // requireProgress waits until every stream has acknowledged a message that was sent after the call.
 func (l *ledger) requireProgress() {
 	for _, a := range l.accounts {
 		now := a.nextNumber()
-		wait.Within(l.t, *patience, a.name+" acknowledges a message", func() error {
+		wait.Within(l.T, *patience, a.name+" acknowledges a message", func() error {
 			if acked := a.numbers(a.acked); len(acked) == 0 || acked[len(acked)-1] < now {
 				return errors.New("none of the latest publishes succeeded")
 			}
@@ -176,7 +176,7 @@ func (l *ledger) requireReplicas() {
 				continue
 			}
 
-			consumer, err := a.consumer(l.t.Context(), js)
+			consumer, err := a.consumer(l.T.Context(), js)
 			if err == nil {
 				err = l.checkGroup(consumer.CachedInfo().Cluster)
 			}
@@ -190,14 +190,14 @@ func (l *ledger) requireReplicas() {
 
 // checkGroup requires a leader and current replicas on three nodes, or on all of a smaller cluster.
 func (l *ledger) checkGroup(group *jetstream.ClusterInfo) error {
-	if len(l.nodes) == 1 && (group == nil || len(group.Replicas) == 0) {
+	if len(l.Nodes) == 1 && (group == nil || len(group.Replicas) == 0) {
 		return nil // a standalone server names no leader
 	}
 	if group == nil {
 		return errors.New("it is not replicated")
 	}
 
-	members, want := idsOf(l.nodes), min(fullReplicas, len(l.nodes))
+	members, want := idsOf(l.Nodes), min(fullReplicas, len(l.Nodes))
 	isBehind := func(p *jetstream.PeerInfo) bool {
 		return !p.Current || p.Offline || p.Lag > 0 || !slices.Contains(members, nodeOf(p.Name))
 	}
@@ -215,7 +215,7 @@ func nodeOf(server string) string {
 
 func (l *ledger) checkNotices() error {
 	var attention peerapi.Attention
-	if err := getJSON(l.nodes[0], "/v1/system/attention", &attention); err != nil {
+	if err := getJSON(l.Nodes[0], "/v1/system/attention", &attention); err != nil {
 		return err
 	}
 	for _, n := range attention.Notices {
@@ -241,9 +241,9 @@ func checkIncluded(want, have []int) error {
 // read returns the sorted numbers in a stream or event log.
 func (l *ledger) read(js jetstream.JetStream, a *account) (numbers []int, err error) {
 	if a.isLog {
-		numbers, err = a.readLog(l.t.Context(), l.nodes[0])
+		numbers, err = a.readLog(l.T.Context(), l.Nodes[0])
 	} else {
-		numbers, err = a.readStream(l.t.Context(), js)
+		numbers, err = a.readStream(l.T.Context(), js)
 	}
 	slices.Sort(numbers)
 	return numbers, err
@@ -251,11 +251,11 @@ func (l *ledger) read(js jetstream.JetStream, a *account) (numbers []int, err er
 
 // await repeats a check until it succeeds, each time with a new connection to the next node.
 func (l *ledger) await(what string, check func(jetstream.JetStream) error) {
-	l.t.Helper()
+	l.T.Helper()
 	next := 0
-	wait.Within(l.t, *patience, what, func() error {
+	wait.Within(l.T, *patience, what, func() error {
 		next++
-		js, err := dialJetStream(l.nodes[next%len(l.nodes)])
+		js, err := dialJetStream(l.Nodes[next%len(l.Nodes)])
 		if err != nil {
 			return err
 		}
@@ -266,29 +266,29 @@ func (l *ledger) await(what string, check func(jetstream.JetStream) error) {
 
 // report prints each node's view of the streams, and keeps the whole logs for `go test -artifacts`.
 func (l *ledger) report() {
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		attention, err := n.Get(context.Background(), "/v1/system/attention")
-		l.t.Logf("%s: attention: %s (%v)", n.ID, attention, err)
+		l.T.Logf("%s: attention: %s (%v)", n.ID, attention, err)
 
 		js, err := dialJetStream(n)
 		if err != nil {
-			l.t.Logf("%s: %v", n.ID, err)
+			l.T.Logf("%s: %v", n.ID, err)
 			continue
 		}
 		for _, a := range l.accounts {
 			if info, err := a.info(js); err != nil {
-				l.t.Logf("%s: %s: %v", n.ID, a.name, err)
+				l.T.Logf("%s: %s: %v", n.ID, a.name, err)
 			} else {
-				l.t.Logf("%s: %s: %d replicas, %s, %s", n.ID, a.name, info.Config.Replicas, asJSON(info.Cluster), asJSON(info.State))
+				l.T.Logf("%s: %s: %d replicas, %s, %s", n.ID, a.name, info.Config.Replicas, asJSON(info.Cluster), asJSON(info.State))
 			}
 		}
 		js.Conn().Close()
 	}
 
-	logs, _ := filepath.Glob(filepath.Join(l.dir, "*.log"))
+	logs, _ := filepath.Glob(filepath.Join(l.Dir, "*.log"))
 	for _, path := range logs {
 		text, _ := os.ReadFile(path)
-		_ = os.WriteFile(filepath.Join(l.t.ArtifactDir(), filepath.Base(path)), text, 0o600)
+		_ = os.WriteFile(filepath.Join(l.T.ArtifactDir(), filepath.Base(path)), text, 0o600)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 func TestAStuckStreamBlocksNeitherTheStatusNorABackup(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0, "mq.nats.sync_interval=100ms")
-	n, ctx := c.nodes[0], wait.Context(t)
+	n, ctx := c.Nodes[0], wait.Context(t)
 	js, err := jetstream.New(connectNATS(t, n, n.NATS))
 	require.NoError(t, err)
 	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "other"})
@@ -61,7 +61,7 @@ func TestAStuckStreamBlocksNeitherTheStatusNorABackup(t *testing.T) {
 	require.NoError(t, err)
 
 	n.Kill()
-	c.restart(n)
+	c.Restart(n)
 	js, err = jetstream.New(connectNATS(t, n, n.NATS))
 	require.NoError(t, err)
 	_, err = js.Publish(wait.Context(t), "a", nil)

@@ -85,7 +85,7 @@ func TestSoakStreamLedger(t *testing.T) {
 	c := startStreamCluster(t, rand.Uint64())
 	for end := time.Now().Add(d); c.played < minSoakRounds || time.Now().Before(end); {
 		r := allRounds[c.random.IntN(len(allRounds))]
-		if r.minNodes <= len(c.nodes) && len(c.nodes) <= r.maxNodes {
+		if r.minNodes <= len(c.Nodes) && len(c.Nodes) <= r.maxNodes {
 			c.play(r)
 		}
 	}
@@ -111,7 +111,7 @@ func startStreamCluster(t *testing.T, seed uint64) *streamCluster {
 	t.Logf("NEKOQ_SEED=%d", seed)
 
 	c := &streamCluster{cluster: startCluster(t, 1, streamSettings...), random: rand.New(rand.NewPCG(seed, 1)), lastID: 1}
-	c.first, c.ledger = c.nodes[0], newLedger(c.cluster)
+	c.first, c.ledger = c.Nodes[0], newLedger(c.cluster)
 	c.ledger.open("early", 1)
 	c.ledger.requireIntact()
 	return c
@@ -119,12 +119,12 @@ func startStreamCluster(t *testing.T, seed uint64) *streamCluster {
 
 func (c *streamCluster) play(r round) {
 	c.played++
-	c.t.Logf("round %d, on %v: %s", c.played, idsOf(c.nodes), r.name)
+	c.T.Logf("round %d, on %v: %s", c.played, idsOf(c.Nodes), r.name)
 	r.run(c)
 	c.awaitMembers()
-	c.allReady()
+	c.WaitReady()
 
-	if len(c.nodes) >= fullReplicas && !c.ledger.has("late") {
+	if len(c.Nodes) >= fullReplicas && !c.ledger.has("late") {
 		c.ledger.open("late", fullReplicas)
 	}
 	c.ledger.requireIntact()
@@ -132,25 +132,25 @@ func (c *streamCluster) play(r round) {
 
 func (c *streamCluster) grow() {
 	size := fullReplicas
-	if len(c.nodes) >= fullReplicas {
-		size = min(len(c.nodes)+1+c.random.IntN(2), 5)
+	if len(c.Nodes) >= fullReplicas {
+		size = min(len(c.Nodes)+1+c.random.IntN(2), 5)
 	}
-	for len(c.nodes) < size {
+	for len(c.Nodes) < size {
 		c.add(c.newNode())
 	}
 }
 
 func (c *streamCluster) killMoving() {
 	c.grow()
-	newest := c.nodes[len(c.nodes)-1] // the first node may still serve the originals
-	wait.Within(c.t, *patience, "a stream begins to move", func() error {
+	newest := c.Nodes[len(c.Nodes)-1] // the first node may still serve the originals
+	wait.Within(c.T, *patience, "a stream begins to move", func() error {
 		js, err := dialJetStream(newest)
 		if err != nil {
 			return err
 		}
 		defer js.Conn().Close()
 
-		names := js.StreamNames(c.t.Context())
+		names := js.StreamNames(c.T.Context())
 		if _, found := <-names.Name(); !found {
 			return cmp.Or(names.Err(), errors.New("the cluster has no stream"))
 		}
@@ -170,7 +170,7 @@ func (c *streamCluster) killRaising() {
 		return errors.New("all streams have fewer replicas, or do not respond")
 	})
 
-	pause(c.t.Context(), random(c.random, 300*time.Millisecond)) // to hit different stages of the copy
+	pause(c.T.Context(), random(c.random, 300*time.Millisecond)) // to hit different stages of the copy
 	c.killAll()
 }
 
@@ -182,16 +182,16 @@ func (c *streamCluster) killCopying() {
 	var chunks [][]byte
 	c.ledger.await("the stream is saved", func(js jetstream.JetStream) error {
 		chunks = nil
-		return natsserver.Snapshot{Conn: js.Conn(), Stream: name}.Take(c.t.Context(),
+		return natsserver.Snapshot{Conn: js.Conn(), Stream: name}.Take(c.T.Context(),
 			func(r *server.JSApiStreamRestoreRequest) error { request = r; return nil },
 			func(chunk []byte) error { chunks = append(chunks, chunk); return nil })
 	})
 
 	c.ledger.await("the stream is restored", func(js jetstream.JetStream) error {
-		if err := js.DeleteStream(c.t.Context(), name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		if err := js.DeleteStream(c.T.Context(), name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return err
 		}
-		writeChunk, err := natsserver.Over(js.Conn()).BeginRestore(c.t.Context(), request)
+		writeChunk, err := natsserver.Over(js.Conn()).BeginRestore(c.T.Context(), request)
 		for _, chunk := range append(chunks, nil) {
 			if err == nil {
 				err = writeChunk(chunk)
@@ -225,64 +225,64 @@ func (c *streamCluster) replaceNode() {
 func (c *streamCluster) killOne() {
 	n := c.pick()
 	n.Kill()
-	if len(c.nodes) >= fullReplicas {
+	if len(c.Nodes) >= fullReplicas {
 		c.ledger.requireProgress() // so that the node has to catch up
 	}
-	require.NoError(c.t, n.Start())
+	require.NoError(c.T, n.Start())
 }
 
 func (c *streamCluster) killAll() {
-	for _, n := range c.nodes {
-		require.NoError(c.t, n.Signal(os.Kill))
+	for _, n := range c.Nodes {
+		require.NoError(c.T, n.Signal(os.Kill))
 	}
-	for _, n := range c.nodes {
-		wait.Receive(c.t, n.ID+" exits", n.Done())
+	for _, n := range c.Nodes {
+		wait.Receive(c.T, n.ID+" exits", n.Done())
 	}
-	for _, n := range c.nodes {
-		require.NoError(c.t, n.Start())
+	for _, n := range c.Nodes {
+		require.NoError(c.T, n.Start())
 	}
 }
 
 // restore replaces the cluster by a single node with its backup.
 func (c *streamCluster) restore() {
 	c.ledger.stopClients() // a backup lacks later writes
-	from, file := c.pick(), filepath.Join(c.t.TempDir(), "cluster.nqb")
+	from, file := c.pick(), filepath.Join(c.T.TempDir(), "cluster.nqb")
 	c.operate(from, "backup", file)
-	key := readFile(c.t, filepath.Join(from.Dir, trust.Folder, "cluster.key"))
+	key := readFile(c.T, filepath.Join(from.Dir, trust.Folder, "cluster.key"))
 
-	for _, n := range append(c.nodes, c.first) {
+	for _, n := range append(c.Nodes, c.first) {
 		c.destroy(n)
 	}
-	c.nodes = []*process.Nekoq{c.first}
+	c.Nodes = []*process.Nekoq{c.first}
 
 	c.operate(c.first, "restore", file, "--data-dir", c.first.Dir)
 	keyFile := filepath.Join(c.first.Dir, trust.Folder, "cluster.key")
-	require.NoError(c.t, os.MkdirAll(filepath.Dir(keyFile), 0o700))
-	require.NoError(c.t, os.WriteFile(keyFile, []byte(key), 0o600))
-	c.start()
+	require.NoError(c.T, os.MkdirAll(filepath.Dir(keyFile), 0o700))
+	require.NoError(c.T, os.WriteFile(keyFile, []byte(key), 0o600))
+	c.Start()
 }
 
 // recoverOne destroys all nodes but one, and makes that the first of a new cluster.
 func (c *streamCluster) recoverOne() {
-	if len(c.nodes) > 2 { // a write may not have reached the survivor
+	if len(c.Nodes) > 2 { // a write may not have reached the survivor
 		c.ledger.stopClients()
 	}
 	c.ledger.requireReplicas()
 
 	survivor := c.pick()
 	survivor.Kill()
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		if n != survivor {
 			c.destroy(n)
 		}
 	}
-	c.nodes = []*process.Nekoq{survivor}
+	c.Nodes = []*process.Nekoq{survivor}
 	c.ledger.stopClients()
 
 	c.operate(survivor, "cluster", "recover", "--data-dir", survivor.Dir, "--yes")
 	survivor.TLS = survivor.TLS.Clone()
 	survivor.TLS.RootCAs = c.roots()
-	c.restart(survivor)
+	c.Restart(survivor)
 }
 
 // pick returns a node with a replica of a random stream, since a large cluster may have nodes without any.
@@ -301,50 +301,50 @@ func (c *streamCluster) pick() (n *process.Nekoq) {
 		for _, p := range info.Cluster.Replicas {
 			holders = append(holders, p.Name)
 		}
-		n = c.nodes[slices.Index(idsOf(c.nodes), nodeOf(holders[replica%len(holders)]))]
+		n = c.Nodes[slices.Index(idsOf(c.Nodes), nodeOf(holders[replica%len(holders)]))]
 		return nil
 	})
 
-	c.t.Logf("the seed picks %s", n.ID)
+	c.T.Logf("the seed picks %s", n.ID)
 	return n
 }
 
 func (c *streamCluster) newNode() *process.Nekoq {
 	c.lastID++
-	n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.dir, Set: streamSettings}, fmt.Sprint("n", c.lastID), nil)
-	require.NoError(c.t, err)
+	n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.Dir, Set: streamSettings}, fmt.Sprint("n", c.lastID), nil)
+	require.NoError(c.T, err)
 	return n
 }
 
 func (c *streamCluster) destroy(n *process.Nekoq) {
 	n.Kill()
-	require.NoError(c.t, os.RemoveAll(n.Dir))
+	require.NoError(c.T, os.RemoveAll(n.Dir))
 }
 
 // add joins a node that has no data directory, and returns when it votes.
 func (c *streamCluster) add(n *process.Nekoq) {
-	admin := c.client(process.Endpoints(c.nodes)...)
+	admin := c.ConnectTo(process.Endpoints(c.Nodes)...)
 	defer admin.Close()
 	var token string
-	wait.NoError(c.t, n.ID+" is invited", func() error {
-		invited, err := client.Call(c.t.Context(), admin, &peerapi.Invite, &peerapi.InviteRequest{ID: n.ID})
+	wait.NoError(c.T, n.ID+" is invited", func() error {
+		invited, err := client.Call(c.T.Context(), admin, &peerapi.Invite, &peerapi.InviteRequest{ID: n.ID})
 		if err == nil {
 			token = invited.Token
 		}
 		return err
 	})
 
-	c.join(n, token)
-	c.nodes = append(c.nodes, n)
+	c.Join(n, token)
+	c.Nodes = append(c.Nodes, n)
 	c.awaitMembers()
 }
 
 // remove takes a node out of the cluster, without --force.
 func (c *streamCluster) remove(n *process.Nekoq) {
-	c.t.Cleanup(n.Kill)
-	c.nodes = slices.DeleteFunc(c.nodes, func(other *process.Nekoq) bool { return other == n })
-	wait.Within(c.t, *patience, n.ID+" is removed", func() error {
-		out, err := runCLI(c.t, bin, c.nodes[0], "cluster", "remove", n.ID)
+	c.T.Cleanup(n.Kill)
+	c.Nodes = slices.DeleteFunc(c.Nodes, func(other *process.Nekoq) bool { return other == n })
+	wait.Within(c.T, *patience, n.ID+" is removed", func() error {
+		out, err := runCLI(c.T, bin, c.Nodes[0], "cluster", "remove", n.ID)
 		if err != nil && c.checkMembers() != nil { // an earlier attempt may have succeeded
 			return errors.New(out)
 		}
@@ -355,8 +355,8 @@ func (c *streamCluster) remove(n *process.Nekoq) {
 
 // operate runs a command until it succeeds, since an election can fail it.
 func (c *streamCluster) operate(n *process.Nekoq, args ...string) {
-	wait.Within(c.t, *patience, fmt.Sprint(args), func() error {
-		if out, err := runCLI(c.t, bin, n, args...); err != nil {
+	wait.Within(c.T, *patience, fmt.Sprint(args), func() error {
+		if out, err := runCLI(c.T, bin, n, args...); err != nil {
 			return errors.New(out)
 		}
 		return nil
@@ -364,18 +364,18 @@ func (c *streamCluster) operate(n *process.Nekoq, args ...string) {
 }
 
 func (c *streamCluster) awaitMembers() {
-	wait.Within(c.t, *patience, "the nodes are the cluster's voters", c.checkMembers)
+	wait.Within(c.T, *patience, "the nodes are the cluster's voters", c.checkMembers)
 }
 
 func (c *streamCluster) checkMembers() error {
 	var status peerapi.Cluster
-	if err := getJSON(c.nodes[0], "/v1/system/cluster", &status); err != nil {
+	if err := getJSON(c.Nodes[0], "/v1/system/cluster", &status); err != nil {
 		return err
 	}
 
-	isWrong := func(n peerapi.Node) bool { return n.Role != "voter" || !slices.Contains(idsOf(c.nodes), n.ID) }
-	if len(status.Nodes) != len(c.nodes) || slices.ContainsFunc(status.Nodes, isWrong) {
-		return fmt.Errorf("want %v, have %+v", idsOf(c.nodes), status.Nodes)
+	isWrong := func(n peerapi.Node) bool { return n.Role != "voter" || !slices.Contains(idsOf(c.Nodes), n.ID) }
+	if len(status.Nodes) != len(c.Nodes) || slices.ContainsFunc(status.Nodes, isWrong) {
+		return fmt.Errorf("want %v, have %+v", idsOf(c.Nodes), status.Nodes)
 	}
 	return nil
 }

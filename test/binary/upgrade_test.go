@@ -28,19 +28,19 @@ func testRollingUpgrade(t *testing.T, commit string) {
 	old := binaryOf(t, commit)
 
 	c := prepareCluster(t, 3)
-	c.secure = false
-	for _, n := range c.nodes {
+	c.Secure = false
+	for _, n := range c.Nodes {
 		n.UseBinary(old)
 	}
-	c.start()
+	c.Start()
 	c.writeEverywhere("old")
 
-	for i, n := range c.nodes {
+	for i, n := range c.Nodes {
 		n.Terminate()
 		n.UseBinary(bin)
-		c.restart(n)
+		c.Restart(n)
 		c.writeEverywhere(fmt.Sprintf("step%d", i+1))
-		c.requireEqualHashes()
+		c.RequireEqualHashes()
 	}
 }
 
@@ -54,8 +54,8 @@ func binaryOf(t *testing.T, commit string) string {
 
 // writeEverywhere writes to every service, through each node in turn. name keeps the writes of different steps apart.
 func (c *cluster) writeEverywhere(name string) {
-	c.t.Helper()
-	for _, n := range c.nodes {
+	c.T.Helper()
+	for _, n := range c.Nodes {
 		id := name + "-" + n.ID
 		for _, w := range [][3]string{
 			{"PUT", "/v1/warehouse/kv/w%2F" + id, "value of " + id},
@@ -91,17 +91,17 @@ func (c *cluster) writeEverywhere(name string) {
 // write retries a request until it succeeds, because the leader may just have been stopped. A conflict on
 // a retry means that an earlier attempt succeeded.
 func (c *cluster) write(n *process.Nekoq, method, path, body string) {
-	c.t.Helper()
+	c.T.Helper()
 	repeated := false
-	wait.NoError(c.t, "the write is accepted", func() error {
-		status, answer := call(c.t, n, method, path, body)
+	wait.NoError(c.T, "the write is accepted", func() error {
+		status, answer := call(c.T, n, method, path, body)
 		if status < http.StatusMultipleChoices || repeated && status == http.StatusConflict {
 			return nil
 		}
 		repeated = true
 		err := fmt.Errorf("%s: %s %s: %d %s", n.ID, method, path, status, answer)
 		if status != http.StatusServiceUnavailable {
-			require.NoError(c.t, err)
+			require.NoError(c.T, err)
 		}
 		return err
 	})

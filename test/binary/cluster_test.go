@@ -12,15 +12,7 @@ package binary_test
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
-	"fmt"
-	"io"
-	"net/http"
 	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -30,8 +22,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/services/doors/tlsdoor/tlstest"
-	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/harness"
@@ -68,17 +58,8 @@ func writeScript(t *testing.T, path, text string) {
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o700))
 }
 
-// cluster is a set of nekoq processes and a client connected to all of them.
-type cluster struct {
-	T      *testing.T
-	Dir    string
-	Nodes  []*process.Nekoq
-	Client *client.Client
-
-	Secure    bool               // start forms the cluster with init and join
-	company   *tlstest.Authority // issues a secure cluster's CA; nil for a self-signed CA
-	offlineCA *offlineCA         // set if the nodes must not hold the CA's key
-}
+// cluster adds the loads, faults and checks of this package to the harness.
+type cluster struct{ *harness.Cluster }
 
 // startCluster starts a secure cluster of n nodes, or with 0 a LocalSwitch.
 func startCluster(t *testing.T, n int, set ...string) *cluster {
@@ -100,57 +81,7 @@ func startInsecureCluster(t *testing.T, n int, set ...string) *cluster {
 // prepareCluster creates a cluster's directory without starting its nodes.
 func prepareCluster(t *testing.T, n int, set ...string) *cluster {
 	t.Helper()
-	dir := t.TempDir()
-	nodes, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir, Nodes: n, Set: set})
-	require.NoError(t, err)
-	c := &cluster{T: t, Dir: dir, Nodes: nodes, Secure: n > 0}
-	t.Cleanup(func() {
-		for _, n := range c.Nodes {
-			if n.Process != nil {
-				_ = n.Thaw()
-				n.Kill()
-			}
-		}
-		if t.Failed() {
-			c.logTails()
-		}
-	})
-	return c
-}
-
-// Start starts all nodes and waits until they serve.
-func (c *cluster) Start() {
-	c.T.Helper()
-	if c.Secure {
-		c.initAndJoin()
-	} else {
-		for _, n := range c.Nodes {
-			require.NoError(c.T, n.Start())
-		}
-	}
-
-	c.WaitReady()
-	c.Client = c.ConnectTo(process.Endpoints(c.Nodes)...)
-}
-
-func (c *cluster) logTails() {
-	logs, _ := filepath.Glob(filepath.Join(c.Dir, "*.log"))
-	for _, l := range logs {
-		b, _ := os.ReadFile(l)
-		lines := strings.Split(string(b), "\n")
-		c.T.Logf("%s:\n%s", filepath.Base(l), strings.Join(lines[max(0, len(lines)-30):], "\n"))
-	}
-}
-
-func (c *cluster) ConnectTo(endpoints ...string) *client.Client {
-	return c.ConnectAs(c.Nodes[0].Token, endpoints...)
-}
-
-func (c *cluster) ConnectAs(token string, endpoints ...string) *client.Client {
-	cl, err := client.New(client.Config{Endpoints: endpoints, TLS: c.Nodes[0].TLS, Token: token, Timeout: wait.Timeout, NoDiscovery: len(endpoints) == 1})
-	require.NoError(c.T, err)
-	c.T.Cleanup(func() { _ = cl.Close() })
-	return cl
+	return &cluster{harness.Prepare(t, bin, n, set...)}
 }
 
 // connectNATS connects to one of a node's NATS ports, retrying until the port is ready.
@@ -167,109 +98,6 @@ func connectNATS(t *testing.T, n *process.Nekoq, url string) (nc *nats.Conn) {
 	})
 	t.Cleanup(nc.Close)
 	return nc
-}
-
-// Leader finds the node that leads, by asking the nodes that run.
-func (c *cluster) Leader() *process.Nekoq {
-	c.T.Helper()
-	var found *process.Nekoq
-	wait.NoError(c.T, "a node leads", func() error {
-		for _, n := range c.Nodes {
-			if !running(n) {
-				continue
-			}
-			b, err := n.Get(c.T.Context(), "/v1/system/node")
-			if err != nil {
-				continue
-			}
-			var self struct {
-				ID       string `json:"id"`
-				LeaderID string `json:"leader_id"`
-			}
-			if json.Unmarshal(b, &self) == nil && self.LeaderID == self.ID {
-				found = n
-				return nil
-			}
-		}
-		return fmt.Errorf("no node leads")
-	})
-	return found
-}
-
-func running(n *process.Nekoq) bool {
-	select {
-	case <-n.Done():
-		return false
-	default:
-		return true
-	}
-}
-
-// Follower is a running node other than the leader.
-func (c *cluster) Follower() *process.Nekoq {
-	return c.OtherThan(c.Leader())
-}
-
-// OtherThan returns another running node.
-func (c *cluster) OtherThan(this *process.Nekoq) *process.Nekoq {
-	i := slices.IndexFunc(c.Nodes, func(n *process.Nekoq) bool { return n != this && running(n) })
-	require.GreaterOrEqual(c.T, i, 0)
-	return c.Nodes[i]
-}
-
-// Restart starts a node again and waits until it serves.
-func (c *cluster) Restart(n *process.Nekoq) {
-	c.T.Helper()
-	require.False(c.T, n.Process != nil && running(n), "%s still runs, and would answer in place of the new process", n.ID)
-	require.NoError(c.T, n.Start())
-	n.WaitReady(c.T)
-}
-
-func (c *cluster) WaitReady() {
-	c.T.Helper()
-	for _, n := range c.Nodes {
-		n.WaitReady(c.T)
-	}
-}
-
-// call sends one HTTP request and returns the status and body.
-func call(t *testing.T, n *process.Nekoq, method, path, body string) (int, string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, n.URL(path), strings.NewReader(body))
-	require.NoError(t, err)
-	res, err := n.Do(req)
-	require.NoError(t, err)
-	defer res.Body.Close()
-	b, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	return res.StatusCode, string(b)
-}
-
-// RequireEqualHashes compares the state hashes of all members. It retries while nodes are still catching up.
-func (c *cluster) RequireEqualHashes() {
-	c.T.Helper()
-	wait.NoError(c.T, "the hashes are equal", func() error {
-		code, body := call(c.T, c.Nodes[len(c.Nodes)-1], "POST", "/v1/system/cluster/hashes", `{"content":true}`)
-		if code != http.StatusOK {
-			return fmt.Errorf("%d: %s", code, body)
-		}
-		var r peerapi.HashReport
-		if err := json.Unmarshal([]byte(body), &r); err != nil {
-			return err
-		}
-		for _, n := range r.Nodes {
-			require.NotEqual(c.T, peerapi.HashDiverged, n.Verdict, body)
-			if n.Verdict != peerapi.HashEqual || n.Content == "" {
-				return fmt.Errorf("not compared yet: %s", body)
-			}
-		}
-		if len(r.Nodes) != len(c.Nodes) {
-			return fmt.Errorf("%d nodes compared, want %d", len(r.Nodes), len(c.Nodes))
-		}
-		return nil
-	})
 }
 
 // acked is the writes that were acknowledged, by key.

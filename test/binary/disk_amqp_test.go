@@ -11,6 +11,7 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // Below the disk reserve, a publish waits behind connection.blocked while consumers go on.
@@ -46,7 +47,7 @@ func TestDiskFullBlocksAMQPPublishers(t *testing.T) {
 
 	free := fillDisk(t, n.Dir, reserve/2)
 	wait.For(t, "storage_full", func() bool {
-		code, _ := call(t, n, "PUT", "/v1/warehouse/kv/probe", "x")
+		code, _ := harness.Call(t, n, "PUT", "/v1/warehouse/kv/probe", "x")
 		return code == http.StatusInsufficientStorage
 	})
 	blocked := publish("blocked")

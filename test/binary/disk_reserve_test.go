@@ -19,6 +19,7 @@ import (
 	"nekoq/services/disk"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 	tracesapi "nekoq/traces/api"
 )
 
@@ -74,7 +75,7 @@ func (c *cluster) sendLogs(mebibytes int) {
 func (c *cluster) floodUntilFull(method, path, body string) (accepted int) {
 	c.T.Helper()
 	for ; ; accepted++ {
-		status, response := call(c.T, c.Nodes[0], method, strings.Replace(path, "#", fmt.Sprintf("%064x", accepted), 1), body)
+		status, response := harness.Call(c.T, c.Nodes[0], method, strings.Replace(path, "#", fmt.Sprintf("%064x", accepted), 1), body)
 		c.requireReserve()
 		if status >= http.StatusMultipleChoices {
 			require.Equal(c.T, http.StatusInsufficientStorage, status, response)
@@ -143,7 +144,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 		free()
 		n.WaitReady(t)
 		wait.For(t, "the event log is writable", func() bool {
-			status, _ := call(t, n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
+			status, _ := harness.Call(t, n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
 			return status < http.StatusMultipleChoices
 		})
 		require.Regexp(t, `"before".*"after"`, mustCall(t, n, "GET", "/v1/mq/topics/events/log", ""))

@@ -21,6 +21,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // namespacesVar is set in the process that inNamespaces starts.
@@ -150,14 +151,14 @@ func (l *load) until(t *testing.T, what string, f func(acknowledged int) bool) {
 // requireReadable checks that a node serves all kinds of reads over REST and the client port.
 func (c *cluster) requireReadable(n *process.Nekoq, key, value string) {
 	c.T.Helper()
-	require.True(c.T, running(n), n.Logs())
+	require.True(c.T, harness.Running(n), n.Logs())
 	cl := c.ConnectTo(n.Native)
 	for _, options := range [][]client.KVOption{nil, {client.Stale()}} {
 		got, err := cl.KV().Get(c.T.Context(), key, options...)
 		require.NoError(c.T, err, n.ID)
 		require.Equal(c.T, value, string(got.Value))
 	}
-	code, body := call(c.T, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true", "")
+	code, body := harness.Call(c.T, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true", "")
 	require.Equal(c.T, http.StatusOK, code, body)
 	require.Equal(c.T, value, body)
 }
@@ -167,18 +168,18 @@ func (c *cluster) requireReadable(n *process.Nekoq, key, value string) {
 // nodes fails over automatically.
 func (c *cluster) requireStaleReadsOnly(n *process.Nekoq, key, value string) {
 	c.T.Helper()
-	code, body := call(c.T, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true&consistency=stale", "")
+	code, body := harness.Call(c.T, n, "GET", "/v1/warehouse/kv/"+key+"?raw=true&consistency=stale", "")
 	require.Equal(c.T, http.StatusOK, code, body)
 	require.Equal(c.T, value, body)
 
 	// A node that trims its log gains space, and catches up for a while.
 	wait.NoError(c.T, "the full node rejects reads", func() error {
 		fillDisk(c.T, filepath.Join(n.Dir, "raft"), 0)
-		code, body := call(c.T, n, "GET", "/v1/warehouse/kv/"+key, "")
+		code, body := harness.Call(c.T, n, "GET", "/v1/warehouse/kv/"+key, "")
 		if code != http.StatusInsufficientStorage || !strings.Contains(body, "try another node, or use a stale read") {
 			return fmt.Errorf("a read: %d %s", code, body)
 		}
-		if code, body = call(c.T, n, "GET", "/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "storage_full") {
+		if code, body = harness.Call(c.T, n, "GET", "/readyz", ""); code != http.StatusServiceUnavailable || !strings.Contains(body, "storage_full") {
 			return fmt.Errorf("/readyz: %d %s", code, body)
 		}
 		return nil
@@ -215,7 +216,7 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 		free := fillDisk(t, n.Dir, 0)
 		_, had := l.counts(errs.StorageFull)
 		l.until(t, "storage_full", func(int) bool { return l.errors[errs.StorageFull] > had+20 })
-		code, body := call(t, n, "PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 1<<20))
+		code, body := harness.Call(t, n, "PUT", "/v1/warehouse/kv/big", strings.Repeat("x", 1<<20))
 		require.Equal(t, http.StatusInsufficientStorage, code, body)
 		require.Contains(t, body, `"code":"storage_full"`)
 		require.Contains(t, body, filepath.Join(n.Dir, "state.db"))
@@ -230,7 +231,7 @@ func TestDiskFullLocalSwitch(t *testing.T) {
 		count, _ := l.counts("")
 		l.until(t, "writes after space returned", func(now int) bool { return now > count+20 })
 		n.WaitReady(t)
-		require.True(t, running(n))
+		require.True(t, harness.Running(n))
 	}
 	l.stop()
 	t.Logf("%d acknowledged, errors %v", l.count, l.errors)
@@ -268,7 +269,7 @@ func TestDiskFullCluster(t *testing.T) {
 			for _, disk := range []string{"raft", "state"} {
 				for _, role := range []string{"leader", "follower"} {
 					t.Run(role+"'s "+disk, func(t *testing.T) {
-						sub := *c
+						sub := &cluster{new(*c.Cluster)}
 						sub.T = t
 						sub.oneDiskFull(disk, role, run.reserve/2)
 					})
@@ -422,10 +423,10 @@ func fillDiskOfStreams(t *testing.T, nodes int) {
 
 	free := fillDisk(t, n.Dir, 0)
 	large := `{"messages":[{"text":"` + strings.Repeat("x", 100<<10) + `"}]}`
-	status, _ := call(t, n, "POST", "/v1/mq/topics/events/messages", large)
+	status, _ := harness.Call(t, n, "POST", "/v1/mq/topics/events/messages", large)
 	require.GreaterOrEqual(t, status, 500)
 	needsAttention := func() bool {
-		_, notices := call(t, n, "GET", "/v1/system/attention", "")
+		_, notices := harness.Call(t, n, "GET", "/v1/system/attention", "")
 		return strings.Contains(notices, "streams_given_up") || strings.Contains(notices, "streams_disk_full")
 	}
 	wait.For(t, "the streams need attention", needsAttention)
@@ -433,6 +434,6 @@ func fillDiskOfStreams(t *testing.T, nodes int) {
 	wait.For(t, "they need none any more", func() bool { return !needsAttention() })
 
 	c.write(n, "POST", "/v1/mq/topics/events/messages", `{"messages":[{"text":"after"}]}`)
-	_, page := call(t, n, "GET", "/v1/mq/topics/events/log", "")
+	_, page := harness.Call(t, n, "GET", "/v1/mq/topics/events/log", "")
 	require.Regexp(t, `"before".*"after"`, page)
 }

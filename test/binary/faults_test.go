@@ -14,6 +14,7 @@ import (
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // The leader is killed repeatedly while clients write unique values and permissions keep changing.
@@ -232,7 +233,7 @@ func TestJoinAndRemove(t *testing.T) {
 	// The removed node does not come back under its old identity.
 	require.NoError(t, n1.Start())
 	wait.NoError(t, "the removed node does not serve", func() error {
-		if !running(n1) {
+		if !harness.Running(n1) {
 			return nil
 		}
 		b, err := n1.Get(t.Context(), "/v1/system/cluster")
@@ -242,20 +243,6 @@ func TestJoinAndRemove(t *testing.T) {
 		return nil
 	})
 	n1.Kill()
-}
-
-func (c *cluster) AwaitRole(id, role string) {
-	c.T.Helper()
-	wait.NoError(c.T, id+" is a "+role, func() error {
-		code, body := call(c.T, c.Nodes[1], "GET", "/v1/system/cluster", "")
-		if code != 200 {
-			return errs.New(errs.Unavailable, "%d %s", code, body)
-		}
-		if !hasRole(body, id, role) {
-			return errs.New(errs.Conflict, "%s is not %s yet: %s", id, role, body)
-		}
-		return nil
-	})
 }
 
 // SIGTERM drains requests, and acknowledged writes survive the restart.

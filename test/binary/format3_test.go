@@ -16,6 +16,7 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // format3Commit wrote data directories of format 3.
@@ -227,7 +228,7 @@ func TestFormat3Clients(t *testing.T) {
 	t.Parallel()
 	old := format3Binary(t)
 	n := startCluster(t, 0).Nodes[0]
-	status, body := call(t, n, "PUT", "/v1/warehouse/kv/a", "value")
+	status, body := harness.Call(t, n, "PUT", "/v1/warehouse/kv/a", "value")
 	require.Less(t, status, 300, body)
 	run := func(line string) string {
 		cmd := exec.CommandContext(t.Context(), old, append([]string{"--endpoints", n.Native, "--timeout", wait.Timeout.String()}, strings.Fields(line)...)...)

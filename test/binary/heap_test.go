@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // Instances and the backlog of an ordering key are kept in memory, so a node runs out of it long
@@ -27,7 +28,7 @@ func TestRegistrationsAndOrderedPublishesStopAtAFullHeap(t *testing.T) {
 	const message = `{"messages":[{"key":"k","text":"m"}]}`
 
 	isRejected := func(path, body string) bool {
-		code, response := call(t, n, "POST", path, body)
+		code, response := harness.Call(t, n, "POST", path, body)
 		if code >= 300 {
 			require.Equal(t, http.StatusTooManyRequests, code, response)
 			require.Contains(t, response, "for adding data")

@@ -31,6 +31,7 @@ import (
 	"nekoq/services/testkit/shapes"
 	"nekoq/services/testkit/wait"
 	"nekoq/services/wire"
+	"nekoq/test/harness"
 )
 
 // Each string, list and nesting of each operation is sent at its limit and at ten times that, over REST
@@ -202,7 +203,7 @@ func (x *inflater) run(p probe, factor int) {
 		excess = size
 	}
 	code, message := p.send(p.build(size).(object), excess)
-	require.True(x.t, running(x.node), "%s of %d has ended the node", name, size)
+	require.True(x.t, harness.Running(x.node), "%s of %d has ended the node", name, size)
 
 	switch {
 	case code == notSent:

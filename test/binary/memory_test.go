@@ -22,6 +22,7 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // startWithMemory starts a LocalSwitch, or a cluster without TLS, whose processes may use mib MiB each.
@@ -42,7 +43,7 @@ func startWithMemory(t *testing.T, nodes, mib int, set ...string) *cluster {
 // mustCall sends a request that must succeed, and returns the response.
 func mustCall(t *testing.T, n *process.Nekoq, method, path, body string) string {
 	t.Helper()
-	code, response := call(t, n, method, path, body)
+	code, response := harness.Call(t, n, method, path, body)
 	require.Less(t, code, 300, "%s %s: %.500s", method, path, response)
 	return response
 }
@@ -136,7 +137,7 @@ func loadUnderAMemoryLimit(t *testing.T, c *cluster) {
 	for name, load := range loads {
 		for range load.clients {
 			wg.Go(func() {
-				for ctx.Err() == nil && running(n) {
+				for ctx.Err() == nil && harness.Running(n) {
 					unexpected, ok := load.send(ctx)
 					switch {
 					case unexpected != "" && ctx.Err() == nil:
@@ -155,7 +156,7 @@ func loadUnderAMemoryLimit(t *testing.T, c *cluster) {
 	wg.Wait()
 
 	for _, node := range c.Nodes {
-		require.True(t, running(node), "%s has ended: %.3000s", node.ID, node.Logs())
+		require.True(t, harness.Running(node), "%s has ended: %.3000s", node.ID, node.Logs())
 	}
 	t.Logf("%d requests were served and %d rejected; peak of %d MiB with mapped files", served.Load(), rejected.Load(), n.Peak()>>20)
 

@@ -19,18 +19,6 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// RestartAll kills all nodes at once and starts them again.
-func (c *cluster) RestartAll() {
-	c.T.Helper()
-	for _, n := range c.Nodes {
-		n.Kill()
-	}
-	for _, n := range c.Nodes {
-		require.NoError(c.T, n.Start())
-	}
-	c.WaitReady()
-}
-
 func TestMessagesSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)

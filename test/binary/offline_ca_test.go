@@ -15,6 +15,7 @@ import (
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // offlineCA is a CA whose key no node has, so certificates must be signed manually.
@@ -49,7 +50,7 @@ func (o *offlineCA) certify(n *process.Nekoq, script string) {
 // runAsRoot runs a CLI command against n, trusting the company's root CA, and returns its output.
 func (c *cluster) runAsRoot(n *process.Nekoq, args ...string) string {
 	cmd := exec.CommandContext(c.T.Context(), bin, args...)
-	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_CA=" + tlstest.File(c.T, c.company.PEM()), "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
+	cmd.Env = []string{"NEKOQ_ENDPOINTS=" + n.Native, "NEKOQ_TOKEN=" + n.Token, "NEKOQ_CA=" + c.CA.RootFile, "NEKOQ_TIMEOUT=" + wait.Timeout.String()}
 	out, _ := cmd.CombinedOutput() // callers check the output instead
 	return string(out)
 }
@@ -82,9 +83,15 @@ func (c *cluster) awaitServerCertsSignedBy(authority *x509.Certificate) {
 func TestOfflineCASigningAndRotation(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 3, process.StableLeader()...)
-	c.company = tlstest.New(t, time.Now())
-	c.offlineCA = newOfflineCA(t, c.company)
+	company := tlstest.New(t, time.Now())
+	first := newOfflineCA(t, company)
+	c.CA = harness.ExternalCA{
+		RootFile:  tlstest.File(t, company.PEM()),
+		InitFlags: []string{"--ca-cert", first.cert, "--sign-by-hand"},
+		Certify:   func(n *process.Nekoq) { first.certify(n, signWithNekoq) },
+	}
 	c.Start()
+
 	follower := c.Follower()
 	c.awaitOutput(follower, "nekoq cluster csr", "cluster", "attention")
 
@@ -93,12 +100,12 @@ func TestOfflineCASigningAndRotation(t *testing.T) {
 	rotate := func(to *offlineCA) {
 		c.awaitOutput(follower, "install the certificates of each node", "cluster", "ca", "rotate", "--sign-by-hand", "--ca-cert", to.cert, "--after", "1ms")
 	}
-	rotate(newOfflineCA(t, c.company))
+	rotate(newOfflineCA(t, company))
 	follower.Kill()
 	c.Restart(follower)
 	require.Contains(t, c.runAsRoot(follower, "cluster", "invite"), "install those certificates first")
 	require.Contains(t, c.runAsRoot(follower, "cluster", "key", "rotate"), "offline key")
-	third := newOfflineCA(t, c.company)
+	third := newOfflineCA(t, company)
 	rotate(third)
 
 	for _, n := range c.Nodes {
@@ -109,7 +116,7 @@ func TestOfflineCASigningAndRotation(t *testing.T) {
 	c.RestartAll()
 
 	// Rotate back to a CA whose key the nodes hold.
-	inside := newOfflineCA(t, c.company)
+	inside := newOfflineCA(t, company)
 	c.awaitOutput(follower, ", signing", "cluster", "ca", "rotate", "--ca-cert", inside.cert, "--ca-key", inside.key, "--after", "1ms")
 	c.awaitServerCertsSignedBy(inside.certificate)
 	c.awaitOutput(follower, "revision", "kv", "put", "a", "b")

@@ -17,6 +17,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/shapes"
+	"nekoq/test/harness"
 	"nekoq/test/release"
 )
 
@@ -166,7 +167,7 @@ func (m *mixed) call(o *operation.Operation, request any, lastResponse string) (
 
 	code, message := m.x.sendNative(o, decodeJSON(m.T, string(text)).(object), 0)
 	for _, n := range m.Nodes {
-		require.True(m.T, running(n), "%s %s has ended %s", o.Name, text, n.ID)
+		require.True(m.T, harness.Running(n), "%s %s has ended %s", o.Name, text, n.ID)
 	}
 	assert.NotContains(m.T, []errs.Code{errs.Internal, errs.OutcomeUnknown}, code, "%s %s: %s", o.Name, text, message)
 	return code, message

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 	"nekoq/test/release"
 )
 
@@ -42,9 +43,9 @@ func TestClusterOfVersion1ThatIsStuckOnAnOversizedRowStarts(t *testing.T) {
 	}
 	c.WaitReady()
 	for _, n := range c.Nodes {
-		_, value := call(t, n, "GET", "/v1/warehouse/kv/before?raw=true", "")
+		_, value := harness.Call(t, n, "GET", "/v1/warehouse/kv/before?raw=true", "")
 		require.Equal(t, "kept", value)
-		status, bindings := call(t, n, "GET", "/v1/mq/bindings", "")
+		status, bindings := harness.Call(t, n, "GET", "/v1/mq/bindings", "")
 		require.Equal(t, http.StatusOK, status, bindings)
 		require.NotContains(t, bindings, "region")
 	}

@@ -20,6 +20,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // TestQueues checks each guarantee of queues over every protocol that it applies to, on one cluster.
@@ -145,13 +146,13 @@ func (q *queues) workers() map[string]worker {
 			return func() error { return q.mq.Ack(ctx, queue, m...) }
 		},
 		"rest": func(queue string) func() error {
-			status, body := call(q.t, q.Nodes[2], http.MethodPost, "/v1/mq/queues/"+queue+"/take", `{"wait":"20s"}`)
+			status, body := harness.Call(q.t, q.Nodes[2], http.MethodPost, "/v1/mq/queues/"+queue+"/take", `{"wait":"20s"}`)
 			require.Equal(q.t, http.StatusOK, status, body)
 			var taken api.Taken
 			require.NoError(q.t, json.Unmarshal([]byte(body), &taken))
 			require.Len(q.t, taken.Messages, 1)
 			return func() error {
-				status, body := call(q.t, q.Nodes[0], http.MethodPost, "/v1/mq/queues/"+queue+"/receipts/ack", `{"receipts":["`+taken.Messages[0].Receipt+`"]}`)
+				status, body := harness.Call(q.t, q.Nodes[0], http.MethodPost, "/v1/mq/queues/"+queue+"/receipts/ack", `{"receipts":["`+taken.Messages[0].Receipt+`"]}`)
 				if status != http.StatusOK {
 					return errors.New(body)
 				}
@@ -199,7 +200,7 @@ func (q *queues) testFullQueue() {
 	_, err := q.mq.Publish(ctx, "full", client.NewMessageOf("", nil))
 	require.Equal(q.t, errs.QuotaExceeded, errs.CodeOf(err), "%v", err)
 	require.ErrorContains(q.t, err, "10")
-	status, body := call(q.t, q.Nodes[1], http.MethodPost, "/v1/mq/topics/full/publish", "x")
+	status, body := harness.Call(q.t, q.Nodes[1], http.MethodPost, "/v1/mq/topics/full/publish", "x")
 	require.NotEqual(q.t, http.StatusCreated, status)
 	require.Contains(q.t, body, "quota_exceeded")
 	_, err = q.jetStream(q.Nodes[2], "").Publish(ctx, "full.x", nil)
@@ -319,13 +320,13 @@ func (q *queues) prepare() client.Published {
 func (q *queues) testPrepared(p client.Published) {
 	ctx := q.t.Context()
 	ask := func() {
-		status, body := call(q.t, q.Follower(), http.MethodGet, "/v1/mq/topics/prepared/prepared?producer=shop&asked=true&wait=20s", "")
+		status, body := harness.Call(q.t, q.Follower(), http.MethodGet, "/v1/mq/topics/prepared/prepared?producer=shop&asked=true&wait=20s", "")
 		require.Equal(q.t, http.StatusOK, status, body)
 		require.Contains(q.t, body, p.IDs[0])
 	}
 	invisible := func() {
 		require.Empty(q.t, q.drain("prepared", 0))
-		_, body := call(q.t, q.Follower(), http.MethodGet, "/v1/mq/queues/prepared/messages", "")
+		_, body := harness.Call(q.t, q.Follower(), http.MethodGet, "/v1/mq/queues/prepared/messages", "")
 		require.NotContains(q.t, body, p.IDs[0])
 		consumer, err := q.jetStream(q.Follower(), "mq").Consumer(ctx, "prepared", "prepared")
 		require.NoError(q.t, err)
@@ -394,7 +395,7 @@ func TestSoakCrossServiceTransactions(t *testing.T) {
 	require.Equal(t, keys, events)
 	require.GreaterOrEqual(t, len(keys), o.done)
 	require.LessOrEqual(t, len(keys), o.done+o.unknown)
-	status, body := call(t, c.Nodes[0], http.MethodGet, "/v1/warehouse/config/items/default/shop/n", "")
+	status, body := harness.Call(t, c.Nodes[0], http.MethodGet, "/v1/warehouse/config/items/default/shop/n", "")
 	require.Equal(t, http.StatusOK, status, body)
 	require.Contains(t, body, fmt.Sprintf(`"number":%d`, len(keys)))
 	t.Logf("%d leaders killed, %d transactions, %d without an answer", kills, o.done, o.unknown)
@@ -404,29 +405,16 @@ func TestSoakCrossServiceTransactions(t *testing.T) {
 // messages and clients' streams are then available on all nodes, whichever node fails.
 func TestLocalSwitchGrowsToThree(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	alone, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir})
-	require.NoError(t, err)
-	c := &cluster{T: t, Dir: dir, Nodes: alone}
-	t.Cleanup(func() {
-		for _, n := range c.Nodes {
-			if n.Process != nil {
-				n.Kill()
-			}
-		}
-		if t.Failed() {
-			c.logTails()
-		}
-	})
-	c.Start()
+	c := startCluster(t, 0)
+	alone := c.Nodes[0]
 	ctx := t.Context()
 	q := &queues{cluster: c, t: t, mq: c.Client.MQ()}
 	q.route("orders", client.TopicSpec{}, client.QueueSpec{}, "")
 	q.publish("orders", "", 100)
-	_, err = c.Client.KV().Put(ctx, "k", []byte("v"))
+	_, err := c.Client.KV().Put(ctx, "k", []byte("v"))
 	require.NoError(t, err)
 
-	js := q.jetStream(alone[0], "")
+	js := q.jetStream(alone, "")
 	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "FIRST"}) // its move waits for the cluster
 	require.NoError(t, err)
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own.>"}, MaxAge: 8760 * time.Hour})
@@ -437,9 +425,9 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 		_, err := js.Publish(ctx, "own."+strconv.Itoa(i), []byte(strconv.Itoa(i)))
 		require.NoError(t, err)
 	}
-	alone[0].Terminate()
+	alone.Terminate()
 
-	first, err := process.NewNekoq(process.Options{Bin: bin, Dir: dir, Nodes: 1})
+	first, err := process.NewNekoq(process.Options{Bin: bin, Dir: c.Dir, Nodes: 1})
 	require.NoError(t, err)
 	c.Nodes = first
 	c.Start()
@@ -451,7 +439,7 @@ func TestLocalSwitchGrowsToThree(t *testing.T) {
 		return err
 	})
 	for _, id := range []string{"n2", "n3"} {
-		n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: dir}, id, first)
+		n, err := process.JoinNekoq(process.Options{Bin: bin, Dir: c.Dir}, id, first)
 		require.NoError(t, err)
 		require.NoError(t, n.Start())
 		c.Nodes = append(c.Nodes, n)

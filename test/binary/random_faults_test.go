@@ -17,6 +17,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // tinyLogSettings makes snapshots, log truncations and snapshot transfers so frequent that kills interrupt them.
@@ -164,7 +165,7 @@ func (c *cluster) firstLog() float64 {
 
 func (c *cluster) metric(n *process.Nekoq, name string) float64 {
 	c.T.Helper()
-	code, body := call(c.T, n, "GET", "/metrics", "")
+	code, body := harness.Call(c.T, n, "GET", "/metrics", "")
 	require.Equal(c.T, 200, code)
 	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(body)
 	require.NotNil(c.T, found, "no metric %s on %s", name, n.ID)

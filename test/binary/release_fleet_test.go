@@ -12,6 +12,7 @@ import (
 	"nekoq/services/peer/trust"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // fleet is the programs around a cluster: an agent, a runtime and a parent cluster. They start at the release.
@@ -55,7 +56,7 @@ func (f *fleet) nekoq(n *process.Nekoq, args ...string) string {
 
 // token returns the token that a POST request creates.
 func (f *fleet) token(n *process.Nekoq, path, body string) string {
-	_, created := call(f.c.T, n, "POST", path, body)
+	_, created := harness.Call(f.c.T, n, "POST", path, body)
 	return jsonField(f.c.T, created, "token")
 }
 

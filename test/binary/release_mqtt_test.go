@@ -16,6 +16,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 	mqtt "nekoq/test/mqttclient"
 	"nekoq/test/release"
 )
@@ -88,10 +89,10 @@ func fillMQTT(c *cluster, n *process.Nekoq) *storedMQTT {
 	c.write(n, "PUT", "/v1/auth/users/ann", `{"roles":["devices"]}`)
 	c.write(n, "PUT", "/v1/auth/users/bob", `{"roles":["devices"]}`)
 	for _, user := range []string{"root", "ann", "bob"} {
-		_, created := call(t, n, "POST", "/v1/auth/tokens", `{"user":"`+user+`"}`)
+		_, created := harness.Call(t, n, "POST", "/v1/auth/tokens", `{"user":"`+user+`"}`)
 		s.tokens[user] = jsonField(t, created, "token")
 	}
-	_, narrowed := call(t, n, "POST", "/v1/auth/tokens", `{"user":"bob","rules":["allow write topic/orders"]}`)
+	_, narrowed := harness.Call(t, n, "POST", "/v1/auth/tokens", `{"user":"bob","rules":["allow write topic/orders"]}`)
 	s.tokens["bob for orders"] = jsonField(t, narrowed, "token")
 	c.write(n, "PUT", "/v1/mq/topics/a", `{"level":"at_most_once"}`)
 	c.queues().route("orders", client.TopicSpec{}, client.QueueSpec{}, "")
@@ -233,7 +234,7 @@ func (s *storedMQTT) skipRetained(c *cluster, n *process.Nekoq) {
 	c.Start()
 
 	wait.For(t, "the problem is reported", func() bool {
-		_, notices := call(t, n, "GET", "/v1/system/attention", "")
+		_, notices := harness.Call(t, n, "GET", "/v1/system/attention", "")
 		return strings.Contains(notices, "mqtt_import_failed")
 	})
 	require.Contains(t, c.mqttTotals(n).Import.Problem, "$MQTT_rmsgs")
@@ -247,7 +248,7 @@ func (s *storedMQTT) skipRetained(c *cluster, n *process.Nekoq) {
 }
 
 func (c *cluster) mqttTotals(n *process.Nekoq) (totals api.MQTT) {
-	status, body := call(c.T, n, "GET", "/v1/mq/mqtt", "")
+	status, body := harness.Call(c.T, n, "GET", "/v1/mq/mqtt", "")
 	require.Equal(c.T, http.StatusOK, status, body)
 	require.NoError(c.T, json.Unmarshal([]byte(body), &totals))
 	return totals

@@ -20,6 +20,7 @@ import (
 	"nekoq/services/testkit/ports"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 	"nekoq/test/release"
 )
 
@@ -121,7 +122,7 @@ func TestClusterOfVersion1(t *testing.T) {
 
 	s.upgradeCluster(c, func(leader *process.Nekoq) {
 		rejected := c.storeError()
-		_, report := call(t, leader, "POST", "/v1/system/cluster/hashes", `{"content":true}`)
+		_, report := harness.Call(t, leader, "POST", "/v1/system/cluster/hashes", `{"content":true}`)
 		require.Contains(t, report, peerapi.HashUnknown, "new nodes abstain")
 		require.NotContains(t, report, peerapi.HashDiverged)
 		if leader == c.Nodes[0] { // the second error remains until the upgrade is complete, and must compare as equal then
@@ -172,7 +173,7 @@ func (c *cluster) startWith(build string) {
 	t, first := c.T, c.Nodes[0]
 	if !c.Secure {
 		c.write(first, "POST", "/v1/auth/enable", `{"password":"root's password"}`)
-		_, login := call(t, first, "POST", "/v1/auth/login", `{"user":"root","password":"root's password"}`)
+		_, login := harness.Call(t, first, "POST", "/v1/auth/login", `{"user":"root","password":"root's password"}`)
 		first.Token = jsonField(t, login, "token")
 		c.Client = c.ConnectTo(first.Native)
 	}
@@ -309,7 +310,7 @@ func (c *cluster) moveLeadership(to *process.Nekoq) {
 		if c.Leader() == to {
 			return nil
 		}
-		_, body := call(c.T, to, "POST", "/v1/system/cluster/leader", `{"to":"`+to.ID+`"}`)
+		_, body := harness.Call(c.T, to, "POST", "/v1/system/cluster/leader", `{"to":"`+to.ID+`"}`)
 		return errors.New(body)
 	})
 }

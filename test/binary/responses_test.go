@@ -22,6 +22,7 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // listOf returns a JSON array of n times the element.
@@ -66,7 +67,7 @@ func TestResponsesAreBounded(t *testing.T) {
 	rejected := func(t *testing.T, code int, response string) {
 		t.Helper()
 		require.Equal(t, http.StatusRequestEntityTooLarge, code, "%.300s", response)
-		code, _ = call(t, n, "GET", "/v1/warehouse/kv/written", "")
+		code, _ = harness.Call(t, n, "GET", "/v1/warehouse/kv/written", "")
 		require.Equal(t, http.StatusNotFound, code)
 	}
 	const write = `{"put":{"key":"written","value":"eA=="}}`
@@ -95,7 +96,7 @@ func TestResponsesAreBounded(t *testing.T) {
 			require.Less(t, len(response), 1<<20)
 
 			steps := `[{"do":"warehouse.txn","with":{"then":[` + write + `]}},` + listOf(step, 100)[1:]
-			code, response := call(t, n, "POST", "/v1/txn", `{"steps":`+steps+`}`)
+			code, response := harness.Call(t, n, "POST", "/v1/txn", `{"steps":`+steps+`}`)
 			rejected(t, code, response)
 		}
 		require.Contains(t, mustCall(t, n, "POST", "/v1/numgen/generators/sequence/ids", ""), `"20001"`)
@@ -103,7 +104,7 @@ func TestResponsesAreBounded(t *testing.T) {
 
 	t.Run("one key many times", func(t *testing.T) {
 		for _, first := range []string{write, `{"range":{"key":"medium"}}`} {
-			code, response := call(t, n, "POST", "/v1/warehouse/txn", `{"then":[`+first+","+listOf(`{"range":{"key":"big"}}`, 127)[1:]+`}`)
+			code, response := harness.Call(t, n, "POST", "/v1/warehouse/txn", `{"then":[`+first+","+listOf(`{"range":{"key":"big"}}`, 127)[1:]+`}`)
 			rejected(t, code, response)
 		}
 
@@ -122,7 +123,7 @@ func TestResponsesAreBounded(t *testing.T) {
 		for port := 1; port <= 10; port++ {
 			mustCall(t, n, "POST", "/v1/naming/instances", fmt.Sprintf(`{"client":"c","instances":[{"service":"shop","port":%d,"metadata":{"a":%q}}]}`, port, value[:15000]))
 		}
-		code, response := call(t, n, "POST", "/v1/naming/query", `{"services":`+listOf(`"shop"`, 1000)+`}`)
+		code, response := harness.Call(t, n, "POST", "/v1/naming/query", `{"services":`+listOf(`"shop"`, 1000)+`}`)
 		rejected(t, code, response)
 	})
 
@@ -200,7 +201,7 @@ func TestCostlyInputIsRejected(t *testing.T) {
 		const item = "/v1/warehouse/config/items/default/shop/a.yaml"
 		mustCall(t, n, "POST", item+"/publish", `{"content":"a: 1"}`)
 		setSchema := func(schema string) string {
-			_, response := call(t, n, "PATCH", item, fmt.Sprintf(`{"schema":%q}`, schema))
+			_, response := harness.Call(t, n, "PATCH", item, fmt.Sprintf(`{"schema":%q}`, schema))
 			return response
 		}
 
@@ -217,7 +218,7 @@ func TestCostlyInputIsRejected(t *testing.T) {
 			listOf("a", 3_000_000): "values exceeds the limit",
 			"a: &a " + strings.Repeat("x", 1<<20) + "\nb: " + listOf("*a", 90): "aliases expanded",
 		} {
-			_, response := call(t, n, "POST", item+"/publish", fmt.Sprintf(`{"content":%q}`, content))
+			_, response := harness.Call(t, n, "POST", item+"/publish", fmt.Sprintf(`{"content":%q}`, content))
 			require.Contains(t, response, want)
 		}
 	})
@@ -234,7 +235,7 @@ func TestCostlyInputIsRejected(t *testing.T) {
 		status, response := sendTo(t, "POST", n.HTTP+"/v1/warehouse/config/import", archive.String(), "Prefer", "respond-async", "Content-Type", "application/zip")
 		require.Equal(t, http.StatusAccepted, status, response)
 		wait.NoError(t, "the task fails", func() error {
-			if _, tasks := call(t, n, "GET", "/v1/system/tasks", ""); !strings.Contains(tasks, "bytes of memory") {
+			if _, tasks := harness.Call(t, n, "GET", "/v1/system/tasks", ""); !strings.Contains(tasks, "bytes of memory") {
 				return fmt.Errorf("the tasks are %s", tasks)
 			}
 			return nil
@@ -243,7 +244,7 @@ func TestCostlyInputIsRejected(t *testing.T) {
 
 	t.Run("references", func(t *testing.T) {
 		publish := func(key, content string) string {
-			_, response := call(t, n, "POST", "/v1/warehouse/config/items/default/refs/"+key+"/publish", fmt.Sprintf(`{"content":%q}`, content))
+			_, response := harness.Call(t, n, "POST", "/v1/warehouse/config/items/default/refs/"+key+"/publish", fmt.Sprintf(`{"content":%q}`, content))
 			return response
 		}
 		require.NotContains(t, publish("escaped", strings.Repeat("$${a/b}", 100_000)), `"code"`)

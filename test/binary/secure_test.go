@@ -3,13 +3,8 @@ package binary_test
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/json"
-	"os"
-	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -23,72 +18,19 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	peer "nekoq/services/peer/api"
-	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
-// initAndJoin forms the cluster with init and join, as an operator does, and waits until all nodes are
-// voters. Its clients act as root.
-func (c *cluster) initAndJoin() {
-	t, first := c.T, c.Nodes[0]
-	t.Helper()
-	command := []string{"init", "--nodes", strconv.Itoa(len(c.Nodes))}
-	if c.offlineCA != nil {
-		command = append(command, "--ca-cert", c.offlineCA.cert, "--sign-by-hand")
-	} else if c.company != nil {
-		cert, key := c.company.Intermediate()
-		command = append(command, "--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key))
+// issuedBy returns a CA below a company's root, whose key the nodes hold.
+func issuedBy(t *testing.T, company *tlstest.Authority) harness.ExternalCA {
+	cert, key := company.Intermediate()
+	return harness.ExternalCA{
+		RootFile:  tlstest.File(t, company.PEM()),
+		InitFlags: []string{"--ca-cert", tlstest.File(t, cert), "--ca-key", tlstest.File(t, key)},
 	}
-	out, err := first.Enter(t.Context(), command...)
-	require.NoError(t, err)
-	if c.offlineCA != nil {
-		c.offlineCA.certify(first, signWithNekoq)
-	}
-
-	var made struct {
-		RootToken string          `json:"root_token"`
-		Join      []trust.Invited `json:"join"`
-	}
-	require.NoError(t, json.Unmarshal(out, &made))
-	first.TLS, first.Token = &tls.Config{RootCAs: c.roots()}, made.RootToken
-	require.NoError(t, first.Start("--set", "cluster.catch_up_hold=0s")) // the others vote a second sooner
-	first.WaitReady(t)
-
-	for i, n := range c.Nodes[1:] {
-		c.Join(n, made.Join[i].Token)
-	}
-	c.WaitReady()
-	for _, n := range c.Nodes[1:] {
-		c.AwaitRole(n.ID, "voter")
-	}
-}
-
-// roots returns the only CA that clients trust: the company's root if there is one, and otherwise the cluster's CA.
-func (c *cluster) roots() *x509.CertPool {
-	if c.company != nil {
-		return c.company.Pool()
-	}
-
-	own, err := os.ReadFile(filepath.Join(c.Nodes[0].Dir, trust.Folder, trust.AuthorityFile))
-	require.NoError(c.T, err)
-	pool := x509.NewCertPool()
-	require.True(c.T, pool.AppendCertsFromPEM(own))
-	return pool
-}
-
-// Join adds a new node with a join token, and starts it.
-func (c *cluster) Join(n *process.Nekoq, token string) {
-	c.T.Helper()
-	_, err := n.Enter(c.T.Context(), "join", token)
-	require.NoError(c.T, err)
-	if c.offlineCA != nil {
-		c.offlineCA.certify(n, signWithNekoq)
-	}
-
-	n.TLS, n.Token = c.Nodes[0].TLS, c.Nodes[0].Token
-	require.NoError(c.T, n.Start())
 }
 
 // Clients that trust the company's root CA need no change when the cluster's CA is rotated.
@@ -96,7 +38,7 @@ func TestCompanyCARotation(t *testing.T) {
 	t.Parallel()
 	company := tlstest.New(t, time.Now())
 	c := prepareCluster(t, 3, process.StableLeader()...)
-	c.company = company
+	c.CA = issuedBy(t, company)
 	c.Start()
 
 	follower := c.Follower()
@@ -125,7 +67,8 @@ func TestCompanyCARotation(t *testing.T) {
 func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 	t.Parallel()
 	c := prepareCluster(t, 2, process.StableLeader()...)
-	c.company = tlstest.New(t, time.Now())
+	company := tlstest.New(t, time.Now())
+	c.CA = issuedBy(t, company)
 	c.Start()
 	first, ctx := c.Nodes[0], t.Context()
 	_, err := client.Call(ctx, c.Client, &access.SetUser, &access.SetUserRequest{User: "op", Password: new("sesame"), Roles: &[]string{"system:operator"}})
@@ -137,12 +80,11 @@ func TestRemovingAStolenNodeRevokesItsKeys(t *testing.T) {
 
 	// The login is valid on the other node too. An operator may not install a CA, which could issue a
 	// certificate for root.
-	_, err = client.Call(ctx, c.ConnectAs(session.Token, c.Nodes[1].Native), &peer.ChangeSecurity, &peer.SecurityRequest{Change: "authority", ByHand: true, Certificate: string(c.company.PEM())})
+	_, err = client.Call(ctx, c.ConnectAs(session.Token, c.Nodes[1].Native), &peer.ChangeSecurity, &peer.SecurityRequest{Change: "authority", ByHand: true, Certificate: string(company.PEM())})
 	require.ErrorContains(t, err, "deny write,admin auth")
 
 	require.Contains(t, c.runAsRoot(first, "cluster", "remove", "n2", "--stolen"), "CN=NekoQ cluster")
-	c.company = nil
-	first.TLS = &tls.Config{RootCAs: c.roots()}
+	c.TrustOwnCA()
 	first.WaitReady(t)
 	for _, token := range []string{session.Token, signed.Text} {
 		_, err := c.ConnectAs(token, first.Native).KV().Get(ctx, "a")

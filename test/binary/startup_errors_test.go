@@ -1,7 +1,6 @@
 package binary_test
 
 import (
-	"encoding/json"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,23 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	peerapi "nekoq/services/peer/api"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
-
-func hasRole(cluster, id, role string) bool {
-	var c peerapi.Cluster
-	if json.Unmarshal([]byte(cluster), &c) != nil {
-		return false
-	}
-	for _, n := range c.Nodes {
-		if n.ID == id {
-			return n.Role == role
-		}
-	}
-	return false
-}
 
 // requireExitWith waits for the process to exit, and requires its output to contain the given words.
 func requireExitWith(t *testing.T, n *process.Nekoq, words ...string) {
@@ -133,10 +119,10 @@ func TestDisabledServices(t *testing.T) {
 	t.Parallel()
 	for _, service := range []string{"numgen", "warehouse"} {
 		c := startCluster(t, 0, "services."+service+"=false")
-		code, body := call(t, c.Nodes[0], "GET", "/readyz?verbose", "")
+		code, body := harness.Call(t, c.Nodes[0], "GET", "/readyz?verbose", "")
 		require.Equal(t, 200, code)
 		require.Contains(t, body, service+": off (services."+service+" = false)")
-		code, body = call(t, c.Nodes[0], "GET", "/v1/"+service+"/x/1", "")
+		code, body = harness.Call(t, c.Nodes[0], "GET", "/v1/"+service+"/x/1", "")
 		require.Equal(t, 503, code)
 		require.Contains(t, body, "service_off")
 		require.Contains(t, body, "services."+service)

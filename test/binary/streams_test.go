@@ -22,6 +22,7 @@ import (
 	"nekoq/services/peer/trust"
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 )
 
 // chosenSeed is taken out of the environment, because nodes would reject it as an unknown setting.
@@ -102,7 +103,7 @@ type streamCluster struct {
 	played int // rounds
 }
 
-var streamSettings = []string{"cluster.catch_up_hold=0s"}
+var streamSettings = []string{harness.NoCatchUpHold}
 
 // startStreamCluster starts a single node with a stream and an event log. NEKOQ_SEED replaces the seed.
 func startStreamCluster(t *testing.T, seed uint64) *streamCluster {
@@ -280,8 +281,7 @@ func (c *streamCluster) recoverOne() {
 	c.ledger.stopClients()
 
 	c.operate(survivor, "cluster", "recover", "--data-dir", survivor.Dir, "--yes")
-	survivor.TLS = survivor.TLS.Clone()
-	survivor.TLS.RootCAs = c.roots()
+	c.TrustOwnCA()
 	c.Restart(survivor)
 }
 

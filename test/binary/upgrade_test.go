@@ -9,6 +9,7 @@ import (
 
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/wait"
+	"nekoq/test/harness"
 	"nekoq/test/release"
 )
 
@@ -94,7 +95,7 @@ func (c *cluster) write(n *process.Nekoq, method, path, body string) {
 	c.T.Helper()
 	repeated := false
 	wait.NoError(c.T, "the write is accepted", func() error {
-		status, answer := call(c.T, n, method, path, body)
+		status, answer := harness.Call(c.T, n, method, path, body)
 		if status < http.StatusMultipleChoices || repeated && status == http.StatusConflict {
 			return nil
 		}

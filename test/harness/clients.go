@@ -2,8 +2,11 @@ package harness
 
 import (
 	"context"
+	"io"
+	"net/http"
 	"os/exec"
 	"strings"
+	"testing"
 
 	"github.com/stretchr/testify/require"
 
@@ -14,10 +17,42 @@ import (
 
 // Connect returns a client of all nodes that authenticates with a token.
 func (c *Cluster) Connect(token string) *client.Client {
-	cl, err := client.New(client.Config{Endpoints: process.Endpoints(c.Nodes), TLS: c.Nodes[0].TLS, Token: token, Timeout: Patience})
+	return c.ConnectAs(token, process.Endpoints(c.Nodes)...)
+}
+
+// ConnectTo is ConnectAs with all permissions.
+func (c *Cluster) ConnectTo(endpoints ...string) *client.Client {
+	return c.ConnectAs(c.Nodes[0].Token, endpoints...)
+}
+
+// ConnectAs returns a client that authenticates with a token. Given one endpoint, it uses no other node.
+func (c *Cluster) ConnectAs(token string, endpoints ...string) *client.Client {
+	cl, err := client.New(client.Config{
+		Endpoints:   endpoints,
+		NoDiscovery: len(endpoints) == 1,
+		TLS:         c.Nodes[0].TLS,
+		Token:       token,
+		Timeout:     Patience,
+	})
 	require.NoError(c.T, err)
 	c.T.Cleanup(func() { _ = cl.Close() })
 	return cl
+}
+
+// Call sends one HTTP request and returns the status and body.
+func Call(t *testing.T, n *process.Nekoq, method, path, body string) (int, string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, n.URL(path), strings.NewReader(body))
+	require.NoError(t, err)
+
+	res, err := n.Do(req)
+	require.NoError(t, err)
+	defer res.Body.Close()
+	b, err := io.ReadAll(res.Body)
+	require.NoError(t, err)
+	return res.StatusCode, string(b)
 }
 
 // Nekoq runs the CLI with all permissions, and returns its combined output and exit code.

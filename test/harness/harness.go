@@ -1,4 +1,4 @@
-// Package harness runs a LocalSwitch or a secure cluster from the built binary, for the length of a test.
+// Package harness runs a LocalSwitch or a cluster from the built binary, for the length of a test.
 package harness
 
 import (

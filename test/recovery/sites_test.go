@@ -55,7 +55,7 @@ func TestTheLedgerSurvivesTwoMovesOfItsSite(t *testing.T) {
 	require.Zero(t, standby.ExitCode(), standby.Logs())
 	awaitEvent(s.second)
 	s.requireRejects(s.restart(s.first), "handed over")
-	kill(s.first)
+	s.first.KillAll()
 
 	s.check(s.second, time.Now(), time.Now())
 	s.useClients(s.second, 2)
@@ -74,7 +74,7 @@ func begin(t *testing.T) *story {
 	go s.link.Serve(listener)
 	t.Cleanup(s.link.Close)
 
-	settings := []string{"backup.url=" + s.url, process.WithAMQP, process.WithMQTT}
+	settings := []string{"backup.url=" + s.url, harness.NoCatchUpHold, process.WithAMQP, process.WithMQTT}
 	s.first, s.second, s.third = harness.StartCluster(t, bin, settings...), harness.Prepare(t, bin, 3, settings...), harness.Prepare(t, bin, 1, settings...)
 	s.key, s.ca, s.token = filepath.Join(s.first.Nodes[0].Dir, "secrets", "cluster.key"), s.first.CAFile, s.first.Nodes[0].Token
 	s.ledger = newLedger(s.first)
@@ -166,9 +166,8 @@ func (s *story) checkRestore(successor *harness.Cluster, moment time.Time) {
 	require.Contains(s.t, out, "streams and event logs return to the full backup")
 
 	node.Token = s.token
-	restored.Restart(node)
+	restored.Start()
 	defer node.Kill()
-	restored.Client = restored.Connect(s.token)
 	// A node's time may differ a little from the machine's.
 	s.check(restored, moment.Add(-5*time.Millisecond), moment.Add(5*time.Millisecond))
 	restored.MustNekoq("backup", filepath.Join(restored.Dir, "with-the-package.nqb"))
@@ -184,7 +183,7 @@ func (s *story) loseSecondSite() {
 	s.advance(s.second)
 	uploaded := time.Now()
 	s.awaitBackup(s.second, uploaded)
-	kill(s.second)
+	s.second.KillAll()
 	stop()
 
 	s.second.MustNekoq("backup", "verify", s.url, "--key", s.key)
@@ -223,14 +222,8 @@ func (s *story) watchBothSites() (awaitEvent func(*harness.Cluster)) {
 	return awaitEvent
 }
 
-func kill(site *harness.Cluster) {
-	for _, n := range site.Nodes {
-		n.Kill()
-	}
-}
-
 func (s *story) restart(site *harness.Cluster) *harness.Cluster {
-	kill(site)
+	site.KillAll()
 	for _, n := range site.Nodes {
 		require.NoError(s.t, n.Start())
 	}

@@ -42,8 +42,7 @@ func testReturn(t *testing.T, commit string) {
 			f.requireWork(first, "pending")
 			s.vars["id"] = "before-return"
 			s.run(t, first, "mixed.txt")
-			fillStreams(t, first)
-			fillAMQP(t, first)
+			s.fillProtocols(t, first)
 
 			for _, n := range c.Nodes {
 				current := s.run(t, n, "read.txt")
@@ -51,8 +50,7 @@ func testReturn(t *testing.T, commit string) {
 				requireSameResponses(t, n, s.run(t, n, "read.txt"), current)
 			}
 			f.requireWork(first, "returned")
-			useStreams(t, first)
-			useAMQP(t, first)
+			s.useProtocols(t, first)
 			c.RequireEqualHashes()
 
 			c.upgradeWithoutFinalizing(s.version)

@@ -144,7 +144,7 @@ func (c *cluster) storeError() *client.Client {
 }
 
 // startRelease starts a release as a secure cluster, or with 0 nodes as a LocalSwitch with authentication.
-func startRelease(t *testing.T, commit string, nodes int) (*cluster, *scripts) {
+func startRelease(t *testing.T, commit string, nodes int, settings ...string) (*cluster, *scripts) {
 	testdata, err := filepath.Abs("testdata/release")
 	require.NoError(t, err)
 	s := &scripts{cli: binaryOf(t, commit), files: t.TempDir(), version: clusterVersionOf[commit]}
@@ -157,7 +157,7 @@ func startRelease(t *testing.T, commit string, nodes int) (*cluster, *scripts) {
 		"testdata": testdata,
 	}
 
-	c := prepareCluster(t, nodes, s.settings()...)
+	c := prepareCluster(t, nodes, append(s.settings(), settings...)...)
 	c.startWith(s.cli)
 	c.awaitClusterVersion(uint32(s.version))
 	return c, s
@@ -195,29 +195,47 @@ func (s *scripts) settings() []string {
 	if s.version >= 3 {
 		settings = append(settings, process.WithAMQP)
 	}
+	if s.version >= 4 {
+		settings = append(settings, process.WithMQTT)
+	}
 	return settings
 }
 
 // fill stores every kind of data that the release has.
 func (s *scripts) fill(t *testing.T, n *process.Nekoq) {
 	s.run(t, n, "fill.txt")
+	s.fillProtocols(t, n)
+	s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
+}
+
+// fillProtocols stores what only NATS, AMQP and MQTT can.
+func (s *scripts) fillProtocols(t *testing.T, n *process.Nekoq) {
 	if s.version >= 2 {
 		fillStreams(t, n)
 	}
 	if s.version >= 3 {
 		fillAMQP(t, n)
 	}
-	s.vars["filled"] = time.Now().UTC().Format(time.RFC3339Nano)
+	if s.version >= 4 {
+		fillSessions(t, n, s.vars["devices"])
+	}
 }
 
 // use continues what fill began.
 func (s *scripts) use(t *testing.T, n *process.Nekoq) {
 	s.run(t, n, "use.txt")
+	s.useProtocols(t, n)
+}
+
+func (s *scripts) useProtocols(t *testing.T, n *process.Nekoq) {
 	if s.version >= 2 {
 		useStreams(t, n)
 	}
 	if s.version >= 3 {
 		useAMQP(t, n)
+	}
+	if s.version >= 4 {
+		useSessions(t, n, s.vars["devices"])
 	}
 }
 
@@ -255,14 +273,21 @@ func (s *scripts) upgradeCluster(c *cluster, whileMixed func(leader *process.Nek
 	c.awaitClusterVersion(state.MaxClusterVersion)
 }
 
-// restoreBackup requires a backup of the release to have the data and the stored work of its origin.
+// restoreBackup takes a backup with the release, and checks its restore by the current build.
 func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq) {
+	s.checkRestore(t, from, func(target *cluster) { target.restoreFrom(s.cli, from) })
+}
+
+// checkRestore requires the LocalSwitch that restore starts to have the data and the stored work of its origin.
+func (s *scripts) checkRestore(t *testing.T, from *process.Nekoq, restore func(target *cluster)) {
 	t.Run("backup", func(t *testing.T) {
 		restored := &scripts{vars: maps.Clone(s.vars), cli: s.cli, version: s.version, files: t.TempDir(), restored: true}
 		require.NoError(t, os.CopyFS(restored.files, os.DirFS(s.files)))
 
 		before := s.run(t, from, "read.txt")
-		n := restored.startFromBackup(t, from)
+		target := prepareCluster(t, 0, restored.settings()...)
+		restore(target)
+		n := target.Nodes[0]
 		restored.requireSameData(t, n, before, changedByRestore...)
 
 		if s.version >= 2 {
@@ -271,13 +296,6 @@ func (s *scripts) restoreBackup(t *testing.T, from *process.Nekoq) {
 		}
 		restored.use(t, n)
 	})
-}
-
-// startFromBackup takes a backup with the release, and restores it as a LocalSwitch of the current build.
-func (s *scripts) startFromBackup(t *testing.T, from *process.Nekoq) *process.Nekoq {
-	c := prepareCluster(t, 0, s.settings()...)
-	c.restoreFrom(s.cli, from)
-	return c.Nodes[0]
 }
 
 // restoreFrom starts a LocalSwitch from a backup that cli takes of another node.

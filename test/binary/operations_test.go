@@ -18,6 +18,7 @@ import (
 	"nekoq/services/testkit/process"
 	"nekoq/services/testkit/shapes"
 	"nekoq/test/harness"
+	mqtt "nekoq/test/mqttclient"
 	"nekoq/test/release"
 )
 
@@ -69,6 +70,7 @@ type mixed struct {
 	x          *inflater
 	leader     *process.Nekoq
 	operations map[string]*operation.Operation
+	hasMQTT    bool // in the replicated state
 
 	// plan is in testdata/mixed_samples.json, beside the values.
 	plan struct {
@@ -81,14 +83,20 @@ type mixed struct {
 }
 
 func startMixed(t *testing.T, commit string, leader int, operations []*operation.Operation) *mixed {
-	c := prepareCluster(t, 3, append(process.StableLeader(), "auth.self_registration=true", "backup.dir="+t.TempDir())...)
+	settings := process.StableLeader("auth.self_registration=true", "backup.dir="+t.TempDir())
+	hasMQTT := clusterVersionOf[commit] >= 4
+	if hasMQTT {
+		settings = append(settings, process.WithMQTT)
+	}
+
+	c := prepareCluster(t, 3, settings...)
 	for _, n := range c.Nodes {
 		n.UseBinary(binaryOf(t, commit))
 	}
 	c.Start()
 	c.upgrade(c.Nodes[0])
 
-	m := &mixed{cluster: c, leader: c.Nodes[leader], operations: map[string]*operation.Operation{}}
+	m := &mixed{cluster: c, leader: c.Nodes[leader], operations: map[string]*operation.Operation{}, hasMQTT: hasMQTT}
 	m.x = newInflater(t, c.Nodes[0], "samples.json", "mixed_samples.json")
 	require.NoError(t, json.Unmarshal([]byte(readFile(t, "testdata/mixed_samples.json")), &m.plan))
 	for _, o := range operations {
@@ -128,6 +136,10 @@ func (m *mixed) send(o *operation.Operation) {
 
 // write sends a request after those that create what it names. If these need the upgrade, so does the request.
 func (m *mixed) write(o *operation.Operation, request any) (errs.Code, string) {
+	if m.hasMQTT && strings.HasPrefix(o.Name, "mq.mqtt_") {
+		m.createMQTTFixtures()
+	}
+
 	m.x.sent++
 	last := ""
 	for _, name := range m.plan.Before[o.Name] {
@@ -145,6 +157,14 @@ func (m *mixed) write(o *operation.Operation, request any) (errs.Code, string) {
 		last = string(text)
 	}
 	return m.call(o, request, last)
+}
+
+// createMQTTFixtures creates the session, the subscription and the retained message that the samples name.
+func (m *mixed) createMQTTFixtures() {
+	n := m.Nodes[0]
+	d := connectDevice(m.T, n, mqtt.Options{ID: "c", Password: n.Token})
+	d.publish(mqtt.Message{Topic: "t", Payload: "a", QoS: 1, Retain: true})
+	d.subscribe(1, "t/#")
 }
 
 var responseField = regexp.MustCompile(`"\$[\w.]+"`)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -15,7 +16,7 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-// nats-server loops forever in this publish, with the stream's lock held. So this needs a process of its own.
+// A publish waits forever for a file here, with the stream's lock held. So this needs a process of its own.
 func TestAStuckStreamBlocksNeitherTheStatusNorABackup(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 0, "mq.nats.sync_interval=100ms")
@@ -24,24 +25,22 @@ func TestAStuckStreamBlocksNeitherTheStatusNorABackup(t *testing.T) {
 	require.NoError(t, err)
 	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "other"})
 	require.NoError(t, err)
-	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "stuck", Subjects: []string{"a", "b"}, MaxMsgsPerSubject: 3, MaxBytes: 120_000})
+	const limit = 500
+	_, err = js.CreateStream(ctx, jetstream.StreamConfig{
+		Name: "stuck", Subjects: []string{"a", "b"}, MaxMsgs: limit, MaxBytes: 120_000, Compression: jetstream.S2Compression,
+	})
 	require.NoError(t, err)
 
-	for _, subject := range []string{"a", "a", "a", "b"} {
-		_, err = js.Publish(ctx, subject, make([]byte, 10_000))
-		require.NoError(t, err)
-	}
-	require.NoError(t, stream.DeleteMsg(ctx, 3))
-	require.NoError(t, stream.DeleteMsg(ctx, 1))
-	wait.For(t, "the first file is compacted", func() bool {
-		info, err := os.Stat(filepath.Join(natsserver.StreamDir(filepath.Join(n.Dir, "nats", "alone"), "stuck"), "msgs", "1.blk"))
-		return err == nil && info.Size() < 20_000
-	})
-	for range 3 {
+	// The large message starts a new file. The server then locks the first, and compresses it into a pipe that nobody reads.
+	pipe := filepath.Join(natsserver.StreamDir(filepath.Join(n.Dir, "nats", "alone"), "stuck"), "msgs", "1.blk.tmp")
+	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
+	for range limit {
 		require.NoError(t, js.Conn().Publish("a", nil))
 	}
+	require.NoError(t, js.Conn().Publish("b", make([]byte, 30_000)))
 
 	wait.For(t, "it needs attention", func() bool {
+		require.NoError(t, js.Conn().Publish("a", nil)) // removes a message from the first file
 		return strings.Contains(mustCall(t, n, "GET", "/v1/system/attention", ""), "streams_stuck")
 	})
 	mustCall(t, n, "GET", "/readyz", "")
@@ -61,6 +60,7 @@ func TestAStuckStreamBlocksNeitherTheStatusNorABackup(t *testing.T) {
 	require.NoError(t, err)
 
 	n.Kill()
+	require.NoError(t, os.Remove(pipe))
 	c.Restart(n)
 	js, err = jetstream.New(connectNATS(t, n, n.NATS))
 	require.NoError(t, err)

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"context"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -102,6 +103,7 @@ func (s *Sidecar) openRoute(key routeKey, telemetry *relay.App) (*route, error) 
 		Handler: r, ErrorLog: errorLog, Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
 		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withAppConn,
 	}
+	r.server.MaxHeaderValueCount = math.MaxInt32 // their bytes are limited, and their number is for the app to limit
 	r.server.Protocols.SetHTTP1(true)
 	r.server.Protocols.SetUnencryptedHTTP2(true)
 

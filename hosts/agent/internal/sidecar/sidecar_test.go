@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -147,4 +148,20 @@ func TestRequestWithoutFirstTokenNamesTheCause(t *testing.T) {
 		c.issued.Store(new("token-1"))
 		awaitBody(t, url, "token-1")
 	})
+}
+
+func TestRequestMayHaveManyHeaders(t *testing.T) {
+	orders := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.Header.Get("X-999"))
+	}))
+	orders.Config.MaxHeaderValueCount = 2000
+	orders.Start()
+	t.Cleanup(orders.Close)
+	s := openSidecar(t, t.TempDir(), newCluster(orders.Listener.Addr().String()))
+
+	var headers []string
+	for i := range 1000 {
+		headers = append(headers, "X-"+strconv.Itoa(i), "arrived")
+	}
+	require.Equal(t, "arrived", call(t, http.MethodGet, serveOrders(t, s), nil, headers...).body)
 }

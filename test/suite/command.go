@@ -86,7 +86,8 @@ func (k kind) env() []string {
 // wrapperFlags names the programs through which the go command starts its tools and the tests.
 // With -exec it caches no result, so a run that is measured repeats every test.
 func wrapperFlags() ([]string, error) {
-	tools := "-toolexec=env " + lessGC
+	// There are enough packages to keep all processors busy, and a tool costs less CPU time on one thread.
+	tools := "-toolexec=env GOMAXPROCS=1 " + lessGC
 	if os.Getenv("TEST_CPU_LOG") == "" {
 		return []string{tools}, nil
 	}

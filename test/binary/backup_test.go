@@ -1,6 +1,8 @@
 package binary_test
 
 import (
+	"fmt"
+	"net/url"
 	"path/filepath"
 	"testing"
 
@@ -16,4 +18,21 @@ func TestServeWritesScheduledBackups(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(dir, "*.nqb"))
 		return len(files) > 0
 	})
+}
+
+func TestRestoreHasTheAcknowledgedWritesOfACluster(t *testing.T) {
+	t.Parallel()
+	origin := startCluster(t, 3)
+	written := &acked{values: map[string]string{}}
+	for i := range 100 {
+		key := fmt.Sprint("w/", i)
+		value := fmt.Sprint("value ", i)
+		origin.write(origin.Nodes[i%len(origin.Nodes)], "PUT", "/v1/warehouse/kv/"+url.PathEscape(key), value)
+		written.add(key, value)
+	}
+
+	restored := prepareCluster(t, 0)
+	restored.restoreFrom(bin, origin.Follower())
+	origin.KillAll()
+	written.requireOnAllNodes(restored)
 }

@@ -1,6 +1,7 @@
 package release_test
 
 import (
+	"cmp"
 	"go/types"
 	"maps"
 	"os"

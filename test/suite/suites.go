@@ -56,13 +56,13 @@ var (
 	}
 
 	// smokeTests are one kill, one partition and one restore with real processes.
-	smokeTests = []string{"TestSoakLeaderKilledUnderLoad", "TestSoakNetworkPartition", "TestServeWritesScheduledBackups"}
+	smokeTests = []string{"TestSoakLeaderKilledUnderLoad", "TestSoakNetworkPartition", "TestRestoreHasTheAcknowledgedWritesOfACluster"}
 
 	// faultTests kill, freeze and starve real processes.
 	faultTests = []string{"TestSoak.*", "Test.*(Kill|Disk).*", "TestStreamLedger"}
 
 	// upgradeTests open the data of the last release, and upgrade its cluster node by node.
-	upgradeTests = []string{"TestLocalSwitchOfTheRelease", "TestClusterOfTheRelease"}
+	upgradeTests = []string{"TestLocalSwitchOfTheRelease", "TestClusterOfTheRelease", "TestContinuousBackupOfTheRelease"}
 
 	// releaseTests need the binary of any release.
 	releaseTests = []string{"Test.*(TheRelease|Version[0-9]+|Format3).*"}

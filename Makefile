@@ -73,7 +73,7 @@ run_suite = $(GO) run ./test/suite $(1) -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 GO_TEST := $(GO) test -toolexec 'env GOGC=400' -vet=off -parallel 4 -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 GO_TEST_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -count=1 -race
 
-CHECKS := test $(addprefix test-,$(ALL_PARTS)) test-full test-external test-race test-alone release-check last-release lint lint-go
+CHECKS := test $(addprefix test-,$(ALL_PARTS)) test-full test-external test-race test-alone release-check skipped-tests last-release lint lint-go
 # On a disk that the linker keeps busy, one fsync can outlast the election timeout of a test cluster.
 $(CHECKS): export TMPDIR := $(shell test/tmpdir)
 .PHONY: $(CHECKS)
@@ -92,8 +92,10 @@ release-check: ## run all that .ci/run leaves out, part by part, or only PARTS (
 $(addprefix test-,$(filter-out pictures peers platforms,$(ALL_PARTS))): test-%:
 	$(call run_suite,$*)
 
-# It runs the tests that test has skipped.
-test-slow: test
+# test-slow runs the tests that a whole, usually cached, run of make test has skipped.
+test-slow: skipped-tests
+skipped-tests:
+	TEST_CPU_LOG= $(GO) run ./test/suite unit -timeout $(TEST_TIMEOUT)
 
 test-pictures: build
 	@mkdir -p bin/pictures
@@ -164,7 +166,7 @@ lint: verify-fmt lint-go test-static ## static checks: gofumpt, vet, staticcheck
 fix: fix-fmt fix-golden ## format the code and regenerate the references
 
 verify-fmt:
-	@bad=$$($(GO) tool gofumpt -l $$(git ls-files '*.go' | grep -v '[.]pb[.]')); if [ -n "$$bad" ]; then echo "not formatted (run make fix-fmt):"; echo "$$bad"; exit 1; fi
+	@bad=$$($(GO) tool gofumpt -l $$(git ls-files '*.go' | grep -v '[.]pb[.]')) || exit; if [ -n "$$bad" ]; then echo "not formatted (run make fix-fmt):"; echo "$$bad"; exit 1; fi
 
 fix-fmt: ## format with gofumpt
 	$(GO) tool gofumpt -w $$(git ls-files '*.go' | grep -v '[.]pb[.]')

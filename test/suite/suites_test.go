@@ -103,7 +103,8 @@ func TestEverySuiteIsInATier(t *testing.T) {
 	}
 
 	started := captures(`run \./test/suite (\S+)`, commandsOf(t, targets...))
-	require.ElementsMatch(t, slices.Collect(maps.Keys(suites)), started)
+	slices.Sort(started)
+	require.Equal(t, slices.Sorted(maps.Keys(suites)), slices.Compact(started))
 }
 
 // commandsOf returns what make would run for the targets.

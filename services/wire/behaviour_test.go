@@ -58,7 +58,7 @@ func TestFrameSizeLimits(t *testing.T) {
 		_, err = s.Recv(t.Context())
 		require.Equal(t, errs.TooLarge, errs.CodeOf(err))
 	})
-	t.Run("one as long as the limit", func(t *testing.T) {
+	virtual.Run(t, "one as long as the limit", func(t *testing.T) {
 		r := startRig(t, ServerOptions{}, Options{})
 		body := make([]byte, DefaultLimits().MaxFrameBytes-minLength-maxRequestHead)
 		out, err := r.conn.Call(t.Context(), mEcho, body)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -143,6 +144,11 @@ func TestSessionLimits(t *testing.T) {
 // Evictions from a full session table match a linear search, with and without a restart in between. A
 // retry in an evicted session is rejected and not applied.
 func TestLeastRecentlyUsedSessionIsEvicted(t *testing.T) {
+	// On a busy machine, writing the full table can outlast the timeout of Close.
+	synctest.Test(t, testEvictionOfSessions)
+}
+
+func testEvictionOfSessions(t *testing.T) {
 	at := func(c command.Command, sec int64) command.Command {
 		c.Time = sec
 		return c

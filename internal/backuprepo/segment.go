@@ -111,6 +111,7 @@ const (
 // PutSegment stores a segment.
 func (r *Repo) PutSegment(ctx context.Context, s Segment, c *Content) error {
 	plain := record.Append(make([]byte, 0, int(s.Bytes)+16*len(c.Entries)+4096), c)
+	//lint:ignore SA1019 S2 is the stored format, which earlier releases read too.
 	compressed := s2.Encode(nil, plain)
 	return r.put(ctx, s.Name(), compressed, plain)
 }

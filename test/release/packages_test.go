@@ -15,8 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
-
-	"nekoq/test/release"
 )
 
 // isStable reports whether an importable package is one whose whole API is promised.
@@ -160,12 +158,7 @@ func loadModule(t *testing.T, dir string) module {
 }
 
 func (m module) load(t *testing.T, mode packages.LoadMode, patterns ...string) []*packages.Package {
-	config := &packages.Config{Context: t.Context(), Dir: m.dir, Mode: mode | packages.NeedName | packages.NeedFiles}
-	if m.dir == oldTree {
-		config.Env = append(os.Environ(), release.GoEnv()...) // shares the compiled packages with the release's binary
-	}
-
-	pkgs, err := packages.Load(config, patterns...)
+	pkgs, err := packages.Load(&packages.Config{Context: t.Context(), Dir: m.dir, Mode: mode | packages.NeedName | packages.NeedFiles}, patterns...)
 	require.NoError(t, err)
 	for _, pkg := range pkgs {
 		require.Empty(t, pkg.Errors, pkg.PkgPath)
@@ -173,10 +166,16 @@ func (m module) load(t *testing.T, mode packages.LoadMode, patterns ...string) [
 	return pkgs
 }
 
-// types compiles the reachable packages and the extra ones, and returns them by path.
+// types loads the reachable packages and the extra ones, and returns them by path.
 func (m module) types(t *testing.T, extra ...string) map[string]*types.Package {
+	mode := packages.NeedTypes
+	if m.dir == oldTree {
+		// The build cache lacks the release, and checking its source is much quicker than compiling it.
+		mode |= packages.NeedSyntax | packages.NeedImports | packages.NeedDeps
+	}
+
 	byPath := map[string]*types.Package{}
-	for _, pkg := range m.load(t, packages.NeedTypes, slices.Concat(m.reachable, extra)...) {
+	for _, pkg := range m.load(t, mode, slices.Concat(m.reachable, extra)...) {
 		byPath[pkg.PkgPath] = pkg.Types
 	}
 	return byPath

@@ -122,12 +122,12 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			return n, opError("write", c.remote, net.ErrClosed)
 		case passed(s.writeDeadline):
 			return n, opError("write", c.remote, os.ErrDeadlineExceeded)
-		case s.reset, s.readClosed && s.unread > 0: // as with TCP, only the first write to a closed peer succeeds
+		case s.reset, c.knowsOfClose() && s.unread > 0: // as with TCP, only the first write to a closed peer succeeds
 			return n, opError("write", c.remote, syscall.EPIPE)
 		case len(b) == 0:
 			return 0, nil
 		case s.unread >= window:
-			s.wait(s.writeDeadline)
+			s.wait(s.writeDeadline, c.closeArrival())
 			continue
 		}
 
@@ -137,6 +137,24 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			return n, nil
 		}
 	}
+}
+
+// knowsOfClose reports whether the peer has closed the connection, and all that it has sent has arrived. As with
+// TCP, no write fails while a read would still block. gRPC relies on that: after a failed write, it retries calls
+// without a pause until its reader fails too, which would stop the virtual clock.
+func (c *conn) knowsOfClose() bool { return passed(c.closeArrival()) }
+
+// closeArrival returns when the last segment of a closed peer arrives. It is zero if the peer is open or unreachable.
+func (c *conn) closeArrival() (last time.Time) {
+	if !c.out.readClosed || c.host.network.faults[c.in.route].drop {
+		return time.Time{}
+	}
+	for _, segment := range c.in.segments {
+		if segment.arrival.After(last) {
+			last = segment.arrival
+		}
+	}
+	return last
 }
 
 func (c *conn) send(data []byte) {

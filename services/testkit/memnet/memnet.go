@@ -125,6 +125,7 @@ func (n *Network) change(apply func()) {
 			c.reset()
 		}
 		c.in.changed.Broadcast()
+		c.out.changed.Broadcast()
 	}
 	close(n.changed)
 	n.changed = make(chan struct{})

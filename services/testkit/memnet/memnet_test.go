@@ -122,3 +122,30 @@ func TestWriteBlocksWithoutAReader(t *testing.T) {
 		require.Equal(t, 1<<20, n)
 	})
 }
+
+func TestWritesFailWhenTheCloseHasArrived(t *testing.T) {
+	for name, holdBack := range map[string]func(*pair){
+		"delayed": func(p *pair) { p.SetLatency(time.Second) },
+		"dropped": func(p *pair) {
+			p.Drop("b", "a")
+			time.AfterFunc(time.Second, p.Heal)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := connect(t)
+				holdBack(p)
+				start := time.Now()
+				require.NoError(t, p.server.Close())
+
+				_, err := p.client.Write(make([]byte, 4<<20))
+				require.ErrorIs(t, err, syscall.EPIPE)
+				require.Equal(t, time.Second, time.Since(start))
+
+				_, err = p.client.Read(make([]byte, 1))
+				require.ErrorIs(t, err, io.EOF)
+				require.Equal(t, time.Second, time.Since(start), "a read must not block after a write has failed")
+			})
+		})
+	}
+}

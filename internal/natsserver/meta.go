@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +14,10 @@ import (
 
 	"nekoq/services/datafile"
 )
+
+// ErrOutdatedConsumer means that a server must not start on these files yet. It would skip an intact consumer,
+// and a stream with interest retention would then drop that consumer's messages.
+var ErrOutdatedConsumer = errors.New("cannot update the checksum of a consumer")
 
 // metaFiles are the metadata file of a stream or consumer, and its checksum. The server skips their owner unless
 // they match.
@@ -39,6 +44,24 @@ func (m metaFiles) sumOf(text []byte) []byte {
 }
 
 func (m metaFiles) writeSum(text []byte) error { return datafile.Replace(m.sumPath(), m.sumOf(text)) }
+
+// overwriteSum is writeSum in place, which needs no free space. A crash cannot tear a write within one sector.
+func (m metaFiles) overwriteSum(text []byte) error {
+	file, err := os.OpenFile(m.sumPath(), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+
+	size, err := file.Write(m.sumOf(text))
+	if err != nil {
+		return err
+	}
+	if err := file.Truncate(int64(size)); err != nil {
+		return err
+	}
+	return file.Sync()
+}
 
 // hasOlderSum reports whether the metadata was written after its checksum: by an operator, or by nats-server 2.15.3
 // or update just before a crash. A failing disk changes no times.
@@ -113,7 +136,10 @@ func repairConsumerSum(m metaFiles) error {
 	if bytes.Equal(sum, m.sumOf(text)) || !isIntactConsumer(m, text, sum) {
 		return nil
 	}
-	return m.writeSum(text)
+	if err := m.overwriteSum(text); err != nil {
+		return fmt.Errorf("%w: %w", ErrOutdatedConsumer, err)
+	}
+	return nil
 }
 
 // isIntactConsumer reports whether something other than damage explains why text does not match sum.

@@ -58,13 +58,17 @@ func TestConsumerWithAnOutdatedChecksum(t *testing.T) {
 				older = consumer.sumPath()
 			}
 			require.NoError(t, os.Chtimes(older, time.Time{}, time.Unix(1, 0)))
-			require.NoError(t, os.WriteFile(consumer.sumPath()+".new", []byte("an interrupted repair"), 0o600))
+			before, err := os.Stat(consumer.sumPath())
+			require.NoError(t, err)
 
 			for range 2 {
 				require.Empty(t, repairOrders(t, store))
 				require.Equal(t, text, readFile(t, consumer.path()))
 				require.Equal(t, c.loads, bytes.Equal(consumer.sumOf(text), readFile(t, consumer.sumPath())))
 			}
+			after, err := os.Stat(consumer.sumPath())
+			require.NoError(t, err)
+			require.True(t, os.SameFile(before, after), "a full disk has no room for a new file")
 
 			js := jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: store})))
 			if !c.loads {

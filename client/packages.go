@@ -60,6 +60,29 @@ func (p Packages) Upload(ctx context.Context, app api.AppRef, path string) (api.
 	}
 }
 
+// Match returns the hash of the app's deployed package if that differs from the described one only in its
+// compression. It returns "" if the described package should be uploaded, as it does for servers that cannot compare.
+func (p Packages) Match(ctx context.Context, req *api.MatchPackageRequest) (string, error) {
+	match, err := p.matchWithin(ctx, p.c.cfg.Timeout, req) // reports a cluster that is down soon
+	if errs.Has(err, errs.DeadlineExceeded) && ctx.Err() == nil {
+		match, err = p.matchWithin(ctx, replicationTimeout, req)
+	}
+
+	switch {
+	case errs.Has(err, errs.Unimplemented):
+		return "", nil
+	case err != nil:
+		return "", err
+	}
+	return match.Hash, nil
+}
+
+func (p Packages) matchWithin(ctx context.Context, timeout time.Duration, req *api.MatchPackageRequest) (*api.PackageMatch, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return Call(ctx, p.c, &api.MatchPackage, req)
+}
+
 func describePackage(f *os.File) (api.Package, error) {
 	info, err := f.Stat()
 	switch {

@@ -15,6 +15,9 @@ import (
 const (
 	PartBytes       = 1 << 20
 	MaxPackageBytes = 1 << 30
+
+	// maxContentBytes has room for the largest unpacked package, and the headers of its files.
+	maxContentBytes = 6 << 30
 )
 
 const packageRoute = appRoute + "/packages/{hash}"
@@ -47,6 +50,11 @@ var (
 		Needs: func(r *DownloadRequest) []auth.Demand {
 			return need(auth.Read, PackageResource(cmp.Or(r.Area, DefaultArea), r.Name))
 		},
+	}
+	MatchPackage = operation.Call[MatchPackageRequest, PackageMatch]{
+		Name: "packages.match", Method: 0x0869, Long: true, NativeOnly: "only the CLI compresses directories; other clients upload finished archives",
+		Summary: "Find the deployed package that has the same content in another compression",
+		Needs:   func(r *MatchPackageRequest) []auth.Demand { return r.need(auth.Write) },
 	}
 	DownloadAsHost = operation.Stream[PackageRange, PackageChunk]{
 		Name: "packages.agent_download", Method: 0x0865, NativeOnly: forAgents,
@@ -141,6 +149,34 @@ type Upload struct {
 	Node     string `json:"node" doc:"Node that holds the upload. Name it in the requests for further parts."`
 	Offset   int64  `json:"offset" doc:"Number of bytes that have arrived. The next part starts here."`
 	Complete bool   `json:"complete" doc:"True if the package is stored, so that a release can use it."`
+}
+
+// MatchPackageRequest describes a tar.gz file that the caller is about to upload.
+type MatchPackageRequest struct {
+	PackageRef
+	Platform string         `json:"platform" maxBytes:"256" doc:"Key of the package in the app's definition."`
+	Content  PackageContent `json:"content" doc:"The archive before its compression."`
+}
+
+// PackageContent identifies the uncompressed bytes of a package. Unlike the package's hash, it does not depend on
+// the compressor, whose output changes with the version of Go.
+type PackageContent struct {
+	Hash  string `json:"hash" maxBytes:"64" doc:"SHA-256, in lowercase hexadecimal."`
+	CRC32 uint32 `json:"crc32" doc:"The checksum that gzip stores."`
+	Size  int64  `json:"size" doc:"Size in bytes, at most 6 GiB."`
+}
+
+// Check validates the hash and the size.
+func (c PackageContent) Check() error {
+	if c.Size < 1 || c.Size > maxContentBytes {
+		return errs.Invalid("content.size", c.Size, "1 byte to 6 GiB")
+	}
+	return CheckHash("content.hash", c.Hash)
+}
+
+// PackageMatch says whether an upload is needed.
+type PackageMatch struct {
+	Hash string `json:"hash,omitempty" doc:"The package to use in place of the caller's. If it is empty, the caller uploads its own."`
 }
 
 // PackageRange asks for a package from an offset to its end.

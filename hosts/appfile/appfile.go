@@ -25,6 +25,8 @@ type File struct {
 	App api.AppRef
 	// Spec has paths in place of package hashes. Upload replaces them.
 	Spec api.AppSpec
+	// Match, if it is set, lets Upload keep the deployed package of a directory that has not changed.
+	Match MatchFunc
 
 	name  string
 	lines bind.Lines

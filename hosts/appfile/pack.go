@@ -26,7 +26,7 @@ const (
 var repositories = []string{".git", ".hg", ".svn"}
 
 // Pack writes a directory as a tar.gz archive. The result depends only on names, contents, link
-// targets and whether files are executable, so the same files give the same package hash.
+// targets and whether files are executable, and on the compressor (see MatchFunc).
 func Pack(ctx context.Context, w io.Writer, dir string) error {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {

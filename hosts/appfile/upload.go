@@ -31,6 +31,7 @@ func (f *File) Upload(ctx context.Context, dir string, upload UploadFunc) (api.A
 
 	platforms := slices.Sorted(maps.Keys(spec.Package))
 	paths := make([]string, len(platforms))
+	isPacked := make([]bool, len(platforms))
 	for i, platform := range platforms {
 		packed := filepath.Join(scratch, fmt.Sprintf("%s-%d.tar.gz", f.App.Name, i+1))
 		if paths[i], err = f.packagePath(ctx, dir, spec.Package[platform], packed); err != nil {
@@ -39,6 +40,7 @@ func (f *File) Upload(ctx context.Context, dir string, upload UploadFunc) (api.A
 			}
 			return spec, f.errorAt("package."+platform, "%v", err)
 		}
+		isPacked[i] = paths[i] == packed
 	}
 
 	if spec.PackageFile == "" {
@@ -52,6 +54,17 @@ func (f *File) Upload(ctx context.Context, dir string, upload UploadFunc) (api.A
 
 	spec.Package = map[string]string{}
 	for i, platform := range platforms {
+		if isPacked[i] && f.Match != nil {
+			deployed, err := f.matchDeployed(ctx, platform, paths[i])
+			if err != nil {
+				return spec, err
+			}
+			if deployed != "" {
+				spec.Package[platform] = deployed
+				continue
+			}
+		}
+
 		p, err := upload(ctx, f.App, paths[i])
 		if err != nil {
 			return spec, err

@@ -15,11 +15,16 @@ import (
 	hosts "nekoq/hosts/api"
 	"nekoq/hosts/appfile"
 	"nekoq/manifest/api"
+	"nekoq/services/errs"
 )
 
 // Apply applies the files with the options of req. The packages of apps are uploaded first, but only after
 // a dry run has succeeded.
 func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManifestRequest) (*api.AppliedManifest, error) {
+	for _, app := range f.apps {
+		app.Match = matchIfPermitted(c)
+	}
+
 	req.Manifest, req.Source = f.Manifest, f.Source
 	trial := req
 	trial.DryRun = true
@@ -41,6 +46,17 @@ func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManife
 		}
 	}
 	return f.send(ctx, c, &req)
+}
+
+// matchIfPermitted leaves it to the dry run to reject an app, because its error has the item's file and line.
+func matchIfPermitted(c *client.Client) appfile.MatchFunc {
+	return func(ctx context.Context, req *hosts.MatchPackageRequest) (string, error) {
+		hash, err := c.Packages().Match(ctx, req)
+		if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.InvalidArgument) {
+			return "", nil
+		}
+		return hash, err
+	}
 }
 
 func (f *Files) send(ctx context.Context, c *client.Client, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {

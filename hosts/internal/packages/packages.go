@@ -106,7 +106,7 @@ func (s *Service) Close() {
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
 		api.UploadPackage.Do(s.upload), api.GetPackage.Do(s.get), api.ListPackages.Do(s.list), api.DeletePackage.Do(s.delete),
-		api.DownloadPackage.Open(s.download), api.DownloadAsHost.Open(s.downloadAsHost),
+		api.MatchPackage.Do(s.match), api.DownloadPackage.Open(s.download), api.DownloadAsHost.Open(s.downloadAsHost),
 		api.FindUpload.Do(s.findUpload), api.ReplicatePackage.Do(s.serveReplicate), s.copyOp,
 	}
 }

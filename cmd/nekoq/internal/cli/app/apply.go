@@ -88,6 +88,7 @@ func (a *app) applyFile(ctx context.Context, c *client.Client, path string) (app
 	if len(file.Spec.Package) > 0 {
 		a.Progressf("uploading %s", output.Count(len(file.Spec.Package), "package"))
 	}
+	file.Match = c.Packages().Match
 	spec, err := file.Upload(ctx, filepath.Dir(path), c.Packages().Upload)
 	if err != nil {
 		return applied, err

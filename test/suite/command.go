@@ -86,18 +86,17 @@ func (k kind) env() []string {
 // wrapperFlags names the programs through which the go command starts its tools and the tests.
 // With -exec it caches no result, so a run that is measured repeats every test.
 func wrapperFlags() ([]string, error) {
-	// There are enough packages to keep all processors busy, and a tool costs less CPU time on one thread.
-	tools := "-toolexec=env GOMAXPROCS=1 " + lessGC
-	if os.Getenv("TEST_CPU_LOG") == "" {
-		return []string{tools}, nil
-	}
-
-	measure, err := filepath.Abs("test/measure")
+	scripts, err := filepath.Abs("test")
 	if err != nil {
 		return nil, err
 	}
-	quoted := `"` + measure + `"`
-	return []string{tools + " " + quoted, "-exec=" + quoted}, nil
+	toolexec := `"` + filepath.Join(scripts, "toolexec") + `"`
+	measure := `"` + filepath.Join(scripts, "measure") + `"`
+
+	if os.Getenv("TEST_CPU_LOG") == "" {
+		return []string{"-toolexec=" + toolexec}, nil
+	}
+	return []string{"-toolexec=" + measure + " " + toolexec, "-exec=" + measure}, nil
 }
 
 // packagesOf returns the directories of the tests, the longest first.

@@ -10,7 +10,12 @@ import (
 
 // enterSample changes into a new module with one package of tests.
 func enterSample(t *testing.T, source string) {
+	toolexec, err := os.ReadFile("../toolexec")
+	require.NoError(t, err)
+
 	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("test", 0o700))
+	require.NoError(t, os.WriteFile("test/toolexec", toolexec, 0o700))
 	t.Setenv("TEST_CPU_LOG", "")
 	require.NoError(t, os.WriteFile("go.mod", []byte("module "+strings.TrimSuffix(modulePrefix, "/")+"\n"), 0o600))
 	require.NoError(t, os.Mkdir("sample", 0o700))
@@ -56,9 +61,11 @@ func TestSuiteFailsWithTheCause(t *testing.T) {
 		`func TestA(t *testing.T) { missing() }`:                                                  "undefined: missing",
 		`func TestA(t *testing.T) {}; func TestMain(*testing.M) {}`:                               "./sample TestA did not run",
 	} {
-		enterSample(t, source)
-		out, err := runSample(inProcess)
-		require.Error(t, err, source)
-		require.Contains(t, out+err.Error(), want)
+		t.Run(want, func(t *testing.T) {
+			enterSample(t, source)
+			out, err := runSample(inProcess)
+			require.Error(t, err, source)
+			require.Contains(t, out+err.Error(), want)
+		})
 	}
 }

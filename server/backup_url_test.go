@@ -30,6 +30,7 @@ import (
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/seal"
 	"nekoq/services/state"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
@@ -401,6 +402,7 @@ func (u *uploading) flood() {
 }
 
 func TestAnOutageOfTheStoreIsReportedAndLosesNothing(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	virtual.Test(t, func(t *testing.T) {
 		u := startUploading(t, 3, smallLog)
 		end := u.outage()

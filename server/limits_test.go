@@ -24,6 +24,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/peer/api"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
@@ -41,6 +42,7 @@ func startLimitedNode(t *testing.T) *server.App {
 }
 
 func TestClientsCannotMonopolizeAListener(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	a := startLimitedNode(t)
 	c := newClient(t, a, new(atomic.Bool))
 	_, err := c.KV().Put(t.Context(), "a", []byte("b"))

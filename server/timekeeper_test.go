@@ -17,6 +17,7 @@ import (
 	"nekoq/services/clock"
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/state"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/warehouse"
@@ -99,6 +100,7 @@ func (n *steppedNode) sweep() {
 
 // No table loses a row after a step. The kinds of messages and MQTT are enumerated in mq/internal/table.
 func TestClockStepDeletesNothingForAnHour(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	virtual.Test(t, func(t *testing.T) {
 		n := startSteppedNode(t)
 		for _, r := range [][3]string{

@@ -7,11 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/testkit/slow"
 	"nekoq/warehouse/api"
 )
 
 // A delete succeeds even if it has more keys than one revision may change.
 func TestLargeDeletesTakeSeveralRevisions(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	const keys = 70
 	n, ctx, all := localNode(t, nil), t.Context(), api.Prefix([]byte("a/"))
 	put := func(key string, lease uint64) uint64 {

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/replica/raftnode"
 	"nekoq/services/state"
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/services/watch"
@@ -83,6 +84,7 @@ func (g *group) all() []*warehousetest.Node {
 // The leader is killed repeatedly, and all nodes restart. Acknowledged writes survive, watches that resume by
 // revision see each change once and in order, and a TTL is neither shortened nor renewed.
 func TestKeysWatchesAndTTLsSurviveLeaderKills(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	virtual.Test(t, func(t *testing.T) {
 		g := startRaft(t, 3)
 		ctx := wait.Context(t)

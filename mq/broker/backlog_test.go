@@ -17,6 +17,7 @@ import (
 	"nekoq/mq/broker"
 	"nekoq/server"
 	"nekoq/services/testkit/ports"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
@@ -118,6 +119,7 @@ func TestDroppedMessagesAreCounted(t *testing.T) {
 
 // A member without a NATS listener does not keep the others' listeners closed.
 func TestReadyNodeAcceptsNATSClients(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	t.Parallel()
 	var listeners []string
 	nodes := startThree(t, func(cfg *configs.Config) {

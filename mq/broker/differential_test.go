@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/server"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
@@ -203,6 +204,7 @@ func (p *peer) settle(m *nats.Msg, verb string) bool {
 // rejects it by the name of a field, and after each both have the same streams and consumers. The calls
 // stay clear of the differences in differences_test.go, and no time runs out during them.
 func TestDifferentialJetStream(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	t.Parallel()
 	ours, theirs := startPeers(t)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {

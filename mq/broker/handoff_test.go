@@ -20,6 +20,7 @@ import (
 	"nekoq/server"
 	access "nekoq/services/access/api"
 	"nekoq/services/testkit/growth"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
 )
@@ -123,6 +124,7 @@ func TestPullWithMaxBytesCostsTheSameAmongManyMessages(t *testing.T) {
 }
 
 func TestSubscribersThatComeAndGoKeepTheOrder(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	t.Parallel()
 	three := startThree(t)
 	three[0].makeQueue("orders", "work", api.QueueSpec{})

@@ -19,6 +19,7 @@ import (
 	"nekoq/server"
 	access "nekoq/services/access/api"
 	"nekoq/services/operation"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
@@ -71,6 +72,7 @@ func (n *node) connectUser(rules ...string) {
 // Looking at a topic allocates, so allocations count the topics that a change looks at. They are counted
 // for the whole process, so this test is not parallel.
 func TestAChangeCostsTheSameAmongManyTopics(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	const topics = 1500
 	allocations := func(cycle func()) float64 {
 		least := math.Inf(1) // background loops only add

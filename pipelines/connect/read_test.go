@@ -13,10 +13,12 @@ import (
 	"nekoq/pipelines/connector"
 	"nekoq/pipelines/internal/quota"
 	"nekoq/pipelines/steps"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 )
 
 func TestTimeoutFailsABatchAtOnceWithoutOnError(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	chain, err := steps.Open(t.Context(), []api.Step{{JQ: `if .data == 0 then last(repeat(1)) else .data end`}}, nil)
 	require.NoError(t, err)
 	kind := connector.NewKind("/test", "test", connector.JSONType)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
@@ -244,6 +245,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 
 // A client that provokes responses (pings, settings, resets) and does not read them is disconnected.
 func TestFloods(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	var header []byte
 	for name, flood := range map[string]func(r *raw, i int) error{
 		"settings": func(r *raw, _ int) error { return r.fr.WriteSettings() },

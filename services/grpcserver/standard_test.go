@@ -2,6 +2,8 @@ package grpcserver
 
 import (
 	"testing"
+
+	"nekoq/services/testkit/slow"
 )
 
 // overStandard makes serve start grpc-go's own server.
@@ -9,6 +11,7 @@ var overStandard bool
 
 // Clients and handlers see the same behaviour with grpc-go's server.
 func TestOverTheStandardServer(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	overStandard = true
 	defer func() { overStandard = false }()
 	for name, test := range map[string]func(*testing.T){

@@ -17,6 +17,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/errs"
+	"nekoq/services/testkit/slow"
 )
 
 // Defragmenting under writes changes nothing but the size of the file, and readers
@@ -155,6 +156,7 @@ func atStep(step string, fn func() error) Faults {
 // Between the steps of a copy, rows before and after its position are put, deleted, and changed
 // between small and large.
 func TestDefragmentAgreesWithAModel(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	modes(t, func(t *testing.T, mode Mode) {
 		t.Parallel()
 		const keys = 5000

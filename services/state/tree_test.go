@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/slow"
 )
 
 func treeKey(i int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(i)) }
@@ -58,6 +60,7 @@ func checkTree(t *testing.T, tr *tree, values [][]byte) {
 
 // Runs of writes and removals with various strides agree with an array, and leave snapshots unchanged.
 func TestTreeMatchesModel(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	for _, keys := range []int{3, 60, 2_000, 30_000} { // one to four levels
 		rnd := rand.New(rand.NewPCG(1, uint64(keys)))
 		tr, values, snapshots := newTree(), make([][]byte, keys), map[*tree][][]byte{}

@@ -246,6 +246,7 @@ func TestExternalServicesResolve(t *testing.T) {
 }
 
 func TestImportedChecksExpireUnlessTheOwnerRegistersAgain(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	virtual.Test(t, func(t *testing.T) {
 		n, addr := startGateway(t)
 		s := newConsulServer(t, addr)

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"nekoq/services/testkit/cluster"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/test/etcdload"
 )
 
 // Users of etcd's client get etcd's guarantees while nodes are killed, partitioned and slowed down.
 func TestGuaranteesUnderFaults(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t, cluster.Options{})
 		l := etcdload.Start(t, etcdload.Options{Endpoints: g.addrs, Late: 20 * time.Second})

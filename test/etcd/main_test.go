@@ -14,6 +14,7 @@ import (
 	"nekoq/server"
 	"nekoq/services/testkit/leaks"
 	"nekoq/services/testkit/loopback"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 	"nekoq/test/nodes"
@@ -35,6 +36,7 @@ var overGRPCGo bool
 
 // The listener behaves the same with grpc-go's server.
 func TestListenerOverGRPCGo(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	overGRPCGo = true
 	defer func() { overGRPCGo = false }()
 	for name, test := range map[string]func(*testing.T){

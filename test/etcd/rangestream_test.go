@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"nekoq/server"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 	"nekoq/services/testkit/wait"
 )
@@ -272,6 +273,7 @@ func TestRangeStreamPermissions(t *testing.T) {
 
 // A slow client costs the memory of one part, and not of the whole range.
 func TestRangeStreamBoundsMemoryOfSlowClients(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)

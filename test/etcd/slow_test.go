@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
@@ -24,6 +25,7 @@ func heap() uint64 {
 // up other watches, not even on the same connection, and are given everything from
 // the history when they read at last.
 func TestWatchersThatDoNotRead(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	n := node(t)
 	c := client(t, n)
 	ctx := wait.Context(t)

@@ -7,10 +7,12 @@ import (
 	"nekoq/configs"
 	"nekoq/pipelines"
 	"nekoq/pipelines/api"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
 )
 
 func TestStepThatKeepsExceedingItsLimitsNeedsAttention(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	t.Parallel()
 	s := startSite(t, func(c *configs.Config) {
 		c.Pipelines.Runtime, c.Pipelines.HeartbeatInterval, c.Pipelines.Lease = pipelines.RuntimeOn, 50*time.Millisecond, time.Hour

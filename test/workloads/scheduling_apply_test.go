@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/scheduling/api"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -46,6 +47,7 @@ func TestApplyShowsAllChangesOfLongJobs(t *testing.T) {
 
 // All diffs together would exceed a frame of the client port.
 func TestApplyOmitsDiffsAboveTheLimit(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	virtual.Test(t, func(t *testing.T) {
 		w := startJobs(t)
 		escaped := strings.Repeat("<", 400) // six bytes each in JSON

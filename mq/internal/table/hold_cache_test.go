@@ -16,10 +16,12 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/meter"
+	"nekoq/services/testkit/slow"
 )
 
 // Cluster version 3 reads every hold to enforce a length limit, and so is the reference for the cache.
 func TestCachedHoldsKeepTheSameMessagesAsAScan(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	for _, queue := range []topology.AMQPQueue{
 		{MaxLength: new(uint64(8)), MaxPriority: 2},
 		{MaxLengthBytes: new(uint64(700))},

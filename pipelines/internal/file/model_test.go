@@ -13,11 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/pipelines/connector"
+	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/virtual"
 )
 
 // TestModel runs fixed seeds, or the one in NEKOQ_SEED.
 func TestModel(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	if text := os.Getenv("NEKOQ_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		require.NoError(t, err, "NEKOQ_SEED")

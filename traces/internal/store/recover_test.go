@@ -16,6 +16,7 @@ import (
 
 	"nekoq/services/errs"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/slow"
 	"nekoq/traces/api"
 )
 
@@ -100,6 +101,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 func TestDamageCostsOnlyWhatItTouches(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	const count, perBlock, perSegment = 120, 16, 48
 	flip := func(b []byte) []byte { b[len(b)/2] ^= 1; return b }
 	tear := func(b []byte) []byte { return b[:len(b)-10] }

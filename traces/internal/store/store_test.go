@@ -23,6 +23,7 @@ import (
 	"nekoq/services/operation"
 	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/shoptraces"
+	"nekoq/services/testkit/slow"
 	"nekoq/traces/api"
 )
 
@@ -408,6 +409,7 @@ func TestStalledDiskRejectsBatches(t *testing.T) {
 }
 
 func TestQueriesRunWhileSegmentsAreDropped(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	s := open(t, t.TempDir(), Config{MaxBytes: 512 << 10})
 	var writers sync.WaitGroup
 	for w := range 3 {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/testkit/slow"
 	"nekoq/warehouse/config/api"
 )
 
@@ -108,6 +109,7 @@ func peakMemory(fn func()) int {
 // Every content type rejects a hostile text or reserves what it takes. The budget of requests is a quarter
 // of a node's memory, so an estimate may be low by a factor of two.
 func TestHostileTexts(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	defer debug.SetGCPercent(debug.SetGCPercent(20))
 	const slack = 6 << 20
 

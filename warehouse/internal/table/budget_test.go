@@ -12,6 +12,7 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/meter"
+	"nekoq/services/testkit/slow"
 	"nekoq/warehouse/api"
 )
 
@@ -64,6 +65,7 @@ func TestOversizedRevisionIsRejectedBeforeTheWork(t *testing.T) {
 }
 
 func TestLargeLeaseEndsInParts(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	for _, revoke := range []bool{true, false} {
 		m := openLarge(t)
 		if revoke {

@@ -10,12 +10,14 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/state"
+	"nekoq/services/testkit/slow"
 	"nekoq/warehouse/api"
 )
 
 // A corrupt row is either reported or harmless. No read panics or hangs, and a corrupt checkpoint or
 // chain never yields the record of another key or revision.
 func TestDamagedRows(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	var inside func(tx *state.Tx)
 	reg := registry()
 	reg.Handle(kindInside, "inside", 1, func(tx *state.Tx, _ *command.Command) ([]byte, error) {

@@ -15,6 +15,7 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/state"
+	"nekoq/services/testkit/slow"
 	"nekoq/warehouse/api"
 )
 
@@ -316,6 +317,7 @@ func (m *model) lookChanges(rt *rapid.T, r state.Reader) {
 // Ranges that need several batches, and counts that exceed the log budget with many changes per revision,
 // match key-by-key reads.
 func TestLargeHistoricalRanges(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	s := openStore(t)
 	const keys = 1500
 	order := rand.New(rand.NewPCG(1, 2))

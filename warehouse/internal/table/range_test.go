@@ -10,12 +10,14 @@ import (
 
 	"nekoq/services/command"
 	"nekoq/services/state"
+	"nekoq/services/testkit/slow"
 	"nekoq/warehouse/api"
 )
 
 // In every sort order, a limited range returns a prefix of the unlimited result, and holds little more
 // memory than that needs.
 func TestLimitOfSortedRanges(t *testing.T) {
+	slow.Test(t, "it computes for seconds")
 	s := openStore(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	const keys = 10 * largeResultItems

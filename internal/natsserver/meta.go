@@ -15,9 +15,9 @@ import (
 	"nekoq/services/datafile"
 )
 
-// ErrOutdatedConsumer means that a server must not start on these files yet. It would skip an intact consumer,
-// and a stream with interest retention would then drop that consumer's messages.
-var ErrOutdatedConsumer = errors.New("cannot update the checksum of a consumer")
+// ErrConsumerAtRisk means that a server must not start on these files yet. It would skip a consumer, and a stream
+// with interest retention would then delete the messages that only this consumer waits for.
+var ErrConsumerAtRisk = errors.New("a consumer would be lost")
 
 // metaFiles are the metadata file of a stream or consumer, and its checksum. The server skips their owner unless
 // they match.
@@ -118,28 +118,47 @@ func updateMeta(dir string, fields map[string]any) ([]byte, error) {
 	return text, datafile.Replace(path, text)
 }
 
-// repairConsumerSum replaces the checksum of a consumer if it is only outdated. nats-server 2.15.3 never checked it,
-// and our releases with that version did not update it in SetSingleReplica. The server reports damaged metadata.
-func repairConsumerSum(m metaFiles) error {
-	text, err := os.ReadFile(m.path())
-	if err != nil {
-		return err
-	}
-	sum, err := os.ReadFile(m.sumPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the consumer is incomplete
-	}
-	if err != nil {
-		return err
-	}
-
-	if bytes.Equal(sum, m.sumOf(text)) || !isIntactConsumer(m, text, sum) {
-		return nil
-	}
-	if err := m.overwriteSum(text); err != nil {
-		return fmt.Errorf("%w: %w", ErrOutdatedConsumer, err)
+// repairConsumer fails with ErrConsumerAtRisk, unless the server will load the consumer or can skip a damaged one
+// without a loss of messages.
+func repairConsumer(m metaFiles, retention server.RetentionPolicy) error {
+	isDamaged, err := repairConsumerSum(m)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil // a crash has interrupted its creation or deletion
+	case err != nil:
+		return fmt.Errorf("%w: %w; make the file readable and writable, or free disk space", ErrConsumerAtRisk, err)
+	case isDamaged && retention == server.InterestPolicy:
+		return fmt.Errorf("%w with its messages: %s does not match its checksum; check the file and save it again, "+
+			"or delete its directory to give them up", ErrConsumerAtRisk, m.path())
 	}
 	return nil
+}
+
+// repairConsumerSum replaces the checksum of a consumer if it is only outdated. nats-server 2.15.3 never checked it,
+// and our releases with that version did not update it in SetSingleReplica.
+func repairConsumerSum(m metaFiles) (isDamaged bool, _ error) {
+	text, err := os.ReadFile(m.path())
+	if err != nil {
+		return false, err
+	}
+	sum, err := os.ReadFile(m.sumPath())
+	if err != nil {
+		return false, err
+	}
+
+	if bytes.Equal(sum, m.sumOf(text)) || m.hasStagedUpdate(sum) {
+		return false, nil
+	}
+	if !isIntactConsumer(m, text, sum) {
+		return true, nil
+	}
+	return false, m.overwriteSum(text)
+}
+
+// hasStagedUpdate reports whether sum belongs to new metadata, which the server will move into place.
+func (m metaFiles) hasStagedUpdate(sum []byte) bool {
+	staged, err := os.ReadFile(m.path() + ".new")
+	return err == nil && bytes.Equal(sum, m.sumOf(staged))
 }
 
 // isIntactConsumer reports whether something other than damage explains why text does not match sum.

@@ -99,6 +99,63 @@ func TestConsumerWithAnOutdatedChecksum(t *testing.T) {
 	})
 }
 
+func TestConsumerOfAnInterestStreamIsNeverSkipped(t *testing.T) {
+	t.Parallel()
+	original := t.TempDir()
+	srv := start(t, newServer(t, server.Options{StoreDir: original}))
+	js := jetStreamOf(t, srv)
+	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Retention: jetstream.InterestPolicy})
+	require.NoError(t, err)
+	_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "billing"})
+	require.NoError(t, err)
+	stop(srv)
+
+	requireAtRisk := func(t *testing.T, store, path string) {
+		_, err := Repair(store, "ORDERS", func(string, []byte) error { return nil })
+		require.ErrorIs(t, err, ErrConsumerAtRisk)
+		require.ErrorContains(t, err, path)
+	}
+	requireLoaded := func(t *testing.T, store string) {
+		require.Empty(t, repairOrders(t, store))
+		_, err := jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: store}))).Consumer(t.Context(), "ORDERS", "billing")
+		require.NoError(t, err)
+	}
+
+	t.Run("a damaged checksum, until the metadata is saved again", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		consumer := consumerMetas(dir)[0]
+		require.NoError(t, os.WriteFile(consumer.sumPath(), []byte("longer than a checksum"), 0o600))
+		requireAtRisk(t, store, consumer.path())
+
+		require.NoError(t, os.Chtimes(consumer.sumPath(), time.Time{}, time.Unix(1, 0)))
+		requireLoaded(t, store)
+	})
+
+	t.Run("truncated metadata", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		consumer := consumerMetas(dir)[0]
+		require.NoError(t, os.Truncate(consumer.path(), 10))
+		requireAtRisk(t, store, consumer.path())
+	})
+
+	t.Run("an unreadable checksum", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		consumer := consumerMetas(dir)[0]
+		require.NoError(t, os.Remove(consumer.sumPath()))
+		require.NoError(t, os.Mkdir(consumer.sumPath(), 0o700)) // permissions do not stop root
+		requireAtRisk(t, store, consumer.sumPath())
+	})
+
+	t.Run("a staged update is no damage", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		consumer := consumerMetas(dir)[0]
+		staged := bytes.Replace(readFile(t, consumer.path()), []byte("{"), []byte(`{"description":"staged",`), 1)
+		require.NoError(t, os.WriteFile(consumer.path()+".new", staged, 0o600))
+		require.NoError(t, consumer.writeSum(staged))
+		requireLoaded(t, store)
+	})
+}
+
 // The server writes meta.inf.new and its checksum, and then renames the former.
 func TestRepairLeavesAStagedUpdateToTheServer(t *testing.T) {
 	t.Parallel()

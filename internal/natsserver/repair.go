@@ -33,7 +33,7 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = meta.writeSum(text)
 	}
 	for _, consumer := range consumerMetas(dir) {
-		err = errors.Join(err, repairConsumerSum(consumer))
+		err = errors.Join(err, repairConsumer(consumer, config.Retention))
 	}
 
 	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}

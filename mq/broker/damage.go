@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -35,8 +34,8 @@ func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
 			return cmp.Or(os.MkdirAll(filepath.Dir(kept), 0o700), datafile.Replace(kept, content))
 		})
-		if errors.Is(err, natsserver.ErrOutdatedConsumer) {
-			return nil, fmt.Errorf("%w; make the file writable or free disk space, and start the node again", err)
+		if errors.Is(err, natsserver.ErrConsumerAtRisk) {
+			return nil, err
 		}
 		if err != nil {
 			log.Error("nats: cannot check or repair the files of a stream", "stream", stream, "error", err)

@@ -48,7 +48,11 @@ func (e *walEngine) repair(list *segmentList, filer *resealFiler) error {
 	}
 	tail := list.Segments[n-1]
 
-	err := clearTornWrite(filepath.Join(e.dir, segment.FileName(tail)))
+	path := filepath.Join(e.dir, segment.FileName(tail))
+	err := clearTornWrite(path)
+	if err == nil && !list.isLastWritten(tail) {
+		err = extendNewSegment(path, int64(tail.SizeLimit))
+	}
 	if err == nil {
 		err = e.finishSeal(list, filer)
 	}
@@ -76,6 +80,25 @@ func clearTornWrite(path string) error {
 	}
 
 	return errors.Join(err, f.Close())
+}
+
+// extendNewSegment gives a segment its full size, which needs no free space. If a full disk or a crash interrupts
+// the preallocation, raft-wal later writes to the short file, and checkTail would take that for a truncated one.
+func extendNewSegment(path string, size int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+
+	info, err := f.Stat()
+	if err != nil || info.Size() >= size {
+		return err
+	}
+	if err := f.Truncate(size); err != nil {
+		return err
+	}
+	return f.Sync()
 }
 
 // finishSeal completes an interrupted segment rotation. The write that fills a segment seals it, and the

@@ -99,3 +99,23 @@ func TestOnlyWriteOfASealedSegmentTorn(t *testing.T) {
 	requireLog(t, s, 1, 20, 1)
 	require.NoError(t, s.Close())
 }
+
+// A full disk leaves an empty file in place of a preallocated segment.
+func TestInterruptedPreallocation(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.SegmentBytes = 64 << 10
+	dir := t.TempDir()
+	require.NoError(t, mustOpen(t, dir, cfg).Close())
+	segments, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
+	require.NoError(t, err)
+	require.Len(t, segments, 1)
+	require.NoError(t, os.Truncate(segments[0], 0))
+
+	s := mustOpen(t, dir, cfg)
+	require.NoError(t, s.StoreLogs(entries(1, 3, 1)))
+	require.NoError(t, s.Close())
+
+	s = mustOpen(t, dir, cfg)
+	requireLog(t, s, 1, 3, 1)
+	require.NoError(t, s.Close())
+}

@@ -27,40 +27,39 @@ func (s *Service) match(ctx context.Context, q *api.MatchPackageRequest) (*api.P
 		return nil, err
 	}
 
-	match, err := s.compareWithDeployed(ctx, q)
-	if errs.Has(err, errs.NotFound) {
-		return &api.PackageMatch{}, nil // the app is new, or no node has its package
-	}
-	return match, err
-}
-
-func (s *Service) compareWithDeployed(ctx context.Context, q *api.MatchPackageRequest) (*api.PackageMatch, error) {
 	deployed, err := platform.Fetch(ctx, &s.Deps, replica.Linearizable, func(view *state.View) (api.Package, error) {
 		return deployedPackage(view, q.AppRef.String(), q.Platform)
 	})
-	if err != nil {
+	switch {
+	case errs.Has(err, errs.NotFound):
+		return &api.PackageMatch{}, nil // the app or the platform is new
+	case err != nil:
 		return nil, err
-	}
-	if deployed.Hash == q.Hash {
+	case deployed.Hash == q.Hash:
 		return &api.PackageMatch{}, nil // the upload sends nothing, unless it can replace lost copies
 	}
 
-	if err := s.ensure(ctx, deployed, "", false /* verify */); err != nil {
-		return nil, err
-	}
-	file, err := os.Open(s.store.path(deployed.Hash))
-	if err != nil {
-		return nil, s.store.fileError(err)
-	}
-	defer func() { _ = file.Close() }()
-
-	if hasTrailer(file, deployed.Size, q.Content) && decompressesTo(ctx, file, q.Content) {
+	if s.hasContent(ctx, deployed, q.Content) {
 		return &api.PackageMatch{Hash: deployed.Hash}, nil
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, errs.From(err)
 	}
 	return &api.PackageMatch{}, nil
+}
+
+// hasContent is false for a package that is lost or damaged, because that must not prevent the next release.
+func (s *Service) hasContent(ctx context.Context, p api.Package, content api.PackageContent) bool {
+	if s.ensure(ctx, p, "", false /* verify */) != nil {
+		return false
+	}
+	file, err := os.Open(s.store.path(p.Hash))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }()
+
+	return hasTrailer(file, p.Size, content) && decompressesTo(ctx, file, content)
 }
 
 // deployedPackage returns a package of the release with which an apply compares its definition.

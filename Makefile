@@ -33,6 +33,7 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
+	@echo 'Each part of .ci/run and release-check is also a target test-PART; see docs/testing.md.'
 
 .PHONY: install dist module
 build run install: SHELL := /bin/sh
@@ -108,10 +109,11 @@ test-peers:
 test-platforms:
 	GO='$(GO)' test/platforms $(PLATFORMS)
 
+last-release test-upgrade: export TEST_QUICK_RELEASE := 1
 last-release:
 	$(GO) run ./test/release/build
 
-test-full: ## run the slow tests of .ci/run, and release-check
+test-full: ## run the tests of .ci/run and of release-check, without lint
 	@./.ci/release-check $(CI_PARTS) $(RELEASE_PARTS)
 
 test-external: $(addprefix test-,smoke upgrade $(EXTERNAL_PARTS))

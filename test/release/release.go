@@ -57,8 +57,18 @@ const toolchain = "go1.26.8"
 const buildFlags = "-trimpath -buildvcs=false -tags=nomsgpack '-gcflags=all=-dwarf=false -N -l' " +
 	"-gcflags=std=-dwarf=false -gcflags=golang.org/x/crypto/...=-dwarf=false"
 
+// quickFlags are added to the flags of this tree, so they name only packages that the two cannot share.
+const quickFlags = " -buildvcs=false '-gcflags=nekoq/...=-dwarf=false -N -l' '-gcflags=github.com/nats-io/...=-dwarf=false -N -l'"
+
+// isQuick reports whether a release is built with the Go and the flags of this tree, and so reuses most of its
+// compiled libraries. The gate asks for that, and make release-check repeats its tests with the release's own Go.
+func isQuick() bool { return os.Getenv("TEST_QUICK_RELEASE") != "" }
+
 // GoEnv returns the additional environment of a go command that compiles the files of a release.
 func GoEnv() []string {
+	if isQuick() {
+		return []string{"GOFLAGS=" + os.Getenv("GOFLAGS") + quickFlags, "CGO_ENABLED=0", process.BuildGC}
+	}
 	return []string{"GOTOOLCHAIN=" + toolchain, "GOFLAGS=" + buildFlags, "CGO_ENABLED=0", process.BuildGC}
 }
 
@@ -74,7 +84,8 @@ func Build(ctx context.Context, root, commit, bin string) error {
 		return err
 	}
 
-	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", bin, "./cmd/nekoq")
+	// The compiler costs less CPU time on one thread.
+	cmd := exec.CommandContext(ctx, "go", "build", "-toolexec=env GOMAXPROCS=1", "-ldflags=-s -w", "-o", bin, "./cmd/nekoq")
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), GoEnv()...)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -91,6 +102,9 @@ func Binary(ctx context.Context, commit string) (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(cache, "nekoq", "commits", runtime.GOOS+"-"+runtime.GOARCH, "nekoq-"+commit)
+	if isQuick() {
+		bin += "-quick"
+	}
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}

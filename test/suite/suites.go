@@ -129,7 +129,7 @@ var suites = map[string]suite{
 
 	"binary":   {kind: external, packages: binaryPackage, exceptTests: slices.Concat(smokeTests, faultTests, releaseTests)},
 	"faults":   {kind: external, packages: binaryPackage, tests: faultTests, exceptTests: slices.Concat(smokeTests, soakTests, releaseTests)},
-	"releases": {kind: external, packages: binaryPackage, tests: releaseTests, exceptTests: upgradeTests},
+	"releases": {kind: external, packages: binaryPackage, tests: releaseTests},
 
 	"services":     {kind: external, packages: []string{"./test/hosts", "./test/recovery", "./test/traces"}},
 	"differential": {kind: external, packages: []string{"./test/amqp", "./test/mqtt", "./test/pipelines"}, exceptTests: soakTests},

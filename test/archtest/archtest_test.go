@@ -12,21 +12,24 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
 )
 
+var listOnce = sync.OnceValues(func() ([]Package, error) { return List(root, "./...") })
+
 func listAll(t *testing.T) []Package {
 	t.Helper()
-	pkgs, err := List(root, "./...")
+	pkgs, err := listOnce()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(pkgs) < 20 {
 		t.Fatalf("go list found %d packages", len(pkgs))
 	}
-	return pkgs
+	return slices.Clone(pkgs)
 }
 
 func TestImports(t *testing.T) {

@@ -50,13 +50,14 @@ type writeAnalysis struct {
 	functions  []*ssa.Function
 	operations map[types.Object]bool // declarations with the effect Write or Repeat
 	known      map[any]bool          // functions that write, and struct fields that hold one
+	basic      map[*types.Func]bool  // results of basicWrite, which every round needs for every call
 	methods    map[string][]*ssa.Function
 	closures   map[*ssa.Package][]*ssa.Function
 }
 
 func newWriteAnalysis(pkgs []*packages.Package) *writeAnalysis {
 	w := &writeAnalysis{
-		operations: map[types.Object]bool{}, known: map[any]bool{},
+		operations: map[types.Object]bool{}, known: map[any]bool{}, basic: map[*types.Func]bool{},
 		methods: map[string][]*ssa.Function{}, closures: map[*ssa.Package][]*ssa.Function{},
 	}
 	program, built := ssautil.Packages(pkgs, 0)
@@ -152,7 +153,7 @@ func (w *writeAnalysis) writes(in ssa.Instruction) bool {
 
 // methodWrites reports whether any implementation of an interface method writes.
 func (w *writeAnalysis) methodWrites(m *types.Func) bool {
-	if basicWrite.MatchString(m.FullName()) {
+	if w.isBasicWrite(m) {
 		return true
 	}
 	in, ok := m.Signature().Recv().Type().Underlying().(*types.Interface)
@@ -204,7 +205,16 @@ func (w *writeAnalysis) functionWrites(f *ssa.Function) bool {
 	if receiver := object.Signature().Recv(); receiver != nil && types.IsInterface(receiver.Type()) {
 		return w.methodWrites(object)
 	}
-	return w.known[f.Prog.FuncValue(object.Origin())] || basicWrite.MatchString(object.FullName())
+	return w.known[f.Prog.FuncValue(object.Origin())] || w.isBasicWrite(object)
+}
+
+func (w *writeAnalysis) isBasicWrite(f *types.Func) bool {
+	matches, isCached := w.basic[f]
+	if !isCached {
+		matches = basicWrite.MatchString(f.FullName())
+		w.basic[f] = matches
+	}
+	return matches
 }
 
 // findPair returns two writes of f, the second of which can follow the success of the first.

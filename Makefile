@@ -17,11 +17,12 @@ UNOPTIMISED := github.com/pingcap/tidb/pkg/parser \
 
 # All targets use the same flags, so they share one build cache, also with other clones (-trimpath). Builds are
 # quicker without gin's MessagePack codec and without debug information, and the race detector would spend
-# minutes inside password hashes.
+# minutes inside bcrypt. Exempt no package that allocates small objects: the detector would miss those
+# allocations, and report races with the previous owner of the memory.
 export CGO_ENABLED ?= 0
 BUILD_FLAGS := -trimpath -tags=nomsgpack -gcflags=all=-dwarf=false \
 	$(foreach package,$(UNOPTIMISED),'-gcflags=$(package)=-dwarf=false -N -l') \
-	$(foreach hash,blowfish argon2,-gcflags=golang.org/x/crypto/$(hash)=-race=false)
+	-gcflags=golang.org/x/crypto/blowfish=-race=false
 export GOFLAGS := $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS))
 # With GOGC, the compiler and the linker collect less garbage.
 GO_BUILD = GOGC=400 GOMEMLIMIT=1500MiB $(GO) build -buildvcs=auto -ldflags '-w $(LDFLAGS)' $(MEASURE)

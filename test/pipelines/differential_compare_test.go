@@ -90,11 +90,17 @@ func (s *scenario) verify() {
 	s.awaitReference()
 	s.awaitTarget()
 
-	s.executeOnTarget(fmt.Sprintf("UPDATE %s SET code = -1 WHERE id = %d", t.name, id))
-	require.NotEmpty(s.t, s.db.differences(t))
+	// The source may still copy a table that a migration has rewritten, and so undo the change.
+	var verified api.Verified
+	wait.For(s.t, "the change outlasts a verification", func() bool {
+		s.executeOnTarget(fmt.Sprintf("UPDATE %s SET code = -1 WHERE id = %d", t.name, id))
 
-	verified, err := s.cluster.Client.Pipelines().Verify(s.t.Context(), scenarioPipeline)
-	require.NoError(s.t, err)
+		var err error
+		verified, err = s.cluster.Client.Pipelines().Verify(s.t.Context(), scenarioPipeline)
+		require.NoError(s.t, err)
+		return len(s.db.differences(t)) > 0
+	})
+
 	require.Len(s.t, verified.Differences, 1)
 	require.Contains(s.t, verified.Differences[0].Key, fmt.Sprint(id))
 	require.Equal(s.t, api.Different, verified.Differences[0].Kind)

@@ -66,7 +66,7 @@ deps: ## install the programs that release-check and lint need (Debian, as root 
 CI_PARTS := slow smoke race-core upgrade
 RACE_PARTS := race-server race-messaging race-rest
 EXTERNAL_PARTS := binary faults releases services differential migrate sdk browser manual install oidc
-RELEASE_PARTS := $(EXTERNAL_PARTS) pictures peers long soak $(RACE_PARTS) platforms
+RELEASE_PARTS := $(EXTERNAL_PARTS) pictures peers long seeds soak $(RACE_PARTS) platforms
 ALL_PARTS := $(CI_PARTS) static $(RELEASE_PARTS)
 UNKNOWN_PARTS = $(filter-out $(ALL_PARTS),$(PARTS))
 

@@ -51,9 +51,9 @@ var (
 	}
 
 	// soakTests skip themselves unless NEKOQ_SOAK is set.
-	soakTests = []string{
-		"TestSimulationSoak", "TestModelSoak", "TestSoakOfDifferentialSeeds", "TestSoakStreamLedger", "TestSoakOfAHundredKillsAndFreezes",
-	}
+	soakTests       = slices.Concat(randomSeedTests, manyFaultsTests)
+	randomSeedTests = []string{"TestSimulationSoak", "TestModelSoak", "TestSoakOfDifferentialSeeds"}
+	manyFaultsTests = []string{"TestSoakStreamLedger", "TestSoakOfAHundredKillsAndFreezes"}
 
 	// smokeTests are one kill, one partition and one restore with real processes.
 	smokeTests = []string{"TestSoakLeaderKilledUnderLoad", "TestSoakNetworkPartition", "TestRestoreHasTheAcknowledgedWritesOfACluster"}
@@ -124,8 +124,9 @@ var suites = map[string]suite{
 		),
 		exceptTests: withoutRaceDetector,
 	},
-	"long": {kind: inProcess, packages: everything, tests: longTests},
-	"soak": {kind: external, packages: everything, tests: soakTests, env: []string{"NEKOQ_SOAK=5s"}},
+	"long":  {kind: inProcess, packages: everything, tests: longTests},
+	"seeds": {kind: external, packages: everything, tests: randomSeedTests, env: []string{"NEKOQ_SOAK=5s"}},
+	"soak":  {kind: external, packages: everything, tests: manyFaultsTests, env: []string{"NEKOQ_SOAK=5s"}},
 
 	"binary":   {kind: external, packages: binaryPackage, exceptTests: slices.Concat(smokeTests, faultTests, releaseTests)},
 	"faults":   {kind: external, packages: binaryPackage, tests: faultTests, exceptTests: slices.Concat(smokeTests, soakTests, releaseTests)},

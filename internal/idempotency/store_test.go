@@ -17,6 +17,7 @@ import (
 	"nekoq/services/seal"
 	"nekoq/services/state"
 	"nekoq/services/testkit/fakeclock"
+	"nekoq/services/testkit/virtual"
 )
 
 func newStore(t *testing.T) (*Store, *fakeclock.Clock) {
@@ -85,25 +86,28 @@ func TestKeysAreKeptForTheirRetention(t *testing.T) {
 	}
 }
 
+// In virtual time, no large write outlasts the timeout of Finish.
 func TestFullStoreRejectsNewKeysOfTheUserWhoFilledIt(t *testing.T) {
-	s, clock := newStore(t)
-	large := make([]byte, MaxResponseBytes)
-	for i := range maxUserBytes/MaxResponseBytes + 1 {
-		_, err := send(t, s, "ann", fmt.Sprint(i), large)
+	virtual.Test(t, func(t *testing.T) {
+		s, clock := newStore(t)
+		large := make([]byte, MaxResponseBytes)
+		for i := range maxUserBytes/MaxResponseBytes + 1 {
+			_, err := send(t, s, "ann", fmt.Sprint(i), large)
+			require.NoError(t, err)
+		}
+
+		require.NoError(t, s.Expire(t.Context()))
+		_, err := send(t, s, "ann", "new", []byte("x"))
+		require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
+		first, err := send(t, s, "ann", "0", nil)
 		require.NoError(t, err)
-	}
+		require.Len(t, first, len(large), "no key goes before its minimum retention")
+		_, err = send(t, s, "bob", "new", []byte("x"))
+		require.NoError(t, err)
 
-	require.NoError(t, s.Expire(t.Context()))
-	_, err := send(t, s, "ann", "new", []byte("x"))
-	require.Equal(t, errs.TooManyRequests, errs.CodeOf(err))
-	first, err := send(t, s, "ann", "0", nil)
-	require.NoError(t, err)
-	require.Len(t, first, len(large), "no key goes before its minimum retention")
-	_, err = send(t, s, "bob", "new", []byte("x"))
-	require.NoError(t, err)
-
-	clock.Advance(MinRetention + time.Second)
-	require.NoError(t, s.Expire(t.Context()))
-	_, err = send(t, s, "ann", "new", []byte("x"))
-	require.NoError(t, err)
+		clock.Advance(MinRetention + time.Second)
+		require.NoError(t, s.Expire(t.Context()))
+		_, err = send(t, s, "ann", "new", []byte("x"))
+		require.NoError(t, err)
+	})
 }

@@ -39,8 +39,8 @@ func TestWebSocketClientsKeepTheirAddress(t *testing.T) {
 	})
 }
 
+// It is not parallel, because the flood must end before a silent connection times out.
 func TestRoutePortFloodDoesNotEvictMembers(t *testing.T) {
-	t.Parallel()
 	routes := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: startThree(t)[0].nats().RoutesPort}
 
 	// A silent connection also times out, so a slow flood is repeated.

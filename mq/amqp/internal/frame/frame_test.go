@@ -80,6 +80,7 @@ func TestEncoding(t *testing.T) {
 		"\x03\x01\x02\x00\x00\x00\x01c\xce", string(Append(nil, 0x102, m, Overhead+2)))
 
 	buffer := make([]byte, 0, MinSize)
+	// This needs inlining, which test/toolexec keeps for this package.
 	require.Zero(t, testing.AllocsPerRun(10, func() { Append(buffer, 1, m, MinSize) }))
 }
 

@@ -122,6 +122,10 @@ func updateMeta(dir string, fields map[string]any) ([]byte, error) {
 // without a loss of messages.
 func repairConsumer(m metaFiles, retention server.RetentionPolicy) error {
 	isDamaged, err := repairConsumerSum(m)
+	if errors.Is(err, fs.ErrNotExist) && retention == server.InterestPolicy {
+		isDamaged, err = addConsumerSum(m)
+	}
+
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil // a crash has interrupted its creation or deletion
@@ -134,7 +138,20 @@ func repairConsumer(m metaFiles, retention server.RetentionPolicy) error {
 	return nil
 }
 
-// repairConsumerSum replaces the checksum of a consumer if it is only outdated. nats-server 2.15.3 never checked it,
+// addConsumerSum writes the missing checksum of a consumer. That may undo a deletion that a crash has interrupted,
+// which is better than to lose the messages of a consumer that nobody has deleted.
+func addConsumerSum(m metaFiles) (isDamaged bool, _ error) {
+	text, err := os.ReadFile(m.path())
+	if err != nil {
+		return false, err
+	}
+	if _, ok := decodeConsumer(text); !ok {
+		return true, nil
+	}
+	return false, m.writeSum(text)
+}
+
+// repairConsumerSum replaces the checksum of a consumer whose metadata is intact. nats-server 2.15.3 never checked it,
 // and our releases with that version did not update it in SetSingleReplica.
 func repairConsumerSum(m metaFiles) (isDamaged bool, _ error) {
 	text, err := os.ReadFile(m.path())
@@ -161,15 +178,30 @@ func (m metaFiles) hasStagedUpdate(sum []byte) bool {
 	return err == nil && bytes.Equal(sum, m.sumOf(staged))
 }
 
-// isIntactConsumer reports whether something other than damage explains why text does not match sum.
-func isIntactConsumer(m metaFiles, text, sum []byte) bool {
-	var info server.FileConsumerInfo
+func decodeConsumer(text []byte) (info server.FileConsumerInfo, ok bool) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
-	if !json.Valid(text) || decoder.Decode(&info) != nil {
+	ok = json.Valid(text) && decoder.Decode(&info) == nil
+	return info, ok
+}
+
+// isDamagedSum reports whether stored is malformed, or has one half in common with computed. The checksum of other
+// metadata would differ throughout.
+func isDamagedSum(stored, computed []byte) bool {
+	if _, err := hex.DecodeString(string(stored)); err != nil || len(stored) != len(computed) {
+		return true
+	}
+	half := len(computed) / 2
+	return bytes.HasPrefix(stored, computed[:half]) || bytes.HasSuffix(stored, computed[half:])
+}
+
+// isIntactConsumer reports whether something other than damage to text explains why it does not match sum.
+func isIntactConsumer(m metaFiles, text, sum []byte) bool {
+	info, ok := decodeConsumer(text)
+	if !ok {
 		return false
 	}
-	if m.hasOlderSum() {
+	if m.hasOlderSum() || isDamagedSum(sum, m.sumOf(text)) {
 		return true
 	}
 

@@ -108,6 +108,8 @@ func TestConsumerOfAnInterestStreamIsNeverSkipped(t *testing.T) {
 	require.NoError(t, err)
 	_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "billing"})
 	require.NoError(t, err)
+	_, err = js.Publish(t.Context(), "ORDERS", nil)
+	require.NoError(t, err)
 	stop(srv)
 
 	requireAtRisk := func(t *testing.T, store, path string) {
@@ -117,14 +119,37 @@ func TestConsumerOfAnInterestStreamIsNeverSkipped(t *testing.T) {
 	}
 	requireLoaded := func(t *testing.T, store string) {
 		require.Empty(t, repairOrders(t, store))
-		_, err := jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: store}))).Consumer(t.Context(), "ORDERS", "billing")
+		js := jetStreamOf(t, start(t, newServer(t, server.Options{StoreDir: store})))
+		consumer, err := js.Consumer(t.Context(), "ORDERS", "billing")
 		require.NoError(t, err)
+		require.EqualValues(t, 1, consumer.CachedInfo().NumPending)
 	}
 
-	t.Run("a damaged checksum, until the metadata is saved again", func(t *testing.T) {
+	intact := string(readFile(t, consumerMetas(StreamDir(original, "ORDERS"))[0].sumPath()))
+	for name, sum := range map[string]string{
+		"an empty checksum":               "",
+		"a zeroed checksum":               string(make([]byte, len(intact))),
+		"a checksum that is too long":     "longer than a checksum",
+		"a checksum with a damaged start": "0000" + intact[4:],
+		"a checksum with a damaged end":   intact[:len(intact)-4] + "0000",
+	} {
+		t.Run(name, func(t *testing.T) {
+			store, dir := copyStore(t, original)
+			require.NoError(t, os.WriteFile(consumerMetas(dir)[0].sumPath(), []byte(sum), 0o600))
+			requireLoaded(t, store)
+		})
+	}
+
+	t.Run("a missing checksum", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		require.NoError(t, os.Remove(consumerMetas(dir)[0].sumPath()))
+		requireLoaded(t, store)
+	})
+
+	t.Run("the checksum of other content, until the metadata is saved again", func(t *testing.T) {
 		store, dir := copyStore(t, original)
 		consumer := consumerMetas(dir)[0]
-		require.NoError(t, os.WriteFile(consumer.sumPath(), []byte("longer than a checksum"), 0o600))
+		require.NoError(t, consumer.writeSum([]byte("other content")))
 		requireAtRisk(t, store, consumer.path())
 
 		require.NoError(t, os.Chtimes(consumer.sumPath(), time.Time{}, time.Unix(1, 0)))
@@ -135,6 +160,9 @@ func TestConsumerOfAnInterestStreamIsNeverSkipped(t *testing.T) {
 		store, dir := copyStore(t, original)
 		consumer := consumerMetas(dir)[0]
 		require.NoError(t, os.Truncate(consumer.path(), 10))
+		requireAtRisk(t, store, consumer.path())
+
+		require.NoError(t, os.Remove(consumer.sumPath()))
 		requireAtRisk(t, store, consumer.path())
 	})
 

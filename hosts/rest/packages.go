@@ -66,7 +66,7 @@ func documentUpload(s *httpapi.Server, doc *huma.Operation) {
 func documentDownload(_ *httpapi.Server, doc *huma.Operation) {
 	doc.Parameters = packageParams(
 		param("query", "offset", huma.TypeInteger, "Number of bytes to skip, to resume a download."),
-		param("query", "verify", huma.TypeBoolean, "Makes the node check its copy first, and replace it if it is damaged."),
+		param("query", "verify", huma.TypeBoolean, "Makes the node check its copy first, and replace it if it is damaged. Default: true."),
 	)
 	doc.Responses["200"] = &huma.Response{Description: "The package, from the offset on.", Content: fileContent()}
 }
@@ -191,6 +191,7 @@ func download(c *gin.Context, open func(context.Context, *api.DownloadRequest) (
 func readDownload(c *gin.Context) (q *api.DownloadRequest, err error) {
 	ref := packageRef(c)
 	q = &api.DownloadRequest{AppRef: ref.AppRef, PackageRange: api.PackageRange{Hash: ref.Hash}}
+	q.Verify = true // unlike our own clients, curl and browsers do not check the hash
 	if text, given := c.GetQuery("verify"); given {
 		if q.Verify, err = strconv.ParseBool(text); err != nil {
 			return nil, errs.Invalid("verify", text, "true or false")

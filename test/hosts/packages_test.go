@@ -311,6 +311,11 @@ func TestPackagesOverHTTP(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, list.Packages, 1)
 	assert.Equal(t, other.Package, list.Packages[0].Package)
+
+	other.damageOn(t, c.Nodes[0])
+	status, body := c.packageRequest("GET", otherAt+"/content", nil)
+	assert.Equal(t, http.StatusNotFound, status)
+	assert.Contains(t, body, "no node has an intact copy")
 }
 
 func TestPackagesKeepTheDiskReserve(t *testing.T) {

@@ -11269,7 +11269,7 @@ export interface PackagesDownloadInput {
   area?: string;
   /** Number of bytes to skip, to resume a download. */
   offset?: number;
-  /** Makes the node check its copy first, and replace it if it is damaged. */
+  /** Makes the node check its copy first, and replace it if it is damaged. Default: true. */
   verify?: boolean;
 }
 

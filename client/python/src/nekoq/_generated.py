@@ -11216,7 +11216,7 @@ class PackagesDownloadInput(TypedDict):
     offset: NotRequired[int]
     """Number of bytes to skip, to resume a download."""
     verify: NotRequired[bool]
-    """Makes the node check its copy first, and replace it if it is damaged."""
+    """Makes the node check its copy first, and replace it if it is damaged. Default: true."""
 
 
 PackagesDownloadOutput: TypeAlias = bytes

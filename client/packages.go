@@ -63,9 +63,9 @@ func (p Packages) Upload(ctx context.Context, app api.AppRef, path string) (api.
 // Match returns the hash of the app's deployed package if that differs from the described one only in its
 // compression. It returns "" if the described package should be uploaded, as it does for servers that cannot compare.
 func (p Packages) Match(ctx context.Context, req *api.MatchPackageRequest) (string, error) {
-	match, err := p.matchWithin(ctx, p.c.cfg.Timeout, req) // reports a cluster that is down soon
+	match, err := callWithin(ctx, p.c.cfg.Timeout, p.c, &api.MatchPackage, req) // reports a cluster that is down soon
 	if errs.Has(err, errs.DeadlineExceeded) && ctx.Err() == nil {
-		match, err = p.matchWithin(ctx, replicationTimeout, req)
+		match, err = callWithin(ctx, replicationTimeout, p.c, &api.MatchPackage, req)
 	}
 
 	switch {
@@ -75,12 +75,6 @@ func (p Packages) Match(ctx context.Context, req *api.MatchPackageRequest) (stri
 		return "", err
 	}
 	return match.Hash, nil
-}
-
-func (p Packages) matchWithin(ctx context.Context, timeout time.Duration, req *api.MatchPackageRequest) (*api.PackageMatch, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return Call(ctx, p.c, &api.MatchPackage, req)
 }
 
 func describePackage(f *os.File) (api.Package, error) {
@@ -130,21 +124,21 @@ func (p Packages) send(ctx context.Context, app api.AppRef, pkg api.Package, f *
 
 func (p Packages) sendPart(ctx context.Context, part *api.PackagePart) (*api.Upload, error) {
 	// A part first gets the client's own timeout, so that a cluster that is down is reported soon.
-	upload, err := p.callWithin(ctx, p.c.cfg.Timeout, part)
+	upload, err := callWithin(ctx, p.c.cfg.Timeout, p.c, &api.UploadPackage, part)
 	if !errs.Has(err, errs.DeadlineExceeded) || ctx.Err() != nil {
 		return upload, err
 	}
 
 	if len(part.Data) == 0 || part.Offset+int64(len(part.Data)) == part.Size {
-		return p.callWithin(ctx, replicationTimeout, part)
+		return callWithin(ctx, replicationTimeout, p.c, &api.UploadPackage, part)
 	}
-	return p.callWithin(ctx, transferTimeout, part)
+	return callWithin(ctx, transferTimeout, p.c, &api.UploadPackage, part)
 }
 
-func (p Packages) callWithin(ctx context.Context, timeout time.Duration, part *api.PackagePart) (*api.Upload, error) {
+func callWithin[Q, A any](ctx context.Context, timeout time.Duration, c *Client, call *operation.Call[Q, A], req *Q) (*A, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return Call(ctx, p.c, &api.UploadPackage, part)
+	return Call(ctx, c, call, req)
 }
 
 // Download writes a package of one of the calling host's apps to path. It needs a host key.

@@ -23,11 +23,15 @@ func Offset(err *json.SyntaxError, text []byte) int {
 	return end - size
 }
 
+// maxValueBytes limits the description of a mismatched value, which has all digits of a number.
+const maxValueBytes = 64
+
 // Refine corrects a *json.UnmarshalTypeError from decoding text into the pointer v, and returns other
 // errors unchanged:
 //   - Field is the path of declared names, without list indexes and map keys. It is also set for the error
 //     of an UnmarshalJSON method.
 //   - Type is string if a time or a field with the option ",string" got something else.
+//   - Value is truncated if it is long.
 //   - Invalid base64 is a base64.CorruptInputError, because a string is the right type.
 func Refine(err error, text []byte, v any) error {
 	if corrupt, ok := errors.AsType[base64.CorruptInputError](err); ok {
@@ -38,15 +42,19 @@ func Refine(err error, text []byte, v any) error {
 		return err
 	}
 
+	refined := *mismatch
+	if len(refined.Value) > maxValueBytes {
+		refined.Value = strings.ToValidUTF8(refined.Value[:maxValueBytes], "") + "…"
+	}
+
 	// Only the errors of version 2 always have a position.
 	root := reflect.TypeOf(v).Elem()
 	again := jsonv2.Unmarshal(text, reflect.New(root).Interface(), json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 	located, ok := errors.AsType[*jsonv2.SemanticError](again)
 	if !ok {
-		return err
+		return &refined
 	}
 
-	refined := *mismatch
 	path, quoted := fieldPath(root, located.JSONPointer)
 	refined.Field = strings.Join(path, ".")
 

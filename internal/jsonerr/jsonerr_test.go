@@ -3,6 +3,7 @@ package jsonerr
 import (
 	"encoding/base64"
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,6 +48,12 @@ func TestMismatchNamesFieldAndType(t *testing.T) {
 		assert.Equal(t, c.field, mismatch.Field, c.text)
 		assert.Equal(t, c.kind, mismatch.Type.Kind().String(), c.text)
 	}
+}
+
+func TestMismatchTruncatesALongNumber(t *testing.T) {
+	var mismatch *json.UnmarshalTypeError
+	require.ErrorAs(t, decode(`{"count":`+strings.Repeat("9", 1000)+`}`), &mismatch)
+	assert.Equal(t, "number "+strings.Repeat("9", 57)+"…", mismatch.Value)
 }
 
 func TestOtherErrorsAreNoMismatch(t *testing.T) {

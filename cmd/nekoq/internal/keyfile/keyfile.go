@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"slices"
@@ -68,6 +69,9 @@ func Parse(file []byte) ([]Key, error) {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return nil, fmt.Errorf("invalid JSON at %s: %w", textfile.PlaceOf(text, jsonerr.Offset(syntax, text)), err)
 	}
+	if err := checkLossless(text); err != nil {
+		return nil, err
+	}
 
 	switch {
 	case isList(text):
@@ -76,6 +80,22 @@ func Parse(file []byte) ([]Key, error) {
 		return parseList(doc.Keys)
 	}
 	return nil, errors.New(`want the output of "nekoq kv export" or "consul kv export"; for etcd, use "nekoq migrate etcd"`)
+}
+
+// checkLossless rejects valid JSON that decoding would change silently: it keeps only the last of repeated fields,
+// and replaces half a surrogate pair.
+func checkLossless(text []byte) error {
+	_, err := jsontext.NewDecoder(bytes.NewBuffer(text)).ReadValue()
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
+	if !ok {
+		return err
+	}
+
+	place := textfile.PlaceOf(text, int(syntax.ByteOffset))
+	if errors.Is(err, jsontext.ErrDuplicateName) {
+		return fmt.Errorf("%s: field %.64q appears twice in one object; remove one", place, syntax.JSONPointer.LastToken())
+	}
+	return fmt.Errorf(`%s: a string is not valid Unicode; use "key_base64" or "value" for binary data`, place)
 }
 
 func isList(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) }
@@ -90,7 +110,7 @@ func parseList(list []byte) (keys []Key, err error) {
 			err = corrupt // encoding/json wraps it in a type error, although a string is the right type
 		}
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-			err = fmt.Errorf("unexpected %s in field %q", wrong.Value, wrong.Field)
+			err = fmt.Errorf("unexpected %.64s in field %q", wrong.Value, wrong.Field)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("entry %d, key %.200q: %w", len(keys)+1, key.Name, err)

@@ -65,7 +65,9 @@ var (
 	upgradeTests = []string{"TestLocalSwitchOfTheRelease", "TestClusterOfTheRelease", "TestContinuousBackupOfTheRelease"}
 
 	// releaseTests need the binary of any release.
-	releaseTests = []string{"Test.*(TheRelease|Version[0-9]+|Format3).*"}
+	releaseTests      = slices.Concat(lastReleaseTests, olderReleaseTests)
+	lastReleaseTests  = []string{"Test.*TheRelease.*"}
+	olderReleaseTests = []string{"Test.*(Version[0-9]+|Format3).*"}
 
 	// withoutRaceDetector lists the tests that only run without it.
 	withoutRaceDetector = slices.Concat(longTests, soakTests, []string{
@@ -128,9 +130,11 @@ var suites = map[string]suite{
 	"seeds": {kind: external, packages: everything, tests: randomSeedTests, env: []string{"NEKOQ_SOAK=5s"}},
 	"soak":  {kind: external, packages: everything, tests: manyFaultsTests, env: []string{"NEKOQ_SOAK=5s"}},
 
-	"binary":   {kind: external, packages: binaryPackage, exceptTests: slices.Concat(smokeTests, faultTests, releaseTests)},
-	"faults":   {kind: external, packages: binaryPackage, tests: faultTests, exceptTests: slices.Concat(smokeTests, soakTests, releaseTests)},
-	"releases": {kind: external, packages: binaryPackage, tests: releaseTests},
+	"binary": {kind: external, packages: binaryPackage, exceptTests: slices.Concat(smokeTests, faultTests, releaseTests)},
+	"faults": {kind: external, packages: binaryPackage, tests: faultTests, exceptTests: slices.Concat(smokeTests, soakTests, releaseTests)},
+
+	"releases":       {kind: external, packages: binaryPackage, tests: lastReleaseTests},
+	"older-releases": {kind: external, packages: binaryPackage, tests: olderReleaseTests},
 
 	"services":     {kind: external, packages: []string{"./test/hosts", "./test/recovery", "./test/traces"}},
 	"differential": {kind: external, packages: []string{"./test/amqp", "./test/mqtt", "./test/pipelines"}, exceptTests: soakTests},

@@ -2,7 +2,6 @@ package configs
 
 import (
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/sourcetree"
 )
 
 func (c *Config) setListenAddress(key, addr string) {
@@ -45,22 +46,16 @@ var bindsPort = map[string]string{
 
 func TestNoOtherCodeBindsAPort(t *testing.T) {
 	binds := regexp.MustCompile(`\b(net|tls)\.Listen(TCP|UDP|Packet|Config)?[({]|\.ListenAndServe`)
-	notProduct := regexp.MustCompile(`(^|/)(test|testkit|examples|node_modules|\.git)$`)
+	notProduct := regexp.MustCompile(`(^|/)(test|testkit|examples)/|_test\.go$`)
 
-	err := fs.WalkDir(os.DirFS(".."), ".", func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && notProduct.MatchString(path):
-			return fs.SkipDir
-		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
-			return nil
+	for _, path := range sourcetree.Files(t, ".go") {
+		if notProduct.MatchString(path) {
+			continue
 		}
 		source, err := os.ReadFile(filepath.Join("..", path))
+		require.NoError(t, err)
 		assert.Equal(t, bindsPort[path] != "", binds.Match(source), "%s: declare its port in listeners.go, and open it with services/doors", path)
-		return err
-	})
-	require.NoError(t, err)
+	}
 }
 
 func TestLoopbackRuleCoversEveryListener(t *testing.T) {

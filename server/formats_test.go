@@ -1,7 +1,6 @@
 package server
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/state"
+	"nekoq/services/testkit/sourcetree"
 )
 
 // unwritten are tables that no sample of this version writes.
@@ -26,16 +26,10 @@ var unwritten = map[string]string{
 // changes unnoticed.
 func TestEveryFormatHasAGoldenFile(t *testing.T) {
 	var golden strings.Builder
-	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "testdata/formats.golden") {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		golden.Write(b)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
+	for _, path := range sourcetree.Files(t, "testdata/formats.golden") {
+		content, err := os.ReadFile(filepath.Join("..", path))
+		require.NoError(t, err)
+		golden.Write(content)
 	}
 
 	reg := newRegistry(services)

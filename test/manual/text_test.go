@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"go/scanner"
 	"go/token"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"nekoq/services/testkit/sourcetree"
 )
 
 const (
@@ -70,13 +71,14 @@ func TestLinksResolve(t *testing.T) {
 
 // Error messages and help texts send users to pages of the manual.
 func TestPagesNamedInGoStringsExist(t *testing.T) {
-	err := filepath.WalkDir(root, func(file string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
-			return err
+	for _, file := range sourcetree.Files(t, ".go") {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
 		}
-		source, err := os.ReadFile(file)
-		if err != nil || !strings.Contains(string(source), "docs/") {
-			return err
+		source, err := os.ReadFile(filepath.Join(root, file))
+		require.NoError(t, err)
+		if !strings.Contains(string(source), "docs/") {
+			continue
 		}
 
 		files := token.NewFileSet()
@@ -87,9 +89,7 @@ func TestPagesNamedInGoStringsExist(t *testing.T) {
 				checkTarget(t, files.Position(pos).String(), target)
 			}
 		}
-		return nil
-	})
-	require.NoError(t, err)
+	}
 }
 
 // checkTarget checks a path relative to the repository, with an optional anchor.

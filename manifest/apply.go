@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/manifest/api"
 	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
@@ -122,8 +123,8 @@ func checkRequest(req *api.ApplyManifestRequest) error {
 // make tries the whole request on a draft, and collects the steps that change something.
 func (p *plan) make(d *draft) error {
 	p.draft = d
-	if version := peek(d, (*state.View).ClusterVersion); version < state.BatchSince {
-		return state.ErrVersionTooOld("manifests", state.BatchSince, version)
+	if version := peek(d, (*state.View).ClusterVersion); version < clusterversion.Batches {
+		return state.ErrVersionTooOld("manifests", clusterversion.Batches, version)
 	}
 	last := table.Record{Set: p.req.Set, Base: peek(d, (*state.View).Revision)}
 

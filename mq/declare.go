@@ -4,12 +4,12 @@ import (
 	"context"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/amqptable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -22,7 +22,7 @@ import (
 // Declare creates an exchange, a queue or a binding as an AMQP client would, with the caller's permissions. It
 // fails with conflict if the object exists with another definition.
 func (s *Service) Declare(ctx context.Context, d *api.Definition) (created bool, err error) {
-	if err := s.requireVersion(ctx, stored.ManagementVersion, "declaring without an AMQP connection"); err != nil {
+	if err := s.requireVersion(ctx, clusterversion.AMQPManagement, "declaring without an AMQP connection"); err != nil {
 		return false, err
 	}
 	topo, err := s.linearizableTopology(ctx)

@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/declaration"
 	"nekoq/mq/internal/definitions"
 	"nekoq/mq/internal/permission"
 	"nekoq/mq/internal/table/amqptable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/access/rabbitmq"
 	"nekoq/services/auth"
@@ -31,7 +31,7 @@ const importBatch = 64
 func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefinitionsFileRequest) (*api.DefinitionsImported, error) {
 	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
-	if err := cmp.Or(s.requireVersion(ctx, stored.ManagementVersion, "definitions"), scratch.Grow(definitions.ParseCost*len(req.File))); err != nil {
+	if err := cmp.Or(s.requireVersion(ctx, clusterversion.AMQPManagement, "definitions"), scratch.Grow(definitions.ParseCost*len(req.File))); err != nil {
 		return nil, err
 	}
 	file, err := definitions.Parse(req.File)

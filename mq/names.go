@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -35,7 +35,7 @@ func (s *Service) checkNameSupported(ctx context.Context, name string) error {
 	if topology.IsPlainName(name) {
 		return nil
 	}
-	return s.requireVersion(ctx, stored.AMQPVersion, fmt.Sprintf("the name %q, which is not 1 to 128 letters, digits, _ or -", name))
+	return s.requireVersion(ctx, clusterversion.AMQP, fmt.Sprintf("the name %q, which is not 1 to 128 letters, digits, _ or -", name))
 }
 
 // requireVersion rejects a feature until all nodes are upgraded. The version never decreases, so only

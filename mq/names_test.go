@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 	"nekoq/services/lease"
 	"nekoq/services/state"
@@ -24,7 +24,7 @@ func TestWideNamesWaitForTheUpgrade(t *testing.T) {
 		s := &Service{node: node{replica: leader}}
 		s.SetConfig(DefaultConfig())
 
-		for _, version := range []uint32{2, stored.AMQPVersion} {
+		for _, version := range []uint32{2, clusterversion.AMQP} {
 			_, err := leader.Propose(t.Context(), state.SetClusterVersion(version))
 			require.NoError(t, err)
 
@@ -32,7 +32,7 @@ func TestWideNamesWaitForTheUpgrade(t *testing.T) {
 			_, queueErr := s.SetQueue(t.Context(), &api.SetQueueRequest{Queue: "a.b"})
 			_, enqueueErr := s.Enqueue(t.Context(), &api.EnqueueRequest{Queue: "a.b", Messages: make([]api.NewMessage, 1)})
 			for _, err := range []error{topicErr, queueErr, enqueueErr} {
-				if version < stored.AMQPVersion {
+				if version < clusterversion.AMQP {
 					require.True(t, errs.Has(err, errs.VersionTooOld), err)
 				} else {
 					require.NoError(t, err)

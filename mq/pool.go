@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -335,7 +336,7 @@ func (p *pool) readGroup() (groupState, error) {
 	if holdMillis > 0 {
 		g.recheckIn = duration(holdMillis)
 	}
-	g.rotates = view.ClusterVersion() >= queuetable.RotationVersion
+	g.rotates = view.ClusterVersion() >= clusterversion.PoolRotation
 	g.Supply, err = queuetable.ReadSupply(view, &group.Group)
 	return g, err
 }

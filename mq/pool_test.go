@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
-	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/streamtable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -50,7 +50,7 @@ func withSharedQueue(t *testing.T, o queueOptions, test func(*testing.T, *shared
 	virtual.Test(t, func(t *testing.T) {
 		g := startGroup(t)
 		q := &sharedQueue{g, t, g.WaitLeader(), g.Followers()[0], g.Followers()[1], make(chan string, 1000)}
-		q.submit(t, state.SetClusterVersion(cmp.Or(o.version, queuetable.RotationVersion)))
+		q.submit(t, state.SetClusterVersion(cmp.Or(o.version, clusterversion.PoolRotation)))
 		q.submit(t, command.Command{Kind: streamtable.KindSetStream, Payload: record.Encode(&streamtable.SetStream{
 			Spec: topology.TopicSpec{OrderBy: o.orderBy}, Stream: topology.Stream{Name: "jobs", Subjects: []string{"jobs.>"}},
 		})})

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/cloudevents"
@@ -62,7 +63,7 @@ func (s *Service) Enqueue(ctx context.Context, req *api.EnqueueRequest) (*api.Pu
 	if err := api.CheckResourceName("queue", req.Queue); err != nil {
 		return nil, err
 	}
-	if err := s.requireVersion(ctx, stored.AMQPVersion, "publishing straight to a queue"); err != nil {
+	if err := s.requireVersion(ctx, clusterversion.AMQP, "publishing straight to a queue"); err != nil {
 		return nil, err
 	}
 

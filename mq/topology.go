@@ -8,10 +8,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/queuetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -338,7 +338,7 @@ func describeQueue(view *state.View, name string, q *topology.Queue) *api.Queue 
 		},
 	}
 
-	if q.HasDefaultLimit() && view.ClusterVersion() >= stored.ManagementVersion {
+	if q.HasDefaultLimit() && view.ClusterVersion() >= clusterversion.AMQPManagement {
 		queue.MaxDeliveries = topology.QuorumDeliveries
 	}
 	if q.DropOldest {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
 	"nekoq/services/auth"
@@ -18,7 +19,7 @@ const consulClientPrefix = "consul/"
 // isUpgraded reports whether every node can read owners and encrypted checks.
 func (s *Service) isUpgraded() bool {
 	version, err := replica.Read(context.Background(), s.deps.Replica, replica.Stale, (*state.View).ClusterVersion)
-	return err == nil && version >= 4
+	return err == nil && version >= clusterversion.InstanceOwners
 }
 
 // ownerFor returns the owner of the client under which the caller registers. A client from before the

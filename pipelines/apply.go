@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/internal/credential"
 	"nekoq/pipelines/internal/table"
@@ -17,7 +18,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
-	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/sandbox"
 	"nekoq/services/state"
@@ -26,7 +26,6 @@ import (
 const (
 	maxSpecBytes       = 512 << 10 // as JSON, with secrets resolved
 	maxCredentialBytes = 64 << 10
-	acceptSince        = 4 // the first cluster version whose nodes know Spec.Accept
 )
 
 // randomID returns 2n hexadecimal digits.
@@ -176,11 +175,11 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 
-	if len(c.spec.Accept) > 0 && view.ClusterVersion() < acceptSince {
-		return state.ErrVersionTooOld("accept", acceptSince, view.ClusterVersion())
+	if len(c.spec.Accept) > 0 && view.ClusterVersion() < clusterversion.PipelineAccept {
+		return state.ErrVersionTooOld("accept", clusterversion.PipelineAccept, view.ClusterVersion())
 	}
 
-	if view.ClusterVersion() >= owner.Since {
+	if view.ClusterVersion() >= clusterversion.Owners {
 		caller, err := s.deps.Owners.Caller(ctx)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/internal/table"
 	"nekoq/services/audit"
 	"nekoq/services/errs"
@@ -79,7 +80,7 @@ func (p *planner) findAdoptions(view *state.View, entries []*table.Entry) (adopt
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	if view.ClusterVersion() < owner.Since {
+	if view.ClusterVersion() < clusterversion.Owners {
 		p.unresolved = true // the version rises without an event
 		return nil, nil
 	}

@@ -1,14 +1,14 @@
 package pipelines
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/api"
-	"nekoq/pipelines/internal/table"
 	"nekoq/services/state"
 )
 
 // protocolOf returns the version of the runtime protocol that all nodes know.
 func protocolOf(view *state.View) int {
-	if view.ClusterVersion() < table.ProtocolSince {
+	if view.ClusterVersion() < clusterversion.RuntimeProtocol {
 		return 0
 	}
 	return api.Protocol
@@ -19,7 +19,7 @@ func requireProtocol(view *state.View, feature string) error {
 	if feature == "" || protocolOf(view) > 0 {
 		return nil
 	}
-	return state.ErrVersionTooOld(feature, table.ProtocolSince, view.ClusterVersion())
+	return state.ErrVersionTooOld(feature, clusterversion.RuntimeProtocol, view.ClusterVersion())
 }
 
 // newFeature names an option of a resolved definition that nodes and runtimes of protocol 0 would ignore, or returns "".

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sealed"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -88,7 +89,7 @@ func (s *Service) noticeBatch(v *state.View, alarms []table.Alarm, number uint64
 		if !matchesNotice(a, n) {
 			continue
 		}
-		if v.ClusterVersion() >= table.EmailSince {
+		if v.ClusterVersion() >= clusterversion.AlertDelivery {
 			sent.Alarms = append(sent.Alarms, a.Name)
 		}
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
@@ -88,7 +89,7 @@ func (s *Service) Apply(ctx context.Context, req *api.ApplyRequest) (*api.Applie
 
 	// Leave the check to the applier in a transaction, where an earlier step may create what the jobs need.
 	if req.DryRun || !replica.IsStep(ctx) {
-		if job, err := set.Check(view, s.hasArea, view.ClusterVersion() >= 2); err != nil {
+		if job, err := set.Check(view, s.hasArea, view.ClusterVersion() >= clusterversion.Budgets); err != nil {
 			return nil, withJobIndex(s.hideJobs(ctx, err), job)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
@@ -32,8 +33,8 @@ func (s *Service) checkEmail(e *api.Email, clusterVersion uint32) error {
 	if e == nil {
 		return nil
 	}
-	if clusterVersion < table.EmailSince {
-		return state.ErrVersionTooOld("email", table.EmailSince, clusterVersion)
+	if clusterVersion < clusterversion.AlertDelivery {
+		return state.ErrVersionTooOld("email", clusterversion.AlertDelivery, clusterVersion)
 	}
 	var problems errs.Limits
 	parseEnum(&problems, "email.on", e.On, api.EmailOnOutput, api.EmailOnFailure, api.EmailAlways)

@@ -14,6 +14,7 @@ import (
 	"text/template/parse"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/escape"
 	"nekoq/scheduling/internal/table"
@@ -202,8 +203,8 @@ func checkTemplates(ctx context.Context, spec *api.JobSpec, clusterVersion uint3
 	if err != nil {
 		return 0, err
 	}
-	if t.usesRaw && clusterVersion < 2 {
-		return 0, state.ErrVersionTooOld("the template function raw", 2, clusterVersion)
+	if t.usesRaw && clusterVersion < clusterversion.RawTemplates {
+		return 0, state.ErrVersionTooOld("the template function raw", clusterversion.RawTemplates, clusterVersion)
 	}
 
 	sampleDue := time.Unix(0, 0).UTC()

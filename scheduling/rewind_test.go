@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/command"
@@ -58,7 +59,7 @@ func (b *clockBench) live(from, to int) (ran []int) {
 // back upgrades the state, sets the clock back, and returns how many commands rewound the jobs.
 func (b *clockBench) back(second int) (batches int) {
 	b.setClock(second)
-	b.propose(state.SetClusterVersion(state.ClockSince))
+	b.propose(state.SetClusterVersion(clusterversion.ClockSteps))
 	b.propose(state.ClockBack())
 	for more := true; more; batches++ {
 		b.propose(command.Command{Kind: table.KindRewind})
@@ -74,7 +75,7 @@ func everyTenSeconds() *api.JobSpec {
 }
 
 func TestNoDueTimeRunsTwiceAfterTheClockWentBack(t *testing.T) {
-	for name, version := range map[string]uint32{"upgraded": state.ClockSince, "stored by an earlier release": state.ClockSince - 1} {
+	for name, version := range map[string]uint32{"upgraded": clusterversion.ClockSteps, "stored by an earlier release": clusterversion.ClockSteps - 1} {
 		t.Run(name+"/it was ahead", func(t *testing.T) {
 			b := newClockBench(t, version)
 			b.set(t, "job", everyTenSeconds())
@@ -108,7 +109,7 @@ func TestNoDueTimeRunsTwiceAfterTheClockWentBack(t *testing.T) {
 }
 
 func TestNoDueTimeFromBeforeAJobRunsWhenTheClockReturns(t *testing.T) {
-	b := newClockBench(t, state.ClockSince)
+	b := newClockBench(t, clusterversion.ClockSteps)
 	b.setClock(9003)
 	b.set(t, "job", &api.JobSpec{Schedule: &api.Schedule{Cron: "0 * * * *"}})
 	b.back(10)
@@ -118,7 +119,7 @@ func TestNoDueTimeFromBeforeAJobRunsWhenTheClockReturns(t *testing.T) {
 }
 
 func TestAnIntervalThatBeganInTheFutureKeepsItsPhase(t *testing.T) {
-	b := newClockBench(t, state.ClockSince)
+	b := newClockBench(t, clusterversion.ClockSteps)
 	b.setClock(9003)
 	for i := range 201 {
 		b.set(t, fmt.Sprint("job", i), everyTenSeconds())
@@ -129,7 +130,7 @@ func TestAnIntervalThatBeganInTheFutureKeepsItsPhase(t *testing.T) {
 
 // Old outages must not displace the gap of a jump from the few ranges that a job remembers.
 func TestAJumpIsRememberedAfterLongerOutages(t *testing.T) {
-	b, now := newClockBench(t, state.ClockSince), 0
+	b, now := newClockBench(t, clusterversion.ClockSteps), 0
 	b.set(t, "job", everyTenSeconds())
 	for range 6 {
 		b.live(now, now+300)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
@@ -238,7 +239,7 @@ func (s *Service) checkRunParams(ctx context.Context, start *table.Start, params
 
 // pinDefinition makes start fail if its job changes after the first view in which the job is authorized.
 func (s *Service) pinDefinition(start *table.Start, v *state.View) {
-	if start.Authorized == 0 && !auth.AllowsAll(s.auth) && v.ClusterVersion() >= table.UsersSince {
+	if start.Authorized == 0 && !auth.AllowsAll(s.auth) && v.ClusterVersion() >= clusterversion.RunUsers {
 		start.Authorized = v.Revision()
 	}
 }
@@ -264,7 +265,7 @@ func (s *Service) RunJob(ctx context.Context, req *api.RunJobRequest) (*api.Run,
 
 // startRun submits a manual run. It drops the trace while the cluster has nodes that cannot store it.
 func (s *Service) startRun(ctx context.Context, start *table.Start, trace tracecontext.Trace) (started table.Started, err error) {
-	if trace.IsZero() || !s.hasVersion(ctx, table.TracedSince) {
+	if trace.IsZero() || !s.hasVersion(ctx, clusterversion.TracedRuns) {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStart, start)
 	} else {
 		started, _, err = replica.SubmitFor[table.Started](ctx, s.replica, table.KindStartTraced, &table.StartTraced{Start: *start, Trace: trace})

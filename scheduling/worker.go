@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/longpoll"
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
@@ -49,7 +50,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if s.hasVersion(ctx, table.UsersSince) {
+	if s.hasVersion(ctx, clusterversion.RunUsers) {
 		h.Owner = caller
 	}
 
@@ -62,7 +63,7 @@ func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) 
 	return &api.Registered{
 		Worker:       api.FormatWorker(joined.Holder, area),
 		Lease:        operation.Duration(lease),
-		TraceContext: s.hasVersion(ctx, table.TracedSince),
+		TraceContext: s.hasVersion(ctx, clusterversion.TracedRuns),
 	}, nil
 }
 

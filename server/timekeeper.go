@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/services/command"
 	"nekoq/services/replica"
@@ -43,7 +44,7 @@ func keepTime(ctx context.Context, n *node) {
 
 		var cmd command.Command
 		switch {
-		case version < state.ClockSince:
+		case version < clusterversion.ClockSteps:
 			return leader.Wait()
 		case gap < -state.BackStep:
 			cmd = state.ClockBack()

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -201,7 +202,7 @@ func (s *Service) revertCommand(ctx context.Context, req *api.RollbackRequest) (
 		if req.StoreRevision != 0 {
 			c.Revision, err = table.KeyRevisionAt(v, req.StoreRevision)
 		}
-		if err == nil && c.UnchangedSince != 0 && v.ClusterVersion() < table.RevertConditionSince {
+		if err == nil && c.UnchangedSince != 0 && v.ClusterVersion() < clusterversion.ConditionalRevert {
 			_, err = c.DryRun(v)
 			c.UnchangedSince = 0
 		}

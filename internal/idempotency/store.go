@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/services/clock"
 	"nekoq/services/command"
@@ -101,7 +102,7 @@ func (s *Store) view(ctx context.Context) (*state.View, error) {
 	const attempts, pause = 10, 100 * time.Millisecond
 	for range attempts {
 		view, _, err := s.Replica.View(ctx, replica.Linearizable)
-		if err != nil || view.ClusterVersion() >= 2 {
+		if err != nil || view.ClusterVersion() >= clusterversion.IdempotencyKeys {
 			return view, err
 		}
 		view.Release()
@@ -109,7 +110,7 @@ func (s *Store) view(ctx context.Context) (*state.View, error) {
 			return nil, errs.From(ctx.Err())
 		}
 	}
-	return nil, state.ErrVersionTooOld("the header Idempotency-Key", 2, 1)
+	return nil, state.ErrVersionTooOld("the header Idempotency-Key", clusterversion.IdempotencyKeys, 1)
 }
 
 // checkQuota rejects a new key if the stored responses of its user, or of all users, have reached their limit.

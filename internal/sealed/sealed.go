@@ -8,12 +8,10 @@ import (
 	"regexp"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/outgoing"
 	"nekoq/services/seal"
 )
-
-// Since is the first cluster version whose nodes can all decrypt these fields.
-const Since = 4
 
 var ciphertext = regexp.MustCompile(`^sealed:[A-Za-z0-9+/]{60,}`)
 
@@ -25,7 +23,7 @@ type Sealer struct {
 
 // Text returns the stored form of a secret. It returns old, the field's last value, if that has the same content.
 func (s Sealer) Text(purpose, plain, old string) (string, error) {
-	if s.ClusterVersion < Since {
+	if s.ClusterVersion < clusterversion.EncryptedFields {
 		return plain, nil
 	}
 	stored, err := s.Keys.SealText(purpose, plain, ciphertext.FindString(old))

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -123,7 +124,7 @@ type Rewound int64
 
 // Fields encodes it, as the last field of a row.
 func (r *Rewound) Fields(c *record.Codec) {
-	if c.Since(state.ClockSince, *r != 0) {
+	if c.Since(clusterversion.ClockSteps, *r != 0) {
 		record.Int(c, r)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/mq/internal/table/stored"
+	"nekoq/internal/clusterversion"
 	access "nekoq/services/access/api"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -54,7 +54,7 @@ func startCluster(t *testing.T, changes ...func(*configs.Config)) *nodes.Cluster
 			view, _, err := n.App.Replica().View(t.Context(), replica.Stale)
 			require.NoError(t, err)
 			defer view.Release()
-			return view.ClusterVersion() >= stored.ManagementVersion
+			return view.ClusterVersion() >= clusterversion.AMQPManagement
 		})
 	}
 	return c

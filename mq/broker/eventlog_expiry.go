@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/services/replica"
@@ -24,7 +25,7 @@ const keepAgeKey = "nekoq-keep-age"
 // would ignore it there, and a client may have configured a stream that cannot be scanned or purged.
 func (l *eventLogs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) bool {
 	version, _ := replica.Read(ctx, l.service.Streams(), replica.Stale, (*state.View).ClusterVersion)
-	if c.MaxAge == 0 || l.external != nil || version < state.ClockSince || c.DenyPurge || c.Retention != jetstream.LimitsPolicy {
+	if c.MaxAge == 0 || l.external != nil || version < clusterversion.ClockSteps || c.DenyPurge || c.Retention != jetstream.LimitsPolicy {
 		return false
 	}
 

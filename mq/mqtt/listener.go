@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/buffers"
 	"nekoq/mq/internal/session"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/mq/mqtt/internal/packet"
 	"nekoq/services/auth"
@@ -148,7 +148,7 @@ func (l *Listener) isLegacy() bool {
 	ctx, cancel := context.WithTimeout(l.ctx, connectTimeout)
 	defer cancel()
 	version, err := replica.Read(ctx, l.service.deps.Replica, replica.Linearizable, (*state.View).ClusterVersion)
-	return err == nil && version < stored.MQTTVersion // after a failure, the client is told to retry
+	return err == nil && version < clusterversion.MQTT // after a failure, the client is told to retry
 }
 
 func (l *Listener) add(c *connection) bool {

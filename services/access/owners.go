@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/wake"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
@@ -24,7 +25,7 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if !s.directory().Enabled {
 		return owner.Owner{}, nil
 	}
-	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, owner.Since); !upgraded {
+	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, clusterversion.Owners); !upgraded {
 		return owner.Owner{}, err
 	}
 
@@ -96,7 +97,7 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 	if !d.Enabled {
 		return ""
 	}
-	if upgraded, err := s.hasVersion(context.Background(), replica.Stale, owner.Since); err == nil && !upgraded {
+	if upgraded, err := s.hasVersion(context.Background(), replica.Stale, clusterversion.Owners); err == nil && !upgraded {
 		return ""
 	}
 
@@ -178,7 +179,7 @@ func (s *Service) OwnersChanged() <-chan struct{} { return s.ownerChanges.change
 func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
 	current := ownerInputs{directory: d}
 	if d != nil && d.Enabled {
-		current.upgraded, _ = s.hasVersion(ctx, replica.Stale, owner.Since) // after an error, the next call sees the change
+		current.upgraded, _ = s.hasVersion(ctx, replica.Stale, clusterversion.Owners) // after an error, the next call sees the change
 		if s.areas != nil {
 			current.areas = s.areas()
 		}

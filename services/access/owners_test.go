@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -93,7 +94,7 @@ func writeJob(name string) auth.Demand {
 }
 
 func TestOwnerFollowsItsAccount(t *testing.T) {
-	f := newOwnerFixture(t, owner.Since)
+	f := newOwnerFixture(t, clusterversion.Owners)
 	for _, name := range []string{"bob", "service/ci", "oidc/bob@example.com", auth.Anonymous} {
 		f.addUser(name)
 		o := f.caller(name, "")
@@ -118,7 +119,7 @@ func TestOwnerFollowsItsAccount(t *testing.T) {
 }
 
 func TestOwnerKeepsTheRulesOfItsToken(t *testing.T) {
-	f := newOwnerFixture(t, owner.Since)
+	f := newOwnerFixture(t, clusterversion.Owners)
 	f.do(accesstable.KindTokenAdd, &accesstable.Token{ID: "t", User: "root", Rules: []string{"allow write job/a/*"}})
 	o := f.caller("root", "t")
 	f.do(accesstable.KindTokenDelete, &accesstable.Name{Name: "t"})
@@ -133,7 +134,7 @@ func TestOwnerKeepsTheRulesOfItsToken(t *testing.T) {
 
 func TestOwnerUnderRulesWithConditions(t *testing.T) {
 	f := newOwnerFixture(t, 2)
-	f.apply(state.SetClusterVersion(owner.Since))
+	f.apply(state.SetClusterVersion(clusterversion.Owners))
 	recorded, inferred := f.caller("ann", ""), owner.Owner{}.OrActor("http:ann")
 
 	for rules, allowed := range map[string][2]bool{
@@ -161,7 +162,7 @@ func TestOwnersAcrossTheUpgrade(t *testing.T) {
 	f.service.announceOwnerChanges(t.Context(), f.service.directory())
 	changed := f.Changed()
 
-	f.apply(state.SetClusterVersion(owner.Since))
+	f.apply(state.SetClusterVersion(clusterversion.Owners))
 	f.service.announceOwnerChanges(t.Context(), f.service.directory())
 	require.NotEqual(t, changed, f.Changed())
 	require.ErrorContains(t, f.Check(actor("http:gone")), "was deleted")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/auth"
@@ -29,7 +30,7 @@ func (plainKeys) IsNewest([]byte) bool                            { return true 
 func (f *ownerFixture) Leader() (string, uint64) { return "n1", 1 }
 
 func newRevokeFixture(t *testing.T) *ownerFixture {
-	f := newOwnerFixture(t, accesstable.RevokeSince)
+	f := newOwnerFixture(t, clusterversion.Revocations)
 	f.service.UseKeys(plainKeys{})
 	f.addUser("service/ci", "team")
 	return f
@@ -101,7 +102,7 @@ func TestOnlyARevocationBlocksStoredWork(t *testing.T) {
 	_, err := f.service.revokeToken(root, &api.TokenRequest{ID: old.ID, Cascade: true})
 	require.Equal(t, errs.VersionTooOld, errs.CodeOf(err))
 	f.revoke(root, old.ID, false)
-	f.apply(state.SetClusterVersion(accesstable.RevokeSince))
+	f.apply(state.SetClusterVersion(clusterversion.Revocations))
 	require.NoError(t, f.Check(beforeUpgrade))
 
 	f.addUser("service/ci", "team")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
@@ -121,7 +122,7 @@ func (s *Service) credentialOf(ctx context.Context) (string, error) {
 		return "", nil
 	}
 
-	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, accesstable.RevokeSince); !upgraded {
+	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, clusterversion.Revocations); !upgraded {
 		return "", err
 	}
 	return shown.By, nil

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/alerts/api"
 	"nekoq/services/alerts/engine"
 	"nekoq/services/alerts/internal/table"
@@ -89,7 +90,7 @@ func (s *Service) adoptRules(ctx context.Context) error {
 // findUnadopted returns the names of the rules whose owner can and must be recorded, by their revision.
 func findUnadopted(view *state.View) (map[uint64]string, error) {
 	rules, err := table.ListRules(view)
-	if err != nil || view.ClusterVersion() < owner.Since {
+	if err != nil || view.ClusterVersion() < clusterversion.Owners {
 		return nil, err
 	}
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
@@ -53,12 +54,12 @@ var conditionSpecs = map[string]struct {
 	api.Backlog:         {service: "mq", above: messages},
 	api.DeadLetters:     {service: "mq", above: messages},
 	api.PipelineFailed:  {service: "pipelines"},
-	api.PipelineStalled: {service: "pipelines", since: 3},
+	api.PipelineStalled: {service: "pipelines", since: clusterversion.MoreAlertConditions},
 	api.HostOffline:     {service: "hosts"},
 	api.Disk:            {service: "hosts", above: fraction},
 	api.CrashLoop:       {service: "hosts", targetsApp: true},
 	api.Rollback:        {service: "hosts", targetsApp: true},
-	api.BackupFailed:    {service: "backup", noTarget: true, since: 3},
+	api.BackupFailed:    {service: "backup", noTarget: true, since: clusterversion.MoreAlertConditions},
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)

@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -27,7 +28,7 @@ import (
 )
 
 // Since is the first cluster version that records and checks owners.
-const Since = 3
+const Since = clusterversion.Owners
 
 // Owner is the user on whose behalf stored work runs. It outlives the session of the request, and the
 // expiry of its key or token. The zero value is unrestricted: it stands for work that was stored without authentication.
@@ -72,7 +73,7 @@ func (o *Owner) Fields(c *record.Codec) {
 	}
 	if form > withCredential {
 		c.Fail("an owner has an unknown form")
-	} else if form == withCredential && c.Since(4, true) {
+	} else if form == withCredential && c.Since(clusterversion.OwnerCredentials, true) {
 		c.String(&o.Credential)
 	}
 }

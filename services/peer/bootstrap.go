@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"nekoq/internal/backoff"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -245,7 +246,7 @@ func (s *Service) joinAt(addr string) (joinResponse, error) {
 		return out, err
 	}
 	defer conn.Close()
-	if s.cfg.Replica && member.Version < table.ReplicasSince { // it would admit a voter
+	if s.cfg.Replica && member.Version < clusterversion.ReadReplicas { // it would admit a voter
 		return out, errReplicasTooNew(member.Version)
 	}
 

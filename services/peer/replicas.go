@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/identity"
-	"nekoq/services/peer/internal/table"
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -61,14 +61,14 @@ func (s *Service) checkReplicaSetting() error {
 // to the leader, because an older leader would ignore the role and admit a voter.
 func CheckReplicasSupported(ctx context.Context, r replica.Viewer) error {
 	version, err := replica.Read(ctx, r, replica.Linearizable, (*state.View).ClusterVersion)
-	if err == nil && version < table.ReplicasSince {
+	if err == nil && version < clusterversion.ReadReplicas {
 		return errReplicasTooNew(version)
 	}
 	return err
 }
 
 func errReplicasTooNew(version uint32) error {
-	return state.ErrVersionTooOld("read replicas", table.ReplicasSince, version)
+	return state.ErrVersionTooOld("read replicas", clusterversion.ReadReplicas, version)
 }
 
 // isAbsentReplica reports whether id is a read replica from which this node has not heard for replicaGrace.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
@@ -95,7 +96,7 @@ func TestInitialNodeCannotBeAReplica(t *testing.T) {
 func TestReplicaCannotJoinBeforeTheUpgrade(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := newGroup(t)
-		old, cfg := g.soleVoter(table.ReplicasSince-1), slowConfig()
+		old, cfg := g.soleVoter(clusterversion.ReadReplicas-1), slowConfig()
 		cfg.Join = []string{old.addr}
 		upgraded := g.start(setup{id: "n2", ln: listener(t), cfg: cfg})
 		upgraded.waitMembers(2)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/state"
 )
@@ -62,7 +63,7 @@ func (c *createOnly) checkUnlessAtomic(ctx context.Context) (atomic bool, err er
 	}
 	defer view.Release()
 
-	if view.ClusterVersion() >= state.AbsentSince {
+	if view.ClusterVersion() >= clusterversion.CreateOnly {
 		return true, nil
 	}
 	return false, c.absent.Check(view)

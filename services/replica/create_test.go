@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -80,7 +81,7 @@ func (d *direct) stored() string {
 }
 
 func TestCreateOnlyWorksBeforeAndAfterTheUpgrade(t *testing.T) {
-	for _, version := range []uint32{state.AbsentSince - 1, state.AbsentSince} {
+	for _, version := range []uint32{clusterversion.CreateOnly - 1, clusterversion.CreateOnly} {
 		d := newDirect(t, version)
 		result, err := d.set(t.Context(), true, "", "first")
 		require.NoError(t, err)
@@ -100,7 +101,7 @@ func TestCreateOnlyWorksBeforeAndAfterTheUpgrade(t *testing.T) {
 }
 
 func TestCreateOnlySeesAConcurrentCreation(t *testing.T) {
-	d := newDirect(t, state.AbsentSince)
+	d := newDirect(t, clusterversion.CreateOnly)
 	d.beforeApply = func() {
 		_, err := d.set(t.Context(), true, "", "winner")
 		require.NoError(t, err)
@@ -112,7 +113,7 @@ func TestCreateOnlySeesAConcurrentCreation(t *testing.T) {
 }
 
 func TestConditionalWorksBeforeAndAfterTheUpgrade(t *testing.T) {
-	for _, version := range []uint32{state.AbsentSince - 1, state.AbsentSince} {
+	for _, version := range []uint32{clusterversion.CreateOnly - 1, clusterversion.CreateOnly} {
 		d := newDirect(t, version)
 		replace := func(old, value string) error {
 			to := replica.Conditional(d, false, &old, state.RowByName(tableRoles, "role", "payroll"))
@@ -125,7 +126,7 @@ func TestConditionalWorksBeforeAndAfterTheUpgrade(t *testing.T) {
 		require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("0", "2")))
 		require.NoError(t, replace("1", "2"))
 
-		if version >= state.AbsentSince {
+		if version >= clusterversion.CreateOnly {
 			d.beforeApply = func() { require.NoError(t, replace("2", "winner")) }
 			require.Equal(t, errs.RevisionMismatch, errs.CodeOf(replace("2", "loser")))
 			require.Equal(t, "winner", d.stored())

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -77,7 +78,7 @@ func (l *Loop) runLeader(ctx context.Context, _ uint64) {
 }
 
 // upgradedSince is the latest cluster version from which sources encrypt more fields than before.
-const upgradedSince = 4
+const upgradedSince = clusterversion.EncryptedFields
 
 // reencryptAll repeats reencryptOnce until no secret uses an older key.
 func (l *Loop) reencryptAll(ctx context.Context) error {

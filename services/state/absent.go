@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -14,7 +15,7 @@ import (
 const KindAbsent command.Kind = 0x000a
 
 // AbsentSince is the first cluster version that has KindAbsent.
-const AbsentSince = 4
+const AbsentSince = clusterversion.CreateOnly
 
 // NamedRow identifies the row of a resource that has a name.
 type NamedRow struct {
@@ -54,7 +55,7 @@ type Absent []NamedRow
 // Fields implements record.Fields.
 func (a *Absent) Fields(c *record.Codec) {
 	record.List(c, (*[]NamedRow)(a), record.Struct[NamedRow])
-	if c.Since(AbsentSince, slices.ContainsFunc(*a, func(row NamedRow) bool { return row.Version != "" })) {
+	if c.Since(clusterversion.CreateOnly, slices.ContainsFunc(*a, func(row NamedRow) bool { return row.Version != "" })) {
 		for i := range *a {
 			c.String(&(*a)[i].Version)
 		}

@@ -1,6 +1,9 @@
 package state
 
-import "nekoq/services/errs"
+import (
+	"nekoq/internal/clusterversion"
+	"nekoq/services/errs"
+)
 
 // A command's writes stay in memory until they are committed to the state file, and a small command can
 // write a lot, so the transaction counts bytes. The budgets affect results. They are therefore the same
@@ -25,7 +28,7 @@ type meter struct {
 
 // Budgeted reports whether the cluster version enforces the budgets. Until it does, appliers must write
 // exactly what older releases write.
-func (tx *Tx) Budgeted() bool { return tx.AtLeastVersion(2) }
+func (tx *Tx) Budgeted() bool { return tx.AtLeastVersion(clusterversion.Budgets) }
 
 // Spend charges n bytes that the command decodes or frees. Put and Delete charge their rows
 // automatically. n must depend only on the rows and the command, never on the state of an index.

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 )
 
 // MaxClusterVersion is the newest cluster version that this binary supports.
-const MaxClusterVersion uint32 = 4
+const MaxClusterVersion uint32 = clusterversion.Latest
 
 var keyClusterVersion = []byte("cluster_version")
 
@@ -28,7 +29,7 @@ func registerBuiltins(r *Registry) {
 	r.Handle(KindClusterVersion, "cluster.version", 1, setClusterVersion)
 	r.Handle(KindCheckContent, "content.check", 1, checkContent)
 	r.Handle(KindSteps, "steps", 1, applySteps)
-	r.Handle(KindBatch, "batch", BatchSince, applyBatchOfSteps)
+	r.Handle(KindBatch, "batch", clusterversion.Batches, applyBatchOfSteps)
 	r.Handle(KindRestored, "restored", 1, applyRestored)
 	r.Handle(KindSkipped, "skipped", 1, applySkipped)
 	r.Audited(KindClusterVersion, KindRestored, KindSkipped)
@@ -40,7 +41,7 @@ func registerBuiltins(r *Registry) {
 	registerClock(r)
 	registerSite(r)
 	r.OnClockBack(rewindRetries)
-	r.Handle(KindAbsent, "absent", AbsentSince, applyAbsent)
+	r.Handle(KindAbsent, "absent", clusterversion.CreateOnly, applyAbsent)
 	Payload[Absent](r, KindAbsent)
 	r.Unaudited("it changes nothing", KindAbsent)
 }

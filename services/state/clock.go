@@ -3,6 +3,7 @@ package state
 import (
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 )
@@ -15,7 +16,7 @@ const (
 
 const (
 	// ClockSince is the first cluster version that records steps of the clock.
-	ClockSince uint32 = 4
+	ClockSince uint32 = clusterversion.ClockSteps
 	// LargeStep is the gap between two commands above which the clock has stepped forward. Downtime
 	// looks the same. An idle leader proposes ClockTick often enough to stay below it.
 	LargeStep = 15 * time.Minute
@@ -103,10 +104,10 @@ func ClockTick(elapsed time.Duration) command.Command {
 func ClockBack() command.Command { return command.Command{Kind: KindClockBack} }
 
 func registerClock(r *Registry) {
-	r.Handle(KindClockTick, "clock.tick", ClockSince, applyClockTick)
+	r.Handle(KindClockTick, "clock.tick", clusterversion.ClockSteps, applyClockTick)
 	r.Quiet(KindClockTick)
 	r.Unaudited("it only advances the time", KindClockTick)
-	r.Handle(KindClockBack, "clock.back", ClockSince, applyClockBack)
+	r.Handle(KindClockBack, "clock.back", clusterversion.ClockSteps, applyClockBack)
 	r.Audited(KindClockBack)
 }
 

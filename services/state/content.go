@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -79,7 +80,7 @@ func (m *Machine) startContentCheck(index uint64) {
 		defer cancel()
 		defer view.Release()
 		c.hash, c.err = m.hashContent(ctx, view, c.from, c.maxBytes)
-		if c.hash.hasErrors && view.ClusterVersion() < 2 {
+		if c.hash.hasErrors && view.ClusterVersion() < clusterversion.ComparableErrors {
 			c.hash, c.err = ContentHash{}, errWordingNotComparable
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 )
@@ -12,7 +13,7 @@ import (
 const KindBatch command.Kind = 0x0013
 
 // BatchSince is the first cluster version that has KindBatch.
-const BatchSince = 4
+const BatchSince = clusterversion.Batches
 
 // Draft is a private copy of the state, on which commands can be tried. It shares the file and the flushing
 // overlay with a view, and builds its own copy of an index when a command first needs it.

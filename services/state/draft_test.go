@@ -5,13 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 )
 
 func TestDraftIsPrivateUntilItsBatchIsApplied(t *testing.T) {
 	modes(t, func(t *testing.T, mode Mode) {
 		f := open(t, Options{Mode: mode, Config: lazy()})
-		f.apply(SetClusterVersion(BatchSince), put("stored", "1"), put("gone", "1"))
+		f.apply(SetClusterVersion(clusterversion.Batches), put("stored", "1"), put("gone", "1"))
 		f.flush()
 		f.apply(del("gone"), put("recent", "1"))
 

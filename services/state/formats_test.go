@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -57,7 +58,7 @@ func TestFormats(t *testing.T) {
 		sample(state.Idempotent(command.Command{Kind: kindTell, RequestID: command.RequestID{Key: key}})),
 		sample(state.KeepResponse(key, []byte("response"), false)),
 		sample(state.ExpireResponses(time.Unix(1_900_000_000, 0), 1)),
-		sample(state.SetClusterVersion(state.AbsentSince)),
+		sample(state.SetClusterVersion(clusterversion.CreateOnly)),
 		{Kind: state.KindAbsent, Payload: record.Encode(&state.Absent{{Table: 1, Key: []byte("key"), Noun: "noun", Name: "name", Obsolete: []byte("old")}})},
 		sample(state.ClockTick(time.Minute)),
 		sample(state.ClockBack()),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -40,9 +41,9 @@ func registerIdempotency(r *Registry) {
 	r.Table(tableIdempotencyAge, "idempotency_age")
 	r.Table(tableIdempotencyUsage, "idempotency_usage")
 
-	r.kinds[KindIdempotent] = &kind{kind: KindIdempotent, name: "idempotent", since: 2, wraps: applyIdempotent}
-	r.Handle(KindKeepResponse, "idempotency.keep", 2, keepResponse)
-	r.Handle(KindExpireResponses, "idempotency.expire", 2, expireResponses)
+	r.kinds[KindIdempotent] = &kind{kind: KindIdempotent, name: "idempotent", since: clusterversion.IdempotencyKeys, wraps: applyIdempotent}
+	r.Handle(KindKeepResponse, "idempotency.keep", clusterversion.IdempotencyKeys, keepResponse)
+	r.Handle(KindExpireResponses, "idempotency.expire", clusterversion.IdempotencyKeys, expireResponses)
 	r.Quiet(KindKeepResponse, KindExpireResponses)
 	r.Unaudited("the wrapped command is audited", KindIdempotent)
 	r.Unaudited("idempotency keys only deduplicate retries", KindKeepResponse, KindExpireResponses)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 )
@@ -49,8 +50,8 @@ func Restored(taken time.Time, skip uint64) command.Command {
 // revision. The hooks get r, whose Revision it fills in.
 func (m *Machine) FinishRestore(r Restoration, skip uint64) (revision uint64, err error) {
 	cmds := []command.Command{Restored(r.Taken, skip)}
-	if r.Held && m.appliedVersion.Load() < SiteSince { // an older binary would ignore the hold
-		cmds = []command.Command{SetClusterVersion(SiteSince), cmds[0]}
+	if r.Held && m.appliedVersion.Load() < clusterversion.Sites { // an older binary would ignore the hold
+		cmds = []command.Command{SetClusterVersion(clusterversion.Sites), cmds[0]}
 	}
 	for i := range cmds {
 		cmds[i].Time, cmds[i].Actor = r.Now.UnixNano(), "internal:restore"
@@ -98,7 +99,7 @@ func applyRestored(tx *Tx, cmd *command.Command) ([]byte, error) {
 	r := new(m.restoration)
 	r.Taken, r.Now, r.Revision = time.Unix(0, int64(taken)).UTC(), time.Unix(0, tx.Time()).UTC(), m.meta.revision
 	m.meta.revision += skip
-	if skip > 0 && tx.AtLeastVersion(SiteSince) {
+	if skip > 0 && tx.AtLeastVersion(clusterversion.Sites) {
 		skipped, _ := tx.Get(tableSystem, keySkipped)
 		tx.Put(tableSystem, keySkipped, record.AppendUints(bytes.Clone(skipped), r.Revision, m.meta.revision))
 	}

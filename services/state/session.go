@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -232,14 +233,14 @@ func (m *Machine) finishRequest(s *session, seq uint64, r *Result) {
 	o := outcome{seq: seq, revision: r.Revision, changed: r.Changed, data: slices.Clone(r.Data)}
 	if r.Err != nil {
 		o.err = r.Err.(*errs.Error)
-		if m.version >= 2 {
+		if m.version >= clusterversion.BoundedSessions {
 			o.err = truncateError(o.err)
 		}
 	}
 	i, _ := s.find(seq)
 	s.results = slices.Insert(s.results, i, o)
 	m.sessions.addBytes(s, o.size())
-	if m.sessions.bytes > maxSessionBytes && m.version >= 2 {
+	if m.sessions.bytes > maxSessionBytes && m.version >= clusterversion.BoundedSessions {
 		m.evictLargestSessions()
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 )
@@ -270,7 +271,7 @@ func TestSessionsAndKeysOfTheFutureExpire(t *testing.T) {
 		return c
 	}
 	f := open(t, Options{Mode: Volatile})
-	f.apply(SetClusterVersion(ClockSince), at(OpenSession(0), 100*time.Hour), KeepResponse(keyOf(1, 0), []byte("response"), false))
+	f.apply(SetClusterVersion(clusterversion.ClockSteps), at(OpenSession(0), 100*time.Hour), KeepResponse(keyOf(1, 0), []byte("response"), false))
 	f.apply(OpenSession(0))
 	f.sessions.leastRecentlyUsed(int64(101 * time.Hour))
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -11,7 +12,7 @@ const (
 	// KindSetSite is the kind of SetSite.
 	KindSetSite command.Kind = 0x0012
 	// SiteSince is the first cluster version that has a SiteMode.
-	SiteSince uint32 = 4
+	SiteSince uint32 = clusterversion.Sites
 	// TopicSite has an event for each change of the SiteMode.
 	TopicSite = watch.Topic(tableSystem)
 )
@@ -100,7 +101,7 @@ func (m *Machine) IsPeriodic(entry []byte) bool {
 }
 
 func registerSite(r *Registry) {
-	r.Handle(KindSetSite, "site.set", SiteSince, applySetSite)
+	r.Handle(KindSetSite, "site.set", clusterversion.Sites, applySetSite)
 	r.Feature("a handover", KindSetSite)
 	r.Audited(KindSetSite)
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 )
@@ -18,7 +19,7 @@ func (f *fixture) siteMode() SiteMode {
 
 func TestSiteRejectsWritesAfterAHandover(t *testing.T) {
 	f := open(t, Options{Mode: Logged})
-	f.apply(SetClusterVersion(SiteSince))
+	f.apply(SetClusterVersion(clusterversion.Sites))
 	for _, mode := range []SiteMode{SiteHandingOver, SiteHandedOver, SiteReplaced} {
 		results := f.apply(put("a", "before"), SetSite(SiteActive, mode), put("a", "after"), ClockTick(0))
 		require.NoError(t, results[1].Err)

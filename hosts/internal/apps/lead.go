@@ -10,12 +10,12 @@ import (
 
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/leader"
 	"nekoq/internal/statetable"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -267,7 +267,7 @@ func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
 		return nil, err
 	}
 	payload.IfRevision = a.Revision
-	if a.view.ClusterVersion() >= owner.Since {
+	if a.view.ClusterVersion() >= clusterversion.Owners {
 		payload.Owner = a.ownerOf(base)
 	}
 	return payload, nil

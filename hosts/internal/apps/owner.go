@@ -10,6 +10,7 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -124,7 +125,7 @@ func (a *appView) lends(demand auth.Demand) func(*table.Release) bool {
 
 // recordRevoked returns a command that brings Revoked up to date in one release, or nil if all are.
 func (a *appView) recordRevoked() *proposal {
-	if auth.AllowsAll(a.service.Auth) || a.view.ClusterVersion() < owner.Since {
+	if auth.AllowsAll(a.service.Auth) || a.view.ClusterVersion() < clusterversion.Owners {
 		return nil
 	}
 

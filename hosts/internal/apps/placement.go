@@ -10,6 +10,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -73,7 +74,7 @@ func (a *appView) spec(release *table.Release) (*api.AppSpec, error) {
 	return &spec, err
 }
 
-func (a *appView) upgraded() bool { return a.view.ClusterVersion() >= table.ProtocolSince }
+func (a *appView) upgraded() bool { return a.view.ClusterVersion() >= clusterversion.AgentProtocol }
 
 // defining returns the release that defines the app now: the one that it runs or is moving to,
 // and else the newest.

@@ -14,7 +14,7 @@ import (
 type progress struct {
 	table.Rollout      // zero if there is none
 	reverting     bool // see table.App.Reverting
-	upgraded      bool // the cluster has table.ProtocolSince
+	upgraded      bool // the cluster has clusterversion.AgentProtocol
 
 	canary    int
 	manual    bool

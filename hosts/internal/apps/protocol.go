@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"nekoq/hosts/api"
-	"nekoq/hosts/internal/table"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/errs"
 	"nekoq/services/state"
 )
@@ -45,10 +45,10 @@ func newOptionIn(v reflect.Value, prefix string) string {
 // requireProtocol rejects a definition with a new option while an older node may serve its hosts.
 func requireProtocol(view *state.View, spec *api.AppSpec) error {
 	option := newOption(spec)
-	if option == "" || view.ClusterVersion() >= table.ProtocolSince {
+	if option == "" || view.ClusterVersion() >= clusterversion.AgentProtocol {
 		return nil
 	}
-	return errs.From(state.ErrVersionTooOld(option, table.ProtocolSince, view.ClusterVersion())).With(errs.Detail{Field: option})
+	return errs.From(state.ErrVersionTooOld(option, clusterversion.AgentProtocol, view.ClusterVersion())).With(errs.Detail{Field: option})
 }
 
 // guardNewOptions makes older agents reject a release with a new option, as they do any release with an error.

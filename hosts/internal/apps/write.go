@@ -9,6 +9,7 @@ import (
 
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/table"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -153,7 +154,7 @@ func (s *Service) RollBack(ctx context.Context, r *api.RollbackRequest) (*api.Ap
 		}
 
 		payload.Incarnation, payload.Release = app.Incarnation, release.Number
-		if r.Release == 0 && app.view.ClusterVersion() >= table.IfLatestSince {
+		if r.Release == 0 && app.view.ClusterVersion() >= clusterversion.ConditionalRollback {
 			payload.IfLatest = app.Latest
 		}
 		payload.Hashes, _ = app.presentHashes(ctx, release) // an item that is gone does not prevent a rollback

@@ -57,7 +57,7 @@ type App struct {
 	Failure  string // why the last rollout failed
 	FailedAt time.Time
 
-	// Since ProtocolSince.
+	// Since clusterversion.AgentProtocol.
 	Fallback uint64 // the release of a user's rollback away from Current, until a rollout completes
 	Hook     uint64 // the release whose Hook is running
 }
@@ -160,7 +160,7 @@ type Release struct {
 	// takes the place of the owner's rules once that user is deleted or disabled.
 	Revoked []auth.Demand
 
-	// Since ProtocolSince.
+	// Since clusterversion.AgentProtocol.
 	Previous uint64 // the release that it replaced
 	Hook     *Hook
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
@@ -53,19 +54,16 @@ type RollBackApp struct {
 	IfLatest    uint64            // unless 0, the app's latest release when Release was chosen as the default
 }
 
-// IfLatestSince is the first cluster version that has RollBackApp.IfLatest.
-const IfLatestSince = 4
-
 // Fields is the stored form.
 func (p *RollBackApp) Fields(c *record.Codec) {
 	c.String(&p.Key)
 	c.Uint(&p.Incarnation)
 	c.Uint(&p.Release)
 	c.StringMap(&p.Hashes)
-	if c.Since(owner.Since, !p.Owner.IsZero() || p.IfLatest != 0) {
+	if c.Since(clusterversion.Owners, !p.Owner.IsZero() || p.IfLatest != 0) {
 		p.Owner.Fields(c)
 	}
-	if c.Since(IfLatestSince, p.IfLatest != 0) {
+	if c.Since(clusterversion.ConditionalRollback, p.IfLatest != 0) {
 		c.Uint(&p.IfLatest)
 	}
 }

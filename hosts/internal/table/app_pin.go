@@ -18,7 +18,7 @@ type Pin struct {
 	Step      uint64
 	Held      bool // the host has missed a rollout, and has yet to catch up
 
-	// Since ProtocolSince.
+	// Since clusterversion.AgentProtocol.
 	Moved   time.Time // when the host was given the step, if that is one that can fail and be undone
 	Kept    uint64    // see KeptRelease
 	Trial   bool      // the held host is trying the app's completed release
@@ -67,7 +67,7 @@ func ScanPins(r state.Reader, app string, fn func(host string, pin *Pin)) error 
 func KeptRelease(r state.Reader, app *App, name string, pin *Pin) uint64 {
 	number := pin.Kept
 	if number == 0 && pin.Held {
-		number = pin.Release // held before ProtocolSince
+		number = pin.Release // held before clusterversion.AgentProtocol
 	}
 	if number == 0 || number == app.Current {
 		return 0

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -28,7 +29,7 @@ const (
 	KindAppReport    command.Kind = 0x6027 // ReportInstances
 	KindAppRevoke    command.Kind = 0x6028 // RevokeFromRelease
 	KindAppHook      command.Kind = 0x6029 // UpdateHook
-	KindAppAdvanceV3 command.Kind = 0x602a // Advance, with an action of ProtocolSince
+	KindAppAdvanceV3 command.Kind = 0x602a // Advance, with an action of clusterversion.AgentProtocol
 )
 
 func registerApps(reg *state.Registry, areas Areas) {
@@ -39,19 +40,19 @@ func registerApps(reg *state.Registry, areas Areas) {
 	reg.Table(AppInstances, "app_instances")
 	reg.Table(AppReports, "app_reports")
 
-	reg.Handle(KindAppApply, "app_apply", since, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p ApplyApp) ([]byte, error) {
+	reg.Handle(KindAppApply, "app_apply", clusterversion.Hosts, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p ApplyApp) ([]byte, error) {
 		return applyApp(tx, cmd, p, areas)
 	}))
-	reg.Handle(KindAppPromote, "app_promote", since, onApp(promoteApp))
-	reg.Handle(KindAppRollBack, "app_rollback", since, statetable.Decoded(applyRollBack))
-	reg.Handle(KindAppRestart, "app_restart", since, onApp(restartApp))
-	reg.Handle(KindAppStop, "app_stop", since, onApp(stopApp))
-	reg.Handle(KindAppDelete, "app_delete", since, onApp(deleteApp))
-	reg.Handle(KindAppAdvance, "app_advance", since, statetable.Decoded(applyAdvance))
-	reg.Handle(KindAppReport, "app_report", since, statetable.Decoded(applyInstanceReport))
-	reg.Handle(KindAppRevoke, "app_revoke", owner.Since, statetable.Decoded(applyRevoke))
-	reg.Handle(KindAppHook, "app_hook", ProtocolSince, statetable.Decoded(applyUpdateHook))
-	reg.Handle(KindAppAdvanceV3, "app_advance_v3", ProtocolSince, statetable.Decoded(applyAdvance))
+	reg.Handle(KindAppPromote, "app_promote", clusterversion.Hosts, onApp(promoteApp))
+	reg.Handle(KindAppRollBack, "app_rollback", clusterversion.Hosts, statetable.Decoded(applyRollBack))
+	reg.Handle(KindAppRestart, "app_restart", clusterversion.Hosts, onApp(restartApp))
+	reg.Handle(KindAppStop, "app_stop", clusterversion.Hosts, onApp(stopApp))
+	reg.Handle(KindAppDelete, "app_delete", clusterversion.Hosts, onApp(deleteApp))
+	reg.Handle(KindAppAdvance, "app_advance", clusterversion.Hosts, statetable.Decoded(applyAdvance))
+	reg.Handle(KindAppReport, "app_report", clusterversion.Hosts, statetable.Decoded(applyInstanceReport))
+	reg.Handle(KindAppRevoke, "app_revoke", clusterversion.Owners, statetable.Decoded(applyRevoke))
+	reg.Handle(KindAppHook, "app_hook", clusterversion.AgentProtocol, statetable.Decoded(applyUpdateHook))
+	reg.Handle(KindAppAdvanceV3, "app_advance_v3", clusterversion.AgentProtocol, statetable.Decoded(applyAdvance))
 	statetable.OnClockBack(reg, AppReleases, func(r *Release, _, now int64) {
 		if h := r.Hook; h != nil && h.State == api.Running && h.Started.UnixNano() > now {
 			h.Started = time.Unix(0, now).UTC()
@@ -89,10 +90,10 @@ func (p *ApplyApp) Fields(c *record.Codec) {
 	p.Definition.Fields(c)
 	c.StringMap(&p.Hashes)
 	c.Uint(&p.IfRevision)
-	if c.Since(owner.Since, !p.Owner.IsZero() || p.HookTimeout != 0) {
+	if c.Since(clusterversion.Owners, !p.Owner.IsZero() || p.HookTimeout != 0) {
 		p.Owner.Fields(c)
 	}
-	if c.Since(ProtocolSince, p.HookTimeout != 0) {
+	if c.Since(clusterversion.AgentProtocol, p.HookTimeout != 0) {
 		c.Int(&p.HookTimeout)
 	}
 }

@@ -36,7 +36,7 @@ const (
 	AdvanceFail                              // end it for Reason; a rollback goes on
 	AdvanceUnhold                            // after a rollout: let Hosts follow without a trial
 
-	// Since ProtocolSince.
+	// Since clusterversion.AgentProtocol.
 	AdvanceBeginTrial // after a rollout: let the held Hosts try the completed release
 	AdvancePassTrial  // they keep it
 	AdvanceFailTrial  // they return to the release that they ran, for Reason

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -64,7 +65,7 @@ func appSamples(revision uint64) (samples []formats.Command) {
 
 func TestRollbackToTheDefaultFailsAfterANewRelease(t *testing.T) {
 	const key = "prod/shop"
-	commands := []command.Command{state.SetClusterVersion(IfLatestSince)}
+	commands := []command.Command{state.SetClusterVersion(clusterversion.ConditionalRollback)}
 	for _, sample := range []formats.Command{
 		sampleOf(KindAppApply, &ApplyApp{Area: "prod", Name: "shop"}),
 		sampleOf(KindAppAdvance, &Advance{Key: key, Revision: 1, Action: AdvanceComplete}),
@@ -81,7 +82,7 @@ func TestRollbackToTheDefaultFailsAfterANewRelease(t *testing.T) {
 }
 
 func TestAppsReplay(t *testing.T) {
-	commands := []command.Command{state.SetClusterVersion(since)}
+	commands := []command.Command{state.SetClusterVersion(clusterversion.Hosts)}
 	for i, sample := range appSamples(0) {
 		commands = append(commands, command.Command{Kind: sample.Kind, Payload: sample.Payload, Actor: "test:ann", Time: int64(i+1) * 1e9})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/state"
 	"nekoq/services/testkit/replay"
 )
@@ -62,7 +63,7 @@ func TestCommandModel(t *testing.T) {
 
 func newCommandModel(t *testing.T, r *rand.Rand) *commandModel {
 	m := &commandModel{fleet: newFleet(t, "a", "b", "c", "d", "e", "f"), rand: r}
-	require.Nil(t, m.applyCommand(state.SetClusterVersion(ProtocolSince)).Err)
+	require.Nil(t, m.applyCommand(state.SetClusterVersion(clusterversion.AgentProtocol)).Err)
 	for _, ref := range m.hosts() {
 		h := &modelHost{ref: ref, offline: r.IntN(3) == 0}
 		m.must(KindPresence, &Presence{Host: ref.Name, Online: !h.offline})

@@ -7,10 +7,10 @@ import (
 	"strconv"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -43,7 +43,7 @@ type Dispatch struct {
 func (d *Dispatch) Fields(c *record.Codec) {
 	d.Spec.fieldsWithoutOwner(c)
 	record.List(c, &d.Hosts, record.Struct[HostRef])
-	if c.Since(owner.Since, !d.Spec.Owner.IsZero()) {
+	if c.Since(clusterversion.Owners, !d.Spec.Owner.IsZero()) {
 		d.Spec.Owner.Fields(c)
 	}
 }
@@ -77,7 +77,7 @@ type Cancel struct {
 // Fields is the stored form.
 func (p *Cancel) Fields(c *record.Codec) {
 	c.Uint(&p.ID)
-	if c.Since(owner.Since, p.Reason != "") {
+	if c.Since(clusterversion.Owners, p.Reason != "") {
 		c.String(&p.Reason)
 	}
 }
@@ -91,11 +91,11 @@ func registerCommands(reg *state.Registry) {
 	reg.Table(CommandKeys, "host_command_keys")
 	reg.Table(CommandLoad, "host_command_load")
 
-	reg.Handle(KindDispatch, "host_dispatch", since, statetable.Decoded(applyDispatch))
-	reg.Handle(KindResult, "host_result", since, statetable.Decoded(applyResult))
-	reg.Handle(KindExpire, "host_result_expire", since, statetable.Decoded(applyExpire))
-	reg.Handle(KindCancel, "host_command_cancel", since, statetable.Decoded(applyCancel))
-	reg.Handle(KindPrune, "host_command_prune", since, statetable.Decoded(applyPrune))
+	reg.Handle(KindDispatch, "host_dispatch", clusterversion.Hosts, statetable.Decoded(applyDispatch))
+	reg.Handle(KindResult, "host_result", clusterversion.Hosts, statetable.Decoded(applyResult))
+	reg.Handle(KindExpire, "host_result_expire", clusterversion.Hosts, statetable.Decoded(applyExpire))
+	reg.Handle(KindCancel, "host_command_cancel", clusterversion.Hosts, statetable.Decoded(applyCancel))
+	reg.Handle(KindPrune, "host_command_prune", clusterversion.Hosts, statetable.Decoded(applyPrune))
 	state.Payload[Dispatch](reg, KindDispatch)
 	state.Payload[Cancel](reg, KindCancel)
 	reg.Audited(KindDispatch, KindCancel)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -40,7 +41,7 @@ func newFleet(t *testing.T, hosts ...string) *fleet {
 	t.Cleanup(func() { _ = m.Close() })
 
 	f := &fleet{t: t, machine: m, now: 1_800_000_000e9}
-	require.Nil(t, f.applyCommand(state.SetClusterVersion(since)).Err)
+	require.Nil(t, f.applyCommand(state.SetClusterVersion(clusterversion.Hosts)).Err)
 	f.must(KindInviteCreate, &Invite{ID: "i", SecretHash: "s", Area: "prod", UsesLeft: 1000, Expires: int64(1000 * time.Hour)})
 	for _, name := range hosts {
 		f.must(KindEnrol, &Enrolment{Invite: "i", SecretHash: "s", Name: name, KeyHash: name, Hardware: name})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/owner"
@@ -31,7 +32,7 @@ func sampleOf(kind command.Kind, payload record.Fields) formats.Command {
 
 // hostSamples raise the cluster version, and leave no host behind.
 func hostSamples() []formats.Command {
-	session, upgrade, status := state.OpenSession(0), state.SetClusterVersion(since), 3
+	session, upgrade, status := state.OpenSession(0), state.SetClusterVersion(clusterversion.Hosts), 3
 	facts := Facts{Hostname: "web1.example", OS: "linux", Arch: "amd64", Distribution: "debian 12", Kernel: "6.1", CPUs: 2, MemoryBytes: 1 << 30, Address: "192.0.2.1", AgentVersion: "1.0"}
 	host := HostRef{Name: "web1", Area: "prod", Revision: 3}
 	spec := Spec{
@@ -66,7 +67,7 @@ func hostSamples() []formats.Command {
 // ownerSamples raise the cluster version again, in a state at this revision, and set its fields.
 func ownerSamples(revision uint64) []formats.Command {
 	const key = "prod/owned"
-	upgrade, ann, bob := state.SetClusterVersion(owner.Since), owner.Owner{User: "ann", Created: 2}, owner.Owner{User: "bob", Created: 3}
+	upgrade, ann, bob := state.SetClusterVersion(clusterversion.Owners), owner.Owner{User: "ann", Created: 2}, owner.Owner{User: "bob", Created: 3}
 	waiting := Spec{Message: api.Message{Command: "disk"}, Expire: int64(time.Hour), BatchSize: 1, Owner: ann}
 
 	return []formats.Command{
@@ -84,7 +85,7 @@ func ownerSamples(revision uint64) []formats.Command {
 	}
 }
 
-// protocolSamples set the fields of ProtocolSince, in a state at this revision. Each makes one revision.
+// protocolSamples set the fields of clusterversion.AgentProtocol, in a state at this revision. Each makes one revision.
 func protocolSamples(revision uint64) (samples []formats.Command) {
 	const key = "prod/migrated"
 	add := func(kind command.Kind, payload record.Fields) uint64 {

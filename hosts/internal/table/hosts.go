@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -155,13 +156,13 @@ func registerHosts(reg *state.Registry, areas Areas) {
 	reg.Table(Hosts, "hosts")
 	reg.Table(History, "host_history")
 
-	reg.Handle(KindHostUpdate, "host_update", since, statetable.Decoded(func(tx *state.Tx, p Update) ([]byte, error) {
+	reg.Handle(KindHostUpdate, "host_update", clusterversion.Hosts, statetable.Decoded(func(tx *state.Tx, p Update) ([]byte, error) {
 		return applyUpdate(tx, p, areas)
 	}))
-	reg.Handle(KindMaintenance, "host_maintenance", since, statetable.Decoded(applyMaintenance))
-	reg.Handle(KindHostRemove, "host_remove", since, statetable.Decoded(applyRemove))
-	reg.Handle(KindPresence, "host_presence", since, statetable.Decoded(applyPresence))
-	reg.Handle(KindFacts, "host_facts", since, statetable.Decoded(applyFacts))
+	reg.Handle(KindMaintenance, "host_maintenance", clusterversion.Hosts, statetable.Decoded(applyMaintenance))
+	reg.Handle(KindHostRemove, "host_remove", clusterversion.Hosts, statetable.Decoded(applyRemove))
+	reg.Handle(KindPresence, "host_presence", clusterversion.Hosts, statetable.Decoded(applyPresence))
+	reg.Handle(KindFacts, "host_facts", clusterversion.Hosts, statetable.Decoded(applyFacts))
 	reg.Audited(KindHostUpdate, KindMaintenance, KindHostRemove)
 	reg.Unaudited("a host reports on itself, and its history keeps the changes", KindPresence, KindFacts)
 

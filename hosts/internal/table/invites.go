@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -66,11 +67,11 @@ func (e *Enrolment) Fields(c *record.Codec) {
 func registerInvites(reg *state.Registry, areas Areas) {
 	reg.Table(Invites, "host_invites")
 
-	reg.Handle(KindInviteCreate, "host_invite_create", since, statetable.Decoded(func(tx *state.Tx, p Invite) ([]byte, error) {
+	reg.Handle(KindInviteCreate, "host_invite_create", clusterversion.Hosts, statetable.Decoded(func(tx *state.Tx, p Invite) ([]byte, error) {
 		return applyInviteCreate(tx, p, areas)
 	}))
-	reg.Handle(KindInviteDelete, "host_invite_delete", since, statetable.Decoded(applyInviteDelete))
-	reg.Handle(KindEnrol, "host_enrol", since, statetable.Decoded(func(tx *state.Tx, p Enrolment) ([]byte, error) {
+	reg.Handle(KindInviteDelete, "host_invite_delete", clusterversion.Hosts, statetable.Decoded(applyInviteDelete))
+	reg.Handle(KindEnrol, "host_enrol", clusterversion.Hosts, statetable.Decoded(func(tx *state.Tx, p Enrolment) ([]byte, error) {
 		return applyEnrol(tx, p, areas)
 	}))
 	reg.Audited(KindInviteCreate, KindInviteDelete, KindEnrol)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -81,9 +82,9 @@ func (p *CollectPackages) Fields(c *record.Codec) { c.Time(&p.Before) }
 
 func registerPackages(reg *state.Registry) {
 	reg.Table(Packages, "packages")
-	reg.Handle(KindPutPackage, "package_put", since, statetable.WithCommand(applyPutPackage))
-	reg.Handle(KindDeletePackage, "package_delete", since, statetable.Decoded(applyDeletePackage))
-	reg.Handle(KindCollectPackages, "package_collect", since, statetable.Decoded(applyCollectPackages))
+	reg.Handle(KindPutPackage, "package_put", clusterversion.Hosts, statetable.WithCommand(applyPutPackage))
+	reg.Handle(KindDeletePackage, "package_delete", clusterversion.Hosts, statetable.Decoded(applyDeletePackage))
+	reg.Handle(KindCollectPackages, "package_collect", clusterversion.Hosts, statetable.Decoded(applyCollectPackages))
 	reg.Audited(KindPutPackage, KindDeletePackage, KindCollectPackages)
 }
 
@@ -111,8 +112,8 @@ func ScanPackages(r state.Reader, from string, fn func(*Package) bool) error {
 // CheckPackageQuota rejects a further row if the packages would exceed their limits. A file counts once.
 func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) error {
 	// An upload asks before it writes files, which is long before its command is checked.
-	if r.ClusterVersion() < since {
-		return state.ErrVersionTooOld("packages", since, r.ClusterVersion())
+	if r.ClusterVersion() < clusterversion.Hosts {
+		return state.ErrVersionTooOld("packages", clusterversion.Hosts, r.ClusterVersion())
 	}
 
 	rows, others, last := 0, int64(0), ""

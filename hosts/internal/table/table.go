@@ -5,19 +5,14 @@ package table
 import (
 	"encoding/binary"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/state"
 	"nekoq/services/watch"
 )
 
-// since is the first cluster version that has these commands.
-const since = 2
-
-// ProtocolSince is the first cluster version in which all nodes know api.Protocol.
-const ProtocolSince = 3
-
-// upgraded reports whether appliers may write what nodes below ProtocolSince would not.
-func upgraded(tx *state.Tx) bool { return tx.ClusterVersion() >= ProtocolSince }
+// upgraded reports whether appliers may write what nodes below clusterversion.AgentProtocol would not.
+func upgraded(tx *state.Tx) bool { return tx.ClusterVersion() >= clusterversion.AgentProtocol }
 
 // Areas is the tree of areas as appliers see it.
 type Areas interface {

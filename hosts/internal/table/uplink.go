@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"nekoq/hosts/api"
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -81,10 +82,10 @@ func (s *Seed) Fields(c *record.Codec) { c.String(&s.Text) }
 
 func registerUplink(reg *state.Registry) {
 	reg.Table(Uplinks, "hosts_uplink")
-	reg.Handle(KindSetTreeID, "hosts_set_tree_id", since, statetable.Decoded(applySetTreeID))
-	reg.Handle(KindAttach, "hosts_attach", since, statetable.Decoded(applyAttach))
-	reg.Handle(KindDetach, "hosts_detach", since, applyDetach)
-	reg.Handle(KindUpdateUplink, "hosts_update_uplink", since, statetable.Decoded(applyUpdateUplink))
+	reg.Handle(KindSetTreeID, "hosts_set_tree_id", clusterversion.Hosts, statetable.Decoded(applySetTreeID))
+	reg.Handle(KindAttach, "hosts_attach", clusterversion.Hosts, statetable.Decoded(applyAttach))
+	reg.Handle(KindDetach, "hosts_detach", clusterversion.Hosts, applyDetach)
+	reg.Handle(KindUpdateUplink, "hosts_update_uplink", clusterversion.Hosts, statetable.Decoded(applyUpdateUplink))
 
 	reg.Audited(KindAttach, KindDetach)
 	reg.Unaudited("the uplink maintains this state automatically", KindSetTreeID, KindUpdateUplink)

@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -25,7 +26,7 @@ var lastKey = []byte("last")
 func Register(reg *state.Registry) {
 	reg.Table(Items, "manifest_items")
 	reg.Table(Meta, "manifest_meta")
-	reg.Handle(KindRecord, "manifest_record", state.BatchSince, statetable.Decoded(applyRecord))
+	reg.Handle(KindRecord, "manifest_record", clusterversion.Batches, statetable.Decoded(applyRecord))
 	reg.Audited(KindRecord)
 }
 

@@ -3,6 +3,7 @@ package table
 import (
 	"testing"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/testkit/formats"
@@ -13,7 +14,7 @@ func TestFormats(t *testing.T) {
 	item := Item{ID: "queues/work", Sets: map[string]string{"shop": "/srv/shop.yaml"}, Receipt: "sealed"}
 	formats.Check(t, Register, []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(state.BatchSince).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.Batches).Payload},
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "shop", Base: 1, Items: []Item{item}})},
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "late", Base: 1}), Refused: true},
 		{Kind: KindRecord, Payload: record.Encode(&Record{Set: "shop", Base: 2, Items: []Item{{ID: item.ID}}})},

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/requests"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/amqptable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	leases "nekoq/services/lease"
@@ -55,7 +55,7 @@ func startWithDisks(t *testing.T, freeBytes func(id string) (int64, error)) *clu
 			require.NoError(t, err)
 		},
 	})
-	_, err := c.WaitLeader().Replica.Propose(t.Context(), state.SetClusterVersion(stored.AMQPVersion))
+	_, err := c.WaitLeader().Replica.Propose(t.Context(), state.SetClusterVersion(clusterversion.AMQP))
 	require.NoError(t, err)
 	c.WaitEqual()
 	return c

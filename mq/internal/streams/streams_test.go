@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/queuetable"
@@ -36,7 +37,7 @@ func TestOnlyTheLatestDeliveryIsAcknowledgedDuringAnUpgrade(t *testing.T) {
 			return []queuetable.Receipt{{Group: taken.Group, ID: taken.Slots[0].ID, Token: taken.Token}}
 		}
 
-		submit(state.KindClusterVersion, state.SetClusterVersion(queuetable.AcknowledgeVersion-1).Payload)
+		submit(state.KindClusterVersion, state.SetClusterVersion(clusterversion.LateAcknowledgements-1).Payload)
 		submit(topology.KindSetQueue, record.Encode(&topology.SetQueue{Name: "q"}))
 		submit(queuetable.KindPublish, (&queuetable.Publish{Messages: [][]byte{stored.EncodeMessage(&stored.Message{Key: "q"})}}).Encode())
 

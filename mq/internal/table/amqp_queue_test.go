@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -39,7 +40,7 @@ func newQueueBroker(t *testing.T) *queueBroker {
 	})
 
 	b := &queueBroker{broker: broker{machine, t}}
-	b.try(state.KindClusterVersion, state.SetClusterVersion(stored.AMQPVersion).Payload)
+	b.try(state.KindClusterVersion, state.SetClusterVersion(clusterversion.AMQP).Payload)
 	b.try(topology.KindSetTopic, record.Encode(&topology.SetTopic{Name: "t"}))
 	b.restartNode()
 	return b

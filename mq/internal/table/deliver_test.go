@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -28,7 +29,7 @@ type leasedQueue struct {
 
 func newLeasedQueue(t *testing.T, topic topology.TopicSpec, queue topology.QueueSpec) *leasedQueue {
 	q := &leasedQueue{broker: broker{meter.Open(t, register), t}}
-	q.apply(state.KindClusterVersion, state.SetClusterVersion(stored.AMQPVersion).Payload)
+	q.apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.AMQP).Payload)
 	q.apply(topology.KindSetTopic, record.Encode(&topology.SetTopic{Name: "t", Spec: topic}))
 	q.apply(topology.KindSetQueue, record.Encode(&topology.SetQueue{Name: "q", Spec: queue}))
 	q.apply(topology.KindBind, record.Encode(&topology.Binding{Topic: "t", Queue: "q"}))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -191,7 +192,7 @@ func TestReplayExchanges(t *testing.T) {
 	exchange := func() string { return pick("a", "b", "c", "d") }
 
 	s := &script{wall: 1_800_000_000_000}
-	s.addBytes(state.KindClusterVersion, state.SetClusterVersion(stored.AMQPVersion).Payload)
+	s.addBytes(state.KindClusterVersion, state.SetClusterVersion(clusterversion.AMQP).Payload)
 	for range 60 {
 		name, queue := exchange(), pick("q", "r")
 		s.add(topology.KindSetQueue, &topology.SetQueue{Name: queue})

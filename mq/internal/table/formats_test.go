@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -97,7 +98,7 @@ func TestFormats(t *testing.T) {
 		{Kind: topology.KindSetWebhookStatus, Payload: record.Encode(&topology.SetWebhookStatus{
 			Queue: "calls", Revision: 45, Status: topology.WebhookStatus{Disabled: true, PausedUntil: 5000, Problem: "410 Gone"},
 		})},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.Owners).Payload},
 		{Kind: topology.KindSetWebhookWithOptions, Payload: record.Encode(&topology.SetWebhook{Queue: "calls", Webhook: topology.Webhook{URL: "http://shop", Owner: owner.Owner{User: "ann", Created: 7}}})},
 	}, amqpSamples(), importSamples(), rotationSamples(), acknowledgeSamples(), mqttSamples(), restoreSamples(), virtualHostSamples(), []formats.Command{
 		{Kind: KindRequireEmpty, Payload: record.Encode(&RequireEmpty{Queue: "back"})},
@@ -111,7 +112,7 @@ func acknowledgeSamples() []formats.Command {
 		return formats.Command{Kind: queuetable.KindAcknowledge, Payload: record.Encode(&queuetable.Acknowledge{Settles: []queuetable.Settle{{Action: action, Receipts: []queuetable.Receipt{receipt}}}})}
 	}
 	return []formats.Command{
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(queuetable.AcknowledgeVersion).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.LateAcknowledgements).Payload},
 		{Kind: streamtable.KindSetStream, Payload: record.Encode(&streamtable.SetStream{Stream: topology.Stream{Name: "late", Subjects: []string{"late.>"}, Retention: topology.RetainWorkQueue}})},
 		{Kind: streamtable.KindSetConsumer, Payload: record.Encode(&streamtable.SetConsumer{Queue: "slow", Consumer: topology.Consumer{
 			Stream: "late", Topic: 19, Name: "slow", Filters: []string{">"}, HeldFor: 60_000, MaxDeliveries: 2,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -27,7 +28,7 @@ func TestCachedHoldsKeepTheSameMessagesAsAScan(t *testing.T) {
 		{MaxLengthBytes: new(uint64(700))},
 		{MaxLengthBytes: new(uint64(60)), MaxPriority: 2, Overflow: topology.RejectPublish},
 	} {
-		require.Equal(t, randomContents(t, stored.AMQPVersion, queue), randomContents(t, stored.ManagementVersion, queue))
+		require.Equal(t, randomContents(t, clusterversion.AMQP, queue), randomContents(t, clusterversion.AMQPManagement, queue))
 	}
 }
 

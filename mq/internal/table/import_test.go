@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -47,7 +48,7 @@ func importSamples() []formats.Command {
 
 func TestImportedQueueExpiresAfterAnAbortOnlyOnceClaimed(t *testing.T) {
 	b := newQueueBroker(t)
-	b.try(state.KindClusterVersion, state.SetClusterVersion(stored.ManagementVersion).Payload)
+	b.try(state.KindClusterVersion, state.SetClusterVersion(clusterversion.AMQPManagement).Payload)
 	token := stored.Intact(record.Decode[migrationtable.Record](b.try(migrationtable.KindBegin, beginImport).Data)).Token
 	fence := func(batch uint64) migrationtable.Fence {
 		return migrationtable.Fence{System: amqptable.ImportSystem, Token: token, Batch: batch}
@@ -68,8 +69,8 @@ func TestImportedQueueExpiresAfterAnAbortOnlyOnceClaimed(t *testing.T) {
 }
 
 func TestImportIsFencedAndLosesNoMessage(t *testing.T) {
-	t.Run("before claims", func(t *testing.T) { checkImport(t, stored.AMQPVersion) })
-	t.Run("with claims", func(t *testing.T) { checkImport(t, stored.ManagementVersion) })
+	t.Run("before claims", func(t *testing.T) { checkImport(t, clusterversion.AMQP) })
+	t.Run("with claims", func(t *testing.T) { checkImport(t, clusterversion.AMQPManagement) })
 }
 
 func checkImport(t *testing.T, version uint32) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/mqtttable"
@@ -48,7 +49,7 @@ func newMQTTState(t *testing.T, limits mqtttable.Limits) *mqttState {
 	t.Cleanup(func() { require.NoError(t, machine.Close()) })
 
 	s := &mqttState{script: script{wall: 1_800_000_000_000}, t: t, machine: machine, limits: limits}
-	s.apply(state.KindClusterVersion, state.SetClusterVersion(stored.MQTTVersion).Payload)
+	s.apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.MQTT).Payload)
 	s.restart()
 	return s
 }

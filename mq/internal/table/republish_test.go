@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -171,7 +172,7 @@ func TestCopiesForDelayedExchangesHaveABudget(t *testing.T) {
 
 func TestUpgradeLiftsOnlyTheImplicitBacklogLimit(t *testing.T) {
 	b := transferBroker{exchangeBroker: exchangeBroker{newBroker(t, topology.TopicSpec{}, topology.QueueSpec{MaxBytes: 1 << 30}, 0)}}
-	b.Apply(state.KindClusterVersion, state.SetClusterVersion(stored.AMQPVersion).Payload)
+	b.Apply(state.KindClusterVersion, state.SetClusterVersion(clusterversion.AMQP).Payload)
 	data, _ := b.do(amqptable.KindOpenListener, &amqptable.OpenListener{Node: "n", TTL: 10_000})
 	b.client = stored.Intact(record.Decode[topology.Client](data))
 	for i := range queuetable.MaxRowsPerCommand + 1 {

@@ -12,6 +12,7 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/mqtttable"
@@ -35,7 +36,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(topology.KindDeleteQueue, "mq_delete_queue", 1, statetable.Decoded(applyDeleteQueue))
 	reg.Handle(topology.KindDeleteGroup, "mq_delete_group", 1, statetable.WithCommand(applyDeleteGroup))
 	reg.Audited(topology.KindDeleteQueue, topology.KindDeleteGroup)
-	reg.Handle(KindRequireEmpty, "mq_require_empty", state.BatchSince, statetable.Decoded(applyRequireEmpty))
+	reg.Handle(KindRequireEmpty, "mq_require_empty", clusterversion.Batches, statetable.Decoded(applyRequireEmpty))
 	reg.Unaudited("it changes nothing", KindRequireEmpty)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/amqptable"
 	"nekoq/mq/internal/table/queuetable"
@@ -356,7 +357,7 @@ func TestReplayTransfers(t *testing.T) {
 		return result.Data
 	}
 
-	do(state.KindClusterVersion, state.SetClusterVersion(stored.AMQPVersion).Payload)
+	do(state.KindClusterVersion, state.SetClusterVersion(clusterversion.AMQP).Payload)
 	client := stored.Intact(record.Decode[topology.Client](do(amqptable.KindOpenListener, record.Encode(&amqptable.OpenListener{Node: "n", TTL: 10_000}))))
 	do(amqptable.KindDeclareExchange, record.Encode(&amqptable.DeclareExchange{Name: "all", Exchange: topology.Exchange{Type: topology.FanoutExchange}}))
 	for i, q := range []topology.AMQPQueue{

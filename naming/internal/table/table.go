@@ -8,6 +8,7 @@ package table
 import (
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -51,7 +52,7 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindNoteEdits, "naming_note_edits", 1, statetable.Decoded(applySweepEdits))
 	reg.Handle(KindRegister, "naming_register", 1, statetable.WithCommand(applyRegister))
 	reg.Handle(KindDeregister, "naming_deregister", 1, statetable.WithCommand(applyDeregister))
-	reg.Handle(KindChangeGroup, "naming_change_group", 3, statetable.WithCommand(applyChangeGroup))
+	reg.Handle(KindChangeGroup, "naming_change_group", clusterversion.ChangeServiceGroup, statetable.WithCommand(applyChangeGroup))
 	state.Payload[RegisterAll](reg, KindRegister)
 	reg.Audited(KindSetService, KindDeleteService, KindSetEdit, KindDeleteEdit, KindRegister, KindDeregister, KindChangeGroup)
 	reg.Unaudited("the leader sweeps overrides that match no instance automatically", KindNoteEdits)
@@ -283,7 +284,7 @@ type RegisterAll struct {
 // Fields defines the binary encoding.
 func (x *RegisterAll) Fields(c *record.Codec) {
 	record.List(c, &x.Instances, record.Struct)
-	if c.Since(3, x.NewCheckType != "") {
+	if c.Since(clusterversion.MoreCheckTypes, x.NewCheckType != "") {
 		c.String(&x.NewCheckType)
 	}
 }

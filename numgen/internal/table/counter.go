@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -125,7 +126,7 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 			uint64(MaxNumber)+1-min(c.next, MaxNumber+1), uint64(MaxNumber))
 	}
 
-	if c.period != before.period && tx.AtLeastVersion(state.ClockSince) {
+	if c.period != before.period && tx.AtLeastVersion(clusterversion.ClockSteps) {
 		before.leavePeriod(tx, a.Element)
 	}
 	first := c.next

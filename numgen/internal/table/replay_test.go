@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -25,7 +26,7 @@ func commands(n int, seed uint64) []command.Command {
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	for i := range n {
 		if i == n/4 {
-			upgrade := state.SetClusterVersion(ownersSince)
+			upgrade := state.SetClusterVersion(clusterversion.IDLeaseOwners)
 			add(upgrade.Kind, upgrade.Payload)
 		}
 		if i == n/2 {

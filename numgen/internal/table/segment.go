@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -138,7 +139,7 @@ func applyLeaseSegment(tx *state.Tx, p LeaseSegment) ([]byte, error) {
 	for _, k := range stale {
 		tx.Delete(SegmentHolders, k)
 	}
-	if known && p.Ephemeral && tx.AtLeastVersion(ownersSince) {
+	if known && p.Ephemeral && tx.AtLeastVersion(clusterversion.IDLeaseOwners) {
 		h.earlier = h.leases()
 	}
 	h.nonce, h.block, h.last, h.leasedAt = p.Nonce, blk, blk.Hi-1, tx.Time()/int64(time.Second)
@@ -207,7 +208,7 @@ func applyReturnSegment(tx *state.Tx, p ReturnSegment) ([]byte, error) {
 
 	key := holderKey(p.Element, p.Holder, p.Ephemeral)
 	row, ok := tx.Get(SegmentHolders, key)
-	checksLeases := p.Ephemeral && tx.AtLeastVersion(ownersSince)
+	checksLeases := p.Ephemeral && tx.AtLeastVersion(clusterversion.IDLeaseOwners)
 	if !ok && checksLeases {
 		key = holderKey(p.Element, unowned(p.Holder), p.Ephemeral)
 		row, ok = tx.Get(SegmentHolders, key)

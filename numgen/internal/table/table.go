@@ -42,9 +42,6 @@ const (
 	KindAllocate      command.Kind = 0x1008 // Allocation → AllocationResult
 )
 
-// ownersSince is the cluster version from which appliers compare a client's claim with what it has leased.
-const ownersSince = 4
-
 // OwnerSeparator precedes the user in the holder name of an authenticated client, so that no user can name
 // another's lease. A client cannot put it into a name.
 const OwnerSeparator = "@"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/numgen/idgen"
 	"nekoq/services/errs"
@@ -361,11 +362,11 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 		return nil, err
 	}
 
-	if r.Ephemeral && !rows[0].row.Ephemeral && tx.AtLeastVersion(3) {
+	if r.Ephemeral && !rows[0].row.Ephemeral && tx.AtLeastVersion(clusterversion.NodeWorkerIDs) {
 		return nil, errLeasedByNode(rows[0].number)
 	}
 	holder := rows[0].row.Holder
-	if r.Ephemeral && holder != r.Holder && holder != unowned(r.Holder) && tx.AtLeastVersion(ownersSince) {
+	if r.Ephemeral && holder != r.Holder && holder != unowned(r.Holder) && tx.AtLeastVersion(clusterversion.IDLeaseOwners) {
 		return nil, errs.New(errs.StaleToken, "worker %d is not held by %s; acquire a worker number", rows[0].number, r.Holder)
 	}
 

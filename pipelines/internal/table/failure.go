@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/api"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -27,7 +28,7 @@ func (f *Failure) Fields(c *record.Codec) {
 }
 
 func badRecordFields(c *record.Codec, r *api.BadRecord) {
-	if c.Since(ProtocolSince, r.Fingerprint != "") {
+	if c.Since(clusterversion.RuntimeProtocol, r.Fingerprint != "") {
 		c.String(&r.Fingerprint)
 		c.String(&r.Stage)
 		c.String(&r.Event)

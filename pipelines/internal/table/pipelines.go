@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -35,10 +35,10 @@ func (a *Apply) Fields(c *record.Codec) {
 	a.Definition.Fields(c)
 	c.Bool(&a.Restart)
 	c.Bool(&a.Reset)
-	if c.Since(owner.Since, a.Approval.Recorded || len(a.ReplacedTables) > 0) {
+	if c.Since(clusterversion.Owners, a.Approval.Recorded || len(a.ReplacedTables) > 0) {
 		a.Approval.Fields(c)
 	}
-	if c.Since(ProtocolSince, len(a.ReplacedTables) > 0) {
+	if c.Since(clusterversion.RuntimeProtocol, len(a.ReplacedTables) > 0) {
 		record.List(c, &a.ReplacedTables, (*record.Codec).String)
 	}
 }

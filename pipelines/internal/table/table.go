@@ -3,11 +3,11 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/owner"
 	"nekoq/services/record"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -39,32 +39,26 @@ const (
 // not complete its task. The data is a bool: whether the pipeline was deleted.
 const Topic = watch.Topic(Pipelines)
 
-// since is the first cluster version that has these commands.
-const since = 2
-
-// ProtocolSince is the first cluster version that has version 1 of the runtime protocol.
-const ProtocolSince = 3
-
 // Register declares the tables and appliers.
 func Register(reg *state.Registry) {
 	reg.Table(Pipelines, "pipelines")
 	reg.Table(Tasks, "pipeline_tasks")
 
-	reg.Handle(KindApply, "pipeline_apply", since, statetable.Decoded(applyDefinition))
-	reg.Handle(KindStart, "pipeline_start", since, control("start", start))
-	reg.Handle(KindStop, "pipeline_stop", since, control("stop", stop))
-	reg.Handle(KindRestart, "pipeline_restart", since, control("restart", restart))
-	reg.Handle(KindReset, "pipeline_reset", since, control("reset", reset))
-	reg.Handle(KindDelete, "pipeline_delete", since, statetable.WithCommand(applyDelete))
-	reg.Handle(KindRecopy, "pipeline_recopy", ProtocolSince, statetable.Decoded(applyRecopy))
-	reg.Handle(KindSkip, "pipeline_skip", ProtocolSince, statetable.Decoded(applySkip))
+	reg.Handle(KindApply, "pipeline_apply", clusterversion.Pipelines, statetable.Decoded(applyDefinition))
+	reg.Handle(KindStart, "pipeline_start", clusterversion.Pipelines, control("start", start))
+	reg.Handle(KindStop, "pipeline_stop", clusterversion.Pipelines, control("stop", stop))
+	reg.Handle(KindRestart, "pipeline_restart", clusterversion.Pipelines, control("restart", restart))
+	reg.Handle(KindReset, "pipeline_reset", clusterversion.Pipelines, control("reset", reset))
+	reg.Handle(KindDelete, "pipeline_delete", clusterversion.Pipelines, statetable.WithCommand(applyDelete))
+	reg.Handle(KindRecopy, "pipeline_recopy", clusterversion.RuntimeProtocol, statetable.Decoded(applyRecopy))
+	reg.Handle(KindSkip, "pipeline_skip", clusterversion.RuntimeProtocol, statetable.Decoded(applySkip))
 	state.Payload[Apply](reg, KindApply)
 	reg.Audited(KindApply, KindStart, KindStop, KindRestart, KindReset, KindDelete, KindRecopy, KindSkip)
 
-	reg.Handle(KindAssign, "pipeline_assign", since, statetable.Decoded(applyAssign))
-	reg.Handle(KindCommit, "pipeline_commit", since, statetable.Decoded(applyCommit))
-	reg.Handle(KindAdopt, "pipeline_adopt", owner.Since, statetable.Decoded(applyAdopt))
-	reg.Handle(KindFail, "pipeline_fail", ProtocolSince, statetable.Decoded(applyFail))
+	reg.Handle(KindAssign, "pipeline_assign", clusterversion.Pipelines, statetable.Decoded(applyAssign))
+	reg.Handle(KindCommit, "pipeline_commit", clusterversion.Pipelines, statetable.Decoded(applyCommit))
+	reg.Handle(KindAdopt, "pipeline_adopt", clusterversion.Owners, statetable.Decoded(applyAdopt))
+	reg.Handle(KindFail, "pipeline_fail", clusterversion.RuntimeProtocol, statetable.Decoded(applyFail))
 	state.Payload[Commit](reg, KindCommit)
 	state.Payload[Fail](reg, KindFail)
 	reg.Unaudited("the leader and the runtimes only carry out what a user has applied", KindAssign, KindCommit, KindAdopt, KindFail)

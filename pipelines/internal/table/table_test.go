@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/pipelines/api"
 	"nekoq/services/command"
 	"nekoq/services/owner"
@@ -27,7 +28,7 @@ func rejected(c formats.Command) formats.Command {
 
 // samples are only ever appended, because revisions follow from their positions.
 func samples() []formats.Command {
-	session, upgrade, restored := state.OpenSession(0), state.SetClusterVersion(since), state.Restored(time.Unix(1_800_000_000, 0), 1000)
+	session, upgrade, restored := state.OpenSession(0), state.SetClusterVersion(clusterversion.Pipelines), state.Restored(time.Unix(1_800_000_000, 0), 1000)
 	definition := Definition{Spec: []byte(`{"a":1}`), Grants: []string{"warehouse/secret/a/b/c"}, Parallel: 2, HoldsLog: true}
 	holder, ref := Holder{Runtime: "runtime", Instance: "instance"}, &Ref{Name: "orders"}
 	commit := func(token, batch uint64, complete bool) formats.Command {
@@ -39,7 +40,7 @@ func samples() []formats.Command {
 	}
 
 	lease := api.Lease{Runtime: "runtime", Pipeline: "old", Token: 1019}
-	owners := state.SetClusterVersion(owner.Since)
+	owners := state.SetClusterVersion(clusterversion.Owners)
 	approval := func(user, binding string) Approval {
 		return Approval{Recorded: true, Owner: owner.Owner{User: user, Created: 4, Listener: "http"}, Bindings: []string{binding}}
 	}

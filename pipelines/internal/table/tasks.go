@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/pipelines/api"
 	"nekoq/services/errs"
@@ -97,7 +98,7 @@ func (m *Commit) Fields(c *record.Codec) {
 	c.Bytes(&m.Position)
 	c.Bool(&m.Complete)
 	(*Counts)(&m.Counts).Fields(c)
-	if c.Since(ProtocolSince, len(m.Delivery) > 0) {
+	if c.Since(clusterversion.RuntimeProtocol, len(m.Delivery) > 0) {
 		c.Bytes(&m.Delivery)
 	}
 }

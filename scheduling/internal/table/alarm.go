@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/owner"
@@ -44,10 +45,10 @@ func (a *Alarm) Fields(c *record.Codec) {
 	a.Stamp.Fields(c)
 
 	hasOptions := a.Email != "" || a.Repeat != 0
-	if c.Since(owner.Since, !a.Owner.IsZero() || hasOptions) {
+	if c.Since(clusterversion.Owners, !a.Owner.IsZero() || hasOptions) {
 		a.Owner.Fields(c)
 	}
-	if c.Since(EmailSince, hasOptions) {
+	if c.Since(clusterversion.AlertDelivery, hasOptions) {
 		c.String(&a.Email)
 		c.Uint(&a.Repeat)
 	}
@@ -151,7 +152,7 @@ type Sent struct {
 // Fields defines the stored encoding.
 func (s *Sent) Fields(c *record.Codec) {
 	record.List(c, &s.Numbers, record.Uint)
-	if c.Since(EmailSince, len(s.Alarms) > 0) {
+	if c.Since(clusterversion.AlertDelivery, len(s.Alarms) > 0) {
 		record.List(c, &s.Alarms, (*record.Codec).String)
 		c.Bool(&s.Withheld)
 	}

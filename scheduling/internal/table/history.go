@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -36,7 +37,7 @@ func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 		return
 	}
 	// A restore skips run numbers. The runs before that stay until enough have followed them.
-	if _, full := tx.Get(History, pairKey(job, uint32(current-keep))); full || !tx.AtLeastVersion(state.SiteSince) {
+	if _, full := tx.Get(History, pairKey(job, uint32(current-keep))); full || !tx.AtLeastVersion(clusterversion.Sites) {
 		statetable.DeleteRange(tx, History, pairKey(job, 0), pairKey(job, uint32(current-keep)))
 		statetable.DeleteRange(tx, Parts, partsKey(job, 0), partsKey(job, (current-keep)*runsPerBlock))
 	}

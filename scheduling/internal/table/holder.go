@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -28,7 +29,7 @@ type Holder struct {
 	Busy   uint64
 	Gone   bool // its lease has ended, and its runs are lost
 
-	Owner owner.Owner // who registered the worker; zero without authentication, or before UsersSince
+	Owner owner.Owner // who registered the worker; zero without authentication, or before clusterversion.RunUsers
 }
 
 // Fields defines the stored encoding.
@@ -118,7 +119,7 @@ type Join struct {
 func (j *Join) Fields(c *record.Codec) {
 	j.Holder.fields(c)
 	c.Uint(&j.TTL)
-	if c.Since(UsersSince, !j.Holder.Owner.IsZero()) {
+	if c.Since(clusterversion.RunUsers, !j.Holder.Owner.IsZero()) {
 		j.Holder.Owner.Fields(c)
 	}
 }

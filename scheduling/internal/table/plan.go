@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -195,7 +196,7 @@ func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 		rt.recordMissed(&head, &plan, f.Job, m)
 	}
 	for _, r := range f.Runs {
-		if rt.tx.AtLeastVersion(state.ClockSince) {
+		if rt.tx.AtLeastVersion(clusterversion.ClockSteps) {
 			plan.Ran = addRun(plan.Ran, r.Due)
 		}
 		run := Run{Due: r.Due, Moved: r.Moved, Cause: BySchedule, Version: r.Version}
@@ -254,7 +255,7 @@ func (s *Start) Fields(c *record.Codec) {
 }
 
 func (s *Start) laterFields(c *record.Codec) {
-	if c.Since(UsersSince, s.Authorized != 0) {
+	if c.Since(clusterversion.RunUsers, s.Authorized != 0) {
 		c.Uint(&s.Authorized)
 	}
 }
@@ -269,9 +270,6 @@ func (s *Start) fields(c *record.Codec) {
 		c.Bool(&r.Moved)
 	})
 }
-
-// TracedSince is the first cluster version with KindStartTraced.
-const TracedSince = 2
 
 // StartTraced is the payload of KindStartTraced. The result is Started.
 type StartTraced struct {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/state"
 )
@@ -38,7 +39,7 @@ func resetAfterRestore(tx *state.Tx, r *state.Restoration) error {
 	}
 	rt.flush()
 
-	if tx.AtLeastVersion(state.SiteSince) {
+	if tx.AtLeastVersion(clusterversion.Sites) {
 		for _, counter := range []string{"job", "notice"} {
 			last := max(lastNumber(tx, counter), lastNumber(newest(tx, r), counter))
 			tx.Put(Numbers, []byte(counter), key64(last+minSkipped+uint64(r.Gap()/time.Minute)))
@@ -60,7 +61,7 @@ func newest(tx *state.Tx, r *state.Restoration) state.Reader {
 
 func skipRunNumbers(tx *state.Tx, r *state.Restoration, head *Head, plan *Plan, job uint32) error {
 	later, _, err := statetable.Read[Plan](newest(tx, r), Plans, key32(job))
-	if err != nil || !tx.AtLeastVersion(state.SiteSince) {
+	if err != nil || !tx.AtLeastVersion(clusterversion.Sites) {
 		return err
 	}
 	plan.Seq = max(plan.Seq, later.Seq) + minSkipped + head.Rules.KeepRuns + skipFactor*uint64(r.Gap()/time.Second)

@@ -93,7 +93,7 @@ func (rt *runTx) rewind(job uint32) error {
 		rt.assignOrQueue(head, k, &run, 0)
 	}
 
-	// Runs from before state.ClockSince are only in the history.
+	// Runs from before clusterversion.ClockSteps are only in the history.
 	var dues []uint64
 	err = ScanHistory(rt.tx, job, 0, func(_ uint64, open *Run, e *Entry) bool {
 		if open != nil {

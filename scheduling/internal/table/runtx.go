@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -95,7 +96,7 @@ func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
 		part.Shards = uint64(len(parts))
 		if i == 0 {
 			part.PartsLeft = part.Shards
-		} else if len(run.Params) > MaxOutput && rt.tx.AtLeastVersion(2) {
+		} else if len(run.Params) > MaxOutput && rt.tx.AtLeastVersion(clusterversion.Budgets) {
 			part.Params = nil // ReadRun takes them from the first part
 		}
 		if head.Rules.Pinned {

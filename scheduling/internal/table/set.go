@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -51,10 +52,10 @@ func (s *Set) Fields(c *record.Codec) {
 	})
 
 	sendsEmail := slices.ContainsFunc(s.Jobs, func(d Definition) bool { return d.SendsEmail })
-	if c.Since(owner.Since, !s.Owner.IsZero() || sendsEmail) {
+	if c.Since(clusterversion.Owners, !s.Owner.IsZero() || sendsEmail) {
 		s.Owner.Fields(c)
 	}
-	if c.Since(EmailSince, sendsEmail) {
+	if c.Since(clusterversion.AlertDelivery, sendsEmail) {
 		flags := uint64(len(s.Jobs))
 		c.Uint(&flags)
 		if flags != uint64(len(s.Jobs)) {
@@ -109,7 +110,7 @@ func FindJob(r state.Reader, area, name string) (job uint32, ok bool) {
 }
 
 func (t *appliers) applySet(tx *state.Tx, cmd *command.Command, p Set) ([]byte, error) {
-	if _, err := p.Check(tx, t.areas.Exists, tx.AtLeastVersion(2)); err != nil {
+	if _, err := p.Check(tx, t.areas.Exists, tx.AtLeastVersion(clusterversion.Budgets)); err != nil {
 		return nil, err
 	}
 

@@ -31,6 +31,7 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
@@ -89,12 +90,6 @@ const (
 	KindEmailed        command.Kind = 0x401a // deletes the Email of a RunKey
 	KindRewind         command.Kind = 0x401b // follows the clock back; no payload
 )
-
-// EmailSince is the first cluster version that has email, reminders and silences.
-const EmailSince = 3
-
-// UsersSince is the first cluster version that has Holder.Owner and Start.Authorized.
-const UsersSince = 4
 
 // The topics of events.
 const (
@@ -184,10 +179,10 @@ func Register(reg *state.Registry, areas Areas, leases *leasetable.Owners) {
 	reg.Handle(KindDeleteAlarm, "jobs_delete_alarm", 1, statetable.Decoded(applyDeleteAlarm))
 	reg.Handle(KindSent, "jobs_sent", 1, statetable.Decoded(applySent))
 	reg.Handle(KindMissing, "jobs_missing", 1, statetable.Decoded(applyMissing))
-	reg.Handle(KindStartTraced, "jobs_start_traced", TracedSince, statetable.Decoded(applyStartTraced))
-	reg.Handle(KindRemind, "jobs_remind", EmailSince, statetable.Decoded(applyRemind))
-	reg.Handle(KindEmailed, "jobs_emailed", EmailSince, statetable.Decoded(applyEmailed))
-	reg.Handle(KindRewind, "jobs_rewind", state.ClockSince, applyRewind)
+	reg.Handle(KindStartTraced, "jobs_start_traced", clusterversion.TracedRuns, statetable.Decoded(applyStartTraced))
+	reg.Handle(KindRemind, "jobs_remind", clusterversion.AlertDelivery, statetable.Decoded(applyRemind))
+	reg.Handle(KindEmailed, "jobs_emailed", clusterversion.AlertDelivery, statetable.Decoded(applyEmailed))
+	reg.Handle(KindRewind, "jobs_rewind", clusterversion.ClockSteps, applyRewind)
 	state.Payload[Sent](reg, KindSent)
 	state.Payload[Set](reg, KindSet)
 	state.Payload[Join](reg, KindJoin)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/owner"
@@ -80,11 +81,11 @@ func TestFormats(t *testing.T) {
 		{Kind: KindSet, Payload: record.Encode(&Set{Delete: []Deletion{{Area: "default", Name: "b", IfRevision: &one}}}), Refused: true},
 		{Kind: KindSet, Payload: record.Encode(&Set{Delete: []Deletion{{Area: "default", Name: "b"}}})},
 		named(KindDeleteCalendar, "feasts"),
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(TracedSince).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.TracedRuns).Payload},
 		{Kind: KindStartTraced, Payload: record.Encode(&StartTraced{
 			Start: Start{Area: "default", Name: "a", Cause: ByBackfill}, Trace: tracecontext.Trace{Parent: "parent", State: "state"},
 		})},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.Owners).Payload},
 		{Kind: KindSetAlarm, Payload: record.Encode(&Alarm{Name: "ops", Topic: "t", Owner: ann})},
 		{Kind: KindSet, Payload: record.Encode(&Set{Owner: ann, Jobs: []Definition{
 			{Area: "default", Name: "a", Definition: []byte("{}"), Rules: rulesOf(nil)}, // is taken over
@@ -100,7 +101,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "d", Cause: ByHand})},
 		{Kind: KindCancel, Payload: record.Encode(&Cancel{Items: []CancelItem{{Key: RunKey{4, 1, 0}, Whole: true, Outcome: Killed}}})},
 		{Kind: KindEmailed, Payload: record.Encode(&RunKey{4, 1, 0})},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(UsersSince).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.RunUsers).Payload},
 		{Kind: KindJoin, Payload: record.Encode(&Join{Holder: Holder{Name: "w", Area: "default", Slots: 1, Owner: owner.Owner{User: "ann", Created: 7, Credential: "token/t"}}, TTL: 1000})},
 		{Kind: KindStart, Payload: record.Encode(&Start{Area: "default", Name: "d", Cause: ByBackfill, Authorized: 1 << 20})},
 		{Kind: KindStartTraced, Payload: record.Encode(&StartTraced{

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/access/policy"
 	"nekoq/services/command"
@@ -40,7 +41,7 @@ func authApplier[P any, F record.Pointer[P]](apply func(tx *state.Tx, m AuthMeta
 // raiseRevision stores m with the next auth revision, and returns that revision.
 func raiseRevision(tx *state.Tx, m AuthMeta) uint64 {
 	m.Revision++
-	if m.OwnersSince == 0 && tx.ClusterVersion() >= 3 {
+	if m.OwnersSince == 0 && tx.ClusterVersion() >= clusterversion.Owners {
 		m.OwnersSince = m.Revision
 	}
 	tx.Put(Meta, MetaKey, record.Encode(&m))
@@ -324,9 +325,9 @@ const runtimeRole = "system:runtime"
 func isBuiltIn(tx *state.Tx, role string) bool {
 	if IsTagRole(role) {
 		_, isStored := tx.Get(Roles, []byte(role))
-		return !isStored && tx.AtLeastVersion(RabbitSince)
+		return !isStored && tx.AtLeastVersion(clusterversion.RabbitMQAccounts)
 	}
-	return builtInRules[role] != nil && (role != runtimeRole || tx.ClusterVersion() >= 2)
+	return builtInRules[role] != nil && (role != runtimeRole || tx.ClusterVersion() >= clusterversion.RuntimeRole)
 }
 
 // kindsOfVersion1 are the kinds of resources that every release can parse.
@@ -335,25 +336,25 @@ var kindsOfVersion1 = strings.Fields("key lock election lease area config secret
 // checkRules rejects malformed rules, and kinds and listeners that a node of an older release would reject.
 func checkRules(tx *state.Tx, lines []string) error {
 	rules, err := policy.ParseAll("rules", lines)
-	if err != nil || tx.AtLeastVersion(RabbitSince) {
+	if err != nil || tx.AtLeastVersion(clusterversion.RabbitMQAccounts) {
 		return err
 	}
 
 	for i := range rules {
 		if isRabbitKind(rules[i].Kind) {
-			return state.ErrVersionTooOld("rules of the kind "+rules[i].Kind, 4, tx.ClusterVersion())
+			return state.ErrVersionTooOld("rules of the kind "+rules[i].Kind, clusterversion.RabbitMQAccounts, tx.ClusterVersion())
 		}
-		if tx.ClusterVersion() < 3 && slices.Contains(rules[i].Doors, "amqp") {
-			return state.ErrVersionTooOld("rules with via amqp", 3, tx.ClusterVersion())
+		if tx.ClusterVersion() < clusterversion.AMQP && slices.Contains(rules[i].Doors, "amqp") {
+			return state.ErrVersionTooOld("rules with via amqp", clusterversion.AMQP, tx.ClusterVersion())
 		}
-		if tx.ClusterVersion() >= 2 {
+		if tx.ClusterVersion() >= clusterversion.RulesForMoreServices {
 			continue
 		}
 		if kind := rules[i].Kind; slices.Contains(policy.Kinds(), kind) && !slices.Contains(kindsOfVersion1, kind) {
-			return state.ErrVersionTooOld("rules of the kind "+kind, 2, tx.ClusterVersion())
+			return state.ErrVersionTooOld("rules of the kind "+kind, clusterversion.RulesForMoreServices, tx.ClusterVersion())
 		}
 		if slices.Contains(rules[i].Doors, "grpc") {
-			return state.ErrVersionTooOld("rules with via grpc", 2, tx.ClusterVersion())
+			return state.ErrVersionTooOld("rules with via grpc", clusterversion.RulesForMoreServices, tx.ClusterVersion())
 		}
 	}
 	return nil
@@ -516,7 +517,7 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 		return nil, err
 	}
 
-	if !tx.AtLeastVersion(sweepOnDemandSince) || tx.Index(IndexName).(*index).needsTokenSweep(cmd.Time) {
+	if !tx.AtLeastVersion(clusterversion.TokenSweepOnDemand) || tx.Index(IndexName).(*index).needsTokenSweep(cmd.Time) {
 		if err := sweepTokens(tx, cmd.Time, t.Creator); err != nil {
 			return nil, err
 		}
@@ -527,9 +528,6 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 	tx.Put(Tokens, []byte(t.ID), row)
 	return row, nil
 }
-
-// sweepOnDemandSince is the cluster version from which creating a token reads the others only if it must.
-const sweepOnDemandSince = 4
 
 // sweepTokens deletes expired tokens, and checks that there is room for a new one. It keeps that token's
 // creator, which may have expired while its request was in flight.
@@ -551,7 +549,7 @@ func applyTokenDelete(tx *state.Tx, p Name) ([]byte, error) {
 	if _, ok := tx.Get(Tokens, []byte(p.Name)); !ok {
 		return nil, errTokenNotFound(p.Name)
 	}
-	if tx.AtLeastVersion(RevokeSince) { // the cluster reached it while the command was on its way
+	if tx.AtLeastVersion(clusterversion.Revocations) { // the cluster reached it while the command was on its way
 		return applyTokenRevoke(tx, Revoke{Token: p.Name})
 	}
 	tx.Delete(Tokens, []byte(p.Name))

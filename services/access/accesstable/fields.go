@@ -3,6 +3,7 @@ package accesstable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/record"
 )
 
@@ -20,11 +21,11 @@ func (u *User) Fields(c *record.Codec) {
 	record.List(c, &u.Networks, (*record.Codec).String)
 	c.Uint(&u.Created)
 	isRabbit := u.Confined || len(u.Tags) > 0
-	if c.Since(3, u.Origin != "" || len(u.Fingerprint) > 0 || isRabbit) {
+	if c.Since(clusterversion.ImportedAccounts, u.Origin != "" || len(u.Fingerprint) > 0 || isRabbit) {
 		c.String(&u.Origin)
 		c.Bytes(&u.Fingerprint)
 	}
-	if c.Since(RabbitSince, isRabbit) {
+	if c.Since(clusterversion.RabbitMQAccounts, isRabbit) {
 		c.Bool(&u.Confined)
 		record.List(c, &u.Tags, (*record.Codec).String)
 	}
@@ -71,7 +72,7 @@ func (t *Token) Fields(c *record.Codec) {
 	c.Int(&t.Expires)
 	c.Int(&t.Created)
 	c.String(&t.Actor)
-	if c.Since(3, t.Imported || t.Lineage != Lineage{} || t.Rewound != 0) {
+	if c.Since(clusterversion.ImportedAccounts, t.Imported || t.Lineage != Lineage{} || t.Rewound != 0) {
 		c.Bool(&t.Imported)
 	}
 	t.Lineage.fields(c, &t.Rewound)
@@ -79,7 +80,7 @@ func (t *Token) Fields(c *record.Codec) {
 
 // fields encodes the end of a token or key.
 func (l *Lineage) fields(c *record.Codec, rewound *int64) {
-	if c.Since(RevokeSince, *l != Lineage{} || *rewound != 0) {
+	if c.Since(clusterversion.Revocations, *l != Lineage{} || *rewound != 0) {
 		c.String(&l.Creator)
 		c.String(&l.Survived)
 	}
@@ -217,7 +218,7 @@ func (p *Import) Fields(c *record.Codec) {
 
 	isRabbit := slices.ContainsFunc(p.Roles, func(r ImportedRole) bool { return r.Grant != HostGrant{} }) ||
 		slices.ContainsFunc(p.Users, func(u ImportedUser) bool { return u.Confined || len(u.Tags) > 0 })
-	if c.Since(RabbitSince, isRabbit) {
+	if c.Since(clusterversion.RabbitMQAccounts, isRabbit) {
 		for i := range p.Roles {
 			p.Roles[i].Grant.Fields(c)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -28,7 +29,7 @@ func tokenStore(t *testing.T) func(id string, now, expires int64) *Directory {
 		require.NoError(t, err)
 		require.NoError(t, results[0].Err)
 	}
-	apply(state.SetClusterVersion(sweepOnDemandSince), command.Command{Kind: KindUserAdd, Payload: record.Encode(&User{Name: "u"})})
+	apply(state.SetClusterVersion(clusterversion.TokenSweepOnDemand), command.Command{Kind: KindUserAdd, Payload: record.Encode(&User{Name: "u"})})
 
 	return func(id string, now, expires int64) *Directory {
 		apply(command.Command{Kind: KindTokenAdd, Time: now, Payload: record.Encode(&Token{ID: id, User: "u", Expires: expires})})

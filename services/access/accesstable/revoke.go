@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/credentials"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -13,7 +14,7 @@ import (
 )
 
 // RevokeSince is the first cluster version that records who created a credential, and remembers revocations.
-const RevokeSince = 4
+const RevokeSince = clusterversion.Revocations
 
 // Lineage says which credential created a token or a key. Credentials are named as in auth.Shown.By: token/ID or key/ID.
 type Lineage struct {
@@ -178,7 +179,7 @@ func errTokenNotFound(id string) error {
 
 // stopWritesInFlight makes the writes that a deleted credential has sent fail their guard.
 func stopWritesInFlight(tx *state.Tx) error {
-	if !tx.AtLeastVersion(RevokeSince) {
+	if !tx.AtLeastVersion(clusterversion.Revocations) {
 		return nil
 	}
 	return RaiseRevision(tx)

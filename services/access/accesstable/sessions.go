@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -42,7 +43,7 @@ func applySessionAdd(tx *state.Tx, cmd *command.Command, s Session) ([]byte, err
 	}
 
 	_, isListed := tx.Get(Sessions, []byte(s.ID))
-	if _, hasEnded := tx.Get(Ended, []byte(s.ID)); (isListed || hasEnded) && tx.AtLeastVersion(RevokeSince) {
+	if _, hasEnded := tx.Get(Ended, []byte(s.ID)); (isListed || hasEnded) && tx.AtLeastVersion(clusterversion.Revocations) {
 		return nil, nil // a node repeats the command until it has the result
 	}
 

@@ -10,10 +10,10 @@ import (
 	"errors"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/migration/migrationtable"
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
@@ -295,9 +295,9 @@ func Register(reg *state.Registry) {
 	reg.Handle(KindRecover, "auth_recover", 1, statetable.WithCommand(applyRecover))
 	reg.Handle(KindGroupSet, "auth_group_set", 1, withMeta(applyGroupSet))
 	reg.Handle(KindGroupDelete, "auth_group_delete", 1, withMeta(applyGroupDelete))
-	reg.Handle(KindImport, "auth_import", migrationtable.Version, statetable.WithCommand(applyImport))
-	reg.Handle(KindTokenRevoke, "auth_token_revoke", RevokeSince, statetable.Decoded(applyTokenRevoke))
-	reg.Handle(KindRabbitChange, "auth_rabbitmq_change", RabbitSince, statetable.Decoded(applyRabbitChange))
+	reg.Handle(KindImport, "auth_import", clusterversion.Migrations, statetable.WithCommand(applyImport))
+	reg.Handle(KindTokenRevoke, "auth_token_revoke", clusterversion.Revocations, statetable.Decoded(applyTokenRevoke))
+	reg.Handle(KindRabbitChange, "auth_rabbitmq_change", clusterversion.RabbitMQAccounts, statetable.Decoded(applyRabbitChange))
 	reg.Feature("RabbitMQ users", KindRabbitChange)
 	reg.Feature("cascade", KindTokenRevoke)
 	reg.HandleGuard(KindGuard, "auth_guarded", 1, CheckUnchanged)

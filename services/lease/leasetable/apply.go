@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/migration/migrationtable"
@@ -24,8 +25,6 @@ const (
 	KindRenew           command.Kind = 0x0203
 	KindRevoke          command.Kind = 0x0204
 	KindRevokeUnchanged command.Kind = 0x0205
-
-	revokeUnchangedSince = 4 // cluster version
 )
 
 // End notifies an owner that a lease has ended.
@@ -72,7 +71,7 @@ func Register(reg *state.Registry) *Owners {
 	reg.Handle(KindGrant, "lease_grant", 1, applyGrant)
 	reg.Handle(KindRenew, "lease_renew", 1, o.applyRenew)
 	reg.Handle(KindRevoke, "lease_revoke", 1, o.applyRevoke)
-	reg.Handle(KindRevokeUnchanged, "lease_revoke_unchanged", revokeUnchangedSince, o.applyRevokeUnchanged)
+	reg.Handle(KindRevokeUnchanged, "lease_revoke_unchanged", clusterversion.RevokeUnchanged, o.applyRevokeUnchanged)
 	reg.Unaudited("leases are short-lived, and the deletion of their keys is audited",
 		KindStep, KindExpire, KindGrant, KindRenew, KindRevoke, KindRevokeUnchanged)
 	reg.Periodic(KindStep, KindRenew)
@@ -205,7 +204,7 @@ func (o *Owners) revokeForUser(tx *state.Tx, id uint64, cmd *command.Command) ([
 // RevokeIfUnchanged returns a command that revokes a lease only if it is still the grant, with the keys,
 // that v shows. It fails with revision_mismatch otherwise. In an older cluster it has no condition.
 func RevokeIfUnchanged(v *state.View, id uint64) (command.Kind, []byte) {
-	if v.ClusterVersion() < revokeUnchangedSince {
+	if v.ClusterVersion() < clusterversion.RevokeUnchanged {
 		return KindRevoke, EncodeID(id)
 	}
 	return KindRevokeUnchanged, record.AppendBytes(EncodeID(id), fingerprint(v, id))

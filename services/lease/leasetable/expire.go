@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -188,7 +189,7 @@ func (e *expiryBatch) collectKeys(tx *state.Tx, o *Owners, maxKeys int) (leases 
 			if i == 0 && weight < state.CommandBudget {
 				partKeys, partRows = len(e.keys), len(e.rows)
 			}
-			if tx.AtLeastVersion(2) {
+			if tx.AtLeastVersion(clusterversion.Budgets) {
 				weight += o.weigh(tx, attached)
 			}
 			return true

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -79,7 +80,7 @@ func TestRevokeIfUnchanged(t *testing.T) {
 
 	k.do(KindGrant, grant)
 	require.NoError(t, k.do(checked()).Err, "before the upgrade")
-	upgrade := state.SetClusterVersion(revokeUnchangedSince)
+	upgrade := state.SetClusterVersion(clusterversion.RevokeUnchanged)
 	k.do(upgrade.Kind, upgrade.Payload)
 
 	for _, change := range []command.Command{{Kind: KindGrant, Payload: grant}, {Kind: 0x3000, Payload: []byte("\x07key")}} {
@@ -301,7 +302,7 @@ func TestFormats(t *testing.T) {
 		})
 		reg.Unaudited("a test", 0x3000)
 	}
-	upgrade, grantedAt3 := state.SetClusterVersion(revokeUnchangedSince), sha256.Sum256([]byte{3})
+	upgrade, grantedAt3 := state.SetClusterVersion(clusterversion.RevokeUnchanged), sha256.Sum256([]byte{3})
 	formats.Check(t, register, []formats.Command{
 		{Kind: KindStep, Payload: EncodeStep(0, 300)},
 		{Kind: KindGrant, Payload: (&Grant{ID: 7, TTL: 2000, Owner: OwnerWarehouse, Auto: true, Meta: []byte("meta")}).Encode()},

@@ -1,6 +1,7 @@
 package migrationtable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -21,9 +22,9 @@ func Register(reg *state.Registry) {
 	reg.Table(Objects, "migration_objects")
 	reg.AddIndex(indexGuard, []state.TableID{Records}, func() state.Index { return new(guard) })
 
-	reg.Handle(KindBegin, "migration_begin", Version, statetable.Decoded(applyBegin))
-	reg.Handle(KindUpdate, "migration_update", Version, statetable.Decoded(applyUpdate))
-	reg.Handle(KindDelete, "migration_delete", Version, statetable.Decoded(applyDelete))
+	reg.Handle(KindBegin, "migration_begin", clusterversion.Migrations, statetable.Decoded(applyBegin))
+	reg.Handle(KindUpdate, "migration_update", clusterversion.Migrations, statetable.Decoded(applyUpdate))
+	reg.Handle(KindDelete, "migration_delete", clusterversion.Migrations, statetable.Decoded(applyDelete))
 	reg.Audited(KindBegin, KindUpdate, KindDelete)
 }
 

@@ -3,6 +3,7 @@ package migrationtable
 import (
 	"testing"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -19,7 +20,7 @@ func samples(token uint64) []formats.Command {
 	session := state.OpenSession(0)
 	return []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload}, // on an empty state the upgrade would not be audited
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(Version).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.Migrations).Payload},
 		{Kind: KindBegin, Payload: record.Encode(&Begin{Etcd, "cdf818194e3a8c32", "http://etcd1:2379"})},
 		update(1, Frozen, Object{Type: "user", Name: "ann", Data: []byte("x")}, Object{Type: "alarm", Name: "1"}),
 		update(3, Copying, Object{Type: "alarm", Name: "1", Deleted: true}),

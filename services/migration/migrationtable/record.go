@@ -7,6 +7,7 @@ package migrationtable
 import (
 	"cmp"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -14,7 +15,7 @@ import (
 )
 
 // Version is the first cluster version with migrations.
-const Version = 3
+const Version = clusterversion.Migrations
 
 // The tables of migrations.
 const (

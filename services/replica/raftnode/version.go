@@ -3,16 +3,14 @@ package raftnode
 import (
 	"context"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
-// Nodes before cluster version largeCommandsSince neither forward nor accept a payload above largeCommandBytes.
-const (
-	largeCommandBytes  = 15 << 20
-	largeCommandsSince = 4
-)
+// Nodes before clusterversion.LargeCommands neither forward nor accept a payload above largeCommandBytes.
+const largeCommandBytes = 15 << 20
 
 // checkVersion rejects a command that some node could not apply. A follower checks its own commands
 // because its leader may be an older release, and the leader checks forwarded ones for the same reason.
@@ -29,8 +27,8 @@ func (n *Node) checkVersion(ctx context.Context, cmd *command.Command) error {
 	}
 	defer view.Release()
 
-	if isLarge && view.ClusterVersion() < largeCommandsSince {
-		return state.ErrVersionTooOld("a write of more than 15 MiB", largeCommandsSince, view.ClusterVersion())
+	if isLarge && view.ClusterVersion() < clusterversion.LargeCommands {
+		return state.ErrVersionTooOld("a write of more than 15 MiB", clusterversion.LargeCommands, view.ClusterVersion())
 	}
 	return n.machine.CheckVersion(cmd)
 }

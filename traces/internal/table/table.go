@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -20,14 +21,11 @@ const (
 	KindDelete command.Kind = 0x8001 // Ref
 )
 
-// since is the first cluster version that has these commands.
-const since = 2
-
 // Register declares the table and the appliers.
 func Register(reg *state.Registry) {
 	reg.Table(Rates, "sampling_rates")
-	reg.Handle(KindSet, "sampling_set", since, statetable.Decoded(applySet))
-	reg.Handle(KindDelete, "sampling_delete", since, statetable.Decoded(applyDelete))
+	reg.Handle(KindSet, "sampling_set", clusterversion.Traces, statetable.Decoded(applySet))
+	reg.Handle(KindDelete, "sampling_delete", clusterversion.Traces, statetable.Decoded(applyDelete))
 	reg.Audited(KindSet, KindDelete)
 }
 

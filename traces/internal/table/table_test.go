@@ -3,6 +3,7 @@ package table
 import (
 	"testing"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -12,7 +13,7 @@ import (
 
 // Samples are only ever appended.
 func samples() []formats.Command {
-	session, upgrade := state.OpenSession(0), state.SetClusterVersion(since)
+	session, upgrade := state.OpenSession(0), state.SetClusterVersion(clusterversion.Traces)
 	return []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload}, // on an empty state the upgrade would not be audited
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},

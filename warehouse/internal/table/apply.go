@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -52,7 +53,7 @@ func Register(reg *state.Registry, leases *leasetable.Owners) {
 	reg.Handle(KindRevert, "warehouse_revert", 1, statetable.WithCommand(applyRevert))
 	state.Payload[RevertCommand](reg, KindRevert)
 	reg.Handle(KindCopy, "warehouse_copy", 1, statetable.WithCommand(applyCopy))
-	reg.Handle(KindImport, "warehouse_import", migrationtable.Version, statetable.WithCommand(applyImport))
+	reg.Handle(KindImport, "warehouse_import", clusterversion.Migrations, statetable.WithCommand(applyImport))
 	leases.OnRevoke(leasetable.OwnerWarehouse, deleteLeasedKeys)
 	leases.Weigh(leasetable.OwnerWarehouse, weighKey)
 

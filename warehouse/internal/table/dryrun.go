@@ -3,6 +3,7 @@ package table
 import (
 	"math"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/migration/migrationtable"
 	"nekoq/services/state"
 )
@@ -28,9 +29,9 @@ func (w *writer) reader() state.Reader {
 // budgeted reports whether the cluster version enforces the limits of one revision.
 func (w *writer) budgeted() bool {
 	if w.view != nil {
-		return w.view.ClusterVersion() >= 2
+		return w.view.ClusterVersion() >= clusterversion.Budgets
 	}
-	return w.tx.AtLeastVersion(2)
+	return w.tx.AtLeastVersion(clusterversion.Budgets)
 }
 
 // DryRun rejects a copy of the planned keys that exceeds a limit or a quota, as the applier would.

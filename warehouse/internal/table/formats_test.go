@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -64,7 +65,7 @@ func TestFormats(t *testing.T) {
 
 // importSamples empties the store, and imports into it.
 func importSamples() []formats.Command {
-	upgrade := state.SetClusterVersion(migrationtable.Version)
+	upgrade := state.SetClusterVersion(clusterversion.Migrations)
 	samples := []formats.Command{
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},
 		{Kind: KindTxn, Payload: record.Encode(&Txn{Then: []api.Op{{Delete: &api.DeleteOp{Span: api.FromKey([]byte("a"))}}}})},

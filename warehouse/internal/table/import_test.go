@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/lease/leasetable"
@@ -41,7 +42,7 @@ func openTarget(t *testing.T) *target {
 	s := &target{store: newStoreOf(t, t.TempDir(), reg), t: t}
 	t.Cleanup(func() { require.NoError(t, s.m.Close()) })
 
-	upgrade := state.SetClusterVersion(migrationtable.Version)
+	upgrade := state.SetClusterVersion(clusterversion.Migrations)
 	s.must(upgrade.Kind, upgrade.Payload)
 	s.must(KindQuota, (&QuotaCommand{MaxKeys: 1000}).Encode())
 	return s

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -196,7 +197,7 @@ func (g *growth) removeOnce(key []byte, size int) {
 		g.size.add(key, 0, size)
 		return
 	}
-	if g.w.tx.AtLeastVersion(3) {
+	if g.w.tx.AtLeastVersion(clusterversion.QuotaAfterRemoval) {
 		if g.removed == nil {
 			g.removed = map[string]bool{}
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -23,15 +24,12 @@ type RevertCommand struct {
 	UnchangedSince uint64 // if not 0, no key of the span may have changed after this revision
 }
 
-// RevertConditionSince is the first cluster version that has RevertCommand.UnchangedSince.
-const RevertConditionSince = 4
-
 // Fields defines the stored format.
 func (c *RevertCommand) Fields(f *record.Codec) {
 	f.Uint(&c.Revision)
 	f.Bytes(&c.Key)
 	f.Bytes(&c.End)
-	if f.Since(RevertConditionSince, c.UnchangedSince != 0) {
+	if f.Since(clusterversion.ConditionalRevert, c.UnchangedSince != 0) {
 		f.Uint(&c.UnchangedSince)
 	}
 }

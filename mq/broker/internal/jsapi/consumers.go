@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
@@ -114,7 +115,7 @@ func (s *stream) checkChange(g *topology.NamedGroup, req *consumerRequest) (unch
 	c := &req.requested
 	needsVersion2 := c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending ||
 		c.HeadersOnly || max(c.MaxRequestBatch, c.MaxRequestMaxBytes) > 0 || c.MaxRequestExpires > 0
-	return s.view.ClusterVersion() < 2 && !needsVersion2 && s.consumerAgreesWith(g, c), nil
+	return s.view.ClusterVersion() < clusterversion.StreamSettings && !needsVersion2 && s.consumerAgreesWith(g, c), nil
 }
 
 // chooseStart applies the deliver policy of a new consumer.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
@@ -72,7 +73,7 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 		return nil, server.NewJSStreamNameExistError()
 	case s.Stream != nil:
 		err = checkStreamUpdate(&old, &c)
-	case view.ClusterVersion() < 2 && s.agreesWith(&requested) && !slices.ContainsFunc(c.Subjects, s.isForeign):
+	case view.ClusterVersion() < clusterversion.StreamSettings && s.agreesWith(&requested) && !slices.ContainsFunc(c.Subjects, s.isForeign):
 		return nil, nil // lets applications start during an upgrade
 	}
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/natsserver"
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/internal/table/mqtttable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -99,7 +99,7 @@ func (h *Hooks) progress(c replica.Consistency) (p mqtttable.Progress, isUpgrade
 	defer view.Release()
 
 	p, err = mqtttable.ReadProgress(view)
-	return p, view.ClusterVersion() >= stored.MQTTVersion, err
+	return p, view.ClusterVersion() >= clusterversion.MQTT, err
 }
 
 // IsServing reports whether nats-server may have to serve MQTT clients.

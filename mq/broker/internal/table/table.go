@@ -3,6 +3,7 @@
 package table
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/record"
@@ -49,7 +50,7 @@ func (p *Changes) Fields(c *record.Codec) {
 // Register declares the table and the applier.
 func Register(reg *state.Registry) {
 	reg.Table(Inventory, "mq.stream_inventory")
-	reg.Handle(KindRecord, "mq_record_streams", 4, statetable.Decoded(applyRecord))
+	reg.Handle(KindRecord, "mq_record_streams", clusterversion.StreamRecords, statetable.Decoded(applyRecord))
 	reg.Unaudited("it records what the supervisor observed", KindRecord)
 	reg.Quiet(KindRecord)
 }

@@ -4,8 +4,8 @@
 package amqptable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/state"
 )
@@ -37,7 +37,7 @@ const (
 
 // Register declares the tables and the appliers, except those of RegisterLeases.
 func Register(reg *state.Registry) {
-	reg.OnUpgrade(stored.ManagementVersion, onUpgrade)
+	reg.OnUpgrade(clusterversion.AMQPManagement, onUpgrade)
 	reg.Table(Listeners, "mq_listeners")
 	reg.Table(AMQPConsumers, "mq_amqp_consumers")
 	reg.Table(Owned, "mq_owned")
@@ -47,25 +47,25 @@ func Register(reg *state.Registry) {
 	registerDefinitions(reg)
 	registerPolicies(reg)
 
-	reg.Handle(KindDeclareExchange, "mq_declare_exchange", stored.AMQPVersion, statetable.WithCommand(applyDeclareExchange))
-	reg.Handle(KindDeleteExchange, "mq_delete_exchange", stored.AMQPVersion, statetable.Decoded(applyDeleteExchange))
-	reg.Handle(KindChangeBinding, "mq_change_binding", stored.AMQPVersion, statetable.WithCommand(applyChangeBinding))
-	reg.Handle(KindDeclareQueue, "mq_declare_queue", stored.AMQPVersion, statetable.WithCommand(applyDeclareQueue))
-	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", stored.AMQPVersion, statetable.Decoded(applyDeleteQueueIf))
+	reg.Handle(KindDeclareExchange, "mq_declare_exchange", clusterversion.AMQP, statetable.WithCommand(applyDeclareExchange))
+	reg.Handle(KindDeleteExchange, "mq_delete_exchange", clusterversion.AMQP, statetable.Decoded(applyDeleteExchange))
+	reg.Handle(KindChangeBinding, "mq_change_binding", clusterversion.AMQP, statetable.WithCommand(applyChangeBinding))
+	reg.Handle(KindDeclareQueue, "mq_declare_queue", clusterversion.AMQP, statetable.WithCommand(applyDeclareQueue))
+	reg.Handle(KindDeleteQueueIf, "mq_delete_queue_if", clusterversion.AMQP, statetable.Decoded(applyDeleteQueueIf))
 	state.Payload[DeclareExchange](reg, KindDeclareExchange)
 	state.Payload[DeclareQueue](reg, KindDeclareQueue)
 	reg.Feature("AMQP", KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 	reg.Audited(KindDeclareExchange, KindDeleteExchange, KindChangeBinding, KindDeclareQueue, KindDeleteQueueIf)
 
-	reg.Handle(KindAddConsumer, "mq_add_consumer", stored.AMQPVersion, statetable.Decoded(applyAddConsumer))
-	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", stored.AMQPVersion, statetable.Decoded(applyRemoveConsumers))
-	reg.Handle(KindCloseClient, "mq_close_client", stored.AMQPVersion, statetable.Decoded(applyCloseClient))
-	reg.Handle(KindDeliver, "mq_deliver", stored.AMQPVersion, statetable.WithCommand(applyDeliver))
+	reg.Handle(KindAddConsumer, "mq_add_consumer", clusterversion.AMQP, statetable.Decoded(applyAddConsumer))
+	reg.Handle(KindRemoveConsumers, "mq_remove_consumers", clusterversion.AMQP, statetable.Decoded(applyRemoveConsumers))
+	reg.Handle(KindCloseClient, "mq_close_client", clusterversion.AMQP, statetable.Decoded(applyCloseClient))
+	reg.Handle(KindDeliver, "mq_deliver", clusterversion.AMQP, statetable.WithCommand(applyDeliver))
 	reg.Feature("AMQP", KindAddConsumer, KindRemoveConsumers, KindCloseClient, KindDeliver)
 	reg.Unaudited("consumers and temporary queues are data traffic", KindAddConsumer, KindRemoveConsumers, KindCloseClient)
 
-	reg.Handle(KindImportDefinitions, "mq_import_definitions", stored.AMQPVersion, statetable.WithCommand(applyImportDefinitions))
-	reg.Handle(KindImportMessages, "mq_import_messages", stored.AMQPVersion, statetable.WithCommand(applyImportMessages))
+	reg.Handle(KindImportDefinitions, "mq_import_definitions", clusterversion.AMQP, statetable.WithCommand(applyImportDefinitions))
+	reg.Handle(KindImportMessages, "mq_import_messages", clusterversion.AMQP, statetable.WithCommand(applyImportMessages))
 	state.Payload[ImportDefinitions](reg, KindImportDefinitions)
 	reg.Feature("migrating from RabbitMQ", KindImportDefinitions, KindImportMessages)
 	reg.Audited(KindImportDefinitions)

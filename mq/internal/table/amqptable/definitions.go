@@ -3,8 +3,8 @@ package amqptable
 import (
 	"bytes"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -21,7 +21,7 @@ const (
 
 func registerDefinitions(reg *state.Registry) {
 	reg.Table(DefinitionsDigests, "mq_definitions_digests")
-	reg.Handle(KindDefinitionsLoaded, "mq_definitions_loaded", stored.ManagementVersion, statetable.Decoded(applyDefinitionsLoaded))
+	reg.Handle(KindDefinitionsLoaded, "mq_definitions_loaded", clusterversion.AMQPManagement, statetable.Decoded(applyDefinitionsLoaded))
 	reg.Feature("definitions", KindDefinitionsLoaded)
 	reg.Unaudited("the imported objects are audited", KindDefinitionsLoaded)
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -54,10 +54,10 @@ type DeclareExchange struct {
 func (d *DeclareExchange) Fields(c *record.Codec) {
 	c.String(&d.Name)
 	d.Exchange.Fields(c)
-	if c.Since(stored.ManagementVersion, d.HasArguments() || d.PolicyRevision != 0) {
+	if c.Since(clusterversion.AMQPManagement, d.HasArguments() || d.PolicyRevision != 0) {
 		d.ArgumentFields(c)
 	}
-	if c.Since(stored.ManagementVersion, d.PolicyRevision != 0) {
+	if c.Since(clusterversion.AMQPManagement, d.PolicyRevision != 0) {
 		c.Uint(&d.PolicyRevision)
 		d.Policy.Fields(c)
 	}

@@ -3,10 +3,10 @@ package amqptable_test
 import (
 	"testing"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table"
 	"nekoq/mq/internal/table/amqptable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -24,7 +24,7 @@ func TestFormats(t *testing.T) {
 	}
 	formats.Check(t, table.Register, []formats.Command{
 		{Kind: topology.KindSetQueue, Payload: record.Encode(&topology.SetQueue{Name: "q"})},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(stored.ManagementVersion).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.AMQPManagement).Payload},
 		{Kind: amqptable.KindSetPolicy, Payload: record.Encode(&amqptable.SetPolicy{PolicyID: id, Spec: spec, IfRevision: new(uint64)})},
 		{Kind: amqptable.KindConfigureQueue, Payload: record.Encode(&amqptable.ConfigureQueue{Name: "q", Revision: 1, PolicyRevision: 2, Config: config})},
 		{Kind: amqptable.KindDeclareExchange, Payload: record.Encode(&amqptable.DeclareExchange{Name: "x"}), Refused: true}, // its policy is outdated

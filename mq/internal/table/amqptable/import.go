@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/queuetable"
@@ -37,7 +38,7 @@ func (p *ImportDefinitions) Fields(c *record.Codec) {
 	record.List(c, &p.Exchanges, record.Struct[ExchangeImport])
 	record.List(c, &p.Queues, record.Struct[QueueImport])
 	record.List(c, &p.Bindings, record.Struct[BindingImport])
-	if c.Since(stored.ManagementVersion, slices.ContainsFunc(p.Exchanges, func(e ExchangeImport) bool { return e.HasArguments() })) {
+	if c.Since(clusterversion.AMQPManagement, slices.ContainsFunc(p.Exchanges, func(e ExchangeImport) bool { return e.HasArguments() })) {
 		for i := range p.Exchanges {
 			p.Exchanges[i].ArgumentFields(c)
 		}
@@ -50,7 +51,7 @@ func applyImportDefinitions(tx *state.Tx, cmd *command.Command, p ImportDefiniti
 	}
 
 	migration, _ := migrationtable.Get(tx, ImportSystem) // Check has decoded it
-	if migration.Phase == migrationtable.Opening && tx.AtLeastVersion(stored.ManagementVersion) {
+	if migration.Phase == migrationtable.Opening && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		stored.DeleteRows(tx, Unclaimed, []byte{0}, []byte{math.MaxUint8}, math.MaxInt)
 	}
 
@@ -89,7 +90,7 @@ type importedObject interface {
 func putImported(tx *state.Tx, cmd *command.Command, object importedObject) {
 	existed := object.exists(topology.Of(tx))
 	object.put(tx, cmd)
-	if !existed && object.exists(topology.Of(tx)) && tx.AtLeastVersion(stored.ManagementVersion) {
+	if !existed && object.exists(topology.Of(tx)) && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		tx.Put(Unclaimed, object.Claim(topology.Of(tx)), nil)
 	}
 }
@@ -97,7 +98,7 @@ func putImported(tx *state.Tx, cmd *command.Command, object importedObject) {
 // removeImported spares an object that a client has declared or filled since the caller read the Usage.
 func removeImported(tx *state.Tx, cmd *command.Command, object importedObject) {
 	claim := object.Claim(topology.Of(tx))
-	if !tx.AtLeastVersion(stored.ManagementVersion) || claim.IsOpen(tx) {
+	if !tx.AtLeastVersion(clusterversion.AMQPManagement) || claim.IsOpen(tx) {
 		object.removeIfUnused(tx, cmd)
 	}
 	if !object.exists(topology.Of(tx)) {
@@ -106,7 +107,7 @@ func removeImported(tx *state.Tx, cmd *command.Command, object importedObject) {
 }
 
 // cascades reports whether a removal also deletes auto-delete exchanges, which a client may have declared.
-func cascades(tx *state.Tx) bool { return !tx.AtLeastVersion(stored.ManagementVersion) }
+func cascades(tx *state.Tx) bool { return !tx.AtLeastVersion(clusterversion.AMQPManagement) }
 
 func (e *ExchangeImport) exists(t *topology.Topology) bool {
 	_, exists := t.GetTopic(e.Name)
@@ -243,7 +244,7 @@ func awaitsCutOver(tx *state.Tx, name string, queue *topology.Queue) (bool, erro
 	if !queue.Imported {
 		return false, nil
 	}
-	if tx.AtLeastVersion(stored.ManagementVersion) && ClaimOnQueue(name).IsOpen(tx) {
+	if tx.AtLeastVersion(clusterversion.AMQPManagement) && ClaimOnQueue(name).IsOpen(tx) {
 		return true, nil
 	}
 	migration, err := migrationtable.Get(tx, ImportSystem)

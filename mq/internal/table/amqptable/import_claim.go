@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -40,7 +41,7 @@ func (c Claim) IsOpen(r state.Reader) bool {
 }
 
 func (c Claim) take(tx *state.Tx) {
-	if tx.AtLeastVersion(stored.ManagementVersion) && c.IsOpen(tx) {
+	if tx.AtLeastVersion(clusterversion.AMQPManagement) && c.IsOpen(tx) {
 		tx.DeleteFound(Unclaimed, c)
 	}
 }
@@ -88,7 +89,7 @@ func ReadUsage(view *state.View) *Usage {
 }
 
 func (u *Usage) isClaimed(c Claim) bool {
-	return u.view.ClusterVersion() >= stored.ManagementVersion && !c.IsOpen(u.view)
+	return u.view.ClusterVersion() >= clusterversion.AMQPManagement && !c.IsOpen(u.view)
 }
 
 func (u *Usage) holdsMessages(exchange *topology.Topic) bool {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
@@ -23,7 +24,7 @@ import (
 // the functions in onEnded.
 func RegisterLeases(reg *state.Registry, leases *leasetable.Owners, onEnded ...func(tx *state.Tx, lease uint64)) {
 	leases.OnRevoke(leasetable.OwnerMQ, func(tx *state.Tx, ends []leasetable.End) error { return onLeasesEnded(tx, ends, onEnded) })
-	reg.Handle(KindOpenListener, "mq_open_listener", stored.AMQPVersion, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p OpenListener) ([]byte, error) {
+	reg.Handle(KindOpenListener, "mq_open_listener", clusterversion.AMQP, statetable.WithCommand(func(tx *state.Tx, cmd *command.Command, p OpenListener) ([]byte, error) {
 		return applyOpenListener(tx, cmd, &p, leases)
 	}))
 	state.Payload[OpenListener](reg, KindOpenListener)
@@ -43,7 +44,7 @@ type OpenListener struct {
 func (o *OpenListener) Fields(c *record.Codec) {
 	c.String(&o.Node)
 	c.Uint(&o.TTL)
-	if c.Since(stored.MQTTVersion, o.Protocol != "") {
+	if c.Since(clusterversion.MQTT, o.Protocol != "") {
 		c.String(&o.Protocol)
 	}
 }

@@ -3,6 +3,7 @@ package amqptable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/rabbitpolicy"
 	"nekoq/internal/statetable"
 	"nekoq/internal/vhost"
@@ -29,10 +30,10 @@ const (
 )
 
 func registerPolicies(reg *state.Registry) {
-	reg.Handle(KindSetPolicy, "mq_set_policy", stored.ManagementVersion, statetable.WithCommand(applySetPolicy))
-	reg.Handle(KindDeletePolicy, "mq_delete_policy", stored.ManagementVersion, statetable.Decoded(applyDeletePolicy))
-	reg.Handle(KindApplyPolicies, "mq_apply_policies", stored.ManagementVersion, statetable.Decoded(applyPolicies))
-	reg.Handle(KindConfigureQueue, "mq_configure_queue", stored.ManagementVersion, statetable.Decoded(applyConfigureQueue))
+	reg.Handle(KindSetPolicy, "mq_set_policy", clusterversion.AMQPManagement, statetable.WithCommand(applySetPolicy))
+	reg.Handle(KindDeletePolicy, "mq_delete_policy", clusterversion.AMQPManagement, statetable.Decoded(applyDeletePolicy))
+	reg.Handle(KindApplyPolicies, "mq_apply_policies", clusterversion.AMQPManagement, statetable.Decoded(applyPolicies))
+	reg.Handle(KindConfigureQueue, "mq_configure_queue", clusterversion.AMQPManagement, statetable.Decoded(applyConfigureQueue))
 	state.Payload[SetPolicy](reg, KindSetPolicy, KindDeletePolicy)
 	reg.Feature("policies and queue settings", KindSetPolicy, KindDeletePolicy, KindApplyPolicies, KindConfigureQueue)
 	reg.Audited(KindSetPolicy, KindDeletePolicy, KindConfigureQueue)
@@ -53,7 +54,7 @@ func (p *SetPolicy) Fields(c *record.Codec) {
 	p.PolicyID.Fields(c)
 	p.Spec.Fields(c)
 	record.Optional(c, &p.IfRevision, (*record.Codec).Uint)
-	if c.Since(stored.ManagementVersion, p.Cost != 0) {
+	if c.Since(clusterversion.AMQPManagement, p.Cost != 0) {
 		record.Int(c, &p.Cost)
 	}
 }

@@ -1,6 +1,7 @@
 package amqptable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -29,7 +30,7 @@ func (d *DeclareQueue) Fields(c *record.Codec) {
 	d.Client.Fields(c)
 	record.Optional(c, &d.Definition, record.Struct[topology.AMQPQueue])
 	c.Uint(&d.MaxDeliveries)
-	if c.Since(stored.ManagementVersion, d.PolicyRevision != 0) {
+	if c.Since(clusterversion.AMQPManagement, d.PolicyRevision != 0) {
 		c.Uint(&d.PolicyRevision)
 		d.Config.Fields(c)
 	}
@@ -70,7 +71,7 @@ func ReadQueueStatus(v *state.View, name string, client topology.Client) (QueueS
 }
 
 func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]byte, error) {
-	connectionless := p.Client == topology.Client{} && tx.AtLeastVersion(stored.ManagementVersion)
+	connectionless := p.Client == topology.Client{} && tx.AtLeastVersion(clusterversion.AMQPManagement)
 	if err := CheckLease(tx, p.Client.Lease); err != nil && !connectionless {
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func (d *DeclareQueue) create(tx *state.Tx, cmd *command.Command) ([]byte, error
 	}
 
 	spec := topology.QueueSpec{MaxBytes: unlimitedBytes, HeldFor: topology.DefaultAckTimeout, MaxDeliveries: d.MaxDeliveries, DropDead: true}
-	if !tx.AtLeastVersion(stored.ManagementVersion) {
+	if !tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		spec.MaxBytes = legacyMaxBytes(d.Definition)
 	}
 

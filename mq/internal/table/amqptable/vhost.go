@@ -3,10 +3,10 @@ package amqptable
 import (
 	"bytes"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/table/queuetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -21,8 +21,8 @@ const (
 )
 
 func registerVirtualHosts(reg *state.Registry) {
-	reg.Handle(KindSetVirtualHost, "mq_set_vhost", stored.ManagementVersion, statetable.WithCommand(applySetVirtualHost))
-	reg.Handle(KindDeleteVirtualHost, "mq_delete_vhost", stored.ManagementVersion, statetable.WithCommand(applyDeleteVirtualHost))
+	reg.Handle(KindSetVirtualHost, "mq_set_vhost", clusterversion.AMQPManagement, statetable.WithCommand(applySetVirtualHost))
+	reg.Handle(KindDeleteVirtualHost, "mq_delete_vhost", clusterversion.AMQPManagement, statetable.WithCommand(applyDeleteVirtualHost))
 	reg.Feature("virtual hosts", KindSetVirtualHost, KindDeleteVirtualHost)
 	reg.Audited(KindSetVirtualHost, KindDeleteVirtualHost)
 }

@@ -8,6 +8,7 @@ package mqtttable
 import (
 	"encoding/binary"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/mqtttopic"
 	"nekoq/mq/internal/table/stored"
@@ -88,11 +89,11 @@ func Register(reg *state.Registry) {
 	reg.Current(IndexFilters)
 	reg.OnClockBack(onClockBack)
 
-	reg.Handle(KindBatch, "mqtt_batch", stored.MQTTVersion, statetable.Decoded(applyBatch))
-	reg.Handle(KindMaintain, "mqtt_maintain", stored.MQTTVersion, statetable.Decoded(applyMaintain))
-	reg.Handle(KindRemove, "mqtt_remove", stored.MQTTVersion, statetable.Decoded(applyRemove))
-	reg.Handle(KindImport, "mqtt_import", stored.MQTTVersion, statetable.Decoded(applyImport))
-	reg.Handle(KindSkip, "mqtt_skip_import", stored.MQTTVersion, statetable.Decoded(applySkip))
+	reg.Handle(KindBatch, "mqtt_batch", clusterversion.MQTT, statetable.Decoded(applyBatch))
+	reg.Handle(KindMaintain, "mqtt_maintain", clusterversion.MQTT, statetable.Decoded(applyMaintain))
+	reg.Handle(KindRemove, "mqtt_remove", clusterversion.MQTT, statetable.Decoded(applyRemove))
+	reg.Handle(KindImport, "mqtt_import", clusterversion.MQTT, statetable.Decoded(applyImport))
+	reg.Handle(KindSkip, "mqtt_skip_import", clusterversion.MQTT, statetable.Decoded(applySkip))
 	reg.Feature("managing MQTT", KindBatch, KindMaintain, KindRemove, KindImport, KindSkip)
 
 	reg.Audited(KindRemove, KindSkip)

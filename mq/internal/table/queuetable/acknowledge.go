@@ -15,9 +15,6 @@ import (
 // acknowledgements name the message instead, and its clients rely on that: they prefetch more than they
 // can handle within ack_wait, and so always acknowledge an earlier delivery.
 
-// AcknowledgeVersion is the cluster version that KindAcknowledge needs.
-const AcknowledgeVersion = 4
-
 // PullMember is the name under which JetStream clients hold messages.
 const PullMember = "nats"
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
 	"nekoq/mq/internal/content"
 	"nekoq/mq/internal/table/stored"
@@ -149,7 +150,7 @@ func forwardDeadLetters(tx *state.Tx, now uint64, timers [][]byte) error {
 		if topic, _ := t.topo.GetTopic(f.exchange); !canNumber(&topic, t.next) {
 			break
 		}
-		if t.next.Place == MaxPublish && tx.AtLeastVersion(AcknowledgeVersion) {
+		if t.next.Place == MaxPublish && tx.AtLeastVersion(clusterversion.BoundedTransfers) {
 			break // the command has already written, so it cannot use a second revision
 		}
 		size, err := t.forward(&f)
@@ -189,7 +190,7 @@ func (t *transferOp) forward(f *forward) (size uint64, _ error) {
 
 	count := t.counts.get(t.tx, f.group)
 	switch {
-	case problem == "" && t.tx.AtLeastVersion(stored.ManagementVersion):
+	case problem == "" && t.tx.AtLeastVersion(clusterversion.AMQPManagement):
 		count.Forwarded++
 	case problem == "", problem == noRoute && !retries:
 		count.Dropped++

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -105,7 +106,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 	}
 
 	// A limit that nobody has chosen must not delete messages.
-	keep := cause == reasonDeliveryLimit && tx.AtLeastVersion(stored.ManagementVersion) && queue.HasDefaultLimit()
+	keep := cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.AMQPManagement) && queue.HasDefaultLimit()
 	if queue.DropDead && !queue.Forwards() && !keep {
 		count.Dropped++
 	} else {
@@ -116,7 +117,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {
 			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
 		}
-		if cause == reasonDeliveryLimit && tx.AtLeastVersion(AcknowledgeVersion) {
+		if cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
 			letter.FirstToken, letter.LastToken = cmp.Or(hold.FirstToken, hold.Token), hold.Token
 		}
 		if queue.Forwards() {
@@ -135,7 +136,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 // retain gives the dead letter the message of entry. From cluster version 2 on, it shares a body that is in
 // Bodies instead of copying it.
 func (d *DeadLetter) retain(tx *state.Tx, id stored.ID, entry *Entry) (err error) {
-	if entry.Body != 0 && tx.AtLeastVersion(2) {
+	if entry.Body != 0 && tx.AtLeastVersion(clusterversion.SharedBodies) {
 		d.Body = entry.Body
 		return retainBody(tx, entry.Body, id)
 	}
@@ -162,12 +163,12 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 	}
 
 	tx.Put(Dead, deadKey(group, id), record.Encode(letter))
-	if replaces && tx.AtLeastVersion(2) {
+	if replaces && tx.AtLeastVersion(clusterversion.BalancedCounters) {
 		count.Dropped++
 	}
 	if letter.Cause != "" {
 		letter.scheduleRetry(tx, group, id, stored.WallOf(tx))
-	} else if tx.AtLeastVersion(2) {
+	} else if tx.AtLeastVersion(clusterversion.DeadLetterIndex) {
 		indexDead(tx, group, count, id, letter.Time, entry.Bytes)
 	}
 	return nil
@@ -273,7 +274,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 			if err := requeueDead(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
 				return nil, err
 			}
-		} else if tx.AtLeastVersion(2) {
+		} else if tx.AtLeastVersion(clusterversion.BalancedCounters) {
 			count.Dropped++
 		}
 		moved.Count++
@@ -295,7 +296,7 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 // checkCapacity rejects a redrive that would exceed the group's limits. This also applies to a
 // drop_oldest queue, which would evict the very message that is redriven.
 func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id stored.ID, letter *DeadLetter) error {
-	if p.Drop || !tx.AtLeastVersion(2) {
+	if p.Drop || !tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		return nil
 	}
 	if _, replayed := tx.Get(Messages, slot{rankOfPriority(letter.Priority), id}.key(to.group)); replayed {
@@ -340,16 +341,16 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *topology.Queue, grou
 	at := slot{rank: rankOfPriority(letter.Priority), ID: id}
 	if _, present := tx.Get(Messages, at.key(group)); present {
 		letter.release(tx, id)
-		if tx.AtLeastVersion(2) {
+		if tx.AtLeastVersion(clusterversion.BalancedCounters) {
 			count.Dropped++
 		}
 		return nil // a replay has already restored the message
 	}
-	if tx.AtLeastVersion(2) {
+	if tx.AtLeastVersion(clusterversion.RedriveClearsHold) {
 		tx.Delete(Held, at.key(group)) // left by a replayed copy that was acknowledged but not released
 	}
 
-	if letter.Body == 0 && len(letter.Message) > MaxInlineBytes && tx.AtLeastVersion(2) {
+	if letter.Body == 0 && len(letter.Message) > MaxInlineBytes && tx.AtLeastVersion(clusterversion.SharedBodies) {
 		// The message may differ from the one that the topic has under this ID, so the group owns it.
 		letter.Body = group
 		putBody(tx, group, id, letter.Message, Ref{Rows: 1, Time: letter.Sent})

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -15,7 +16,7 @@ import (
 // It is not in DeadOrder, so neither limits nor retention drop it.
 
 func retriesDead(tx *state.Tx, queue *topology.Queue) bool {
-	return tx.AtLeastVersion(stored.ManagementVersion) && queue.Forwards() &&
+	return tx.AtLeastVersion(clusterversion.AMQPManagement) && queue.Forwards() &&
 		queue.EffectiveArguments().GetString("x-dead-letter-strategy") == "at-least-once"
 }
 

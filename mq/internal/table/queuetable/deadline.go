@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/state"
@@ -44,7 +45,7 @@ func remaining(deadline, now uint64) uint64 { return deadline - min(deadline, no
 // endAfter sets the deadline of a hold or a retry delay to duration milliseconds after now.
 func (h *Hold) endAfter(tx *state.Tx, now instant, duration uint64) {
 	h.LeaseDeadline = now.lease + leasetable.Slack + duration
-	if tx.AtLeastVersion(2) {
+	if tx.AtLeastVersion(clusterversion.PreciseDeadlines) {
 		h.WallDeadline = now.wall + duration + ResponseGrace
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -19,7 +20,7 @@ import (
 func seenBuckets(tx *state.Tx, topic *topology.Topic, wall uint64) []uint64 {
 	window := topic.DedupeWindow
 	changed := topic.Revision != topic.Created && uint64(topic.Updated.UnixMilli())+window > wall
-	if changed && tx.AtLeastVersion(2) {
+	if changed && tx.AtLeastVersion(clusterversion.DedupeWindowChanges) {
 		return storedBuckets(tx, topic.Number)
 	}
 	return []uint64{wall / window, wall/window - 1}
@@ -43,7 +44,7 @@ func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
 // the window has grown and still covers an ID, it schedules a new timer for the bucket.
 func (r *dueRunner) expireSeen(bucket []byte) (done bool) {
 	var window uint64
-	if topic, ok := topology.Of(r.tx).TopicByNumber(stored.ReadGroup(bucket)); ok && r.tx.AtLeastVersion(2) {
+	if topic, ok := topology.Of(r.tx).TopicByNumber(stored.ReadGroup(bucket)); ok && r.tx.AtLeastVersion(clusterversion.DedupeWindowChanges) {
 		window = topic.DedupeWindow
 	}
 

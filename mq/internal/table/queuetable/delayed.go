@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -157,7 +158,7 @@ func ScanDelayed(r state.Reader, from stored.ID, fn func(id stored.ID, d Delayed
 
 // storeDelayed stores a message for later delivery. Like any other message, it is routed when it is published.
 func (p *publishPlan) storeDelayed(m *routedMessage) {
-	listed := p.tx.AtLeastVersion(2)
+	listed := p.tx.AtLeastVersion(clusterversion.DelayedMessageIndex)
 	if len(m.targets) == 0 && !(listed && p.topic.Keeps()) {
 		return
 	}
@@ -208,13 +209,13 @@ func (r *dueRunner) deliverDelayed(at uint64, id stored.ID) error {
 		stream := openStream(r.tx, &topic)
 		stream.add(r.now, arrival{id: id, message: &m, kept: true})
 		stream.scheduleCheck(r.now+1, r.now)
-	} else if topic.Stream == nil && topic.Keeps() && r.tx.AtLeastVersion(2) {
+	} else if topic.Stream == nil && topic.Keeps() && r.tx.AtLeastVersion(clusterversion.DelayedMessageIndex) {
 		entry.Body, entry.ID, entry.Message = d.Number, id, nil
 		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		plan := publishPlan{publishBatch: &publishBatch{tx: r.tx, wall: r.now}, topic: topic, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
-	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > MaxInlineBytes && r.tx.AtLeastVersion(2) {
+	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > MaxInlineBytes && r.tx.AtLeastVersion(clusterversion.SharedBodies) {
 		entry.Body, entry.ID, entry.Message = d.Number, id, nil
 		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}
@@ -270,7 +271,7 @@ func applyCancel(tx *state.Tx, p Cancel) ([]byte, error) {
 		tx.Delete(Due, DueKey(d.At, dueDelivery, id.Append(nil)))
 		var changed countCache
 		groups := d.release(tx, &changed, id)
-		if tx.AtLeastVersion(2) {
+		if tx.AtLeastVersion(clusterversion.BalancedCounters) {
 			for _, group := range groups {
 				changed.get(tx, group).Dropped++
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -208,9 +209,9 @@ func (r *dueRunner) markForEviction(queue *topology.Queue, group uint64) {
 }
 
 // Postpone reports whether the time at is after now, and then sets a timer for it. A timer fires too early only
-// after a step of the clock, so below state.ClockSince it still has one.
+// after a step of the clock, so below clusterversion.ClockSteps it still has one.
 func Postpone(tx *state.Tx, at, now uint64, kind byte, key []byte) bool {
-	if at > now && tx.AtLeastVersion(state.ClockSince) {
+	if at > now && tx.AtLeastVersion(clusterversion.ClockSteps) {
 		tx.Put(Due, DueKey(at, kind, key), nil)
 	}
 	return at > now
@@ -280,7 +281,7 @@ const expiryMargin = 1_000
 // NextDueCommand returns the command that fires the timers due at now, or as many of them as fit. The
 // payload is nil if even the first timers have to wait for cluster version 2.
 func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
-	if v.ClusterVersion() >= 2 {
+	if v.ClusterVersion() >= clusterversion.MessageTimers {
 		return KindCome, &FireTimers{Now: now}
 	}
 
@@ -329,7 +330,7 @@ func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 
 // CanSweep reports whether the leader may propose KindSweep for a group at now.
 func CanSweep(v *state.View, group, now uint64) bool {
-	if v.ClusterVersion() >= 2 {
+	if v.ClusterVersion() >= clusterversion.MessageTimers {
 		return true
 	}
 	size, _ := sweepBytes(v, group, now)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/record"
@@ -45,8 +46,8 @@ func (e *eviction) dropOldest(queue *topology.Queue, group uint64) error {
 		if !ok {
 			break
 		}
-		if dropped == maxEvictedPerGroup || e.dropped >= MaxEvicted && tx.AtLeastVersion(2) {
-			if tx.AtLeastVersion(2) {
+		if dropped == maxEvictedPerGroup || e.dropped >= MaxEvicted && tx.AtLeastVersion(clusterversion.Budgets) {
+			if tx.AtLeastVersion(clusterversion.Budgets) {
 				tx.Put(Due, DueKey(e.now, dueOverflow, stored.GroupPrefix(group)), nil)
 			}
 			break
@@ -170,7 +171,7 @@ func (v *victimIterator) next() (oldest victim, ok bool) {
 	if !v.advance(first) {
 		v.heads = slices.DeleteFunc(v.heads, func(h *head) bool { return h == first })
 	}
-	if len(v.heads) > 0 || v.inFlight || !v.tx.AtLeastVersion(2) {
+	if len(v.heads) > 0 || v.inFlight || !v.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		return oldest, true
 	}
 

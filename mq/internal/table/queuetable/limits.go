@@ -3,6 +3,7 @@ package queuetable
 import (
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -30,7 +31,7 @@ func checkCapacity(tx *state.Tx, to target, count *Count, size uint64) error {
 	}
 
 	// A message above MaxBytes would evict all others, and then itself.
-	if limit := to.queue.MaxBytes; limit > 0 && size > limit && tx.AtLeastVersion(2) {
+	if limit := to.queue.MaxBytes; limit > 0 && size > limit && tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		g, _ := topology.Of(tx).GetGroupByNumber(to.group)
 		return errs.New(errs.QuotaExceeded,
 			"a message of %d bytes does not fit into queue %q, whose max_bytes is %d; raise that limit", size, g.Queue, limit).
@@ -43,7 +44,7 @@ func checkCapacity(tx *state.Tx, to target, count *Count, size uint64) error {
 // drop_oldest queue. They cannot be evicted, since their commit must succeed, and must not evict others,
 // since they may be rolled back. The queue's limits therefore apply to them separately.
 func (p *publishPlan) checkCapacity(to target, count *Count, size uint64) error {
-	if p.phase.prepare && to.queue.DropOldest && p.tx.AtLeastVersion(2) {
+	if p.phase.prepare && to.queue.DropOldest && p.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		return checkFits(p.tx, to, count.Prepared+1, count.PreparedBytes+size)
 	}
 	return checkCapacity(p.tx, to, count, size)
@@ -76,7 +77,7 @@ func queueFull(tx *state.Tx, to target, unit string, limit uint64) error {
 // admitUnrouted counts a delayed or prepared message that matches no binding toward its topic's limits,
 // if the message will be stored.
 func (p *publishPlan) admitUnrouted(size uint64) error {
-	if stored := p.phase.prepare || p.due > 0 && p.topic.Keeps(); !stored || !p.tx.AtLeastVersion(2) {
+	if stored := p.phase.prepare || p.due > 0 && p.topic.Keeps(); !stored || !p.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		return nil
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -34,7 +35,7 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 		return l
 	}
 
-	if prefetch < UnlimitedPrefetch && (l.credit >= l.messages || l.bytes == 0) && tx.AtLeastVersion(stored.ManagementVersion) {
+	if prefetch < UnlimitedPrefetch && (l.credit >= l.messages || l.bytes == 0) && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		l.spared = min(l.credit, l.messages) // whatever their age and size
 		l.messages, l.bytes, l.credit = l.messages-l.spared, 0, l.credit-l.spared
 		return l
@@ -55,7 +56,7 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 
 // skipsHolds reports whether to use a holdCache. Older cluster versions charge the budget for each held message.
 func skipsHolds(tx *state.Tx, group uint64) bool {
-	return tx.AtLeastVersion(stored.ManagementVersion) && StoredCount(tx, group).Held > 0
+	return tx.AtLeastVersion(clusterversion.AMQPManagement) && StoredCount(tx, group).Held > 0
 }
 
 // countUnheld is CountReady without a pass over the group's timers.
@@ -68,7 +69,7 @@ func countUnheld(tx *state.Tx, group uint64, count *Count) uint64 {
 
 // heldDataBytes returns the part of Count.DataBytes that is in flight or in a retry delay.
 func heldDataBytes(tx *state.Tx, group uint64) (bytes uint64) {
-	if tx.AtLeastVersion(stored.ManagementVersion) {
+	if tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		return holdsOf(tx, holdScope{group: group, retries: true}).dataBytes
 	}
 

@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -114,7 +115,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		m := &plan.messages[i]
 		key := m.id.Append(nil)
 		row := PreparedMessage{Topic: p.Topic, Producer: p.Producer, Time: plan.wall, Message: m.bytes}
-		if tx.AtLeastVersion(2) {
+		if tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 			row.Number, row.Owners = plan.topic.Number, plan.owners(m)
 			if m.message.UniqueID != "" && plan.topic.DedupeWindow > 0 {
 				tx.Put(PreparedIDs, preparedIDKey(row.Number, m.message.UniqueID), key)
@@ -124,7 +125,7 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		tx.Put(Due, DueKey(plan.wall+AskAfter, dueCheckBack, key), nil)
 	}
 
-	if tx.AtLeastVersion(2) {
+	if tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		plan.counts.write(tx, false /* ready */)
 		for _, duplicate := range plan.result.Duplicates {
 			if err := putAlias(tx, plan.topic.Number, duplicate.Original, p.Producer); err != nil {
@@ -222,7 +223,7 @@ func readFinishItem(r state.Reader, number uint64, topic string, id stored.ID) (
 // applyFinish commits or rolls back prepared messages of a topic. It rejects the whole command if a
 // message is missing, because that message was already finished, possibly with the opposite outcome.
 func applyFinish(tx *state.Tx, cmd *command.Command, f Finish) ([]byte, error) {
-	if distinct, _ := Distinct(f.IDs); len(distinct) < len(f.IDs) && tx.AtLeastVersion(2) {
+	if distinct, _ := Distinct(f.IDs); len(distinct) < len(f.IDs) && tx.AtLeastVersion(clusterversion.DistinctFinish) {
 		return nil, errs.Invalid("ids", len(f.IDs), "no duplicate IDs")
 	}
 
@@ -239,7 +240,7 @@ func applyFinish(tx *state.Tx, cmd *command.Command, f Finish) ([]byte, error) {
 		publish.Producer, publish.Messages = p.Producer, append(publish.Messages, p.Message)
 		size += len(p.Message)
 	}
-	if f.Commit && size > MaxCommitBytes && tx.AtLeastVersion(2) {
+	if f.Commit && size > MaxCommitBytes && tx.AtLeastVersion(clusterversion.Budgets) {
 		return nil, tooLarge("ids", size, MaxCommitBytes, "commit")
 	}
 

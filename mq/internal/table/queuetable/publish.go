@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -179,7 +180,7 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 
 	plan.phase, plan.messages = phase, make([]routedMessage, 0, len(p.Messages))
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
-		plan.due, plan.relative = due, due > p.At && tx.AtLeastVersion(state.ClockSince)
+		plan.due, plan.relative = due, due > p.At && tx.AtLeastVersion(clusterversion.ClockSteps)
 	}
 	targetCount := 0
 	var m routedMessage
@@ -226,8 +227,8 @@ const defaultExchangeNumber = math.MaxUint32
 // newPlan returns an empty plan, or the reason why the producer group cannot publish to the topic.
 func (b *publishBatch) newPlan(topic, producer string) (*publishPlan, error) {
 	t, ok := b.topo.GetTopic(topic)
-	if topic == topology.DefaultExchange && b.tx.AtLeastVersion(stored.AMQPVersion) ||
-		topology.IsDefaultExchange(topic) && b.tx.AtLeastVersion(stored.ManagementVersion) {
+	if topic == topology.DefaultExchange && b.tx.AtLeastVersion(clusterversion.AMQP) ||
+		topology.IsDefaultExchange(topic) && b.tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		t.Number = defaultExchangeNumber
 	} else if !ok {
 		return nil, topology.NotFound("topic", topic)
@@ -417,7 +418,7 @@ func (p *publishPlan) finish(evictor *eviction) {
 	if p.due == 0 {
 		p.trimLog()
 	} else {
-		p.wakeLeader = p.due < p.wall+dueSoon && len(p.messages) > 0 && p.tx.AtLeastVersion(2)
+		p.wakeLeader = p.due < p.wall+dueSoon && len(p.messages) > 0 && p.tx.AtLeastVersion(clusterversion.MessageTimers)
 	}
 	if p.wakeLeader {
 		p.tx.Emit(TopicDue, nil, nil)
@@ -500,7 +501,7 @@ func putEntry(tx *state.Tx, to target, count *Count, at slot, entry *Entry, m *s
 	}
 	if ttl := timeToLive(tx, to, m); ttl != Forever {
 		entry.Expires = wall + ttl
-		if tx.AtLeastVersion(2) {
+		if tx.AtLeastVersion(clusterversion.MessageTimers) {
 			tx.Put(Due, expiryKey(entry.Expires, at.key(to.group)), nil)
 		} else { // cluster version 1 sweeps the head of the group at the next full second
 			tx.Put(Due, DueKey((entry.Expires/1000+1)*1000, dueExpiry, stored.GroupPrefix(to.group)), nil)

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -96,7 +97,7 @@ func dropFirst(tx *state.Tx, group uint64, count *Count, limit int, drop func(id
 // every message that was ever taken.
 func inFlight(tx *state.Tx, held *state.Lookup, key []byte) bool {
 	row, taken := held.Get(key)
-	if !taken || !tx.AtLeastVersion(2) {
+	if !taken || !tx.AtLeastVersion(clusterversion.PreciseDeadlines) {
 		return taken
 	}
 
@@ -163,7 +164,7 @@ func applyTrim(tx *state.Tx, _ topology.Named) ([]byte, error) {
 	var numbers []uint64
 	tx.Scan(topology.Leaving, nil, nil, func(k, _ []byte) bool {
 		numbers = append(numbers, stored.ReadGroup(k))
-		return len(numbers) < MaxTrimmed && tx.AtLeastVersion(stored.AMQPVersion)
+		return len(numbers) < MaxTrimmed && tx.AtLeastVersion(clusterversion.AMQP)
 	})
 
 	for _, number := range numbers {
@@ -198,7 +199,7 @@ func trim(tx *state.Tx, number uint64) (done bool, err error) {
 	for _, t := range []state.TableID{Seen, DeadOrder, SubjectCounts} {
 		done = done && stored.DeleteRows(tx, t, prefix, end, MaxRowsPerCommand)
 	}
-	if done && count.Delayed > 0 && tx.AtLeastVersion(stored.ManagementVersion) {
+	if done && count.Delayed > 0 && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		done = dropUnrouted(tx, number)
 	}
 	if !done {

@@ -51,8 +51,8 @@
 package queuetable
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
 	"nekoq/services/state"
@@ -162,7 +162,7 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.OnClockBack(onClockBack)
 
 	reg.Handle(topology.KindSetQueue, "mq_set_queue", 1, statetable.WithCommand(applySetQueue))
-	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", 2, statetable.WithCommand(applySetQueueV2))
+	reg.Handle(topology.KindSetQueueV2, "mq_set_queue_v2", clusterversion.QueueOptions, statetable.WithCommand(applySetQueueV2))
 	reg.Feature("dead_max_messages, dead_max_bytes and dead_retention", topology.KindSetQueueV2)
 	reg.Handle(topology.KindSetGroup, "mq_set_group", 1, statetable.WithCommand(applySetGroup))
 	reg.Handle(KindRedrive, "mq_redrive", 1, statetable.WithCommand(applyRedrive))
@@ -170,8 +170,8 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindSeek, "mq_seek", 1, statetable.WithCommand(applySeek))
 	reg.Audited(topology.KindSetQueue, topology.KindSetQueueV2, topology.KindSetGroup, KindRedrive, KindPurge, KindSeek)
 
-	reg.Handle(KindRestoreQueue, "mq_restore_queue", 4, statetable.WithCommand(applyRestoreQueue))
-	reg.Handle(KindRestore, "mq_restore", 4, statetable.Decoded(applyRestore))
+	reg.Handle(KindRestoreQueue, "mq_restore_queue", clusterversion.QueueRestore, statetable.WithCommand(applyRestoreQueue))
+	reg.Handle(KindRestore, "mq_restore", clusterversion.QueueRestore, statetable.Decoded(applyRestore))
 	reg.Feature("extracting a queue from a backup", KindRestoreQueue, KindRestore)
 	reg.Audited(KindRestoreQueue, KindRestore)
 
@@ -181,9 +181,9 @@ func Register(reg *state.Registry, fireAMQP TimerHook) {
 	reg.Handle(KindPrepare, "mq_prepare", 1, applyPrepare)
 	reg.Handle(KindFinish, "mq_finish", 1, statetable.WithCommand(applyFinish))
 	reg.Handle(KindCancel, "mq_cancel", 1, statetable.Decoded(applyCancel))
-	reg.Handle(KindTransfer, "mq_transfer", stored.AMQPVersion, statetable.WithCommand(applyTransfer))
+	reg.Handle(KindTransfer, "mq_transfer", clusterversion.AMQP, statetable.WithCommand(applyTransfer))
 	reg.Feature("AMQP", KindTransfer)
-	reg.Handle(KindAcknowledge, "mq_acknowledge", AcknowledgeVersion, statetable.WithCommand(applyAcknowledge))
+	reg.Handle(KindAcknowledge, "mq_acknowledge", clusterversion.LateAcknowledgements, statetable.WithCommand(applyAcknowledge))
 	reg.Unaudited("operations on individual messages are data traffic",
 		KindPublish, KindTake, KindSettle, KindPrepare, KindFinish, KindCancel, KindTransfer, KindAcknowledge)
 	state.Payload[Take](reg, KindTake)

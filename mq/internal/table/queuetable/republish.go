@@ -3,6 +3,7 @@ package queuetable
 import (
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/errs"
@@ -94,5 +95,5 @@ func (t *transferOp) skipTargets(m *routedMessage, owed []uint64) {
 		return owed != nil && !slices.Contains(owed, to.group) ||
 			m.message.AMQP != nil && slices.Contains(m.message.AMQP.DiedIn, topology.QueueNameOf(t.tx, to.group))
 	})
-	m.narrowed = (owed != nil || len(m.targets) < matched) && t.tx.AtLeastVersion(stored.ManagementVersion)
+	m.narrowed = (owed != nil || len(m.targets) < matched) && t.tx.AtLeastVersion(clusterversion.AMQPManagement)
 }

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"cmp"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -200,7 +201,7 @@ func applySeek(tx *state.Tx, cmd *command.Command, p Seek) ([]byte, error) {
 		return nil, err
 	}
 	s.count.write(tx, group.Number)
-	if queue.Evicts() && tx.AtLeastVersion(2) {
+	if queue.Evicts() && tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		evictor := eviction{tx: tx, now: s.wall}
 		if err := evictor.enforce(&queue, group.Number); err != nil {
 			return nil, err
@@ -272,7 +273,7 @@ func (s *seekOp) replay(id stored.ID, ref Ref) error {
 		return nil
 	}
 
-	if s.tx.AtLeastVersion(2) {
+	if s.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		err := checkCapacity(s.tx, s.to, &s.count, uint64(len(body)))
 		if err == nil && s.to.queue.RejectsPublishes() {
 			err = checkLength(s.tx, s.to, &s.count, &m)

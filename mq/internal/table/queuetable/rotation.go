@@ -17,9 +17,6 @@ import (
 // their rotation has no leases or registered consumers to rely on. So it is only advice: the applier
 // records it and restricts no take, and the nodes decide when to wait (mq/turns.go).
 
-// RotationVersion is the cluster version that Take.Turn needs.
-const RotationVersion = 3
-
 // Rotations is the table of the nodes that take turns: group → Rotation.
 const Rotations state.TableID = 0x16f
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -144,7 +145,7 @@ func (s *settleOp) run() (Settled, error) {
 func checkSettleSize(tx *state.Tx, settles ...Settle) error {
 	size := 0
 	for _, p := range settles {
-		if p.Action != Reject && p.Action != Retry || !tx.AtLeastVersion(2) {
+		if p.Action != Reject && p.Action != Retry || !tx.AtLeastVersion(clusterversion.Budgets) {
 			continue
 		}
 		for _, r := range p.Receipts {
@@ -361,7 +362,7 @@ func (s *settleOp) extend(at location, key []byte, hold *Hold) {
 	// An extended hold ends by the lease clock alone, whose slack covers a slow next extension.
 	prevUntil := hold.LeaseDeadline
 	hold.LeaseDeadline, hold.WallDeadline, hold.Lease = s.now.lease+leasetable.Slack+timeout, 0, 0
-	if hold.LeaseDeadline < prevUntil && s.tx.AtLeastVersion(2) { // waiting consumers would sleep until the old deadline
+	if hold.LeaseDeadline < prevUntil && s.tx.AtLeastVersion(clusterversion.PreciseDeadlines) { // waiting consumers would sleep until the old deadline
 		EmitReady(s.tx, at.group)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
@@ -406,7 +407,7 @@ func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entr
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
 	}
-	if entry.Expires != 0 && entry.Expires <= s.wall && s.tx.AtLeastVersion(2) { // expiry was postponed while the message was in flight
+	if entry.Expires != 0 && entry.Expires <= s.wall && s.tx.AtLeastVersion(clusterversion.MessageTimers) { // expiry was postponed while the message was in flight
 		s.tx.Put(Due, expiryKey(entry.Expires, key), nil)
 	}
 	s.tx.Put(Held, key, record.Encode(hold))
@@ -433,7 +434,7 @@ func removeRow(tx *state.Tx, count *Count, key []byte, entry *Entry, held bool) 
 		tx.DeleteFound(Held, key)
 		count.Held--
 	}
-	if entry.Expires != 0 && tx.AtLeastVersion(2) {
+	if entry.Expires != 0 && tx.AtLeastVersion(clusterversion.MessageTimers) {
 		tx.Delete(Due, expiryKey(entry.Expires, key))
 	}
 	count.Messages--

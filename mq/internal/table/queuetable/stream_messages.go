@@ -3,6 +3,7 @@ package queuetable
 import (
 	"cmp"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -351,7 +352,7 @@ func (r *dueRunner) handleStream(kind byte, key []byte) (done bool, err error) {
 		if s := FindStream(r.tx, string(key[stored.IdBytes:])); s != nil {
 			m, ref, _ := s.Read(stored.ReadID(key))
 			at := stored.KeptUntil(r.tx, ref.keptSince(), ref.keptSince()+m.TTL, r.now)
-			if !r.tx.AtLeastVersion(state.ClockSince) || !Postpone(r.tx, at, r.now, kind, key) {
+			if !r.tx.AtLeastVersion(clusterversion.ClockSteps) || !Postpone(r.tx, at, r.now, kind, key) {
 				s.Remove(stored.ReadID(key))
 			}
 		}

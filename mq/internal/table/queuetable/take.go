@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
@@ -109,7 +110,7 @@ func (t *Take) Fields(c *record.Codec) {
 		c.Uint(&w.MaxBytes)
 		c.Uint(&w.HeldFor)
 	})
-	if c.Since(RotationVersion, t.Turn.Node != "") {
+	if c.Since(clusterversion.PoolRotation, t.Turn.Node != "") {
 		t.Turn.Fields(c)
 	}
 }
@@ -354,7 +355,7 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	if redelivery && !hold.Requeued {
 		hold.recordFailure("not acknowledged in time")
 	}
-	if redelivery && hold.FirstToken == 0 && t.tx.AtLeastVersion(AcknowledgeVersion) {
+	if redelivery && hold.FirstToken == 0 && t.tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
 		hold.FirstToken = hold.Token
 	}
 
@@ -420,7 +421,7 @@ func (t *takeOp) flushTimer() {
 
 func (t *takeOp) isFinal(attempt uint64) bool {
 	return attempt >= cmp.Or(t.queue.MaxDeliveries, MaxDeliveries) ||
-		attempt >= topology.QuorumDeliveries && t.tx.AtLeastVersion(stored.ManagementVersion) && t.queue.HasDefaultLimit()
+		attempt >= topology.QuorumDeliveries && t.tx.AtLeastVersion(clusterversion.AMQPManagement) && t.queue.HasDefaultLimit()
 }
 
 // popFirstFree returns the first free message in delivery order, and removes it from the free set or

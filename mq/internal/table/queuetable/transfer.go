@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -123,7 +124,7 @@ func beginTransfer(tx *state.Tx, wall uint64) *transferOp {
 // revision, so a larger command uses several revisions.
 func (t *transferOp) nextID() stored.ID {
 	id := t.next
-	if id.Place == MaxPublish && t.tx.AtLeastVersion(AcknowledgeVersion) {
+	if id.Place == MaxPublish && t.tx.AtLeastVersion(clusterversion.BoundedTransfers) {
 		id = stored.ID{Revision: id.Revision + 1}
 	}
 	t.next = id.Next()
@@ -274,7 +275,7 @@ func (t *transferOp) reserve(plan *publishPlan, m *routedMessage) (outcome Outco
 			t.fullQueue = cmp.Or(t.fullQueue, topology.QueueNameOf(t.tx, to.group))
 		}
 	}
-	if outcome == OutcomeFull && len(m.targets)+len(m.delayedBy) > 0 && t.tx.AtLeastVersion(stored.ManagementVersion) {
+	if outcome == OutcomeFull && len(m.targets)+len(m.delayedBy) > 0 && t.tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		return OutcomePartlyFull, nil
 	}
 	return outcome, nil

@@ -24,7 +24,7 @@ type Message struct {
 // MaxPriority is the highest priority outside AMQP.
 const MaxPriority = 9
 
-// extendedMessage takes the place of the priority, which is at most MaxPriority before AMQPVersion. The
+// extendedMessage takes the place of the priority, which is at most MaxPriority before clusterversion.AMQP. The
 // real priority and an optional Envelope follow it.
 const extendedMessage = 0xff
 

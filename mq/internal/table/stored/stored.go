@@ -13,15 +13,6 @@ import (
 	"nekoq/services/state"
 )
 
-// The cluster versions that the commands of AMQP and MQTT need.
-const (
-	AMQPVersion = 3
-	MQTTVersion = 4
-
-	// ManagementVersion brings virtual hosts, policies and delayed exchanges.
-	ManagementVersion = 4
-)
-
 // ID identifies a message by the store revision of its publish and its index (Place) in that publish.
 type ID struct {
 	Revision uint64

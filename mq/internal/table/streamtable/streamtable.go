@@ -6,6 +6,7 @@ package streamtable
 import (
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/stored"
@@ -24,9 +25,9 @@ const (
 
 // Register declares the appliers.
 func Register(reg *state.Registry) {
-	reg.Handle(KindSetStream, "mq_set_stream", 2, statetable.WithCommand(applySetStream))
-	reg.Handle(KindSetConsumer, "mq_set_consumer", 2, statetable.WithCommand(applySetConsumer))
-	reg.Handle(KindPurgeStream, "mq_purge_stream", 2, statetable.Decoded(applyPurgeStream))
+	reg.Handle(KindSetStream, "mq_set_stream", clusterversion.StreamSettings, statetable.WithCommand(applySetStream))
+	reg.Handle(KindSetConsumer, "mq_set_consumer", clusterversion.StreamSettings, statetable.WithCommand(applySetConsumer))
+	reg.Handle(KindPurgeStream, "mq_purge_stream", clusterversion.StreamSettings, statetable.Decoded(applyPurgeStream))
 	reg.Feature("changing streams and consumers over NATS", KindSetStream, KindSetConsumer, KindPurgeStream)
 	reg.Audited(KindSetStream, KindSetConsumer, KindPurgeStream)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/table/stored"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -102,7 +103,7 @@ type deletion struct {
 }
 
 func beginDeletion(tx *state.Tx) *deletion {
-	if !tx.AtLeastVersion(stored.ManagementVersion) {
+	if !tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		return &deletion{tx: tx, left: math.MaxInt}
 	}
 	return &deletion{tx: tx, left: MaxUnbound}

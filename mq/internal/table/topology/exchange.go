@@ -71,7 +71,7 @@ func (e *Exchange) DeclaredArguments() content.Table {
 // HasArguments reports whether the encoding needs ArgumentFields.
 func (e *Exchange) HasArguments() bool { return len(e.Arguments) > 0 }
 
-// ArgumentFields encodes the fields of stored.ManagementVersion, which go to the end of the enclosing record.
+// ArgumentFields encodes the fields of clusterversion.AMQPManagement, which go to the end of the enclosing record.
 func (e *Exchange) ArgumentFields(c *record.Codec) {
 	c.Bool(&e.Delayed)
 	c.Bytes((*[]byte)(&e.Arguments))

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/mq/internal/content"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 )
@@ -237,7 +237,7 @@ func (b *Binding) Fields(c *record.Codec) {
 	c.StringMap(&b.Headers)
 	c.Bool(&b.AnyHeader)
 	b.Stamp.fields(c)
-	if c.Since(stored.AMQPVersion, b.ToTopic != "" || b.AMQP != nil) {
+	if c.Since(clusterversion.AMQP, b.ToTopic != "" || b.AMQP != nil) {
 		c.String(&b.ToTopic)
 		record.Optional(c, &b.AMQP, record.Struct[AMQPBinding])
 	}

@@ -7,8 +7,8 @@
 package topology
 
 import (
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/command"
 	"nekoq/services/state"
 	"nekoq/services/watch"
@@ -80,15 +80,15 @@ func Register(reg *state.Registry, onStreamChange StreamHook) {
 	reg.Handle(KindDeleteTopic, "mq_delete_topic", 1, statetable.Decoded(applyDeleteTopic))
 	reg.Handle(KindBind, "mq_bind", 1, statetable.WithCommand(applyBind))
 	reg.Handle(KindUnbind, "mq_unbind", 1, statetable.WithCommand(applyUnbind))
-	reg.Handle(KindUnbindByID, "mq_unbind_by_id", stored.AMQPVersion, statetable.WithCommand(applyUnbindByID))
+	reg.Handle(KindUnbindByID, "mq_unbind_by_id", clusterversion.AMQP, statetable.WithCommand(applyUnbindByID))
 	reg.Feature("deleting a binding by its ID", KindUnbindByID)
 	state.Payload[Binding](reg, KindBind, KindUnbind)
 	reg.Audited(KindSetTopic, KindDeleteTopic, KindBind, KindUnbind, KindUnbindByID)
 
 	reg.Handle(KindSetWebhook, "mq_set_webhook", 1, statetable.WithCommand(applySetWebhook))
 	reg.Handle(KindDeleteWebhook, "mq_delete_webhook", 1, statetable.Decoded(applyDeleteWebhook))
-	reg.Handle(KindSetWebhookWithOptions, "mq_set_webhook_with_options", 2, statetable.WithCommand(applySetWebhook))
-	reg.Handle(KindSetWebhookStatus, "mq_set_webhook_status", 2, statetable.Decoded(applySetWebhookStatus))
+	reg.Handle(KindSetWebhookWithOptions, "mq_set_webhook_with_options", clusterversion.WebhookOptions, statetable.WithCommand(applySetWebhook))
+	reg.Handle(KindSetWebhookStatus, "mq_set_webhook_status", clusterversion.WebhookOptions, statetable.Decoded(applySetWebhookStatus))
 	reg.Feature("a webhook's headers, previous_secret, origin, rate and disabled", KindSetWebhookWithOptions)
 	state.Payload[SetWebhook](reg, KindSetWebhook, KindSetWebhookWithOptions)
 	reg.Audited(KindSetWebhook, KindDeleteWebhook, KindSetWebhookWithOptions)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/vhost"
-	"nekoq/mq/internal/table/stored"
 	"nekoq/services/errs"
 	"nekoq/services/record"
 	"nekoq/services/state"
@@ -79,7 +79,7 @@ func (t *Topology) CheckHostOf(name string) error {
 
 // CheckNewName is CheckHostOf for the commands that older cluster versions apply without it.
 func CheckNewName(tx *state.Tx, name string) error {
-	if !tx.AtLeastVersion(stored.ManagementVersion) {
+	if !tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		return nil
 	}
 	return Of(tx).CheckHostOf(name)

@@ -3,6 +3,7 @@ package topology
 import (
 	"strings"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/owner"
@@ -58,14 +59,14 @@ func (w *Webhook) Fields(c *record.Codec) {
 	c.Uint(&w.Timeout)
 	c.Bool(&w.Events)
 	w.Stamp.fields(c)
-	if c.Since(2, w.HasOptions()) {
+	if c.Since(clusterversion.WebhookOptions, w.HasOptions()) {
 		c.String(&w.PreviousSecret)
 		c.StringMap(&w.Headers)
 		c.String(&w.Origin)
 		c.Uint(&w.Rate)
 		w.Status.fields(c)
 	}
-	if c.Since(owner.Since, !w.Owner.IsZero()) {
+	if c.Since(clusterversion.Owners, !w.Owner.IsZero()) {
 		w.Owner.Fields(c)
 	}
 }

@@ -3,6 +3,7 @@ package table
 import (
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
 	"nekoq/services/errs"
@@ -25,7 +26,7 @@ type SetRule struct {
 func (s *SetRule) Fields(c *record.Codec) {
 	s.Definition.Fields(c)
 	s.Destination.Fields(c)
-	if c.Since(owner.Since, !s.Owner.IsZero() || s.Destination.hasTrailingFields()) {
+	if c.Since(clusterversion.Owners, !s.Owner.IsZero() || s.Destination.hasTrailingFields()) {
 		s.Owner.Fields(c)
 		s.Destination.trailingFields(c)
 	}
@@ -68,7 +69,7 @@ func applySetRule(tx *state.Tx, p SetRule) ([]byte, error) {
 		receiver = &Receiver{ID: tx.Next(), Rule: name}
 	}
 	receiver.Destination = p.Destination
-	if tx.ClusterVersion() >= owner.Since {
+	if tx.ClusterVersion() >= clusterversion.Owners {
 		receiver.Owner, receiver.Watched = p.Owner, p.Definition
 	}
 	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))

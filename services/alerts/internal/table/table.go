@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/owner"
@@ -41,12 +42,6 @@ const (
 // rule was deleted.
 const Topic = watch.Topic(Rules)
 
-// since is the first cluster version that has these commands.
-const since = 2
-
-// silencesSince is the first cluster version that has silences, reminders and email.
-const silencesSince = 3
-
 // Register declares the tables and appliers.
 func Register(reg *state.Registry) {
 	reg.Table(Rules, "alert_rules")
@@ -57,21 +52,21 @@ func Register(reg *state.Registry) {
 	reg.Table(Notifications, "alert_notifications")
 	reg.Table(Silences, "alert_silences")
 
-	reg.Handle(KindSetRule, "alert_rule_set", since, statetable.Decoded(applySetRule))
+	reg.Handle(KindSetRule, "alert_rule_set", clusterversion.Alerts, statetable.Decoded(applySetRule))
 	state.Payload[SetRule](reg, KindSetRule)
-	reg.Handle(KindDeleteRule, "alert_rule_delete", since, statetable.Decoded(applyDeleteRule))
+	reg.Handle(KindDeleteRule, "alert_rule_delete", clusterversion.Alerts, statetable.Decoded(applyDeleteRule))
 	reg.Audited(KindSetRule, KindDeleteRule)
 
-	reg.Handle(KindTransition, "alert_transition", since, statetable.Decoded(applyTransition))
-	reg.Handle(KindDelivery, "alert_delivery", since, statetable.Decoded(applyDelivery))
-	reg.Handle(KindRemind, "alert_remind", silencesSince, statetable.Decoded(applyRemind))
+	reg.Handle(KindTransition, "alert_transition", clusterversion.Alerts, statetable.Decoded(applyTransition))
+	reg.Handle(KindDelivery, "alert_delivery", clusterversion.Alerts, statetable.Decoded(applyDelivery))
+	reg.Handle(KindRemind, "alert_remind", clusterversion.AlertDelivery, statetable.Decoded(applyRemind))
 	reg.Unaudited("the leader only carries out a rule, and alerts have their own history", KindTransition, KindDelivery, KindRemind)
 
-	reg.Handle(KindAdopt, "alert_rule_adopt", owner.Since, statetable.Decoded(applyAdopt))
+	reg.Handle(KindAdopt, "alert_rule_adopt", clusterversion.Owners, statetable.Decoded(applyAdopt))
 	reg.Unaudited("it repeats what the audit log says", KindAdopt)
 
-	reg.Handle(KindSetSilence, "alert_silence_set", silencesSince, statetable.WithCommand(applySetSilence))
-	reg.Handle(KindDeleteSilence, "alert_silence_delete", silencesSince, statetable.Decoded(applyDeleteSilence))
+	reg.Handle(KindSetSilence, "alert_silence_set", clusterversion.AlertDelivery, statetable.WithCommand(applySetSilence))
+	reg.Handle(KindDeleteSilence, "alert_silence_delete", clusterversion.AlertDelivery, statetable.Decoded(applyDeleteSilence))
 	reg.Audited(KindSetSilence, KindDeleteSilence)
 	state.Payload[Silence](reg, KindSetSilence)
 	statetable.OnClockStep(reg, Silences, (*Silence).followClock)
@@ -128,7 +123,7 @@ func (d *Destination) hasTrailingFields() bool { return d.Email != "" || d.Repea
 
 // trailingFields encodes the fields of cluster version 3, which must come last in the enclosing record.
 func (d *Destination) trailingFields(c *record.Codec) {
-	if c.Since(silencesSince, d.hasTrailingFields()) {
+	if c.Since(clusterversion.AlertDelivery, d.hasTrailingFields()) {
 		c.String(&d.Email)
 		record.Int(c, &d.Repeat)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/alerts/api"
 	"nekoq/services/clock"
@@ -199,7 +200,7 @@ func TestExpiredSilencesMakeRoom(t *testing.T) {
 func TestFormats(t *testing.T) {
 	definition := Definition{Name: "a", On: api.P99, Target: "shop", Operation: "GET /", Above: 0.5, Window: time.Minute, For: time.Second}
 	const ruleRevision = 2
-	session, upgrade := state.OpenSession(0), state.SetClusterVersion(since)
+	session, upgrade := state.OpenSession(0), state.SetClusterVersion(clusterversion.Alerts)
 	formats.Check(t, Register, []formats.Command{
 		{Kind: session.Kind, Payload: session.Payload}, // on an empty state the upgrade would not be audited
 		{Kind: upgrade.Kind, Payload: upgrade.Payload},
@@ -211,7 +212,7 @@ func TestFormats(t *testing.T) {
 		{Kind: KindDeleteRule, Payload: record.Encode(&DeleteRule{Name: "a"})},
 		{Kind: KindDeleteRule, Payload: record.Encode(&DeleteRule{Name: "a"}), Refused: true},
 		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition})},
-		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(owner.Since).Payload},
+		{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(clusterversion.Owners).Payload},
 		{Kind: KindAdopt, Payload: record.Encode(&Adopt{Rule: "a", Owner: owner.Owner{}.OrActor("http:ann")})},
 		{Kind: KindAdopt, Payload: record.Encode(&Adopt{Rule: "a"})}, // changes nothing
 		{Kind: KindSetRule, Payload: record.Encode(&SetRule{Definition: definition, Owner: owner.Owner{User: "ann", Created: 7}})},

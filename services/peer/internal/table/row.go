@@ -51,9 +51,6 @@ const (
 	leavingReplica State = 5
 )
 
-// ReplicasSince is the first cluster version with read replicas.
-const ReplicasSince = 4
-
 // IsLeaving reports whether the member is being removed.
 func (s State) IsLeaving() bool { return s == Leaving || s == leavingReplica }
 

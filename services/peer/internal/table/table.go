@@ -8,6 +8,7 @@ package table
 import (
 	"cmp"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -53,7 +54,7 @@ func Register(reg *state.Registry) {
 	reg.Table(Removed, "peer.removed")
 	reg.Handle(KindInit, "cluster.init", 1, statetable.Decoded(applyInit))
 	reg.Handle(KindJoin, "member.join", 1, statetable.Decoded(applyJoin))
-	reg.Handle(KindJoinReplica, "member.join_replica", ReplicasSince, statetable.Decoded(applyJoinReplica))
+	reg.Handle(KindJoinReplica, "member.join_replica", clusterversion.ReadReplicas, statetable.Decoded(applyJoinReplica))
 	reg.Handle(KindObserve, "member.observe", 1, statetable.Decoded(applyObserve))
 	reg.Handle(KindSetState, "member.set_state", 1, statetable.Decoded(applySetState))
 	reg.Handle(KindRemove, "member.remove", 1, statetable.Decoded(applyRemove))

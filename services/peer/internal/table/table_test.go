@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/pki"
@@ -179,7 +180,7 @@ func TestFormats(t *testing.T) {
 		sample(Init("c1", []Member{first})), sample(Join(member(2))), sample(Observe(later)),
 		sample(SetState("n2", member(2).Incarnation, Voter)), sample(Remove("n2", member(2).Incarnation)),
 		sample(SetTrust(trusted)), sample(Invite(invitation(3))), sample(Admit(invitation(3).ID, invitation(3).Secret, keyed(3))),
-		sample(state.SetClusterVersion(ReplicasSince)), sample(JoinReplica(member(4))), sample(SetState("n4", member(4).Incarnation, Leaving)),
+		sample(state.SetClusterVersion(clusterversion.ReadReplicas)), sample(JoinReplica(member(4))), sample(SetState("n4", member(4).Incarnation, Leaving)),
 		sample(Invite(forReplica)), sample(Admit(forReplica.ID, forReplica.Secret, keyed(5))),
 	})
 }
@@ -193,7 +194,7 @@ func TestAdmissionSetsTheRole(t *testing.T) {
 		require.Equal(t, errs.VersionTooOld, errs.CodeOf(m.m.CheckVersion(&cmd)))
 	}
 
-	m.do(state.SetClusterVersion(ReplicasSince))
+	m.do(state.SetClusterVersion(clusterversion.ReadReplicas))
 	m.do(Invite(forReplica))
 	joiner := keyed(2)
 	joiner.State = Voter

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/internal/statetable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -117,7 +118,7 @@ func (i *Invitation) Fields(c *record.Codec) {
 	c.Int(&i.Expires)
 	fixedBytes(c, i.Used[:])
 	c.String(&i.Actor)
-	if c.Since(ReplicasSince, i.Rewound != 0 || i.Replica) {
+	if c.Since(clusterversion.ReadReplicas, i.Rewound != 0 || i.Replica) {
 		record.Int(c, &i.Rewound)
 		c.Bool(&i.Replica)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/record"
@@ -209,7 +210,7 @@ func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
 	}
 	row.Address = o.Address
 	row.Created = w.stamp
-	if o.Comment != api.PlaceholderComment || w.tx.ClusterVersion() < state.BatchSince {
+	if o.Comment != api.PlaceholderComment || w.tx.ClusterVersion() < clusterversion.Batches {
 		row.Created.Comment = ""
 	}
 	return row, nil

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"nekoq/internal/clusterversion"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/command"
 	"nekoq/services/errs"
@@ -45,7 +46,7 @@ func checkLeaseGuard(tx *state.Tx, condition []byte) error {
 	permissions, ok := tx.Index(accesstable.IndexName).Freeze().(*accesstable.Directory).ByToken(user, token)
 	for _, id := range leases {
 		l, _ := leasetable.Present(tx, id)
-		holds := l.HeldBy(user) && tx.ClusterVersion() >= 4
+		holds := l.HeldBy(user) && tx.ClusterVersion() >= clusterversion.EtcdLeaseHolders
 		if !ok || !holds && !MayWriteLease(permissions, from, tx, id) {
 			return errs.New(errs.Forbidden, "user %q lacks write permission on some keys of lease %x", user, id)
 		}

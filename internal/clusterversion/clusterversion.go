@@ -1,0 +1,104 @@
+// Package clusterversion is the table of what each cluster version enables.
+//
+// Nodes of different releases apply the same log, and must store the same bytes. So a new command, a new field or a
+// change to an applier waits until the leader has raised the cluster version, which it does once every node
+// supports it. Each constant is the first version that has its feature:
+//
+//	if tx.AtLeastVersion(clusterversion.DeadLetterIndex) {
+//
+// The value of a released constant never changes, because logs and backups are replayed with it.
+// Version 1 has all that is not listed.
+package clusterversion
+
+// Latest is the newest version that this binary supports.
+const Latest = 4
+
+// Version 2, of release 51e4335d.
+const (
+	// The platform.
+	Alerts               = 2 // the commands of alert rules
+	Budgets              = 2 // the work of one command is bounded; see state.Tx.Budgeted
+	IdempotencyKeys      = 2 // the header Idempotency-Key
+	BoundedSessions      = 2 // the results that sessions keep have a size limit
+	ComparableErrors     = 2 // the content hash can be compared although sessions hold errors
+	RuntimeRole          = 2 // the built-in role of pipeline runtimes
+	RulesForMoreServices = 2 // the kinds of rules for the services of this version, and rules with via grpc
+
+	// Messaging.
+	BalancedCounters    = 2 // a message that is cancelled, deleted or replaced counts as dropped
+	DeadLetterIndex     = 2 // dead letters are indexed by time, for their limits
+	DedupeWindowChanges = 2 // a changed deduplication window applies to the IDs that were already seen
+	DelayedMessageIndex = 2 // a delayed message is listed under its groups, and kept by a topic with retention
+	DistinctFinish      = 2 // a commit or rollback of prepared messages rejects duplicate IDs
+	MessageTimers       = 2 // each expiry has a timer, and a timer that is due soon wakes the leader
+	PreciseDeadlines    = 2 // a delivery ends at its acknowledgement deadline, also for those who wait for it
+	QueueOptions        = 2 // topology.KindSetQueueV2
+	RedriveClearsHold   = 2 // a redriven message does not inherit the delivery of a replayed copy
+	SharedBodies        = 2 // dead letters and delayed messages refer to a large body rather than copy it
+	StreamSettings      = 2 // the settings of JetStream's streams and consumers are stored, and apply to queues
+	StrictQueueLimits   = 2 // the limits of a queue also cover prepared, replayed, redriven and in-flight messages
+	WebhookOptions      = 2 // the options and the status of a webhook
+
+	// The other services.
+	Hosts        = 2 // the commands of hosts, apps and packages, and jobs that run on hosts
+	Pipelines    = 2 // the commands of pipelines
+	RawTemplates = 2 // the function raw in the templates of jobs
+	TracedRuns   = 2 // a run of a job continues its caller's trace
+	Traces       = 2 // the commands of traces
+)
+
+// Version 3, of release b4c2d681.
+const (
+	// The platform.
+	AlertDelivery       = 3 // email, reminders and silences, for alert rules and jobs
+	ImportedAccounts    = 3 // users and tokens record that a migration created them
+	Migrations          = 3 // the commands of nekoq migrate
+	MoreAlertConditions = 3 // alerts on stalled pipelines and failed backups
+	Owners              = 3 // stored work records its owner, and stays within the owner's permissions
+
+	// Messaging.
+	AMQP         = 3 // the commands of AMQP, and rules with via amqp
+	PoolRotation = 3 // the nodes take turns to receive from a group
+
+	// The other services.
+	AgentProtocol      = 3 // all nodes know the protocol versions of agents
+	ChangeServiceGroup = 3 // discovery's KindChangeGroup
+	MoreCheckTypes     = 3 // the types of health checks that are stored in NewCheckType
+	NodeWorkerIDs      = 3 // a client cannot use a worker ID that a node has leased
+	QuotaAfterRemoval  = 3 // a quota subtracts a key only once, however often a command replaces it
+	RuntimeProtocol    = 3 // version 1 of the protocol of pipeline runtimes
+)
+
+// Version 4, of release bcface70.
+const (
+	// The platform.
+	Batches            = 4 // state.KindBatch
+	ClockSteps         = 4 // the state records steps of the clock, and timers allow for them
+	CreateOnly         = 4 // state.KindAbsent, the guard of a write that must not replace anything
+	EncryptedFields    = 4 // secrets in URLs, headers and health checks are encrypted
+	LargeCommands      = 4 // commands of more than 15 MiB
+	OwnerCredentials   = 4 // an owner includes the credential that applied the work
+	RabbitMQAccounts   = 4 // rules on virtual hosts, and RabbitMQ's accounts
+	ReadReplicas       = 4 // members that never vote
+	Revocations        = 4 // a credential records who created it, and revocations are remembered
+	RevokeUnchanged    = 4 // leasetable.KindRevokeUnchanged
+	Sites              = 4 // state.SiteMode, and what a restored copy skips
+	TokenSweepOnDemand = 4 // creating a token reads the others only if it must
+
+	// Messaging.
+	AMQPManagement       = 4 // virtual hosts, policies and delayed exchanges, and closer imitation of RabbitMQ's queues
+	BoundedTransfers     = 4 // forwarded and transferred messages use no more IDs of one revision than a publish
+	LateAcknowledgements = 4 // queuetable.KindAcknowledge, which accepts the receipt of any delivery
+	MQTT                 = 4 // MQTT's sessions and retained messages are in the state
+	QueueRestore         = 4 // a queue can be restored from a backup into a running cluster
+	StreamRecords        = 4 // the state records which streams exist
+
+	// The other services.
+	ConditionalRevert   = 4 // RevertCommand.UnchangedSince of the key-value store
+	ConditionalRollback = 4 // RollBackApp.IfLatest
+	EtcdLeaseHolders    = 4 // the holder of a lease needs no permission on its keys to use it through etcd's API
+	IDLeaseOwners       = 4 // appliers compare a client's claim on IDs with what it has leased
+	InstanceOwners      = 4 // the clients of discovery have owners
+	PipelineAccept      = 4 // the option accept of a pipeline
+	RunUsers            = 4 // a run records its worker's owner, and that its start was authorized
+)

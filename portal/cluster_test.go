@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/configs"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/portal/portaltest"
 	nekoq "nekoq/server"
 	"nekoq/services/peer/api"

@@ -20,9 +20,9 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/internal/backuprepo"
-	"nekoq/internal/objectstore"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/backup/recovery"
 	numgen "nekoq/numgen/api"
 	"nekoq/server"
 	"nekoq/services/backup/api"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"nekoq/server/internal/site"
+	"nekoq/internal/backup/site"
 	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/telemetry"
 )

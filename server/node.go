@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/configs"
+	"nekoq/internal/backup/site"
 	"nekoq/internal/clustertime"
 	"nekoq/internal/idempotency"
 	"nekoq/server/consul"
@@ -17,7 +18,6 @@ import (
 	"nekoq/server/internal/certs"
 	"nekoq/server/internal/clientport"
 	"nekoq/server/internal/datadir"
-	"nekoq/server/internal/site"
 	"nekoq/server/system"
 	"nekoq/services/access"
 	"nekoq/services/auth"

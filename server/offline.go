@@ -8,7 +8,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/hosts"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/mq/broker"
 	"nekoq/server/internal/offline"
 	"nekoq/services/backup"

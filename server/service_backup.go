@@ -8,7 +8,7 @@ import (
 
 	"nekoq/configs"
 	"nekoq/hosts"
-	"nekoq/internal/objectstore"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/mq/broker"
 	"nekoq/services/backup"
 	"nekoq/services/backup/api"

@@ -6,10 +6,10 @@ import (
 	"os"
 
 	"nekoq/client"
+	"nekoq/internal/backup/site"
 	"nekoq/pipelines"
 	"nekoq/pipelines/api"
 	"nekoq/pipelines/connect"
-	"nekoq/server/internal/site"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/lifecycle"

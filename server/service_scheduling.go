@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/configs"
+	"nekoq/internal/backup/site"
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	mqapi "nekoq/mq/api"
@@ -17,7 +18,6 @@ import (
 	"nekoq/scheduling"
 	jobs "nekoq/scheduling/api"
 	"nekoq/server/internal/hostjobs"
-	"nekoq/server/internal/site"
 	"nekoq/services/alerts"
 	"nekoq/services/auth"
 	"nekoq/services/errs"

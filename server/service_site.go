@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"nekoq/server/internal/site"
+	"nekoq/internal/backup/site"
 	"nekoq/services/grpclistener"
 	"nekoq/services/lifecycle"
 	"nekoq/services/operation"

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"nekoq/server/internal/site"
+	"nekoq/internal/backup/site"
 	"nekoq/services/state"
 )
 

@@ -23,9 +23,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"nekoq/client"
+	"nekoq/internal/backup/site"
 	mq "nekoq/mq/api"
 	"nekoq/server"
-	"nekoq/server/internal/site"
 	access "nekoq/services/access/api"
 	"nekoq/services/errs"
 	"nekoq/services/operation"

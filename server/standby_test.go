@@ -17,8 +17,8 @@ import (
 
 	"nekoq/client"
 	"nekoq/configs"
-	"nekoq/internal/backuprepo"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/recovery"
 	"nekoq/server"
 	"nekoq/services/backup/api"
 	peerapi "nekoq/services/peer/api"

@@ -3,7 +3,7 @@ package backup
 import (
 	"time"
 
-	"nekoq/internal/objectstore"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/errs"
 )
 

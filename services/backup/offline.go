@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/state"
 )
 

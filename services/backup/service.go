@@ -18,9 +18,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"nekoq/internal/backup/upload"
 	"nekoq/internal/wake"
 	"nekoq/services/backup/api"
-	"nekoq/services/backup/internal/upload"
 	"nekoq/services/clock"
 	"nekoq/services/disk"
 	"nekoq/services/operation"

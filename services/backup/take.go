@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"nekoq/internal/backup/upload"
 	"nekoq/internal/sleep"
 	"nekoq/services/backup/api"
 	"nekoq/services/backup/archive"
-	"nekoq/services/backup/internal/upload"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/operation"

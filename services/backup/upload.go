@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"nekoq/internal/backup/upload"
 	"nekoq/services/backup/api"
-	"nekoq/services/backup/internal/upload"
 	"nekoq/services/console"
 	"nekoq/services/errs"
 	"nekoq/services/operation"

@@ -19,9 +19,9 @@ var own = map[string]string{
 	"mq/broker":         "to the server that is embedded there",
 	"hosts/agent":       "the agent is a client, and checks the apps of its own host",
 
-	"internal/natsserver":  "to the embedded server",
-	"internal/objectstore": "to the store that the settings name",
-	"services/access/oidc": "to the provider that the settings name",
+	"internal/natsserver":         "to the embedded server",
+	"internal/backup/objectstore": "to the store that the settings name",
+	"services/access/oidc":        "to the provider that the settings name",
 }
 
 // Requests to user-supplied addresses go through services/outgoing, which checks the resolved address. A

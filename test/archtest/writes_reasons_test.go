@@ -33,9 +33,9 @@ var writesTwice = map[string]string{
 	"warehouse/etcd.Door.LeaseGrant":       "it retries only an attempt without effect, and revokes the empty lease of an invalid token",
 	"warehouse/etcd.Door.MemberAdd":        "the second write takes the first back",
 
-	"services/backup.Service.handover":                  handover,
-	"services/backup/internal/upload.Uploader.Handover": handover,
-	"services/backup/internal/upload.term.undoHandover": handover,
+	"services/backup.Service.handover":         handover,
+	"internal/backup/upload.Uploader.Handover": handover,
+	"internal/backup/upload.term.undoHandover": handover,
 
 	// Everything is checked first, and an error says what was done.
 	"mq.Service.Declare":                                "the first write only creates the built-in exchanges, as any connection would",

@@ -18,9 +18,9 @@ var belowRequests = under(
 	"services/doors", "services/grpcserver", "services/httpapi", "services/operation", "services/wire",
 	"hosts/agent", "pipelines/connect", "deploy", "examples", "cmd/nekoq/internal/demo", "portal/build",
 	"cmd/nekoq/internal/migrate", // a migration is many fenced batches, and can be resumed or aborted
-	"cmd/nekoq/internal/extract", // an extraction is many conditional batches, and can be run again
-	"internal/recovery",          // it stages its work in a directory on which no node starts, and can be run again
-	"internal/objectstore", "internal/backuprepo",
+	"internal/backup/extract",    // an extraction is many conditional batches, and can be run again
+	"internal/backup/recovery",   // it stages its work in a directory on which no node starts, and can be run again
+	"internal/backup/objectstore", "internal/backup/backuprepo",
 )
 
 // localCaches are the functions that copy what has been read into a file.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"nekoq/client"
-	"nekoq/internal/objectstore"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/backup/recovery"
 	"nekoq/internal/sleep"
 	"nekoq/services/backup/api"
 	"nekoq/services/peer/trust"

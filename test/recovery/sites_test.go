@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	access "nekoq/services/access/api"
 	"nekoq/services/backup/api"
 	"nekoq/services/testkit/faultproxy"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/objectstore"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/errs"
 	"nekoq/test/harness"
 	"nekoq/test/seaweed"

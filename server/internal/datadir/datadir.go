@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"nekoq/configs"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/peer"

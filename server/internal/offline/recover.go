@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/mq/broker"
 	"nekoq/server/internal/datadir"
 	"nekoq/services/backup"

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/replica/raftnode"

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/client"
-	"nekoq/cmd/nekoq/internal/extract"
 	"nekoq/configs"
+	"nekoq/internal/backup/extract"
 	messaging "nekoq/mq"
 	mq "nekoq/mq/api"
 	"nekoq/server"

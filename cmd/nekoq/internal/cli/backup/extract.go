@@ -11,7 +11,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
-	"nekoq/cmd/nekoq/internal/extract"
+	"nekoq/internal/backup/extract"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
 	"nekoq/services/state"

@@ -10,9 +10,9 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
-	"nekoq/internal/backuprepo"
-	"nekoq/internal/objectstore"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/backup/api"
 )
 

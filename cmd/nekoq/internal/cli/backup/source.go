@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"nekoq/cmd/nekoq/internal/cli/syntax"
-	"nekoq/internal/backuprepo"
-	"nekoq/internal/objectstore"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
 	"nekoq/services/state"

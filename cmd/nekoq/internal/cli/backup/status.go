@@ -8,7 +8,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"nekoq/cmd/nekoq/internal/cli/output"
 	"nekoq/cmd/nekoq/internal/cli/serve"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/errs"
 )
 

@@ -16,7 +16,7 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/contextfile"
 	"nekoq/configs"
-	"nekoq/internal/recovery"
+	"nekoq/internal/backup/recovery"
 	"nekoq/services/errs"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/output"
-	"nekoq/cmd/nekoq/internal/keyfile"
+	"nekoq/internal/backup/keyfile"
 	"nekoq/internal/consulkv"
 	"nekoq/services/errs"
 )

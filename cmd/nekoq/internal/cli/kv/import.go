@@ -10,8 +10,8 @@ import (
 	"nekoq/client"
 	"nekoq/cmd/nekoq/internal/cli/invocation"
 	"nekoq/cmd/nekoq/internal/cli/output"
-	"nekoq/cmd/nekoq/internal/extract"
-	"nekoq/cmd/nekoq/internal/keyfile"
+	"nekoq/internal/backup/extract"
+	"nekoq/internal/backup/keyfile"
 	"nekoq/services/errs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	"nekoq/cmd/nekoq/internal/keyfile"
+	"nekoq/internal/backup/keyfile"
 	"nekoq/internal/consulkv"
 	"nekoq/services/errs"
 	"nekoq/warehouse"

@@ -8,7 +8,7 @@ import (
 	"path"
 	"sync/atomic"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/clock"
 )
 

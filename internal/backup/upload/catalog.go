@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 )
 
 // catalog is the last listing of the store, with what this leader has uploaded since.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 	"nekoq/services/command"
 	"nekoq/services/errs"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/seal"

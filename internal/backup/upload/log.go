@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"nekoq/internal/backuprepo"
-	"nekoq/internal/objectstore"
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/sleep"
 	"nekoq/services/backup/api"
 	"nekoq/services/errs"

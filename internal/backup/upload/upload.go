@@ -16,9 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/internal/leader"
-	"nekoq/internal/objectstore"
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"

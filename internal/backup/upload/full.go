@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"nekoq/internal/backuprepo"
+	"nekoq/internal/backup/backuprepo"
 	"nekoq/services/backup/api"
 	"nekoq/services/clock"
 	"nekoq/services/errs"

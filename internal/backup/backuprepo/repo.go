@@ -21,7 +21,7 @@ import (
 
 	"filippo.io/age"
 
-	"nekoq/internal/objectstore"
+	"nekoq/internal/backup/objectstore"
 	"nekoq/services/errs"
 	"nekoq/services/seal"
 )

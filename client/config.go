@@ -187,7 +187,7 @@ func (c Conf) History(ctx context.Context, addr ConfAddress, limit int) ([]ConfR
 			return nil, err
 		}
 		all = append(all, page.Releases...)
-		if r.PageToken = page.NextPageToken; r.PageToken == "" || limit > 0 && len(all) >= limit {
+		if r.PageToken = page.NextPageToken; r.PageToken == "" || (limit > 0 && len(all) >= limit) {
 			return all, nil
 		}
 	}

@@ -190,7 +190,7 @@ func (l *ConfListener) watch(onVersion func()) error {
 	m.s.onStatus = func(err error) {
 		// A server sends nothing if it has no newer version, so an accepted stream is enough to clear the
 		// error, provided that the current version came from a server.
-		if cur := l.cur.Load(); err != nil || cur != nil && !cur.Cached {
+		if cur := l.cur.Load(); err != nil || (cur != nil && !cur.Cached) {
 			l.setErr(err)
 		}
 	}

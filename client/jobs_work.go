@@ -47,7 +47,7 @@ func contactNotifier(ctx context.Context, onContact func(lost error)) func(error
 	wasLost := false
 	return func(err error) {
 		lost := err != nil
-		rejected := lost && (errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err))
+		rejected := lost && (errs.CodeOf(err) == errs.LeaseNotFound || (!errs.From(err).Retryable() && !isTransient(err)))
 		if onContact == nil || ctx.Err() != nil || rejected || lost == wasLost {
 			return
 		}
@@ -232,7 +232,7 @@ func (s *workSession) serve(ctx context.Context) error {
 		switch {
 		case err == nil:
 			lastContact = time.Now()
-		case errs.CodeOf(err) == errs.LeaseNotFound || !errs.From(err).Retryable() && !isTransient(err):
+		case errs.CodeOf(err) == errs.LeaseNotFound || (!errs.From(err).Retryable() && !isTransient(err)):
 			s.c.reportDenial(err) // Work returns only when the runs have ended
 			return err
 		case time.Since(lastContact) > s.lease:
@@ -341,7 +341,7 @@ func (s *workSession) applyAssignments(runCtx context.Context, p *api.Polled) {
 
 	for _, a := range p.Runs {
 		old := s.runs[a.Run]
-		if a.Token <= max(s.finishedTokens[a.Run], s.prevFinishedTokens[a.Run]) || old != nil && a.Token <= old.Token {
+		if a.Token <= max(s.finishedTokens[a.Run], s.prevFinishedTokens[a.Run]) || (old != nil && a.Token <= old.Token) {
 			continue // a duplicate, sent before the server knew that this worker has the run
 		}
 		if old != nil {

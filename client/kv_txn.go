@@ -133,7 +133,7 @@ func validateOps(t *api.Txn) error {
 
 // isReadOnly reports whether neither branch of a transaction writes.
 func isReadOnly(t *api.Txn) bool {
-	writes := func(o TxnOp) bool { return o.Put != nil || o.Delete != nil || o.Txn != nil && !isReadOnly(o.Txn) }
+	writes := func(o TxnOp) bool { return o.Put != nil || o.Delete != nil || (o.Txn != nil && !isReadOnly(o.Txn)) }
 	return !slices.ContainsFunc(t.Then, writes) && !slices.ContainsFunc(t.Else, writes)
 }
 

@@ -62,7 +62,7 @@ type lane struct {
 
 // canSend reports whether another request may be sent now.
 func (l *lane) canSend() bool {
-	return l.inFlight == 0 || l.inFlight < maxPublishesInFlight && l.callers < manyCallers
+	return l.inFlight == 0 || (l.inFlight < maxPublishesInFlight && l.callers < manyCallers)
 }
 
 // publishBatch is one request for several callers.

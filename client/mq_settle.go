@@ -86,7 +86,7 @@ func (c *consumer) settleWithRetry(ctx context.Context, r SettleMessages) ([]Ref
 		if code := errs.CodeOf(err); len(r.Receipts) == 1 && (code == errs.StaleToken || code == errs.NotFound) {
 			return []RefusedReceipt{{Receipt: r.Receipts[0], Code: string(code)}}, nil
 		}
-		if err == nil || !errs.From(err).Retryable() && !isTransient(err) {
+		if err == nil || (!errs.From(err).Retryable() && !isTransient(err)) {
 			return rejected, err
 		}
 		if c.mq.c.sleep(ctx, backoff.Jitter(retry.Next())) != nil {

@@ -100,7 +100,7 @@ func (r *retrier) shouldRetry(ep *endpoint, err error) bool {
 	code := errs.CodeOf(err)
 	if code == errs.OutcomeUnknown {
 		r.maybeApplied = true
-		if r.large || r.write && r.sess == nil { // a retry could crash another server, or write twice
+		if r.large || (r.write && r.sess == nil) { // a retry could crash another server, or write twice
 			r.failed.record(ep, err)
 			return false
 		}
@@ -241,7 +241,7 @@ func (r *retrier) finalError(err error) error {
 // isServerReason reports whether err is a server's own explanation of why it cannot serve requests.
 func (r *retrier) isServerReason(err error) bool {
 	code, isThrottled := errs.CodeOf(err), errs.Has(errors.Unwrap(err), errs.TooManyRequests) // at the handshake
-	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || isThrottled || err != nil && err == r.unavailableErr
+	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || isThrottled || (err != nil && err == r.unavailableErr)
 }
 
 // noResponseError returns the error for a request to which no server responded.

@@ -73,8 +73,8 @@ func ListenSettings(host string) (out []string) {
 func (c *Config) openListeners() []listener {
 	return slices.DeleteFunc(slices.Clone(listeners), func(l listener) bool {
 		_, _, err := net.SplitHostPort(c.ListenAddress(l.key))
-		return err != nil || l.service != "" && !c.Services.On(l.service) ||
-			l.needs != "" && c.ListenAddress(l.needs) == "" || l.clusterOnly && c.Mode != ModeCluster
+		return err != nil || (l.service != "" && !c.Services.On(l.service)) ||
+			(l.needs != "" && c.ListenAddress(l.needs) == "") || (l.clusterOnly && c.Mode != ModeCluster)
 	})
 }
 

@@ -85,7 +85,7 @@ func TestPortsConflictOnlyWithinATransport(t *testing.T) {
 			c.setListenAddress(b.key, ":19000")
 
 			// Push uses only UDP, and DNS is the only other listener that does.
-			conflicts := a.key != push && b.key != push || a.key == dns || b.key == dns
+			conflicts := (a.key != push && b.key != push) || a.key == dns || b.key == dns
 			assert.Equal(t, conflicts, len(c.validatePortConflicts()) == 1, "%s and %s", a.key, b.key)
 		}
 	}

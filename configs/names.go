@@ -16,7 +16,7 @@ func (c *Config) OwnNames() []string {
 			continue // these do not use the certificate for clients
 		}
 		host, _, err := net.SplitHostPort(c.ListenAddress(l.key))
-		if ip := net.ParseIP(host); err == nil && host == "" || ip.IsUnspecified() {
+		if ip := net.ParseIP(host); (err == nil && host == "") || ip.IsUnspecified() {
 			allInterfaces = true
 		} else {
 			names = append(names, host)

@@ -47,7 +47,7 @@ func buildSchema() []section {
 		for i := range t.NumField() {
 			f := t.Field(i)
 			name, opts, _ := strings.Cut(f.Tag.Get("koanf"), ",")
-			if !f.IsExported() || name == "-" || name == "" && opts != "squash" {
+			if !f.IsExported() || name == "-" || (name == "" && opts != "squash") {
 				continue
 			}
 

@@ -34,7 +34,7 @@ func (s *Service) AllowHost(p auth.Principal, a auth.Action, r auth.Resource) er
 		if err != nil {
 			return err
 		}
-		if r == auth.LoggedIn().Resource || r.Service == "system" && r.Kind == "session" || s.apps.HostMay(view, host, a, r) {
+		if r == auth.LoggedIn().Resource || (r.Service == "system" && r.Kind == "session") || s.apps.HostMay(view, host, a, r) {
 			return nil
 		}
 		return errs.New(errs.Forbidden, "host %q may not %s %s: a host key allows only what the host's own apps need", host.Name, a, r)
@@ -62,5 +62,5 @@ func WasRemoved(ctx context.Context, r replica.Viewer, actor string, revision ui
 	defer view.Release()
 
 	host, err := table.GetHost(view, name)
-	return errs.Has(err, errs.NotFound) || err == nil && host.Revision > revision
+	return errs.Has(err, errs.NotFound) || (err == nil && host.Revision > revision)
 }

@@ -290,7 +290,7 @@ func (p *plan) inAnyOrder(entries []*entry, do func(*entry) error) error {
 			if !e.kind.linked {
 				return e.failure(err)
 			}
-			if cause == nil || errs.Has(cause, errs.NotFound) && !errs.Has(err, errs.NotFound) { // the former may follow from the latter
+			if cause == nil || (errs.Has(cause, errs.NotFound) && !errs.Has(err, errs.NotFound)) { // the former may follow from the latter
 				cause = e.failure(err)
 			}
 			failed = append(failed, e)

@@ -76,7 +76,7 @@ func configName(c *api.ConfigItem) string {
 
 func addressOf(c *api.ConfigItem) (config.Address, error) {
 	parts := strings.SplitN(configName(c), "/", 3)
-	if len(parts) < 3 || c.Group == "" && c.Area+c.Key != "" || c.Key != "" && c.Name != "" || strings.Contains(c.Area+c.Group, "/") {
+	if len(parts) < 3 || (c.Group == "" && c.Area+c.Key != "") || (c.Key != "" && c.Name != "") || strings.Contains(c.Area+c.Group, "/") {
 		return config.Address{}, errs.Invalid("name", c.Name, "either AREA/GROUP/KEY, or the fields area, group and key")
 	}
 	return config.Address{Area: parts[0], Group: parts[1], Key: parts[2]}, nil
@@ -130,7 +130,7 @@ func putConfig(p *plan, c *api.ConfigItem, old *object) error {
 	if c.Schema != was.Schema {
 		settings.Schema = new("")
 	}
-	if was.ReadOnly || was.Schema != "" && settings.Schema != nil {
+	if was.ReadOnly || (was.Schema != "" && settings.Schema != nil) {
 		err = run(p, &config.ChangeSettings, settings)
 	}
 	if err := cmp.Or(err, publishConfig(p, address, c, was)); err != nil {
@@ -150,7 +150,7 @@ func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) erro
 	secret, hidden := *cmp.Or(c.Secret, was.Secret, new(false)), c.Content == nil || *c.Content == outgoing.Hidden
 	publish := &config.PublishRequest{Address: address, Type: c.Type, Secret: c.Secret, Comment: c.Comment}
 	switch {
-	case !hidden || c.Content != nil && !secret && was.Secret == nil:
+	case !hidden || (c.Content != nil && !secret && was.Secret == nil):
 		publish.Bytes = append([]byte{}, *c.Content...)
 		return run(p, &config.Publish, publish)
 	case secret && was.Secret != nil && cmp.Or(c.Type, was.Type) == was.Type:

@@ -108,7 +108,7 @@ var queueKind = define(kindOf[*api.QueueItem]{
 	}),
 	put: func(p *plan, q *api.QueueItem, old *object) error {
 		err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision})
-		if was, exists := old.item.(*api.QueueItem); err == nil && (q.Settings != nil || exists && was.Settings != nil) {
+		if was, exists := old.item.(*api.QueueItem); err == nil && (q.Settings != nil || (exists && was.Settings != nil)) {
 			err = run(p, &mq.ConfigureQueue, &mq.ConfigureQueueRequest{Queue: q.Name, Settings: []byte(cmp.Or(string(q.Settings), "{}"))})
 		}
 

@@ -86,7 +86,7 @@ func (c *clientSession) submitOnce(kind command.Kind, payload []byte, keepTrying
 		unknown := errs.Has(err, errs.OutcomeUnknown)
 		for unknown && sleep.For(c.stopCtx, resubmitDelay) && keepTrying(err) {
 			result, err = c.submitNumbered(id, kind, payload)
-			unknown = errs.Has(err, errs.OutcomeUnknown) || err != nil && errs.From(err).Retryable()
+			unknown = errs.Has(err, errs.OutcomeUnknown) || (err != nil && errs.From(err).Retryable())
 		}
 		window.Finish(id)
 

@@ -44,7 +44,7 @@ func (c Config) Validate() []error {
 
 	problems.Want(c.PublishRate >= 0 && c.PublishRate <= 10_000_000,
 		"publish_rate", c.PublishRate, "0 (no limit) to 10000000 messages per second")
-	problems.Want(c.PublishBytes == 0 || c.PublishBytes >= 64<<10 && c.PublishBytes <= 16<<30,
+	problems.Want(c.PublishBytes == 0 || (c.PublishBytes >= 64<<10 && c.PublishBytes <= 16<<30),
 		"publish_bytes_rate", c.PublishBytes, "0 (no limit), or 64 KiB to 16 GiB per second")
 
 	problems.Want(c.MaxWait >= 30*time.Second, "max_wait", c.MaxWait, "30s or more") // clients request waits of this length

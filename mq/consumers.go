@@ -226,7 +226,7 @@ func (s *Service) listedSessions(ctx context.Context, wanted map[string]bool) (a
 
 		for _, c := range sessions {
 			held := holds.count(c.batches...)
-			if c.open || (held > 0 || now.Before(c.listedUntil)) && isConnected(c.key.origin) {
+			if c.open || ((held > 0 || now.Before(c.listedUntil)) && isConnected(c.key.origin)) {
 				client := api.ConsumerClient{Protocol: c.key.protocol, Address: c.address, Node: s.replica.NodeID(), Unacknowledged: held}
 				all = append(all, localConsumer{key, c.key.name, client})
 			}

@@ -60,7 +60,7 @@ func (s *Service) ensureDeclared(ctx context.Context, c *declaration.Command) (c
 	if err != nil {
 		return false, err
 	}
-	if created, err = checkDeclaration(c, s.topology()); err != nil || !created && !claims {
+	if created, err = checkDeclaration(c, s.topology()); err != nil || (!created && !claims) {
 		return false, err
 	}
 	if err := memory.CheckHeap(); err != nil {

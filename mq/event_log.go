@@ -164,7 +164,7 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 		return true, err
 	}
 	if checker, ok := network.(logChecker); ok && inDraft {
-		if found, err := checker.HasLogStream(ctx, deletion.Name); err != nil || onlyStream && !found {
+		if found, err := checker.HasLogStream(ctx, deletion.Name); err != nil || (onlyStream && !found) {
 			return false, err
 		}
 	}

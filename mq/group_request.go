@@ -106,7 +106,7 @@ func (r *memberRegistry) sweep(now time.Time) {
 
 // isActive reports whether the member can still receive a request. An unnamed one ends with its Take.
 func (mem *member) isActive(now time.Time) bool {
-	return mem.waiting > 0 || mem.name != "" && now.Sub(mem.lastSeen) < consumerLinger
+	return mem.waiting > 0 || (mem.name != "" && now.Sub(mem.lastSeen) < consumerLinger)
 }
 
 // subscribe subscribes to group requests on the NATS listener. It does nothing if already

@@ -25,7 +25,7 @@ func DeclaredBy(v *state.View, topic, queue string) (amqp, jetStream bool) {
 	groups := topo.GroupsOf(queue)
 	onlyConsumers := len(groups) > 0 && !slices.ContainsFunc(groups, func(g topology.NamedGroup) bool { return g.Consumer == nil })
 	onlyConfigured := q.AMQP != nil && len(q.AMQP.Arguments) == 0 && q.AMQP.MaxPriority == stored.MaxPriority // see ConfigureQueue
-	return t.Exchange != nil || q.AMQP != nil && !onlyConfigured, t.Stream != nil || onlyConsumers
+	return t.Exchange != nil || (q.AMQP != nil && !onlyConfigured), t.Stream != nil || onlyConsumers
 }
 
 // VirtualHostNames returns the virtual hosts that are not being deleted.

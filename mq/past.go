@@ -77,7 +77,7 @@ func (q *PastQueue) Batches(group, list string, fn func(req api.RestoreMessagesR
 	scanErr := queuetable.ScanPast(q.view, g.Number, list, func(m queuetable.PastMessage) bool {
 		message := m.Message
 		m.Message = nil
-		if len(ids) == queuetable.MaxPublish || size > 0 && size+len(message) > batchBytes {
+		if len(ids) == queuetable.MaxPublish || (size > 0 && size+len(message) > batchBytes) {
 			err = fn(req, ids)
 			req.Offset, req.Messages, ids, size = req.Offset+uint64(len(ids)), nil, nil, 0
 		}

@@ -275,7 +275,7 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 	// A queue with x-expires needs the command too, as proof that it is in use.
 	queue, _ := p.set.topology().GetQueue(p.key.queue)
 	expires := duration(queue.Expires())
-	if next.ready && next.quota > 0 || next.turn.Join || !found || expires > 0 || p.anyNonBlocking(waiting) {
+	if (next.ready && next.quota > 0) || next.turn.Join || !found || expires > 0 || p.anyNonBlocking(waiting) {
 		if more, err := p.take(waiting, next.workers(waiting), next.turn); err != nil || more {
 			return 0, err
 		}
@@ -443,7 +443,7 @@ func (p *pool) take(waiting []*waiter, workers []queuetable.Worker, turn queueta
 	}
 
 	servedLast := len(taken.Slots) > 0 && taken.Slots[len(taken.Slots)-1].Worker == uint64(len(workers)-1)
-	return taken.More || servedLast && len(workers) < len(waiting), nil
+	return taken.More || (servedLast && len(workers) < len(waiting)), nil
 }
 
 // authorize fails the waiters that have lost their access. If there are none, it returns the guard for their take.

@@ -44,7 +44,7 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 	list = &api.MessageList{Messages: []api.Message{}}
 	page := operation.Page{Limit: queuetable.MaxPublish}
 	scanErr := queuetable.ScanPrepared(view, from, func(id stored.ID, p queuetable.PreparedMessage) bool {
-		if p.Topic != req.Topic || req.Producer != "" && p.Producer != req.Producer || req.Asked && p.CheckBacks == 0 {
+		if p.Topic != req.Topic || (req.Producer != "" && p.Producer != req.Producer) || (req.Asked && p.CheckBacks == 0) {
 			return true
 		}
 		if operation.IsPageFull(&page, list.Messages) {

@@ -85,7 +85,7 @@ func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesR
 		m, err := record.Decode[queuetable.PastMessage](sent.Record)
 		inRange := m.ID.Revision > 0 && m.Priority <= math.MaxUint8 && len(m.History) <= queuetable.MaxHistory+1 &&
 			len(m.Topic) <= vhost.MaxStoredName && len(vhost.Local(m.Topic)) <= api.MaxResourceName && max(m.Sent, m.Time) <= math.MaxInt64/1_000_000
-		if err != nil || !inRange || seen[m.ID] || !req.DryRun && !isPublishable(sent.Message) {
+		if err != nil || !inRange || seen[m.ID] || (!req.DryRun && !isPublishable(sent.Message)) {
 			return nil, errs.New(errs.InvalidArgument, "messages[%d]: it is repeated, or not a message from a backup", i)
 		}
 		m.Message, seen[m.ID] = sent.Message, true

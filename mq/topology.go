@@ -485,7 +485,7 @@ func (s *Service) Unbind(ctx context.Context, req *api.UnbindRequest) (*api.Dele
 func checkPattern(key string) error {
 	words := strings.Split(key, ".")
 	for i, word := range words {
-		if key != "" && word == "" || len(word) > 1 && strings.ContainsAny(word, "*>") || word == ">" && i < len(words)-1 {
+		if (key != "" && word == "") || (len(word) > 1 && strings.ContainsAny(word, "*>")) || (word == ">" && i < len(words)-1) {
 			return errs.Invalid("key", key, "dot-separated words, with * for one word and > for all remaining words")
 		}
 	}

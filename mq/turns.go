@@ -113,7 +113,7 @@ func (t *turns) anyPassedOver(waiting []*waiter, taken uint64) (passedOver bool)
 		if !w.seen {
 			w.seen, w.takenElsewhere = true, elsewhere
 		}
-		passedOver = passedOver || w.takenElsewhere != elsewhere && !w.deadline.IsZero()
+		passedOver = passedOver || (w.takenElsewhere != elsewhere && !w.deadline.IsZero())
 	}
 	return passedOver
 }

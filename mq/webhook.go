@@ -69,7 +69,7 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 // parse validates a definition. The secrets of its result are not encrypted yet.
 func (h *webhooks) parse(req *api.Webhook) (*topology.Webhook, error) {
 	target, err := url.Parse(req.URL)
-	if err != nil || target.Scheme != "http" && target.Scheme != "https" || target.Host == "" || len(req.URL) > 2048 {
+	if err != nil || (target.Scheme != "http" && target.Scheme != "https") || target.Host == "" || len(req.URL) > 2048 {
 		return nil, errs.Invalid("url", outgoing.RedactURL(req.URL), "a URL such as https://shop.example/messages, up to 2048 bytes")
 	}
 	if err := h.outgoing.CheckURL(target); err != nil {
@@ -197,7 +197,7 @@ func (h *webhooks) lead(ctx context.Context, _ uint64) {
 	recordChanges := func(events []watch.Event, missed bool) {
 		set.inSync = set.inSync && !missed
 		for _, e := range events {
-			if change := e.Data.(topology.Event); change.Kind == "webhook" || change.Kind == "group" && change.Deleted {
+			if change := e.Data.(topology.Event); change.Kind == "webhook" || (change.Kind == "group" && change.Deleted) {
 				changed = append(changed, groupKey{change.Name, change.Group})
 			}
 		}

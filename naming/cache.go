@@ -221,7 +221,7 @@ func (s *Service) evictResponses() {
 		cache.mu.Lock()
 		defer cache.mu.Unlock()
 		for key, entry := range cache.byFilter {
-			if entry.resp == nil || entry.used.Swap(false) && s.cacheBytes.Load() <= 2*s.cfg.Load().AnswerBytes {
+			if entry.resp == nil || (entry.used.Swap(false) && s.cacheBytes.Load() <= 2*s.cfg.Load().AnswerBytes) {
 				continue
 			}
 			s.cacheBytes.Add(-entry.size)

@@ -120,7 +120,7 @@ func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 		if ready && s.mesh != nil {
 			unsaved = s.saveUnsavedSum(unsaved)
 		}
-		if now.Before(next) && !stopping || mergeDeferred && !ready {
+		if (now.Before(next) && !stopping) || (mergeDeferred && !ready) {
 			continue
 		}
 		if ready {

@@ -95,7 +95,7 @@ func keepBestPriority(list []candidate) []candidate {
 }
 
 func (c *compiledFilter) matches(x *candidate) bool {
-	if !c.Disabled && !x.acceptsTraffic() || c.Healthy && !x.isHealthy() {
+	if (!c.Disabled && !x.acceptsTraffic()) || (c.Healthy && !x.isHealthy()) {
 		return false
 	}
 	hasTag := func(tag string) bool { return slices.Contains(x.Tags, tag) }
@@ -104,7 +104,7 @@ func (c *compiledFilter) matches(x *candidate) bool {
 			return false
 		}
 	}
-	if len(c.AnyTags) > 0 && !slices.ContainsFunc(c.AnyTags, hasTag) || slices.ContainsFunc(c.NoTags, hasTag) {
+	if (len(c.AnyTags) > 0 && !slices.ContainsFunc(c.AnyTags, hasTag)) || slices.ContainsFunc(c.NoTags, hasTag) {
 		return false
 	}
 	return c.versions.Contains(x.Version) && (c.where == nil || c.where.Matches(&x.Instance))

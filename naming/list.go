@@ -166,7 +166,7 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 		x := &all[i]
 		lower := strings.ToLower(x.Name)
 		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) ||
-			req.Tag != "" && !slices.Contains(x.Tags, req.Tag) || !visible.Shows(api.ResourceOf(x.Area, lower)) {
+			(req.Tag != "" && !slices.Contains(x.Tags, req.Tag)) || !visible.Shows(api.ResourceOf(x.Area, lower)) {
 			continue
 		}
 		if operation.IsPageFull(&req.Page, resp.Services) {
@@ -187,7 +187,7 @@ func (s *Service) recountHealthy(list []api.Service) {
 		x := &list[i]
 		lower := strings.ToLower(x.Name)
 		n, rows := s.registry.Find(lower), d.Rows(lower)
-		if x.Check != nil || rows != nil && rows.Instances+rows.Edits > 0 || n != nil && s.registry.HasChecks(n, x.Area) {
+		if x.Check != nil || (rows != nil && rows.Instances+rows.Edits > 0) || (n != nil && s.registry.HasChecks(n, x.Area)) {
 			counts := s.cachedCounts(n, lower, x.Area, d)
 			x.Instances, x.Healthy, x.Offline = counts.instances, counts.healthy, counts.offline
 		}

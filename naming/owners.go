@@ -72,7 +72,7 @@ func (s *Service) authorizeInstance(ctx context.Context, area, lower, id string)
 func (s *Service) authorizeRegistration(ctx context.Context, client string, x *registry.Registration) error {
 	lower, namesAgent := strings.ToLower(x.Service), strings.HasPrefix(client, consulClientPrefix)
 	_, err := s.authorizeInstance(ctx, x.Area, lower, x.Spec.ID)
-	if err != nil || !namesAgent && !strings.HasPrefix(x.Spec.Data, `{"consul":`) || auth.FromContext(ctx).Door == "consul" {
+	if err != nil || (!namesAgent && !strings.HasPrefix(x.Spec.Data, `{"consul":`)) || auth.FromContext(ctx).Door == "consul" {
 		return err
 	}
 

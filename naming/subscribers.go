@@ -100,7 +100,7 @@ func (x *subscribers) listLocal(node string, req *api.SubscribersRequest) []api.
 	var out []api.Subscriber
 	for key, e := range x.byKey {
 		name := cmp.Or(key.name, key.address)
-		if lower != "" && lower != key.service || req.Subscriber != "" && req.Subscriber != name {
+		if (lower != "" && lower != key.service) || (req.Subscriber != "" && req.Subscriber != name) {
 			continue
 		}
 		out = append(out, api.Subscriber{

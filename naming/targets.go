@@ -71,7 +71,7 @@ func (s *Service) Targets(ctx context.Context, req *api.TargetsRequest) (*api.Ta
 // else the main port.
 func scrapedPort(in *api.Instance, name string) int {
 	for _, p := range in.Ports {
-		if strings.EqualFold(p.Name, name) || name == "" && strings.EqualFold(p.Name, "metrics") {
+		if strings.EqualFold(p.Name, name) || (name == "" && strings.EqualFold(p.Name, "metrics")) {
 			return p.Port
 		}
 	}
@@ -109,7 +109,7 @@ func labelsOf(in *api.Instance) map[string]string {
 // labelName replaces the characters that are invalid in a label name with underscores.
 func labelName(name string) string {
 	return strings.Map(func(req rune) rune {
-		if req == '_' || '0' <= req && req <= '9' || 'a' <= req && req <= 'z' || 'A' <= req && req <= 'Z' {
+		if req == '_' || ('0' <= req && req <= '9') || ('a' <= req && req <= 'z') || ('A' <= req && req <= 'Z') {
 			return req
 		}
 		return '_'

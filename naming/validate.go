@@ -271,7 +271,7 @@ func normalizeCheck(prefix string, x *api.Check) error {
 	case "ttl", "tcp", "grpc", api.StaticCheck:
 	case "http":
 		if u, err := url.Parse(x.Target); x.Target != "" &&
-			(err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") && !strings.HasPrefix(x.Target, "/") {
+			(err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "") && !strings.HasPrefix(x.Target, "/") {
 			return errs.Invalid(prefix+"target", outgoing.RedactURL(x.Target), "an http or https URL, or a path on the instance")
 		}
 	default:

@@ -49,7 +49,7 @@ func (s *Service) commit(
 		if err == nil || result != nil { // the responses of the other writes are not needed
 			return result, nil
 		}
-		lostRace := errs.Has(err, errs.AlreadyExists) || errs.Has(err, errs.NotFound) && len(writes) > 0
+		lostRace := errs.Has(err, errs.AlreadyExists) || (errs.Has(err, errs.NotFound) && len(writes) > 0)
 		if !lostRace || plans == maxPlans {
 			return nil, err
 		}

@@ -74,7 +74,7 @@ func (s *Service) measureStalls(ctx context.Context, r *alertsapi.Rule) (alerts.
 }
 
 func isStalled(t api.TaskStatus) bool {
-	return t.State == api.Pending || isBusy(t.State) && t.Waiting != "" && t.Waiting != api.WaitingForRate
+	return t.State == api.Pending || (isBusy(t.State) && t.Waiting != "" && t.Waiting != api.WaitingForRate)
 }
 
 // hasEmptyQueue reports whether a pipeline follows a queue without messages, so that its runtimes may be scaled to zero.

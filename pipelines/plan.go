@@ -326,8 +326,8 @@ func (p *plan) choose(current table.Holder, d *definition) (best *candidate, rea
 
 	suitable, outdated := false, false
 	for _, c := range p.candidates {
-		suitable = suitable || c.presence == connected && d.needs.metBy(&c.Runtime)
-		outdated = outdated || c.presence == connected && c.Protocol == 0
+		suitable = suitable || (c.presence == connected && d.needs.metBy(&c.Runtime))
+		outdated = outdated || (c.presence == connected && c.Protocol == 0)
 		if c.accepts(d) && (best == nil || cmp.Or(cmp.Compare(len(c.tasks), len(best.tasks)), cmp.Compare(c.Name, best.Name)) < 0) {
 			best = c
 		}

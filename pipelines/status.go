@@ -176,7 +176,7 @@ func (d *described) setStatus(o *observation) {
 func summarize(tasks []api.TaskStatus) api.Status {
 	sum := tasks[0].Status
 	for _, t := range tasks[1:] {
-		if slices.Index(states, t.State) < slices.Index(states, sum.State) || t.State == sum.State && sum.Reason == "" {
+		if slices.Index(states, t.State) < slices.Index(states, sum.State) || (t.State == sum.State && sum.Reason == "") {
 			sum.State, sum.Reason, sum.Waiting = t.State, t.Reason, t.Waiting
 		}
 		if t.LastErrorAt.After(sum.LastErrorAt) {

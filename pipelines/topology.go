@@ -56,7 +56,7 @@ func (s *Service) planTopic(ctx context.Context, c *change, name string) ([]writ
 		request.OrderBy = "header:ce-subject"
 	}
 
-	if topic, err := s.topic(ctx, name); topic != nil || err != nil || !auth.AllowsAll(s.deps.Auth) && !auth.May(ctx, s.deps.Auth, needs) {
+	if topic, err := s.topic(ctx, name); topic != nil || err != nil || (!auth.AllowsAll(s.deps.Auth) && !auth.May(ctx, s.deps.Auth, needs)) {
 		return nil, err
 	}
 	topics, err := s.deps.Topics()

@@ -60,7 +60,7 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	if req.Failures < 0 || req.Failures > 1000 {
 		return nil, errs.Invalid("failures", req.Failures, "1 to 1000")
 	}
-	if req.Silence < 0 || req.Silence > 0 && time.Duration(req.Silence) < time.Minute {
+	if req.Silence < 0 || (req.Silence > 0 && time.Duration(req.Silence) < time.Minute) {
 		return nil, errs.Invalid("silence", req.Silence, "1m or more")
 	}
 	if repeat := time.Duration(req.Repeat); repeat != 0 && (repeat < time.Minute || repeat > 720*time.Hour) {

@@ -61,7 +61,7 @@ func (s *Service) findReminders(v *state.View, now time.Time) (remind table.Remi
 		case !hasAlarm || !hasJob || !watchesJob(&alarm, head.Area, head.Rules.Labels) || !watchesAny(&alarm, open.Notice.Trouble):
 			remind.Obsolete = append(remind.Obsolete, key)
 		case open.Queued || plan.Paused || !open.Notice.Persists(plan) || isSilenced(head.Area, head.Name):
-		case open.Withheld || alarm.Repeat > 0 && uint64(now.Sub(timeOf(open.LastSent)).Abs().Milliseconds()) >= alarm.Repeat:
+		case open.Withheld || (alarm.Repeat > 0 && uint64(now.Sub(timeOf(open.LastSent)).Abs().Milliseconds()) >= alarm.Repeat):
 			remind.Due = append(remind.Due, key)
 		}
 	})

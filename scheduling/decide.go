@@ -20,7 +20,7 @@ func millis(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 0)) }
 // when the job is due next. scheduleOf returns the schedule of a version, or nil if it has none. ok is
 // false if there is nothing to decide.
 func decide(now uint64, head *table.Head, plan *table.Plan, scheduleOf func(version uint64) *schedule.Schedule) (f table.Firing, ok bool) {
-	if plan.Next == 0 || plan.Next > now && !plan.Replan {
+	if plan.Next == 0 || (plan.Next > now && !plan.Replan) {
 		return f, false
 	}
 	for _, span := range plan.Past { // the leader's clock may be behind the state's time

@@ -123,7 +123,7 @@ func (e *runEmail) compose(ctx context.Context) (*notify.Notification, error) {
 		return nil, nil
 	}
 	output, incomplete, err := e.readOutput(ctx)
-	if err != nil || e.on == api.EmailOnOutput && output == "" {
+	if err != nil || (e.on == api.EmailOnOutput && output == "") {
 		return nil, err
 	}
 

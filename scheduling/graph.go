@@ -76,7 +76,7 @@ func (g *graphBuilder) connected(jobs []uint32) []uint32 {
 		job := jobs[len(jobs)-1]
 		jobs = jobs[:len(jobs)-1]
 		head, ok, err := table.ReadHead(g.view, job)
-		if found[job] || ok && !g.mayRead(head.Area, head.Name) {
+		if found[job] || (ok && !g.mayRead(head.Area, head.Name)) {
 			continue
 		}
 
@@ -156,7 +156,7 @@ func (s *Service) cachedOverview(ctx context.Context, req *api.Choice, maxAge ti
 	s.overview.mu.Lock()
 	defer s.overview.mu.Unlock()
 	written, _ := s.replica.Written(table.Plans, table.Holders, table.Held, table.Waiting)
-	if last, ok := s.overview.last[key]; ok && (last.written == written || last.isCostly() && s.clock.Now().Sub(last.at).Abs() < maxAge) {
+	if last, ok := s.overview.last[key]; ok && (last.written == written || (last.isCostly() && s.clock.Now().Sub(last.at).Abs() < maxAge)) {
 		return &last.totals, nil
 	}
 
@@ -199,7 +199,7 @@ func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Ov
 
 	holdersByLane := map[string]int{}
 	table.EachHolder(view, 0, func(_ uint64, h *table.Holder) bool {
-		if h.Gone || h.Node == "" && req.Area != "" && h.Area != req.Area {
+		if h.Gone || (h.Node == "" && req.Area != "" && h.Area != req.Area) {
 			return true
 		}
 		if h.Node == "" {

@@ -51,7 +51,7 @@ func (ex *executor) sendToOne(ctx context.Context, a *assignment, texts *rendere
 		if reached || last.Outcome != table.Lost {
 			last = end
 		}
-		if ctx.Err() != nil || reached && (end.Outcome != table.Lost || a.failsWhenLost()) {
+		if ctx.Err() != nil || (reached && (end.Outcome != table.Lost || a.failsWhenLost())) {
 			break
 		}
 	}

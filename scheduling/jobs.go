@@ -275,7 +275,7 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 	var last []byte
 	var decodeErr error
 	err = eachVisibleJob(ctx, view, &req.Choice, req.Cursor(), func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
-		if req.Only == "failing" && plan.Failures == 0 || req.Only == "running" && plan.Active == 0 || req.Only == "paused" && !plan.Paused {
+		if (req.Only == "failing" && plan.Failures == 0) || (req.Only == "running" && plan.Active == 0) || (req.Only == "paused" && !plan.Paused) {
 			return true
 		}
 		if operation.IsPageFull(&req.Page, page.Jobs) {

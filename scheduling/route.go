@@ -62,7 +62,7 @@ func newRouter(v *state.View, mayWork func(*table.Holder) bool) *router {
 
 // hasOneHolder reports whether all runs of a job go to the same holder.
 func hasOneHolder(rules *table.Rules) bool {
-	return rules.Mode == routeFirst || rules.Mode == routeHash && rules.HashKey == ""
+	return rules.Mode == routeFirst || (rules.Mode == routeHash && rules.HashKey == "")
 }
 
 // hasFreeSlot reports whether any holder of a lane has a free slot.

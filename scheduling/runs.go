@@ -510,7 +510,7 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
 		head, ok, err := table.ReadHead(v, k.Job)
-		if err != nil || !ok || !hasLabels(head.Rules.Labels, labels) || req.Area != "" && head.Area != req.Area ||
+		if err != nil || !ok || !hasLabels(head.Rules.Labels, labels) || (req.Area != "" && head.Area != req.Area) ||
 			!strings.HasPrefix(head.Name, req.Prefix) || !visible.Shows(head.Area+"/"+head.Name) {
 			return true
 		}

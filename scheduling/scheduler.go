@@ -291,7 +291,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 
 		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
 			sc.waiting = true
-			if err != nil || !scanOrphans && !route.hasFreeSlot(lane) {
+			if err != nil || (!scanOrphans && !route.hasFreeSlot(lane)) {
 				return nil
 			}
 

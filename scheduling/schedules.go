@@ -212,7 +212,7 @@ func dueTimesBetween(parsed *schedule.Schedule, zone *time.Location, after, befo
 	times := []api.DueTime{}
 	for len(times) < limit {
 		next, ok := parsed.Next(after)
-		if !ok || !before.IsZero() && !next.At.Before(before) {
+		if !ok || (!before.IsZero() && !next.At.Before(before)) {
 			break
 		}
 		times = append(times, api.DueTime{At: next.At.In(zone), Moved: next.Moved})

@@ -162,7 +162,7 @@ func restoreSealed(spec, stored *api.JobSpec, isAdmin bool) (*api.JobSpec, error
 
 	// Compare with the redacted definition, because comparing with the stored secrets would confirm a guess.
 	sent, prev := spec, hideSecrets(stored)
-	if isAdmin && (spec.Target.HTTP == nil || stored.Target.HTTP != nil && spec.Target.HTTP.URL == stored.Target.HTTP.URL) {
+	if isAdmin && (spec.Target.HTTP == nil || (stored.Target.HTTP != nil && spec.Target.HTTP.URL == stored.Target.HTTP.URL)) {
 		sent = hideSecrets(spec)
 	}
 	if changed := changedDestination(prev, sent); changed != "" {
@@ -322,7 +322,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed
 		encrypted, e := s.keys.RenewText(alarmPurpose(alarm.Name), alarm.Secret)
 		url, urlErr := sealer.Renew(alarmURLPurpose(alarm.Name), alarm.URL, sealer.URL)
 		err = errors.Join(err, e, urlErr)
-		if err != nil || !more || encrypted == alarm.Secret && url == alarm.URL {
+		if err != nil || !more || (encrypted == alarm.Secret && url == alarm.URL) {
 			return
 		}
 		alarm.Secret, alarm.URL = encrypted, url

@@ -179,7 +179,7 @@ func (g *lookupGuard) rewriteOperand(node parse.Node, optional, dotIsRun bool) p
 			from = &parse.FieldNode{NodeType: parse.NodeField, Pos: n.Pos, Ident: path[:len(path)-1]}
 		}
 	case *parse.VariableNode:
-		g.tested[n.Ident[0]] = g.tested[n.Ident[0]] || optional && len(n.Ident) == 1
+		g.tested[n.Ident[0]] = g.tested[n.Ident[0]] || (optional && len(n.Ident) == 1)
 		g.params.all = g.params.all || n.String() == "$"
 		path, from = n.Ident[1:], &parse.VariableNode{NodeType: parse.NodeVariable, Pos: n.Pos, Ident: n.Ident[:len(n.Ident)-1]}
 	}

@@ -460,7 +460,7 @@ func (s *Service) ListWorkers(ctx context.Context, req *api.ListWorkersRequest) 
 				serves = serves || queue == req.Queue
 			}
 		}
-		if h.Gone || !serves || req.Area != "" && h.Area != req.Area {
+		if h.Gone || !serves || (req.Area != "" && h.Area != req.Area) {
 			return true
 		}
 

@@ -38,7 +38,7 @@ func TestForbiddenWritesAreDeniedDespiteFalseConditions(t *testing.T) {
 		for _, o := range n.app.Operations() {
 			q := o.NewRequest()
 			condition := reflect.ValueOf(q).Elem().FieldByName("IfRevision")
-			if !strings.HasPrefix(o.Name, "config.") && !strings.HasPrefix(o.Name, "areas.") || !condition.IsValid() {
+			if (!strings.HasPrefix(o.Name, "config.") && !strings.HasPrefix(o.Name, "areas.")) || !condition.IsValid() {
 				continue
 			}
 			fillRequired(reflect.ValueOf(q).Elem())

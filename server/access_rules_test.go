@@ -17,7 +17,7 @@ func TestNoRuleThatAnOperationNeedsGetsAWarning(t *testing.T) {
 	for _, o := range startInProcess(t, server.Deps{}, withNATS).Operations() {
 		for _, d := range o.Demands(o.NewRequest()) {
 			kind, names := policy.OfDemand(d)
-			if kind != "auth" && kind != "system" || d.Resource.Kind == "login" {
+			if (kind != "auth" && kind != "system") || d.Resource.Kind == "login" {
 				continue
 			}
 			rule, err := policy.Parse("rule", "allow * "+kind+"/"+strconv.Quote(names.From+"*"))

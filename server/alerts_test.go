@@ -252,7 +252,7 @@ func TestAlertPermissions(t *testing.T) {
 		} {
 			silence.For = operation.Duration(time.Hour)
 			_, err := ann.SetSilence(t.Context(), "team-quiet", silence)
-			require.True(t, allowed && err == nil || !allowed && errs.Has(err, errs.Forbidden), "%+v: %v", silence, err)
+			require.True(t, (allowed && err == nil) || (!allowed && errs.Has(err, errs.Forbidden)), "%+v: %v", silence, err)
 		}
 
 		s.publish("mail")

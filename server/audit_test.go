@@ -255,7 +255,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 					text += " (" + l.Detail + ")"
 				}
 				lines = append(lines, text)
-				if l.Who != "anonymous" && l.Who != "lease-revoked:7" || l.Door != "http" && l.Door != "" || l.From != "192.0.2.1" || l.Revision == 0 || l.Refused != "" {
+				if (l.Who != "anonymous" && l.Who != "lease-revoked:7") || (l.Door != "http" && l.Door != "") || l.From != "192.0.2.1" || l.Revision == 0 || l.Refused != "" {
 					t.Errorf("%s: %+v", id, l)
 				}
 			}

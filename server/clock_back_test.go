@@ -238,7 +238,7 @@ func (s *clockSite) useJobs() func() {
 		for kind := range schedules {
 			s.awaitRun(kind, func(r jobs.Run) bool { return r.State == "succeeded" && !r.Due.After(time.Now()) })
 		}
-		s.awaitRun("retry", func(r jobs.Run) bool { return r.Attempt == 2 || s.restored && r.State == "lost" })
+		s.awaitRun("retry", func(r jobs.Run) bool { return r.Attempt == 2 || (s.restored && r.State == "lost") })
 	}
 }
 

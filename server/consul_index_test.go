@@ -30,7 +30,7 @@ func TestEveryConsulIndexRisesWithItsResult(t *testing.T) {
 		send := func(method, path, body string) (text string, index uint64) {
 			rec := httptest.NewRecorder()
 			server.Find[*consul.Door](a).ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), method, "/v1/"+path, strings.NewReader(body)))
-			require.True(t, rec.Code == 200 || method == "GET" && rec.Code != 400 && rec.Code != 501, "%s: %s", path, rec.Body)
+			require.True(t, rec.Code == 200 || (method == "GET" && rec.Code != 400 && rec.Code != 501), "%s: %s", path, rec.Body)
 			index, _ = strconv.ParseUint(rec.Header().Get("X-Consul-Index"), 10, 64)
 			return rec.Body.String(), index
 		}

@@ -77,7 +77,7 @@ func TestEveryOperationThatReplacesHasACreateOnlyForm(t *testing.T) {
 		isPut := slices.ContainsFunc(o.Routes, func(r operation.Route) bool { return r.Method == http.MethodPut })
 
 		switch {
-		case o.Effect < operation.Write || !isPut && !byName.MatchString(o.Name) && !bySummary.MatchString(o.Summary):
+		case o.Effect < operation.Write || (!isPut && !byName.MatchString(o.Name) && !bySummary.MatchString(o.Summary)):
 		case hasNew:
 			assert.Contains(t, sampled, o.Name, "add a request to creations")
 			assert.False(t, o.Joins, "%s: replica.CreateOnly cannot be a step of a transaction", o.Name)

@@ -64,7 +64,7 @@ func checkRateLimit(t *testing.T, a *server.App) {
 		"127.0.0.3": "http://" + a.HTTPAddr().String() + "/v1/warehouse/kv/a?raw=true", "127.0.0.6": "http://" + a.ConsulAddr().String() + "/v1/kv/a?raw",
 	} {
 		httpClient, counts := clientFrom(addr), map[int]int{}
-		for i := 0; i < 8 || counts[429] == 0 && i < 100; i++ {
+		for i := 0; i < 8 || (counts[429] == 0 && i < 100); i++ {
 			res, err := httpClient.Get(url)
 			require.NoError(t, err)
 			res.Body.Close()

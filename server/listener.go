@@ -58,7 +58,7 @@ func (skippedListener) Failed() <-chan error        { return nil }
 
 func (l listener) component(n *node, needs []string) lifecycle.Component {
 	off := n.disabledBy(l.toggle)
-	if off == "" && (l.address == "" || l.needsPort && n.deps.InProcess) {
+	if off == "" && (l.address == "" || (l.needsPort && n.deps.InProcess)) {
 		off = l.setting + ` = ""`
 	}
 

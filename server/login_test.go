@@ -56,7 +56,7 @@ func TestEveryRouteNeedsALogin(t *testing.T) {
 	t.Run("other HTTP routes", func(t *testing.T) {
 		for _, r := range n.HTTP().Routes() {
 			isOperation := func(o *operation.Operation) bool { return o.Name == r.Operation }
-			isOpen := func(path string) bool { return r.Path == path || path != "/" && strings.HasPrefix(r.Path, path+"/") }
+			isOpen := func(path string) bool { return r.Path == path || (path != "/" && strings.HasPrefix(r.Path, path+"/")) }
 			if !slices.ContainsFunc(n.Operations(), isOperation) && !slices.ContainsFunc(openPaths, isOpen) {
 				isRejected(t, httptest.NewRequestWithContext(t.Context(), r.Method, restOfPath.ReplaceAllString(r.Path, "a"), nil))
 			}

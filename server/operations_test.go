@@ -196,7 +196,7 @@ func httpRequest(t *testing.T, o *operation.Operation, r operation.Route, q any)
 func fillRequired(v reflect.Value) {
 	for i := range v.NumField() {
 		f, field := v.Type().Field(i), v.Field(i)
-		if !f.IsExported() || strings.Contains(f.Tag.Get("json"), "omit") && f.Tag.Get("required") != "true" {
+		if !f.IsExported() || (strings.Contains(f.Tag.Get("json"), "omit") && f.Tag.Get("required") != "true") {
 			continue
 		}
 		if enum, _, _ := strings.Cut(f.Tag.Get("enum"), ","); enum != "" {

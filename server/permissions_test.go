@@ -295,7 +295,7 @@ func jsonName(f reflect.StructField) string {
 
 func fieldNamed(v reflect.Value, name string) reflect.Value {
 	for _, f := range reflect.VisibleFields(v.Type()) {
-		if jsonName(f) == name || f.Tag == "" && strings.EqualFold(f.Name, name) {
+		if jsonName(f) == name || (f.Tag == "" && strings.EqualFold(f.Name, name)) {
 			return v.FieldByIndex(f.Index)
 		}
 	}

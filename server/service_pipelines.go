@@ -65,7 +65,7 @@ func (w pipelinesWiring) lookupSecret(
 }
 
 func (w pipelinesWiring) hasRuntime() bool {
-	return w.cfg.Pipelines.Runtime == pipelines.RuntimeOn || w.cfg.Pipelines.Runtime == pipelines.RuntimeAuto && !w.isCluster()
+	return w.cfg.Pipelines.Runtime == pipelines.RuntimeOn || (w.cfg.Pipelines.Runtime == pipelines.RuntimeAuto && !w.isCluster())
 }
 
 // runtimeComponent runs the built-in runtime. It is drained before the listeners, which it needs to

@@ -37,7 +37,7 @@ func (c Config) Validate() []error {
 	bad.Number("max_records_per_second", c.MaxRecordsPerSecond, 1, 100_000_000, "records")
 	bad.Number("max_concurrent_requests", c.MaxConcurrent, 1, 1024, "requests")
 	_, port, err := net.SplitHostPort(c.GRPCListen)
-	bad.Want(c.GRPCListen == "" || err == nil && port != "", "grpc_listen", c.GRPCListen,
+	bad.Want(c.GRPCListen == "" || (err == nil && port != ""), "grpc_listen", c.GRPCListen,
 		"host:port, such as 127.0.0.1:4317, or empty to disable the listener")
 
 	if _, err := c.forwardURL(); err != nil {
@@ -62,7 +62,7 @@ func (c Config) forwardURL() (*url.URL, error) {
 	}
 
 	u, err := url.Parse(c.ForwardEndpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return nil, errs.Invalid("forward_endpoint", c.ForwardEndpoint, "an http or https URL, such as https://collector:4318")
 	}
 	if path := strings.TrimSuffix(u.Path, "/"); strings.HasSuffix(path, "/v1/traces") || strings.HasSuffix(path, "/v1/logs") {

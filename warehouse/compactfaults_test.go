@@ -218,7 +218,7 @@ func (tw *twins) below(low uint64) {
 	for what, err := range map[string]error{
 		"range": rangeErr, "get": getErr, "hash": hashErr, "diff": diffErr, "compact": compactErr, "watch": watchErr,
 	} {
-		if c, ok := api.CompactRevision(err); !errs.Has(err, errs.Compacted) || what != "compact" && (!ok || c != tw.compact) {
+		if c, ok := api.CompactRevision(err); !errs.Has(err, errs.Compacted) || (what != "compact" && (!ok || c != tw.compact)) {
 			tw.Fatalf("%s at %d, compacted at %d: %v", what, rev, tw.compact, err)
 		}
 	}

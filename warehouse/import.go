@@ -65,7 +65,7 @@ func (s *Service) importedLeases(ctx context.Context, req *api.ImportedLeasesReq
 	out := &api.ImportedLeases{Leases: []api.ImportedLease{}}
 	leasetable.List(v, req.From, func(l leasetable.Lease) bool {
 		out.More = len(out.Leases) == api.MaxImportBatch
-		if !out.More && (l.Paused() || open && l.Owner == leasetable.OwnerNone) {
+		if !out.More && (l.Paused() || (open && l.Owner == leasetable.OwnerNone)) {
 			out.Leases = append(out.Leases, api.ImportedLease{ID: l.ID, TTL: l.TTL})
 		}
 		return !out.More

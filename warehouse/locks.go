@@ -113,7 +113,7 @@ func (s *Service) Claim(ctx context.Context, req *api.ClaimRequest) (api.Claim, 
 	}
 
 	c, err := q.acquire(ctx, req, lease, granted)
-	if denied := auth.FromContext(ctx).Permit.Check(); denied != nil && (granted || c.Own != 0 && !c.Held) {
+	if denied := auth.FromContext(ctx).Permit.Check(); denied != nil && (granted || (c.Own != 0 && !c.Held)) {
 		q.withdraw(replica.AsNode(ctx, "kv"), lease, granted) // the caller no longer can
 		return api.Claim{}, denied
 	}
@@ -415,7 +415,7 @@ func (o *Observer) read(ctx context.Context) (_ api.Claim, _ longpoll.Wait, err 
 
 	same := !o.first && c.Token == o.last.Token && c.Holder == o.last.Holder && slices.Equal(c.Waiting, o.last.Waiting)
 	o.first, o.stale, o.last = false, false, c
-	if same || o.knownToken != nil && *o.knownToken == c.Token {
+	if same || (o.knownToken != nil && *o.knownToken == c.Token) {
 		return api.Claim{}, o.awaitEvent, nil
 	}
 	o.knownToken = nil

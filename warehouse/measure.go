@@ -140,7 +140,7 @@ func jsonSize(kv *api.KV) int {
 		switch {
 		case c == '"' || c == '\\':
 			size++
-		case c < ' ' || c == '<' || c == '>' || c == '&' || c >= utf8.RuneSelf && !valid:
+		case c < ' ' || c == '<' || c == '>' || c == '&' || (c >= utf8.RuneSelf && !valid):
 			size += len(`\u0000`) - 1
 		}
 	}

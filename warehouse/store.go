@@ -277,7 +277,7 @@ func (s *Service) isSwept(ctx context.Context, rev uint64) (bool, error) {
 		return false, err
 	}
 	defer v.Release()
-	return v.meta.Swept > rev || v.meta.Swept == rev && v.meta.SweepDone(), nil
+	return v.meta.Swept > rev || (v.meta.Swept == rev && v.meta.SweepDone()), nil
 }
 
 // GrantLease creates a lease. If id is 0, the server chooses the ID.

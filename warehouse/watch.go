@@ -162,7 +162,7 @@ func (w *Watcher) checkHistory(r state.Reader, m table.Meta) error {
 		return err
 	}
 
-	bypassed := w.next <= imported.Base || w.startedAt != 0 && w.startedAt < imported.Rebased
+	bypassed := w.next <= imported.Base || (w.startedAt != 0 && w.startedAt < imported.Rebased)
 	if bypassed || w.next < m.Compact {
 		return w.compactedError(m.Compact)
 	}
@@ -298,7 +298,7 @@ func (w *Watcher) liveBatch(ctx context.Context, evs []watch.Event) (b api.Watch
 			continue
 		}
 
-		if history == nil && (c.Row == nil || w.req.Prev && c.Prev != 0) {
+		if history == nil && (c.Row == nil || (w.req.Prev && c.Prev != 0)) {
 			// The events have already left the buffer, so a cancellation here would lose them.
 			v, _, err := w.s.replica.View(context.WithoutCancel(ctx), replica.Stale)
 			if err != nil {
@@ -334,7 +334,7 @@ func (w *Watcher) liveBatch(ctx context.Context, evs []watch.Event) (b api.Watch
 }
 
 func (w *Watcher) excludesKind(k table.ChangeKind) bool {
-	return w.req.NoPut && k == table.Put || w.req.NoDelete && k == table.Delete
+	return (w.req.NoPut && k == table.Put) || (w.req.NoDelete && k == table.Delete)
 }
 
 // liveEvent converts a live change to an event. Records that c does not carry are read from history, and

@@ -132,7 +132,7 @@ func recordOutcome(target *Target, req *http.Request, resp *http.Response, err e
 	if err != nil {
 		o := outcomeOf(err)
 		target.Done(o)
-		return o == Refused || o == Failed && safeMethod
+		return o == Refused || (o == Failed && safeMethod)
 	}
 
 	switch resp.StatusCode {

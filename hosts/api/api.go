@@ -60,7 +60,7 @@ func HasLabels(labels, selector map[string]string) bool {
 func BatchSize(field, batch string, hosts int) (int, error) {
 	digits, isShare := strings.CutSuffix(batch, "%")
 	n, err := strconv.Atoi(digits)
-	if err != nil || n < 1 || isShare && n > 100 {
+	if err != nil || n < 1 || (isShare && n > 100) {
 		return 0, errs.Invalid(field, batch, "a number of hosts such as 3, or a percentage from 1% to 100%")
 	}
 	if isShare {

@@ -78,7 +78,7 @@ var optionalBlocks = []string{"env", "files", "uses", "handles", "restart", "res
 func rejectEmpty(name string, block *format.Node, prefix string) error {
 	for _, f := range block.Fields {
 		field := prefix + strings.ToLower(f.Name)
-		empty := f.Value.Kind == format.Null || f.Value.Kind == format.Scalar && f.Value.Text == ""
+		empty := f.Value.Kind == format.Null || (f.Value.Kind == format.Scalar && f.Value.Text == "")
 		switch {
 		case empty && field == "service":
 			return bind.ErrorAt(name, f.Line, field, "empty; give it a port, write service: {} for a free port, or remove it")
@@ -152,7 +152,7 @@ func (f *File) errorAt(field, problem string, args ...any) error {
 // Locate adds the file and line to the error of a request with this app, if it is about a field.
 func (f *File) Locate(err error) error {
 	e := *errs.From(err)
-	if e.Code != errs.InvalidArgument && e.Code != errs.TooLarge || len(e.Details) == 0 || e.Details[0].Field == "" {
+	if (e.Code != errs.InvalidArgument && e.Code != errs.TooLarge) || len(e.Details) == 0 || e.Details[0].Field == "" {
 		return err
 	}
 	e.Message = fmt.Sprintf("%s: line %d: %s", f.name, f.lines.Of(e.Details[0].Field), e.Message)

@@ -86,7 +86,7 @@ func (p *packer) add(path string, entry fs.DirEntry) error {
 	}
 	defer func() { _ = file.Close() }()
 	n, err := io.Copy(p.tar, file)
-	if errors.Is(err, tar.ErrWriteTooLong) || err == nil && n != h.Size {
+	if errors.Is(err, tar.ErrWriteTooLong) || (err == nil && n != h.Size) {
 		return fmt.Errorf("%s changed while it was being packed", path)
 	}
 	return err

@@ -110,7 +110,7 @@ func (c *Clock) Agree(voters, inUse []Offset, quorum int, replicated time.Time, 
 		return false
 	}
 
-	if !sure || known && quorum > 1 && !target.Within(Far, current) {
+	if !sure || (known && quorum > 1 && !target.Within(Far, current)) {
 		c.pendingSince = cmp.Or(c.pendingSince, c.Steady.Now())
 		if c.Steady.Now().Sub(c.pendingSince) < confirm {
 			return false
@@ -120,7 +120,7 @@ func (c *Clock) Agree(voters, inUse []Offset, quorum int, replicated time.Time, 
 
 	now := c.Clock.Now()
 	machine := c.Measure(now, 0)
-	s.corrected = !machine.Within(Far, target) || s.corrected && !machine.Within(near, target)
+	s.corrected = !machine.Within(Far, target) || (s.corrected && !machine.Within(near, target))
 	if !s.corrected {
 		s.origin = now.Add(-c.elapsed(now))
 	} else if !current.Within(drift, target) {

@@ -117,7 +117,7 @@ func (w *waiter) collect(wakeup Wakeup) (Wakeup, error) {
 func drain(f *watch.Follower, handle func([]watch.Event, bool)) (found bool, err error) {
 	for {
 		events, missed, err := f.Poll()
-		if err != nil || len(events) == 0 && !missed {
+		if err != nil || (len(events) == 0 && !missed) {
 			return found, err
 		}
 

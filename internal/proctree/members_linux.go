@@ -31,7 +31,7 @@ func (t *Tree) members() []process {
 		grown = false
 		for pid, p := range candidates {
 			_, isMember := members[pid]
-			if !isMember && (t.ownsSession && p.session == t.id.PID || p.descendsFrom(members)) {
+			if !isMember && ((t.ownsSession && p.session == t.id.PID) || p.descendsFrom(members)) {
 				members[pid], grown = p, true
 			}
 		}
@@ -72,7 +72,7 @@ func (t *Tree) scan() (candidates, members map[int]process) {
 				continue
 			}
 			candidates[pid] = p
-			if p.is(t.known[pid]) || slices.Contains(inCgroup, pid) || !p.ended && hasTag(pid, t.id.Tag) {
+			if p.is(t.known[pid]) || slices.Contains(inCgroup, pid) || (!p.ended && hasTag(pid, t.id.Tag)) {
 				members[pid] = p
 			}
 		}
@@ -88,7 +88,7 @@ func (t *Tree) checkSession(candidates, members map[int]process) {
 	}
 	holder, err := readProcess(t.id.PID)
 	reused := err == nil && holder.startTicks != t.id.StartTicks
-	t.ownsSession = t.id.PID != 0 && !reused && (inSession(members) || t.ownsSession && inSession(candidates))
+	t.ownsSession = t.id.PID != 0 && !reused && (inSession(members) || (t.ownsSession && inSession(candidates)))
 }
 
 func (p process) descendsFrom(members map[int]process) bool {

@@ -100,7 +100,7 @@ func Overrides(arguments, user, operator map[string]any, queueType string) map[s
 func resolve(first, second any) any {
 	a, firstIsLimit := Integer(first)
 	b, secondIsLimit := Integer(second)
-	if first == nil || firstIsLimit && secondIsLimit && uint64(b) < uint64(a) {
+	if first == nil || (firstIsLimit && secondIsLimit && uint64(b) < uint64(a)) {
 		return second
 	}
 	return first

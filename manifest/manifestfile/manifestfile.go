@@ -129,7 +129,7 @@ func (f *Files) Parse(name string, b []byte) (err error) {
 
 	// A failed export leaves an empty file, which must not prune everything.
 	docs = slices.DeleteFunc(docs, func(n *format.Node) bool {
-		return n.Kind == format.Null || format.TypeOf(name) == confapi.TOML && len(n.Fields) == 0
+		return n.Kind == format.Null || (format.TypeOf(name) == confapi.TOML && len(n.Fields) == 0)
 	})
 	if len(docs) == 0 {
 		return errs.New(errs.InvalidArgument, "%s is empty: want lists such as topics or jobs; for no items, write an empty list", name)

@@ -18,7 +18,7 @@ type Config struct {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || c.Listen == Auto || err == nil && port != "", "listen", c.Listen,
+	problems.Want(c.Listen == "" || c.Listen == Auto || (err == nil && port != ""), "listen", c.Listen,
 		"host:port, such as 127.0.0.1:5672, auto, or empty to disable the listener")
 	return problems
 }

@@ -256,7 +256,7 @@ func (c *connection) unregister(numbers ...uint64) {
 	remove := amqptable.RemoveConsumers{Client: c.session.Client(), Numbers: numbers}
 	for more := len(numbers) > 0; more; {
 		result, err := session.SubmitFor[queuetable.BatchResult](replica.Essential(c.ctx), c.session, amqptable.KindRemoveConsumers, &remove)
-		more = result.More || err != nil && sleep.For(c.session.Context(), commandRetryDelay)
+		more = result.More || (err != nil && sleep.For(c.session.Context(), commandRetryDelay))
 	}
 }
 

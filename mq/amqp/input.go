@@ -106,7 +106,7 @@ func (in *input) reserve(n int) error {
 		var retry <-chan time.Time
 		in.mu.Lock()
 		backlog := in.memory.Used - in.incomplete
-		hasRoom := backlog < buffers.UncountedBytes || backlog < maxBacklog && in.conn.listener.hasSpareMemory()
+		hasRoom := backlog < buffers.UncountedBytes || (backlog < maxBacklog && in.conn.listener.hasSpareMemory())
 		reserved := hasRoom && in.memory.Add(n)
 		in.mu.Unlock()
 

@@ -134,7 +134,7 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 		if err != nil {
 			return err
 		}
-		messages, maxBytes, more = append(messages, batch...), maxBytes-size, got.More || len(got.Slots) > 0 && got.Ready > 0
+		messages, maxBytes, more = append(messages, batch...), maxBytes-size, got.More || (len(got.Slots) > 0 && got.Ready > 0)
 	}
 	if err := c.ctx.Err(); err != nil {
 		return err

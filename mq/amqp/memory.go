@@ -58,7 +58,7 @@ func (l *Listener) reclaimMemory() {
 
 	l.running.Go(func() { // the caller may hold locks
 		for _, c := range l.connections() {
-			if c.in.stall.Exceeds(buffers.MaxStall) || c.uncommitted.stall.Exceeds(buffers.MaxStall) || c.out.stall.Exceeds(buffers.MaxStall) && c.out.holdsMemory() {
+			if c.in.stall.Exceeds(buffers.MaxStall) || c.uncommitted.stall.Exceeds(buffers.MaxStall) || (c.out.stall.Exceeds(buffers.MaxStall) && c.out.holdsMemory()) {
 				c.fail(errStalled)
 			}
 		}

@@ -29,7 +29,7 @@ func (c *connection) resolve(demands []auth.Demand, declared string) []auth.Dema
 	for i, d := range slices.Backward(demands) {
 		name, local := d.Resource.Name, vhost.Local(d.Resource.Name)
 		isMadeUp := strings.HasPrefix(local, queueowner.Generated) || strings.HasSuffix(name, ".pidbox") || randomName.MatchString(local)
-		if !isMadeUp || d.Resource.Kind != "queue" && d != toEnqueue(name) || auth.May(auth.Unconfirmed(c.ctx), rules, demands[i:i+1]) {
+		if !isMadeUp || (d.Resource.Kind != "queue" && d != toEnqueue(name)) || auth.May(auth.Unconfirmed(c.ctx), rules, demands[i:i+1]) {
 			continue
 		}
 

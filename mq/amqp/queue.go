@@ -103,7 +103,7 @@ func (c *connection) useQueue(name string) (amqptable.QueueStatus, error) {
 	claims := status.Imported && amqptable.ClaimOnQueue(name).IsOpen(view)
 	view.Release()
 
-	if err != nil || !claims && (status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0) {
+	if err != nil || (!claims && (status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0)) {
 		return status, err
 	}
 	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, &amqptable.DeclareQueue{Name: name, Client: c.session.Client()})
@@ -128,7 +128,7 @@ func (c *connection) declareQueue(m *frame.QueueDeclare) (status amqptable.Queue
 	if status, err = c.ensureQueue(d); err != nil {
 		return status, err
 	}
-	if status.Imported || defaultType && status.Definition != nil {
+	if status.Imported || (defaultType && status.Definition != nil) {
 		d.Definition.Arguments = m.Arguments
 		d.Definition = declaration.WithTypeOf(status.Definition, d.Definition)
 	}

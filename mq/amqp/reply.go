@@ -95,7 +95,7 @@ func (o *output) takesDirectReply() bool {
 // sendReplies delivers a message to the requesters that its routing keys name. It reports whether one of
 // them got it, and whether the node of one could not be reached.
 func (c *connection) sendReplies(pub *publication) (delivered, failed bool) {
-	if e := pub.AMQP; !topology.IsDefaultExchange(e.Exchange) || !pub.replyOnly && len(e.CC)+len(e.BCC) == 0 {
+	if e := pub.AMQP; !topology.IsDefaultExchange(e.Exchange) || (!pub.replyOnly && len(e.CC)+len(e.BCC) == 0) {
 		return false, false
 	}
 

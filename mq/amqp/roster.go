@@ -82,7 +82,7 @@ func (r *roster) next(active queuetable.ConsumerID, limit int) (found []*consume
 	var unable []*consumer
 	r.runQueue.Scan(func(c *consumer) bool {
 		switch {
-		case len(found) == limit || len(found) > 0 && c.priority < found[0].priority:
+		case len(found) == limit || (len(found) > 0 && c.priority < found[0].priority):
 			return false
 		case c.canReceive():
 			found = append(found, c)

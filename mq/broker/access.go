@@ -125,7 +125,7 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 		c.RegisterUser(&server.User{Username: internalUser})
 		return true
 	}
-	if o.Username == systemUser || o.Username == "" && o.Password == a.secret { // see announcements.open
+	if o.Username == systemUser || (o.Username == "" && o.Password == a.secret) { // see announcements.open
 		account := a.server.Load().SystemAccount()
 		if o.Password != a.secret || account == nil {
 			return false
@@ -164,10 +164,10 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 	}
 
 	enforced, admitted := a.isEnforced(), from.filter != nil && from.filter.isAdmitted()
-	if from.privatePort || enforced && (from.bypassesFilter() || admitted) {
+	if from.privatePort || (enforced && (from.bypassesFilter() || admitted)) {
 		return errReconnect // its next connection is filtered
 	}
-	if a.reloading.Load() && (enforced && !a.isTracked(c) || from.filter != nil && !admitted) {
+	if a.reloading.Load() && ((enforced && !a.isTracked(c)) || (from.filter != nil && !admitted)) {
 		return errReconnect // it may not have sent its CONNECT yet
 	}
 
@@ -199,7 +199,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 func (a *accessControl) mayPublish(client *clientState, subject string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.allowAll || a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.mayPublish(subject))
+	return a.allowAll || (a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.mayPublish(subject)))
 }
 
 // inboxHolder returns the name under which a client claims inboxes. Tokens of one user share them only if
@@ -408,7 +408,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 
 		// Under an unchanged policy, a client loses only the subjects of deleted or unbound topics and
 		// queues. It stays connected unless it subscribes to one of them.
-		if extends := next.extends(prev); extends || samePolicy && next.canReplace(prev) && !client.origin.mqtt {
+		if extends := next.extends(prev); extends || (samePolicy && next.canReplace(prev) && !client.origin.mqtt) {
 			client.grant = next
 			if f := client.origin.filter; f != nil {
 				f.grant.Store(next)

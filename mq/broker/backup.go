@@ -120,7 +120,7 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 
 	var infos []*jetstream.StreamInfo
 	for i, name := range names {
-		if found[i] == nil || found[i].Cluster != nil && found[i].Cluster.Leader == "" {
+		if found[i] == nil || (found[i].Cluster != nil && found[i].Cluster.Leader == "") {
 			missing = append(missing, name) // if the stream was just deleted, the next list omits it
 			continue
 		}

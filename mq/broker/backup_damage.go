@@ -42,7 +42,7 @@ func (d *damageWatch) check(ctx context.Context, conn *nats.Conn, stream *jetstr
 		if err == nil {
 			err = natsserver.Over(conn).Call(ctx, "STREAM.INFO."+name, server.JSApiStreamInfoRequest{DeletedDetails: before.NumDeleted <= maxListedDeletions}, &after)
 		}
-		if err != nil || !after.Created.Equal(stream.Created) || stream.Cluster != nil && stream.Cluster.Leader != after.Cluster.Leader {
+		if err != nil || !after.Created.Equal(stream.Created) || (stream.Cluster != nil && stream.Cluster.Leader != after.Cluster.Leader) {
 			return // the states are not comparable
 		}
 		damage = d.report(name, after.Cluster.Leader, countDamaged(&before, &after.State, &saved))

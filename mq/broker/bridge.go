@@ -219,7 +219,7 @@ func (b *bridge) start(f func()) {
 
 // isConnected reports whether all of the bridge's connections are open.
 func (b *bridge) isConnected() bool {
-	return !b.conn.IsClosed() && (b.leaf == nil || !b.leaf.IsClosed() && !b.systemConn.IsClosed())
+	return !b.conn.IsClosed() && (b.leaf == nil || (!b.leaf.IsClosed() && !b.systemConn.IsClosed()))
 }
 
 // close closes the connections and waits for the bridge's goroutines.

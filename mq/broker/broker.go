@@ -316,7 +316,7 @@ func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
 	}
 	mqtt := d.listener.mqttListener()
 	for i := range status.Connections {
-		if c := &status.Connections[i]; match(c) && (srv.DisconnectClientByID(c.ID) == nil || mqtt != nil && mqtt.Disconnect(c.ID)) {
+		if c := &status.Connections[i]; match(c) && (srv.DisconnectClientByID(c.ID) == nil || (mqtt != nil && mqtt.Disconnect(c.ID))) {
 			closed++
 		}
 	}

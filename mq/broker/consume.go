@@ -99,7 +99,7 @@ func (b *bridge) servePull(p *pull) (status string) {
 			return tooLarge
 		case p.Batch == 0 && p.MaxBytes > 0:
 			return statusCompleted
-		case p.Batch == 0 || limitsBytes && p.MaxBytes == 0:
+		case p.Batch == 0 || (limitsBytes && p.MaxBytes == 0):
 			return ""
 		case sent > 0:
 		case p.isImmediate():
@@ -135,7 +135,7 @@ func (b *bridge) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.
 
 // isTransient reports whether a request failed, but may succeed later on this node.
 func isTransient(err error) bool {
-	return errs.Has(err, errs.OutcomeUnknown) || err != nil && errs.From(err).Retryable() && !errs.Has(err, errs.ShuttingDown)
+	return errs.Has(err, errs.OutcomeUnknown) || (err != nil && errs.From(err).Retryable() && !errs.Has(err, errs.ShuttingDown))
 }
 
 func (p *pull) hasExpired() bool { return p.Expires != 0 && !time.Now().Before(p.deadline) }

@@ -276,7 +276,7 @@ func (d *differential) maybe(request object, percent int, field string, values .
 func (d *differential) step() {
 	stream, consumer := oneOf(d, streamNames...), oneOf(d, consumerNames...)
 	switch n := d.IntN(100); {
-	case n < 6 || d.state[stream] == nil && n < 60:
+	case n < 6 || (d.state[stream] == nil && n < 60):
 		d.setStream(stream)
 	case n < 7:
 		d.deleteStream(stream)
@@ -481,7 +481,7 @@ func (d *differential) setConsumer(stream, name string) {
 		_, pulled := d.held[stream+"."+name]
 		removed := c["filter_subject"] == nil && c["filter_subjects"] == nil
 		forbidden := c["deliver_policy"] != "all" || (c["max_waiting"] == 7) != (old["max_waiting"] == 7.0)
-		if pulled || removed || old["deliver_policy"] != "all" || forbidden && d.configOf(stream)["retention"] == "workqueue" {
+		if pulled || removed || old["deliver_policy"] != "all" || (forbidden && d.configOf(stream)["retention"] == "workqueue") {
 			c["filter_subject"], c["filter_subjects"] = old["filter_subject"], old["filter_subjects"]
 		}
 	}
@@ -564,13 +564,13 @@ func (d *differential) settle() {
 	for left := 1 + d.IntN(4); left > 0; left-- {
 		recent := d.held[name][max(len(d.held[name])-6, 0):]
 		m, verb := oneOf(d, recent...), oneOf(d, "+ACK", "", "+TERM", "+WPI", "-NAK", "-NAK", "-NAK")
-		if verb == "-NAK" && (m.deliveries > 3 || naked != nil && naked != m.progress) {
+		if verb == "-NAK" && (m.deliveries > 3 || (naked != nil && naked != m.progress)) {
 			verb = "+ACK" // before max_deliver
 		}
 		if verb == "-NAK" {
 			naked = m.progress
 		}
-		m.settled = m.settled || verb != "-NAK" && verb != "+WPI"
+		m.settled = m.settled || (verb != "-NAK" && verb != "+WPI")
 
 		d.log = append(d.log, fmt.Sprint(verb, " ", d.ours.describe(m.ours)))
 		if left > 1 { // the confirmation of the last one covers it

@@ -99,7 +99,7 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxR
 		return nil, sendError(err)
 	}
 	tracker, size := replyTracker{pendingNodes: b.server.NumRemotes() + 1}, 0
-	for maxReplies == mq.Everybody && !tracker.isComplete(len(replies)) || len(replies) < maxReplies {
+	for (maxReplies == mq.Everybody && !tracker.isComplete(len(replies))) || len(replies) < maxReplies {
 		reply, err := sub.NextMsgWithContext(ctx)
 		if err != nil && len(replies) > 0 && errors.Is(err, context.DeadlineExceeded) {
 			break

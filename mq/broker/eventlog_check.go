@@ -105,7 +105,7 @@ func checkUpdate(actual, wanted *jetstream.StreamConfig) error {
 
 	permanent := []string{"allow_msg_counter", "allow_msg_schedules", "allow_msg_ttl", "deny_delete", "deny_purge", "persist_mode", "sealed", "storage"}
 	for _, c := range fielddiff.Compare(actual, wanted) {
-		if slices.Contains(permanent, c.Path) || c.Path == "retention" && actual.Retention == jetstream.WorkQueuePolicy {
+		if slices.Contains(permanent, c.Path) || (c.Path == "retention" && actual.Retention == jetstream.WorkQueuePolicy) {
 			return errs.New(errs.FailedPrecond,
 				"its stream has %s = %s, which JetStream cannot change; delete the stream, or apply without this topic and without pruning", c.Path, c.Before)
 		}

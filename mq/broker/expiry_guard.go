@@ -96,7 +96,7 @@ func (g *expiryGuard) updateLinks() (err error) {
 	for _, store := range []string{g.path(standaloneDir), g.path(clusterDir)} { // the original of a move comes first
 		for _, stream := range natsserver.StoredStreams(store) {
 			config := natsserver.StoredConfig(store, stream)
-			if config.MaxAge == 0 && !config.AllowMsgTTL || wanted[filepath.Join(root, stream)] {
+			if (config.MaxAge == 0 && !config.AllowMsgTTL) || wanted[filepath.Join(root, stream)] {
 				continue
 			}
 
@@ -121,14 +121,14 @@ func (g *expiryGuard) updateLinks() (err error) {
 
 func (g *expiryGuard) link(file, link string) error {
 	old, missing := os.Stat(link)
-	if current, err := os.Stat(file); err != nil || missing == nil && os.SameFile(old, current) {
+	if current, err := os.Stat(file); err != nil || (missing == nil && os.SameFile(old, current)) {
 		return nil
 	}
 
 	next := link + ".next"
 	defer os.Remove(next)
 	err := cmp.Or(os.MkdirAll(filepath.Dir(link), 0o700), os.Link(file, next))
-	if errors.Is(err, fs.ErrNotExist) || missing == nil && g.hasStepped() {
+	if errors.Is(err, fs.ErrNotExist) || (missing == nil && g.hasStepped()) {
 		return nil
 	}
 	return cmp.Or(err, os.Rename(next, link))

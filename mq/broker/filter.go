@@ -364,7 +364,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 
 	// Both of these block, so the server gets the earlier operations first.
 	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.holds.Covers(subjects[0]) {
-		if f.out.Len() > 0 || isUpdate && f.in.Len() < len(line)+size {
+		if f.out.Len() > 0 || (isUpdate && f.in.Len() < len(line)+size) {
 			return false
 		}
 		f.holds.Wait(f.closed, subjects[0])
@@ -378,7 +378,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 
 // offer passes a message to the handoff, or else to the server.
 func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) bool {
-	if string(subjectField) == f.unwanted && size <= f.unwantedMax || len(subjectField)+len(reply) > server.MAX_CONTROL_LINE_SIZE {
+	if (string(subjectField) == f.unwanted && size <= f.unwantedMax) || len(subjectField)+len(reply) > server.MAX_CONTROL_LINE_SIZE {
 		return f.passMessage(line, size)
 	}
 	subject := string(subjectField)
@@ -502,7 +502,7 @@ func (f *filter) checkDeliveries() {
 // isReservedGroup reports whether a member of a queue group would intercept messages for queues. The groups
 // mq.QUEUE.GROUP receive those of at_most_once topics.
 func isReservedGroup(group string) bool {
-	return group == bridgeGroup || strings.HasPrefix(group, "mq.") && strings.Count(group, ".") >= 2
+	return group == bridgeGroup || (strings.HasPrefix(group, "mq.") && strings.Count(group, ".") >= 2)
 }
 
 // maxFields is the length of the longest operation: HPUB with a reply subject.
@@ -536,7 +536,7 @@ func splitLine(line []byte, fields [][]byte) [][]byte {
 
 // isOperation reports whether fields are the named operation with args arguments, or one more.
 func isOperation(fields [][]byte, name string, args int) bool {
-	if len(fields) != args+1 && len(fields) != args+2 || len(fields[0]) != len(name) {
+	if (len(fields) != args+1 && len(fields) != args+2) || len(fields[0]) != len(name) {
 		return false
 	}
 	return string(fields[0]) == name || bytes.EqualFold(fields[0], []byte(name))

@@ -46,5 +46,5 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 // not in the cluster yet.
 func (d *Door) HasUnmovedStreams() bool {
 	srv := d.supervisor.currentServer()
-	return d.supervisor.health.unmoved.Load() || srv != nil && isAnnounced(srv, unmovedStreams)
+	return d.supervisor.health.unmoved.Load() || (srv != nil && isAnnounced(srv, unmovedStreams))
 }

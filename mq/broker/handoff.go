@@ -63,11 +63,11 @@ func (h *handoff) wants(subject string, size int) (topic string, wanted bool, re
 // take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
 func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejection error) bool {
-	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || len(headers) > 0 && !h.client.headers {
+	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.headers) {
 		return false
 	}
 	isRestore := strings.HasPrefix(subject, restorePrefix) // of its chunks, only the empty last one is taken
-	if isGet(subject) && !h.client.subscribes(reply) || isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores) {
+	if (isGet(subject) && !h.client.subscribes(reply)) || (isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores)) {
 		return false
 	}
 
@@ -79,7 +79,7 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejec
 		return true
 	}
 	if b.draining || natsserver.IsReservedReply(reply) ||
-		topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, bridgeGroup)) {
+		(topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, bridgeGroup))) {
 		h.route(topic)
 		return false
 	}

@@ -272,7 +272,7 @@ func (r *inboxRegistry) newSet() *inboxSet {
 // subscribe claims a subject for a subscription, and reports whether the user may have it.
 func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 	c := inboxClaim{User: s.holder, Subject: subject}
-	if token := c.token(); (token == "*" || token == ">") && !c.isUnchecked() || !server.IsValidSubject(subject) {
+	if token := c.token(); ((token == "*" || token == ">") && !c.isUnchecked()) || !server.IsValidSubject(subject) {
 		return false, nil
 	}
 

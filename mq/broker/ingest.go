@@ -243,5 +243,5 @@ func (b *bridge) reply(m inbound, data []byte) {
 // sender's identity. Such headers are removed from clients' messages.
 func isReservedHeader(name string) bool {
 	prefix, _, hasPrefix := strings.Cut(name, "-")
-	return hasPrefix && strings.EqualFold(prefix, "Nekoq") || strings.EqualFold(name, "Nats-Request-Info")
+	return (hasPrefix && strings.EqualFold(prefix, "Nekoq")) || strings.EqualFold(name, "Nats-Request-Info")
 }

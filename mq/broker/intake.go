@@ -135,7 +135,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		return
 	}
 
-	if b.dropServerResponse(m.Msg) || (isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.service.IsStored(topic) {
+	if b.dropServerResponse(m.Msg) || ((isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.service.IsStored(topic)) {
 		return
 	}
 	if m.Reply != "" && !b.mayRespondTo(m.Reply) {

@@ -94,7 +94,7 @@ func (l *logger) isNoise(line natsserver.LogLine) bool {
 	case "":
 		// trust.Keeper verifies the certificates of routes; nats-server sees only that the standard verification is off.
 		return strings.HasPrefix(line.Format, "TLS certificate chain and hostname of solicited routes") || l.isStartupNoise(line.String()) ||
-			failedUpgrade.MatchString(line.Format) && !l.failedUpgrades.allow(20, 10*time.Second)
+			(failedUpgrade.MatchString(line.Format) && !l.failedUpgrades.allow(20, 10*time.Second))
 	}
 	return false
 }

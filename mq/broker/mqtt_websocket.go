@@ -71,7 +71,7 @@ func (l *listener) allowsOrigin(w *filteredWebSocket) bool {
 		// Paho for Python sends https even without TLS, and so does a page behind a proxy that ends TLS.
 		allowed = []string{"http://" + w.request.Host, "https://" + w.request.Host}
 	}
-	return origin == "" || siteOf(origin) != "" && slices.ContainsFunc(allowed, func(other string) bool { return siteOf(other) == siteOf(origin) })
+	return origin == "" || (siteOf(origin) != "" && slices.ContainsFunc(allowed, func(other string) bool { return siteOf(other) == siteOf(origin) }))
 }
 
 // siteOf returns the scheme, host and port of an origin, or "".

@@ -50,7 +50,7 @@ func (s *supervisor) newMonitor() *replicas.Monitor {
 
 // eventLogs returns the event logs whose streams this node's server can see.
 func (s *supervisor) eventLogs() (names []string) {
-	if s.cfg.URL != "" || s.deps.Cluster != nil && !s.inCluster() {
+	if s.cfg.URL != "" || (s.deps.Cluster != nil && !s.inCluster()) {
 		return nil
 	}
 	for name, topic := range s.deps.Service.Streams().Topology().Topics() {

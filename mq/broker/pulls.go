@@ -88,7 +88,7 @@ func (q pullQueues) count(isSubscribed func(*pull) bool) (n int) {
 func (b *bridge) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
-		if b.hasSubscriber(p) || first && b.awaitSubscriber(p) {
+		if b.hasSubscriber(p) || (first && b.awaitSubscriber(p)) {
 			status = b.servePull(p)
 		}
 

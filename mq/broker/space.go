@@ -120,7 +120,7 @@ func (s *supervisor) setFull(full bool) {
 		_ = b.systemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}
 	nodes := s.space.fullNodes()
-	full = full || nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster)
+	full = full || (nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster))
 	if wasFull := s.space.rejecting.Swap(full); !full && !wasFull {
 		return
 	}

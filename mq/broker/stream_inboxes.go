@@ -104,7 +104,7 @@ func (b *bridge) serveStreamInboxes(m *nats.Msg) {
 
 	data, _ := json.Marshal(slices.DeleteFunc(inboxes, func(inbox streamInbox) bool { // strings always encode
 		topic, _ := b.streams.Topology().GetTopic(inbox.stream)
-		return topic.Log || !isInbox(inbox.Subject) || !inbox.until.IsZero() && time.Now().After(inbox.until)
+		return topic.Log || !isInbox(inbox.Subject) || (!inbox.until.IsZero() && time.Now().After(inbox.until))
 	}))
 	_ = m.Respond(data) // fails only if the connection is closed
 }
@@ -129,7 +129,7 @@ func (a *accessControl) isStreamInbox(subject string) bool {
 	defer c.mu.Unlock()
 
 	version, mayHaveEnded := a.version(), time.Since(c.loaded) > time.Second && c.overlaps(subject)
-	if b == nil || c.subjects != nil && version == c.version && b.server.NumRemotes() == c.remotes && !mayHaveEnded {
+	if b == nil || (c.subjects != nil && version == c.version && b.server.NumRemotes() == c.remotes && !mayHaveEnded) {
 		return c.overlaps(subject)
 	}
 

@@ -71,7 +71,7 @@ func fieldName(name string) string {
 
 // fieldValue encodes control characters. HTTP has no way to keep white space at the ends.
 func fieldValue(value string) string {
-	return percentEncode(strings.Trim(value, " \t"), func(c byte) bool { return c < ' ' && c != '\t' || c == 0x7f })
+	return percentEncode(strings.Trim(value, " \t"), func(c byte) bool { return (c < ' ' && c != '\t') || c == 0x7f })
 }
 
 // OfRequest converts an HTTP request to messages: one for each event in the JSON format, or one whose

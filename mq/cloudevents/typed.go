@@ -58,7 +58,7 @@ func OfTyped(e *Typed) (m api.NewMessage, err error) {
 	types := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(e.Attributes)) {
 		v, standard := e.Attributes[name], defaultKind(name)
-		if slices.Contains(coreAttributes, name) && (v.Text == "" || v.Kind != standard && v.Kind != String) {
+		if slices.Contains(coreAttributes, name) && (v.Text == "" || (v.Kind != standard && v.Kind != String)) {
 			return m, errs.Invalid(name, v.Text, "a non-empty value of the type "+string(standard))
 		}
 		if v.Kind != standard {
@@ -69,7 +69,7 @@ func OfTyped(e *Typed) (m api.NewMessage, err error) {
 
 	// Text without a content type is always marked, or it would be taken for JSON.
 	contentType := contentTypeOf(m.Headers)
-	if e.DataKind != dataKind("", contentType, e.Data) || contentType == "" && e.DataKind == Text {
+	if e.DataKind != dataKind("", contentType, e.Data) || (contentType == "" && e.DataKind == Text) {
 		types["data"] = string(e.DataKind)
 	}
 	if e.TypeURL != "" {

@@ -39,7 +39,7 @@ type Config struct {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen,
+	problems.Want(c.Listen == "" || (err == nil && port != ""), "listen", c.Listen,
 		"host:port, such as 127.0.0.1:9314, or empty to disable the listener")
 	return problems
 }

@@ -180,7 +180,7 @@ func (l *lane) take(limit int) (taken []*request) {
 
 	mayPublish := !l.paused
 	l.queue = slices.DeleteFunc(l.queue, func(r *request) bool {
-		if len(taken) == limit || r.publish != nil && !mayPublish {
+		if len(taken) == limit || (r.publish != nil && !mayPublish) {
 			return false
 		}
 		taken, mayPublish = append(taken, r), mayPublish && (r.publish == nil || l.repeats == 0)

@@ -34,7 +34,7 @@ func (c Config) withDefaults() Config {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, or empty to disable the listener")
+	problems.Want(c.Listen == "" || (err == nil && port != ""), "listen", c.Listen, "host:port, or empty to disable the listener")
 
 	c = c.withDefaults()
 	problems.Number("max_connections", int64(c.MaxConnections), 1, mqtttable.MaxSessions, "")

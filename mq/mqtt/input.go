@@ -191,8 +191,8 @@ func (in *input) reserve(n int) error {
 		in.mu.Lock()
 		waiting := in.memory.Used - in.packet
 		isAlone := waiting < buffers.UncountedBytes
-		hasRoom := isAlone && (in.conn.accepted || n < buffers.UncountedBytes) ||
-			waiting < maxReadAhead && l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4
+		hasRoom := (isAlone && (in.conn.accepted || n < buffers.UncountedBytes)) ||
+			(waiting < maxReadAhead && l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4)
 		reserved := hasRoom && in.memory.Add(n)
 		in.mu.Unlock()
 		if reserved {

@@ -84,7 +84,7 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	}
 
 	headers := m.textHeaders()
-	if len(m.Properties) > 0 && !bytes.Equal(propertiesOf(headers), m.Properties) || mqtttopic.NameOf(m.subject) != m.Topic {
+	if (len(m.Properties) > 0 && !bytes.Equal(propertiesOf(headers), m.Properties)) || mqtttopic.NameOf(m.subject) != m.Topic {
 		origin := mqttlink.Origin{Topic: m.Topic, Properties: m.Properties}
 		headers = append(headers, api.Header{Name: mqttlink.OriginHeader, Value: origin.Header()})
 	}

@@ -151,7 +151,7 @@ func (s *Service) listSubscriptions(ctx context.Context, req *api.ListMQTTSubscr
 	list := &api.MQTTSubscriptionList{Subscriptions: []api.MQTTSubscription{}}
 	return list, s.read(ctx, replica.Linearizable, func(view *state.View) error {
 		session, _, err := statetable.Read[mqtttable.Session](view, mqtttable.Sessions, []byte(cmp.Or(req.ClientID, "\x00")))
-		if err != nil || req.ClientID != "" && session.Backlog == 0 {
+		if err != nil || (req.ClientID != "" && session.Backlog == 0) {
 			return err
 		}
 

@@ -152,7 +152,7 @@ func (c *connection) sendHeld(p *packet.Publish, h hold) bool {
 	d := &c.delivery
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped || p.QoS > 0 && d.credit == 0 {
+	if d.stopped || (p.QoS > 0 && d.credit == 0) {
 		return false
 	}
 
@@ -232,7 +232,7 @@ func (c *connection) settle(s settlement, receipts []string) {
 		}
 		for {
 			_, err := c.listener.service.deps.MQ.Settle(ctx, req)
-			if err == nil || !errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown) || !sleep.For(ctx, failurePause) {
+			if err == nil || (!errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown)) || !sleep.For(ctx, failurePause) {
 				break
 			}
 		}

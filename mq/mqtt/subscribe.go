@@ -110,7 +110,7 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		}
 
 		codes[i], added = packet.Code(s.QoS), append(added, s)
-		if change.FeedExisting || change.FeedNew && outcome != mqtttable.Existed {
+		if change.FeedExisting || (change.FeedNew && outcome != mqtttable.Existed) {
 			c.sendRetainedFor(s)
 		}
 	}

@@ -80,7 +80,7 @@ func (e *Endpoint) Post(ctx context.Context, m *api.Message) Response {
 
 	// Some servers close the connection instead of responding.
 	isRejected := r.Status == http.StatusRequestHeaderFieldsTooLarge ||
-		r.Status == http.StatusBadRequest || r.Err != nil && r.Connected && !r.timedOut()
+		r.Status == http.StatusBadRequest || (r.Err != nil && r.Connected && !r.timedOut())
 	if !isRejected || withinSafeLimits(header) {
 		return r
 	}

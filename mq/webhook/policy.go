@@ -223,7 +223,7 @@ func (p *Policy) recordHealthy() {
 // recordFailure updates the throttle and the outage detection, and returns the minimum delay of the message's retry.
 func (p *Policy) recordFailure(now time.Time, m *api.Message, r *Response) time.Duration {
 	// A message that has failed before says nothing about the endpoint's load.
-	p.throttled = p.throttled || isOverload(r) && m.Attempt == 1
+	p.throttled = p.throttled || (isOverload(r) && m.Attempt == 1)
 
 	if len(p.failed) < outageMessages && !slices.Contains(p.failed, m.ID) {
 		p.failed = append(p.failed, m.ID)

@@ -37,7 +37,7 @@ func (c Config) Validate() []error {
 	problems.Want(c.Listen == "" || isAddress(c.Listen), "listen", c.Listen, "host:port, such as 127.0.0.1:8600, or empty to disable it")
 	const domain = "a domain such as nekoq or nekoq.example.org: labels of 1 to 63 letters, digits and -, up to 100 bytes in total"
 	problems.Want(isDomain(c.Domain), "domain", c.Domain, domain)
-	problems.Want(c.ConsulDomain == "" || isDomain(c.ConsulDomain) && !strings.EqualFold(c.Domain, c.ConsulDomain),
+	problems.Want(c.ConsulDomain == "" || (isDomain(c.ConsulDomain) && !strings.EqualFold(c.Domain, c.ConsulDomain)),
 		"consul_domain", c.ConsulDomain, domain+", different from domain; or empty to disable it")
 	problems.Want(c.TTL%time.Second == 0 && c.TTL >= 0 && c.TTL <= 24*time.Hour, "ttl", c.TTL, "whole seconds from 0s to 24h")
 	problems.Number("max_udp_bytes", int64(c.MaxUDPBytes), 512, 65000, "bytes")

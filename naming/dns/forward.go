@@ -39,7 +39,7 @@ func (f *forwarder) appendResponse(ctx context.Context, dst []byte, req *dns.Msg
 // than NXDOMAIN.
 func (f *forwarder) lookup(ctx context.Context, name string, qtype uint16) *dns.Msg {
 	m := f.exchange(ctx, new(dns.Msg).SetQuestion(name, qtype).SetEdns0(ednsSize, false /* dnssecOK */), false /* tcp */)
-	if m == nil || m.Truncated || m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
+	if m == nil || m.Truncated || (m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError) {
 		return nil
 	}
 	return m

@@ -125,7 +125,7 @@ func (z *zone) isAreaSuffix(labels, area string) bool {
 		return isAtOrBelow(area, labels)
 	}
 	labels = strings.TrimSuffix(labels, ".dc")
-	return labels == "dc" || isAtOrBelow(area, labels) || area == defaultArea && isAtOrBelow(z.datacenter, labels)
+	return labels == "dc" || isAtOrBelow(area, labels) || (area == defaultArea && isAtOrBelow(z.datacenter, labels))
 }
 
 func isProtocol(label string) bool { return label == "_tcp" || label == "_udp" }
@@ -190,7 +190,7 @@ func decodeAddresses(label string) (out []netip.Addr) {
 	for part := range strings.SplitSeq(label, "-") {
 		raw, err := hex.DecodeString(part)
 		addr, ok := netip.AddrFromSlice(raw)
-		if err != nil || !ok || len(out) == 2 || len(out) == 1 && out[0].Is4() == addr.Is4() {
+		if err != nil || !ok || len(out) == 2 || (len(out) == 1 && out[0].Is4() == addr.Is4()) {
 			return nil
 		}
 		out = append(out, addr)

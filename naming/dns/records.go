@@ -135,7 +135,7 @@ func (b *builder) addSRV(instances []api.Instance, port string, resolve targetRe
 // portOf returns the named port, or 0 if there is none. An empty name selects the main port.
 func portOf(i *api.Instance, name string) int {
 	for _, p := range i.Ports {
-		if strings.EqualFold(p.Name, name) || name == "" && i.Port == 0 {
+		if strings.EqualFold(p.Name, name) || (name == "" && i.Port == 0) {
 			return p.Port
 		}
 	}

@@ -119,7 +119,7 @@ func (rs *responder) checkQuery(req *dns.Msg) int {
 		return dns.RcodeBadVers
 	}
 	q := &req.Question[0]
-	if q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
+	if (q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY) || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
 		return dns.RcodeRefused
 	}
 	return dns.RcodeSuccess
@@ -282,7 +282,7 @@ func (n *name) filterInstances(all []api.Instance) []api.Instance {
 	}
 	var out []api.Instance
 	for _, i := range all {
-		if n.node != "" && !strings.EqualFold(i.ID, n.node) || n.tag != "" && !hasTag(i.Tags, n.tag) || len(out) == maxRecords {
+		if (n.node != "" && !strings.EqualFold(i.ID, n.node)) || (n.tag != "" && !hasTag(i.Tags, n.tag)) || len(out) == maxRecords {
 			continue
 		}
 		out = append(out, i)

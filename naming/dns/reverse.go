@@ -40,7 +40,7 @@ func (rs *responder) buildReverse(ctx context.Context, b *builder, qtype uint16,
 		return nil, err
 	}
 	services, known, err := rs.reverse.servicesAt(ctx, prefix)
-	if err != nil || !known || qtype == dns.TypeSOA && rs.upstream.isEnabled() {
+	if err != nil || !known || (qtype == dns.TypeSOA && rs.upstream.isEnabled()) {
 		return nil, err
 	}
 

@@ -31,7 +31,7 @@ func CheckName(field, name string) error {
 	}
 	for i, r := range name {
 		sep := r == '-' || r == '_' || r == '.' || r == ':'
-		if !sep && !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark) || sep && (i == 0 || i == len(name)-1) {
+		if (!sep && !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)) || (sep && (i == 0 || i == len(name)-1)) {
 			return errs.Invalid(field, name, nameRule)
 		}
 	}

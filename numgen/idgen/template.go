@@ -299,7 +299,7 @@ func (t *Template) hasDateToken(tokens ...string) bool {
 func (t *Template) checkReset(text string) error {
 	year := t.hasDateToken("yyyy", "yy")
 	month := t.hasDateToken("MM") || t.hasDateToken("DDD")
-	day := t.hasDateToken("DDD") || t.hasDateToken("MM") && t.hasDateToken("dd")
+	day := t.hasDateToken("DDD") || (t.hasDateToken("MM") && t.hasDateToken("dd"))
 	missing := ""
 
 	switch t.reset {

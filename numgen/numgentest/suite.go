@@ -80,7 +80,7 @@ func (j *Judge) Add(t testing.TB, source string, ids []string) {
 			t.Fatalf("%s: id %s was given to %s already", source, id, by)
 		}
 		j.seen[id] = source
-		if last := j.last[source]; last != "" && (len(id) < len(last) || len(id) == len(last) && id <= last) {
+		if last := j.last[source]; last != "" && (len(id) < len(last) || (len(id) == len(last) && id <= last)) {
 			t.Fatalf("%s: id %s after %s", source, id, last)
 		}
 		j.last[source] = id

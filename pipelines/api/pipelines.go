@@ -155,7 +155,7 @@ type Status struct {
 
 // KnowsLag reports whether Lag is a measurement. Only a queue can be measured without a running task.
 func (s *Status) KnowsLag() bool {
-	return s.Lag > 0 || s.QueueEmpty || s.State == Running && !s.Copying
+	return s.Lag > 0 || s.QueueEmpty || (s.State == Running && !s.Copying)
 }
 
 // WaitingForRate is the Progress.Waiting of a task that runs as fast as its definition allows.

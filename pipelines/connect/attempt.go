@@ -98,7 +98,7 @@ func (a *attempt) open(ctx context.Context) error {
 	a.keepReleasedLeniency()
 	position := checkpoint.Position
 
-	if source.Open == nil || sink.Open == nil && spec.Sink.Topic == "" {
+	if source.Open == nil || (sink.Open == nil && spec.Sink.Topic == "") {
 		return errors.New("this runtime does not know the pipeline's source or sink; upgrade it")
 	}
 
@@ -134,7 +134,7 @@ func (a *attempt) restore(c *api.Checkpoint) {
 	a.committed, a.stored, a.keepsDelivery = c.Batch, c.Delivery, c.KeepsDelivery
 	if l, ok := decodeDelivery[ledger](ledgerTag, c.Delivery); ok {
 		a.ledger, a.stored = l, nil // only an at-least-once sink stores it again
-		if left := time.Until(l.Pause.Until); left <= time.Hour || left <= 24*time.Hour && l.Pause.Cause != "" {
+		if left := time.Until(l.Pause.Until); left <= time.Hour || (left <= 24*time.Hour && l.Pause.Cause != "") {
 			a.pacer.extend(l.Pause) // a longer one is from a clock that was ahead
 		}
 	}

@@ -136,7 +136,7 @@ func (a *attempt) resumeSink(ctx context.Context, position []byte) ([]byte, erro
 		return nil, err
 	}
 	ahead := mark.Batch > a.committed
-	if !ahead && (mark.Batch < last.Batch || a.queue == nil && !bytes.Equal(mark.Position, position)) {
+	if !ahead && (mark.Batch < last.Batch || (a.queue == nil && !bytes.Equal(mark.Position, position))) {
 		a.sinkState.mark = stored
 		if !canReplay(&a.env.Task.Spec.Source) {
 			return position, a.lostWrites(ctx, position, "lacks the last batches, which the source cannot repeat")

@@ -107,7 +107,7 @@ func (p *publication) explain(err error) error {
 
 	switch {
 	case step < 0 || message < 0:
-		if errs.Has(err, errs.TooLarge) || errs.Has(err, errs.QuotaExceeded) && p.exceedsLimitOf(err) {
+		if errs.Has(err, errs.TooLarge) || (errs.Has(err, errs.QuotaExceeded) && p.exceedsLimitOf(err)) {
 			return tooLarge{err}
 		}
 		return err

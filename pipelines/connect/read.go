@@ -280,7 +280,7 @@ type liveChain struct {
 }
 
 func (c *liveChain) use(ctx context.Context, env connector.Env, t *api.Task) error {
-	if c.of == t || c.of != nil && reflect.DeepEqual(c.of.Spec.Steps, t.Spec.Steps) {
+	if c.of == t || (c.of != nil && reflect.DeepEqual(c.of.Spec.Steps, t.Spec.Steps)) {
 		c.of = t
 		return nil
 	}

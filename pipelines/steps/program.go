@@ -58,7 +58,7 @@ func (s *source) compile(inWorker bool) (program, error) {
 }
 
 func (s *source) isUnbounded() bool {
-	return s.kind == "jq" || s.kind == "template" && template.HasFilters(s.texts[0])
+	return s.kind == "jq" || (s.kind == "template" && template.HasFilters(s.texts[0]))
 }
 
 func compilePatterns(texts [][]byte) (_ program, err error) {

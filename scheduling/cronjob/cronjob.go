@@ -192,7 +192,7 @@ func (im *Import) Reconcile(existing []api.Job) error {
 	for i := range im.Jobs {
 		job := &im.Jobs[i]
 		origin, qualified := originOf(&job.JobSpec), job.Name+"."+job.Labels[namespaceLabel]
-		if origins[qualified] == origin || origins[job.Name] != "" && origins[job.Name] != origin {
+		if origins[qualified] == origin || (origins[job.Name] != "" && origins[job.Name] != origin) {
 			job.Name = qualified
 		}
 		if origins[job.Name] != "" && origins[job.Name] != origin {

@@ -39,7 +39,7 @@ func parseDuration(text, path string) (d operation.Duration, want string) {
 		}
 		want += ", or " + noTimeout
 	}
-	if d.UnmarshalText([]byte(text)) != nil || d == 0 && path != "schedule.jitter" {
+	if d.UnmarshalText([]byte(text)) != nil || (d == 0 && path != "schedule.jitter") {
 		return 0, want
 	}
 	return d, ""

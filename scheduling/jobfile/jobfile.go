@@ -79,7 +79,7 @@ func ParseDocument(file string, doc *format.Node) ([]Job, error) {
 	var jobs []Job
 	var area string
 	var err error
-	if bind.Lookup(rest, "name") != nil || list == nil && len(rest.Fields) > 0 {
+	if bind.Lookup(rest, "name") != nil || (list == nil && len(rest.Fields) > 0) {
 		jobs, err = parseList(file, &format.Node{Kind: format.List, Items: []*format.Node{rest}}, "")
 	} else {
 		area, err = listArea(file, rest.Fields)
@@ -99,7 +99,7 @@ func IsAuxiliary(f format.Field) bool {
 	}
 	holdsAnchor := f.Value.Aliased || slices.ContainsFunc(f.Value.Items, func(n *format.Node) bool { return n.Aliased }) ||
 		slices.ContainsFunc(f.Value.Fields, func(f format.Field) bool { return f.Value.Aliased })
-	return holdsAnchor && !hasJobs(f.Value) || f.Name == "$schema" || strings.HasPrefix(f.Name, "x-")
+	return (holdsAnchor && !hasJobs(f.Value)) || f.Name == "$schema" || strings.HasPrefix(f.Name, "x-")
 }
 
 // hasJobs reports whether n is a list of jobs, such as one under a mistyped key.

@@ -113,7 +113,7 @@ var healthStatusCodes = map[string]int{api.Passing: http.StatusOK, api.Warning: 
 
 func (r *request) respondHealth(status string, v any) error {
 	code := cmp.Or(healthStatusCodes[status], http.StatusServiceUnavailable)
-	if r.get("format") == "text" || r.get("format") == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain") {
+	if r.get("format") == "text" || (r.get("format") == "" && strings.HasPrefix(r.Header.Get("Accept"), "text/plain")) {
 		r.setQueryHeaders(noIndex)
 		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		r.w.WriteHeader(code)
@@ -142,7 +142,7 @@ func (s *Door) agentHealthByName(r *request) error {
 	for _, in := range all {
 		h := s.healthOf(in)
 		list = append(list, h)
-		if h.AggregatedStatus == "maintenance" || worst != "maintenance" && isWorse(h.AggregatedStatus, worst) {
+		if h.AggregatedStatus == "maintenance" || (worst != "maintenance" && isWorse(h.AggregatedStatus, worst)) {
 			worst = h.AggregatedStatus
 		}
 	}

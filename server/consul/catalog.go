@@ -515,7 +515,7 @@ func checksOf(nodes ...[]entry) []check {
 				disputes := func(e entry) bool {
 					return e.nodeSource == list[0].nodeSource && !slices.ContainsFunc(e.Checks, func(x check) bool { return x.CheckID == c.CheckID })
 				}
-				if c.ServiceID != "" || i == 0 && !slices.ContainsFunc(list, disputes) {
+				if c.ServiceID != "" || (i == 0 && !slices.ContainsFunc(list, disputes)) {
 					out = append(out, c)
 				}
 			}

@@ -35,7 +35,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:8500, or empty to disable it")
+	problems.Want(c.Listen == "" || (err == nil && port != ""), "listen", c.Listen, "host:port, such as 127.0.0.1:8500, or empty to disable it")
 	validName := c.Datacenter != "" && len(c.Datacenter) <= 63 && !strings.ContainsFunc(c.Datacenter, func(r rune) bool {
 		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z')
 	})

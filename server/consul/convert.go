@@ -49,7 +49,7 @@ func (s *Door) toEntry(in *api.Instance) entry {
 		}
 	}
 	for _, p := range in.Ports {
-		svc.Ports = append(svc.Ports, servicePort{p.Name, p.Port, p.Name == data.Default || data.Default == "" && p.Port == in.Port})
+		svc.Ports = append(svc.Ports, servicePort{p.Name, p.Port, p.Name == data.Default || (data.Default == "" && p.Port == in.Port)})
 	}
 	return entry{Node: n, Service: svc, Checks: toChecks(in, data, svc, index), nodeSource: sourceOfNode(in, data)}
 }

@@ -78,7 +78,7 @@ func isSet(v any) bool {
 	case map[string]any:
 		for name, field := range v {
 			// An empty SidecarService asks for a proxy with default settings.
-			if isSet(field) || field != nil && sameName(name, "SidecarService") {
+			if isSet(field) || (field != nil && sameName(name, "SidecarService")) {
 				return true
 			}
 		}

@@ -31,7 +31,7 @@ func (s *Door) writeError(w http.ResponseWriter, hr *http.Request, err error) {
 	}
 
 	switch {
-	case e.Code == errs.NoLeader || e.Code == errs.DeadlineExceeded && !s.knowsLeader():
+	case e.Code == errs.NoLeader || (e.Code == errs.DeadlineExceeded && !s.knowsLeader()):
 		setReason(w, e)
 		text = noLeaderText
 	case isDenied(e):

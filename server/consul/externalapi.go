@@ -61,7 +61,7 @@ func (s *Door) registerInCatalog(r *request) error {
 				return errs.New(errs.Conflict, "service %q belongs to agent %s; change it at agent/service/register, or deregister it first", id, req.Node)
 			}
 		}
-		if req.ID != "" && (n.info == nil || n.info.ID != req.ID && !req.SkipNodeUpdate) {
+		if req.ID != "" && (n.info == nil || (n.info.ID != req.ID && !req.SkipNodeUpdate)) {
 			if err := s.checkNodeIDUnused(r, &req); err != nil {
 				return err
 			}

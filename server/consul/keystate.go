@@ -159,7 +159,7 @@ func withMetaAndLocks(ranges []keys.Span) []keys.Span {
 func excludeKey(ranges []keys.Span, key string) (out []keys.Span) {
 	for _, sp := range ranges {
 		start, end := sp.Bounds()
-		if key < string(start) || end != nil && key >= string(end) {
+		if key < string(start) || (end != nil && key >= string(end)) {
 			out = append(out, sp)
 			continue
 		}

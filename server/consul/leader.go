@@ -47,7 +47,7 @@ func (r *request) allowsStale() bool {
 // for that. Other reads of the catalog need no leader.
 func (s *Door) confirmCatalogRead(r *request, rt *route) error {
 	isCatalog := strings.HasPrefix(rt.path, "catalog/") || strings.HasPrefix(rt.path, "health/")
-	if !isCatalog || s.deps.Replica == nil || !r.has("consistent") && (r.duration("max_stale") == 0 || r.allowsStale()) {
+	if !isCatalog || s.deps.Replica == nil || (!r.has("consistent") && (r.duration("max_stale") == 0 || r.allowsStale())) {
 		return nil
 	}
 

@@ -113,7 +113,7 @@ func findRoute(method, path string) (*route, string, error) {
 		r := &routes[i]
 		rest, ok := strings.CutPrefix(path, r.path)
 		takesName := strings.HasSuffix(r.path, "/")
-		if !ok || rest != "" && !takesName {
+		if !ok || (rest != "" && !takesName) {
 			continue
 		}
 		if r.method != method {

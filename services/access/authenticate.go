@@ -10,7 +10,7 @@ import (
 // caller, so only a caller without any is left to reject.
 func (s *Service) Authenticate(ctx context.Context) error {
 	d := s.directory()
-	if d == nil || !d.Enabled && !s.isAuthRequired() {
+	if d == nil || (!d.Enabled && !s.isAuthRequired()) {
 		return nil
 	}
 	p := auth.FromContext(ctx)

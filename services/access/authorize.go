@@ -30,7 +30,7 @@ var guardOff = accesstable.GuardOff()
 func (s *Service) Guard() *command.Guard {
 	d := s.directory()
 	switch {
-	case d == nil || !d.Enabled && d.Revision == accesstable.FirstRevision:
+	case d == nil || (!d.Enabled && d.Revision == accesstable.FirstRevision):
 		return nil
 	case !d.Enabled:
 		return guardOff
@@ -227,7 +227,7 @@ func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.
 
 // requireLogin checks auth.LoggedIn. A rule for anonymous DNS lookups does not open other listeners.
 func requireLogin(perms *accesstable.Rights, p *auth.Principal) error {
-	if p.Name != "" && p.Name != auth.Anonymous || perms.AllowsAnything(p.Door, policy.AddressOf(p.Addr)) {
+	if (p.Name != "" && p.Name != auth.Anonymous) || perms.AllowsAnything(p.Door, policy.AddressOf(p.Addr)) {
 		return nil
 	}
 	return errs.New(errs.Unauthenticated, "authentication is required: log in, or send a token")

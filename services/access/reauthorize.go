@@ -111,7 +111,7 @@ func (s *Service) cancelUnauthorized(d *accesstable.Directory, changed bool) {
 	var due []*trackedStream
 	for stream := range s.streams.open {
 		p := &stream.principal
-		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || !valid && !s.isHost(p) {
+		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || (!valid && !s.isHost(p)) {
 			stream.checked = true
 			due = append(due, stream)
 		}

@@ -58,7 +58,7 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 	s.pollRecovery = func(ctx context.Context) {
 		text, err := os.ReadFile(path)
 		now := s.clock.Now()
-		if errors.Is(err, fs.ErrNotExist) || string(text) == lastLogged && now.Before(nextAttempt) {
+		if errors.Is(err, fs.ErrNotExist) || (string(text) == lastLogged && now.Before(nextAttempt)) {
 			return
 		}
 		isNew := nextAttempt.IsZero() || string(text) != lastLogged

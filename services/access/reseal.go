@@ -15,7 +15,7 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, newRow 
 	}
 
 	row, err := s.resealSessionKey(keyring, v.Frozen(accesstable.IndexName).(*accesstable.Directory))
-	if err != nil || row != nil && !yield(accesstable.Meta, accesstable.MetaKey, row) {
+	if err != nil || (row != nil && !yield(accesstable.Meta, accesstable.MetaKey, row)) {
 		return err
 	}
 

@@ -105,7 +105,7 @@ func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*
 	defer view.Release()
 	out, now, after := &api.SessionList{Sessions: []api.SessionEntry{}}, s.clock.Now().UnixNano(), string(req.Cursor())
 	err = accesstable.EachSession(view, func(row *accesstable.Session) bool {
-		if row.Until <= now || user != "" && row.User != user || row.ID <= after {
+		if row.Until <= now || (user != "" && row.User != user) || row.ID <= after {
 			return true
 		}
 		if operation.IsPageFull(&req.Page, out.Sessions) {

@@ -158,7 +158,7 @@ func (s *Service) logInExternal(ctx context.Context, person Person, method strin
 		return nil, errs.New(errs.Unauthenticated, "auth.oidc.users: user %q not found", person.User)
 	}
 
-	if !known || isOIDCUser && !slices.Equal(u.Given, roles) {
+	if !known || (isOIDCUser && !slices.Equal(u.Given, roles)) {
 		p := accesstable.UserSettings{Name: person.User, Changes: accesstable.SetGiven, Given: roles}
 		if _, _, err := replica.SubmitFor[accesstable.User](replica.AsNode(ctx, "oidc"),
 			*s.replica.Load(), accesstable.KindUserSet, &p); err != nil {

@@ -174,7 +174,7 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 	}
 	p, revoke := auth.FromContext(ctx), accesstable.Revoke{Token: req.ID, Cascade: req.Cascade}
 	if !s.allowedOnAllUsers(ctx, auth.Admin) {
-		if t, ok := d.Token(req.ID); ok && t.Name != p.Name || !ok && !req.Cascade {
+		if t, ok := d.Token(req.ID); (ok && t.Name != p.Name) || (!ok && !req.Cascade) {
 			return nil, errs.New(errs.NotFound, "id: you have no token %q", req.ID)
 		}
 		if err := s.authorizeSelfService(&p); err != nil && req.ID != p.Shown.Token {

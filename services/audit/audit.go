@@ -110,7 +110,7 @@ func (s *Service) replicateSettings(ctx context.Context) error {
 	defer view.Release()
 	stored, ok, err := table.ReadSettings(view)
 	want := table.Settings{Disabled: !s.cfg.Load().Enabled, Salt: bytes.Clone(stored.Salt)}
-	if err != nil || ok && stored.Disabled == want.Disabled {
+	if err != nil || (ok && stored.Disabled == want.Disabled) {
 		return err
 	}
 

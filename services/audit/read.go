@@ -105,7 +105,7 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 		more = false
 		step, _ := state.LastClockStep(view)
 		err = table.ScanOldestFirst(view, after, func(l *table.Line) bool {
-			if more = len(lines) == exportBatchSize; more || filter.isAfter(l) && l.Time > step.Peak/1e6 {
+			if more = len(lines) == exportBatchSize; more || (filter.isAfter(l) && l.Time > step.Peak/1e6) {
 				return false
 			}
 			after = l.Number
@@ -206,9 +206,9 @@ func (m *matcher) isAfter(l *table.Line) bool  { return m.until != 0 && l.Time >
 
 func (m *matcher) match(l *table.Line) bool {
 	matches := func(want, have string) bool { return want == "" || want == have }
-	if !m.matchAction(l.Action) || m.isBefore(l) || m.isAfter(l) || m.Revision != 0 && (m.Revision != l.Revision || l.Node != "") ||
+	if !m.matchAction(l.Action) || m.isBefore(l) || m.isAfter(l) || (m.Revision != 0 && (m.Revision != l.Revision || l.Node != "")) ||
 		!matches(m.Kind, l.Kind) || !m.matchName(l) || !matches(m.From, l.From) || !matches(m.RequestID, l.Request) ||
-		!strings.HasPrefix(l.Name, m.Prefix) || m.Result != "" && (m.Result == "refused") != (l.ErrorCode != "") {
+		!strings.HasPrefix(l.Name, m.Prefix) || (m.Result != "" && (m.Result == "refused") != (l.ErrorCode != "")) {
 		return false
 	}
 	if m.Who == "" && m.Door == "" {
@@ -247,7 +247,7 @@ func (m *matcher) otherActions() (all []string) {
 // kind, also as "key/shop/a".
 func (m *matcher) matchName(l *table.Line) bool {
 	kind, name, _ := strings.Cut(m.Name, "/")
-	return m.Name == "" || m.Name == l.Name || m.Kind == "" && kind == l.Kind && name == l.Name
+	return m.Name == "" || m.Name == l.Name || (m.Kind == "" && kind == l.Kind && name == l.Name)
 }
 
 // splitActor splits "listener:name". It leaves an actor such as "lease-expired:ID" whole, because that

@@ -116,7 +116,7 @@ type Policy interface {
 // AllowsAll reports whether permission checks can be skipped: a is nil, or authentication is disabled.
 func AllowsAll(a Authorizer) bool {
 	p, ok := a.(Policy)
-	return a == nil || ok && p.IsOff()
+	return a == nil || (ok && p.IsOff())
 }
 
 // Demand is one permission that a request requires.

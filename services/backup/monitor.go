@@ -62,7 +62,7 @@ func (s *Service) watchSuccesses() {
 		s.watch.CompareAndSwap(nil, &leaderWatch{since: s.Clock.Now()})
 
 		w, cfg := *s.watch.Load(), s.cfg.Load()
-		if cfg.Dir == "" || w.lastSuccess != nil && lastDueTime(cfg, *w.lastSuccess).Equal(lastDueTime(cfg, s.Clock.Now())) {
+		if cfg.Dir == "" || (w.lastSuccess != nil && lastDueTime(cfg, *w.lastSuccess).Equal(lastDueTime(cfg, s.Clock.Now()))) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(replica.AsNode(s.ctx, "backup"), pollInterval)

@@ -80,7 +80,7 @@ func (q *Query) Go(next []byte) bool {
 	}
 
 	now := time.Now()
-	if q.ctx.Err() != nil || now.After(q.deadline) || q.finder.Contents && q.results.isFull(q.finder.Kind) {
+	if q.ctx.Err() != nil || now.After(q.deadline) || (q.finder.Contents && q.results.isFull(q.finder.Kind)) {
 		q.stop(next)
 		return false
 	}

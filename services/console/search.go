@@ -150,7 +150,7 @@ func (s *Search) selectFinders(req *SearchRequest) ([]Finder, error) {
 		}
 	}
 	return slices.DeleteFunc(all, func(f Finder) bool {
-		return f.Contents && req.Names || len(kinds) > 0 && !slices.Contains(kinds, f.Kind)
+		return (f.Contents && req.Names) || (len(kinds) > 0 && !slices.Contains(kinds, f.Kind))
 	}), nil
 }
 

@@ -175,7 +175,7 @@ func (a *Account) fullError(writer string, c Class, bytes, available int64) erro
 // Writer returns a writer that claims each write to f, unless f is on another file system.
 func (a *Account) Writer(writer string, c Class, f *os.File) io.Writer {
 	var dir, file syscall.Stat_t
-	if a == nil || syscall.Stat(a.opts.Dir, &dir) == nil && syscall.Stat(f.Name(), &file) == nil && dir.Dev != file.Dev {
+	if a == nil || (syscall.Stat(a.opts.Dir, &dir) == nil && syscall.Stat(f.Name(), &file) == nil && dir.Dev != file.Dev) {
 		return f
 	}
 	return &claimingWriter{a, writer, c, f}

@@ -74,7 +74,7 @@ func (h *requestHeader) addField(f hpack.HeaderField) {
 		h.malformed = h.malformed || f.Value != "trailers"
 	case "content-length":
 		n, err := strconv.ParseUint(f.Value, 10, 63)
-		h.malformed = h.malformed || err != nil || h.contentLength >= 0 && h.contentLength != int64(n)
+		h.malformed = h.malformed || err != nil || (h.contentLength >= 0 && h.contentLength != int64(n))
 		h.contentLength = int64(n)
 	case "accept-encoding":
 		h.acceptEncoding = f.Value
@@ -111,7 +111,7 @@ func (h *requestHeader) addPseudoField(f hpack.HeaderField) {
 // isValidField reports whether HTTP/2 allows the field (RFC 9113, 8.2.1).
 func isValidField(f hpack.HeaderField) bool {
 	for i := range len(f.Name) {
-		if c := f.Name[i]; c <= ' ' || c >= 0x7f || c == ':' || 'A' <= c && c <= 'Z' {
+		if c := f.Name[i]; c <= ' ' || c >= 0x7f || c == ':' || ('A' <= c && c <= 'Z') {
 			return false
 		}
 	}

@@ -29,7 +29,7 @@ func (c *conn) handleHeaders(f *http2.HeadersFrame, now int64) error {
 	c.mu.Lock()
 	s, unopened := c.streams[id], c.isUnopenedLocked(id)
 	c.mu.Unlock()
-	if id%2 == 0 || s == nil && !unopened {
+	if id%2 == 0 || (s == nil && !unopened) {
 		return http2.ConnectionError(http2.ErrCodeProtocol)
 	}
 	custom := c.header.custom[:0]
@@ -107,15 +107,15 @@ func (s *stream) checkContentLength(n int) bool {
 		return true
 	}
 	s.contentLeft -= int64(n)
-	return s.contentLeft == 0 || s.contentLeft > 0 && !s.clientEnded
+	return s.contentLeft == 0 || (s.contentLeft > 0 && !s.clientEnded)
 }
 
 // openStream creates a stream for the header block that was just decoded, or rejects the request. A
 // streaming handler starts immediately, and a unary one when its message has arrived.
 func (c *conn) openStream(id uint32, now int64) {
 	h := &c.header
-	if !h.tooLarge && (h.malformed || h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll ||
-		c.headerEndsStream && h.contentLength > 0) {
+	if !h.tooLarge && (h.malformed || (h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll) ||
+		(c.headerEndsStream && h.contentLength > 0)) {
 		c.mu.Lock()
 		c.lastStreamID = id
 		c.mu.Unlock()

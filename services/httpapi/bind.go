@@ -71,7 +71,7 @@ func (s *Server) newBinding(op *operation.Operation, r operation.Route, doc *hum
 			b.wait = f.Index
 			b.addParam(registry, f, name, false /* inPath */)
 		}
-		if inBoth || !inPath && hasBody && f.Tag.Get("in") != "query" {
+		if inBoth || (!inPath && hasBody && f.Tag.Get("in") != "query") {
 			inBody = append(inBody, reflect.StructField{Name: f.Name, Type: f.Type, Tag: f.Tag})
 			continue
 		}
@@ -108,14 +108,14 @@ func successStatus(op *operation.Operation) int {
 // jsonFields returns the fields that encoding/json encodes, including those of embedded structs.
 func jsonFields(t reflect.Type) []reflect.StructField {
 	return slices.DeleteFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
-		return !f.IsExported() || f.Tag.Get("json") == "-" || f.Anonymous && f.Tag.Get("json") == ""
+		return !f.IsExported() || f.Tag.Get("json") == "-" || (f.Anonymous && f.Tag.Get("json") == "")
 	})
 }
 
 // isObject reports whether t is encoded as a JSON object, which cannot be a parameter.
 func isObject(t reflect.Type) bool {
-	return t.Kind() == reflect.Map || t.Kind() == reflect.Struct && !reflect.PointerTo(t).
-		Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+	return t.Kind() == reflect.Map || (t.Kind() == reflect.Struct && !reflect.PointerTo(t).
+		Implements(reflect.TypeFor[encoding.TextUnmarshaler]()))
 }
 
 func jsonFieldName(f reflect.StructField) string {

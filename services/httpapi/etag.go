@@ -101,7 +101,7 @@ func SetETag(ctx context.Context, version string) {
 func NotModified(ctx context.Context, version string) (bool, error) {
 	SetETag(ctx, version)
 	r := requestOf(ctx)
-	if r == nil || len(r.reqHeader[ifMatch]) == 0 && len(r.reqHeader[ifNoneMatch]) == 0 {
+	if r == nil || (len(r.reqHeader[ifMatch]) == 0 && len(r.reqHeader[ifNoneMatch]) == 0) {
 		return false, nil
 	}
 
@@ -167,7 +167,7 @@ type Demand struct {
 // the request. It rejects headers that contradict d or each other.
 func DemandOf(ctx context.Context, d Demand) (Demand, error) {
 	r := requestOf(ctx)
-	if r == nil || len(r.reqHeader[ifMatch]) == 0 && len(r.reqHeader[ifNoneMatch]) == 0 {
+	if r == nil || (len(r.reqHeader[ifMatch]) == 0 && len(r.reqHeader[ifNoneMatch]) == 0) {
 		return d, nil
 	}
 

@@ -146,7 +146,7 @@ func TestNotModified(t *testing.T) {
 		} {
 			for _, method := range []string{"GET", "HEAD"} {
 				rec := call(s, method, path, "", c.name, c.header)
-				if rec.Code != c.status || rec.Header().Get("ETag") != c.etag || rec.Code == 304 && rec.Body.Len() > 0 {
+				if rec.Code != c.status || rec.Header().Get("ETag") != c.etag || (rec.Code == 304 && rec.Body.Len() > 0) {
 					t.Errorf("%s %s with %s: %s is %d, ETag %s, %d bytes; want %d %s", method, path, c.name, c.header, rec.Code, rec.Header().Get("ETag"), rec.Body.Len(), c.status, c.etag)
 				}
 			}

@@ -147,7 +147,7 @@ func (r *request) recordedStatus(sent int) int {
 
 // isServerFault reports whether a response with this status means that the server has failed.
 func (r *request) isServerFault(sent int) bool {
-	if r.recordedStatus(sent) < http.StatusInternalServerError || sent == http.StatusServiceUnavailable && isProbe(r.path) {
+	if r.recordedStatus(sent) < http.StatusInternalServerError || (sent == http.StatusServiceUnavailable && isProbe(r.path)) {
 		return false
 	}
 	return r.cause == nil || telemetry.IsServerFault(errs.CodeOf(r.cause))

@@ -42,7 +42,7 @@ func (n *schemaNames) name(t reflect.Type, hint string) string {
 	}
 
 	name := base
-	if owner, reserved := releasedSchemas[base]; n.isTaken(name, t) || reserved && owner != serviceOf(t) {
+	if owner, reserved := releasedSchemas[base]; n.isTaken(name, t) || (reserved && owner != serviceOf(t)) {
 		name = serviceOf(t) + base
 	}
 	for i := 2; n.isTaken(name, t); i++ {

@@ -107,8 +107,8 @@ func (s *Server) throttleConnection(r *request) {
 // anonymous, and costs only a few header lookups.
 func (s *Server) authenticate(req *http.Request, r *request) error {
 	hasClientCert := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
-	if s.identify == nil || !hasClientCert && r.reqHeader["Authorization"] == nil && r.reqHeader["Cookie"] == nil &&
-		r.reqHeader["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=") {
+	if s.identify == nil || (!hasClientCert && r.reqHeader["Authorization"] == nil && r.reqHeader["Cookie"] == nil &&
+		r.reqHeader["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=")) {
 		return nil
 	}
 	p, err := s.identify(req)

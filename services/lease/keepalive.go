@@ -87,7 +87,7 @@ func (s *Service) fillCovered(ctx context.Context, c replica.Consistency, out []
 		if leasetable.CheckWritable(v, info.ID) != nil {
 			covered = false // the view may be stale, so the applier decides
 		}
-		if !covered || c == replica.Recent && !largeHeadroom {
+		if !covered || (c == replica.Recent && !largeHeadroom) {
 			*info = Info{ID: info.ID}
 			uncovered++
 			continue

@@ -370,7 +370,7 @@ func TestChosenIDs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if l.ID == 0 || l.ID >= 1<<62 || seen[l.ID] || i > 0 && l.ID != last+1 && l.ID != 1 {
+			if l.ID == 0 || l.ID >= 1<<62 || seen[l.ID] || (i > 0 && l.ID != last+1 && l.ID != 1) {
 				t.Fatalf("id %d after %d", l.ID, last)
 			}
 			seen[l.ID], last = true, l.ID

@@ -257,7 +257,7 @@ func (g *Graph) poll(ctx context.Context, u *unit) (State, error) {
 	g.mu.Lock()
 	state, err := u.state, u.err
 	g.mu.Unlock()
-	if state != StateStarted && state != StateReady || u.Ready == nil {
+	if (state != StateStarted && state != StateReady) || u.Ready == nil {
 		return state, err
 	}
 

@@ -102,7 +102,7 @@ func ParseNetwork(text string) (netip.Prefix, error) { return ipnet.Parse(text) 
 func (r *rule) matches(name string, from netip.Addr, listener string) bool {
 	matchesName := func(pattern string) bool {
 		prefix, wildcard := strings.CutSuffix(pattern, "*")
-		return pattern == name || wildcard && name != auth.Anonymous && strings.HasPrefix(name, prefix)
+		return pattern == name || (wildcard && name != auth.Anonymous && strings.HasPrefix(name, prefix))
 	}
 	return (len(r.names) == 0 || slices.ContainsFunc(r.names, matchesName)) &&
 		(len(r.listeners) == 0 || slices.Contains(r.listeners, listener)) &&

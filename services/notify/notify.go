@@ -45,7 +45,7 @@ func (d Destination) Check() error {
 		return errs.New(errs.InvalidArgument, "url, topic, email: specify exactly one of them").With(errs.Detail{Field: "url"})
 	}
 	if to, err := url.Parse(d.URL); d.URL != "" &&
-		(err != nil || to.Scheme != "http" && to.Scheme != "https" || to.Host == "" || len(d.URL) > maxURLBytes) {
+		(err != nil || (to.Scheme != "http" && to.Scheme != "https") || to.Host == "" || len(d.URL) > maxURLBytes) {
 		return errs.Invalid("url", outgoing.RedactURL(d.URL), "a URL such as https://shop.example/alerts, up to 2048 bytes")
 	}
 	return nil

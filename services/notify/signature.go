@@ -35,7 +35,7 @@ func ParseKey(field, secret string) (Key, error) {
 		}
 		return HMACKey(key), nil
 	case strings.HasPrefix(secret, "whsk_"):
-		if err != nil || len(key) != ed25519.SeedSize && len(key) != ed25519.PrivateKeySize {
+		if err != nil || (len(key) != ed25519.SeedSize && len(key) != ed25519.PrivateKeySize) {
 			return nil, invalid("whsk_ must be followed by an Ed25519 private key of 32 or 64 bytes in base64")
 		}
 		return ed25519Key(ed25519.NewKeyFromSeed(key[:ed25519.SeedSize])), nil

@@ -50,7 +50,7 @@ func (g *Gate) accept(op *Operation, req any) error {
 
 // Allow checks every permission that req, a pointer to op.Request, requires.
 func (g *Gate) Allow(ctx context.Context, op *Operation, req any) error {
-	if g.authz == nil || g.policy != nil && g.policy.IsOff() {
+	if g.authz == nil || (g.policy != nil && g.policy.IsOff()) {
 		return nil
 	}
 	return auth.Ask(ctx, g.authz, op.needs(req))

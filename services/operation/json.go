@@ -23,7 +23,7 @@ func ResponseJSON(response any) ([]byte, error) {
 	}
 
 	text := bytes.TrimSuffix(b.Bytes(), []byte("\n"))
-	if u, ok := response.(interface{ Unchanged() bool }); response == nil || ok && u.Unchanged() {
+	if u, ok := response.(interface{ Unchanged() bool }); response == nil || (ok && u.Unchanged()) {
 		return text, nil
 	}
 	return shape.Of(reflect.TypeOf(response)).FillLists(text), nil

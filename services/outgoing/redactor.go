@@ -234,7 +234,7 @@ func splitsWord(text string, i int) bool {
 }
 
 func isWordByte(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c >= 0x80
+	return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '_' || c >= 0x80
 }
 
 func isTokenByte(c byte) bool { return isWordByte(c) || strings.IndexByte("-+%~!$*#^", c) >= 0 }

@@ -135,7 +135,7 @@ func secretSpans(text string) (spans []span) {
 func looksLikeToken(segment string) bool {
 	const digits = "0123456789"
 	return slices.ContainsFunc(longAlnumRun.FindAllString(segment, -1), func(run string) bool {
-		return len(run) >= 20 || strings.ContainsAny(run, digits) && strings.Trim(run, digits) != ""
+		return len(run) >= 20 || (strings.ContainsAny(run, digits) && strings.Trim(run, digits) != "")
 	})
 }
 

@@ -111,7 +111,7 @@ func (s *Service) firstStart() error {
 		}
 
 		waited := s.clock.Now().Sub(start)
-		if len(p.unreachable) == 0 || waited >= s.cfg.BootstrapWait && p.responded >= len(s.peers)/2+1 {
+		if len(p.unreachable) == 0 || (waited >= s.cfg.BootstrapWait && p.responded >= len(s.peers)/2+1) {
 			return s.bootstrap()
 		}
 
@@ -216,8 +216,8 @@ func (s *Service) join() error {
 			if s.formCtx.Err() != nil {
 				return s.formCtx.Err()
 			}
-			if _, permanent := asRejection(err); permanent || !errs.From(err).
-				Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond) {
+			if _, permanent := asRejection(err); permanent || (!errs.From(err).
+				Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond)) {
 				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", s.nodeID, addr, errs.From(err).Message).Wrap(err)
 			}
 			lastErr = fmt.Errorf("%s: %w", addr, err)
@@ -291,7 +291,7 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 // forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
 // request, and forwards it to the leader.
 func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if s.attached.Replica == nil || !s.formed.Load() || req.Replica && s.ClusterID() == "" { // a new cluster gets its version before its ID
+	if s.attached.Replica == nil || !s.formed.Load() || (req.Replica && s.ClusterID() == "") { // a new cluster gets its version before its ID
 		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {

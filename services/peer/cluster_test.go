@@ -90,8 +90,8 @@ func TestFirstStartWaitsForAMajority(t *testing.T) {
 		n1 := g.start(setup{id: "n1", ln: ln1, cfg: cfg})
 		eventually(t, func() string {
 			err := n1.svc.Ready(t.Context())
-			if err == nil || !strings.Contains(err.Error(), "waiting for n2, n3 (have 1 of 3 nodes") &&
-				!strings.Contains(err.Error(), "waiting for n3, n2 (have 1 of 3 nodes") {
+			if err == nil || (!strings.Contains(err.Error(), "waiting for n2, n3 (have 1 of 3 nodes") &&
+				!strings.Contains(err.Error(), "waiting for n3, n2 (have 1 of 3 nodes")) {
 				return fmt.Sprint(err)
 			}
 			return ""

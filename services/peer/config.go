@@ -107,7 +107,7 @@ func (c Config) ValidateFor(nodeID string) (out []error) {
 		return nil // Validate reports them
 	}
 	if host, _, err := net.SplitHostPort(c.Listen); err == nil && c.Advertise == "" && len(peers) == 0 {
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
 			out = append(out, errs.Invalid("advertise", "",
 				fmt.Sprintf("the address at which other nodes reach this one, because listen = %q covers all interfaces", c.Listen)))
 		}

@@ -41,7 +41,7 @@ func (h *hashState) store(r api.HashReport) api.HashReport {
 				continue
 			}
 			skippedContent := n.Content == "" && h.report.Nodes[j].Content != ""
-			if n.Verdict == api.HashUnknown || n.Verdict == api.HashEqual && skippedContent {
+			if n.Verdict == api.HashUnknown || (n.Verdict == api.HashEqual && skippedContent) {
 				r.Nodes[i] = h.report.Nodes[j]
 				r.Equal = false
 			}
@@ -268,7 +268,7 @@ func markDiverged(rep *api.HashReport, voters []string, hash func(api.NodeHash) 
 
 	var majority string
 	for h, n := range scores {
-		if n > scores[majority] || n == scores[majority] && h < majority {
+		if n > scores[majority] || (n == scores[majority] && h < majority) {
 			majority = h
 		}
 	}

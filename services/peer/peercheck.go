@@ -82,7 +82,7 @@ func (c *peerChecker) check(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	if _, member := c.table.Members[h.NodeID]; member {
 		return c.checkPeerLists(h) // an initial node that has not been seen yet
 	}
-	if c.table.ClusterID == "" && (c.static[h.NodeID] != "" || cluster != "" && h.ClusterID == cluster) {
+	if c.table.ClusterID == "" && (c.static[h.NodeID] != "" || (cluster != "" && h.ClusterID == cluster)) {
 		return c.checkPeerLists(h)
 	}
 	return c.rejectNonMember(h)

@@ -159,7 +159,7 @@ func memberFromHello(h handshake.Hello) table.Member {
 // updateMember proposes an update of m's row if the node's hello differs from it.
 func (r *reconciler) updateMember(ctx context.Context, m table.Member) error {
 	observed, ok := r.observedMember(m.ID)
-	if !ok || !r.alive(m.ID) || !m.Incarnation.IsZero() && observed.Incarnation != m.Incarnation {
+	if !ok || !r.alive(m.ID) || (!m.Incarnation.IsZero() && observed.Incarnation != m.Incarnation) {
 		return nil
 	}
 	observed.State, observed.Joined, observed.Stamp = m.State, m.Joined, m.Stamp // each node proposes its own stamp

@@ -178,7 +178,7 @@ func (s *Service) syncTrust() {
 	}
 
 	err := s.trust.Follow(snap.ClusterID, snap.Trust)
-	if errors.Is(err, seal.ErrNoKey) || err == nil && !s.trust.HasKeys(snap.Trust) {
+	if errors.Is(err, seal.ErrNoKey) || (err == nil && !s.trust.HasKeys(snap.Trust)) {
 		err = s.fetchKeys()
 	}
 	if err == nil {

@@ -330,7 +330,7 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		return s.securityStatus(snap), nil // already started; a retry succeeds like the first attempt
 	case req.Change != changeSecure && !secured:
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates yet; secure it with `nekoq cluster secure`")
-	case waitingFor != "" && !trust.AwaitsSigning(next) || next.Phase != table.Secure && secured || next.NextKey != "":
+	case (waitingFor != "" && !trust.AwaitsSigning(next)) || (next.Phase != table.Secure && secured) || next.NextKey != "":
 		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waitingFor)
 	case req.ByHand && len(s.securityStatus(snap).Nodes) < len(s.trustStatuses(snap)):
 		return out, errs.New(errs.FailedPrecond,

@@ -149,7 +149,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	s.formCtx, s.cancelForm = context.WithCancel(s.ctx)
 	s.formDone = make(chan struct{})
 	s.snapshot.Store(&table.Snapshot{})
-	s.isReplica.Store(cfg.Replica && id.Get().Phase == identity.New || id.Get().JoinedAsReplica)
+	s.isReplica.Store((cfg.Replica && id.Get().Phase == identity.New) || id.Get().JoinedAsReplica)
 	s.metrics = newMetrics(deps.Metrics, s)
 	s.registerMethods()
 	return s, nil

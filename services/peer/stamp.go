@@ -36,7 +36,7 @@ func (s *Service) stampLoop(renewed time.Time) {
 
 		var err error
 		switch {
-		case !member || !m.Incarnation.IsZero() && m.Incarnation != s.identity.Incarnation():
+		case !member || (!m.Incarnation.IsZero() && m.Incarnation != s.identity.Incarnation()):
 			continue
 		case stamps.IsStale(m.Stamp):
 			s.fail(staleDataDirError(s.nodeID))

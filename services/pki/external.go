@@ -19,7 +19,7 @@ func ReadAuthority(certificates []byte, now time.Time) (*Authority, error) {
 	}
 
 	c := chain[0]
-	if !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0 {
+	if !c.IsCA || (c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0) {
 		return nil, fmt.Errorf("the certificate of %q is not a CA certificate: it needs CA:TRUE and keyCertSign", c.Subject.CommonName)
 	}
 	if err := VerifyChain(c, chain, x509.ExtKeyUsageAny, now); err != nil {

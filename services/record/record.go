@@ -138,7 +138,7 @@ func (r *Reader) Uint() uint64 {
 		if c >= 0x80 {
 			continue
 		}
-		if c == 0 && shift > 0 || c > 1 && shift == 63 {
+		if (c == 0 && shift > 0) || (c > 1 && shift == 63) {
 			break // not minimal, or overflows 64 bits
 		}
 		r.pos = pos

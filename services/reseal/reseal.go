@@ -87,7 +87,7 @@ func (l *Loop) reencryptAll(ctx context.Context) error {
 		return err
 	}
 	keys, upgraded := l.deps.Keys.Keys(), version >= upgradedSince
-	if len(keys) == 0 || l.doneKeyID == keys[len(keys)-1].ID() && l.upgraded == upgraded {
+	if len(keys) == 0 || (l.doneKeyID == keys[len(keys)-1].ID() && l.upgraded == upgraded) {
 		return nil
 	}
 	newest := keys[len(keys)-1].ID()

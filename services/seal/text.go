@@ -44,7 +44,7 @@ func (r *Keyring) OpenText(purpose, sealed string) (string, error) {
 // RenewText re-encrypts the output of SealText with the active key. It returns sealed unchanged if that
 // is empty or already uses the active key.
 func (r *Keyring) RenewText(purpose, sealed string) (string, error) {
-	if raw, err := decodeText(sealed); sealed == "" || err == nil && r.IsNewest(raw) {
+	if raw, err := decodeText(sealed); sealed == "" || (err == nil && r.IsNewest(raw)) {
 		return sealed, nil
 	}
 	plain, err := r.OpenText(purpose, sealed)

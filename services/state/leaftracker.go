@@ -51,7 +51,7 @@ func (s *leafTracker) countLeaves(b *base, rows layer) leafCounts {
 	r.leaves = len(s.current.first)
 	// Discard the older samples if the set would grow too large, or if this commit alone covers most of
 	// the working set.
-	if r.known+r.leaves-r.revisited > s.maxKnown || r.leaves > r.known/2 && r.revisited > r.leaves*7/8 {
+	if r.known+r.leaves-r.revisited > s.maxKnown || (r.leaves > r.known/2 && r.revisited > r.leaves*7/8) {
 		s.known, s.current = s.current, s.known
 		return r
 	}

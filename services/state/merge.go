@@ -185,8 +185,8 @@ func (m *merge) nextRow() (r row, ok bool) {
 
 		r = sources[best].row
 		fromFile := sources[best].cursor != nil
-		if !m.reverse && m.end != nil && bytes.Compare(r.key, m.end) >= 0 ||
-			m.reverse && m.start != nil && bytes.Compare(r.key, m.start) < 0 {
+		if (!m.reverse && m.end != nil && bytes.Compare(r.key, m.end) >= 0) ||
+			(m.reverse && m.start != nil && bytes.Compare(r.key, m.start) < 0) {
 			return row{}, false
 		}
 

@@ -156,7 +156,7 @@ func testEvictionOfSessions(t *testing.T) {
 	}
 	longest := func(f *fixture) (id uint64) {
 		for _, s := range f.sessions.byID {
-			if old := f.sessions.byID[id]; old == nil || s.lastUse < old.lastUse || s.lastUse == old.lastUse && s.id < id {
+			if old := f.sessions.byID[id]; old == nil || s.lastUse < old.lastUse || (s.lastUse == old.lastUse && s.id < id) {
 				id = s.id
 			}
 		}

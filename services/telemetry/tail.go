@@ -148,7 +148,7 @@ func (t *Tail) match(number uint64, text string, words []string, minLevel slog.L
 		lower := strings.ToLower(text)
 		for _, w := range words {
 			excluded, negated := strings.CutPrefix(w, "-")
-			if negated && excluded != "" && strings.Contains(lower, excluded) || !negated && !strings.Contains(lower, w) {
+			if (negated && excluded != "" && strings.Contains(lower, excluded)) || (!negated && !strings.Contains(lower, w)) {
 				return line, false
 			}
 		}

@@ -43,7 +43,7 @@ func Parse(parent, state string) Trace {
 	if len(state) > MaxStateBytes {
 		state = state[:max(strings.LastIndexByte(state[:MaxStateBytes+1], ','), 0)]
 	}
-	if strings.ContainsFunc(state, func(r rune) bool { return r < ' ' && r != '\t' || r > '~' }) {
+	if strings.ContainsFunc(state, func(r rune) bool { return (r < ' ' && r != '\t') || r > '~' }) {
 		state = ""
 	}
 	return Trace{parent, state}

@@ -17,7 +17,7 @@ func TestFollowerResubscribes(t *testing.T) {
 	next := func(want uint64, wantMissed bool) {
 		t.Helper()
 		events, missed, err := f.Next(t.Context())
-		if err != nil || missed != wantMissed || !missed && (len(events) != 1 || events[0].Revision != want) {
+		if err != nil || missed != wantMissed || (!missed && (len(events) != 1 || events[0].Revision != want)) {
 			t.Fatalf("%+v %v %v; want revision %d, missed %v", events, missed, err, want, wantMissed)
 		}
 	}

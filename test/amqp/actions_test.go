@@ -267,7 +267,7 @@ func (s *scenario) publish(ch *channelState) {
 
 func (s *scenario) get(ch *channelState) {
 	queue := s.queue(ch)
-	noAck := s.oneIn(5) || bounded(s.queues[queue]) && s.consumerCount(queue) > 0 // see consume
+	noAck := s.oneIn(5) || (bounded(s.queues[queue]) && s.consumerCount(queue) > 0) // see consume
 	s.do(ch.place, "basic.get", table{"queue": queue, "no-ack": noAck})
 }
 
@@ -275,7 +275,7 @@ func (s *scenario) get(ch *channelState) {
 // It gives the consumers of a queue different priorities, and lets no two compete for a shared prefetch limit.
 func (s *scenario) consume(ch *channelState) {
 	queue := s.queue(ch)
-	if ch.sharedPrefetch && len(ch.consumers) > 0 || s.queues[queue].nested("arguments")["x-message-ttl"] == 0 {
+	if (ch.sharedPrefetch && len(ch.consumers) > 0) || s.queues[queue].nested("arguments")["x-message-ttl"] == 0 {
 		return
 	}
 	// If only one channel has messages of a bounded queue, closing a channel requeues none beside another consumer.
@@ -307,7 +307,7 @@ func (s *scenario) cancel(ch *channelState) {
 
 // setPrefetch starts a shared limit only on an idle channel, because RabbitMQ counts from that moment.
 func (s *scenario) setPrefetch(ch *channelState) {
-	if ch.sharedPrefetch || len(ch.consumers)+len(ch.unacked) == 0 && s.oneIn(3) {
+	if ch.sharedPrefetch || (len(ch.consumers)+len(ch.unacked) == 0 && s.oneIn(3)) {
 		ch.sharedPrefetch = true
 		s.do(ch.place, "basic.qos", table{"count": 1 + s.IntN(3), "global": true})
 	} else if len(ch.consumers) == 0 {
@@ -363,7 +363,7 @@ func (s *scenario) selectConfirms(ch *channelState) {
 
 // transact runs a whole transaction. It settles once, because RabbitMQ merges settlements.
 func (s *scenario) transact(ch *channelState) {
-	if !ch.transactional && (ch.confirming && !s.oneIn(8) || !s.do(ch.place, "tx.select", nil)) {
+	if !ch.transactional && ((ch.confirming && !s.oneIn(8)) || !s.do(ch.place, "tx.select", nil)) {
 		return
 	}
 	ch.transactional = true

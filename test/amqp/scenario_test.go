@@ -197,7 +197,7 @@ func (ch *channelState) consumes(queue string) bool {
 func (s *scenario) burstsRace() bool {
 	for name, queue := range s.queues {
 		consumed, prioritized := s.consumerCount(name) > 0, s.hasArgument(name, "x-max-priority")
-		if consumed && prioritized || bounded(queue) && (consumed || prioritized) {
+		if (consumed && prioritized) || (bounded(queue) && (consumed || prioritized)) {
 			return true
 		}
 	}

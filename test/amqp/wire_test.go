@@ -201,7 +201,7 @@ func (ch *channel) record(m method) {
 	case "basic.ack", "basic.nack":
 		require.Contains(ch.t, ch.unconfirmed, m.number("tag"), "%s", m)
 		ch.unconfirmed = slices.DeleteFunc(ch.unconfirmed, func(n int) bool {
-			covered := n == m.number("tag") || n < m.number("tag") && m.flag("multiple")
+			covered := n == m.number("tag") || (n < m.number("tag") && m.flag("multiple"))
 			if covered {
 				ch.events = append(ch.events, method{m.name, table{"publish": n}})
 			}

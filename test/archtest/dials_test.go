@@ -83,7 +83,7 @@ func dials(file *ast.File) (at []token.Pos) {
 			}
 		case *ast.CompositeLit:
 			of, name := selected(n.Type)
-			if of == "http" && (name == "Transport" && !guarded[n] || name == "Client" && !hasField(n, "Transport")) {
+			if of == "http" && ((name == "Transport" && !guarded[n]) || (name == "Client" && !hasField(n, "Transport"))) {
 				at = append(at, n.Pos())
 			}
 		case *ast.SelectorExpr:

@@ -83,7 +83,7 @@ func findWrites(t *testing.T, p Package) (at string, claims bool) {
 				if slices.Contains(createsFiles[of], name) {
 					at = fset.Position(n.Pos()).String()
 				}
-				claims = claims || of == "disk" && slices.Contains([]string{"Expendable", "Durable", "Accepted"}, name)
+				claims = claims || (of == "disk" && slices.Contains([]string{"Expendable", "Durable", "Accepted"}, name))
 			}
 		}
 	}

@@ -90,7 +90,7 @@ func natsInternalsIn(pkg string, file *ast.File) (uses []string) {
 		switch n := n.(type) {
 		case *ast.ImportSpec:
 			name := path.Base(strings.Trim(n.Path.Value, `"`))
-			if slices.Contains(natsInternalImports, name) || name == "reflect" && n.Name != nil {
+			if slices.Contains(natsInternalImports, name) || (name == "reflect" && n.Name != nil) {
 				uses = append(uses, name)
 			}
 			return false

@@ -102,7 +102,7 @@ func parsersOf(t *testing.T, p Package) (found []string) {
 func compilesVariable(file *ast.File) (found bool) {
 	ast.PreorderStack(file, nil, func(n ast.Node, stack []ast.Node) bool {
 		selector, ok := n.(*ast.SelectorExpr)
-		if !ok || !strings.Contains(selector.Sel.Name, "Compile") && !strings.HasPrefix(selector.Sel.Name, "Match") {
+		if !ok || (!strings.Contains(selector.Sel.Name, "Compile") && !strings.HasPrefix(selector.Sel.Name, "Match")) {
 			return true
 		}
 		if id, ok := selector.X.(*ast.Ident); !ok || id.Name != "regexp" {
@@ -116,7 +116,7 @@ func compilesVariable(file *ast.File) (found bool) {
 		}
 		_, isLiteral := call.Args[0].(*ast.BasicLit)
 		inFunction := slices.ContainsFunc(stack, func(n ast.Node) bool { _, ok := n.(*ast.BlockStmt); return ok })
-		found = found || inFunction && !isLiteral
+		found = found || (inFunction && !isLiteral)
 		return true
 	})
 	return found

@@ -98,7 +98,7 @@ func (w *writeAnalysis) addOperations(p *packages.Package) {
 		for n := range ast.Preorder(root) {
 			id, _ := n.(*ast.Ident)
 			if o := p.TypesInfo.Uses[id]; o != nil &&
-				(w.operations[o] || isNamed(o.Type(), "Effect") && (o.Name() == "Write" || o.Name() == "Repeat")) {
+				(w.operations[o] || (isNamed(o.Type(), "Effect") && (o.Name() == "Write" || o.Name() == "Repeat"))) {
 				return true
 			}
 		}
@@ -139,7 +139,7 @@ func (w *writeAnalysis) writes(in ssa.Instruction) bool {
 	if !ok {
 		return false
 	}
-	if call.Call.IsInvoke() && w.methodWrites(call.Call.Method) || w.isWriter(call.Call.Value) {
+	if (call.Call.IsInvoke() && w.methodWrites(call.Call.Method)) || w.isWriter(call.Call.Value) {
 		return true
 	}
 
@@ -147,7 +147,7 @@ func (w *writeAnalysis) writes(in ssa.Instruction) bool {
 	// assumed only to register the writer.
 	return slices.ContainsFunc(call.Call.Args, func(arg ssa.Value) bool {
 		closure, ok := arg.(*ssa.MakeClosure)
-		return (returnsError(call.Call.Signature()) || ok && isLoopBody(closure.Fn.(*ssa.Function))) && w.isWriter(arg)
+		return (returnsError(call.Call.Signature()) || (ok && isLoopBody(closure.Fn.(*ssa.Function)))) && w.isWriter(arg)
 	})
 }
 
@@ -169,7 +169,7 @@ func (w *writeAnalysis) isWriter(v ssa.Value) bool {
 	case *ssa.Global:
 		return w.operations[v.Object()]
 	case *ssa.FieldAddr:
-		return w.known[fieldOf(v)] || isNamed(fieldOf(v).Type(), "Call", "Method") && w.isWriter(v.X)
+		return w.known[fieldOf(v)] || (isNamed(fieldOf(v).Type(), "Call", "Method") && w.isWriter(v.X))
 	case *ssa.MakeClosure:
 		return w.isWriter(v.Fn)
 	case *ssa.ChangeType:
@@ -260,7 +260,7 @@ func afterSuccess(call *ssa.Call, b *ssa.BasicBlock) []*ssa.BasicBlock {
 	}
 	isItsError := func(v ssa.Value) bool {
 		result, ok := v.(*ssa.Extract)
-		return isNamed(v.Type(), "error") && (v == call || ok && result.Tuple == call)
+		return isNamed(v.Type(), "error") && (v == call || (ok && result.Tuple == call))
 	}
 
 	switch condition := branch.Cond.(type) {

@@ -190,7 +190,7 @@ func (m *massExpiry) awaitDeletes(ctx context.Context, events clientv3.WatchChan
 		}
 
 		now := time.Now()
-		if ctx.Err() != nil || r.Err() != nil || len(r.Events) == 0 && !r.IsProgressNotify() {
+		if ctx.Err() != nil || r.Err() != nil || (len(r.Events) == 0 && !r.IsProgressNotify()) {
 			return fmt.Errorf("the watch ended after %d of %d deletes: %w", m.deletedCount, len(m.deadlines), errors.Join(ctx.Err(), r.Err()))
 		}
 

@@ -26,7 +26,7 @@ type floodResult struct {
 // selectedFloods returns the floods of a side that pass -match and -only. Those of etcd go to JetStream.
 func (s *settings) selectedFloods(side string) []flood {
 	return slices.DeleteFunc(floods(), func(f flood) bool {
-		return !s.sideSelected(side) || !s.opSelected(f.name) || side != "nekoq" && f.listener != jetStreamPeer
+		return !s.sideSelected(side) || !s.opSelected(f.name) || (side != "nekoq" && f.listener != jetStreamPeer)
 	})
 }
 

@@ -30,7 +30,7 @@ func (s *settings) measureMQTT(ctx context.Context) error {
 
 // checkMQTT validates the flags of the part mqtt.
 func (s *settings) checkMQTT() error {
-	hasRows := s.opSelected(mqttPublishRow) || s.opSelected(mqttFanOutRow) || s.opSelected(mqttDevicesRow) && s.sideSelected("nekoq")
+	hasRows := s.opSelected(mqttPublishRow) || s.opSelected(mqttFanOutRow) || (s.opSelected(mqttDevicesRow) && s.sideSelected("nekoq"))
 	switch {
 	case s.subscribers < 1 || s.subscribers > 5000 || s.devices < 1 || s.devices > 50_000:
 		return errors.New("-subscribers must be 1 to 5000 and -devices 1 to 50000")

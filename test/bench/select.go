@@ -150,7 +150,7 @@ func (s *settings) checkClients() error {
 		return fmt.Errorf("-server-profile needs the side nekoq: leave out -only %s", s.only)
 	}
 
-	needsRows := s.serverProfile != "" && !s.parts["capacity"] || len(s.parts) == 1
+	needsRows := (s.serverProfile != "" && !s.parts["capacity"]) || len(s.parts) == 1
 	if standard && (needsRows || s.chart != "") && len(s.selectedRows()) == 0 {
 		return fmt.Errorf("no row of the part clients passes -match, -nodes and -only; the rows are:%s", listRows(s.clientRows()))
 	}

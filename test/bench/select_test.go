@@ -51,7 +51,7 @@ func TestFlagsAreHonouredOrRejected(t *testing.T) {
 		flag.CommandLine = flag.NewFlagSet("bench", flag.ContinueOnError)
 
 		_, err := parseFlags()
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("bench %s: got error %v, want %q", line, err, want)
 		}
 	}

@@ -189,7 +189,7 @@ const maxInflation = 11 << 20
 func (x *inflater) run(p probe, factor int) {
 	size := min(p.limit*factor, maxInflation)
 	over := size > p.limit
-	if factor > 1 && !over || p.kind == shapes.Word && p.listener == "native" && isBinary(p.op) {
+	if (factor > 1 && !over) || (p.kind == shapes.Word && p.listener == "native" && isBinary(p.op)) {
 		return // the protocol cannot carry it
 	}
 	if !over && p.kind != shapes.List && size >= 16<<10 {
@@ -209,7 +209,7 @@ func (x *inflater) run(p probe, factor int) {
 	case code == notSent:
 	case code == errs.Internal || code == errs.ProtocolViolation || code == errs.DeadlineExceeded || code == errs.Unavailable:
 		x.t.Errorf("%s of %d: %s: %.300s", name, size, code, message)
-	case over && (code != errs.InvalidArgument && code != errs.TooLarge || len(message) > 2000):
+	case over && ((code != errs.InvalidArgument && code != errs.TooLarge) || len(message) > 2000):
 		x.t.Errorf("%s of %d is over its limit of %d: %s: %.300s", name, size, p.limit, cmp.Or(code, "accepted"), message)
 	case code == "":
 		x.accepted[name] = true

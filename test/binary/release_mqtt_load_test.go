@@ -160,7 +160,7 @@ func (l *mqttLoad) publish(publisher int) {
 			}
 			p, err := conn.Next()
 			if err != nil {
-				isDoubtful = isDoubtful || isReceived && !isUpgraded
+				isDoubtful = isDoubtful || (isReceived && !isUpgraded)
 				return err
 			}
 

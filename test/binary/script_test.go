@@ -159,7 +159,7 @@ func (s *scripts) send(t *testing.T, n *process.Nekoq, step step) (body string, 
 	defer res.Body.Close()
 	text, err := io.ReadAll(res.Body)
 	if status := res.StatusCode; status >= http.StatusMultipleChoices {
-		return string(text), status == http.StatusServiceUnavailable || verb == "GET" && status >= 500, fmt.Errorf("status %d", status)
+		return string(text), status == http.StatusServiceUnavailable || (verb == "GET" && status >= 500), fmt.Errorf("status %d", status)
 	}
 	return string(text), verb == "GET", err
 }

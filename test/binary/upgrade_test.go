@@ -96,7 +96,7 @@ func (c *cluster) write(n *process.Nekoq, method, path, body string) {
 	repeated := false
 	wait.NoError(c.T, "the write is accepted", func() error {
 		status, answer := harness.Call(c.T, n, method, path, body)
-		if status < http.StatusMultipleChoices || repeated && status == http.StatusConflict {
+		if status < http.StatusMultipleChoices || (repeated && status == http.StatusConflict) {
 			return nil
 		}
 		repeated = true

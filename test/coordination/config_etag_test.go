@@ -13,7 +13,7 @@ import (
 func (f *configFixture) expectResponse(status int, has, method, path, body string, header ...string) (etag, answer string) {
 	f.t.Helper()
 	r := f.http(method, path, body, header...)
-	if r.status != status || !strings.Contains(r.body, has) || status == http.StatusNotModified && len(r.body) > 0 {
+	if r.status != status || !strings.Contains(r.body, has) || (status == http.StatusNotModified && len(r.body) > 0) {
 		f.t.Errorf("%s %s %q: %d %s; want %d with %q", method, path, header, r.status, r.body, status, has)
 	}
 	return r.etag, r.body

@@ -156,7 +156,7 @@ func TestDraftPublishHistoryRollback(t *testing.T) {
 		var got []string
 		for _, r := range h {
 			got = append(got, r.By+":"+r.Comment)
-			if r.Actor != "native:anonymous" && r.Actor != "native:go-client" || r.Time.IsZero() || r.Revision == 0 {
+			if (r.Actor != "native:anonymous" && r.Actor != "native:go-client") || r.Time.IsZero() || r.Revision == 0 {
 				t.Fatalf("%+v", r)
 			}
 		}

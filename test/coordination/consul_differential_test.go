@@ -183,7 +183,7 @@ func randomKeys(p pair) {
 			var ops []string
 			for i := range 1 + d.IntN(4) {
 				verb, of := d.pick("set", "set", "set", "cas", "lock", "unlock", "get", "get-tree", "check-index", "check-session", "check-not-exists", "delete", "delete-cas", "delete-tree"), key
-				if verb == "delete-tree" || verb == "get-tree" && prefix != "" {
+				if verb == "delete-tree" || (verb == "get-tree" && prefix != "") {
 					of = prefix
 				}
 				data := base64.StdEncoding.EncodeToString([]byte(value + strconv.Itoa(i)))

@@ -57,7 +57,7 @@ func guarded(t *testing.T, nodes ...*server.App) (root, alice *clientv3.Client) 
 
 func wants(t *testing.T, what string, err, want error) {
 	t.Helper()
-	if want == nil && err != nil || want != nil && (err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(want)) {
+	if (want == nil && err != nil) || (want != nil && (err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(want))) {
 		t.Errorf("%s: %v, want %v", what, err, want)
 	}
 }

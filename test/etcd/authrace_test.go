@@ -26,7 +26,7 @@ type hookAuthorizer struct {
 }
 
 func (m *hookAuthorizer) Allow(_ context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
-	if a != auth.Write && a != auth.Delete || p.Name == "" {
+	if (a != auth.Write && a != auth.Delete) || p.Name == "" {
 		return nil
 	}
 	m.mu.Lock()

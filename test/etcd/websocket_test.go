@@ -84,7 +84,7 @@ func TestWebSocketWatch(t *testing.T) {
 		c := socket(t, n, path, nil)
 		for i, key := range []string{"a", "b"} {
 			say(t, c, `{"create_request":{"key":"`+b64(path+key)+`"}}`)
-			if r := result(t, c); r["created"] != true || i == 1 && r["watch_id"] != "1" {
+			if r := result(t, c); r["created"] != true || (i == 1 && r["watch_id"] != "1") {
 				t.Fatalf("%v", r)
 			}
 		}

@@ -132,7 +132,7 @@ func runCommands(t *testing.T, sh *shell, path string, commands []command) {
 			return fmt.Errorf("%s:%d: %w\n$ %s\n%s", path, c.line, err, c.script, sh.output())
 		}
 		// After a failure, later output may never come.
-		if t.Failed() || !sh.hasJobs && !c.isReadOnly() {
+		if t.Failed() || (!sh.hasJobs && !c.isReadOnly()) {
 			t.Error(describe(err))
 			continue
 		}

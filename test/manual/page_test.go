@@ -40,7 +40,7 @@ func (b block) text() (text string) {
 }
 
 func (b block) runs() bool {
-	return b.language == "console" || slices.Contains(languages, b.language) && b.option != "norun"
+	return b.language == "console" || (slices.Contains(languages, b.language) && b.option != "norun")
 }
 
 func (p page) name() string { return strings.TrimSuffix(filepath.Base(p.path), ".md") }

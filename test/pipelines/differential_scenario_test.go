@@ -91,7 +91,7 @@ func (s *scenario) startPipeline() {
 	s.beginSecond(pick(s.g, s.g.tables...))
 	s.follow(slices.DeleteFunc(slices.Clone(s.g.tables), func(t *table) bool { return t == late }))
 	s.await("the pipeline runs or says what it waits for", func(p api.Pipeline) bool {
-		return p.State == api.Running || p.State == api.Starting && p.Reason != ""
+		return p.State == api.Running || (p.State == api.Starting && p.Reason != "")
 	})
 	s.endSecond()
 	s.copying = true

@@ -20,7 +20,7 @@ import (
 // isStable reports whether an importable package is one whose whole API is promised.
 func isStable(pkg string) bool {
 	return strings.HasPrefix(pkg+"/", "nekoq/client/") ||
-		path.Base(pkg) == "api" && !strings.HasPrefix(pkg, "nekoq/services/testkit/") ||
+		(path.Base(pkg) == "api" && !strings.HasPrefix(pkg, "nekoq/services/testkit/")) ||
 		slices.Contains([]string{"nekoq/configs", "nekoq/numgen/idgen", "nekoq/services/localswitch"}, pkg)
 }
 
@@ -203,7 +203,7 @@ func movedTo(was, is *types.Package) (target string) {
 			return ""
 		}
 		named, ok := alias.Type().(*types.Alias).Rhs().(interface{ Obj() *types.TypeName })
-		if !ok || named.Obj().Name() != name || target != "" && target != named.Obj().Pkg().Path() {
+		if !ok || named.Obj().Name() != name || (target != "" && target != named.Obj().Pkg().Path()) {
 			return ""
 		}
 		target = named.Obj().Pkg().Path()
@@ -311,7 +311,7 @@ func (e exposure) addPackage(pkg *types.Package) {
 }
 
 func (e exposure) addExported(object types.Object) {
-	if field, ok := object.(*types.Var); object.Exported() || ok && field.Embedded() {
+	if field, ok := object.(*types.Var); object.Exported() || (ok && field.Embedded()) {
 		e.add(object.Type())
 	}
 }

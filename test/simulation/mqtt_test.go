@@ -185,7 +185,7 @@ func (p *publisher) indexOf(id uint16) int {
 
 func (p *publisher) receive(c *mqtt.Client, ack mqtt.Packet) error {
 	i := p.indexOf(ack.ID)
-	if i < 0 || ack.Type != p.flights[i].awaits() || ack.Code != 0 && ack.Type != mqtt.PubComp { // a repeated PUBREL finds no ID
+	if i < 0 || ack.Type != p.flights[i].awaits() || (ack.Code != 0 && ack.Type != mqtt.PubComp) { // a repeated PUBREL finds no ID
 		return p.violation("got the unexpected packet %+v", ack)
 	}
 

@@ -33,7 +33,7 @@ func ParseAttributeFilter(filter string) (attributes []Attribute, err error) {
 		key, afterKey, keyOK := cutWord(rest, "= ")
 		afterEquals, hasEquals := strings.CutPrefix(afterKey, "=")
 		value, afterValue, valueOK := cutWord(afterEquals, " ")
-		if rest = afterValue; !keyOK || key == "" || !hasEquals || !valueOK || rest != "" && rest[0] != ' ' {
+		if rest = afterValue; !keyOK || key == "" || !hasEquals || !valueOK || (rest != "" && rest[0] != ' ') {
 			return nil, errs.Invalid("attributes", filter, `KEY=VALUE pairs separated by spaces, such as order.id=4711 user.name="Ann Lee"`)
 		}
 

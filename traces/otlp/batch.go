@@ -81,7 +81,7 @@ func (f *Filter) admit(r pcommon.Resource, records int) bool {
 	}
 
 	f.First = cmp.Or(f.First, service)
-	attributes.RemoveIf(func(key string, _ pcommon.Value) bool { return key == serviceKey || key == hostKey && f.Host != "" })
+	attributes.RemoveIf(func(key string, _ pcommon.Value) bool { return key == serviceKey || (key == hostKey && f.Host != "") })
 	attributes.PutStr(serviceKey, service)
 	if f.Host != "" {
 		attributes.PutStr(hostKey, f.Host)

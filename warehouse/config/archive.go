@@ -73,7 +73,7 @@ func exportItem(v *state.View, row *table.Row, req *api.ExportRequest, emit func
 		return emit(api.Archived{Address: row.Address, Secret: true})
 	}
 	parts, err := partsOf(v, row, req)
-	if err != nil || row.Release == nil && len(parts) == 0 {
+	if err != nil || (row.Release == nil && len(parts) == 0) {
 		return err
 	}
 
@@ -245,7 +245,7 @@ func (s *Service) stripTopDir(ctx context.Context, entries []*zip.File) error {
 			continue
 		}
 		first, rest, _ := strings.Cut(f.Name, "/")
-		if top != "" && first != top || strings.Count(rest, "/") != 2 || first == ".." {
+		if (top != "" && first != top) || strings.Count(rest, "/") != 2 || first == ".." {
 			return nil
 		}
 		top = first

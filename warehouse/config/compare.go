@@ -42,7 +42,7 @@ func (s *Service) Compare(ctx context.Context, req api.CompareRequest) (*api.Com
 		}
 
 		switch {
-		case len(right) == 0 || len(left) > 0 && left[0].Key < right[0].Key:
+		case len(right) == 0 || (len(left) > 0 && left[0].Key < right[0].Key):
 			out.Keys = append(out.Keys, api.Compared{Key: left[0].Key, Status: "left", LeftHash: visibleHash(&left[0])})
 			left = left[1:]
 		case len(left) == 0 || right[0].Key < left[0].Key:

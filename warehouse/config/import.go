@@ -150,7 +150,7 @@ func (s *Service) pendingContents(v *state.View, batch *importBatch) candidates 
 	for i := range batch.items {
 		item := &batch.items[i]
 		row, exists := indexOf(v).Item(item.Address)
-		if item.Unpublished || exists && batch.ifExists == api.IfExistsSkip {
+		if item.Unpublished || (exists && batch.ifExists == api.IfExistsSkip) {
 			continue
 		}
 		c, err := s.describeContent(contentTypeFor(item.Address, row, exists && item.Schema == "", item.Type), item.Bytes)
@@ -191,7 +191,7 @@ func (s *Service) planItem(ctx context.Context, v *state.View, batch *importBatc
 		return nil, "", errs.New(errs.NotFound, "area %q not found; create it first", item.Area)
 	}
 
-	secret := item.Secret || exists && row.IsSecret()
+	secret := item.Secret || (exists && row.IsSecret())
 	check, err := s.prepareImportContent(ctx, v, batch, item, &op, secret)
 	if err != nil {
 		return nil, "", err

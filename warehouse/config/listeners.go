@@ -137,7 +137,7 @@ func (s *Service) reportLoop(ctx context.Context) {
 		now := s.clock.Now()
 		list, version := s.listeners.list(now, s.cfg.Load().ListenerLinger)
 		refreshDue := now.Sub(reportedAt) >= refreshIntervals*s.cfg.Load().ReportInterval
-		if version == reportedVersion && !(refreshDue && reported) || len(list) == 0 && !reported {
+		if (version == reportedVersion && !(refreshDue && reported)) || (len(list) == 0 && !reported) {
 			reportedVersion = version
 			return
 		}
@@ -219,8 +219,8 @@ func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api
 	}
 	visible := visibleItems(ctx)
 	all = slices.DeleteFunc(all, func(l api.Listener) bool {
-		return !visible.Shows(l.Area+"/"+l.Group+"/"+l.Key) || req.Area != "" && l.Area != req.Area ||
-			req.Group != "" && l.Group != req.Group || req.Key != "" && l.Key != req.Key
+		return !visible.Shows(l.Area+"/"+l.Group+"/"+l.Key) || (req.Area != "" && l.Area != req.Area) ||
+			(req.Group != "" && l.Group != req.Group) || (req.Key != "" && l.Key != req.Key)
 	})
 	sortListeners(all)
 	if req.Explain {

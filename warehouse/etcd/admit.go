@@ -89,7 +89,7 @@ func (c *partCounter) fits(b []byte, desc protoreflect.MessageDescriptor, depth 
 		}
 		value, f := b[tag:tag+size], desc.Fields().ByNumber(number)
 		b = b[tag+size:]
-		if f == nil || !f.IsList() && f.Message() == nil {
+		if f == nil || (!f.IsList() && f.Message() == nil) {
 			continue
 		}
 

@@ -49,7 +49,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen,
+	problems.Want(c.Listen == "" || (err == nil && port != ""), "listen", c.Listen,
 		"host:port, such as 127.0.0.1:2379, or empty to disable the listener")
 	problems.Number("max_request_bytes", c.MaxRequestBytes, 1<<10, 64<<20, "")
 	problems.Number("max_txn_ops", int64(c.MaxTxnOps), 1, 100_000, "")
@@ -60,7 +60,7 @@ func (c Config) Validate() []error {
 	problems.Time("request_timeout", c.RequestTimeout, 100*time.Millisecond, time.Hour)
 	problems.Time("watch_progress_interval", c.WatchProgressInterval, 100*time.Millisecond, 24*time.Hour)
 	problems.Time("auth_token_ttl", c.AuthTokenTTL, time.Second, 30*24*time.Hour)
-	problems.Want(c.BcryptCost == 0 || c.BcryptCost >= bcrypt.MinCost && c.BcryptCost <= 20, "bcrypt_cost", c.BcryptCost, "4 to 20")
+	problems.Want(c.BcryptCost == 0 || (c.BcryptCost >= bcrypt.MinCost && c.BcryptCost <= 20), "bcrypt_cost", c.BcryptCost, "4 to 20")
 	problems.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
 	return problems
 }

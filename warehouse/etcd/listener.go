@@ -232,7 +232,7 @@ func (s *Door) rateLimiterFor(p auth.Principal, token string) *limits.Caller {
 // defaultTimeout returns the timeout of a request without a client deadline, or 0 for none. Only key and
 // lease requests have one, because others, such as Lock, may legitimately wait.
 func (s *Door) defaultTimeout(method string) time.Duration {
-	if strings.HasPrefix(method, "/etcdserverpb.KV/") && method != pb.KV_Compact_FullMethodName ||
+	if (strings.HasPrefix(method, "/etcdserverpb.KV/") && method != pb.KV_Compact_FullMethodName) ||
 		strings.HasPrefix(method, "/etcdserverpb.Lease/") {
 		return s.cfg.RequestTimeout
 	}
@@ -416,7 +416,7 @@ func (s *Door) clientURL() string {
 	}
 
 	if h, p, err := net.SplitHostPort(addr); err == nil {
-		if ip := net.ParseIP(strings.Trim(h, "[]")); h == "" || ip != nil && ip.IsUnspecified() {
+		if ip := net.ParseIP(strings.Trim(h, "[]")); h == "" || (ip != nil && ip.IsUnspecified()) {
 			addr = net.JoinHostPort(reachableIP(), p)
 		}
 	}

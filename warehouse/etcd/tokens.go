@@ -83,7 +83,7 @@ func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, 
 	if !cached || l.credential.SessionKey != keyID {
 		session, isSession := credentials.Open(key, credentials.ForDoors, token, time.Time{})
 		loginMethod, _ := credentials.SplitBy(session.By)
-		if !isSession || loginMethod != "" && loginMethod != credentials.ByKey {
+		if !isSession || (loginMethod != "" && loginMethod != credentials.ByKey) {
 			permissions, credential, ok := users.Identify(token, key, now)
 			if loginMethod == credentials.ByUser { // this token only passes a certificate's user on from the gateway
 				credential.Until, credential.SessionKey = 0, 0
@@ -94,7 +94,7 @@ func (s *Door) identifyToken(ctx context.Context, users *accesstable.Directory, 
 	}
 
 	permissions, ok := users.Again(l.user, l.credential, now)
-	return permissions, l.credential, ok && (l.credential.Revision >= users.TimedFrom && s.logins.renew(token, l, now, s.cfg.AuthTokenTTL) || ctx.Value(keepAliveKey{}) != nil)
+	return permissions, l.credential, ok && ((l.credential.Revision >= users.TimedFrom && s.logins.renew(token, l, now, s.cfg.AuthTokenTTL)) || ctx.Value(keepAliveKey{}) != nil)
 }
 
 // endsWithToken reports whether the caller's streams end when its credential becomes invalid. That is so

@@ -294,7 +294,7 @@ func (s *Door) RoleGrantPermission(ctx context.Context, r *pb.AuthRoleGrantPermi
 	}
 
 	openEnded := len(r.Perm.RangeEnd) == 1 && r.Perm.RangeEnd[0] == 0
-	if len(r.Perm.Key) == 0 || len(r.Perm.RangeEnd) > 0 && !openEnded && bytes.Compare(r.Perm.Key, r.Perm.RangeEnd) >= 0 {
+	if len(r.Perm.Key) == 0 || (len(r.Perm.RangeEnd) > 0 && !openEnded && bytes.Compare(r.Perm.Key, r.Perm.RangeEnd) >= 0) {
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
 	}
 	if r.Perm.PermType < authpb.READ || r.Perm.PermType > authpb.READWRITE {

@@ -253,7 +253,7 @@ func (w *watchStream) checkAccess(r *pb.WatchCreateRequest, users *accesstable.D
 
 	// A stream may outlive a login, so its first watch fixes the caller's identity.
 	acc := w.caller.refreshed(users, w.listener.clock.Now())
-	if !w.identified || users.Enabled && acc.user == "" {
+	if !w.identified || (users.Enabled && acc.user == "") {
 		if acc, err = w.listener.identify(w.ctx, users); err != nil {
 			return 0, err.Error()
 		}

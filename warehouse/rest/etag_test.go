@@ -17,7 +17,7 @@ func (d *testServer) with(method, path string, status int, code, field string, h
 		value = "v"
 	}
 	a := d.do(method, strings.Replace("/v1/warehouse/kv/"+path, "/?", "?", 1), value, header...)
-	if a.status != status || code != "" && (a.json["code"] != code || member(a.json, "errors", 0, "field") != field) {
+	if a.status != status || (code != "" && (a.json["code"] != code || member(a.json, "errors", 0, "field") != field)) {
 		d.t.Errorf("%s %s %q: %d %s, want %d %s of %s", method, path, header, a.status, a.body, status, code, field)
 	}
 	return a

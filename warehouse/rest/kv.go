@@ -75,7 +75,7 @@ func (q *query) holding() []api.Token {
 	election, _ := q.get("if_election")
 	token, has := q.uint("token")
 	switch {
-	case q.err != nil || lock == "" && election == "" && !has:
+	case q.err != nil || (lock == "" && election == "" && !has):
 		return nil
 	case lock == "" && election == "":
 		q.fail("token", strconv.FormatUint(token, 10), "a token together with the if_lock or if_election that issued it")

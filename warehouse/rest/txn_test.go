@@ -143,7 +143,7 @@ func TestBadTransactions(t *testing.T) {
 // A transaction within a/ requires no permission outside it.
 func TestTransactionsAreAuthorizedPerKey(t *testing.T) {
 	r := &authtest.Recorder{Answer: func(a authtest.Ask) error {
-		if !strings.HasPrefix(a.Resource.Name, "a/") && a.Resource.Kind == "kv" || a.Action == auth.Delete {
+		if (!strings.HasPrefix(a.Resource.Name, "a/") && a.Resource.Kind == "kv") || a.Action == auth.Delete {
 			return errs.New(errs.Forbidden, "no %s of %s", a.Action, a.Resource)
 		}
 		return nil

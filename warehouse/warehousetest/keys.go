@@ -188,7 +188,7 @@ func testLists(t *testing.T, nodes []*Node) {
 	var keys []string
 	for i, r := 0, app; ; i++ {
 		res := page(nodes[i%len(nodes)], r)
-		if remaining := 25 - len(keys); res.Count != uint64(remaining) || res.More != (remaining > 10) || i == 0 && res.Revision != rev {
+		if remaining := 25 - len(keys); res.Count != uint64(remaining) || res.More != (remaining > 10) || (i == 0 && res.Revision != rev) {
 			t.Fatalf("page %d: revision %d, count %d, more %v; want %d and %d", i, res.Revision, res.Count, res.More, rev, remaining)
 		}
 		for _, kv := range res.Items {

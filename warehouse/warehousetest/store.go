@@ -402,7 +402,7 @@ func testManyWatches(t *testing.T, nodes []*Node) {
 			if step.ID == 0 && e.PrevRevision != 0 && (e.Prev == nil || e.Prev.ModRevision != e.PrevRevision) {
 				t.Fatalf("no version before %d", rev)
 			}
-			if step.ID == 101 && e.Kind != api.EventDelete || step.ID == 100 && rev < start+writes {
+			if (step.ID == 101 && e.Kind != api.EventDelete) || (step.ID == 100 && rev < start+writes) {
 				t.Fatalf("watch %d got %+v", step.ID, e)
 			}
 			seen[step.ID] = rev

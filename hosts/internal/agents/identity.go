@@ -107,7 +107,7 @@ func HostOf(p *auth.Principal, r state.Reader) (*table.Host, error) {
 	}
 	name := NameOf(p)
 	h, err := table.GetHost(r, name)
-	if errs.Has(err, errs.NotFound) || err == nil && by(h) != p.Shown.By {
+	if errs.Has(err, errs.NotFound) || (err == nil && by(h) != p.Shown.By) {
 		return nil, revoked(name)
 	}
 	return h, err

@@ -32,7 +32,7 @@ func (s *Service) readForAgent(ctx context.Context, ref api.AppRef, incarnation 
 // getIncarnation returns an app, or nil if it was deleted.
 func (s *Service) getIncarnation(view *state.View, ref api.AppRef, incarnation uint64) (*appView, error) {
 	app, err := s.getApp(view, ref.String())
-	if errs.Has(err, errs.NotFound) || err == nil && app.Incarnation != incarnation {
+	if errs.Has(err, errs.NotFound) || (err == nil && app.Incarnation != incarnation) {
 		return nil, nil
 	}
 	return app, err

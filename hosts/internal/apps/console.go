@@ -49,7 +49,7 @@ func (s *Service) Rules() []console.Rule {
 	for _, code := range []string{alertCrashLoop, alertRolloutFailed, alertRollbackFailing, alertHostBehind, owner.Code} {
 		rules = append(rules, console.Rule{Code: code, Judge: func(ctx context.Context) []console.Notice {
 			return slices.DeleteFunc(s.notices(ctx), func(n console.Notice) bool {
-				return n.Code != code || code == alertRolloutFailed && s.Clock.Now().Sub(n.Since).Abs() > failureAlertFor
+				return n.Code != code || (code == alertRolloutFailed && s.Clock.Now().Sub(n.Since).Abs() > failureAlertFor)
 			})
 		}})
 	}

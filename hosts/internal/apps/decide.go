@@ -131,7 +131,7 @@ func (p *progress) takesPart(m *member) bool {
 	}
 
 	// Maintenance mode is how an operator excuses a host, but not a canary or a trial.
-	excused := p.Kind == table.RolloutRollback || m.done && p.Phase == table.PhaseBatches
+	excused := p.Kind == table.RolloutRollback || (m.done && p.Phase == table.PhaseBatches)
 	return !m.maintenance || !excused
 }
 
@@ -224,7 +224,7 @@ func (p *progress) complete() decision {
 
 		needsTrial := p.upgraded && m.ran && !m.moved && !m.leaving
 		staysBehind := m.behind && (p.reverting || p.Kind == table.RolloutRestart)
-		if missed && (m.maintenance || needsTrial) || staysBehind {
+		if (missed && (m.maintenance || needsTrial)) || staysBehind {
 			d.Hosts = append(d.Hosts, m.HostID)
 		}
 	}
@@ -239,7 +239,7 @@ func decideBegin(p *progress, m *member, running bool, now time.Time) api.Permit
 	case onTrial && !m.deadline.IsZero() && now.After(m.deadline):
 		return api.Permit{Refusal: "the host did not begin its step within update.deadline"}
 	case onTrial:
-		return api.Permit{Wait: m.offline || m.pinned && p.obstacle() != ""}
+		return api.Permit{Wait: m.offline || (m.pinned && p.obstacle() != "")}
 	case m.abandoned, running && !m.deadline.IsZero():
 		return api.Permit{Refusal: "the rollout ended before the host began its step"}
 	}

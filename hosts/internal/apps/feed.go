@@ -62,7 +62,7 @@ func (f *feed) fill(ctx context.Context, view *state.View, host *table.Host, nex
 		}
 		return true
 	})
-	if err != nil || f.started && slices.Equal(versions, f.sent) {
+	if err != nil || (f.started && slices.Equal(versions, f.sent)) {
 		return err
 	}
 

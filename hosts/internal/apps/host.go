@@ -164,7 +164,7 @@ func (s *Service) hostMayWriteTelemetry(view *state.View, host *table.Host, name
 
 		p, err := a.place(host)
 		lends := a.lends(writeTelemetry(name))
-		found = p.allows(lends) || p.targeted && lends(defining)
+		found = p.allows(lends) || (p.targeted && lends(defining))
 		return !found, err
 	})
 	return found && err == nil

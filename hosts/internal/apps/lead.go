@@ -164,7 +164,7 @@ func (l *controller) plan(ctx context.Context, view *state.View, w *work) (propo
 				p = l.followConfig(ctx, a)
 			}
 		}
-		if p != nil || a.Rollout == nil && !a.Held && a.Hook == 0 {
+		if p != nil || (a.Rollout == nil && !a.Held && a.Hook == 0) {
 			delete(l.trackers, key)
 		} else if p, err = l.advance(a); err != nil {
 			l.Logger.Error("apps: cannot continue a rollout", "app", key, "error", err) // the other apps go on
@@ -224,7 +224,7 @@ func (l *controller) followConfig(ctx context.Context, a *appView) *proposal {
 }
 
 func (a *appView) reconfigure(ctx context.Context) (*table.ApplyApp, error) {
-	if len(a.Config) == 0 || a.Stopped && a.Rollout == nil {
+	if len(a.Config) == 0 || (a.Stopped && a.Rollout == nil) {
 		return nil, nil
 	}
 	base, err := a.defining()

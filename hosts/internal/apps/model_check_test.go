@@ -124,10 +124,10 @@ func (m *model) round() {
 		m.observe()
 	}
 
-	if slices.ContainsFunc(cohort, func(h *machine) bool { return h.failed() || h.offline && !h.passed() }) {
+	if slices.ContainsFunc(cohort, func(h *machine) bool { return h.failed() || (h.offline && !h.passed()) }) {
 		require.Equal(m.t, api.ReleaseFailed, m.status.Latest.State, "an error or silence during a trial fails the release")
 	}
-	if release != 0 && (m.releases[release].completed || m.onTrial() != 0 && m.status.Rollout.Phase != status.Rollout.Phase) {
+	if release != 0 && (m.releases[release].completed || (m.onTrial() != 0 && m.status.Rollout.Phase != status.Rollout.Phase)) {
 		for _, h := range cohort {
 			require.True(m.t, h.well(), "%s is healthy when the release passes it", h.name)
 		}
@@ -165,7 +165,7 @@ func (m *model) batch(release uint64) int {
 func (m *model) checkRelease(h *machine) {
 	r, limit := m.releases[m.onTrial()], m.batch(m.onTrial())
 	r.given++
-	if m.status.Rollout.Phase == api.PhaseCanary || r.Update.Promote == api.PromoteManual && !r.promoted {
+	if m.status.Rollout.Phase == api.PhaseCanary || (r.Update.Promote == api.PromoteManual && !r.promoted) {
 		limit = r.Update.Canary
 		require.LessOrEqual(m.t, r.given, limit, "only canaries get a release before its promotion")
 	}
@@ -178,7 +178,7 @@ func (m *model) checkRelease(h *machine) {
 
 func (m *model) checkCohort() {
 	for _, h := range m.cohort() {
-		require.False(m.t, h.offline || h.failed() || h.passed() && !h.well(), "the release spreads although %s is not healthy", h.name)
+		require.False(m.t, h.offline || h.failed() || (h.passed() && !h.well()), "the release spreads although %s is not healthy", h.name)
 	}
 }
 

@@ -214,7 +214,7 @@ func (m *model) act(h *machine) {
 	case s.StepDone, s.StepError != "" && task.MayUndo && s.Release != 0 && !h.begun:
 	case !h.begun:
 		m.begin(h)
-	case m.unlucky(25) || h.catchingUp && m.unlucky(3):
+	case m.unlucky(25) || (h.catchingUp && m.unlucky(3)):
 		s.State, s.StepError = api.InstanceCrashing, "exit status 1"
 		if task.MayUndo && h.completed != 0 && h.completed != s.Release {
 			s.State, s.Release, h.begun = api.InstanceHealthy, h.completed, false

@@ -162,7 +162,7 @@ func (a *appView) mayUndo(p *placement) bool {
 	case p.step != p.pin.Step:
 		return true
 	}
-	return p.run.State != api.ReleaseCompleted || p.kept != nil && p.kept != p.run && !p.pin.Moved.IsZero()
+	return p.run.State != api.ReleaseCompleted || (p.kept != nil && p.kept != p.run && !p.pin.Moved.IsZero())
 }
 
 // allows reports whether one of the releases that the host runs, stages or may return to matches.

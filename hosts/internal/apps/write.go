@@ -91,7 +91,7 @@ func checkUploads(view *state.View, ref api.AppRef, spec *api.AppSpec) error {
 // checkSelector rejects a definition that would take an app off all of its hosts, as a mistyped label does.
 func (s *Service) checkSelector(view *state.View, ref api.AppRef, spec *api.AppSpec) error {
 	app, err := s.getApp(view, ref.String())
-	if errs.Has(err, errs.NotFound) || err == nil && app.Stopped {
+	if errs.Has(err, errs.NotFound) || (err == nil && app.Stopped) {
 		return nil
 	} else if err != nil {
 		return err

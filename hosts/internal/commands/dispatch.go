@@ -160,7 +160,7 @@ func (s *Service) selectHosts(view *state.View, sel *api.Selector, only map[stri
 	}
 	consider := func(h *table.Host) bool {
 		// An attached cluster applies the labels to its own hosts.
-		matches := h.Cluster && sel.Deep || !h.Cluster && api.HasLabels(h.Labels, sel.Labels)
+		matches := (h.Cluster && sel.Deep) || (!h.Cluster && api.HasLabels(h.Labels, sel.Labels))
 		if matches && (sel.Area == "" || s.Within(h.Area, sel.Area)) && (only == nil || only[h.Name]) {
 			hosts = append(hosts, h.Ref())
 		}
@@ -224,7 +224,7 @@ type stored struct {
 
 func anySucceeded(results []api.Result) bool {
 	return slices.ContainsFunc(results, func(r api.Result) bool {
-		return r.State == api.OK && r.Code != api.CodeNoHosts || anySucceeded(r.Children)
+		return (r.State == api.OK && r.Code != api.CodeNoHosts) || anySucceeded(r.Children)
 	})
 }
 

@@ -62,7 +62,7 @@ func (s *Service) findForbidden(view *state.View) (forbidden []*table.Cancel, er
 			return nil, err
 		}
 		err = table.ScanResults(view, id, "", func(res *table.Result) bool {
-			if res.State != api.Queued && res.State != api.Waiting || s.ownerMay(spec, res.Host) {
+			if (res.State != api.Queued && res.State != api.Waiting) || s.ownerMay(spec, res.Host) {
 				return true
 			}
 			reason := "the command was cancelled, because " + spec.Owner.User + " may no longer run it on all of its hosts"

@@ -99,7 +99,7 @@ func (s *Service) list(ctx context.Context, r *api.ListCommandsRequest) (*api.Co
 	var specErr error
 	err := s.Read(ctx, replica.Linearizable, func(view *state.View) error {
 		return table.ScanCommands(view, r.Cursor(), func(c *table.Command) bool {
-			if !sight.Shows(c.Name) || r.Host != "" && !table.HasResult(view, c.ID, r.Host) {
+			if !sight.Shows(c.Name) || (r.Host != "" && !table.HasResult(view, c.ID, r.Host)) {
 				return true
 			}
 			if operation.IsPageFull(&r.Page, page.Commands) {

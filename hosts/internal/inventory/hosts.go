@@ -55,7 +55,7 @@ func (s *Service) list(ctx context.Context, r *api.ListHostsRequest) (*api.HostL
 	selector := map[string]string{}
 	for _, label := range r.Labels {
 		name, value, ok := strings.Cut(label, "=")
-		if earlier, twice := selector[name]; !ok || twice && earlier != value {
+		if earlier, twice := selector[name]; !ok || (twice && earlier != value) {
 			return nil, errs.Invalid("label", label, "NAME=VALUE, with each name once")
 		}
 		selector[name] = value

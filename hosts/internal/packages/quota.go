@@ -36,7 +36,7 @@ func (all *uploads) grow(u *upload, owner string, bytes, maxBytes int64) error {
 
 	counts, _ := all.usage(byCount)
 	sizes, _ := all.usage(byBytes)
-	if count, size := counts[owner], sizes[owner]; count > maxUploads/2 || count > 1 && size > maxBytes/2 {
+	if count, size := counts[owner], sizes[owner]; count > maxUploads/2 || (count > 1 && size > maxBytes/2) {
 		return errs.New(errs.QuotaExceeded,
 			"user %q would have %d unfinished uploads with %d bytes on this node, and the limits are %d and %d (half of hosts.max_package_total_bytes); abandoned ones are removed after hosts.package_grace",
 			owner, count, size, maxUploads/2, maxBytes/2)
@@ -68,7 +68,7 @@ func (all *uploads) evict(owner string, weight func(*upload) int64) bool {
 		if u.users > 0 || held[u.owner] <= held[owner] {
 			continue
 		}
-		if victim == nil || held[u.owner] > held[victim.owner] || u.owner == victim.owner && u.touched.Before(victim.touched) {
+		if victim == nil || held[u.owner] > held[victim.owner] || (u.owner == victim.owner && u.touched.Before(victim.touched)) {
 			victim, victimName = u, name
 		}
 	}

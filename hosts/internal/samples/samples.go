@@ -94,7 +94,7 @@ func (s *Service) prune(ctx context.Context) error {
 				return false // this view is older than the enrolment
 			}
 			host, err := table.GetHost(view, e.host)
-			return errs.Has(err, errs.NotFound) || err == nil && host.Revision != e.revision
+			return errs.Has(err, errs.NotFound) || (err == nil && host.Revision != e.revision)
 		})
 	})
 }

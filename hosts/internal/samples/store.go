@@ -152,7 +152,7 @@ func (s *store) prune(before time.Time, removed func(enrolment) bool) error {
 	for _, entry := range entries {
 		e, ok := parseFileName(entry.Name())
 		info, infoErr := entry.Info()
-		if ok && (removed(e) || infoErr == nil && info.ModTime().Before(before)) {
+		if ok && (removed(e) || (infoErr == nil && info.ModTime().Before(before))) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.dir, entry.Name())))
 		}
 	}

@@ -88,7 +88,7 @@ func applyRollBack(tx *state.Tx, p RollBackApp) ([]byte, error) {
 			"release: release %d of app %s has not completed (it is %s); choose a completed one, or apply its definition again",
 			p.Release, app.Key, strings.ReplaceAll(release.State, "_", " ")).With(errs.Detail{Field: "release"})
 	}
-	if r := app.Rollout; app.Target() == p.Release && (r == nil && !app.Stopped || r != nil && r.Kind == RolloutRollback) {
+	if r := app.Rollout; app.Target() == p.Release && ((r == nil && !app.Stopped) || (r != nil && r.Kind == RolloutRollback)) {
 		return nil, nil
 	}
 

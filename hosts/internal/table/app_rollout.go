@@ -183,7 +183,7 @@ func completeRollout(tx *state.Tx, app *App, p *Advance) error {
 		putPin(tx, app, host.Name, held[i])
 	}
 
-	app.Current, app.Stopped, app.Held = r.Release, false, len(held) > 0 || app.Held && isRollback
+	app.Current, app.Stopped, app.Held = r.Release, false, len(held) > 0 || (app.Held && isRollback)
 	noteApp(tx, app, "complete", fmt.Sprintf("release %d", r.Release))
 	return endRollout(tx, app, func(r *Release) { r.State, r.Pending = api.ReleaseCompleted, p.Pending })
 }
@@ -267,7 +267,7 @@ func applyInstanceReport(tx *state.Tx, p ReportInstances) ([]byte, error) {
 		return nil, err
 	}
 	last, err := statetable.Get[lastReport](tx, AppReports, []byte(host.Name))
-	if err != nil || host.Revision != p.Host.Enrolment || last != nil && p.Sequence <= last.Sequence {
+	if err != nil || host.Revision != p.Host.Enrolment || (last != nil && p.Sequence <= last.Sequence) {
 		return nil, err
 	}
 	tx.Put(AppReports, []byte(host.Name), record.Encode(&lastReport{p.Sequence}))

@@ -118,7 +118,7 @@ func (m *commandModel) step(h *modelHost) {
 		m.must(KindMaintenance, &Maintenance{Host: h.ref, On: h.maintenance})
 	case n < 50:
 		h.offline = !h.offline
-		h.missed = h.missed || h.state == api.Waiting && m.now > m.expires
+		h.missed = h.missed || (h.state == api.Waiting && m.now > m.expires)
 		m.must(KindPresence, &Presence{Host: h.ref.Name, Online: !h.offline})
 	case h.offline:
 	case h.outcome != "":

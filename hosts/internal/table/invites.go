@@ -154,7 +154,7 @@ func CheckEnrolment(r state.Reader, p *Enrolment, now int64) (*Invite, *Host, er
 	h, err := statetable.Get[Host](r, Hosts, []byte(p.Name))
 
 	switch {
-	case err != nil || h != nil && h.KeyHash == p.KeyHash:
+	case err != nil || (h != nil && h.KeyHash == p.KeyHash):
 		return nil, h, err
 	case now >= invite.Expires:
 		return nil, nil, errs.New(errs.Unauthenticated, "the enrolment token expired at %s"+remedy,

@@ -160,7 +160,7 @@ func (u *Uplink) CheckDetached() error {
 
 func applyAttach(tx *state.Tx, p Parent) ([]byte, error) {
 	u, err := GetUplink(tx)
-	if err != nil || u.Parent != nil && u.Parent.Secret == p.Secret { // a repeated proposal
+	if err != nil || (u.Parent != nil && u.Parent.Secret == p.Secret) { // a repeated proposal
 		return nil, err
 	}
 	if err := u.CheckDetached(); err != nil {

@@ -125,7 +125,7 @@ func (c *Catalog) HasGap() bool {
 // Reach returns the last index and the last moment that can be restored from a full backup.
 func (c *Catalog) Reach(b Base) (uint64, time.Time) {
 	for _, run := range c.Runs {
-		if run.First <= b.Index+1 && (run.Last > b.Index || run.Last == b.Index && run.Time.After(b.Time)) {
+		if run.First <= b.Index+1 && (run.Last > b.Index || (run.Last == b.Index && run.Time.After(b.Time))) {
 			return run.Last, run.Time
 		}
 	}

@@ -45,7 +45,7 @@ func (r *Run) Keys(ctx context.Context, prefix []byte) error {
 		if bytes.HasPrefix(kv.Key, []byte(consulkv.MetaPrefix)) {
 			return nil // it goes with its key
 		}
-		if len(batch) == batchKeys || size > 0 && size+len(kv.Value) > batchBytes {
+		if len(batch) == batchKeys || (size > 0 && size+len(kv.Value) > batchBytes) {
 			if err := r.copyKeys(ctx, batch); err != nil {
 				return err
 			}

@@ -189,7 +189,7 @@ func (r *Run) webhooks(ctx context.Context, past *mq.PastQueue) error {
 			now = list.Webhooks[i]
 		}
 		listed.Changed, listed.Owner, listed.Blocked, listed.Error, listed.PausedUntil = now.Changed, now.Owner, now.Blocked, now.Error, now.PausedUntil
-		equal := now.Revision == hook.Revision || !r.Overwrite && reflect.DeepEqual(&now, listed) // the API hides whether secrets differ
+		equal := now.Revision == hook.Revision || (!r.Overwrite && reflect.DeepEqual(&now, listed)) // the API hides whether secrets differ
 		action, err := r.decide(now.Revision != 0, equal)
 		hook.IfRevision = &now.Revision
 		err = cmp.Or(err, send(ctx, r, action, &api.SetWebhook, hook))

@@ -111,7 +111,7 @@ func (d *directory) List(ctx context.Context, dir, after string) iter.Seq2[Objec
 				return errs.From(ctx.Err())
 			case err != nil:
 				return ignoreMissing(err)
-			case entry.IsDir() && (hidden || name < after && !strings.HasPrefix(after, name+"/")):
+			case entry.IsDir() && (hidden || (name < after && !strings.HasPrefix(after, name+"/"))):
 				return fs.SkipDir
 			case entry.IsDir() || hidden || name <= after:
 				return nil

@@ -83,7 +83,7 @@ func parse(text string) (_ *url.URL, want string) {
 	}
 	u, err := url.Parse(text)
 	switch {
-	case err != nil || u.Fragment != "" || u.Scheme != "s3" && u.Scheme != "file":
+	case err != nil || u.Fragment != "" || (u.Scheme != "s3" && u.Scheme != "file"):
 		return nil, "s3://BUCKET/PREFIX?endpoint=URL or file:///PATH"
 	case u.User != nil:
 		return nil, "no credentials in the URL; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the option credentials_file"

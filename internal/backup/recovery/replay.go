@@ -133,7 +133,7 @@ func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backupr
 		reached, moment := r.applied(), r.moment
 		var skipped []backuprepo.Segment
 		for s, err := range r.repo.Segments(ctx, reached, nil) {
-			if reached >= last && s.Last > last || len(skipped) == maxSkipped {
+			if (reached >= last && s.Last > last) || len(skipped) == maxSkipped {
 				break
 			}
 			switch {

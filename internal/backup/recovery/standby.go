@@ -295,7 +295,7 @@ func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 	// The log is uploaded before a full backup, so it reaches those that were just listed, unless it is broken.
 	err = s.applyLog(ctx)
 	newest := bases[len(bases)-1]
-	if newest.Index <= s.applied() && !(s.snapshot().Diverged && newest.Index == s.applied()) || err != nil && !isUnusable(err) {
+	if (newest.Index <= s.applied() && !(s.snapshot().Diverged && newest.Index == s.applied())) || (err != nil && !isUnusable(err)) {
 		return err
 	}
 	if !thorough && time.Since(s.loadFailedAt) < unusableInterval {

@@ -77,7 +77,7 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 // list checks that the store still has the full backups and the end of the log, and otherwise lists it again.
 func (f *fullUploader) list(ctx context.Context) error {
 	known := f.catalog.get()
-	if since := time.Since(f.checkedAt); f.err == nil && (since < pollInterval || since < idleCheckInterval && endOf(known.Runs) == f.checked) {
+	if since := time.Since(f.checkedAt); f.err == nil && (since < pollInterval || (since < idleCheckInterval && endOf(known.Runs) == f.checked)) {
 		return nil
 	}
 	lost, err := f.findLoss(ctx, known)

@@ -57,7 +57,7 @@ func (l *logUploader) flush(ctx context.Context) error {
 func (l *logUploader) onlyPeriodic() bool {
 	applied, _ := l.Machine.Applied()
 	for l.periodicTo = max(l.periodicTo, l.position); l.periodicTo < applied; l.periodicTo++ {
-		if _, data, err := l.Log.Entry(l.periodicTo + 1); err != nil || data != nil && !l.Machine.IsPeriodic(data) {
+		if _, data, err := l.Log.Entry(l.periodicTo + 1); err != nil || (data != nil && !l.Machine.IsPeriodic(data)) {
 			return false
 		}
 	}
@@ -112,7 +112,7 @@ func (l *logUploader) findPosition(ctx context.Context) error {
 		}
 
 		switch {
-		case last.Last > applied || last.Last > 0 && l.contradicts(ctx, last):
+		case last.Last > applied || (last.Last > 0 && l.contradicts(ctx, last)):
 			return errs.New(errs.Conflict, "object %s does not fit this node's log; "+
 				"a cluster that was started from an older copy of its disks needs a new backup.url", l.repo.Path(last.Name()))
 		case last.Last > 0:

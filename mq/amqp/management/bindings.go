@@ -41,7 +41,7 @@ func (r *request) bindings() (all []*topology.Binding) {
 	hasSource, hasQueue, hasTo := strings.Contains(r.route.pattern, "{exchange}"), r.PathValue("queue") != "", r.PathValue("to") != ""
 	source, queue, to := r.exchange("exchange"), r.queue(), r.exchange("to")
 	add := func(b topology.Binding) {
-		if (!hasSource || b.Topic == source) && (!hasQueue || b.Queue == queue) && (!hasTo || b.Queue == "" && b.ToTopic == to) {
+		if (!hasSource || b.Topic == source) && (!hasQueue || b.Queue == queue) && (!hasTo || (b.Queue == "" && b.ToTopic == to)) {
 			all = append(all, new(b))
 		}
 	}

@@ -15,6 +15,6 @@ type Config struct {
 func (c Config) Validate() []error {
 	var problems errs.Limits
 	_, port, err := net.SplitHostPort(c.Listen)
-	problems.Want(c.Listen == "" || err == nil && port != "", "listen", c.Listen, "host:port, such as 127.0.0.1:15672, or empty to disable the listener")
+	problems.Want(c.Listen == "" || (err == nil && port != ""), "listen", c.Listen, "host:port, such as 127.0.0.1:15672, or empty to disable the listener")
 	return problems
 }

@@ -71,7 +71,7 @@ func (n Node) report(s selection) report {
 	}
 
 	listener.EachConnection(func(c amqp.ConnectionInfo, disconnect func(string)) {
-		if s.User != "" && s.User != c.User || s.VirtualHost != "" && s.VirtualHost != c.VirtualHost || s.Name != "" && s.Name != connectionName(c) {
+		if (s.User != "" && s.User != c.User) || (s.VirtualHost != "" && s.VirtualHost != c.VirtualHost) || (s.Name != "" && s.Name != connectionName(c)) {
 			return
 		}
 		out.Connections++

@@ -65,5 +65,5 @@ func findRoute(hr *http.Request) (route, error) {
 
 // matchesSegment lets only the name of an exchange be empty.
 func matchesSegment(part, segment string) bool {
-	return part == segment || part == "{exchange}" || strings.HasPrefix(part, "{") && segment != ""
+	return part == segment || part == "{exchange}" || (strings.HasPrefix(part, "{") && segment != "")
 }

@@ -61,7 +61,7 @@ func (c Config) Validate() []error {
 	problems.Number("max_connections", int64(c.MaxConnections), 10, 1_000_000, "")
 	problems.Number("stream_bytes", c.StreamBytes, 1<<20, 1<<50, "")
 	problems.Number("memory_bytes", c.MemoryBytes, 1<<20, 1<<40, "")
-	problems.Want(c.SyncInterval == 0 || c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour,
+	problems.Want(c.SyncInterval == 0 || (c.SyncInterval >= 10*time.Millisecond && c.SyncInterval <= time.Hour),
 		"sync_interval", c.SyncInterval, "0, or 10ms to 1h")
 	problems.Time("drain_timeout", c.DrainTimeout, 0, time.Minute)
 	return problems

@@ -265,7 +265,7 @@ func CheckEquivalent(queue string, received, current *topology.AMQPQueue) error 
 	)
 	for _, a := range queueArguments {
 		setting, isSet := current.Settings.Get(a.name)
-		if slices.Contains(uncomparedArguments, a.name) || isSet && compare(a.name, argumentOrDefault(received.Arguments, a.name), setting) == nil {
+		if slices.Contains(uncomparedArguments, a.name) || (isSet && compare(a.name, argumentOrDefault(received.Arguments, a.name), setting) == nil) {
 			continue
 		}
 		err = cmp.Or(err, compare(a.name, argumentOrDefault(received.Arguments, a.name), argumentOrDefault(current.Arguments, a.name)))

@@ -68,7 +68,7 @@ func queueCommand(t *topology.Topology, d *api.Definition, arguments content.Tab
 			return true, nil
 		}
 		received := new(*q.Definition)
-		if current.Imported || defaultType && current.AMQP != nil {
+		if current.Imported || (defaultType && current.AMQP != nil) {
 			received.Arguments = arguments
 			received = WithTypeOf(current.AMQP, received)
 		}

@@ -247,7 +247,7 @@ func (p *Plan) find(kind, name string) (topology.ExchangeType, error) {
 		return t, nil
 	}
 	t, builtin := builtinType(vhost.Local(name))
-	if _, exists := p.topo.GetQueue(name); builtin || exists && kind == api.QueueDefinition {
+	if _, exists := p.topo.GetQueue(name); builtin || (exists && kind == api.QueueDefinition) {
 		return t, nil
 	}
 	return 0, fmt.Errorf("no %s; add it to the file", topology.Describe(kind, name))

@@ -51,7 +51,7 @@ func FilterOf(pattern string) string { return topicOf(pattern, map[string]string
 func topicOf(subject string, wildcards map[string]string) string {
 	levels := strings.Split(subject, ".")
 	for i, token := range levels {
-		if wildcard, ok := wildcards[token]; ok || token == "/" && len(levels) > 1 {
+		if wildcard, ok := wildcards[token]; ok || (token == "/" && len(levels) > 1) {
 			levels[i] = wildcard
 		} else {
 			levels[i] = levelOfToken.Replace(token)

@@ -33,7 +33,7 @@ func IsFilter(text string) bool {
 	for rest, more := text, true; more; {
 		var level string
 		level, rest, more = strings.Cut(rest, "/")
-		if len(level) > 1 && strings.ContainsAny(level, "+#") || level == "#" && more {
+		if (len(level) > 1 && strings.ContainsAny(level, "+#")) || (level == "#" && more) {
 			return false
 		}
 	}

@@ -92,7 +92,7 @@ func (q *orderedQueue) expectTake(limits []uint64) (slots []queuetable.Delivery)
 	for worker, limit := range limits {
 		ready = slices.DeleteFunc(ready, func(s queuetable.Delivery) bool {
 			hash := hashes[s.ID]
-			if owner, busy := owners[hash]; limit == 0 || hash != 0 && busy && owner != worker {
+			if owner, busy := owners[hash]; limit == 0 || (hash != 0 && busy && owner != worker) {
 				return false
 			}
 			limit--

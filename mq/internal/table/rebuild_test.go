@@ -45,7 +45,7 @@ func checkFigures(t require.TestingT, m *state.Machine) {
 	require.NoError(t, queuetable.ScanDelayed(view, stored.ID{}, func(id stored.ID, d queuetable.DelayedMessage) bool {
 		for _, owner := range append(d.Groups, d.Number) {
 			_, listed := view.Get(queuetable.DelayedFor, id.Append(stored.GroupPrefix(owner)))
-			if listed || !d.Listed && owner != d.Number {
+			if listed || (!d.Listed && owner != d.Number) {
 				of(owner).Delayed++
 				of(owner).Bytes += uint64(len(d.Message))
 			}

@@ -47,7 +47,7 @@ func IsNodeLocal(c *api.Check, instanceAddr string) bool {
 // isLocal reports whether host refers to the local machine.
 func isLocal(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return isDefaultLocal(host) || err == nil && ip.Unmap().IsLoopback()
+	return isDefaultLocal(host) || (err == nil && ip.Unmap().IsLoopback())
 }
 
 // isDefaultLocal is isLocal without the loopback addresses other than 127.0.0.1 and ::1.

@@ -147,6 +147,6 @@ func (m *Mesh) reachablePeers() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.DeleteFunc(others, func(id string) bool {
-		return m.links[id] != nil && m.links[id].broken.Load() || m.opts.Peers.Silence(id) > digestInterval
+		return (m.links[id] != nil && m.links[id].broken.Load()) || m.opts.Peers.Silence(id) > digestInterval
 	})
 }

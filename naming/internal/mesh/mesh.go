@@ -156,7 +156,7 @@ func (m *Mesh) Run(ctx context.Context, onNoCopy func()) {
 // updateState ends the wait for a complete copy after ReadyAfter, and detects a long isolation. m.mu must be held.
 func (m *Mesh) updateState(others []string, onNoCopy func()) {
 	now := m.opts.Clock.Now()
-	lacksNothing := !m.ready.Load() && (m.opts.IsNewCluster != nil && m.opts.IsNewCluster() || m.areAllRestored(others))
+	lacksNothing := !m.ready.Load() && ((m.opts.IsNewCluster != nil && m.opts.IsNewCluster()) || m.areAllRestored(others))
 	if m.state.Load() != stateComplete && (lacksNothing || now.Sub(m.syncStarted) >= m.opts.ReadyAfter) && m.completeCopies.Load() == 0 {
 		if onNoCopy != nil && !m.ready.Load() {
 			onNoCopy()

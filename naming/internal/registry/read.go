@@ -200,7 +200,7 @@ func (r *Registry) EachClientInstance(client string, exact bool, f func(area, se
 
 	r.sessions.byClient.Ascend(client, func(key string, slot uint32) bool {
 		name, _ := SplitKey(key)
-		if !strings.HasPrefix(name, client) || exact && name != client {
+		if !strings.HasPrefix(name, client) || (exact && name != client) {
 			return false
 		}
 		r.eachInSession(slot, func(s *set, i int) {

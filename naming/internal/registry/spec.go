@@ -131,7 +131,7 @@ const (
 func appendAddress(b []byte, text string) []byte {
 	ip, err := netip.ParseAddr(text)
 	switch {
-	case err != nil || ip.Zone() != "" || !ip.Is4() && ip.String() != text:
+	case err != nil || ip.Zone() != "" || (!ip.Is4() && ip.String() != text):
 		return record.AppendBytes(append(b, hostName), text)
 	case ip.Is4():
 		a := ip.As4()

@@ -117,7 +117,7 @@ func (r *Registry) takeOver(s *set, peers ClusterView) {
 	}
 	for i := range s.entries {
 		e := &s.entries[i]
-		orphaned := r.lost[e.home] || r.removed[e.home] && e.status() == Passing
+		orphaned := r.lost[e.home] || (r.removed[e.home] && e.status() == Passing)
 		if e.dead || e.kind != kindInstance || !orphaned || r.isHidden(e) || !peers.Owns(s.keyHash(e.id(), kindInstance)) {
 			continue
 		}

@@ -209,7 +209,7 @@ func compare(a, b string, asVersions bool) int {
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
 	switch {
-	case errX != nil || errY != nil || asVersions && isVersion(a) && isVersion(b):
+	case errX != nil || errY != nil || (asVersions && isVersion(a) && isVersion(b)):
 		if isVersion(a) && isVersion(b) {
 			if c := api.CompareVersions(a, b); c != 0 {
 				return c

@@ -25,7 +25,7 @@ func (s *scanner) finished() bool {
 // peek skips white space and returns the next byte, or 0 at the end.
 func (s *scanner) peek() byte {
 	for ; s.at < len(s.data); s.at++ {
-		if c := s.data[s.at]; c > ' ' || c != ' ' && c != '\n' && c != '\r' && c != '\t' {
+		if c := s.data[s.at]; c > ' ' || (c != ' ' && c != '\n' && c != '\r' && c != '\t') {
 			return c
 		}
 	}
@@ -54,7 +54,7 @@ func (s *scanner) member(first bool) (name []byte, more bool) {
 	if s.take('}') {
 		return nil, false
 	}
-	if !first && !s.take(',') || s.peek() != '"' {
+	if (!first && !s.take(',')) || s.peek() != '"' {
 		s.fail()
 		return nil, false
 	}
@@ -83,7 +83,7 @@ func (s *scanner) value() []byte {
 	switch {
 	case c == '"':
 		s.skipString()
-	case c == '-' || '0' <= c && c <= '9':
+	case c == '-' || ('0' <= c && c <= '9'):
 		s.skipNumber()
 	case c == '{' || c == '[':
 		s.skipNested()

@@ -104,7 +104,7 @@ func (c *Resolved) address() string {
 
 	_, name := splitField(c.Field)
 	name = strings.TrimPrefix(name, "secrets.")
-	if addressName.MatchString(name) || !c.Secret && !passwordName.MatchString(name) {
+	if addressName.MatchString(name) || (!c.Secret && !passwordName.MatchString(name)) {
 		return c.Value
 	}
 	address := strings.Join(addressOption.FindAllString(c.Value, -1), " ")

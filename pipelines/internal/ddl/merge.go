@@ -55,7 +55,7 @@ func (t *Table) add(other *Table) error {
 // widen makes the column hold the values of another too. It returns false if no type holds both.
 func (c *Column) widen(other *Column) bool {
 	a, b := c.Type, other.Type
-	if a.Kind != b.Kind || a.Kind == Bits && a.Size != b.Size || c.Expression != other.Expression {
+	if a.Kind != b.Kind || (a.Kind == Bits && a.Size != b.Size) || c.Expression != other.Expression {
 		return false
 	}
 

@@ -36,7 +36,7 @@ func fingerprint(content io.ReaderAt, offset int64) (uint64, error) {
 
 // extendChecksum adds the text at an offset to the checksum of what precedes it. An unknown checksum stays unknown.
 func extendChecksum(sum uint32, offset int64, text []byte) uint32 {
-	if offset >= checksumBytes || offset > 0 && sum == 0 {
+	if offset >= checksumBytes || (offset > 0 && sum == 0) {
 		return sum
 	}
 	return crc32.Update(sum, castagnoli, text[:min(int64(len(text)), checksumBytes-offset)])
@@ -60,7 +60,7 @@ func (k *mark) checkRead(content io.ReaderAt) error {
 }
 
 func changedUnless(same bool, err error) error {
-	if errors.Is(err, io.EOF) || err == nil && !same {
+	if errors.Is(err, io.EOF) || (err == nil && !same) {
 		return errChanged
 	}
 	return err

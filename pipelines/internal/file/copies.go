@@ -71,14 +71,14 @@ func (r *reader) hasTime(modified int64) bool {
 
 // continueInCopy takes a file that has all the bytes that an orphan had.
 func (s *scan) continueInCopy(r *reader, c *candidate) error {
-	sameSize := c.inflater == nil && c.info.Size() == r.Size || c.inflater != nil && c.inflater.statesLength(r.Size)
+	sameSize := (c.inflater == nil && c.info.Size() == r.Size) || (c.inflater != nil && c.inflater.statesLength(r.Size))
 	isOpaque := c.inflater == nil && c.isArchive() // another kind of compression
 	// In the usual case, a finished file need not be decompressed.
-	isDone := r.unread() == 0 && r.hasTime(c.modified()) && (isOpaque || sameSize && hashFirstLine(head(c.content)) == r.FirstLine)
+	isDone := r.unread() == 0 && r.hasTime(c.modified()) && (isOpaque || (sameSize && hashFirstLine(head(c.content)) == r.FirstLine))
 
 	switch {
 	case isDone:
-	case !sameSize && (r.is(ignored) || r.Path != r.Base && r.At.Lines <= 1 && r.unread() == 0):
+	case !sameSize && (r.is(ignored) || (r.Path != r.Base && r.At.Lines <= 1 && r.unread() == 0)):
 		return nil // an old file has expired, and a newer one has the same header
 	case r.checkSeen(c.content) != nil:
 		return nil
@@ -107,7 +107,7 @@ func (s *scan) continueInEarlyCopy(r *reader, c *candidate) (err error) {
 			return err
 		}
 	}
-	if length >= r.Size || length >= r.At.Offset && r.checkRead(c.content) != nil {
+	if length >= r.Size || (length >= r.At.Offset && r.checkRead(c.content) != nil) {
 		return nil
 	}
 

@@ -151,7 +151,7 @@ func (t *table) split(text []byte, final bool) (row []byte, n int, err error) {
 
 func (t *table) fieldLength(text []byte) int {
 	for i, c := range text {
-		if c == '\r' || c == '\n' || c == t.delimiter[0] && bytes.HasPrefix(text[i:], t.delimiter) {
+		if c == '\r' || c == '\n' || (c == t.delimiter[0] && bytes.HasPrefix(text[i:], t.delimiter)) {
 			return i
 		}
 	}

@@ -38,7 +38,7 @@ func checkPath(dir *os.Root, field, name string) error {
 // stat returns the path to which a name leads, even if there is no such file.
 func stat(dir *os.Root, name string) (string, fs.FileInfo, error) {
 	info, err := dir.Lstat(name)
-	if isAbsent(err) || err == nil && info.Mode()&fs.ModeSymlink == 0 {
+	if isAbsent(err) || (err == nil && info.Mode()&fs.ModeSymlink == 0) {
 		return name, info, err
 	}
 

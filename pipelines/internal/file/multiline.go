@@ -43,7 +43,7 @@ func (j *joiner) parse(f format, text []byte, end ending, at *cursor) entry {
 		return e
 	}
 
-	if first, _ := cutLine(text); exceeds || at.overflowing && !j.starts(first) {
+	if first, _ := cutLine(text); exceeds || (at.overflowing && !j.starts(first)) {
 		e.err = fmt.Errorf("these lines are part of a record of more than %d lines or %d MiB; "+
 			"check the pattern of multiline, or raise max_lines",
 			j.maxLines, api.MaxRecordBytes>>20)

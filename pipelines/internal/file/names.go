@@ -72,7 +72,7 @@ func (l *lineage) descendsFrom(k *mark) bool {
 // mayBeCopyOf is descendsFrom for another file. Only compression copies a file that is rotated already, so part-2
 // is no copy of part-1.
 func (f *found) mayBeCopyOf(k *mark) bool {
-	return slices.Contains(f.origins, k.Path) || f.isArchive() && f.descendsFrom(k)
+	return slices.Contains(f.origins, k.Path) || (f.isArchive() && f.descendsFrom(k))
 }
 
 // sameScheme reports whether two names differ only in their numbers.

@@ -103,7 +103,7 @@ func (r *reader) parseNext(limit int) ([]connector.Record, cursor, error) {
 		}
 
 		records, next := r.parse(text, at, limit, end)
-		if next.Offset > at.Offset || atEnd && len(text) <= api.MaxRecordBytes {
+		if next.Offset > at.Offset || (atEnd && len(text) <= api.MaxRecordBytes) {
 			next.checksum = extendChecksum(at.checksum, at.Offset, text[:next.Offset-at.Offset])
 			r.spansLines = next.Offset == at.Offset && hasLineEnd(text)
 			return records, next, nil
@@ -159,7 +159,7 @@ func (r *reader) parseEntry(text []byte, end ending, at *cursor) (e entry) {
 		e = parseLine(r.Format, text, end == closed)
 	}
 
-	if at.Skipping || e.n == 0 && len(text) > api.MaxRecordBytes {
+	if at.Skipping || (e.n == 0 && len(text) > api.MaxRecordBytes) {
 		e.text, e.n = cutLine(text)
 		e.err, at.overflowing = errTooLong, r.joiner != nil
 		if e.n > 0 && r.Format == formatCSV {

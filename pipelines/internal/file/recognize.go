@@ -140,7 +140,7 @@ func (s *scan) resume(r *reader, c *candidate) error {
 		s.drop != nil && r.is(finished) && c.modified() != r.Modified:
 		return nil
 	}
-	if !c.matched && (s.drop != nil && r.is(finished) || sameName && !r.is(departed) && s.lister.spec.Excludes(c.name)) {
+	if !c.matched && ((s.drop != nil && r.is(finished)) || (sameName && !r.is(departed) && s.lister.spec.Excludes(c.name))) {
 		r.set(finished, true) // it has been moved, or is excluded now
 		return nil
 	}
@@ -178,15 +178,15 @@ func (s *scan) resume(r *reader, c *candidate) error {
 func (s *scan) findReplacements() error {
 	for _, r := range s.orphans() {
 		f := s.named(r.Name)
-		if f == nil || s.drop != nil && r.is(finished) && f.dir == r.Dir {
+		if f == nil || (s.drop != nil && r.is(finished) && f.dir == r.Dir) {
 			continue
 		}
 
 		err := s.examine(f, func(c *candidate) error {
 			hasSeen := r.checkSeen(c.file) == nil
-			isRestored := hasSeen && r.restored && !r.truncated && (c.dir != r.Dir || r.hasTime(c.modified()) && c.info.Size() == r.Size)
+			isRestored := hasSeen && r.restored && !r.truncated && (c.dir != r.Dir || (r.hasTime(c.modified()) && c.info.Size() == r.Size))
 			isCorrected := !hasSeen && !r.is(compressed) && r.At.Offset > 0 && r.unread() > 0
-			if !isRestored && !isCorrected || !r.is(compressed) && r.checkRead(c.file) != nil {
+			if (!isRestored && !isCorrected) || (!r.is(compressed) && r.checkRead(c.file) != nil) {
 				return nil
 			}
 

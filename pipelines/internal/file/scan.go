@@ -74,7 +74,7 @@ func (s *scan) locate() {
 		}
 
 		isOver := r.is(finished|ignored) || r.problem != nil
-		if !r.listed && isOver && (isRemoved(r.info) || !s.stale) || r.matched && r.is(ignored) {
+		if (!r.listed && isOver && (isRemoved(r.info) || !s.stale)) || (r.matched && r.is(ignored)) {
 			r.detach()
 		} else {
 			s.owners[id] = r
@@ -122,7 +122,7 @@ func (s *scan) wasRotatedAway(r *reader) bool {
 		return false
 	}
 	wasCurrent := r.Path == r.Base && (s.named(r.Name) != nil || r.Modified >= s.watermark)
-	return r.unread() > 0 || wasCurrent && (r.Size > 0 || !s.reused[r.Inode])
+	return r.unread() > 0 || (wasCurrent && (r.Size > 0 || !s.reused[r.Inode]))
 }
 
 // hasRotationOf reports whether a rotated file may have what was written to an empty one.

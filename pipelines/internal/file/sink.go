@@ -190,7 +190,7 @@ func repair(f *os.File) error {
 	// A crash can leave zeros, and a number may lack digits.
 	text := bytes.TrimRight(tail, "\x00")
 	err = json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage))
-	if len(text) < len(tail) || errors.Is(err, io.ErrUnexpectedEOF) || json.Valid(text) && strings.IndexByte("-0123456789", text[0]) >= 0 {
+	if len(text) < len(tail) || errors.Is(err, io.ErrUnexpectedEOF) || (json.Valid(text) && strings.IndexByte("-0123456789", text[0]) >= 0) {
 		return f.Truncate(offset)
 	}
 	_, err = f.WriteString("\n")

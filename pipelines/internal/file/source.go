@@ -252,7 +252,7 @@ func (s *source) hasWork() bool {
 	if s.drop == nil {
 		return slices.ContainsFunc(s.files, func(r *reader) bool { return r.truncated })
 	}
-	return len(s.backlog.waits) > 0 || s.backlog.queued > 0 && len(s.files) < maxTrackedFiles ||
+	return len(s.backlog.waits) > 0 || (s.backlog.queued > 0 && len(s.files) < maxTrackedFiles) ||
 		slices.ContainsFunc(s.files, func(r *reader) bool { return r.problem == nil && (r.file != nil || r.truncated) })
 }
 

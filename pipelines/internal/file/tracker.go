@@ -185,7 +185,7 @@ func (t *tracker) schedule(r *reader) {
 	r.set(complete, t.drop != nil && end == closed)
 
 	// A compressed file is verified from its start, which is too costly to repeat while it grows.
-	if end != closed && (t.drop != nil || r.is(compressed) && r.previous.Size != r.Size) {
+	if end != closed && (t.drop != nil || (r.is(compressed) && r.previous.Size != r.Size)) {
 		r.pending, r.stalled = false, cmp.Or(r.stalled, time.Now())
 	}
 }

@@ -55,7 +55,7 @@ func open(_ context.Context, env connector.Env) (connector.Sink, error) {
 func newSink(env connector.Env) (*sink, error) {
 	spec := env.Task.Spec.Sink.HTTP
 	u, err := url.Parse(spec.URL.Value)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return nil, errs.New(errs.InvalidArgument, "sink.http.url: use a URL such as https://host/path, with special characters percent-encoded")
 	}
 

@@ -113,7 +113,7 @@ func (s server) fingerprintAt(ctx context.Context, file string, offset uint32) (
 				return err
 			}
 			// Every dump starts with the file's name and its first events.
-			if offset == firstOffset && e.eventType() == replication.FORMAT_DESCRIPTION_EVENT || e.end() > offset {
+			if (offset == firstOffset && e.eventType() == replication.FORMAT_DESCRIPTION_EVENT) || e.end() > offset {
 				fingerprint = e.fingerprint()
 				return nil
 			}

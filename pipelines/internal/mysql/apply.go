@@ -145,7 +145,7 @@ func (s *sinkSession) truncate(ctx context.Context, rows []sinkRow) error {
 		}
 
 		sql := "DELETE FROM " + rows[i].table.quoted()
-		if refs.mirrored || len(refs.incoming) > 0 && !slices.ContainsFunc(refs.incoming, remains) {
+		if refs.mirrored || (len(refs.incoming) > 0 && !slices.ContainsFunc(refs.incoming, remains)) {
 			_, err = s.writeUnchecked(ctx, sql, nil)
 		} else {
 			_, err = modify(ctx, s.conn, sql, nil)
@@ -214,7 +214,7 @@ func (s *sinkSession) delete(ctx context.Context, row *sinkRow) error {
 	if err == nil {
 		err = s.checkDeleted(ctx, row, where, args)
 	}
-	if err != nil || matched && !unchecked {
+	if err != nil || (matched && !unchecked) {
 		return err
 	}
 	return s.cascade(ctx, row, nil)
@@ -237,7 +237,7 @@ func (s *sinkSession) move(ctx context.Context, row *sinkRow) error {
 	if err == nil && !matched {
 		err = s.upsert(ctx, row)
 	}
-	if err != nil || matched && !unchecked {
+	if err != nil || (matched && !unchecked) {
 		return err
 	}
 	return s.cascade(ctx, row.from, row.key())

@@ -153,7 +153,7 @@ func (b *buffer) liftIfReached() bool {
 }
 
 func (b *buffer) atBarrier() bool {
-	return b.barrier != nil && len(b.records) == 0 && (b.barrier.hit || b.done != nil && b.done.Contain(b.barrier.logged))
+	return b.barrier != nil && len(b.records) == 0 && (b.barrier.hit || (b.done != nil && b.done.Contain(b.barrier.logged)))
 }
 
 // extend takes over the anchor of a chunk.
@@ -215,7 +215,7 @@ func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, foun
 	defer time.AfterFunc(time.Until(due), b.wake).Stop()
 
 	for len(b.records) == 0 && b.redefined == nil && (!b.moved || time.Now().Before(due)) {
-		if err := cmp.Or(b.err, ctx.Err()); err != nil || b.atBarrier() || !deadline.IsZero() && !time.Now().Before(deadline) {
+		if err := cmp.Or(b.err, ctx.Err()); err != nil || b.atBarrier() || (!deadline.IsZero() && !time.Now().Before(deadline)) {
 			return logBatch{}, false, err
 		}
 		b.waitUntil(deadline)

@@ -147,7 +147,7 @@ func (f *follower) hold(tx *transaction, e event) error {
 
 // isRelevant reports whether an event makes its transaction worth reading again.
 func (f *follower) isRelevant(e event) bool {
-	return e.isQuery() || e.eventType() == replication.TABLE_MAP_EVENT && f.lookUp(e.tableName()).selected
+	return e.isQuery() || (e.eventType() == replication.TABLE_MAP_EVENT && f.lookUp(e.tableName()).selected)
 }
 
 // maxLoggedTables limits the memory for the names of tables that the pipeline does not read.
@@ -232,7 +232,7 @@ func (f *follower) deliver(ctx context.Context, tx *transaction) error {
 
 // next numbers the transaction's next record. It returns its ID, or "" if it is not to be delivered.
 func (f *follower) next() string {
-	if f.out.records++; f.out.muted || f.start.Open == f.out.gtid && f.out.records <= f.start.Records {
+	if f.out.records++; f.out.muted || (f.start.Open == f.out.gtid && f.out.records <= f.start.Records) {
 		return ""
 	}
 	var digits [20]byte

@@ -91,7 +91,7 @@ func (c *column) parameter(f change.Field) (any, error) {
 func (c *column) integer(text []byte) (any, error) {
 	n, err := parseInteger(string(text))
 	signed, _ := n.(int64)
-	if err != nil || c.kind == kindBit && signed < 0 || c.kind == kindYear && signed > 0 && signed < 100 {
+	if err != nil || (c.kind == kindBit && signed < 0) || (c.kind == kindYear && signed > 0 && signed < 100) {
 		return nil, errOutOfRange
 	}
 	return n, nil

@@ -109,7 +109,7 @@ func (d *rowDecoder) convert(ctx context.Context, c *conn, changes []sqlsink.Cha
 		}
 		// A pipeline that accepts merged rows must find them by either key. Only its upserts are exact, for the warning.
 		row.exact = slices.ContainsFunc(t.key, row.isLoose) &&
-			(row.action == sqlsink.Upsert && row.from == nil || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
+			((row.action == sqlsink.Upsert && row.from == nil) || !d.env.Task.Spec.Accepts(api.AcceptDifferentKey))
 		row.triggered = t.triggered[row.action]
 		rows = append(rows, row)
 	}

@@ -24,7 +24,7 @@ type targetColumn struct {
 // convert keeps a column's type if the target has it, and otherwise chooses one that holds its values.
 func (w *schemaWriter) convert(t *ddl.Table, source ddl.Column) *targetColumn {
 	c := &targetColumn{Column: source}
-	if w.from == ddl.PostgreSQL || w.from != w.to && !c.inBothDialects() {
+	if w.from == ddl.PostgreSQL || (w.from != w.to && !c.inBothDialects()) {
 		c.Native = ddl.Native{}
 	}
 

@@ -51,7 +51,7 @@ func WriteSchema(ctx context.Context, env connector.Env, catalog *ddl.Catalog) (
 
 	for i, t := range catalog.Tables {
 		for _, other := range catalog.Tables[:i] {
-			if other.Name == t.Name || w.foldCase && strings.EqualFold(other.Name, t.Name) {
+			if other.Name == t.Name || (w.foldCase && strings.EqualFold(other.Name, t.Name)) {
 				return "", fmt.Errorf("both %s and %s would be written to the table %s: use a pipeline and a database for each", &other, &t, t.Name)
 			}
 		}

@@ -32,7 +32,7 @@ func (c *column) comparison() connector.Column {
 	rules := connector.Column{Name: c.name, BaseType: c.dataType, InKey: c.inKey, Text: c.kind == kindText || c.kind == kindBytes}
 	rules.Caseless = !rules.Text && c.kind != kindEnum && c.kind != kindSet && c.kind != kindJSON
 	if c.kind == kindText {
-		rules.Pads = c.dataType == "char" || !strings.Contains(c.collation, "_nopad_") && !strings.Contains(c.collation, "_0900_")
+		rules.Pads = c.dataType == "char" || (!strings.Contains(c.collation, "_nopad_") && !strings.Contains(c.collation, "_0900_"))
 		if !strings.HasSuffix(c.collation, "_bin") {
 			rules.Collation = strings.TrimPrefix(c.collation, c.charset)
 		}

@@ -155,7 +155,7 @@ func (f *follower) tablesOf(w statement.Write) []tableName {
 // hasSeen tells a table from a word that merely matches a pattern.
 func (f *follower) hasSeen(name tableName) bool {
 	return f.byName[name] != nil || f.first.Vanished.Knows(f.selection.Selection, name) ||
-		f.out.former != nil && f.out.former.Names(name)
+		(f.out.former != nil && f.out.former.Names(name))
 }
 
 // anyName stands for the tables that patterns have matched, which the catalog may no longer have.

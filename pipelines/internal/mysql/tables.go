@@ -172,7 +172,7 @@ func (s *source) loadTables(
 			continue
 		}
 		problem.Field = s.fieldOf(name)
-		if cascades || started && !s.selection.Names(name) {
+		if cascades || (started && !s.selection.Names(name)) {
 			warnings = append(warnings, problem)
 		} else {
 			problems = append(problems, problem)

@@ -76,7 +76,7 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 		}
 		s.waiting.Store(r.Waiting)
 		s.ended = r.End
-		if len(r.Records) > 0 || r.Position != "" && r.Position != s.position {
+		if len(r.Records) > 0 || (r.Position != "" && r.Position != s.position) {
 			return s.batchOf(r)
 		}
 

@@ -179,7 +179,7 @@ func (t *sourceTable) lacksIdentity(server serverFacts) bool {
 	})
 }
 
-func (p tablePart) isKeyless() bool { return p.Identity == "n" || p.Identity == "i" && !p.KeyIsIndex }
+func (p tablePart) isKeyless() bool { return p.Identity == "n" || (p.Identity == "i" && !p.KeyIsIndex) }
 
 func (t *sourceTable) hasGeneratedIdentity(p tablePart, server serverFacts) bool {
 	return p.Identity == "f" && server.Version >= 18 && len(t.logged()) < len(t.Columns)

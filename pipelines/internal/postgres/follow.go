@@ -72,7 +72,7 @@ func (f *follower) fill(ctx context.Context, batch *changeBatch, patience time.D
 			if deadline.IsZero() {
 				deadline = now.Add(maxLinger)
 			}
-			if limit = deadline.Sub(now); limit <= 0 || !f.decoder.inTransaction && !f.decoder.backlog {
+			if limit = deadline.Sub(now); limit <= 0 || (!f.decoder.inTransaction && !f.decoder.backlog) {
 				return nil
 			}
 		} else if limit = patience - now.Sub(began); limit <= 0 && waited {

@@ -158,7 +158,7 @@ func (d *decoder) decodeChange(ctx context.Context, kind byte, m *cursor) error 
 		d.backlog = true
 	}
 
-	repeated := d.commit < d.at.LSN || d.commit == d.at.LSN && d.rows <= d.at.Rows // it was read before the task resumed
+	repeated := d.commit < d.at.LSN || (d.commit == d.at.LSN && d.rows <= d.at.Rows) // it was read before the task resumed
 	if described := d.described; described != nil {
 		// A row names only its table, but the first one in a partition follows the descriptions of both.
 		d.described = nil
@@ -291,7 +291,7 @@ func (d *decoder) update(ctx context.Context, r *relation, before, after tuple, 
 		if after[i].state == datumAbsent && before[i].state == datumText {
 			after[i] = before[i]
 		}
-		moved = moved || r.columns[i].key && !bytes.Equal(before[i].text, after[i].text)
+		moved = moved || (r.columns[i].key && !bytes.Equal(before[i].text, after[i].text))
 	}
 	if !moved {
 		if !whole {

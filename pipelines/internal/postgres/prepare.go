@@ -55,7 +55,7 @@ func (s *source) resume(ctx context.Context, stored []byte) error {
 	follows := s.env.Task.Spec.Follows()
 	err := json.Unmarshal(stored, &s.at)
 	storage, ok := unpackStorage(s.at.Storage)
-	if c := s.at.cursor(); err != nil || !ok || follows && s.at.LSN == 0 || c != nil && (c.Table < 0 || len(c.Key) != len(c.Columns)) {
+	if c := s.at.cursor(); err != nil || !ok || (follows && s.at.LSN == 0) || (c != nil && (c.Table < 0 || len(c.Key) != len(c.Columns))) {
 		return s.env.NeedsReset(positionMisfit)
 	}
 	if !follows {

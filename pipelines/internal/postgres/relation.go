@@ -93,7 +93,7 @@ func (d *decoder) resolve(ctx context.Context, r *relation) (err error) {
 	var kept []layoutColumn
 	r.kept = nil
 	for i, c := range columns {
-		if t.selection.Excludes(name, c.name) || renamed && (r.table == nil || r.table.column(c.name) < 0) {
+		if t.selection.Excludes(name, c.name) || (renamed && (r.table == nil || r.table.column(c.name) < 0)) {
 			r.keyless = r.keyless || c.key
 		} else {
 			kept, r.kept = append(kept, c), append(r.kept, i)
@@ -175,7 +175,7 @@ func markKey(columns []layoutColumn, types []uint32, table *sourceTable, identit
 		if i < 0 && place < len(columns) && types[place] == c.Type && table.column(columns[place].name) < 0 {
 			i = place // renamed since
 		}
-		if i < 0 || identity == 'i' && !columns[i].key {
+		if i < 0 || (identity == 'i' && !columns[i].key) {
 			return false
 		}
 		key = append(key, i)

@@ -155,7 +155,7 @@ func (s *sinkSession) guard(ctx context.Context, rows []sinkRow) error {
 	guarded, deferred := map[*sinkTable]bool{}, false
 	for i, row := range rows {
 		t := row.shape.table
-		if i > 0 && t == rows[i-1].shape.table || guarded[t] {
+		if (i > 0 && t == rows[i-1].shape.table) || guarded[t] {
 			continue
 		}
 		guarded[t], deferred = true, deferred || t.ordered

@@ -31,7 +31,7 @@ func groupRows(rows []sinkRow) [][]sinkRow {
 		shape := rows[0].shape
 		truncate := rows[0].truncates()
 		n := 1
-		for n < len(rows) && (rows[n].shape == shape || truncate && rows[n].truncates()) {
+		for n < len(rows) && (rows[n].shape == shape || (truncate && rows[n].truncates())) {
 			n++
 		}
 		run := rows[:n:n]

@@ -73,7 +73,7 @@ func (d *rowDecoder) checkTable(ctx context.Context, role string, name sqlsink.N
 		privileges += ",DELETE,TRUNCATE"
 	}
 	problems := d.checkPrivileges(ctx, sinkTableField, role, quoteTable(t.name), privileges)
-	if len(t.key) == 0 && (spec.Sink.Postgres.Table == "" || fromDatabase && len(spec.Steps) == 0) {
+	if len(t.key) == 0 && (spec.Sink.Postgres.Table == "" || (fromDatabase && len(spec.Steps) == 0)) {
 		problems = append(problems, api.Problem{
 			Field: sinkTableField, Message: fmt.Sprintf("the table %s needs a primary key to receive changes", t.name),
 			Fix: fmt.Sprintf("ALTER TABLE %s ADD PRIMARY KEY (...);", quoteTable(t.name)),

@@ -13,7 +13,7 @@ func (s *sinkSession) compareKeys(ctx context.Context, rows []sinkRow) error {
 	shape, t := rows[0].shape, rows[0].shape.table
 	for n, i := range shape.key {
 		k := &t.keyCheck.Columns[n]
-		if !k.Loose || k.Collation == "" && (k.Text || k.IsParsed()) { // sqlsink checks padding and formats
+		if !k.Loose || (k.Collation == "" && (k.Text || k.IsParsed())) { // sqlsink checks padding and formats
 			continue
 		}
 

@@ -30,7 +30,7 @@ func (s *sinkSession) move(ctx context.Context, row sinkRow) (moved bool, err er
 	if slices.ContainsFunc(t.key, func(c *sinkColumn) bool { return !c.assignable() }) {
 		sql, deletes = shape.reinsert(where), true
 	}
-	if moved, err = s.affects(ctx, sql, params); err != nil || moved && !deletes {
+	if moved, err = s.affects(ctx, sql, params); err != nil || (moved && !deletes) {
 		return moved, err
 	}
 	if moved {

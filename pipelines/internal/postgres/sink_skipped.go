@@ -50,8 +50,8 @@ func (s *sinkSession) write(ctx context.Context, rows []sinkRow, params [][]byte
 
 	var shortfall int64
 	// A row that is hidden looks like one that is missing, and one without a key cannot be found.
-	blind := shape.key == nil || t.filtered && shape.action != sqlsink.Upsert
-	examines := t.maySkip && !blind && (s.careful || s.fellShort) || alters && shape.key != nil
+	blind := shape.key == nil || (t.filtered && shape.action != sqlsink.Upsert)
+	examines := (t.maySkip && !blind && (s.careful || s.fellShort)) || (alters && shape.key != nil)
 	err := s.add(ctx, shape.sql, params, func(r *pgconn.Result) error {
 		shortfall = int64(len(rows)) - r.CommandTag.RowsAffected()
 		switch {

@@ -247,7 +247,7 @@ func (s *source) Committed(stored []byte) {
 	defer s.mu.Unlock()
 	s.confirmed.Store(max(s.confirmed.Load(), uint64(p.LSN)))
 	for len(s.uncommitted) > 0 {
-		if end := s.uncommitted[0].end; end.LSN > p.LSN || end.LSN == p.LSN && end.Rows > p.Rows {
+		if end := s.uncommitted[0].end; end.LSN > p.LSN || (end.LSN == p.LSN && end.Rows > p.Rows) {
 			break
 		}
 		s.uncommitted = s.uncommitted[1:]

@@ -187,7 +187,7 @@ func (s *storage) comparePartitions(ctx context.Context, db *session, t *sourceT
 				found.written = "partition " + p.Name + " was attached with rows"
 			}
 		}
-		if !tracked || old.FirstWrite == 0 && old.Attached != p.Attached {
+		if !tracked || (old.FirstWrite == 0 && old.Attached != p.Attached) {
 			continue
 		}
 

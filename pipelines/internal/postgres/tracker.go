@@ -147,7 +147,7 @@ func (t *tracker) use(tables []*sourceTable) {
 	count := len(t.storage)
 	t.storage = slices.DeleteFunc(t.storage, func(s *storage) bool {
 		name := s.name()
-		return !t.selection.Matches(name) || t.plan.Following && t.selection.Requested(&t.db.env.Task, name, t.plan.Recopied)
+		return !t.selection.Matches(name) || (t.plan.Following && t.selection.Requested(&t.db.env.Task, name, t.plan.Recopied))
 	})
 
 	names := make([]tableset.Name, len(tables))
@@ -219,7 +219,7 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 	}
 
 	// Mode follow copies only the tables that appear under a pattern.
-	copies := env.Task.Spec.Copies() || s.OID != next.OID && !t.selection.Names(name)
+	copies := env.Task.Spec.Copies() || (s.OID != next.OID && !t.selection.Names(name))
 	if found.written != "" && copies {
 		t.plan = t.plan.Recopy(t.selection, name)
 		env.Warn(fmt.Errorf("copying table %s again, because %s; rows that only the sink has are not deleted", name, found.written))
@@ -230,7 +230,7 @@ func (t *tracker) examine(ctx context.Context, s *storage, now fingerprint) erro
 		env.Warn(fmt.Errorf("in table %s, %s, which makes no records; give the target's column the same default, or run %s",
 			name, found.filled, t.recopyCommand(name)))
 	}
-	if found.removed != "" || found.written != "" && !copies {
+	if found.removed != "" || (found.written != "" && !copies) {
 		gap := t.gap(s, cmp.Or(found.removed, found.written))
 		if !found.lost {
 			gap.Err = connector.Notice{Err: gap.Err}

@@ -122,7 +122,7 @@ func (c *Claim) resize(want int) <-chan struct{} {
 	defer p.mu.Unlock()
 
 	owned, free := p.byOwner[c.owner]+more, p.size-p.used-more
-	if more > 0 && (free < 0 || owned > want && owned > free) {
+	if more > 0 && (free < 0 || (owned > want && owned > free)) {
 		return p.freed.Next()
 	}
 

@@ -51,7 +51,7 @@ func (c *KeyColumn) isExact() bool { return c.Text && !c.Pads && c.Collation == 
 
 // keepsApart reports whether the column is sure to tell the values of a source's column apart.
 func (c *KeyColumn) keepsApart(s connector.Column) bool {
-	return s.Caseless || (c.Text || c.BaseType == s.BaseType) && (!c.Pads || s.Pads) && (c.Collation == "" || c.Collation == s.Collation)
+	return s.Caseless || ((c.Text || c.BaseType == s.BaseType) && (!c.Pads || s.Pads) && (c.Collation == "" || c.Collation == s.Collation))
 }
 
 func (c *KeyColumn) isNamed(name string) bool { return strings.EqualFold(c.Name, name) }
@@ -59,7 +59,7 @@ func (c *KeyColumn) isNamed(name string) bool { return strings.EqualFold(c.Name,
 // isLooser reports whether the column's type is worth a warning before any key has arrived.
 func (c *KeyColumn) isLooser(env *connector.Env, source []connector.Column) bool {
 	from, to := &env.Task.Spec.Source, &env.Task.Spec.Sink
-	if c.Folds && (from.Postgres != nil && to.MySQL != nil || from.MySQL != nil && to.Postgres != nil) {
+	if c.Folds && ((from.Postgres != nil && to.MySQL != nil) || (from.MySQL != nil && to.Postgres != nil)) {
 		return !slices.ContainsFunc(source, func(s connector.Column) bool { return c.isNamed(s.Name) && s.Caseless })
 	}
 	return slices.ContainsFunc(source, func(s connector.Column) bool {
@@ -80,7 +80,7 @@ type Key struct {
 // CheckKey finds a change that has another key than its target. A pipeline can accept that, because both keys may be
 // unique, as when the source's includes the column by which it is partitioned.
 func (d *Decoder) CheckKey(ctx context.Context, env *connector.Env, k *Key, c *Change) error {
-	if k.accepted || c.Plain && !c.derived { // such a row has no key but the target's
+	if k.accepted || (c.Plain && !c.derived) { // such a row has no key but the target's
 		return nil
 	}
 	if k.origin == nil || *k.origin != c.Origin || k.definition < c.definition {
@@ -260,7 +260,7 @@ func (c *KeyColumn) find(fields []change.Field) (found *change.Field) {
 
 // respellInteger returns a string such as "01" or "true" with the integer that it becomes, and otherwise nothing.
 func (c *KeyColumn) respellInteger(f *change.Field) (written, stored string) {
-	if f.Value[0] != '"' || f.Type == change.Money || f.Type == change.BitString && f.Value[1] == '1' {
+	if f.Value[0] != '"' || f.Type == change.Money || (f.Type == change.BitString && f.Value[1] == '1') {
 		return "", ""
 	}
 	text := f.Value // in a JSON column, "1" differs from 1

@@ -28,7 +28,7 @@ type origins map[string][]origin
 // add records an origin, and returns another one of the same target, or nil.
 func (o origins) add(target Name, from origin) *origin {
 	known := o[target.String()]
-	if len(known) == 0 || len(known) == 1 && known[0] != from {
+	if len(known) == 0 || (len(known) == 1 && known[0] != from) {
 		o[target.String()] = append(known, from)
 	}
 	for i := range known {
@@ -56,7 +56,7 @@ func (s *sink) checkOrigins(
 	for i := range changes {
 		c := &changes[i]
 		// An earlier definition may have sent other tables to the same target.
-		if c.Plain || !s.decoder.mayMerge && (c.Action != Truncate || s.decoder.table == Name{}) {
+		if c.Plain || (!s.decoder.mayMerge && (c.Action != Truncate || s.decoder.table == Name{})) {
 			continue
 		}
 		r := route{records[c.Index].Attribute("source"), c.Origin}

@@ -43,7 +43,7 @@ const (
 func (s *spelling) add(next spelling) {
 	s.Traits |= next.Traits
 	s.Form, s.RareForm = cmp.Or(s.Form, next.Form), cmp.Or(s.RareForm, next.RareForm)
-	if next.Form != "" && next.Form != s.Form || next.RareForm != "" && next.RareForm != s.RareForm {
+	if (next.Form != "" && next.Form != s.Form) || (next.RareForm != "" && next.RareForm != s.RareForm) {
 		s.Traits |= severalForms
 	}
 	if s.Width != next.Width {
@@ -186,7 +186,7 @@ func (d *Decoder) noteSpelling(table string, c *KeyColumn, value []byte, loose b
 	if class == sqlvalue.Text && c.samples == nil {
 		c.samples, d.sampled = []sample{{table: table, spelling: spelling{Form: unexamined, RareForm: unexamined}}}, append(d.sampled, c)
 	}
-	if !c.IsParsed() && class != sqlvalue.Char || !loose && c.repeatsFormat(value) {
+	if (!c.IsParsed() && class != sqlvalue.Char) || (!loose && c.repeatsFormat(value)) {
 		return
 	}
 	text, _ := change.Text(value) // an error makes the record bad
@@ -208,7 +208,7 @@ func (d *Decoder) noteSpelling(table string, c *KeyColumn, value []byte, loose b
 	}
 	now := last.spelling
 	now.add(next)
-	if now != last.spelling || loose && !last.loose {
+	if now != last.spelling || (loose && !last.loose) {
 		c.samples = append(c.samples, sample{table, string(text), now, loose || last.loose})
 	}
 }

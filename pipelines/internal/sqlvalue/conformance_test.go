@@ -36,7 +36,7 @@ func parseColumn(text string) column {
 }
 
 func (c column) existsIn(engine string) bool {
-	return c.engines == engine || c.engines == "my" && engine != "pg"
+	return c.engines == engine || (c.engines == "my" && engine != "pg")
 }
 
 // database has tables in which row N has a value only in column cN.

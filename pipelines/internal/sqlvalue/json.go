@@ -75,7 +75,7 @@ func checkNames(document []byte) error {
 // CheckJSONNumbers rejects a document with a number that is neither a 64-bit integer nor a double.
 func CheckJSONNumbers(document []byte) error {
 	for token := range tokens(document) {
-		if token[0] != '-' && token[0]-'0' > 9 || fitsFloat(token, 64) {
+		if (token[0] != '-' && token[0]-'0' > 9) || fitsFloat(token, 64) {
 			continue
 		}
 		_, signed := strconv.ParseInt(string(token), 10, 64)

@@ -78,7 +78,7 @@ func unquote(element []byte) []byte {
 	text, quoted := make([]byte, 0, len(element)), false
 	for i := 0; i < len(element); i++ {
 		switch c := element[i]; {
-		case i+1 < len(element) && (c == '\\' || quoted && c == '"' && element[i+1] == '"'):
+		case i+1 < len(element) && (c == '\\' || (quoted && c == '"' && element[i+1] == '"')):
 			i++
 			text = append(text, element[i])
 		case c == '"':

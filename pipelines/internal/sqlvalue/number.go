@@ -200,7 +200,7 @@ func fitsFloat(text []byte, bits int) bool {
 		safeDigits = 6
 	}
 	d, finite := parseDecimal(make([]byte, 0, 32), text)
-	if !finite || len(d.digits) <= safeDigits && -30 < d.exponent && d.exponent < 30 {
+	if !finite || (len(d.digits) <= safeDigits && -30 < d.exponent && d.exponent < 30) {
 		return true
 	}
 

@@ -62,7 +62,7 @@ var momentPattern = regexp.MustCompile(
 // ParseMoment reads RFC 3339 and the text of both databases. A timestamp with an offset is converted to UTC.
 func (t *Type) ParseMoment(text []byte) (m Moment, ok bool) {
 	match := momentPattern.FindStringSubmatch(string(text))
-	if match == nil || match[1] == "" && match[2] == "" {
+	if match == nil || (match[1] == "" && match[2] == "") {
 		return m, false
 	}
 	m = Moment{Date: match[1], Clock: cmp.Or(match[2], midnight)}

@@ -107,7 +107,7 @@ func (t *Type) decode(f change.Field) (v value, err error) {
 	if v.typ == change.Bytes {
 		v.text, err = base64.StdEncoding.AppendDecode([]byte{}, v.text)
 	}
-	if err != nil || t.Class == Bytes && !v.quoted {
+	if err != nil || (t.Class == Bytes && !v.quoted) {
 		return v, errors.New("bytes must be a string in base64")
 	}
 	return v, nil

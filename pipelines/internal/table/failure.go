@@ -84,7 +84,7 @@ func applyFail(tx *state.Tx, f Fail) ([]byte, error) {
 		return nil, err
 	}
 	e, err := Get(tx, f.Pipeline)
-	if err != nil || !f.NeedsReset && e.Revision != f.Revision { // the newer definition may be the fix
+	if err != nil || (!f.NeedsReset && e.Revision != f.Revision) { // the newer definition may be the fix
 		return nil, err
 	}
 

@@ -212,7 +212,7 @@ func applyDelete(tx *state.Tx, cmd *command.Command, d Delete) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.Revision != d.Base || e.HoldsLog && !e.Stopped { // a start may have created the slot again
+	if e.Revision != d.Base || (e.HoldsLog && !e.Stopped) { // a start may have created the slot again
 		return nil, changedMeanwhile(d.Name)
 	}
 

@@ -40,7 +40,7 @@ func MySQL(database string, ignoreTableCase bool) Dialect {
 func (d Dialect) split(text string) (parts []word) {
 	for more := true; more; {
 		identifier := d.identifier.FindString(text)
-		if text, more = strings.CutPrefix(text[len(identifier):], "."); identifier == "" || !more && text != "" {
+		if text, more = strings.CutPrefix(text[len(identifier):], "."); identifier == "" || (!more && text != "") {
 			return nil
 		}
 		parts = append(parts, d.word(identifier))
@@ -50,7 +50,7 @@ func (d Dialect) split(text string) (parts []word) {
 
 func (d Dialect) word(identifier string) word {
 	quote := identifier[:1]
-	if isQuote := quote == `"` || quote == "`" && !d.foldUnquoted; isQuote && len(identifier) > 1 && strings.HasSuffix(identifier, quote) {
+	if isQuote := quote == `"` || (quote == "`" && !d.foldUnquoted); isQuote && len(identifier) > 1 && strings.HasSuffix(identifier, quote) {
 		return word{strings.ReplaceAll(identifier[1:len(identifier)-1], quote+quote, quote)}
 	}
 	if d.foldUnquoted {

@@ -43,7 +43,7 @@ func (t *Text) IsJSON(declared bool) bool {
 	})
 
 	outline := w.out.String()
-	return objectStart.MatchString(outline) || (declared || jsonStart.MatchString(outline)) && json.Valid([]byte(outline))
+	return objectStart.MatchString(outline) || ((declared || jsonStart.MatchString(outline)) && json.Valid([]byte(outline)))
 }
 
 // JSON returns the text with the values inside strings escaped. Outside strings, a value that is valid
@@ -68,7 +68,7 @@ func (t *Text) escapeJSON(keepFragments bool) string {
 		case !w.inString && (encoded || keepFragments || json.Valid([]byte(s))):
 		case !w.inString:
 			s = quote(s)
-		case (encoded || keepFragments && v.FromDefinition) && json.Valid([]byte(`"`+s+`"`)):
+		case (encoded || (keepFragments && v.FromDefinition)) && json.Valid([]byte(`"`+s+`"`)):
 		default:
 			s = quote(s)
 			s = s[1 : len(s)-1]

@@ -124,7 +124,7 @@ func (t *Text) escapePathValue(s string, v Value) string {
 }
 
 func (t *Text) escapeQueryValue(s string, v Value, part urlPart) string {
-	if v.Kind == URLEncoded || t.Legacy && (part == inQueryName || v.FromDefinition && encodedQuery.MatchString(s)) {
+	if v.Kind == URLEncoded || (t.Legacy && (part == inQueryName || (v.FromDefinition && encodedQuery.MatchString(s)))) {
 		return s
 	}
 	return escapeComponent(s)

@@ -270,7 +270,7 @@ func (s *Store) rotateIfNeeded() error {
 // well beyond MaxAge.
 func (s *Store) isFinished(seg *segment) bool {
 	age := s.cfg.Clock.Now().Sub(time.UnixMicro(int64(seg.first)))
-	return seg.size >= segmentBytes || seg.size > 0 && age > s.cfg.MaxAge/8
+	return seg.size >= segmentBytes || (seg.size > 0 && age > s.cfg.MaxAge/8)
 }
 
 func (s *Store) closeActive() error {

@@ -182,7 +182,7 @@ func (cp *cronParser) parseItem(item listItem) error {
 		return cp.parseSpread(item, body, step, hasStep)
 	case item.field == dateField && strings.ContainsAny(body, "LWlw") && !hasStep:
 		return cp.parseDate(item)
-	case item.field == weekdayField && !hasStep && (strings.Contains(body, "#") || !fromOK && strings.HasSuffix(strings.ToUpper(body), "L")):
+	case item.field == weekdayField && !hasStep && (strings.Contains(body, "#") || (!fromOK && strings.HasSuffix(strings.ToUpper(body), "L"))):
 		return cp.parseWeekday(item)
 	case isRange && (!fromOK || !toOK), !isRange && !fromOK && body != "*" && body != "?":
 		return cp.itemError(item, f.want)
@@ -190,7 +190,7 @@ func (cp *cronParser) parseItem(item listItem) error {
 	case !isRange && item.field == weekdayField && from == altSunday:
 		cp.parsedBits[item.field] |= 1
 	case isRange && f.wraps(from, to):
-		for i := from; i <= to || from > to && i <= to+size; i += step {
+		for i := from; i <= to || (from > to && i <= to+size); i += step {
 			cp.parsedBits[item.field] |= 1 << (f.min + (i-f.min)%size)
 		}
 	default:

@@ -194,7 +194,7 @@ func (s *Schedule) Next(after time.Time) (Due, bool) {
 		due, ok = s.nextByDelay(after)
 	}
 
-	if !ok || !s.end.IsZero() && due.At.After(s.end) || due.At.Year() > maxYear {
+	if !ok || (!s.end.IsZero() && due.At.After(s.end)) || due.At.Year() > maxYear {
 		return Due{}, false
 	}
 	due.At = due.At.Add(s.jitterOffset).UTC()

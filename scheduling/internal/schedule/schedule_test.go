@@ -197,7 +197,7 @@ func TestInvalidSchedulesAreRejected(t *testing.T) {
 			t.Errorf("%+v: %v, want invalid_argument with %q", c.spec, err, c.says)
 			continue
 		}
-		if pos, ok := errors.AsType[*PositionError](err); ok != (c.offset >= 0) || ok && pos.Offset != c.offset {
+		if pos, ok := errors.AsType[*PositionError](err); ok != (c.offset >= 0) || (ok && pos.Offset != c.offset) {
 			t.Errorf("%+v: position %v, want %d", c.spec, pos, c.offset)
 		}
 	}

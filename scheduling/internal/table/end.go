@@ -80,7 +80,7 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 			return 0, err
 		case !ok:
 			return Unknown, nil
-		case entry.Token == e.Token || entry.Shards > 0 && rt.partHadToken(e):
+		case entry.Token == e.Token || (entry.Shards > 0 && rt.partHadToken(e)):
 			return Repeated, nil
 		}
 		return Stale, nil
@@ -163,12 +163,12 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
-		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || run.Cancelled > 0 && run.CancelOutcome == Killed {
+		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || (run.Cancelled > 0 && run.CancelOutcome == Killed) {
 			return false
 		}
 	case Failed, TimedOut:
 		failures := run.Attempt - run.Losses
-		if failures > rules.Retries || run.Cancelled > 0 && run.CancelOutcome == Killed {
+		if failures > rules.Retries || (run.Cancelled > 0 && run.CancelOutcome == Killed) {
 			return false
 		}
 		delay = min(rules.Wait<<min(failures-1, 20), max(rules.MaxWait, rules.Wait))

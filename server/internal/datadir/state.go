@@ -77,7 +77,7 @@ func (d Dir) Watch(ctx context.Context, opened fs.FileInfo) error {
 	for sleep.For(ctx, watchInterval) {
 		_, stateErr := os.Stat(d.Join(StateFile))
 		current, err := os.Stat(d.Path)
-		if errors.Is(stateErr, fs.ErrNotExist) || err == nil && !os.SameFile(opened, current) {
+		if errors.Is(stateErr, fs.ErrNotExist) || (err == nil && !os.SameFile(opened, current)) {
 			return errs.New(errs.Unavailable, "stopping because %s was moved or removed while the server was running; "+
 				"move the data directory back, or set node.data_dir to its new location", d.Join(StateFile))
 		}

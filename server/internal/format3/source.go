@@ -50,7 +50,7 @@ func openSource(path string, lockTimeout time.Duration) (_ *source, err error) {
 	s.db, err = bolt.Open(path, 0o600, &bolt.Options{Timeout: cmp.Or(lockTimeout, time.Second), NoFreelistSync: true})
 
 	// Another process may have migrated the file while this one waited for the lock.
-	if after, statErr := os.Stat(path); errors.Is(err, berrors.ErrTimeout) || statErr == nil && !os.SameFile(before, after) {
+	if after, statErr := os.Stat(path); errors.Is(err, berrors.ErrTimeout) || (statErr == nil && !os.SameFile(before, after)) {
 		return nil, errs.New(errs.Conflict, "the state file %s is in use by another process; stop it", path)
 	}
 	if err != nil {

@@ -101,7 +101,7 @@ func eachHostResult(prefix string, results []api.Result, fn func(scheduling.Host
 		eachHostResult(prefix+r.Host+"/", r.Children, fn)
 		childFailed := slices.ContainsFunc(r.Children, func(c api.Result) bool { return c.State != api.OK })
 		explained := len(r.Children) > 0 && (r.State == api.OK || childFailed)
-		if explained || r.Code == api.CodeNoHosts && r.State == api.OK {
+		if explained || (r.Code == api.CodeNoHosts && r.State == api.OK) {
 			continue
 		}
 

@@ -115,7 +115,7 @@ func applyDisable(tx *state.Tx, m AuthMeta, _ *Disable) (Outcome, error) {
 }
 
 func applyUserAdd(tx *state.Tx, m AuthMeta, p *User) (Outcome, error) {
-	if !ValidName(p.Name) || HasNoPassword(p.Name) && !p.NoPassword {
+	if !ValidName(p.Name) || (HasNoPassword(p.Name) && !p.NoPassword) {
 		return InvalidManagement, nil
 	}
 	if _, ok, err := getUser(tx, p.Name); err != nil || ok {
@@ -210,7 +210,7 @@ func applyRoleAdd(tx *state.Tx, m AuthMeta, p *Name) (Outcome, error) {
 	if !ValidName(p.Name) {
 		return InvalidManagement, nil
 	}
-	if _, ok, err := getRole(tx, p.Name); err != nil || ok || p.Name != Root && isBuiltIn(tx, p.Name) {
+	if _, ok, err := getRole(tx, p.Name); err != nil || ok || (p.Name != Root && isBuiltIn(tx, p.Name)) {
 		return RoleExists, err
 	}
 	raiseRevision(tx, m)
@@ -435,8 +435,8 @@ func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
 		}
 	}
 	isRoot := m.Enabled && p.Name == Root // root must stay able to repair everything else
-	if isRoot && (p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root) ||
-		p.Changes&SetDisabled != 0 && p.Disabled || len(p.Networks) > 0) {
+	if isRoot && ((p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root)) ||
+		(p.Changes&SetDisabled != 0 && p.Disabled) || len(p.Networks) > 0) {
 		return nil, errs.New(errs.Conflict,
 			"name: while authentication is enabled, user root must keep its role, stay enabled and have no network restrictions")
 	}

@@ -140,7 +140,7 @@ func (p *Import) putUser(tx *state.Tx, cmd *command.Command, in *ImportedUser, r
 // replaces reports whether the batch replaces or deletes a stored token.
 func (p *Import) replaces(t *Token) bool {
 	return slices.Contains(p.DeleteUsers, t.User) ||
-		t.Imported && slices.ContainsFunc(p.Users, func(u ImportedUser) bool { return u.Name == t.User })
+		(t.Imported && slices.ContainsFunc(p.Users, func(u ImportedUser) bool { return u.Name == t.User }))
 }
 
 func (p *Import) check(tx *state.Tx) error {
@@ -181,7 +181,7 @@ func checkNames(field string, names []string) error {
 
 func (r *ImportedRole) check(tx *state.Tx) error {
 	for i, keys := range r.Permissions {
-		if keys.Right > ReadWrite || i > 0 && comparePermissions(r.Permissions[i-1], keys) >= 0 {
+		if keys.Right > ReadWrite || (i > 0 && comparePermissions(r.Permissions[i-1], keys) >= 0) {
 			return errs.Invalid("roles.ranges", r.Name, "distinct ranges of type 0, 1 or 2, sorted by key and end")
 		}
 	}
@@ -203,12 +203,12 @@ func (u *ImportedUser) check() error {
 // checkOrigins rejects changes to users and roles that the migration did not create.
 func (p *Import) checkOrigins(tx *state.Tx, users, roles []string) error {
 	for _, name := range users {
-		if u, exists, err := getUser(tx, name); err != nil || name == Root || exists && u.Origin != p.Origin {
+		if u, exists, err := getUser(tx, name); err != nil || name == Root || (exists && u.Origin != p.Origin) {
 			return cmp.Or(err, errOtherOrigin("user", name))
 		}
 	}
 	for _, name := range roles {
-		if r, exists, err := getRole(tx, name); err != nil || isBuiltIn(tx, name) || exists && r.Origin != p.Origin {
+		if r, exists, err := getRole(tx, name); err != nil || isBuiltIn(tx, name) || (exists && r.Origin != p.Origin) {
 			return cmp.Or(err, errOtherOrigin("role", name))
 		}
 	}

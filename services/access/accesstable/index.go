@@ -124,7 +124,7 @@ func (d *Directory) Again(user string, s auth.Shown, now time.Time) (*Rights, bo
 	if s.SigningKey != "" && !d.publicKeys.Has(s.SigningKey) {
 		return r, false
 	}
-	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || now.UnixNano() < s.Until && s.Revision >= d.TimedFrom) && d.isSourceValid(r, s.By, now)
+	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || (now.UnixNano() < s.Until && s.Revision >= d.TimedFrom)) && d.isSourceValid(r, s.By, now)
 }
 
 // isSourceValid reports whether the session, user, key or token from which a login derives is still
@@ -308,7 +308,7 @@ func (x *index) countExpiry(at int64, delta int) {
 // needsTokenSweep reports whether a token has expired, or the limit is reached.
 func (x *index) needsTokenSweep(now int64) bool {
 	earliest, _, ok := x.expiries.Min()
-	return ok && earliest <= now || x.tokens.Len() >= MaxTokens
+	return (ok && earliest <= now) || x.tokens.Len() >= MaxTokens
 }
 
 func (d *Directory) addToken(t *Token) {

@@ -122,18 +122,18 @@ func (r *Rights) FromUnknownAddress() *Rights {
 
 // Allows reports whether the action is allowed on all names of q.
 func (r *Rights) Allows(q *Question) bool {
-	return r.rulesAllow(q) && len(r.ForeignQueues(q)) == 0 || r.impliesOnHost(q)
+	return (r.rulesAllow(q) && len(r.ForeignQueues(q)) == 0) || r.impliesOnHost(q)
 }
 
 func (r *Rights) rulesAllow(q *Question) bool {
-	return r.Root || r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) &&
-		(r.tokenRules == nil || r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From))
+	return r.Root || (r.rules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From) &&
+		(r.tokenRules == nil || r.tokenRules.setFor(q).Allows(q.Action, q.Kind, q.Names, q.Door, q.From)))
 }
 
 // AlwaysAllowsKey is a fast path for the most common check, that of a single key. If it returns false,
 // the caller must fall back to Allows.
 func (r *Rights) AlwaysAllowsKey(a auth.Action, key string) bool {
-	return r.Root || r.rules.base().AlwaysAllows(a, "key", key) && (r.tokenRules == nil || r.tokenRules.base().AlwaysAllows(a, "key", key))
+	return r.Root || (r.rules.base().AlwaysAllows(a, "key", key) && (r.tokenRules == nil || r.tokenRules.base().AlwaysAllows(a, "key", key)))
 }
 
 // Within returns the parts of q.Names on which the action is allowed.
@@ -353,5 +353,5 @@ func (p *Permission) rule() policy.Rule {
 
 // HasConditions reports whether the listener or client address can affect a permission check.
 func (r *Rights) HasConditions() bool {
-	return !r.Root && (r.rules.base().HasConditions() || r.tokenRules != nil && r.tokenRules.base().HasConditions())
+	return !r.Root && (r.rules.base().HasConditions() || (r.tokenRules != nil && r.tokenRules.base().HasConditions()))
 }

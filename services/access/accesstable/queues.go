@@ -20,7 +20,7 @@ func (r *Rights) ForeignQueues(q *Question) []policy.Span {
 	if prefix != "" {
 		ownedQueues = policy.PrefixSpan(prefix + queueowner.Owned)
 	}
-	if q.Names.From >= ownedQueues.To || q.Names.To != "" && q.Names.To <= ownedQueues.From {
+	if q.Names.From >= ownedQueues.To || (q.Names.To != "" && q.Names.To <= ownedQueues.From) {
 		return nil
 	}
 

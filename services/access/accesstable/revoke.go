@@ -139,7 +139,7 @@ func applyTokenRevoke(tx *state.Tx, p Revoke) ([]byte, error) {
 	all, source := readCredentials(tx), TokenSource(p.Token)
 	token, exists := all[source]
 	formerUser, wasRevoked := tx.Get(Revoked, []byte(source))
-	if !exists && !(wasRevoked && p.Cascade) || p.User != "" && p.User != cmp.Or(token.user, string(formerUser)) {
+	if (!exists && !(wasRevoked && p.Cascade)) || (p.User != "" && p.User != cmp.Or(token.user, string(formerUser))) {
 		return nil, errTokenNotFound(p.Token)
 	}
 

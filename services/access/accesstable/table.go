@@ -358,7 +358,7 @@ func CheckUnchanged(tx *state.Tx, condition []byte) error {
 	}
 
 	m := &tx.Index(IndexName).(*index).meta // runs for every write, so avoid decoding the row
-	if holds := m.Enabled && m.Revision == want || !m.Enabled && want == disabledRevision; !holds {
+	if holds := (m.Enabled && m.Revision == want) || (!m.Enabled && want == disabledRevision); !holds {
 		return errChanged(want, m.Revision)
 	}
 	return nil

@@ -144,7 +144,7 @@ func TestNewRulesWaitForClusterVersion2(t *testing.T) {
 	upgrade := []command.Command{{Kind: state.KindClusterVersion, Payload: state.SetClusterVersion(2).Payload}}
 
 	for i, r := range replay.Check(t, Register, slices.Concat(roles, upgrade, roles)).Results {
-		if tooEarly := i >= 2 && i < len(roles); tooEarly != errs.Has(r.Err, errs.VersionTooOld) || !tooEarly && r.Err != nil {
+		if tooEarly := i >= 2 && i < len(roles); tooEarly != errs.Has(r.Err, errs.VersionTooOld) || (!tooEarly && r.Err != nil) {
 			t.Errorf("command %d: %v", i, r.Err)
 		}
 	}
@@ -221,7 +221,7 @@ func TestRangePermissionsMatchSingleKeys(t *testing.T) {
 		u, _ := x.Freeze().(*Directory).User("u")
 		one := func(k []byte) bool {
 			for _, p := range perms {
-				if bytes.Equal(p.Key, k) || len(p.End) > 0 && bytes.Compare(p.Key, k) <= 0 && (p.End[0] == 0 || bytes.Compare(k, p.End) < 0) {
+				if bytes.Equal(p.Key, k) || (len(p.End) > 0 && bytes.Compare(p.Key, k) <= 0 && (p.End[0] == 0 || bytes.Compare(k, p.End) < 0)) {
 					return true
 				}
 			}

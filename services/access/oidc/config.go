@@ -44,7 +44,7 @@ func (c Config) Validate() []error {
 
 	bad.Want(isBaseURL(c.Issuer), "issuer", c.Issuer, "a URL such as https://login.example.com")
 	bad.Want(c.ClientID != "", "client_id", "", "the client ID registered with the provider")
-	bad.Want(c.Address == "" || isBaseURL(c.Address) && !strings.HasSuffix(c.Address, "/"), "address", c.Address,
+	bad.Want(c.Address == "" || (isBaseURL(c.Address) && !strings.HasSuffix(c.Address, "/")), "address", c.Address,
 		"a URL such as https://nekoq.example.com, without a trailing /")
 	bad.Want(c.UserClaim != "", "user_claim", "", "a claim, such as email or sub")
 

@@ -107,7 +107,7 @@ func findTopicSlip(name string) (problem, corrected string) {
 }
 
 func (r *Rule) coversFixed(name string) bool {
-	return r.Names.overlaps(NameSpan(name)) || strings.HasSuffix(name, "/") && r.Names.overlaps(PrefixSpan(name)) || r.Names == NameSpan(strings.TrimSuffix(name, "/"))
+	return r.Names.overlaps(NameSpan(name)) || (strings.HasSuffix(name, "/") && r.Names.overlaps(PrefixSpan(name))) || r.Names == NameSpan(strings.TrimSuffix(name, "/"))
 }
 
 // isInAny reports whether the rule covers one of the areas, or a name in one.

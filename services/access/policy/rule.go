@@ -98,7 +98,7 @@ func Parse(field, text string) (Rule, error) {
 		return r, errs.Invalid(field, text, err.Error())
 	case len(text) > MaxRule:
 		return r, errs.Invalid(field, text[:40]+"…", "up to "+strconv.Itoa(MaxRule)+" bytes")
-	case len(words) == 0 || words[0] != "allow" && words[0] != "deny":
+	case len(words) == 0 || (words[0] != "allow" && words[0] != "deny"):
 		return r, syntaxError(0, "allow or deny")
 	case len(words) < 2:
 		return r, syntaxError(1, "actions")
@@ -252,13 +252,13 @@ func (r *Rule) appliesTo(listener string, from netip.Addr) bool {
 	if len(r.Doors) > 0 && !slices.Contains(r.Doors, listener) {
 		return false
 	}
-	return len(r.From) == 0 || from.IsValid() && slices.ContainsFunc(r.From, func(p netip.Prefix) bool { return p.Contains(from) })
+	return len(r.From) == 0 || (from.IsValid() && slices.ContainsFunc(r.From, func(p netip.Prefix) bool { return p.Contains(from) }))
 }
 
 // coversKind reports whether the rule is about a kind. Only a rule that names it allows management, because
 // RabbitMQ's tags reach past the deny rules that may stand beside "allow * *".
 func (r *Rule) coversKind(kind string) bool {
-	return r.Kind == kind || r.Kind == "*" && (r.Deny || kind != "management")
+	return r.Kind == kind || (r.Kind == "*" && (r.Deny || kind != "management"))
 }
 
 func (r *Rule) isConditional() bool { return len(r.Doors)+len(r.From) > 0 }

@@ -70,7 +70,7 @@ func (s Span) replacePrefix(old, prefix string) Span {
 // deniesEverywhere reports whether a deny rule reaches beyond its names. One on all queues, topics or replies holds
 // in every host, and one on the objects of a host also keeps that host from being deleted.
 func (r *Rule) deniesEverywhere() bool {
-	return r.Deny && (isHostedKind(r.Kind) && r.Names == Span{} || r.Kind == "vhost" && r.Actions&(canAdmin|canDelete) != 0)
+	return r.Deny && ((isHostedKind(r.Kind) && r.Names == Span{}) || (r.Kind == "vhost" && r.Actions&(canAdmin|canDelete) != 0))
 }
 
 // coversObjectsOf reports whether such a rule is about all queues or all topics of a host.
@@ -88,7 +88,7 @@ func (s *spanTable) deniedEverywhere(a auth.Action, kind string, names Span) *Ru
 	host, objectKind := HostOf(kind, names)
 	for _, r := range s.everywhere {
 		deletesObjects := objectKind == "" && a == auth.Admin && r.coversObjectsOf(host)
-		if r.Kind == objectKind && r.Actions&actionBit(a) != 0 || deletesObjects && r.Actions&(canAdmin|canDelete) != 0 {
+		if (r.Kind == objectKind && r.Actions&actionBit(a) != 0) || (deletesObjects && r.Actions&(canAdmin|canDelete) != 0) {
 			return r
 		}
 	}

@@ -130,7 +130,7 @@ func (e *expander) literal(re *syntax.Regexp) []string {
 
 // isPlain reports whether r stands for one byte, whose case RabbitMQ treats as Go does.
 func isPlain(r rune, re *syntax.Regexp) bool {
-	return r <= unicode.MaxASCII || r <= unicode.MaxLatin1 && re.Flags&syntax.FoldCase == 0
+	return r <= unicode.MaxASCII || (r <= unicode.MaxLatin1 && re.Flags&syntax.FoldCase == 0)
 }
 
 func (e *expander) class(re *syntax.Regexp) (out []string) {

@@ -120,7 +120,7 @@ func (p *plan) setUser(ctx context.Context, u *User) error {
 	if err := p.authorize(ctx, u.Name); err != nil {
 		return err
 	}
-	if err := p.setPassword(ctx, &row, u, &old.User); err != nil || sameTags && !row.SetPassword {
+	if err := p.setPassword(ctx, &row, u, &old.User); err != nil || (sameTags && !row.SetPassword) {
 		return err
 	}
 	batch := p.batch(len(record.Encode(&row)))
@@ -166,7 +166,7 @@ func (p *plan) hash(ctx context.Context, c passwordChange) (hash []byte, err err
 
 // setGrant adds permissions to those that the user has in the host.
 func (p *plan) setGrant(ctx context.Context, add *Grant) error {
-	if add.VHost == "" || p.CheckHost(add.VHost) != nil && !slices.Contains(p.newHosts, add.VHost) {
+	if add.VHost == "" || (p.CheckHost(add.VHost) != nil && !slices.Contains(p.newHosts, add.VHost)) {
 		return errs.New(errs.InvalidArgument, "the virtual host does not exist; create it first")
 	}
 	if err := add.checkPatterns(); err != nil {
@@ -204,7 +204,7 @@ func (p *plan) count(isNew bool) {
 // putRole replaces all roles that the user has for the host with one.
 func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err error) {
 	role, err := g.Role(p.aboutGrant(g))
-	if err != nil || len(old) == 1 && role.Grant == old[0].Grant && slices.Equal(role.Rules, old[0].Rules) {
+	if err != nil || (len(old) == 1 && role.Grant == old[0].Grant && slices.Equal(role.Rules, old[0].Rules)) {
 		return false, err
 	}
 	if len(old) > 0 {
@@ -273,8 +273,8 @@ func (p *plan) authorize(ctx context.Context, user string) error {
 		role, isStored := p.stored.Role(name)
 		return !isTranslated(&role) && (isStored || !accesstable.IsTagRole(name))
 	}
-	if !exists || isOrdinaryName(user) && (isFromRabbitMQ(u.Origin) || len(u.Roles) > 0) &&
-		len(u.GroupNames()) == 0 && !slices.ContainsFunc(u.AllRoles(), isForeign) {
+	if !exists || (isOrdinaryName(user) && (isFromRabbitMQ(u.Origin) || len(u.Roles) > 0) &&
+		len(u.GroupNames()) == 0 && !slices.ContainsFunc(u.AllRoles(), isForeign)) {
 		return nil
 	}
 
@@ -291,7 +291,7 @@ func isFromRabbitMQ(origin string) bool { return strings.HasPrefix(origin, acces
 func isTranslated(role *accesstable.Role) bool {
 	rules, err := policy.ParseAll("rules", role.Rules)
 	return err == nil && isFromRabbitMQ(role.Origin) && len(role.Permissions) == 0 && !slices.ContainsFunc(rules, func(r policy.Rule) bool {
-		return !slices.Equal(r.Doors, []string{"amqp"}) || r.Kind != "queue" && r.Kind != "topic" && r.Kind != "vhost"
+		return !slices.Equal(r.Doors, []string{"amqp"}) || (r.Kind != "queue" && r.Kind != "topic" && r.Kind != "vhost")
 	})
 }
 

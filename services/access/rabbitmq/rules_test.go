@@ -75,12 +75,12 @@ func checkNeverWidened(t *testing.T, host string) {
 			require.Equal(t, read(q), allows(auth.Read, "queue", q) && allows(auth.Write, "queue", q), p)
 
 			declares := allows(auth.Admin, "queue", q)
-			require.True(t, declares == configure(q) || !declares && s.left > 0, p)
+			require.True(t, declares == configure(q) || (!declares && s.left > 0), p)
 			require.Equal(t, read(q) || declares, allows(auth.Delete, "queue", q), p)
 
 			for _, exchange := range []string{"a1", "b", "c"} {
 				binds := declares && allows(auth.Read, "topic", exchange)
-				require.True(t, binds == (write(q) && read(exchange)) || !binds && s.changed > 0, p)
+				require.True(t, binds == (write(q) && read(exchange)) || (!binds && s.changed > 0), p)
 			}
 		}
 	}

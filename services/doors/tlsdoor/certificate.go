@@ -99,7 +99,7 @@ func (k *Keeper) IsOn() bool {
 
 // NeedsAuthority reports whether Start requires an Authority.
 func (k *Keeper) NeedsAuthority() bool {
-	return k.cfg.CertFile == "" || k.cfg.ClientName != "" && k.cfg.ClientCAFile == ""
+	return k.cfg.CertFile == "" || (k.cfg.ClientName != "" && k.cfg.ClientCAFile == "")
 }
 
 // Start loads or requests the certificate, and fails if a configured file is unusable. If the CA cannot

@@ -146,7 +146,7 @@ func CheckAsks(t testing.TB, build func(deny *authtest.Recorder) *httpapi.Server
 		path := paramPattern.ReplaceAllString(r.Path, "1")
 		rec := do(s, httptest.NewRequest(r.Method, path, strings.NewReader(body)))
 		checks := deny.Take()
-		if rec.Code != http.StatusForbidden || !r.OwnErrors && rec.Header().Get("Content-Type") != httpapi.ProblemType {
+		if rec.Code != http.StatusForbidden || (!r.OwnErrors && rec.Header().Get("Content-Type") != httpapi.ProblemType) {
 			t.Errorf("%s under an authorizer that denies everything: %d %s, want a 403 problem", name, rec.Code, rec.Body)
 		}
 		if len(checks) == 0 {
@@ -206,7 +206,7 @@ func matches(pattern, path string) bool {
 		switch {
 		case strings.HasPrefix(seg, "*"):
 			return len(have) > i
-		case i >= len(have) || !strings.HasPrefix(seg, ":") && seg != have[i]:
+		case i >= len(have) || (!strings.HasPrefix(seg, ":") && seg != have[i]):
 			return false
 		}
 	}

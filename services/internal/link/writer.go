@@ -245,7 +245,7 @@ func (w *Writer) writeOnce() {
 	}
 
 	// Drop a buffer that grew during a burst once it is mostly unused.
-	if cap(out) <= smallBufferBytes || cap(out) <= maxRetainedBytes && len(out) > cap(out)/8 {
+	if cap(out) <= smallBufferBytes || (cap(out) <= maxRetainedBytes && len(out) > cap(out)/8) {
 		w.spare = out
 	}
 }
@@ -344,7 +344,7 @@ func (w *Writer) Sent(offset int64) bool {
 func (w *Writer) NeverSent(offset int64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return offset == 0 || w.broken && offset > w.submitted-w.unwritten
+	return offset == 0 || (w.broken && offset > w.submitted-w.unwritten)
 }
 
 // Stop makes Begin fail with err and stops the flusher. It is idempotent.

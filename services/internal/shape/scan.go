@@ -60,7 +60,7 @@ func (sc *scanner) scanValue(s *Shape) *violation {
 	switch {
 	case s.Kind == Raw:
 		return sc.scanOpaque(s, "{}")
-	case s.Numeric && (first == '-' || '0' <= first && first <= '9'):
+	case s.Numeric && (first == '-' || ('0' <= first && first <= '9')):
 		return sc.scanOpaque(s, `"0"`)
 	case first == '"' && (s.Kind == Text || s.Kind == Word):
 		_, size := sc.readString()
@@ -79,7 +79,7 @@ func (sc *scanner) scanValue(s *Shape) *violation {
 
 	size := sc.skip()
 	isLiteral := first != '"' && first != '[' && first != '{' && size <= maxWordBytes
-	if isLiteral && (s.Kind == Scalar || first == 'n') || sc.addMismatch(size) {
+	if (isLiteral && (s.Kind == Scalar || first == 'n')) || sc.addMismatch(size) {
 		return nil
 	}
 	want := "want " + expectedJSON[s.Kind]

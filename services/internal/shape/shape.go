@@ -213,7 +213,7 @@ func (c *compiler) compileStruct(t reflect.Type, tag fieldTags) *Shape {
 
 	for _, f := range reflect.VisibleFields(t) {
 		name := f.Tag.Get("json")
-		if !f.IsExported() || name == "-" || f.Anonymous && name == "" {
+		if !f.IsExported() || name == "-" || (f.Anonymous && name == "") {
 			continue
 		}
 

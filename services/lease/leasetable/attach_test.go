@@ -143,7 +143,7 @@ func checkTied(rt *rapid.T, k *machine, model map[uint64]map[string]bool) {
 	checkIndex(rt, v)
 	rows := 0
 	for id := uint64(1); id <= 3; id++ {
-		if l, ok := Present(v, id); ok != (model[id] != nil) || ok && string(l.Meta) != "meta" {
+		if l, ok := Present(v, id); ok != (model[id] != nil) || (ok && string(l.Meta) != "meta") {
 			rt.Fatalf("lease %d: %+v, wanted: %v", id, l, model[id] != nil)
 		}
 		got, last := map[string]bool{}, attachment{}

@@ -29,7 +29,7 @@ type deadlines struct{ tree *btree.BTreeG[deadline] }
 const deadlineDegree = 32
 
 func newDeadlines() state.Index {
-	less := func(a, b deadline) bool { return a.at < b.at || a.at == b.at && a.id < b.id }
+	less := func(a, b deadline) bool { return a.at < b.at || (a.at == b.at && a.id < b.id) }
 	return &deadlines{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: deadlineDegree})}
 }
 
@@ -98,5 +98,5 @@ func Any(v *state.View) bool { return viewDeadlines(v).tree.Len() > 0 }
 func Due(v *state.View) bool {
 	d, ok := viewDeadlines(v).tree.Min()
 	_, now := Clock(v)
-	return ok && d.at <= now || viewDeadlines(v).canResume(v)
+	return (ok && d.at <= now) || viewDeadlines(v).canResume(v)
 }

@@ -274,7 +274,7 @@ func CloseIdle(tx *state.Tx, id uint64) {
 func (l *Lease) isIdle(r state.Reader) bool { return l.Auto && !l.hasKeys(r) }
 
 func (l *Lease) hasKeys(r state.Reader) bool {
-	return l.inline.Key != nil || l.hasOverflow && anyAttached(r, l.ID)
+	return l.inline.Key != nil || (l.hasOverflow && anyAttached(r, l.ID))
 }
 
 // HoldsOnly reports whether the lease has no attached key other than key.

@@ -126,7 +126,7 @@ func (k *Keeper) Renew() error {
 	defer k.mu.Unlock()
 
 	snap, now := *k.current.Load(), k.deps.Clock.Now()
-	if c := snap.nodeCert; c == nil || snap.signer == nil || now.After(c.Leaf.NotBefore) && now.Sub(c.Leaf.NotBefore) < pki.Before+pki.RenewAfter {
+	if c := snap.nodeCert; c == nil || snap.signer == nil || (now.After(c.Leaf.NotBefore) && now.Sub(c.Leaf.NotBefore) < pki.Before+pki.RenewAfter) {
 		return k.reloadInstalled()
 	}
 
@@ -143,7 +143,7 @@ func (k *Keeper) Renew() error {
 // installed certificate.
 func (k *Keeper) IssueDoor(_ context.Context, names []string) (*tls.Certificate, error) {
 	snap, now := k.current.Load(), k.deps.Clock.Now()
-	if c := snap.installed.listener; c != nil && (snap.listenerSigner == nil || snap.oldestCAIsExternal() && now.Before(c.Leaf.NotAfter)) {
+	if c := snap.installed.listener; c != nil && (snap.listenerSigner == nil || (snap.oldestCAIsExternal() && now.Before(c.Leaf.NotAfter))) {
 		return c, nil
 	}
 	if snap.listenerSigner == nil {

@@ -342,5 +342,5 @@ func isFileOrNonEmptyDir(path string) bool {
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
-	return len(entries) > 1 || len(entries) == 1 && entries[0].Name() != "lost+found"
+	return len(entries) > 1 || (len(entries) == 1 && entries[0].Name() != "lost+found")
 }

@@ -159,7 +159,7 @@ func (k *Keeper) newSnapshot(cluster string, t table.Trust) (*snapshot, error) {
 			snap.signer = authority
 		}
 		if old := snap.listenerSigner; old == nil ||
-			signs && (len(old.Chain) > 0 && len(a.Chain) > 0 || k.deps.Clock.Now().After(old.Certificate.NotAfter)) {
+			(signs && ((len(old.Chain) > 0 && len(a.Chain) > 0) || k.deps.Clock.Now().After(old.Certificate.NotAfter))) {
 			snap.listenerSigner = authority
 		}
 	}
@@ -287,7 +287,7 @@ func (k *Keeper) Follow(cluster string, t table.Trust) error {
 	if c := old.installed.node; c != nil && !next.bundle.IssuerOf(c.Leaf).IsZero() {
 		next.installed = old.installed
 	}
-	if next.nodeCert == nil || next.signer != nil && next.issuer != t.Signer {
+	if next.nodeCert == nil || (next.signer != nil && next.issuer != t.Signer) {
 		if next.signer == nil {
 			return errs.New(errs.Unavailable, "the cluster key is not on this node yet").Wrap(seal.ErrNoKey)
 		}

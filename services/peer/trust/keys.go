@@ -53,7 +53,7 @@ func (k *Keeper) GiveKeys(request []byte, known pki.Pin) ([]byte, error) {
 	if err != nil {
 		return nil, errs.New(errs.ProtocolViolation, "%s", err)
 	}
-	if pin, err := pki.PinOfKey(key); err != nil || !known.IsZero() && pin != known {
+	if pin, err := pki.PinOfKey(key); err != nil || (!known.IsZero() && pin != known) {
 		return nil, errs.New(errs.Forbidden, "the request is for a key other than the node's")
 	}
 	if len(k.deps.Keys.Keys()) == 0 {

@@ -22,7 +22,7 @@ const (
 func (n *Node) awaitMembers(ctx context.Context, index uint64) {
 	var wg sync.WaitGroup
 	for _, s := range n.Servers() {
-		if since, found := n.lagging.Load(s.ID); s.ID == n.id || found && time.Since(since.(time.Time)) < memberPause {
+		if since, found := n.lagging.Load(s.ID); s.ID == n.id || (found && time.Since(since.(time.Time)) < memberPause) {
 			continue
 		}
 		timeout := memberTimeout

@@ -28,7 +28,7 @@ var errTruncatedTail = errors.New("the end of the log was truncated, and the rep
 // node that was elected with placeholders in its log may build such a request before its first write as
 // leader fails.
 func refersToPlaceholder(req *raft.AppendEntriesRequest) bool {
-	return req.PrevLogEntry > 0 && req.PrevLogTerm == 0 ||
+	return (req.PrevLogEntry > 0 && req.PrevLogTerm == 0) ||
 		slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Type == placeholderType })
 }
 

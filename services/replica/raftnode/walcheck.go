@@ -167,7 +167,7 @@ func endsEarly(data []byte, validEnd, end int) bool {
 	pos := max(validEnd, walHeader)
 	for pos+walFrame <= written {
 		kind, n := data[pos], int(binary.LittleEndian.Uint32(data[pos+4:]))
-		if kind != walFrameEntry && kind != walFrameIndex || data[pos+1]|data[pos+2]|data[pos+3] != 0 || n > segment.MaxEntrySize {
+		if (kind != walFrameEntry && kind != walFrameIndex) || data[pos+1]|data[pos+2]|data[pos+3] != 0 || n > segment.MaxEntrySize {
 			return false
 		}
 		pos += walFrame + (n+7)&^7

@@ -517,7 +517,7 @@ func (m *Member) Put(ctx context.Context, key, value string) {
 		if err == nil {
 			return
 		}
-		if ctx.Err() != nil || !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.NoLeader) {
+		if ctx.Err() != nil || (!errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.NoLeader)) {
 			m.c.tb.Fatalf("node %s: %v", m.ID, err)
 		}
 	}

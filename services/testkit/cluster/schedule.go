@@ -91,7 +91,7 @@ func (c *Cluster) Run(ctx context.Context, s Schedule) {
 	start := time.Now()
 	for round := 0; round == 0 || time.Since(start) < s.For; round++ {
 		for _, i := range rnd.Perm(len(s.Faults)) {
-			if round > 0 && time.Since(start) >= s.For || ctx.Err() != nil {
+			if (round > 0 && time.Since(start) >= s.For) || ctx.Err() != nil {
 				break
 			}
 

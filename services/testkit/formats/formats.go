@@ -88,7 +88,7 @@ func newAuditChecker(reg *state.Registry) *auditChecker {
 	}
 	reg.Audit(func(_ *state.Tx, cmd *command.Command, all []state.Note) {
 		for i := range all {
-			c.lastNoted = c.lastNoted || all[i].Kind != "" && string(all[i].Name) != reg.KindName(cmd.Kind) // the kind's name marks a default record
+			c.lastNoted = c.lastNoted || (all[i].Kind != "" && string(all[i].Name) != reg.KindName(cmd.Kind)) // the kind's name marks a default record
 		}
 	})
 	return c

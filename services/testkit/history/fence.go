@@ -145,7 +145,7 @@ type fence struct {
 
 func (s fence) mayBeValid(token uint64) bool {
 	// A greater token belongs to an Acquire whose response was lost.
-	return token > s.maxToken || token == s.maxToken && !s.lost
+	return token > s.maxToken || (token == s.maxToken && !s.lost)
 }
 
 var fenceModel = porcupine.Model{
@@ -158,7 +158,7 @@ var fenceModel = porcupine.Model{
 		token := i.token
 		switch {
 		case i.kind == acquire:
-			return o.token > s.maxToken || o.token == s.maxToken && !s.lost && s.maxToken > 0, fence{maxToken: max(o.token, s.maxToken)}
+			return o.token > s.maxToken || (o.token == s.maxToken && !s.lost && s.maxToken > 0), fence{maxToken: max(o.token, s.maxToken)}
 		case i.kind == readHolder && o.token == 0:
 			return true, fence{maxToken: s.maxToken, lost: true}
 		case i.kind == readHolder:

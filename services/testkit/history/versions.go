@@ -113,7 +113,7 @@ func (s keyState) read(o versionOut) (bool, any) {
 	if !s.exists || o.rev == 0 {
 		return !s.exists && o.rev == 0, s
 	}
-	ok := o.value == s.value && (o.rev == s.rev && !s.revUnknown || o.rev > s.rev && s.revUnknown)
+	ok := o.value == s.value && ((o.rev == s.rev && !s.revUnknown) || (o.rev > s.rev && s.revUnknown))
 	s.rev, s.revUnknown = o.rev, false
 	return ok, s
 }

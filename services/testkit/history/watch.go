@@ -44,7 +44,7 @@ func NewLog(events []Event, head uint64) *Log {
 }
 
 func before(a, b Event) bool {
-	return a.Revision < b.Revision || a.Revision == b.Revision && a.Sub < b.Sub
+	return a.Revision < b.Revision || (a.Revision == b.Revision && a.Sub < b.Sub)
 }
 
 // Acknowledge adds acknowledged writes, which Check requires to be in the log.
@@ -258,7 +258,7 @@ func (c *feedChecker) checkBegin(after uint64) error {
 		return nil
 	}
 	reached := max(c.progressRev, c.last.Revision)
-	if after < reached || after > reached && after >= c.compactRev {
+	if after < reached || (after > reached && after >= c.compactRev) {
 		return fmt.Errorf("the watch restarts after %d, but had reached %d (compacted before %d): a bug in the test",
 			after, reached, c.compactRev)
 	}

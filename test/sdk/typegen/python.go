@@ -94,7 +94,7 @@ func writeTypedDict(b *bytes.Buffer, o object) {
 	}
 
 	needsQuotes := func(f field) bool {
-		return slices.Contains(invalidAttributes, f.name) || !token.IsIdentifier(f.name) && !token.IsKeyword(f.name)
+		return slices.Contains(invalidAttributes, f.name) || (!token.IsIdentifier(f.name) && !token.IsKeyword(f.name))
 	}
 	if slices.ContainsFunc(o.fields, needsQuotes) {
 		fmt.Fprintf(b, "\n\n%s = TypedDict(%q, {  # noqa: RUF100, UP013\n", o.name, o.name)

@@ -204,7 +204,7 @@ func fitting[T any](items []T, maxCount int) int {
 	size := 0
 	for i := range items {
 		encoded, _ := json.Marshal(&items[i]) // spans and log records always encode
-		if size += len(encoded); i == maxCount || i > 0 && size > maxResponseBytes {
+		if size += len(encoded); i == maxCount || (i > 0 && size > maxResponseBytes) {
 			return i
 		}
 	}

@@ -70,7 +70,7 @@ func (n *names) admit(s series, now time.Time) series {
 // has reports whether the names of a series are still admitted.
 func (n *names) has(s series) bool {
 	service := n.byService[s.service]
-	return s.service == api.Other || service != nil && (s.operation == api.Other || service.operations[s.operation] != nil)
+	return s.service == api.Other || (service != nil && (s.operation == api.Other || service.operations[s.operation] != nil))
 }
 
 // expire frees the places of idle names.

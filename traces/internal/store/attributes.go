@@ -119,7 +119,7 @@ func (q *scan) hasAttributes(r *record) bool {
 	var found [api.MaxFilterAttributes]bool
 	visit := attributeVisitor(func(key, value []byte) {
 		for i, a := range q.attributes {
-			found[i] = found[i] || a.Key == string(key) && a.Value == string(value)
+			found[i] = found[i] || (a.Key == string(key) && a.Value == string(value))
 		}
 	})
 	visit.resource(r)

@@ -81,7 +81,7 @@ func (s *Store) recoverFile(st *stream, name string) error {
 		return nil
 	}
 	seg := &segment{path: filepath.Join(s.dir, base)}
-	if extension == "idx.new" || extension == "idx" && !exists(seg.dataPath()) {
+	if extension == "idx.new" || (extension == "idx" && !exists(seg.dataPath())) {
 		return os.RemoveAll(filepath.Join(s.dir, name))
 	}
 	if extension != "seg" {

@@ -146,7 +146,7 @@ func (q *scan) appendCandidates(list []candidate, seg *segmentView, p period, ma
 
 	q.summaries(seg, p, func(sum *summary) {
 		bound, ok := match(sum)
-		if !ok || admitted != nil && !admitted[serviceBlock{sum.service, sum.offset}] {
+		if !ok || (admitted != nil && !admitted[serviceBlock{sum.service, sum.offset}]) {
 			return
 		}
 		if n := len(list) - 1; n >= 0 && list[n].seg == seg && list[n].offset == sum.offset {

@@ -243,7 +243,7 @@ func TestFindAgreesWithAFullScan(t *testing.T) {
 		})
 		want, longest := []api.TraceMatch{}, map[string]api.TraceMatch{}
 		for _, x := range all {
-			if x.service != r.Service || cmp.Or(r.Operation, x.name) != x.name || r.Failed && !x.failed || r.Succeeded && x.failed ||
+			if x.service != r.Service || cmp.Or(r.Operation, x.name) != x.name || (r.Failed && !x.failed) || (r.Succeeded && x.failed) ||
 				x.duration < time.Duration(r.MinDuration) || x.duration > cmp.Or(time.Duration(r.MaxDuration), x.duration) ||
 				x.start.Before(r.From) || x.start.After(r.To) {
 				continue

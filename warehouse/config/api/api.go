@@ -341,16 +341,16 @@ func (r *ItemsRequest) Check() error {
 
 // Fits reports whether i matches the Group, Prefix, Has and Deleted filters. It does not check Area.
 func (r *ItemsRequest) Fits(i *Item) bool {
-	if r.Group != "" && i.Group != r.Group || !strings.HasPrefix(i.Key, r.Prefix) {
+	if (r.Group != "" && i.Group != r.Group) || !strings.HasPrefix(i.Key, r.Prefix) {
 		return false
 	}
 	if i.Deleted {
-		return r.Deleted && len(r.Has) == 0 || slices.Contains(r.Has, IsDeleted)
+		return (r.Deleted && len(r.Has) == 0) || slices.Contains(r.Has, IsDeleted)
 	}
 	return len(r.Has) == 0 ||
-		i.Draft != nil && slices.Contains(r.Has, HasDraft) ||
-		i.Scheduled != nil && slices.Contains(r.Has, HasScheduled) ||
-		len(i.Gray) > 0 && slices.Contains(r.Has, HasGray)
+		(i.Draft != nil && slices.Contains(r.Has, HasDraft)) ||
+		(i.Scheduled != nil && slices.Contains(r.Has, HasScheduled)) ||
+		(len(i.Gray) > 0 && slices.Contains(r.Has, HasGray))
 }
 
 // ItemList is a page of items.

@@ -25,7 +25,7 @@ func (r *Rule) Check(field string) error {
 	if len(r.IPs) == 0 && len(r.Labels) == 0 && r.Percent == 0 {
 		return errs.Invalid(field, "", "at least one of ips, labels and percent")
 	}
-	if !(r.Percent == 0 || r.Percent >= 0.01 && r.Percent <= 100) {
+	if !(r.Percent == 0 || (r.Percent >= 0.01 && r.Percent <= 100)) {
 		return errs.Invalid(field+".percent", r.Percent, "0.01 to 100")
 	}
 

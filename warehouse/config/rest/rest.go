@@ -259,7 +259,7 @@ func parseResumePoint(c *gin.Context, req *api.EffectiveRequest) error {
 	if !ok && field == "revision" {
 		hash = req.Hash
 	}
-	if err != nil || hash == "" && (ok || field != "revision") {
+	if err != nil || (hash == "" && (ok || field != "revision")) {
 		return errs.Invalid(field, v, "an event ID from this stream, in the form REVISION.HASH")
 	}
 	req.Revision, req.Hash = n, hash

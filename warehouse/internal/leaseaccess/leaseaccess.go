@@ -94,7 +94,7 @@ func writtenBy(r state.Reader, key, user []byte) bool {
 	row, _ := r.Get(table.TableKV, key)
 	rec, err := table.DecodeRecord(row)
 	_, writer, _ := bytes.Cut(rec.Actor, []byte(":"))
-	return err == nil && (bytes.Equal(writer, user) || len(rec.Actor) == command.MaxActorBytes && bytes.HasPrefix(user, writer))
+	return err == nil && (bytes.Equal(writer, user) || (len(rec.Actor) == command.MaxActorBytes && bytes.HasPrefix(user, writer)))
 }
 
 // View returns the state against which to check keep-alives: the node's own for a holder, whom no new key

@@ -251,5 +251,5 @@ func ChangedSince(r state.Reader, storeRevision uint64, maxRows int, fn func(key
 		fn(l.Key, l.Kind == Delete)
 		return true
 	})
-	return err == nil && (reached || meta.Compact == 0 && rows <= maxRows), err
+	return err == nil && (reached || (meta.Compact == 0 && rows <= maxRows)), err
 }

@@ -36,7 +36,7 @@ func TestDump(t *testing.T) {
 		defer v.Release()
 		most := rapid.SampledFrom([]int{1, 20, dumpBatchBytes}).Draw(rt, "most")
 		err := dump(v, s.meta(), most, func(r uint64, n uint32, key []byte, rec *Record) error {
-			if r != rec.ModRevision || r < rev || r == rev && n != sub+1 || r > rev && n != 0 {
+			if r != rec.ModRevision || r < rev || (r == rev && n != sub+1) || (r > rev && n != 0) {
 				rt.Fatalf("%d/%d of %q at %d after %d/%d", r, n, key, rec.ModRevision, rev, sub)
 			}
 			rev, sub = r, n

@@ -150,13 +150,13 @@ func (im *importer) planReplay() ([]plannedKey, error) {
 		if !k.Deleted {
 			next = Record{CreateRevision: k.CreateRevision, ModRevision: k.ModRevision, Version: k.Version, Value: k.Value}
 		}
-		if k.ModRevision <= im.meta.Revision || next.ModRevision == prev.ModRevision && next.Version == prev.Version {
+		if k.ModRevision <= im.meta.Revision || (next.ModRevision == prev.ModRevision && next.Version == prev.Version) {
 			return prev, false, nil
 		}
 
 		creates := k.Version == 1 && k.CreateRevision == k.ModRevision
 		updates := k.Version == prev.Version+1 && k.CreateRevision == prev.CreateRevision
-		if prev.ModRevision >= k.ModRevision || !k.Deleted && !creates && !updates {
+		if prev.ModRevision >= k.ModRevision || (!k.Deleted && !creates && !updates) {
 			return prev, false, errs.New(errs.Compacted,
 				"the change of %.200q at revision %d does not follow from the copy's version %d; copy the keys again",
 				k.Key, k.ModRevision, prev.Version)

@@ -207,8 +207,8 @@ func (q *Query) Count(start, end []byte, rev uint64) (uint64, error) {
 		}
 		overBudget = overBudget || rows > logBudget
 		created, deleted := l.Kind == Put && l.Prev == 0, l.Kind == Delete
-		if !created && !deleted || bytes.Compare(l.Key, start) < 0 || (end != nil && bytes.Compare(l.Key, end) >= 0) ||
-			bytes.HasPrefix(l.Key, systemPrefix) && !systemRange || !q.canSee(l.Key) {
+		if (!created && !deleted) || bytes.Compare(l.Key, start) < 0 || (end != nil && bytes.Compare(l.Key, end) >= 0) ||
+			(bytes.HasPrefix(l.Key, systemPrefix) && !systemRange) || !q.canSee(l.Key) {
 			return !overBudget
 		}
 

@@ -89,7 +89,7 @@ func (b *resultBuilder) readOne() error {
 
 // add processes the next key of the range, and reports whether the scan should continue.
 func (b *resultBuilder) add(k []byte, rec *Record) bool {
-	if b.inOrder && (b.req.Limit > 0 && int64(len(b.res.Items)) == b.req.Limit || b.req.MaxBytes > 0 && b.bytes >= b.req.MaxBytes) {
+	if b.inOrder && ((b.req.Limit > 0 && int64(len(b.res.Items)) == b.req.Limit) || (b.req.MaxBytes > 0 && b.bytes >= b.req.MaxBytes)) {
 		b.res.More = true
 		return false
 	}

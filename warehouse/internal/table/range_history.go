@@ -253,7 +253,7 @@ func walkVersions(r state.Reader, start, end []byte, lo, hi uint64, fn func(key 
 			}
 		}
 
-		return h.err == nil && (then.mod == 0 && now.mod == 0 || fn(key, then, now))
+		return h.err == nil && ((then.mod == 0 && now.mod == 0) || fn(key, then, now))
 	})
 }
 

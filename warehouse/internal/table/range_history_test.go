@@ -169,7 +169,7 @@ func (m *model) lookRange(rt *rapid.T, q *Query) {
 	var want []*change
 	count := uint64(0)
 	for _, c := range m.then(req.Revision) {
-		if c.key < string(start) || end != nil && c.key >= string(end) {
+		if c.key < string(start) || (end != nil && c.key >= string(end)) {
 			continue
 		}
 		count++

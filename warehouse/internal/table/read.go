@@ -41,7 +41,7 @@ func (m Meta) CheckRevision(rev uint64) error {
 // tombstone, and ok is true. The caller must have validated rev.
 func At(r state.Reader, key []byte, rev uint64) (rec Record, ok bool, err error) {
 	rec, ok, err = Latest(r, key)
-	if err != nil || ok && rec.ModRevision <= rev {
+	if err != nil || (ok && rec.ModRevision <= rev) {
 		return rec, ok, err
 	}
 	if ok {

@@ -302,7 +302,7 @@ const sweptAll = 1 << 32
 
 // SweepDone reports whether all compacted history has been deleted.
 func (m Meta) SweepDone() bool {
-	return m.Swept > m.Compact || m.Swept == m.Compact && (m.Compact == 0 || m.SweptSub >= sweptAll)
+	return m.Swept > m.Compact || (m.Swept == m.Compact && (m.Compact == 0 || m.SweptSub >= sweptAll))
 }
 
 var metaKey = []byte("m")

@@ -216,7 +216,7 @@ func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, respBytes *int) err
 
 	rev, n := cmp.Or(req.Revision, m.Revision), int64(0)
 
-	if hasFilters(req) || req.Limit > 0 && needsSort(req) { // the result is not simply the first keys
+	if hasFilters(req) || (req.Limit > 0 && needsSort(req)) { // the result is not simply the first keys
 		if *respBytes > MaxTxnResponseBytes {
 			return nil
 		}
@@ -290,7 +290,7 @@ func (g *growth) extraResponseBytes(req *api.RangeRequest) int {
 	sum, largest := 0, 0
 	for i := range g.txnPuts {
 		p, n := &g.txnPuts[i], 0
-		if bytes.Compare(p.key, start) < 0 || end != nil && bytes.Compare(p.key, end) >= 0 {
+		if bytes.Compare(p.key, start) < 0 || (end != nil && bytes.Compare(p.key, end) >= 0) {
 			continue
 		}
 

@@ -35,7 +35,7 @@ func TestResponseLimitAppliesToSortedAndFilteredRanges(t *testing.T) {
 			}
 			ops = append(ops, put("d", "makes it a write"))
 			_, err := s.txn(&api.Txn{Then: ops})
-			if c.large != errs.Has(err, errs.TooLarge) || !c.large && err != nil {
+			if c.large != errs.Has(err, errs.TooLarge) || (!c.large && err != nil) {
 				t.Fatal(err)
 			}
 		})
@@ -65,7 +65,7 @@ func TestResponseLimitCountsEarlierPuts(t *testing.T) {
 			}
 			ops = append(ops, del("a", "zz")) // for the next case; the applier does not reject duplicate keys
 			_, err := s.txn(&api.Txn{Then: ops})
-			if c.large != errs.Has(err, errs.TooLarge) || !c.large && err != nil {
+			if c.large != errs.Has(err, errs.TooLarge) || (!c.large && err != nil) {
 				t.Fatal(err)
 			}
 		})

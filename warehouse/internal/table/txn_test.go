@@ -134,7 +134,7 @@ func (m *model) plain(t *api.Txn) (rev uint64, ok bool, answers []string) {
 }
 
 func relation(r api.CompareResult, order int) bool {
-	return r == api.Equal && order == 0 || r == api.Greater && order > 0 || r == api.Less && order < 0 || r == api.NotEqual && order != 0
+	return (r == api.Equal && order == 0) || (r == api.Greater && order > 0) || (r == api.Less && order < 0) || (r == api.NotEqual && order != 0)
 }
 
 func formatResults(r *api.TxnResult) (out []string) {
@@ -222,7 +222,7 @@ func modelTxn(rt *rapid.T, s *store, m *model) {
 func nestedAll(t *api.Txn) bool {
 	for _, ops := range [][]api.Op{t.Then, t.Else} {
 		for _, o := range ops {
-			if o.Delete != nil && string(o.Delete.End) == "\x00" || o.Txn != nil && nestedAll(o.Txn) {
+			if (o.Delete != nil && string(o.Delete.End) == "\x00") || (o.Txn != nil && nestedAll(o.Txn)) {
 				return true
 			}
 		}
@@ -251,7 +251,7 @@ func modelRevert(rt *rapid.T, s *store, m *model) {
 			continue
 		}
 		then, now := m.at(k, rev), m.at(k, before)
-		if then == nil && now == nil || then != nil && now != nil && then.value == now.value {
+		if (then == nil && now == nil) || (then != nil && now != nil && then.value == now.value) {
 			continue
 		}
 		ch := change{rev: before + 1, sub: sub, key: k, del: then == nil}

@@ -190,8 +190,8 @@ func (m *model) lookAt(rt *rapid.T, r state.Reader, rev uint64) {
 			rt.Fatalf("%q at %d: %v", k, rev, err)
 		}
 		last := m.last(k, rev)
-		swept := last == nil || last.del && last.rev < m.compact // or may be, of the past
-		if !ok && !swept || ok && (last == nil || rec.ModRevision != last.rev || rec.Deleted != last.del) {
+		swept := last == nil || (last.del && last.rev < m.compact) // or may be, of the past
+		if (!ok && !swept) || (ok && (last == nil || rec.ModRevision != last.rev || rec.Deleted != last.del)) {
 			rt.Fatalf("%q at %d: %v %+v; model %+v", k, rev, ok, rec, last)
 		}
 		if ok && !rec.Deleted {
@@ -264,10 +264,10 @@ func (m *model) lookVersion(rt *rapid.T, r state.Reader, key string, rev uint64)
 	rec, ok, err := Version(r, []byte(key), rev)
 	c := m.last(key, rev)
 	was := c != nil && c.rev == rev
-	if err != nil || ok && !was || was && !ok && c.rev >= m.compact {
+	if err != nil || (ok && !was) || (was && !ok && c.rev >= m.compact) {
 		rt.Fatalf("%q changed at %d: %v %v; model %v, compacted at %d", key, rev, ok, err, was, m.compact)
 	}
-	if ok && (rec.Deleted != c.del || !c.del && show(key, &rec) != c.show()) {
+	if ok && (rec.Deleted != c.del || (!c.del && show(key, &rec) != c.show())) {
 		rt.Fatalf("%q at %d: %+v; model %+v", key, rev, rec, c)
 	}
 }
@@ -277,7 +277,7 @@ func (m *model) lookSuperseded(rt *rapid.T, r state.Reader) {
 	for i := range m.changes {
 		c := &m.changes[i]
 		rec, ok, err := Superseded(r, c.rev, c.sub)
-		if err != nil || ok && c.prev == 0 || !ok && c.prev != 0 && c.rev > m.compact {
+		if err != nil || (ok && c.prev == 0) || (!ok && c.prev != 0 && c.rev > m.compact) {
 			rt.Fatalf("what %+v superseded, compacted at %d: %v %v", c, m.compact, ok, err)
 		}
 		if ok && show(c.key, &rec) != m.at(c.key, c.rev-1).show() {

@@ -51,7 +51,7 @@ func orderOfVisitor(n int) *order {
 	}
 
 	domain := "@example.com"
-	if n%200 == 0 || n < openingRush && n%8 == 0 {
+	if n%200 == 0 || (n < openingRush && n%8 == 0) {
 		domain = ".example.com"
 	}
 	return &order{Customer: customers[n%len(customers)] + domain, Product: products[n%len(products)], Quantity: 1 + rand.IntN(maxQuantity)}

@@ -43,7 +43,7 @@ func (r *Run) Execute(ctx context.Context, s Source) error {
 
 	r.Source, err = r.identify(ctx, s)
 	switch {
-	case r.Mode == CutOver && r.phase() == api.Open && (err == nil || errs.Has(err, errs.Unavailable) && r.Address == r.Record.Address):
+	case r.Mode == CutOver && r.phase() == api.Open && (err == nil || (errs.Has(err, errs.Unavailable) && r.Address == r.Record.Address)):
 		return r.resumeOpen(ctx, s)
 	case err != nil && r.phase() == api.Frozen:
 		return withAdvice(err, adviceFrozen)

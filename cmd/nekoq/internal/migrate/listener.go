@@ -91,7 +91,7 @@ func (r *Run) inspectListener(ctx context.Context) error {
 
 func (l *Listener) report(report *Report, node string, settings map[string]string) {
 	inCluster := settings["mode"] == "cluster"
-	if address := settings[l.AddressSetting]; address == "" || address == "auto" && inCluster {
+	if address := settings[l.AddressSetting]; address == "" || (address == "auto" && inCluster) {
 		report.Leave("clients", "", "their listener is off on NekoQ's node %s; set %s there, and restart it", node, l.AddressSetting)
 	}
 

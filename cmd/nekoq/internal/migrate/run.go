@@ -88,7 +88,7 @@ func (r *Run) Retry(ctx context.Context, request func() error) error {
 	delay := backoff.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for start := time.Now(); ; {
 		err := request()
-		if !isOutage(err) || ctx.Err() != nil || r.Mode != Follow && time.Since(start) >= r.Patience {
+		if !isOutage(err) || ctx.Err() != nil || (r.Mode != Follow && time.Since(start) >= r.Patience) {
 			return err
 		}
 

@@ -80,7 +80,7 @@ const (
 // HasStopped reports whether a Lingerer that has responded before counts as stopped, given its last error and
 // the time since that response. The error wraps syscall.ECONNREFUSED if all its addresses refuse connections.
 func HasStopped(err error, silence time.Duration) bool {
-	return errs.Has(err, errs.Unavailable) && (silence >= outagePeriod || silence >= refusedPeriod && errors.Is(err, syscall.ECONNREFUSED))
+	return errs.Has(err, errs.Unavailable) && (silence >= outagePeriod || (silence >= refusedPeriod && errors.Is(err, syscall.ECONNREFUSED)))
 }
 
 // Redact returns a URL, or several with commas between them, without credentials and queries. It does not

@@ -42,7 +42,7 @@ func (l *Log) Tail(lines, maxBytes int) (text []byte, cursor string, err error) 
 		begin = bytes.LastIndexByte(text[:begin-1], '\n') + 1
 	}
 	text = text[begin:]
-	if lines > 0 || cut && begin == 0 {
+	if lines > 0 || (cut && begin == 0) {
 		text = append(marker, text...)
 	}
 	return text, strconv.FormatInt(l.end, 10), nil

@@ -31,7 +31,7 @@ func TestFailedCheckDoesNotQuoteTheResponse(t *testing.T) {
 
 func TestCheckWithHostAndTLS(t *testing.T) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Host != "shop.test:8443" || r.TLS != nil && r.TLS.ServerName != "shop.test" {
+		if r.Host != "shop.test:8443" || (r.TLS != nil && r.TLS.ServerName != "shop.test") {
 			w.WriteHeader(http.StatusMisdirectedRequest)
 		}
 	})

@@ -125,7 +125,7 @@ func (r *reporter) run() {
 func (r *reporter) take(onlyUrgent bool) *api.InstanceReports {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.dirty || onlyUrgent && !r.urgent {
+	if !r.dirty || (onlyUrgent && !r.urgent) {
 		return nil
 	}
 

@@ -97,7 +97,7 @@ func (a *app) prepareNext() {
 		next.job, next.release = job{repairing: true, number: a.Active.Number}, a.Active
 	}
 
-	if p := a.preparation; p != nil && (p.job == next.job || p.staging && a.wantsStaged(p.number) && a.Step.Error != "") {
+	if p := a.preparation; p != nil && (p.job == next.job || (p.staging && a.wantsStaged(p.number) && a.Step.Error != "")) {
 		return // retries of a failed step do not interrupt the staging of its successor
 	}
 	a.cancelPreparation()

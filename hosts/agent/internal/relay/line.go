@@ -116,7 +116,7 @@ func prefixLevel(line string) plog.SeverityNumber {
 
 		name, _, hasColon := strings.Cut(strings.TrimLeft(word, "[<("), ":")
 		name = strings.TrimRightFunc(name, func(r rune) bool { return !unicode.IsLetter(r) })
-		marked := name == strings.ToUpper(name) || word[0] == '[' || hasColon && words == 0
+		marked := name == strings.ToUpper(name) || word[0] == '[' || (hasColon && words == 0)
 		level := otlp.Severity(name)
 		if level != plog.SeverityNumberUnspecified && marked && !slices.Contains(commonWords, strings.ToLower(name)) {
 			return level

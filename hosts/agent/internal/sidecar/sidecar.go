@@ -153,7 +153,7 @@ func (s *Sidecar) Close() {
 // variableName returns ORDER_API_URL for order-api.
 func variableName(service string) string {
 	return strings.Map(func(r rune) rune {
-		if 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+		if ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') {
 			return r
 		}
 		return '_'

@@ -109,7 +109,7 @@ func readTarZstd(in io.Reader, t *tree) error {
 
 // isZstd also accepts a skippable frame, with which the files of pzstd begin.
 func isZstd(magic []byte) bool {
-	return string(magic) == "\x28\xb5\x2f\xfd" || len(magic) == 4 && magic[0]&0xf0 == 0x50 && string(magic[1:]) == "\x2a\x4d\x18"
+	return string(magic) == "\x28\xb5\x2f\xfd" || (len(magic) == 4 && magic[0]&0xf0 == 0x50 && string(magic[1:]) == "\x2a\x4d\x18")
 }
 
 // tarStream bounds a decompressed stream, whose headers and padding can be a bomb too.
@@ -129,7 +129,7 @@ func (s *tarStream) Read(p []byte) (int, error) {
 	if s.left -= int64(n); s.left < 0 {
 		return 0, s.t.tooManyBytes()
 	}
-	s.ended = s.ended || n == 0 && errors.Is(err, io.EOF)
+	s.ended = s.ended || (n == 0 && errors.Is(err, io.EOF))
 	return n, err
 }
 

@@ -51,7 +51,7 @@ func CheckProgram(dir, name, goos, goarch string) error {
 	}
 
 	system, archs := platformOf(head)
-	if system == "" || system == goos && slices.ContainsFunc(archs, func(arch string) bool { return runsOn(system, arch, goarch) }) {
+	if system == "" || (system == goos && slices.ContainsFunc(archs, func(arch string) bool { return runsOn(system, arch, goarch) })) {
 		return nil
 	}
 	built := system
@@ -88,7 +88,7 @@ func checkInterpreter(name, script string) error {
 	_, err := os.Stat(words[0])
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
-	case strings.HasSuffix(line, "\r") && (missing || filepath.Base(words[0]) == "env" && len(words) == 2):
+	case strings.HasSuffix(line, "\r") && (missing || (filepath.Base(words[0]) == "env" && len(words) == 2)):
 		return errs.New(errs.InvalidArgument, "script %s has Windows (CRLF) line endings; convert them to LF", name)
 	case missing:
 		return errs.New(errs.NotFound,
@@ -114,8 +114,8 @@ func readHead(path string) ([]byte, error) {
 
 // runsOn allows for 32-bit compatibility modes and Rosetta.
 func runsOn(system, arch, host string) bool {
-	return arch == host || arch == "386" && host == "amd64" || arch == "arm" && host == "arm64" ||
-		system == "darwin" && arch == "amd64" && host == "arm64"
+	return arch == host || (arch == "386" && host == "amd64") || (arch == "arm" && host == "arm64") ||
+		(system == "darwin" && arch == "amd64" && host == "arm64")
 }
 
 // platformOf reads only the header, because the parsers in package debug are not meant for untrusted files.

@@ -215,7 +215,7 @@ func (t *tree) addSymlink(name, target string) error {
 	}
 
 	t.targets[name] = target
-	if err := t.root.Symlink(target, name); err != nil || t.uid == -1 && t.gid == -1 {
+	if err := t.root.Symlink(target, name); err != nil || (t.uid == -1 && t.gid == -1) {
 		return err
 	}
 	return t.root.Lchown(name, t.uid, t.gid)

@@ -82,7 +82,7 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 func needsCorrection(c *server.ConsumerConfig) bool {
 	return min(c.MaxDeliver, c.MaxAckPending) < -1 ||
 		min(c.MaxWaiting, c.MaxRequestBatch, c.MaxRequestMaxBytes) < 0 || c.MaxRequestExpires < 0 ||
-		len(c.BackOff) > 0 && cmp.Or(c.AckWait, server.JsAckWaitDefault) != c.BackOff[0]
+		(len(c.BackOff) > 0 && cmp.Or(c.AckWait, server.JsAckWaitDefault) != c.BackOff[0])
 }
 
 func checkConsumerName(name string) error {
@@ -254,8 +254,8 @@ func (s *stream) consumerAgreesWith(g *topology.NamedGroup, requested *server.Co
 
 	c, filters := s.consumerConfig(g), filtersOf(requested)
 	return agrees(requested.Description, c.Description) && agrees(max(requested.MaxDeliver, 0), c.MaxDeliver) &&
-		(len(requested.BackOff) == 0 && agrees(requested.AckWait, c.AckWait) ||
-			len(requested.BackOff) > 0 && slices.Equal(requested.BackOff, c.BackOff)) &&
+		((len(requested.BackOff) == 0 && agrees(requested.AckWait, c.AckWait)) ||
+			(len(requested.BackOff) > 0 && slices.Equal(requested.BackOff, c.BackOff))) &&
 		(len(filters) == 0 || slices.Equal(patterns(filters), patterns(s.topology.FiltersOf(s.name, g))))
 }
 
@@ -310,7 +310,7 @@ func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*st
 	}
 
 	hadFilters := group.Consumer != nil && len(group.Consumer.Filters) > 0
-	if len(def.Filters) == 0 && (exclusive || ownsQueue && hadFilters || len(s.topology.BindingsOf(s.name, name)) == 0) {
+	if len(def.Filters) == 0 && (exclusive || (ownsQueue && hadFilters) || len(s.topology.BindingsOf(s.name, name)) == 0) {
 		def.Filters = []string{">"}
 	}
 	return cmd, nil

@@ -102,7 +102,7 @@ func (s *stream) checkChange(g *topology.NamedGroup, req *consumerRequest) (unch
 	def, old := definitionOf(s.name, g), s.consumerConfig(g)
 	create := req.action == server.ActionCreate
 	switch config := encode(&req.config); {
-	case def != nil && (config == encode(&old) || create && config == def.Config):
+	case def != nil && (config == encode(&old) || (create && config == def.Config)):
 		return true, nil
 	case create && (def != nil || !s.consumerAgreesWith(g, &req.requested)):
 		return false, server.NewJSConsumerAlreadyExistsError()
@@ -113,7 +113,7 @@ func (s *stream) checkChange(g *topology.NamedGroup, req *consumerRequest) (unch
 	// Before cluster version 2, treat a compatible request as a no-op, so that applications can still
 	// start during an upgrade.
 	c := &req.requested
-	needsVersion2 := c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending ||
+	needsVersion2 := (c.MaxAckPending > 0 && c.MaxAckPending != server.JsDefaultMaxAckPending) ||
 		c.HeadersOnly || max(c.MaxRequestBatch, c.MaxRequestMaxBytes) > 0 || c.MaxRequestExpires > 0
 	return s.view.ClusterVersion() < clusterversion.StreamSettings && !needsVersion2 && s.consumerAgreesWith(g, c), nil
 }
@@ -260,7 +260,7 @@ func (a *API) deleteConsumer(ctx context.Context, r *request) (any, error) {
 }
 
 func (a *API) planDeletion(s *stream, g *topology.NamedGroup) func(context.Context) error {
-	ownsQueue := g.Name == topology.DefaultGroup || g.Consumer != nil && g.Consumer.OwnsQueue
+	ownsQueue := g.Name == topology.DefaultGroup || (g.Consumer != nil && g.Consumer.OwnsQueue)
 	switch {
 	case len(s.topology.GroupsOf(g.Queue)) > 1 || !ownsQueue:
 		return replica.Step(a.store, topology.KindDeleteGroup, &topology.Named{Name: g.Queue, Group: g.Name})

@@ -41,7 +41,7 @@ func decode(body []byte, v any, supported ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(supported, name) {
 			var value any
-			if json.Unmarshal(fields[name], &value) != nil || !isEmpty(value) && value != defaults[name] {
+			if json.Unmarshal(fields[name], &value) != nil || (!isEmpty(value) && value != defaults[name]) {
 				return unsupported(name, "omit it, or use a stream outside the domain")
 			}
 			continue

@@ -78,7 +78,7 @@ func (a *API) readMessage(ctx context.Context, name string, body []byte) (out *a
 		if err != nil {
 			return err
 		}
-		if m == nil || filter == "" && m.ID != from {
+		if m == nil || (filter == "" && m.ID != from) {
 			return server.NewJSNoMessageFoundError()
 		}
 
@@ -173,7 +173,7 @@ func (s *stream) checkOlderMessages() error {
 	if err != nil || queued.Messages == 0 || queued.First.Revision >= s.Stream.Since {
 		return err
 	}
-	if kept, err := s.find(queued.First, false /* newest */, nil); err != nil || kept != nil && kept.ID == queued.First {
+	if kept, err := s.find(queued.First, false /* newest */, nil); err != nil || (kept != nil && kept.ID == queued.First) {
 		return err
 	}
 	return apiError(server.JSStreamPurgeFailedF,

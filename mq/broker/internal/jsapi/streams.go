@@ -67,7 +67,7 @@ func (a *API) planStream(ctx context.Context, r *request, update bool) (*change,
 	case !exists:
 	case s.Log || s.Level == topology.AtMostOnce:
 		return nil, unsupported("name", "the topic "+s.name+" is an event log or at_most_once, so change it over REST")
-	case s.Stream != nil && (encode(&c) == encode(&old) || !update && encode(&c) == s.Stream.Config):
+	case s.Stream != nil && (encode(&c) == encode(&old) || (!update && encode(&c) == s.Stream.Config)):
 		return nil, nil
 	case !update && (s.Stream != nil || !s.agreesWith(&requested)):
 		return nil, server.NewJSStreamNameExistError()

@@ -174,5 +174,5 @@ func (im *importer) isRelayed(stream jetstream.Stream) bool {
 	}
 
 	relay, err := stream.Consumer(im.Ctx, mqttConsumer)
-	return info.State.Msgs == 0 || err == nil && relay.CachedInfo().Delivered.Stream >= info.State.LastSeq && relay.CachedInfo().NumAckPending == 0
+	return info.State.Msgs == 0 || (err == nil && relay.CachedInfo().Delivered.Stream >= info.State.LastSeq && relay.CachedInfo().NumAckPending == 0)
 }

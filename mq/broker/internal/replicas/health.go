@@ -158,8 +158,8 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: []string{c.server}}
 	isNew := row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost)
 	// A copy gets its metadata only at the end of its move, and a client may overwrite it at any time.
-	isMoved := c.Config.Metadata[MovedFromKey] != "" || prev.Store != "" && prev.Store != e.store
-	if isMoved || isNew && e.small {
+	isMoved := c.Config.Metadata[MovedFromKey] != "" || (prev.Store != "" && prev.Store != e.store)
+	if isMoved || (isNew && e.small) {
 		row.Keep = fullReplicas
 	}
 	if last := c.State.LastSeq; last > 0 {
@@ -187,7 +187,7 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 	if inMemory && !c.isLeader() {
 		row.Sequence = max(row.Sequence, prev.Sequence) // the election will tell
 	}
-	if (isOnlyCopy && !inMemory || inMemory && c.isLeader()) && c.State.LastSeq < prev.Sequence {
+	if ((isOnlyCopy && !inMemory) || (inMemory && c.isLeader())) && c.State.LastSeq < prev.Sequence {
 		row.Lost = e.now.UnixNano()
 	} else if !e.isLossExpired(prev) {
 		row.Lost = prev.Lost

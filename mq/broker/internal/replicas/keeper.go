@@ -64,7 +64,7 @@ func (k *Keeper) Run(ctx context.Context) {
 
 func (k *Keeper) round(ctx context.Context, srv *Server) error {
 	isLeader := !srv.JetStreamIsClustered() || srv.JetStreamIsLeader()
-	if !srv.JetStreamEnabled() || !isLeader && srv.HasLeader() {
+	if !srv.JetStreamEnabled() || (!isLeader && srv.HasLeader()) {
 		return nil
 	}
 

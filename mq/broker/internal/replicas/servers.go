@@ -38,7 +38,7 @@ type roster struct {
 // has kept its plain name.
 func (r *roster) isMember(name string) bool {
 	return slices.ContainsFunc(r.members, func(m api.Member) bool {
-		return name == ServerName(m) || name == m.ID && !r.responded[ServerName(m)]
+		return name == ServerName(m) || (name == m.ID && !r.responded[ServerName(m)])
 	})
 }
 
@@ -68,7 +68,7 @@ func (r *roster) formerPeers(peers []*server.PeerInfo) (former []*server.PeerInf
 
 	for _, p := range peers {
 		isNew := slices.ContainsFunc(r.members, func(m api.Member) bool { return natsserver.Hash(ServerName(m)) == p.Peer })
-		if r.isFormer(p.Name) || r.isUnknown(p.Name) && !isNew && len(accounted) == len(r.members) {
+		if r.isFormer(p.Name) || (r.isUnknown(p.Name) && !isNew && len(accounted) == len(r.members)) {
 			former = append(former, p)
 		}
 	}

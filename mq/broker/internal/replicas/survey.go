@@ -131,7 +131,7 @@ func (s *survey) hasSilentPeer() bool {
 
 // listNames sets s.names. It is called only when needed, since clients see an advisory for each API call.
 func (s *survey) listNames(ctx context.Context, srv *Server) {
-	if srv == nil || s.meta == nil && !s.responded[srv.Name()] || s.meta != nil && s.meta.Leader == "" {
+	if srv == nil || (s.meta == nil && !s.responded[srv.Name()]) || (s.meta != nil && s.meta.Leader == "") {
 		return
 	}
 	names := slices.Collect(maps.Keys(s.copies))

@@ -104,7 +104,7 @@ func (u *Usage) hasClients(name string, queue *topology.Queue) bool {
 	}
 	for group := range u.topo.EachGroup(name) {
 		// A dead letter on its way counts in no queue.
-		if count := queuetable.StoredCount(u.view, group.Number); count.Taken > 0 || count.Published > 0 && queue.Forwards() {
+		if count := queuetable.StoredCount(u.view, group.Number); count.Taken > 0 || (count.Published > 0 && queue.Forwards()) {
 			return true
 		}
 	}
@@ -143,5 +143,5 @@ func (e *ExchangeImport) InUse(u *Usage) bool {
 
 // InUse reports whether the stored binding must stay.
 func (b *BindingImport) InUse(u *Usage) bool {
-	return u.isClaimed(b.Claim(u.topo)) || u.queues[b.Queue] || b.ToTopic != "" && u.leadsToQueue(b.ToTopic)
+	return u.isClaimed(b.Claim(u.topo)) || u.queues[b.Queue] || (b.ToTopic != "" && u.leadsToQueue(b.ToTopic))
 }

@@ -29,7 +29,7 @@ func (u *update) isFull(b *backlog, size uint64) bool {
 		return false
 	}
 	return b.Messages >= u.limits.Messages || b.Bytes+size > u.limits.Bytes ||
-		u.totals.Bytes > u.limits.TotalBytes && b.Bytes+b.Messages*entryOverhead > u.limits.TotalBytes/u.totals.Backlogs
+		(u.totals.Bytes > u.limits.TotalBytes && b.Bytes+b.Messages*entryOverhead > u.limits.TotalBytes/u.totals.Backlogs)
 }
 
 // dropOldest frees about size bytes. A backlog that is above a limit, as after an import, does not shrink to it.

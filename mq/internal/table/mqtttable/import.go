@@ -106,7 +106,7 @@ const (
 
 func applyImport(tx *state.Tx, p Import) ([]byte, error) {
 	progress := stored.MustRead[Progress](tx, Meta, importKey)
-	if progress.Position != p.From || progress.Open && (p.From != Position{} || p.Problem != "") {
+	if progress.Position != p.From || (progress.Open && (p.From != Position{} || p.Problem != "")) {
 		return nil, errs.New(errs.Conflict, "another node has continued the import of MQTT's streams")
 	}
 

@@ -37,7 +37,7 @@ const (
 
 // Blocks reports whether the later publishes of a connection must not pass one with this outcome.
 func (m Mode) Blocks(o Outcome) bool {
-	return o == Later || o == Full && (m == Patient || m == Final) || o == Rejected && m == Final
+	return o == Later || (o == Full && (m == Patient || m == Final)) || (o == Rejected && m == Final)
 }
 
 // Fields defines the stored encoding.
@@ -64,17 +64,17 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 	if err != nil {
 		return Rejected
 	}
-	if p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID))) || p.Will != nil && !u.has(Wills, p.Will) {
+	if (p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID)))) || (p.Will != nil && !u.has(Wills, p.Will)) {
 		return Existed
 	}
 
 	targets, isLive := u.match(from, m.Topic, &p.Publication)
 	isQueued := len(targets) > 0 && statetable.Any(u.tx, Fanouts, nil, nil)
-	if isQueued && len(targets) > maxRows || TopicOf(topology.Of(u.tx), mqtttopic.Subject(m.Topic)) != p.Topic {
+	if (isQueued && len(targets) > maxRows) || TopicOf(topology.Of(u.tx), mqtttopic.Subject(m.Topic)) != p.Topic {
 		return Later
 	}
 	outcome := u.storeInTopic(p, m.Payload)
-	if outcome == Full && p.Mode != BestEffort || outcome == Rejected && (p.Mode == Strict || p.Mode == Final) {
+	if (outcome == Full && p.Mode != BestEffort) || (outcome == Rejected && (p.Mode == Strict || p.Mode == Final)) {
 		return outcome
 	}
 

@@ -37,7 +37,7 @@ func (u *update) feed(b *backlog) {
 	}
 
 	added, budget := 0, MaxScanned
-	hasRoom := func() bool { return added == 0 || b.Messages < b.Window && b.Bytes < maxOpenBytes } // live messages must not starve it
+	hasRoom := func() bool { return added == 0 || (b.Messages < b.Window && b.Bytes < maxOpenBytes) } // live messages must not starve it
 	u.tx.Scan(Feeds, numberKey(b.number), numberKey(b.number+1), func(key, from []byte) bool {
 		s := stored.MustRead[Subscription](u.tx, Subscriptions, key)
 		scan := RetainedScan{Filter: string(key[8:]), From: string(from)}

@@ -86,7 +86,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	}
 
 	s.kick(false /* byOperator */)
-	if s.Backlog != 0 && (p.CleanStart || s.EndsAt != 0 && stored.KeptUntil(u.tx, s.Since, s.EndsAt, u.now) <= u.now) {
+	if s.Backlog != 0 && (p.CleanStart || (s.EndsAt != 0 && stored.KeptUntil(u.tx, s.Since, s.EndsAt, u.now) <= u.now)) {
 		s.end()
 	}
 	if s.WillAt > u.now {

@@ -136,7 +136,7 @@ func beginConsumerTake(tx *state.Tx, g *topology.Group) *consumerTake {
 // has reached MaxAckPending, gets only redeliveries.
 func (t *takeOp) pick() (at slot, row []byte, ok bool) {
 	c := t.consumer
-	if c == nil || !c.pos.IsFilling() && !atMaxAckPending(c.Consumer, &t.count) {
+	if c == nil || (!c.pos.IsFilling() && !atMaxAckPending(c.Consumer, &t.count)) {
 		return t.popFirstFree()
 	}
 

@@ -227,7 +227,7 @@ func causeOfDeath(reason string, hold *Hold) string {
 	switch {
 	case reason == reasonRejected || reason == reasonExpired || reason == reasonMaxLength:
 		return reason
-	case reason == "delivered too often" || hold.Final && retried:
+	case reason == "delivered too often" || (hold.Final && retried):
 		return reasonDeliveryLimit
 	}
 	return reasonRejected

@@ -381,7 +381,7 @@ const (
 // limits for live messages, but are counted separately.
 func deadOverLimit(q *topology.Queue, count *Count) bool {
 	maxBytes := cmp.Or(q.DeadMaxBytes, q.MaxBytes)
-	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || maxBytes > 0 && count.DeadBytes > maxBytes
+	return count.DeadListed > cmp.Or(q.DeadMaxMessages, q.MaxMessages, DefaultDeadMessages) || (maxBytes > 0 && count.DeadBytes > maxBytes)
 }
 
 // deadExpires returns when a dead letter is deleted, or Forever.
@@ -423,7 +423,7 @@ func unindexDead(tx *state.Tx, group uint64, count *Count, id stored.ID, deadSin
 
 // scheduleDead schedules a check of the group's dead letters no later than at. A group has at most one dueDead row.
 func (c *Count) scheduleDead(tx *state.Tx, group, at uint64) {
-	if at == Forever || c.DeadDue != 0 && c.DeadDue <= at {
+	if at == Forever || (c.DeadDue != 0 && c.DeadDue <= at) {
 		return
 	}
 	c.unscheduleDead(tx, group)

@@ -215,7 +215,7 @@ func (r *dueRunner) deliverDelayed(at uint64, id stored.ID) error {
 		plan := publishPlan{publishBatch: &publishBatch{tx: r.tx, wall: r.now}, topic: topic, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
-	} else if len(groups) > 1 || len(groups) == 1 && len(d.Message) > MaxInlineBytes && r.tx.AtLeastVersion(clusterversion.SharedBodies) {
+	} else if len(groups) > 1 || (len(groups) == 1 && len(d.Message) > MaxInlineBytes && r.tx.AtLeastVersion(clusterversion.SharedBodies)) {
 		entry.Body, entry.ID, entry.Message = d.Number, id, nil
 		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}

@@ -74,7 +74,7 @@ func (t *transferOp) routeDelayed(key []byte) error {
 	m.NegateDelay()
 
 	owed, problem := t.republish(d.Topic, &routedMessage{message: m, wasDelayed: true, needsQueue: d.NeedsQueue}, d.Owed, true /* retries */)
-	if problem == "" || problem == noRoute && !d.NeedsQueue {
+	if problem == "" || (problem == noRoute && !d.NeedsQueue) {
 		t.tx.DeleteFound(Delayed, key)
 		d.release(t.tx, &t.counts, stored.ReadID(key))
 		return nil

@@ -173,7 +173,7 @@ func (r *dueRunner) handle(at uint64, kind byte, key []byte) (done bool, err err
 	case dueSeen:
 		return r.expireSeen(key), nil
 	case dueAckedHold:
-		if hold, present, err := statetable.Read[Hold](r.tx, Held, key); err != nil || present && hold.Acked {
+		if hold, present, err := statetable.Read[Hold](r.tx, Held, key); err != nil || (present && hold.Acked) {
 			r.tx.Delete(Held, key)
 			return true, err
 		}

@@ -32,8 +32,8 @@ func (e *eviction) dropOldest(queue *topology.Queue, group uint64) error {
 	tx := e.tx
 	count := StoredCount(tx, group)
 	overLimit := func() bool {
-		return queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages ||
-			queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes
+		return (queue.MaxMessages > 0 && count.Messages+count.DelayedListed > queue.MaxMessages) ||
+			(queue.MaxBytes > 0 && count.Bytes > queue.MaxBytes)
 	}
 	if !overLimit() {
 		return nil
@@ -46,7 +46,7 @@ func (e *eviction) dropOldest(queue *topology.Queue, group uint64) error {
 		if !ok {
 			break
 		}
-		if dropped == maxEvictedPerGroup || e.dropped >= MaxEvicted && tx.AtLeastVersion(clusterversion.Budgets) {
+		if dropped == maxEvictedPerGroup || (e.dropped >= MaxEvicted && tx.AtLeastVersion(clusterversion.Budgets)) {
 			if tx.AtLeastVersion(clusterversion.Budgets) {
 				tx.Put(Due, DueKey(e.now, dueOverflow, stored.GroupPrefix(group)), nil)
 			}

@@ -27,7 +27,7 @@ const DeliveryGrace = 250
 // timeToLive returns the shortest TTL that applies to a message in a group, or Forever.
 func timeToLive(tx *state.Tx, to target, m *stored.Message) uint64 {
 	ttl := cmp.Or(to.queue.TTL, Forever)
-	if m.TTL > 0 || m.AMQP != nil && m.AMQP.Expires {
+	if m.TTL > 0 || (m.AMQP != nil && m.AMQP.Expires) {
 		ttl = min(ttl, m.TTL)
 	}
 	if q := to.queue.AMQP; q != nil && q.MessageTTL != nil {

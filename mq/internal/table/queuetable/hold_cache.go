@@ -106,7 +106,7 @@ func (c *holdCache) refresh(tx *state.Tx, at slot) {
 		return
 	}
 	hold, _, err := statetable.Read[Hold](tx, Held, key)
-	if hold = stored.Intact(hold, err); hold.timeLeft(c.now) == 0 || hold.Requeued && !c.retries {
+	if hold = stored.Intact(hold, err); hold.timeLeft(c.now) == 0 || (hold.Requeued && !c.retries) {
 		if at.ID.Less(c.frontiers[at.rank]) {
 			c.unheld.Set(at)
 		}

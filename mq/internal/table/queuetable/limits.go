@@ -77,7 +77,7 @@ func queueFull(tx *state.Tx, to target, unit string, limit uint64) error {
 // admitUnrouted counts a delayed or prepared message that matches no binding toward its topic's limits,
 // if the message will be stored.
 func (p *publishPlan) admitUnrouted(size uint64) error {
-	if stored := p.phase.prepare || p.due > 0 && p.topic.Keeps(); !stored || !p.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
+	if stored := p.phase.prepare || (p.due > 0 && p.topic.Keeps()); !stored || !p.tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
 		return nil
 	}
 

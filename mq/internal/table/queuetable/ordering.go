@@ -112,7 +112,7 @@ func (w *workIndex) joinBacklog(at location, hash uint64) bool {
 	key := orderingKey{at.group, hash}
 	first, anyBlocked := w.firstBlocked(key)
 	known := w.backlogs[key]
-	if anyBlocked && first.hash == hash && first.less(blockedMessage{hash, at}) || known.count >= shortBacklog && known.last.less(at.slot) {
+	if (anyBlocked && first.hash == hash && first.less(blockedMessage{hash, at})) || (known.count >= shortBacklog && known.last.less(at.slot)) {
 		w.blocked.Set(blockedMessage{hash, at})
 		return true
 	}

@@ -206,7 +206,7 @@ func SplitCommit(r *state.View, f *Finish) (parts [][]stored.ID) {
 // topic's number.
 func readFinishItem(r state.Reader, number uint64, topic string, id stored.ID) (finishItem, error) {
 	p, present, err := statetable.Read[PreparedMessage](r, Prepared, id.Append(nil))
-	if err != nil || present && p.Topic == topic {
+	if err != nil || (present && p.Topic == topic) {
 		return finishItem{PreparedMessage: p}, err
 	}
 

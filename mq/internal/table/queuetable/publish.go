@@ -227,8 +227,8 @@ const defaultExchangeNumber = math.MaxUint32
 // newPlan returns an empty plan, or the reason why the producer group cannot publish to the topic.
 func (b *publishBatch) newPlan(topic, producer string) (*publishPlan, error) {
 	t, ok := b.topo.GetTopic(topic)
-	if topic == topology.DefaultExchange && b.tx.AtLeastVersion(clusterversion.AMQP) ||
-		topology.IsDefaultExchange(topic) && b.tx.AtLeastVersion(clusterversion.AMQPManagement) {
+	if (topic == topology.DefaultExchange && b.tx.AtLeastVersion(clusterversion.AMQP)) ||
+		(topology.IsDefaultExchange(topic) && b.tx.AtLeastVersion(clusterversion.AMQPManagement)) {
 		t.Number = defaultExchangeNumber
 	} else if !ok {
 		return nil, topology.NotFound("topic", topic)
@@ -329,7 +329,7 @@ func filterTargets(targets []target, topic string, m *routedMessage) []target {
 
 // admit checks a message against the limits of its groups and adds it to their counters.
 func (p *publishPlan) admit(m *routedMessage) error {
-	if err := p.admitToExchanges(m); err != nil || p.postpones(m) && !p.phase.prepare {
+	if err := p.admitToExchanges(m); err != nil || (p.postpones(m) && !p.phase.prepare) {
 		return err
 	}
 	size := uint64(len(m.bytes))

@@ -78,7 +78,7 @@ func (t *transferOp) republish(exchange string, m *routedMessage, owed []uint64,
 
 	// An attempt that will be repeated in full must leave no trace in the topic.
 	taken := len(m.targets)+len(m.delayedBy)+len(m.rejectedBy) > len(full)
-	if retries && !taken && (full != nil || problem == noRoute && m.needsQueue) {
+	if retries && !taken && (full != nil || (problem == noRoute && m.needsQueue)) {
 		return owed, problem
 	}
 	t.add(plan, m)
@@ -92,8 +92,8 @@ func (t *transferOp) skipTargets(m *routedMessage, owed []uint64) {
 	}
 	matched := len(m.targets)
 	m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool {
-		return owed != nil && !slices.Contains(owed, to.group) ||
-			m.message.AMQP != nil && slices.Contains(m.message.AMQP.DiedIn, topology.QueueNameOf(t.tx, to.group))
+		return (owed != nil && !slices.Contains(owed, to.group)) ||
+			(m.message.AMQP != nil && slices.Contains(m.message.AMQP.DiedIn, topology.QueueNameOf(t.tx, to.group)))
 	})
 	m.narrowed = (owed != nil || len(m.targets) < matched) && t.tx.AtLeastVersion(clusterversion.AMQPManagement)
 }

@@ -103,7 +103,7 @@ func ScanPast(r state.Reader, group uint64, list string, fn func(PastMessage) bo
 
 func (d *DelayedMessage) waitsFor(r state.Reader, group uint64, id stored.ID) bool {
 	_, listed := r.Get(DelayedFor, delayedKey(group, id))
-	return listed || !d.Listed && slices.Contains(d.Groups, group)
+	return listed || (!d.Listed && slices.Contains(d.Groups, group))
 }
 
 // Restore is the payload of KindRestore; api.RestoreMessagesRequest describes its fields. A message keeps its ID,
@@ -164,20 +164,20 @@ func (p *Restore) Compare(r state.Reader, g *topology.Group) (outcomes []byte, _
 	for i, m := range p.Messages {
 		delayed, pending, err := statetable.Read[DelayedMessage](r, Delayed, m.ID.Append(nil))
 		sent, present, findErr := findMessage(r, g.Number, ranks, m.ID)
-		differs := pending && (delayed.Time != m.Sent || len(m.Message) > 0 && !bytes.Equal(delayed.Message, m.Message))
+		differs := pending && (delayed.Time != m.Sent || (len(m.Message) > 0 && !bytes.Equal(delayed.Message, m.Message)))
 		unseen := state.WasSkipped(r, m.ID.Revision) // one of the last writes of a lost site
 
 		switch {
 		case err != nil || findErr != nil:
 			return nil, cmp.Or(err, findErr)
-		case m.ID.Revision > r.Revision() || differs || present && sent != m.Sent:
+		case m.ID.Revision > r.Revision() || differs || (present && sent != m.Sent):
 			return nil, errs.New(errs.FailedPrecond,
 				"message %d-%d is from another cluster; extract it into that cluster, or into one restored from it", m.ID.Revision, m.ID.Place)
-		case present || pending && delayed.waitsFor(r, g.Number, m.ID):
+		case present || (pending && delayed.waitsFor(r, g.Number, m.ID)):
 			outcomes = append(outcomes, pastPresent)
 		case !pending && m.Due > stored.WallOf(r): // a delayed message outlives its queues
 			outcomes = append(outcomes, pastCancelled)
-		case intact && !unseen || p.Offset+uint64(i) < done:
+		case (intact && !unseen) || p.Offset+uint64(i) < done:
 			outcomes = append(outcomes, pastConsumed)
 		default:
 			outcomes = append(outcomes, pastMissing)
@@ -207,7 +207,7 @@ func applyRestore(tx *state.Tx, p Restore) ([]byte, error) {
 		return nil, err
 	}
 	outcomes, err := p.Compare(tx, &group)
-	if err != nil || p.lostNothing(tx, &group) && !slices.Contains(outcomes, pastMissing) {
+	if err != nil || (p.lostNothing(tx, &group) && !slices.Contains(outcomes, pastMissing)) {
 		return outcomes, err
 	}
 
@@ -240,7 +240,7 @@ func applyRestore(tx *state.Tx, p Restore) ([]byte, error) {
 func restoreLive(tx *state.Tx, to target, count *Count, past *PastMessage) (fits bool) {
 	m, id, size := stored.Intact(stored.DecodeMessage(past.Message)), past.ID, uint64(len(past.Message))
 	messages, used := count.Used()
-	if checkFits(tx, to, messages+1, used+size) != nil || to.queue.LimitsLength() && checkLength(tx, to, count, &m) != nil {
+	if checkFits(tx, to, messages+1, used+size) != nil || (to.queue.LimitsLength() && checkLength(tx, to, count, &m) != nil) {
 		return false
 	}
 	count.Bytes += size

@@ -72,7 +72,7 @@ func (p *publishPlan) trimLog() {
 		return
 	}
 	overLimit := func(l *Log, _ uint64) bool {
-		return p.topic.KeepMessages > 0 && l.Messages > p.topic.KeepMessages || p.topic.KeepBytes > 0 && l.Bytes > p.topic.KeepBytes
+		return (p.topic.KeepMessages > 0 && l.Messages > p.topic.KeepMessages) || (p.topic.KeepBytes > 0 && l.Bytes > p.topic.KeepBytes)
 	}
 	full := func(dropped int) bool { return dropped == 2*len(p.messages) }
 	trimRetained(p.tx, p.topic.Number, full, overLimit)

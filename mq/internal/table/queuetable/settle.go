@@ -145,7 +145,7 @@ func (s *settleOp) run() (Settled, error) {
 func checkSettleSize(tx *state.Tx, settles ...Settle) error {
 	size := 0
 	for _, p := range settles {
-		if p.Action != Reject && p.Action != Retry || !tx.AtLeastVersion(clusterversion.Budgets) {
+		if (p.Action != Reject && p.Action != Retry) || !tx.AtLeastVersion(clusterversion.Budgets) {
 			continue
 		}
 		for _, r := range p.Receipts {
@@ -219,7 +219,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	if g.Number != r.Group {
 		*g, _ = topology.Of(s.tx).GetGroupByNumber(r.Group)
 	}
-	if g.Number == 0 || s.p.Queue != "" && g.Queue != s.p.Queue {
+	if g.Number == 0 || (s.p.Queue != "" && g.Queue != s.p.Queue) {
 		return Gone, false, nil
 	}
 	at := location{r.Group, slot{rankOfPriority(r.Priority), r.ID}}
@@ -249,7 +249,7 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 		return 0, false, err
 	}
 	s.dropTimer(at, hold)
-	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || g.Consumer != nil && atMaxAckPending(g.Consumer, s.count(r.Group))
+	s.wakeConsumers = s.wakeConsumers || hold.Order != 0 || (g.Consumer != nil && atMaxAckPending(g.Consumer, s.count(r.Group)))
 	switch s.p.Action {
 	case Ack:
 		hold.Token = r.Token // on an exactly_once topic, a later delivery's acknowledgement must not pass as a repetition

@@ -68,7 +68,7 @@ func (p *publishPlan) admitToStream(m *routedMessage) error {
 	if limit := p.topic.KeepMessages; limit > 0 && s.DiscardNew && p.streamLog.Messages > limit {
 		return s.LimitError(errs.QuotaExceeded, "maximum messages exceeded", "max_msgs", limit)
 	}
-	if limit := p.topic.KeepBytes; limit > 0 && (size > limit || s.DiscardNew && p.streamLog.Bytes > limit) {
+	if limit := p.topic.KeepBytes; limit > 0 && (size > limit || (s.DiscardNew && p.streamLog.Bytes > limit)) {
 		return s.LimitError(errs.QuotaExceeded, "maximum bytes exceeded", "max_bytes", limit)
 	}
 	return nil
@@ -299,7 +299,7 @@ func (s *StreamTx) enforceLimits(now uint64) (done bool) {
 		}
 
 		// With DiscardNew, only age removes messages, even after a size limit was lowered.
-		if t.Stream.DiscardNew || (t.KeepMessages == 0 || l.Messages <= t.KeepMessages) && (t.KeepBytes == 0 || l.Bytes <= t.KeepBytes) {
+		if t.Stream.DiscardNew || ((t.KeepMessages == 0 || l.Messages <= t.KeepMessages) && (t.KeepBytes == 0 || l.Bytes <= t.KeepBytes)) {
 			if t.KeepAge == 0 {
 				return true
 			}

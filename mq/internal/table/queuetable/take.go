@@ -315,7 +315,7 @@ func (t *takeOp) serve(worker uint64) (more bool, err error) {
 		}
 
 		t.bytes += entry.Bytes
-		if t.worker == nil || delivered > 0 && t.bytes > t.worker.MaxBytes {
+		if t.worker == nil || (delivered > 0 && t.bytes > t.worker.MaxBytes) {
 			t.work.free.Set(location{t.group, at}) // the cursor has moved past it, so the index must track it
 			return t.worker != nil, nil
 		}
@@ -421,7 +421,7 @@ func (t *takeOp) flushTimer() {
 
 func (t *takeOp) isFinal(attempt uint64) bool {
 	return attempt >= cmp.Or(t.queue.MaxDeliveries, MaxDeliveries) ||
-		attempt >= topology.QuorumDeliveries && t.tx.AtLeastVersion(clusterversion.AMQPManagement) && t.queue.HasDefaultLimit()
+		(attempt >= topology.QuorumDeliveries && t.tx.AtLeastVersion(clusterversion.AMQPManagement) && t.queue.HasDefaultLimit())
 }
 
 // popFirstFree returns the first free message in delivery order, and removes it from the free set or

@@ -153,7 +153,7 @@ func (w *workIndex) clear() {
 	w.timers = newTree(timer.lessByLease)
 	w.wallTimers = newTree(timer.lessByWall)
 	w.finalTimers = newTree(func(a, b timer) bool {
-		return a.leaseDeadline < b.leaseDeadline || a.leaseDeadline == b.leaseDeadline && a.less(b.location)
+		return a.leaseDeadline < b.leaseDeadline || (a.leaseDeadline == b.leaseDeadline && a.less(b.location))
 	})
 	w.leased = newTree(leasedHold.less)
 	w.leasedCounts = newTree(func(a, b leasedCount) bool { return a.group < b.group })
@@ -479,7 +479,7 @@ func Deliverable(v *state.View, group, wall uint64) (ready bool, recheckIn uint6
 	count := StoredCount(v, group)
 	g, _ := topology.Read(v).GetGroupByNumber(group)
 	_, anyFree := w.firstFree(group)
-	ready = anyFree || count.Messages > count.Held && (g.Consumer == nil || !atMaxAckPending(g.Consumer, &count))
+	ready = anyFree || (count.Messages > count.Held && (g.Consumer == nil || !atMaxAckPending(g.Consumer, &count)))
 
 	left, held := w.untilFirstEnd(group, instantOf(v).atLeast(wall))
 	switch {

@@ -53,7 +53,7 @@ type headerBudget struct{ used, omitted int }
 func (b *headerBudget) admit(name, value string) bool {
 	const reserved = 1 << 10
 	used := b.used + derivedOverhead + len(name) + len(value)
-	if name == "" || len(name) > content.MaxShortString || used > MaxDerivedBytes || used > MaxDerivedBytes-reserved && !isTraceHeader(name) {
+	if name == "" || len(name) > content.MaxShortString || used > MaxDerivedBytes || (used > MaxDerivedBytes-reserved && !isTraceHeader(name)) {
 		b.omitted++
 		return false
 	}
@@ -98,7 +98,7 @@ func deriveHeaders(p content.Properties) []Header {
 	for field, value := range p.Headers().All() {
 		name := EscapeHeaderName(field)
 		i, isProperty := propertyOfHeader(name)
-		shadows := isProperty && (len(p[i]) > 0 || i == content.UserID) || name == SubjectHeader
+		shadows := (isProperty && (len(p[i]) > 0 || i == content.UserID)) || name == SubjectHeader
 		if shadows || len(value.Data) > MaxDerivedBytes {
 			budget.omitted++
 		} else {

@@ -30,7 +30,7 @@ func (i ID) Next() ID { return ID{i.Revision, i.Place + 1} }
 
 // Less reports whether i was published before j.
 func (i ID) Less(j ID) bool {
-	return i.Revision < j.Revision || i.Revision == j.Revision && i.Place < j.Place
+	return i.Revision < j.Revision || (i.Revision == j.Revision && i.Place < j.Place)
 }
 
 // Append appends the ID as a part of a key, which sorts like less.

@@ -84,7 +84,7 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte
 // checkConsumer enforces the stream's consumer limit, and rejects overlapping filters on a work-queue stream.
 func checkConsumer(t *topology.Topology, topic *topology.Topic, p *SetConsumer, exists bool) error {
 	s, k := topic.Stream, &p.Consumer
-	if s == nil || s.MaxConsumers == 0 && s.Retention != topology.RetainWorkQueue {
+	if s == nil || (s.MaxConsumers == 0 && s.Retention != topology.RetainWorkQueue) {
 		return nil
 	}
 	others := slices.DeleteFunc(t.GroupsBoundTo(s.Name), func(g topology.NamedGroup) bool { return g.ConsumerName(s.Name) == k.Name })
@@ -97,7 +97,7 @@ func checkConsumer(t *topology.Topology, topic *topology.Topic, p *SetConsumer, 
 
 	for _, g := range others {
 		overlaps := func(filter string) bool { return topology.OverlapsAny(k.Filters, filter) }
-		if !exists && len(k.Filters) == 0 || slices.ContainsFunc(t.FiltersOf(s.Name, &g), overlaps) {
+		if (!exists && len(k.Filters) == 0) || slices.ContainsFunc(t.FiltersOf(s.Name, &g), overlaps) {
 			return errs.New(errs.Conflict, "filter_subject: on a workqueue stream each subject has one consumer, and this one overlaps with %q",
 				g.ConsumerName(s.Name)).
 				With(errs.Detail{Field: "filter_subject", Value: g.ConsumerName(s.Name)})
@@ -123,7 +123,7 @@ func patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]str
 	_, replacesOwn := queuetable.UnusedDefaultGroup(tx, p.Queue)
 	for _, g := range t.GroupsOf(p.Queue) {
 		switch {
-		case g.Name == group || g.Name == topology.DefaultGroup && replacesOwn:
+		case g.Name == group || (g.Name == topology.DefaultGroup && replacesOwn):
 		case g.Consumer != nil && g.Consumer.Stream == k.Stream && len(g.Consumer.Filters) > 0:
 			filters = append(filters, g.Consumer.Filters...)
 		default:

@@ -73,7 +73,7 @@ func (q *AMQPQueue) Fields(c *record.Codec) {
 
 func (q *Queue) Exclusive() bool { return q.AMQP != nil && q.AMQP.Owner != Client{} }
 
-func (q *Queue) IsTemporary() bool { return q.Exclusive() || q.AMQP != nil && q.AMQP.AutoDelete }
+func (q *Queue) IsTemporary() bool { return q.Exclusive() || (q.AMQP != nil && q.AMQP.AutoDelete) }
 
 func (q *Queue) SingleActive() bool { return q.AMQP != nil && q.AMQP.SingleActive }
 
@@ -163,7 +163,7 @@ const QuorumDeliveries = 21
 
 // HasDefaultLimit reports whether q is a quorum queue for which nobody has chosen a delivery limit.
 func (q *Queue) HasDefaultLimit() bool {
-	if q.AMQP == nil || q.MaxDeliveries != UnlimitedDeliveries && q.MaxDeliveries != QuorumDeliveries {
+	if q.AMQP == nil || (q.MaxDeliveries != UnlimitedDeliveries && q.MaxDeliveries != QuorumDeliveries) {
 		return false
 	}
 	queueType, _ := q.AMQP.Arguments.Get("x-queue-type")

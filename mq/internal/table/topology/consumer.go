@@ -170,7 +170,7 @@ func (t *Topology) QueueFor(stream, name string) string {
 		}
 	}
 	for _, queue := range names {
-		if _, exists := t.GetQueue(queue); !exists || queue == base && !t.IsBoundElsewhere(queue, "") {
+		if _, exists := t.GetQueue(queue); !exists || (queue == base && !t.IsBoundElsewhere(queue, "")) {
 			return queue
 		}
 	}
@@ -181,7 +181,7 @@ func (t *Topology) QueueFor(stream, name string) string {
 func PatternOf(topic, filter string) string {
 	root, rest, _ := strings.Cut(filter, ".")
 	switch {
-	case root == "*" || root == ">" || root == topic && rest == ">":
+	case root == "*" || root == ">" || (root == topic && rest == ">"):
 		return ""
 	case root == topic:
 		return rest

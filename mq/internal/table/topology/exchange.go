@@ -200,7 +200,7 @@ func (b *AMQPBinding) conditions() iter.Seq2[[]byte, content.Value] {
 		mode, _ := b.Arguments.Get(matchArgument)
 		withX := bytes.HasSuffix(mode.Data, []byte("-with-x"))
 		for name, value := range b.Arguments.All() {
-			ignored := string(name) == matchArgument || !withX && bytes.HasPrefix(name, []byte("x-"))
+			ignored := string(name) == matchArgument || (!withX && bytes.HasPrefix(name, []byte("x-")))
 			if !ignored && !yield(name, value) {
 				return
 			}

@@ -310,7 +310,7 @@ func (x *topologyIndex) changeTopic(name string, value []byte) {
 	if bound.Alternate != "" && bound.Exchange == nil {
 		x.alternates.Set(bound.Alternate+"\x00"+name, name)
 	}
-	if _, hidden := x.tombstones.Get(endSource + name); prev.Level != bound.Level && (!hidden || existed && bound.exists) {
+	if _, hidden := x.tombstones.Get(endSource + name); prev.Level != bound.Level && (!hidden || (existed && bound.exists)) {
 		bound.bindings.Scan(func(key string, b *Binding) bool {
 			x.indexBinding(key, b, bound.Level)
 			return true

@@ -73,7 +73,7 @@ func matchesPattern(pattern, key string) bool {
 			return key != ""
 		}
 		word, restOfKey, moreKey := strings.Cut(key, ".")
-		if want != "*" && want != word || word == "" && want == "*" || morePattern != moreKey {
+		if (want != "*" && want != word) || (word == "" && want == "*") || morePattern != moreKey {
 			return false
 		}
 		if !morePattern {
@@ -181,7 +181,7 @@ func equalValues(a, b content.Value) bool {
 	}
 
 	isText := func(v content.Value) bool { return v.Type == content.TypeString || v.Type == content.TypeBytes }
-	return (a.Type == b.Type || isText(a) && isText(b)) && bytes.Equal(a.Data, b.Data)
+	return (a.Type == b.Type || (isText(a) && isText(b))) && bytes.Equal(a.Data, b.Data)
 }
 
 func asNumber(v content.Value) (float64, bool) {

@@ -21,7 +21,7 @@ func matchesByDefinition(pattern, key []string) bool {
 	case len(pattern) == 0:
 		return len(key) == 0
 	case pattern[0] == "#":
-		return matchesByDefinition(pattern[1:], key) || len(key) > 0 && matchesByDefinition(pattern, key[1:])
+		return matchesByDefinition(pattern[1:], key) || (len(key) > 0 && matchesByDefinition(pattern, key[1:]))
 	}
 	return len(key) > 0 && (pattern[0] == "*" || pattern[0] == key[0]) && matchesByDefinition(pattern[1:], key[1:])
 }

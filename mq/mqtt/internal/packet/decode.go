@@ -34,13 +34,13 @@ func DecodeConnect(body []byte) (c Connect, _ error) {
 	switch {
 	case name != "MQTT" && name != "MQIsdp":
 		return Connect{}, Malformed.Errorf("the protocol name is %.20q instead of MQTT", name)
-	case name != "MQTT" || c.Version != V311 && c.Version != V5:
+	case name != "MQTT" || (c.Version != V311 && c.Version != V5):
 		return Connect{Version: V311}, UnsupportedVersion.Errorf("the protocol level is %d; use MQTT 3.1.1 or 5", level)
 	}
 
 	flags := r.byte()
-	if flags&reservedFlag != 0 || flags&willQoSBits == willQoSBits || flags&willFlag == 0 && flags&(willQoSBits|willRetainFlag) != 0 ||
-		c.Version == V311 && flags&(userFlag|passwordFlag) == passwordFlag {
+	if flags&reservedFlag != 0 || flags&willQoSBits == willQoSBits || (flags&willFlag == 0 && flags&(willQoSBits|willRetainFlag) != 0) ||
+		(c.Version == V311 && flags&(userFlag|passwordFlag) == passwordFlag) {
 		r.fail(Malformed, "the connect flags %#02x are invalid", flags)
 	}
 	c.CleanStart, c.KeepAlive = flags&cleanStartFlag != 0, uint16(r.number(2))
@@ -79,7 +79,7 @@ const (
 func DecodePublish(v Version, flags byte, body []byte) (Publish, error) {
 	r := reader{rest: body}
 	p := Publish{Topic: string(r.text()), QoS: flags >> 1 & 3, Retain: flags&retainFlag != 0, Dup: flags&dupFlag != 0}
-	if p.QoS == 3 || p.QoS == 0 && p.Dup {
+	if p.QoS == 3 || (p.QoS == 0 && p.Dup) {
 		r.fail(Malformed, "the publish flags %#x are invalid", flags)
 	}
 	if p.QoS > 0 {
@@ -159,7 +159,7 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 func (r *reader) options(v Version, f *Filter) {
 	options := r.byte()
 	f.QoS, f.NoLocal, f.RetainAsPublished, f.RetainHandling = options&3, options&4 != 0, options&8 != 0, options>>4
-	if f.QoS == 3 || f.RetainHandling > 2 || v == V311 && options > 2 {
+	if f.QoS == 3 || f.RetainHandling > 2 || (v == V311 && options > 2) {
 		r.fail(Malformed, "the subscription options %#02x are invalid", options)
 	}
 }

@@ -242,6 +242,6 @@ func replacesRows(spec *ast.AlterTableSpec) bool {
 		})
 	}
 	return slices.ContainsFunc(spec.Options, func(o *ast.TableOption) bool {
-		return o.Tp == ast.TableOptionUnion || o.Tp == ast.TableOptionEngine && strings.EqualFold(o.StrValue, "BLACKHOLE")
+		return o.Tp == ast.TableOptionUnion || (o.Tp == ast.TableOptionEngine && strings.EqualFold(o.StrValue, "BLACKHOLE"))
 	})
 }

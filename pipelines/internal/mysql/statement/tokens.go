@@ -83,7 +83,7 @@ func (s Session) token(text string, qualified bool) (token, rest string) {
 		return quote(s.decode(token)), rest
 	case strings.Trim(token, digits) == "" && strings.HasPrefix(rest, "."):
 		return token, rest[1+s.wordLength(rest[1:]):] // without the fraction
-	case strings.HasPrefix(rest, "'") && (n == 1 && strings.Contains("xXbBnN", token) || token[0] == '_'):
+	case strings.HasPrefix(rest, "'") && ((n == 1 && strings.Contains("xXbBnN", token)) || token[0] == '_'):
 		return s.token(rest, false) // without the prefix
 	}
 	return token, rest
@@ -146,7 +146,7 @@ func isASCII(text string) bool {
 }
 
 func isWordByte(c byte) bool {
-	return c >= utf8.RuneSelf || c == '_' || c == '$' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	return c >= utf8.RuneSelf || c == '_' || c == '$' || ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
 }
 
 func isName(token string) bool { return token != "``" && (token[0] == '`' || isWordByte(token[0])) }

@@ -22,7 +22,7 @@ type tests struct {
 
 func (t *tests) match(e *event.Event, v rawjson.Value) bool {
 	passed, found := t.search(e, v)
-	return passed || t.absent && !found
+	return passed || (t.absent && !found)
 }
 
 // search looks into arrays. An object is not a value, so it does not exist.
@@ -173,7 +173,7 @@ func wildcard(text []byte) test {
 			parts = append(parts, nil)
 			continue
 		case '\\':
-			if i++; i == len(text) || text[i] != '*' && text[i] != '\\' {
+			if i++; i == len(text) || (text[i] != '*' && text[i] != '\\') {
 				return nil
 			}
 		}

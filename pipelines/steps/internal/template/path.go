@@ -167,7 +167,7 @@ func (s *selection) addSlice(slice spec.SliceSelector, array rawjson.Value) {
 
 	i, step, first := 0, slice.Step(), len(s.values)
 	for element := range array.Elements() {
-		if step > 0 && lower <= i && i < upper && (i-lower)%step == 0 || step < 0 && lower < i && i <= upper && (upper-i)%step == 0 {
+		if (step > 0 && lower <= i && i < upper && (i-lower)%step == 0) || (step < 0 && lower < i && i <= upper && (upper-i)%step == 0) {
 			s.add(element)
 		}
 		i++

@@ -29,7 +29,7 @@ func ListDue(r state.Reader, rule string, now time.Time) ([]Alert, error) {
 	pending := CountPending(r, receiver.ID)
 	due := slices.DeleteFunc(firing, func(a Alert) bool {
 		needsReminder := receiver.Repeat > 0 && pending == 0 && now.Sub(a.Queued()).Abs() >= receiver.Repeat
-		return !a.Withheld && !needsReminder || silences.Find(&a) != ""
+		return (!a.Withheld && !needsReminder) || silences.Find(&a) != ""
 	})
 	return due[:min(len(due), max(api.MaxPending-pending, 0))], nil
 }

@@ -42,7 +42,7 @@ func (s *Silence) Fields(c *record.Codec) {
 // followClock keeps an active silence active when the clock goes back to before its start, and when it returns.
 func (s *Silence) followClock(from, now int64) {
 	at := time.Unix(0, now)
-	if s.State(time.Unix(0, from)) != api.SilenceActive || s.Rewound <= 0 && !at.Before(s.Starts) {
+	if s.State(time.Unix(0, from)) != api.SilenceActive || (s.Rewound <= 0 && !at.Before(s.Starts)) {
 		return
 	}
 
@@ -96,7 +96,7 @@ func (active ActiveSilences) MatchJob(area, name string) bool {
 
 func matches(pattern, name string) bool {
 	prefix, isPrefix := strings.CutSuffix(pattern, "*")
-	return name == pattern || isPrefix && strings.HasPrefix(name, prefix)
+	return name == pattern || (isPrefix && strings.HasPrefix(name, prefix))
 }
 
 // applySetSilence stores a silence and returns its row. It also deletes expired ones.

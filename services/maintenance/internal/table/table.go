@@ -60,7 +60,7 @@ func Register(reg *state.Registry) {
 
 func applySet(tx *state.Tx, cmd *command.Command, p Set) ([]byte, error) {
 	prev, active, err := Get(tx, p.ID, p.Joined)
-	if err != nil || active == p.On && prev.Reason == p.Reason {
+	if err != nil || (active == p.On && prev.Reason == p.Reason) {
 		return nil, err
 	}
 

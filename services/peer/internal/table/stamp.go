@@ -29,7 +29,7 @@ func (s Stamps) Renew(random uint32) Stamps {
 // The first stamp is an exception, since the node may have stopped before replicating it: it is renewed
 // once anyway, and remains known as the previous stamp.
 func (s Stamps) MayRenew(inTable Stamp) bool {
-	return inTable == s.Current || inTable == 0 && s.Previous == 0
+	return inTable == s.Current || (inTable == 0 && s.Previous == 0)
 }
 
 // IsStale reports whether the data directory never had the table's stamp, and is therefore stale. A stamp

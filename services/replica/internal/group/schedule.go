@@ -158,7 +158,7 @@ func (q *Queue) moveLocked(b *Batch, l *lane) bool {
 	if !q.mayTakeLocked(l, b.began) || l.pausedUntil.After(b.began) {
 		return false
 	}
-	if b.Len() == command.MaxBatchCommands || b.Len() > 0 && b.bytes+l.head.size > command.MaxBatchBytes {
+	if b.Len() == command.MaxBatchCommands || (b.Len() > 0 && b.bytes+l.head.size > command.MaxBatchBytes) {
 		return false
 	}
 

@@ -142,8 +142,8 @@ func errReadOnlyWithSchedule(o *Op) error {
 func checkImportParts(o *Op) error {
 	for i := range o.Parts {
 		p := &o.Parts[i]
-		incomplete := p.Content == nil && p.Kind != api.PartHistory || p.Kind == api.PartHistory && p.Release == nil ||
-			p.Kind == api.PartScheduled && p.At == nil || p.Kind == api.PartGray && p.Rule == nil
+		incomplete := (p.Content == nil && p.Kind != api.PartHistory) || (p.Kind == api.PartHistory && p.Release == nil) ||
+			(p.Kind == api.PartScheduled && p.At == nil) || (p.Kind == api.PartGray && p.Rule == nil)
 		if incomplete {
 			return errs.Damaged("a configuration command", "part %d of %s is incomplete", i, o.Path())
 		}

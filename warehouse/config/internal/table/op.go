@@ -85,7 +85,9 @@ func decodeBatch(payload []byte) (Batch, error) {
 		return nil, err
 	}
 
-	sizeMatches := func(c *api.Content, b []byte) bool { return c == nil && len(b) == 0 || c != nil && c.Size == len(b) }
+	sizeMatches := func(c *api.Content, b []byte) bool {
+		return (c == nil && len(b) == 0) || (c != nil && c.Size == len(b))
+	}
 	for i := range batch {
 		o := &batch[i]
 		ok := sizeMatches(o.Content, o.Bytes) && sizeMatches(o.Schema, o.SchemaBytes)

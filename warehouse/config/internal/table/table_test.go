@@ -442,7 +442,7 @@ func TestReplay(t *testing.T) {
 				if r.IntN(3) > 0 {
 					o.Content, o.Bytes = text(fmt.Sprint("c", r.IntN(5)))
 				}
-				if o.Verb == DoDraft && o.Content == nil || o.Verb == DoGray && o.Content == nil {
+				if (o.Verb == DoDraft && o.Content == nil) || (o.Verb == DoGray && o.Content == nil) {
 					o.Content, o.Bytes = text("x")
 				}
 				b = append(b, o)

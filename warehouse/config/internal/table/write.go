@@ -195,7 +195,7 @@ func CheckCondition(o *Op, row *Row, live bool) error {
 // createRow returns a new row for an unknown or deleted item. Only an op that carries content, an import,
 // or the rollback of a deleted item can create one. A deleted item keeps its ID and release numbers.
 func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
-	hasContent := o.Content != nil && (o.Verb == DoDraft || o.Verb == DoPublish || o.Verb == DoSchedule || o.Verb == DoGray) ||
+	hasContent := (o.Content != nil && (o.Verb == DoDraft || o.Verb == DoPublish || o.Verb == DoSchedule || o.Verb == DoGray)) ||
 		o.Verb == DoImport
 	if !hasContent && !(known && o.Verb == DoRollback) {
 		return old, NotFound(o.Address)
@@ -217,7 +217,7 @@ func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
 }
 
 func (w *writer) applyVerb(o *Op, row *Row) error {
-	if o.Verb == DoDraft && o.Content == nil || o.Verb == DoSchedule && o.At == nil {
+	if (o.Verb == DoDraft && o.Content == nil) || (o.Verb == DoSchedule && o.At == nil) {
 		return errs.Damaged("the configuration", "the operation %q is incomplete", o.Verb)
 	}
 	if err := checkImportParts(o); err != nil {

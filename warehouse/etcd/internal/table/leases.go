@@ -47,7 +47,7 @@ func checkLeaseGuard(tx *state.Tx, condition []byte) error {
 	for _, id := range leases {
 		l, _ := leasetable.Present(tx, id)
 		holds := l.HeldBy(user) && tx.ClusterVersion() >= clusterversion.EtcdLeaseHolders
-		if !ok || !holds && !MayWriteLease(permissions, from, tx, id) {
+		if !ok || (!holds && !MayWriteLease(permissions, from, tx, id)) {
 			return errs.New(errs.Forbidden, "user %q lacks write permission on some keys of lease %x", user, id)
 		}
 	}

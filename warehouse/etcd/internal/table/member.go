@@ -71,7 +71,7 @@ func validURLs(urls []string) bool {
 	}
 	for i, u := range urls {
 		scheme, address, ok := strings.Cut(u, "://")
-		if !ok || scheme != "http" && scheme != "https" || address == "" || len(u) > MaxURLBytes {
+		if !ok || (scheme != "http" && scheme != "https") || address == "" || len(u) > MaxURLBytes {
 			return false
 		}
 		if slices.ContainsFunc(urls[:i], func(o string) bool { return AddressOf(o) == address }) {

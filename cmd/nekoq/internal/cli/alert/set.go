@@ -90,7 +90,7 @@ func readCondition(f *pflag.FlagSet, rule *api.Rule) (err error) {
 	var chosen []conditionFlag
 	for _, c := range conditionFlags {
 		all = append(all, "--"+c.name)
-		if on, _ := f.GetBool(c.name); on || c.parse != nil && f.Changed(c.name) {
+		if on, _ := f.GetBool(c.name); on || (c.parse != nil && f.Changed(c.name)) {
 			chosen = append(chosen, c)
 		}
 	}

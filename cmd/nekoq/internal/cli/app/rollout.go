@@ -171,7 +171,7 @@ func (a *app) followRollout(ctx context.Context, apps client.Apps, start *api.Ap
 	switch s := &p.last; {
 	case s.Failure != "":
 		return p.failed(s.Failure)
-	case s.State != api.AppRunning || start.Rollout != nil && s.Current != start.Rollout.Release:
+	case s.State != api.AppRunning || (start.Rollout != nil && s.Current != start.Rollout.Release):
 		return p.failed("another change replaced the rollout; the app is now " + output.Words(s.State))
 	}
 	return a.printState(&p.last, nil)

@@ -48,7 +48,7 @@ func (filter *filterFlags) register(f *pflag.FlagSet) {
 // parse completes the embedded Filter from the flags that are not bound to its fields.
 func (filter *filterFlags) parse(f *pflag.FlagSet) (err error) {
 	if filter.key != "" {
-		if filter.Kind != "" && filter.Kind != "key" || filter.Name != "" {
+		if (filter.Kind != "" && filter.Kind != "key") || filter.Name != "" {
 			return errs.New(errs.InvalidArgument, "--key cannot be combined with --kind or --name")
 		}
 		filter.Kind, filter.Name = "key", filter.key

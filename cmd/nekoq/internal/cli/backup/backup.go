@@ -191,7 +191,7 @@ func (a *app) progressPrinter(verb string) func(current, total int64) {
 			lastTenth = 0
 		}
 		previous = current
-		if total <= 0 || 10*current/total <= lastTenth || !a.Terminal && time.Since(printed) < logProgressInterval {
+		if total <= 0 || 10*current/total <= lastTenth || (!a.Terminal && time.Since(printed) < logProgressInterval) {
 			return
 		}
 		lastTenth, printed = 10*current/total, time.Now()

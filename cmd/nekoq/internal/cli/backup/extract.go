@@ -82,7 +82,7 @@ func (a *app) printPass(phase string, run *extract.Run, moment time.Time, pass f
 	totals = map[string]int{extract.Create: 0, extract.Overwrite: 0, extract.Unchanged: 0, extract.Consumed: 0, extract.Skip: 0}
 	run.Report = func(item extract.Item) {
 		totals[item.Action] += item.Count
-		if item.Action == extract.Skip || !run.Write && item.Action != extract.Unchanged {
+		if item.Action == extract.Skip || (!run.Write && item.Action != extract.Unchanged) {
 			item.Name = output.Printable([]byte(item.Name), 0)
 			text := fmt.Sprintf("%-9s  %-18s  %s  %s", item.Action, output.Count(item.Count, item.Kind), item.Name, item.Reason)
 			printLine(strings.TrimSpace(text), map[string]any{"phase": phase, "item": item})

@@ -67,7 +67,7 @@ tools, print one at a time with --only.`,
 			if only != "doors" {
 				nodeCSR, err = applicant.RequestNode()
 			}
-			if err == nil && (only == "doors" || only == "" && settings.TLS.CertFile == "") {
+			if err == nil && (only == "doors" || (only == "" && settings.TLS.CertFile == "")) {
 				listenerCSR, err = applicant.RequestDoors(listenerNames(names, applicant, settings))
 			}
 

@@ -193,7 +193,7 @@ func (p *pod) enrol(ctx context.Context, c *client.Client) error {
 func (p *pod) publish(ctx context.Context) error {
 	ca, caErr := os.ReadFile(p.path(trust.Folder, trust.AuthorityFile))
 	s, err := p.getSecret(ctx)
-	if err = cmp.Or(caErr, err); err != nil || bytes.Equal(s.Data[caKey], ca) && len(s.Data[metricsTokenKey]) > 0 {
+	if err = cmp.Or(caErr, err); err != nil || (bytes.Equal(s.Data[caKey], ca) && len(s.Data[metricsTokenKey]) > 0) {
 		return err
 	}
 	data := map[string][]byte{caKey: ca}

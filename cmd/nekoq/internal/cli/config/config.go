@@ -111,7 +111,7 @@ func (a *app) contentFlags(cmd *cobra.Command, contentType *string) func(args []
 // looksLikeFileName reports whether the user probably forgot --file: content names an existing file, or
 // is a single word with the extension of a configuration format.
 func looksLikeFileName(content string) bool {
-	return invocation.IsFile(content) || format.TypeOf(content) != api.Text && !strings.ContainsAny(content, " \t\n=:{}[]\"'")
+	return invocation.IsFile(content) || (format.TypeOf(content) != api.Text && !strings.ContainsAny(content, " \t\n=:{}[]\"'"))
 }
 
 // secretFlag adds --secret to cmd. The returned function returns the flag's value, or nil if it was not given.
@@ -164,7 +164,7 @@ func printItem(t *output.Table, item *client.ConfItem) {
 		t.Row("release", fmt.Sprintf("%d: %s, %s, %s by %s at %s", r.Number, r.Type,
 			output.Count(plaintextSize(r.Content), "byte"), r.By, r.Actor, output.UTC(r.Time)))
 	}
-	if item.Release != nil && item.Release.Secret || item.Draft != nil && item.Draft.Secret {
+	if (item.Release != nil && item.Release.Secret) || (item.Draft != nil && item.Draft.Secret) {
 		t.Row("secret", "yes")
 	}
 	if d := item.Draft; d != nil {

@@ -92,7 +92,7 @@ func (s *State) PrintDeleted(name string, err error) error {
 // WriteUntrusted writes text from another machine to w, which is s.Stdout or s.Stderr. It neutralises
 // control characters for a terminal, and keeps them for a pipe or file.
 func (s *State) WriteUntrusted(w io.Writer, text string) error {
-	if isTerminal(w) || s.Terminal && w == s.Stdout {
+	if isTerminal(w) || (s.Terminal && w == s.Stdout) {
 		text = output.Neutralize(text)
 	}
 	_, err := io.WriteString(w, text)

@@ -106,7 +106,7 @@ func (s *State) resolve(named string) (Connection, error) {
 		conn.Endpoints = keepTLSPrefix(given.Endpoints, conn.Endpoints)
 	}
 
-	if given.HasCredentials() || given.Cert != "" && conn.Name != "" {
+	if given.HasCredentials() || (given.Cert != "" && conn.Name != "") {
 		conn.User, conn.Token, conn.SessionOf = given.User, given.Token, ""
 	}
 	if given.Cert != "" {
@@ -152,7 +152,7 @@ func (s *State) selectContext(named string) (Connection, error) {
 	}
 
 	file, err := s.Contexts().Load()
-	if err != nil && named == "" && (len(s.given.Endpoints) > 0 || hasNode && errors.Is(err, fs.ErrPermission)) {
+	if err != nil && named == "" && (len(s.given.Endpoints) > 0 || (hasNode && errors.Is(err, fs.ErrPermission))) {
 		return local, nil // the file is not needed, or the node's OS user runs with another user's HOME
 	}
 	if err != nil {

@@ -142,7 +142,7 @@ func (a *app) importCrontab(cmd *cobra.Command, path, text string, opts *importF
 func (a *app) applyCrontab(ctx context.Context, c *client.Client, req *api.ApplyRequest) error {
 	cause := a.applyJobs(ctx, c, req)
 	sendsEmail := slices.ContainsFunc(req.Jobs, func(job api.NamedSpec) bool { return job.Email != nil })
-	if !sendsEmail || !errs.Has(cause, errs.FailedPrecond) && !errs.Has(cause, errs.VersionTooOld) {
+	if !sendsEmail || (!errs.Has(cause, errs.FailedPrecond) && !errs.Has(cause, errs.VersionTooOld)) {
 		return cause
 	}
 

@@ -152,7 +152,7 @@ func readHistory(
 			return nil, 0, err
 		}
 		versions = append(versions, page.Items...)
-		if !page.More || len(page.Items) == 0 || limit > 0 && len(versions) >= limit {
+		if !page.More || len(page.Items) == 0 || (limit > 0 && len(versions) >= limit) {
 			return versions, page.CompactRevision, nil
 		}
 	}

@@ -159,7 +159,7 @@ only the value is written. With -o json, the value is base64.`,
 		}
 
 		explicitFormat := cmd.Flags().Changed("output") || a.Getenv("NEKOQ_OUTPUT", "") != ""
-		if *raw || !a.Terminal && !explicitFormat {
+		if *raw || (!a.Terminal && !explicitFormat) {
 			_, err := a.Stdout.Write(res.KV.Value)
 			return err
 		}

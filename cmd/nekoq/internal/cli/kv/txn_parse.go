@@ -297,7 +297,7 @@ func parseOperation(flag, line string) (op form.Operation, err error) {
 	}
 
 	args := f.Args()
-	if len(args) < minArgs || len(args) > maxArgs || prefix && len(args) > 1 {
+	if len(args) < minArgs || len(args) > maxArgs || (prefix && len(args) > 1) {
 		return op, errs.Invalid(flag, line, operationSyntax)
 	}
 

@@ -108,7 +108,7 @@ func awaitState(ctx context.Context, pipelines client.Pipelines, r *api.Applied,
 	for {
 		p := &r.Pipeline
 		staleFailure := r.Outcome == api.Updated && p.State == api.Failed && p.LastErrorAt.Equal(lastErrorAt)
-		if !staleFailure && !slices.Contains([]string{api.Pending, api.Starting}, p.State) || !time.Now().Before(deadline) {
+		if (!staleFailure && !slices.Contains([]string{api.Pending, api.Starting}, p.State)) || !time.Now().Before(deadline) {
 			return
 		}
 

@@ -89,7 +89,7 @@ func (a *app) readSteps(files, args []string) (*pipelinefile.Definition, error) 
 
 	var names []string
 	for i := range defs {
-		if len(args) == 0 && len(defs) == 1 || len(args) == 1 && defs[i].Name == args[0] {
+		if (len(args) == 0 && len(defs) == 1) || (len(args) == 1 && defs[i].Name == args[0]) {
 			return &defs[i], nil
 		}
 		names = append(names, defs[i].Name)

@@ -305,7 +305,7 @@ func allowSessions(rules *rulewriter.List, sessions consulRules) {
 		rules.Allow("read", "lease", rulewriter.All)
 	}
 
-	if len(write) > 0 && !write.IsAll() || len(read) > 0 && !read.IsAll() {
+	if (len(write) > 0 && !write.IsAll()) || (len(read) > 0 && !read.IsAll()) {
 		rules.Leave(`its access to the sessions of only some nodes; grant session_prefix ""`)
 	}
 }

@@ -51,7 +51,7 @@ func TestConsulKeyRulesEqualLongestPrefix(t *testing.T) {
 				if r.kind == "key" {
 					rank += 5
 				}
-				if rank > best && (key == r.name || r.kind == "key_prefix" && strings.HasPrefix(key, r.name)) {
+				if rank > best && (key == r.name || (r.kind == "key_prefix" && strings.HasPrefix(key, r.name))) {
 					level, best = r.level, rank
 				}
 			}

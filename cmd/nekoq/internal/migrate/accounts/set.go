@@ -161,7 +161,7 @@ func (s *Set) renameRoles(stored map[string]string, prefix string) {
 	var roles []api.ImportedRole
 	for _, r := range s.roles {
 		old := subject{s, "role", r.Name}
-		for isTaken(stored, r.Name) || r.Name != old.name && used[r.Name] {
+		for isTaken(stored, r.Name) || (r.Name != old.name && used[r.Name]) {
 			r.Name = prefix + r.Name
 		}
 		if err := checkName(r.Name); err != nil {

@@ -238,7 +238,7 @@ func instanceDifference(want, have *naming.Instance) string {
 	}
 	note(want.Port == have.Port && slices.Equal(want.Ports, have.Ports), "the ports differ")
 	note(slices.Equal(want.Tags, have.Tags), "the tags differ")
-	note(maps.Equal(want.Metadata, have.Metadata) || have.Edited != nil && len(have.Edited.Metadata) > 0, "the metadata differs")
+	note(maps.Equal(want.Metadata, have.Metadata) || (have.Edited != nil && len(have.Edited.Metadata) > 0), "the metadata differs")
 	note(want.Data == have.Data, "the addresses, weights, checks or node differ")
 
 	for _, r := range want.Results {

@@ -78,7 +78,7 @@ func (l *lingerer) renew(ctx context.Context, all bool) error {
 
 	now := time.Now()
 	for id, lease := range l.leases {
-		if lease.expired.Load() || lease.ended.Load() || !all && now.Before(lease.renewAt) {
+		if lease.expired.Load() || lease.ended.Load() || (!all && now.Before(lease.renewAt)) {
 			continue
 		}
 

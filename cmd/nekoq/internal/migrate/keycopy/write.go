@@ -49,7 +49,7 @@ func Load(ctx context.Context, run *migrate.Run, revision uint64, keys Keys) err
 		return sendErr
 	}
 
-	if err != nil || len(next.keys) == 0 && status.Revision != 0 && status.Revision == revision && status.MinRevision == revision {
+	if err != nil || (len(next.keys) == 0 && status.Revision != 0 && status.Revision == revision && status.MinRevision == revision) {
 		return err
 	}
 	return sendLast(ctx, run, api.ImportRequest{Action: api.ImportLoad, Revision: revision, Keys: next.take()})
@@ -71,7 +71,7 @@ func Replay(ctx context.Context, run *migrate.Run, revision uint64, changes []Ke
 	var next batch
 	for i, k := range changes {
 		neverStored := isReserved(k.Key) || len(k.Key) > api.MaxImportKey
-		if k.Deleted && neverStored || last[version{string(k.Key), k.ModRevision}] != i {
+		if (k.Deleted && neverStored) || last[version{string(k.Key), k.ModRevision}] != i {
 			continue
 		}
 		if k.Deleted {
@@ -95,7 +95,7 @@ type batch struct {
 }
 
 func (b *batch) fits(k *Key) bool {
-	return len(b.keys) == 0 || len(b.keys) < api.MaxImportBatch && b.bytes+len(k.Key)+len(k.Value) <= batchBytes
+	return len(b.keys) == 0 || (len(b.keys) < api.MaxImportBatch && b.bytes+len(k.Key)+len(k.Value) <= batchBytes)
 }
 
 func (b *batch) add(k Key) {

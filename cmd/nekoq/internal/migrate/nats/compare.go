@@ -85,10 +85,10 @@ func compareSnapshots(m move, original, copied *snapshot) (differences []differe
 	for previous := ""; want.err == nil && got.err == nil && (want.msg != nil || got.msg != nil); {
 		msg, kind := compareNext(want, got)
 		mirrorIsAhead := m.Config.Mirror != nil && kind == onlyInCopy && msg.Sequence > m.State.LastSeq
-		displaced := kind == missingInCopy && inCopy.mayHaveRemoved(msg) && msg.Sequence <= m.record.Last || kind == onlyInCopy && atSource.mayHaveRemoved(msg)
+		displaced := (kind == missingInCopy && inCopy.mayHaveRemoved(msg) && msg.Sequence <= m.record.Last) || (kind == onlyInCopy && atSource.mayHaveRemoved(msg))
 
 		switch {
-		case kind == "" || mirrorIsAhead || displaced || kind != altered && hasExpired(&m.Config, msg):
+		case kind == "" || mirrorIsAhead || displaced || (kind != altered && hasExpired(&m.Config, msg)):
 			kind = ""
 		case kind == previous:
 			differences[len(differences)-1].last = msg.Sequence
@@ -103,7 +103,7 @@ func compareSnapshots(m move, original, copied *snapshot) (differences []differe
 // compareNext takes the message with the lowest sequence, and returns how it differs, or "".
 func compareNext(want, got *cursor) (msg *natsserver.Entry, kind string) {
 	switch {
-	case got.msg == nil || want.msg != nil && want.msg.Sequence < got.msg.Sequence:
+	case got.msg == nil || (want.msg != nil && want.msg.Sequence < got.msg.Sequence):
 		return want.take(), missingInCopy
 	case want.msg == nil || got.msg.Sequence < want.msg.Sequence:
 		return got.take(), onlyInCopy
@@ -155,5 +155,5 @@ func hasExpired(c *server.StreamConfig, msg *natsserver.Entry) bool {
 	}
 
 	age := time.Since(time.Unix(0, msg.Time)) + clockTolerance
-	return c.MaxAge > 0 && age >= c.MaxAge || ttl > 0 && age >= ttl
+	return (c.MaxAge > 0 && age >= c.MaxAge) || (ttl > 0 && age >= ttl)
 }

@@ -47,7 +47,7 @@ func connectOptions(o migrate.Options) ([]nats.Option, error) {
 		}
 		credentials = append(credentials, option)
 	}
-	if len(credentials) > 1 || len(credentials) == 1 && urlHasUser {
+	if len(credentials) > 1 || (len(credentials) == 1 && urlHasUser) {
 		return nil, errs.New(errs.InvalidArgument, "give only one of --source-user, --source-token, --source-creds and credentials in the URL")
 	}
 

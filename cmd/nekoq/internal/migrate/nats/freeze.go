@@ -169,7 +169,7 @@ func (s *source) settle(ctx context.Context, t *target) error {
 				previous[name], settled = current, false
 			}
 		}
-		if settled || round > 0 && time.Since(start) > settleTimeout {
+		if settled || (round > 0 && time.Since(start) > settleTimeout) {
 			return nil
 		}
 		if !sleep.For(ctx, settleInterval) {

@@ -41,7 +41,7 @@ func (s *source) openAndPlan(ctx context.Context, run *migrate.Run) (*target, []
 
 // plan reads the source, and decides what moves. An origin precedes its mirrors in the result.
 func (s *source) plan(ctx context.Context, t *target) ([]move, error) {
-	if s.conn.ConnectedServerId() == t.ServerID || t.Cluster != "" && s.conn.ConnectedClusterName() == t.Cluster {
+	if s.conn.ConnectedServerId() == t.ServerID || (t.Cluster != "" && s.conn.ConnectedClusterName() == t.Cluster) {
 		return nil, errs.New(errs.FailedPrecond, "%s is NekoQ's own NATS listener; give the URL of the server to migrate from", t.run.Address)
 	}
 	streams, err := s.conn.streams(ctx)

@@ -23,7 +23,7 @@ func (p planner) keepPositions(s *stream) {
 
 	for _, from := range c.Sources {
 		startsLater := from.OptStartTime != nil && from.OptStartTime.After(time.Now())
-		if from.Consumer != nil || startsLater || hasAllMessages && (from.OptStartTime == nil || !p.mayBeFull(s)) {
+		if from.Consumer != nil || startsLater || (hasAllMessages && (from.OptStartTime == nil || !p.mayBeFull(s))) {
 			continue
 		}
 
@@ -82,7 +82,7 @@ func sourceInfo(s *stream, from *server.StreamSource) *server.StreamSourceInfo {
 func (p planner) mayBeFull(s *stream) bool {
 	c, messages, bytes := &s.Config, int64(s.State.Msgs), int64(s.State.Bytes)
 	return c.Discard == server.DiscardNew && messages > 0 &&
-		(c.DiscardNewPer || c.MaxMsgs > 0 && messages >= c.MaxMsgs || c.MaxBytes > 0 && bytes+2*p.maxPayload > c.MaxBytes)
+		(c.DiscardNewPer || (c.MaxMsgs > 0 && messages >= c.MaxMsgs) || (c.MaxBytes > 0 && bytes+2*p.maxPayload > c.MaxBytes))
 }
 
 // mayRetrySource reports whether a stream, whose position follows only from its lag, may be about to retry a rejected message.

@@ -46,7 +46,7 @@ func (t *target) createCopy(ctx context.Context, m move, snap *snapshot) (restor
 		if err == nil {
 			restored, err = t.awaitRestored(ctx, m)
 		}
-		if errs.Has(err, errs.NotFound) || errs.Has(err, errs.FailedPrecond) && attempt < restoreAttempts {
+		if errs.Has(err, errs.NotFound) || (errs.Has(err, errs.FailedPrecond) && attempt < restoreAttempts) {
 			return errs.New(errs.Unavailable, "%s", errs.From(err).Message)
 		}
 		return err

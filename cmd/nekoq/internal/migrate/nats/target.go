@@ -59,7 +59,7 @@ func (t *target) through(call *operation.Call[api.JetStreamRequest, api.JetStrea
 
 // wrap treats a missing NATS listener as an outage once the migration has begun: its node is restarting.
 func (t *target) wrap(err error) error {
-	if errs.Has(err, errs.ServiceOff) && t.run.Record != nil || errs.Has(err, errs.DeadlineExceeded) {
+	if (errs.Has(err, errs.ServiceOff) && t.run.Record != nil) || errs.Has(err, errs.DeadlineExceeded) {
 		return errs.New(errs.Unavailable, "NekoQ's JetStream is unavailable: %s", errs.From(err).Message)
 	}
 	return err

@@ -106,7 +106,7 @@ func (s *source) checkStillFrozen(ctx context.Context, t *target, verified []mov
 
 	moves, err := s.plan(ctx, t)
 	for _, m := range moves {
-		if sequence, ok := last[m.Config.Name]; !ok || !m.frozen || m.State.LastSeq != sequence && !m.mayFire {
+		if sequence, ok := last[m.Config.Name]; !ok || !m.frozen || (m.State.LastSeq != sequence && !m.mayFire) {
 			t.run.Report.Differ("stream", m.Config.Name, "it was created, updated or written to after the freeze")
 		}
 	}
@@ -135,7 +135,7 @@ func (s *source) verifyStream(ctx context.Context, t *target, m move, copied *st
 	if m.mayFire {
 		want = m.record.Last
 	}
-	if got < want || got > want && m.Config.Mirror == nil && !m.mayFire {
+	if got < want || (got > want && m.Config.Mirror == nil && !m.mayFire) {
 		report.Differ("stream", name, "the last sequence is %d at the source, and %d in NekoQ", want, got)
 	}
 	s.verifyConsumers(t.run, m, copied)
@@ -202,7 +202,7 @@ func positionOf(c *server.ConsumerInfo, firstSequence uint64) position {
 
 // verifyPosition accepts a copy that repeats messages where that cannot be avoided, but none that skips one.
 func (s *source) verifyPosition(run *migrate.Run, name string, want, got position) {
-	skips := got.delivered > want.delivered || got.ackFloor > want.ackFloor || got.delivered == want.delivered && got.pending < want.pending
+	skips := got.delivered > want.delivered || got.ackFloor > want.ackFloor || (got.delivered == want.delivered && got.pending < want.pending)
 	rewound := got == position{delivered: want.ackFloor, ackFloor: want.ackFloor}
 	lateAcks := run.Mode == migrate.CutOver && (s.conn.canPause() || got.delivered == want.delivered)
 
@@ -226,7 +226,7 @@ func differingFields(original, copied any) []string {
 	maps.Copy(all, got)
 
 	return slices.DeleteFunc(sortedKeys(all), func(name string) bool {
-		return want[name] == got[name] || want[name] == "" && slices.Contains(defaulted, name) || name == "mirror_direct" // follows the origin
+		return want[name] == got[name] || (want[name] == "" && slices.Contains(defaulted, name)) || name == "mirror_direct" // follows the origin
 	})
 }
 

@@ -27,7 +27,7 @@ const urlForms = "amqp[s]://HOST[:PORT][/VHOST], or http[s]://HOST:PORT[/VHOST] 
 
 func parseAddress(o migrate.Options) (*address, error) {
 	u, ok := parseURL(o.URL)
-	if !ok || strings.Count(u.EscapedPath(), "/") > 1 && u.Path != "//" { // Celery writes the default virtual host as //
+	if !ok || (strings.Count(u.EscapedPath(), "/") > 1 && u.Path != "//") { // Celery writes the default virtual host as //
 		return nil, errs.Invalid("URL", migrate.Redact(o.URL), urlForms)
 	}
 
@@ -46,7 +46,7 @@ func parseAddress(o migrate.Options) (*address, error) {
 
 	if o.Management != "" {
 		m, ok := parseURL(o.Management)
-		if !ok || m.Scheme != "http" && m.Scheme != "https" || m.User != nil || a.amqp == "" {
+		if !ok || (m.Scheme != "http" && m.Scheme != "https") || m.User != nil || a.amqp == "" {
 			return nil, errs.Invalid("--source-management", migrate.Redact(o.Management), "http[s]://HOST:PORT[/PREFIX] without credentials, beside an amqp[s] URL")
 		}
 		a.management = m

@@ -71,7 +71,7 @@ func (k *keepAlive) set(queues []*queue) {
 func renew(conn *pull.Conn, q *queue) error {
 	status, err := conn.Status(q.Name)
 	limit, limited := q.deliveryLimit()
-	if err != nil || q.Type != quorum || status.Consumers > 0 || limited && (status.Ready > 0 || limit < minDeliveryLimit) {
+	if err != nil || q.Type != quorum || status.Consumers > 0 || (limited && (status.Ready > 0 || limit < minDeliveryLimit)) {
 		return err
 	}
 

@@ -76,7 +76,7 @@ func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*
 		switch deadLetters := q.Messages - q.Ready - q.Unacknowledged; {
 		case deadLetters > 0:
 			obstacles[q.stored] = fmt.Sprintf("RabbitMQ holds %d of its dead letters until a queue takes them; give them a route there, or delete the queue", deadLetters)
-		case target.State == api.DefinitionEqual && (isFull && q.moved == 0 || !fits && target.Consumers == 0):
+		case target.State == api.DefinitionEqual && ((isFull && q.moved == 0) || (!fits && target.Consumers == 0)):
 			obstacles[q.stored] = fmt.Sprintf("it is too full in NekoQ for the %d messages in RabbitMQ; consume or purge some, or raise its length limit", backlog)
 		}
 	}

@@ -140,7 +140,7 @@ func (p *plan) wasUnbound(d api.Definition) bool {
 	}
 	source := sourceOf(d)
 	return d.Kind == api.BindingDefinition && p.owns(keyOf(d)) && exists(destinationOf(d)) &&
-		(exists(source) || p.states[source] == api.DefinitionMissing && p.wanted[source].AutoDelete)
+		(exists(source) || (p.states[source] == api.DefinitionMissing && p.wanted[source].AutoDelete))
 }
 
 func (p *plan) count(report *migrate.Report) {

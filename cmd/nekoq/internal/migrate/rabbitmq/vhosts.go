@@ -85,7 +85,7 @@ func (h *virtualHost) spec() (spec api.VirtualHostSpec) {
 
 // checkNoMerge rejects a virtual host that the migration would share with queues or exchanges of NekoQ.
 func (s *source) checkNoMerge(ctx context.Context, run *migrate.Run, snap *snapshot) error {
-	if s.merge || s.virtualHost != "" && run.Record != nil { // that one was checked when the migration began
+	if s.merge || (s.virtualHost != "" && run.Record != nil) { // that one was checked when the migration began
 		return nil
 	}
 

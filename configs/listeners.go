@@ -113,7 +113,8 @@ func (c *Config) validatePortConflicts() (out []error) {
 	open := c.openListeners()
 	for i, a := range open {
 		for _, b := range open[:i] {
-			addrA, addrB := c.ListenAddress(a.key), c.ListenAddress(b.key)
+			addrA := c.ListenAddress(a.key)
+			addrB := c.ListenAddress(b.key)
 			if a.transport&b.transport != 0 && overlap(addrA, addrB) {
 				out = append(out, errs.Invalid(a.key, addrA, fmt.Sprintf("a different port from %s = %q", b.key, addrB)))
 			}

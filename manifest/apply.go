@@ -268,8 +268,10 @@ func (p *plan) putJSON(e *entry, text string, old *object) error {
 		return err
 	}
 	err := e.kind.put(p, item, old)
-	e.awaited, p.Awaited = p.Awaited, nil
-	e.drift, p.Drift = p.Drift, nil
+	e.awaited = p.Awaited
+	p.Awaited = nil
+	e.drift = p.Drift
+	p.Drift = nil
 	return err
 }
 

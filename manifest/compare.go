@@ -89,7 +89,8 @@ func (p *plan) takeOver(e *entry, now *object, stored *table.Item) error {
 		return err
 	}
 
-	identity, otherUser := fmt.Sprint(caller.User, " ", caller.Credential), e.old.owner != nil && *e.old.owner != caller.User
+	identity := fmt.Sprint(caller.User, " ", caller.Credential)
+	otherUser := e.old.owner != nil && *e.old.owner != caller.User
 	if otherUser {
 		p.notef("applying %s makes %s its owner", e.id(), caller.User)
 	}

@@ -89,9 +89,13 @@ func configObject(d *draft, i *config.Item) object {
 	case i.Release != nil && !i.Release.Secret:
 		item.Type = i.Release.Type
 	case i.Release != nil:
-		item.Type, item.Secret, item.Content = i.Release.Type, new(true), new(outgoing.Hidden)
+		item.Type = i.Release.Type
+		item.Secret = new(true)
+		item.Content = new(outgoing.Hidden)
 	case i.AwaitsValue() && i.Draft != nil:
-		item.Type, item.Secret, item.Content = i.Draft.Type, new(true), new(outgoing.Hidden)
+		item.Type = i.Draft.Type
+		item.Secret = new(true)
+		item.Content = new(outgoing.Hidden)
 		o.warning = "has no value yet, so clients get an inherited one or none; fill in its content, or publish it"
 	default:
 		o.foreign = "without a release"
@@ -142,12 +146,14 @@ func putConfig(p *plan, c *api.ConfigItem, old *object) error {
 	} else if !c.ReadOnly && c.Description == was.Description {
 		return nil // settings need a permission of their own
 	}
-	settings.Description, settings.ReadOnly = &c.Description, &c.ReadOnly
+	settings.Description = &c.Description
+	settings.ReadOnly = &c.ReadOnly
 	return run(p, &config.ChangeSettings, settings)
 }
 
 func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) error {
-	secret, hidden := *cmp.Or(c.Secret, was.Secret, new(false)), c.Content == nil || *c.Content == outgoing.Hidden
+	secret := *cmp.Or(c.Secret, was.Secret, new(false))
+	hidden := c.Content == nil || *c.Content == outgoing.Hidden
 	publish := &config.PublishRequest{Address: address, Type: c.Type, Secret: c.Secret, Comment: c.Comment}
 	switch {
 	case !hidden || (c.Content != nil && !secret && was.Secret == nil):

@@ -165,9 +165,11 @@ var webhookKind = define(kindOf[*api.WebhookItem]{
 	}),
 	put: func(p *plan, w *api.WebhookItem, old *object) error {
 		hook := w.Webhook
-		hook.Queue, hook.IfRevision = cmp.Or(w.Queue, w.Name), &old.revision
+		hook.Queue = cmp.Or(w.Queue, w.Name)
+		hook.IfRevision = &old.revision
 		if hook.Secret == outgoing.Hidden {
-			hook.Secret, hook.Signed = "", true
+			hook.Secret = ""
+			hook.Signed = true
 		}
 
 		err := run(p, &mq.SetWebhook, &hook)

@@ -30,10 +30,12 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 	// After an update of what can change, creating the generator again fails if anything else differs.
 	put: func(p *plan, g *numgen.CreateRequest, old *object) (err error) {
 		if was, exists := old.item.(*numgen.CreateRequest); exists {
-			update, o := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description}, &g.Options
+			update := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description}
+			o := &g.Options
 			if was.Options.MinStep > 0 {
 				o.MinStep, o.MaxStep = cmp.Or(o.MinStep, was.Options.MinStep), cmp.Or(o.MaxStep, was.Options.MaxStep)
-				update.MinStep, update.MaxStep = &o.MinStep, &o.MaxStep
+				update.MinStep = &o.MinStep
+				update.MaxStep = &o.MaxStep
 			}
 			err = run(p, &numgen.Update, update)
 		}

@@ -81,7 +81,8 @@ func (p *plan) checkLoose() error {
 			return err
 		}
 		for _, name := range slices.Sorted(maps.Keys(current.objects)) {
-			listed, o := p.entries[k.list+"/"+name], current.objects[name]
+			listed := p.entries[k.list+"/"+name]
+			o := current.objects[name]
 			for _, id := range referencesOf(o.item) {
 				if c := deleted[id]; c != nil && listed != nil {
 					return listed.failure(errStillNeeded("an item (" + id + ")"))
@@ -136,7 +137,8 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 	var entries []*entry
 	warnings := map[*entry]string{}
 	for _, item := range dropped {
-		name, source := strings.TrimPrefix(item.ID, k.list+"/"), item.Sets[p.req.Set]
+		name := strings.TrimPrefix(item.ID, k.list+"/")
+		source := item.Sets[p.req.Set]
 		o := current.objects[name]
 		if o == nil && current.incomplete != "" {
 			p.notef("%s: an item of the set was not pruned: it is gone, you may not read it, or its service is disabled", k.list)
@@ -186,7 +188,8 @@ func (p *plan) removeStreams(left []*table.Item) error {
 		p.streams = append(p.streams, table.Item{ID: item.ID})
 
 		// At revision 0 this always fails, but first schedules the deletion of a stream that has no log.
-		effects, action := len(p.Deferred), api.Deleted
+		effects := len(p.Deferred)
+		action := api.Deleted
 		if err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)}); errs.Has(err, errs.RevisionMismatch) {
 			action = api.Changed // another topic has the name now
 		} else if !errs.Has(err, errs.NotFound) {
@@ -207,7 +210,9 @@ func (p *plan) reportCascade(k *kind, before listing) error {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(before.objects)) {
-		old, e, action := before.objects[name], &entry{kind: k, name: name}, api.Deleted
+		old := before.objects[name]
+		e := &entry{kind: k, name: name}
+		action := api.Deleted
 		var fields []fielddiff.FieldChange
 		if now := after.objects[name]; now != nil {
 			action, fields = api.Changed, fielddiff.Compare(old.item, now.item)

@@ -213,7 +213,8 @@ func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefi
 		return nil, err
 	}
 
-	file, scratch := definitions.NewFile(accounts), memory.NewScratch(ctx)
+	file := definitions.NewFile(accounts)
+	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
 	for name, host := range topo.VirtualHosts() {
 		if host.Deleting || name != cmp.Or(req.VirtualHost, name) {

@@ -38,7 +38,8 @@ func ReadPastQueue(view *state.View, name string) (*PastQueue, error) {
 		q.Definition.AMQP = &api.AMQPDeclaration{Durable: d.Durable, AutoDelete: d.AutoDelete, Imported: row.Imported, Arguments: d.Arguments, Policy: row.Policy, Settings: d.Settings}
 	}
 	for _, g := range topo.GroupsOf(name) {
-		q.Definition.Groups[g.Name], q.JetStream[g.Name] = g.Paused, g.Consumer != nil
+		q.Definition.Groups[g.Name] = g.Paused
+		q.JetStream[g.Name] = g.Consumer != nil
 	}
 	for b := range topo.BindingsOfQueue(name) {
 		q.Bindings = append(q.Bindings, toAPIBinding(b))
@@ -60,7 +61,9 @@ func (q *PastQueue) Webhook(group string, keys *seal.Keyring) (listed, plain *ap
 	listed, plain = describeWebhook(q.Name, group, &hook), describeWebhook(q.Name, group, &hook)
 	plain.URL, err = sealed.Open(keys, webhookPurpose(id)+"/url", hook.URL)
 	err = cmp.Or(err, transformWebhookSecrets(id, &hook, keys.OpenText))
-	plain.Secret, plain.PreviousSecret, plain.Headers = hook.Secret, hook.PreviousSecret, (*api.WebhookHeaders)(&hook.Headers)
+	plain.Secret = hook.Secret
+	plain.PreviousSecret = hook.PreviousSecret
+	plain.Headers = (*api.WebhookHeaders)(&hook.Headers)
 	return listed, plain, err
 }
 
@@ -73,17 +76,22 @@ func (q *PastQueue) Batches(group, list string, fn func(req api.RestoreMessagesR
 		Dropped: new(queuetable.StoredCount(q.view, g.Number)).Unconsumed(),
 	}
 
-	ids, size := []string{}, 0
+	ids := []string{}
+	size := 0
 	scanErr := queuetable.ScanPast(q.view, g.Number, list, func(m queuetable.PastMessage) bool {
 		message := m.Message
 		m.Message = nil
 		if len(ids) == queuetable.MaxPublish || (size > 0 && size+len(message) > batchBytes) {
 			err = fn(req, ids)
-			req.Offset, req.Messages, ids, size = req.Offset+uint64(len(ids)), nil, nil, 0
+			req.Offset = req.Offset + uint64(len(ids))
+			req.Messages = nil
+			ids = nil
+			size = 0
 		}
 		row := record.Encode(&m)
 		req.Messages = append(req.Messages, api.BackupMessage{Record: row, Message: message})
-		ids, size = append(ids, formatID(m.ID)), size+len(row)+len(message)
+		ids = append(ids, formatID(m.ID))
+		size = size + len(row) + len(message)
 		return err == nil
 	})
 	if err := cmp.Or(err, scanErr, q.view.Cut()); err != nil || len(ids) == 0 {

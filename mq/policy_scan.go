@@ -46,7 +46,9 @@ func (n *node) scanPolicies(ctx context.Context, _ uint64) {
 }
 
 func (n *node) nextPolicyStep(topo *topology.Topology, host string) *amqptable.ApplyPolicies {
-	scan, prefix, start := topo.PolicyScan(host), vhost.Prefix(host), time.Now()
+	scan := topo.PolicyScan(host)
+	prefix := vhost.Prefix(host)
+	start := time.Now()
 	step := &amqptable.ApplyPolicies{Host: host, From: scan, Exchanges: map[string]topology.ExchangePolicy{}}
 	step.To = topology.PolicyScan{Revision: scan.Revision, InQueues: true}
 

@@ -50,8 +50,11 @@ func (s *Service) restoreQueue(ctx context.Context, req *api.RestoreQueueRequest
 		if err != nil {
 			return nil, err
 		}
-		parsed.Definition.Arguments, parsed.Definition.Settings = d.Arguments, d.Settings
-		p.Queue.AMQP, p.Queue.Imported, p.Queue.Policy = parsed.Definition, d.Imported || len(d.Policy) > 0, d.Policy
+		parsed.Definition.Arguments = d.Arguments
+		parsed.Definition.Settings = d.Settings
+		p.Queue.AMQP = parsed.Definition
+		p.Queue.Imported = d.Imported || len(d.Policy) > 0
+		p.Queue.Policy = d.Policy
 	}
 	_, err = replica.Submit(ctx, s.replica, queuetable.KindRestoreQueue, record.Encode(p))
 	return &api.Imported{}, err
@@ -80,7 +83,8 @@ func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesR
 	p := &queuetable.Restore{
 		Queue: req.Queue, Group: req.Group, List: req.List, Source: req.Source, Offset: req.Offset, Created: req.Created, Dropped: req.Dropped,
 	}
-	seen, size := map[stored.ID]bool{}, 0
+	seen := map[stored.ID]bool{}
+	size := 0
 	for i, sent := range req.Messages {
 		m, err := record.Decode[queuetable.PastMessage](sent.Record)
 		inRange := m.ID.Revision > 0 && m.Priority <= math.MaxUint8 && len(m.History) <= queuetable.MaxHistory+1 &&
@@ -88,8 +92,10 @@ func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesR
 		if err != nil || !inRange || seen[m.ID] || (!req.DryRun && !isPublishable(sent.Message)) {
 			return nil, errs.New(errs.InvalidArgument, "messages[%d]: it is repeated, or not a message from a backup", i)
 		}
-		m.Message, seen[m.ID] = sent.Message, true
-		p.Messages, size = append(p.Messages, m), size+len(m.Message)
+		m.Message = sent.Message
+		seen[m.ID] = true
+		p.Messages = append(p.Messages, m)
+		size = size + len(m.Message)
 	}
 
 	var result replica.Result

@@ -70,7 +70,8 @@ func (s *Service) authorizeInstance(ctx context.Context, area, lower, id string)
 // authorizeRegistration checks what a registration replaces and claims. The Consul listener reads an
 // instance's catalog node from its client ID and data, so only who may write nodes can set them elsewhere.
 func (s *Service) authorizeRegistration(ctx context.Context, client string, x *registry.Registration) error {
-	lower, namesAgent := strings.ToLower(x.Service), strings.HasPrefix(client, consulClientPrefix)
+	lower := strings.ToLower(x.Service)
+	namesAgent := strings.HasPrefix(client, consulClientPrefix)
 	_, err := s.authorizeInstance(ctx, x.Area, lower, x.Spec.ID)
 	if err != nil || (!namesAgent && !strings.HasPrefix(x.Spec.Data, `{"consul":`)) || auth.FromContext(ctx).Door == "consul" {
 		return err

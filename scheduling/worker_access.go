@@ -69,7 +69,8 @@ func (s *Service) findHolder(ctx context.Context, r *table.AttemptResult) (*tabl
 			return nil, err
 		}
 		run, _, err := table.ReadRun(view, r.Key)
-		holder, issued := table.GetHolder(view, run.Holder), r.Token <= view.Revision()
+		holder := table.GetHolder(view, run.Holder)
+		issued := r.Token <= view.Revision()
 		view.Release()
 
 		if run.State == table.Running && (run.Token == r.Token || r.Token == 0) { // log text needs no token

@@ -44,7 +44,8 @@ func (w mqWiring) managementNode() management.Node {
 func (w mqWiring) rabbitPorts() map[string]string {
 	ports := map[string]string{}
 	add := func(listener, door, plain, secure string) {
-		addr, mode := w.catalog.addr(listener), w.certs.TLS.Mode(door)
+		addr := w.catalog.addr(listener)
+		mode := w.certs.TLS.Mode(door)
 		if addr != nil && mode != tlsdoor.Required {
 			ports[plain] = addr.String()
 		}

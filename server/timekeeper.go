@@ -49,7 +49,8 @@ func keepTime(ctx context.Context, n *node) {
 		case gap < -state.BackStep:
 			cmd = state.ClockBack()
 		case !recorded || gap > idleTickInterval || held >= holdTickInterval:
-			cmd, held = state.ClockTick(held), 0
+			cmd = state.ClockTick(held)
+			held = 0
 		default:
 			return leader.Wait()
 		}

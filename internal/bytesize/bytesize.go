@@ -8,7 +8,8 @@ import (
 
 // Format formats a number of bytes in binary units, such as "1.5 MiB".
 func Format(bytes int64) string {
-	size, unit := float64(bytes), 0
+	size := float64(bytes)
+	unit := 0
 	for size >= 1024 && unit < 4 {
 		size /= 1024
 		unit++

@@ -85,7 +85,8 @@ func IsCorrected(c clock.Clock) bool {
 
 // Now returns the cluster's time. It ignores a step of the machine's clock until Agree accepts it.
 func (c *Clock) Now() time.Time {
-	now, s := c.Clock.Now(), c.setting.Load()
+	now := c.Clock.Now()
+	s := c.setting.Load()
 	if expected := s.origin.Add(c.elapsed(now)); s.corrected || now.Round(0).Sub(expected).Abs() > near {
 		return expected
 	}
@@ -103,7 +104,8 @@ func (c *Clock) Agree(voters, inUse []Offset, quorum int, replicated time.Time, 
 	switch {
 	case sure:
 	case len(inUse) > 0:
-		target, sure = continuing(inUse, floor), true
+		target = continuing(inUse, floor)
+		sure = true
 	case len(voters) >= quorum:
 		target = continuing(voters, floor)
 	default:

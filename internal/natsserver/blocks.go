@@ -64,7 +64,9 @@ type blockReader struct {
 // read returns the intact records of a file. It drops false tombstones, and erases the messages that it knows
 // to be removed. A write that a crash has interrupted is no damage.
 func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged bool) {
-	intact, r.hasMessages, r.hasLive = make([]byte, 0, len(block)), false, false
+	intact = make([]byte, 0, len(block))
+	r.hasMessages = false
+	r.hasLive = false
 	tail := block // what follows the last intact record
 	for rest := block; len(rest) >= minRecord; {
 		n := lengthOf(rest)
@@ -113,7 +115,8 @@ func (r *blockReader) accept(record []byte) []byte {
 		return record
 	}
 
-	r.stored, r.hasMessages = max(r.stored, sequence), true
+	r.stored = max(r.stored, sequence)
+	r.hasMessages = true
 	if sequence < r.first || r.deleted.Exists(sequence) {
 		return r.erased(sequence)
 	}
@@ -133,7 +136,8 @@ func (r *blockReader) matches(record []byte) bool {
 	if len(record) < minRecord {
 		return false
 	}
-	subjectEnd, end := recordHead+int(le.Uint16(record[20:])), len(record)-8
+	subjectEnd := recordHead + int(le.Uint16(record[20:]))
+	end := len(record) - 8
 	start := subjectEnd + 4*int(le.Uint32(record)/hasHeader)
 	return start <= end && bytes.Equal(record[end:], checksum(r.hash, record[4:20], record[recordHead:subjectEnd], record[start:end]))
 }

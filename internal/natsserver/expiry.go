@@ -23,7 +23,8 @@ func CutBack(dir string, before time.Time) (found bool, _ error) {
 			return false, err
 		}
 
-		records, end := decompress(content), 0
+		records := decompress(content)
+		end := 0
 		for rest := records; len(rest) >= minRecord && lengthOf(rest) >= minRecord && lengthOf(rest) <= len(rest); rest = rest[lengthOf(rest):] {
 			stamp := time.Unix(0, int64(le.Uint64(rest[12:])))
 			if le.Uint64(rest[4:])&(isErased|isTombstone) == 0 && stamp.Before(before) {

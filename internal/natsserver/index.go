@@ -37,7 +37,8 @@ func readIndex(dir string) index {
 	x := index{first: state[2], last: state[4], hasLive: map[uint64]bool{}}
 	for range readNumbers(r, 1)[0] {
 		block := readNumbers(r, 9) // number, bytes, first sequence, its time, last sequence, its time, deleted messages, ...
-		x.lastFile, x.hasLive[block[0]] = block[0], block[2] <= block[4]
+		x.lastFile = block[0]
+		x.hasLive[block[0]] = block[2] <= block[4]
 		if block[6] > 0 {
 			_, size, _ := avl.Decode(r.Bytes()) // the checksum has matched
 			r.Next(size)

@@ -31,7 +31,8 @@ var logLabel = regexp.MustCompile(`^(?:\S* - ([a-z_]+):(\d+)(?: - "(?:[^"\\]|\\.
 func ParseLogLine(format string, args []any) LogLine {
 	if strings.HasPrefix(format, "%s - ") && len(args) > 0 {
 		if _, isLabel := args[0].(server.ClientAuthentication); isLabel { // a rate-limited line
-			format, args = fmt.Sprintf(format, args...), nil
+			format = fmt.Sprintf(format, args...)
+			args = nil
 		}
 	}
 

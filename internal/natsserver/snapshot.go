@@ -195,7 +195,8 @@ func AddConsumers(dst io.Writer, stream string, content io.Reader, infos []*serv
 		return err
 	}
 	w := NewSnapshotWriter(dst)
-	r.State.Consumers, r.keepOrigins = len(infos), true
+	r.State.Consumers = len(infos)
+	r.keepOrigins = true
 	err = w.WriteState(r.State)
 
 	for _, c := range infos {
@@ -296,7 +297,8 @@ const splitBytes = 8 << 10
 // SplitSnapshot compresses a snapshot again in small chunks, and ends with an empty one.
 func SplitSnapshot(content io.Reader, writeChunk func([]byte) error) error {
 	var chunk bytes.Buffer
-	r, w := s2.NewReader(content), s2.NewWriter(&chunk, s2.WriterConcurrency(1))
+	r := s2.NewReader(content)
+	w := s2.NewWriter(&chunk, s2.WriterConcurrency(1))
 	for plain := make([]byte, splitBytes); ; chunk.Reset() {
 		n, err := r.Read(plain)
 		if err == io.EOF {

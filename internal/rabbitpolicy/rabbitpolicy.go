@@ -80,7 +80,8 @@ func Merge(user, operator map[string]any) map[string]any {
 
 // Overrides returns the arguments of a queue that its policy and operator policy add or change.
 func Overrides(arguments, user, operator map[string]any, queueType string) map[string]any {
-	definition, effective := Merge(user, operator), map[string]any{}
+	definition := Merge(user, operator)
+	effective := map[string]any{}
 	for _, key := range QueueKeys {
 		effective["x-"+key] = resolve(arguments["x-"+key], definition[key])
 	}

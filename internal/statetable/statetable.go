@@ -132,7 +132,8 @@ func (r *Rewound) Fields(c *record.Codec) {
 // Follow records a step, and returns how far the expiry moves. It goes back with the clock, unless that only
 // undoes a step forward. It gets its date again once the clock returns all the way; less may be downtime.
 func (r *Rewound) Follow(from, now int64) time.Duration {
-	before, step := *r, Rewound(now-from)
+	before := *r
+	step := Rewound(now - from)
 	if step < -Rewound(state.LargeStep) || step >= max(before, 0) { // the return from a small step would go unnoticed
 		*r -= step
 	}

@@ -25,7 +25,8 @@ func (f *Files) Apply(ctx context.Context, c *client.Client, req api.ApplyManife
 		app.Match = matchIfPermitted(c)
 	}
 
-	req.Manifest, req.Source = f.Manifest, f.Source
+	req.Manifest = f.Manifest
+	req.Source = f.Source
 	trial := req
 	trial.DryRun = true
 	err := f.resolvePackages(ctx, func(_ context.Context, _ hosts.AppRef, path string) (hosts.Package, error) {

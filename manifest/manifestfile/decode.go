@@ -46,7 +46,8 @@ func (f *Files) addDocument(file string, doc *format.Node) error {
 }
 
 func (f *Files) addField(file string, field format.Field) error {
-	name, value := strings.ToLower(field.Name), field.Value
+	name := strings.ToLower(field.Name)
+	value := field.Value
 	fail := func(problem string) error {
 		return bind.ErrorAt(file, field.Line, fmt.Sprintf("%.200s", field.Name), problem)
 	}

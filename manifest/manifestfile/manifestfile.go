@@ -42,7 +42,8 @@ type place struct {
 
 // Read reads files, directories and, for "-", stdin. Unless a file names the set, a single path does.
 func Read(paths []string, stdin io.Reader) (*Files, error) {
-	f, seen := &Files{}, map[string]bool{}
+	f := &Files{}
+	seen := map[string]bool{}
 	for _, path := range paths {
 		names, err := filesAt(path)
 		if err != nil {

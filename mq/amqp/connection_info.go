@@ -29,7 +29,8 @@ func (l *Listener) EachConnection(fn func(info ConnectionInfo, disconnect func(r
 			Since: c.since, TLS: doors.TLSState(c.socket) != nil,
 		}
 		c.mu.Lock()
-		info.Channels, info.Blocked = len(c.channels), c.blockers > 0
+		info.Channels = len(c.channels)
+		info.Blocked = c.blockers > 0
 		c.mu.Unlock()
 		fn(info, func(reason string) { c.fail(frame.ConnectionForced.Errorf("%.200s", reason)) })
 	}

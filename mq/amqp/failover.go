@@ -46,7 +46,8 @@ func (c *connection) awaitLeases(first replica.Consistency, lag time.Duration) {
 		return deadlines // the method that follows reports a failure
 	}
 
-	waiting, timeout := read(first), c.listener.sessions.TTL()+failoverMargin
+	waiting := read(first)
+	timeout := c.listener.sessions.TTL() + failoverMargin
 	for start := time.Now(); len(waiting) > 0 && time.Since(start) < timeout && sleep.For(c.reading, failoverPoll); {
 		current := read(replica.Stale)
 		maps.DeleteFunc(waiting, func(lease, before uint64) bool {

@@ -79,7 +79,8 @@ func (l LocalChannel) Unbind(source, queue, exchange, key string, arguments []by
 
 // Publish is basic.publish with a confirm.
 func (l LocalChannel) Publish(m *frame.BasicPublish) (routed bool, err error) {
-	c, size := l.ch.conn, len(m.RoutingKey)+len(m.Properties)+len(m.Body)
+	c := l.ch.conn
+	size := len(m.RoutingKey) + len(m.Properties) + len(m.Body)
 	pub, err := l.ch.validatePublish(m, size)
 	if err != nil {
 		return false, err
@@ -134,7 +135,9 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 		if err != nil {
 			return err
 		}
-		messages, maxBytes, more = append(messages, batch...), maxBytes-size, got.More || (len(got.Slots) > 0 && got.Ready > 0)
+		messages = append(messages, batch...)
+		maxBytes = maxBytes - size
+		more = got.More || (len(got.Slots) > 0 && got.Ready > 0)
 	}
 	if err := c.ctx.Err(); err != nil {
 		return err
@@ -150,7 +153,8 @@ func (c *connection) copyTaken(queue string, got *queuetable.Delivered) (message
 			return err
 		}
 		m, err := c.toDeliver(queue, slot, entry, bytes.Clone(stored))
-		size, left = size+len(stored), left-1
+		size = size + len(stored)
+		left = left - 1
 		messages = append(messages, frame.BasicGetOk{
 			Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey, MessageCount: saturate(left), Content: m.Content,
 		})

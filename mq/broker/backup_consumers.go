@@ -37,7 +37,8 @@ func listConsumers(ctx context.Context, conn *nats.Conn, stream string) (list co
 				page.Missing = slices.DeleteFunc(page.Missing, func(name string) bool { return name == c.Config.Name })
 			}
 		}
-		list.missing, offset = append(list.missing, page.Missing...), offset+page.Limit
+		list.missing = append(list.missing, page.Missing...)
+		offset = offset + page.Limit
 		if err != nil || offset >= page.Total {
 			return list, err
 		}

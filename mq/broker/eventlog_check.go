@@ -119,7 +119,8 @@ func (l *eventLogs) compare(actual, wanted jetstream.StreamConfig) []fielddiff.F
 		actual.MaxAge, _ = time.ParseDuration(actual.Metadata[keepAgeKey]) // 0 without the key
 	}
 	for _, c := range []*jetstream.StreamConfig{&actual, &wanted} {
-		c.Metadata, c.Replicas = nil, 0
+		c.Metadata = nil
+		c.Replicas = 0
 		c.Duplicates = cmp.Or(c.Duplicates, min(c.MaxAge, server.StreamDefaultDuplicatesWindow), server.StreamDefaultDuplicatesWindow)
 		c.MaxMsgs, c.MaxBytes, c.MaxMsgSize = cmp.Or(c.MaxMsgs, -1), cmp.Or(c.MaxBytes, -1), cmp.Or(c.MaxMsgSize, -1)
 		c.MaxMsgsPerSubject, c.MaxConsumers = cmp.Or(c.MaxMsgsPerSubject, -1), cmp.Or(c.MaxConsumers, -1)

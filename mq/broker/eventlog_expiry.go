@@ -70,7 +70,8 @@ func (l *eventLogs) expire(ctx context.Context, name string) error {
 	// The stream's leader stamps the messages. If its clock is behind, new ones only look old.
 	now := slices.MinFunc([]time.Time{l.clock.Now(), info.TimeStamp}, time.Time.Compare)
 	age, _ := time.ParseDuration(info.Config.Metadata[keepAgeKey])
-	cutoff, future := replica.RetentionTime(ctx, l.service.Streams(), now).Add(-age), now.Add(state.BackStep)
+	cutoff := replica.RetentionTime(ctx, l.service.Streams(), now).Add(-age)
+	future := now.Add(state.BackStep)
 	isYoung := func(stamp time.Time) bool { return stamp.After(cutoff) && stamp.Before(future) }
 	if age <= 0 || info.Config.MaxAge > 0 || info.State.Msgs == 0 || isYoung(info.State.FirstTime) {
 		return nil

@@ -76,7 +76,8 @@ func (g *expiryGuard) round(elapsed time.Duration) {
 
 	g.stored.Seen = now
 	if _, missing := os.Stat(filepath.Dir(g.path(guardFile))); missing == nil && now.Sub(g.savedAt).Abs() >= time.Minute {
-		err, g.savedAt = errors.Join(err, datafile.SaveJSON(g.path(guardFile), &g.stored)), now
+		err = errors.Join(err, datafile.SaveJSON(g.path(guardFile), &g.stored))
+		g.savedAt = now
 	}
 
 	if err != nil && !g.failing {
@@ -92,7 +93,8 @@ func (g *expiryGuard) hasStepped() bool {
 
 // updateLinks makes linksDir follow the streams. After a step, it only adds files.
 func (g *expiryGuard) updateLinks() (err error) {
-	root, wanted := g.path(linksDir), map[string]bool{}
+	root := g.path(linksDir)
+	wanted := map[string]bool{}
 	for _, store := range []string{g.path(standaloneDir), g.path(clusterDir)} { // the original of a move comes first
 		for _, stream := range natsserver.StoredStreams(store) {
 			config := natsserver.StoredConfig(store, stream)

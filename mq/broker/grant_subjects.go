@@ -149,7 +149,8 @@ func (r *subjectRules) set(p *server.SubjectPermission, allowed bool, subjects .
 
 // addTopology adds the subjects of all topics, and those of their consumers.
 func (r *subjectRules) addTopology(topo *topology.Topology) {
-	mayConsume, bound := map[string]bool{}, map[string]bool{}
+	mayConsume := map[string]bool{}
+	bound := map[string]bool{}
 	for name := range topo.Queues() {
 		if !topo.InJetStream(name) {
 			continue

@@ -37,15 +37,20 @@ func asksForMQTT(request *http.Request) bool {
 
 // serveMQTT responds to the upgrade request, and serves the connection until it has closed.
 func (l *listener) serveMQTT(w *filteredWebSocket) {
-	mqtt, header := l.mqttListener(), w.request.Header
-	status, problem := 0, ""
+	mqtt := l.mqttListener()
+	header := w.request.Header
+	status := 0
+	problem := ""
 	switch {
 	case !strings.EqualFold(header.Get("Upgrade"), "websocket") || header.Get("Sec-WebSocket-Version") != "13" || header.Get("Sec-WebSocket-Key") == "":
-		status, problem = http.StatusBadRequest, "this port needs a WebSocket upgrade of version 13"
+		status = http.StatusBadRequest
+		problem = "this port needs a WebSocket upgrade of version 13"
 	case !l.allowsOrigin(w):
-		status, problem = http.StatusForbidden, "the origin of this page is not allowed; add it to mq.websocket.origins"
+		status = http.StatusForbidden
+		problem = "the origin of this page is not allowed; add it to mq.websocket.origins"
 	case mqtt == nil:
-		status, problem = http.StatusServiceUnavailable, "the MQTT listener is starting"
+		status = http.StatusServiceUnavailable
+		problem = "the MQTT listener is starting"
 	}
 
 	digest := sha1.Sum([]byte(header.Get("Sec-WebSocket-Key") + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11")) // RFC 6455, section 4.2.2
@@ -64,7 +69,8 @@ func (l *listener) serveMQTT(w *filteredWebSocket) {
 
 // allowsOrigin keeps the pages of other sites from a listener that may need no authentication. Most programs send no origin.
 func (l *listener) allowsOrigin(w *filteredWebSocket) bool {
-	origin, allowed := w.request.Header.Get("Origin"), l.origins
+	origin := w.request.Header.Get("Origin")
+	allowed := l.origins
 	if len(allowed) == 0 && w.tls != nil {
 		allowed = []string{"https://" + w.request.Host}
 	} else if len(allowed) == 0 {

@@ -159,7 +159,8 @@ func recreateConsumer(ctx context.Context, api natsserver.Requester, c *server.C
 	canReset := c.Config.DeliverPolicy == server.DeliverAll || c.Config.OptStartSeq > 0 || c.Config.OptStartTime != nil
 	hasBacklog := c.NumPending > 0 || c.NumAckPending > 0 || stream.LastTime.After(c.TimeStamp)
 	if !canReset && (hasBacklog || c.Config.DeliverPolicy != server.DeliverNew) {
-		c.Config.DeliverPolicy, c.Config.OptStartSeq = server.DeliverByStartSequence, next
+		c.Config.DeliverPolicy = server.DeliverByStartSequence
+		c.Config.OptStartSeq = next
 	}
 
 	path := c.Stream + "." + c.Name

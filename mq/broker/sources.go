@@ -48,7 +48,8 @@ func postpone(infos []*jetstream.StreamInfo) []*jetstream.StreamInfo {
 
 	for i, info := range infos {
 		if i == 0 || isPostponed(info.Config.Mirror) || slices.ContainsFunc(info.Config.Sources, isPostponed) {
-			postponed[info.Config.Name], later = true, append(later, info)
+			postponed[info.Config.Name] = true
+			later = append(later, info)
 		} else {
 			now = append(now, info)
 		}

@@ -128,7 +128,8 @@ func (a *accessControl) isStreamInbox(subject string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	version, mayHaveEnded := a.version(), time.Since(c.loaded) > time.Second && c.overlaps(subject)
+	version := a.version()
+	mayHaveEnded := time.Since(c.loaded) > time.Second && c.overlaps(subject)
 	if b == nil || (c.subjects != nil && version == c.version && b.server.NumRemotes() == c.remotes && !mayHaveEnded) {
 		return c.overlaps(subject)
 	}

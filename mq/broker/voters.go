@@ -64,7 +64,8 @@ func (s *supervisor) needsOwnMetaGroup() bool {
 // formMetaGroup creates the clustered directory of a sole voter. A meta group can shrink to one server, but needs
 // two to form. So a temporary one takes part, which the keeper then removes like any former node.
 func (s *supervisor) formMetaGroup() error {
-	scratch, dir := filepath.Join(s.deps.Folder, "forming"), filepath.Join(s.deps.Folder, clusterDir)
+	scratch := filepath.Join(s.deps.Folder, "forming")
+	dir := filepath.Join(s.deps.Folder, clusterDir)
 	if err := errors.Join(os.RemoveAll(scratch), os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}

@@ -65,7 +65,8 @@ func covers(wide, narrow string) bool {
 		case !moreInWide:
 			return true
 		}
-		wide, narrow = restOfWide, restOfNarrow
+		wide = restOfWide
+		narrow = restOfNarrow
 	}
 }
 
@@ -134,11 +135,14 @@ func (c *connection) authorizeAdoption(ctx context.Context, op *mqtttable.Connec
 
 // identify authenticates the client by its password or token or, if it sent neither, by its certificate.
 func (c *connection) identify(ctx context.Context, p *packet.Connect) (caller auth.Principal, err error) {
-	deps, policy := &c.listener.deps, c.listener.service.policy
+	deps := &c.listener.deps
+	policy := c.listener.service.policy
 	ctx = auth.NewContext(ctx, c.caller)
 	switch {
 	case policy == nil || policy.IsOff():
-		caller.Name, caller.Door, caller.Addr = cmp.Or(p.User, auth.Anonymous), accessName, c.caller.Addr
+		caller.Name = cmp.Or(p.User, auth.Anonymous)
+		caller.Door = accessName
+		caller.Addr = c.caller.Addr
 		return caller, nil
 	case p.Password == "":
 		caller, err = deps.ByCertificate(ctx, doors.TLSState(c.socket), c.caller.Addr)
@@ -151,7 +155,8 @@ func (c *connection) identify(ctx context.Context, p *packet.Connect) (caller au
 	if err == nil && (caller.Name == "" || caller.Name == auth.Anonymous) {
 		err = errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token as the password")
 	}
-	caller.Door, caller.Addr = accessName, c.caller.Addr
+	caller.Door = accessName
+	caller.Addr = c.caller.Addr
 	return caller, err
 }
 
@@ -165,7 +170,8 @@ func (c *connection) logIn(ctx context.Context, p *packet.Connect) error {
 		return err
 	}
 
-	rates, limited := c.listener.deps.Door.Rates, caller
+	rates := c.listener.deps.Door.Rates
+	limited := caller
 	limited.Door = Name
 	if rates.Refuses(&limited) {
 		return packet.Banned.Errorf("a limit blocks all requests of %s", caller.Name)

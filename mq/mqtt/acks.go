@@ -43,7 +43,8 @@ func (c *connection) land(id uint16, f *flight, code packet.Code) {
 	if f.usesCredit {
 		d.credit++
 	}
-	f.awaits, f.usesCredit = 0, false
+	f.awaits = 0
+	f.usesCredit = false
 
 	switch {
 	case f.hold == nil:
@@ -72,7 +73,8 @@ func (c *connection) onAckStored(ack *mqtttable.Ack) {
 
 	for _, sequence := range ack.Received {
 		id, f := d.flightOf(sequence)
-		f.awaits, f.isSent = packet.TypePubComp, true
+		f.awaits = packet.TypePubComp
+		f.isSent = true
 		c.out.send(c.peer.Ack(packet.TypePubRel, id, packet.Reason{}))
 	}
 	for _, sequence := range ack.Done {

@@ -93,7 +93,8 @@ func (c *connection) storeAck(more mqtttable.Ack) {
 	}
 
 	last := c.requests.queue[len(c.requests.queue)-1].op.Ack
-	last.Received, last.Done = append(last.Received, more.Received...), append(last.Done, more.Done...)
+	last.Received = append(last.Received, more.Received...)
+	last.Done = append(last.Done, more.Done...)
 }
 
 // isIdle reports whether a connection has no request that waits.
@@ -123,7 +124,8 @@ func (c *connection) call(ctx context.Context, op mqtttable.Op) (mqtttable.Resul
 func (b *batcher) list(c *connection) {
 	l := &c.requests
 	if !l.listed && !l.busy && slices.ContainsFunc(l.queue, func(r *request) bool { return r.publish == nil || !l.paused }) {
-		l.listed, b.ready = true, append(b.ready, c)
+		l.listed = true
+		b.ready = append(b.ready, c)
 		wake.Notify(b.woken)
 	}
 }
@@ -150,7 +152,8 @@ func (b *batcher) take() (turns []turn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	count, bytes := 0, 0
+	count := 0
+	bytes := 0
 	for len(b.ready) > 0 && count < mqtttable.MaxOps && bytes < maxBatchBytes {
 		c := b.ready[0]
 		if len(turns) > 0 && c.session.Client().Lease != turns[0].conn.session.Client().Lease {
@@ -162,7 +165,8 @@ func (b *batcher) take() (turns []turn) {
 		for _, r := range requests {
 			bytes += max(r.size, r.reserved)
 		}
-		turns, count = append(turns, turn{c, requests}), count+len(requests)
+		turns = append(turns, turn{c, requests})
+		count = count + len(requests)
 	}
 
 	if len(b.ready) > 0 {
@@ -172,9 +176,11 @@ func (b *batcher) take() (turns []turn) {
 }
 
 func (l *lane) take(limit int) (taken []*request) {
-	l.listed, l.busy = false, true
+	l.listed = false
+	l.busy = true
 	if l.repeats == 0 && len(l.queue) <= limit {
-		taken, l.queue = l.queue, nil
+		taken = l.queue
+		l.queue = nil
 		return taken
 	}
 
@@ -183,7 +189,8 @@ func (l *lane) take(limit int) (taken []*request) {
 		if len(taken) == limit || (r.publish != nil && !mayPublish) {
 			return false
 		}
-		taken, mayPublish = append(taken, r), mayPublish && (r.publish == nil || l.repeats == 0)
+		taken = append(taken, r)
+		mayPublish = mayPublish && (r.publish == nil || l.repeats == 0)
 		return true
 	})
 	return taken
@@ -194,7 +201,8 @@ var errBehindFailure = errs.New(errs.Unavailable, "an earlier request of the con
 
 // submit returns the results for a prefix of the requests that need a command.
 func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
-	s, lease := b.listener.service, turns[0].conn.session
+	s := b.listener.service
+	lease := turns[0].conn.session
 	caller := auth.Principal{Name: "client", Door: accessName}
 	if s.policy != nil {
 		caller.Guard = s.policy.Guard() // before the checks, which hold as long as it does
@@ -204,7 +212,8 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	for _, t := range turns {
 		for _, r := range t.requests {
 			if r.op.Publish != nil && r.publish.qos > 0 && t.conn.requests.failed {
-				r.publish.refusal, r.op.Publish = errBehindFailure, nil
+				r.publish.refusal = errBehindFailure
+				r.op.Publish = nil
 			}
 			if r.op.Publish != nil {
 				t.conn.recheck(r)
@@ -249,7 +258,8 @@ func submitWithoutPublishes(ctx context.Context, lease *session.Session, batch m
 		case len(others) == 0:
 			return results, err
 		default:
-			results, others = append(results, others[0]), others[1:]
+			results = append(results, others[0])
+			others = others[1:]
 		}
 	}
 	return results, err
@@ -264,13 +274,16 @@ func (b *batcher) complete(t *turn, results mqtttable.Results, err error) mqttta
 	}
 
 	var left []*request
-	isCut, repeats, published := false, false, false
+	isCut := false
+	repeats := false
+	published := false
 	for _, r := range t.requests {
 		var result mqtttable.Result
 		if r.needsCommand() && err == nil {
 			isCut = len(results) == 0
 			if !isCut {
-				result, results = results[0], results[1:]
+				result = results[0]
+				results = results[1:]
 			}
 		}
 
@@ -282,7 +295,8 @@ func (b *batcher) complete(t *turn, results mqtttable.Results, err error) mqttta
 		case r.publish == nil:
 			r.done(result, err)
 		case err == nil && !c.finishPublish(r, result.Outcome):
-			left, repeats = append(left, r), true
+			left = append(left, r)
+			repeats = true
 			continue
 		default:
 			published = true
@@ -309,7 +323,8 @@ func (b *batcher) requeue(c *connection, left []*request, repeats, published boo
 	if repeats {
 		c.in.stall.Begin()
 		time.AfterFunc(backoff.Delay(5*time.Millisecond, time.Second, l.repeats), func() { b.unpause(c) })
-		l.paused, l.repeats = true, l.repeats+1
+		l.paused = true
+		l.repeats = l.repeats + 1
 	}
 	l.busy = false
 	b.list(c)

@@ -116,7 +116,8 @@ func (b *bus) subscribe(text string) (stop func()) {
 	}
 
 	filter, shared := mqtttopic.CutShare(text)
-	group, added := "", &interest{clients: 1}
+	group := ""
+	added := &interest{clients: 1}
 	if shared {
 		group = fmt.Sprintf("$MQTT.%x", sha256.Sum256([]byte(text)))[:40]
 	}

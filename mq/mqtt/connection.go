@@ -233,7 +233,8 @@ func reasonOf(err error) *packet.Reason {
 		return reason
 	}
 
-	failure, code := errs.From(err), packet.ServerUnavailable
+	failure := errs.From(err)
+	code := packet.ServerUnavailable
 	switch failure.Code {
 	case errs.Forbidden, errs.Unauthenticated:
 		code = packet.NotAuthorized

@@ -71,7 +71,8 @@ func (c *connection) loadFlights(view *state.View, unsent uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	d.unsent, d.flights = unsent, map[uint16]*flight{}
+	d.unsent = unsent
+	d.flights = map[uint16]*flight{}
 	return mqtttable.ScanEntries(view, c.backlog, 0, unsent, func(sequence uint64, e *mqtttable.Entry) bool {
 		if id := e.PacketID(sequence); e.QoS > 0 && d.flights[id] == nil {
 			d.flights[id] = &flight{sequence: sequence, awaits: firstAck(e)}
@@ -190,7 +191,8 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 		return true
 	}
 
-	result, isRepeat := skipped, sequence < d.unsent
+	result := skipped
+	isRepeat := sequence < d.unsent
 	if isRepeat || !e.IsExpired(s.view, s.now) {
 		result = s.send(e, id, isRepeat)
 	}
@@ -219,7 +221,9 @@ const (
 )
 
 func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
-	service, content, options := s.listener.service, &e.Content, &e.Options
+	service := s.listener.service
+	content := &e.Content
+	options := &e.Options
 	m, err := content.Read(s.view)
 	if err == nil && service.isEnforced() {
 		err = s.check(onTopic(auth.Read, service.topicOf(mqtttopic.Subject(m.Topic))))
@@ -252,7 +256,8 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 func (s *sender) sendRetained() error {
 	d := &s.delivery
 	for budget := mqtttable.MaxScanned; len(d.retained) > 0; d.retained = d.retained[1:] {
-		scan, hasRoom := &d.retained[0], true
+		scan := &d.retained[0]
+		hasRoom := true
 		rows, err := scan.Next(s.view, budget, s.now, func(_ string, m *mqtttable.RetainedMessage) bool {
 			if options := scan.subscription.ForRetained(m); options.QoS == 0 {
 				hasRoom = s.send(&mqtttable.Entry{Content: m.Content, Options: options}, 0, false /* isRepeat */) != postponed

@@ -88,9 +88,11 @@ func (c *connection) readConnect() (p packet.Connect, err error) {
 	}
 
 	problemInfo, isSet := p.Properties.Get(packet.RequestProblemInfo)
-	c.peer.MaxPacketSize, c.peer.NoProblemInfo = int(p.Properties.Number(packet.MaximumPacketSize)), isSet && problemInfo.Number == 0
+	c.peer.MaxPacketSize = int(p.Properties.Number(packet.MaximumPacketSize))
+	c.peer.NoProblemInfo = isSet && problemInfo.Number == 0
 	c.delivery.credit = int(min(cmp.Or(p.Properties.Number(packet.ReceiveMaximum), math.MaxUint16), mqtttable.MaxWindow))
-	c.in.keepAlive, c.isBridge = time.Duration(p.KeepAlive)*time.Second, p.Bridge
+	c.in.keepAlive = time.Duration(p.KeepAlive) * time.Second
+	c.isBridge = p.Bridge
 	c.expiry = p.Properties.Number(packet.SessionExpiry)
 	if p.Version == packet.V311 && !p.CleanStart {
 		c.expiry = mqtttable.Forever
@@ -276,7 +278,8 @@ func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAc
 		return err
 	}
 
-	c.accepted, c.keepWill = true, true
+	c.accepted = true
+	c.keepWill = true
 	c.setPaused(false)
 	return nil
 }

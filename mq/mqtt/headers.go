@@ -41,7 +41,8 @@ func headersOf(properties packet.Properties) (headers api.Headers) {
 
 		next := size + len(h.Name) + len(h.Value) + len(": \r\n")
 		if h.Name != "" && !isInternalHeader(h.Name) && !hasPrefixFold(h.Name, "Nats-") && next <= stored.MaxDerivedBytes && len(headers) < maxHeaders {
-			headers, size = append(headers, h), next
+			headers = append(headers, h)
+			size = next
 		}
 	}
 	return headers

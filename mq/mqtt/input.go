@@ -47,12 +47,18 @@ type input struct {
 }
 
 func (in *input) init(c *connection) {
-	in.conn, in.memory.Door, in.freed = c, c.listener.deps.Door, make(chan struct{}, 1)
-	in.reader, in.maxSize = bufio.NewReaderSize(in, readBufferBytes), int(c.listener.deps.MaxMessageBytes)+extraPacketBytes
+	in.conn = c
+	in.memory.Door = c.listener.deps.Door
+	in.freed = make(chan struct{}, 1)
+	in.reader = bufio.NewReaderSize(in, readBufferBytes)
+	in.maxSize = int(c.listener.deps.MaxMessageBytes) + extraPacketBytes
 }
 
 // allow starts a step. Its deadline is set only if it has to wait for the socket.
-func (in *input) allow(timeout time.Duration) { in.timeout, in.isTimed = timeout, false }
+func (in *input) allow(timeout time.Duration) {
+	in.timeout = timeout
+	in.isTimed = false
+}
 
 // Read implements io.Reader for in.reader.
 func (in *input) Read(p []byte) (int, error) {
@@ -221,7 +227,8 @@ func (in *input) reserve(n int) error {
 
 // keepPacket passes the reservation of the current packet to the caller, who must release it.
 func (in *input) keepPacket() (n int) {
-	n, in.packet = in.packet, 0
+	n = in.packet
+	in.packet = 0
 	return n
 }
 

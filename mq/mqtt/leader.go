@@ -69,7 +69,8 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		return nil
 	}
 
-	batch, messages := mqtttable.Batch{Limits: s.cfg.limits()}, make([]*message, len(wills))
+	batch := mqtttable.Batch{Limits: s.cfg.limits()}
+	messages := make([]*message, len(wills))
 	rejections := make([]error, len(wills))
 	for i := range wills {
 		will := &wills[i]

@@ -72,7 +72,8 @@ const maxKeyBytes = 1024
 
 // address directs p to NekoQ's topic that owns the subject now. It returns why that topic cannot take the message.
 func (s *Service) address(p *mqtttable.Publish, m *message) error {
-	p.Topic, p.Head = s.topicOf(m.subject), nil
+	p.Topic = s.topicOf(m.subject)
+	p.Head = nil
 	topic, _ := s.topology().GetTopic(p.Topic)
 	if topic.Log {
 		if out := copyOf(m, true /* logged */); out != nil {

@@ -99,9 +99,11 @@ func (s *Service) listSessions(ctx context.Context, req *api.ListMQTTSessionsReq
 	if !slices.Contains([]string{"", "connected", "offline", "dropping"}, req.State) {
 		return nil, errs.Invalid("state", req.State, "connected, offline or dropping")
 	}
-	start, end := req.Cursor(), []byte(nil)
+	start := req.Cursor()
+	end := []byte(nil)
 	if req.ClientID != "" {
-		start, end = []byte(req.ClientID), []byte(req.ClientID+"\x00")
+		start = []byte(req.ClientID)
+		end = []byte(req.ClientID + "\x00")
 	}
 
 	list := &api.MQTTSessionList{Sessions: []api.MQTTSession{}}

@@ -85,7 +85,10 @@ func (p *sharedPayload) release() {
 
 var chunkBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-func (o *output) init(c *connection) { o.conn, o.memory.Door = c, c.listener.deps.Door }
+func (o *output) init(c *connection) {
+	o.conn = c
+	o.memory.Door = c.listener.deps.Door
+}
 
 // buffer returns the bytes to append to, and starts the writer. The caller holds mu.
 func (o *output) buffer() *[]byte {
@@ -196,7 +199,8 @@ func (o *output) wake() {
 func (o *output) run() {
 	for {
 		o.mu.Lock()
-		next, woken := o.next, o.woken
+		next := o.next
+		woken := o.woken
 		o.next, o.woken, o.writing = chunk{}, false, woken || next.bytes != nil
 		o.mu.Unlock()
 
@@ -250,7 +254,8 @@ func (o *output) finish(c *chunk, err error) {
 	o.memory.Add(-c.reserved)
 	o.waiting = sizes{o.waiting.stored - c.stored, o.waiting.live - c.live, o.waiting.control - c.control}
 	o.closed = o.closed || err != nil
-	o.woken, o.starved = (o.woken || o.starved) && !o.closed, false
+	o.woken = (o.woken || o.starved) && !o.closed
+	o.starved = false
 }
 
 // close sends a last packet, which may be nil, and waits for the writer. The socket must have a deadline.

@@ -95,7 +95,8 @@ func (c *connection) authorizePublish(m *message) error {
 
 // prepare decides the way of a message: nowhere, past the log, or through it.
 func (c *connection) prepare(r *request) error {
-	s, p := c.listener.service, r.publish
+	s := c.listener.service
+	p := r.publish
 	if err := c.authorizePublish(p.message); errs.Has(err, errs.Forbidden) {
 		p.refusal = err
 		return nil
@@ -151,7 +152,8 @@ func (s *Service) mustLog(m *message) bool {
 func (s *Service) addressRequest(r *request) {
 	r.publish.rejection = s.address(r.op.Publish, r.publish.message)
 	if r.publish.rejection != nil && r.op.Publish.Mode == mqtttable.Strict {
-		r.publish.refusal, r.op.Publish = r.publish.rejection, nil
+		r.publish.refusal = r.publish.rejection
+		r.op.Publish = nil
 	} else if r.publish.rejection != nil && r.op.Publish.Mode == mqtttable.Final {
 		r.op.Publish.Message = nil // the log rejects it in its turn
 	}
@@ -174,7 +176,8 @@ func (c *connection) recheck(r *request) {
 
 // finishPublish acts on the outcome of a publish. It returns false if that must be repeated.
 func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finished bool) {
-	s, p := c.listener.service, r.publish
+	s := c.listener.service
+	p := r.publish
 	isFull := outcome == mqtttable.Full || outcome == outcomeDiskFull
 
 	switch {
@@ -234,7 +237,8 @@ func (s *Service) afterPublish(ctx context.Context, m *message, topic string, ou
 
 // refuse tells the client why nobody gets its message. Where MQTT cannot, the message counts as dropped.
 func (c *connection) refuse(p *publish, cause error) {
-	reason, metrics := reasonOf(cause), c.listener.service.metrics
+	reason := reasonOf(cause)
+	metrics := c.listener.service.metrics
 	switch {
 	case reason.Code == packet.ServerUnavailable, errs.Has(cause, errs.Unauthenticated): // it must not be acknowledged
 		c.fail(cause)

@@ -169,7 +169,8 @@ func (c *connection) sendHeld(p *packet.Publish, h hold) bool {
 		d.settleLater(h, api.Ack, "")
 	default:
 		d.flights[p.ID] = &flight{hold: &h, awaits: packet.TypePubAck, isSent: true, usesCredit: true}
-		d.credit, d.held = d.credit-1, d.held+1
+		d.credit = d.credit - 1
+		d.held = d.held + 1
 	}
 	return true
 }
@@ -213,7 +214,8 @@ func (c *connection) keepHolds() {
 			d.settleAll(api.Extend, "")
 		}
 		pending := d.settlements
-		d.settlements, stopped = nil, d.stopped
+		d.settlements = nil
+		stopped = d.stopped
 		d.mu.Unlock()
 
 		for s, receipts := range pending {

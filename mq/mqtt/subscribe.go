@@ -62,7 +62,8 @@ var tooManySubscriptions = fmt.Sprintf("the session has %d subscriptions, which 
 
 // subscribe stores the permitted subscriptions, and sends SUBACK before their messages.
 func (c *connection) subscribe(p *packet.Subscribe) error {
-	codes, problem := make([]packet.Code, len(p.Filters)), ""
+	codes := make([]packet.Code, len(p.Filters))
+	problem := ""
 	var wanted []*subscription
 	var changes []mqtttable.Change
 	levels := c.levels
@@ -102,14 +103,17 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		if codes[i].Failed() {
 			continue
 		}
-		s, change, outcome := wanted[next], &changes[next], outcomes[next]
+		s := wanted[next]
+		change := &changes[next]
+		outcome := outcomes[next]
 		next++
 		if outcome == mqtttable.Full {
 			codes[i], problem = packet.QuotaExceeded, cmp.Or(problem, tooManySubscriptions)
 			continue
 		}
 
-		codes[i], added = packet.Code(s.QoS), append(added, s)
+		codes[i] = packet.Code(s.QoS)
+		added = append(added, s)
 		if change.FeedExisting || (change.FeedNew && outcome != mqtttable.Existed) {
 			c.sendRetainedFor(s)
 		}
@@ -203,7 +207,8 @@ func (c *connection) unsubscribe(p *packet.Subscribe) error {
 // stays, but gets no messages. A shared one is deleted, since it would take those of the other members.
 func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscription, connAck []byte) error {
 	var forbidden []mqtttable.Change
-	kept, isMember := stored[:0], false
+	kept := stored[:0]
+	isMember := false
 	for _, s := range stored {
 		err := c.authorizeSubscription(s)
 		if err != nil && !errs.Has(err, errs.Forbidden) {
@@ -216,7 +221,8 @@ func (c *connection) restoreSubscriptions(ctx context.Context, stored []*subscri
 		if err != nil && s.Group != 0 {
 			forbidden = append(forbidden, mqtttable.Change{Filter: s.filter})
 		} else {
-			kept, isMember = append(kept, s), isMember || s.Group != 0
+			kept = append(kept, s)
+			isMember = isMember || s.Group != 0
 		}
 	}
 	if _, err := c.change(ctx, forbidden); err != nil {

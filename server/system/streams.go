@@ -50,7 +50,9 @@ func summarize(streams []api.Stream, mayFail int) *api.Streams {
 			out.Affected = append(out.Affected, s)
 		}
 	}
-	out.Lost, out.NoLeader, out.UnderReplicated = count[api.StreamLost], count[api.StreamNoLeader], count[api.StreamUnderReplicated]
+	out.Lost = count[api.StreamLost]
+	out.NoLeader = count[api.StreamNoLeader]
+	out.UnderReplicated = count[api.StreamUnderReplicated]
 
 	slices.SortStableFunc(out.Affected, func(a, b api.Stream) int {
 		return cmp.Or(cmp.Compare(slices.Index(streamStates, a.State), slices.Index(streamStates, b.State)), cmp.Compare(a.MayFail, b.MayFail))
@@ -108,9 +110,11 @@ func (source StreamSource) check(ctx context.Context, action, node string, stopp
 		}
 	}
 
-	loss, names := "the last current copy", lastCopy
+	loss := "the last current copy"
+	names := lastCopy
 	if len(names) == 0 {
-		loss, names = "the quorum", quorum
+		loss = "the quorum"
+		names = quorum
 	}
 	if len(names) == 0 {
 		return nil

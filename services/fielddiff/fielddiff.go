@@ -43,7 +43,8 @@ func appendChanges(changes []FieldChange, path string, before, after any) []Fiel
 		names := slices.AppendSeq(slices.Collect(maps.Keys(oldFields)), maps.Keys(newFields))
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
-			field, found := strings.TrimPrefix(path+"."+name, "."), len(changes)
+			field := strings.TrimPrefix(path+"."+name, ".")
+			found := len(changes)
 			changes = appendChanges(changes, field, oldFields[name], newFields[name])
 
 			// In a filter or a template, null differs from an absent field.
@@ -69,7 +70,8 @@ func appendChanges(changes []FieldChange, path string, before, after any) []Fiel
 func Shorten(changes []FieldChange) []FieldChange {
 	const context, maxBytes = 40, 400
 	for i := range changes {
-		c, same := &changes[i], 0
+		c := &changes[i]
+		same := 0
 		if max(len(c.Before), len(c.After)) <= maxBytes {
 			continue
 		}

@@ -22,7 +22,10 @@ type class struct {
 // traits returns what a filter can see of a member: its flags, and which errors it has.
 func (m *member) traits() member {
 	t := *m
-	t.HostID, t.step, t.deadline, t.awaitedSince = table.HostID{}, 0, time.Time{}, time.Time{}
+	t.HostID = table.HostID{}
+	t.step = 0
+	t.deadline = time.Time{}
+	t.awaitedSince = time.Time{}
 	for _, text := range []*string{&t.stageError, &t.stepError, &t.crashLoop} {
 		if *text != "" {
 			*text = "error"
@@ -34,7 +37,8 @@ func (m *member) traits() member {
 // add stores a member, which must not be modified until it is removed.
 func (p *progress) add(m *member) {
 	if p.members == nil {
-		p.members, p.classes = map[string]*member{}, map[member]*class{}
+		p.members = map[string]*member{}
+		p.classes = map[member]*class{}
 	}
 	c := p.classes[m.traits()]
 	if c == nil {

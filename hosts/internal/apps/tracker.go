@@ -20,7 +20,8 @@ type tracker struct {
 
 // update returns the progress in a view. The next call modifies the result.
 func (t *tracker) update(a *appView) (_ *progress, err error) {
-	journal, app := table.JournalOf(a.view), *a.App
+	journal := table.JournalOf(a.view)
+	app := *a.App
 	app.Revision = 0
 
 	changed, valid := journal.Since(t.journal)
@@ -44,7 +45,9 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 		*t = tracker{}
 		return nil, err
 	}
-	t.journal, t.app, t.within = journal, app, a.within
+	t.journal = journal
+	t.app = app
+	t.within = a.within
 	return t.progress, nil
 }
 

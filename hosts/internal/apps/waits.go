@@ -27,7 +27,9 @@ func (p *progress) await(d decision, now time.Time) bool {
 	for m, awaited := range changes {
 		if m.awaited != awaited {
 			p.remove(m)
-			m.awaited, m.awaitedSince, m.overdue = awaited, now, false
+			m.awaited = awaited
+			m.awaitedSince = now
+			m.overdue = false
 			p.add(m)
 		}
 	}

@@ -93,7 +93,8 @@ func applyRollBack(tx *state.Tx, p RollBackApp) ([]byte, error) {
 	}
 
 	if !p.Owner.IsZero() {
-		release.Owner, release.Revoked = p.Owner, nil
+		release.Owner = p.Owner
+		release.Revoked = nil
 		putRelease(tx, app.Key, release)
 	}
 	if err := supersede(tx, app); err != nil {
@@ -126,7 +127,8 @@ func restartApp(tx *state.Tx, app *App) error {
 
 	beginRollout(tx, app, RolloutRestart, app.Current)
 	if app.Stopped { // nothing runs, so all hosts start at once
-		app.Stopped, app.Step = false, app.Rollout.Step
+		app.Stopped = false
+		app.Step = app.Rollout.Step
 	}
 	app.Failure = ""
 	noteApp(tx, app, "restart", "")
@@ -145,8 +147,11 @@ func stopApp(tx *state.Tx, app *App) error {
 		return err
 	}
 
-	app.Stopped, app.Held, app.Failure = true, false, ""
-	app.Current, app.Fallback = app.LastGood(), 0
+	app.Stopped = true
+	app.Held = false
+	app.Failure = ""
+	app.Current = app.LastGood()
+	app.Fallback = 0
 	noteApp(tx, app, "stop", "")
 	publishApp(tx, app)
 	return nil

@@ -122,7 +122,8 @@ func moveHosts(tx *state.Tx, app *App, hosts []HostID) error {
 			return pin
 		}
 
-		pin.Kept, pin.Failure = old.Kept, old.Failure
+		pin.Kept = old.Kept
+		pin.Failure = old.Failure
 		if app.Reverting() {
 			pin.Release = cmp.Or(old.Kept, app.Current)
 		} else if app.Rollout.Kind != RolloutRollback {
@@ -146,7 +147,8 @@ func heldPin(tx *state.Tx, app *App, host HostID) (*Pin, error) {
 	}
 
 	if upgraded(tx) && pin.Release != 0 {
-		pin.Kept, pin.Trial = cmp.Or(KeptRelease(tx, app, host.Name, pin), app.Current), false
+		pin.Kept = cmp.Or(KeptRelease(tx, app, host.Name, pin), app.Current)
+		pin.Trial = false
 		if pin.Release == app.Fallback {
 			pin.Kept = app.Fallback
 		}

@@ -162,7 +162,8 @@ func takeOver(tx *state.Tx, app *App, release *Release, p *ApplyApp) bool {
 		tx.Note(state.Note{})
 	}
 
-	release.Needs, release.Revoked = p.Needs, nil
+	release.Needs = p.Needs
+	release.Revoked = nil
 	putRelease(tx, app.Key, release)
 	return true
 }
@@ -251,7 +252,8 @@ func pruneReleases(tx *state.Tx, app *App, releases []Release) error {
 // PackagesInUse returns the hashes of the packages that any kept release names, and of those
 // that a current, previous or rolling release names.
 func PackagesInUse(r state.Reader) (all, recent map[string]bool) {
-	all, recent = map[string]bool{}, map[string]bool{}
+	all = map[string]bool{}
+	recent = map[string]bool{}
 	_ = ScanApps(r, "", "", func(app *App) (bool, error) {
 		releases, _ := Releases(r, app.Key) // a damaged row fails every other use of its app
 		isRecent := map[uint64]bool{app.Current: true, app.Target(): true, app.Fallback: true, PreviousRelease(app, releases): true}

@@ -183,9 +183,14 @@ func completeRollout(tx *state.Tx, app *App, p *Advance) error {
 		putPin(tx, app, host.Name, held[i])
 	}
 
-	app.Current, app.Stopped, app.Held = r.Release, false, len(held) > 0 || (app.Held && isRollback)
+	app.Current = r.Release
+	app.Stopped = false
+	app.Held = len(held) > 0 || (app.Held && isRollback)
 	noteApp(tx, app, "complete", fmt.Sprintf("release %d", r.Release))
-	return endRollout(tx, app, func(r *Release) { r.State, r.Pending = api.ReleaseCompleted, p.Pending })
+	return endRollout(tx, app, func(r *Release) {
+		r.State = api.ReleaseCompleted
+		r.Pending = p.Pending
+	})
 }
 
 // replaceCurrent prepares for the release of the rollout to become the current one.
@@ -204,7 +209,8 @@ func replaceCurrent(tx *state.Tx, app *App) error {
 	if release.Previous != 0 {
 		putRelease(tx, app.Key, release)
 	}
-	app.Fallback, app.Held = 0, false
+	app.Fallback = 0
+	app.Held = false
 
 	// The pins that are left are those of hosts that had the release already.
 	return ScanPins(tx, app.Key, func(host string, pin *Pin) {
@@ -220,7 +226,10 @@ func failRollout(tx *state.Tx, app *App, reason string) error {
 		return nil
 	}
 
-	if err := endRollout(tx, app, func(r *Release) { r.State, r.Error = api.ReleaseFailed, reason }); err != nil {
+	if err := endRollout(tx, app, func(r *Release) {
+		r.State = api.ReleaseFailed
+		r.Error = reason
+	}); err != nil {
 		return err
 	}
 	app.Failure, app.FailedAt = fmt.Sprintf("release %d failed: %s", r.Release, reason), txTime(tx)
@@ -276,7 +285,8 @@ func applyInstanceReport(tx *state.Tx, p ReportInstances) ([]byte, error) {
 	for i := range p.Instances {
 		app := p.Instances[i].App
 		reported[app] = true
-		key, row := pairKey(host.Name, app), record.Encode(&p.Instances[i])
+		key := pairKey(host.Name, app)
+		row := record.Encode(&p.Instances[i])
 		if old, _ := tx.Get(AppInstances, key); !bytes.Equal(old, row) {
 			tx.Put(AppInstances, key, row)
 			tx.Emit(TopicApps, []byte(app), AppEvent{Report: true})

@@ -70,7 +70,8 @@ func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api
 // unreported returns an outcome without a report. If the command was sent to the host, it is lost instead.
 func unreported(res *Result, outcome, why string) Outcome {
 	if res.Started != 0 {
-		outcome, why = api.Lost, why+"; the command may have been executed"
+		outcome = api.Lost
+		why = why + "; the command may have been executed"
 	}
 	return Outcome{State: outcome, Error: why}
 }

@@ -107,7 +107,8 @@ func (e *execution) resume(res *Result) error {
 	case next == api.Running || !upgraded(e.tx):
 		return e.start(res)
 	case next == api.Queued:
-		res.State, e.NextHost = api.Queued, min(e.NextHost, res.Host.Name)
+		res.State = api.Queued
+		e.NextHost = min(e.NextHost, res.Host.Name)
 		e.Queued++
 		e.put(res)
 		e.tx.Delete(Open, hostKey(res.Host.Name, e.ID))

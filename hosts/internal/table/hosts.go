@@ -260,7 +260,8 @@ func applyUpdate(tx *state.Tx, p Update, areas Areas) ([]byte, error) {
 	}
 
 	noteHost(tx, h.Area, h.Name, state.Changed, "area "+p.Area+", labels "+formatLabels(labels))
-	h.Area, h.Labels = p.Area, labels
+	h.Area = p.Area
+	h.Labels = labels
 	return putHost(tx, h, ""), nil
 }
 

@@ -40,7 +40,8 @@ type hostIndex struct {
 }
 
 func (x *hostIndex) Rebuild(r state.Reader) {
-	x.names, x.journal = &btree.Set[string]{}, Journal{epoch: new(byte)}
+	x.names = &btree.Set[string]{}
+	x.journal = Journal{epoch: new(byte)}
 	state.FeedIndex(x, r, Hosts)
 }
 

@@ -116,12 +116,15 @@ func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) err
 		return state.ErrVersionTooOld("packages", clusterversion.Hosts, r.ClusterVersion())
 	}
 
-	rows, others, last := 0, int64(0), ""
+	rows := 0
+	others := int64(0)
+	last := ""
 	err := ScanPackages(r, "", func(p *Package) bool {
 		if p.Hash != last && p.Hash != add.Hash {
 			others += p.Size
 		}
-		rows, last = rows+1, p.Hash
+		rows = rows + 1
+		last = p.Hash
 		return true
 	})
 

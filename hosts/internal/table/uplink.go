@@ -168,7 +168,8 @@ func applyAttach(tx *state.Tx, p Parent) ([]byte, error) {
 	}
 
 	p.Revision, p.Attached = tx.Next(), tx.Time()
-	u.Parent, u.Restored = &p, false
+	u.Parent = &p
+	u.Restored = false
 	putUplink(tx, u)
 	tx.Emit(TopicUplink, UplinkKey, nil)
 	tx.Note(state.Note{Kind: "system", Name: UplinkKey, Action: "attach", Detail: "as " + p.Name})
@@ -187,7 +188,8 @@ func applyDetach(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		return nil, errs.New(errs.NotFound, "this cluster is not attached to a parent")
 	}
 
-	u.Parent, u.Restored = nil, false
+	u.Parent = nil
+	u.Restored = false
 	putUplink(tx, u)
 	tx.Emit(TopicUplink, UplinkKey, nil)
 	tx.Note(state.Note{Kind: "system", Name: UplinkKey, Action: "detach"})
@@ -200,7 +202,8 @@ func applyUpdateUplink(tx *state.Tx, p Parent) ([]byte, error) {
 		return nil, err
 	}
 
-	u.Parent.Connection, u.Parent.Ancestors = p.Connection, p.Ancestors
+	u.Parent.Connection = p.Connection
+	u.Parent.Ancestors = p.Ancestors
 	putUplink(tx, u)
 	return nil, nil
 }

@@ -77,7 +77,8 @@ func (runs Runs) Add(s Segment) Runs {
 	for n := len(runs) - 1; n >= 0 && runs[n].Last+1 >= s.First; n-- {
 		s.First = min(s.First, runs[n].First)
 		if runs[n].Last > s.Last {
-			s.Last, s.Time = runs[n].Last, runs[n].Time
+			s.Last = runs[n].Last
+			s.Time = runs[n].Time
 		}
 		runs = runs[:n]
 	}

@@ -40,7 +40,8 @@ func (r *Run) Keys(ctx context.Context, prefix []byte) error {
 		return err
 	}
 
-	batch, size := []pastKey{}, 0
+	batch := []pastKey{}
+	size := 0
 	err = warehouse.ScanKeys(r.Past, api.Prefix(prefix), func(kv api.KV) error {
 		if bytes.HasPrefix(kv.Key, []byte(consulkv.MetaPrefix)) {
 			return nil // it goes with its key
@@ -50,7 +51,8 @@ func (r *Run) Keys(ctx context.Context, prefix []byte) error {
 				return err
 			}
 			r.Progress(len(batch))
-			batch, size = nil, 0
+			batch = nil
+			size = 0
 		}
 
 		key := pastKey{KV: kv}
@@ -61,7 +63,8 @@ func (r *Run) Keys(ctx context.Context, prefix []byte) error {
 			key.meta = new(decodeMeta(meta.Value))
 			return nil
 		})
-		batch, size = append(batch, key), size+len(kv.Key)+len(kv.Value)
+		batch = append(batch, key)
+		size = size + len(kv.Key) + len(kv.Value)
 		return err
 	})
 	if err != nil {
@@ -83,7 +86,8 @@ func (r *Run) Import(ctx context.Context, keys []keyfile.Key) error {
 			if flags := keys[0].Flags; flags != nil && (flagged || *flags != 0) {
 				key.meta = &consulkv.Meta{Flags: *flags}
 			}
-			batch, size = append(batch, key), size+len(key.Key)+len(key.Value)
+			batch = append(batch, key)
+			size = size + len(key.Key) + len(key.Value)
 		}
 		err = r.copyKeys(ctx, batch)
 		r.Progress(len(batch))
@@ -126,7 +130,8 @@ func (r *Run) tryKeys(ctx context.Context, batch []pastKey) error {
 		txn.If = append(txn.If, api.Compare{Span: api.One(key), Target: api.CompareMod, Number: int64(current[string(key)].ModRevision)})
 		txn.Then = append(txn.Then, api.Op{Put: &api.PutOp{Key: key, Value: value, Lease: lease}})
 	}
-	actions, reasons := make([]string, len(batch)), make([]error, len(batch))
+	actions := make([]string, len(batch))
+	reasons := make([]error, len(batch))
 	for i, key := range batch {
 		now, exists := current[string(key.Key)]
 		meta := decodeMeta(current[string(metaKey(key.Key))].Value)
@@ -142,7 +147,8 @@ func (r *Run) tryKeys(ctx context.Context, batch []pastKey) error {
 
 		put(key.Key, key.Value, key.Lease)
 		if key.meta != nil && cmp.Or(*key.meta, meta) != (consulkv.Meta{}) { // its lock stays as it is now
-			meta.Flags, meta.Locks = key.meta.Flags, max(meta.Locks, key.meta.Locks)
+			meta.Flags = key.meta.Flags
+			meta.Locks = max(meta.Locks, key.meta.Locks)
 			put(metaKey(key.Key), meta.Encode(), key.Lease)
 		}
 	}

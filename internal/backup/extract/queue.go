@@ -124,7 +124,9 @@ func (r *Run) messages(ctx context.Context, past *mq.PastQueue) error {
 }
 
 func (r *Run) copyList(ctx context.Context, past *mq.PastQueue, group, list, kind string) error {
-	name, counts, firstMissing := groupName(past.Name, group), map[string]int{}, ""
+	name := groupName(past.Name, group)
+	counts := map[string]int{}
+	firstMissing := ""
 	err := past.Batches(group, list, func(req api.RestoreMessagesRequest, ids []string) error {
 		req.DryRun = !r.Write || firstMissing != "" // the next run continues at the first message that did not fit
 		if req.DryRun {
@@ -188,7 +190,11 @@ func (r *Run) webhooks(ctx context.Context, past *mq.PastQueue) error {
 		if i := slices.IndexFunc(list.Webhooks, func(w api.Webhook) bool { return w.Group == g.Name }); i >= 0 {
 			now = list.Webhooks[i]
 		}
-		listed.Changed, listed.Owner, listed.Blocked, listed.Error, listed.PausedUntil = now.Changed, now.Owner, now.Blocked, now.Error, now.PausedUntil
+		listed.Changed = now.Changed
+		listed.Owner = now.Owner
+		listed.Blocked = now.Blocked
+		listed.Error = now.Error
+		listed.PausedUntil = now.PausedUntil
 		equal := now.Revision == hook.Revision || (!r.Overwrite && reflect.DeepEqual(&now, listed)) // the API hides whether secrets differ
 		action, err := r.decide(now.Revision != 0, equal)
 		hook.IfRevision = &now.Revision

@@ -43,10 +43,12 @@ type entry struct {
 func (k *Key) Encode() []byte {
 	e := entry{KeyBytes: k.Name, Value: k.Value, Flags: k.Flags, Leased: k.Leased}
 	if utf8.Valid(k.Name) {
-		e.Key, e.KeyBytes = string(k.Name), nil
+		e.Key = string(k.Name)
+		e.KeyBytes = nil
 	}
 	if utf8.Valid(k.Value) && !bytes.ContainsRune(k.Value, 0) {
-		e.Text, e.Value = new(string(k.Value)), nil
+		e.Text = new(string(k.Value))
+		e.Value = nil
 	}
 	line, _ := json.Marshal(e) // cannot fail for these field types
 	return line

@@ -154,7 +154,8 @@ func (b *bucket) Put(ctx context.Context, name string, content io.Reader, size i
 	if _, exact := content.(io.Seeker); exact {
 		options.DisableMultipart = true
 	} else {
-		options.PartSize, size = uint64(max(minPartBytes, size/plannedParts)), -1
+		options.PartSize = uint64(max(minPartBytes, size/plannedParts))
+		size = -1
 	}
 	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size, options)
 	return b.wrap(ctx, err)

@@ -140,7 +140,8 @@ func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m 
 		return m, nil, err
 	}
 	defer r.Close()
-	m, streams = *r.Manifest(), []api.Stream{}
+	m = *r.Manifest()
+	streams = []api.Stream{}
 	if m.ClusterVersion > state.MaxClusterVersion {
 		return m, nil, errs.New(errs.VersionTooOld,
 			"the backup has cluster version %d, but this binary supports versions up to %d; use a newer one, such as %s",

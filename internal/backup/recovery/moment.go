@@ -38,7 +38,8 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 	var span time.Duration
 	catalog, err := r.repo.Scan(ctx, func(s backuprepo.Segment) {
 		if d := s.Time.Sub(previous.Time); previous.Time.Before(at.At) && !s.Time.Before(at.At) && (span == 0 || d < span) {
-			spanning, span = s, d
+			spanning = s
+			span = d
 		}
 		previous = s
 	})
@@ -71,7 +72,8 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 		return rt, err
 	case previous.Last < newest.Index && time.Until(at.At) < time.Minute:
 		r.Warnf("there is no log after the full backup of %s, so that moment is used", backuprepo.FormatTime(newest.Time))
-		rt.Moment, rt.limit = Moment{At: newest.Time}, limit{last: newest.Index}
+		rt.Moment = Moment{At: newest.Time}
+		rt.limit = limit{last: newest.Index}
 	case at.BeforeRevision == 0 && span == 0:
 		return rt, errs.New(errs.NotFound, "--at: the backup does not reach %s; %s", backuprepo.FormatTime(at.At), describePeriods(catalog.Periods()))
 	}

@@ -99,7 +99,11 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	if err := cmp.Or(s.machine.Flush(ctx), keepSecrets(s.machine, Options{Hold: forced, KeepCA: true}, out)); err != nil {
 		return err
 	}
-	return s.update(func(status *Standby) { status.Index, status.Error, status.Promoted = s.applied(), "", out })
+	return s.update(func(status *Standby) {
+		status.Index = s.applied()
+		status.Error = ""
+		status.Promoted = out
+	})
 }
 
 // assessment is what a promotion would cost now.

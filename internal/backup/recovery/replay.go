@@ -117,7 +117,8 @@ func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 			}
 			return listErr
 		}
-		queue, queuedBytes = append(queue, r.startDownload(ctx, s)), queuedBytes+s.Bytes
+		queue = append(queue, r.startDownload(ctx, s))
+		queuedBytes = queuedBytes + s.Bytes
 		if err := applyQueued(maxDownloads); err != nil {
 			return err
 		}
@@ -130,7 +131,8 @@ func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backupr
 	// Another leader's segment, which ends a little later, may cover what looks like a gap.
 	const maxSkipped = 100
 	return func(yield func(backuprepo.Segment, error) bool) {
-		reached, moment := r.applied(), r.moment
+		reached := r.applied()
+		moment := r.moment
 		var skipped []backuprepo.Segment
 		for s, err := range r.repo.Segments(ctx, reached, nil) {
 			if (reached >= last && s.Last > last) || len(skipped) == maxSkipped {
@@ -141,7 +143,9 @@ func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backupr
 			case s.First > reached+1:
 				skipped = append(skipped, s)
 			case err != nil || s.Last > reached || s.Time.After(moment):
-				reached, moment, skipped = s.Last, s.Time, nil
+				reached = s.Last
+				moment = s.Time
+				skipped = nil
 				if !yield(s, err) {
 					return
 				}
@@ -216,7 +220,8 @@ func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
 			r.repo.Path(d.Name()), hash.Chain, d.content.Chain).Wrap(errDiverged)
 	}
 
-	r.moment, r.newestBase = d.Time, max(r.newestBase, d.content.Base)
+	r.moment = d.Time
+	r.newestBase = max(r.newestBase, d.content.Base)
 	if r.onSegment != nil {
 		r.onSegment(d.Segment)
 	}
@@ -245,7 +250,8 @@ func (r *replayer) checkNewest(base string) error {
 
 // reportProgress makes the replay report how much of the log up to last it has applied. The total is an estimate.
 func (r *replayer) reportProgress(last uint64) {
-	first, done := r.applied(), int64(0)
+	first := r.applied()
+	done := int64(0)
 	r.onSegment = func(s backuprepo.Segment) {
 		done += s.Bytes
 		if s.Last > first {

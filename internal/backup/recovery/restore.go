@@ -167,7 +167,8 @@ func finish(ctx context.Context, m *state.Machine, later *state.View, o Options,
 // keepSecrets stores the keys and the CA in the data directory, and describes the state as it is before MakeNew.
 func keepSecrets(m *state.Machine, o Options, out *api.Restored) error {
 	return withView(m, func(view *state.View) error {
-		out.AtRevision, out.Held = view.Revision(), o.Hold
+		out.AtRevision = view.Revision()
+		out.Held = o.Hold
 		if o.Keys == nil && !o.KeepCA {
 			return nil
 		}

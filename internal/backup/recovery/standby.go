@@ -323,7 +323,10 @@ func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause err
 		s.Warnf("%s", errs.From(cause).Message)
 	}
 	s.Warnf("loaded the full backup of cluster %s from %s", s.repo.Cluster, backuprepo.FormatTime(b.Time))
-	return cmp.Or(s.update(func(status *Standby) { status.Diverged, status.Continuous = false, false }), s.applyLog(ctx))
+	return cmp.Or(s.update(func(status *Standby) {
+		status.Diverged = false
+		status.Continuous = false
+	}), s.applyLog(ctx))
 }
 
 func (s *standby) applyLog(ctx context.Context) error {
@@ -334,7 +337,8 @@ func (s *standby) applyLog(ctx context.Context) error {
 		return errs.New(errs.Corrupt, "the standby's hash differs from the cluster's; it needs a new full backup (`nekoq backup upload`)")
 	}
 
-	hasLog, published := false, time.Now()
+	hasLog := false
+	published := time.Now()
 	s.onSegment = func(backuprepo.Segment) {
 		hasLog = true
 		if time.Since(published) > followInterval {
@@ -357,7 +361,8 @@ func (s *standby) publish(hasLog, diverged bool) error {
 				status.Moment = s.moment
 			}
 			status.Index, status.Revision, status.HandedOver = view.Index(), view.Revision(), state.SiteOf(view).Mode == state.SiteHandedOver
-			status.Continuous, status.Diverged = status.Continuous || hasLog, diverged
+			status.Continuous = status.Continuous || hasLog
+			status.Diverged = diverged
 		})
 	})
 }

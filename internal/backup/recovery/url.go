@@ -130,7 +130,8 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 	if err != nil {
 		return err
 	}
-	v.out.Manifest, v.out.Streams = *m, m.Streams
+	v.out.Manifest = *m
+	v.out.Streams = m.Streams
 	for _, p := range m.Packages {
 		v.packages[p.Hash] = p.Size
 	}

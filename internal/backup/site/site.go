@@ -88,7 +88,8 @@ func (g *Guard) Fence() {
 func (g *Guard) refresh() state.Site {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	from, view := g.Mode(), g.deps.Machine.View()
+	from := g.Mode()
+	view := g.deps.Machine.View()
 	if view == nil { // the node has stopped
 		return state.Site{Mode: from}
 	}

@@ -49,7 +49,8 @@ func (g *Guard) Rules() []console.Rule {
 
 func (g *Guard) rule(applies func(state.SiteMode) bool, notice console.Notice) console.Rule {
 	return console.Rule{Code: notice.Code, Judge: func(context.Context) []console.Notice {
-		site, n := g.refresh(), notice
+		site := g.refresh()
+		n := notice
 		if !applies(site.Mode) {
 			return nil
 		}

@@ -50,7 +50,9 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 		return err
 	}
 
-	c, policy, now := f.catalog.get(), f.Policy(), f.Clock.Now()
+	c := f.catalog.get()
+	policy := f.Policy()
+	now := f.Clock.Now()
 	// If one is needed, an incomplete backup is better than none.
 	needed := c.HasGap() || c.Newest().Time.Before(policy.Due) || c.Newest().Time.After(now.Add(time.Minute))
 	if needed || c.Newest().Incomplete {
@@ -161,7 +163,8 @@ func (f *fullUploader) takeInto(ctx context.Context, allowIncomplete, urgent boo
 
 func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64, write func(io.Writer) error) (*api.File, error) {
 	m.Taken = m.Taken.Add(time.Millisecond) // it was rounded down
-	m.ClusterID, m.Continuous = f.repo.Cluster, f.log != nil
+	m.ClusterID = f.repo.Cluster
+	m.Continuous = f.log != nil
 	b := backuprepo.Base{Index: index, Revision: m.Revision, Time: m.Taken, Incomplete: len(m.Omissions()) > 0 && !f.Policy().AllowIncomplete}
 	known := f.catalog.get()
 	if known.Newest().Index > index {

@@ -72,7 +72,8 @@ func (l *logUploader) upload(ctx context.Context) error {
 	}
 
 	// After a linearizable read, the state has every write that was acknowledged before it, even by a new leader.
-	start, now := time.Now(), l.Clock.Now()
+	start := time.Now()
+	now := l.Clock.Now()
 	if err := replica.WithView(ctx, l.Replica, replica.Linearizable, func(*state.View) error { return nil }); err != nil {
 		return err
 	}
@@ -85,7 +86,8 @@ func (l *logUploader) upload(ctx context.Context) error {
 		s, content, err := l.nextSegment(end, now)
 		if errs.Has(err, errs.Compacted) {
 			l.Logger.Warn("backup: the log was trimmed before it could be uploaded; a full backup closes the gap", "from", l.position+1, "to", end.Index)
-			l.position, l.afterGap = end.Index, true
+			l.position = end.Index
+			l.afterGap = true
 			s, content, err = l.nextSegment(end, now)
 		}
 		if err == nil {
@@ -116,9 +118,12 @@ func (l *logUploader) findPosition(ctx context.Context) error {
 			return errs.New(errs.Conflict, "object %s does not fit this node's log; "+
 				"a cluster that was started from an older copy of its disks needs a new backup.url", l.repo.Path(last.Name()))
 		case last.Last > 0:
-			l.position, l.positioned = last.Last, true
+			l.position = last.Last
+			l.positioned = true
 		case back >= applied:
-			l.position, l.positioned, l.afterGap = applied, true, true
+			l.position = applied
+			l.positioned = true
+			l.afterGap = true
 		}
 		if l.positioned && last.Last < l.uploaded.Load() {
 			l.reportLoss() // of what the previous leader had uploaded

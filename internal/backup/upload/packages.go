@@ -57,7 +57,8 @@ func (p *packageUploader) step(ctx context.Context) error {
 }
 
 func (p *packageUploader) list(ctx context.Context) error {
-	p.stored, p.revision = map[string]bool{}, 0
+	p.stored = map[string]bool{}
+	p.revision = 0
 	for object, err := range p.Store.List(ctx, p.repo.Path("packages"), "") {
 		if err != nil {
 			return err

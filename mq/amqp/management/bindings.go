@@ -39,7 +39,9 @@ var bindingRoutes = []route{
 // bindings returns those with the ends that the path names. As in RabbitMQ, the default exchange has one for each queue.
 func (r *request) bindings() (all []*topology.Binding) {
 	hasSource, hasQueue, hasTo := strings.Contains(r.route.pattern, "{exchange}"), r.PathValue("queue") != "", r.PathValue("to") != ""
-	source, queue, to := r.exchange("exchange"), r.queue(), r.exchange("to")
+	source := r.exchange("exchange")
+	queue := r.queue()
+	to := r.exchange("to")
 	add := func(b topology.Binding) {
 		if (!hasSource || b.Topic == source) && (!hasQueue || b.Queue == queue) && (!hasTo || (b.Queue == "" && b.ToTopic == to)) {
 			all = append(all, new(b))
@@ -137,7 +139,8 @@ func postBinding(r *request) (any, error) {
 	}
 	d := &api.Definition{Kind: api.BindingDefinition, Name: r.exchange("exchange"), Destination: r.queue(), Key: body.RoutingKey, Arguments: body.Arguments}
 	if r.PathValue("to") != "" {
-		d.Destination, d.ToExchange = r.exchange("to"), true
+		d.Destination = r.exchange("to")
+		d.ToExchange = true
 	}
 	if _, err := r.Service.Declare(r.ctx, d); err != nil {
 		return nil, err

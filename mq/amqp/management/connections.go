@@ -62,7 +62,8 @@ func splitAddress(address string) (host string, port int) {
 }
 
 func closeConnection(r *request) (any, error) {
-	name, reason := r.PathValue("name"), cmp.Or(r.Header.Get("X-Reason"), "closed through the management API")
+	name := r.PathValue("name")
+	reason := cmp.Or(r.Header.Get("X-Reason"), "closed through the management API")
 	err := errs.New(errs.NotFound, "no connection %q that the user may close", name)
 	for _, n := range r.reports(selection{User: r.onlyUser(administrator), Name: name, CloseReason: reason}) {
 		if n.Connections > 0 {

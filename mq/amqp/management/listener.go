@@ -153,7 +153,8 @@ func (l *Listener) authenticate(hr *http.Request) (caller auth.Principal, err er
 	if err == nil && caller.Name == "" {
 		caller, err = l.deps.Identify(ctx, credentials, hr.RemoteAddr)
 	}
-	caller.Door, caller.Addr = l.deps.Door.Name(), hr.RemoteAddr
+	caller.Door = l.deps.Door.Name()
+	caller.Addr = hr.RemoteAddr
 	return caller, err
 }
 

@@ -26,9 +26,13 @@ var overviewRoutes = []route{
 func emptyList(*request) (any, error) { return []entry{}, nil }
 
 func overview(r *request) (any, error) {
-	connections, channels, listeners, user := 0, 0, []object{}, r.onlyUser(monitoring)
+	connections := 0
+	channels := 0
+	listeners := []object{}
+	user := r.onlyUser(monitoring)
 	for _, n := range r.reports(selection{User: user}) {
-		connections, channels = connections+n.Connections, channels+n.Channels
+		connections = connections + n.Connections
+		channels = channels + n.Channels
 		for _, protocol := range slices.Sorted(maps.Keys(n.Ports)) {
 			host, port := splitAddress(n.Ports[protocol])
 			listeners = append(listeners, object{"node": n.node, "protocol": protocol, "ip_address": host, "port": port})

@@ -67,17 +67,21 @@ func (r *request) sendEarly(result any) error {
 // writeError uses RabbitMQ's statuses: 401 also for a missing permission, and 400 for a conflict.
 func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error) {
 	e := errs.From(err)
-	code, name := errs.InfoOf(e.Code).Status, string(e.Code)
+	code := errs.InfoOf(e.Code).Status
+	name := string(e.Code)
 	switch {
 	case e == errMethod:
-		code, name = http.StatusMethodNotAllowed, "method_not_allowed"
+		code = http.StatusMethodNotAllowed
+		name = "method_not_allowed"
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		code, name = http.StatusUnauthorized, "not_authorised"
+		code = http.StatusUnauthorized
+		name = "not_authorised"
 		w.Header().Set("WWW-Authenticate", `Basic realm="NekoQ"`)
 	case code == http.StatusNotFound:
 		name = "Object Not Found"
 	case code == http.StatusBadRequest, code == http.StatusConflict, code == http.StatusPreconditionFailed, code == http.StatusUnprocessableEntity:
-		code, name = http.StatusBadRequest, "bad_request"
+		code = http.StatusBadRequest
+		name = "bad_request"
 	case code == http.StatusTooManyRequests:
 		w.Header().Set("Retry-After", "1")
 	case e.Code == errs.Internal:
@@ -86,7 +90,8 @@ func (l *Listener) writeError(w http.ResponseWriter, hr *http.Request, err error
 
 	response := object{"error": name, "reason": e.Message}
 	if code >= http.StatusInternalServerError && strings.HasPrefix(hr.URL.Path, "/api/health/") {
-		code, response["status"] = http.StatusServiceUnavailable, "failed"
+		code = http.StatusServiceUnavailable
+		response["status"] = "failed"
 	}
 	body, _ := json.Marshal(response) // strings always encode
 	writeJSON(w, code, body)

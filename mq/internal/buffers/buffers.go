@@ -33,7 +33,8 @@ func (r *Reservation) Add(n int) bool {
 	if need < r.Taken {
 		r.Door.Memory.Return(int64(r.Taken - need))
 	}
-	r.Used, r.Taken = r.Used+n, need
+	r.Used = r.Used + n
+	r.Taken = need
 	return true
 }
 

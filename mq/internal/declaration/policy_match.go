@@ -84,9 +84,14 @@ func Configure(t *topology.Topology, name string, old *topology.Queue, settings 
 		return config, err
 	}
 	q := parsed.Definition
-	q.Durable, q.AutoDelete, q.Owner, q.MaxPriority = old.AMQP.Durable, old.AMQP.AutoDelete, old.AMQP.Owner, old.AMQP.MaxPriority
-	q.Arguments, q.Settings = old.AMQP.Arguments, settings
-	config.Definition, config.MaxDeliveries = *q, parsed.MaxDeliveries
+	q.Durable = old.AMQP.Durable
+	q.AutoDelete = old.AMQP.AutoDelete
+	q.Owner = old.AMQP.Owner
+	q.MaxPriority = old.AMQP.MaxPriority
+	q.Arguments = old.AMQP.Arguments
+	q.Settings = settings
+	config.Definition = *q
+	config.MaxDeliveries = parsed.MaxDeliveries
 
 	// An update of max_deliveries stays until the delivery limit changes.
 	limit := func(args content.Table) string { return formatArgument(argumentOrDefault(args, "x-delivery-limit")) }
@@ -117,7 +122,8 @@ type match struct {
 
 // matchPolicies returns the policies for a queue, or for an exchange if queueType is empty.
 func matchPolicies(t *topology.Topology, name, queueType string) (user, operator match, _ error) {
-	start, local := time.Now(), vhost.Local(name)
+	start := time.Now()
+	local := vhost.Local(name)
 	for p := range t.PoliciesIn(vhost.Of(name)) {
 		best := &user
 		if p.Operator {

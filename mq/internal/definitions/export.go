@@ -33,7 +33,8 @@ func (f *File) AddHost(t *topology.Topology, host string, reserve func(bytes int
 	if f.Definitions != nil {
 		row, _ := t.GetVirtualHost(host)
 		m := metadata{row.Description, row.Tags, row.DefaultQueueType}
-		in, f.VirtualHosts = host, append(f.VirtualHosts, virtualHost{Name: host, metadata: m, Metadata: m})
+		in = host
+		f.VirtualHosts = append(f.VirtualHosts, virtualHost{Name: host, metadata: m, Metadata: m})
 	}
 
 	for p := range t.PoliciesIn(host) {
@@ -68,7 +69,8 @@ func (f *File) addObjects(t *topology.Topology, host, in string) {
 	}
 
 	for name, topic := range t.TopicsIn(host) {
-		local, e := vhost.Local(name), topic.Exchange
+		local := vhost.Local(name)
+		e := topic.Exchange
 		if e == nil {
 			f.Omitted++
 		} else if !t.IsBuiltin(name) {

@@ -216,7 +216,8 @@ func (p *parser) parseList(field string, newItem func() any) error {
 	for p.More() {
 		var raw json.RawMessage
 		_ = p.Decode(&raw)
-		item, strict := newItem(), json.NewDecoder(bytes.NewReader(raw))
+		item := newItem()
+		strict := json.NewDecoder(bytes.NewReader(raw))
 		strict.DisallowUnknownFields()
 		unknown := strict.Decode(item)
 		if unknown == nil {

@@ -185,7 +185,8 @@ func (p *Plan) addObject(item queue, d *api.Definition) error {
 
 	key := [2]string{d.Kind, d.Name}
 	if earlier := p.declared[key]; earlier == nil {
-		p.declared[key], p.Objects = d, append(p.Objects, d)
+		p.declared[key] = d
+		p.Objects = append(p.Objects, d)
 	} else if !reflect.DeepEqual(earlier, d) {
 		return errTwice
 	}
@@ -270,14 +271,16 @@ func (p *Plan) checkRoom() (err error) {
 		}
 	}
 
-	queues, policies := 0, 0
+	queues := 0
+	policies := 0
 	for _, d := range p.Objects {
 		if _, exists := p.topo.GetQueue(d.Name); !exists && d.Kind == api.QueueDefinition {
 			queues++
 		}
 	}
 	for host, set := range p.Policies {
-		added, cost := 0, 0
+		added := 0
+		cost := 0
 		for id, policy := range set {
 			cost += policy.AddedCost(p.topo)
 			if _, exists := p.topo.GetPolicy(id); !exists {

@@ -87,7 +87,8 @@ func matchesLevels(filter, name string) bool {
 		case !moreInName || !moreInFilter:
 			return !moreInName && (!moreInFilter || restOfFilter == "#")
 		}
-		filter, name = restOfFilter, restOfName
+		filter = restOfFilter
+		name = restOfName
 	}
 }
 

@@ -81,7 +81,8 @@ func grant(ctx context.Context, m *Manager) (*lease, error) {
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
 
-	now, r := time.Now(), m.deps.Replica
+	now := time.Now()
+	r := m.deps.Replica
 	open := amqptable.OpenListener{Node: r.NodeID(), TTL: uint64(m.deps.ttl().Milliseconds()), Protocol: m.deps.Protocol}
 	client, _, err := replica.SubmitFor[topology.Client](ctx, r, amqptable.KindOpenListener, &open)
 	if err != nil {
@@ -206,7 +207,8 @@ func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte
 			return res.Data, l.awaitApplied(res.Revision)
 		}
 
-		failure, timedOut := errs.From(err), time.Since(start) > retryTimeout
+		failure := errs.From(err)
+		timedOut := time.Since(start) > retryTimeout
 		maybeApplied = maybeApplied || failure.Code == errs.OutcomeUnknown
 		switch {
 		case ctx.Err() != nil:

@@ -116,7 +116,8 @@ func applyAllocate(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.period, c.next = a.Period, c.start+skip
+		c.period = a.Period
+		c.next = c.start + skip
 		if next, used := tx.Get(Periods, freeKey(a.Element, a.Period)); used {
 			c.next = binary.BigEndian.Uint64(next) + skip
 		}

@@ -195,7 +195,8 @@ func writeGenerator(tx *state.Tx, g *Generator) []byte {
 // firstDifference describes the first field in which p differs from the existing generator, or returns
 // nil if they match.
 func firstDifference(old *Generator, p *Create) *errs.Detail {
-	a, b := old.Options, p.Options
+	a := old.Options
+	b := p.Options
 
 	for _, f := range []struct{ name, have, want string }{
 		{"kind", old.Kind, p.Kind},

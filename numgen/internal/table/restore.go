@@ -166,7 +166,10 @@ func skipNumbers(tx *state.Tx, g *Generator, r *state.Restoration) error {
 
 	// The average rate is issued/age, and gap is the time since the backup, in seconds. The rate of a
 	// counter that resets is unknown, so its estimate uses only the count of the current period.
-	issued, minSkip, gap, age := c.next-c.start, uint64(minSkipped), uint64(1), uint64(1)
+	issued := c.next - c.start
+	minSkip := uint64(minSkipped)
+	gap := uint64(1)
+	age := uint64(1)
 	if c.period == 0 {
 		known := counterKnownUntil(g, r)
 		gap = uint64(max(r.Now.Sub(known), 0)/time.Second) + 1

@@ -73,7 +73,8 @@ const maxLeasesKept = 16
 
 // leases returns the latest ranges that the holder has leased.
 func (h *segmentHolder) leases() []Block {
-	list, latest := slices.Clone(h.earlier), Block{Lo: h.block.Lo, Hi: h.block.Hi}
+	list := slices.Clone(h.earlier)
+	latest := Block{Lo: h.block.Lo, Hi: h.block.Hi}
 	if n := len(list); n > 0 && list[n-1].Hi == latest.Lo {
 		list, latest.Lo = list[:n-1], list[n-1].Lo
 	}
@@ -170,7 +171,8 @@ const (
 // staleHolders returns the keys of the expired rows among the generator's first maxHoldersScanned ephemeral holders.
 func staleHolders(tx *state.Tx, element uint32) (keys [][]byte, err error) {
 	scanned := 0
-	from, to := holderKey(element, "", true /* ephemeral */), elementKey(element+1)
+	from := holderKey(element, "", true /* ephemeral */)
+	to := elementKey(element + 1)
 	err = statetable.Scan(tx, SegmentHolders, from, to, func(k []byte, h segmentHolder) bool {
 		if h.leasedAt < state.RetentionTime(tx, tx.Time())/int64(time.Second)-int64(holderRetention/time.Second) {
 			keys = append(keys, bytes.Clone(k))

@@ -164,7 +164,8 @@ func findFreeWorker(tx *state.Tx, from, to int, now int64, exclude []uint16) (be
 			return true
 		}
 		if !ok || w.High < best.row.High {
-			best, ok = workerEntry{number: n, row: w}, true
+			best = workerEntry{number: n, row: w}
+			ok = true
 		}
 		return w.High > now
 	})
@@ -276,7 +277,8 @@ func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
 			return nil, err
 		}
 		if ok && p.row.High <= latest {
-			chosen, floor = p, max(p.row.High, min(restored.high, latest))
+			chosen = p
+			floor = max(p.row.High, min(restored.high, latest))
 			for i := range owned {
 				owned[i].row.Holder = ""
 			}
@@ -286,7 +288,8 @@ func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
 	// All checks have passed. Release the holder's other numbers, which keep their high-water times.
 	for _, p := range owned {
 		if p.number != chosen.number {
-			p.row.Token, p.row.Expires = 0, 0
+			p.row.Token = 0
+			p.row.Expires = 0
 			putWorker(tx, p.number, p.row)
 		}
 	}
@@ -381,7 +384,8 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 		return nil, err
 	}
 	var added []workerEntry
-	numbers, floor := slices.Clone(r.Numbers), int64(0)
+	numbers := slices.Clone(r.Numbers)
+	floor := int64(0)
 	for len(numbers) < r.Count {
 		p, ok, err := findFreeWorker(tx, r.Min, r.Max, r.NowMS, numbers)
 		if err != nil {
@@ -398,7 +402,8 @@ func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
 	// All checks have passed; write the changes.
 	expires := expiry(tx, r.TTL)
 	for _, p := range rows {
-		p.row.High, p.row.Expires = high, expires
+		p.row.High = high
+		p.row.Expires = expires
 		putWorker(tx, p.number, p.row)
 	}
 	for _, p := range added {
@@ -420,7 +425,8 @@ func applyReleaseWorker(tx *state.Tx, r ReleaseWorker) ([]byte, error) {
 
 	for _, p := range rows {
 		p.row.High = min(p.row.High, max(r.LastMS, p.row.Floor))
-		p.row.Token, p.row.Expires = 0, 0
+		p.row.Token = 0
+		p.row.Expires = 0
 		putWorker(tx, p.number, p.row)
 	}
 	return nil, nil

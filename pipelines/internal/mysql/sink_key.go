@@ -94,10 +94,12 @@ func (c *column) sameText(value string) string {
 
 // where returns the condition that finds a key in the row's table, with its parameters.
 func (r *sinkRow) where(key []any) (string, []any) {
-	sql, args := r.table.match(r.table.key), slices.Clip(key)
+	sql := r.table.match(r.table.key)
+	args := slices.Clip(key)
 	for n, i := range r.table.key {
 		if r.exact && r.isLoose(i) {
-			sql, args = sql+" AND "+r.table.columns[i].sameText("?"), append(args, key[n])
+			sql = sql + " AND " + r.table.columns[i].sameText("?")
+			args = append(args, key[n])
 		}
 	}
 	return sql, args

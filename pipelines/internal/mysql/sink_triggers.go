@@ -47,7 +47,8 @@ func (s *sinkSession) checkDeleted(ctx context.Context, row *sinkRow, where stri
 
 // readBack makes a run bad unless the table has its values.
 func (s *sinkSession) readBack(ctx context.Context, run []sinkRow) error {
-	t, mayBeMissing := run[0].table, run[0].action == sqlsink.Update
+	t := run[0].table
+	mayBeMissing := run[0].action == sqlsink.Update
 	same := t.join(run[0].columns, " AND ", (*column).sameValue)
 
 	var args []any
@@ -62,7 +63,8 @@ func (s *sinkSession) readBack(ctx context.Context, run []sinkRow) error {
 	}
 	want := len(keys)
 	if mayBeMissing {
-		same, want = "NOT ("+same+")", 0
+		same = "NOT (" + same + ")"
+		want = 0
 	}
 
 	where := strings.Join(slices.Repeat([]string{t.match(t.key) + " AND " + same}, len(keys)), " OR ")

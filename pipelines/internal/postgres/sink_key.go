@@ -18,9 +18,11 @@ func (s *sinkSession) compareKeys(ctx context.Context, rows []sinkRow) error {
 		}
 
 		// Unlike a cast, concat prints a value as the source does.
-		written, stored := fmt.Sprintf("v.c%d", i+1), "concat(t."+quoteIdentifier(k.Name)+")"
+		written := fmt.Sprintf("v.c%d", i+1)
+		stored := "concat(t." + quoteIdentifier(k.Name) + ")"
 		if k.Pads {
-			written, stored = "rtrim("+written+")", "rtrim("+stored+")"
+			written = "rtrim(" + written + ")"
+			stored = "rtrim(" + stored + ")"
 		}
 		sql := fmt.Sprintf(`SELECT %s, %s FROM %s t, %s WHERE %s AND %[1]s <> %[2]s COLLATE "C"`,
 			written, stored, t.only(), shape.values(), shape.match())

@@ -33,7 +33,8 @@ func Unescape(text []byte) (r rune, length int) {
 // An unpaired surrogate becomes invalid UTF-8 (as in WTF-8) and not U+FFFD, so that it equals no other
 // text and cannot be written out unnoticed.
 func Unquote(text []byte) ([]byte, bool) {
-	out, ok := make([]byte, 0, len(text)), true
+	out := make([]byte, 0, len(text))
+	ok := true
 	for {
 		i := bytes.IndexByte(text, '\\')
 		if i < 0 {
@@ -43,7 +44,8 @@ func Unquote(text []byte) ([]byte, bool) {
 		if n == 0 {
 			return nil, false
 		}
-		out, text = append(out, text[:i]...), text[i+n:]
+		out = append(out, text[:i]...)
+		text = text[i+n:]
 		if !utf16.IsSurrogate(r) {
 			out = utf8.AppendRune(out, r)
 			continue
@@ -51,7 +53,8 @@ func Unquote(text []byte) ([]byte, bool) {
 
 		low, n := Unescape(text)
 		if pair := utf16.DecodeRune(r, low); pair != utf8.RuneError {
-			out, text = utf8.AppendRune(out, pair), text[n:]
+			out = utf8.AppendRune(out, pair)
+			text = text[n:]
 		} else {
 			out = append(out, 0xed, 0x80|byte(r>>6)&0x3f, 0x80|byte(r)&0x3f)
 			ok = false
@@ -70,7 +73,8 @@ func AppendEscaped[T string | []byte](out []byte, text T) []byte {
 
 	raw, start := []byte(text), 0 // only read, so a string is not copied
 	for i := IndexSpecial(raw, 0); i < len(raw); i = IndexSpecial(raw, i+1) {
-		out, start = append(out, raw[start:i]...), i+1
+		out = append(out, raw[start:i]...)
+		start = i + 1
 		switch c := raw[i]; c {
 		case '"', '\\':
 			out = append(out, '\\', c)

@@ -45,7 +45,8 @@ func (s *sink) generation(ctx context.Context) string {
 func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[int][]byte) error {
 	for i := range changes {
 		if target := changes[i].Target; (i == 0 || target != changes[i-1].Target) && !s.targets[target] {
-			s.targets[target], s.nextCheck = true, time.Time{}
+			s.targets[target] = true
+			s.nextCheck = time.Time{}
 		}
 	}
 	if time.Now().Before(s.nextCheck) {
@@ -55,7 +56,8 @@ func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[
 	if err != nil {
 		return err
 	}
-	task, known := &s.env.Task, map[string]instance{}
+	task := &s.env.Task
+	known := map[string]instance{}
 	_ = json.Unmarshal(row.in(task.Epoch), &known) // it starts empty
 
 	generation := s.generation(ctx)

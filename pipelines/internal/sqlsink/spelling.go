@@ -143,7 +143,8 @@ func formatOf(form []byte, class sqlvalue.Class, text []byte) (_ []byte, width i
 			form = append(form, "24"...)
 		}
 	}
-	head, shift := text[:end], text[end:]
+	head := text[:end]
+	shift := text[end:]
 
 	if rest := bytes.TrimRight(head, digits); len(rest) < len(head) && bytes.HasSuffix(rest, []byte(".")) {
 		if head[len(head)-1] == '0' {

@@ -183,7 +183,8 @@ func restart(tx *state.Tx, e *Entry) bool {
 
 func reset(tx *state.Tx, e *Entry) bool {
 	e.Epoch++
-	e.TableChanges, e.Skipped = TableChanges{}, nil
+	e.TableChanges = TableChanges{}
+	e.Skipped = nil
 	for i, t := range e.Tasks {
 		e.Tasks[i] = Task{Holder: t.Holder, Token: t.Token, Secrets: t.Secrets}
 	}

@@ -61,7 +61,8 @@ func move(tx *state.Tx, m *Move) error {
 	if t.Secrets != m.Secrets {
 		t.retry()
 	}
-	t.Holder, t.Secrets = m.To, m.Secrets
+	t.Holder = m.To
+	t.Secrets = m.Secrets
 	if t.Assigned() {
 		t.Token = tx.Next()
 	}
@@ -115,13 +116,15 @@ func applyCommit(tx *state.Tx, c Commit) ([]byte, error) {
 			c.Batch, c.Index, c.Pipeline, t.Batch)
 	}
 
-	t.Batch, t.Delivery = c.Batch, c.Delivery
+	t.Batch = c.Batch
+	t.Delivery = c.Delivery
 	t.Counts.Add(Counts(c.Counts))
 	if len(c.Position) > 0 {
 		t.Position = c.Position
 	}
 	if c.Complete {
-		t.Complete, t.Instance = true, ""
+		t.Complete = true
+		t.Instance = ""
 		tx.Emit(Topic, []byte(c.Pipeline), false)
 	}
 	tx.Put(Tasks, taskKey(c.Pipeline, uint8(c.Index)), record.Encode(&t))

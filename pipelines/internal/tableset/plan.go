@@ -76,7 +76,9 @@ func Upgrade(task *api.Task, s *Selection, copying int) (Plan, error) {
 // A source returns a changed plan as a position before it copies, so that each number keeps its table.
 func (p Plan) Update(env *connector.Env, s *Selection, tables []Name) (next Plan, changed bool) {
 	next = p
-	next.Known, next.Pending, next.Patterns = s.digests(tables), nil, nil
+	next.Known = s.digests(tables)
+	next.Pending = nil
+	next.Patterns = nil
 	for i, d := range p.Pending {
 		if slices.Contains(next.Known, d) {
 			next.Pending = append(next.Pending, d)
@@ -111,7 +113,8 @@ func (p Plan) take(env *connector.Env, s *Selection, tables []Name, r api.TableR
 	if requested, err := s.dialect.parseTable(r.Table); err == nil {
 		for _, n := range tables {
 			if requested.matches(n) {
-				p, found = p.Recopy(s, n), true
+				p = p.Recopy(s, n)
+				found = true
 			}
 		}
 	}
@@ -159,7 +162,8 @@ func (p Plan) Advance() Plan {
 	p.Number++
 	p.Pending = p.Pending[1:]
 	if !p.Copying() {
-		p.Pending, p.Following = nil, true
+		p.Pending = nil
+		p.Following = true
 	}
 	return p
 }

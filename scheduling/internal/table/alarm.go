@@ -137,7 +137,10 @@ func (rt *runTx) putNotice(head *Head, n *Notice) {
 	if !*rt.hasAlarms {
 		return
 	}
-	n.Area, n.Name, n.Labels, n.Time = head.Area, head.Name, head.Rules.Labels, rt.now
+	n.Area = head.Area
+	n.Name = head.Name
+	n.Labels = head.Rules.Labels
+	n.Time = rt.now
 	rt.tx.Put(Notices, key64(nextNumber(rt.tx, "notice")), record.Encode(n))
 	rt.wakeLeader = true
 }
@@ -171,7 +174,8 @@ func applySent(tx *state.Tx, p Sent) ([]byte, error) {
 // ReadNotices returns up to limit notices with numbers greater than after, oldest first.
 func ReadNotices(r state.Reader, after uint64, limit int) (numbers []uint64, notices []Notice, err error) {
 	err = statetable.Scan(r, Notices, key64(after+1), nil, func(k []byte, n Notice) bool {
-		numbers, notices = append(numbers, binary.BigEndian.Uint64(k)), append(notices, n)
+		numbers = append(numbers, binary.BigEndian.Uint64(k))
+		notices = append(notices, n)
 		return len(notices) < limit
 	})
 	return numbers, notices, err

@@ -34,7 +34,8 @@ func queueEmail(tx *state.Tx, job uint32, run uint64, result *Result) {
 // NextEmail returns the oldest email of the first job after the given one that has any.
 func NextEmail(r state.Reader, after uint32) (e Email, found bool, err error) {
 	err = statetable.Scan(r, Emails, keyAfter(after), nil, func(_ []byte, first Email) bool {
-		e, found = first, true
+		e = first
+		found = true
 		return false
 	})
 	return e, found, err

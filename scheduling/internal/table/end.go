@@ -103,7 +103,8 @@ func (rt *runTx) recordResult(e *AttemptResult) (byte, error) {
 	}
 	result := Result{Outcome: e.Outcome, Status: e.Status, Output: e.Output, Reason: e.Reason}
 	if e.Outcome == Killed && run.Cancelled > 0 {
-		result.Outcome, result.Reason = run.CancelOutcome, run.Reason
+		result.Outcome = run.CancelOutcome
+		result.Reason = run.Reason
 	}
 	if err := rt.endAttempt(head, plan, e.Key, &run, result, false /* unresponsive */); err != nil {
 		return 0, err
@@ -135,7 +136,8 @@ func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result R
 
 	result.Ended = rt.now
 	if run.Shards > 0 {
-		run.State, run.Result = result.Outcome, &result
+		run.State = result.Outcome
+		run.Result = &result
 		rt.tx.Put(Runs, k.bytes(), record.Encode(run))
 		whole, err := rt.mergeParts(k)
 		if err != nil || whole == nil {
@@ -179,7 +181,8 @@ func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result)
 
 	run.NotBefore = rt.now + delay
 	run.Reason = fmt.Sprintf("try %d: %s", run.Attempt, result.Reason)
-	run.Cancelled, run.CancelOutcome = 0, 0
+	run.Cancelled = 0
+	run.CancelOutcome = 0
 	return true
 }
 
@@ -197,7 +200,8 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 	}
 
 	keys := partKeys(rt.tx, first, false /* wholeJob */)
-	list, failed := PartList{}, 0
+	list := PartList{}
+	failed := 0
 	result := Result{Outcome: Succeeded, Ended: rt.now}
 	for _, key := range keys {
 		part, _, err := statetable.Read[Run](rt.tx, Runs, key.bytes())
@@ -223,7 +227,8 @@ func (rt *runTx) mergeParts(k RunKey) (*Run, error) {
 		result.Output = fmt.Sprintf("%d of %d parts did not succeed", failed, len(keys))
 	}
 	rt.tx.Put(Parts, partsKey(k.Job, k.Run), record.Encode(&list))
-	whole.Result, whole.Worker = &result, ""
+	whole.Result = &result
+	whole.Worker = ""
 	return &whole, nil
 }
 
@@ -245,12 +250,15 @@ func (rt *runTx) moveToHistory(head *Head, plan *Plan, k RunKey, run *Run, resul
 		queueEmail(rt.tx, k.Job, k.Run, result)
 	}
 
-	plan.LastRun, plan.LastOutcome, plan.LastEnded = k.Run, result.Outcome, rt.now
+	plan.LastRun = k.Run
+	plan.LastOutcome = result.Outcome
+	plan.LastEnded = rt.now
 	switch result.Outcome {
 	case Succeeded:
 		plan.LastSuccess = rt.now
 		rt.reportRecovery(head, plan, k.Job, k.Run, run.Due)
-		plan.Failures, plan.Trouble = 0, 0
+		plan.Failures = 0
+		plan.Trouble = 0
 	case Failed, TimedOut, Lost:
 		plan.Failures++
 		rt.reportTrouble(head, plan, TroubleFailed, k.Job, k.Run, run.Due, result.Reason+"\n"+result.Output)

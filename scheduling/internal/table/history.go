@@ -32,7 +32,8 @@ func putEntry(tx *state.Tx, job uint32, keepRuns uint64, e *Entry) {
 	grown = append(append(append(grown, block[:offset]...), entry...), block[offset:]...)
 	tx.Put(History, key, grown)
 
-	current, keep := e.Run/runsPerBlock, keepRuns/runsPerBlock+1
+	current := e.Run / runsPerBlock
+	keep := keepRuns/runsPerBlock + 1
 	if exists || current <= keep {
 		return
 	}

@@ -150,7 +150,9 @@ func (t *appliers) applyJoin(tx *state.Tx, p Join) ([]byte, error) {
 
 	lease := grant.Apply(tx)
 	leasetable.Attach(tx, lease.ID, leasetable.OwnerScheduling, key64(lease.ID))
-	p.Holder.Since, p.Holder.Busy, p.Holder.Gone = nowMillis(tx), 0, false
+	p.Holder.Since = nowMillis(tx)
+	p.Holder.Busy = 0
+	p.Holder.Gone = false
 	tx.Put(Holders, key64(lease.ID), record.Encode(&p.Holder))
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return record.Encode(&Joined{lease.ID}), nil

@@ -80,7 +80,8 @@ func trackNotice(tx *state.Tx, number uint64, sent *Sent) error {
 		if open.Notice.Trouble != TroubleFailed { // A failure matters more than what follows it.
 			open.Notice = n
 		}
-		open.Withheld, open.Queued = sent.Withheld, false
+		open.Withheld = sent.Withheld
+		open.Queued = false
 		if !sent.Withheld {
 			open.Sent, open.LastSent = open.Sent+1, uint64(tx.Time()/1e6)
 		}
@@ -117,7 +118,9 @@ func applyRemind(tx *state.Tx, p Remind) ([]byte, error) {
 			continue
 		}
 
-		open.Queued, open.Notice.Alarm, open.Notice.Reminder = true, key.Alarm, open.Sent
+		open.Queued = true
+		open.Notice.Alarm = key.Alarm
+		open.Notice.Reminder = open.Sent
 		tx.Put(OpenAlerts, key.bytes(), record.Encode(&open))
 		rt.putNotice(head, &open.Notice)
 	}

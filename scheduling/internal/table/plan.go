@@ -29,7 +29,8 @@ func putPlan(tx *state.Tx, job uint32, plan *Plan) { tx.Put(Plans, key32(job), r
 // setNextDue sets a job's next due time, or clears it if next is 0. The Due table is keyed by hour, so it
 // is written only when the hour changes.
 func setNextDue(tx *state.Tx, job uint32, plan *Plan, next uint64) {
-	from, to := plan.Next, next
+	from := plan.Next
+	to := next
 	plan.Next = next
 	if from != 0 && to != 0 && HourOf(from) == HourOf(to) {
 		return
@@ -133,7 +134,8 @@ func (f *Firing) fields(c *record.Codec, now uint64) {
 
 	flags := packBits(f.Moved, f.Replan)
 	record.Uint(c, &flags)
-	f.Moved, f.Replan = flags&1 != 0, flags&2 != 0
+	f.Moved = flags&1 != 0
+	f.Replan = flags&2 != 0
 
 	record.List(c, &f.Missed, func(c *record.Codec, m *Missed) {
 		deltaTime(c, now, &m.From)
@@ -191,7 +193,8 @@ func (rt *runTx) fire(f *Firing, holders []uint64) (applied bool, err error) {
 	plan.Cursor = f.To
 	plan.Past = slices.DeleteFunc(plan.Past, func(s Span) bool { return s.Until <= f.To })
 	setNextDue(rt.tx, f.Job, &plan, f.Next)
-	plan.Moved, plan.Replan = f.Moved, f.Replan
+	plan.Moved = f.Moved
+	plan.Replan = f.Replan
 	for _, m := range f.Missed {
 		rt.recordMissed(&head, &plan, f.Job, m)
 	}
@@ -217,7 +220,8 @@ func (rt *runTx) recordMissed(head *Head, plan *Plan, job uint32, m Missed) {
 		e.Reason = "the job was paused"
 	}
 	if m.Count > 1 {
-		e.Until, e.Count = m.Until, m.Count
+		e.Until = m.Until
+		e.Count = m.Count
 	}
 	rt.recordSkipped(head, plan, job, e)
 	if !m.Paused {

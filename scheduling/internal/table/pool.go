@@ -111,7 +111,8 @@ func (p Pool) Nth(list List, lane string, n uint64) uint64 {
 			return !c.less(Candidate{list, lane, 0, id, nil})
 		})
 	}
-	start, end := rank(0), rank(math.MaxUint64)
+	start := rank(0)
+	end := rank(math.MaxUint64)
 	c, _ := p.tree.GetAt(start + int(n%uint64(max(end-start, 1))))
 	return c.ID
 }

@@ -157,7 +157,8 @@ func EachHeld(r state.Reader, holder uint64, fn func(k RunKey, run *Run) bool) (
 
 // CountRunning returns the number of runs that holders are executing, by job. A split run counts once.
 func CountRunning(r state.Reader) map[uint32]int {
-	counts, seen := map[uint32]int{}, map[RunKey]bool{}
+	counts := map[uint32]int{}
+	seen := map[RunKey]bool{}
 	r.Scan(Held, nil, nil, func(k, _ []byte) bool {
 		run := readRunKey(k)
 		run.Part = 0

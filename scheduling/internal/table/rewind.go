@@ -32,11 +32,14 @@ func (r *Range) Fields(c *record.Codec) {
 func addRun(ran []Range, due uint64) []Range {
 	at := sort.Search(len(ran), func(i int) bool { return ran[i].From > due })
 	for ran = slices.Insert(ran, at, Range{due, due}); at >= maxPastRanges; at-- {
-		best, least, since := at, int64(1<<62), uint64(0)
+		best := at
+		least := int64(1 << 62)
+		since := uint64(0)
 		for i := at; i > 0; i-- {
 			since += ran[i].Until - ran[i].From
 			if room := int64(ran[i].From - ran[i-1].Until - since); room <= least {
-				best, least = i, room
+				best = i
+				least = room
 			}
 		}
 		ran[best-1].Until = ran[best].Until
@@ -58,7 +61,8 @@ func applyRewind(tx *state.Tx, cmd *command.Command) (_ []byte, err error) {
 	}
 	tx.Delete(Numbers, RewindKey)
 
-	rt, count := newRunTx(tx), 0
+	rt := newRunTx(tx)
+	count := 0
 	tx.Scan(Heads, from, nil, func(key, _ []byte) bool {
 		if count++; count > maxRewindBatch || tx.OverBudget() {
 			tx.Put(Numbers, RewindKey, slices.Clone(key))
@@ -83,7 +87,8 @@ func (rt *runTx) rewind(job uint32) error {
 		if err != nil {
 			return err
 		}
-		run.Started, run.Cancelled = min(run.Started, rt.now), min(run.Cancelled, rt.now)
+		run.Started = min(run.Started, rt.now)
+		run.Cancelled = min(run.Cancelled, rt.now)
 		if run.State != Ready {
 			rt.tx.Put(Runs, k.bytes(), record.Encode(&run))
 			continue

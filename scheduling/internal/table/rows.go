@@ -222,7 +222,9 @@ func (p *Plan) Fields(c *record.Codec) {
 	c.Uint(&p.Next)
 	flags := packBits(p.Moved, p.Replan, p.Paused)
 	record.Uint(c, &flags)
-	p.Moved, p.Replan, p.Paused = flags&1 != 0, flags&2 != 0, flags&4 != 0
+	p.Moved = flags&1 != 0
+	p.Replan = flags&2 != 0
+	p.Paused = flags&4 != 0
 	c.Uint(&p.Generation)
 	record.List(c, &p.Past, record.Struct)
 	for _, n := range []*uint64{&p.Seq, &p.Active, &p.Blocked, &p.Failures} {

@@ -109,7 +109,8 @@ func (rt *runTx) dispatch(head *Head, k RunKey, run *Run, picks []uint64) {
 // assignOrQueue assigns a run or part to a holder and stores it. If tryAssign fails, the run waits in its lane.
 func (rt *runTx) assignOrQueue(head *Head, k RunKey, run *Run, holder uint64) {
 	if !rt.tryAssign(head, k, run, holder) {
-		run.State, run.NotBefore = Ready, max(run.NotBefore, rt.now)
+		run.State = Ready
+		run.NotBefore = max(run.NotBefore, rt.now)
 		rt.tx.Put(Waiting, waitingKey(head.Rules.Lane, run.NotBefore, k), nil)
 		rt.wakeLeader = true
 	}
@@ -129,7 +130,9 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 
 	run.State, run.Token, run.Holder, run.Worker = Running, rt.tx.Next(), holder, h.Name
 	run.Attempt++
-	run.Started, run.NotBefore, run.Percent = rt.now, 0, 0
+	run.Started = rt.now
+	run.NotBefore = 0
+	run.Percent = 0
 	run.FirstDispatched = cmp.Or(run.FirstDispatched, rt.now)
 	rt.busyDelta[holder]++
 	rt.tx.Put(Held, heldKey(holder, k), nil)
@@ -188,7 +191,8 @@ func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 				l.dirty = true
 			}
 		}
-		run.HeldLimits, run.Holder = nil, 0
+		run.HeldLimits = nil
+		run.Holder = 0
 		rt.wakeLeader = true
 	}
 }
@@ -196,7 +200,8 @@ func (rt *runTx) release(lane string, k RunKey, run *Run, unresponsive bool) {
 // recordSkipped writes a history entry for due times that do not run.
 func (rt *runTx) recordSkipped(head *Head, plan *Plan, job uint32, e Entry) {
 	plan.Seq++
-	e.Run, e.Outcome = plan.Seq, Skipped
+	e.Run = plan.Seq
+	e.Outcome = Skipped
 	e.Late = rt.now - min(rt.now, max(e.Due, e.Until))
 	putEntry(rt.tx, job, head.Rules.KeepRuns, &e)
 }
@@ -287,7 +292,8 @@ func (rt *runTx) cancelOpenRuns(head *Head, plan *Plan, job uint32) error {
 
 // partKeys returns the keys of all parts of an open run or, with wholeJob, of all open runs of its job.
 func partKeys(tx *state.Tx, k RunKey, wholeJob bool) []RunKey {
-	start, end := k.bytes(), RunKey{k.Job, k.Run + 1, 0}.bytes()
+	start := k.bytes()
+	end := RunKey{k.Job, k.Run + 1, 0}.bytes()
 	if wholeJob {
 		start, end = key32(k.Job), keyAfter(k.Job)
 	}
@@ -303,7 +309,9 @@ func (rt *runTx) cancel(head *Head, plan *Plan, k RunKey, outcome uint8, reason 
 	}
 	if run.State == Running && !force {
 		if run.Cancelled == 0 {
-			run.Cancelled, run.CancelOutcome, run.Reason = rt.now, outcome, reason
+			run.Cancelled = rt.now
+			run.CancelOutcome = outcome
+			run.Reason = reason
 			rt.tx.Put(Runs, k.bytes(), record.Encode(&run))
 			event := rt.eventFor(run.Holder)
 			event.Cancel = append(event.Cancel, CancelledRun{k, run.Shards > 0})

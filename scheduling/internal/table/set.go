@@ -366,7 +366,8 @@ func (rt *runTx) setJob(cmd *command.Command, d *Definition, caller owner.Owner)
 	head := Head{Area: d.Area, Name: d.Name, Version: old.Version + 1, Created: old.Created, Stamp: stampOf(tx, cmd), Rules: d.Rules}
 	head.SendsEmail = d.SendsEmail
 	if !exists {
-		head.Created, plan.Cursor = rt.now, rt.now
+		head.Created = rt.now
+		plan.Cursor = rt.now
 	}
 	rt.updateReferences(job, &old.Rules, &head.Rules)
 	plan.Met = slices.DeleteFunc(plan.Met, func(upstream uint32) bool {

@@ -97,7 +97,9 @@ func applyEnable(tx *state.Tx, m AuthMeta, p *Enable) (Outcome, error) {
 		return RootRoleMissing, nil
 	}
 
-	m.Enabled, m.Secret, m.Stays = true, p.Secret, p.Stays
+	m.Enabled = true
+	m.Secret = p.Secret
+	m.Stays = p.Stays
 	tx.Put(Meta, MetaKey, record.Encode(&m))
 	return OK, nil
 }
@@ -109,7 +111,8 @@ func applyDisable(tx *state.Tx, m AuthMeta, _ *Disable) (Outcome, error) {
 	if m.Stays {
 		return InvalidManagement, nil
 	}
-	m.Enabled, m.Secret = false, nil
+	m.Enabled = false
+	m.Secret = nil
 	raiseRevision(tx, m)
 	return OK, nil
 }
@@ -157,7 +160,8 @@ func applyUserPassword(tx *state.Tx, m AuthMeta, p *User) (Outcome, error) {
 	}
 	return editUser(tx, m, p.Name, func(u *User) (Outcome, bool, error) {
 		if !u.NoPassword {
-			u.Hash, u.Fingerprint = p.Hash, nil
+			u.Hash = p.Hash
+			u.Fingerprint = nil
 		}
 		u.TokensFrom = m.Revision + 1
 		return OK, true, nil
@@ -496,7 +500,9 @@ func applyRoleSet(tx *state.Tx, m AuthMeta, p RoleRules) ([]byte, error) {
 	}
 
 	raiseRevision(tx, m)
-	r.Name, r.Rules, r.Description = p.Name, p.Rules, p.Description
+	r.Name = p.Name
+	r.Rules = p.Rules
+	r.Description = p.Description
 	putRole(tx, r)
 	return record.Encode(&r), nil
 }
@@ -523,7 +529,8 @@ func applyTokenAdd(tx *state.Tx, cmd *command.Command, t Token) ([]byte, error) 
 		}
 	}
 
-	t.Created, t.Actor = cmd.Time, cmd.Actor
+	t.Created = cmd.Time
+	t.Actor = cmd.Actor
 	row := record.Encode(&t)
 	tx.Put(Tokens, []byte(t.ID), row)
 	return row, nil

@@ -120,9 +120,14 @@ func (p *Import) putUser(tx *state.Tx, cmd *command.Command, in *ImportedUser, r
 	}
 
 	if noPassword := len(in.Hash) == 0; u.NoPassword != noPassword || !bytes.Equal(u.Fingerprint, in.Fingerprint) {
-		u.Hash, u.Fingerprint, u.NoPassword, u.TokensFrom = in.Hash, in.Fingerprint, noPassword, revision
+		u.Hash = in.Hash
+		u.Fingerprint = in.Fingerprint
+		u.NoPassword = noPassword
+		u.TokensFrom = revision
 	}
-	u.Roles, u.Networks, u.Description = sortedSet(in.Roles), in.Networks, in.Description
+	u.Roles = sortedSet(in.Roles)
+	u.Networks = in.Networks
+	u.Description = in.Description
 	u.Confined = in.Confined
 	u.setTags(tx, in.Tags)
 	putUser(tx, u)
@@ -156,12 +161,14 @@ func (p *Import) check(tx *state.Tx) error {
 		roles = append(roles, p.Roles[i].Name)
 	}
 
-	users, granted := slices.Clone(p.DeleteUsers), []string(nil)
+	users := slices.Clone(p.DeleteUsers)
+	granted := []string(nil)
 	for i := range p.Users {
 		if err := p.Users[i].check(); err != nil {
 			return err
 		}
-		users, granted = append(users, p.Users[i].Name), append(granted, p.Users[i].Roles...)
+		users = append(users, p.Users[i].Name)
+		granted = append(granted, p.Users[i].Roles...)
 	}
 
 	if err := cmp.Or(checkNames("roles", roles), checkNames("users", users)); err != nil {
@@ -230,10 +237,12 @@ func (p *Import) checkGranted(tx *state.Tx, roles []string) error {
 
 // checkTokens rejects a token whose ID or secret is in use, and tokens beyond the limit.
 func (p *Import) checkTokens(tx *state.Tx) error {
-	ids, hashes := map[string]bool{}, map[string]bool{}
+	ids := map[string]bool{}
+	hashes := map[string]bool{}
 	err := eachRow(tx, Tokens, func(t *Token) error {
 		if !p.replaces(t) {
-			ids[t.ID], hashes[string(t.Hash)] = true, true
+			ids[t.ID] = true
+			hashes[string(t.Hash)] = true
 		}
 		return nil
 	})
@@ -249,7 +258,8 @@ func (p *Import) checkTokens(tx *state.Tx) error {
 		case len(ids) >= MaxTokens:
 			return errs.New(errs.Exhausted, "the limit of %d tokens is reached; revoke unused tokens", MaxTokens)
 		default:
-			ids[t.ID], hashes[string(t.Hash)] = true, true
+			ids[t.ID] = true
+			hashes[string(t.Hash)] = true
 		}
 	}
 	return nil

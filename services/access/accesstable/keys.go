@@ -67,7 +67,8 @@ func applyAccountKeyAdd(tx *state.Tx, cmd *command.Command, k AccountKey) ([]byt
 	}
 
 	deleteCredentials(tx, expired...)
-	k.Created, k.Actor = cmd.Time, cmd.Actor
+	k.Created = cmd.Time
+	k.Actor = cmd.Actor
 	row := record.Encode(&k)
 	tx.Put(AccountKeys, []byte(k.ID), row)
 	return row, nil

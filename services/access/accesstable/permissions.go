@@ -220,7 +220,8 @@ func (r *Rights) MayWrite(key, end []byte, from netip.Addr) bool {
 func (r *Rights) MayDeleteWhatItWrites(from netip.Addr) bool {
 	q := Question{Action: auth.Write, Kind: "key", Door: "etcd", From: from}
 	for _, names := range r.Within(&q) {
-		q.Action, q.Names = auth.Delete, names
+		q.Action = auth.Delete
+		q.Names = names
 		if !r.Allows(&q) {
 			return false
 		}

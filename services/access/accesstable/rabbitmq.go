@@ -177,7 +177,8 @@ func (in *RabbitRole) put(tx *state.Tx, m AuthMeta) error {
 		r = Role{Name: in.Name, Origin: RabbitOrigin}
 	}
 
-	r.Rules, r.Grant = in.Rules, in.Grant
+	r.Rules = in.Rules
+	r.Grant = in.Grant
 	putRole(tx, r)
 	audit(tx, "roles/"+r.Name, state.SetAction(existed), strings.Join(r.Rules, "; "))
 	_, err = applyUserGrant(tx, m, &Grant{User: in.Grant.User, Role: r.Name})

@@ -39,7 +39,9 @@ func applyRecover(tx *state.Tx, cmd *command.Command, r Recovery) ([]byte, error
 	}
 
 	r.Time = cmd.Time
-	out, voters, expired := Recovered{Have: 1, Need: max(r.Need, 1)}, [][]byte{[]byte(r.Node)}, [][]byte(nil)
+	out := Recovered{Have: 1, Need: max(r.Need, 1)}
+	voters := [][]byte{[]byte(r.Node)}
+	expired := [][]byte(nil)
 	err := eachRow(tx, Recoveries, func(vote *Recovery) error {
 		switch {
 		case vote.Node == r.Node:
@@ -47,7 +49,8 @@ func applyRecover(tx *state.Tx, cmd *command.Command, r Recovery) ([]byte, error
 			expired = append(expired, []byte(vote.Node))
 		case vote.Token == r.Token && bytes.Equal(vote.Hash, r.Hash):
 			voters = append(voters, []byte(vote.Node))
-			out.Have, out.Need = out.Have+1, max(out.Need, vote.Need)
+			out.Have = out.Have + 1
+			out.Need = max(out.Need, vote.Need)
 		}
 		return nil
 	})
@@ -80,7 +83,8 @@ func applyRecover(tx *state.Tx, cmd *command.Command, r Recovery) ([]byte, error
 		if !hasRootRole {
 			u.Roles = slices.Sorted(slices.Values(append(slices.Clone(u.Roles), Root)))
 		}
-		u.Disabled, u.Networks = false, nil
+		u.Disabled = false
+		u.Networks = nil
 		putUser(tx, u)
 	}
 

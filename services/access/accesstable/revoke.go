@@ -115,7 +115,8 @@ func deleteCredentials(tx *state.Tx, sources ...string) {
 	if len(sources) == 0 {
 		return
 	}
-	all, deleted := readCredentials(tx), credentialSet{}
+	all := readCredentials(tx)
+	deleted := credentialSet{}
 	for _, source := range sources {
 		deleted[source] = all[source]
 		tx.Delete(all[source].table, []byte(all[source].id))
@@ -136,7 +137,8 @@ func deleteCredentials(tx *state.Tx, sources ...string) {
 
 // applyTokenRevoke also accepts a token that was revoked before, if it is to cascade.
 func applyTokenRevoke(tx *state.Tx, p Revoke) ([]byte, error) {
-	all, source := readCredentials(tx), TokenSource(p.Token)
+	all := readCredentials(tx)
+	source := TokenSource(p.Token)
 	token, exists := all[source]
 	formerUser, wasRevoked := tx.Get(Revoked, []byte(source))
 	if (!exists && !(wasRevoked && p.Cascade)) || (p.User != "" && p.User != cmp.Or(token.user, string(formerUser))) {

@@ -41,7 +41,8 @@ func (r *Rule) Words() (words []string) {
 	covered := Actions(0)
 	for _, a := range actionWords {
 		if r.Actions&a.set == a.set && covered&a.set != a.set {
-			words, covered = append(words, a.word), covered|a.set
+			words = append(words, a.word)
+			covered = covered | a.set
 		}
 	}
 	return words
@@ -63,7 +64,8 @@ func (r *Rule) Warning(areas []string) string {
 // findSlip returns the problem of a rule and, if there is a likely one, the resource that was meant.
 func (r *Rule) findSlip(areas []string) (problem, corrected string) {
 	name, match := r.Name()
-	resource, isName := r.Kind+"/"+r.Names.String(), match == "name"
+	resource := r.Kind + "/" + r.Names.String()
+	isName := match == "name"
 	known, hasFixedNames := fixedNames[r.Kind]
 	servesKind := func(listener string) bool {
 		return listenerKinds[listener] == "" || r.Kind == "*" || slices.Contains(strings.Fields(listenerKinds[listener]), r.Kind)

@@ -61,7 +61,8 @@ func (a *Accounts) List(ctx context.Context) (*Definitions, error) {
 	out := &Definitions{Users: []User{}, Permissions: []Permission{}, TopicPermissions: []TopicPermission{}}
 	for _, name := range d.UserNames() {
 		u, _ := d.User(name)
-		tags, roles := u.CurrentTags(), hostRoles(d, u)
+		tags := u.CurrentTags()
+		roles := hostRoles(d, u)
 		if isFromRabbitMQ(u.Origin) || len(tags)+len(roles) > 0 {
 			out.Users = append(out.Users, User{Name: name, Tags: tags})
 		}

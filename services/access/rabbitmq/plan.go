@@ -52,11 +52,14 @@ func (p *plan) batch(size int) *accesstable.RabbitChange {
 
 // submit applies each batch on the condition that nothing but the earlier ones has changed the accounts.
 func (p *plan) submit(ctx context.Context) error {
-	unguarded, revision := auth.FromContext(ctx), p.stored.Revision
-	unguarded.Guard, unguarded.Permit = nil, nil
+	unguarded := auth.FromContext(ctx)
+	revision := p.stored.Revision
+	unguarded.Guard = nil
+	unguarded.Permit = nil
 
 	for _, batch := range p.batches {
-		batch.Revision, batch.Enabled = revision, p.stored.Enabled
+		batch.Revision = revision
+		batch.Enabled = p.stored.Enabled
 		if _, err := replica.Submit(replica.Continued(auth.NewContext(ctx, unguarded)), p.Replica, accesstable.KindRabbitChange, record.Encode(batch)); err != nil {
 			return err
 		}
@@ -208,7 +211,8 @@ func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err erro
 		return false, err
 	}
 	if len(old) > 0 {
-		role.Name, old = old[0].Name, old[1:]
+		role.Name = old[0].Name
+		old = old[1:]
 	} else if other, taken := p.stored.Role(role.Name); taken && (!isTranslated(&other) || cmp.Or(other.Grant.User, g.User) != g.User) {
 		return false, errs.New(errs.Conflict, "NekoQ has another role named %q; delete or rename it", role.Name)
 	}

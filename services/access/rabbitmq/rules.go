@@ -51,9 +51,12 @@ func rulesFor(about rulewriter.Report, p Permission, topics []TopicPermission) *
 		}
 		return n
 	}
-	configure, write, read := translate("configure", p.Configure), translate("write", p.Write), translate("read", p.Read)
+	configure := translate("configure", p.Configure)
+	write := translate("write", p.Write)
+	read := translate("read", p.Read)
 
-	publish, bindFrom := write, read
+	publish := write
+	bindFrom := read
 	for _, t := range topics {
 		publish = restrictExchange(about, publish, t.Exchange, "write", t.Write)
 		bindFrom = restrictExchange(about, bindFrom, t.Exchange, "read", t.Read)

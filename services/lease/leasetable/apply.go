@@ -212,7 +212,8 @@ func RevokeIfUnchanged(v *state.View, id uint64) (command.Kind, []byte) {
 
 func fingerprint(r state.Reader, id uint64) []byte {
 	l, _ := getLease(r, id)
-	h, b := sha256.New(), record.AppendUints(nil, l.Granted)
+	h := sha256.New()
+	b := record.AppendUints(nil, l.Granted)
 	h.Write(b)
 	l.forEachKey(r, func(_ []byte, a attachment) bool {
 		b = record.AppendBytes(append(b[:0], byte(a.Owner)), a.Key)
@@ -224,7 +225,8 @@ func fingerprint(r state.Reader, id uint64) []byte {
 
 func (o *Owners) applyRevokeUnchanged(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	r := record.NewReader(cmd.Payload)
-	id, want := r.Uint(), r.Bytes()
+	id := r.Uint()
+	want := r.Bytes()
 	if err := r.Err("a conditional lease revocation"); err != nil {
 		return nil, err
 	}

@@ -79,7 +79,8 @@ func (o *Owners) applyExpire(tx *state.Tx, cmd *command.Command) ([]byte, error)
 	// If the leases have too many keys, leave the later leases to the next command.
 	e := expiryBatch{leases: leases}
 	if n := e.collectKeys(tx, o, maxExpireKeys); n < len(leases) {
-		e.leases, more = leases[:n], true
+		e.leases = leases[:n]
+		more = true
 	}
 	if e.partial {
 		return Expired{Keys: uint64(len(e.keys)), More: true}.encode(), o.endPartially(tx, &e, true /* expired */, cmd)
@@ -142,7 +143,8 @@ func readLeases(r state.Reader, due []deadline) ([]Lease, error) {
 			}
 			if len(run) > 0 && due[run[0]].id == id {
 				leases[run[0]], _ = decodeLease(id, v)
-				run, skipped = run[1:], 0
+				run = run[1:]
+				skipped = 0
 				return len(run) > 0
 			}
 			skipped++
@@ -166,28 +168,35 @@ func readLeases(r state.Reader, due []deadline) ([]Lease, error) {
 // state.MaxAtomicBytes gets a partial batch of its own.
 func (e *expiryBatch) collectKeys(tx *state.Tx, o *Owners, maxKeys int) (leases int) {
 	e.keyEnds = make([]int, 0, len(e.leases))
-	e.keys, e.owners = make([][]byte, 0, len(e.leases)), make([]Owner, 0, len(e.leases))
+	e.keys = make([][]byte, 0, len(e.leases))
+	e.owners = make([]Owner, 0, len(e.leases))
 
 	weight := 0
 	for i := range e.leases {
-		keys, rows, startWeight := len(e.keys), len(e.rows), weight
+		keys := len(e.keys)
+		rows := len(e.rows)
+		startWeight := weight
 		if keys >= maxKeys || weight >= state.CommandBudget {
 			return i
 		}
 
 		// If this lease is too heavy, truncate to partKeys and partRows. That keeps one command's budget
 		// of the first lease, and nothing of a later lease.
-		tooHeavy, partKeys, partRows := false, keys, rows
+		tooHeavy := false
+		partKeys := keys
+		partRows := rows
 		e.leases[i].forEachKey(tx, func(row []byte, attached attachment) bool {
 			if tooHeavy = weight-startWeight > state.MaxAtomicBytes; tooHeavy {
 				return false
 			}
-			e.keys, e.owners = append(e.keys, attached.Key), append(e.owners, attached.Owner)
+			e.keys = append(e.keys, attached.Key)
+			e.owners = append(e.owners, attached.Owner)
 			if row != nil {
 				e.rows = append(e.rows, row)
 			}
 			if i == 0 && weight < state.CommandBudget {
-				partKeys, partRows = len(e.keys), len(e.rows)
+				partKeys = len(e.keys)
+				partRows = len(e.rows)
 			}
 			if tx.AtLeastVersion(clusterversion.Budgets) {
 				weight += o.weigh(tx, attached)
@@ -195,7 +204,9 @@ func (e *expiryBatch) collectKeys(tx *state.Tx, o *Owners, maxKeys int) (leases 
 			return true
 		})
 		if tooHeavy {
-			e.keys, e.owners, e.rows = e.keys[:partKeys], e.owners[:partKeys], e.rows[:partRows]
+			e.keys = e.keys[:partKeys]
+			e.owners = e.owners[:partKeys]
+			e.rows = e.rows[:partRows]
 		}
 		if tooHeavy && i > 0 {
 			return i

@@ -49,7 +49,8 @@ func Import(tx *state.Tx, id, ttl uint64) {
 	if !ok {
 		l = Lease{ID: id, Granted: tx.Next()}
 	}
-	l.TTL, l.Meta = ttl, nil
+	l.TTL = ttl
+	l.Meta = nil
 	l.setDeadline(tx, pausedDeadline)
 }
 

@@ -10,7 +10,8 @@ func KeyRange(r state.Reader, id uint64, o Owner) (least, greatest []byte, ok bo
 		return nil, nil, false
 	}
 
-	first, last := l.inline, l.inline
+	first := l.inline
+	last := l.inline
 	if l.hasOverflow {
 		include := func(row, _ []byte) bool {
 			a := attachment{Owner(row[8]), row[9:]}

@@ -302,7 +302,8 @@ func Keys(r state.Reader, id uint64, fn func(o Owner, key []byte) bool) {
 // forEachKey calls fn with each attached key in order, until fn returns false. row is the row's key in
 // TableAttached, or nil for the inline key.
 func (l *Lease) forEachKey(r state.Reader, fn func(row []byte, a attachment) bool) {
-	inlinePending, proceed := l.inline.Key != nil, true
+	inlinePending := l.inline.Key != nil
+	proceed := true
 	if l.hasOverflow {
 		r.Scan(TableAttached, idKey(l.ID), idKey(l.ID+1), func(k, _ []byte) bool {
 			a := attachment{Owner(k[8]), k[9:]}

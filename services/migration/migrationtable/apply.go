@@ -50,7 +50,8 @@ func applyBegin(tx *state.Tx, p Begin) ([]byte, error) {
 			return nil, err
 		}
 		deleteObjects(tx, p.System)
-		m, action = Record{Source: p.Source, Phase: Copying, Started: tx.Time()}, "begin"
+		m = Record{Source: p.Source, Phase: Copying, Started: tx.Time()}
+		action = "begin"
 	}
 
 	m.Address, m.Token, m.Batch = p.Address, tx.Next(), 0

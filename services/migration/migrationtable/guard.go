@@ -60,7 +60,9 @@ func CheckKeysWritable(r state.IndexReader) error {
 // whether that copy cannot be opened yet.
 func (f *Fence) CommitKeys(tx *state.Tx, pending, incomplete bool) {
 	m, _ := Get(tx, f.System) // Check has decoded it
-	m.KeysPending, m.KeysIncomplete, m.Position = pending, incomplete, ""
+	m.KeysPending = pending
+	m.KeysIncomplete = incomplete
+	m.Position = ""
 	f.commit(tx, &m)
 }
 

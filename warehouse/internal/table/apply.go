@@ -125,8 +125,11 @@ func (w *writer) put(key, value []byte, lease uint64, old []byte, prev *Record) 
 	}
 	l := LogRow{Kind: Put}
 	if prev != nil {
-		r.CreateRevision, r.Version, r.Created = prev.CreateRevision, prev.Version+1, prev.Created
-		l.Prev, l.old = prev.ModRevision, old
+		r.CreateRevision = prev.CreateRevision
+		r.Version = prev.Version + 1
+		r.Created = prev.Created
+		l.Prev = prev.ModRevision
+		l.old = old
 	}
 
 	size := len(key) + recordOverhead + len(w.actor) + len(value)
@@ -233,7 +236,8 @@ func needsCheckpoint(kind ChangeKind, prev *Record) bool {
 // use the spare capacity of a, or else a new allocation. Callers leave no capacity for a superseded
 // record, because the event shares a's buffer and would keep it in memory.
 func (w *writer) writeHistory(a arena, l *LogRow, prev *Record) {
-	l.Revision, l.Sub = w.meta.Revision, w.sub
+	l.Revision = w.meta.Revision
+	l.Sub = w.sub
 	a.reserve(historySize(l.Key, l, prev))
 	if needsCheckpoint(l.Kind, prev) {
 		w.writeCheckpoint(&a, l, prev)
@@ -264,7 +268,8 @@ func (w *writer) emit(l *LogRow, row []byte) {
 	key := l.Key
 	if len(row) > MaxEventRow {
 		// The key shares the row's allocation, so a queued event would otherwise keep the whole row in memory.
-		key, row = bytes.Clone(key), nil
+		key = bytes.Clone(key)
+		row = nil
 	}
 	w.changes = append(w.changes, Change{Kind: l.Kind, Sub: l.Sub, Revision: l.Revision, Prev: l.Prev, Key: key, Row: row})
 	w.tx.Emit(watch.TopicKV, key, &w.changes[len(w.changes)-1])

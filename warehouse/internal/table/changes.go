@@ -222,7 +222,8 @@ func ChangedSince(r state.Reader, storeRevision uint64, maxRows int, fn func(key
 	}
 
 	seen := map[string]bool{}
-	rows, reached := 0, false
+	rows := 0
+	reached := false
 	r.ScanReverse(TableLog, nil, nil, func(k, v []byte) bool {
 		var l LogRow
 		if l, err = decodeLog(k, v); err != nil {

@@ -87,7 +87,8 @@ func (c *versionChain) prev() (pos logPos, ok bool) {
 		return logPos{}, false
 	}
 	distance, n := binary.Uvarint(c.links)
-	sub, m := uint64(0), 0
+	sub := uint64(0)
+	m := 0
 	if n > 0 && distance&1 != 0 {
 		sub, m = binary.Uvarint(c.links[n:])
 		if m <= 0 {
@@ -101,7 +102,8 @@ func (c *versionChain) prev() (pos logPos, ok bool) {
 	}
 
 	pos = logPos{c.mod, uint32(sub)}
-	c.links, c.mod = c.links[n+m:], c.mod-distance
+	c.links = c.links[n+m:]
+	c.mod = c.mod - distance
 	return pos, true
 }
 
@@ -150,12 +152,14 @@ func decodeCheckpoint(k, v []byte) (cp checkpoint, err error) {
 	cp.mod = binary.BigEndian.Uint64(k[len(k)-8:])
 	d := record.NewReader(v)
 	cp.pos.revision = cp.mod + d.Uint()
-	sub, age := d.Uint(), d.Uint()
+	sub := d.Uint()
+	age := d.Uint()
 	cp.links = d.Rest()
 	if d.Failed() || sub > math.MaxUint32 || cp.pos.revision < cp.mod || age >= cp.mod || (age == 0) != (len(cp.links) == 0) {
 		return checkpoint{}, ErrRecord
 	}
-	cp.pos.sub, cp.create = uint32(sub), cp.mod-age
+	cp.pos.sub = uint32(sub)
+	cp.create = cp.mod - age
 	return cp, nil
 }
 

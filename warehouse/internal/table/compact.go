@@ -50,7 +50,8 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	}
 
 	// Sweep the rows below the compact revision first, then the rows at it.
-	start, end := logKey(m.Swept, 0), logKey(m.Compact, 0)
+	start := logKey(m.Swept, 0)
+	end := logKey(m.Compact, 0)
 	atCompact := m.Swept == m.Compact
 	if atCompact {
 		start, end = logKey(m.Compact, uint32(m.SweptSub)), logKey(m.Compact+1, 0)
@@ -70,7 +71,9 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	case swept.more:
 		m.Swept = swept.revision
 	default:
-		m.Swept, m.SweptSub, swept.more = m.Compact, 0, true
+		m.Swept = m.Compact
+		m.SweptSub = 0
+		swept.more = true
 	}
 
 	tx.Put(TableMeta, metaKey, m.encode())
@@ -101,7 +104,8 @@ func (s *sweep) run(tx *state.Tx, start, end []byte, maxRows uint64, stripOnly b
 		if l, err = decodeLog(k, v); err != nil {
 			return false
 		}
-		s.revision, s.sub = l.Revision, l.Sub
+		s.revision = l.Revision
+		s.sub = l.Sub
 
 		if stripOnly {
 			err = s.strip(tx, &l, len(v))

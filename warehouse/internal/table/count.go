@@ -37,7 +37,8 @@ type chunk struct {
 
 // updateTotals recomputes the chunk's totals from its blocks.
 func (c *chunk) updateTotals() {
-	c.keys, c.bytes = 0, 0
+	c.keys = 0
+	c.bytes = 0
 	for i := range c.blocks {
 		c.keys += int(c.blocks[i].keys)
 		c.bytes += c.blocks[i].bytes
@@ -106,7 +107,10 @@ func (x *countIndex) Freeze() any {
 // Save returns a function that rolls the index back, for commands with several steps.
 func (x *countIndex) Save() func() {
 	before := x.Freeze().(*Counts)
-	return func() { x.Counts, x.shared = *before, true }
+	return func() {
+		x.Counts = *before
+		x.shared = true
+	}
 }
 
 // Change is never called, because the index implements ChangeRow.
@@ -181,7 +185,9 @@ func (x *countIndex) add(r state.Reader, key []byte, n int32) {
 func (x *countIndex) split(r state.Reader, ci, bi int) {
 	c := x.chunks[ci]
 	b := &c.blocks[bi]
-	half, n, size := b.keys/2, int32(0), int64(0)
+	half := b.keys / 2
+	n := int32(0)
+	size := int64(0)
 	var middle string
 
 	// Find the middle key and the size of the rows before it.
@@ -196,7 +202,8 @@ func (x *countIndex) split(r state.Reader, ci, bi int) {
 	})
 
 	next := block{first: middle, keys: b.keys - half, bytes: b.bytes - size}
-	b.keys, b.bytes = half, size
+	b.keys = half
+	b.bytes = size
 	c.blocks = slices.Insert(c.blocks, bi+1, next)
 
 	if len(c.blocks) < chunkSplit {
@@ -270,7 +277,8 @@ func (c *Counts) Sum(r state.Reader, start, end []byte) (s Sum) {
 	}
 
 	sc, sb := c.find(start)
-	ec, eb := len(c.chunks), 0
+	ec := len(c.chunks)
+	eb := 0
 	if end != nil {
 		ec, eb = c.find(end)
 	}
@@ -282,7 +290,8 @@ func (c *Counts) Sum(r state.Reader, start, end []byte) (s Sum) {
 	s = sumRows(r, start, c.blockEnd(sc, sb))
 	for i := sc; i <= ec && i < len(c.chunks); i++ {
 		bs := c.chunks[i].blocks
-		lo, hi := 0, len(bs)
+		lo := 0
+		hi := len(bs)
 		if i == sc {
 			lo = sb + 1
 		}

@@ -66,7 +66,8 @@ func dumpBase(r state.Reader, m Meta, batchBytes int, fn func(rev uint64, sub ui
 	for i := 0; i < len(sizes); {
 
 		// Fill a batch without splitting a revision.
-		from, size := i, 0
+		from := i
+		size := 0
 		for ; i < len(sizes) && (size < batchBytes || sizes[i].mod == sizes[i-1].mod); i++ {
 			size += sizes[i].size
 		}
@@ -82,13 +83,15 @@ func dumpBase(r state.Reader, m Meta, batchBytes int, fn func(rev uint64, sub ui
 		}
 
 		slices.SortStableFunc(batch, func(a, b baseRecord) int { return cmp.Compare(a.rec.ModRevision, b.rec.ModRevision) })
-		last, sub := uint64(0), uint32(0)
+		last := uint64(0)
+		sub := uint32(0)
 
 		for j := range batch {
 			p := &batch[j]
 			sub++
 			if p.rec.ModRevision != last {
-				last, sub = p.rec.ModRevision, 0
+				last = p.rec.ModRevision
+				sub = 0
 			}
 			if err := fn(last, sub, p.key, &p.rec); err != nil {
 				return err

@@ -250,14 +250,18 @@ func (im *importer) discard() (err error) {
 	// The deletion takes a revision, so that clients that have read the copy cannot resume a watch.
 	im.rebase(max(im.Base, im.prior) + 1)
 	im.leaveBase()
-	im.stage, im.Highest, im.result.Done = stageDiscarded, 0, true
+	im.stage = stageDiscarded
+	im.Highest = 0
+	im.result.Done = true
 	return nil
 }
 
 // rebase marks the copy as incomplete and the history up to rev as gone, and interrupts all watches.
 func (im *importer) rebase(rev uint64) {
 	im.stage, im.Base, im.Rebased = stageIncomplete, rev, im.tx.Next()
-	im.meta.Compact, im.meta.Swept, im.meta.SweptSub = rev, rev, sweptAll
+	im.meta.Compact = rev
+	im.meta.Swept = rev
+	im.meta.SweptSub = sweptAll
 	im.tx.Emit(watch.TopicKV, nil, watch.Gap{})
 }
 

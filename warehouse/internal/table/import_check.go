@@ -96,7 +96,8 @@ func checkImportedKey(r state.Reader, k *api.ImportedKey) error {
 
 // checkOrder compares the key i with its predecessor and with the batch's revision.
 func checkOrder(b *api.ImportRequest, i int) error {
-	k, maxRevision := &b.Keys[i], b.Revision
+	k := &b.Keys[i]
+	maxRevision := b.Revision
 	if b.Action == api.ImportReplay {
 		maxRevision++ // the unfinished revision
 	}

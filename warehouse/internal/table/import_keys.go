@@ -49,9 +49,11 @@ func (im *importer) load() error {
 
 	// An incomplete copy stays below rev, so that a client that lists it cannot watch from there.
 	im.rebase(rev)
-	im.Highest, im.meta.Revision = rev, max(rev-1, 1)
+	im.Highest = rev
+	im.meta.Revision = max(rev-1, 1)
 	if im.result.Done && !im.batch.More {
-		im.stage, im.meta.Revision = stageComplete, rev
+		im.stage = stageComplete
+		im.meta.Revision = rev
 	}
 	return nil
 }
@@ -115,17 +117,21 @@ func (im *importer) replay() error {
 	reached = max(reached, im.meta.Revision)
 	continued := im.Highest > im.meta.Revision
 
-	im.sub, im.changes = im.nextSub, make([]Change, 0, len(changes))
+	im.sub = im.nextSub
+	im.changes = make([]Change, 0, len(changes))
 	for _, k := range changes {
 		if k.ModRevision != im.Highest {
-			im.Highest, im.sub = k.ModRevision, 0
+			im.Highest = k.ModRevision
+			im.sub = 0
 		}
 		im.meta.Revision = k.ModRevision
 		if err := im.replayChange(k.ImportedKey); err != nil {
 			return err
 		}
 	}
-	im.meta.Revision, im.Highest, im.nextSub = reached, max(im.Highest, reached), im.sub
+	im.meta.Revision = reached
+	im.Highest = max(im.Highest, reached)
+	im.nextSub = im.sub
 
 	// Watchers must not get a part of a revision. They read it from the log once it is whole.
 	if continued || im.Highest > reached {
@@ -198,7 +204,8 @@ type plannedKey struct {
 // sets the result. inspect returns the record that a key replaces, or a zero Record.
 func (im *importer) plan(inspect func(k *api.ImportedKey) (prev Record, needed bool, err error)) ([]plannedKey, error) {
 	keys := make([]plannedKey, 0, len(im.batch.Keys))
-	g, n := growth{w: &im.writer}, 0
+	g := growth{w: &im.writer}
+	n := 0
 	for cost := 0; n < len(im.batch.Keys) && cost < state.CommandBudget; n++ {
 		k := &im.batch.Keys[n]
 		prev, needed, err := inspect(k)

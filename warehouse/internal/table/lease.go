@@ -43,7 +43,8 @@ func deleteLeasedKeys(tx *state.Tx, ends []leasetable.End) error {
 	// Write the log rows, lease by lease.
 	w.changes = make([]Change, 0, len(all))
 	firstRev := w.meta.Revision
-	events, rows := arena{minAlloc: arenaSize}, arena{minAlloc: arenaSize}
+	events := arena{minAlloc: arenaSize}
+	rows := arena{minAlloc: arenaSize}
 	for i, from := 0, 0; i < len(ends); i++ {
 		to := from + len(ends[i].Keys)
 		w.logLeaseEnd(&events, &rows, &ends[i], all[from:to])
@@ -94,7 +95,8 @@ func loadLeasedKeys(tx *state.Tx, all []leasedKey) ([]*leasedKey, error) {
 			return nil, err
 		}
 		if rec.Lease == lk.lease {
-			lk.old, lk.prev = v, rec
+			lk.old = v
+			lk.prev = rec
 		}
 	}
 	return byKey, nil
@@ -107,7 +109,8 @@ func (w *writer) logLeaseEnd(events, rows *arena, e *leasetable.End, keys []leas
 	if e.Expired {
 		reason = "lease-expired:"
 	}
-	w.actor, w.sub = reason+strconv.FormatUint(e.Lease, 10), 0
+	w.actor = reason + strconv.FormatUint(e.Lease, 10)
+	w.sub = 0
 
 	for i := range keys {
 		lk := &keys[i]
@@ -115,7 +118,8 @@ func (w *writer) logLeaseEnd(events, rows *arena, e *leasetable.End, keys []leas
 			continue
 		}
 		lk.log = w.buildDeletion(events, lk.key, lk.old, &lk.prev)
-		lk.log.Revision, lk.log.Sub = w.meta.Revision, w.sub
+		lk.log.Revision = w.meta.Revision
+		lk.log.Sub = w.sub
 		rows.reserve(historySize(lk.key, &lk.log, nil))
 		w.writeLog(rows, &lk.log)
 		w.emit(&lk.log, lk.log.tombstone)

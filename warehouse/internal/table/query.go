@@ -97,7 +97,8 @@ func (q *Query) forEachVisible(start, end []byte, scan func(start, end []byte) e
 	}
 
 	for _, w := range q.Readable {
-		from, to := start, end
+		from := start
+		to := end
 		if bytes.Compare(w.Start, from) > 0 {
 			from = w.Start
 		}
@@ -199,14 +200,17 @@ func (q *Query) Count(start, end []byte, rev uint64) (uint64, error) {
 		return q.countByScan(start, end, rev)
 	}
 
-	systemRange, rows, overBudget := isSystemRange(start, end), uint64(0), false
+	systemRange := isSystemRange(start, end)
+	rows := uint64(0)
+	overBudget := false
 	err = Changes(q.R, rev+1, q.Meta.Revision, func(l LogRow) bool {
 		rows++
 		if rows == probeRows { // a transaction can have many rows per revision
 			overBudget = (q.Meta.Revision-rev)/(l.Revision-rev) > logBudget/rows
 		}
 		overBudget = overBudget || rows > logBudget
-		created, deleted := l.Kind == Put && l.Prev == 0, l.Kind == Delete
+		created := l.Kind == Put && l.Prev == 0
+		deleted := l.Kind == Delete
 		if (!created && !deleted) || bytes.Compare(l.Key, start) < 0 || (end != nil && bytes.Compare(l.Key, end) >= 0) ||
 			(bytes.HasPrefix(l.Key, systemPrefix) && !systemRange) || !q.canSee(l.Key) {
 			return !overBudget

@@ -54,7 +54,8 @@ func (q *Quota) write(tx *state.Tx) {
 func decodeQuota(k, v []byte) (q Quota, err error) {
 	var refilledAt uint64
 	err = record.DecodeUints("a quota", v, &q.MaxBytes, &q.MaxKeys, &q.MaxWatches, &q.WriteRate, &q.Bytes, &q.Keys, &q.tokens, &refilledAt)
-	q.Prefix, q.refilledAt = bytes.Clone(k[1:]), int64(refilledAt)
+	q.Prefix = bytes.Clone(k[1:])
+	q.refilledAt = int64(refilledAt)
 	return q, err
 }
 
@@ -77,7 +78,8 @@ func QuotasOf(r state.Reader, key []byte) (out []Quota, err error) {
 	for {
 		var k, v []byte
 		r.ScanReverse(TableQuota, nil, append(bytes.Clone(candidate), 0), func(qk, qv []byte) bool {
-			k, v = qk, qv
+			k = qk
+			v = qv
 			return false
 		})
 		if k == nil {
@@ -336,7 +338,10 @@ func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		m.Quotas++
 		tx.Put(TableMeta, metaKey, m.encode())
 	}
-	q.MaxBytes, q.MaxKeys, q.MaxWatches, q.WriteRate = c.MaxBytes, c.MaxKeys, c.MaxWatches, c.WriteRate
+	q.MaxBytes = c.MaxBytes
+	q.MaxKeys = c.MaxKeys
+	q.MaxWatches = c.MaxWatches
+	q.WriteRate = c.WriteRate
 	q.write(tx)
 	tx.Note(state.Note{
 		Kind:   "key",
@@ -362,7 +367,8 @@ func (q *Quota) initUsage(tx *state.Tx) {
 		to = systemEnd
 	}
 	system := counts.Sum(tx, from, to)
-	q.Keys, q.Bytes = all.Keys-system.Keys, all.Bytes-system.Bytes
+	q.Keys = all.Keys - system.Keys
+	q.Bytes = all.Bytes - system.Bytes
 }
 
 func applyLimit(tx *state.Tx, cmd *command.Command) ([]byte, error) {

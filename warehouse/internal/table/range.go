@@ -136,7 +136,8 @@ func (b *resultBuilder) reserveItem() error {
 	if err != nil {
 		return err
 	}
-	remaining, historical := max(int(total)-have, 0), b.rev < b.q.Meta.Revision
+	remaining := max(int(total)-have, 0)
+	historical := b.rev < b.q.Meta.Revision
 	if historical { // there may have been far fewer keys
 		remaining = min(remaining, 3*have)
 	}
@@ -161,14 +162,16 @@ func (b *resultBuilder) sortAndTruncate() error {
 		return nil
 	}
 
-	rest, freed := items[b.req.Limit:], int64(0)
+	rest := items[b.req.Limit:]
+	freed := int64(0)
 	for i := range rest {
 		freed += sizeOf(&rest[i])
 	}
 	clear(rest)
 	b.res.Items = items[:b.req.Limit]
 	last := items[b.req.Limit-1]
-	b.cutoff, b.dropped = &last, true
+	b.cutoff = &last
+	b.dropped = true
 	return b.q.reserve(-freed)
 }
 

@@ -101,7 +101,8 @@ func (h *histCursor) next() {
 
 // loadKey sets h.prefix and h.key from the current row.
 func (h *histCursor) loadKey() {
-	h.prefix, h.key = nil, nil
+	h.prefix = nil
+	h.key = nil
 	if h.rowKey == nil || h.err != nil {
 		return
 	}
@@ -126,9 +127,11 @@ type bracket struct{ below, above struct{ row, value []byte } }
 
 func (b *bracket) add(h *histCursor, mod, rev uint64) {
 	if mod <= rev {
-		b.below.row, b.below.value = h.rowKey, h.value
+		b.below.row = h.rowKey
+		b.below.value = h.value
 	} else if b.above.row == nil {
-		b.above.row, b.above.value = h.rowKey, h.value
+		b.above.row = h.rowKey
+		b.above.value = h.value
 	}
 }
 
@@ -136,7 +139,8 @@ func (b *bracket) add(h *histCursor, mod, rev uint64) {
 // lo and hi. A revision is 0 if its result is not needed; otherwise lo <= hi.
 func (h *histCursor) brackets(lo, hi uint64) (then, now bracket) {
 	h.unread = false
-	rows, newer := 0, 0
+	rows := 0
+	newer := 0
 	for ; h.onKey(); h.next() {
 		mod := binary.BigEndian.Uint64(h.rowKey[len(h.prefix):])
 		then.add(h, mod, lo)
@@ -173,11 +177,13 @@ func (h *histCursor) brackets(lo, hi uint64) (then, now bracket) {
 func (h *histCursor) seekBracket(b *bracket, rev uint64) {
 	next := binary.BigEndian.AppendUint64(bytes.Clone(h.prefix), rev+1)
 	h.r.ScanReverse(TableHist, h.rowKey, next, func(k, v []byte) bool {
-		b.below.row, b.below.value = k, v
+		b.below.row = k
+		b.below.value = v
 		return false
 	})
 	h.r.Scan(TableHist, next, h.prefixEnd, func(k, v []byte) bool {
-		b.above.row, b.above.value = k, v
+		b.above.row = k
+		b.above.value = v
 		return false
 	})
 }

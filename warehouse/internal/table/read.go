@@ -188,12 +188,14 @@ func History(r state.Reader, key []byte, before uint64, fn func(rec *Record) boo
 			return err
 		}
 		if found {
-			ok, rec = true, Record{ModRevision: cp.mod, CreateRevision: cp.create, links: cp.links}
+			ok = true
+			rec = Record{ModRevision: cp.mod, CreateRevision: cp.create, links: cp.links}
 		}
 	}
 
 	if ok {
-		h.chain, h.create = rec.chain(), rec.CreateRevision
+		h.chain = rec.chain()
+		h.create = rec.CreateRevision
 		if more, err := h.visitChain(); !more || err != nil {
 			return err
 		}
@@ -205,7 +207,8 @@ func History(r state.Reader, key []byte, before uint64, fn func(rec *Record) boo
 		if err != nil || !ok {
 			return err
 		}
-		h.chain, h.create = cp.chain(), cp.create
+		h.chain = cp.chain()
+		h.create = cp.create
 		if more, err := h.visitChain(); !more || err != nil {
 			return err
 		}
@@ -294,7 +297,8 @@ func TimeOf(r state.Reader, rev uint64) (at int64, err error) {
 	at, found := int64(math.MaxInt64), true
 	err = Changes(r, rev, math.MaxInt64, func(l LogRow) bool {
 		rec, ok, e := l.Written(r)
-		at, found = rec.Modified, e == nil && ok
+		at = rec.Modified
+		found = e == nil && ok
 		return false
 	})
 	if err == nil && !found {

@@ -81,7 +81,8 @@ func (q *Query) firstChild(prefix, delimiter, start, end []byte) (c *Child, err 
 
 	path := append(bytes.Clone(prefix), c.Name...)
 	if c.Keys, err = q.countLatest(path, api.PrefixEnd(path)); c.Keys > MaxFolderCount {
-		c.Keys, c.More = MaxFolderCount, true
+		c.Keys = MaxFolderCount
+		c.More = true
 	}
 	return c, err
 }

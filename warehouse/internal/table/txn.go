@@ -52,7 +52,8 @@ func ChooseBranch(r state.Reader, t *api.Txn) (*Branch, error) {
 			return nil, err
 		}
 		if !ok {
-			b.succeeded, b.ops = false, t.Else
+			b.succeeded = false
+			b.ops = t.Else
 			break
 		}
 	}
@@ -84,7 +85,8 @@ func evalCondition(r state.Reader, c *api.Compare) (bool, error) {
 	}
 
 	start, end := c.Bounds()
-	nonEmpty, all := false, true
+	nonEmpty := false
+	all := true
 	err := VisibleRange(r, start, end, func(_ []byte, rec *Record) bool {
 		nonEmpty = true
 		all = compareRecord(c, rec, true /* exists */)
@@ -214,7 +216,8 @@ func checkRange(tx *state.Tx, m Meta, req *api.RangeRequest, respBytes *int) err
 		return err
 	}
 
-	rev, n := cmp.Or(req.Revision, m.Revision), int64(0)
+	rev := cmp.Or(req.Revision, m.Revision)
+	n := int64(0)
 
 	if hasFilters(req) || (req.Limit > 0 && needsSort(req)) { // the result is not simply the first keys
 		if *respBytes > MaxTxnResponseBytes {
@@ -287,9 +290,11 @@ func (g *growth) extraResponseBytes(req *api.RangeRequest) int {
 
 	start, end := req.Bounds()
 	partial := req.Limit > 0 || hasFilters(req) // the old version may not have been counted
-	sum, largest := 0, 0
+	sum := 0
+	largest := 0
 	for i := range g.txnPuts {
-		p, n := &g.txnPuts[i], 0
+		p := &g.txnPuts[i]
+		n := 0
 		if bytes.Compare(p.key, start) < 0 || (end != nil && bytes.Compare(p.key, end) >= 0) {
 			continue
 		}
@@ -304,7 +309,8 @@ func (g *growth) extraResponseBytes(req *api.RangeRequest) int {
 		default:
 			n += max(p.size-p.oldSize, 0)
 		}
-		sum, largest = sum+n, max(largest, n)
+		sum = sum + n
+		largest = max(largest, n)
 	}
 
 	if req.Limit > 0 && int64(len(g.txnPuts)) > req.Limit {
@@ -344,7 +350,8 @@ func applyTxn(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	// Check everything, including the size of the response, before writing.
 	before := w.meta
 	before.Revision--
-	g, respBytes := growth{w: &w}, 0
+	g := growth{w: &w}
+	respBytes := 0
 	if err := b.check(tx, before, &g, &respBytes); err != nil {
 		return nil, err
 	}
@@ -432,7 +439,9 @@ func (w *writer) putOp(p *api.PutOp) (*api.PutResult, error) {
 	}
 
 	r := w.put(p.Key, value, lease, old, &prev)
-	out.CreateRevision, out.Version, out.Lease = r.CreateRevision, r.Version, lease
+	out.CreateRevision = r.CreateRevision
+	out.Version = r.Version
+	out.Lease = lease
 	return out, nil
 }
 

@@ -104,7 +104,8 @@ func (im *importer) runStep(s step) {
 	for m := im.get(s.stream, ">", at.Record); m != nil; m = im.get(s.stream, ">", at.Record) {
 		at.Record = m.Sequence
 		s.handle(m)
-		at.Record, at.Message = m.Sequence+1, 0
+		at.Record = m.Sequence + 1
+		at.Message = 0
 		im.flushIfFull()
 	}
 }
@@ -123,7 +124,8 @@ func (im *importer) get(stream, pattern string, from uint64) *jetstream.RawStrea
 }
 
 func (im *importer) add(item mqtttable.Item, size int) {
-	im.next.Items, im.bytes = append(im.next.Items, item), im.bytes+size
+	im.next.Items = append(im.next.Items, item)
+	im.bytes = im.bytes + size
 }
 
 func (im *importer) flushIfFull() {
@@ -136,7 +138,9 @@ func (im *importer) flush() {
 	if im.err == nil {
 		im.err = im.Hooks.submit(&im.next)
 	}
-	im.next.From, im.next.Items, im.bytes = im.next.To, nil, 0
+	im.next.From = im.next.To
+	im.next.Items = nil
+	im.bytes = 0
 }
 
 func publicationOf(subject string, payload []byte, qos uint8) *mqtttable.Publication {
@@ -166,7 +170,8 @@ func (im *importer) addUnreleased(held *jetstream.RawStreamMsg) {
 		return
 	}
 
-	message, flags := publicationOf(subject, held.Data, 2), held.Header.Get(mqttHeader)
+	message := publicationOf(subject, held.Data, 2)
+	flags := held.Header.Get(mqttHeader)
 	message.Retain = flags == "25" || flags == "2d" // the QoS, and the flags of a retained PUBLISH
 	im.add(mqtttable.Item{ClientID: mqttfilter.ClientID(id), Queued: message, Unreleased: uint16(packetID)}, len(id)+len(message.Message))
 }

@@ -56,7 +56,8 @@ func (im *importer) addSession(m *jetstream.RawStreamMsg) {
 }
 
 func (im *importer) addSubscriptions(s *storedSession) {
-	session, size := &mqtttable.ImportedSession{Owner: im.ownerOf(s.ID)}, len(s.ID)
+	session := &mqtttable.ImportedSession{Owner: im.ownerOf(s.ID)}
+	size := len(s.ID)
 	for _, pattern := range slices.Sorted(maps.Keys(s.QoS)) {
 		filter := mqtttopic.FilterOf(pattern)
 		if !mqtttopic.IsDivided(filter) && mqtttopic.IsFilter(filter) && im.fits(filter) {
@@ -92,7 +93,8 @@ func (im *importer) addBacklog(s *storedSession) {
 		}
 
 		m := slices.MinFunc(cursors, func(a, b *cursor) int { return cmp.Compare(a.head.Sequence, b.head.Sequence) }).head
-		subject, granted := strings.TrimPrefix(m.Subject, MessagesPrefix), uint8(0)
+		subject := strings.TrimPrefix(m.Subject, MessagesPrefix)
+		granted := uint8(0)
 		for _, c := range cursors {
 			if c.head.Sequence != m.Sequence {
 				continue

@@ -202,7 +202,8 @@ type relayedMessage struct {
 }
 
 func (b *Server) relayBatch(batch []jetstream.Msg) {
-	byTopic, caughtUp := map[string][]relayedMessage{}, false
+	byTopic := map[string][]relayedMessage{}
+	caughtUp := false
 	for _, m := range batch {
 		meta, err := m.Metadata()
 		if err != nil {
@@ -224,7 +225,8 @@ func (b *Server) relayBatch(batch []jetstream.Msg) {
 				_ = m.NakWithDelay(relayRetryDelay)
 				continue
 			}
-			topic, caughtUp = b.topicOf(subject), true
+			topic = b.topicOf(subject)
+			caughtUp = true
 		}
 
 		converted := api.NewMessage{ID: id, Headers: b.Hooks.HeadersOf(m.Headers()), Content: api.Content{Data: m.Data()}}

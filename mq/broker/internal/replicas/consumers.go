@@ -56,7 +56,9 @@ func followStream(ctx context.Context, srv *Server, name string) {
 
 // LocalStreams returns the clients' streams on this server, with their configuration and the details that o selects.
 func LocalStreams(srv *server.Server, o server.JSzOptions) []server.StreamDetail {
-	o.Account, o.Streams, o.Config = server.DEFAULT_GLOBAL_ACCOUNT, true, true
+	o.Account = server.DEFAULT_GLOBAL_ACCOUNT
+	o.Streams = true
+	o.Config = true
 	account, err := srv.JszAccount(&o)
 	if err != nil {
 		return nil
@@ -75,7 +77,8 @@ func (w *consumerWatch) refresh(srv *Server, now time.Time) {
 	if w.reports == nil {
 		w.reports = map[string]consumerReport{}
 	}
-	w.taken, w.total = now, 0
+	w.taken = now
+	w.total = 0
 
 	responses, _ := srv.AskAll(ConsumersSubject, nil, requestTimeout)
 	for _, data := range responses {
@@ -91,7 +94,8 @@ func (w *consumerWatch) refresh(srv *Server, now time.Time) {
 func (w *consumerWatch) addTo(s *api.Stream, r *roster) {
 	for _, name := range slices.Sorted(maps.Keys(w.reports)) {
 		if consumer := w.reports[name].Single[s.Name]; consumer != "" && r.isMember(name) && len(s.Replicas) > 1 {
-			s.SingleConsumers, s.MayFail = append(s.SingleConsumers, api.SingleConsumer{Name: consumer, Node: nodeOf(name)}), 0
+			s.SingleConsumers = append(s.SingleConsumers, api.SingleConsumer{Name: consumer, Node: nodeOf(name)})
+			s.MayFail = 0
 		}
 	}
 }

@@ -113,7 +113,8 @@ func (e *evidence) judgeCopies(name string) stream {
 	case s.row.Lost != 0:
 		s.State = api.StreamLost
 	case !best.isLeader() || len(copies) < quorum: // a leader takes seconds to notice that it has lost its quorum
-		s.State, s.MayFail = api.StreamNoLeader, 0
+		s.State = api.StreamNoLeader
+		s.MayFail = 0
 	case len(s.Current) < s.Wanted || best.Cluster.Desired != nil:
 		s.State = api.StreamUnderReplicated
 	default:
@@ -183,7 +184,8 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 	}
 
 	// JetStream silently starts a stream again from its beginning if its only copy is gone, or all that were in memory.
-	isOnlyCopy, inMemory := c.Config.Replicas == 1 && c.Cluster.RaftGroup == "", c.Config.Storage == server.MemoryStorage
+	isOnlyCopy := c.Config.Replicas == 1 && c.Cluster.RaftGroup == ""
+	inMemory := c.Config.Storage == server.MemoryStorage
 	if inMemory && !c.isLeader() {
 		row.Sequence = max(row.Sequence, prev.Sequence) // the election will tell
 	}

@@ -120,9 +120,11 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		e.listNames(ctx, srv)
 	}
 
-	e.now, e.small = m.Clock.Now(), len(e.members) < fullReplicas
+	e.now = m.Clock.Now()
+	e.small = len(e.members) < fullReplicas
 	if m.last != nil {
-		e.previous, e.earlier = m.last.survey, m.last.earlier
+		e.previous = m.last.survey
+		e.earlier = m.last.earlier
 		e.small = e.small || len(m.last.members) < fullReplicas
 	}
 	m.rotateSequences(e)
@@ -147,7 +149,9 @@ func (m *Monitor) rotateSequences(e *evidence) {
 		return
 	}
 
-	e.earlier, m.recent, m.recentTime = m.recent, map[string]uint64{}, e.now
+	e.earlier = m.recent
+	m.recent = map[string]uint64{}
+	m.recentTime = e.now
 	for name, copies := range e.copies {
 		for _, c := range copies {
 			m.recent[name] = max(m.recent[name], c.State.LastSeq)

@@ -28,7 +28,8 @@ func SuspendInterest(ctx context.Context, srv *Server, c server.StreamConfig) er
 	}
 	metadata := map[string]string{suspendedKey: "true"}
 	maps.Copy(metadata, c.Metadata)
-	c.Retention, c.Metadata = server.LimitsPolicy, metadata
+	c.Retention = server.LimitsPolicy
+	c.Metadata = metadata
 	return update(ctx, srv, &c)
 }
 

@@ -28,7 +28,8 @@ const snapshotRounds = 5
 
 // SecureNewGroups takes the snapshots of one round, and returns the number of local streams.
 func (s *Snapshotter) SecureNewGroups(srv *server.Server) (streams int) {
-	local, left := LocalStreams(srv, server.JSzOptions{}), map[string]int{}
+	local := LocalStreams(srv, server.JSzOptions{})
+	left := map[string]int{}
 	for _, stream := range local {
 		group := stream.Cluster.RaftGroup
 		rounds, known := s.left[group]

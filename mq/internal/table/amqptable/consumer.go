@@ -145,8 +145,10 @@ func applyRemoveConsumers(tx *state.Tx, p RemoveConsumers) ([]byte, error) {
 
 // removeConsumer deletes a row of AMQPConsumers, and then activates the next consumer or auto-deletes the queue.
 func removeConsumer(tx *state.Tx, key []byte) (err error) {
-	group, consumer := stored.ReadGroup(key), stored.MustRead[AMQPConsumer](tx, AMQPConsumers, key)
-	queue, use := topology.QueueOf(tx, group), queuetable.ReadUse(tx, group)
+	group := stored.ReadGroup(key)
+	consumer := stored.MustRead[AMQPConsumer](tx, AMQPConsumers, key)
+	queue := topology.QueueOf(tx, group)
+	use := queuetable.ReadUse(tx, group)
 	if use.Consumers == 1 && queue.AMQP != nil && queue.AMQP.AutoDelete {
 		DeleteQueue(tx, topology.QueueNameOf(tx, group))
 		return nil
@@ -158,7 +160,8 @@ func removeConsumer(tx *state.Tx, key []byte) (err error) {
 	case queuetable.ConsumerID{}:
 		use.Prefetch -= consumer.capacity()
 	case consumer.ConsumerID:
-		use.Active, use.Prefetch = queuetable.ConsumerID{}, 0
+		use.Active = queuetable.ConsumerID{}
+		use.Prefetch = 0
 		err = ScanConsumers(tx, group, func(next AMQPConsumer) bool {
 			use.Active, use.Prefetch = next.ConsumerID, next.capacity()
 			return false

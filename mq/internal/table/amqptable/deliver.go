@@ -81,7 +81,8 @@ func (d *Deliver) serveInTurn(tx *state.Tx, group uint64, take queuetable.RoundR
 	competing := list
 	if i := list.Index(waiter.Lease); i >= 0 {
 		if d.Overtake {
-			competing, i = list[i:], 0
+			competing = list[i:]
+			i = 0
 		}
 		share = competing.Share(i, share)
 	}
@@ -146,7 +147,8 @@ func (l Waitlist) IsCurrent(w Waiter) bool {
 
 // Share returns how many of the ready messages the node at position i may take.
 func (l Waitlist) Share(i int, ready uint64) uint64 {
-	consumers, reserved := l[i].Consumers, uint64(0)
+	consumers := l[i].Consumers
+	reserved := uint64(0)
 	for j, other := range l {
 		if j != i && other.Priority >= l[i].Priority {
 			consumers += other.Consumers

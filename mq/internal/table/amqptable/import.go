@@ -210,9 +210,12 @@ func (q *QueueImport) put(tx *state.Tx, cmd *command.Command) {
 		queue.AMQP = new(*queue.AMQP)
 		queue.AMQP.Arguments = q.Definition.Arguments
 	} else {
-		queue.AMQP, queue.Policy, queue.MaxDeliveries = &q.Definition, q.Policy, q.MaxDeliveries
+		queue.AMQP = &q.Definition
+		queue.Policy = q.Policy
+		queue.MaxDeliveries = q.MaxDeliveries
 	}
-	queue.Imported, queue.HeldFor = true, q.AckTimeout
+	queue.Imported = true
+	queue.HeldFor = q.AckTimeout
 	queue.Touch(tx, cmd)
 	tx.Put(topology.Queues, []byte(q.Name), record.Encode(&queue))
 	if !exists {

@@ -60,7 +60,8 @@ func (p *SetPolicy) Fields(c *record.Codec) {
 }
 
 func applySetPolicy(tx *state.Tx, cmd *command.Command, p SetPolicy) ([]byte, error) {
-	topo, policy := topology.Of(tx), stored.MustRead[topology.Policy](tx, topology.Policies, p.Key())
+	topo := topology.Of(tx)
+	policy := stored.MustRead[topology.Policy](tx, topology.Policies, p.Key())
 	if err := topo.CheckVirtualHost(p.Host); err != nil {
 		return nil, err
 	}
@@ -77,7 +78,9 @@ func applySetPolicy(tx *state.Tx, cmd *command.Command, p SetPolicy) ([]byte, er
 		if err := CheckPatternCost(topo, p.Host, p.AddedCost(topo)); err != nil {
 			return nil, err
 		}
-		policy.PolicyID, policy.PolicySpec, policy.Cost = p.PolicyID, p.Spec, p.Cost
+		policy.PolicyID = p.PolicyID
+		policy.PolicySpec = p.Spec
+		policy.Cost = p.Cost
 		policy.Touch(tx, cmd)
 		tx.Put(topology.Policies, p.Key(), record.Encode(&policy))
 		p.announce(tx, state.SetAction(exists))

@@ -31,7 +31,10 @@ func (q *QueueConfig) Fields(c *record.Codec) {
 }
 
 func (q *QueueConfig) setOn(queue *topology.Queue) {
-	queue.AMQP, queue.Policy, queue.Applied, queue.MaxDeliveries = &q.Definition, q.Policy, q.Applied, q.MaxDeliveries
+	queue.AMQP = &q.Definition
+	queue.Policy = q.Policy
+	queue.Applied = q.Applied
+	queue.MaxDeliveries = q.MaxDeliveries
 }
 
 // AnyRevision is the Revision of a ConfigureQueue whose queue an earlier step has set.
@@ -114,7 +117,8 @@ func applyPolicies(tx *state.Tx, p ApplyPolicies) ([]byte, error) {
 			continue
 		}
 		if queue.Revision != change.Revision || tx.OverBudget() {
-			p.To.Started, p.To.From = p.From.Started, change.Name
+			p.To.Started = p.From.Started
+			p.To.From = change.Name
 			break
 		}
 		change.put(tx, queue)

@@ -34,7 +34,8 @@ func (u *update) isFull(b *backlog, size uint64) bool {
 
 // dropOldest frees about size bytes. A backlog that is above a limit, as after an import, does not shrink to it.
 func (u *update) dropOldest(b *backlog, size uint64) {
-	dropped, keep := 0, max(u.limits.Bytes, b.Bytes)
+	dropped := 0
+	keep := max(u.limits.Bytes, b.Bytes)
 	if u.totals.Bytes > u.limits.TotalBytes {
 		keep = b.Bytes
 	}
@@ -45,7 +46,8 @@ func (u *update) dropOldest(b *backlog, size uint64) {
 		if !e.IsExpired(u.tx, u.now) {
 			b.Dropped++
 			u.totals.Dropped++
-			u.totals.DroppedAt, u.totals.DroppedFrom = u.now, b.Name
+			u.totals.DroppedAt = u.now
+			u.totals.DroppedFrom = b.Name
 		}
 		dropped++
 		return b.Bytes+size > keep && dropped < maxDropped
@@ -107,7 +109,8 @@ func (b *backlog) open(sequence uint64, e *Entry) {
 	b.Opened = sequence + 1
 	b.Open++
 	b.OpenBytes += e.bytes()
-	b.changed, b.sendable = true, true
+	b.changed = true
+	b.sendable = true
 }
 
 // fillWindow opens the next entries of a connected session.
@@ -120,7 +123,8 @@ func (u *update) fillWindow(b *backlog) {
 		})
 	}
 	if b.Messages == b.Open && b.Opened != b.Next { // the entries between them were dropped or returned
-		b.Opened, b.changed = b.Next, true
+		b.Opened = b.Next
+		b.changed = true
 	}
 }
 
@@ -134,9 +138,12 @@ func (u *update) closeWindow(b *backlog, unsent uint64) {
 			b.OpenBytes -= e.bytes()
 			return true
 		}))
-		b.Opened, b.Head = unsent, unsent
+		b.Opened = unsent
+		b.Head = unsent
 	}
-	b.Client, b.Window, b.changed = topology.Client{}, 0, true
+	b.Client = topology.Client{}
+	b.Window = 0
+	b.changed = true
 }
 
 // Ack is an operation that settles open entries. Even an empty one lets the session get more.
@@ -184,7 +191,8 @@ func (u *update) deleteBacklog(b *backlog) {
 
 // clear deletes some rows of a deleted backlog, and reports whether none is left.
 func (u *update) clear(number uint64) (done bool) {
-	start, end := numberKey(number), numberKey(number+1)
+	start := numberKey(number)
+	end := numberKey(number + 1)
 	done = true
 	must(statetable.Scan(u.tx, Entries, start, end, func(key []byte, e Entry) bool {
 		done = !u.isSpent()

@@ -100,7 +100,8 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 	results := make(Results, 0, len(p.Ops))
 	waiting := map[uint64]bool{} // the connections whose next publishes must not overtake one that is repeated
 	for i := 0; i < len(p.Ops) && (i == 0 || !u.isSpent()); i++ {
-		op, result := &p.Ops[i], Result{Outcome: Later}
+		op := &p.Ops[i]
+		result := Result{Outcome: Later}
 		if op.Publish == nil || !waiting[op.Connection] {
 			result = u.apply(topology.Client{Lease: p.Lease, Connection: op.Connection}, op)
 		}

@@ -38,13 +38,15 @@ type body struct {
 func (u *update) newContent(p *Publication, number uint64) Content {
 	content := Content{Size: uint64(len(p.Message)), Inline: p.Message}
 	if p.Expiry > 0 {
-		content.Since, content.Expires = u.now, u.now+uint64(p.Expiry)*1000
+		content.Since = u.now
+		content.Expires = u.now + uint64(p.Expiry)*1000
 	}
 	if len(p.Message) <= maxInlineBytes {
 		return content
 	}
 
-	content.Body, content.Inline = number, nil
+	content.Body = number
+	content.Inline = nil
 	if number == 0 {
 		content.Body = u.nextNumber()
 	}
@@ -61,7 +63,8 @@ func (all *bodies) get(c *Content) *body {
 			all.byID = map[uint64]*body{}
 		}
 		b = &body{ref: stored.MustRead[ref](all.tx, Refs, numberKey(c.Body)), number: c.Body}
-		all.byID[c.Body], all.touched = b, append(all.touched, b)
+		all.byID[c.Body] = b
+		all.touched = append(all.touched, b)
 	}
 	return b
 }

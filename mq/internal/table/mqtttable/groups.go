@@ -68,7 +68,8 @@ func (u *update) joinGroups(b *backlog) {
 		return
 	}
 
-	b.Unready, b.changed = false, true
+	b.Unready = false
+	b.changed = true
 	u.eachShared(b, func(s Subscription) {
 		u.tx.Put(Ready, pairKey(s.Group, b.number), record.Encode(&s))
 		u.backlog(s.Group).unserved = true
@@ -86,7 +87,8 @@ func (u *update) leaveGroups(b *backlog) {
 		e := u.entry(b, sequence)
 		if g := u.backlog(e.Loan.group); g != nil {
 			u.insert(g, e.Loan.sequence, &Entry{Content: e.Content, Options: e.Loan.options})
-			g.Head, g.unserved = min(g.Head, e.Loan.sequence), true
+			g.Head = min(g.Head, e.Loan.sequence)
+			g.unserved = true
 		}
 		u.remove(b, sequence, e)
 	}
@@ -106,7 +108,8 @@ func (u *update) serve(g *backlog) {
 		member.Borrowed = append(member.Borrowed, member.Next-1)
 
 		u.remove(g, sequence, e)
-		g.Head, g.Turn = sequence+1, member.number
+		g.Head = sequence + 1
+		g.Turn = member.number
 		return true
 	})
 }
@@ -116,12 +119,14 @@ func (u *update) nextMember(g *backlog) (member *backlog, s Subscription) {
 	try := func(key []byte, row Subscription) bool {
 		b := u.backlog(numberIn(key[8:]))
 		if uint64(len(b.Borrowed)) < b.Prefetch {
-			member, s = b, row
+			member = b
+			s = row
 			return false
 		}
 
 		u.tx.DeleteFound(Ready, key)
-		b.Unready, b.changed = true, true
+		b.Unready = true
+		b.changed = true
 		return true
 	}
 

@@ -116,7 +116,9 @@ func applyImport(tx *state.Tx, p Import) ([]byte, error) {
 	}
 	u.finish()
 
-	progress.Position, progress.Open, progress.Problem = p.To, p.Open, p.Problem
+	progress.Position = p.To
+	progress.Open = p.Open
+	progress.Problem = p.Problem
 	tx.Put(Meta, importKey, record.Encode(&progress))
 	return nil, nil
 }
@@ -136,11 +138,13 @@ func (u *update) importItem(item *Item) {
 	case s.Revision != 0:
 	case item.Session != nil && b == nil:
 		s.create()
-		s.Login, s.Since = Login{Owner: item.Session.Owner, Version: 4, Expiry: Forever}, u.now
+		s.Login = Login{Owner: item.Session.Owner, Version: 4, Expiry: Forever}
+		s.Since = u.now
 		s.save()
 
 		b = u.backlog(s.Backlog)
-		b.Opened, b.Next = firstImported, firstImported
+		b.Opened = firstImported
+		b.Next = firstImported
 		for i := range item.Session.Subscriptions {
 			u.changeSubscription(b, &item.Session.Subscriptions[i])
 		}

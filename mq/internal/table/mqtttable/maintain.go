@@ -141,7 +141,8 @@ func (u *update) review(t state.TableID, kind byte, below []byte, fn func(timer 
 
 // reviewWill makes a will wait no longer than its delay. It may be that of an earlier connection.
 func (u *update) reviewWill(key []byte) {
-	s, number := u.session(string(key[:len(key)-9])), numberIn(key[len(key)-8:])
+	s := u.session(string(key[:len(key)-9]))
+	number := numberIn(key[len(key)-8:])
 	isLatest := s.Will == number
 	s.Will = number
 	will := s.will()
@@ -206,7 +207,8 @@ func (s *session) remove(p *Remove) (state.Note, error) {
 		if s.changeSubscription(s.backlog(s.Backlog), &Change{Filter: p.Name}) != Existed {
 			return note, errs.New(errs.NotFound, "filter: %q has no subscription to %q", s.id, p.Name).With(errs.Detail{Field: "filter", Value: p.Name})
 		}
-		note.Action, note.Detail = "unsubscribe", p.Name
+		note.Action = "unsubscribe"
+		note.Detail = p.Name
 	}
 
 	s.kick(true /* byOperator */)

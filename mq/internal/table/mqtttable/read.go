@@ -36,7 +36,8 @@ func ScanEntries(r state.Reader, backlog, from, end uint64, fn func(sequence uin
 
 // Read returns the message, which is valid as long as r is.
 func (m *Content) Read(r state.Reader) (Message, error) {
-	encoded, exists := m.Inline, true
+	encoded := m.Inline
+	exists := true
 	if m.Body != 0 {
 		encoded, exists = r.Get(Bodies, numberKey(m.Body))
 	}
@@ -107,14 +108,16 @@ type RetainedScan struct {
 // Next calls fn for the next messages that have not expired, and returns how many rows it has read. If fn
 // returns false, the next step begins with that message.
 func (s *RetainedScan) Next(r state.Reader, maxRows int, now uint64, fn func(topic string, m *RetainedMessage) bool) (rows int, err error) {
-	start, end := "", "\xff"
+	start := ""
+	end := "\xff"
 	if s.Filter != "" {
 		start, end = mqtttopic.Range(s.Filter)
 	}
 
 	s.Done = true
 	r.Scan(Retained, []byte(max(start, s.From)), []byte(end), func(key, row []byte) bool {
-		s.From, s.Done = string(key), rows < maxRows
+		s.From = string(key)
+		s.Done = rows < maxRows
 		rows++
 		if s.Done && (s.Filter == "" || mqtttopic.Matches(s.Filter, s.From)) {
 			var m RetainedMessage

@@ -36,7 +36,8 @@ func (u *update) feed(b *backlog) {
 		return
 	}
 
-	added, budget := 0, MaxScanned
+	added := 0
+	budget := MaxScanned
 	hasRoom := func() bool { return added == 0 || (b.Messages < b.Window && b.Bytes < maxOpenBytes) } // live messages must not starve it
 	u.tx.Scan(Feeds, numberKey(b.number), numberKey(b.number+1), func(key, from []byte) bool {
 		s := stored.MustRead[Subscription](u.tx, Subscriptions, key)

@@ -147,7 +147,8 @@ func (o *Options) Fields(c *record.Codec) {
 // Add adds a subscription that matches a message with the given QoS and retain flag. A session gets one copy
 // for all of them.
 func (o *Options) Add(s Subscription, qos uint8, retain bool) {
-	o.QoS, o.Retain = max(o.QoS, min(qos, s.QoS)), o.Retain || (retain && s.RetainAsPublished)
+	o.QoS = max(o.QoS, min(qos, s.QoS))
+	o.Retain = o.Retain || (retain && s.RetainAsPublished)
 	if s.ID != 0 {
 		o.IDs = append(o.IDs, s.ID)
 	}

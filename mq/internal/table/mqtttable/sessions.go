@@ -93,7 +93,8 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 		s.discardWill()
 	}
 
-	result, login := Result{Outcome: Existed}, p.Login
+	result := Result{Outcome: Existed}
+	login := p.Login
 	if s.Backlog == 0 {
 		result.Outcome = OK
 		s.create()
@@ -112,8 +113,12 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 
 	// The window is larger than the client's, because an acknowledgement frees credit before it is stored.
 	b := u.backlog(s.Backlog)
-	b.Client, b.Window, b.Prefetch, b.changed = client, min(2*p.ReceiveMaximum, MaxWindow), min(p.ReceiveMaximum, MaxPrefetch), true
-	result.Backlog, result.Unsent = b.number, b.Opened
+	b.Client = client
+	b.Window = min(2*p.ReceiveMaximum, MaxWindow)
+	b.Prefetch = min(p.ReceiveMaximum, MaxPrefetch)
+	b.changed = true
+	result.Backlog = b.number
+	result.Unsent = b.Opened
 	u.fillWindow(b)
 	return result
 }
@@ -150,7 +155,8 @@ func (s *session) goOffline(unsent uint64) {
 	s.tx.DeleteFound(Online, pairKey(s.Client.Lease, s.Client.Connection))
 	s.totals.Connected--
 	s.closeWindow(s.backlog(s.Backlog), unsent)
-	s.Client, s.Since = topology.Client{}, s.now
+	s.Client = topology.Client{}
+	s.Since = s.now
 
 	if will := s.will(); will != nil {
 		s.scheduleWill(will, s.now+uint64(will.Delay)*1000)
@@ -205,7 +211,9 @@ func (s *session) scheduleWill(will *Will, at uint64) {
 	s.tx.Delete(DueWills, append(numberKey(will.DueAt), key...))
 	s.tx.Put(DueWills, append(numberKey(at), key...), nil)
 
-	will.DueAt, s.WillAt, s.isDue = at, at, true
+	will.DueAt = at
+	s.WillAt = at
+	s.isDue = true
 	s.tx.Put(Wills, key, record.Encode(will))
 }
 
@@ -213,7 +221,8 @@ func (s *session) discardWill() {
 	if s.Will != 0 {
 		s.deleteWill(WillKey(s.id, s.Will))
 	}
-	s.Will, s.WillAt = 0, 0
+	s.Will = 0
+	s.WillAt = 0
 }
 
 func (u *update) deleteWill(key []byte) {

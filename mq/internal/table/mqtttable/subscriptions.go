@@ -55,7 +55,8 @@ func (u *update) changeSubscription(b *backlog, ch *Change) Outcome {
 func (u *update) putSubscription(b *backlog, key []byte, s Subscription, group uint64, feed bool) {
 	s.Group = group
 	u.tx.Put(Subscriptions, key, record.Encode(&s))
-	b.Unready, b.changed = b.Unready || group != 0, true
+	b.Unready = b.Unready || group != 0
+	b.changed = true
 
 	if feed && s.QoS > 0 {
 		u.endFeed(b, key)

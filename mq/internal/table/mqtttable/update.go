@@ -96,7 +96,8 @@ func (u *update) newBacklog(name string) *backlog {
 }
 
 func (u *update) cache(b *backlog) *backlog {
-	u.backlogs[b.number], u.touched = b, append(u.touched, b)
+	u.backlogs[b.number] = b
+	u.touched = append(u.touched, b)
 	return b
 }
 

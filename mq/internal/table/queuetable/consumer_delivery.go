@@ -53,7 +53,8 @@ func backfill(tx *state.Tx, group uint64) (done bool) {
 	}
 
 	topic, _ := topology.Of(tx).GetTopic(g.Consumer.Stream)
-	s, queue := openStream(tx, &topic), topology.QueueOf(tx, group)
+	s := openStream(tx, &topic)
+	queue := topology.QueueOf(tx, group)
 	for scanned := 0; !done && scanned < MaxRowsPerCommand && !tx.OverBudget(); scanned++ {
 		id, found := s.Next(pos.FillFrom)
 		if done = !found || id.Revision >= pos.FillUntil || topic.Number != g.Consumer.Topic; !done {
@@ -63,7 +64,8 @@ func backfill(tx *state.Tx, group uint64) (done bool) {
 	}
 
 	if done {
-		pos.FillFrom, pos.FillUntil = stored.ID{}, 0
+		pos.FillFrom = stored.ID{}
+		pos.FillUntil = 0
 		EmitReady(tx, group)
 	}
 	tx.Put(Positions, stored.GroupPrefix(group), record.Encode(&pos))
@@ -73,7 +75,8 @@ func backfill(tx *state.Tx, group uint64) (done bool) {
 // syncMessage adds a retained message to a group if it matches the group's consumer, and removes it
 // otherwise. A message that was already delivered is left alone.
 func (s *StreamTx) syncMessage(g *topology.NamedGroup, queue *topology.Queue, id stored.ID, startTime uint64) {
-	tx, name := s.tx, g.Consumer.Stream
+	tx := s.tx
+	name := g.Consumer.Stream
 	m, ref, _ := s.Read(id)
 	tx.Spend(m.HeaderBytes())
 	at := slotOf(queue, &m, id)
@@ -176,7 +179,8 @@ func (t *takeOp) recordDelivery(at slot, hold *Hold) {
 		hold.FirstDelivery = hold.Delivery
 	}
 	if !at.ID.Less(c.pos.Next) {
-		c.pos.Next, c.posChanged = at.ID.Next(), true
+		c.pos.Next = at.ID.Next()
+		c.posChanged = true
 	}
 }
 

@@ -196,7 +196,8 @@ func (t *transferOp) forward(f *forward) (size uint64, _ error) {
 		count.Dropped++
 	default:
 		if retries {
-			f.letter.Cause, f.letter.Owed = f.cause, owed
+			f.letter.Cause = f.cause
+			f.letter.Owed = owed
 		}
 		f.letter.Reason += notForwarded + problem
 		err = putDead(t.tx, f.group, count, f.id, &f.letter, &entry)
@@ -265,7 +266,9 @@ func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history cont
 	if f.key != nil {
 		next.Key = *f.key
 	} else {
-		next.Key, next.AMQP.CC, next.AMQP.BCC = m.Key, old.CC, old.BCC
+		next.Key = m.Key
+		next.AMQP.CC = old.CC
+		next.AMQP.BCC = old.BCC
 	}
 	if f.cause != reasonRejected {
 		next.AMQP.DiedIn = append(slices.Clip(old.DiedIn), f.queue)
@@ -296,7 +299,8 @@ func (f *forward) describeDeath(key string, e *stored.Envelope, expiration []byt
 // addDeath puts a death at the front of a history, which a client may have written. If the history has one
 // with the same queue and reason, that one moves to the front instead, and its count rises.
 func addDeath(history content.Value, death content.Table) content.Value {
-	queue, reason := death.GetString("queue"), death.GetString("reason")
+	queue := death.GetString("queue")
+	reason := death.GetString("reason")
 	var others []content.Value
 	for item := range history.Items() {
 		switch earlier, ok := item.AsTable(); {

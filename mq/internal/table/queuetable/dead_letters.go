@@ -118,7 +118,8 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 			letter.History = append(letter.History, Attempt{Time: hold.Since, Member: hold.Member, Reason: reason})
 		}
 		if cause == reasonDeliveryLimit && tx.AtLeastVersion(clusterversion.LateAcknowledgements) {
-			letter.FirstToken, letter.LastToken = cmp.Or(hold.FirstToken, hold.Token), hold.Token
+			letter.FirstToken = cmp.Or(hold.FirstToken, hold.Token)
+			letter.LastToken = hold.Token
 		}
 		if queue.Forwards() {
 			err = putForward(tx, target{group: group, queue: queue}, count, at.ID, &letter, entry, cause)
@@ -176,7 +177,8 @@ func putDead(tx *state.Tx, group uint64, count *Count, id stored.ID, letter *Dea
 
 // dropDead deletes a batch of a deleted group's dead letters, and reports whether none are left.
 func dropDead(tx *state.Tx, group uint64) (done bool, err error) {
-	prefix, dropped := stored.GroupPrefix(group), 0
+	prefix := stored.GroupPrefix(group)
+	dropped := 0
 	done = true
 	tx.Scan(Dead, prefix, stored.PrefixEnd(prefix), func(k, v []byte) bool {
 		if done = dropped < MaxRowsPerCommand && !tx.OverBudget(); !done {
@@ -233,7 +235,8 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 		return nil, err
 	}
 
-	ids, more := p.IDs, false
+	ids := p.IDs
+	more := false
 	if len(ids) == 0 {
 		ids, more, err = oldestDead(tx, group.Number, min(p.Limit, MaxRowsPerCommand))
 		if err != nil {
@@ -268,7 +271,8 @@ func applyRedrive(tx *state.Tx, cmd *command.Command, p Redrive) ([]byte, error)
 		count.Dead--
 		if p.Message != nil || p.Drop {
 			letter.release(tx, id)
-			letter.Body, letter.Message = 0, p.Message
+			letter.Body = 0
+			letter.Message = p.Message
 		}
 		if !p.Drop {
 			if err := requeueDead(tx, cmd, &queue, group.Number, &count, id, &letter); err != nil {
@@ -356,7 +360,9 @@ func requeueDead(tx *state.Tx, cmd *command.Command, queue *topology.Queue, grou
 		putBody(tx, group, id, letter.Message, Ref{Rows: 1, Time: letter.Sent})
 	}
 	if letter.Body != 0 {
-		entry.Body, entry.ID, entry.Message = letter.Body, id, nil
+		entry.Body = letter.Body
+		entry.ID = id
+		entry.Message = nil
 	}
 	putEntry(tx, target{group: group, queue: queue}, count, at, &entry, &m, uint64(cmd.Time)/1e6)
 	count.Messages++
@@ -441,10 +447,12 @@ func (c *Count) unscheduleDead(tx *state.Tx, group uint64) {
 // trimDead drops the oldest dead letters while they exceed a limit or the retention. It returns the time
 // of the next check: now if the command ran out of budget, and Forever if none is needed.
 func trimDead(tx *state.Tx, queue *topology.Queue, group uint64, count *Count, now uint64) (next uint64, err error) {
-	prefix, dropped := stored.GroupPrefix(group), 0
+	prefix := stored.GroupPrefix(group)
+	dropped := 0
 	next = Forever
 	tx.Scan(DeadOrder, prefix, stored.PrefixEnd(prefix), func(k, _ []byte) bool {
-		deadSince, id := binary.BigEndian.Uint64(k[stored.PrefixBytes:]), stored.ReadID(k[stored.PrefixBytes+8:])
+		deadSince := binary.BigEndian.Uint64(k[stored.PrefixBytes:])
+		id := stored.ReadID(k[stored.PrefixBytes+8:])
 		if expires := deadExpires(tx, queue, deadSince, now); expires > now && !deadOverLimit(queue, count) {
 			next = expires
 			return false
@@ -501,7 +509,8 @@ func (r *dueRunner) expireDead(group uint64) (done bool, err error) {
 		return true, nil
 	}
 
-	queue, count := topology.QueueOf(r.tx, group), r.counts.get(r.tx, group)
+	queue := topology.QueueOf(r.tx, group)
+	count := r.counts.get(r.tx, group)
 	next, err := trimDead(r.tx, &queue, group, count, r.now)
 	if err != nil || next <= r.now {
 		return false, err

@@ -28,8 +28,10 @@ func (d *DeadLetter) scheduleRetry(tx *state.Tx, group uint64, id stored.ID, now
 
 // retryDead forwards a dead letter by its queue's current arguments, which a policy may have corrected.
 func (t *transferOp) retryDead(timer []byte) error {
-	group, id := stored.ReadGroup(timer), stored.ReadID(timer[stored.PrefixBytes:])
-	key, queue := deadKey(group, id), topology.QueueOf(t.tx, group)
+	group := stored.ReadGroup(timer)
+	id := stored.ReadID(timer[stored.PrefixBytes:])
+	key := deadKey(group, id)
+	queue := topology.QueueOf(t.tx, group)
 	letter, _, err := statetable.Read[DeadLetter](t.tx, Dead, key)
 	if err != nil || letter.Cause == "" || letter.Time != binary.BigEndian.Uint64(timer[len(key):]) || queue.AMQP == nil {
 		return err

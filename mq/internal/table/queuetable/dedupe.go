@@ -28,7 +28,8 @@ func seenBuckets(tx *state.Tx, topic *topology.Topic, wall uint64) []uint64 {
 
 // storedBuckets returns the topic's non-empty buckets, of which there are few. The result is never nil.
 func storedBuckets(tx *state.Tx, topic uint64) []uint64 {
-	prefix, buckets := stored.TopicKey(topic), []uint64{}
+	prefix := stored.TopicKey(topic)
+	buckets := []uint64{}
 	rows := tx.Cursor(Seen, prefix, stored.PrefixEnd(prefix))
 	defer rows.Close()
 
@@ -128,7 +129,8 @@ func resolveAliases(tx *state.Tx, topic uint64, committed []stored.ID, result *P
 	for i, id := range committed {
 		publishedID := stored.ID{Revision: result.Revision, Place: uint32(i)}
 		if len(duplicates) > 0 && duplicates[0].Index == uint64(i) {
-			publishedID, duplicates = duplicates[0].Original, duplicates[1:]
+			publishedID = duplicates[0].Original
+			duplicates = duplicates[1:]
 		}
 
 		alias, present, err := statetable.Read[Alias](tx, Aliases, stored.BodyKey(topic, id))

@@ -204,19 +204,25 @@ func (r *dueRunner) deliverDelayed(at uint64, id stored.ID) error {
 	groups := d.release(r.tx, &r.counts, id)
 	topic, _ := topology.Of(r.tx).TopicByNumber(d.Number)
 	if topic.Stream != nil && topic.Stream.Retains(len(groups) > 0 && d.Topic == topic.Stream.Name) {
-		entry.Body, entry.ID, entry.Message = d.Number, id, nil
+		entry.Body = d.Number
+		entry.ID = id
+		entry.Message = nil
 		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		stream := openStream(r.tx, &topic)
 		stream.add(r.now, arrival{id: id, message: &m, kept: true})
 		stream.scheduleCheck(r.now+1, r.now)
 	} else if topic.Stream == nil && topic.Keeps() && r.tx.AtLeastVersion(clusterversion.DelayedMessageIndex) {
-		entry.Body, entry.ID, entry.Message = d.Number, id, nil
+		entry.Body = d.Number
+		entry.ID = id
+		entry.Message = nil
 		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Kept: true, Time: d.Time, Due: r.now})
 		plan := publishPlan{publishBatch: &publishBatch{tx: r.tx, wall: r.now}, topic: topic, messages: []routedMessage{{id: id, bytes: d.Message}}}
 		plan.appendToLog(&plan.messages[0])
 		plan.trimLog()
 	} else if len(groups) > 1 || (len(groups) == 1 && len(d.Message) > MaxInlineBytes && r.tx.AtLeastVersion(clusterversion.SharedBodies)) {
-		entry.Body, entry.ID, entry.Message = d.Number, id, nil
+		entry.Body = d.Number
+		entry.ID = id
+		entry.Message = nil
 		putBody(r.tx, d.Number, id, d.Message, Ref{Rows: uint64(len(groups)), Time: d.Time})
 	}
 	for _, group := range groups {

@@ -63,7 +63,8 @@ const dueSoon = 1_000
 // NextDue returns the time of the earliest timer in Unix milliseconds.
 func NextDue(r state.Reader) (at uint64, ok bool) {
 	r.Scan(Due, nil, nil, func(k, _ []byte) bool {
-		at, ok = binary.BigEndian.Uint64(k), true
+		at = binary.BigEndian.Uint64(k)
+		ok = true
 		return false
 	})
 	return at, ok
@@ -226,7 +227,8 @@ func onClockBack(tx *state.Tx, _ int64) {
 // review fires a batch of timers early. Each finds in its row when it is really due, and sets a timer for then.
 func (r *dueRunner) review(below []byte) (err error) {
 	next := stored.ReviewTimers(r.tx, Due, below, MaxRowsPerCommand, func(timer []byte) {
-		kind, key := timer[8], timer[9:]
+		kind := timer[8]
+		key := timer[9:]
 		if onlyFreesSpace(kind) || kind == dueExpiry {
 			return // that may happen late, and takes check a TTL themselves
 		}
@@ -306,7 +308,8 @@ func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 				if sweepGroup == 0 && progresses && groupBytes <= state.MaxAtomicBytes {
 					sweepGroup = group
 				}
-				swept[group], size = true, size+groupBytes
+				swept[group] = true
+				size = size + groupBytes
 			}
 		}
 
@@ -347,7 +350,8 @@ func sweepBytes(v *state.View, group, now uint64) (size int, progresses bool) {
 	}
 
 	_, clock := leasetable.Clock(v)
-	busy, deadLettered := map[uint64]bool{}, 0
+	busy := map[uint64]bool{}
+	deadLettered := 0
 	prefix := stored.GroupPrefix(group)
 	v.Scan(Messages, prefix, stored.PrefixEnd(prefix), func(k, row []byte) bool {
 		entry, _ := DecodeEntry(row) // the applier reports a damaged row

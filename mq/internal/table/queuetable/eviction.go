@@ -76,7 +76,8 @@ func (e *eviction) drop(group uint64, count *Count, v *victim) error {
 	}
 	hold, err := dropMessage(e.tx, count, v.key, &entry)
 	if err == nil && v.inFlight { // keep the hold, so that the consumer's acknowledgement succeeds
-		hold.Acked, hold.History = true, nil
+		hold.Acked = true
+		hold.History = nil
 		e.tx.Put(Held, v.key, record.Encode(&hold))
 		e.tx.Put(Due, DueKey(e.now+hold.timeLeft(instantOf(e.tx))+lateAckWindow, dueAckedHold, v.key), nil)
 	}
@@ -153,7 +154,9 @@ func (v *victimIterator) close() {
 // advance moves h to its next victim, and reports whether there is one.
 func (v *victimIterator) advance(h *head) bool {
 	for key, value, ok := h.next(); ok; key, value, ok = h.next() {
-		h.id, h.key, h.value = stored.ReadID(key[len(key)-stored.IdBytes:]), key, value
+		h.id = stored.ReadID(key[len(key)-stored.IdBytes:])
+		h.key = key
+		h.value = value
 		h.inFlight = !h.delayed && inFlight(v.tx, v.held, key)
 		if v.inFlight || !h.inFlight {
 			return true

@@ -100,7 +100,8 @@ func (r *dueRunner) expire(key []byte) error {
 		workIndexOf(r.tx).dropTimer(at, &hold)
 	}
 
-	queue, count := topology.QueueOf(r.tx, at.group), r.counts.get(r.tx, at.group)
+	queue := topology.QueueOf(r.tx, at.group)
+	count := r.counts.get(r.tx, at.group)
 	count.Expired++
 	return deadLetterMessage(r.tx, &queue, at.group, count, at.slot, &entry, reasonExpired, r.now)
 }

@@ -42,7 +42,8 @@ const cacheBatch = 64
 
 // holdsOf returns a cache that is up to date.
 func holdsOf(tx *state.Tx, scope holdScope) *holdCache {
-	w, now := workIndexOf(tx), instantOf(tx)
+	w := workIndexOf(tx)
+	now := instantOf(tx)
 	c := w.holdCaches[scope]
 	if c == nil || now.lease < c.now.lease || now.wall < c.now.wall {
 		c = &holdCache{
@@ -126,7 +127,8 @@ func (c *holdCache) refresh(tx *state.Tx, at slot) {
 
 // readAhead moves the frontier of a priority past a batch of unheld messages, and reports whether there were any.
 func (c *holdCache) readAhead(tx *state.Tx, rank byte) bool {
-	start, found := slot{rank, c.frontiers[rank]}.key(c.group), 0
+	start := slot{rank, c.frontiers[rank]}.key(c.group)
+	found := 0
 	tx.Scan(Messages, start, stored.PrefixEnd(start[:stored.PrefixBytes+1]), func(key, _ []byte) bool {
 		at := readSlot(key)
 		c.frontiers[rank] = at.Next()

@@ -155,7 +155,8 @@ func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bo
 		}
 	}
 
-	t.worker, t.workerKeys = &Worker{MaxMessages: 1}, map[uint64]bool{}
+	t.worker = &Worker{MaxMessages: 1}
+	t.workerKeys = map[uint64]bool{}
 	for previous := -1; len(waiting) > 0; {
 		for _, i := range waiting {
 			if uint64(len(t.taken.Slots)) == limit {
@@ -166,7 +167,9 @@ func (t *takeOp) serveRoundRobin(receivers []Receiver, limit uint64) (drained bo
 			}
 
 			r := &receivers[i]
-			t.worker.Name, t.bytes, previous = r.Name, 0, i
+			t.worker.Name = r.Name
+			t.bytes = 0
+			previous = i
 			if more, err := t.serve(uint64(i)); !more || err != nil {
 				return true, err
 			}

@@ -37,7 +37,9 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 
 	if prefetch < UnlimitedPrefetch && (l.credit >= l.messages || l.bytes == 0) && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		l.spared = min(l.credit, l.messages) // whatever their age and size
-		l.messages, l.bytes, l.credit = l.messages-l.spared, 0, l.credit-l.spared
+		l.messages = l.messages - l.spared
+		l.bytes = 0
+		l.credit = l.credit - l.spared
 		return l
 	}
 
@@ -47,8 +49,10 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 			l.credit = 0
 			return false
 		}
-		l.messages, l.bytes = l.messages-1, l.bytes-entry.DataBytes
-		l.spared, l.credit = l.spared+1, l.credit-1
+		l.messages = l.messages - 1
+		l.bytes = l.bytes - entry.DataBytes
+		l.spared = l.spared + 1
+		l.credit = l.credit - 1
 		return l.credit > 0
 	})
 	return l
@@ -73,7 +77,8 @@ func heldDataBytes(tx *state.Tx, group uint64) (bytes uint64) {
 		return holdsOf(tx, holdScope{group: group, retries: true}).dataBytes
 	}
 
-	prefix, now := stored.GroupPrefix(group), instantOf(tx)
+	prefix := stored.GroupPrefix(group)
+	now := instantOf(tx)
 	tx.Scan(Held, prefix, stored.PrefixEnd(prefix), func(key, value []byte) bool {
 		tx.Spend(len(key))
 		if row, ok := tx.Get(Messages, key); ok && new(stored.Intact(record.Decode[Hold](value))).timeLeft(now) > 0 {
@@ -91,7 +96,8 @@ func scanReady(tx *state.Tx, group uint64, fn func(at slot, entry *Entry, hold *
 	defer held.Close()
 
 	var holds record.Decoder[Hold, *Hold]
-	prefix, now := stored.GroupPrefix(group), instantOf(tx)
+	prefix := stored.GroupPrefix(group)
+	now := instantOf(tx)
 	visit := func(key, value []byte) bool {
 		tx.Spend(len(key))
 		var hold *Hold
@@ -146,7 +152,8 @@ func (l *queueLength) add(m *stored.Message) {
 	case l.credit > 0:
 		l.credit--
 	default:
-		l.messages, l.bytes = l.messages+1, l.bytes+uint64(len(m.Data))
+		l.messages = l.messages + 1
+		l.bytes = l.bytes + uint64(len(m.Data))
 	}
 }
 
@@ -250,7 +257,8 @@ func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
 		}
 		err = deadLetterMessage(tx, queue, group, &count, at, entry, reason, e.now)
 		e.dropped++
-		l.messages, l.bytes = l.messages-1, l.bytes-entry.DataBytes
+		l.messages = l.messages - 1
+		l.bytes = l.bytes - entry.DataBytes
 		return err == nil && !queue.AMQP.Fits(l.messages, l.bytes)
 	})
 	err = cmp.Or(err, limitDead(tx, group, &count))

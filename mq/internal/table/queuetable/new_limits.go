@@ -37,7 +37,8 @@ func (r *dueRunner) measure(from []byte) {
 		return
 	}
 
-	count, rows := r.counts.get(r.tx, group), 0
+	count := r.counts.get(r.tx, group)
+	rows := 0
 	r.tx.Scan(Messages, from, stored.PrefixEnd(stored.GroupPrefix(group)), func(key, row []byte) bool {
 		if rows == MaxRowsPerCommand || (rows > 0 && r.tx.OverBudget()) {
 			r.tx.Put(Due, DueKey(r.now, dueMeasure, key), nil)

@@ -182,7 +182,9 @@ const MaxCommitBytes = 32 << 20
 // commit stays whole, and so does a commit with an unknown ID, which the applier will reject.
 func SplitCommit(r *state.View, f *Finish) (parts [][]stored.ID) {
 	topic, _ := topology.Read(r).GetTopic(f.Topic)
-	total, size, start := 0, 0, 0
+	total := 0
+	size := 0
+	start := 0
 	for i, id := range f.IDs {
 		p, err := readFinishItem(r, topic.Number, f.Topic, id)
 		if err != nil {
@@ -192,7 +194,8 @@ func SplitCommit(r *state.View, f *Finish) (parts [][]stored.ID) {
 		total += len(p.Message)
 		if size += len(p.Message); size >= state.CommandBudget || i == len(f.IDs)-1 {
 			parts = append(parts, f.IDs[start:i+1])
-			size, start = 0, i+1
+			size = 0
+			start = i + 1
 		}
 	}
 
@@ -228,7 +231,8 @@ func applyFinish(tx *state.Tx, cmd *command.Command, f Finish) ([]byte, error) {
 	}
 
 	topic, _ := topology.Of(tx).GetTopic(f.Topic)
-	publish, size := Publish{Topic: f.Topic}, 0
+	publish := Publish{Topic: f.Topic}
+	size := 0
 	var finish phase
 	for _, id := range f.IDs {
 		p, err := readFinishItem(tx, topic.Number, f.Topic, id)
@@ -237,7 +241,8 @@ func applyFinish(tx *state.Tx, cmd *command.Command, f Finish) ([]byte, error) {
 		}
 		p.unreserve(tx, &finish.released)
 		finish.commit = append(finish.commit, p)
-		publish.Producer, publish.Messages = p.Producer, append(publish.Messages, p.Message)
+		publish.Producer = p.Producer
+		publish.Messages = append(publish.Messages, p.Message)
 		size += len(p.Message)
 	}
 	if f.Commit && size > MaxCommitBytes && tx.AtLeastVersion(clusterversion.Budgets) {
@@ -275,7 +280,8 @@ func Distinct(ids []stored.ID) (distinct []stored.ID, index []int) {
 		at, repeated := seen[id]
 		if !repeated {
 			at = len(distinct)
-			seen[id], distinct = at, append(distinct, id)
+			seen[id] = at
+			distinct = append(distinct, id)
 		}
 		index = append(index, at)
 	}

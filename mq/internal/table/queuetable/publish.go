@@ -178,7 +178,8 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 		return nil, err
 	}
 
-	plan.phase, plan.messages = phase, make([]routedMessage, 0, len(p.Messages))
+	plan.phase = phase
+	plan.messages = make([]routedMessage, 0, len(p.Messages))
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
 		plan.due, plan.relative = due, due > p.At && tx.AtLeastVersion(clusterversion.ClockSteps)
 	}
@@ -271,7 +272,9 @@ func (p *publishPlan) route(m *routedMessage) error {
 	if n := len(p.messages); n > 0 {
 		last := &p.messages[n-1]
 		if len(last.targets) > 0 && len(last.rejectedBy) == 0 && !last.narrowed && last.message.RoutesLike(&m.message) {
-			m.topic, m.targets, m.delayedBy = last.topic, last.targets, last.delayedBy
+			m.topic = last.topic
+			m.targets = last.targets
+			m.delayedBy = last.delayedBy
 			return nil
 		}
 	}
@@ -311,7 +314,8 @@ func (b *publishBatch) findTargets(queues []string) []target {
 			targets = append(targets, target{group: g.Number, queue: &queue, consumer: g.Consumer})
 		}
 	}
-	b.lastQueues, b.lastTargets = queues, targets
+	b.lastQueues = queues
+	b.lastTargets = targets
 	return targets
 }
 
@@ -452,7 +456,8 @@ const MaxInlineBytes = 3 << 10
 
 // write puts a message into its groups.
 func (p *publishPlan) write(m *routedMessage) {
-	keeps, dead := p.keeps(m), m.deadOnArrival()
+	keeps := p.keeps(m)
+	dead := m.deadOnArrival()
 	copies := len(m.targets) + len(dead)
 	if copies == 0 && !keeps {
 		return
@@ -460,7 +465,9 @@ func (p *publishPlan) write(m *routedMessage) {
 
 	entry := Entry{Time: p.wall, Order: m.message.OrderingHash(p.topic.OrderBy), Topic: m.topic, Bytes: uint64(len(m.bytes)), Message: m.bytes}
 	if copies != 1 || keeps || len(m.bytes) > MaxInlineBytes {
-		entry.Body, entry.ID, entry.Message = p.topic.Number, m.id, nil
+		entry.Body = p.topic.Number
+		entry.ID = m.id
+		entry.Message = nil
 		p.putBody(m, Ref{Rows: uint64(len(m.targets)), Kept: keeps, Time: p.wall})
 		if keeps && p.topic.Stream == nil {
 			p.appendToLog(m)
@@ -494,7 +501,8 @@ func (p *publishPlan) putBody(m *routedMessage, ref Ref) {
 // putEntry writes and indexes the row of a message in one group, and schedules its expiry. It sets the
 // fields of entry that depend on the queue. Of the counters, it changes only DataBytes.
 func putEntry(tx *state.Tx, to target, count *Count, at slot, entry *Entry, m *stored.Message, wall uint64) {
-	entry.Expires, entry.DataBytes = 0, 0
+	entry.Expires = 0
+	entry.DataBytes = 0
 	if q := to.queue.AMQP; q != nil && q.MaxLengthBytes != nil {
 		entry.DataBytes = uint64(len(m.Data))
 		count.DataBytes += entry.DataBytes

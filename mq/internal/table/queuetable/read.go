@@ -55,7 +55,8 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 // delivery records.
 func ScanUnacknowledged(r state.Reader, group uint64, limit int, fn func(stored.ID, *Hold)) (truncated bool, err error) {
 	var hold Hold
-	prefix, now := stored.GroupPrefix(group), instantOf(r)
+	prefix := stored.GroupPrefix(group)
+	now := instantOf(r)
 	r.Scan(Held, prefix, stored.PrefixEnd(prefix), func(key, row []byte) bool {
 		if limit--; limit < 0 {
 			return false
@@ -74,7 +75,8 @@ func OldestTime(r state.Reader, group uint64) (published uint64, ok bool) {
 	for _, rank := range ranksOf(r, group) {
 		r.Scan(Messages, slot{rank: rank}.key(group), end, func(_, v []byte) bool {
 			if entry, err := DecodeEntry(v); err == nil && (!ok || entry.Time < published) {
-				published, ok = entry.Time, true
+				published = entry.Time
+				ok = true
 			}
 			return false
 		})
@@ -97,7 +99,8 @@ func HasPendingCleanup(v *state.View) bool {
 // ScanTaken calls fn with the message of each slot, and skips messages that have since been removed. The
 // entry is valid until fn returns.
 func ScanTaken(r state.Reader, group uint64, slots []Delivery, fn func(s Delivery, e *Entry, message []byte) error) (err error) {
-	messages, bodies := sequentialReader{r: r, table: Messages}, sequentialReader{r: r, table: Bodies}
+	messages := sequentialReader{r: r, table: Messages}
+	bodies := sequentialReader{r: r, table: Bodies}
 	defer messages.close()
 	defer bodies.close()
 

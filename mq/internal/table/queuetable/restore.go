@@ -160,7 +160,9 @@ func (p *Restore) lostNothing(r state.Reader, g *topology.Group) bool {
 
 // Compare returns the result of the command if nothing fits. g is zero for a group that does not exist.
 func (p *Restore) Compare(r state.Reader, g *topology.Group) (outcomes []byte, _ error) {
-	ranks, done, intact := ranksOf(r, g.Number), p.progress(r, g.Number), p.lostNothing(r, g)
+	ranks := ranksOf(r, g.Number)
+	done := p.progress(r, g.Number)
+	intact := p.lostNothing(r, g)
 	for i, m := range p.Messages {
 		delayed, pending, err := statetable.Read[DelayedMessage](r, Delayed, m.ID.Append(nil))
 		sent, present, findErr := findMessage(r, g.Number, ranks, m.ID)
@@ -211,7 +213,9 @@ func applyRestore(tx *state.Tx, p Restore) ([]byte, error) {
 		return outcomes, err
 	}
 
-	count, done, put := StoredCount(tx, group.Number), p.Offset, restoreLive
+	count := StoredCount(tx, group.Number)
+	done := p.Offset
+	put := restoreLive
 	if p.List == ListDead {
 		put = restoreDead
 	}
@@ -238,7 +242,9 @@ func applyRestore(tx *state.Tx, p Restore) ([]byte, error) {
 
 // restoreLive stores a ready or delayed message if it fits. As after a redrive, its TTL and delivery count start again.
 func restoreLive(tx *state.Tx, to target, count *Count, past *PastMessage) (fits bool) {
-	m, id, size := stored.Intact(stored.DecodeMessage(past.Message)), past.ID, uint64(len(past.Message))
+	m := stored.Intact(stored.DecodeMessage(past.Message))
+	id := past.ID
+	size := uint64(len(past.Message))
 	messages, used := count.Used()
 	if checkFits(tx, to, messages+1, used+size) != nil || (to.queue.LimitsLength() && checkLength(tx, to, count, &m) != nil) {
 		return false
@@ -259,7 +265,9 @@ func restoreLive(tx *state.Tx, to target, count *Count, past *PastMessage) (fits
 
 	entry := Entry{Time: past.Sent, Order: past.Order, Topic: past.Topic, Bytes: size, Message: past.Message}
 	if size > MaxInlineBytes {
-		entry.Body, entry.ID, entry.Message = to.group, id, nil
+		entry.Body = to.group
+		entry.ID = id
+		entry.Message = nil
 		putBody(tx, to.group, id, past.Message, Ref{Rows: 1, Time: past.Sent})
 	}
 	at := slotOf(to.queue, &stored.Message{Priority: uint8(past.Priority)}, id)

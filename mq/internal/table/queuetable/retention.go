@@ -94,7 +94,8 @@ func trimRetained(tx *state.Tx, topic uint64, full func(dropped int) bool, drop 
 		return true
 	}
 
-	next, stays := l.First, false
+	next := l.First
+	stays := false
 	var dropped []stored.ID
 	tx.Scan(Refs, stored.BodyKey(topic, l.First), stored.PrefixEnd(stored.TopicKey(topic)), func(k, v []byte) bool {
 		ref := stored.Intact(record.Decode[Ref](v))

@@ -127,7 +127,8 @@ type Supply struct {
 
 // ReadSupply returns the Supply of a group.
 func ReadSupply(v *state.View, g *topology.Group) (Supply, error) {
-	count, work := StoredCount(v, g.Number), v.Frozen(IndexWork).(*workIndex)
+	count := StoredCount(v, g.Number)
+	work := v.Frozen(IndexWork).(*workIndex)
 	available := count.Messages - min(count.Messages, count.Held+work.countBlocked(g.Number))
 	if k := g.Consumer; k != nil && k.MaxAckPending > 0 {
 		available = min(available, k.MaxAckPending-min(k.MaxAckPending, count.Held))

@@ -317,7 +317,8 @@ func (s *settleOp) readEntry(key []byte) (*Entry, error) {
 func (s *settleOp) count(group uint64) *Count { return s.counts.get(s.tx, group) }
 
 func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error {
-	count, topic := s.count(at.group), s.topic
+	count := s.count(at.group)
+	topic := s.topic
 	count.Acked++
 	if topic == nil || topic.Stream == nil || topic.Number != entry.Body {
 		removeMessage(s.tx, count, key, entry, true /* held */)
@@ -335,7 +336,8 @@ func (s *settleOp) ack(at location, key []byte, hold *Hold, entry *Entry) error 
 	// hold until the consumer releases it, so that a repeated acknowledgement succeeds. A leased hold ends
 	// with its connection, so nobody could repeat it.
 	if topic != nil && topic.Level == topology.ExactlyOnce && hold.Lease == 0 {
-		hold.Acked, hold.History = true, nil
+		hold.Acked = true
+		hold.History = nil
 		s.tx.Put(Held, key, record.Encode(hold))
 		s.tx.Put(Due, DueKey(s.wall+PreparedFor, dueAckedHold, key), nil)
 	}
@@ -361,7 +363,9 @@ func (s *settleOp) extend(at location, key []byte, hold *Hold) {
 
 	// An extended hold ends by the lease clock alone, whose slack covers a slow next extension.
 	prevUntil := hold.LeaseDeadline
-	hold.LeaseDeadline, hold.WallDeadline, hold.Lease = s.now.lease+leasetable.Slack+timeout, 0, 0
+	hold.LeaseDeadline = s.now.lease + leasetable.Slack + timeout
+	hold.WallDeadline = 0
+	hold.Lease = 0
 	if hold.LeaseDeadline < prevUntil && s.tx.AtLeastVersion(clusterversion.PreciseDeadlines) { // waiting consumers would sleep until the old deadline
 		EmitReady(s.tx, at.group)
 	}
@@ -403,7 +407,10 @@ func (s *settleOp) retry(at location, key []byte, hold *Hold, entry *Entry) erro
 
 // requeueAfter makes a held message deliverable again after delay milliseconds.
 func (s *settleOp) requeueAfter(at location, key []byte, hold *Hold, entry *Entry, delay uint64) {
-	hold.Requeued, hold.LeaseDeadline, hold.WallDeadline, hold.Lease = true, s.now.lease, 0, 0
+	hold.Requeued = true
+	hold.LeaseDeadline = s.now.lease
+	hold.WallDeadline = 0
+	hold.Lease = 0
 	if delay > 0 {
 		hold.endAfter(s.tx, s.now, delay)
 	}

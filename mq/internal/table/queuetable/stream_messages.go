@@ -123,7 +123,8 @@ func (s *StreamTx) add(now uint64, arrivals ...arrival) {
 		return
 	}
 	if st, last := stored.MustRead[StreamState](s.tx, topology.StreamStates, s.key), arrivals[len(arrivals)-1].id; st.Last.Less(last) {
-		st.Last, st.LastTime = last, now
+		st.Last = last
+		st.LastTime = now
 		s.tx.Put(topology.StreamStates, s.key, record.Encode(&st))
 	}
 
@@ -149,7 +150,8 @@ func (s *StreamTx) add(now uint64, arrivals ...arrival) {
 		}
 		if next := a.message.Subject(s.topic.Stream.Name); next != subject {
 			s.countSubject(subject, pending)
-			subject, pending = next, 0
+			subject = next
+			pending = 0
 		}
 		pending++
 	}
@@ -236,7 +238,8 @@ func (s *StreamTx) storeLog(l Log, firstRemoved bool) {
 func (s *StreamTx) Next(from stored.ID) (id stored.ID, found bool) {
 	s.tx.Scan(Refs, stored.BodyKey(s.topic.Number, from), stored.PrefixEnd(s.key), func(k, v []byte) bool {
 		ref := stored.Intact(record.Decode[Ref](v))
-		id, found = stored.ReadID(k[stored.PrefixBytes:]), ref.Kept
+		id = stored.ReadID(k[stored.PrefixBytes:])
+		found = ref.Kept
 		return !found
 	})
 	return id, found
@@ -450,14 +453,16 @@ func (a *streamAcks) ack(entry *Entry) error {
 func (a *streamAcks) countRemoval(id stored.ID, m *stored.Message) {
 	a.log.Messages--
 	a.log.Bytes -= a.sizeOf(id, m)
-	a.released, a.firstRemoved = true, a.firstRemoved || id == a.log.First
+	a.released = true
+	a.firstRemoved = a.firstRemoved || id == a.log.First
 	if a.predates(id) {
 		return
 	}
 
 	if subject := m.Subject(a.topic.Stream.Name); subject != a.subject {
 		a.countSubject(a.subject, -a.pending)
-		a.subject, a.pending = subject, 0
+		a.subject = subject
+		a.pending = 0
 	}
 	a.pending++
 }

@@ -242,7 +242,9 @@ func (t *takeOp) serveInOrder(workers []Worker) error {
 	}
 
 	for i := range workers {
-		t.worker, t.workerKeys, t.bytes = &workers[i], map[uint64]bool{}, 0
+		t.worker = &workers[i]
+		t.workerKeys = map[uint64]bool{}
+		t.bytes = 0
 		t.taken.Slots = slices.Grow(t.taken.Slots, int(min(t.worker.MaxMessages, t.count.Messages-t.count.Held, MaxTake)))
 		if t.consumer != nil {
 			t.consumer.resume = nil
@@ -344,7 +346,8 @@ func (t *takeOp) blockIfKeyBusy(at slot, hash uint64) bool {
 // deliver writes the hold that assigns a message to the current worker, and adds the delivery to the result.
 func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	key := t.arena.entryKey(location{t.group, at})
-	hold, redelivery := &t.scratchHold, false
+	hold := &t.scratchHold
+	redelivery := false
 	*hold = Hold{}
 	if t.unheldFrom == nil || at.rank != t.unheldFrom.rank || at.less(*t.unheldFrom) {
 		var err error
@@ -361,7 +364,11 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 
 	hold.Attempts++
 	t.recordDelivery(at, hold)
-	hold.Token, hold.Member, hold.Since, hold.Requeued, hold.Order = t.taken.Token, t.worker.Name, t.wall, false, entry.Order
+	hold.Token = t.taken.Token
+	hold.Member = t.worker.Name
+	hold.Since = t.wall
+	hold.Requeued = false
+	hold.Order = entry.Order
 	hold.Final = t.isFinal(hold.Attempts)
 	timeout := t.startHold(location{t.group, at}, hold)
 	t.scratchRow = t.encoder.Append(t.scratchRow[:0], hold)
@@ -390,7 +397,9 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 // which is 0 under a lease.
 func (t *takeOp) startHold(at location, hold *Hold) (timeout uint64) {
 	if t.lease != 0 {
-		hold.Lease, hold.LeaseDeadline, hold.WallDeadline = t.lease, 0, 0
+		hold.Lease = t.lease
+		hold.LeaseDeadline = 0
+		hold.WallDeadline = 0
 		t.work.addLeased(at, hold)
 		return 0
 	}
@@ -441,7 +450,8 @@ func (t *takeOp) popFirstFree() (at slot, row []byte, ok bool) {
 		return at, nil, false
 	}
 
-	at, row = t.next.slot, t.next.row
+	at = t.next.slot
+	row = t.next.row
 	t.cursors[t.cursorIndex].next = stored.ID{Revision: at.Revision, Place: at.Place + 1}
 	t.next = scannedRow{}
 	return at, row, true
@@ -458,7 +468,8 @@ func (t *takeOp) scan() scannedRow {
 		if t.rows == nil {
 			start := slot{cur.rank, cur.next}.key(t.group)
 			end := stored.PrefixEnd(start[:stored.PrefixBytes+1])
-			t.rows, t.unheldFrom = t.tx.Cursor(Messages, start, end), &slot{cur.rank, cur.next}
+			t.rows = t.tx.Cursor(Messages, start, end)
+			t.unheldFrom = &slot{cur.rank, cur.next}
 			t.tx.Scan(Held, start, end, func(_, _ []byte) bool {
 				t.unheldFrom = nil
 				return false
@@ -506,7 +517,8 @@ func (t *takeOp) closeScan() {
 	if t.rows != nil {
 		t.rows.Close()
 	}
-	t.rows, t.next = nil, scannedRow{}
+	t.rows = nil
+	t.next = scannedRow{}
 }
 
 // end stores the buffered timer and the advanced cursors in the index.

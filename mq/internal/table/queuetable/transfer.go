@@ -141,7 +141,8 @@ func (t *transferOp) checkSize(p *Transfer) error {
 		t.settled = map[uint64]uint64{}
 	}
 
-	receipts, mayDie := 0, Settle{Action: Reject}
+	receipts := 0
+	mayDie := Settle{Action: Reject}
 	for _, s := range p.Settles {
 		receipts += len(s.Receipts)
 		if s.Action != Ack {
@@ -313,7 +314,8 @@ func AppendRouted(tx *state.Tx, queue string, messages [][]byte, wall uint64) er
 		return err
 	}
 
-	targets, room := t.findTargets([]string{queue}), RoomOf(tx, t.topo, queue)
+	targets := t.findTargets([]string{queue})
+	room := RoomOf(tx, t.topo, queue)
 	for _, encoded := range messages {
 		m := routedMessage{bytes: encoded, targets: targets}
 		if m.message, err = stored.DecodeMessage(encoded); err != nil || m.message.AMQP == nil {
@@ -363,7 +365,8 @@ func RoomOf(r state.Reader, t *topology.Topology, name string) Room {
 
 // take subtracts a message, and reports whether it fits.
 func (r *Room) take(m *routedMessage) bool {
-	bytes, data := uint64(len(m.bytes)), uint64(len(m.message.Data))
+	bytes := uint64(len(m.bytes))
+	data := uint64(len(m.message.Data))
 	if r.Messages == 0 || bytes > r.Bytes || data > r.DataBytes {
 		return false
 	}

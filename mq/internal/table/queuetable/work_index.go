@@ -100,11 +100,13 @@ func (t timer) lessByWall(u timer) bool {
 // reports whether it did. Neither timer may have a hash.
 func (t *timer) merge(next timer) bool {
 	joined := *t
-	joined.Place, joined.preceding = t.Place+1, 0
+	joined.Place = t.Place + 1
+	joined.preceding = 0
 	if joined != next || t.finalAttempt {
 		return false
 	}
-	t.Place, t.preceding = next.Place, t.preceding+1
+	t.Place = next.Place
+	t.preceding = t.preceding + 1
 	return true
 }
 
@@ -161,7 +163,8 @@ func (w *workIndex) clear() {
 	w.blocked = newTree(blockedMessage.less)
 	w.spans = newTree(func(a, b span) bool { return a.less(b.location) })
 	w.cursors = newTree(func(a, b cursor) bool { return a.less(&b) })
-	w.backlogs, w.holdCaches = nil, map[holdScope]*holdCache{}
+	w.backlogs = nil
+	w.holdCaches = map[holdScope]*holdCache{}
 }
 
 // Rebuild reads all holds and ordered messages. A group's first take completes its cursors, which then
@@ -287,7 +290,8 @@ func (w *workIndex) cutTimer(at timer, limit uint32) (cut uint32) {
 	// Split a shared timer, so that the messages before and after these keep their deadline.
 	rest := t.Place - at.Place + 1
 	cut = min(limit, rest)
-	before, after := t.preceding+1-rest, rest-cut
+	before := t.preceding + 1 - rest
+	after := rest - cut
 	if after > 0 {
 		t.preceding = after - 1
 		w.setTimer(t)
@@ -296,7 +300,8 @@ func (w *workIndex) cutTimer(at timer, limit uint32) (cut uint32) {
 		w.wallTimers.DeleteHint(t, &w.wallTimersHint)
 	}
 	if before > 0 {
-		t.Place, t.preceding = at.Place-1, before-1
+		t.Place = at.Place - 1
+		t.preceding = before - 1
 		w.setTimer(t)
 	}
 	return cut
@@ -363,7 +368,8 @@ func (w *workIndex) addEntry(r state.Reader, at location, hash uint64) {
 		}
 	}
 
-	passed, blocked := at.ID.Less(from.next), w.joinBacklog(at, hash)
+	passed := at.ID.Less(from.next)
+	blocked := w.joinBacklog(at, hash)
 	s, skipped := w.spanBefore(at)
 	if skipped {
 		s.rows++
@@ -442,7 +448,8 @@ func (w *workIndex) dropGroup(group uint64) {
 // firstFrom returns the first item at or after from.
 func firstFrom[T any](tree *btree.BTreeG[T], from T) (first T, ok bool) {
 	tree.Ascend(from, func(item T) bool {
-		first, ok = item, true
+		first = item
+		ok = true
 		return false
 	})
 	return first, ok
@@ -499,7 +506,8 @@ func AnyHeld(v *state.View) bool {
 	for group, more := uint64(0), true; more; {
 		more = false
 		w.timers.Ascend(timer{location: location{group: group}}, func(t timer) bool {
-			group, more = t.group+1, true
+			group = t.group + 1
+			more = true
 			return false
 		})
 
@@ -544,7 +552,9 @@ func NextFinal(v *state.View, wall uint64) (group, left uint64, ok bool) {
 	now := instantOf(v).atLeast(wall)
 	v.Frozen(IndexWork).(*workIndex).finalTimers.Scan(func(t timer) bool {
 		if l := t.timeLeft(now); !ok || l < left {
-			group, left, ok = t.group, l, true
+			group = t.group
+			left = l
+			ok = true
 		}
 		return left > 0 && t.leaseDeadline <= now.lease+wallWindow
 	})

@@ -78,7 +78,8 @@ func (m *Message) TextHeaders() []Header {
 }
 
 func deriveHeaders(p content.Properties) []Header {
-	headers, budget := []Header{}, headerBudget{}
+	headers := []Header{}
+	budget := headerBudget{}
 	add := func(name string, value content.Value) {
 		if text := value.Text(); budget.admit(name, text) {
 			headers = append(headers, Header{name, text})

@@ -67,7 +67,8 @@ func DecodeMessage(b []byte) (m Message, err error) {
 func (m *Message) Decode(b []byte) error {
 	r := record.NewReader(b)
 	m.Key, m.UniqueID, m.Reply = r.StringLike(m.Key), string(r.Bytes()), r.StringLike(m.Reply)
-	m.Priority, m.AMQP = r.Byte(), nil
+	m.Priority = r.Byte()
+	m.AMQP = nil
 	if m.Priority == extendedMessage {
 		m.Priority, m.AMQP = r.Byte(), readEnvelope(&r)
 	}
@@ -84,14 +85,16 @@ func readHeaders(r *record.Reader, likely []Header) []Header {
 		return nil
 	}
 
-	headers, shared := likely, len(likely) == n
+	headers := likely
+	shared := len(likely) == n
 	if !shared {
 		headers = make([]Header, n)
 	}
 	for i, old := range headers {
 		if h := (Header{r.StringLike(old.Name), r.StringLike(old.Value)}); h != old {
 			if shared {
-				headers, shared = slices.Clip(slices.Clone(headers)), false
+				headers = slices.Clip(slices.Clone(headers))
+				shared = false
 			}
 			headers[i] = h
 		}

@@ -35,7 +35,8 @@ func (s *SetConsumer) Fields(c *record.Codec) {
 }
 
 func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte, error) {
-	topo, k := topology.Of(tx), &p.Consumer
+	topo := topology.Of(tx)
+	k := &p.Consumer
 	_, groupName, _ := strings.Cut(k.Name, ":")
 	queue, queueExists := topo.GetQueue(p.Queue)
 	group, groupExists := topo.GetGroup(p.Queue, groupName)
@@ -83,7 +84,8 @@ func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte
 
 // checkConsumer enforces the stream's consumer limit, and rejects overlapping filters on a work-queue stream.
 func checkConsumer(t *topology.Topology, topic *topology.Topic, p *SetConsumer, exists bool) error {
-	s, k := topic.Stream, &p.Consumer
+	s := topic.Stream
+	k := &p.Consumer
 	if s == nil || (s.MaxConsumers == 0 && s.Retention != topology.RetainWorkQueue) {
 		return nil
 	}
@@ -109,7 +111,8 @@ func checkConsumer(t *topology.Topology, topic *topology.Topic, p *SetConsumer, 
 // patternsFor returns the sorted binding patterns that a consumer's queue needs to cover the filters of
 // all its groups.
 func patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]string, error) {
-	t, k := topology.Of(tx), &p.Consumer
+	t := topology.Of(tx)
+	k := &p.Consumer
 	var current, wanted []string
 	for _, b := range t.BindingsOf(k.Stream, p.Queue) {
 		current = append(current, b.Pattern)
@@ -119,7 +122,8 @@ func patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]str
 		return current, nil
 	}
 
-	filters, unfiltered := slices.Clone(k.Filters), ""
+	filters := slices.Clone(k.Filters)
+	unfiltered := ""
 	_, replacesOwn := queuetable.UnusedDefaultGroup(tx, p.Queue)
 	for _, g := range t.GroupsOf(p.Queue) {
 		switch {

@@ -79,7 +79,8 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 
 		id := queuetable.MessageID(k)
 		if p.AckPending == 0 || id.Less(p.Oldest) {
-			p.Oldest, p.OldestDelivery = id, hold.FirstDelivery
+			p.Oldest = id
+			p.OldestDelivery = hold.FirstDelivery
 		}
 		if !id.Less(p.Next) {
 			p.Next = id.Next()
@@ -99,7 +100,9 @@ func ReadProgress(r state.Reader, group uint64) (p Progress, err error) {
 	})
 
 	count := queuetable.StoredCount(r, group)
-	p.Filling, p.Deliveries, p.Pending = p.IsFilling(), count.Taken-p.Undone, count.Messages-p.AckPending
+	p.Filling = p.IsFilling()
+	p.Deliveries = count.Taken - p.Undone
+	p.Pending = count.Messages - p.AckPending
 	return p, err
 }
 
@@ -110,7 +113,8 @@ const maxCounted = 100_000
 // ID. Above maxCounted rows it estimates: the totals are those of the largest group, and the IDs come
 // from the first and last row of each group.
 func ReadQueued(v *state.View, topic string) (l queuetable.Log, last stored.ID, err error) {
-	groups, rows := topology.Read(v).GroupsBoundTo(topic), uint64(0)
+	groups := topology.Read(v).GroupsBoundTo(topic)
+	rows := uint64(0)
 	var longest queuetable.Count
 	for _, g := range groups {
 		count := queuetable.StoredCount(v, g.Number)
@@ -148,7 +152,8 @@ func ReadQueued(v *state.View, topic string) (l queuetable.Log, last stored.ID, 
 	}
 
 	if rows > maxCounted {
-		l.Messages, l.Bytes = longest.Messages, longest.Bytes
+		l.Messages = longest.Messages
+		l.Bytes = longest.Bytes
 	}
 	return l, last, err
 }

@@ -63,11 +63,14 @@ func applySetStream(tx *state.Tx, cmd *command.Command, p SetStream) ([]byte, er
 		topic.Number = topology.NextNumber(tx)
 	}
 	topic.Touch(tx, cmd)
-	p.Stream.Since, p.Stream.Created = topic.Revision, topic.Updated
+	p.Stream.Since = topic.Revision
+	p.Stream.Created = topic.Updated
 	if old := topic.Stream; old != nil {
-		p.Stream.Since, p.Stream.Created = old.Since, old.Created
+		p.Stream.Since = old.Since
+		p.Stream.Created = old.Created
 	}
-	topic.TopicSpec, topic.Stream = p.Spec, &p.Stream
+	topic.TopicSpec = p.Spec
+	topic.Stream = &p.Stream
 
 	row := record.Encode(&topic)
 	tx.Put(topology.Topics, []byte(name), row)

@@ -41,7 +41,8 @@ func (s *Stamp) Touch(tx *state.Tx, cmd *command.Command) {
 func Emit(tx *state.Tx, kind, name, action string, queues ...string) {
 	n := state.Note{Kind: kind, Name: []byte(name), Action: action}
 	if kind == "binding" {
-		n.Kind, n.Detail = "topic", kind
+		n.Kind = "topic"
+		n.Detail = kind
 	}
 
 	temporary := kind != "topic" && len(queues) == 1 && Of(tx).isTemporary(queues[0])

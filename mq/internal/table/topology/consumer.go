@@ -62,7 +62,8 @@ func (k *Consumer) Tune(queue Queue) Queue {
 		return queue
 	}
 	if k.HeldFor > 0 {
-		queue.HeldFor, queue.BackOff = k.HeldFor, k.BackOff
+		queue.HeldFor = k.HeldFor
+		queue.BackOff = k.BackOff
 	}
 	queue.MaxDeliveries = cmp.Or(k.MaxDeliveries, queue.MaxDeliveries)
 	return queue

@@ -295,13 +295,16 @@ func indexRow[T any, P record.Pointer[T]](tree *btree.Map[string, T], key string
 
 func (x *topologyIndex) changeTopic(name string, value []byte) {
 	bound := x.copyTopic(name)
-	prev, existed := bound.Topic, bound.exists
+	prev := bound.Topic
+	existed := bound.exists
 	if value == nil {
 		x.byNumber.Delete(bound.Number)
-		bound.Topic, bound.exists = Topic{}, false
+		bound.Topic = Topic{}
+		bound.exists = false
 	} else if topic, err := record.Decode[Topic](slices.Clone(value)); err == nil {
 		x.byNumber.Set(topic.Number, name)
-		bound.Topic, bound.exists = topic, true
+		bound.Topic = topic
+		bound.exists = true
 	}
 	x.storeTopic(name, bound)
 

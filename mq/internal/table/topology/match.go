@@ -79,7 +79,8 @@ func matchesPattern(pattern, key string) bool {
 		if !morePattern {
 			return true
 		}
-		pattern, key = restOfPattern, restOfKey
+		pattern = restOfPattern
+		key = restOfKey
 	}
 }
 
@@ -117,19 +118,24 @@ func (w words) next() (word string, after words) {
 // After a mismatch only the latest "#" takes another word, since it can absorb whatever an earlier one
 // could. That bounds the time by the product of the numbers of words.
 func matchesAMQPPattern(pattern, key string) bool {
-	p, k := wordsOf(pattern), wordsOf(key)
+	p := wordsOf(pattern)
+	k := wordsOf(key)
 	var retryPattern, retryKey words // the positions after the latest "#"
 	for p.more || k.more {
 		want, nextPattern := p.next()
 		word, nextKey := k.next()
 		switch {
 		case want == "#":
-			p, retryPattern, retryKey = nextPattern, nextPattern, k
+			p = nextPattern
+			retryPattern = nextPattern
+			retryKey = k
 		case p.more && k.more && (want == "*" || want == word):
-			p, k = nextPattern, nextKey
+			p = nextPattern
+			k = nextKey
 		case retryKey.more:
 			_, retryKey = retryKey.next()
-			p, k = retryPattern, retryKey
+			p = retryPattern
+			k = retryKey
 		default:
 			return false
 		}

@@ -101,7 +101,8 @@ func Overlap(a, b string) bool {
 		case !moreA:
 			return true
 		}
-		a, b = restOfA, restOfB
+		a = restOfA
+		b = restOfB
 	}
 }
 
@@ -131,7 +132,8 @@ func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 // subjects has the same tokens up to the first wildcard of either. The first token must be literal.
 func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {
 	return func(yield func(*Stream) bool) {
-		prefix, rest := "", subject
+		prefix := ""
+		rest := subject
 		for more, deeper := true, true; more && deeper; {
 			var token string
 			token, rest, more = strings.Cut(rest, ".")
@@ -143,7 +145,8 @@ func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {
 			}
 
 			// The keys that end with this token sort before those that have further tokens.
-			prefix, deeper = prefix+token+".", false
+			prefix = prefix + token + "."
+			deeper = false
 			treesOf(t).streamsByPrefix.Ascend(prefix, func(key string, stream *Stream) bool {
 				tail, found := strings.CutPrefix(key, prefix)
 				deeper = found && tail[0] != 0

@@ -30,7 +30,8 @@ const (
 func DecodeConnect(body []byte) (c Connect, _ error) {
 	r := reader{rest: body}
 	name, level := string(r.binary()), r.byte()
-	c.Version, c.Bridge = Version(level&0x7f), level&0x80 != 0
+	c.Version = Version(level & 0x7f)
+	c.Bridge = level&0x80 != 0
 	switch {
 	case name != "MQTT" && name != "MQIsdp":
 		return Connect{}, Malformed.Errorf("the protocol name is %.20q instead of MQTT", name)
@@ -134,7 +135,8 @@ type Filter struct {
 
 // DecodeSubscribe decodes a packet of TypeSubscribe or TypeUnsubscribe with up to maxFilters filters.
 func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscribe, _ error) {
-	r, allowed := reader{rest: body}, inSubscribe
+	r := reader{rest: body}
+	allowed := inSubscribe
 	if t == TypeUnsubscribe {
 		allowed = 1 << UserProperty
 	}
@@ -158,7 +160,10 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 
 func (r *reader) options(v Version, f *Filter) {
 	options := r.byte()
-	f.QoS, f.NoLocal, f.RetainAsPublished, f.RetainHandling = options&3, options&4 != 0, options&8 != 0, options>>4
+	f.QoS = options & 3
+	f.NoLocal = options&4 != 0
+	f.RetainAsPublished = options&8 != 0
+	f.RetainHandling = options >> 4
 	if f.QoS == 3 || f.RetainHandling > 2 || (v == V311 && options > 2) {
 		r.fail(Malformed, "the subscription options %#02x are invalid", options)
 	}

@@ -110,7 +110,8 @@ func ReadHeader(r io.ByteReader) (h Header, err error) {
 	if err != nil {
 		return h, err
 	}
-	h.Type, h.Flags = Type(first>>4), first&0x0f
+	h.Type = Type(first >> 4)
+	h.Flags = first & 0x0f
 	if h.Type != TypePublish && h.Flags != h.Type.flags() {
 		return h, Malformed.Errorf("a packet of type %d has the flags %#x instead of %#x", h.Type, h.Flags, h.Type.flags())
 	}

@@ -107,7 +107,8 @@ func (r *reader) properties(v Version, allowed propertySet) Properties {
 }
 
 func checkProperties(block []byte, allowed propertySet) *Reason {
-	r, seen := reader{rest: block}, propertySet(0)
+	r := reader{rest: block}
+	seen := propertySet(0)
 	for len(r.rest) > 0 {
 		if id := PropertyID(r.rest[0]); !allowed.has(id) {
 			return ProtocolError.Errorf("this packet cannot have the property %#02x", byte(id))

@@ -103,7 +103,8 @@ func (c *changes) fire(o Observation, silences ActiveSilences) {
 // resolve ends an alert. Its notification may exceed MaxPending, by at most MaxFiring, so that a receiver
 // that was notified of an alert is also notified of its end.
 func (c *changes) resolve(alert *Alert, o Observation) {
-	alert.Observation, alert.Ended = o, c.now
+	alert.Observation = o
+	alert.Ended = c.now
 	c.tx.Delete(Firing, firingKey(alert.Rule, alert.Target))
 	c.tx.Put(Resolved, c.next.appendTo(nil), record.Encode(alert))
 	c.firing--
@@ -189,13 +190,16 @@ func applyDelivery(tx *state.Tx, p Delivery) ([]byte, error) {
 
 // markUndelivered records why the notification of an alert was given up, unless the alert has left the history.
 func markUndelivered(tx *state.Tx, notified *Alert, reason string) error {
-	t, key := Firing, firingKey(notified.Rule, notified.Target)
+	t := Firing
+	key := firingKey(notified.Rule, notified.Target)
 	alert, err := statetable.Get[Alert](tx, t, key)
 	if err == nil && (alert == nil || alert.ID != notified.ID) {
-		t, alert = Resolved, nil
+		t = Resolved
+		alert = nil
 		err = statetable.Scan(tx, t, notified.ID.appendTo(nil), nil, func(k []byte, resolved Alert) bool {
 			if resolved.ID == notified.ID {
-				key, alert = bytes.Clone(k), &resolved
+				key = bytes.Clone(k)
+				alert = &resolved
 			}
 			return alert == nil
 		})

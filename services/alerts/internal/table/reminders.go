@@ -56,7 +56,10 @@ func applyRemind(tx *state.Tx, p Remind) ([]byte, error) {
 		if !alert.Withheld && !alert.Muted {
 			alert.Reminders++
 		}
-		alert.Withheld, alert.Muted, alert.Undelivered, alert.Reminded = false, false, "", c.now
+		alert.Withheld = false
+		alert.Muted = false
+		alert.Undelivered = ""
+		alert.Reminded = c.now
 		tx.Put(Firing, firingKey(alert.Rule, alert.Target), record.Encode(alert))
 		c.notify(alert)
 	}

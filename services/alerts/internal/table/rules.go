@@ -70,7 +70,8 @@ func applySetRule(tx *state.Tx, p SetRule) ([]byte, error) {
 	}
 	receiver.Destination = p.Destination
 	if tx.ClusterVersion() >= clusterversion.Owners {
-		receiver.Owner, receiver.Watched = p.Owner, p.Definition
+		receiver.Owner = p.Owner
+		receiver.Watched = p.Definition
 	}
 	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
 	if !sameRule {
@@ -103,7 +104,8 @@ func applyAdopt(tx *state.Tx, p Adopt) ([]byte, error) {
 		return nil, err
 	}
 
-	receiver.Owner, receiver.Watched = p.Owner, rule.Definition
+	receiver.Owner = p.Owner
+	receiver.Watched = rule.Definition
 	tx.Put(Receivers, ReceiverKey(receiver.ID), record.Encode(receiver))
 	tx.Emit(Topic, []byte(p.Rule), false /* deleted */)
 	return nil, nil

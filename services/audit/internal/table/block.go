@@ -91,7 +91,8 @@ func (c *blockCodec) readWord(r *record.Reader) string {
 // appendPrefixCoded appends the length of the prefix that text shares with *prev, and then the rest of
 // text. It sets *prev to text.
 func appendPrefixCoded(b []byte, prev *[]byte, text string) []byte {
-	n, old := 0, *prev
+	n := 0
+	old := *prev
 	for n < len(old) && n < len(text) && old[n] == text[n] {
 		n++
 	}
@@ -100,7 +101,8 @@ func appendPrefixCoded(b []byte, prev *[]byte, text string) []byte {
 }
 
 func readPrefixCoded(r *record.Reader, prev *[]byte) string {
-	n, rest := r.Uint(), r.Bytes()
+	n := r.Uint()
+	rest := r.Bytes()
 	if n > uint64(len(*prev)) {
 		r.Fail("shared prefix is longer than the previous text")
 		return ""
@@ -136,7 +138,8 @@ func (c *blockCodec) appendLine(b []byte, l *Line) []byte {
 		b = c.appendWord(b, word)
 	}
 	b = appendPrefixCoded(b, &c.name, l.Name)
-	c.revision, c.time = l.Revision, l.Time
+	c.revision = l.Revision
+	c.time = l.Time
 
 	if l.Request != "" {
 		b = appendPrefixCoded(b, &c.request, l.Request)

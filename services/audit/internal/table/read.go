@@ -74,7 +74,9 @@ func Measure(r state.Reader) (e Extent, err error) {
 	before := uint64(0)
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
 		if err = b.decode(key, value); err == nil {
-			e.First, e.Since, before = b.First, b.Lines[0].Time, b.EarlierBytes
+			e.First = b.First
+			e.Since = b.Lines[0].Time
+			before = b.EarlierBytes
 		}
 		return false
 	})
@@ -83,7 +85,8 @@ func Measure(r state.Reader) (e Extent, err error) {
 	}
 	r.ScanReverse(Blocks, nil, nil, func(key, value []byte) bool {
 		if err = b.decode(key, value); err == nil {
-			e.Last, e.Bytes = b.First+uint64(len(b.Lines))-1, b.EarlierBytes+uint64(len(value))-before
+			e.Last = b.First + uint64(len(b.Lines)) - 1
+			e.Bytes = b.EarlierBytes + uint64(len(value)) - before
 		}
 		return false
 	})
@@ -100,7 +103,8 @@ func FindTrimPoint(r state.Reader, maxBytes uint64, cutoff int64) (keep uint64, 
 	}
 
 	var b Block
-	start, scanned := uint64(0), 0
+	start := uint64(0)
+	scanned := 0
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
 		if err = b.decode(key, value); err != nil {
 			return false
@@ -149,7 +153,8 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 		return v, err
 	}
 
-	number, link := first.Number, first.PrevHash
+	number := first.Number
+	link := first.PrevHash
 	var b Block
 	r.Scan(Blocks, nil, nil, func(key, value []byte) bool {
 		firstLine := binary.BigEndian.Uint64(key)
@@ -171,7 +176,8 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 			return false
 		}
 		sum := HashBlock(key, value)
-		number, link = next, sum[:]
+		number = next
+		link = sum[:]
 		return true
 	})
 

@@ -54,7 +54,12 @@ func (t *tail) resume(key, block []byte) {
 	if err := b.decode(key, block); err != nil {
 		panic(err) // stops the node
 	}
-	t.key, t.block, t.flushed, t.earlierBytes, t.next, t.codec = key, block, true, b.EarlierBytes, b.First+uint64(len(b.Lines)), b.codec
+	t.key = key
+	t.block = block
+	t.flushed = true
+	t.earlierBytes = b.EarlierBytes
+	t.next = b.First + uint64(len(b.Lines))
+	t.codec = b.codec
 }
 
 // Change implements state.Index.
@@ -76,7 +81,9 @@ func (t *tail) Freeze() any { return nil }
 // Save implements state.Index. After a rollback, new lines overwrite the discarded ones in the block's
 // buffer. That is safe because no view has seen those bytes.
 func (t *tail) Save() func() {
-	settings, key, block := t.settings, t.key, t.block
+	settings := t.settings
+	key := t.key
+	block := t.block
 	return func() {
 		*t = tail{next: 1}
 		if key != nil {

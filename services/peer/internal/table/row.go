@@ -163,7 +163,8 @@ func Read(r state.Reader) (*Snapshot, error) {
 		var revision uint64
 		err = record.DecodeUints("a removed node", v, &revision)
 		id, _, _ := strings.Cut(string(k), "\x00")
-		s.removed[string(k)], s.removedIDs[id] = revision, true
+		s.removed[string(k)] = revision
+		s.removedIDs[id] = true
 		return err == nil
 	})
 	return s, err

@@ -246,7 +246,8 @@ func applyInvite(tx *state.Tx, cmd *command.Command, i Invitation) ([]byte, erro
 	for _, id := range obsolete {
 		tx.Delete(Invitations, id)
 	}
-	i.Used, i.Actor = pki.Pin{}, cmd.Actor
+	i.Used = pki.Pin{}
+	i.Actor = cmd.Actor
 	tx.Put(Invitations, i.ID[:], record.Encode(&i))
 	return nil, nil
 }

@@ -99,7 +99,8 @@ func writeArea(tx *state.Tx, cmd *command.Command, a Area, old *Area) []byte {
 
 	n := state.Note{Kind: "area", Name: []byte(a.Name), Action: state.SetAction(old != nil)}
 	if old != nil && old.Parent != a.Parent {
-		n.Action, n.Detail = "move", "from "+old.Parent+" to "+a.Parent
+		n.Action = "move"
+		n.Detail = "from " + old.Parent + " to " + a.Parent
 	}
 	tx.Note(n)
 	return row

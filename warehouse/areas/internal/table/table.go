@@ -194,7 +194,8 @@ func childKey(parent, name string) []byte {
 
 // children returns the names of parent's direct children.
 func children(r state.Reader, parent string) []string {
-	start, end := childKey(parent, ""), append([]byte(parent), 1)
+	start := childKey(parent, "")
+	end := append([]byte(parent), 1)
 	return statetable.Keys(r, Children, start, end, func(k []byte) string { return string(k[len(start):]) })
 }
 

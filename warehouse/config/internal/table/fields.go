@@ -153,7 +153,8 @@ func contentFields(c *record.Codec, x *api.Content) {
 	if flags > hasRefs|isSecret {
 		c.Fail("unknown content flags")
 	}
-	x.Refs, x.Secret = flags&hasRefs != 0, flags&isSecret != 0
+	x.Refs = flags&hasRefs != 0
+	x.Secret = flags&isSecret != 0
 }
 
 // The bits of a content's stored flags.

@@ -74,7 +74,8 @@ func (w *writer) restoreHistory(o *Op, row *Row) bool {
 		}
 
 		rel := *p.Release
-		rel.Revision, rel.Imported = w.stamp.Revision, true
+		rel.Revision = w.stamp.Revision
+		rel.Imported = true
 		if p.Content != nil {
 			rel.Content = *p.Content
 			w.put(Contents, ReleaseKey(row.ID, rel.Number), p.Bytes)
@@ -95,7 +96,9 @@ func (w *writer) restoreCurrentRelease(o *Op, row *Row) bool {
 		return false
 	}
 	rel := *o.Parts[i].Release
-	rel.Content, rel.Revision, rel.Imported = *o.Content, w.stamp.Revision, true
+	rel.Content = *o.Content
+	rel.Revision = w.stamp.Revision
+	rel.Imported = true
 	row.Release = &rel
 	return true
 }
@@ -107,7 +110,8 @@ func CheckImport(o *Op, row *Row) error {
 		return errReadOnly(o)
 	}
 
-	scheduled, canaries := row.Scheduled != nil, len(row.Gray)
+	scheduled := row.Scheduled != nil
+	canaries := len(row.Gray)
 	for i := range o.Parts {
 		switch p := &o.Parts[i]; p.Kind {
 		case api.PartScheduled:

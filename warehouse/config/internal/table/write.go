@@ -135,7 +135,8 @@ func (w *writer) applyOp(o *Op) (Row, bool, error) {
 			With(errs.Detail{Field: "schema", Help: "write the content again to validate it against the current schema"})
 	}
 
-	before, prevRelease := record.Encode(&row), row.Release
+	before := record.Encode(&row)
+	prevRelease := row.Release
 	prevWrites := len(w.writes)
 	if err := w.applyVerb(o, &row); err != nil {
 		return row, false, err
@@ -316,7 +317,8 @@ func (w *writer) addRelease(row *Row, rel api.Release, content []byte) {
 		w.dropDraft(row)
 	}
 	row.LastRelease++
-	rel.Number, rel.Stamp = row.LastRelease, w.stamp
+	rel.Number = row.LastRelease
+	rel.Stamp = w.stamp
 	row.Release = &rel
 	w.put(Contents, ReleaseKey(row.ID, rel.Number), content)
 	w.put(History, historyKey(row.ID, rel.Number), record.Encode((*Release)(&rel)))
@@ -391,7 +393,8 @@ func (w *writer) publishDue(o *Op, row *Row) error {
 		return err
 	}
 	// The release is attributed to the user who scheduled it.
-	w.stamp.Actor, w.stamp.Comment = s.Actor, s.Comment
+	w.stamp.Actor = s.Actor
+	w.stamp.Comment = s.Comment
 	w.addRelease(row, api.Release{Content: s.Content, By: api.BySchedule}, b)
 	return nil
 }

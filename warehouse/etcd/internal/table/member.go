@@ -169,7 +169,8 @@ func applyMemberStart(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, err
 		return MemberExists, err
 	}
 
-	e.Node, e.Joined = p.Node, p.Joined
+	e.Node = p.Node
+	e.Joined = p.Joined
 	putAddedMember(tx, e)
 	return accesstable.OK, nil
 }

@@ -47,7 +47,8 @@ asks before it deletes messages.`,
 			return err
 		}
 		if f.Changed("set") {
-			files.Set, files.Source = *set, ""
+			files.Set = *set
+			files.Source = ""
 		}
 		if req.Prune && files.Set == "" {
 			return errs.New(errs.InvalidArgument, `--prune needs the name of a set; pass --set NAME, or add "set: NAME" to a file`)

@@ -88,7 +88,8 @@ func (a *app) printPass(phase string, run *extract.Run, moment time.Time, pass f
 			printLine(strings.TrimSpace(text), map[string]any{"phase": phase, "item": item})
 		}
 	}
-	done, shown := 0, time.Now()
+	done := 0
+	shown := time.Now()
 	run.Progress = func(n int) {
 		done += n
 		if time.Since(shown) >= 5*time.Second {

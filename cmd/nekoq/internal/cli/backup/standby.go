@@ -143,7 +143,8 @@ func (p *promotion) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	p.founding.Defaults, p.founding.HasData = []string{"backup.url=" + s.URL}, true
+	p.founding.Defaults = []string{"backup.url=" + s.URL}
+	p.founding.HasData = true
 	if err := p.founding.Prepare(p.State); err != nil {
 		return err
 	}

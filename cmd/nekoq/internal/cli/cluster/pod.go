@@ -53,7 +53,8 @@ func (a *app) clusterPod() *cobra.Command {
 	setup := &cobra.Command{
 		Use: "setup POD SECRET", Short: "Create or join the cluster if the volume is empty", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p.name, p.secret = args[0], args[1]
+			p.name = args[0]
+			p.secret = args[1]
 			return p.retry(cmd.Context(), p.setUp)
 		},
 	}
@@ -61,7 +62,8 @@ func (a *app) clusterPod() *cobra.Command {
 	publish := &cobra.Command{
 		Use: "publish POD SECRET", Short: "Keep the CA and a token for metrics in the Secret", Args: cobra.ExactArgs(2),
 		Run: func(cmd *cobra.Command, args []string) {
-			p.name, p.secret = args[0], args[1]
+			p.name = args[0]
+			p.secret = args[1]
 			for p.retry(cmd.Context(), p.publish) == nil && sleep.For(cmd.Context(), 10*time.Second) {
 			}
 		},

@@ -44,11 +44,13 @@ The keys are written in batches; after an interruption or a full quota, run the 
 			a.Notef("omitting %s that had a lease; --include-leased writes such keys as permanent ones", output.Count(n, "key"))
 		}
 
-		a.SuppressPartialListWarning, run.Client = true, c
+		a.SuppressPartialListWarning = true
+		run.Client = c
 		summary := "would create %s, overwrite %d and leave %d unchanged"
 		totals, err := a.importPass(ctx, run, wanted)
 		if err == nil && !*dryRun {
-			run.Write, summary = true, "created %s, overwrote %d and left %d unchanged"
+			run.Write = true
+			summary = "created %s, overwrote %d and left %d unchanged"
 			totals, err = a.importPass(ctx, run, wanted)
 		}
 		return a.PrintResponse(err, totals, func(t *output.Table) {

@@ -107,7 +107,8 @@ func (a *app) mqttSubscriptions() *cobra.Command {
 			for _, s := range subscriptions {
 				var backlog, dropped any = "", ""
 				if s.Shared != nil {
-					backlog, dropped = s.Shared.Messages, s.Shared.Dropped
+					backlog = s.Shared.Messages
+					dropped = s.Shared.Dropped
 				}
 				t.Row(s.ClientID, s.Filter, s.QoS, backlog, dropped)
 			}

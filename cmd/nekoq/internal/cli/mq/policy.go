@@ -42,7 +42,9 @@ func (a *app) policySet() *cobra.Command {
 			"\nExchanges take alternate-exchange. A policy with delivery-limit or dead-letter-strategy skips classic queues.",
 		Example: "  nekoq mq policies set retire '^orders' message-ttl=1h dead-letter-exchange=failed\n  nekoq mq policies set cap '.*' max-length=100000 --operator",
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
-			req.VirtualHost, req.Name, req.Pattern = a.vhost, args[0], args[1]
+			req.VirtualHost = a.vhost
+			req.Name = args[0]
+			req.Pattern = args[1]
 			if req.Definition, err = parsePolicyKeys(args[2:], nil); err != nil {
 				return err
 			}
@@ -61,7 +63,8 @@ func (a *app) policyDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a policy", Args: cobra.ExactArgs(1),
 		RunE: a.RunWithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			req.VirtualHost, req.Name = a.vhost, args[0]
+			req.VirtualHost = a.vhost
+			req.Name = args[0]
 			_, err := client.Call(ctx, c, &mqapi.DeletePolicy, &req)
 			return a.PrintDeleted(args[0], err)
 		}),

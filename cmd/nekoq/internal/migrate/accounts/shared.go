@@ -28,7 +28,8 @@ func (t *target) readHolders(ctx context.Context, run *migrate.Run) error {
 		if t.Users[u.Name] != "" && slices.ContainsFunc(u.Roles, func(role string) bool {
 			return isTaken(t.Roles, role) && strings.HasPrefix(role, run.System) && strings.HasSuffix(role, u.Name)
 		}) {
-			t.Users[u.Name], t.shared[u.Name] = "", true
+			t.Users[u.Name] = ""
+			t.shared[u.Name] = true
 		}
 	}
 	return nil

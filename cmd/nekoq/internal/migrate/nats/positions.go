@@ -31,7 +31,8 @@ func (p planner) keepPositions(s *stream) {
 		if position > 0 && position+1 >= from.OptStartSeq {
 			positions.Read[natsserver.SourceKey(from.Name, from.FilterSubject, from.SubjectTransforms)] = position
 		}
-		from.OptStartSeq, from.OptStartTime = max(from.OptStartSeq, position+1), nil
+		from.OptStartSeq = max(from.OptStartSeq, position+1)
+		from.OptStartTime = nil
 		p.report.Change("stream", c.Name, "its source %q gets a start sequence, so that it resumes where it stands", from.Name)
 
 		switch {
@@ -80,7 +81,9 @@ func sourceInfo(s *stream, from *server.StreamSource) *server.StreamSourceInfo {
 
 // mayBeFull reports whether a stream may have rejected the next message of a source.
 func (p planner) mayBeFull(s *stream) bool {
-	c, messages, bytes := &s.Config, int64(s.State.Msgs), int64(s.State.Bytes)
+	c := &s.Config
+	messages := int64(s.State.Msgs)
+	bytes := int64(s.State.Bytes)
 	return c.Discard == server.DiscardNew && messages > 0 &&
 		(c.DiscardNewPer || (c.MaxMsgs > 0 && messages >= c.MaxMsgs) || (c.MaxBytes > 0 && bytes+2*p.maxPayload > c.MaxBytes))
 }

@@ -52,7 +52,8 @@ func readFirings(m move, snap *snapshot) (firings, error) {
 	err = r.EachMessage(func(msg *natsserver.Entry) error {
 		header, _ := nats.DecodeHeadersMsg(msg.Header) // a message may have none
 		if schedule := header.Get(server.JSScheduler); schedule != "" && msg.Sequence > m.record.Last {
-			f.sequences[msg.Sequence], f.schedules[schedule] = schedule, true
+			f.sequences[msg.Sequence] = schedule
+			f.schedules[schedule] = true
 			f.subjects[schedule], f.subjects[msg.Subject] = true, true
 		} else if header.Get(server.JSSchedulePattern) != "" {
 			f.schedules[msg.Subject] = true

@@ -152,9 +152,11 @@ func (s *source) connectionLimit(ctx context.Context, host string) (string, erro
 }
 
 func (s *source) setConnectionLimit(ctx context.Context, host, limit string) error {
-	method, body := http.MethodPut, fmt.Appendf(nil, `{"value": %s}`, limit)
+	method := http.MethodPut
+	body := fmt.Appendf(nil, `{"value": %s}`, limit)
 	if limit == "" {
-		method, body = http.MethodDelete, nil
+		method = http.MethodDelete
+		body = nil
 	}
 	_, err := s.request(context.WithoutCancel(ctx), method, pathOf(hostLimits, host, maxConnections), body) // as in setWrite
 	return err

@@ -36,7 +36,8 @@ func (k *keepAlive) run(ctx context.Context, run *migrate.Run) {
 	defer conns.close()
 
 	for due := map[string]time.Time{}; sleep.For(ctx, renewalTick); {
-		next, failed := map[string]time.Time{}, map[string]bool{}
+		next := map[string]time.Time{}
+		failed := map[string]bool{}
 		for _, q := range *k.queues.Load() {
 			next[q.stored] = due[q.stored]
 			if time.Now().Before(due[q.stored]) || failed[q.VHost] {

@@ -75,7 +75,8 @@ func comparePolicies(ctx context.Context, run *migrate.Run, host string, wanted 
 	if err != nil {
 		return policyDiff{set: wanted}, migrate.IgnoreNotFound(err)
 	}
-	stored, tracked := map[api.PolicyID]api.Policy{}, run.Tracked(policyType)
+	stored := map[api.PolicyID]api.Policy{}
+	tracked := run.Tracked(policyType)
 	for _, p := range list.Policies {
 		stored[p.PolicyID] = p
 	}

@@ -45,7 +45,8 @@ func (s *snapshot) routesTo(q *queue) (routes []api.Definition) {
 			routes = append(routes, d)
 			if exchange, ok := autoDelete[d.Name]; ok {
 				delete(autoDelete, d.Name)
-				routes, ends = append(routes, exchange), append(ends, exchange)
+				routes = append(routes, exchange)
+				ends = append(ends, exchange)
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -135,10 +134,15 @@ func (p *pod) bootstrap(ctx context.Context, s *kube.Secret) error {
 		return err
 	}
 	token, id, hash := credentials.NewToken()
-	f.founder.RootToken, f.founder.RootHash, f.founder.Others, f.founder.Now = id, hash, pods[1:], time.Now()
-	err := cmp.Or(saveSettings(f.settings, "The first node of a cluster, created by the Helm chart."),
-		datafile.Replace(p.path(pendingTokenFile), []byte(token)))
-	if err != nil {
+	f.founder.RootToken = id
+	f.founder.RootHash = hash
+	f.founder.Others = pods[1:]
+	f.founder.Now = time.Now()
+
+	if err := saveSettings(f.settings, "The first node of a cluster, created by the Helm chart."); err != nil {
+		return err
+	}
+	if err := datafile.Replace(p.path(pendingTokenFile), []byte(token)); err != nil {
 		return err
 	}
 	if _, _, err := f.founder.Found(); err != nil {
@@ -149,9 +153,12 @@ func (p *pod) bootstrap(ctx context.Context, s *kube.Secret) error {
 
 // commitBootstrap records the new cluster in the Secret. Its first node starts only after that.
 func (p *pod) commitBootstrap(ctx context.Context, s *kube.Secret) error {
-	token, tokenErr := os.ReadFile(p.path(pendingTokenFile))
+	token, err := os.ReadFile(p.path(pendingTokenFile))
+	if err != nil {
+		return err
+	}
 	ca, err := os.ReadFile(p.path(trust.Folder, trust.AuthorityFile))
-	if err = cmp.Or(tokenErr, err); err != nil {
+	if err != nil {
 		return err
 	}
 	if len(s.Data[caKey]) > 0 && !bytes.Equal(s.Data[rootTokenKey], token) {
@@ -182,22 +189,43 @@ func (p *pod) enrol(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	token, err := pki.ParseJoinToken(invitation.Token)
-	// Discard what an interrupted attempt has left: the cluster rejects the key of a removed node.
-	if err = cmp.Or(err, os.RemoveAll(p.path(trust.Folder, "node.key")), os.RemoveAll(p.path(pendingTokenFile))); err != nil {
+	return p.joinWithNewKey(ctx, invitation.Token)
+}
+
+// joinWithNewKey joins after it has discarded what an interrupted attempt has left, since the cluster rejects the key
+// of a removed node.
+func (p *pod) joinWithNewKey(ctx context.Context, joinToken string) error {
+	token, err := pki.ParseJoinToken(joinToken)
+	if err != nil {
 		return err
 	}
+
+	if err := os.RemoveAll(p.path(trust.Folder, "node.key")); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(p.path(pendingTokenFile)); err != nil {
+		return err
+	}
+
 	_, err = p.join(ctx, &newNodeFlags{}, token)
 	return err
 }
 
 // publish brings the Secret up to date. Only the leader replaces the CA, because another node's may be stale.
 func (p *pod) publish(ctx context.Context) error {
-	ca, caErr := os.ReadFile(p.path(trust.Folder, trust.AuthorityFile))
-	s, err := p.getSecret(ctx)
-	if err = cmp.Or(caErr, err); err != nil || (bytes.Equal(s.Data[caKey], ca) && len(s.Data[metricsTokenKey]) > 0) {
+	ca, err := os.ReadFile(p.path(trust.Folder, trust.AuthorityFile))
+	if err != nil {
 		return err
 	}
+	s, err := p.getSecret(ctx)
+	if err != nil {
+		return err
+	}
+	isCurrent := bytes.Equal(s.Data[caKey], ca) && len(s.Data[metricsTokenKey]) > 0
+	if isCurrent {
+		return nil
+	}
+
 	data := map[string][]byte{caKey: ca}
 	if len(s.Data[caKey]) == 0 {
 		return recordCluster(ctx, s, data)

@@ -27,7 +27,8 @@ func replaceFile(path string, content []byte) (err error) {
 	if err == nil {
 		err = tmp.Sync()
 	}
-	if err := cmp.Or(err, tmp.Close()); err != nil {
+	closeErr := tmp.Close()
+	if err := cmp.Or(err, closeErr); err != nil {
 		return err
 	}
 	return os.Rename(tmp.Name(), path)

@@ -3,7 +3,6 @@ package natsserver
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -197,7 +196,9 @@ func AddConsumers(dst io.Writer, stream string, content io.Reader, infos []*serv
 	w := NewSnapshotWriter(dst)
 	r.State.Consumers = len(infos)
 	r.keepOrigins = true
-	err = w.WriteState(r.State)
+	if err := w.WriteState(r.State); err != nil {
+		return err
+	}
 
 	for _, c := range infos {
 		floor := server.SequencePair{Consumer: c.AckFloor.Consumer, Stream: c.AckFloor.Stream}
@@ -206,9 +207,12 @@ func AddConsumers(dst io.Writer, stream string, content io.Reader, infos []*serv
 			state.Delivered = server.SequencePair{Consumer: c.Delivered.Consumer, Stream: c.Delivered.Stream}
 		}
 		c.Config.Name = c.Name
-		err = cmp.Or(err, w.WriteConsumer(c.Name, server.SnapshotConsumerState{ConsumerConfig: c.Config, ConsumerState: state}))
+		if err := w.WriteConsumer(c.Name, server.SnapshotConsumerState{ConsumerConfig: c.Config, ConsumerState: state}); err != nil {
+			return err
+		}
 	}
-	if err := cmp.Or(err, r.EachMessage(w.Write)); err != nil {
+
+	if err := r.EachMessage(w.Write); err != nil {
 		return err
 	}
 	return w.Close()
@@ -287,7 +291,14 @@ func WriteTar(w io.Writer, files fs.FS) error {
 		}
 		return err
 	})
-	return cmp.Or(err, out.Close(), compressor.Close())
+	if err != nil {
+		return err
+	}
+
+	if err := out.Close(); err != nil {
+		return err
+	}
+	return compressor.Close()
 }
 
 // splitBytes is the uncompressed size of a restore's chunks. The server syncs each message, and abandons
@@ -308,8 +319,10 @@ func SplitSnapshot(content io.Reader, writeChunk func([]byte) error) error {
 			return err
 		}
 
-		_, err = w.Write(plain[:n])
-		if err := cmp.Or(err, w.Flush()); err != nil {
+		if _, err := w.Write(plain[:n]); err != nil {
+			return err
+		}
+		if err := w.Flush(); err != nil {
 			return err
 		}
 		if err := writeChunk(chunk.Bytes()); err != nil {

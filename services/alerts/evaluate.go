@@ -108,9 +108,13 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 		}
 		ctx = owner.NewContext(ctx, receiver.Owner)
 
+		if err := s.checkOwner(receiver); err != nil {
+			return err
+		}
+
 		// Notifications stay with their URL, so none may be queued for one that lacks its secret.
 		url, _ := s.deps.Keys.OpenText(urlPurpose(t.Name), receiver.URL) // deliveries report a lost key
-		return cmp.Or(s.checkOwner(receiver), outgoing.RequireSecrets(url))
+		return outgoing.RequireSecrets(url)
 	})
 	if errs.Has(err, errs.Forbidden) || errs.Has(err, errs.NotFound) { // The owner lacks a permission, or the rule was just deleted.
 		t.holdsSince = nil
@@ -120,7 +124,9 @@ func (s *Service) evaluate(ctx context.Context, t *tracker) error {
 	}
 
 	// An alert keeps firing while its rule cannot be measured, so reminders do not depend on that.
-	return cmp.Or(s.measure(ctx, t), s.remind(ctx, t.Name))
+	measureErr := s.measure(ctx, t)
+	remindErr := s.remind(ctx, t.Name)
+	return cmp.Or(measureErr, remindErr)
 }
 
 // remind queues the notifications of alerts whose silence has ended or whose reminder is due.

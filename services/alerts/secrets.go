@@ -1,7 +1,6 @@
 package alerts
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -59,8 +58,14 @@ func (s *Service) decryptDestination(r *table.Receiver) (to notify.Destination, 
 		return to, err
 	}
 	secret, err := s.deps.Keys.OpenText(secretPurpose(r.Rule), r.Secret)
-	if err := cmp.Or(err, outgoing.RequireSecrets(to.URL, secret)); err != nil || secret == "" {
+	if err != nil {
 		return to, err
+	}
+	if err := outgoing.RequireSecrets(to.URL, secret); err != nil {
+		return to, err
+	}
+	if secret == "" {
+		return to, nil
 	}
 
 	key, err := notify.ParseKey("secret", secret)

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -69,8 +68,11 @@ func (s *Service) list(ctx context.Context, req *api.ListRequest) (*api.Lines, e
 		out.Lines = append(out.Lines, line)
 		return true
 	})
+	if err != nil {
+		return nil, err
+	}
 	out.Actions = filter.otherActions()
-	return out, cmp.Or(err, view.Cut())
+	return out, view.Cut()
 }
 
 // view returns a view whose scans stop when ctx ends. After a scan, the caller must check View.Cut.
@@ -114,7 +116,9 @@ func (s *Service) export(ctx context.Context, req *api.ExportRequest, send func(
 			}
 			return true
 		})
-		err = cmp.Or(err, view.Cut())
+		if err == nil {
+			err = view.Cut()
+		}
 		view.Release()
 		if err != nil {
 			return err
@@ -141,7 +145,10 @@ func (s *Service) verify(ctx context.Context, req *api.VerifyRequest) (*api.Verd
 	defer view.Release()
 
 	v, err := table.Verify(view, known)
-	if err := cmp.Or(err, view.Cut()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := view.Cut(); err != nil {
 		return nil, err
 	}
 	out := &api.Verdict{OK: v.Broken == 0, First: v.First, Bytes: v.Bytes, Broken: v.Broken, Reason: v.Reason, Node: s.deps.Replica.NodeID()}

@@ -7,7 +7,6 @@
 package txn
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -102,7 +101,9 @@ func (s *Service) Transact(ctx context.Context, req *api.Request) (*api.Answer, 
 			case authorized, errs.Has(err, errs.Forbidden), errs.Has(err, errs.Unauthenticated):
 				return err
 			}
-			failure = cmp.Or[error](failure, state.StepRefused(i, errs.From(err)))
+			if failure == nil {
+				failure = state.StepRefused(i, errs.From(err))
+			}
 			return nil
 		}
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +62,10 @@ func (s *settings) measureIsolationOf(ctx context.Context, side string) (failure
 		return nil
 	}
 	if side != "nekoq" {
-		if err := cmp.Or(s.findEtcd(ctx), s.findNATS(ctx)); err != nil {
+		if err := s.findEtcd(ctx); err != nil {
+			return err
+		}
+		if err := s.findNATS(ctx); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -226,8 +225,13 @@ func parseFlags() (*settings, error) {
 		}
 	}
 
-	if err := cmp.Or(s.selectParts(*parts), s.checkBase(), s.checkClients(), s.checkCapacity(), s.checkOnly(), s.checkMQTT()); err != nil {
+	if err := s.selectParts(*parts); err != nil {
 		return nil, err
+	}
+	for _, check := range []func() error{s.checkBase, s.checkClients, s.checkCapacity, s.checkOnly, s.checkMQTT} {
+		if err := check(); err != nil {
+			return nil, err
+		}
 	}
 	return &s, nil
 }

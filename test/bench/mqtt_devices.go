@@ -133,7 +133,9 @@ func (f *deviceFleet) storeSession(ctx context.Context, i int) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(subscribe(conn, "devices/"+deviceID(i)+"/commands", 1), disconnect(conn))
+	subscribeErr := subscribe(conn, "devices/"+deviceID(i)+"/commands", 1)
+	disconnectErr := disconnect(conn)
+	return cmp.Or(subscribeErr, disconnectErr)
 }
 
 func deviceID(i int) string { return fmt.Sprint("device-", i) }
@@ -172,7 +174,10 @@ func (f *deviceFleet) resume(ctx context.Context, device, node int) error {
 func (f *deviceFleet) pingAll(ctx context.Context) error {
 	return parallelForN(ctx, deviceWorkers, 0, len(f.conns), func(_ context.Context, i int) error {
 		conn := f.conns[i]
-		err := cmp.Or(conn.SetDeadline(time.Now().Add(mqttTimeout)), conn.Send(mqttclient.PingReq<<4, ""))
+		err := conn.SetDeadline(time.Now().Add(mqttTimeout))
+		if err == nil {
+			err = conn.Send(mqttclient.PingReq<<4, "")
+		}
 		if err == nil {
 			_, err = expectPacket(conn, mqttclient.PingResp)
 		}

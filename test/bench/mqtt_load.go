@@ -114,7 +114,10 @@ func (l *mqttLoad) addSubscriber(ctx context.Context, i int) error {
 	}
 	l.receivers[i] = conn
 
-	if err := cmp.Or(subscribe(conn, l.topic(i), l.qos), conn.SetDeadline(time.Time{})); err != nil {
+	if err := subscribe(conn, l.topic(i), l.qos); err != nil {
+		return err
+	}
+	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
 	l.reading.Go(func() { l.fail(fmt.Errorf("subscriber %d: %w", i, l.receive(conn))) })
@@ -218,7 +221,8 @@ func (l *mqttLoad) measure(ctx context.Context, d time.Duration) (measurement, e
 	if l.qos == 0 {
 		m.ops = int(delivered)
 	}
-	return m, cmp.Or(ctx.Err(), context.Cause(l.failed), err)
+	clientErr := context.Cause(l.failed)
+	return m, cmp.Or(ctx.Err(), clientErr, err)
 }
 
 func (l *mqttLoad) close() {

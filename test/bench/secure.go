@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -118,16 +117,30 @@ func (c *security) etcdFlags() []string {
 }
 
 func (s *etcdSide) enableAuthentication(ctx context.Context, l login) error {
-	c, errorOf := s.clients[0], func(_ any, err error) error { return err }
-	return cmp.Or(
-		errorOf(c.UserAdd(ctx, "root", rand.Text())),
-		errorOf(c.UserGrantRole(ctx, "root", "root")),
-		errorOf(c.RoleAdd(ctx, l.user)),
-		errorOf(c.RoleGrantPermission(ctx, l.user, "bench/", clientv3.GetPrefixRangeEnd("bench/"), clientv3.PermissionType(clientv3.PermReadWrite))),
-		errorOf(c.UserAdd(ctx, l.user, l.password)),
-		errorOf(c.UserGrantRole(ctx, l.user, l.user)),
-		errorOf(c.AuthEnable(ctx)),
-	)
+	c := s.clients[0]
+	if _, err := c.UserAdd(ctx, "root", rand.Text()); err != nil {
+		return err
+	}
+	if _, err := c.UserGrantRole(ctx, "root", "root"); err != nil {
+		return err
+	}
+
+	readWrite := clientv3.PermissionType(clientv3.PermReadWrite)
+	if _, err := c.RoleAdd(ctx, l.user); err != nil {
+		return err
+	}
+	if _, err := c.RoleGrantPermission(ctx, l.user, "bench/", clientv3.GetPrefixRangeEnd("bench/"), readWrite); err != nil {
+		return err
+	}
+	if _, err := c.UserAdd(ctx, l.user, l.password); err != nil {
+		return err
+	}
+	if _, err := c.UserGrantRole(ctx, l.user, l.user); err != nil {
+		return err
+	}
+
+	_, err := c.AuthEnable(ctx)
+	return err
 }
 
 // checkRestricted verifies that the server enforces the permissions of the user.

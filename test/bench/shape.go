@@ -166,7 +166,8 @@ func (sh shape) measure(ctx context.Context, d *deployment, w *workload, observe
 		return measurement{}, err
 	}
 	m, err := w.measure(ctx, observe)
-	return m, cmp.Or(err, sh.network.setFar(noHost))
+	resetErr := sh.network.setFar(noHost)
+	return m, cmp.Or(err, resetErr)
 }
 
 const shapeRowFormat = "| %-48s | %-6s | %-9s | %7s | %9s | %9s | %9s | %9s | %5s | %12s | %13s |\n"

@@ -2,7 +2,6 @@ package binary_test
 
 import (
 	"bufio"
-	"cmp"
 	"fmt"
 	"net"
 	"net/http"
@@ -84,7 +83,9 @@ func TestNATSSubscriptionsDoNotCrashANode(t *testing.T) {
 
 	for i := 0; i < 2000 && err == nil; i++ { // over 1 GB in the server
 		_, err = conn.SubscribeSync(fmt.Sprint(i, strings.Repeat(".a", 1500)))
-		err = cmp.Or(err, conn.FlushTimeout(wait.Timeout))
+		if err == nil {
+			err = conn.FlushTimeout(wait.Timeout)
+		}
 	}
 	require.ErrorIs(t, err, nats.ErrConnectionClosed)
 	mustCall(t, n, "PUT", "/v1/warehouse/kv/alive", "yes")

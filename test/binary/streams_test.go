@@ -153,7 +153,10 @@ func (c *streamCluster) killMoving() {
 
 		names := js.StreamNames(c.T.Context())
 		if _, found := <-names.Name(); !found {
-			return cmp.Or(names.Err(), errors.New("the cluster has no stream"))
+			if err := names.Err(); err != nil {
+				return err
+			}
+			return errors.New("the cluster has no stream")
 		}
 		return nil
 	})

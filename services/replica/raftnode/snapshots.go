@@ -355,7 +355,9 @@ func (s *snapshotSink) Close() (err error) {
 			}
 		}()
 
-		err := cmp.Or(s.f.Sync(), s.f.Close())
+		syncErr := s.f.Sync()
+		closeErr := s.f.Close()
+		err := cmp.Or(syncErr, closeErr)
 
 		s.meta.Data = "install-" + s.meta.ID
 		if err == nil {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -159,5 +158,8 @@ func workOnOneRun(ctx context.Context, c *client.Client, area string) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return nil
 	}
-	return cmp.Or(err, ctx.Err())
+	if err != nil {
+		return err
+	}
+	return ctx.Err()
 }

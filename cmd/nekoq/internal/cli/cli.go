@@ -6,7 +6,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -149,7 +148,10 @@ func (a *app) root() *cobra.Command {
 			if err := a.checkGlobalFlags(cmd); err != nil {
 				return err
 			}
-			if err := cmp.Or(cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups()); err != nil {
+			if err := cmd.ValidateRequiredFlags(); err != nil {
+				return err
+			}
+			if err := cmd.ValidateFlagGroups(); err != nil {
 				return err
 			}
 			a.running = true

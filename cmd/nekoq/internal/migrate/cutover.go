@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -15,16 +14,8 @@ import (
 
 // cutOver moves the writes from the source to NekoQ, or leaves them with the source if it fails.
 func (r *Run) cutOver(ctx context.Context, s Source) error {
-	// Catching up first keeps the pause short.
 	if r.phase() == api.Copying {
-		err := r.whileOwner(ctx, s.Sync)
-		if err == nil {
-			err = cmp.Or(r.checkLeft(), r.CheckRisks())
-		}
-		if err == nil {
-			err = r.SetPhase(ctx, api.Frozen)
-		}
-		if err != nil {
+		if err := r.prepareFreeze(ctx, s); err != nil {
 			return withAdvice(err, adviceResume)
 		}
 	}
@@ -43,6 +34,20 @@ func (r *Run) cutOver(ctx context.Context, s Source) error {
 	r.Pause = time.Since(start)
 	r.Notef("NekoQ is open after a pause of %s; switch the clients to it now", r.Pause.Round(time.Millisecond))
 	return r.linger(ctx, s)
+}
+
+// prepareFreeze catches up, which keeps the pause short, and enters the phase Frozen if the report allows it.
+func (r *Run) prepareFreeze(ctx context.Context, s Source) error {
+	if err := r.whileOwner(ctx, s.Sync); err != nil {
+		return err
+	}
+	if err := r.checkLeft(); err != nil {
+		return err
+	}
+	if err := r.CheckRisks(); err != nil {
+		return err
+	}
+	return r.SetPhase(ctx, api.Frozen)
 }
 
 func (r *Run) freezeAndVerify(ctx context.Context, s Source) error {

@@ -109,11 +109,31 @@ func (n *appNeeds) validate() error {
 		return errs.Invalid("--celery", n.celery, "1 to 63 lower-case letters, digits, _ or -, starting with a letter or digit")
 	}
 
-	return cmp.Or(
-		areas.CheckName("--area", n.area), areas.CheckName("--job-area", n.areaOfJobs()),
-		checkLiteral("--publish", n.publish), checkLiteral("--subscribe", n.subscribe), checkLiteral("--consume", n.consume),
-		checkLiteral("--enqueue", n.enqueue), checkLiteral("--call", n.call), checkLiteral("--config-group", n.groups), checkLiteral("--work", n.work),
-	)
+	if err := areas.CheckName("--area", n.area); err != nil {
+		return err
+	}
+	if err := areas.CheckName("--job-area", n.areaOfJobs()); err != nil {
+		return err
+	}
+
+	literals := []struct {
+		flag  string
+		names []string
+	}{
+		{"--publish", n.publish},
+		{"--subscribe", n.subscribe},
+		{"--consume", n.consume},
+		{"--enqueue", n.enqueue},
+		{"--call", n.call},
+		{"--config-group", n.groups},
+		{"--work", n.work},
+	}
+	for _, literal := range literals {
+		if err := checkLiteral(literal.flag, literal.names); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func checkLiteral(flag string, names []string) error {

@@ -223,7 +223,10 @@ func (f *Founding) Prepare(a *invocation.State) error {
 	for i := 2; i <= f.nodes; i++ {
 		f.founder.Others = append(f.founder.Others, "n"+strconv.Itoa(i))
 	}
-	return cmp.Or(f.founder.Check(), a.CheckNewContext(l.Node.DataDir))
+	if err := f.founder.Check(); err != nil {
+		return err
+	}
+	return a.CheckNewContext(l.Node.DataDir)
 }
 
 // Create writes the settings and the secrets of the first node.

@@ -211,7 +211,10 @@ func (s *State) withClient(failFast bool, fn func(c *client.Client) error) (err 
 	if err != nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, c.Close()) }()
+	defer func() {
+		closeErr := c.Close()
+		err = cmp.Or(err, closeErr)
+	}()
 
 	return fn(c)
 }

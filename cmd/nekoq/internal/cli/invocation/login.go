@@ -176,10 +176,14 @@ func (s *State) SaveCluster(cfg *configs.Config, token string) string {
 
 		// A context that the user has named must not be hidden by another node's data directory.
 		local, found := s.localNode()
-		f.Current, f.Implicit = name, s.context == "" || !found || local.ClusterID == c.ClusterID
+		f.Current = name
+		f.Implicit = s.context == "" || !found || local.ClusterID == c.ClusterID
 		return nil
 	})
-	if err = cmp.Or(err, s.saveLogin(c.ClusterID, token)); err != nil {
+
+	// The token cannot be issued again, so its second copy is saved even if the first has failed.
+	loginErr := s.saveLogin(c.ClusterID, token)
+	if err := cmp.Or(err, loginErr); err != nil {
 		s.Notef("the root token was not saved: %s", ErrorMessage(err))
 		return ""
 	}

@@ -109,7 +109,9 @@ func (a *app) forEach(ctx context.Context, names []string, do func(i int) error)
 			return &e
 		}
 		a.reportFailure(name, &e)
-		firstStatus = cmp.Or(firstStatus, exit.Status(exit.For(e.Code)))
+		if firstStatus == exit.OK {
+			firstStatus = exit.Status(exit.For(e.Code))
+		}
 	}
 
 	if firstStatus != exit.OK {

@@ -65,7 +65,10 @@ Bad records and routes are reported on standard error. The exit code is 1 if a r
 		if err != nil {
 			return err
 		}
-		defer func() { err = cmp.Or(err, chain.Close()) }()
+		defer func() {
+			closeErr := chain.Close()
+			err = cmp.Or(err, closeErr)
+		}()
 
 		t := trial{State: a.State, chain: chain, topic: def.Sink.Topic, out: bufio.NewWriter(a.Stdout)}
 		return t.run(cmd.Context())
@@ -148,7 +151,8 @@ func (t *trial) run(ctx context.Context) error {
 			}
 			err := t.process(ctx, l)
 			if err != nil || len(lines) == 0 {
-				err = cmp.Or(err, t.out.Flush())
+				flushErr := t.out.Flush() // the results before a failure are printed too
+				err = cmp.Or(err, flushErr)
 			}
 			if err != nil {
 				return err
@@ -158,7 +162,8 @@ func (t *trial) run(ctx context.Context) error {
 }
 
 func (t *trial) finish(readErr error) error {
-	if err := cmp.Or(readErr, t.out.Flush()); err != nil {
+	flushErr := t.out.Flush()
+	if err := cmp.Or(readErr, flushErr); err != nil {
 		return err
 	}
 	t.Progressf("%d read, %d written, %d filtered, %d bad", t.counts.Read, t.counts.Written, t.counts.Filtered, t.counts.Errors)

@@ -205,8 +205,11 @@ func (t *consulTranslator) rulesOf(about subject, token *ConsulToken) (rules []c
 	for _, g := range grants {
 		for _, link := range g.Policies {
 			p, ok := t.policies[link.ID]
-			if !ok || p.err != nil {
-				return nil, cmp.Or(p.err, fmt.Errorf("its policy %.64q was not listed; run the command again", link.ID))
+			if !ok {
+				return nil, fmt.Errorf("its policy %.64q was not listed; run the command again", link.ID)
+			}
+			if p.err != nil {
+				return nil, p.err
 			}
 			rules = append(rules, p.rules...)
 		}

@@ -6,7 +6,6 @@
 package etcd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -140,7 +139,10 @@ func (s *source) keys(ctx context.Context, run *migrate.Run, activity string, re
 	return func(yield func(keycopy.Key, error) bool) {
 		var count int64
 		for kv, err := range s.snapshot.Keys(revision) {
-			if err = cmp.Or(err, ctx.Err()); err != nil {
+			if err == nil {
+				err = ctx.Err()
+			}
+			if err != nil {
 				yield(keycopy.Key{}, err)
 				return
 			}

@@ -216,7 +216,9 @@ func (c *connection) thawStream(ctx context.Context, f freeze, name string) erro
 	}
 	for _, consumer := range s.consumers {
 		if isPausedByMigration(consumer.Config) {
-			err = cmp.Or(err, c.pause(ctx, consumer, f.pauses[consumerName(consumer)]))
+			// One failure must not leave the other consumers paused.
+			pauseErr := c.pause(ctx, consumer, f.pauses[consumerName(consumer)])
+			err = cmp.Or(err, pauseErr)
 		}
 	}
 	return err

@@ -1,7 +1,6 @@
 package nats
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -90,7 +89,10 @@ func (t *target) writeStaged(ctx context.Context, m move, snap *snapshot, w *nat
 	err = r.EachMessage(func(msg *natsserver.Entry) error {
 		if count++; count%messagesPerChunk == 0 {
 			t.run.Progress("copying stream %s: %d of %d messages", m.Config.Name, count, r.State.Msgs)
-			if err := cmp.Or(ctx.Err(), w.Flush()); err != nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := w.Flush(); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,6 @@
 package rabbitmq
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -132,5 +131,8 @@ func (s *source) setWrite(ctx context.Context, p accounts.RabbitPermission, writ
 
 	// A cancelled request could take effect after the thaw.
 	_, err := s.request(context.WithoutCancel(ctx), http.MethodPut, pathOf("permissions", p.VHost, p.User), body)
-	return cmp.Or(err, ctx.Err())
+	if err != nil {
+		return err
+	}
+	return ctx.Err()
 }

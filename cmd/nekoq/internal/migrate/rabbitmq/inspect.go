@@ -69,11 +69,18 @@ func (s *source) Inspect(ctx context.Context, run *migrate.Run) error {
 		run.Notef("only --follow and --cut-over move messages, and find those above NekoQ's limit of %d bytes", p.maxMessageBytes)
 	}
 
-	return cmp.Or(
+	// All checks run, so that the report is complete. The first failure is returned.
+	results := []error{
 		accounts.FromRabbitMQ(snap.accounts).Inspect(ctx, run),
-		s.checkReadable(snap), p.check(), s.checkNoMerge(ctx, run, snap), s.checkCrossings(ctx, run, snap, p),
-		checkListener(ctx, run), s.checkRoom(ctx, run, snap), s.reportPlugins(ctx, run.Report),
-	)
+		s.checkReadable(snap),
+		p.check(),
+		s.checkNoMerge(ctx, run, snap),
+		s.checkCrossings(ctx, run, snap, p),
+		checkListener(ctx, run),
+		s.checkRoom(ctx, run, snap),
+		s.reportPlugins(ctx, run.Report),
+	}
+	return cmp.Or(results...)
 }
 
 func totalMessages(queues []*queue) (total int) {

@@ -122,7 +122,12 @@ func (s *source) pass(ctx context.Context, run *migrate.Run) ([]*queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.check(), s.checkNoMerge(ctx, run, snap), s.checkCrossings(ctx, run, snap, p)); err != nil {
+
+	// Crossings go into the report even if an earlier check fails.
+	planErr := p.check()
+	mergeErr := s.checkNoMerge(ctx, run, snap)
+	crossingErr := s.checkCrossings(ctx, run, snap, p)
+	if err := cmp.Or(planErr, mergeErr, crossingErr); err != nil {
 		return nil, err
 	}
 	if run.Mode != migrate.CutOver {

@@ -1,7 +1,6 @@
 package rabbitmq
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -184,8 +183,12 @@ func (s *source) listQueues(ctx context.Context, exported []resource) ([]*queue,
 		if !s.includes(q.VHost) || listed[s.stored(q.VHost, q.Name)] {
 			continue
 		}
-		if err := s.get(ctx, pathOf("queues", q.VHost, q.Name)+"?disable_stats=true"); !errs.Has(err, errs.NotFound) {
-			return nil, cmp.Or[error](err, errs.New(errs.Unavailable, "RabbitMQ's queue %q does not respond; start its nodes, or delete it", q.Name))
+		err := s.get(ctx, pathOf("queues", q.VHost, q.Name)+"?disable_stats=true")
+		if err == nil {
+			return nil, errs.New(errs.Unavailable, "RabbitMQ's queue %q does not respond; start its nodes, or delete it", q.Name)
+		}
+		if !errs.Has(err, errs.NotFound) {
+			return nil, err
 		}
 	}
 	return queues, nil

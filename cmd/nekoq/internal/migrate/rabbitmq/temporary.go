@@ -1,7 +1,6 @@
 package rabbitmq
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -57,7 +56,10 @@ func (s *source) awaitEmptyTemporary(ctx context.Context, run *migrate.Run) (tem
 	defer s.mover.close()
 	err = awaitNoObstacles(ctx, run.Report, consumerGrace, "closing RabbitMQ's connections would delete messages", func() (obstacles map[string]string, err error) {
 		temporary, obstacles, err = s.readTemporary(ctx, run)
-		return obstacles, cmp.Or(err, run.CheckRisks())
+		if err != nil {
+			return nil, err
+		}
+		return obstacles, run.CheckRisks()
 	})
 	return temporary, err
 }

@@ -6,10 +6,17 @@ import "strings"
 // IsAlnumOr reports whether text has only ASCII letters, digits and the bytes of others. It is true for "".
 func IsAlnumOr(text, others string) bool {
 	for _, c := range []byte(text) {
-		isAlnum := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
-		if !isAlnum && strings.IndexByte(others, c) < 0 {
+		if !IsAlnum(c) && strings.IndexByte(others, c) < 0 {
 			return false
 		}
 	}
 	return true
+}
+
+// IsAlnum reports whether c is an ASCII letter or digit.
+func IsAlnum(c byte) bool {
+	isLower := 'a' <= c && c <= 'z'
+	isUpper := 'A' <= c && c <= 'Z'
+	isDigit := '0' <= c && c <= '9'
+	return isLower || isUpper || isDigit
 }

@@ -87,7 +87,10 @@ func IsCorrected(c clock.Clock) bool {
 func (c *Clock) Now() time.Time {
 	now := c.Clock.Now()
 	s := c.setting.Load()
-	if expected := s.origin.Add(c.elapsed(now)); s.corrected || now.Round(0).Sub(expected).Abs() > near {
+
+	expected := s.origin.Add(c.elapsed(now))
+	hasStepped := now.Round(0).Sub(expected).Abs() > near
+	if s.corrected || hasStepped {
 		return expected
 	}
 	return now
@@ -97,41 +100,65 @@ func (c *Clock) Now() time.Time {
 // inUse the cluster's time on the nodes that know it, and replicated the time of the latest command. Measurements
 // differ in age, so a step, or a first choice without a majority, must hold for confirm. Calls must not overlap.
 func (c *Clock) Agree(voters, inUse []Offset, quorum int, replicated time.Time, confirm time.Duration) (wrong bool) {
-	s, known := *c.setting.Load(), wake.IsClosed(c.Known)
-	current, floor := Offset{By: s.origin.Round(0).Sub(c.start)}, c.Measure(replicated, 0).By-Far
-
-	target, sure := majority(voters, quorum)
+	floor := c.Measure(replicated, 0).By - Far
+	target, isSure := majority(voters, quorum)
 	switch {
-	case sure:
+	case isSure:
 	case len(inUse) > 0:
 		target = continuing(inUse, floor)
-		sure = true
+		isSure = true
 	case len(voters) >= quorum:
 		target = continuing(voters, floor)
 	default:
-		return false
+		return false // too few clocks to choose from
 	}
 
-	if !sure || (known && quorum > 1 && !target.Within(Far, current)) {
-		c.pendingSince = cmp.Or(c.pendingSince, c.Steady.Now())
-		if c.Steady.Now().Sub(c.pendingSince) < confirm {
-			return false
-		}
+	wasKnown := wake.IsClosed(c.Known)
+	isStep := wasKnown && quorum > 1 && !target.Within(Far, c.offset())
+	needsConfirmation := isStep || !isSure
+	if needsConfirmation && c.pendingFor() < confirm {
+		return false
 	}
 	c.pendingSince = time.Time{}
 
-	now := c.Clock.Now()
-	machine := c.Measure(now, 0)
-	s.corrected = !machine.Within(Far, target) || (s.corrected && !machine.Within(near, target))
-	if !s.corrected {
-		s.origin = now.Add(-c.elapsed(now))
-	} else if !current.Within(drift, target) {
-		s.origin = c.start.Round(0).Add(target.By) // Add would shift a monotonic reading too
-	}
-	c.setting.Store(&s)
-	if !known {
+	wrong = c.follow(target)
+	if !wasKnown {
 		close(c.Known)
 	}
+	return wrong
+}
+
+// offset returns how far the clock is set ahead of the steady time.
+func (c *Clock) offset() Offset {
+	return Offset{By: c.setting.Load().origin.Round(0).Sub(c.start)}
+}
+
+// pendingFor returns how long a change has waited for its confirmation. The first call starts that wait.
+func (c *Clock) pendingFor() time.Duration {
+	now := c.Steady.Now()
+	if c.pendingSince.IsZero() {
+		c.pendingSince = now
+	}
+	return now.Sub(c.pendingSince)
+}
+
+// follow sets the clock to the machine's if that agrees with target, and otherwise to target.
+func (c *Clock) follow(target Offset) (corrected bool) {
+	s := *c.setting.Load()
+	tolerance := Far
+	if s.corrected {
+		tolerance = near
+	}
+
+	now := c.Clock.Now()
+	s.corrected = !c.Measure(now, 0).Within(tolerance, target)
+	if !s.corrected {
+		s.origin = now.Add(-c.elapsed(now))
+	} else if !c.offset().Within(drift, target) {
+		s.origin = c.start.Round(0).Add(target.By) // Add would shift a monotonic reading too
+	}
+
+	c.setting.Store(&s)
 	return s.corrected
 }
 
@@ -142,8 +169,16 @@ func majority(clocks []Offset, quorum int) (median Offset, agreed bool) {
 	if len(clocks) < quorum {
 		return median, false
 	}
-	median = slices.SortedFunc(slices.Values(clocks), byOffset)[len(clocks)/2]
-	return median, len(slices.DeleteFunc(slices.Clone(clocks), func(o Offset) bool { return !o.Within(Far, median) })) >= quorum
+	sorted := slices.SortedFunc(slices.Values(clocks), byOffset)
+	median = sorted[len(sorted)/2]
+
+	agreeing := 0
+	for _, offset := range clocks {
+		if offset.Within(Far, median) {
+			agreeing++
+		}
+	}
+	return median, agreeing >= quorum
 }
 
 // continuing returns the earliest of the clocks that is not before floor, or else the latest.

@@ -42,16 +42,7 @@ With -o json, each item and each summary is one line.`,
 						pass = func() error { return run.Queue(ctx, queue) }
 					}
 
-					totals, err := a.printPass("plan", run, moment, pass)
-					if err == nil && !dryRun && totals[extract.Create]+totals[extract.Overwrite] > 0 {
-						run.Write = true
-						a.Notef("writing; to continue after an interruption or a full queue, select the same state with --before-revision %d", past.Revision()+1)
-						totals, err = a.printPass("result", run, moment, pass)
-					}
-					if err == nil && totals[extract.Skip] > 0 {
-						return errs.New(errs.Conflict, "%s cannot be brought back; see the lines marked skip", output.Count(totals[extract.Skip], "item"))
-					}
-					return err
+					return a.planAndWrite(run, moment, pass, dryRun)
 				})
 			})
 		},
@@ -69,45 +60,109 @@ With -o json, each item and each summary is one line.`,
 	return cmd
 }
 
-// printPass prints the items of a pass as they come, and then their totals by action. The result lists only skips.
-func (a *app) printPass(phase string, run *extract.Run, moment time.Time, pass func() error) (totals map[string]int, err error) {
-	printLine := func(text string, fields map[string]any) {
-		if a.Output == "json" {
-			err = cmp.Or(err, a.PrintJSONLine(fields))
-		} else {
-			err = cmp.Or(err, a.WriteUntrusted(a.Stdout, text+"\n"))
+// planAndWrite runs pass once to list what it would write, and then again to write it.
+func (a *app) planAndWrite(run *extract.Run, moment time.Time, pass func() error, dryRun bool) error {
+	totals, err := a.printPass("plan", run, moment, pass)
+	if err != nil {
+		return err
+	}
+
+	if !dryRun && totals.writes() > 0 {
+		run.Write = true
+		a.Notef("writing; to continue after an interruption or a full queue, select the same state with --before-revision %d", run.Past.Revision()+1)
+		totals, err = a.printPass("result", run, moment, pass)
+		if err != nil {
+			return err
 		}
 	}
 
-	totals = map[string]int{extract.Create: 0, extract.Overwrite: 0, extract.Unchanged: 0, extract.Consumed: 0, extract.Skip: 0}
-	run.Report = func(item extract.Item) {
-		totals[item.Action] += item.Count
-		if item.Action == extract.Skip || (!run.Write && item.Action != extract.Unchanged) {
-			item.Name = output.Printable([]byte(item.Name), 0)
-			text := fmt.Sprintf("%-9s  %-18s  %s  %s", item.Action, output.Count(item.Count, item.Kind), item.Name, item.Reason)
-			printLine(strings.TrimSpace(text), map[string]any{"phase": phase, "item": item})
-		}
+	if skipped := totals[extract.Skip]; skipped > 0 {
+		return errs.New(errs.Conflict, "%s cannot be brought back; see the lines marked skip", output.Count(skipped, "item"))
 	}
-	done := 0
-	shown := time.Now()
-	run.Progress = func(n int) {
-		done += n
-		if time.Since(shown) >= 5*time.Second {
-			a.Notef("%s: %d items so far", phase, done)
-			shown = time.Now()
-		}
+	return nil
+}
+
+// actionTotals counts the items of a pass by their action.
+type actionTotals map[string]int
+
+func (t actionTotals) writes() int { return t[extract.Create] + t[extract.Overwrite] }
+
+// printPass prints the items of a pass as they come, and then their totals.
+func (a *app) printPass(phase string, run *extract.Run, moment time.Time, pass func() error) (actionTotals, error) {
+	printer := &passPrinter{
+		app:          a,
+		phase:        phase,
+		isPlan:       !run.Write,
+		totals:       actionTotals{extract.Create: 0, extract.Overwrite: 0, extract.Unchanged: 0, extract.Consumed: 0, extract.Skip: 0},
+		lastProgress: time.Now(),
 	}
+	run.Report = printer.printItem
+	run.Progress = printer.printProgress
 
 	if err := pass(); err != nil {
 		if run.Write {
-			a.Notef("stopped after writing at least %d items", totals[extract.Create]+totals[extract.Overwrite])
+			a.Notef("stopped after writing at least %d items", printer.totals.writes())
 		} else {
 			a.Notef("nothing was written")
 		}
 		return nil, err
 	}
-	printLine(fmt.Sprintf("%s for %s (store revision %d): create %d, overwrite %d, unchanged %d, consumed %d, skip %d", phase, output.UTC(moment),
-		run.Past.Revision(), totals[extract.Create], totals[extract.Overwrite], totals[extract.Unchanged], totals[extract.Consumed], totals[extract.Skip]),
-		map[string]any{"phase": phase, "moment": moment, "store_revision": run.Past.Revision(), "totals": totals})
-	return totals, err
+
+	printer.printTotals(moment, run.Past.Revision())
+	return printer.totals, printer.err
+}
+
+const extractProgressInterval = 5 * time.Second
+
+// passPrinter prints one pass of an extraction.
+type passPrinter struct {
+	app    *app
+	phase  string
+	isPlan bool
+
+	totals       actionTotals
+	done         int
+	lastProgress time.Time
+	err          error // the first failure to print, which does not interrupt the pass
+}
+
+// printItem counts an item. The plan lists all but the unchanged ones, and the result only those that were skipped.
+func (p *passPrinter) printItem(item extract.Item) {
+	p.totals[item.Action] += item.Count
+
+	isInPlan := p.isPlan && item.Action != extract.Unchanged
+	if !isInPlan && item.Action != extract.Skip {
+		return
+	}
+
+	item.Name = output.Printable([]byte(item.Name), 0)
+	text := fmt.Sprintf("%-9s  %-18s  %s  %s", item.Action, output.Count(item.Count, item.Kind), item.Name, item.Reason)
+	p.printLine(strings.TrimSpace(text), map[string]any{"phase": p.phase, "item": item})
+}
+
+func (p *passPrinter) printProgress(items int) {
+	p.done += items
+	if time.Since(p.lastProgress) >= extractProgressInterval {
+		p.app.Notef("%s: %d items so far", p.phase, p.done)
+		p.lastProgress = time.Now()
+	}
+}
+
+func (p *passPrinter) printTotals(moment time.Time, revision uint64) {
+	t := p.totals
+	counts := fmt.Sprintf("create %d, overwrite %d, unchanged %d, consumed %d, skip %d",
+		t[extract.Create], t[extract.Overwrite], t[extract.Unchanged], t[extract.Consumed], t[extract.Skip])
+	text := fmt.Sprintf("%s for %s (store revision %d): %s", p.phase, output.UTC(moment), revision, counts)
+	p.printLine(text, map[string]any{"phase": p.phase, "moment": moment, "store_revision": revision, "totals": t})
+}
+
+// printLine prints fields with -o json, and otherwise text.
+func (p *passPrinter) printLine(text string, fields map[string]any) {
+	var err error
+	if p.app.Output == "json" {
+		err = p.app.PrintJSONLine(fields)
+	} else {
+		err = p.app.WriteUntrusted(p.app.Stdout, text+"\n")
+	}
+	p.err = cmp.Or(p.err, err)
 }

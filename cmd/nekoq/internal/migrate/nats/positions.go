@@ -19,11 +19,9 @@ const maxSourceSilence = 3 * time.Second
 func (p planner) keepPositions(s *stream) {
 	c := &s.Config
 	positions := natsserver.Positions{AsOf: s.State.LastSeq, Read: map[string]uint64{}}
-	hasAllMessages := s.State.Msgs == s.State.LastSeq
 
 	for _, from := range c.Sources {
-		startsLater := from.OptStartTime != nil && from.OptStartTime.After(time.Now())
-		if from.Consumer != nil || startsLater || (hasAllMessages && (from.OptStartTime == nil || !p.mayBeFull(s))) {
+		if !p.needsPosition(s, from) {
 			continue
 		}
 
@@ -33,15 +31,7 @@ func (p planner) keepPositions(s *stream) {
 		}
 		from.OptStartSeq = max(from.OptStartSeq, position+1)
 		from.OptStartTime = nil
-		p.report.Change("stream", c.Name, "its source %q gets a start sequence, so that it resumes where it stands", from.Name)
-
-		switch {
-		case !known && p.mayBeFull(s):
-			p.report.Leave("position", c.Name, "the stream may be full, and the server does not report how far it has read %q; "+
-				"drain it or raise its limits, or it may receive all messages from there again", from.Name)
-		case !known, s.State.NumDeleted > 0 && c.Storage == server.MemoryStorage:
-			p.report.Change("stream", c.Name, "it may receive deleted messages from its source %q again", from.Name)
-		}
+		p.reportPosition(s, from.Name, known)
 	}
 
 	if len(positions.Read) > 0 {
@@ -49,17 +39,54 @@ func (p planner) keepPositions(s *stream) {
 	}
 }
 
+// needsPosition reports whether JetStream could resume a source at the wrong message on its own.
+func (p planner) needsPosition(s *stream, from *server.StreamSource) bool {
+	hasStartTime := from.OptStartTime != nil
+	switch {
+	case from.Consumer != nil:
+		return false // that consumer has the position
+	case hasStartTime && from.OptStartTime.After(time.Now()):
+		return false // nothing has been read yet
+	case s.State.Msgs != s.State.LastSeq:
+		return true // the newest message from this source may be gone
+	}
+	return hasStartTime && p.mayBeFull(s)
+}
+
+// reportPosition reports that a source has got a start sequence, and what the stream may still receive twice.
+func (p planner) reportPosition(s *stream, source string, known bool) {
+	name := s.Config.Name
+	p.report.Change("stream", name, "its source %q gets a start sequence, so that it resumes where it stands", source)
+
+	hasGapsInMemory := s.State.NumDeleted > 0 && s.Config.Storage == server.MemoryStorage
+	switch {
+	case !known && p.mayBeFull(s):
+		p.report.Leave("position", name, "the stream may be full, and the server does not report how far it has read %q; "+
+			"drain it or raise its limits, or it may receive all messages from there again", source)
+	case !known, hasGapsInMemory:
+		p.report.Change("stream", name, "it may receive deleted messages from its source %q again", source)
+	}
+}
+
 // positionIn returns the sequence up to which s has read one of its sources.
 func (p planner) positionIn(s *stream, from *server.StreamSource) (position uint64, known bool) {
-	switch info, origin := sourceInfo(s, from), p.streams[from.Name]; {
-	case origin == nil || origin.State.LastSeq == 0:
+	origin := p.streams[from.Name]
+	if origin == nil || origin.State.LastSeq == 0 {
 		return 0, true
-	case info == nil:
+	}
+
+	info := sourceInfo(s, from)
+	if info == nil {
 		return 0, false
-	case info.Seq > 0:
+	}
+	if info.Seq > 0 {
 		return info.Seq, true
-	case info.Lag == 0 && info.Error == nil && info.Active >= 0 && info.Active < maxSourceSilence && !p.mayBeFull(s):
-		return origin.State.LastSeq, true // older servers report only the lag, which omits a message that waits for room
+	}
+
+	// Older servers report only the lag, which omits a message that waits for room.
+	isLagCurrent := info.Error == nil && info.Active >= 0 && info.Active < maxSourceSilence
+	if isLagCurrent && info.Lag == 0 && !p.mayBeFull(s) {
+		return origin.State.LastSeq, true
 	}
 	return 0, false
 }
@@ -69,10 +96,13 @@ func sourceInfo(s *stream, from *server.StreamSource) *server.StreamSourceInfo {
 	infos := slices.DeleteFunc(slices.Clone(s.Sources), func(info *server.StreamSourceInfo) bool {
 		return info == nil || info.Name != from.Name || info.External != nil
 	})
+	if len(infos) == 1 {
+		return infos[0] // 2.9 omits the filter
+	}
 
 	key := natsserver.SourceKey(from.Name, from.FilterSubject, from.SubjectTransforms)
 	for _, info := range infos {
-		if len(infos) == 1 || natsserver.SourceKey(info.Name, info.FilterSubject, info.SubjectTransforms) == key { // 2.9 omits the filter
+		if natsserver.SourceKey(info.Name, info.FilterSubject, info.SubjectTransforms) == key {
 			return info
 		}
 	}
@@ -83,9 +113,13 @@ func sourceInfo(s *stream, from *server.StreamSource) *server.StreamSourceInfo {
 func (p planner) mayBeFull(s *stream) bool {
 	c := &s.Config
 	messages := int64(s.State.Msgs)
-	bytes := int64(s.State.Bytes)
-	return c.Discard == server.DiscardNew && messages > 0 &&
-		(c.DiscardNewPer || (c.MaxMsgs > 0 && messages >= c.MaxMsgs) || (c.MaxBytes > 0 && bytes+2*p.maxPayload > c.MaxBytes))
+	if c.Discard != server.DiscardNew || messages == 0 {
+		return false
+	}
+
+	atMessageLimit := c.MaxMsgs > 0 && messages >= c.MaxMsgs
+	nearByteLimit := c.MaxBytes > 0 && int64(s.State.Bytes)+2*p.maxPayload > c.MaxBytes
+	return c.DiscardNewPer || atMessageLimit || nearByteLimit
 }
 
 // mayRetrySource reports whether a stream, whose position follows only from its lag, may be about to retry a rejected message.

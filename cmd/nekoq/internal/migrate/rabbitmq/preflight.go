@@ -29,11 +29,14 @@ func (s *source) preflight(ctx context.Context, run *migrate.Run) error {
 
 // awaitNoObstacles repeats a search, and reports the queues that it still finds after the timeout.
 func awaitNoObstacles(ctx context.Context, report *migrate.Report, timeout time.Duration, failure string, find func() (map[string]string, error)) error {
-	for deadline := (time.Time{}); ; {
+	var deadline time.Time // counted from the end of the first search
+	for {
 		obstacles, err := find()
 		switch {
-		case err != nil || len(obstacles) == 0:
+		case err != nil:
 			return err
+		case len(obstacles) == 0:
+			return nil
 		case deadline.IsZero():
 			deadline = time.Now().Add(timeout)
 		case time.Now().After(deadline):
@@ -69,18 +72,33 @@ func (s *source) findObstacles(ctx context.Context, run *migrate.Run, queues []*
 	}
 
 	for i, q := range queues {
-		target, backlog := c.Results[i], s.mover.remaining(q)
-		isFull := target.FreeMessages == 0 || len(s.mover.held[q.stored].waiting) > 0
-		fits := uint64(backlog) <= target.FreeMessages && uint64(sizes[q.stored]) <= target.FreeBytes
-
-		switch deadLetters := q.Messages - q.Ready - q.Unacknowledged; {
-		case deadLetters > 0:
-			obstacles[q.stored] = fmt.Sprintf("RabbitMQ holds %d of its dead letters until a queue takes them; give them a route there, or delete the queue", deadLetters)
-		case target.State == api.DefinitionEqual && ((isFull && q.moved == 0) || (!fits && target.Consumers == 0)):
-			obstacles[q.stored] = fmt.Sprintf("it is too full in NekoQ for the %d messages in RabbitMQ; consume or purge some, or raise its length limit", backlog)
+		if obstacle := s.obstacleOf(q, sizes[q.stored], c.Results[i]); obstacle != "" {
+			obstacles[q.stored] = obstacle
 		}
 	}
 	return obstacles, nil
+}
+
+// obstacleOf returns why a queue cannot be emptied into its target in NekoQ, or "" if it can.
+func (s *source) obstacleOf(q *queue, backlogBytes int64, target api.DefinitionStatus) string {
+	if deadLetters := q.Messages - q.Ready - q.Unacknowledged; deadLetters > 0 {
+		return fmt.Sprintf("RabbitMQ holds %d of its dead letters until a queue takes them; give them a route there, or delete the queue", deadLetters)
+	}
+	if target.State != api.DefinitionEqual {
+		return ""
+	}
+
+	isFull := target.FreeMessages == 0 || len(s.mover.held[q.stored].waiting) > 0
+	hasStalled := isFull && q.moved == 0
+
+	backlog := s.mover.remaining(q)
+	fits := uint64(backlog) <= target.FreeMessages && uint64(backlogBytes) <= target.FreeBytes
+	willStall := !fits && target.Consumers == 0
+
+	if hasStalled || willStall {
+		return fmt.Sprintf("it is too full in NekoQ for the %d messages in RabbitMQ; consume or purge some, or raise its length limit", backlog)
+	}
+	return ""
 }
 
 // reportDelayed names the exchanges in which messages wait. No client can read those.
@@ -95,22 +113,35 @@ func (s *source) reportDelayed(ctx context.Context, report *migrate.Report, exch
 				return err
 			}
 		}
-		var shown struct {
-			Waiting *int `json:"messages_delayed"`
-		}
-
-		switch name, err := s.stored(e.VHost, e.Name), s.get(ctx, pathOf("exchanges", e.VHost, e.Name)+withoutStatistics, &shown); {
-		case errs.Has(err, errs.NotFound):
-		case err != nil:
+		if err := s.reportDelayedIn(ctx, report, e, len(nodes)); err != nil {
 			return err
-		case shown.Waiting == nil:
-			report.Leave("exchange", name, "RabbitMQ does not show whether delayed messages wait in it")
-		case *shown.Waiting > 0:
-			report.Leave("exchange", name, "delayed messages wait in it; move its producers, and keep --follow running until all are due")
-		case len(nodes) != 1:
-			report.Risk("exchange", name, "no delayed message waits on this node, but each of the %d nodes counts only its own; "+
-				"move its producers, and accept this once --dry-run says the same for every node", len(nodes))
 		}
+	}
+	return nil
+}
+
+// reportDelayedIn reports one delayed exchange of a cluster with the given number of nodes.
+func (s *source) reportDelayedIn(ctx context.Context, report *migrate.Report, e resource, nodes int) error {
+	var details struct {
+		Waiting *int `json:"messages_delayed"`
+	}
+	err := s.get(ctx, pathOf("exchanges", e.VHost, e.Name)+withoutStatistics, &details)
+	if errs.Has(err, errs.NotFound) {
+		return nil // it was deleted after the listing
+	}
+	if err != nil {
+		return err
+	}
+
+	name := s.stored(e.VHost, e.Name)
+	switch {
+	case details.Waiting == nil:
+		report.Leave("exchange", name, "RabbitMQ does not show whether delayed messages wait in it")
+	case *details.Waiting > 0:
+		report.Leave("exchange", name, "delayed messages wait in it; move its producers, and keep --follow running until all are due")
+	case nodes != 1:
+		report.Risk("exchange", name, "no delayed message waits on this node, but each of the %d nodes counts only its own; "+
+			"move its producers, and accept this once --dry-run says the same for every node", nodes)
 	}
 	return nil
 }

@@ -113,25 +113,34 @@ func objectsIn(ctx context.Context, run *migrate.Run, host string) (objects []ap
 		}
 	}
 
-	for req, more := (&api.ListQueuesRequest{VirtualHost: host}), true; more; more = req.PageToken != "" {
-		page, err := migrate.Call(ctx, run, &api.ListQueues, req)
+	queues := &api.ListQueuesRequest{VirtualHost: host}
+	for {
+		page, err := migrate.Call(ctx, run, &api.ListQueues, queues)
 		if err != nil {
 			return nil, migrate.IgnoreNotFound(err)
 		}
 		for _, q := range page.Queues {
 			add(api.QueueDefinition, q.Name, q.AMQP != nil)
 		}
-		req.PageToken = page.NextPageToken
+		if page.NextPageToken == "" {
+			break
+		}
+		queues.PageToken = page.NextPageToken
 	}
-	for req, more := (&api.ListTopicsRequest{VirtualHost: host}), true; more; more = req.PageToken != "" {
-		page, err := migrate.Call(ctx, run, &api.ListTopics, req)
+
+	topics := &api.ListTopicsRequest{VirtualHost: host}
+	for {
+		page, err := migrate.Call(ctx, run, &api.ListTopics, topics)
 		if err != nil {
 			return nil, err
 		}
 		for _, t := range page.Topics {
 			add(api.ExchangeDefinition, t.Name, t.Exchange != nil)
 		}
-		req.PageToken = page.NextPageToken
+		if page.NextPageToken == "" {
+			break
+		}
+		topics.PageToken = page.NextPageToken
 	}
 	return objects, nil
 }

@@ -240,8 +240,12 @@ func (r *retrier) finalError(err error) error {
 
 // isServerReason reports whether err is a server's own explanation of why it cannot serve requests.
 func (r *retrier) isServerReason(err error) bool {
-	code, isThrottled := errs.CodeOf(err), errs.Has(errors.Unwrap(err), errs.TooManyRequests) // at the handshake
-	return code == errs.NoLeader || code == errs.NotReady || code == errs.StorageFull || isThrottled || (err != nil && err == r.unavailableErr)
+	switch errs.CodeOf(err) {
+	case errs.NoLeader, errs.NotReady, errs.StorageFull:
+		return true
+	}
+	isThrottled := errs.Has(errors.Unwrap(err), errs.TooManyRequests) // at the handshake
+	return isThrottled || (err != nil && err == r.unavailableErr)
 }
 
 // noResponseError returns the error for a request to which no server responded.

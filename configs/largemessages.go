@@ -33,6 +33,7 @@ func (l *Loaded) fitLargeMessages() {
 
 func raiseDefault[T ~int64](l *Loaded, key string, value *T, to T) {
 	if _, set := l.origins[key]; !set && to > *value {
-		*value, l.origins[key] = to, "default for large messages"
+		*value = to
+		l.origins[key] = "default for large messages"
 	}
 }

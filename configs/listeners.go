@@ -73,8 +73,10 @@ func ListenSettings(host string) (out []string) {
 func (c *Config) openListeners() []listener {
 	return slices.DeleteFunc(slices.Clone(listeners), func(l listener) bool {
 		_, _, err := net.SplitHostPort(c.ListenAddress(l.key))
-		return err != nil || (l.service != "" && !c.Services.On(l.service)) ||
-			(l.needs != "" && c.ListenAddress(l.needs) == "") || (l.clusterOnly && c.Mode != ModeCluster)
+		isServiceOff := l.service != "" && !c.Services.On(l.service)
+		lacksDependency := l.needs != "" && c.ListenAddress(l.needs) == ""
+		lacksCluster := l.clusterOnly && c.Mode != ModeCluster
+		return err != nil || isServiceOff || lacksDependency || lacksCluster
 	})
 }
 

@@ -76,7 +76,8 @@ func (r *blockReader) read(block []byte, isLast bool) (intact []byte, isDamaged 
 		}
 		intact = append(intact, r.accept(rest[:n])...)
 		isDamaged = isDamaged || len(rest) < len(tail)
-		rest, tail = rest[n:], rest[n:]
+		rest = rest[n:]
+		tail = rest
 	}
 	if !isLast {
 		return intact, isDamaged || len(tail) > 0

@@ -188,7 +188,8 @@ func ShutdownAfterFailedStart(srv *server.Server) {
 // StoreCounters returns how many bytes the streams of a started server use, and their limit, which the
 // server has no API to lower. Both must be accessed atomically.
 func StoreCounters(srv *server.Server) (used, limit *int64, err error) {
-	used, limit = jetStreamCounter(srv, "storeUsed"), jetStreamCounter(srv, "storeMax")
+	used = jetStreamCounter(srv, "storeUsed")
+	limit = jetStreamCounter(srv, "storeMax")
 	if used == nil || limit == nil {
 		return nil, nil, errServerVersion
 	}

@@ -82,7 +82,8 @@ func (r *repair) hashOf(path string) hash.Hash64 {
 // open returns the content of a file and its records, and prepares blocks to read them.
 func (r *repair) open(path string, blocks *blockReader) (content, records []byte, err error) {
 	number, _ := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path), ".blk"), 10, 64) // the server names them
-	blocks.hash, blocks.first = r.hashOf(path), r.index.firstIn(number)
+	blocks.hash = r.hashOf(path)
+	blocks.first = r.index.firstIn(number)
 	content, err = os.ReadFile(path)
 	return content, decompress(content), err
 }

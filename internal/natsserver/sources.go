@@ -42,7 +42,8 @@ const PositionsKey = "nekoq-migration-positions"
 func SourceKey(origin, filter string, transforms []server.SubjectTransformConfig) string {
 	var filters, destinations []string
 	for _, t := range transforms {
-		filters, destinations = append(filters, cmp.Or(t.Source, ">")), append(destinations, cmp.Or(t.Destination, ">"))
+		filters = append(filters, cmp.Or(t.Source, ">"))
+		destinations = append(destinations, cmp.Or(t.Destination, ">"))
 	}
 	return origin + " " + cmp.Or(strings.Join(filters, "\f"), filter, ">") + " " + cmp.Or(strings.Join(destinations, "\f"), ">")
 }

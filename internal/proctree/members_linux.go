@@ -88,7 +88,11 @@ func (t *Tree) checkSession(candidates, members map[int]process) {
 	}
 	holder, err := readProcess(t.id.PID)
 	reused := err == nil && holder.startTicks != t.id.StartTicks
-	t.ownsSession = t.id.PID != 0 && !reused && (inSession(members) || (t.ownsSession && inSession(candidates)))
+	if t.id.PID == 0 || reused {
+		t.ownsSession = false
+		return
+	}
+	t.ownsSession = inSession(members) || (t.ownsSession && inSession(candidates))
 }
 
 func (p process) descendsFrom(members map[int]process) bool {

@@ -37,7 +37,10 @@ func record(tag string) (remove func()) {
 	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX) != nil || os.Rename(f.Name(), path) != nil {
 		path = f.Name()
 	}
-	return func() { _, _ = os.Remove(path), f.Close() }
+	return func() {
+		_ = os.Remove(path)
+		_ = f.Close()
+	}
 }
 
 // KillOrphans kills the trees from Run and StartOwned whose owners have died.

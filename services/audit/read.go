@@ -212,17 +212,45 @@ func (m *matcher) isBefore(l *table.Line) bool { return l.Time < m.since }
 func (m *matcher) isAfter(l *table.Line) bool  { return m.until != 0 && l.Time >= m.until }
 
 func (m *matcher) match(l *table.Line) bool {
-	matches := func(want, have string) bool { return want == "" || want == have }
-	if !m.matchAction(l.Action) || m.isBefore(l) || m.isAfter(l) || (m.Revision != 0 && (m.Revision != l.Revision || l.Node != "")) ||
-		!matches(m.Kind, l.Kind) || !m.matchName(l) || !matches(m.From, l.From) || !matches(m.RequestID, l.Request) ||
-		!strings.HasPrefix(l.Name, m.Prefix) || (m.Result != "" && (m.Result == "refused") != (l.ErrorCode != "")) {
-		return false
+	return m.matchAction(l.Action) &&
+		!m.isBefore(l) &&
+		!m.isAfter(l) &&
+		m.matchRevision(l) &&
+		matchField(m.Kind, l.Kind) &&
+		m.matchName(l) &&
+		matchField(m.From, l.From) &&
+		matchField(m.RequestID, l.Request) &&
+		strings.HasPrefix(l.Name, m.Prefix) &&
+		m.matchResult(l) &&
+		m.matchActor(l)
+}
+
+// matchField compares one field, for which an empty filter accepts any value.
+func matchField(want, have string) bool { return want == "" || want == have }
+
+func (m *matcher) matchRevision(l *table.Line) bool {
+	if m.Revision == 0 {
+		return true
 	}
+	return m.Revision == l.Revision && l.Node == ""
+}
+
+func (m *matcher) matchResult(l *table.Line) bool {
+	switch m.Result {
+	case "":
+		return true
+	case "refused":
+		return l.ErrorCode != ""
+	}
+	return l.ErrorCode == ""
+}
+
+func (m *matcher) matchActor(l *table.Line) bool {
 	if m.Who == "" && m.Door == "" {
 		return true
 	}
 	listener, principal := splitActor(l.Actor)
-	return matches(m.Who, principal) && matches(m.Door, listener)
+	return matchField(m.Who, principal) && matchField(m.Door, listener)
 }
 
 // matchAction reports whether the filter names action, in either tense: "delete" or "deleted".
@@ -253,8 +281,11 @@ func (m *matcher) otherActions() (all []string) {
 // matchName reports whether the filter names the entry's resource: as "shop/a" or, if the filter has no
 // kind, also as "key/shop/a".
 func (m *matcher) matchName(l *table.Line) bool {
+	if matchField(m.Name, l.Name) {
+		return true
+	}
 	kind, name, _ := strings.Cut(m.Name, "/")
-	return m.Name == "" || m.Name == l.Name || (m.Kind == "" && kind == l.Kind && name == l.Name)
+	return m.Kind == "" && kind == l.Kind && name == l.Name
 }
 
 // splitActor splits "listener:name". It leaves an actor such as "lease-expired:ID" whole, because that

@@ -114,8 +114,10 @@ func (s *stream) checkContentLength(n int) bool {
 // streaming handler starts immediately, and a unary one when its message has arrived.
 func (c *conn) openStream(id uint32, now int64) {
 	h := &c.header
-	if !h.tooLarge && (h.malformed || (h.pseudo != pseudoMethod|pseudoPath|pseudoScheme && h.pseudo != pseudoAll) ||
-		(c.headerEndsStream && h.contentLength > 0)) {
+	hasPseudoHeaders := h.pseudo == pseudoMethod|pseudoPath|pseudoScheme || h.pseudo == pseudoAll // RFC 9113, section 8.3.1
+	lacksContent := c.headerEndsStream && h.contentLength > 0                                     // RFC 9113, section 8.1.1
+	isMalformed := h.malformed || !hasPseudoHeaders || lacksContent
+	if isMalformed && !h.tooLarge {
 		c.mu.Lock()
 		c.lastStreamID = id
 		c.mu.Unlock()

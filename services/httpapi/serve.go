@@ -106,9 +106,7 @@ func (s *Server) throttleConnection(r *request) {
 // authenticate sets the request's principal from its credentials. A request without credentials stays
 // anonymous, and costs only a few header lookups.
 func (s *Server) authenticate(req *http.Request, r *request) error {
-	hasClientCert := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
-	if s.identify == nil || (!hasClientCert && r.reqHeader["Authorization"] == nil && r.reqHeader["Cookie"] == nil &&
-		r.reqHeader["X-Token"] == nil && !strings.Contains(req.URL.RawQuery, "access_token=")) {
+	if s.identify == nil || !mayHaveCredentials(req, r.reqHeader) {
 		return nil
 	}
 	p, err := s.identify(req)
@@ -118,6 +116,12 @@ func (s *Server) authenticate(req *http.Request, r *request) error {
 	p.Door, p.Request = r.principal.Door, r.id
 	r.principal = p
 	return nil
+}
+
+func mayHaveCredentials(req *http.Request, header http.Header) bool {
+	hasClientCert := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
+	hasHeader := header["Authorization"] != nil || header["Cookie"] != nil || header["X-Token"] != nil
+	return hasClientCert || hasHeader || strings.Contains(req.URL.RawQuery, "access_token=")
 }
 
 // admit counts the request as active, or rejects it if the server is draining or at its concurrency

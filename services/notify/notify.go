@@ -44,8 +44,7 @@ func (d Destination) Check() error {
 	if len(slices.DeleteFunc([]string{d.URL, d.Topic, d.Email}, func(s string) bool { return s == "" })) != 1 {
 		return errs.New(errs.InvalidArgument, "url, topic, email: specify exactly one of them").With(errs.Detail{Field: "url"})
 	}
-	if to, err := url.Parse(d.URL); d.URL != "" &&
-		(err != nil || (to.Scheme != "http" && to.Scheme != "https") || to.Host == "" || len(d.URL) > maxURLBytes) {
+	if d.URL != "" && !isValidURL(d.URL) {
 		return errs.Invalid("url", outgoing.RedactURL(d.URL), "a URL such as https://shop.example/alerts, up to 2048 bytes")
 	}
 	return nil
@@ -146,4 +145,15 @@ func percentEncode(s string) string {
 		out = fmt.Appendf(out, "%%%02X", s[i])
 	}
 	return string(out)
+}
+
+func isValidURL(text string) bool {
+	if len(text) > maxURLBytes {
+		return false
+	}
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+	return (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
 }

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"nekoq/internal/ascii"
 )
 
 const (
@@ -234,7 +236,7 @@ func splitsWord(text string, i int) bool {
 }
 
 func isWordByte(c byte) bool {
-	return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '_' || c >= 0x80
+	return ascii.IsAlnum(c) || c == '_' || c >= 0x80
 }
 
 func isTokenByte(c byte) bool { return isWordByte(c) || strings.IndexByte("-+%~!$*#^", c) >= 0 }

@@ -148,7 +148,9 @@ func (t *Tail) match(number uint64, text string, words []string, minLevel slog.L
 		lower := strings.ToLower(text)
 		for _, w := range words {
 			excluded, negated := strings.CutPrefix(w, "-")
-			if (negated && excluded != "" && strings.Contains(lower, excluded)) || (!negated && !strings.Contains(lower, w)) {
+			hasExcluded := negated && excluded != "" && strings.Contains(lower, excluded)
+			lacksRequired := !negated && !strings.Contains(lower, w)
+			if hasExcluded || lacksRequired {
 				return line, false
 			}
 		}

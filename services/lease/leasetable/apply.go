@@ -152,7 +152,9 @@ func (g *Grant) Encode() []byte {
 func decodeGrant(b []byte) (g Grant, err error) {
 	r := record.NewReader(b)
 	r.Uints(&g.ID, &g.TTL)
-	g.Owner, g.Auto, g.Meta = Owner(r.Byte()), r.Bool(), r.Bytes()
+	g.Owner = Owner(r.Byte())
+	g.Auto = r.Bool()
+	g.Meta = r.Bytes()
 	return g, r.Err("a lease grant")
 }
 

@@ -54,7 +54,9 @@ func applyBegin(tx *state.Tx, p Begin) ([]byte, error) {
 		action = "begin"
 	}
 
-	m.Address, m.Token, m.Batch = p.Address, tx.Next(), 0
+	m.Address = p.Address
+	m.Token = tx.Next()
+	m.Batch = 0
 	m.put(tx, p.System)
 	note(tx, p.System, action, p.Address)
 	return record.Encode(&m), nil

@@ -134,6 +134,7 @@ func (f *Fence) Commit(tx *state.Tx) {
 }
 
 func (f *Fence) commit(tx *state.Tx, m *Record) {
-	m.Batch, m.Position = f.Batch, cmp.Or(f.Position, m.Position)
+	m.Batch = f.Batch
+	m.Position = cmp.Or(f.Position, m.Position)
 	m.put(tx, f.System)
 }

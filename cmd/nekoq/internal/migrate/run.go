@@ -114,8 +114,10 @@ func Call[Q, A any](ctx context.Context, r *Run, op *operation.Call[Q, A], req *
 }
 
 func isOutage(err error) bool {
-	return err != nil && !errs.Has(err, errs.StorageFull) && !errs.Has(err, errs.ServiceOff) &&
-		(errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown) || errs.Has(err, errs.SessionExpired))
+	if err == nil || errs.Has(err, errs.StorageFull) || errs.Has(err, errs.ServiceOff) {
+		return false
+	}
+	return errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown) || errs.Has(err, errs.SessionExpired)
 }
 
 // Track stores objects in the migration's record, or removes those that have Deleted set.

@@ -47,7 +47,8 @@ func (s *Silence) followClock(from, now int64) {
 	}
 
 	shift := s.Rewound.Follow(from, now)
-	s.Starts, s.Ends = s.Starts.Add(shift), s.Ends.Add(shift)
+	s.Starts = s.Starts.Add(shift)
+	s.Ends = s.Ends.Add(shift)
 	if at.Before(s.Starts) {
 		s.Starts = at
 	}
@@ -107,7 +108,8 @@ func applySetSilence(tx *state.Tx, cmd *command.Command, p Silence) ([]byte, err
 	}
 
 	_, exists := tx.Get(Silences, []byte(p.Name))
-	full, cutoff := !exists && len(all) >= api.MaxSilences, time.Unix(0, tx.Time())
+	full := !exists && len(all) >= api.MaxSilences
+	cutoff := time.Unix(0, tx.Time())
 	if !full {
 		cutoff = time.Unix(0, state.RetentionTime(tx, tx.Time())).Add(-silenceRetention)
 	}

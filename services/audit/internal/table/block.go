@@ -175,7 +175,9 @@ func (c *blockCodec) readLine(r *record.Reader, l *Line) {
 		l.After = r.Take(fingerprintBytes)
 	}
 	if flags&hasNode != 0 {
-		l.Node, l.ErrorCode, l.Count = c.readWord(r), c.readWord(r), r.Uint()
+		l.Node = c.readWord(r)
+		l.ErrorCode = c.readWord(r)
+		l.Count = r.Uint()
 	}
 }
 
@@ -194,7 +196,10 @@ func (b *Block) decode(key, value []byte) error {
 		return errs.Damaged("the audit log", "a key has %d bytes", len(key))
 	}
 	r := record.NewReader(value)
-	b.First, b.PrevHash, b.EarlierBytes, b.Lines = binary.BigEndian.Uint64(key), r.Take(hashBytes), r.Uint(), b.Lines[:0]
+	b.First = binary.BigEndian.Uint64(key)
+	b.PrevHash = r.Take(hashBytes)
+	b.EarlierBytes = r.Uint()
+	b.Lines = b.Lines[:0]
 	b.codec.reset()
 
 	for r.Len() > 0 {

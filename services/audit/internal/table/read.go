@@ -162,14 +162,18 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 		next := firstLine + uint64(len(b.Lines))
 		switch {
 		case firstLine != number:
-			v.Broken, v.Reason = number, fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", firstLine, number-1)
+			v.Broken = number
+			v.Reason = fmt.Sprintf("entry %d follows entry %d; the entries between them are missing", firstLine, number-1)
 		case decodeErr != nil:
-			v.Broken, v.Reason = firstLine, decodeErr.Error()
+			v.Broken = firstLine
+			v.Reason = decodeErr.Error()
 		case !bytes.Equal(b.PrevHash, link):
-			v.Broken, v.Reason = firstLine, fmt.Sprintf("the entries before entry %d do not match its chain hash", firstLine)
+			v.Broken = firstLine
+			v.Reason = fmt.Sprintf("the entries before entry %d do not match its chain hash", firstLine)
 		case known.Line >= firstLine && known.Line < next:
 			if sum := HashBlock(key, blockPrefix(value, known.Line-firstLine+1)); !bytes.Equal(sum[:], known.Hash) {
-				v.Broken, v.Reason = known.Line, fmt.Sprintf("entry %d or an earlier one does not match the given head hash", known.Line)
+				v.Broken = known.Line
+				v.Reason = fmt.Sprintf("entry %d or an earlier one does not match the given head hash", known.Line)
 			}
 		}
 		if v.Broken > 0 {
@@ -184,9 +188,11 @@ func Verify(r state.Reader, known Head) (v VerifyResult, err error) {
 	switch {
 	case v.Broken > 0:
 	case v.First == 0 && first.Number > 1:
-		v.Broken, v.Reason = first.Number, fmt.Sprintf("all entries from entry %d on are missing", first.Number)
+		v.Broken = first.Number
+		v.Reason = fmt.Sprintf("all entries from entry %d on are missing", first.Number)
 	case known.Line >= number:
-		v.Broken, v.Reason = number, fmt.Sprintf("all entries from entry %d on are missing: the given head hash is for entry %d",
+		v.Broken = number
+		v.Reason = fmt.Sprintf("all entries from entry %d on are missing: the given head hash is for entry %d",
 			number, known.Line)
 	}
 	v.Head = Head{number - 1, link}

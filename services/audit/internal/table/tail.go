@@ -122,8 +122,12 @@ func appendNotes(tx *state.Tx, cmd *command.Command, notes []state.Note) {
 		if l.Actor = n.By; l.Actor == "" {
 			l.Actor = cmd.Actor
 		}
-		l.Kind, l.Name, l.Action, l.Detail = n.Kind, string(n.Name), n.Action, truncateDetail(n.Detail)
-		l.Before, l.After = t.fingerprint(&before, n.Before), t.fingerprint(&after, n.After)
+		l.Kind = n.Kind
+		l.Name = string(n.Name)
+		l.Action = n.Action
+		l.Detail = truncateDetail(n.Detail)
+		l.Before = t.fingerprint(&before, n.Before)
+		l.After = t.fingerprint(&after, n.After)
 		t.add(tx, &l)
 	}
 	t.flush(tx)

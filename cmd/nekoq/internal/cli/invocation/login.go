@@ -137,7 +137,12 @@ func (s *State) hasLocalNode() bool {
 func (s *State) warnIfShadowed(name, clusterID string) {
 	withoutFlags := State{Env: s.Env}
 	next, err := withoutFlags.selectContext(s.Getenv("NEKOQ_CONTEXT", ""))
-	if err == nil && s.Output != "json" && next.Name != name && (clusterID == "" || next.ClusterID != clusterID) {
+	if err != nil || s.Output == "json" {
+		return
+	}
+
+	isSameCluster := clusterID != "" && next.ClusterID == clusterID
+	if next.Name != name && !isSameCluster {
 		s.Notef("commands here still follow %s; switch with `nekoq context use %s`", next.Source, name)
 	}
 }

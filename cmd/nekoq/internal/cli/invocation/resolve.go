@@ -152,8 +152,10 @@ func (s *State) selectContext(named string) (Connection, error) {
 	}
 
 	file, err := s.Contexts().Load()
-	if err != nil && named == "" && (len(s.given.Endpoints) > 0 || (hasNode && errors.Is(err, fs.ErrPermission))) {
-		return local, nil // the file is not needed, or the node's OS user runs with another user's HOME
+	hasForeignHome := hasNode && errors.Is(err, fs.ErrPermission) // the node's OS user runs with another user's HOME
+	isOptional := named == "" && (len(s.given.Endpoints) > 0 || hasForeignHome)
+	if err != nil && isOptional {
+		return local, nil
 	}
 	if err != nil {
 		return Connection{}, err

@@ -29,7 +29,8 @@ func (a *app) applyVirtualHost(cmd *cobra.Command) {
 		a.applyVirtualHost(sub)
 	}
 
-	run, usage := cmd.RunE, strings.Fields(cmd.Use)[1:]
+	run := cmd.RunE
+	usage := strings.Fields(cmd.Use)[1:]
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if group := strings.Fields(cmd.CommandPath())[2]; a.vhost != "" && (group == "mqtt" || group == "vhosts") {
 			return errs.New(errs.InvalidArgument, "--vhost: nekoq mq %s does not work within a virtual host; leave the flag out", group)

@@ -39,7 +39,7 @@ func New(o migrate.Options) (migrate.Source, error) {
 	switch {
 	case o.User != "" || strings.Contains(o.URL, "@"):
 		return nil, errs.New(errs.InvalidArgument, "Consul has no users; use --source-token instead of --source-user or a user in the URL")
-	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "":
+	case err != nil || !isAgentURL(u):
 		return nil, errs.Invalid("URL", migrate.Redact(o.URL), "one agent, without a path or query, such as http://127.0.0.1:8500")
 	case o.TLS != nil && u.Scheme != "https":
 		return nil, errs.New(errs.InvalidArgument, "--source-ca and --source-cert need a URL that starts with https://")
@@ -190,4 +190,11 @@ func (s *source) dropSnapshot() {
 		s.snapshot.keys.close()
 		s.snapshot = nil
 	}
+}
+
+// isAgentURL reports whether u names an HTTP server, and nothing on it.
+func isAgentURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	endsAfterHost := strings.Trim(u.Path, "/") == "" && u.RawQuery == "" && u.Fragment == ""
+	return isHTTP && u.Hostname() != "" && endsAfterHost
 }

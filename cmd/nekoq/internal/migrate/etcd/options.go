@@ -55,5 +55,10 @@ func parseURL(text string, secure bool) (*url.URL, bool) {
 	}
 
 	u, err := url.Parse(strings.TrimSuffix(text, "/"))
-	return u, err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.Path+u.RawQuery+u.Fragment == ""
+	if err != nil {
+		return nil, false
+	}
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	endsAfterHost := u.Path == "" && u.RawQuery == "" && u.Fragment == ""
+	return u, isHTTP && u.Hostname() != "" && endsAfterHost
 }

@@ -49,8 +49,12 @@ func Load(ctx context.Context, run *migrate.Run, revision uint64, keys Keys) err
 		return sendErr
 	}
 
-	if err != nil || (len(next.keys) == 0 && status.Revision != 0 && status.Revision == revision && status.MinRevision == revision) {
+	if err != nil {
 		return err
+	}
+	isLoaded := status.Revision != 0 && status.Revision == revision && status.MinRevision == revision
+	if isLoaded && len(next.keys) == 0 {
+		return nil
 	}
 	return sendLast(ctx, run, api.ImportRequest{Action: api.ImportLoad, Revision: revision, Keys: next.take()})
 }

@@ -85,10 +85,13 @@ func compareSnapshots(m move, original, copied *snapshot) (differences []differe
 	for previous := ""; want.err == nil && got.err == nil && (want.msg != nil || got.msg != nil); {
 		msg, kind := compareNext(want, got)
 		mirrorIsAhead := m.Config.Mirror != nil && kind == onlyInCopy && msg.Sequence > m.State.LastSeq
-		displaced := (kind == missingInCopy && inCopy.mayHaveRemoved(msg) && msg.Sequence <= m.record.Last) || (kind == onlyInCopy && atSource.mayHaveRemoved(msg))
+		displacedInCopy := kind == missingInCopy && inCopy.mayHaveRemoved(msg) && msg.Sequence <= m.record.Last
+		displacedAtSource := kind == onlyInCopy && atSource.mayHaveRemoved(msg)
 
 		switch {
-		case kind == "" || mirrorIsAhead || displaced || (kind != altered && hasExpired(&m.Config, msg)):
+		case kind == "", mirrorIsAhead, displacedInCopy, displacedAtSource:
+			kind = ""
+		case kind != altered && hasExpired(&m.Config, msg):
 			kind = ""
 		case kind == previous:
 			differences[len(differences)-1].last = msg.Sequence

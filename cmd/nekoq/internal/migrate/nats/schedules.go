@@ -54,7 +54,8 @@ func readFirings(m move, snap *snapshot) (firings, error) {
 		if schedule := header.Get(server.JSScheduler); schedule != "" && msg.Sequence > m.record.Last {
 			f.sequences[msg.Sequence] = schedule
 			f.schedules[schedule] = true
-			f.subjects[schedule], f.subjects[msg.Subject] = true, true
+			f.subjects[schedule] = true
+			f.subjects[msg.Subject] = true
 		} else if header.Get(server.JSSchedulePattern) != "" {
 			f.schedules[msg.Subject] = true
 		}

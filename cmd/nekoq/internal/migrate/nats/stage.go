@@ -44,7 +44,9 @@ func isPausedByMigration(c *server.ConsumerConfig) bool {
 // isTransient reports whether a consumer's client keeps the position itself, and replaces the consumer when
 // it is gone, as ordered consumers and watchers do.
 func isTransient(c *server.ConsumerConfig) bool {
-	return c.Direct || (c.Durable == "" && c.AckPolicy == server.AckNone && (c.MemoryStorage || c.MaxDeliver == 1))
+	isUntracked := c.Durable == "" && c.AckPolicy == server.AckNone
+	isOrdered := isUntracked && (c.MemoryStorage || c.MaxDeliver == 1)
+	return c.Direct || isOrdered
 }
 
 // feedsStream reports whether a consumer belongs to a mirror or source, which sets its position.

@@ -152,7 +152,8 @@ func (t *target) mustKeep(ctx context.Context, record *copyRecord, next map[stri
 	for _, name := range sortedKeys(copied.consumers) {
 		c := copied.consumers[name]
 		hasClient := c.Config.Metadata[stagedKey] == "" || c.NumWaiting > 0 || c.PushBound
-		if !hasClient || isTransient(c.Config) || feedsStream(c.Config) || (next[name] != nil && isPausedByMigration(c.Config)) {
+		staysPaused := next[name] != nil && isPausedByMigration(c.Config)
+		if !hasClient || staysPaused || isTransient(c.Config) || feedsStream(c.Config) {
 			continue
 		}
 

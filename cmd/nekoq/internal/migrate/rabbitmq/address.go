@@ -46,7 +46,8 @@ func parseAddress(o migrate.Options) (*address, error) {
 
 	if o.Management != "" {
 		m, ok := parseURL(o.Management)
-		if !ok || (m.Scheme != "http" && m.Scheme != "https") || m.User != nil || a.amqp == "" {
+		isHTTP := ok && (m.Scheme == "http" || m.Scheme == "https")
+		if !isHTTP || m.User != nil || a.amqp == "" {
 			return nil, errs.Invalid("--source-management", migrate.Redact(o.Management), "http[s]://HOST:PORT[/PREFIX] without credentials, beside an amqp[s] URL")
 		}
 		a.management = m

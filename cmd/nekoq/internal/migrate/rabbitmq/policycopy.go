@@ -42,7 +42,9 @@ func (ps *policies) specOf(p *policy) api.PolicySpec {
 		}
 		return covers
 	}
-	applyTo, definition, want := p.ApplyTo, maps.Clone(p.Definition), coverage(p.ApplyTo, p.Definition, ps.majorVersion)
+	applyTo := p.ApplyTo
+	definition := maps.Clone(p.Definition)
+	want := coverage(p.ApplyTo, p.Definition, ps.majorVersion)
 	maps.DeleteFunc(definition, func(key string, _ any) bool { return !rabbitpolicy.IsKnown(key) })
 
 	if coverage(applyTo, definition, 4 /* as in NekoQ */) != want || want == [3]bool{} {
@@ -144,7 +146,8 @@ func checkPolicies(ctx context.Context, run *migrate.Run, snap *snapshot) (diffe
 		if err != nil {
 			return nil, err
 		}
-		count, different = count+len(snap.policies[host]), slices.Concat(different, diff.set, diff.obsolete)
+		count = count + len(snap.policies[host])
+		different = slices.Concat(different, diff.set, diff.obsolete)
 	}
 	run.Report.Move("policies", int64(count))
 	return different, nil

@@ -99,7 +99,8 @@ func (q deletedQueue) file() []byte {
 		item := map[string]any{"name": vhost.Local(d.Name), "durable": d.Durable, "auto_delete": d.AutoDelete}
 		switch d.Kind {
 		case api.ExchangeDefinition:
-			item["type"], item["internal"] = d.Type, d.Internal
+			item["type"] = d.Type
+			item["internal"] = d.Internal
 		case api.BindingDefinition:
 			kind, _, _ := strings.Cut(destinationOf(d), " ")
 			item = map[string]any{"source": vhost.Local(d.Name), "destination": vhost.Local(d.Destination), "destination_type": kind, "routing_key": d.Key}

@@ -138,9 +138,13 @@ func (p *plan) wasUnbound(d api.Definition) bool {
 	exists := func(key string) bool {
 		return p.states[key] == api.DefinitionEqual || p.states[key] == api.DefinitionOutdated
 	}
+	if d.Kind != api.BindingDefinition || !p.owns(keyOf(d)) || !exists(destinationOf(d)) {
+		return false
+	}
+
 	source := sourceOf(d)
-	return d.Kind == api.BindingDefinition && p.owns(keyOf(d)) && exists(destinationOf(d)) &&
-		(exists(source) || (p.states[source] == api.DefinitionMissing && p.wanted[source].AutoDelete))
+	wasAutoDeleted := p.states[source] == api.DefinitionMissing && p.wanted[source].AutoDelete
+	return exists(source) || wasAutoDeleted
 }
 
 func (p *plan) count(report *migrate.Report) {

@@ -28,16 +28,24 @@ type metaFiles struct {
 
 func streamMeta(dir string) metaFiles { return metaFiles{dir: dir, key: filepath.Base(dir)} }
 
+func consumerMeta(streamDir, name string) metaFiles {
+	return metaFiles{dir: filepath.Join(streamDir, "obs", name), key: filepath.Base(streamDir) + "/" + name}
+}
+
+// consumerMetas returns the consumers that have a metadata file.
 func consumerMetas(streamDir string) (consumers []metaFiles) {
 	for _, path := range glob(streamDir, "obs/*/"+server.JetStreamMetaFile) {
-		dir := filepath.Dir(path)
-		consumers = append(consumers, metaFiles{dir: dir, key: filepath.Base(streamDir) + "/" + filepath.Base(dir)})
+		name := filepath.Base(filepath.Dir(path))
+		consumers = append(consumers, consumerMeta(streamDir, name))
 	}
 	return consumers
 }
 
 func (m metaFiles) path() string    { return filepath.Join(m.dir, server.JetStreamMetaFile) }
 func (m metaFiles) sumPath() string { return filepath.Join(m.dir, server.JetStreamMetaFileSum) }
+
+// statePath returns the file with a consumer's position.
+func (m metaFiles) statePath() string { return filepath.Join(m.dir, "o.dat") }
 
 func (m metaFiles) sumOf(text []byte) []byte {
 	return hex.AppendEncode(nil, checksum(newHash(m.key), text))

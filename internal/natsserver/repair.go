@@ -35,6 +35,9 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 	for _, consumer := range consumerMetas(dir) {
 		err = errors.Join(err, repairConsumer(consumer, config.Retention))
 	}
+	if config.Retention == server.InterestPolicy {
+		err = errors.Join(err, protectBacklogs(dir))
+	}
 
 	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}
 	indexed := modTime(indexPath(dir))

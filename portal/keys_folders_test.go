@@ -199,6 +199,36 @@ func TestExportAndImport(t *testing.T) {
 	require.Contains(t, server.Do("GET", "/v1/warehouse/kv/app/text", ""), `"lease"`, "an import takes a key off its lease")
 }
 
+func TestImportRejectsWhatItWouldLose(t *testing.T) {
+	t.Parallel()
+	server := portaltest.Start(t)
+	server.Do("PUT", "/v1/warehouse/kv/app/old", "1")
+	page := server.Open("/portal/keys/app/")
+	page.Click("Import values …")
+	upload := func(content string) {
+		file := filepath.Join(t.TempDir(), "keys.json")
+		require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
+		page.Upload("File", file)
+	}
+
+	const valid = "\uFEFF" + `{"keys": [{"key": "app/a", "text": "{\"key\": \\"}, {"key": "app/b", "text": "key"}]}`
+	for content, problem := range map[string]string{
+		`{"keys": [{"key": "a", "text": "1"}],` + "\n" + `"keys": []}`:   "Line 2: the field “keys” appears twice",
+		`{"keys": [{"key": "a", "text": "1", "\u0074ext": "2"}]}`:        "the field “text” appears twice",
+		`{"keys": [{"key": "a", "text": "\ud83d"}]}`:                     "a string is not valid Unicode",
+		`{"keys": [{"key": "a", "text": "h` + "\xe4" + `user"}]}`:        "not valid UTF-8",
+		`{"keys": [{"key": "a", "text": "1", "value": "Mg=="}]}`:         "has both “text” and “value”",
+		`{"keys": [{"key": "a", "text": ""}, {"key": "a", "text": ""}]}`: "The key “a” appears twice",
+	} {
+		upload(valid)
+		page.WaitText("2 keys will be written:")
+
+		upload(content)
+		page.WaitText(problem)
+		page.WaitFor("document.querySelector('dialog button.main').disabled")
+	}
+}
+
 // Keys can be read on a node that cannot reach its peers.
 func TestKeysWithoutALeader(t *testing.T) {
 	t.Parallel()

@@ -4,6 +4,7 @@ import {Dialog, Field, Problem} from '../ui/parts.js';
 import {bytesOf, call, exactTextOf, useAction} from '../ui/server.js';
 import {many, t} from '../ui/text.js';
 import {First, putKey, saveFile} from './keys-actions.js';
+import {readJSON} from './keys-json.js';
 
 const mostBytes = 64 << 20;                            // of one file
 const mostOperations = 100, largestPart = 512 << 10; // of one transaction; a larger value goes alone
@@ -33,12 +34,18 @@ export async function exportKeys(folder, chosen) {
 
 // readFile gives the keys of a file, or throws what is wrong with it.
 async function readFile(file) {
-	let data;
-	try { data = JSON.parse(await file.text()); } catch (error) { throw {detail: t`The file is not valid JSON: ${error.message}`}; }
+	const data = await readJSON(file);
 	if (data?.keys?.some?.((k) => k?.key_base64 || k?.flags)) throw {detail: t`The file has binary key names or Consul's flags. Import it with nekoq kv import.`};
 	const good = (k) => typeof k?.key === 'string' && k.key && (typeof k.text === 'string' || typeof k.value === 'string');
 	if (!Array.isArray(data?.keys) || !data.keys.every(good)) {
 		throw {detail: t`The file must have the format of “Export values”: ${'{"keys": [{"key": "app/db", "text": "…"}]}'}.`};
+	}
+
+	const names = new Set();
+	for (const {key, text, value} of data.keys) {
+		if (names.has(key)) throw {detail: t`The key “${key.slice(0, 200)}” appears twice. Remove one.`};
+		if (text !== undefined && value !== undefined) throw {detail: t`The key “${key.slice(0, 200)}” has both “text” and “value”. Remove one.`};
+		names.add(key);
 	}
 	return data.keys;
 }
@@ -94,6 +101,7 @@ const putTogether = (keys, there) => call('POST', '/v1/warehouse/txn', {
 export function Import({folder, close}) {
 	const [found, find] = useState(null), [replace, setReplace] = useState(false), {busy, error, run} = useAction();
 	const read = (e) => e.target.files[0] && run(async () => {
+		find(null); // a rejected file must not leave the previous one ready to import
 		const keys = await readFile(e.target.files[0]);
 		find({keys, there: await compareKeys(keys)});
 	});

@@ -2,7 +2,7 @@ package naming
 
 import (
 	"cmp"
-	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,7 +11,6 @@ import (
 
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
-	"nekoq/naming/internal/table"
 	"nekoq/services/operation"
 )
 
@@ -42,21 +41,27 @@ type cachedResponse struct {
 	used    atomic.Bool
 }
 
-// serviceVersion changes whenever the instances of a service may have changed.
-type serviceVersion struct {
-	change, epoch uint64 // Name.Change and Registry.Epoch
-	rows          *table.Rows
-}
-
-func (s *Service) versionOf(n *registry.Name, d *table.Directory) serviceVersion {
-	return serviceVersion{n.Change(), s.registry.Epoch(), d.Rows(n.Lower())}
-}
-
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
 func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
 	return entry != nil && entry.resp != nil && entry.version == s.versionOf(n, s.directory()) &&
 		(entry.expires.IsZero() || entry.expires.After(s.clock.Now()))
+}
+
+func (s *Service) query(service string, f *api.Filter) (*api.Instances, error) {
+	lower := strings.ToLower(service)
+	if n := s.registry.Find(lower); n != nil {
+		return s.responseFor(n, f)
+	}
+
+	// The service is unknown, so a valid request gets an empty list.
+	if err := api.CheckService("service", service); err != nil {
+		return nil, err
+	}
+	if _, err := compileFilter(f); err != nil {
+		return nil, err
+	}
+	return &api.Instances{Service: service, Area: cmp.Or(f.Area, rootArea), Index: max(s.indexFloor.Load(), 1), Instances: []api.Instance{}}, nil
 }
 
 // responseFor returns the instances of a service that match a filter, from the cache if possible.
@@ -126,25 +131,16 @@ func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *
 	return entry
 }
 
-// nearestArea returns the first of areas in which the service has ephemeral or persistent instances, or
-// areas[0] if it has none.
-func (s *Service) nearestArea(n *registry.Name, areas []string, d *table.Directory) string {
-	i := s.registry.NearestArea(n, areas)
-	for j, area := range areas {
-		if i >= 0 && j >= i {
-			break
-		}
-		has := false
-		d.Instances(area, n.Lower(), func(*table.Instance) { has = true })
-		if has {
-			return area
-		}
+// searchAreas returns the areas that a query searches, nearest first. An unknown or deleted area has no ancestors.
+func (s *Service) searchAreas(area string, exact bool) []string {
+	if area == rootArea || exact {
+		return []string{area}
 	}
-	return areas[max(i, 0)]
+	if levels := s.deps.Levels(area); levels != nil {
+		return levels
+	}
+	return []string{area}
 }
-
-// hashBits is the number of low bits of an index that hold the content hash.
-const hashBits = 20
 
 func hashResponse(out *api.Instances, encoded []byte) uint64 {
 	h := xxhash.Sum64(encoded) + xxhash.Sum64String(out.Area)
@@ -152,27 +148,6 @@ func hashResponse(out *api.Instances, encoded []byte) uint64 {
 		h++
 	}
 	return h
-}
-
-// nextIndex returns the index of a response, which watchers compare to detect changes. Its high bits are
-// newest, the Unix milliseconds of the latest change to a listed instance. Its low bits are the content
-// hash, so different contents have different indexes even across nodes. The time is raised if necessary,
-// so that the index never decreases on this node.
-func (s *Service) nextIndex(newest int64, hash uint64, old *cachedResponse) uint64 {
-	prevIndex := s.indexFloor.Load()
-	if old != nil {
-		if old.hash == hash {
-			return old.index
-		}
-		prevIndex = max(old.index, 1)
-	}
-
-	hash &= 1<<hashBits - 1 // after the comparison, where so few bits would hide one change in a million
-	index := uint64(max(newest, 1))<<hashBits | hash
-	if index <= prevIndex {
-		index = (prevIndex>>hashBits+1)<<hashBits | hash
-	}
-	return index
 }
 
 // cacheResponse stores entry in place of old, which may be nil. cache.mu must be held.
@@ -199,15 +174,6 @@ func (s *Service) clearCache(cache *responseCache) {
 	}
 	clear(cache.byFilter)
 	cache.unfiltered.Store(nil)
-}
-
-func storeMax(to *atomic.Uint64, v uint64) {
-	for {
-		current := to.Load()
-		if current >= v || to.CompareAndSwap(current, v) {
-			return
-		}
-	}
 }
 
 // evictResponses evicts responses that were not used recently, if the cache exceeds Config.AnswerBytes.
@@ -246,95 +212,4 @@ func (s *Service) recountCache() int64 {
 		}
 	})
 	return s.cacheBytes.Add(correction)
-}
-
-// lastGoodList holds the healthy instances from the last time that a service met its protection threshold.
-type lastGoodList struct {
-	list  []candidate
-	since time.Time // when protection began; zero while it is inactive
-}
-
-// applyProtection enforces a service's protection threshold. If too few instances are healthy, it merges
-// the last good list into list, for at most Config.ProtectFor. Deregistered instances are not restored.
-// expires is the end of the protection. cache.mu must be held.
-func (s *Service) applyProtection(
-	n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory,
-) (out []candidate, protected bool, expires time.Time) {
-	definition := d.Service(area, n.Lower())
-	if definition == nil || definition.Protect == 0 {
-		delete(cache.lastGood, area)
-		return list, false, time.Time{}
-	}
-
-	healthy := 0
-	for i := range list {
-		if list[i].isHealthy() && list[i].acceptsTraffic() {
-			healthy++
-		}
-	}
-	g := cache.lastGood[area]
-	if g != nil {
-		g.list = slices.DeleteFunc(slices.Clone(g.list), func(c candidate) bool {
-			_, present := searchByID(list, c.ID)
-			return !present && (c.Persistent || s.registry.WasDeregistered(area, n.Lower(), c.ID))
-		})
-	}
-	if g == nil || float64(healthy) >= definition.Protect*float64(len(g.list)) {
-		if cache.lastGood == nil {
-			cache.lastGood = map[string]*lastGoodList{}
-		}
-		cache.lastGood[area] = &lastGoodList{
-			list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.acceptsTraffic() }),
-		}
-		return list, false, time.Time{}
-	}
-
-	now := s.clock.Now()
-	if g.since.IsZero() {
-		g.since = now
-	}
-	end := g.since.Add(s.cfg.Load().ProtectFor)
-	if !now.Before(end) {
-		return list, false, time.Time{} // protection has expired; serve the actual list
-	}
-	s.protected.Inc()
-	s.protectionDeadlines.add(n.Lower(), end)
-	merged := slices.Clone(list)
-	for _, c := range g.list {
-		if at, present := searchByID(list, c.ID); !present {
-			merged = append(merged, c)
-		} else if !merged[at].isHealthy() {
-			merged[at].Status, merged[at].Reason = c.Status, "protected: "+merged[at].Reason
-		}
-	}
-	sortByID(merged)
-	return merged, true, end
-}
-
-// protectionDeadlines records when the protection of each service expires, so that its watchers are then
-// sent the actual list.
-type protectionDeadlines struct {
-	mu        sync.Mutex
-	byService map[string]time.Time
-}
-
-func (e *protectionDeadlines) add(lower string, at time.Time) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.byService == nil {
-		e.byService = map[string]time.Time{}
-	}
-	e.byService[lower] = at
-}
-
-func (e *protectionDeadlines) popExpired(now time.Time) (out []string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for lower, at := range e.byService {
-		if !now.Before(at) {
-			out = append(out, lower)
-			delete(e.byService, lower)
-		}
-	}
-	return out
 }

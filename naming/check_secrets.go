@@ -160,14 +160,6 @@ func (s *Service) sealChecks(x *registry.Registration) error {
 	return nil
 }
 
-// serviceChecks returns the check of a service's definition, if it has one.
-func (s *Service) serviceChecks(area, lower string) []api.Check {
-	if x := s.directory().Service(area, lower); x != nil && x.Check != nil {
-		return []api.Check{apiCheck(x.Check)}
-	}
-	return nil
-}
-
 // A check is stored redacted, with its checkSecrets under secretsHeader, which is no valid header name and
 // fits every format that holds a check. They are encrypted if the cluster has a key, and otherwise JSON.
 const secretsHeader, secretsPurpose = ":secrets", "naming/check"

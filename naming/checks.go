@@ -15,7 +15,6 @@ import (
 	"nekoq/naming/api"
 	"nekoq/naming/internal/check"
 	"nekoq/naming/internal/registry"
-	"nekoq/naming/internal/table"
 	"nekoq/services/outgoing"
 )
 
@@ -179,28 +178,6 @@ func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, cl
 		spec.lostNode = originNode
 	}
 	return cluster.Owns(xxhash.Sum64String(key.area + "\x00" + key.service + "\x00" + key.id + "\x00" + key.check))
-}
-
-// eachCheckedService calls f once for each area and service that has checks.
-func (s *Service) eachCheckedService(d *table.Directory, f func(area, lower string)) {
-	seen := map[[2]string]bool{}
-	once := func(area, lower string) {
-		if key := [2]string{area, lower}; !seen[key] {
-			seen[key] = true
-			f(area, lower)
-		}
-	}
-	s.registry.EachChecked(once)
-	d.AllInstances(func(area, lower string, x *table.Instance) {
-		if len(x.Checks) > 0 {
-			once(area, lower)
-		}
-	})
-	d.AllServices(func(area, lower string, x *table.Service) {
-		if x.Check != nil {
-			once(area, lower)
-		}
-	})
 }
 
 func (c *checkScheduler) upsertTask(key checkKey, spec *checkSpec, r *api.CheckResult, now time.Time) {

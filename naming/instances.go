@@ -20,62 +20,12 @@ type candidate struct {
 	changed  time.Time // the latest change to its registration, check status or override; the same on all nodes
 }
 
-// collectInstances returns the ephemeral and persistent instances of a service in an area, sorted by ID,
-// with check results and overrides applied. name is nil if the registry does not know the service.
-func (s *Service) collectInstances(name *registry.Name, lower, area string, d *table.Directory) (displayName string, list []candidate) {
-	displayName = lower
-	if name != nil {
-		entries := s.registry.List(name, area)
-		if entries.Len() > 0 {
-			displayName = entries.DisplayName
-		}
-		list = make([]candidate, entries.Len())
-		for i := range list {
-			s.readEphemeral(entries, i, &list[i])
-		}
-	}
-
-	// A persistent instance shadows an ephemeral one with the same ID.
-	ephemeral := len(list)
-	d.Instances(area, lower, func(x *table.Instance) {
-		c := s.readPersistent(area, lower, x)
-		if at, ok := searchByID(list[:ephemeral], x.ID); ok {
-			list[at] = c
-			return
-		}
-		if len(list) == 0 {
-			displayName = x.Service
-		}
-		list = append(list, c)
-	})
-	if ephemeral > 0 && len(list) > ephemeral {
-		sortByID(list)
-	}
-
-	definition := d.Service(area, lower)
-	for i := range list {
-		list[i].Service = displayName
-		s.evaluate(&list[i], lower, definition, d)
-	}
-	return displayName, list
-}
-
 func sortByID(list []candidate) {
 	slices.SortFunc(list, func(a, b candidate) int { return strings.Compare(a.ID, b.ID) })
 }
 
 func searchByID(sorted []candidate, id string) (at int, found bool) {
 	return sort.Find(len(sorted), func(i int) int { return strings.Compare(id, sorted[i].ID) })
-}
-
-// evaluate applies an instance's check results and override. definition may be nil.
-func (s *Service) evaluate(c *candidate, lower string, definition *table.Service, d *table.Directory) {
-	if definition != nil && definition.Check != nil && len(c.Checks) == 0 {
-		c.Checks = []api.Check{apiCheck(definition.Check)}
-		addResults(&c.Instance, s.registry.Results(c.Area, lower, c.ID))
-	}
-	aggregateHealth(&c.Instance)
-	s.applyOverride(c, c.Area, lower, d)
 }
 
 func (s *Service) readEphemeral(entries *registry.Listing, i int, c *candidate) {
@@ -89,26 +39,6 @@ func (s *Service) readEphemeral(entries *registry.Listing, i int, c *candidate) 
 	for _, r := range results {
 		c.changed = later(c.changed, r.Since)
 	}
-}
-
-func (s *Service) readPersistent(area, lower string, x *table.Instance) candidate {
-	c := candidate{Instance: apiInstance(area, x), changed: time.Unix(0, x.Time).UTC()}
-	addResults(&c.Instance, s.registry.Results(area, lower, x.ID))
-	return c
-}
-
-// findInstance returns a persistent or ephemeral instance, without its override.
-func (s *Service) findInstance(area, lower, id string) (api.Instance, bool) {
-	if x := s.directory().Instance(area, lower, id); x != nil {
-		return s.readPersistent(area, lower, x).Instance, true
-	}
-	entries := s.registry.ListOne(area, lower, id)
-	if entries.Len() == 0 {
-		return api.Instance{}, false
-	}
-	var c candidate
-	s.readEphemeral(entries, 0, &c)
-	return c.Instance, true
 }
 
 // initialStatus returns the status that a check has before its first result.

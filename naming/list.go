@@ -221,19 +221,6 @@ func (s *Service) cachedCounts(n *registry.Name, lower, area string, d *table.Di
 	return counts
 }
 
-func (s *Service) countInstances(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
-	_, list := s.collectInstances(n, lower, area, d)
-	counts := healthCounts{instances: len(list)}
-	for i := range list {
-		if !list[i].acceptsTraffic() {
-			counts.offline++
-		} else if list[i].isHealthy() {
-			counts.healthy++
-		}
-	}
-	return counts
-}
-
 // listWatcher is the stream source of WatchList.
 type listWatcher struct {
 	s     *Service

@@ -20,22 +20,6 @@ func (s *Service) Query(ctx context.Context, req *api.QueryRequest) (*api.Instan
 	return s.query(req.Service, &req.Filter)
 }
 
-func (s *Service) query(service string, f *api.Filter) (*api.Instances, error) {
-	lower := strings.ToLower(service)
-	if n := s.registry.Find(lower); n != nil {
-		return s.responseFor(n, f)
-	}
-
-	// The service is unknown, so a valid request gets an empty list.
-	if err := api.CheckService("service", service); err != nil {
-		return nil, err
-	}
-	if _, err := compileFilter(f); err != nil {
-		return nil, err
-	}
-	return &api.Instances{Service: service, Area: cmp.Or(f.Area, rootArea), Index: max(s.indexFloor.Load(), 1), Instances: []api.Instance{}}, nil
-}
-
 var errTooManyServices = operation.ResponseTooLarge(operation.MaxResponseBytes, "query fewer services in one request")
 
 // QueryMany returns the instances of several services.

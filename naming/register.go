@@ -251,12 +251,6 @@ func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*
 	return &api.Deregistered{Instances: s.deregisterEphemeral(ctx, area, lower, req.ID)}, nil
 }
 
-func (s *Service) deregisterEphemeral(ctx context.Context, area, lower, id string) (removed int) {
-	chunk, removed := s.registry.Deregister(area, lower, id)
-	s.pushTombstones(ctx, chunk)
-	return removed
-}
-
 // DeregisterClient removes all instances of a client. Knowing its ID proves nothing, because queries return it.
 func (s *Service) DeregisterClient(ctx context.Context, req *api.DeregisterClientRequest) (*api.Deregistered, error) {
 	client := s.registry.FindClient(s.callingHost(ctx).client(req.Client), auth.FromContext(ctx).Name)
@@ -330,23 +324,6 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 	return &operation.Empty{}, nil
 }
 
-// setResult stores the result of a check. A node stores only what differs from its copy, so the others must learn
-// of a new status at once.
-func (s *Service) setResult(ctx context.Context, in *api.Instance, result registry.Result, initial registry.Status) {
-	isKnown := func(r api.CheckResult) bool {
-		return r.Name == result.Check && registry.StatusOf(r.Status) == result.Status && (r.Output == result.Output || len(in.Results) == 1)
-	}
-	if slices.ContainsFunc(in.Checks, isTTL) && !slices.ContainsFunc(in.Results, isKnown) {
-		defer s.lockResults(ctx, in)()
-	}
-	s.registry.SetResult(in.Area, in.Service, in.ID, result, initial)
-}
-
-// lockResults guards the one entry that has the results of all checks of an instance.
-func (s *Service) lockResults(ctx context.Context, in *api.Instance) (unlock func()) {
-	return s.LockInstances(ctx, registry.OwnClient(in.Area, strings.ToLower(in.Service), in.ID))
-}
-
 // LockInstances excludes the other nodes' callers with the same key, and gives this node their changes of
 // ephemeral instances. That holds among the nodes that reach each other; it needs no quorum.
 func (s *Service) LockInstances(ctx context.Context, key string) (unlock func()) {
@@ -354,13 +331,6 @@ func (s *Service) LockInstances(ctx context.Context, key string) (unlock func())
 		return func() {}
 	}
 	return s.mesh.Lock(ctx, key)
-}
-
-// pushTombstones sends a deregistration to the peers, and waits briefly for one of them to acknowledge it.
-func (s *Service) pushTombstones(ctx context.Context, chunk []byte) {
-	if s.mesh != nil {
-		s.mesh.Push(ctx, chunk)
-	}
 }
 
 // hostPort returns an instance's first address and its port, the form by which overrides and checks refer to it.

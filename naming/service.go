@@ -211,22 +211,6 @@ func (s *Service) HandOver(ctx context.Context) error {
 	return s.mesh.HandOver(ctx)
 }
 
-// directory returns this node's current view of the replicated definitions, overrides and persistent instances.
-func (s *Service) directory() *table.Directory {
-	return s.deps.Replica.Current(table.IndexName).(*table.Directory)
-}
-
-// searchAreas returns the areas that a query searches, nearest first. An unknown or deleted area has no ancestors.
-func (s *Service) searchAreas(area string, exact bool) []string {
-	if area == rootArea || exact {
-		return []string{area}
-	}
-	if levels := s.deps.Levels(area); levels != nil {
-		return levels
-	}
-	return []string{area}
-}
-
 const rootArea = "default"
 
 // followState invalidates cached responses and wakes watchers when the replicated state changes.

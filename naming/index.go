@@ -1,0 +1,38 @@
+package naming
+
+import (
+	"sync/atomic"
+)
+
+// hashBits is the number of low bits of an index that hold the content hash.
+const hashBits = 20
+
+// nextIndex returns the index of a response, which watchers compare to detect changes. Its high bits are
+// newest, the Unix milliseconds of the latest change to a listed instance. Its low bits are the content
+// hash, so different contents have different indexes even across nodes. The time is raised if necessary,
+// so that the index never decreases on this node.
+func (s *Service) nextIndex(newest int64, hash uint64, old *cachedResponse) uint64 {
+	prevIndex := s.indexFloor.Load()
+	if old != nil {
+		if old.hash == hash {
+			return old.index
+		}
+		prevIndex = max(old.index, 1)
+	}
+
+	hash &= 1<<hashBits - 1 // after the comparison, where so few bits would hide one change in a million
+	index := uint64(max(newest, 1))<<hashBits | hash
+	if index <= prevIndex {
+		index = (prevIndex>>hashBits+1)<<hashBits | hash
+	}
+	return index
+}
+
+func storeMax(to *atomic.Uint64, v uint64) {
+	for {
+		current := to.Load()
+		if current >= v || to.CompareAndSwap(current, v) {
+			return
+		}
+	}
+}

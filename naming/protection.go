@@ -1,0 +1,101 @@
+package naming
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"nekoq/naming/internal/registry"
+	"nekoq/naming/internal/table"
+)
+
+// lastGoodList holds the healthy instances from the last time that a service met its protection threshold.
+type lastGoodList struct {
+	list  []candidate
+	since time.Time // when protection began; zero while it is inactive
+}
+
+// applyProtection enforces a service's protection threshold. If too few instances are healthy, it merges
+// the last good list into list, for at most Config.ProtectFor. Deregistered instances are not restored.
+// expires is the end of the protection. cache.mu must be held.
+func (s *Service) applyProtection(
+	n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory,
+) (out []candidate, protected bool, expires time.Time) {
+	definition := d.Service(area, n.Lower())
+	if definition == nil || definition.Protect == 0 {
+		delete(cache.lastGood, area)
+		return list, false, time.Time{}
+	}
+
+	healthy := 0
+	for i := range list {
+		if list[i].isHealthy() && list[i].acceptsTraffic() {
+			healthy++
+		}
+	}
+	g := cache.lastGood[area]
+	if g != nil {
+		g.list = slices.DeleteFunc(slices.Clone(g.list), func(c candidate) bool {
+			_, present := searchByID(list, c.ID)
+			return !present && (c.Persistent || s.registry.WasDeregistered(area, n.Lower(), c.ID))
+		})
+	}
+	if g == nil || float64(healthy) >= definition.Protect*float64(len(g.list)) {
+		if cache.lastGood == nil {
+			cache.lastGood = map[string]*lastGoodList{}
+		}
+		cache.lastGood[area] = &lastGoodList{
+			list: slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isHealthy() || !c.acceptsTraffic() }),
+		}
+		return list, false, time.Time{}
+	}
+
+	now := s.clock.Now()
+	if g.since.IsZero() {
+		g.since = now
+	}
+	end := g.since.Add(s.cfg.Load().ProtectFor)
+	if !now.Before(end) {
+		return list, false, time.Time{} // protection has expired; serve the actual list
+	}
+	s.protected.Inc()
+	s.protectionDeadlines.add(n.Lower(), end)
+	merged := slices.Clone(list)
+	for _, c := range g.list {
+		if at, present := searchByID(list, c.ID); !present {
+			merged = append(merged, c)
+		} else if !merged[at].isHealthy() {
+			merged[at].Status, merged[at].Reason = c.Status, "protected: "+merged[at].Reason
+		}
+	}
+	sortByID(merged)
+	return merged, true, end
+}
+
+// protectionDeadlines records when the protection of each service expires, so that its watchers are then
+// sent the actual list.
+type protectionDeadlines struct {
+	mu        sync.Mutex
+	byService map[string]time.Time
+}
+
+func (e *protectionDeadlines) add(lower string, at time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.byService == nil {
+		e.byService = map[string]time.Time{}
+	}
+	e.byService[lower] = at
+}
+
+func (e *protectionDeadlines) popExpired(now time.Time) (out []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for lower, at := range e.byService {
+		if !now.Before(at) {
+			out = append(out, lower)
+			delete(e.byService, lower)
+		}
+	}
+	return out
+}

@@ -44,7 +44,7 @@ type cachedResponse struct {
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
 func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
-	return entry != nil && entry.resp != nil && entry.version == s.versionOf(n, s.directory()) &&
+	return entry != nil && entry.resp != nil && entry.version == s.catalog.versionOf(n, s.catalog.directory()) &&
 		(entry.expires.IsZero() || entry.expires.After(s.clock.Now()))
 }
 
@@ -100,12 +100,12 @@ func (s *Service) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, 
 // buildResponse builds the response that replaces old, which may be nil. cache.mu must be held.
 func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *compiledFilter, old *cachedResponse) *cachedResponse {
 	// Read the change counters before the data, so that a concurrent change invalidates the response.
-	d := s.directory()
-	entry := &cachedResponse{version: s.versionOf(n, d)}
+	d := s.catalog.directory()
+	entry := &cachedResponse{version: s.catalog.versionOf(n, d)}
 	entry.used.Store(true)
 	area := cmp.Or(filter.Area, rootArea)
-	resolvedArea := s.nearestArea(n, s.searchAreas(area, filter.Exact), d)
-	displayName, list := s.collectInstances(n, n.Lower(), resolvedArea, d)
+	resolvedArea := s.catalog.nearestArea(n, s.searchAreas(area, filter.Exact), d)
+	displayName, list := s.catalog.collectInstances(n, n.Lower(), resolvedArea, d)
 	list, protected, expires := s.applyProtection(n, cache, resolvedArea, list, d)
 	entry.expires = expires
 

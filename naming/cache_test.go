@@ -32,6 +32,7 @@ func newTestService(t *testing.T, cfg Config) *Service {
 	s.cfg.Store(&cfg)
 	s.list.init()
 	s.registry = registry.New(registry.Options{Node: "a", Run: 1, Now: s.clock.Now, ChangeLogSize: 16, HistorySize: 16, NewCache: func() any { return &responseCache{} }})
+	s.catalog = &catalog{registry: s.registry, replica: s.deps.Replica}
 	return s
 }
 

@@ -145,12 +145,12 @@ func (s *Service) sealChecks(x *registry.Registration) error {
 	}
 
 	lower := strings.ToLower(x.Service)
-	old, _ := s.findInstance(x.Area, lower, x.Spec.ID)
+	old, _ := s.catalog.findInstance(x.Area, lower, x.Spec.ID)
 	stored := slices.DeleteFunc(slices.Clone(old.Checks), func(c api.Check) bool {
 		targetsInstance := c.Target == "" || c.Target[0] == '/'
 		return targetsInstance && hostPort(&old.InstanceSpec) != hostPort(x.Spec)
 	})
-	stored = append(stored, s.serviceChecks(x.Area, lower)...)
+	stored = append(stored, s.catalog.serviceChecks(x.Area, lower)...)
 
 	for i := range x.Spec.Checks {
 		if err := s.sealCheck("checks", &x.Spec.Checks[i], stored); err != nil {

@@ -97,7 +97,7 @@ func TestPlainAndOldSecretsOfChecksGetTheNewestKey(t *testing.T) {
 			key := seal.NewKey()
 			s.deps.Keys.Add(key)
 			time.Sleep(15 * time.Second)
-			in, _ := s.findInstance(rootArea, "shop", "ephemeral")
+			in, _ := s.catalog.findInstance(rootArea, "shop", "ephemeral")
 			opened, err := (&Service{deps: Deps{Keys: seal.NewKeyring(key)}}).openCheck(in.Checks[0])
 			require.NoError(t, err)
 			require.Equal(t, check, opened)

@@ -119,13 +119,13 @@ type checkPlan struct {
 
 // planChecks creates or updates the tasks of the checks that this node owns, and deletes all other tasks.
 func (s *Service) planChecks(c *checkScheduler, now time.Time) {
-	d, cluster := s.directory(), s.clusterView()
+	d, cluster := s.catalog.directory(), s.clusterView()
 	wanted, plans := map[checkKey]bool{}, map[[2]string]checkPlan{}
-	s.eachCheckedService(d, func(area, lower string) {
+	s.catalog.eachCheckedService(d, func(area, lower string) {
 		name := s.registry.Find(lower)
 		next := checkPlan{live: cluster.LiveHash}
 		if name != nil {
-			next.version = s.versionOf(name, d)
+			next.version = s.catalog.versionOf(name, d)
 		}
 		old, known := c.plans[[2]string{area, lower}]
 		if known && name != nil && old.version == next.version && old.live == next.live {
@@ -136,7 +136,7 @@ func (s *Service) planChecks(c *checkScheduler, now time.Time) {
 			return
 		}
 
-		_, list := s.collectInstances(name, lower, area, d)
+		_, list := s.catalog.collectInstances(name, lower, area, d)
 		for i := range list {
 			for j := range list[i].Results {
 				r := &list[i].Results[j]
@@ -211,7 +211,7 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	if !decided {
 		return
 	}
-	in, exists := s.findInstance(t.key.area, t.key.service, t.key.id)
+	in, exists := s.catalog.findInstance(t.key.area, t.key.service, t.key.id)
 	if !exists {
 		return // deregistered meanwhile
 	}
@@ -222,7 +222,7 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	}
 
 	initial := registry.StatusOf(initialStatus(&spec.check, spec.persistent))
-	s.setResult(s.ctx, &in, registry.Result{
+	s.catalog.setResult(s.ctx, &in, registry.Result{
 		Check: t.key.check, Status: registry.StatusOf(status), Output: output, Since: now.UTC(), Node: s.deps.NodeID,
 	}, initial)
 
@@ -232,6 +232,6 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	case t.criticalSince.IsZero():
 		t.criticalSince = now
 	case spec.check.RemoveAfter > 0 && !spec.persistent && now.Sub(t.criticalSince) >= time.Duration(spec.check.RemoveAfter):
-		s.deregisterEphemeral(context.WithoutCancel(s.ctx), t.key.area, t.key.service, t.key.id)
+		s.catalog.deregisterEphemeral(context.WithoutCancel(s.ctx), t.key.area, t.key.service, t.key.id)
 	}
 }

@@ -61,10 +61,10 @@ func (s *Service) findServices(_ context.Context, q *console.Query) error {
 
 // findInstances searches instance IDs and addresses.
 func (s *Service) findInstances(_ context.Context, q *console.Query) error {
-	d := s.directory()
+	d := s.catalog.directory()
 	for _, x := range s.registry.Summaries() {
 		lower := strings.ToLower(x.DisplayName)
-		displayName, list := s.collectInstances(s.registry.Find(lower), lower, x.Area, d)
+		displayName, list := s.catalog.collectInstances(s.registry.Find(lower), lower, x.Area, d)
 		for i := range list {
 			if !q.Go([]byte(displayName)) {
 				return nil
@@ -138,7 +138,7 @@ func (s *Service) downNotice(x *api.Service) console.Notice {
 	default:
 		n.Text += " has no healthy instance"
 		lower := strings.ToLower(x.Name)
-		_, list := s.collectInstances(s.registry.Find(lower), lower, x.Area, s.directory())
+		_, list := s.catalog.collectInstances(s.registry.Find(lower), lower, x.Area, s.catalog.directory())
 		if i := slices.IndexFunc(list, func(c candidate) bool { return !c.isHealthy() }); i >= 0 {
 			n.Text += " (" + list[i].Reason + ")"
 		}

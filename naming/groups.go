@@ -32,7 +32,7 @@ func (s *Service) ReadGroup(ctx context.Context, g Group) (list []api.Instance, 
 	}
 	view.Release()
 
-	d := s.directory()
+	d := s.catalog.directory()
 	if head := d.Instance(g.Area, g.Service, g.ID); head != nil {
 		list, revision = append(list, apiInstance(g.Area, head)), head.Revision
 	}

@@ -59,7 +59,7 @@ func (s *Service) checkOwnInstance(host hostName, area, lower, id string) error 
 			"id: the key of host %q may use only the instance ID %q, not %q; authenticate as a user for other instances",
 			host, host, id).With(detail)
 	}
-	if x, ok := s.findInstance(area, lower, id); ok && !strings.HasPrefix(x.Client, host.clientPrefix()) {
+	if x, ok := s.catalog.findInstance(area, lower, id); ok && !strings.HasPrefix(x.Client, host.clientPrefix()) {
 		return errs.New(errs.Forbidden, "id: instance %q of service %q does not belong to the host of that name; deregister it as a user first",
 			id, lower).With(detail)
 	}
@@ -123,7 +123,7 @@ func (s *Service) registerForHost(
 func (s *Service) deregisterForbidden(ctx context.Context, host hostName, client string) {
 	for _, x := range s.ClientInstances(client, true /* exact */) {
 		if x.ID == string(host) && errs.Has(s.deps.Hosts.CheckInstance(ctx, x.Area, strings.ToLower(x.Service)), errs.Forbidden) {
-			s.deregisterEphemeral(ctx, x.Area, strings.ToLower(x.Service), x.ID)
+			s.catalog.deregisterEphemeral(ctx, x.Area, strings.ToLower(x.Service), x.ID)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func (s *Service) sweepOrphans(ctx context.Context, _ uint64) {
 // key register them.
 func (s *Service) deregisterOrphans(ctx context.Context) {
 	ctx = replica.AsNode(ctx, "naming")
-	s.directory().AllInstances(func(area, lower string, x *table.Instance) {
+	s.catalog.directory().AllInstances(func(area, lower string, x *table.Instance) {
 		if !s.deps.Hosts.WasRemoved(ctx, x.Actor, x.Revision) {
 			return
 		}

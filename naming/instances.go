@@ -28,7 +28,8 @@ func searchByID(sorted []candidate, id string) (at int, found bool) {
 	return sort.Find(len(sorted), func(i int) int { return strings.Compare(id, sorted[i].ID) })
 }
 
-func (s *Service) readEphemeral(entries *registry.Listing, i int, c *candidate) {
+// readEphemeral fills c with entry i of a listing, and with its check results.
+func (c *candidate) readEphemeral(entries *registry.Listing, i int) {
 	entries.Read(i, &c.Instance)
 	c.changed = c.Registered
 	if entries.Status(i) == registry.Critical {
@@ -94,7 +95,7 @@ func isConsulMaintenance(check string) bool {
 
 // applyOverride applies the operator's override of an instance, if any. An override by ID takes
 // precedence over one by address and port.
-func (s *Service) applyOverride(c *candidate, area, lower string, d *table.Directory) {
+func (c *candidate) applyOverride(area, lower string, d *table.Directory) {
 	if !d.HasEdits() {
 		return
 	}

@@ -59,7 +59,7 @@ func (s *Service) listingOf(area string) *listing {
 	l.listingsMu.Lock()
 	defer l.listingsMu.Unlock()
 
-	if d := s.directory(); l.changes < changes || l.directory != d || len(l.listings) > maxAreas {
+	if d := s.catalog.directory(); l.changes < changes || l.directory != d || len(l.listings) > maxAreas {
 		l.listings, l.changes, l.directory = map[string]*listing{}, s.changes.Load(), d
 	}
 	if l.listings[area] == nil {
@@ -182,7 +182,7 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 // recountHealthy corrects the counts of the services that have checks, overrides or persistent instances.
 // allServices considers only registrations and heartbeats.
 func (s *Service) recountHealthy(list []api.Service) {
-	d := s.directory()
+	d := s.catalog.directory()
 	for i := range list {
 		x := &list[i]
 		lower := strings.ToLower(x.Name)
@@ -203,18 +203,18 @@ type healthCounts struct {
 // cachedCounts is countInstances with a cache. n is nil if the registry does not know the service.
 func (s *Service) cachedCounts(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
 	if n == nil {
-		return s.countInstances(nil, lower, area, d)
+		return s.catalog.countInstances(nil, lower, area, d)
 	}
 	cache := cacheOf(n)
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 
 	counts := cache.counts[area]
-	if version := s.versionOf(n, d); counts.version != version {
+	if version := s.catalog.versionOf(n, d); counts.version != version {
 		if cache.counts == nil || len(cache.counts) > maxAreas {
 			cache.counts = map[string]healthCounts{}
 		}
-		counts = s.countInstances(n, lower, area, d)
+		counts = s.catalog.countInstances(n, lower, area, d)
 		counts.version = version
 		cache.counts[area] = counts
 	}

@@ -39,13 +39,14 @@ func (s *Service) QueryInstance(ctx context.Context, ref *api.RegisteredInstance
 		return nil, err
 	}
 	lower := strings.ToLower(ref.Service)
-	in, exists := s.findInstance(ref.Area, lower, ref.ID)
+	in, exists := s.catalog.findInstance(ref.Area, lower, ref.ID)
 	if !exists {
 		return nil, nil
 	}
 
-	c, d := candidate{Instance: in}, s.directory()
-	s.evaluate(&c, lower, d.Service(ref.Area, lower), d)
+	c := candidate{Instance: in}
+	d := s.catalog.directory()
+	s.catalog.evaluate(&c, lower, d.Service(ref.Area, lower), d)
 	c.Results = redactResults(c.Results)
 	return &c.Instance, nil
 }

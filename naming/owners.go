@@ -77,7 +77,7 @@ func (s *Service) authorizeRegistration(ctx context.Context, client string, x *r
 		return err
 	}
 
-	if old, _ := s.findInstance(x.Area, lower, x.Spec.ID); old.Data == x.Spec.Data && (!namesAgent || old.Client == client) {
+	if old, _ := s.catalog.findInstance(x.Area, lower, x.Spec.ID); old.Data == x.Spec.Data && (!namesAgent || old.Client == client) {
 		return nil
 	}
 	return auth.Require(ctx, s.deps.Auth, demandOn(ctx, x.Area, consulNodes, ""))

@@ -107,7 +107,7 @@ func (s *Service) dropStaleResults(ctx context.Context, x *registry.Registration
 		return
 	}
 	lower := strings.ToLower(x.Service)
-	old, ok := s.findInstance(x.Area, lower, x.Spec.ID)
+	old, ok := s.catalog.findInstance(x.Area, lower, x.Spec.ID)
 	if !ok {
 		return
 	}
@@ -117,7 +117,7 @@ func (s *Service) dropStaleResults(ctx context.Context, x *registry.Registration
 		return slices.ContainsFunc(old.Checks, isNamed) && slices.ContainsFunc(x.Spec.Checks, isNamed)
 	}
 	if slices.ContainsFunc(s.registry.Results(x.Area, lower, x.Spec.ID), func(r registry.Result) bool { return !keep(r.Check) }) {
-		defer s.lockResults(ctx, &old)()
+		defer s.catalog.lockResults(ctx, &old)()
 		s.registry.KeepResults(x.Area, lower, x.Spec.ID, keep)
 	}
 }
@@ -154,7 +154,7 @@ func (s *Service) registryClient(client string, list []registry.Registration) st
 
 // rejectShadowed rejects an ephemeral instance that a persistent instance with the same ID would shadow.
 func (s *Service) rejectShadowed(list []registry.Registration) error {
-	d := s.directory()
+	d := s.catalog.directory()
 	for _, x := range list {
 		if d.Instance(x.Area, strings.ToLower(x.Service), x.Spec.ID) != nil {
 			return errs.New(errs.Conflict,
@@ -242,13 +242,13 @@ func (s *Service) Deregister(ctx context.Context, req *api.DeregisterRequest) (*
 		return nil, err
 	}
 
-	if s.directory().Instance(area, lower, req.ID) != nil {
+	if s.catalog.directory().Instance(area, lower, req.ID) != nil {
 		return s.deregisterPersistent(ctx, area, lower, req.ID)
 	}
 	if _, err := s.authorizeInstance(ctx, area, lower, req.ID); err != nil {
 		return nil, err
 	}
-	return &api.Deregistered{Instances: s.deregisterEphemeral(ctx, area, lower, req.ID)}, nil
+	return &api.Deregistered{Instances: s.catalog.deregisterEphemeral(ctx, area, lower, req.ID)}, nil
 }
 
 // DeregisterClient removes all instances of a client. Knowing its ID proves nothing, because queries return it.
@@ -259,7 +259,7 @@ func (s *Service) DeregisterClient(ctx context.Context, req *api.DeregisterClien
 	}
 
 	chunk, removed := s.registry.DeregisterClient(client)
-	s.pushTombstones(ctx, chunk)
+	s.catalog.pushTombstones(ctx, chunk)
 	return &api.Deregistered{Instances: removed}, nil
 }
 
@@ -285,7 +285,7 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 	if err != nil {
 		return nil, err
 	}
-	x, ok := s.findInstance(area, lower, req.ID)
+	x, ok := s.catalog.findInstance(area, lower, req.ID)
 	if !ok {
 		return nil, errRegisterAgain(registry.OwnClient(area, lower, req.ID))
 	}
@@ -320,17 +320,14 @@ func (s *Service) Report(ctx context.Context, req *api.ReportRequest) (*operatio
 		Since:  s.clock.Now().UTC(),
 		Node:   s.deps.NodeID,
 	}
-	s.setResult(ctx, &x, result, registry.StatusOf(initialStatus(check, x.Persistent)))
+	s.catalog.setResult(ctx, &x, result, registry.StatusOf(initialStatus(check, x.Persistent)))
 	return &operation.Empty{}, nil
 }
 
 // LockInstances excludes the other nodes' callers with the same key, and gives this node their changes of
 // ephemeral instances. That holds among the nodes that reach each other; it needs no quorum.
 func (s *Service) LockInstances(ctx context.Context, key string) (unlock func()) {
-	if s.mesh == nil {
-		return func() {}
-	}
-	return s.mesh.Lock(ctx, key)
+	return s.catalog.lock(ctx, key)
 }
 
 // hostPort returns an instance's first address and its port, the form by which overrides and checks refer to it.

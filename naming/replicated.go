@@ -55,7 +55,7 @@ func (s *Service) SetService(ctx context.Context, req *api.SetServiceRequest) (*
 		if err := normalizeCheck("check.", &check); err != nil {
 			return nil, err
 		}
-		if err := s.sealCheck("check", &check, s.serviceChecks(area, strings.ToLower(req.Service))); err != nil {
+		if err := s.sealCheck("check", &check, s.catalog.serviceChecks(area, strings.ToLower(req.Service))); err != nil {
 			return nil, err
 		}
 		spec.Check = new(storedCheck(&check))
@@ -278,7 +278,7 @@ func (s *Service) sweepOverrides(ctx context.Context, _ uint64) {
 // (Found), and that have expired (Drop).
 func (s *Service) classifyOverrides(now time.Time) *table.SweepEdits {
 	p := &table.SweepEdits{}
-	d := s.directory()
+	d := s.catalog.directory()
 	cutoff := now.Add(-s.cfg.Load().EditsKept).UnixNano()
 	addresses := map[[2]string]map[string]bool{}
 	d.AllEdits(func(name table.Name, e *table.Edit) {
@@ -299,7 +299,7 @@ func (s *Service) classifyOverrides(now time.Time) *table.SweepEdits {
 // overrideHasInstance reports whether name.ID is the ID, or the address and port, of an instance.
 // It caches the latter in addresses, by area and service.
 func (s *Service) overrideHasInstance(name table.Name, d *table.Directory, addresses map[[2]string]map[string]bool) bool {
-	if _, ok := s.findInstance(name.Area, name.Service, name.ID); ok {
+	if _, ok := s.catalog.findInstance(name.Area, name.Service, name.ID); ok {
 		return true
 	}
 	if !strings.Contains(name.ID, ":") {
@@ -309,7 +309,7 @@ func (s *Service) overrideHasInstance(name table.Name, d *table.Directory, addre
 	service := [2]string{name.Area, name.Service}
 	if addresses[service] == nil {
 		addresses[service] = map[string]bool{}
-		_, list := s.collectInstances(s.registry.Find(name.Service), name.Service, name.Area, d)
+		_, list := s.catalog.collectInstances(s.registry.Find(name.Service), name.Service, name.Area, d)
 		for i := range list {
 			addresses[service][hostPort(&list[i].InstanceSpec)] = true
 		}

@@ -88,6 +88,8 @@ type Service struct {
 	mesh     *mesh.Mesh  // nil in LocalSwitch mode
 	leaving  atomic.Bool // HandOver has begun
 
+	catalog *catalog
+
 	changes     atomic.Uint64 // counts the changes that queries can see
 	cacheBytes  atomic.Int64  // estimated size of all cached responses
 	watchers    atomic.Int64
@@ -142,6 +144,10 @@ func New(d Deps, cfg Config) (*Service, error) {
 			ReadyAfter: cfg.ReadyAfter, IsNewCluster: d.IsNewCluster, IsRestored: s.loadUnsavedSum(),
 			LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept, IsReadReplica: d.IsReadReplica,
 		})
+	}
+	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: d.Replica}
+
+	if s.mesh != nil {
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)
 		d.PeerCalls.Unary(methodReportAges, "naming.report_ages", s.serveReportAges)
@@ -194,12 +200,7 @@ func (s *Service) Operations() []*operation.Operation {
 }
 
 // Ready returns nil if this node serves queries. It needs no leader.
-func (s *Service) Ready(context.Context) error {
-	if s.mesh == nil {
-		return nil
-	}
-	return s.mesh.Ready()
-}
+func (s *Service) Ready(context.Context) error { return s.catalog.ready() }
 
 // HandOver is for a node that is being removed. It ends the confirmation of ephemeral instances, and returns
 // once another node has acknowledged all earlier ones.
@@ -250,14 +251,14 @@ func (s *Service) pinPersistent() {
 	for lower := range s.pinned {
 		s.pin(lower)
 	}
-	for _, lower := range s.directory().Names() {
+	for _, lower := range s.catalog.directory().Names() {
 		s.pin(lower)
 	}
 }
 
 // pin is pinPersistent for one service.
 func (s *Service) pin(lower string) {
-	rows, name := s.directory().Rows(lower), s.pinned[lower]
+	rows, name := s.catalog.directory().Rows(lower), s.pinned[lower]
 	switch wanted := rows != nil && rows.Instances > 0; {
 	case wanted && name == nil:
 		s.pinned[lower] = s.registry.Hold(lower)
@@ -299,7 +300,7 @@ func (s *Service) clusterView() registry.ClusterView {
 		o = s.mesh.Others()
 	}
 	o.Removed = s.deps.WasRemoved
-	o.IsPersistent = func(area, lower, id string) bool { return s.directory().Instance(area, lower, id) != nil }
+	o.IsPersistent = func(area, lower, id string) bool { return s.catalog.directory().Instance(area, lower, id) != nil }
 	return o
 }
 

@@ -111,8 +111,8 @@ func (s *Service) expireTTLs() {
 }
 
 func (s *Service) expireTTL(key checkKey, now time.Time) {
-	if in, _ := s.findInstance(key.area, key.service, key.id); len(in.Results) > 1 {
-		defer s.lockResults(s.ctx, &in)()
+	if in, _ := s.catalog.findInstance(key.area, key.service, key.id); len(in.Results) > 1 {
+		defer s.catalog.lockResults(s.ctx, &in)()
 	}
 	s.inspectTTL(key, now, true /* expire */)
 }
@@ -133,7 +133,7 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 		t.next, t.maybeRemote, t.lastHome = now.Add(homePollInterval), true, home
 		return false
 	}
-	in, _ := s.findInstance(key.area, key.service, key.id)
+	in, _ := s.catalog.findInstance(key.area, key.service, key.id)
 	i := slices.IndexFunc(in.Results, func(r api.CheckResult) bool { return r.Name == key.check && isTTL(r.Check) })
 	if i < 0 || isRenewedByHeartbeats(&in, timeouts) {
 		delete(s.ttls.byCheck, key)

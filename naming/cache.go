@@ -2,17 +2,36 @@ package naming
 
 import (
 	"cmp"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
+	"nekoq/services/clock"
 	"nekoq/services/operation"
 )
+
+// queryCache builds the responses to queries, keeps them in the responseCache of each service, and bounds
+// their total size. It is safe for concurrent use.
+type queryCache struct {
+	catalog *catalog
+	indexes *indexGenerator
+	levels  func(area string) []string // see Deps.Levels
+	config  func() *Config
+	clock   clock.Clock
+	log     *slog.Logger
+
+	bytes atomic.Int64 // estimated size of all cached responses
+
+	protected           prometheus.Counter
+	protectionDeadlines protectionDeadlines
+}
 
 // responseCache holds the query responses of one service. A response is built on demand, and is valid
 // until the service changes.
@@ -43,15 +62,16 @@ type cachedResponse struct {
 
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
-func (s *Service) isCurrent(entry *cachedResponse, n *registry.Name) bool {
-	return entry != nil && entry.resp != nil && entry.version == s.catalog.versionOf(n, s.catalog.directory()) &&
-		(entry.expires.IsZero() || entry.expires.After(s.clock.Now()))
+func (q *queryCache) isCurrent(entry *cachedResponse, n *registry.Name) bool {
+	return entry != nil && entry.resp != nil && entry.version == q.catalog.versionOf(n, q.catalog.directory()) &&
+		(entry.expires.IsZero() || entry.expires.After(q.clock.Now()))
 }
 
-func (s *Service) query(service string, f *api.Filter) (*api.Instances, error) {
+// query is responseFor for a service that the registry may not know.
+func (q *queryCache) query(service string, f *api.Filter) (*api.Instances, error) {
 	lower := strings.ToLower(service)
-	if n := s.registry.Find(lower); n != nil {
-		return s.responseFor(n, f)
+	if n := q.catalog.registry.Find(lower); n != nil {
+		return q.responseFor(n, f)
 	}
 
 	// The service is unknown, so a valid request gets an empty list.
@@ -61,14 +81,19 @@ func (s *Service) query(service string, f *api.Filter) (*api.Instances, error) {
 	if _, err := compileFilter(f); err != nil {
 		return nil, err
 	}
-	return &api.Instances{Service: service, Area: cmp.Or(f.Area, rootArea), Index: max(s.indexFloor.Load(), 1), Instances: []api.Instance{}}, nil
+	return &api.Instances{
+		Service:   service,
+		Area:      cmp.Or(f.Area, rootArea),
+		Index:     q.indexes.forUnknown(),
+		Instances: []api.Instance{},
+	}, nil
 }
 
 // responseFor returns the instances of a service that match a filter, from the cache if possible.
-func (s *Service) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, error) {
+func (q *queryCache) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, error) {
 	cache := cacheOf(n)
 	if f.IsZero() {
-		if entry := cache.unfiltered.Load(); s.isCurrent(entry, n) {
+		if entry := cache.unfiltered.Load(); q.isCurrent(entry, n) {
 			if !entry.used.Load() {
 				entry.used.Store(true)
 			}
@@ -84,13 +109,13 @@ func (s *Service) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, 
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	old := cache.byFilter[key]
-	if s.isCurrent(old, n) {
+	if q.isCurrent(old, n) {
 		old.used.Store(true)
 		return old.resp, nil
 	}
 
-	entry := s.buildResponse(n, cache, &filter, old)
-	s.cacheResponse(cache, key, entry, old)
+	entry := q.buildResponse(n, cache, &filter, old)
+	q.store(cache, key, entry, old)
 	if f.IsZero() {
 		cache.unfiltered.Store(entry)
 	}
@@ -98,15 +123,15 @@ func (s *Service) responseFor(n *registry.Name, f *api.Filter) (*api.Instances, 
 }
 
 // buildResponse builds the response that replaces old, which may be nil. cache.mu must be held.
-func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *compiledFilter, old *cachedResponse) *cachedResponse {
+func (q *queryCache) buildResponse(n *registry.Name, cache *responseCache, filter *compiledFilter, old *cachedResponse) *cachedResponse {
 	// Read the change counters before the data, so that a concurrent change invalidates the response.
-	d := s.catalog.directory()
-	entry := &cachedResponse{version: s.catalog.versionOf(n, d)}
+	d := q.catalog.directory()
+	entry := &cachedResponse{version: q.catalog.versionOf(n, d)}
 	entry.used.Store(true)
 	area := cmp.Or(filter.Area, rootArea)
-	resolvedArea := s.catalog.nearestArea(n, s.searchAreas(area, filter.Exact), d)
-	displayName, list := s.catalog.collectInstances(n, n.Lower(), resolvedArea, d)
-	list, protected, expires := s.applyProtection(n, cache, resolvedArea, list, d)
+	resolvedArea := q.catalog.nearestArea(n, q.searchAreas(area, filter.Exact), d)
+	displayName, list := q.catalog.collectInstances(n, n.Lower(), resolvedArea, d)
+	list, protected, expires := q.applyProtection(n, cache, resolvedArea, list, d)
 	entry.expires = expires
 
 	list = filter.apply(list)
@@ -119,24 +144,25 @@ func (s *Service) buildResponse(n *registry.Name, cache *responseCache, filter *
 	}
 	encoded, err := operation.ResponseJSON(out.Instances)
 	if err != nil {
-		s.log.Error("cannot encode a response", "service", displayName, "error", err)
+		q.log.Error("cannot encode a response", "service", displayName, "error", err)
 		encoded = []byte("null")
 	}
 
 	entry.hash = hashResponse(out, encoded)
-	entry.index = s.nextIndex(newest, entry.hash, old)
+	entry.index = q.indexes.next(newest, entry.hash, old)
 	out.Index = entry.index
 	out.Keep(encoded)
-	entry.resp, entry.size = out, int64(len(encoded))*4
+	entry.resp = out
+	entry.size = int64(len(encoded)) * 4
 	return entry
 }
 
 // searchAreas returns the areas that a query searches, nearest first. An unknown or deleted area has no ancestors.
-func (s *Service) searchAreas(area string, exact bool) []string {
+func (q *queryCache) searchAreas(area string, exact bool) []string {
 	if area == rootArea || exact {
 		return []string{area}
 	}
-	if levels := s.deps.Levels(area); levels != nil {
+	if levels := q.levels(area); levels != nil {
 		return levels
 	}
 	return []string{area}
@@ -150,47 +176,51 @@ func hashResponse(out *api.Instances, encoded []byte) uint64 {
 	return h
 }
 
-// cacheResponse stores entry in place of old, which may be nil. cache.mu must be held.
-func (s *Service) cacheResponse(cache *responseCache, key string, entry, old *cachedResponse) {
+// store stores entry in place of old, which may be nil. cache.mu must be held.
+func (q *queryCache) store(cache *responseCache, key string, entry, old *cachedResponse) {
 	if old != nil {
-		s.cacheBytes.Add(-old.size)
+		q.bytes.Add(-old.size)
 	}
 	if cache.byFilter == nil {
 		cache.byFilter = map[string]*cachedResponse{}
 	}
 	if old == nil && len(cache.byFilter) >= maxFilters {
-		s.clearCache(cache)
+		q.dropAll(cache)
 	}
 	cache.byFilter[key] = entry
-	s.cacheBytes.Add(entry.size)
+	q.bytes.Add(entry.size)
 }
 
-// clearCache drops all responses of a service, and raises indexFloor so that later responses have greater
-// indexes. cache.mu must be held.
-func (s *Service) clearCache(cache *responseCache) {
+// dropAll drops all responses of a service, and retires their indexes. cache.mu must be held.
+func (q *queryCache) dropAll(cache *responseCache) {
 	for _, entry := range cache.byFilter {
-		s.cacheBytes.Add(-entry.size)
-		storeMax(&s.indexFloor, entry.index)
+		q.bytes.Add(-entry.size)
+		q.indexes.retire(entry.index)
 	}
 	clear(cache.byFilter)
 	cache.unfiltered.Store(nil)
 }
 
-// evictResponses evicts responses that were not used recently, if the cache exceeds Config.AnswerBytes.
+// evict evicts responses that were not used recently, if the cache exceeds Config.AnswerBytes.
 // Above twice that size it evicts used ones too. Their indexes are kept.
-func (s *Service) evictResponses() {
-	if limit := s.cfg.Load().AnswerBytes; s.cacheBytes.Load() <= limit || s.recountCache() <= limit {
+func (q *queryCache) evict() {
+	if limit := q.config().AnswerBytes; q.bytes.Load() <= limit || q.recount() <= limit {
 		return
 	}
-	s.registry.Each(func(n *registry.Name) {
+	q.catalog.registry.Each(func(n *registry.Name) {
 		cache := cacheOf(n)
 		cache.mu.Lock()
 		defer cache.mu.Unlock()
 		for key, entry := range cache.byFilter {
-			if entry.resp == nil || (entry.used.Swap(false) && s.cacheBytes.Load() <= 2*s.cfg.Load().AnswerBytes) {
+			if entry.resp == nil {
 				continue
 			}
-			s.cacheBytes.Add(-entry.size)
+			wasUsed := entry.used.Swap(false)
+			if wasUsed && q.bytes.Load() <= 2*q.config().AnswerBytes {
+				continue
+			}
+
+			q.bytes.Add(-entry.size)
 			cache.byFilter[key] = &cachedResponse{index: entry.index, hash: entry.hash}
 			if key == "" {
 				cache.unfiltered.Store(nil)
@@ -199,11 +229,11 @@ func (s *Service) evictResponses() {
 	})
 }
 
-// recountCache corrects and returns cacheBytes, which still includes the services that the registry has
+// recount corrects and returns q.bytes, which still includes the services that the registry has
 // dropped. A response cached meanwhile may count twice until the next recount.
-func (s *Service) recountCache() int64 {
-	correction := -s.cacheBytes.Load()
-	s.registry.Each(func(n *registry.Name) {
+func (q *queryCache) recount() int64 {
+	correction := -q.bytes.Load()
+	q.catalog.registry.Each(func(n *registry.Name) {
 		cache := cacheOf(n)
 		cache.mu.Lock()
 		defer cache.mu.Unlock()
@@ -211,5 +241,5 @@ func (s *Service) recountCache() int64 {
 			correction += entry.size
 		}
 	})
-	return s.cacheBytes.Add(correction)
+	return q.bytes.Add(correction)
 }

@@ -30,9 +30,9 @@ func newTestService(t *testing.T, cfg Config) *Service {
 
 	s := &Service{deps: Deps{Replica: &emptyReplica{machine: m}}, clock: clock.System()}
 	s.cfg.Store(&cfg)
-	s.list.init()
 	s.registry = registry.New(registry.Options{Node: "a", Run: 1, Now: s.clock.Now, ChangeLogSize: 16, HistorySize: 16, NewCache: func() any { return &responseCache{} }})
 	s.catalog = &catalog{registry: s.registry, replica: s.deps.Replica}
+	s.initQueries()
 	return s
 }
 
@@ -40,17 +40,17 @@ func TestDroppedServicesDoNotFillTheCache(t *testing.T) {
 	s := newTestService(t, Config{AnswerBytes: 100})
 	query := func(service string) *registry.Name {
 		n := s.registry.Hold(service)
-		_, err := s.responseFor(n, &api.Filter{})
+		_, err := s.cache.responseFor(n, &api.Filter{})
 		require.NoError(t, err)
 		return n
 	}
 	kept := query("kept")
-	size := s.cacheBytes.Load()
+	size := s.cache.bytes.Load()
 	for range 100 {
 		s.registry.Release(query("dropped"))
 	}
 
-	s.evictResponses()
-	require.Equal(t, size, s.cacheBytes.Load())
+	s.cache.evict()
+	require.Equal(t, size, s.cache.bytes.Load())
 	require.NotNil(t, cacheOf(kept).unfiltered.Load())
 }

@@ -30,7 +30,7 @@ func (s *Service) Subjects() []console.Subject {
 		Kind:  "services",
 		Needs: func(string) []auth.Demand { return api.List.Needs(&api.ListRequest{}) },
 		State: func(context.Context) (any, error) {
-			list, index := s.allServices("")
+			list, index := s.list.allServices("")
 			counts := s.registry.Counts()
 			return Overview{Index: index, Services: len(list), Instances: counts.Instances, Clients: counts.Clients, Changes: s.changes.Load()}, nil
 		},
@@ -43,7 +43,7 @@ func (s *Service) Finders() []console.Finder {
 }
 
 func (s *Service) findServices(_ context.Context, q *console.Query) error {
-	list, _ := s.allServices("")
+	list, _ := s.list.allServices("")
 	for i := range list {
 		x := &list[i]
 		if !q.Go([]byte(x.Name)) {
@@ -111,7 +111,7 @@ func (s *Service) serviceDownNotices(ctx context.Context) (found []console.Notic
 	if s.Ready(ctx) != nil {
 		return nil // the registry is incomplete
 	}
-	services := slices.Clone(s.listingOf("").recounted().Services) // includes services with only persistent instances
+	services := slices.Clone(s.list.listingOf("").recounted().Services) // includes services with only persistent instances
 
 	// Services without instances come last, so that they cannot displace an outage.
 	services = slices.DeleteFunc(services, func(x api.Service) bool { return x.Healthy > 0 || x.Name == consulNodes })

@@ -7,9 +7,9 @@ import (
 )
 
 func TestIndexRisesWhenOnlyTheHighBitsOfTheHashDiffer(t *testing.T) {
-	var s Service
-	old := &cachedResponse{hash: 7, index: s.nextIndex(1000, 7, nil)}
+	var g indexGenerator
+	old := &cachedResponse{hash: 7, index: g.next(1000, 7, nil)}
 
-	require.Equal(t, old.index, s.nextIndex(1000, 7, old))
-	require.Equal(t, old.index+1<<hashBits, s.nextIndex(1000, 1<<40|7, old))
+	require.Equal(t, old.index, g.next(1000, 7, old))
+	require.Equal(t, old.index+1<<hashBits, g.next(1000, 1<<40|7, old))
 }

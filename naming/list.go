@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -20,18 +21,26 @@ import (
 	"nekoq/services/operation"
 )
 
-// serviceList holds the state for watching the list of services: its notifier, and its index for each requested area.
+// serviceList builds and caches the list of services, and keeps its index for each requested area. It is safe
+// for concurrent use.
 type serviceList struct {
+	catalog  *catalog
+	indexes  *indexGenerator
+	changes  *atomic.Uint64 // counts the changes that queries can see
 	notifier notifier
 
 	mu     sync.Mutex
 	byArea map[string]*cachedResponse // only index and hash are set
 
-	// listings holds the lists by area, as of these values of Service.changes and Service.directory.
-	listingsMu sync.Mutex
-	listings   map[string]*listing
-	changes    uint64
-	directory  *table.Directory
+	// listings holds the lists by area, as of listedChanges and listedDirectory.
+	listingsMu      sync.Mutex
+	listings        map[string]*listing
+	listedChanges   uint64
+	listedDirectory *table.Directory
+}
+
+func newServiceList(c *catalog, indexes *indexGenerator, changes *atomic.Uint64) *serviceList {
+	return &serviceList{catalog: c, indexes: indexes, changes: changes, byArea: map[string]*cachedResponse{}}
 }
 
 // listing is an immutable list of services, which pages and watchers share.
@@ -41,39 +50,47 @@ type listing struct {
 	recounted func() *api.ServiceList // see recountHealthy
 }
 
-func (l *serviceList) init() { l.byArea = map[string]*cachedResponse{} }
-
 // maxAreas limits the size of serviceList.byArea.
 const maxAreas = 1000
 
 // allServices returns the services of an area, sorted by name and area, and the index of that list. An
 // empty area selects all areas. The list is shared and must not be modified.
-func (s *Service) allServices(area string) ([]api.Service, uint64) {
-	l := s.listingOf(area)
-	return l.services, l.index
+func (l *serviceList) allServices(area string) ([]api.Service, uint64) {
+	list := l.listingOf(area)
+	return list.services, list.index
 }
 
 // listingOf returns a listing that includes all changes before the call.
-func (s *Service) listingOf(area string) *listing {
-	l, changes := &s.list, s.changes.Load() // before the lock, so that callers who wait for it share one build
+func (l *serviceList) listingOf(area string) *listing {
+	changes := l.changes.Load() // before the lock, so that callers who wait for it share one build
 	l.listingsMu.Lock()
 	defer l.listingsMu.Unlock()
 
-	if d := s.catalog.directory(); l.changes < changes || l.directory != d || len(l.listings) > maxAreas {
-		l.listings, l.changes, l.directory = map[string]*listing{}, s.changes.Load(), d
+	d := l.catalog.directory()
+	isStale := l.listedChanges < changes || l.listedDirectory != d
+	if isStale || len(l.listings) > maxAreas {
+		l.listings = map[string]*listing{}
+		l.listedChanges = l.changes.Load()
+		l.listedDirectory = d
 	}
+
 	if l.listings[area] == nil {
-		services, index := s.buildServices(area, l.directory)
-		l.listings[area] = &listing{services, index, sync.OnceValue(func() *api.ServiceList {
-			list := &api.ServiceList{Services: append([]api.Service{}, services...), Index: index}
-			s.recountHealthy(list.Services)
-			return list
-		})}
+		l.listings[area] = l.buildListing(area, d)
 	}
 	return l.listings[area]
 }
 
-func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service, uint64) {
+func (l *serviceList) buildListing(area string, d *table.Directory) *listing {
+	services, index := l.buildServices(area, d)
+	recount := func() *api.ServiceList {
+		list := &api.ServiceList{Services: append([]api.Service{}, services...), Index: index}
+		l.recountHealthy(list.Services)
+		return list
+	}
+	return &listing{services: services, index: index, recounted: sync.OnceValue(recount)}
+}
+
+func (l *serviceList) buildServices(area string, d *table.Directory) ([]api.Service, uint64) {
 	byName := map[[2]string]*api.Service{}
 	add := func(inArea, lower, displayName string) *api.Service {
 		key := [2]string{lower, inArea}
@@ -83,10 +100,13 @@ func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service,
 		return byName[key]
 	}
 
-	for _, x := range s.registry.Summaries() {
+	for _, x := range l.catalog.registry.Summaries() {
 		if area == "" || x.Area == area {
 			svc := add(x.Area, strings.ToLower(x.DisplayName), x.DisplayName)
-			svc.Instances, svc.Healthy, svc.Offline, svc.Tags = x.Instances, x.Healthy, x.Offline, slices.Clone(x.Tags)
+			svc.Instances = x.Instances
+			svc.Healthy = x.Healthy
+			svc.Offline = x.Offline
+			svc.Tags = slices.Clone(x.Tags)
 			svc.Digest = x.Digest
 		}
 	}
@@ -103,7 +123,8 @@ func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service,
 	d.AllServices(func(inArea, lower string, x *table.Service) {
 		if area == "" || area == inArea {
 			svc := add(inArea, lower, x.Title)
-			svc.ServiceSpec, svc.Revision = apiSpec(&x.Spec), x.Revision
+			svc.ServiceSpec = apiSpec(&x.Spec)
+			svc.Revision = x.Revision
 		}
 	})
 	d.AllEdits(func(name table.Name, x *table.Edit) {
@@ -113,7 +134,8 @@ func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service,
 	})
 
 	// The index covers only names, areas and tags, because the instance counts change constantly.
-	list, h := make([]api.Service, 0, len(byName)), xxhash.New()
+	list := make([]api.Service, 0, len(byName))
+	h := xxhash.New()
 	for _, key := range slices.SortedFunc(maps.Keys(byName), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
 		svc := byName[key]
 		slices.Sort(svc.Tags)
@@ -123,14 +145,14 @@ func (s *Service) buildServices(area string, d *table.Directory) ([]api.Service,
 		b, _ := json.Marshal([]any{key[0], svc.Area, svc.Tags})
 		_, _ = h.Write(b)
 	}
-	return list, s.list.indexOf(s, area, h.Sum64())
+	return list, l.indexOf(area, h.Sum64())
 }
 
 func compareService(x api.Service, key [2]string) int {
 	return cmp.Or(strings.Compare(strings.ToLower(x.Name), key[0]), strings.Compare(x.Area, key[1]))
 }
 
-func (l *serviceList) indexOf(s *Service, area string, hash uint64) uint64 {
+func (l *serviceList) indexOf(area string, hash uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.byArea[area]
@@ -139,11 +161,11 @@ func (l *serviceList) indexOf(s *Service, area string, hash uint64) uint64 {
 	}
 	if len(l.byArea) >= maxAreas {
 		for _, entry := range l.byArea {
-			storeMax(&s.indexFloor, entry.index)
+			l.indexes.retire(entry.index)
 		}
 		clear(l.byArea)
 	}
-	entry := &cachedResponse{hash: hash, index: s.nextIndex(0, hash, old)}
+	entry := &cachedResponse{hash: hash, index: l.indexes.next(0, hash, old)}
 	l.byArea[area] = entry
 	return entry.index
 }
@@ -153,7 +175,7 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 	if err := s.Ready(ctx); err != nil {
 		return nil, err
 	}
-	all, index := s.allServices(req.Area)
+	all, index := s.list.allServices(req.Area)
 	resp := &api.ServiceList{Services: []api.Service{}, Index: index}
 	if c := req.Cursor(); c != nil {
 		lower, area, _ := strings.Cut(string(c), "\x00")
@@ -161,12 +183,17 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 		all = all[at:]
 	}
 
-	prefix, search, visible := strings.ToLower(req.Prefix), strings.ToLower(req.Search), auth.SightOf(ctx, "naming", "service")
+	prefix := strings.ToLower(req.Prefix)
+	search := strings.ToLower(req.Search)
+	visible := auth.SightOf(ctx, "naming", "service")
 	for i := range all {
 		x := &all[i]
 		lower := strings.ToLower(x.Name)
-		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) ||
-			(req.Tag != "" && !slices.Contains(x.Tags, req.Tag)) || !visible.Shows(api.ResourceOf(x.Area, lower)) {
+		if !strings.HasPrefix(lower, prefix) || !strings.Contains(lower, search) {
+			continue
+		}
+		lacksTag := req.Tag != "" && !slices.Contains(x.Tags, req.Tag)
+		if lacksTag || !visible.Shows(api.ResourceOf(x.Area, lower)) {
 			continue
 		}
 		if operation.IsPageFull(&req.Page, resp.Services) {
@@ -175,23 +202,38 @@ func (s *Service) List(ctx context.Context, req *api.ListRequest) (*api.ServiceL
 		}
 		resp.Services = append(resp.Services, *x)
 	}
-	s.recountHealthy(resp.Services)
+	s.list.recountHealthy(resp.Services)
 	return resp, nil
 }
 
 // recountHealthy corrects the counts of the services that have checks, overrides or persistent instances.
 // allServices considers only registrations and heartbeats.
-func (s *Service) recountHealthy(list []api.Service) {
-	d := s.catalog.directory()
+func (l *serviceList) recountHealthy(list []api.Service) {
+	d := l.catalog.directory()
 	for i := range list {
 		x := &list[i]
 		lower := strings.ToLower(x.Name)
-		n, rows := s.registry.Find(lower), d.Rows(lower)
-		if x.Check != nil || (rows != nil && rows.Instances+rows.Edits > 0) || (n != nil && s.registry.HasChecks(n, x.Area)) {
-			counts := s.cachedCounts(n, lower, x.Area, d)
-			x.Instances, x.Healthy, x.Offline = counts.instances, counts.healthy, counts.offline
+		n := l.catalog.registry.Find(lower)
+		if !l.needsRecount(x, n, d.Rows(lower)) {
+			continue
 		}
+
+		counts := l.cachedCounts(n, lower, x.Area, d)
+		x.Instances = counts.instances
+		x.Healthy = counts.healthy
+		x.Offline = counts.offline
 	}
+}
+
+// needsRecount reports whether a service has checks, overrides or persistent instances. n and rows may be nil.
+func (l *serviceList) needsRecount(x *api.Service, n *registry.Name, rows *table.Rows) bool {
+	if x.Check != nil {
+		return true
+	}
+	if rows != nil && rows.Instances+rows.Edits > 0 {
+		return true
+	}
+	return n != nil && l.catalog.registry.HasChecks(n, x.Area)
 }
 
 // healthCounts counts the instances of a service in one area.
@@ -201,20 +243,20 @@ type healthCounts struct {
 }
 
 // cachedCounts is countInstances with a cache. n is nil if the registry does not know the service.
-func (s *Service) cachedCounts(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
+func (l *serviceList) cachedCounts(n *registry.Name, lower, area string, d *table.Directory) healthCounts {
 	if n == nil {
-		return s.catalog.countInstances(nil, lower, area, d)
+		return l.catalog.countInstances(nil, lower, area, d)
 	}
 	cache := cacheOf(n)
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 
 	counts := cache.counts[area]
-	if version := s.catalog.versionOf(n, d); counts.version != version {
+	if version := l.catalog.versionOf(n, d); counts.version != version {
 		if cache.counts == nil || len(cache.counts) > maxAreas {
 			cache.counts = map[string]healthCounts{}
 		}
-		counts = s.catalog.countInstances(n, lower, area, d)
+		counts = l.catalog.countInstances(n, lower, area, d)
 		counts.version = version
 		cache.counts[area] = counts
 	}
@@ -248,7 +290,7 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 	}
 	return longpoll.Until(ctx, func(context.Context) (*api.ServiceList, longpoll.Wait, error) {
 		changed := w.s.list.notifier.Next()
-		list := w.s.listingOf(w.area)
+		list := w.s.list.listingOf(w.area)
 		if list.index == w.index {
 			wait, err := w.s.waitFor(changed)
 			return nil, wait, err
@@ -259,7 +301,7 @@ func (w *listWatcher) Next(ctx context.Context) (*api.ServiceList, error) {
 }
 
 // Present returns the current list, which is shared. It returns the same pointer until something changes.
-func (w *listWatcher) Present() *api.ServiceList { return w.s.listingOf(w.area).recounted() }
+func (w *listWatcher) Present() *api.ServiceList { return w.s.list.listingOf(w.area).recounted() }
 
 // Close ends the watch.
 func (w *listWatcher) Close() {

@@ -15,7 +15,7 @@ func (s *Service) registerMetrics(reg prometheus.Registerer) {
 		gauge("instances", "Ephemeral instances known to this node.", func() float64 { return float64(s.registry.Counts().Instances) }),
 		gauge("clients", "Clients whose heartbeats keep instances alive.", func() float64 { return float64(s.registry.Counts().Clients) }),
 		gauge("watchers", "Open discovery streams and long polls on this node.", func() float64 { return float64(s.watchers.Load()) }),
-		gauge("answer_bytes", "Bytes of cached discovery responses.", func() float64 { return float64(s.cacheBytes.Load()) }),
+		gauge("answer_bytes", "Bytes of cached discovery responses.", func() float64 { return float64(s.cache.bytes.Load()) }),
 		gauge("ready", "1 while this node serves discovery queries.", func() float64 {
 			if s.Ready(s.ctx) != nil {
 				return 0
@@ -24,6 +24,13 @@ func (s *Service) registerMetrics(reg prometheus.Registerer) {
 		}),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "nekoq_naming_changes_total", Help: "Instance changes applied by this node."},
 			func() float64 { return float64(s.registry.Counts().Changes) }),
-		s.protected,
+		s.cache.protected,
 	)
+}
+
+func newProtectedCounter() prometheus.Counter {
+	return prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "nekoq_naming_protected_total",
+		Help: "Responses served from a service's last good list.",
+	})
 }

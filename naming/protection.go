@@ -18,7 +18,7 @@ type lastGoodList struct {
 // applyProtection enforces a service's protection threshold. If too few instances are healthy, it merges
 // the last good list into list, for at most Config.ProtectFor. Deregistered instances are not restored.
 // expires is the end of the protection. cache.mu must be held.
-func (s *Service) applyProtection(
+func (q *queryCache) applyProtection(
 	n *registry.Name, cache *responseCache, area string, list []candidate, d *table.Directory,
 ) (out []candidate, protected bool, expires time.Time) {
 	definition := d.Service(area, n.Lower())
@@ -37,7 +37,7 @@ func (s *Service) applyProtection(
 	if g != nil {
 		g.list = slices.DeleteFunc(slices.Clone(g.list), func(c candidate) bool {
 			_, present := searchByID(list, c.ID)
-			return !present && (c.Persistent || s.registry.WasDeregistered(area, n.Lower(), c.ID))
+			return !present && (c.Persistent || q.catalog.registry.WasDeregistered(area, n.Lower(), c.ID))
 		})
 	}
 	if g == nil || float64(healthy) >= definition.Protect*float64(len(g.list)) {
@@ -50,26 +50,34 @@ func (s *Service) applyProtection(
 		return list, false, time.Time{}
 	}
 
-	now := s.clock.Now()
+	now := q.clock.Now()
 	if g.since.IsZero() {
 		g.since = now
 	}
-	end := g.since.Add(s.cfg.Load().ProtectFor)
+	end := g.since.Add(q.config().ProtectFor)
 	if !now.Before(end) {
 		return list, false, time.Time{} // protection has expired; serve the actual list
 	}
-	s.protected.Inc()
-	s.protectionDeadlines.add(n.Lower(), end)
+	q.protected.Inc()
+	q.protectionDeadlines.add(n.Lower(), end)
 	merged := slices.Clone(list)
 	for _, c := range g.list {
 		if at, present := searchByID(list, c.ID); !present {
 			merged = append(merged, c)
 		} else if !merged[at].isHealthy() {
-			merged[at].Status, merged[at].Reason = c.Status, "protected: "+merged[at].Reason
+			merged[at].Status = c.Status
+			merged[at].Reason = "protected: " + merged[at].Reason
 		}
 	}
 	sortByID(merged)
 	return merged, true, end
+}
+
+// expireProtections wakes the watchers of the services whose protection has ended.
+func (q *queryCache) expireProtections() {
+	for _, lower := range q.protectionDeadlines.popExpired(q.clock.Now()) {
+		q.catalog.registry.Touch(lower)
+	}
 }
 
 // protectionDeadlines records when the protection of each service expires, so that its watchers are then

@@ -17,7 +17,7 @@ func (s *Service) Query(ctx context.Context, req *api.QueryRequest) (*api.Instan
 		return nil, err
 	}
 	s.subscribers.recordQuery(ctx, s, req)
-	return s.query(req.Service, &req.Filter)
+	return s.cache.query(req.Service, &req.Filter)
 }
 
 var errTooManyServices = operation.ResponseTooLarge(operation.MaxResponseBytes, "query fewer services in one request")
@@ -36,7 +36,7 @@ func (s *Service) QueryMany(ctx context.Context, req *api.ManyRequest) (*api.Man
 		if err := ctx.Err(); err != nil {
 			return nil, errs.From(err)
 		}
-		instances, err := s.query(service, &req.Filter)
+		instances, err := s.cache.query(service, &req.Filter)
 		if err != nil {
 			return nil, err
 		}

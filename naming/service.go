@@ -89,18 +89,14 @@ type Service struct {
 	leaving  atomic.Bool // HandOver has begun
 
 	catalog *catalog
+	cache   *queryCache
+	list    *serviceList
 
 	changes     atomic.Uint64 // counts the changes that queries can see
-	cacheBytes  atomic.Int64  // estimated size of all cached responses
 	watchers    atomic.Int64
-	indexFloor  atomic.Uint64 // the greatest index that was dropped from a cache
 	notifyQueue notifyQueue
-	list        serviceList
 	subscribers subscribers
 	ttls        ttlTimers
-
-	protected           prometheus.Counter
-	protectionDeadlines protectionDeadlines
 
 	pinned   map[string]*registry.Name // services with persistent instances; used only by followState
 	followed progress
@@ -124,12 +120,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 
 	s := &Service{deps: d, clock: d.Clock, log: d.Logger.With("component", "naming"), pinned: map[string]*registry.Name{}}
 	s.cfg.Store(&cfg)
-	s.protected = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "nekoq_naming_protected_total",
-		Help: "Responses served from a service's last good list.",
-	})
 	s.notifyQueue.added = leader.NewSignal()
-	s.list.init()
 	s.subscribers.byKey = map[subscriberKey]*subscriber{}
 	s.ttls.byCheck, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -146,6 +137,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		})
 	}
 	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: d.Replica}
+	s.initQueries()
 
 	if s.mesh != nil {
 		s.mesh.Serve(d.PeerCalls)
@@ -158,6 +150,21 @@ func New(d Deps, cfg Config) (*Service, error) {
 		d.Replica.OnLeader("naming orphans", s.sweepOrphans)
 	}
 	return s, nil
+}
+
+// initQueries creates the parts that serve reads from the catalog.
+func (s *Service) initQueries() {
+	indexes := &indexGenerator{}
+	s.list = newServiceList(s.catalog, indexes, &s.changes)
+	s.cache = &queryCache{
+		catalog:   s.catalog,
+		indexes:   indexes,
+		levels:    s.deps.Levels,
+		config:    s.cfg.Load,
+		clock:     s.clock,
+		log:       s.log,
+		protected: newProtectedCounter(),
+	}
 }
 
 // SetConfig replaces the settings at run time. Only fields with the tag "live" may change.
@@ -283,10 +290,8 @@ func (s *Service) followAreas(changes *watch.Follower) {
 func (s *Service) sweepLoop() {
 	leader.Every(s.ctx, s.clock, time.Second, func() {
 		s.registry.Sweep(s.clusterView())
-		for _, lower := range s.protectionDeadlines.popExpired(s.clock.Now()) {
-			s.registry.Touch(lower)
-		}
-		s.evictResponses()
+		s.cache.expireProtections()
+		s.cache.evict()
 		s.subscribers.sweep(s.clock.Now())
 	})
 }

@@ -30,7 +30,7 @@ func (s *Service) Targets(ctx context.Context, req *api.TargetsRequest) (*api.Ta
 	}
 	exact := len(services) == 0
 	if exact {
-		services, _ = s.allServices(req.Area)
+		services, _ = s.list.allServices(req.Area)
 	}
 
 	out := &api.Targets{Groups: []api.TargetGroup{}}

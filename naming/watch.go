@@ -53,7 +53,7 @@ func (s *Service) acquireWatchSlot() error {
 func (w *watcher) Next(ctx context.Context) (*api.Instances, error) {
 	return longpoll.Until(ctx, func(context.Context) (*api.Instances, longpoll.Wait, error) {
 		changed := cacheOf(w.name).notifier.Next()
-		resp, err := w.s.responseFor(w.name, &w.filter)
+		resp, err := w.s.cache.responseFor(w.name, &w.filter)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -77,7 +77,7 @@ func (s *Service) waitFor(changed <-chan struct{}) (longpoll.Wait, error) {
 
 // Present returns the current list, for a long poll that times out.
 func (w *watcher) Present() *api.Instances {
-	resp, err := w.s.responseFor(w.name, &w.filter)
+	resp, err := w.s.cache.responseFor(w.name, &w.filter)
 	if err != nil {
 		return nil
 	}

@@ -109,35 +109,43 @@ func routingHeaders(c *api.Check) map[string][]string {
 	return routing
 }
 
-// sealCheck converts a check of a request to its stored form. stored are the checks that it may replace.
+// checkSealer encrypts and decrypts the secrets of health checks.
+type checkSealer struct {
+	keys       *seal.Keyring
+	auth       auth.Authorizer // nil allows everything
+	isUpgraded func() bool     // reports whether every node can read encrypted checks
+}
+
+// seal converts a check of a request to its stored form. stored are the checks that it may replace.
 // With authentication, sending a secret always counts as a change, so that the result confirms no guess.
-func (s *Service) sealCheck(field string, c *api.Check, stored []api.Check) error {
+func (x *checkSealer) seal(field string, c *api.Check, stored []api.Check) error {
 	if !hasSecrets(*c) {
 		return nil
 	}
 	var old api.Check
-	if i := slices.IndexFunc(stored, func(x api.Check) bool { return sameDestination(&x, new(redactCheck(*c))) }); i >= 0 {
+	if i := slices.IndexFunc(stored, func(other api.Check) bool { return sameDestination(&other, new(redactCheck(*c))) }); i >= 0 {
 		old = stored[i]
 	}
 
-	opened, err := s.openCheck(old)
+	opened, err := x.open(old)
 	if err != nil && hasRedactedSecrets(*c) { // new secrets can replace those whose key is lost
 		return err
 	}
-	mayCompare := !hasPlainSecrets(*c) || auth.AllowsAll(s.deps.Auth)
-	if err := restoreCheck(field, c, &opened); err != nil || !s.isUpgraded() {
+	mayCompare := !hasPlainSecrets(*c) || auth.AllowsAll(x.auth)
+	if err := restoreCheck(field, c, &opened); err != nil || !x.isUpgraded() {
 		return err
 	}
 
 	if mayCompare && old.Headers[secretsHeader] != nil && sameSecrets(*c, opened) {
-		c.Target, c.Headers = old.Target, old.Headers
+		c.Target = old.Target
+		c.Headers = old.Headers
 		return nil
 	}
-	*c, err = s.encryptCheck(*c)
+	*c, err = x.encrypt(*c)
 	return err
 }
 
-// sealChecks applies sealCheck to a registration. Its redacted secrets come from the instance that it
+// sealChecks seals the checks of a registration. Its redacted secrets come from the instance that it
 // replaces, or from the check of its service.
 func (s *Service) sealChecks(x *registry.Registration) error {
 	if !slices.ContainsFunc(x.Spec.Checks, hasSecrets) {
@@ -153,7 +161,7 @@ func (s *Service) sealChecks(x *registry.Registration) error {
 	stored = append(stored, s.catalog.serviceChecks(x.Area, lower)...)
 
 	for i := range x.Spec.Checks {
-		if err := s.sealCheck("checks", &x.Spec.Checks[i], stored); err != nil {
+		if err := s.sealer.seal("checks", &x.Spec.Checks[i], stored); err != nil {
 			return err
 		}
 	}
@@ -170,11 +178,12 @@ type checkSecrets struct {
 	Salt    string // makes equal secrets differ even without a key
 }
 
-func (s *Service) encryptCheck(c api.Check) (api.Check, error) {
+func (x *checkSealer) encrypt(c api.Check) (api.Check, error) {
 	plain, _ := json.Marshal(checkSecrets{c.Target, c.Headers, rand.Text()}) // cannot fail for strings
-	text, err := s.deps.Keys.SealText(secretsPurpose, string(plain), "")
+	text, err := x.keys.SealText(secretsPurpose, string(plain), "")
 	if errors.Is(err, seal.ErrNoKey) {
-		text, err = string(plain), nil
+		text = string(plain)
+		err = nil
 	}
 
 	c = redactCheck(c)
@@ -188,11 +197,11 @@ func secretsOf(c *api.Check) (text string, encrypted bool) {
 	return text, text != "" && text[0] != '{'
 }
 
-// openCheck returns a stored check with its secrets.
-func (s *Service) openCheck(c api.Check) (_ api.Check, err error) {
+// open returns a stored check with its secrets.
+func (x *checkSealer) open(c api.Check) (_ api.Check, err error) {
 	text, encrypted := secretsOf(&c)
 	if encrypted {
-		text, err = s.deps.Keys.OpenText(secretsPurpose, text)
+		text, err = x.keys.OpenText(secretsPurpose, text)
 	}
 	if err != nil || text == "" {
 		return c, err
@@ -200,34 +209,37 @@ func (s *Service) openCheck(c api.Check) (_ api.Check, err error) {
 
 	var secrets checkSecrets
 	err = json.Unmarshal([]byte(text), &secrets)
-	c.Target, c.Headers = secrets.Target, secrets.Headers
+	c.Target = secrets.Target
+	c.Headers = secrets.Headers
 	return c, err
 }
 
-// resealCheck encrypts a stored check's secrets with the newest key, if they are plain or use an older one.
-func (s *Service) resealCheck(c *api.Check) (changed bool, err error) {
+// reseal encrypts a stored check's secrets with the newest key, if they are plain or use an older one.
+func (x *checkSealer) reseal(c *api.Check) (changed bool, err error) {
 	if text, encrypted := secretsOf(c); encrypted {
-		if renewed, err := s.deps.Keys.RenewText(secretsPurpose, text); err != nil || renewed == text {
+		if renewed, err := x.keys.RenewText(secretsPurpose, text); err != nil || renewed == text {
 			return false, err
 		}
-	} else if !hasPlainSecrets(*c) || len(s.deps.Keys.Keys()) == 0 || !s.isUpgraded() {
+	} else if !hasPlainSecrets(*c) || len(x.keys.Keys()) == 0 || !x.isUpgraded() {
 		return false, nil
 	}
 
-	*c, err = s.openCheck(*c)
+	*c, err = x.open(*c)
 	if err == nil {
-		*c, err = s.encryptCheck(*c)
+		*c, err = x.encrypt(*c)
 	}
 	return err == nil, err
 }
 
 // Reseal yields the definitions and persistent instances with secrets that the newest cluster key has not encrypted.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) error {
-	more, failed := true, error(nil)
+	more := true
+	var failed error // the first error of renew
 	renew := func(stored *table.Check) bool {
 		c := apiCheck(stored)
-		changed, err := s.resealCheck(&c)
-		*stored, failed = storedCheck(&c), cmp.Or(failed, err)
+		changed, err := s.sealer.reseal(&c)
+		*stored = storedCheck(&c)
+		failed = cmp.Or(failed, err)
 		return changed
 	}
 

@@ -98,7 +98,7 @@ func TestPlainAndOldSecretsOfChecksGetTheNewestKey(t *testing.T) {
 			s.deps.Keys.Add(key)
 			time.Sleep(15 * time.Second)
 			in, _ := s.catalog.findInstance(rootArea, "shop", "ephemeral")
-			opened, err := (&Service{deps: Deps{Keys: seal.NewKeyring(key)}}).openCheck(in.Checks[0])
+			opened, err := (&checkSealer{keys: seal.NewKeyring(key)}).open(in.Checks[0])
 			require.NoError(t, err)
 			require.Equal(t, check, opened)
 			require.NotContains(t, in.Checks[0].Target, madeUp)
@@ -118,6 +118,7 @@ func TestRegisteringAgainConfirmsNoGuess(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		s := startService(t)
 		s.deps.Auth = auth.AllowAll{} // unlike nil, it counts as enabled authentication
+		s.sealer.auth = s.deps.Auth
 		check := secretCheck(loopback.Server(t, http.NotFoundHandler()).URL)
 
 		for range 2 { // without a cluster key, and with one

@@ -1,7 +1,6 @@
 package naming
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -15,17 +14,29 @@ import (
 	"nekoq/naming/api"
 	"nekoq/naming/internal/check"
 	"nekoq/naming/internal/registry"
+	"nekoq/naming/internal/table"
+	"nekoq/services/clock"
 	"nekoq/services/outgoing"
 )
 
-// checkScheduler holds the health checks that this node runs. Checks are assigned to the live nodes by
+// checkScheduler runs this node's share of the health checks. Checks are assigned to the live nodes by
 // hash, without coordination, so a check may briefly run on two nodes or on none.
 type checkScheduler struct {
-	runner *check.Runner
-	tasks  map[checkKey]*checkTask // used only by the runChecks goroutine
-	plans  map[[2]string]checkPlan // by area and service
-	slots  chan struct{}
-	wg     sync.WaitGroup
+	node        string // this node's ID
+	clustered   bool
+	clusterView func() registry.ClusterView
+	catalog     *catalog
+	sealer      *checkSealer
+	ttls        *ttlTimers
+	runner      *check.Runner
+	clock       clock.Clock
+
+	slots chan struct{} // has an element for each busy worker
+	wg    sync.WaitGroup
+
+	// Only the goroutine of run uses these fields.
+	tasks map[checkKey]*checkTask
+	plans map[[2]string]checkPlan // by area and service
 }
 
 type checkKey struct{ area, service, id, check string }
@@ -33,7 +44,7 @@ type checkKey struct{ area, service, id, check string }
 // checkTask is one check of one instance.
 type checkTask struct {
 	key  checkKey
-	spec checkSpec // replaced by planChecks; each run gets a copy
+	spec checkSpec // replaced by plan; each run gets a copy
 	next time.Time
 
 	// running prevents overlapping runs. The current run owns the fields below.
@@ -55,32 +66,27 @@ const (
 	checkTick         = 100 * time.Millisecond
 )
 
-// runChecks runs this node's checks until the service stops. If Config.CheckWorkers is 0, it only starts
+// run runs this node's checks until ctx ends. If Config.CheckWorkers is 0, it only starts
 // the timers of ttl checks.
-func (s *Service) runChecks() {
-	c := &checkScheduler{
-		runner: check.New(s.deps.Outgoing),
-		tasks:  map[checkKey]*checkTask{},
-		slots:  make(chan struct{}, s.cfg.Load().CheckWorkers),
-	}
+func (c *checkScheduler) run(ctx context.Context) {
 	defer c.wg.Wait()
-	ticker := s.clock.NewTicker(checkTick)
+	ticker := c.clock.NewTicker(checkTick)
 	defer ticker.Stop()
 
 	var planned time.Time
-	for now := s.clock.Now(); s.ctx.Err() == nil; {
-		c.runUntilTick(s.ctx, now, ticker.C(), s.runCheck)
+	for now := c.clock.Now(); ctx.Err() == nil; {
+		c.runUntilTick(ctx, now, ticker.C(), c.runCheck)
 
-		if now = s.clock.Now(); now.Sub(planned) >= checkPlanInterval && s.Ready(s.ctx) == nil {
+		if now = c.clock.Now(); now.Sub(planned) >= checkPlanInterval && c.catalog.ready() == nil {
 			planned = now
-			s.planChecks(c, now)
+			c.plan(now)
 		}
 	}
 }
 
 // runUntilTick starts the checks that are due as workers become free. It returns at the next tick.
 func (c *checkScheduler) runUntilTick(
-	ctx context.Context, now time.Time, tick <-chan time.Time, run func(*checkScheduler, *checkTask, *checkSpec),
+	ctx context.Context, now time.Time, tick <-chan time.Time, run func(context.Context, *checkTask, *checkSpec),
 ) {
 	for _, t := range c.tasks {
 		if t.next.After(now) || t.running.Load() {
@@ -102,7 +108,7 @@ func (c *checkScheduler) runUntilTick(
 		c.wg.Go(func() {
 			defer func() { <-c.slots }()
 			defer t.running.Store(false)
-			run(c, t, &spec)
+			run(ctx, t, &spec)
 		})
 	}
 
@@ -117,59 +123,68 @@ type checkPlan struct {
 	keys    []checkKey
 }
 
-// planChecks creates or updates the tasks of the checks that this node owns, and deletes all other tasks.
-func (s *Service) planChecks(c *checkScheduler, now time.Time) {
-	d, cluster := s.catalog.directory(), s.clusterView()
-	wanted, plans := map[checkKey]bool{}, map[[2]string]checkPlan{}
-	s.catalog.eachCheckedService(d, func(area, lower string) {
-		name := s.registry.Find(lower)
-		next := checkPlan{live: cluster.LiveHash}
-		if name != nil {
-			next.version = s.catalog.versionOf(name, d)
-		}
-		old, known := c.plans[[2]string{area, lower}]
-		if known && name != nil && old.version == next.version && old.live == next.live {
-			for _, key := range old.keys {
-				wanted[key] = true
-			}
-			plans[[2]string{area, lower}] = old
-			return
-		}
+// plan creates or updates the tasks of the checks that this node owns, and deletes all other tasks.
+func (c *checkScheduler) plan(now time.Time) {
+	d := c.catalog.directory()
+	cluster := c.clusterView()
 
-		_, list := s.catalog.collectInstances(name, lower, area, d)
-		for i := range list {
-			for j := range list[i].Results {
-				r := &list[i].Results[j]
-				key := checkKey{area, lower, list[i].ID, r.Name}
-				if isStatic(r.Check) {
-					continue
-				}
-				if isTTL(r.Check) {
-					s.ttls.track(key, now)
-					continue
-				}
-
-				in := &list[i].Instance
-				spec := checkSpec{addr: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
-				if s.ownsCheck(key, &spec, in.Node, cluster) {
-					wanted[key] = true
-					next.keys = append(next.keys, key)
-					c.upsertTask(key, &spec, r, now)
-				}
-			}
+	plans := map[[2]string]checkPlan{}
+	wanted := map[checkKey]bool{}
+	c.catalog.eachCheckedService(d, func(area, lower string) {
+		plan := c.planService(area, lower, d, cluster, now)
+		plans[[2]string{area, lower}] = plan
+		for _, key := range plan.keys {
+			wanted[key] = true
 		}
-		plans[[2]string{area, lower}] = next
 	})
+
 	c.plans = plans
 	maps.DeleteFunc(c.tasks, func(key checkKey, _ *checkTask) bool { return !wanted[key] })
 }
 
-// ownsCheck reports whether this node runs a check. A loopback target can be reached only from
-// originNode, which received the registration. While that node is lost or removed, ownsCheck sets
+// planService returns the plan for a service in an area. Unless the previous one is still valid, it updates the
+// service's tasks and starts its missing ttl timers.
+func (c *checkScheduler) planService(area, lower string, d *table.Directory, cluster registry.ClusterView, now time.Time) checkPlan {
+	plan := checkPlan{live: cluster.LiveHash}
+	name := c.catalog.registry.Find(lower)
+	if name != nil {
+		plan.version = c.catalog.versionOf(name, d)
+		old, known := c.plans[[2]string{area, lower}]
+		if known && old.version == plan.version && old.live == plan.live {
+			return old
+		}
+	}
+
+	_, list := c.catalog.collectInstances(name, lower, area, d)
+	for i := range list {
+		in := &list[i].Instance
+		for j := range in.Results {
+			r := &in.Results[j]
+			key := checkKey{area, lower, in.ID, r.Name}
+			if isStatic(r.Check) {
+				continue
+			}
+			if isTTL(r.Check) {
+				c.ttls.track(key, now)
+				continue
+			}
+
+			spec := checkSpec{addr: hostPort(&in.InstanceSpec), check: r.Check, persistent: in.Persistent}
+			if c.owns(key, &spec, in.Node, cluster) {
+				plan.keys = append(plan.keys, key)
+				c.upsertTask(key, &spec, r, now)
+			}
+		}
+	}
+	return plan
+}
+
+// owns reports whether this node runs a check. A loopback target can be reached only from
+// originNode, which received the registration. While that node is lost or removed, owns sets
 // spec.lostNode, and another node fails the check.
-func (s *Service) ownsCheck(key checkKey, spec *checkSpec, originNode string, cluster registry.ClusterView) bool {
-	if s.mesh != nil && check.IsNodeLocal(&spec.check, spec.addr) {
-		if originNode == s.deps.NodeID {
+func (c *checkScheduler) owns(key checkKey, spec *checkSpec, originNode string, cluster registry.ClusterView) bool {
+	if c.clustered && check.IsNodeLocal(&spec.check, spec.addr) {
+		if originNode == c.node {
 			return true
 		}
 		if cluster.Silent(originNode) <= cluster.LostAfter && !cluster.Removed(originNode) {
@@ -195,35 +210,31 @@ func (c *checkScheduler) upsertTask(key checkKey, spec *checkSpec, r *api.CheckR
 
 // runCheck runs a check once and stores the debounced result. It deregisters an ephemeral instance whose
 // check has been critical for RemoveAfter.
-func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
-	status, output := api.Critical, "node "+spec.lostNode+" is down, and only it can reach this loopback address"
-	opened, err := s.openCheck(spec.check)
-	if err := cmp.Or(err, outgoing.RequireSecrets(opened.Target, opened.Headers)); err != nil {
-		output = err.Error()
-	} else if spec.lostNode == "" {
-		status, output = c.runner.Run(s.ctx, &opened, spec.addr)
-	}
-	if s.ctx.Err() != nil {
+func (c *checkScheduler) runCheck(ctx context.Context, t *checkTask, spec *checkSpec) {
+	status, output := c.probe(ctx, spec)
+	if ctx.Err() != nil {
 		return
 	}
-	now := s.clock.Now()
+
+	now := c.clock.Now()
 	status, output, decided := t.debouncer.Add(&spec.check, now, status, output)
 	if !decided {
 		return
 	}
-	in, exists := s.catalog.findInstance(t.key.area, t.key.service, t.key.id)
+
+	in, exists := c.catalog.findInstance(t.key.area, t.key.service, t.key.id)
 	if !exists {
 		return // deregistered meanwhile
 	}
 	for i := range in.Checks { // Reseal does not reach ephemeral instances
-		if changed, _ := s.resealCheck(&in.Checks[i]); changed && !in.Persistent {
-			s.registry.SetChecks(&in)
+		if changed, _ := c.sealer.reseal(&in.Checks[i]); changed && !in.Persistent {
+			c.catalog.registry.SetChecks(&in)
 		}
 	}
 
 	initial := registry.StatusOf(initialStatus(&spec.check, spec.persistent))
-	s.catalog.setResult(s.ctx, &in, registry.Result{
-		Check: t.key.check, Status: registry.StatusOf(status), Output: output, Since: now.UTC(), Node: s.deps.NodeID,
+	c.catalog.setResult(ctx, &in, registry.Result{
+		Check: t.key.check, Status: registry.StatusOf(status), Output: output, Since: now.UTC(), Node: c.node,
 	}, initial)
 
 	switch {
@@ -232,6 +243,21 @@ func (s *Service) runCheck(c *checkScheduler, t *checkTask, spec *checkSpec) {
 	case t.criticalSince.IsZero():
 		t.criticalSince = now
 	case spec.check.RemoveAfter > 0 && !spec.persistent && now.Sub(t.criticalSince) >= time.Duration(spec.check.RemoveAfter):
-		s.catalog.deregisterEphemeral(context.WithoutCancel(s.ctx), t.key.area, t.key.service, t.key.id)
+		c.catalog.deregisterEphemeral(context.WithoutCancel(ctx), t.key.area, t.key.service, t.key.id)
 	}
+}
+
+// probe contacts the target of a check. A check that cannot run is critical.
+func (c *checkScheduler) probe(ctx context.Context, spec *checkSpec) (status, output string) {
+	opened, err := c.sealer.open(spec.check)
+	if err != nil {
+		return api.Critical, err.Error()
+	}
+	if err := outgoing.RequireSecrets(opened.Target, opened.Headers); err != nil {
+		return api.Critical, err.Error()
+	}
+	if spec.lostNode != "" {
+		return api.Critical, "node " + spec.lostNode + " is down, and only it can reach this loopback address"
+	}
+	return c.runner.Run(ctx, &opened, spec.addr)
 }

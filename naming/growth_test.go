@@ -130,7 +130,7 @@ func TestAWorkerRunsSeveralChecksInOneTick(t *testing.T) {
 		}
 
 		var runs atomic.Int64
-		c.runUntilTick(t.Context(), time.Now(), time.After(95*time.Millisecond), func(*checkScheduler, *checkTask, *checkSpec) {
+		c.runUntilTick(t.Context(), time.Now(), time.After(95*time.Millisecond), func(context.Context, *checkTask, *checkSpec) {
 			runs.Add(1)
 			time.Sleep(10 * time.Millisecond)
 		})

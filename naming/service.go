@@ -24,6 +24,7 @@ import (
 	"nekoq/internal/clustertime"
 	"nekoq/internal/leader"
 	"nekoq/naming/api"
+	"nekoq/naming/internal/check"
 	"nekoq/naming/internal/mesh"
 	"nekoq/naming/internal/registry"
 	"nekoq/naming/internal/table"
@@ -91,12 +92,14 @@ type Service struct {
 	catalog *catalog
 	cache   *queryCache
 	list    *serviceList
+	sealer  *checkSealer
+	ttls    *ttlTimers
+	checks  *checkScheduler
 
 	changes     atomic.Uint64 // counts the changes that queries can see
 	watchers    atomic.Int64
 	notifyQueue notifyQueue
 	subscribers subscribers
-	ttls        ttlTimers
 
 	pinned   map[string]*registry.Name // services with persistent instances; used only by followState
 	followed progress
@@ -122,7 +125,6 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.cfg.Store(&cfg)
 	s.notifyQueue.added = leader.NewSignal()
 	s.subscribers.byKey = map[subscriberKey]*subscriber{}
-	s.ttls.byCheck, s.ttls.started = map[checkKey]*ttlTimer{}, d.Clock.Now()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.registry = registry.New(registry.Options{
 		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, ChangeLogSize: cfg.ChangesKept,
@@ -138,11 +140,12 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: d.Replica}
 	s.initQueries()
+	s.initChecks()
 
 	if s.mesh != nil {
 		s.mesh.Serve(d.PeerCalls)
 		d.PeerCalls.Unary(methodSubscribers, "naming.subscribers_here", s.serveSubscribers)
-		d.PeerCalls.Unary(methodReportAges, "naming.report_ages", s.serveReportAges)
+		d.PeerCalls.Unary(methodReportAges, "naming.report_ages", s.ttls.serveReportAges)
 	}
 	s.registerMetrics(d.Metrics)
 	d.Replica.OnLeader("naming edits", s.sweepOverrides)
@@ -167,6 +170,32 @@ func (s *Service) initQueries() {
 	}
 }
 
+// initChecks creates the parts that run health checks and store their results in the catalog.
+func (s *Service) initChecks() {
+	s.sealer = &checkSealer{keys: s.deps.Keys, auth: s.deps.Auth, isUpgraded: s.isUpgraded}
+	s.ttls = &ttlTimers{
+		node:       s.deps.NodeID,
+		catalog:    s.catalog,
+		peers:      s.deps.Peers,
+		wasRemoved: s.deps.WasRemoved,
+		clock:      s.clock,
+		started:    s.clock.Now(),
+		byCheck:    map[checkKey]*ttlTimer{},
+	}
+	s.checks = &checkScheduler{
+		node:        s.deps.NodeID,
+		clustered:   s.mesh != nil,
+		clusterView: s.clusterView,
+		catalog:     s.catalog,
+		sealer:      s.sealer,
+		ttls:        s.ttls,
+		runner:      check.New(s.deps.Outgoing),
+		clock:       s.clock,
+		slots:       make(chan struct{}, s.cfg.Load().CheckWorkers),
+		tasks:       map[checkKey]*checkTask{},
+	}
+}
+
 // SetConfig replaces the settings at run time. Only fields with the tag "live" may change.
 func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
@@ -179,8 +208,8 @@ func (s *Service) Start(context.Context) error {
 	s.wg.Go(func() { s.followAreas(areas) })
 	s.wg.Go(s.sweepLoop)
 	s.wg.Go(s.notifyLoop)
-	s.wg.Go(s.runChecks)
-	s.wg.Go(s.expireTTLs)
+	s.wg.Go(func() { s.checks.run(s.ctx) })
+	s.wg.Go(func() { s.ttls.run(s.ctx) })
 	s.wg.Go(func() { s.saveLoop(deferredMerge != nil, lastComplete) })
 	if s.mesh != nil {
 		s.wg.Go(func() { s.mesh.Run(s.ctx, deferredMerge) })

@@ -11,6 +11,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/wire"
 )
@@ -37,15 +38,22 @@ const (
 // methodReportAges asks another node how long ago it received a report for each check.
 const methodReportAges wire.Method = 0x0f89
 
+// ttlTimers expires the ttl checks that receive no report. It is safe for concurrent use.
 type ttlTimers struct {
+	node       string // this node's ID
+	catalog    *catalog
+	peers      Peers // nil in LocalSwitch mode
+	wasRemoved func(node string) bool
+	clock      clock.Clock
+	started    time.Time
+
 	mu      sync.Mutex
 	byCheck map[checkKey]*ttlTimer
-	started time.Time
 }
 
 type ttlTimer struct {
 	renewed     time.Time // the start of the current TTL
-	next        time.Time // when inspectTTL is next due
+	next        time.Time // when inspect is next due
 	local       bool      // renewed is the time of a report or registration at this node
 	maybeRemote bool      // another node may have received a later report
 	lastHome    string    // the last other node that was the instance's home
@@ -85,61 +93,65 @@ func (x *ttlTimers) due(now time.Time, suspended time.Duration) (keys []checkKey
 	return keys
 }
 
-// expireTTLs marks overdue ttl checks critical, until the service stops.
-func (s *Service) expireTTLs() {
-	ticker := s.clock.NewTicker(ttlTick)
+// run marks overdue ttl checks critical, until ctx ends.
+func (x *ttlTimers) run(ctx context.Context) {
+	ticker := x.clock.NewTicker(ttlTick)
 	defer ticker.Stop()
 
-	for last := s.clock.Now(); wake.Wait(s.ctx, ticker.C()); last = s.clock.Now() {
-		now := s.clock.Now()
+	for last := x.clock.Now(); wake.Wait(ctx, ticker.C()); last = x.clock.Now() {
+		now := x.clock.Now()
 		var suspended time.Duration
 		if gap := now.Sub(last); gap > pauseThreshold {
 			suspended = gap
 		}
 
 		var overdue []checkKey
-		for _, key := range s.ttls.due(now, suspended) {
-			if len(overdue) < maxOverdue && s.inspectTTL(key, now, false /* expire */) {
+		for _, key := range x.due(now, suspended) {
+			if len(overdue) < maxOverdue && x.inspect(key, now, false /* expire */) {
 				overdue = append(overdue, key)
 			}
 		}
-		s.renewFromPeers(overdue)
+		x.renewFromPeers(ctx, overdue)
 		for _, key := range overdue {
-			s.expireTTL(key, now)
+			x.expire(ctx, key, now)
 		}
 	}
 }
 
-func (s *Service) expireTTL(key checkKey, now time.Time) {
-	if in, _ := s.catalog.findInstance(key.area, key.service, key.id); len(in.Results) > 1 {
-		defer s.catalog.lockResults(s.ctx, &in)()
+func (x *ttlTimers) expire(ctx context.Context, key checkKey, now time.Time) {
+	if in, _ := x.catalog.findInstance(key.area, key.service, key.id); len(in.Results) > 1 {
+		defer x.catalog.lockResults(ctx, &in)()
 	}
-	s.inspectTTL(key, now, true /* expire */)
+	x.inspect(key, now, true /* expire */)
 }
 
-// inspectTTL removes an instance whose check has been critical for too long, and reports whether the
+// inspect removes an instance whose check has been critical for too long, and reports whether the
 // check is overdue. With expire it makes such a check critical.
-func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue bool) {
+func (x *ttlTimers) inspect(key checkKey, now time.Time, expire bool) (overdue bool) {
 	// A report renews under this lock before it sets its result, so an expiry never overwrites it.
-	s.ttls.mu.Lock()
-	defer s.ttls.mu.Unlock()
-	t := s.ttls.byCheck[key]
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	t := x.byCheck[key]
 	if t == nil {
 		return false
 	}
 
-	timeouts, home, exists := s.registry.Liveness(key.area, key.service, key.id)
-	if exists && home != s.deps.NodeID {
-		t.next, t.maybeRemote, t.lastHome = now.Add(homePollInterval), true, home
+	timeouts, home, exists := x.catalog.registry.Liveness(key.area, key.service, key.id)
+	if exists && home != x.node {
+		t.next = now.Add(homePollInterval)
+		t.maybeRemote = true
+		t.lastHome = home
 		return false
 	}
-	in, _ := s.catalog.findInstance(key.area, key.service, key.id)
+	in, _ := x.catalog.findInstance(key.area, key.service, key.id)
 	i := slices.IndexFunc(in.Results, func(r api.CheckResult) bool { return r.Name == key.check && isTTL(r.Check) })
 	if i < 0 || isRenewedByHeartbeats(&in, timeouts) {
-		delete(s.ttls.byCheck, key)
+		delete(x.byCheck, key)
 		return false
 	}
-	r, ttl := &in.Results[i], time.Duration(in.Results[i].Interval)
+
+	r := &in.Results[i]
+	ttl := time.Duration(r.Interval)
 	t.next = now.Add(min(ttl, maxTimerSleep))
 	if r.RemoveAfter > 0 { // a critical report may be between its renewal and its result
 		t.next = earlier(t.next, now.Add(time.Duration(r.RemoveAfter)))
@@ -151,10 +163,10 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 			since = in.Registered
 		}
 		if r.RemoveAfter > 0 {
-			removal := later(since, s.ttls.started).Add(time.Duration(r.RemoveAfter))
+			removal := later(since, x.started).Add(time.Duration(r.RemoveAfter))
 			if !now.Before(removal) {
-				s.registry.Deregister(key.area, key.service, key.id)
-				delete(s.ttls.byCheck, key)
+				x.catalog.registry.Deregister(key.area, key.service, key.id)
+				delete(x.byCheck, key)
 				return false
 			}
 			t.next = earlier(t.next, removal)
@@ -169,11 +181,11 @@ func (s *Service) inspectTTL(key checkKey, now time.Time, expire bool) (overdue 
 		return false
 	}
 	if expire {
-		result := registry.Result{Check: r.Name, Status: registry.Critical, Output: expiredOutput, Since: since.UTC(), Node: s.deps.NodeID}
+		result := registry.Result{Check: r.Name, Status: registry.Critical, Output: expiredOutput, Since: since.UTC(), Node: x.node}
 		if r.Output != "" {
 			result.Output += " (last output before timeout follows): " + r.Output
 		}
-		s.registry.SetResult(key.area, in.Service, key.id, result, registry.StatusOf(initialStatus(&r.Check, false /* persistent */)))
+		x.catalog.registry.SetResult(key.area, in.Service, key.id, result, registry.StatusOf(initialStatus(&r.Check, false /* persistent */)))
 		t.next = now // the next inspection schedules the removal
 	}
 	return true
@@ -202,27 +214,31 @@ func later(a, b time.Time) time.Time {
 
 // renewFromPeers moves timers to the last report that any node has received. If a node does not
 // respond or was removed, a check that may have been reported there gets one more TTL.
-func (s *Service) renewFromPeers(keys []checkKey) {
-	if s.deps.Peers == nil || len(keys) == 0 {
+func (x *ttlTimers) renewFromPeers(ctx context.Context, keys []checkKey) {
+	if x.peers == nil || len(keys) == 0 {
 		return
 	}
-	responses := s.fetchReportAges(keys)
-	now := s.clock.Now()
+	responses := x.fetchReportAges(ctx, keys)
+	lacksResponse := slices.ContainsFunc(responses, func(ages []time.Duration) bool { return ages == nil })
+	now := x.clock.Now()
 
-	s.ttls.mu.Lock()
-	defer s.ttls.mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	for i, key := range keys {
-		t := s.ttls.byCheck[key]
+		t := x.byCheck[key]
 		if t == nil {
 			continue
 		}
-		if t.maybeRemote && (s.deps.WasRemoved(t.lastHome) || slices.ContainsFunc(responses, func(ages []time.Duration) bool { return ages == nil })) {
-			t.renewed, t.local, t.maybeRemote = now, false, false
+		if t.maybeRemote && (x.wasRemoved(t.lastHome) || lacksResponse) {
+			t.renewed = now
+			t.local = false
+			t.maybeRemote = false
 			continue
 		}
 		for _, ages := range responses {
 			if ages != nil && ages[i] >= 0 && now.Add(-ages[i]).After(t.renewed) {
-				t.renewed, t.local = now.Add(-ages[i]), false
+				t.renewed = now.Add(-ages[i])
+				t.local = false
 			}
 		}
 	}
@@ -230,8 +246,8 @@ func (s *Service) renewFromPeers(keys []checkKey) {
 
 // fetchReportAges returns, for each peer, the age of its last report for each key. The list is nil for a
 // peer that does not respond.
-func (s *Service) fetchReportAges(keys []checkKey) [][]time.Duration {
-	ctx, cancel := context.WithTimeout(s.ctx, peerCallTimeout)
+func (x *ttlTimers) fetchReportAges(ctx context.Context, keys []checkKey) [][]time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
 
 	names := make([][4]string, len(keys))
@@ -240,16 +256,16 @@ func (s *Service) fetchReportAges(keys []checkKey) [][]time.Duration {
 	}
 	req, _ := json.Marshal(names) // cannot fail for strings
 
-	others := s.deps.Peers.Others()
+	others := x.peers.Others()
 	responses := make([][]time.Duration, len(others))
 	var calls sync.WaitGroup
 	for i, id := range others {
-		if s.deps.Peers.Silence(id) > 2*peerCallTimeout {
+		if x.peers.Silence(id) > 2*peerCallTimeout {
 			continue
 		}
 		calls.Go(func() {
 			var ages []time.Duration
-			if b, err := s.deps.Peers.Call(ctx, id, methodReportAges, req); err == nil && json.Unmarshal(b, &ages) == nil && len(ages) == len(keys) {
+			if b, err := x.peers.Call(ctx, id, methodReportAges, req); err == nil && json.Unmarshal(b, &ages) == nil && len(ages) == len(keys) {
 				responses[i] = ages
 			}
 		})
@@ -259,22 +275,22 @@ func (s *Service) fetchReportAges(keys []checkKey) [][]time.Duration {
 }
 
 // serveReportAges responds with a negative age for a check that has no report here.
-func (s *Service) serveReportAges(_ context.Context, req, dst []byte) ([]byte, error) {
+func (x *ttlTimers) serveReportAges(_ context.Context, req, dst []byte) ([]byte, error) {
 	var names [][4]string
 	if err := json.Unmarshal(req, &names); err != nil {
 		return nil, errs.New(errs.ProtocolViolation, "the request for TTL report ages cannot be decoded").Wrap(err)
 	}
 
 	ages := make([]time.Duration, len(names))
-	s.ttls.mu.Lock()
-	now := s.clock.Now()
+	x.mu.Lock()
+	now := x.clock.Now()
 	for i, name := range names {
 		ages[i] = -1
-		if t := s.ttls.byCheck[checkKey{name[0], name[1], name[2], name[3]}]; t != nil && t.local {
+		if t := x.byCheck[checkKey{name[0], name[1], name[2], name[3]}]; t != nil && t.local {
 			ages[i] = now.Sub(t.renewed)
 		}
 	}
-	s.ttls.mu.Unlock()
+	x.mu.Unlock()
 
 	b, err := json.Marshal(ages)
 	return append(dst, b...), err

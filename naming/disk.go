@@ -1,17 +1,20 @@
 package naming
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
 
 	"nekoq/internal/wake"
 	"nekoq/naming/internal/registry"
+	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
@@ -26,7 +29,7 @@ import (
 const (
 	instancesFile  = "instances"
 	unsavedFile    = "instances.unsaved"    // has registry.UnsavedSum
-	saveInterval   = 200 * time.Millisecond // how often saveLoop checks for changes
+	saveInterval   = 200 * time.Millisecond // how often instanceSaver.run checks for changes
 	saveChunkBytes = 1 << 20
 	// savePauseFactor bounds the cost of large files: after a save that took 1 s, the next starts 20 s
 	// later at the earliest.
@@ -35,33 +38,45 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// loadInstances merges the saved instances into the registry. If the file is too old, it returns
+// instanceSaver keeps a registry's files up to date, and restores the registry from them.
+type instanceSaver struct {
+	node               string // this node's ID
+	clustered          bool
+	tombstoneRetention time.Duration
+	registry           *registry.Registry
+	dir                string
+	disk               *disk.Account // nil has no limit
+	clock              clock.Clock
+	log                *slog.Logger
+}
+
+// load merges the saved instances into the registry. If the file is too old, it returns
 // deferredMerge instead, which must be called if no peer has a copy. lastComplete is the file's
 // modification time, or now if there is no readable file.
-func (s *Service) loadInstances() (deferredMerge func(), lastComplete time.Time) {
-	path := filepath.Join(s.deps.Folder, instancesFile)
+func (x *instanceSaver) load() (deferredMerge func(), lastComplete time.Time) {
+	path := filepath.Join(x.dir, instancesFile)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, s.clock.Now()
+		return nil, x.clock.Now()
 	}
 	var chunks [][]byte
 	if err == nil {
 		chunks, err = readChunks(path)
 	}
 	if err != nil {
-		s.log.Warn("cannot read the instances saved by the previous run; they are missing until they register again or another node supplies them",
+		x.log.Warn("cannot read the instances saved by the previous run; they are missing until they register again or another node supplies them",
 			"file", path, "error", err)
-		return nil, s.clock.Now()
+		return nil, x.clock.Now()
 	}
 
 	merge := func() {
 		for _, chunk := range chunks {
-			if _, err := s.registry.Merge(chunk, s.deps.NodeID, true /* isCopy */, nil); err != nil {
-				s.log.Warn("cannot read some of the instances saved by the previous run", "file", path, "error", err)
+			if _, err := x.registry.Merge(chunk, x.node, true /* isCopy */, nil); err != nil {
+				x.log.Warn("cannot read some of the instances saved by the previous run", "file", path, "error", err)
 			}
 		}
 	}
-	if s.mesh != nil && s.clock.Now().Sub(info.ModTime()) > s.cfg.Load().EndsKept {
+	if x.clustered && x.clock.Now().Sub(info.ModTime()) > x.tombstoneRetention {
 		return merge, info.ModTime()
 	}
 	merge()
@@ -72,18 +87,18 @@ type unsavedSum struct{ Sum uint64 }
 
 // loadUnsavedSum returns a function that reports whether the clients have restored the instances that the
 // previous run could not save. Without the file, that stays unknown.
-func (s *Service) loadUnsavedSum() (isRestored func() bool) {
+func (x *instanceSaver) loadUnsavedSum() (isRestored func() bool) {
 	var saved unsavedSum
-	err := datafile.LoadJSON(filepath.Join(s.deps.Folder, unsavedFile), &saved)
+	err := datafile.LoadJSON(filepath.Join(x.dir, unsavedFile), &saved)
 	return func() bool {
-		knowsMembers := len(s.deps.Peers.Others()) > 0 || s.deps.Replica.IsLeader()
-		return err == nil && knowsMembers && (saved.Sum == 0 || saved.Sum == s.registry.UnsavedSum())
+		return err == nil && (saved.Sum == 0 || saved.Sum == x.registry.UnsavedSum())
 	}
 }
 
 // saveUnsavedSum writes the current sum unless it is the last one, which may be nil, and returns it.
-func (s *Service) saveUnsavedSum(last *uint64) *uint64 {
-	path, sum := filepath.Join(s.deps.Folder, unsavedFile), s.registry.UnsavedSum()
+func (x *instanceSaver) saveUnsavedSum(last *uint64) *uint64 {
+	path := filepath.Join(x.dir, unsavedFile)
+	sum := x.registry.UnsavedSum()
 	if (last == nil || *last != sum) && datafile.SaveJSON(path, unsavedSum{sum}) != nil {
 		_ = os.Remove(path) // an outdated sum could end the wait for clients too early
 	}
@@ -105,37 +120,45 @@ func readChunks(path string) (chunks [][]byte, err error) {
 	return chunks, rest.Err("the saved instances")
 }
 
-// saveLoop keeps the file up to date, and saves once more when the service stops. mergeDeferred means
+// run keeps the file up to date, and saves once more when ctx ends. mergeDeferred means
 // that the file has not been merged, so it must not be overwritten before the node is ready.
-func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
-	path := filepath.Join(s.deps.Folder, instancesFile)
-	written, failed := s.registry.SavedChanges(), false
+func (x *instanceSaver) run(ctx context.Context, checkReady func() error, mergeDeferred bool, lastComplete time.Time) {
+	path := filepath.Join(x.dir, instancesFile)
+	written := x.registry.SavedChanges()
+	failed := false
 	var next, touched time.Time
 	var unsaved *uint64
-	ticker := s.clock.NewTicker(saveInterval)
+	ticker := x.clock.NewTicker(saveInterval)
 	defer ticker.Stop()
+
 	for stopping := false; !stopping; {
-		stopping = !wake.Wait(s.ctx, ticker.C())
-		now, ready := s.clock.Now(), s.Ready(s.ctx) == nil
-		if ready && s.mesh != nil {
-			unsaved = s.saveUnsavedSum(unsaved)
+		stopping = !wake.Wait(ctx, ticker.C())
+		now := x.clock.Now()
+		ready := checkReady() == nil
+		if ready && x.clustered {
+			unsaved = x.saveUnsavedSum(unsaved)
 		}
-		if (now.Before(next) && !stopping) || (mergeDeferred && !ready) {
+
+		tooSoon := now.Before(next) && !stopping
+		awaitsMerge := mergeDeferred && !ready
+		if tooSoon || awaitsMerge {
 			continue
 		}
 		if ready {
 			lastComplete = now
 		}
 
-		if changes := s.registry.SavedChanges(); changes != written {
-			err := datafile.ReplaceFunc(path, s.writeChunks)
+		if changes := x.registry.SavedChanges(); changes != written {
+			err := datafile.ReplaceFunc(path, x.writeChunks)
 			if err != nil && !failed {
-				s.log.Warn("cannot save the instances that need no heartbeats; they will be lost if all nodes restart", "file", path, "error", err)
+				x.log.Warn("cannot save the instances that need no heartbeats; they will be lost if all nodes restart", "file", path, "error", err)
 			}
-			if failed = err != nil; !failed {
-				written, touched = changes, time.Time{}
+			failed = err != nil
+			if !failed {
+				written = changes
+				touched = time.Time{}
 			}
-			next = now.Add(savePauseFactor * s.clock.Now().Sub(now))
+			next = now.Add(savePauseFactor * x.clock.Now().Sub(now))
 		}
 		if now.Sub(touched) > time.Minute {
 			touched = now
@@ -146,16 +169,16 @@ func (s *Service) saveLoop(mergeDeferred bool, lastComplete time.Time) {
 
 // writeChunks writes the file: a checksum, followed by length-prefixed chunks. It encodes one chunk at a
 // time, because the instances may take half of the node's memory.
-func (s *Service) writeChunks(f *os.File) error {
+func (x *instanceSaver) writeChunks(f *os.File) error {
 	if _, err := f.Seek(crc32.Size, io.SeekStart); err != nil {
 		return err
 	}
 	sum := crc32.New(castagnoli)
-	out := io.MultiWriter(s.deps.Disk.Writer("discovery instances", disk.Accepted, f), sum)
+	out := io.MultiWriter(x.disk.Writer("discovery instances", disk.Accepted, f), sum)
 
 	var cursor registry.Cursor
 	var framed []byte
-	for chunk := s.registry.CopySaved(&cursor, saveChunkBytes); chunk != nil; chunk = s.registry.CopySaved(&cursor, saveChunkBytes) {
+	for chunk := x.registry.CopySaved(&cursor, saveChunkBytes); chunk != nil; chunk = x.registry.CopySaved(&cursor, saveChunkBytes) {
 		framed = record.AppendBytes(framed[:0], chunk)
 		if _, err := out.Write(framed); err != nil {
 			return errors.Join(err, f.Truncate(0)) // frees the disk space

@@ -95,6 +95,7 @@ type Service struct {
 	sealer  *checkSealer
 	ttls    *ttlTimers
 	checks  *checkScheduler
+	saver   *instanceSaver
 
 	changes     atomic.Uint64 // counts the changes that queries can see
 	watchers    atomic.Int64
@@ -115,7 +116,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
-	d.Clock, d.Keys = cmp.Or(d.Clock, clock.System()), cmp.Or(d.Keys, seal.NewKeyring())
+
+	d.Clock = cmp.Or(d.Clock, clock.System())
+	d.Keys = cmp.Or(d.Keys, seal.NewKeyring())
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
 	if d.WasRemoved == nil {
 		d.WasRemoved = func(string) bool { return false }
@@ -126,19 +129,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.notifyQueue.added = leader.NewSignal()
 	s.subscribers.byKey = map[subscriberKey]*subscriber{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.registry = registry.New(registry.Options{
-		Node: d.NodeID, Run: rand.Uint64(), Now: d.Clock.Now, ChangeLogSize: cfg.ChangesKept,
-		HistorySize: cfg.History, TombstoneRetention: cfg.EndsKept,
-		NewCache: func() any { return &responseCache{} }, Changed: s.onRegistryChange,
-	})
-	if d.Peers != nil {
-		s.mesh = mesh.New(mesh.Options{
-			Registry: s.registry, Peers: d.Peers, Clock: clustertime.Machine(d.Clock), Logger: s.log,
-			ReadyAfter: cfg.ReadyAfter, IsNewCluster: d.IsNewCluster, IsRestored: s.loadUnsavedSum(),
-			LostAfter: cfg.LostAfter, TombstoneRetention: cfg.EndsKept, IsReadReplica: d.IsReadReplica,
-		})
-	}
-	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: d.Replica}
+
+	s.initStores()
 	s.initQueries()
 	s.initChecks()
 
@@ -153,6 +145,53 @@ func New(d Deps, cfg Config) (*Service, error) {
 		d.Replica.OnLeader("naming orphans", s.sweepOrphans)
 	}
 	return s, nil
+}
+
+// initStores creates the registry, the parts that save and replicate it, and the catalog.
+func (s *Service) initStores() {
+	cfg := s.cfg.Load()
+	s.registry = registry.New(registry.Options{
+		Node:               s.deps.NodeID,
+		Run:                rand.Uint64(),
+		Now:                s.clock.Now,
+		ChangeLogSize:      cfg.ChangesKept,
+		HistorySize:        cfg.History,
+		TombstoneRetention: cfg.EndsKept,
+		NewCache:           func() any { return &responseCache{} },
+		Changed:            s.onRegistryChange,
+	})
+	s.saver = &instanceSaver{
+		node:               s.deps.NodeID,
+		clustered:          s.deps.Peers != nil,
+		tombstoneRetention: cfg.EndsKept,
+		registry:           s.registry,
+		dir:                s.deps.Folder,
+		disk:               s.deps.Disk,
+		clock:              s.clock,
+		log:                s.log,
+	}
+
+	if s.deps.Peers != nil {
+		hasUnsavedAgain := s.saver.loadUnsavedSum()
+		isRestored := func() bool {
+			knowsMembers := len(s.deps.Peers.Others()) > 0 || s.deps.Replica.IsLeader()
+			return knowsMembers && hasUnsavedAgain()
+		}
+		s.mesh = mesh.New(mesh.Options{
+			Registry:           s.registry,
+			Peers:              s.deps.Peers,
+			Clock:              clustertime.Machine(s.clock),
+			Logger:             s.log,
+			ReadyAfter:         cfg.ReadyAfter,
+			IsNewCluster:       s.deps.IsNewCluster,
+			IsRestored:         isRestored,
+			IsReadReplica:      s.deps.IsReadReplica,
+			LostAfter:          cfg.LostAfter,
+			TombstoneRetention: cfg.EndsKept,
+		})
+	}
+
+	s.catalog = &catalog{registry: s.registry, mesh: s.mesh, replica: s.deps.Replica}
 }
 
 // initQueries creates the parts that serve reads from the catalog.
@@ -201,7 +240,7 @@ func (s *Service) SetConfig(cfg Config) { s.cfg.Store(&cfg) }
 
 // Start loads the saved instances and starts the background loops.
 func (s *Service) Start(context.Context) error {
-	deferredMerge, lastComplete := s.loadInstances()
+	deferredMerge, lastComplete := s.saver.load()
 	changes := watch.Follow(s.deps.Events, watch.Filter{Topic: table.Topic}, 0)
 	areas := watch.Follow(s.deps.Events, watch.Filter{Topic: s.deps.AreaTopic}, 0)
 	s.wg.Go(func() { s.followState(changes) })
@@ -210,7 +249,7 @@ func (s *Service) Start(context.Context) error {
 	s.wg.Go(s.notifyLoop)
 	s.wg.Go(func() { s.checks.run(s.ctx) })
 	s.wg.Go(func() { s.ttls.run(s.ctx) })
-	s.wg.Go(func() { s.saveLoop(deferredMerge != nil, lastComplete) })
+	s.wg.Go(func() { s.saver.run(s.ctx, s.catalog.ready, deferredMerge != nil, lastComplete) })
 	if s.mesh != nil {
 		s.wg.Go(func() { s.mesh.Run(s.ctx, deferredMerge) })
 	}

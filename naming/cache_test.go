@@ -7,50 +7,63 @@ import (
 
 	"nekoq/naming/api"
 	"nekoq/naming/internal/registry"
-	"nekoq/naming/internal/table"
 	"nekoq/services/clock"
-	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
-// emptyReplica has no replicated definitions or instances.
-type emptyReplica struct {
-	replica.Replica
-	machine *state.Machine
+func newTestCache(t *testing.T, cfg Config) *queryCache {
+	return &queryCache{
+		catalog: newTestCatalog(t),
+		indexes: &indexGenerator{},
+		config:  func() *Config { return &cfg },
+		clock:   clock.System(),
+	}
 }
 
-func (r *emptyReplica) Current(name string) any { return r.machine.Current(name) }
-
-func newTestService(t *testing.T, cfg Config) *Service {
-	reg := state.NewRegistry()
-	table.Register(reg)
-	m, err := state.Open(state.Options{Path: t.TempDir() + "/state", Registry: reg, Mode: state.Volatile})
+func queryWeb(t *testing.T, q *queryCache) *api.Instances {
+	resp, err := q.query("web", &api.Filter{})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, m.Close()) })
+	return resp
+}
 
-	s := &Service{deps: Deps{Replica: &emptyReplica{machine: m}}, clock: clock.System()}
-	s.cfg.Store(&cfg)
-	s.registry = registry.New(registry.Options{Node: "a", Run: 1, Now: s.clock.Now, ChangeLogSize: 16, HistorySize: 16, NewCache: func() any { return &responseCache{} }})
-	s.catalog = &catalog{registry: s.registry, replica: s.deps.Replica}
-	s.initQueries()
-	return s
+func TestAResponseIsSharedUntilItsServiceChanges(t *testing.T) {
+	q := newTestCache(t, DefaultConfig())
+	addEphemeral(q.catalog.registry, "x")
+	before := queryWeb(t, q)
+	require.Same(t, before, queryWeb(t, q))
+
+	addEphemeral(q.catalog.registry, "y")
+	after := queryWeb(t, q)
+	require.Len(t, after.Instances, 2)
+	require.Greater(t, after.Index, before.Index)
+}
+
+func TestAnEvictedResponseKeepsItsIndex(t *testing.T) {
+	q := newTestCache(t, Config{AnswerBytes: 1})
+	addEphemeral(q.catalog.registry, "x")
+	before := queryWeb(t, q)
+
+	q.evict()
+	require.Zero(t, q.bytes.Load())
+	after := queryWeb(t, q)
+	require.NotSame(t, before, after)
+	require.Equal(t, before.Index, after.Index)
 }
 
 func TestDroppedServicesDoNotFillTheCache(t *testing.T) {
-	s := newTestService(t, Config{AnswerBytes: 100})
+	q := newTestCache(t, Config{AnswerBytes: 100})
 	query := func(service string) *registry.Name {
-		n := s.registry.Hold(service)
-		_, err := s.cache.responseFor(n, &api.Filter{})
+		n := q.catalog.registry.Hold(service)
+		_, err := q.responseFor(n, &api.Filter{})
 		require.NoError(t, err)
 		return n
 	}
 	kept := query("kept")
-	size := s.cache.bytes.Load()
+	size := q.bytes.Load()
 	for range 100 {
-		s.registry.Release(query("dropped"))
+		q.catalog.registry.Release(query("dropped"))
 	}
 
-	s.cache.evict()
-	require.Equal(t, size, s.cache.bytes.Load())
+	q.evict()
+	require.Equal(t, size, q.bytes.Load())
 	require.NotNil(t, cacheOf(kept).unfiltered.Load())
 }

@@ -2,6 +2,7 @@ package naming
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -130,4 +131,24 @@ func TestRegisteringAgainConfirmsNoGuess(t *testing.T) {
 			s.deps.Keys.Add(seal.NewKey())
 		}
 	})
+}
+
+func TestSecretsAreSealedOnlyWhenAllNodesCanOpenThem(t *testing.T) {
+	upgraded := false
+	sealer := &checkSealer{keys: seal.NewKeyring(seal.NewKey()), isUpgraded: func() bool { return upgraded }}
+	plain := secretCheck("http://shop.test")
+
+	stored := plain
+	require.NoError(t, sealer.seal("check", &stored, nil))
+	require.Equal(t, plain, stored)
+
+	upgraded = true
+	changed, err := sealer.reseal(&stored)
+	require.NoError(t, err)
+	require.True(t, changed)
+	require.NotContains(t, fmt.Sprint(stored), madeUp)
+
+	opened, err := sealer.open(stored)
+	require.NoError(t, err)
+	require.Equal(t, plain, opened)
 }

@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,9 +11,10 @@ import (
 )
 
 func TestListWatchConsidersChecks(t *testing.T) {
-	s := newTestService(t, DefaultConfig())
+	s := &Service{catalog: newTestCatalog(t)}
+	s.initQueries()
 	spec := &api.InstanceSpec{ID: "a", Port: 80, Checks: []api.Check{{Name: "alive", Initial: api.Critical}}}
-	s.registry.Register("client", []registry.Registration{{Area: "default", Service: "web", Spec: spec}})
+	s.catalog.registry.Register("client", []registry.Registration{{Area: "default", Service: "web", Spec: spec}})
 
 	w := &listWatcher{s: s, open: true}
 	list, err := w.Next(t.Context())
@@ -31,4 +33,22 @@ func TestReasonForCheckWithoutResult(t *testing.T) {
 		aggregateHealth(&in)
 		require.Equal(t, reason, in.Reason)
 	}
+}
+
+func TestTheListIndexFollowsNamesButNotCounts(t *testing.T) {
+	var changes atomic.Uint64
+	l := newServiceList(newTestCatalog(t), &indexGenerator{}, &changes)
+	empty := l.listingOf("")
+	require.Same(t, empty, l.listingOf(""))
+
+	addEphemeral(l.catalog.registry, "x")
+	changes.Add(1)
+	one := l.listingOf("")
+	require.Greater(t, one.index, empty.index)
+
+	addEphemeral(l.catalog.registry, "y")
+	changes.Add(1)
+	two := l.listingOf("")
+	require.Equal(t, 2, two.services[0].Instances)
+	require.Equal(t, one.index, two.index)
 }

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -31,10 +32,8 @@ func TestWaitingForAllHostsListsFewOfThem(t *testing.T) {
 }
 
 func TestEachWaitHasItsOwnDeadline(t *testing.T) {
-	p, start := &progress{}, time.Unix(1_800_000_000, 0)
-	for _, m := range hostsOf("old old offline") {
-		p.add(m)
-	}
+	p := progressOf("old old offline")
+	start := time.Unix(1_800_000_000, 0)
 	overdue := func(after time.Duration) string {
 		require.NoError(t, p.markOverdue(start.Add(after), minuteOfGrace))
 		return names(filter(p.all(), func(m *member) bool { return m.overdue }))
@@ -48,4 +47,78 @@ func TestEachWaitHasItsOwnDeadline(t *testing.T) {
 
 	p.await(waitFor(nil, p.find("a")), start.Add(2*time.Hour))
 	require.Equal(t, "a", overdue(2*time.Hour))
+}
+
+// progressOf returns a progress with the members of hostsOf.
+func progressOf(hosts string) *progress {
+	p := &progress{}
+	for _, m := range hostsOf(hosts) {
+		p.add(m)
+	}
+	return p
+}
+
+func TestADecisionBeginsContinuesOrEndsAWait(t *testing.T) {
+	type decider func(*progress) decision
+	nobody := func(*progress) decision { return decision{} }
+	itsClass := func(p *progress) decision { return waitFor(p.all()) }
+	upNext := func(p *progress) decision { return waitFor(nil, p.find("a")) }
+
+	earlier := time.Unix(1_800_000_000, 0)
+	later := earlier.Add(time.Hour)
+	for name, tc := range map[string]struct {
+		first, second decider
+		since         time.Time // zero if the host is not awaited in the end
+		overdue       bool
+	}{
+		"never begins":                {first: nobody, second: nobody},
+		"begins with its class":       {first: nobody, second: itsClass, since: later},
+		"begins as up next":           {first: nobody, second: upNext, since: later},
+		"continues with its class":    {first: upNext, second: itsClass, since: earlier, overdue: true},
+		"continues without its class": {first: itsClass, second: upNext, since: earlier, overdue: true},
+		"ends":                        {first: itsClass, second: nobody},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := progressOf("old")
+			p.await(tc.first(p), earlier)
+			require.NoError(t, p.markOverdue(later, minuteOfGrace))
+
+			waits := p.await(tc.second(p), later)
+			m := p.find("a")
+			require.Equal(t, !tc.since.IsZero(), waits)
+			require.Equal(t, waits, m.awaited)
+			require.Equal(t, tc.overdue, m.overdue)
+			if waits {
+				require.Equal(t, tc.since, m.awaitedSince)
+			}
+		})
+	}
+}
+
+func TestWhenAWaitIsOverdue(t *testing.T) {
+	errGrace := errors.New("cannot read the releases")
+	unreadable := func() (time.Duration, error) { return 0, errGrace }
+
+	start := time.Unix(1_800_000_000, 0)
+	for name, tc := range map[string]struct {
+		hosts   string
+		late    time.Duration
+		grace   func() (time.Duration, error)
+		overdue string
+		err     error
+	}{
+		"at the deadline":            {hosts: "old offline", grace: unreadable},
+		"offline hosts get no grace": {hosts: "offline offline", late: 1, grace: unreadable, overdue: "a, b"},
+		"at the end of the grace":    {hosts: "old", late: time.Minute, grace: minuteOfGrace},
+		"after the grace":            {hosts: "old old", late: time.Minute + 1, grace: minuteOfGrace, overdue: "a, b"},
+		"the grace cannot be read":   {hosts: "old", late: time.Hour, grace: unreadable, err: errGrace},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := progressOf(tc.hosts)
+			p.await(waitFor(p.all()), start)
+
+			require.ErrorIs(t, p.markOverdue(start.Add(tc.late), tc.grace), tc.err)
+			require.Equal(t, tc.overdue, names(filter(p.all(), func(m *member) bool { return m.overdue })))
+		})
+	}
 }

@@ -39,7 +39,8 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 
 	c := normalizer{s: s, cfg: cfg, caller: callerIP(ctx, req.Caller), times: req.Times}
 	list := make([]registry.Registration, len(req.Instances))
-	persistent, owner := 0, s.ownerFor(ctx, client)
+	owner := s.ownerFor(ctx, client)
+	persistent := 0
 	for i := range req.Instances {
 		var err error
 		list[i], err = c.normalize("", &req.Instances[i])
@@ -50,7 +51,10 @@ func (s *Service) Register(ctx context.Context, req *api.RegisterRequest) (*api.
 			return nil, err
 		}
 		list[i].Owner = owner
-		if err := cmp.Or(s.authorizeRegistration(ctx, client, &list[i]), s.sealChecks(&list[i])); err != nil {
+		if err := s.authorizeRegistration(ctx, client, &list[i]); err != nil {
+			return nil, err
+		}
+		if err := s.sealChecks(&list[i]); err != nil {
 			return nil, err
 		}
 		if list[i].Spec.Persistent {

@@ -21,13 +21,19 @@ func (s *AppSpec) validateCheck(check CheckSpec) error {
 		return errs.Invalid("service.check.host", check.Host, "an ASCII host name with an optional port, such as shop.example.com")
 	}
 
-	return cmp.Or(
-		checkRequestPath("service.check.http", check.HTTP),
-		checkRequestPath("service.check.https", check.HTTPS),
-		s.validateCheckCommand(check.Command),
-		checkDuration("service.check.interval", check.Interval, 100*time.Millisecond, time.Hour),
-		checkDuration("service.check.timeout", check.Timeout, 100*time.Millisecond, time.Minute),
-	)
+	if err := checkRequestPath("service.check.http", check.HTTP); err != nil {
+		return err
+	}
+	if err := checkRequestPath("service.check.https", check.HTTPS); err != nil {
+		return err
+	}
+	if err := s.validateCheckCommand(check.Command); err != nil {
+		return err
+	}
+	if err := checkDuration("service.check.interval", check.Interval, 100*time.Millisecond, time.Hour); err != nil {
+		return err
+	}
+	return checkDuration("service.check.timeout", check.Timeout, 100*time.Millisecond, time.Minute)
 }
 
 func checkRequestPath(field, path string) error {

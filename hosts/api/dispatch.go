@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +15,13 @@ func (r *DispatchRequest) Validate() error {
 	if len(r.Path) > 0 {
 		minTimeout = 100 * time.Millisecond
 	}
-	return cmp.Or(r.Selector.validate(), r.Message.validate(), r.Pacing.validate(minTimeout))
+	if err := r.Selector.validate(); err != nil {
+		return err
+	}
+	if err := r.Message.validate(); err != nil {
+		return err
+	}
+	return r.Pacing.validate(minTimeout)
 }
 
 func (s *Selector) validate() error {
@@ -27,7 +32,10 @@ func (s *Selector) validate() error {
 	case s.All && narrowed:
 		return errs.Invalid("all", true, "either all, or hosts and labels")
 	}
-	return cmp.Or(checkNames("hosts", s.Hosts), CheckLabels("labels", s.Labels))
+	if err := checkNames("hosts", s.Hosts); err != nil {
+		return err
+	}
+	return CheckLabels("labels", s.Labels)
 }
 
 func (m *Message) validate() error {

@@ -28,19 +28,20 @@ func (h *HookSpec) withDefaults() *HookSpec {
 }
 
 func (s *AppSpec) validateHook() error {
-	switch hook := s.BeforeRelease; {
+	hook := s.BeforeRelease
+	switch {
 	case hook == nil:
 		return nil
 	case len(s.Command) == 0:
 		return errs.Invalid("command", "", "a program to run: before_release needs one")
 	case len(hook.Command) == 0:
 		return errs.Invalid("before_release.command", "", "a program and its arguments")
-	default:
-		return cmp.Or(
-			s.validateCommand("before_release.command", hook.Command),
-			checkDuration("before_release.timeout", hook.Timeout, time.Second, 24*time.Hour),
-		)
 	}
+
+	if err := s.validateCommand("before_release.command", hook.Command); err != nil {
+		return err
+	}
+	return checkDuration("before_release.timeout", hook.Timeout, time.Second, 24*time.Hour)
 }
 
 // HookRun is the run of a release's before_release command.

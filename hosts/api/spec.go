@@ -58,12 +58,43 @@ func (s *AppSpec) WithDefaults() AppSpec {
 // Validate returns the first mistake in the definition. Unset fields count with their defaults.
 func (s *AppSpec) Validate() error {
 	full := s.WithDefaults()
-	return cmp.Or(
-		checkNames("hosts", slices.Sorted(maps.Keys(full.Hosts))),
-		full.validatePackage(), full.validateProcess(), full.validateStop(), full.validateEnv(), full.validateService(),
-		full.validateRestart(), full.validateUses(), validateNames("handles", full.Handles), full.Update.validate(), full.validateHook(),
-		full.validateFiles(),
-	)
+	if err := checkNames("hosts", slices.Sorted(maps.Keys(full.Hosts))); err != nil {
+		return err
+	}
+	if err := full.validatePackage(); err != nil {
+		return err
+	}
+
+	if err := full.validateProcess(); err != nil {
+		return err
+	}
+	if err := full.validateStop(); err != nil {
+		return err
+	}
+	if err := full.validateEnv(); err != nil {
+		return err
+	}
+
+	if err := full.validateService(); err != nil {
+		return err
+	}
+	if err := full.validateRestart(); err != nil {
+		return err
+	}
+	if err := full.validateUses(); err != nil {
+		return err
+	}
+	if err := validateNames("handles", full.Handles); err != nil {
+		return err
+	}
+
+	if err := full.Update.validate(); err != nil {
+		return err
+	}
+	if err := full.validateHook(); err != nil {
+		return err
+	}
+	return full.validateFiles()
 }
 
 func checkNames(field string, names []string) error {
@@ -266,10 +297,10 @@ func (u *UpdateSpec) validate() error {
 		return err
 	}
 
-	if err := cmp.Or(
-		checkDuration("update.healthy_for", u.HealthyFor, time.Millisecond, time.Hour),
-		checkDuration("update.deadline", u.Deadline, 100*time.Millisecond, 24*time.Hour),
-	); err != nil {
+	if err := checkDuration("update.healthy_for", u.HealthyFor, time.Millisecond, time.Hour); err != nil {
+		return err
+	}
+	if err := checkDuration("update.deadline", u.Deadline, 100*time.Millisecond, 24*time.Hour); err != nil {
 		return err
 	}
 	if u.Deadline <= u.HealthyFor {

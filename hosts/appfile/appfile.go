@@ -5,7 +5,6 @@
 package appfile
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -64,7 +63,10 @@ func ParseDocument(name string, doc *format.Node) (*File, error) {
 	if r.Name == "" {
 		return nil, f.errorAt("name", "missing; every app needs a name")
 	}
-	if err := cmp.Or(api.CheckName("name", r.Name), validate(f.Spec)); err != nil {
+	if err := api.CheckName("name", r.Name); err != nil {
+		return nil, f.Locate(err)
+	}
+	if err := validate(f.Spec); err != nil {
 		return nil, f.Locate(err)
 	}
 	return f, nil

@@ -31,7 +31,10 @@ func checkRef(ref *api.AppRef) error {
 
 // Apply creates or updates an app.
 func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.AppliedApp, error) {
-	if err := cmp.Or(checkRef(&r.AppRef), r.Validate()); err != nil {
+	if err := checkRef(&r.AppRef); err != nil {
+		return nil, err
+	}
+	if err := r.Validate(); err != nil {
 		return nil, err
 	}
 	spec := r.WithDefaults()
@@ -41,15 +44,26 @@ func (s *Service) Apply(ctx context.Context, r *api.ApplyAppRequest) (*api.Appli
 		if s.Areas().Levels(r.Area) == nil && !view.IsDraft() { // the applier knows a draft's areas
 			return errs.New(errs.NotFound, "area: area %q not found; create it first", r.Area).With(errs.Detail{Field: "area", Value: r.Area})
 		}
-		if err := cmp.Or(requireProtocol(view, &spec), s.checkPlatforms(view, r.Area, &spec), s.checkSelector(view, r.AppRef, &spec)); err != nil {
+		if err := requireProtocol(view, &spec); err != nil {
 			return err
 		}
+		if err := s.checkPlatforms(view, r.Area, &spec); err != nil {
+			return err
+		}
+		if err := s.checkSelector(view, r.AppRef, &spec); err != nil {
+			return err
+		}
+
 		config, err = s.resolve(ctx, view, r.Area, &spec, func(d auth.Demand) error { return s.Require(ctx, d.Resource, d.Action) })
-		return cmp.Or(err, checkUploads(view, r.AppRef, &spec))
+		if err != nil {
+			return err
+		}
+		return checkUploads(view, r.AppRef, &spec)
 	})
 	reason := "applied"
 	if replica.Awaits(ctx, err) {
-		config, reason = &resolved{}, reasonIncomplete+errs.From(err).Message
+		config = &resolved{}
+		reason = reasonIncomplete + errs.From(err).Message
 	} else if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@
 package packages
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -112,7 +111,10 @@ func (s *Service) Operations() []*operation.Operation {
 }
 
 func checkRef(ref api.PackageRef) error {
-	return cmp.Or(api.CheckName("name", ref.Name), api.CheckHash("hash", ref.Hash))
+	if err := api.CheckName("name", ref.Name); err != nil {
+		return err
+	}
+	return api.CheckHash("hash", ref.Hash)
 }
 
 func describe(row *table.Package, inUse map[string]bool) api.StoredPackage {

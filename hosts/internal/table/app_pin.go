@@ -176,7 +176,9 @@ func catchUp(tx *state.Tx, app *App, p *Advance) error {
 		}
 		return Pin{Release: old.Kept, Step: tx.Next(), Held: true, Kept: old.Kept, Failure: p.Reason}
 	})
-	return cmp.Or(err, refreshHeld(tx, app))
+
+	refreshErr := refreshHeld(tx, app) // also after an error, which may follow some new pins
+	return cmp.Or(err, refreshErr)
 }
 
 func unhold(tx *state.Tx, app *App, hosts []HostID) error {

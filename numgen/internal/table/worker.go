@@ -232,7 +232,10 @@ func holderHigh(r state.Reader, holder string) int64 {
 // with an earlier high-water time instead. Its IDs stay unique, but do not sort after all of its earlier
 // IDs.
 func applyAcquireWorker(tx *state.Tx, r AcquireWorker) ([]byte, error) {
-	if err := cmp.Or(checkRange(r.Min, r.Max, r.ReserveMS), checkClock(tx, r.NowMS)); err != nil {
+	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
+		return nil, err
+	}
+	if err := checkClock(tx, r.NowMS); err != nil {
 		return nil, err
 	}
 
@@ -357,7 +360,10 @@ func errLeasedByNode(number int) error {
 }
 
 func applyExtendWorker(tx *state.Tx, r ExtendWorker) ([]byte, error) {
-	if err := cmp.Or(checkRange(r.Min, r.Max, r.ReserveMS), checkClock(tx, r.NowMS)); err != nil {
+	if err := checkRange(r.Min, r.Max, r.ReserveMS); err != nil {
+		return nil, err
+	}
+	if err := checkClock(tx, r.NowMS); err != nil {
 		return nil, err
 	}
 	rows, err := heldRows(tx, r.Numbers, r.Token)

@@ -36,12 +36,17 @@ func (s *Service) totals(ctx context.Context, r api.MetricsRequest) (stats.Summa
 	shares, coverage, err := gather(ctx, s, &nodeTotals, limited(s.scans, s.localTotals), func(node string) *nodeMetricsRequest {
 		return &nodeMetricsRequest{on(node), r}
 	})
+	if err != nil {
+		return nil, coverage, err
+	}
 
 	services := stats.Summaries[string]{}
 	for _, share := range shares {
-		err = cmp.Or(err, services.MergeEncoded(share.response.Services))
+		if err := services.MergeEncoded(share.response.Services); err != nil {
+			return nil, coverage, err
+		}
 	}
-	return services, coverage, err
+	return services, coverage, nil
 }
 
 func (s *Service) localTotals(ctx context.Context, request *nodeMetricsRequest) (*totals, error) {
@@ -72,13 +77,19 @@ func (s *Service) getMetrics(ctx context.Context, request *api.MetricsRequest) (
 	shares, coverage, err := gather(ctx, s, &nodeHistory, limited(s.scans, s.localHistory), func(node string) *nodeMetricsRequest {
 		return &nodeMetricsRequest{on(node), r}
 	})
-
-	points, operations := stats.Summaries[int64]{}, stats.Summaries[string]{}
-	for _, share := range shares {
-		err = cmp.Or(err, points.MergeEncoded(share.response.Points), operations.MergeEncoded(share.response.Operations))
-	}
 	if err != nil {
 		return nil, err
+	}
+
+	points := stats.Summaries[int64]{}
+	operations := stats.Summaries[string]{}
+	for _, share := range shares {
+		if err := points.MergeEncoded(share.response.Points); err != nil {
+			return nil, err
+		}
+		if err := operations.MergeEncoded(share.response.Operations); err != nil {
+			return nil, err
+		}
 	}
 
 	metrics := &api.Metrics{

@@ -164,7 +164,8 @@ func gather[Q, A any](
 	defer cancel()
 
 	nodes := s.members()
-	responses, failures := make([]*A, len(nodes)), make([]error, len(nodes))
+	responses := make([]*A, len(nodes))
+	failures := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i := 1; i < len(nodes); i++ {
 		wg.Go(func() {
@@ -175,7 +176,10 @@ func gather[Q, A any](
 		cancel()
 	}
 	wg.Wait()
-	if err := cmp.Or(failures[0], ctx.Err()); err != nil {
+	if err := failures[0]; err != nil {
+		return nil, api.Coverage{}, err
+	}
+	if err := ctx.Err(); err != nil {
 		return nil, api.Coverage{}, err
 	}
 

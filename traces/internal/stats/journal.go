@@ -81,7 +81,10 @@ func (f *files) readJournal(j journal) (Summaries[cell], error) {
 			key := cell{minute: int64(r.Uint()), series: series{string(r.Bytes()), string(r.Bytes()), r.Bool()}}
 			summary := r.Bytes()
 			entries = r.Rest()
-			if err := cmp.Or(r.Err("span metrics"), all.At(key).MergeEncoded(summary)); err != nil {
+			if err := r.Err("span metrics"); err != nil {
+				return nil, err
+			}
+			if err := all.At(key).MergeEncoded(summary); err != nil {
 				return nil, err
 			}
 		}

@@ -146,7 +146,11 @@ func (s *Stats) Add(traces ptrace.Traces) {
 
 // commit moves a batch into the journal and the pending summaries. If either is full, it releases mu for a flush.
 func (s *Stats) commit(batch Summaries[cell]) {
-	s.journalErr = cmp.Or(s.journalErr, s.files.appendToJournal(&s.journal, batch))
+	err := s.files.appendToJournal(&s.journal, batch) // an earlier failure does not stop the journal
+	if s.journalErr == nil {
+		s.journalErr = err
+	}
+
 	full := len(s.pending)+len(batch) >= maxPending || s.journal.size >= maxJournalBytes
 	for key, summary := range batch {
 		s.pending.absorb(key, summary)

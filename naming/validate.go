@@ -287,10 +287,13 @@ func normalizeCheck(prefix string, x *api.Check) error {
 
 	x.Interval = cmp.Or(x.Interval, operation.Duration(10*time.Second))
 	x.Timeout = cmp.Or(x.Timeout, min(operation.Duration(5*time.Second), x.Interval))
-	x.Passes, x.Failures = cmp.Or(x.Passes, 1), cmp.Or(x.Failures, 3)
-	minInterval, maxInterval := time.Second, 24*time.Hour
+	x.Passes = cmp.Or(x.Passes, 1)
+	x.Failures = cmp.Or(x.Failures, 3)
+	minInterval := time.Second
+	maxInterval := 24 * time.Hour
 	if isTTL(*x) {
-		minInterval, maxInterval = 100*time.Millisecond, maxTTL
+		minInterval = 100 * time.Millisecond
+		maxInterval = maxTTL
 	}
 	for _, d := range []struct {
 		field     string

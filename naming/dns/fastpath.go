@@ -111,6 +111,8 @@ func parseSimpleQuery(msg, text []byte) (q queryParams, qtype uint16, name []byt
 		len(rest) != optBytes+int(binary.BigEndian.Uint16(rest[9:])) {
 		return q, 0, nil
 	}
-	q.edns, q.do, q.limit = true, rest[7]&(1<<7) != 0, int(binary.BigEndian.Uint16(rest[3:]))
+	q.edns = true
+	q.do = rest[7]&(1<<7) != 0
+	q.limit = int(binary.BigEndian.Uint16(rest[3:]))
 	return q, qtype, text
 }

@@ -282,7 +282,8 @@ func GetApp(r state.Reader, key string) (*App, error) {
 func ScanApps(r state.Reader, area, from string, fn func(*App) (bool, error)) (err error) {
 	var end []byte
 	if area != "" {
-		from, end = max(from, area+"/"), []byte(area+"0") // 0 follows /
+		from = max(from, area+"/")
+		end = []byte(area + "0") // 0 follows /
 	}
 	scanErr := statetable.Scan(r, Apps, []byte(from), end, func(_ []byte, app App) (more bool) {
 		more, err = fn(&app)

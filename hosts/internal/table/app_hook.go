@@ -95,7 +95,8 @@ func assignHook(tx *state.Tx, app *App, hosts []HostID) error {
 		return errs.New(errs.FailedPrecond, "release %d of app %s has no command to assign", release.Number, app.Key)
 	}
 
-	app.Hook, release.Hook = release.Number, &Hook{State: api.Running, Timeout: release.Hook.Timeout, Host: hosts[0], Started: txTime(tx)}
+	app.Hook = release.Number
+	release.Hook = &Hook{State: api.Running, Timeout: release.Hook.Timeout, Host: hosts[0], Started: txTime(tx)}
 	putRelease(tx, app.Key, release)
 	WakeAgent(tx, hosts[0].Name)
 	return nil
@@ -118,7 +119,10 @@ func loseHook(tx *state.Tx, app *App, why string) error {
 // endHook stores the outcome of a hook. Any but ok fails its release, unless that was superseded.
 func endHook(tx *state.Tx, app *App, release *Release, outcome, why string) error {
 	hook := release.Hook
-	app.Hook, hook.State, hook.Error, hook.Finished = 0, outcome, why, txTime(tx)
+	app.Hook = 0
+	hook.State = outcome
+	hook.Error = why
+	hook.Finished = txTime(tx)
 	putRelease(tx, app.Key, release)
 	WakeAgents(tx)
 

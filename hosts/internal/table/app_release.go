@@ -257,7 +257,10 @@ func PackagesInUse(r state.Reader) (all, recent map[string]bool) {
 	_ = ScanApps(r, "", "", func(app *App) (bool, error) {
 		releases, _ := Releases(r, app.Key) // a damaged row fails every other use of its app
 		isRecent := map[uint64]bool{app.Current: true, app.Target(): true, app.Fallback: true, PreviousRelease(app, releases): true}
-		_ = ScanPins(r, app.Key, func(_ string, pin *Pin) { isRecent[pin.Release], isRecent[pin.Kept] = true, true })
+		_ = ScanPins(r, app.Key, func(_ string, pin *Pin) {
+			isRecent[pin.Release] = true
+			isRecent[pin.Kept] = true
+		})
 
 		for i := range releases {
 			for _, platform := range record.SortedKeys(nil, releases[i].Packages) {

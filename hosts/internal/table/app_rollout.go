@@ -232,12 +232,15 @@ func failRollout(tx *state.Tx, app *App, reason string) error {
 	}); err != nil {
 		return err
 	}
-	app.Failure, app.FailedAt = fmt.Sprintf("release %d failed: %s", r.Release, reason), txTime(tx)
+	app.Failure = fmt.Sprintf("release %d failed: %s", r.Release, reason)
+	app.FailedAt = txTime(tx)
 	switch {
 	case r.Kind == RolloutRestart:
 		app.Failure = "the restart failed: " + reason
 	case app.Current == 0 || app.Stopped:
-		app.Held, app.Current, app.Fallback = false, app.LastGood(), 0
+		app.Current = app.LastGood()
+		app.Fallback = 0
+		app.Held = false
 		return deletePins(tx, app, nil)
 	default:
 		beginRollout(tx, app, RolloutRollback, app.LastGood())

@@ -126,7 +126,8 @@ func (e *execution) giveUp(res *Result, outcome, why string) {
 // finish gives a result its one outcome.
 func (e *execution) finish(res *Result, outcome Outcome) {
 	e.leave(res)
-	res.Outcome, res.Finished = outcome, e.tx.Time()
+	res.Outcome = outcome
+	res.Finished = e.tx.Time()
 	e.put(res)
 	e.tx.Delete(Open, hostKey(res.Host.Name, e.ID))
 	e.tx.Put(Outcomes, outcomeKey(e.ID, e.Done), []byte(res.Host.Name))
@@ -203,7 +204,8 @@ func (e *execution) advance() (stored []byte, err error) {
 func rewindDeadlines(tx *state.Tx, _ int64) {
 	_ = ScanOpen(tx, "", func(d *Deadline) { // its readers report a corrupt row
 		if e, res, err := loadOpen(tx, d.Command, d.Host); err == nil && res != nil {
-			e.Rewound, res.Started = min(cmp.Or(e.Rewound, e.Created), tx.Time()), min(res.Started, tx.Time())
+			e.Rewound = min(cmp.Or(e.Rewound, e.Created), tx.Time())
+			res.Started = min(res.Started, tx.Time())
 			tx.Put(Commands, CommandKey(e.ID), record.Encode(e.Command))
 			if d.Running {
 				e.open(res, api.Running, res.Started+e.spec.Timeout)

@@ -315,7 +315,8 @@ func applyPresence(tx *state.Tx, p Presence) ([]byte, error) {
 		return nil, err
 	}
 
-	h.Online, h.Since = p.Online, tx.Time()
+	h.Online = p.Online
+	h.Since = tx.Time()
 	if !p.Online {
 		putHost(tx, h, api.EventOffline)
 		return nil, nil

@@ -167,7 +167,8 @@ func applyAttach(tx *state.Tx, p Parent) ([]byte, error) {
 		return nil, err
 	}
 
-	p.Revision, p.Attached = tx.Next(), tx.Time()
+	p.Revision = tx.Next()
+	p.Attached = tx.Time()
 	u.Parent = &p
 	u.Restored = false
 	putUplink(tx, u)

@@ -100,7 +100,8 @@ func (m *Mesh) lockAt(ctx context.Context, peer, key string) (release func(), ok
 // serveLock holds a lock until the peer closes the stream.
 func (m *Mesh) serveLock(ctx context.Context, payload []byte, send func(msg []byte) error) error {
 	r := record.NewReader(payload)
-	holder, key := string(r.Bytes()), string(r.Rest())
+	holder := string(r.Bytes())
+	key := string(r.Rest())
 	release := m.enqueue(key)()
 	defer release()
 

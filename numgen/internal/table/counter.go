@@ -147,7 +147,8 @@ func rewindCounters(tx *state.Tx, _ int64) {
 		if c, err := getCounter(tx, g.Element); err == nil && c.period != 0 {
 			c.leavePeriod(tx, g.Element)
 			tx.Scan(Periods, elementKey(g.Element), nil, func(key, next []byte) bool {
-				c.period, c.next = binary.BigEndian.Uint64(key[4:]), binary.BigEndian.Uint64(next)
+				c.period = binary.BigEndian.Uint64(key[4:])
+				c.next = binary.BigEndian.Uint64(next)
 				return false
 			})
 			c.put(tx, g.Element)

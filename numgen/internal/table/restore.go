@@ -148,7 +148,8 @@ func adoptCounter(tx *state.Tx, later state.Reader, successor *Generator) error 
 	})
 	if newest.period != c.period {
 		raise(c.period, c.next)
-		c.period, c.next = newest.period, raise(newest.period, c.start)
+		c.period = newest.period
+		c.next = raise(newest.period, c.start)
 	}
 	c.next = max(c.next, newest.next)
 	c.put(tx, g.Element)

@@ -76,7 +76,8 @@ func (h *segmentHolder) leases() []Block {
 	list := slices.Clone(h.earlier)
 	latest := Block{Lo: h.block.Lo, Hi: h.block.Hi}
 	if n := len(list); n > 0 && list[n-1].Hi == latest.Lo {
-		list, latest.Lo = list[:n-1], list[n-1].Lo
+		latest.Lo = list[n-1].Lo
+		list = list[:n-1]
 	}
 	return append(list[max(len(list)+1-maxLeasesKept, 0):], latest)
 }
@@ -143,7 +144,10 @@ func applyLeaseSegment(tx *state.Tx, p LeaseSegment) ([]byte, error) {
 	if known && p.Ephemeral && tx.AtLeastVersion(clusterversion.IDLeaseOwners) {
 		h.earlier = h.leases()
 	}
-	h.nonce, h.block, h.last, h.leasedAt = p.Nonce, blk, blk.Hi-1, tx.Time()/int64(time.Second)
+	h.nonce = p.Nonce
+	h.block = blk
+	h.last = blk.Hi - 1
+	h.leasedAt = tx.Time() / int64(time.Second)
 	tx.Put(SegmentHolders, key, record.Encode(&h))
 	return record.Encode(&blk), nil
 }
@@ -155,7 +159,9 @@ func freeKey(element uint32, lo uint64) []byte {
 // firstFree returns the lowest free block that starts above last.
 func firstFree(r state.Reader, element uint32, last uint64) (lo, hi uint64, ok bool) {
 	r.Scan(FreeBlocks, freeKey(element, last+1), elementKey(element+1), func(k, v []byte) bool {
-		lo, hi, ok = binary.BigEndian.Uint64(k[4:]), binary.BigEndian.Uint64(v), true
+		lo = binary.BigEndian.Uint64(k[4:])
+		hi = binary.BigEndian.Uint64(v)
+		ok = true
 		return false
 	})
 	return lo, hi, ok

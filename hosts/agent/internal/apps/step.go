@@ -90,11 +90,14 @@ func (a *app) prepareNext() {
 	var next preparation
 	switch stage := a.Task.Stage; {
 	case a.needsSwitch() && !time.Now().Before(a.prepareAt):
-		next.job, next.release = job{step: a.Step.ID, number: a.Step.Release}, a.Task.Run
+		next.job = job{step: a.Step.ID, number: a.Step.Release}
+		next.release = a.Task.Run
 	case stage != nil && stage.Number != a.Staged:
-		next.job, next.release = job{staging: true, number: stage.Number}, stage
+		next.job = job{staging: true, number: stage.Number}
+		next.release = stage
 	case a.missing && !time.Now().Before(a.startAt):
-		next.job, next.release = job{repairing: true, number: a.Active.Number}, a.Active
+		next.job = job{repairing: true, number: a.Active.Number}
+		next.release = a.Active
 	}
 
 	if p := a.preparation; p != nil && (p.job == next.job || (p.staging && a.wantsStaged(p.number) && a.Step.Error != "")) {
@@ -107,7 +110,8 @@ func (a *app) prepareNext() {
 
 	a.prune()
 	ctx, cancel := context.WithCancel(a.m.ctx)
-	next.cancel, next.result = cancel, make(chan error, 1)
+	next.cancel = cancel
+	next.result = make(chan error, 1)
 	a.preparation = &next
 	ref := &api.StepRef{AppRef: a.ref, Incarnation: a.Task.Incarnation, Step: next.step, Running: a.Active != nil}
 	go func() { next.result <- a.prepareAndConfirm(ctx, &next, ref) }()

@@ -62,9 +62,15 @@ type cachedResponse struct {
 
 func cacheOf(n *registry.Name) *responseCache { return n.Cache.(*responseCache) }
 
+// isCurrent reports whether entry, which may be nil, can still be served.
 func (q *queryCache) isCurrent(entry *cachedResponse, n *registry.Name) bool {
-	return entry != nil && entry.resp != nil && entry.version == q.catalog.versionOf(n, q.catalog.directory()) &&
-		(entry.expires.IsZero() || entry.expires.After(q.clock.Now()))
+	if entry == nil || entry.resp == nil {
+		return false
+	}
+	if entry.version != q.catalog.versionOf(n, q.catalog.directory()) {
+		return false
+	}
+	return entry.expires.IsZero() || entry.expires.After(q.clock.Now())
 }
 
 // query is responseFor for a service that the registry may not know.

@@ -108,9 +108,11 @@ func labelsOf(in *api.Instance) map[string]string {
 
 // labelName replaces the characters that are invalid in a label name with underscores.
 func labelName(name string) string {
-	return strings.Map(func(req rune) rune {
-		if req == '_' || ('0' <= req && req <= '9') || ('a' <= req && req <= 'z') || ('A' <= req && req <= 'Z') {
-			return req
+	return strings.Map(func(r rune) rune {
+		isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		isDigit := '0' <= r && r <= '9'
+		if isLetter || isDigit {
+			return r
 		}
 		return '_'
 	}, name)

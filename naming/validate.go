@@ -266,12 +266,23 @@ func normalizeChecks(prefix string, list []api.Check) ([]api.Check, error) {
 	return list, nil
 }
 
+// isHTTPTarget reports whether target is empty, a path on the instance, or an http or https URL.
+func isHTTPTarget(target string) bool {
+	if target == "" || strings.HasPrefix(target, "/") {
+		return true
+	}
+	u, err := url.Parse(target)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	return u.Scheme == "http" || u.Scheme == "https"
+}
+
 func normalizeCheck(prefix string, x *api.Check) error {
 	switch x.Type {
 	case "ttl", "tcp", "grpc", api.StaticCheck:
 	case "http":
-		if u, err := url.Parse(x.Target); x.Target != "" &&
-			(err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "") && !strings.HasPrefix(x.Target, "/") {
+		if !isHTTPTarget(x.Target) {
 			return errs.Invalid(prefix+"target", outgoing.RedactURL(x.Target), "an http or https URL, or a path on the instance")
 		}
 	default:

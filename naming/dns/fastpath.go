@@ -81,7 +81,7 @@ func parseSimpleQuery(msg, text []byte) (q queryParams, qtype uint16, name []byt
 			switch {
 			case 'A' <= c && c <= 'Z':
 				c += 'a' - 'A'
-			case ('a' <= c && c <= 'z') || ('0' <= c && c <= '9') || c == '-' || c == '_':
+			case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '_':
 			default:
 				return q, 0, nil
 			}

@@ -190,7 +190,11 @@ func decodeAddresses(label string) (out []netip.Addr) {
 	for part := range strings.SplitSeq(label, "-") {
 		raw, err := hex.DecodeString(part)
 		addr, ok := netip.AddrFromSlice(raw)
-		if err != nil || !ok || len(out) == 2 || (len(out) == 1 && out[0].Is4() == addr.Is4()) {
+		if err != nil || !ok {
+			return nil
+		}
+		repeatsFamily := len(out) == 2 || (len(out) == 1 && out[0].Is4() == addr.Is4())
+		if repeatsFamily {
 			return nil
 		}
 		out = append(out, addr)

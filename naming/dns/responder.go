@@ -282,7 +282,13 @@ func (n *name) filterInstances(all []api.Instance) []api.Instance {
 	}
 	var out []api.Instance
 	for _, i := range all {
-		if (n.node != "" && !strings.EqualFold(i.ID, n.node)) || (n.tag != "" && !hasTag(i.Tags, n.tag)) || len(out) == maxRecords {
+		if len(out) == maxRecords {
+			break
+		}
+		if n.node != "" && !strings.EqualFold(i.ID, n.node) {
+			continue
+		}
+		if n.tag != "" && !hasTag(i.Tags, n.tag) {
 			continue
 		}
 		out = append(out, i)

@@ -30,8 +30,12 @@ func CheckName(field, name string) error {
 		return errs.Invalid(field, name, nameRule)
 	}
 	for i, r := range name {
-		sep := r == '-' || r == '_' || r == '.' || r == ':'
-		if (!sep && !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)) || (sep && (i == 0 || i == len(name)-1)) {
+		isSeparator := r == '-' || r == '_' || r == '.' || r == ':'
+		isInside := i > 0 && i < len(name)-1
+		if isSeparator && isInside {
+			continue
+		}
+		if !unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark) {
 			return errs.Invalid(field, name, nameRule)
 		}
 	}

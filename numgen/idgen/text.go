@@ -157,7 +157,8 @@ func (k Kind) ParseText(text string) (Number, error) {
 	}
 
 	v, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || v > 1<<63-1 || (len(text) > 1 && text[0] == '0') || text[0] == '+' {
+	hasLeadingZero := len(text) > 1 && text[0] == '0'
+	if err != nil || v > 1<<63-1 || hasLeadingZero || text[0] == '+' {
 		return Number{}, errs.Invalid("id", text, "a decimal number from 0 to 9223372036854775807")
 	}
 	return Number{Lo: v}, nil

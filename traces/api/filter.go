@@ -33,7 +33,11 @@ func ParseAttributeFilter(filter string) (attributes []Attribute, err error) {
 		key, afterKey, keyOK := cutWord(rest, "= ")
 		afterEquals, hasEquals := strings.CutPrefix(afterKey, "=")
 		value, afterValue, valueOK := cutWord(afterEquals, " ")
-		if rest = afterValue; !keyOK || key == "" || !hasEquals || !valueOK || (rest != "" && rest[0] != ' ') {
+		rest = afterValue
+
+		isPair := keyOK && key != "" && hasEquals && valueOK
+		isSeparated := rest == "" || rest[0] == ' '
+		if !isPair || !isSeparated {
 			return nil, errs.Invalid("attributes", filter, `KEY=VALUE pairs separated by spaces, such as order.id=4711 user.name="Ann Lee"`)
 		}
 

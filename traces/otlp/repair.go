@@ -32,7 +32,13 @@ func (p position) tooDeep() bool {
 
 func (p position) invalidID(content []byte) bool {
 	n := len(content)
-	return n > 0 && ((p.message == traceID && n != 16) || (p.message == spanID && n != 8))
+	switch p.message {
+	case traceID:
+		return n > 0 && n != 16
+	case spanID:
+		return n > 0 && n != 8
+	}
+	return false
 }
 
 // repair appends a measured message to out, without the parts for which the decoder would reject the whole request.

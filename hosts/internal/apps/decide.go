@@ -64,7 +64,10 @@ func (p *progress) hookLoss() string {
 // catchUp starts trials on the hosts that have missed a rollout and are back, a batch at a time.
 func (p *progress) catchUp(trials selection) decision {
 	// A host that runs nothing, or is no longer selected, has nothing to try.
-	free := filter(p.all(), func(m *member) bool { return m.held && !m.maintenance && (!p.upgraded || m.leaving || m.idle) })
+	free := filter(p.all(), func(m *member) bool {
+		skipsTrial := !p.upgraded || m.leaving || m.idle
+		return m.held && !m.maintenance && skipsTrial
+	})
 	if exists(free) || len(p.strayHolds) > 0 {
 		return decision{Advance: table.Advance{Action: table.AdvanceUnhold, Hosts: append(ids(sorted(free)), p.strayHolds...)}}
 	}

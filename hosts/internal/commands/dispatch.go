@@ -158,10 +158,19 @@ func (s *Service) selectHosts(view *state.View, sel *api.Selector, only map[stri
 	if err := s.CheckArea(sel.Area); err != nil {
 		return nil, err
 	}
+	isSelected := func(h *table.Host) bool {
+		switch {
+		case h.Cluster && !sel.Deep:
+			return false
+		case !h.Cluster && !api.HasLabels(h.Labels, sel.Labels): // an attached cluster applies the labels to its own hosts
+			return false
+		case sel.Area != "" && !s.Within(h.Area, sel.Area):
+			return false
+		}
+		return only == nil || only[h.Name]
+	}
 	consider := func(h *table.Host) bool {
-		// An attached cluster applies the labels to its own hosts.
-		matches := (h.Cluster && sel.Deep) || (!h.Cluster && api.HasLabels(h.Labels, sel.Labels))
-		if matches && (sel.Area == "" || s.Within(h.Area, sel.Area)) && (only == nil || only[h.Name]) {
+		if isSelected(h) {
 			hosts = append(hosts, h.Ref())
 		}
 		return true

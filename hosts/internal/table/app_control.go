@@ -88,7 +88,10 @@ func applyRollBack(tx *state.Tx, p RollBackApp) ([]byte, error) {
 			"release: release %d of app %s has not completed (it is %s); choose a completed one, or apply its definition again",
 			p.Release, app.Key, strings.ReplaceAll(release.State, "_", " ")).With(errs.Detail{Field: "release"})
 	}
-	if r := app.Rollout; app.Target() == p.Release && ((r == nil && !app.Stopped) || (r != nil && r.Kind == RolloutRollback)) {
+
+	runsTarget := app.Rollout == nil && !app.Stopped
+	isRollingBack := app.Rollout != nil && app.Rollout.Kind == RolloutRollback
+	if app.Target() == p.Release && (runsTarget || isRollingBack) {
 		return nil, nil
 	}
 

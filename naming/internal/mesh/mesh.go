@@ -300,13 +300,14 @@ func (m *Mesh) keepLostUntilCaughtUp(silence map[string]time.Duration) {
 	for id, l := range m.links {
 		lastSilent, wasLost := m.lost[id]
 		silent, member := silence[id]
+		hasJustReturned := member && wasLost && now.Sub(lastSilent) < catchUpTimeout
 		switch {
 		case silent > m.opts.LostAfter:
 			if !wasLost {
 				l.caughtUp.Store(false)
 			}
 			m.lost[id] = now
-		case member && wasLost && now.Sub(lastSilent) < catchUpTimeout && (!l.caughtUp.Load() || l.copying.Load()):
+		case hasJustReturned && (!l.caughtUp.Load() || l.copying.Load()):
 			silence[id] = m.opts.LostAfter + 1
 		default:
 			delete(m.lost, id)

@@ -208,8 +208,9 @@ func compare(a, b string, asVersions bool) int {
 
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
+	areNumbers := errX == nil && errY == nil
 	switch {
-	case errX != nil || errY != nil || (asVersions && isVersion(a) && isVersion(b)):
+	case !areNumbers || (asVersions && isVersion(a) && isVersion(b)):
 		if isVersion(a) && isVersion(b) {
 			if c := api.CompareVersions(a, b); c != 0 {
 				return c

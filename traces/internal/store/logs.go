@@ -196,14 +196,29 @@ func ParseTraceID(text string) (id [16]byte, err error) {
 }
 
 func (f *logFilter) admits(sum *summary) bool {
-	return (f.Service == "" || sum.service == f.Service) && sum.level >= f.level &&
-		sum.names&f.hosts != 0 && f.services.allows([]byte(sum.service))
+	switch {
+	case f.Service != "" && sum.service != f.Service:
+		return false
+	case sum.level < f.level:
+		return false
+	case sum.names&f.hosts == 0:
+		return false
+	}
+	return f.services.allows([]byte(sum.service))
 }
 
 func (f *logFilter) matches(q *scan, r *record) bool {
-	return r.logLevel() >= f.level && (f.TraceID == "" || r.traceID == f.traceID) &&
-		(f.Service == "" || string(r.service) == f.Service) && (f.Host == "" || string(r.host) == f.Host) &&
-		f.services.allows(r.service) && q.hasAttributes(r) && f.hasWords(q, r)
+	switch {
+	case r.logLevel() < f.level:
+		return false
+	case f.TraceID != "" && r.traceID != f.traceID:
+		return false
+	case f.Service != "" && string(r.service) != f.Service:
+		return false
+	case f.Host != "" && string(r.host) != f.Host:
+		return false
+	}
+	return f.services.allows(r.service) && q.hasAttributes(r) && f.hasWords(q, r)
 }
 
 func (f *logFilter) hasWords(q *scan, r *record) bool {

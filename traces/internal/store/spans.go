@@ -73,11 +73,25 @@ func (s *Store) newSpanSearch(ctx context.Context, req *api.FindRequest, visible
 }
 
 func (q *spanSearch) selects(r *record) bool {
-	req, duration, failed := q.req, operation.Duration(r.duration), r.level == levelFailed
-	return q.period.contains(r.time) &&
-		(!req.Failed || failed) && (!req.Succeeded || !failed) &&
-		duration >= req.MinDuration && (req.MaxDuration == 0 || duration <= req.MaxDuration) &&
-		q.services.allows(r.service) && (req.Operation == "" || string(r.name) == req.Operation) && q.hasAttributes(r)
+	req := q.req
+	duration := operation.Duration(r.duration)
+	failed := r.level == levelFailed
+
+	switch {
+	case !q.period.contains(r.time):
+		return false
+	case req.Failed && !failed, req.Succeeded && failed:
+		return false
+	case duration < req.MinDuration:
+		return false
+	case req.MaxDuration != 0 && duration > req.MaxDuration:
+		return false
+	case !q.services.allows(r.service):
+		return false
+	case req.Operation != "" && string(r.name) != req.Operation:
+		return false
+	}
+	return q.hasAttributes(r)
 }
 
 func (q *spanSearch) match(r *record) api.TraceMatch {
@@ -110,8 +124,11 @@ func (s *Store) Find(
 	}
 	names := nameFilter(req.Operation)
 	candidates := q.bySummary(q.period, func(sum *summary) (int64, bool) {
-		return order(min(sum.times.to, q.period.to), sum.longest), q.services.allows([]byte(sum.service)) &&
-			(!req.Failed || sum.level >= levelFailed) && sum.longest >= int64(req.MinDuration) && sum.names&names != 0
+		bound := order(min(sum.times.to, q.period.to), sum.longest)
+		hasOutcome := !req.Failed || sum.level >= levelFailed
+		isLongEnough := sum.longest >= int64(req.MinDuration)
+		mayHaveName := sum.names&names != 0
+		return bound, q.services.allows([]byte(sum.service)) && hasOutcome && isLongEnough && mayHaveName
 	})
 
 	best := top[api.TraceMatch]{limit: req.Limit, key: func(m *api.TraceMatch) string { return m.TraceID }}

@@ -100,8 +100,13 @@ func (a *app) prepareNext() {
 		next.release = a.Active
 	}
 
-	if p := a.preparation; p != nil && (p.job == next.job || (p.staging && a.wantsStaged(p.number) && a.Step.Error != "")) {
-		return // retries of a failed step do not interrupt the staging of its successor
+	if p := a.preparation; p != nil {
+		if p.job == next.job {
+			return
+		}
+		if p.staging && a.wantsStaged(p.number) && a.Step.Error != "" {
+			return // retries of a failed step do not interrupt the staging of its successor
+		}
 	}
 	a.cancelPreparation()
 	if next.release == nil {

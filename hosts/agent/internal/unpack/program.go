@@ -114,8 +114,17 @@ func readHead(path string) ([]byte, error) {
 
 // runsOn allows for 32-bit compatibility modes and Rosetta.
 func runsOn(system, arch, host string) bool {
-	return arch == host || (arch == "386" && host == "amd64") || (arch == "arm" && host == "arm64") ||
-		(system == "darwin" && arch == "amd64" && host == "arm64")
+	switch arch {
+	case host:
+		return true
+	case "386":
+		return host == "amd64"
+	case "arm":
+		return host == "arm64"
+	case "amd64":
+		return system == "darwin" && host == "arm64"
+	}
+	return false
 }
 
 // platformOf reads only the header, because the parsers in package debug are not meant for untrusted files.

@@ -42,7 +42,7 @@ func TestALoopbackCheckFailsWhileItsNodeIsLost(t *testing.T) {
 		Owns:      func(uint64) bool { return true },
 	}
 	c := &checkScheduler{node: "a", clustered: true, sealer: &checkSealer{}} // without a runner, which it must not need
-	spec := &checkSpec{addr: "127.0.0.1:80", check: api.Check{Type: "tcp"}}
+	spec := &checkSpec{addr: "127.0.0.1:80", check: api.Check{Type: "tcp", CheckOptions: api.CheckOptions{Localhost: "127.0.0.1"}}}
 
 	require.True(t, c.owns(checkKey{}, spec, "a", cluster))
 	require.False(t, c.owns(checkKey{}, spec, "live", cluster))

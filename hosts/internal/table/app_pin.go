@@ -176,9 +176,10 @@ func catchUp(tx *state.Tx, app *App, p *Advance) error {
 		}
 		return Pin{Release: old.Kept, Step: tx.Next(), Held: true, Kept: old.Kept, Failure: p.Reason}
 	})
-
-	refreshErr := refreshHeld(tx, app) // also after an error, which may follow some new pins
-	return cmp.Or(err, refreshErr)
+	if err != nil {
+		return err
+	}
+	return refreshHeld(tx, app)
 }
 
 func unhold(tx *state.Tx, app *App, hosts []HostID) error {

@@ -335,7 +335,7 @@ func (s *Service) collectReports(ctx context.Context, snap *table.Snapshot) map[
 			results <- result{m.ID, s.report(), true}
 			continue
 		}
-		if !s.spawn(func() {
+		if !s.tasks.spawn(func() {
 			r, err := s.ping(ctx, m.ID)
 			results <- result{m.ID, r, err == nil}
 		}) {

@@ -57,7 +57,7 @@ func (s *Service) formCluster() {
 		err = s.join()
 	case id.Phase == identity.Joining:
 		// The node was already admitted, with a join token or through cluster.join. The leader will contact it.
-		s.spawn(s.announce)
+		s.tasks.spawn(s.announce)
 	default:
 		err = s.firstStart()
 	}
@@ -77,7 +77,7 @@ func (s *Service) formCluster() {
 
 	s.compareClocks()
 	s.formed.Store(true)
-	s.spawn(s.monitorLag)
+	s.tasks.spawn(s.monitorLag)
 }
 
 // setWaitReason sets the reason that Ready reports while the cluster forms, and logs it if it changed.

@@ -127,7 +127,7 @@ func (s *Service) transferOnFullDisk(ctx context.Context, d *api.Disk) bool {
 		}
 		s.noSuccessorReason.Store(&note)
 		s.metrics.countHandover("nobody")
-		if s.health.shouldLog("no room", s.clock.Now()) { // a fixed key, because the numbers in note keep changing
+		if s.logLimit.allow("no room") { // a fixed key, because the numbers in note keep changing
 			s.log.Error("the leader is out of disk space and rejects writes"+note, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
 		}
 		return false

@@ -141,8 +141,7 @@ func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 	var log bytes.Buffer
 	l := stuckLeader{servers: []Server{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
 	clk := fakeclock.New(time.Unix(1e9, 0))
-	s := &Service{nodeID: "n1", clock: clk, time: clustertime.New(clk), cfg: testConfig(), log: slog.New(slog.NewTextHandler(&log, nil)), attached: Attached{Raft: l, Store: l}}
-	s.metrics = newMetrics(nil, s)
+	s := &Service{env: newEnv("n1", testConfig(), clustertime.New(clk), slog.New(slog.NewTextHandler(&log, nil))), attached: Attached{Raft: l, Store: l}}
 	for i := range int64(20) {
 		s.links.get("n2").lastHeard.Store(clk.Now().UnixNano())
 		s.health.update("n2", func(n *peerHealth) {

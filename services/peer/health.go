@@ -31,11 +31,10 @@ type peerHealth struct {
 	awaitedSince time.Time // when the wait for the node's first start began
 }
 
-// health tracks the other nodes, and rate-limits log messages.
+// health tracks the other nodes.
 type health struct {
-	mu     sync.Mutex
-	nodes  map[string]*peerHealth
-	logged map[string]time.Time // when each key of shouldLog was last logged
+	mu    sync.Mutex
+	nodes map[string]*peerHealth
 }
 
 // update calls f with the entry of node id, creating it if necessary. f runs under h.mu.
@@ -76,20 +75,6 @@ func (h *health) rejectionMessage() string {
 	return best
 }
 
-// shouldLog returns true about once a minute for each key, so that a recurring error does not flood the log.
-func (h *health) shouldLog(key string, now time.Time) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.logged == nil || len(h.logged) > 1024 {
-		h.logged = map[string]time.Time{}
-	}
-	if t, ok := h.logged[key]; ok && now.Sub(t) < time.Minute {
-		return false
-	}
-	h.logged[key] = now
-	return true
-}
-
 // handleRejection counts and logs a rejected handshake. If this node is the rejected side, it also
 // records the reason for Ready, and acts on a removal or a stale data directory.
 func (s *Service) handleRejection(r *handshake.RejectedError) {
@@ -103,14 +88,14 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 	}
 
 	if !r.ByPeer {
-		if s.health.shouldLog("we "+key, s.clock.Now()) {
+		if s.logLimit.allow("we " + key) {
 			s.log.Warn("rejected a connection with a node", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 		}
 		return
 	}
 
 	s.health.update(r.Peer.NodeID, func(n *peerHealth) { n.rejection = &v })
-	if s.health.shouldLog("they "+key, s.clock.Now()) {
+	if s.logLimit.allow("they " + key) {
 		s.log.Error("another node rejected this node", "node", r.Peer.NodeID, "address", r.Peer.Address, "reason", v.Message)
 	}
 
@@ -193,11 +178,11 @@ func (s *Service) pingLoop() {
 		for _, id := range s.Others() {
 			start := false
 			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
-			if start && !s.spawn(func() { s.pingOnce(id) }) {
+			if start && !s.tasks.spawn(func() { s.pingOnce(id) }) {
 				return
 			}
 		}
-		if !wake.Wait(s.ctx, t.C()) {
+		if !wake.Wait(s.tasks.ctx, t.C()) {
 			return
 		}
 	}
@@ -205,7 +190,7 @@ func (s *Service) pingLoop() {
 
 // pingOnce pings a node and logs a change of its liveness.
 func (s *Service) pingOnce(id string) {
-	ctx, cancel := context.WithTimeout(s.ctx, max(s.cfg.PingInterval, s.cfg.DialTimeout))
+	ctx, cancel := context.WithTimeout(s.tasks.ctx, max(s.cfg.PingInterval, s.cfg.DialTimeout))
 	defer cancel()
 	_, err := s.ping(ctx, id)
 	alive := s.alive(id)
@@ -231,7 +216,7 @@ func (s *Service) pingOnce(id string) {
 	case alive && !wasAlive && known:
 		s.log.Info("a node is reachable again", "node", id)
 	case rejection != nil: // logged by handleRejection
-	case !alive && (wasAlive || !known) && s.ctx.Err() == nil:
+	case !alive && (wasAlive || !known) && s.tasks.ctx.Err() == nil:
 		s.log.Warn("a node is not responding", "node", id, "error", err)
 	}
 }

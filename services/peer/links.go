@@ -160,7 +160,7 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 			}
 			done := make(chan struct{})
 			l.dialing = done
-			if !s.spawn(func() { s.dialLink(l, done) }) {
+			if !s.tasks.spawn(func() { s.dialLink(l, done) }) {
 				l.dialing = nil
 				l.mu.Unlock()
 				return nil, errs.New(errs.ShuttingDown, "this node is stopping")
@@ -184,7 +184,7 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 
 // dialLink dials the link's connection, records the result and the backoff, and closes done.
 func (s *Service) dialLink(l *link, done chan struct{}) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(s.tasks.ctx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout)
 	defer cancel()
 	conn, plain, err := s.dialWireConn(ctx, l.id, l.kind)
 	if r, ok := errors.AsType[*handshake.RejectedError](err); ok {
@@ -220,8 +220,8 @@ func (s *Service) dialLink(l *link, done chan struct{}) {
 
 // watchConn detaches c from the link and closes it when the connection ends or the service stops.
 func (s *Service) watchConn(l *link, c *wire.Conn) {
-	if !s.spawn(func() {
-		wake.Wait(s.ctx, c.Done())
+	if !s.tasks.spawn(func() {
+		wake.Wait(s.tasks.ctx, c.Done())
 		l.conn.CompareAndSwap(c, nil)
 		c.Close()
 	}) {
@@ -257,7 +257,7 @@ func (s *Service) markReachable(h handshake.Hello) {
 	l.failures, l.retryAt = 0, time.Time{}
 	l.mu.Unlock()
 	if !s.knowsTime() { // writes wait for it
-		s.spawn(func() { s.pingOnce(h.NodeID) })
+		s.tasks.spawn(func() { s.pingOnce(h.NodeID) })
 	}
 }
 

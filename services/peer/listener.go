@@ -160,23 +160,23 @@ func (s *Service) acceptLoop() {
 	for arrival := uint64(1); ; arrival++ {
 		c, err := s.ln.Accept()
 		if err != nil {
-			if s.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
+			if s.tasks.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
 			s.log.Warn("accepting a node-to-node connection failed", "error", err)
-			if !sleep.On(s.ctx, s.clock, 50*time.Millisecond) { // out of file descriptors, most likely
+			if !sleep.On(s.tasks.ctx, s.clock, 50*time.Millisecond) { // out of file descriptors, most likely
 				return
 			}
 			continue
 		}
 
 		release, evicted := s.unidentified.add(c)
-		if evicted && s.health.shouldLog("strangers", s.clock.Now()) {
+		if evicted && s.logLimit.allow("strangers") {
 			s.metrics.countRejection("busy")
 			s.log.Warn("too many unidentified connections to the node-to-node port; closed the oldest",
 				"limit", s.cfg.MaxStrangers, "setting", "cluster.max_peer_strangers", "from", c.RemoteAddr().String())
 		}
-		if !s.spawn(func() {
+		if !s.tasks.spawn(func() {
 			defer release()
 			s.serveConn(c, release, arrival)
 		}) {
@@ -192,7 +192,7 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 	// The handshake timeout starts before TLS, so that a silent client cannot hold the connection.
 	deadline := time.Now().Add(s.cfg.HandshakeTimeout)
 	_ = c.SetDeadline(deadline)
-	secured, certPeer, err := s.trust.Server(s.ctx, c)
+	secured, certPeer, err := s.trust.Server(s.tasks.ctx, c)
 	if err != nil {
 		s.logTLSRejection(c, err)
 		c.Close()
@@ -204,8 +204,8 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 		return
 	}
 
-	// s.ctx aborts the handshake if the service stops.
-	kind, h, err := handshake.Accept(s.ctx, c, func() handshake.Hello { return s.hello("") }, s.handshakeCheck(certPeer), time.Until(deadline))
+	// s.tasks.ctx aborts the handshake if the service stops.
+	kind, h, err := handshake.Accept(s.tasks.ctx, c, func() handshake.Hello { return s.hello("") }, s.handshakeCheck(certPeer), time.Until(deadline))
 	h = withCertIdentity(h, certPeer)
 	if err == nil {
 		err = s.recordPeer(kind, h)
@@ -232,7 +232,7 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 
 	switch kind {
 	case handshake.Raft:
-		if !s.raftLn.Deliver(s.ctx, &raftConn{Conn: c, set: &s.conns}) {
+		if !s.raftLn.Deliver(s.tasks.ctx, &raftConn{Conn: c, set: &s.conns}) {
 			s.conns.remove(c)
 			c.Close()
 		}
@@ -253,7 +253,7 @@ func (s *Service) handleHandshakeError(c net.Conn, kind handshake.Kind, h handsh
 		s.handleRejection(r)
 		return
 	}
-	if s.ctx.Err() != nil {
+	if s.tasks.ctx.Err() != nil {
 		return
 	}
 	s.log.Debug("a node-to-node connection ended during the handshake",

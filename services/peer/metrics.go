@@ -22,9 +22,8 @@ type metrics struct {
 	diverged      prometheus.Gauge
 }
 
-func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
-	m := &metrics{
-		reg: reg,
+func newMetrics() *metrics {
+	return &metrics{
 		calls: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "nekoq_peer_calls_total",
 			Help: "Calls made to other nodes.",
@@ -55,7 +54,11 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 			Help: "Nodes whose state differed in the last comparison; any value above 0 is critical.",
 		}),
 	}
+}
 
+// register exports the metrics, with gauges that read the state of the node. reg may be nil.
+func (m *metrics) register(reg prometheus.Registerer, s *Service) {
+	m.reg = reg
 	m.all = []prometheus.Collector{
 		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -81,7 +84,6 @@ func newMetrics(reg prometheus.Registerer, s *Service) *metrics {
 	if reg != nil {
 		reg.MustRegister(m.all...)
 	}
-	return m
 }
 
 func (m *metrics) unregister() {

@@ -27,7 +27,7 @@ import (
 func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(s.ctx, cancel)
+	stop := context.AfterFunc(s.tasks.ctx, cancel)
 	defer stop()
 
 	var wg sync.WaitGroup
@@ -41,7 +41,7 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	r := reconciler{Service: s, caughtUpSince: map[string]time.Time{}}
 	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.reconcileSignal}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.health.shouldLog("round "+err.Error(), s.clock.Now()) {
+		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.logLimit.allow("round "+err.Error()) {
 			s.log.Warn("cannot reconcile the cluster membership yet", "error", err)
 		}
 		return leader.Wait()

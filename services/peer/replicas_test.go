@@ -69,7 +69,7 @@ func TestReplicaVotesOnlyAfterPromotion(t *testing.T) {
 		_, err = n1.svc.Promote(ctx, api.PromoteRequest{ID: "r1"})
 		require.Equal(t, errs.FailedPrecond, errs.CodeOf(err))
 
-		withSetting := r.svc.cfg
+		withSetting := *r.svc.cfg
 		r, err = r.startAgain(slowConfig(), 0)
 		require.NoError(t, err)
 		require.True(t, r.svc.IsReplica("r1"), "the role outlives the setting")

@@ -53,7 +53,7 @@ func (s *Service) confirmMembers() bool {
 	if s.attached.Replica == nil || !s.formed.Load() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, min(s.cfg.CallTimeout, time.Second))
+	ctx, cancel := context.WithTimeout(s.tasks.ctx, min(s.cfg.CallTimeout, time.Second))
 	defer cancel()
 	_, err := replica.Read(ctx, s.attached.Replica, replica.Linearizable, (*state.View).Index)
 	return err == nil
@@ -122,12 +122,12 @@ func (u *unidentifiedConns) add(c net.Conn) (release func(), evicted bool) {
 // logTLSRejection counts and logs a connection that presented no certificate of this cluster. The client
 // is told nothing, so only the log has the reason.
 func (s *Service) logTLSRejection(c net.Conn, err error) {
-	if s.ctx.Err() != nil {
+	if s.tasks.ctx.Err() != nil {
 		return
 	}
 	s.metrics.countRejection("certificate")
 	from, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-	if s.health.shouldLog("stranger "+from, s.clock.Now()) {
+	if s.logLimit.allow("stranger " + from) {
 		s.log.Warn("rejected a connection to the node-to-node port: it presented no node certificate of this cluster",
 			"from", c.RemoteAddr().String(), "reason", err)
 	}
@@ -138,7 +138,7 @@ func (s *Service) serveJoin(c net.Conn) {
 	defer c.Close()
 	// The leader may have to be found first, which takes an election at worst.
 	timeout := s.cfg.HandshakeTimeout + 4*s.cfg.CallTimeout
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	ctx, cancel := context.WithTimeout(s.tasks.ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
 
@@ -146,7 +146,7 @@ func (s *Service) serveJoin(c net.Conn) {
 		_ = c.SetDeadline(time.Now().Add(timeout))
 		return s.admitByToken(ctx, req)
 	})
-	if err != nil && s.health.shouldLog("join "+err.Error(), s.clock.Now()) {
+	if err != nil && s.logLimit.allow("join "+err.Error()) {
 		s.log.Warn("a node could not join", "from", c.RemoteAddr().String(), "error", err)
 	}
 }
@@ -154,7 +154,7 @@ func (s *Service) serveJoin(c net.Conn) {
 // drainAndClose closes c once its pending calls have ended, or after call_timeout.
 func (s *Service) drainAndClose(c *wire.Conn) {
 	deadline := s.clock.Now().Add(s.cfg.CallTimeout)
-	for c.Pending() > 0 && s.clock.Now().Before(deadline) && sleep.On(s.ctx, s.clock, s.cfg.RedialMin) {
+	for c.Pending() > 0 && s.clock.Now().Before(deadline) && sleep.On(s.tasks.ctx, s.clock, s.cfg.RedialMin) {
 	}
 	c.Close()
 }
@@ -184,7 +184,7 @@ func (s *Service) syncTrust() {
 	if err == nil {
 		err = s.trust.Renew()
 	}
-	if err != nil && s.ctx.Err() == nil && s.health.shouldLog("trust "+err.Error(), s.clock.Now()) {
+	if err != nil && s.tasks.ctx.Err() == nil && s.logLimit.allow("trust "+err.Error()) {
 		s.log.Warn("this node does not have the cluster's latest certificates and keys yet; retrying", "error", err)
 	}
 	if s.trust.Trust().Phase >= table.Dialling {
@@ -211,7 +211,7 @@ func (s *Service) fetchKeys() error {
 	}
 	err = errs.New(errs.Unavailable, "no other node has the cluster key yet")
 	for _, id := range slices.DeleteFunc(s.Others(), s.IsReplica) {
-		resp, cerr := callJSON[keysRequest, keysResponse](s.ctx, s, id, methodKeys, keysRequest{request})
+		resp, cerr := callJSON[keysRequest, keysResponse](s.tasks.ctx, s, id, methodKeys, keysRequest{request})
 		if cerr == nil {
 			cerr = s.trust.TakeKeys(resp.Sealed)
 		}
@@ -264,7 +264,7 @@ func (ls *linkSet) plain() (out []*link) {
 func (s *Service) closePlainConns() {
 	for _, ls := range []*linkSet{&s.links, &s.bulk} {
 		for _, l := range ls.plain() {
-			if old := l.conn.Swap(nil); old != nil && !s.spawn(func() { s.drainAndClose(old) }) {
+			if old := l.conn.Swap(nil); old != nil && !s.tasks.spawn(func() { s.drainAndClose(old) }) {
 				old.Close()
 			}
 		}
@@ -280,7 +280,7 @@ func (s *Service) closePlainConns() {
 	if leader, _ := s.attached.Replica.Leader(); leader == s.nodeID {
 		turn = len(order)
 	}
-	if sleep.On(s.ctx, s.clock, time.Duration(turn)*100*time.Millisecond) {
+	if sleep.On(s.tasks.ctx, s.clock, time.Duration(turn)*100*time.Millisecond) {
 		s.conns.closeIf(shouldClose)
 	}
 }

@@ -34,13 +34,9 @@ func Register(reg *state.Registry) { table.Register(reg) }
 
 // Service runs a node's node-to-node port and manages its cluster membership.
 type Service struct {
-	cfg         Config
+	env
+	tasks       *taskGroup
 	deps        Deps
-	nodeID      string
-	clock       clock.Clock        // steady, for intervals only
-	time        *clustertime.Clock // for times that are stored or shown
-	log         *slog.Logger
-	metrics     *metrics
 	identity    *identity.Store
 	peers       []Peer
 	staticPeers map[string]string // node ID -> address, from cluster.peers without this node
@@ -83,14 +79,8 @@ type Service struct {
 	refreshedAt       uint64                 // Store.Written at the last refresh; guarded by refreshMu
 	snapshot          atomic.Pointer[table.Snapshot]
 
-	ctx             context.Context
-	cancel          context.CancelFunc
 	failed          chan error
 	reconcileSignal leader.Signal
-
-	mu      sync.Mutex // guards stopped and additions to wg
-	stopped bool
-	wg      sync.WaitGroup
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -132,12 +122,22 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	peers, _ := ParsePeers(cfg.Peers)
 
 	s := &Service{
-		cfg: cfg, deps: deps, nodeID: deps.NodeID, clock: clusterTime.Steady, time: clusterTime,
-		log: deps.Logger.With("component", "peer"), identity: id, peers: peers, staticPeers: map[string]string{},
-		mux: wire.NewMux(), guestMux: wire.NewMux(), raftLn: handoff.NewListener(nodeAddr(deps.NodeID)), ln: deps.Listener,
-		failed: make(chan error, 1), reconcileSignal: leader.NewSignal(),
-		links: linkSet{kind: handshake.Calls}, bulk: linkSet{kind: handshake.Bulk},
-		trust: deps.Trust, unidentified: unidentifiedConns{limit: cfg.MaxStrangers},
+		env:             newEnv(deps.NodeID, cfg, clusterTime, deps.Logger),
+		deps:            deps,
+		identity:        id,
+		trust:           deps.Trust,
+		tasks:           newTaskGroup(),
+		failed:          make(chan error, 1),
+		reconcileSignal: leader.NewSignal(),
+		ln:              deps.Listener,
+		raftLn:          handoff.NewListener(nodeAddr(deps.NodeID)),
+		mux:             wire.NewMux(),
+		guestMux:        wire.NewMux(),
+		unidentified:    unidentifiedConns{limit: cfg.MaxStrangers},
+		peers:           peers,
+		staticPeers:     map[string]string{},
+		links:           linkSet{kind: handshake.Calls},
+		bulk:            linkSet{kind: handshake.Bulk},
 	}
 	for _, p := range peers {
 		if p.ID != s.nodeID {
@@ -145,12 +145,11 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		}
 	}
 
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.formCtx, s.cancelForm = context.WithCancel(s.ctx)
+	s.formCtx, s.cancelForm = context.WithCancel(s.tasks.ctx)
 	s.formDone = make(chan struct{})
 	s.snapshot.Store(&table.Snapshot{})
 	s.isReplica.Store((cfg.Replica && id.Get().Phase == identity.New) || id.Get().JoinedAsReplica)
-	s.metrics = newMetrics(deps.Metrics, s)
+	s.metrics.register(deps.Metrics, s)
 	s.registerMethods()
 	return s, nil
 }
@@ -201,10 +200,10 @@ func (s *Service) Start(context.Context) error {
 	}
 
 	s.initServers()
-	s.spawn(s.acceptLoop)
-	s.started.Store(s.spawn(s.formCluster))
-	s.spawn(s.pingLoop)
-	s.spawn(func() { s.stampLoop(renewed) })
+	s.tasks.spawn(s.acceptLoop)
+	s.started.Store(s.tasks.spawn(s.formCluster))
+	s.tasks.spawn(s.pingLoop)
+	s.tasks.spawn(func() { s.stampLoop(renewed) })
 
 	s.log.Info("node-to-node port is listening", "address", s.Address(), "node", s.nodeID,
 		"incarnation", s.identity.Incarnation().String(), "cluster", s.ClusterID())
@@ -238,11 +237,7 @@ func (s *Service) Drain(ctx context.Context) error {
 // Stop closes the port and all connections, and waits for the background goroutines. Calls in progress
 // may run until ctx ends.
 func (s *Service) Stop(ctx context.Context) error {
-	s.mu.Lock()
-	first := !s.stopped
-	s.stopped = true
-	s.mu.Unlock()
-	if !first {
+	if first := s.tasks.close(); !first {
 		return nil
 	}
 
@@ -251,27 +246,57 @@ func (s *Service) Stop(ctx context.Context) error {
 	}
 	var err error
 	if s.memberServer != nil {
-		err = cmp.Or(s.memberServer.Shutdown(ctx), s.guestServer.Shutdown(ctx))
+		memberErr := s.memberServer.Shutdown(ctx)
+		guestErr := s.guestServer.Shutdown(ctx)
+		err = cmp.Or(memberErr, guestErr)
 	}
 
-	s.cancel()
+	s.tasks.cancel()
 	s.raftLn.Close()
 	s.conns.close()
-	s.wg.Wait()
+	s.tasks.wait()
 	s.metrics.unregister()
 	return err
 }
 
-// spawn runs f in a goroutine for which Stop waits. If the service has stopped, it returns false without running f.
-func (s *Service) spawn(f func()) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.stopped {
+// taskGroup runs the background goroutines of a Service. It stops in three steps, between which the Service
+// closes its connections: close, cancel and wait.
+type taskGroup struct {
+	ctx    context.Context // tells the goroutines to return
+	cancel context.CancelFunc
+
+	mu     sync.Mutex // guards closed and additions to wg
+	closed bool
+	wg     sync.WaitGroup
+}
+
+func newTaskGroup() *taskGroup {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &taskGroup{ctx: ctx, cancel: cancel}
+}
+
+// spawn runs f in a goroutine of the group. If the group is closed, it returns false without running f.
+func (g *taskGroup) spawn(f func()) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed {
 		return false
 	}
-	s.wg.Go(f)
+	g.wg.Go(f)
 	return true
 }
+
+// close makes spawn fail from now on. It reports whether this was the first call.
+func (g *taskGroup) close() (first bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	first = !g.closed
+	g.closed = true
+	return first
+}
+
+// wait returns when all goroutines have returned.
+func (g *taskGroup) wait() { g.wg.Wait() }
 
 // Address returns the address at which other nodes reach this node.
 func (s *Service) Address() string {

@@ -30,7 +30,7 @@ func (s *Service) renewStamp(last time.Time) (time.Time, error) {
 // stale copy.
 func (s *Service) stampLoop(renewed time.Time) {
 	wait := s.cfg.RedialMin
-	for s.removedReason.Load() == nil && sleep.On(s.ctx, s.clock, wait) {
+	for s.removedReason.Load() == nil && sleep.On(s.tasks.ctx, s.clock, wait) {
 		m, member := s.refreshIfChanged().Members[s.nodeID]
 		stamps := s.identity.Get().Stamps
 
@@ -42,13 +42,13 @@ func (s *Service) stampLoop(renewed time.Time) {
 			s.fail(staleDataDirError(s.nodeID))
 			return
 		case stamps.Current != m.Stamp:
-			err = s.propose(s.ctx, table.Observe(memberFromHello(s.hello(""))))
+			err = s.propose(s.tasks.ctx, table.Observe(memberFromHello(s.hello(""))))
 		case s.clock.Now().Sub(renewed) >= renewStampAfter:
 			renewed, err = s.renewStamp(renewed)
 		default:
 			wait = s.cfg.PingInterval
 		}
-		if err != nil && s.health.shouldLog("stamp "+err.Error(), s.clock.Now()) {
+		if err != nil && s.logLimit.allow("stamp "+err.Error()) {
 			s.log.Warn("cannot record the stamp of this node's data directory in the membership table yet", "error", err)
 		}
 	}

@@ -94,7 +94,7 @@ func TestStampIsRenewedWhileTheNodeRuns(t *testing.T) {
 		}
 		s := nodes[1].svc
 		before := s.identity.Get().Stamps
-		s.spawn(func() { s.stampLoop(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
+		s.tasks.spawn(func() { s.stampLoop(s.clock.Now().Add(-renewStampAfter + time.Millisecond)) })
 		eventually(t, func() string {
 			if s.identity.Get().Stamps.Previous != before.Current {
 				return "the stamp is the old one"

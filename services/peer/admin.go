@@ -59,10 +59,10 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 		return api.Done{}, err
 	}
 	out, _, err := onLeader(ctx, s, methodRemove, removeRequest{req, callerOf(ctx)}, s.removeAsLeader)
-	if err != nil && req.ID == s.nodeID && s.removedReason.Load() != nil {
+	if err != nil && req.ID == s.nodeID && s.roster.isRemoved() {
 		return api.Done{}, nil // a removed node does not know the current leader
 	}
-	if errs.Has(err, errs.NoLeader) && s.refresh().Members[req.ID].State.IsLeaving() {
+	if errs.Has(err, errs.NoLeader) && s.roster.refresh().Members[req.ID].State.IsLeaving() {
 		return out, errs.New(errs.OutcomeUnknown, "node %s will be removed once the cluster has a quorum again", req.ID)
 	}
 	return out, err
@@ -76,7 +76,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 		return out, err
 	}
 
-	snap := s.refresh()
+	snap := s.roster.refresh()
 	m, ok := snap.Members[req.ID]
 	if !ok && snap.RemovedID(req.ID) {
 		return out, nil // already removed; a retry succeeds like the first attempt
@@ -102,7 +102,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 
 	// Wait for the reconciler, which removes the member from Raft and then from the member table.
 	for {
-		if current, ok := s.refresh().Members[m.ID]; !ok || current.Incarnation != m.Incarnation {
+		if current, ok := s.roster.refresh().Members[m.ID]; !ok || current.Incarnation != m.Incarnation {
 			return out, nil
 		}
 		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
@@ -131,7 +131,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 	remaining, alive := 0, 0
 	var dead []string
 	for _, srv := range s.attached.Raft.Servers() {
-		if !srv.Voter || srv.ID == m.ID || s.members().Members[srv.ID].State.IsLeaving() {
+		if !srv.Voter || srv.ID == m.ID || s.roster.current().Members[srv.ID].State.IsLeaving() {
 			continue
 		}
 		remaining++
@@ -163,8 +163,9 @@ func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Do
 	return out, err
 }
 
-func (s *Service) voters() (ids []string) {
-	for _, srv := range s.attached.Raft.Servers() {
+// voters returns the IDs of the voters in the Raft configuration.
+func (r *roster) voters() (ids []string) {
+	for _, srv := range r.attached.Raft.Servers() {
 		if srv.Voter {
 			ids = append(ids, srv.ID)
 		}
@@ -181,7 +182,7 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 		return out, nil
 	}
 
-	voters := s.voters()
+	voters := s.roster.voters()
 	switch {
 	case len(voters) < 2:
 		return out, errs.New(errs.Conflict, "cannot transfer leadership: node %s is the only voter", s.nodeID)
@@ -228,7 +229,7 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 		return out, err
 	}
 
-	m, ok := s.refresh().Members[req.ID]
+	m, ok := s.roster.refresh().Members[req.ID]
 	switch {
 	case !ok:
 		return out, errs.New(errs.NotFound, "node %q not found in the cluster", req.ID)
@@ -258,7 +259,7 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 	if s.attached.Store == nil {
 		return api.Cluster{}, errs.New(errs.Unavailable, "the node is starting")
 	}
-	snap := s.refresh()
+	snap := s.roster.refresh()
 	reports := s.collectReports(ctx, snap)
 
 	out := api.Cluster{ClusterID: snap.ClusterID, SeenFrom: s.nodeID, Version: snap.ClusterVersion}
@@ -274,7 +275,7 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 		maxApplied = max(maxApplied, r.AppliedIndex)
 	}
 
-	for _, m := range s.listMembers(snap) {
+	for _, m := range s.roster.list(snap) {
 		n := s.nodeStatus(m, reports[m.ID], out)
 		if n.AppliedIndex < maxApplied {
 			n.Lag = maxApplied - n.AppliedIndex
@@ -294,8 +295,8 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 // Members returns the members from the local state, without contacting other nodes. The result is at
 // least as recent as any view that was taken before the call.
 func (s *Service) Members() []api.Member {
-	snap := s.refresh()
-	members := s.listMembers(snap)
+	snap := s.roster.refresh()
+	members := s.roster.list(snap)
 	out := make([]api.Member, len(members))
 	for i, m := range members {
 		out[i] = api.Member{ID: m.ID, Address: m.Address, Role: m.State.String(), Joined: m.Joined, Replaces: snap.RemovedID(m.ID)}
@@ -303,14 +304,14 @@ func (s *Service) Members() []api.Member {
 	return out
 }
 
-// listMembers returns the members, or the nodes of cluster.peers until the member table is initialized.
-func (s *Service) listMembers(snap *table.Snapshot) []table.Member {
+// list returns the members, or the nodes of cluster.peers until the member table is initialized.
+func (r *roster) list(snap *table.Snapshot) []table.Member {
 	var out []table.Member
 	for _, id := range snap.Order {
 		out = append(out, snap.Members[id])
 	}
 	if snap.ClusterID == "" {
-		for _, p := range s.peers {
+		for _, p := range r.peers {
 			out = append(out, table.Member{ID: p.ID, Address: p.Address, State: table.Voter})
 		}
 	}
@@ -328,7 +329,7 @@ func (s *Service) collectReports(ctx context.Context, snap *table.Snapshot) map[
 
 	ctx, cancel := context.WithTimeout(ctx, min(s.cfg.CallTimeout, s.cfg.DialTimeout))
 	defer cancel()
-	members := s.listMembers(snap)
+	members := s.roster.list(snap)
 	results := make(chan result, len(members))
 	for _, m := range members {
 		if m.ID == s.nodeID {
@@ -394,7 +395,7 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 // promotionDelayReason explains why a ready node of a new cluster is not a voter yet (see mayPromote). It
 // returns "" for other nodes.
 func (s *Service) promotionDelayReason(n api.Node) string {
-	if initialVoters := s.members().Trust.First; initialVoters > 0 && n.Ready && n.Role == table.Joining.String() {
+	if initialVoters := s.roster.current().Trust.First; initialVoters > 0 && n.Ready && n.Role == table.Joining.String() {
 		return fmt.Sprintf("becomes a voter together with the next node while the cluster grows to its first %d, because two voters are less available than one",
 			initialVoters)
 	}

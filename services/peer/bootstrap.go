@@ -36,7 +36,7 @@ func (s *Service) checkDataDir() error {
 		return errs.New(errs.Corrupt,
 			"node %[1]s belonged to cluster %[2]s, but its Raft log is missing from %[3]s; restore the directory, or run `nekoq cluster remove %[1]s` on a live node and rejoin with an empty data directory (`nekoq cluster invite`)",
 			s.nodeID, id.ClusterID, s.deps.DataDir)
-	case !hasState && id.Phase == identity.New && len(s.cfg.Join) == 0 && len(s.peers) == 0:
+	case !hasState && id.Phase == identity.New && len(s.cfg.Join) == 0 && len(s.roster.peers) == 0:
 		return errs.New(errs.InvalidArgument,
 			"cluster.peers and cluster.join are both empty: the first start of an insecure node needs the list of initial nodes (peers = [\"%s=%s\", ...]) or the address of an existing node (join)",
 			s.nodeID, s.Address())
@@ -111,12 +111,12 @@ func (s *Service) firstStart() error {
 		}
 
 		waited := s.clock.Now().Sub(start)
-		if len(p.unreachable) == 0 || (waited >= s.cfg.BootstrapWait && p.responded >= len(s.peers)/2+1) {
+		if len(p.unreachable) == 0 || (waited >= s.cfg.BootstrapWait && p.responded >= len(s.roster.peers)/2+1) {
 			return s.bootstrap()
 		}
 
 		s.setWaitReason("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
-			strings.Join(p.unreachable, ", "), p.responded, len(s.peers), s.cfg.BootstrapWait)
+			strings.Join(p.unreachable, ", "), p.responded, len(s.roster.peers), s.cfg.BootstrapWait)
 		if !sleep.On(s.formCtx, s.clock, min(s.cfg.RedialMax, 200*time.Millisecond)) {
 			return s.formCtx.Err()
 		}
@@ -130,7 +130,7 @@ func (s *Service) probePeers() (probeResult, error) {
 	var wg sync.WaitGroup
 	var fatal error
 
-	for _, peer := range s.peers {
+	for _, peer := range s.roster.peers {
 		if peer.ID == s.nodeID {
 			continue
 		}
@@ -167,8 +167,8 @@ func asRejection(err error) (*handshake.RejectedError, bool) {
 }
 
 func (s *Service) bootstrap() error {
-	servers := make([]Server, len(s.peers))
-	for i, p := range s.peers {
+	servers := make([]Server, len(s.roster.peers))
+	for i, p := range s.roster.peers {
 		servers[i] = Server{ID: p.ID, Addr: p.ID, Voter: true}
 	}
 	if err := s.attached.Raft.Bootstrap(servers); err != nil {
@@ -176,7 +176,7 @@ func (s *Service) bootstrap() error {
 	}
 
 	s.bootstrapped.Store(true)
-	s.log.Info("bootstrapping the cluster", "nodes", peerIDs(s.peers))
+	s.log.Info("bootstrapping the cluster", "nodes", peerIDs(s.roster.peers))
 	return s.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
 }
 
@@ -274,10 +274,10 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 	s.log.Info("this node has joined the cluster", "cluster", resp.ClusterID, "revision", resp.Joined)
 	for _, m := range resp.Members {
 		if m.ID != s.nodeID {
-			s.learnedAddrs.Store(m.ID, m.Address)
+			s.roster.learnAddress(m.ID, m.Address)
 		}
 	}
-	s.isReplica.Store(resp.Replica)
+	s.roster.selfIsReplica.Store(resp.Replica)
 	return s.identity.Update(func(i *identity.Identity) {
 		i.ClusterID, i.Joined, i.Phase, i.JoinedAsReplica = resp.ClusterID, resp.Joined, identity.Joining, resp.Replica
 		for _, m := range resp.Members {
@@ -337,7 +337,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 		ID: req.ID, Incarnation: inc, Address: req.Address, HTTP: req.HTTP, Native: req.Native,
 		Version: req.Version, Software: req.Software, State: table.Joining,
 	}
-	if existing, ok := s.refresh().Members[m.ID]; !ok || existing.Incarnation == inc {
+	if existing, ok := s.roster.refresh().Members[m.ID]; !ok || existing.Incarnation == inc {
 		// Dial the node first: an unreachable member would cost the quorum a vote.
 		c, h, err := s.dialAddress(ctx, m.Address, m.ID, handshake.Guest)
 		if err != nil {
@@ -345,7 +345,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 				s.nodeID, m.ID, m.Address, err).Wrap(err)
 		}
 		c.Close()
-		s.learnedAddrs.Store(h.NodeID, h.Address)
+		s.roster.learnAddress(h.NodeID, h.Address)
 		s.health.recordHello(h)
 	}
 
@@ -359,8 +359,8 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 	}
 
 	s.wakeReconciler()
-	snap := s.refresh()
-	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap), Replica: s.IsReplica(m.ID)}, nil
+	snap := s.roster.refresh()
+	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap), Replica: s.roster.isReplica(m.ID)}, nil
 }
 
 // knownMembers describes the members to a node that has just joined.
@@ -381,7 +381,7 @@ func (s *Service) proposeJoin(ctx context.Context, cmd command.Command, m table.
 		return table.DecodeJoined(res.Data)
 	}
 
-	existing, ok := s.members().Members[m.ID]
+	existing, ok := s.roster.current().Members[m.ID]
 	if errs.Has(err, errs.IdentityRefused) && ok && existing.Incarnation != m.Incarnation {
 		checker := s.newPeerChecker()
 		v := checker.rejectIncarnation(handshake.Hello{NodeID: m.ID, Incarnation: m.Incarnation}, existing.Incarnation)

@@ -16,7 +16,7 @@ func (s *Service) LearnTime(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	if s.attached.Raft.HasState() && s.checkDataDir() == nil && s.listen() == nil { // Start returns these errors
-		s.collectReports(ctx, s.refresh())
+		s.collectReports(ctx, s.roster.refresh())
 	}
 }
 
@@ -37,9 +37,9 @@ func (s *Service) compareClocks() {
 	s.timeMu.Lock()
 	defer s.timeMu.Unlock()
 	s.recordReport(s.nodeID, api.Report{Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime()}, 0)
-	voters := s.voters()
-	if len(voters) == 0 && len(s.Others()) > 0 { // Raft has no configuration yet
-		voters = slices.DeleteFunc(append(s.Others(), s.nodeID), s.IsReplica)
+	voters := s.roster.voters()
+	if len(voters) == 0 && len(s.roster.others()) > 0 { // Raft has no configuration yet
+		voters = slices.DeleteFunc(append(s.roster.others(), s.nodeID), s.roster.isReplica)
 	}
 
 	var machines, inUse []clustertime.Offset

@@ -105,7 +105,7 @@ func TestFirstStartWaitsForAMajority(t *testing.T) {
 				if err := n.svc.Ready(t.Context()); err != nil {
 					return err.Error()
 				}
-				if len(n.svc.refresh().Members) != 3 {
+				if len(n.svc.roster.refresh().Members) != 3 {
 					return "no member table"
 				}
 				return ""
@@ -156,7 +156,7 @@ func TestRestartKeepsIdentity(t *testing.T) {
 		again.stop()
 		moved := g.start(setup{id: "n3", dir: n3.dir, ln: listener(t), cfg: cfg})
 		eventually(t, func() string {
-			if got := nodes[0].svc.refresh().Members["n3"].Address; got != moved.addr {
+			if got := nodes[0].svc.roster.refresh().Members["n3"].Address; got != moved.addr {
 				return got
 			}
 			return ""
@@ -438,7 +438,7 @@ func TestInterruptedJoin(t *testing.T) {
 			return ""
 		})
 		eventually(t, func() string {
-			if _, ok := nodes[0].svc.refresh().Members["n4"]; !ok {
+			if _, ok := nodes[0].svc.roster.refresh().Members["n4"]; !ok {
 				return "no member yet"
 			}
 			_, err := nodes[1].svc.Promote(t.Context(), api.PromoteRequest{ID: "n4", CaughtUp: true})
@@ -453,7 +453,7 @@ func TestInterruptedJoin(t *testing.T) {
 		require.False(t, n4.HasState())
 		last := g.start(setup{id: "n4", dir: n4.dir, ln: listener(t), cfg: cfg}) // at another address, which the members must learn
 		eventually(t, func() string {
-			if m := nodes[0].svc.refresh().Members["n4"]; m.Address != last.addr {
+			if m := nodes[0].svc.roster.refresh().Members["n4"]; m.Address != last.addr {
 				return m.Address
 			}
 			return ""
@@ -541,7 +541,7 @@ func TestJoinRejections(t *testing.T) {
 			}
 			return ""
 		})
-		require.NotContains(t, nodes[0].svc.refresh().Members, "n6")
+		require.NotContains(t, nodes[0].svc.roster.refresh().Members, "n6")
 	})
 }
 

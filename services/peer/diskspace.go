@@ -109,7 +109,7 @@ func (s *Service) monitorDisk(ctx context.Context) {
 // successor is pickSuccessor for the other voters, as of their latest reports.
 func (s *Service) successor(applied uint64) (id string, reasons []string) {
 	var voters []candidate
-	for _, id := range slices.DeleteFunc(s.voters(), func(id string) bool { return id == s.nodeID }) {
+	for _, id := range slices.DeleteFunc(s.roster.voters(), func(id string) bool { return id == s.nodeID }) {
 		voters = append(voters, candidate{id, s.alive(id), s.health.get(id).report, s.hasFarClock(id)})
 	}
 	return pickSuccessor(voters, applied, uint64(s.cfg.CatchUpEntries))

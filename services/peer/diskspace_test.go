@@ -142,6 +142,8 @@ func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 	l := stuckLeader{servers: []Server{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
 	clk := fakeclock.New(time.Unix(1e9, 0))
 	s := &Service{env: newEnv("n1", testConfig(), clustertime.New(clk), slog.New(slog.NewTextHandler(&log, nil))), attached: Attached{Raft: l, Store: l}}
+	s.tasks = newTaskGroup()
+	s.assemble()
 	for i := range int64(20) {
 		s.links.get("n2").lastHeard.Store(clk.Now().UnixNano())
 		s.health.update("n2", func(n *peerHealth) {

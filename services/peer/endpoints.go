@@ -4,15 +4,17 @@ import "slices"
 
 // NativeAddresses returns the sorted client-port addresses with which clients discover other nodes: on a read
 // replica those of the read replicas, and otherwise those of the voters.
-func (s *Service) NativeAddresses() []string { return s.nativeAddresses(s.IsReplica(s.nodeID)) }
+func (s *Service) NativeAddresses() []string {
+	return s.roster.nativeAddresses(s.roster.isReplica(s.nodeID))
+}
 
 // VoterAddresses returns the sorted client-port addresses of all members but the read replicas.
-func (s *Service) VoterAddresses() []string { return s.nativeAddresses(false /* ofReplicas */) }
+func (s *Service) VoterAddresses() []string { return s.roster.nativeAddresses(false /* ofReplicas */) }
 
-func (s *Service) nativeAddresses(ofReplicas bool) []string {
+func (r *roster) nativeAddresses(ofReplicas bool) []string {
 	var out []string
-	for _, m := range s.members().Members {
-		if m.Native != "" && s.IsReplica(m.ID) == ofReplicas {
+	for _, m := range r.current().Members {
+		if m.Native != "" && r.isReplica(m.ID) == ofReplicas {
 			out = append(out, m.Native)
 		}
 	}
@@ -27,5 +29,5 @@ func (s *Service) LeaderNative() (id, native string) {
 		return "", ""
 	}
 	id, _ = s.attached.Replica.Leader()
-	return id, s.members().Members[id].Native
+	return id, s.roster.current().Members[id].Native
 }

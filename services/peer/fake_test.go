@@ -449,7 +449,7 @@ func (n *fakeNode) waitMembers(count int) {
 		if err := n.svc.Ready(context.Background()); err != nil {
 			return n.id + ": " + err.Error()
 		}
-		snap := n.svc.refresh()
+		snap := n.svc.roster.refresh()
 		if len(snap.Members) != count {
 			return fmt.Sprintf("%s sees %d members", n.id, len(snap.Members))
 		}

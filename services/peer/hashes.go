@@ -201,7 +201,7 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 	}
 
 	rep := api.HashReport{At: s.time.Now(), LeaderID: s.nodeID, Index: index, Content: part}
-	ids := s.refresh().Order
+	ids := s.roster.refresh().Order
 	responses := make([]hashResponse, len(ids))
 	failures := make([]error, len(ids))
 	var wg sync.WaitGroup
@@ -221,7 +221,7 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 		}
 		rep.Nodes = append(rep.Nodes, n)
 	}
-	voters := s.voters()
+	voters := s.roster.voters()
 	markDiverged(&rep, voters, func(n api.NodeHash) string { return n.Chain })
 	if part != nil {
 		markDiverged(&rep, voters, func(n api.NodeHash) string { return n.Content })

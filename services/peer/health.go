@@ -105,7 +105,7 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 	case handshake.StaleDataDir:
 		s.handleStaleDataDir(r)
 	case handshake.TooOld:
-		if s.isReplica.Load() { // the upgrade went on without it
+		if s.roster.selfIsReplica.Load() { // the upgrade went on without it
 			s.fail(errs.New(v.Code, "%s", v.Message))
 		}
 	}
@@ -113,7 +113,7 @@ func (s *Service) handleRejection(r *handshake.RejectedError) {
 
 // markRemoved records that this node was removed, and closes its connections to all nodes.
 func (s *Service) markRemoved(reason string) {
-	if s.removedReason.CompareAndSwap(nil, &reason) {
+	if s.roster.removedReason.CompareAndSwap(nil, &reason) {
 		s.log.Error("this node was removed from the cluster and has stopped serving", "reason", reason)
 		if s.deps.OnRemoved != nil {
 			s.deps.OnRemoved()
@@ -146,17 +146,22 @@ func reasonLabel(r handshake.Reason) string { return cmp.Or(reasonLabels[r], "ot
 // Others returns the IDs of the nodes that this node monitors: the other members or, until the cluster is
 // formed, the configured and discovered nodes.
 func (s *Service) Others() []string {
-	if s.removedReason.Load() != nil {
+	return s.roster.others()
+}
+
+// others implements Service.Others.
+func (r *roster) others() []string {
+	if r.isRemoved() {
 		return nil
 	}
 
-	snap := s.members()
-	out := slices.DeleteFunc(slices.Clone(snap.Order), func(id string) bool { return id == s.nodeID })
+	snap := r.current()
+	out := slices.DeleteFunc(slices.Clone(snap.Order), func(id string) bool { return id == r.nodeID })
 
 	if snap.ClusterID == "" {
-		out = slices.AppendSeq(out, maps.Keys(s.staticPeers))
-		for id := range s.learnedAddrs.Range { // from a join response or a handshake
-			if _, ok := s.staticPeers[id.(string)]; !ok {
+		out = slices.AppendSeq(out, maps.Keys(r.staticPeers))
+		for id := range r.learnedAddrs.Range { // from a join response or a handshake
+			if _, ok := r.staticPeers[id.(string)]; !ok {
 				out = append(out, id.(string))
 			}
 		}
@@ -170,12 +175,12 @@ func (s *Service) pingLoop() {
 	t := s.clock.NewTicker(s.cfg.PingInterval)
 	defer t.Stop()
 	for {
-		s.refreshIfChanged()
+		s.roster.refreshIfChanged()
 		s.syncTrust()
-		if len(s.Others()) == 0 { // otherwise each ping does it
+		if len(s.roster.others()) == 0 { // otherwise each ping does it
 			s.compareClocks()
 		}
-		for _, id := range s.Others() {
+		for _, id := range s.roster.others() {
 			start := false
 			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
 			if start && !s.tasks.spawn(func() { s.pingOnce(id) }) {
@@ -236,7 +241,7 @@ func (s *Service) awaitsFirstStart(id string) bool {
 	}
 
 	// A node writes its stamp to the member table when it first runs.
-	if m, member := s.members().Members[id]; !member || m.Stamp != 0 {
+	if m, member := s.roster.current().Members[id]; !member || m.Stamp != 0 {
 		return false
 	}
 	s.health.update(id, func(n *peerHealth) { n.awaitedSince = now })
@@ -274,7 +279,7 @@ func (s *Service) Silence(id string) time.Duration {
 	if at, ok := s.lastSeen(id); ok {
 		shortest = now.Sub(at)
 	}
-	for _, other := range s.Others() {
+	for _, other := range s.roster.others() {
 		n := s.health.get(other)
 		if n.report == nil || now.Sub(n.reportedAt) > s.cfg.DeadAfter {
 			continue
@@ -289,7 +294,7 @@ func (s *Service) Silence(id string) time.Duration {
 // silences returns the milliseconds since this node itself last heard from each other node.
 func (s *Service) silences() map[string]int64 {
 	out := map[string]int64{}
-	for _, id := range s.Others() {
+	for _, id := range s.roster.others() {
 		if at, ok := s.lastSeen(id); ok {
 			out[id] = max(s.clock.Now().Sub(at).Milliseconds(), 0)
 		}

@@ -268,7 +268,7 @@ func (s *Service) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	var c net.Conn
 	var h handshake.Hello
 	var err error
-	if len(s.addresses(addr)) > 0 || checkAddress("address", addr, false /* listen */) != nil {
+	if len(s.roster.addresses(addr)) > 0 || checkAddress("address", addr, false /* listen */) != nil {
 		c, h, err = s.dialNode(ctx, addr, handshake.Raft)
 	} else {
 		c, h, err = s.dialAddress(ctx, addr, "", handshake.Raft)
@@ -285,26 +285,26 @@ func (s *Service) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 
 // addresses returns the known addresses of a node in order of preference: from its latest hello, from the
 // member table, and from cluster.peers.
-func (s *Service) addresses(id string) []string {
+func (r *roster) addresses(id string) []string {
 	var out []string
 	add := func(a string) {
 		if a != "" && !slices.Contains(out, a) {
 			out = append(out, a)
 		}
 	}
-	if h, ok := s.learnedAddrs.Load(id); ok {
+	if h, ok := r.learnedAddrs.Load(id); ok {
 		add(h.(string))
 	}
-	if m, ok := s.members().Members[id]; ok {
+	if m, ok := r.current().Members[id]; ok {
 		add(m.Address)
 	}
-	add(s.staticPeers[id])
+	add(r.staticPeers[id])
 	return out
 }
 
 // dialNode tries the node's addresses in turn.
 func (s *Service) dialNode(ctx context.Context, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error) {
-	addrs := s.addresses(id)
+	addrs := s.roster.addresses(id)
 	if len(addrs) == 0 {
 		return nil, handshake.Hello{}, errs.New(errs.Unavailable, "node %s cannot be reached: its address is unknown", id)
 	}

@@ -222,7 +222,7 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 	}
 	if kind != handshake.Guest {
 		release()
-		if victim, node := s.conns.evict(s.cfg.MaxConnections, s.refresh().Members); victim != nil {
+		if victim, node := s.conns.evict(s.cfg.MaxConnections, s.roster.refresh().Members); victim != nil {
 			s.metrics.countRejection("busy")
 			s.log.Warn("too many node-to-node connections; closed the oldest of the node with the most",
 				"limit", s.cfg.MaxConnections, "setting", "cluster.max_peer_connections", "node", node, "from", victim.RemoteAddr().String())

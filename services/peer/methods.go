@@ -128,7 +128,7 @@ func onLeader[In, Out any](
 			return out, maybeApplied, err
 		}
 
-		if reason := s.removedReason.Load(); reason != nil { // no node accepts this node's calls any more
+		if reason := s.roster.removedReason.Load(); reason != nil { // no node accepts this node's calls any more
 			if !maybeApplied {
 				err = errs.New(errs.Unavailable, "%s", *reason)
 			}

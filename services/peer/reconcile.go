@@ -69,12 +69,12 @@ func (s *Service) propose(ctx context.Context, cmd command.Command) error {
 
 // reconcile runs one round, which advances each member in turn. An error with one member does not block the others.
 func (r *reconciler) reconcile(ctx context.Context) error {
-	snap := r.refreshIfChanged()
+	snap := r.roster.refreshIfChanged()
 	if snap.ClusterID == "" {
 		if err := r.initCluster(ctx); err != nil {
 			return err
 		}
-		snap = r.refresh()
+		snap = r.roster.refresh()
 	}
 
 	if err := r.advanceTrust(ctx, snap); err != nil {
@@ -94,7 +94,7 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 		failures = append(failures, r.advanceMember(ctx, m, srv, inRaft))
 	}
 
-	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.refreshIfChanged().Members))))...)
+	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.roster.refreshIfChanged().Members))))...)
 }
 
 // initCluster assigns the cluster ID and fills the member table from the Raft configuration. This happens
@@ -109,7 +109,7 @@ func (r *reconciler) initCluster(ctx context.Context) error {
 
 	var members []table.Member
 	for _, srv := range r.attached.Raft.Servers() {
-		m := table.Member{ID: srv.ID, Address: r.staticPeers[srv.ID], State: table.Voter}
+		m := table.Member{ID: srv.ID, Address: r.roster.staticPeers[srv.ID], State: table.Voter}
 		if observed, ok := r.observedMember(srv.ID); ok {
 			m = observed
 			m.State = table.Voter
@@ -211,7 +211,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 			return err
 		}
 		r.log.Info("a node was removed from the cluster", "node", m.ID)
-		r.refresh()
+		r.roster.refresh()
 
 	case isNonvoter && !inRaft && !r.alive(m.ID):
 		// The node was admitted with a join token and has not started yet.
@@ -250,7 +250,7 @@ func (s *Service) promoteToVoter(ctx context.Context, id string) error {
 // never comes back. It runs before the ping response from which the leader learns that the node has
 // caught up.
 func (s *Service) flushWhileJoining(ctx context.Context) {
-	if m, ok := s.members().Members[s.nodeID]; ok && m.State != table.Joining && m.State != table.Replica {
+	if m, ok := s.roster.current().Members[s.nodeID]; ok && m.State != table.Joining && m.State != table.Replica {
 		return
 	}
 	if at, _ := s.attached.Store.Written(peerTables...); at != s.flushedAt.Load() && s.attached.Store.Flush(ctx) == nil {
@@ -262,7 +262,7 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 // read before the ping, so that concurrent writes do not count as lag.
 func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
 	advice := "it becomes a voter automatically once it has caught up"
-	if s.IsReplica(id) {
+	if s.roster.isReplica(id) {
 		advice = "try again once it has caught up"
 	}
 

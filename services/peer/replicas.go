@@ -20,19 +20,24 @@ const replicaGrace = 5 * time.Minute
 
 // IsReplica reports whether a member is a read replica. This node knows its own role before it has the log.
 func (s *Service) IsReplica(id string) bool {
-	if id == s.nodeID {
-		return s.isReplica.Load()
+	return s.roster.isReplica(id)
+}
+
+// isReplica implements Service.IsReplica.
+func (r *roster) isReplica(id string) bool {
+	if id == r.nodeID {
+		return r.selfIsReplica.Load()
 	}
-	return s.members().Members[id].State.IsReplica()
+	return r.current().Members[id].State.IsReplica()
 }
 
 // IsBehind reports whether this node is a read replica that has not caught up since it started, or lags by more than dead_after.
-func (s *Service) IsBehind() bool { return s.isReplica.Load() && !s.caughtUp.Load() }
+func (s *Service) IsBehind() bool { return s.roster.selfIsReplica.Load() && !s.caughtUp.Load() }
 
 // monitorLag runs while this node is a read replica. It measures the lag with reads, because the commit
 // index that the leader sends never exceeds the entries that came with it.
 func (s *Service) monitorLag() {
-	for s.isReplica.Load() {
+	for s.roster.selfIsReplica.Load() {
 		ctx, cancel := context.WithTimeout(s.formCtx, s.cfg.DeadAfter)
 		_, err := replica.Read(ctx, s.attached.Replica, replica.Recent, (*state.View).Index)
 		cancel()
@@ -74,13 +79,13 @@ func errReplicasTooNew(version uint32) error {
 // isAbsentReplica reports whether id is a read replica from which this node has not heard for replicaGrace.
 func (s *Service) isAbsentReplica(id string) bool {
 	since := s.health.get(id).downSince
-	return s.IsReplica(id) && !since.IsZero() && s.clock.Now().Sub(since) > replicaGrace
+	return s.roster.isReplica(id) && !since.IsZero() && s.clock.Now().Sub(since) > replicaGrace
 }
 
 // stopIfRotationMissed stops a read replica if dialErr shows that it shares no CA with the voter id any more.
 // It cannot learn the new CA from nodes that it cannot authenticate.
 func (s *Service) stopIfRotationMissed(id string, dialErr error) {
-	if !s.IsBehind() || s.IsReplica(id) || !trust.IsUntrusted(dialErr) {
+	if !s.IsBehind() || s.roster.isReplica(id) || !trust.IsUntrusted(dialErr) {
 		return
 	}
 	s.fail(errs.New(errs.IdentityRefused,

@@ -77,7 +77,7 @@ func TestReplicaVotesOnlyAfterPromotion(t *testing.T) {
 		_, err = n1.svc.Promote(ctx, api.PromoteRequest{ID: "r1"})
 		require.NoError(t, err)
 		wait.For(t, "the node learns of its promotion", func() bool { return !r.svc.IsReplica("r1") })
-		require.Equal(t, []string{"n1", "r1"}, n1.svc.voters())
+		require.Equal(t, []string{"n1", "r1"}, n1.svc.roster.voters())
 
 		r, err = r.startAgain(withSetting, 0)
 		require.NoError(t, err)
@@ -130,7 +130,7 @@ func TestRotationGoesOnWithoutAnAbsentReplica(t *testing.T) {
 				n1 := g.soleVoter(0)
 				r := g.startReplica("r1", n1)
 				r.waitMembers(2)
-				waitsFor := func() string { return n1.svc.securityStatus(n1.svc.refresh()).WaitsFor }
+				waitsFor := func() string { return n1.svc.securityStatus(n1.svc.roster.refresh()).WaitsFor }
 				_, err := n1.svc.ChangeSecurity(t.Context(), api.SecurityRequest{Change: changeSecure})
 				require.NoError(t, err)
 				wait.For(t, "the cluster is secure", func() bool { return r.svc.trust.Trust().Phase == table.Secure })

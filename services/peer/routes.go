@@ -33,7 +33,7 @@ func (s *Service) admitRoute(c net.Conn, certPeer *trust.Peer) error {
 
 	s.routes.removeIf(isClosed)
 	s.routes.add(c, connInfo{Hello: h})
-	if _, removed := s.refresh().Removed(h.NodeID, h.Incarnation); removed { // removed since the check above
+	if _, removed := s.roster.refresh().Removed(h.NodeID, h.Incarnation); removed { // removed since the check above
 		return errors.New("the node was removed")
 	}
 	return nil
@@ -52,9 +52,9 @@ func isClosed(c net.Conn) bool {
 // WasRemoved reports whether a node was removed and has not rejoined, as far as this node knows.
 func (s *Service) WasRemoved(id string) bool {
 	if id == s.nodeID {
-		return s.removedReason.Load() != nil
+		return s.roster.isRemoved()
 	}
-	snap := s.members()
+	snap := s.roster.current()
 	_, member := snap.Members[id]
 	return !member && snap.RemovedID(id)
 }

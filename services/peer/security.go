@@ -172,8 +172,8 @@ func (s *Service) announce() {
 // syncTrust applies the replicated trust configuration, fetches missing cluster keys and renews this
 // node's certificate. Failures are retried on the next tick of pingLoop.
 func (s *Service) syncTrust() {
-	snap := s.members()
-	if len(snap.Trust.Authorities) == 0 || s.removedReason.Load() != nil {
+	snap := s.roster.current()
+	if len(snap.Trust.Authorities) == 0 || s.roster.isRemoved() {
 		return
 	}
 
@@ -210,12 +210,12 @@ func (s *Service) fetchKeys() error {
 		return err
 	}
 	err = errs.New(errs.Unavailable, "no other node has the cluster key yet")
-	for _, id := range slices.DeleteFunc(s.Others(), s.IsReplica) {
+	for _, id := range slices.DeleteFunc(s.roster.others(), s.roster.isReplica) {
 		resp, cerr := callJSON[keysRequest, keysResponse](s.tasks.ctx, s, id, methodKeys, keysRequest{request})
 		if cerr == nil {
 			cerr = s.trust.TakeKeys(resp.Sealed)
 		}
-		if snap := s.members(); cerr == nil && s.trust.HasKeys(snap.Trust) {
+		if snap := s.roster.current(); cerr == nil && s.trust.HasKeys(snap.Trust) {
 			return s.trust.Follow(snap.ClusterID, snap.Trust)
 		}
 		err = cmp.Or(cerr, err)
@@ -227,7 +227,7 @@ func (s *Service) fetchKeys() error {
 // must match the member table if that has one.
 func (s *Service) handleKeys(ctx context.Context, req keysRequest) (keysResponse, error) {
 	nodeID := auth.FromContext(ctx).Name
-	m, ok := s.refresh().Members[nodeID]
+	m, ok := s.roster.refresh().Members[nodeID]
 	if !ok {
 		return keysResponse{}, errs.New(errs.Forbidden, "node %s is not in the cluster", nodeID)
 	}
@@ -275,7 +275,7 @@ func (s *Service) closePlainConns() {
 	if s.conns.count(shouldClose) == 0 {
 		return
 	}
-	order := s.members().Order
+	order := s.roster.current().Order
 	turn := max(slices.Index(order, s.nodeID), 0)
 	if leader, _ := s.attached.Replica.Leader(); leader == s.nodeID {
 		turn = len(order)

@@ -29,7 +29,7 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 			return err
 		}
 		r.trustInitialized = true
-		snap = r.refresh()
+		snap = r.roster.refresh()
 	}
 
 	next, changed, _ := trust.Next(snap.Trust, r.trustStatuses(snap), r.time.Now())
@@ -39,7 +39,7 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 			return err
 		}
 	}
-	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && len(r.voters()) >= int(initialVoters) {
+	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && len(r.roster.voters()) >= int(initialVoters) {
 		next, changed = snap.Trust, true
 		next.First = 0
 	}
@@ -52,7 +52,7 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 	if err := r.propose(ctx, table.SetTrust(next)); err != nil {
 		return err
 	}
-	r.refresh()
+	r.roster.refresh()
 	return nil
 }
 
@@ -114,17 +114,17 @@ func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 
 // mayPromoteNow applies mayPromote to the current Raft configuration.
 func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
-	initialVoters := int(r.refreshIfChanged().Trust.First)
+	initialVoters := int(r.roster.refreshIfChanged().Trust.First)
 	if initialVoters == 0 {
 		return true
 	}
 	ready := 0
 	for _, srv := range r.attached.Raft.Servers() {
-		if !srv.Voter && !r.IsReplica(srv.ID) && r.staysCaughtUp(ctx, srv.ID) {
+		if !srv.Voter && !r.roster.isReplica(srv.ID) && r.staysCaughtUp(ctx, srv.ID) {
 			ready++
 		}
 	}
-	return mayPromote(initialVoters, len(r.voters()), ready)
+	return mayPromote(initialVoters, len(r.roster.voters()), ready)
 }
 
 // mayPromote reports whether one of the ready (caught-up) nodes may become a voter. Two voters are less
@@ -184,7 +184,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 	}
 
 	s.wakeReconciler()
-	snap = s.refresh()
+	snap = s.roster.refresh()
 	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
 	out.Members, out.Replica, out.Settings = knownMembers(snap), invitation.Replica, s.deps.JoinSettings
 	s.log.Info("a node was admitted to the cluster", "node", m.ID, "address", m.Address)
@@ -202,7 +202,7 @@ func (s *Service) linearizableMembers(ctx context.Context) (*table.Snapshot, err
 		return nil, err
 	}
 	view.Release()
-	return s.refresh(), nil
+	return s.roster.refresh(), nil
 }
 
 // inviteRequest and securityRequest add the caller to a request that is forwarded to the leader, which
@@ -284,7 +284,7 @@ func nextFreeID(snap *table.Snapshot) string {
 func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
 	for _, alive := range []bool{true, false} {
 		for _, id := range snap.Order {
-			if a := snap.Members[id].Address; s.alive(id) == alive && a != "" && !s.IsReplica(id) && len(out) < pki.MaxTokenAddresses {
+			if a := snap.Members[id].Address; s.alive(id) == alive && a != "" && !s.roster.isReplica(id) && len(out) < pki.MaxTokenAddresses {
 				out = append(out, a)
 			}
 		}
@@ -367,7 +367,7 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		return out, err
 	}
 	s.wakeReconciler()
-	return s.securityStatus(s.refresh()), nil
+	return s.securityStatus(s.roster.refresh()), nil
 }
 
 // Security returns the cluster's CAs, certificates and invitations, and what a change in progress is waiting for.

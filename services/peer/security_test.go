@@ -117,7 +117,7 @@ func TestSecureCluster(t *testing.T) {
 	}
 	_, err := n2.svc.Call(t.Context(), "n3", methodEcho, []byte("hello"))
 	require.NoError(t, err)
-	eventually(t, func() string { return map[bool]string{true: "still begins"}[n1.svc.refresh().Trust.First > 0] })
+	eventually(t, func() string { return map[bool]string{true: "still begins"}[n1.svc.roster.refresh().Trust.First > 0] })
 
 	t.Run("non-members", func(t *testing.T) { nonMembersAreRejected(t, n1) })
 	t.Run("tokens", func(t *testing.T) { tokensWorkOnce(t, f) })
@@ -138,7 +138,7 @@ func TestSecureCluster(t *testing.T) {
 			if err := back.svc.Ready(t.Context()); err == nil || !errs.Has(err, errs.Unavailable) {
 				return fmt.Sprint(err)
 			}
-			return map[bool]string{true: "not told yet"}[back.svc.removedReason.Load() == nil]
+			return map[bool]string{true: "not told yet"}[back.svc.roster.removedReason.Load() == nil]
 		})
 		_, err = back.svc.DialRaft(t.Context(), "n1")
 		require.Error(t, err)
@@ -172,7 +172,7 @@ func dialRoute(t *testing.T, from, to *fakeNode) (net.Conn, error) {
 func nonMembersAreRejected(t *testing.T, n *fakeNode) {
 	own, err := pki.NewAuthority(n.svc.ClusterID(), time.Now())
 	require.NoError(t, err)
-	node := pki.Holder{Cluster: n.svc.ClusterID(), Role: pki.Node, Name: "n2", Incarnation: n.svc.members().Members["n2"].Incarnation.String()}
+	node := pki.Holder{Cluster: n.svc.ClusterID(), Role: pki.Node, Name: "n2", Incarnation: n.svc.roster.current().Members["n2"].Incarnation.String()}
 	user, other := node, node
 	user.Role, other.Cluster = pki.User, "0123456789abcdef0123456789abcdef"
 
@@ -194,7 +194,7 @@ func nonMembersAreRejected(t *testing.T, n *fakeNode) {
 	c, err := net.Dial("tcp", n.addr)
 	require.NoError(t, err)
 	defer c.Close()
-	hello := handshake.Hello{Protocol: handshake.Protocol, ClusterID: n.svc.ClusterID(), NodeID: "n2", Incarnation: n.svc.members().Members["n2"].Incarnation}
+	hello := handshake.Hello{Protocol: handshake.Protocol, ClusterID: n.svc.ClusterID(), NodeID: "n2", Incarnation: n.svc.roster.current().Members["n2"].Incarnation}
 	_, err = handshake.Dial(t.Context(), c, handshake.Calls, hello, func(handshake.Kind, handshake.Hello) handshake.Verdict { return handshake.Verdict{} }, wait.Timeout)
 	require.Error(t, err)
 
@@ -371,14 +371,14 @@ func TestInsecureClusterIsSecured(t *testing.T) {
 		}
 		hearsNothing(t, nodes[0], "no certificate", nil)
 
-		key := nodes[0].svc.members().Trust.Key
+		key := nodes[0].svc.roster.current().Trust.Key
 		change("key", func(s api.Security) bool { return s.Key != key })
-		before, newest := nodes[0].svc.trust.Roots(), nodes[0].svc.refresh().Trust.Key
+		before, newest := nodes[0].svc.trust.Roots(), nodes[0].svc.roster.refresh().Trust.Key
 		changed := nodes[0].svc.trust.Changed()
 		change("authority", func(s api.Security) bool { return len(s.Authorities) == 1 && s.Authorities[0].Signs })
 		<-changed
 		require.False(t, before.Equal(nodes[0].svc.trust.Roots()))
-		now := nodes[0].svc.refresh().Trust
+		now := nodes[0].svc.roster.refresh().Trust
 		require.Equal(t, newest, now.Key, "the old key does not come back")
 		for _, n := range nodes {
 			eventually(t, func() string {

@@ -35,11 +35,9 @@ func Register(reg *state.Registry) { table.Register(reg) }
 // Service runs a node's node-to-node port and manages its cluster membership.
 type Service struct {
 	env
-	tasks       *taskGroup
-	deps        Deps
-	identity    *identity.Store
-	peers       []Peer
-	staticPeers map[string]string // node ID -> address, from cluster.peers without this node
+	tasks    *taskGroup
+	deps     Deps
+	identity *identity.Store
 
 	mux, guestMux             *wire.Mux
 	memberServer, guestServer *wire.Server
@@ -54,12 +52,10 @@ type Service struct {
 	routes       connSet // connections of other services that use RouteTLS
 	links        linkSet
 	bulk         linkSet
-	learnedAddrs sync.Map // node ID -> address, from handshakes and the join response; not persisted
 	health       health
 	hashes       hashState
 	timeMu       sync.Mutex // serializes compareClocks
 	clockIsWrong atomic.Bool
-	isReplica    atomic.Bool
 	isFounder    atomic.Bool // this process started without data, as an initial node
 	caughtUp     atomic.Bool // set by monitorLag
 
@@ -74,13 +70,12 @@ type Service struct {
 	securityMu        clock.Mutex            // serializes invitations and security changes on the leader
 	noSuccessorReason atomic.Pointer[string] // why no voter can take over while this leader's disk is full
 	waitReason        atomic.Pointer[string] // what formCluster is waiting for
-	removedReason     atomic.Pointer[string] // set once this node was removed from the cluster
-	refreshMu         sync.Mutex             // serializes refreshes, so that an older view never replaces a newer one
-	refreshedAt       uint64                 // Store.Written at the last refresh; guarded by refreshMu
-	snapshot          atomic.Pointer[table.Snapshot]
 
 	failed          chan error
 	reconcileSignal leader.Signal
+
+	// The parts, each of which is built on earlier ones.
+	roster *roster
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -119,7 +114,6 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	if err := deps.Trust.Begin(id.Get().Incarnation, id.Get().Joined); err != nil {
 		return nil, err
 	}
-	peers, _ := ParsePeers(cfg.Peers)
 
 	s := &Service{
 		env:             newEnv(deps.NodeID, cfg, clusterTime, deps.Logger),
@@ -134,24 +128,23 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		mux:             wire.NewMux(),
 		guestMux:        wire.NewMux(),
 		unidentified:    unidentifiedConns{limit: cfg.MaxStrangers},
-		peers:           peers,
-		staticPeers:     map[string]string{},
 		links:           linkSet{kind: handshake.Calls},
 		bulk:            linkSet{kind: handshake.Bulk},
 	}
-	for _, p := range peers {
-		if p.ID != s.nodeID {
-			s.staticPeers[p.ID] = p.Address
-		}
-	}
+	s.assemble()
 
 	s.formCtx, s.cancelForm = context.WithCancel(s.tasks.ctx)
 	s.formDone = make(chan struct{})
-	s.snapshot.Store(&table.Snapshot{})
-	s.isReplica.Store((cfg.Replica && id.Get().Phase == identity.New) || id.Get().JoinedAsReplica)
+	asksToBeReplica := cfg.Replica && id.Get().Phase == identity.New
+	s.roster.selfIsReplica.Store(asksToBeReplica || id.Get().JoinedAsReplica)
 	s.metrics.register(deps.Metrics, s)
 	s.registerMethods()
 	return s, nil
+}
+
+// assemble creates the parts of the Service. They share s.attached, which Attach fills later.
+func (s *Service) assemble() {
+	s.roster = newRoster(s.env, &s.attached, s.applyMembers)
 }
 
 // Mux returns the router for peer calls. Register handlers before Start.
@@ -165,7 +158,7 @@ func (s *Service) NodeID() string { return s.nodeID }
 
 // ClusterID returns the cluster ID, or "" if it is not known yet.
 func (s *Service) ClusterID() string {
-	if id := s.members().ClusterID; id != "" {
+	if id := s.roster.current().ClusterID; id != "" {
 		return id
 	}
 	return s.identity.Get().ClusterID
@@ -181,8 +174,8 @@ func (s *Service) Attach(attached Attached) {
 // Start opens the port and forms the cluster in the background. Ready reports the progress, and Failed
 // any fatal error.
 func (s *Service) Start(context.Context) error {
-	s.isFounder.Store(s.refresh().Revision == 0 && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
-	if v := s.members().ClusterVersion; v > s.deps.Version {
+	s.isFounder.Store(s.roster.refresh().Revision == 0 && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
+	if v := s.roster.current().ClusterVersion; v > s.deps.Version {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)
 	}
@@ -310,7 +303,7 @@ func (s *Service) Address() string {
 		}
 
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-			for _, p := range s.peers {
+			for _, p := range s.roster.peers {
 				if p.ID == s.nodeID {
 					return p.Address
 				}
@@ -325,11 +318,11 @@ func (s *Service) Address() string {
 // hello returns this node's handshake message. target is the ID of the node being dialled, if known.
 func (s *Service) hello(target string) handshake.Hello {
 	id := s.identity.Get()
-	cluster := cmp.Or(s.members().ClusterID, id.ClusterID)
+	cluster := cmp.Or(s.roster.current().ClusterID, id.ClusterID)
 	return handshake.Hello{
 		Protocol: handshake.Protocol, ClusterID: cluster, NodeID: s.nodeID, Incarnation: s.identity.Incarnation(),
 		Address: s.Address(), HTTP: s.deps.HTTP, Native: s.deps.Native, Version: s.deps.Version, Software: s.deps.Software,
-		Joined: id.Joined, Stamps: id.Stamps, Formed: s.formed.Load(), Peers: peerIDs(s.peers), Target: target,
+		Joined: id.Joined, Stamps: id.Stamps, Formed: s.formed.Load(), Peers: peerIDs(s.roster.peers), Target: target,
 		Key: s.trust.Key(),
 	}
 }
@@ -343,60 +336,113 @@ func peerIDs(peers []Peer) string {
 	return strings.Join(ids, ",")
 }
 
-// members returns the member table as of the last refresh.
-func (s *Service) members() *table.Snapshot { return s.snapshot.Load() }
+// roster knows which nodes belong to the cluster, their roles and their addresses. It caches the replicated
+// member table, and falls back on cluster.peers and on handshakes until that is filled.
+type roster struct {
+	env
+	attached *Attached
+	// onRefresh is called with refreshMu held. If it returns false, the next refreshIfChanged calls it again.
+	onRefresh func(old, snap *table.Snapshot) bool
+
+	peers        []Peer            // cluster.peers
+	staticPeers  map[string]string // node ID -> address, from cluster.peers without this node
+	learnedAddrs sync.Map          // node ID -> address, from handshakes and the join response; not persisted
+
+	// This node may learn of its own role and of its removal before its table has them.
+	selfIsReplica atomic.Bool
+	removedReason atomic.Pointer[string]
+
+	refreshMu   sync.Mutex // serializes refreshes, so that an older view never replaces a newer one
+	refreshedAt uint64     // Store.Written at the last refresh; guarded by refreshMu
+	snapshot    atomic.Pointer[table.Snapshot]
+}
+
+func newRoster(e env, attached *Attached, onRefresh func(old, snap *table.Snapshot) bool) *roster {
+	peers, _ := ParsePeers(e.cfg.Peers) // New has validated them
+	r := &roster{
+		env:         e,
+		attached:    attached,
+		onRefresh:   onRefresh,
+		peers:       peers,
+		staticPeers: map[string]string{},
+	}
+	for _, p := range peers {
+		if p.ID != e.nodeID {
+			r.staticPeers[p.ID] = p.Address
+		}
+	}
+	r.snapshot.Store(&table.Snapshot{})
+	return r
+}
+
+// isRemoved reports whether this node knows that it was removed from the cluster.
+func (r *roster) isRemoved() bool { return r.removedReason.Load() != nil }
+
+// learnAddress records the address that a node has announced.
+func (r *roster) learnAddress(id, address string) { r.learnedAddrs.Store(id, address) }
+
+// current returns the member table as of the last refresh.
+func (r *roster) current() *table.Snapshot { return r.snapshot.Load() }
 
 // peerTables lists the tables from which a table.Snapshot is read.
 var peerTables = []state.TableID{table.Cluster, table.Members, table.Removed, table.Security, table.Invitations}
 
 // refreshIfChanged is a cheaper refresh for loops. Unless the tables were written since the last refresh,
 // it only advances the snapshot's revision.
-func (s *Service) refreshIfChanged() *table.Snapshot {
-	if s.attached.Store == nil {
-		return s.members()
+func (r *roster) refreshIfChanged() *table.Snapshot {
+	if r.attached.Store == nil {
+		return r.current()
 	}
-	s.refreshMu.Lock()
-	writtenAt, revision := s.attached.Store.Written(peerTables...)
-	if writtenAt != s.refreshedAt {
-		s.refreshMu.Unlock()
-		return s.refresh()
+	r.refreshMu.Lock()
+	writtenAt, revision := r.attached.Store.Written(peerTables...)
+	if writtenAt != r.refreshedAt {
+		r.refreshMu.Unlock()
+		return r.refresh()
 	}
-	defer s.refreshMu.Unlock()
-	snap := *s.members()
+	defer r.refreshMu.Unlock()
+	snap := *r.current()
 	snap.Revision = max(snap.Revision, revision) // a refresh may have seen a later batch than Written reports
-	s.snapshot.Store(&snap)
+	r.snapshot.Store(&snap)
 	return &snap
 }
 
-// refresh rereads the member table and acts on changes: it persists the cluster ID, closes the
-// connections of removed nodes, and detects this node's own removal.
-func (s *Service) refresh() *table.Snapshot {
-	if s.attached.Store == nil {
-		return s.members()
+// refresh rereads the member table, and passes it to onRefresh.
+func (r *roster) refresh() *table.Snapshot {
+	if r.attached.Store == nil {
+		return r.current()
 	}
 
-	s.refreshMu.Lock()
-	defer s.refreshMu.Unlock()
-	writtenAt, _ := s.attached.Store.Written(peerTables...)
-	v := s.attached.Store.View()
+	r.refreshMu.Lock()
+	defer r.refreshMu.Unlock()
+	writtenAt, _ := r.attached.Store.Written(peerTables...)
+	v := r.attached.Store.View()
 	if v == nil { // the state is closed
-		return s.members()
+		return r.current()
 	}
 	snap, err := table.Read(v)
 	v.Release()
 	if err != nil {
-		s.log.Error("cannot read the membership table", "error", err)
-		return s.members()
+		r.log.Error("cannot read the membership table", "error", err)
+		return r.current()
 	}
 
-	s.refreshedAt = writtenAt
-	old := s.snapshot.Swap(snap)
+	r.refreshedAt = writtenAt
+	old := r.snapshot.Swap(snap)
+	if !r.onRefresh(old, snap) {
+		r.refreshedAt = 0
+	}
+	return snap
+}
+
+// applyMembers acts on a change of the member table: it persists the cluster ID, closes the connections of
+// removed nodes, and detects this node's own promotion or removal. It returns false if it must be repeated.
+func (s *Service) applyMembers(old, snap *table.Snapshot) bool {
 	if old.Revision == snap.Revision && old.ClusterID == snap.ClusterID && s.identity.Get().ClusterID == snap.ClusterID {
-		return snap
+		return true
 	}
 
-	s.syncIdentity(snap)
-	if m := snap.Members[s.nodeID]; m.State == table.Voter && m.Incarnation == s.identity.Incarnation() && s.isReplica.Swap(false) {
+	synced := s.syncIdentity(snap)
+	if m := snap.Members[s.nodeID]; m.State == table.Voter && m.Incarnation == s.identity.Incarnation() && s.roster.selfIsReplica.Swap(false) {
 		s.log.Info("this node was promoted from read replica to voter")
 	}
 	for id, m := range snap.Members {
@@ -404,6 +450,7 @@ func (s *Service) refresh() *table.Snapshot {
 			s.health.update(id, func(n *peerHealth) { n.downSince = time.Time{} })
 		}
 	}
+
 	removed := func(r connInfo) bool {
 		_, removed := snap.Removed(r.NodeID, r.Incarnation)
 		return removed
@@ -417,19 +464,21 @@ func (s *Service) refresh() *table.Snapshot {
 	}
 	s.links.retain(keepLink)
 	s.bulk.retain(keepLink)
+
 	if rev, removed := snap.Removed(s.nodeID, s.identity.Incarnation()); removed {
 		s.markRemoved(fmt.Sprintf(
 			"node %s was removed from cluster %s at revision %d; stop it, or rejoin with an empty data directory (`nekoq cluster invite`)",
 			s.nodeID, s.ClusterID(), rev))
 	}
-	return snap
+	return synced
 }
 
 // syncIdentity writes the cluster ID to the identity file, and drops the pinned incarnations that the
-// member table now holds. A file with another cluster's ID is a fatal error.
-func (s *Service) syncIdentity(snap *table.Snapshot) {
+// member table now holds. A file with another cluster's ID is a fatal error. It returns false if the
+// file cannot be written.
+func (s *Service) syncIdentity(snap *table.Snapshot) bool {
 	if snap.ClusterID == "" {
-		return
+		return true
 	}
 	err := s.identity.Update(func(i *identity.Identity) {
 		i.ClusterID = cmp.Or(i.ClusterID, snap.ClusterID)
@@ -443,8 +492,7 @@ func (s *Service) syncIdentity(snap *table.Snapshot) {
 	if err != nil {
 		// Skip the check below: the file merely lacks the cluster ID, and does not name another cluster.
 		s.log.Error("cannot write the node's identity; retrying at the next membership check", "error", err)
-		s.refreshedAt = 0
-		return
+		return false
 	}
 
 	if stored := s.identity.Get().ClusterID; stored != snap.ClusterID {
@@ -452,6 +500,7 @@ func (s *Service) syncIdentity(snap *table.Snapshot) {
 			"data directory %s contains files from two clusters: %s has cluster %s and the state has %s; restore all of its files from the same point in time",
 			s.deps.DataDir, identity.FileName, stored, snap.ClusterID))
 	}
+	return true
 }
 
 // checkPeer decides whether to accept another node, based on the latest local state. A certificate for an
@@ -466,7 +515,7 @@ func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Ve
 	}
 	switch {
 	case !v.OK():
-	case s.removedReason.Load() != nil && kind != handshake.Guest: // no fault of the caller, which will soon learn of the removal
+	case s.roster.isRemoved() && kind != handshake.Guest: // no fault of the caller, which will soon learn of the removal
 		return reject(handshake.Busy, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
 	case kind == handshake.Guest && s.trust.Secured():
 		return reject(handshake.Other, errs.IdentityRefused,
@@ -480,9 +529,9 @@ func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Ve
 func (s *Service) newPeerChecker() *peerChecker {
 	return &peerChecker{
 		self:    s.hello(""),
-		table:   s.refresh(),
+		table:   s.roster.refresh(),
 		pinned:  s.identity.Pinned,
-		static:  s.staticPeers,
+		static:  s.roster.staticPeers,
 		joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load(),
 	}
 }
@@ -494,13 +543,13 @@ func (s *Service) recordPeer(kind handshake.Kind, h handshake.Hello) error {
 	if kind == handshake.Guest {
 		return nil
 	}
-	s.learnedAddrs.Store(h.NodeID, h.Address)
+	s.roster.learnAddress(h.NodeID, h.Address)
 	s.health.recordHello(h)
 	if kind != handshake.Raft && !s.formed.Load() && !h.Formed {
 		return nil // no votes were cast yet, so its data directory may still be replaced
 	}
 
-	snap := s.members()
+	snap := s.roster.current()
 	if m, ok := snap.Members[h.NodeID]; ok && !m.Incarnation.IsZero() {
 		return nil
 	}
@@ -530,7 +579,7 @@ func (s *Service) Ready(context.Context) error {
 
 // notReadyReason returns why this node is not ready, or "" if it is.
 func (s *Service) notReadyReason() string {
-	if p := s.removedReason.Load(); p != nil {
+	if p := s.roster.removedReason.Load(); p != nil {
 		return *p
 	}
 	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
@@ -567,7 +616,7 @@ func (s *Service) report() api.Report {
 	r.AppliedIndex, _ = s.attached.Store.Applied()
 	r.LeaderID, r.Term = s.attached.Replica.Leader()
 	r.Silence = s.silences()
-	if s.trust.Founded() || len(s.members().Trust.Authorities) > 0 {
+	if s.trust.Founded() || len(s.roster.current().Trust.Authorities) > 0 {
 		r.Trust = s.trust.Standing(s.plainConnections())
 	}
 	return r

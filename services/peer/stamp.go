@@ -16,7 +16,7 @@ const renewStampAfter = time.Hour
 // renewStamp writes the next stamp to the data directory if that is safe. It returns the current time if
 // it did, and last otherwise.
 func (s *Service) renewStamp(last time.Time) (time.Time, error) {
-	if !s.identity.Get().Stamps.MayRenew(s.members().Members[s.nodeID].Stamp) {
+	if !s.identity.Get().Stamps.MayRenew(s.roster.current().Members[s.nodeID].Stamp) {
 		return last, nil
 	}
 	if err := s.identity.RenewStamps(); err != nil {
@@ -30,8 +30,8 @@ func (s *Service) renewStamp(last time.Time) (time.Time, error) {
 // stale copy.
 func (s *Service) stampLoop(renewed time.Time) {
 	wait := s.cfg.RedialMin
-	for s.removedReason.Load() == nil && sleep.On(s.tasks.ctx, s.clock, wait) {
-		m, member := s.refreshIfChanged().Members[s.nodeID]
+	for !s.roster.isRemoved() && sleep.On(s.tasks.ctx, s.clock, wait) {
+		m, member := s.roster.refreshIfChanged().Members[s.nodeID]
 		stamps := s.identity.Get().Stamps
 
 		var err error

@@ -26,7 +26,7 @@ func (n *fakeNode) restart(peers []string) *fakeNode {
 func (n *fakeNode) waitStamped(of *fakeNode) {
 	n.g.t.Helper()
 	eventually(n.g.t, func() string {
-		if n.svc.refresh().Members[of.id].Stamp != of.svc.identity.Get().Stamps.Current {
+		if n.svc.roster.refresh().Members[of.id].Stamp != of.svc.identity.Get().Stamps.Current {
 			return "the table lacks the stamp of " + of.id
 		}
 		return ""

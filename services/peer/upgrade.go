@@ -14,7 +14,7 @@ import (
 // raiseVersion proposes the newest cluster version that the members support, unless one of them waits for Finalize.
 func (r *reconciler) raiseVersion(ctx context.Context, members []table.Member) error {
 	ids, version := r.upgradeCandidates(members)
-	current := r.refreshIfChanged().ClusterVersion
+	current := r.roster.refreshIfChanged().ClusterVersion
 	if len(ids) == 0 || version <= current {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (s *Service) Finalize(ctx context.Context) (api.Finalized, error) {
 		return out, err
 	}
 
-	ids, _ := s.upgradeCandidates(s.listMembers(s.refresh()))
+	ids, _ := s.upgradeCandidates(s.roster.list(s.roster.refresh()))
 	if err := s.confirmSupport(ctx, ids, out.Version); err != nil {
 		return out, err
 	}
@@ -50,7 +50,7 @@ func (s *Service) Finalize(ctx context.Context) (api.Finalized, error) {
 
 // pendingVersion returns the version that waits for Finalize, or 0.
 func (s *Service) pendingVersion(snap *table.Snapshot) uint32 {
-	if ids, version := s.upgradeCandidates(s.listMembers(snap)); version > snap.ClusterVersion && s.awaitsFinalize(ids) {
+	if ids, version := s.upgradeCandidates(s.roster.list(snap)); version > snap.ClusterVersion && s.awaitsFinalize(ids) {
 		return version
 	}
 	return 0

@@ -372,7 +372,7 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 	}
 
 	n.Alive = r.ID != ""
-	if at, ok := s.lastSeen(m.ID); ok {
+	if at, ok := s.links.lastSeen(m.ID); ok {
 		n.LastSeen = new(s.time.Now().Add(at.Sub(s.clock.Now())))
 	}
 

@@ -145,7 +145,7 @@ func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 	s.tasks = newTaskGroup()
 	s.assemble()
 	for i := range int64(20) {
-		s.links.get("n2").lastHeard.Store(clk.Now().UnixNano())
+		s.links.calls.get("n2").lastHeard.Store(clk.Now().UnixNano())
 		s.health.update("n2", func(n *peerHealth) {
 			n.report = &api.Report{ID: "n2", AppliedIndex: 50, Disk: &api.Disk{FreeBytes: 100 + i, ReserveBytes: 100}}
 		})

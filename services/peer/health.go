@@ -124,7 +124,6 @@ func (s *Service) markRemoved(reason string) {
 		s.conns.closeIf(func(connInfo) bool { return true })
 		s.routes.closeIf(func(connInfo) bool { return true })
 		s.links.retain(func(string) bool { return false })
-		s.bulk.retain(func(string) bool { return false })
 	}
 }
 
@@ -276,7 +275,7 @@ const NeverHeard = time.Duration(math.MaxInt64)
 func (s *Service) Silence(id string) time.Duration {
 	now := s.clock.Now()
 	shortest := NeverHeard
-	if at, ok := s.lastSeen(id); ok {
+	if at, ok := s.links.lastSeen(id); ok {
 		shortest = now.Sub(at)
 	}
 	for _, other := range s.roster.others() {
@@ -295,7 +294,7 @@ func (s *Service) Silence(id string) time.Duration {
 func (s *Service) silences() map[string]int64 {
 	out := map[string]int64{}
 	for _, id := range s.roster.others() {
-		if at, ok := s.lastSeen(id); ok {
+		if at, ok := s.links.lastSeen(id); ok {
 			out[id] = max(s.clock.Now().Sub(at).Milliseconds(), 0)
 		}
 	}
@@ -304,14 +303,15 @@ func (s *Service) silences() map[string]int64 {
 
 // alive reports whether node id was heard from within dead_after. This node is always alive.
 func (s *Service) alive(id string) bool {
-	at, ok := s.lastSeen(id)
+	at, ok := s.links.lastSeen(id)
 	return ok && s.clock.Now().Sub(at).Abs() < s.cfg.DeadAfter
 }
 
-func (s *Service) lastSeen(id string) (time.Time, bool) {
-	if id == s.nodeID {
-		return s.clock.Now(), true
+// lastSeen returns when a node last responded or connected, and false if it never has.
+func (p *linkPool) lastSeen(id string) (time.Time, bool) {
+	if id == p.nodeID {
+		return p.clock.Now(), true
 	}
-	ns := s.links.get(id).lastHeard.Load()
+	ns := p.calls.get(id).lastHeard.Load()
 	return time.Unix(0, ns), ns != 0
 }

@@ -83,35 +83,65 @@ func (ls *linkSet) retain(keep func(id string) bool) {
 // the request was certainly not sent. That includes an unreachable node and a rejected handshake, which
 // the message explains.
 func (s *Service) Call(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error) {
-	l := s.links.get(nodeID)
-	start := s.clock.Now()
+	return s.links.call(ctx, nodeID, m, req)
+}
+
+// linkPool holds the connections on which this node calls others: for each node, one for calls and one for
+// bulk streams. It dials them on demand, and backs off after a failure.
+type linkPool struct {
+	env
+	tasks *taskGroup
+	dial  dialFunc
+
+	listening atomic.Bool // this node's own port is open
+	calls     linkSet
+	bulk      linkSet
+}
+
+// dialFunc connects to a node and runs the handshake.
+type dialFunc func(ctx context.Context, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error)
+
+func newLinkPool(e env, tasks *taskGroup, dial dialFunc) *linkPool {
+	return &linkPool{
+		env:   e,
+		tasks: tasks,
+		dial:  dial,
+		calls: linkSet{kind: handshake.Calls},
+		bulk:  linkSet{kind: handshake.Bulk},
+	}
+}
+
+// call implements Service.Call.
+func (p *linkPool) call(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error) {
+	l := p.calls.get(nodeID)
+	start := p.clock.Now()
 	var out []byte
-	err := s.withConn(ctx, l, func(c *wire.Conn) (err error) {
+	err := p.withConn(ctx, l, func(c *wire.Conn) (err error) {
 		out, err = c.Call(ctx, m, req)
 		return err
 	})
 
-	now := s.clock.Now()
+	now := p.clock.Now()
 	if err == nil {
 		l.lastHeard.Store(now.UnixNano())
 	}
-	s.metrics.observeCall(err, now.Sub(start), latency.WaitOf(ctx).HasBegun())
+	p.metrics.observeCall(err, now.Sub(start), latency.WaitOf(ctx).HasBegun())
 	return out, err
 }
 
 // Stream opens a stream from another node. ctx applies only to opening it; the stream lasts until Close.
 // Errors of the remote handler are returned by Recv.
 func (s *Service) Stream(ctx context.Context, nodeID string, m wire.Method, req []byte) (*wire.Stream, error) {
-	return s.stream(ctx, s.links.get(nodeID), m, req)
+	return s.links.stream(ctx, s.links.calls.get(nodeID), m, req)
 }
 
 // StreamBulk is Stream for large transfers. It uses a separate connection, so that it does not delay calls.
 func (s *Service) StreamBulk(ctx context.Context, nodeID string, m wire.Method, req []byte) (*wire.Stream, error) {
-	return s.stream(ctx, s.bulk.get(nodeID), m, req)
+	return s.links.stream(ctx, s.links.bulk.get(nodeID), m, req)
 }
 
-func (s *Service) stream(ctx context.Context, l *link, m wire.Method, req []byte) (out *wire.Stream, err error) {
-	err = s.withConn(ctx, l, func(c *wire.Conn) (err error) {
+func (p *linkPool) stream(ctx context.Context, l *link, m wire.Method, req []byte) (out *wire.Stream, err error) {
+	err = p.withConn(ctx, l, func(c *wire.Conn) (err error) {
 		out, err = c.Stream(context.WithoutCancel(ctx), m, req)
 		return err
 	})
@@ -120,9 +150,9 @@ func (s *Service) stream(ctx context.Context, l *link, m wire.Method, req []byte
 
 // withConn calls send with the link's connection. It retries once, and only if the connection ended
 // before the request was sent.
-func (s *Service) withConn(ctx context.Context, l *link, send func(c *wire.Conn) error) error {
+func (p *linkPool) withConn(ctx context.Context, l *link, send func(c *wire.Conn) error) error {
 	for retried := false; ; retried = true {
-		c, err := s.connect(ctx, l)
+		c, err := p.connect(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -136,8 +166,8 @@ func (s *Service) withConn(ctx context.Context, l *link, send func(c *wire.Conn)
 
 // connect returns the link's connection, dialling if necessary. During the backoff after a failed dial,
 // it returns that dial's error at once.
-func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
-	if !s.listening.Load() { // the hello needs this node's own address
+func (p *linkPool) connect(ctx context.Context, l *link) (*wire.Conn, error) {
+	if !p.listening.Load() { // the hello needs this node's own address
 		return nil, errs.New(errs.Unavailable, "this node is starting")
 	}
 
@@ -153,14 +183,14 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 			continue
 		}
 		if l.dialing == nil {
-			if wait := l.retryAt.Sub(s.clock.Now()); wait > 0 {
+			if wait := l.retryAt.Sub(p.clock.Now()); wait > 0 {
 				err := l.lastErr
 				l.mu.Unlock()
 				return nil, err
 			}
 			done := make(chan struct{})
 			l.dialing = done
-			if !s.tasks.spawn(func() { s.dialLink(l, done) }) {
+			if !p.tasks.spawn(func() { p.dialLink(l, done) }) {
 				l.dialing = nil
 				l.mu.Unlock()
 				return nil, errs.New(errs.ShuttingDown, "this node is stopping")
@@ -183,34 +213,34 @@ func (s *Service) connect(ctx context.Context, l *link) (*wire.Conn, error) {
 }
 
 // dialLink dials the link's connection, records the result and the backoff, and closes done.
-func (s *Service) dialLink(l *link, done chan struct{}) {
-	ctx, cancel := context.WithTimeout(s.tasks.ctx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout)
+func (p *linkPool) dialLink(l *link, done chan struct{}) {
+	ctx, cancel := context.WithTimeout(p.tasks.ctx, p.cfg.DialTimeout+p.cfg.HandshakeTimeout)
 	defer cancel()
-	conn, plain, err := s.dialWireConn(ctx, l.id, l.kind)
+	conn, plain, err := p.dialWireConn(ctx, l.id, l.kind)
 	if r, ok := errors.AsType[*handshake.RejectedError](err); ok {
 		err = errs.New(errs.Unavailable, "%s", r.Error()).Wrap(r)
 	}
 
 	// Publish the connection before clearing l.dialing, so that no caller starts another dial.
 	if err == nil {
-		l.lastHeard.Store(s.clock.Now().UnixNano())
+		l.lastHeard.Store(p.clock.Now().UnixNano())
 		l.plain.Store(plain)
 		if old := l.conn.Swap(conn); old != nil {
 			old.Close()
 		}
-		s.watchConn(l, conn)
+		p.watchConn(l, conn)
 	} else {
-		s.metrics.countDialFailure(l.id)
+		p.metrics.countDialFailure(l.id)
 	}
 
 	l.mu.Lock()
 	l.dialing = nil
 	l.lastErr = err
 	if err != nil {
-		delay := backoff.Delay(s.cfg.RedialMin, s.cfg.RedialMax, l.failures)
+		delay := backoff.Delay(p.cfg.RedialMin, p.cfg.RedialMax, l.failures)
 		l.failures++
 		// Jitter, so that two nodes do not keep missing each other.
-		l.retryAt = s.clock.Now().Add(backoff.Jitter(delay))
+		l.retryAt = p.clock.Now().Add(backoff.Jitter(delay))
 	} else {
 		l.failures, l.retryAt = 0, time.Time{}
 	}
@@ -219,9 +249,9 @@ func (s *Service) dialLink(l *link, done chan struct{}) {
 }
 
 // watchConn detaches c from the link and closes it when the connection ends or the service stops.
-func (s *Service) watchConn(l *link, c *wire.Conn) {
-	if !s.tasks.spawn(func() {
-		wake.Wait(s.tasks.ctx, c.Done())
+func (p *linkPool) watchConn(l *link, c *wire.Conn) {
+	if !p.tasks.spawn(func() {
+		wake.Wait(p.tasks.ctx, c.Done())
 		l.conn.CompareAndSwap(c, nil)
 		c.Close()
 	}) {
@@ -233,16 +263,16 @@ func (s *Service) watchConn(l *link, c *wire.Conn) {
 const bulkWindow = 4 << 20
 
 // dialWireConn opens a connection for calls and streams. plain is true if it has no TLS.
-func (s *Service) dialWireConn(ctx context.Context, id string, kind handshake.Kind) (conn *wire.Conn, plain bool, err error) {
-	c, h, err := s.dialNode(ctx, id, kind)
+func (p *linkPool) dialWireConn(ctx context.Context, id string, kind handshake.Kind) (conn *wire.Conn, plain bool, err error) {
+	c, h, err := p.dial(ctx, id, kind)
 	if err != nil {
 		return nil, false, err
 	}
-	limits := s.wireLimits()
+	limits := p.cfg.wireLimits()
 	if kind == handshake.Bulk {
 		limits.WindowBytes = bulkWindow
 	}
-	conn, err = wire.NewConn(ctx, c, wire.Options{Agent: "nekoq-node " + s.nodeID, Limits: limits})
+	conn, err = wire.NewConn(ctx, c, wire.Options{Agent: "nekoq-node " + p.nodeID, Limits: limits})
 	if err != nil {
 		return nil, false, errs.New(errs.Unavailable, "node %s cannot be reached", id).Wrap(err)
 	}
@@ -250,14 +280,37 @@ func (s *Service) dialWireConn(ctx context.Context, id string, kind handshake.Ki
 }
 
 // markReachable records that a peer has connected to this node, and resets the backoff for dialling it.
-func (s *Service) markReachable(h handshake.Hello) {
-	l := s.links.get(h.NodeID)
-	l.lastHeard.Store(s.clock.Now().UnixNano())
+func (p *linkPool) markReachable(id string) {
+	l := p.calls.get(id)
+	l.lastHeard.Store(p.clock.Now().UnixNano())
 	l.mu.Lock()
 	l.failures, l.retryAt = 0, time.Time{}
 	l.mu.Unlock()
-	if !s.knowsTime() { // writes wait for it
-		s.tasks.spawn(func() { s.pingOnce(h.NodeID) })
+}
+
+// retain closes and removes the links to the nodes for which keep returns false.
+func (p *linkPool) retain(keep func(id string) bool) {
+	p.calls.retain(keep)
+	p.bulk.retain(keep)
+}
+
+// countPlain returns the number of connections without TLS.
+func (p *linkPool) countPlain() int {
+	return len(p.calls.plain()) + len(p.bulk.plain())
+}
+
+// closePlain detaches the connections without TLS, and closes them once their calls have ended.
+func (p *linkPool) closePlain() {
+	for _, ls := range []*linkSet{&p.calls, &p.bulk} {
+		for _, l := range ls.plain() {
+			old := l.conn.Swap(nil)
+			if old == nil {
+				continue
+			}
+			if !p.tasks.spawn(func() { p.drainAndClose(old) }) {
+				old.Close()
+			}
+		}
 	}
 }
 

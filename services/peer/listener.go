@@ -151,7 +151,7 @@ func (s *Service) listen() (err error) {
 	if s.ln == nil {
 		s.ln, err = s.deps.Door.Listen("cluster.listen", s.cfg.Listen)
 	}
-	s.listening.Store(err == nil)
+	s.links.listening.Store(err == nil)
 	return err
 }
 
@@ -237,7 +237,10 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 			c.Close()
 		}
 	case handshake.Calls, handshake.Bulk:
-		s.markReachable(h)
+		s.links.markReachable(h.NodeID)
+		if !s.knowsTime() { // writes wait for it
+			s.tasks.spawn(func() { s.pingOnce(h.NodeID) })
+		}
 		s.memberServer.ServeConn(c)
 		s.conns.remove(c)
 	default:
@@ -265,8 +268,13 @@ const maxFrameBytes = 20 << 20
 
 // wireLimits returns the limits of call connections. A connection to an unresponsive node must close by
 // the time the node is reported as dead.
-func (s *Service) wireLimits() wire.Limits {
-	return wire.Limits{MaxFrameBytes: maxFrameBytes, PingInterval: s.cfg.PingInterval, PingTimeout: s.cfg.DeadAfter, Handshake: s.cfg.HandshakeTimeout}
+func (c Config) wireLimits() wire.Limits {
+	return wire.Limits{
+		MaxFrameBytes: maxFrameBytes,
+		PingInterval:  c.PingInterval,
+		PingTimeout:   c.DeadAfter,
+		Handshake:     c.HandshakeTimeout,
+	}
 }
 
 // initServers creates the two call servers: one for members, and one for guests, which are nodes that ask to join.
@@ -274,7 +282,7 @@ func (s *Service) initServers() {
 	opts := wire.ServerOptions{
 		Door:   "peer",
 		Logger: s.log,
-		Limits: s.wireLimits(),
+		Limits: s.cfg.wireLimits(),
 		Room:   s.deps.Door.Memory,
 		Authenticate: func(_ context.Context, c net.Conn, _ []byte) (auth.Principal, error) {
 			return auth.Principal{Name: s.conns.nodeID(c), Door: "peer"}, nil

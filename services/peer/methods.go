@@ -84,7 +84,7 @@ func callJSON[In, Out any](ctx context.Context, s *Service, node string, m wire.
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
 	defer cancel()
-	b, err := s.Call(ctx, node, m, req)
+	b, err := s.links.call(ctx, node, m, req)
 	if err != nil {
 		return out, err
 	}

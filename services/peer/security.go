@@ -152,9 +152,9 @@ func (s *Service) serveJoin(c net.Conn) {
 }
 
 // drainAndClose closes c once its pending calls have ended, or after call_timeout.
-func (s *Service) drainAndClose(c *wire.Conn) {
-	deadline := s.clock.Now().Add(s.cfg.CallTimeout)
-	for c.Pending() > 0 && s.clock.Now().Before(deadline) && sleep.On(s.tasks.ctx, s.clock, s.cfg.RedialMin) {
+func (p *linkPool) drainAndClose(c *wire.Conn) {
+	deadline := p.clock.Now().Add(p.cfg.CallTimeout)
+	for c.Pending() > 0 && p.clock.Now().Before(deadline) && sleep.On(p.tasks.ctx, p.clock, p.cfg.RedialMin) {
 	}
 	c.Close()
 }
@@ -237,11 +237,7 @@ func (s *Service) handleKeys(ctx context.Context, req keysRequest) (keysResponse
 
 // plainConnections returns the number of plaintext connections with other nodes.
 func (s *Service) plainConnections() int {
-	n := s.conns.count(isPlain)
-	for _, ls := range []*linkSet{&s.links, &s.bulk} {
-		n += len(ls.plain())
-	}
-	return n
+	return s.conns.count(isPlain) + s.links.countPlain()
 }
 
 func isPlain(r connInfo) bool { return r.Key.IsZero() && r.kind != handshake.Guest }
@@ -262,13 +258,7 @@ func (ls *linkSet) plain() (out []*link) {
 // finish on the old connections, and Raft retransmits what a closed stream loses. The nodes close their
 // Raft streams in turn; the leader goes last, when the other nodes have already closed theirs.
 func (s *Service) closePlainConns() {
-	for _, ls := range []*linkSet{&s.links, &s.bulk} {
-		for _, l := range ls.plain() {
-			if old := l.conn.Swap(nil); old != nil && !s.tasks.spawn(func() { s.drainAndClose(old) }) {
-				old.Close()
-			}
-		}
-	}
+	s.links.closePlain()
 
 	tlsOnly := s.trust.Trust().Phase == table.Secure
 	shouldClose := func(r connInfo) bool { return isPlain(r) && (tlsOnly || r.kind == handshake.Raft) }

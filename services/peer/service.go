@@ -50,8 +50,6 @@ type Service struct {
 	flushedAt    atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
 	conns        connSet
 	routes       connSet // connections of other services that use RouteTLS
-	links        linkSet
-	bulk         linkSet
 	health       health
 	hashes       hashState
 	timeMu       sync.Mutex // serializes compareClocks
@@ -60,7 +58,6 @@ type Service struct {
 	caughtUp     atomic.Bool // set by monitorLag
 
 	attached          Attached
-	listening         atomic.Bool // ln is set
 	started           atomic.Bool // formCluster was started
 	formed            atomic.Bool
 	bootstrapped      atomic.Bool
@@ -76,6 +73,7 @@ type Service struct {
 
 	// The parts, each of which is built on earlier ones.
 	roster *roster
+	links  *linkPool
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -128,8 +126,6 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		mux:             wire.NewMux(),
 		guestMux:        wire.NewMux(),
 		unidentified:    unidentifiedConns{limit: cfg.MaxStrangers},
-		links:           linkSet{kind: handshake.Calls},
-		bulk:            linkSet{kind: handshake.Bulk},
 	}
 	s.assemble()
 
@@ -145,6 +141,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 // assemble creates the parts of the Service. They share s.attached, which Attach fills later.
 func (s *Service) assemble() {
 	s.roster = newRoster(s.env, &s.attached, s.applyMembers)
+	s.links = newLinkPool(s.env, s.tasks, s.dialNode)
 }
 
 // Mux returns the router for peer calls. Register handlers before Start.
@@ -463,7 +460,6 @@ func (s *Service) applyMembers(old, snap *table.Snapshot) bool {
 		return isMember || !wasMember
 	}
 	s.links.retain(keepLink)
-	s.bulk.retain(keepLink)
 
 	if rev, removed := snap.Removed(s.nodeID, s.identity.Incarnation()); removed {
 		s.markRemoved(fmt.Sprintf(

@@ -45,9 +45,9 @@ func callerOf(ctx context.Context) caller {
 }
 
 // proposeAs proposes cmd on behalf of the caller c.
-func (s *Service) proposeAs(ctx context.Context, c caller, cmd command.Command) error {
+func (cc *clusterClient) proposeAs(ctx context.Context, c caller, cmd command.Command) error {
 	cmd.Actor, cmd.From, cmd.Request = c.Actor, c.From, c.Request
-	_, err := s.attached.Replica.Propose(replica.Essential(ctx), cmd)
+	_, err := cc.attached.Replica.Propose(replica.Essential(ctx), cmd)
 	return err
 }
 
@@ -58,7 +58,7 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
 	}
-	out, _, err := onLeader(ctx, s, methodRemove, removeRequest{req, callerOf(ctx)}, s.removeAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodRemove, removeRequest{req, callerOf(ctx)}, s.removeAsLeader)
 	if err != nil && req.ID == s.nodeID && s.roster.isRemoved() {
 		return api.Done{}, nil // a removed node does not know the current leader
 	}
@@ -72,7 +72,7 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 // transfers leadership and returns NoLeader, so that onLeader retries on its successor.
 func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
-	if err := s.checkLeader(); err != nil {
+	if err := s.cluster.checkLeader(); err != nil {
 		return out, err
 	}
 
@@ -95,7 +95,7 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 		return out, errs.New(errs.NoLeader, "node %s transferred leadership so that the next leader can remove it", s.nodeID)
 	}
 
-	if err := s.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Leaving)); err != nil {
+	if err := s.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Leaving)); err != nil {
 		return out, err
 	}
 	s.wakeReconciler()
@@ -156,7 +156,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 // Transfer transfers leadership to the voter req.To or, if that is empty, to the most up-to-date voter.
 // It returns when the new leader is known.
 func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Done, error) {
-	out, maybeApplied, err := onLeader(ctx, s, methodTransfer, req, s.transferAsLeader)
+	out, maybeApplied, err := onLeader(ctx, s.cluster, methodTransfer, req, s.transferAsLeader)
 	if leader, _ := s.attached.Replica.Leader(); maybeApplied && err != nil && req.To != "" && leader == req.To {
 		return api.Done{LeaderID: leader}, nil
 	}
@@ -175,7 +175,7 @@ func (r *roster) voters() (ids []string) {
 
 func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
-	if err := s.checkLeader(); err != nil {
+	if err := s.cluster.checkLeader(); err != nil {
 		return out, err
 	}
 	if req.To == s.nodeID {
@@ -219,13 +219,13 @@ func (s *Service) Promote(ctx context.Context, req api.PromoteRequest) (api.Done
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
 	}
-	out, _, err := onLeader(ctx, s, methodPromote, promoteRequest{req, callerOf(ctx)}, s.promoteAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodPromote, promoteRequest{req, callerOf(ctx)}, s.promoteAsLeader)
 	return out, err
 }
 
 func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.Done, error) {
 	out := api.Done{LeaderID: s.nodeID}
-	if err := s.checkLeader(); err != nil {
+	if err := s.cluster.checkLeader(); err != nil {
 		return out, err
 	}
 
@@ -251,7 +251,7 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 	if err := s.promoteToVoter(ctx, req.ID); err != nil {
 		return out, err
 	}
-	return out, s.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Voter))
+	return out, s.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Voter))
 }
 
 // Status returns the status of the cluster as this node sees it. It pings every member, and works without a quorum.

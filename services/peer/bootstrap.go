@@ -302,7 +302,7 @@ func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinRespons
 			return joinResponse{}, err
 		}
 	}
-	out, _, err := onLeader(ctx, s, methodJoin, req, s.joinAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodJoin, req, s.joinAsLeader)
 	return out, err
 }
 
@@ -318,7 +318,7 @@ func (s *Service) checkJoinToken(token string) error {
 // joinAsLeader adds a node to the member table. The reconciler then adds it to Raft.
 func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinResponse, error) {
 	var out joinResponse
-	if err := s.checkLeader(); err != nil {
+	if err := s.cluster.checkLeader(); err != nil {
 		return out, err
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {

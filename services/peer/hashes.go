@@ -129,7 +129,7 @@ func hexHash(h uint64) string { return fmt.Sprintf("%016x", h) }
 // CompareHashes compares the nodes' states immediately. It is cheap unless req.Content is set, which
 // makes every node read its whole state while writes continue.
 func (s *Service) CompareHashes(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
-	out, _, err := onLeader(ctx, s, methodCompare, req, s.handleCompare)
+	out, _, err := onLeader(ctx, s.cluster, methodCompare, req, s.handleCompare)
 	return out, err
 }
 
@@ -144,12 +144,12 @@ func (s *Service) handleCompare(ctx context.Context, req api.HashRequest) (api.H
 // compareAsLeader compares the running hashes and, unless part is nil, that range of the content. It
 // sends the report to every node.
 func (s *Service) compareAsLeader(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
-	if err := s.checkLeader(); err != nil {
+	if err := s.cluster.checkLeader(); err != nil {
 		return api.HashReport{}, err
 	}
 	r, err := s.compare(ctx, part)
 	if err == nil {
-		err = s.checkLeader()
+		err = s.cluster.checkLeader()
 	}
 	if err != nil {
 		return r, err
@@ -246,7 +246,7 @@ func (s *Service) fetchHash(ctx context.Context, id string, req hashRequest) (re
 		if id == s.nodeID {
 			return s.hashOwnState(ctx, req)
 		}
-		resp, err = callJSON[hashRequest, hashResponse](ctx, s, id, methodHash, req)
+		resp, err = callJSON[hashRequest, hashResponse](ctx, s.cluster, id, methodHash, req)
 		if !errs.Has(err, errs.DeadlineExceeded) || ctx.Err() != nil {
 			return resp, err
 		}
@@ -295,7 +295,7 @@ func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) a
 	for _, n := range rep.Nodes {
 		if n.ID != s.nodeID {
 			wg.Go(func() {
-				if _, err := callJSON[api.HashReport, api.Done](ctx, s, n.ID, methodHashReport, rep); err != nil && n.Verdict == api.HashDiverged {
+				if _, err := callJSON[api.HashReport, api.Done](ctx, s.cluster, n.ID, methodHashReport, rep); err != nil && n.Verdict == api.HashDiverged {
 					s.log.Error("cannot notify a node that its state has diverged", "node", n.ID, "error", err)
 				}
 			})

@@ -251,7 +251,7 @@ func (s *Service) awaitsFirstStart(id string) bool {
 // ping fetches and records a node's report, and compares the clocks again.
 func (s *Service) ping(ctx context.Context, id string) (api.Report, error) {
 	sentAt := s.clock.Now()
-	r, err := callJSON[api.Done, api.Report](ctx, s, id, methodPing, api.Done{})
+	r, err := callJSON[api.Done, api.Report](ctx, s.cluster, id, methodPing, api.Done{})
 	if err == nil {
 		s.recordReport(id, r, s.clock.Now().Sub(sentAt))
 	}

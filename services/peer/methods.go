@@ -76,15 +76,24 @@ func jsonHandler[In, Out any](f func(context.Context, In) (Out, error)) wire.Una
 	}
 }
 
+// clusterClient sends this package's requests to the cluster: to one node (callJSON), to whichever node leads
+// (onLeader), or to the log (propose).
+type clusterClient struct {
+	env
+	attached *Attached
+	roster   *roster
+	call     func(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error)
+}
+
 // callJSON calls a jsonHandler on another node, with call_timeout as the timeout.
-func callJSON[In, Out any](ctx context.Context, s *Service, node string, m wire.Method, in In) (out Out, err error) {
+func callJSON[In, Out any](ctx context.Context, cc *clusterClient, node string, m wire.Method, in In) (out Out, err error) {
 	req, err := json.Marshal(in)
 	if err != nil {
 		return out, errs.New(errs.Internal, "the peer call cannot be encoded").Wrap(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cc.cfg.CallTimeout)
 	defer cancel()
-	b, err := s.links.call(ctx, node, m, req)
+	b, err := cc.call(ctx, node, m, req)
 	if err != nil {
 		return out, err
 	}
@@ -98,23 +107,23 @@ func callJSON[In, Out any](ctx context.Context, s *Service, node string, m wire.
 // leader otherwise. It retries across leader changes until ctx ends. maybeApplied is true if an attempt
 // had an unknown outcome.
 func onLeader[In, Out any](
-	ctx context.Context, s *Service, m wire.Method, in In, local func(context.Context, In) (Out, error),
+	ctx context.Context, cc *clusterClient, m wire.Method, in In, local func(context.Context, In) (Out, error),
 ) (out Out, maybeApplied bool, err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 4*s.cfg.CallTimeout)
+		ctx, cancel = context.WithTimeout(ctx, 4*cc.cfg.CallTimeout)
 		defer cancel()
 	}
 
 	for {
-		leader, _ := s.attached.Replica.Leader()
+		leader, _ := cc.attached.Replica.Leader()
 		switch leader {
 		case "":
 			err = errs.New(errs.NoLeader, "the cluster has no leader")
-		case s.nodeID:
+		case cc.nodeID:
 			out, err = local(ctx, in)
 		default:
-			out, err = callJSON[In, Out](ctx, s, leader, m, in)
+			out, err = callJSON[In, Out](ctx, cc, leader, m, in)
 		}
 
 		if _, permanent := asRejection(err); permanent {
@@ -128,22 +137,22 @@ func onLeader[In, Out any](
 			return out, maybeApplied, err
 		}
 
-		if reason := s.roster.removedReason.Load(); reason != nil { // no node accepts this node's calls any more
+		if reason := cc.roster.removedReason.Load(); reason != nil { // no node accepts this node's calls any more
 			if !maybeApplied {
 				err = errs.New(errs.Unavailable, "%s", *reason)
 			}
 			return out, maybeApplied, err
 		}
-		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
+		if !sleep.On(ctx, cc.clock, cc.cfg.RedialMin) {
 			return out, maybeApplied, err
 		}
 	}
 }
 
 // checkLeader returns NoLeader unless this node is the leader. Every leader-only handler calls it.
-func (s *Service) checkLeader() error {
-	if s.attached.Replica == nil || !s.attached.Replica.IsLeader() {
-		return errs.New(errs.NoLeader, "node %s is not the leader", s.nodeID)
+func (cc *clusterClient) checkLeader() error {
+	if cc.attached.Replica == nil || !cc.attached.Replica.IsLeader() {
+		return errs.New(errs.NoLeader, "node %s is not the leader", cc.nodeID)
 	}
 	return nil
 }

@@ -59,11 +59,11 @@ type reconciler struct {
 }
 
 // propose submits cmd as an essential command, with this node as the actor.
-func (s *Service) propose(ctx context.Context, cmd command.Command) error {
-	cmd.Actor = "peer:" + s.nodeID
-	ctx, cancel := context.WithTimeout(replica.Essential(ctx), s.cfg.CallTimeout)
+func (cc *clusterClient) propose(ctx context.Context, cmd command.Command) error {
+	cmd.Actor = "peer:" + cc.nodeID
+	ctx, cancel := context.WithTimeout(replica.Essential(ctx), cc.cfg.CallTimeout)
 	defer cancel()
-	_, err := s.attached.Replica.Propose(ctx, cmd)
+	_, err := cc.attached.Replica.Propose(ctx, cmd)
 	return err
 }
 
@@ -127,7 +127,7 @@ func (r *reconciler) initCluster(ctx context.Context) error {
 	if err := r.raiseVersion(ctx, members); err != nil {
 		return err
 	}
-	err := r.propose(ctx, table.Init(cluster, members))
+	err := r.cluster.propose(ctx, table.Init(cluster, members))
 	if err == nil {
 		r.log.Info("cluster ID assigned", "cluster", cluster, "members", len(members))
 	}
@@ -169,7 +169,7 @@ func (r *reconciler) updateMember(ctx context.Context, m table.Member) error {
 	if observed == m {
 		return nil
 	}
-	return r.propose(ctx, table.Observe(observed))
+	return r.cluster.propose(ctx, table.Observe(observed))
 }
 
 // awaitHandOver tells a node to leave. The wait is bounded, so that no node can prevent its removal.
@@ -177,7 +177,7 @@ func (r *reconciler) awaitHandOver(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.CallTimeout)
 	defer cancel()
 	for {
-		_, err := callJSON[api.Done, api.Done](ctx, r.Service, id, methodLeave, api.Done{})
+		_, err := callJSON[api.Done, api.Done](ctx, r.cluster, id, methodLeave, api.Done{})
 		if err == nil {
 			return
 		}
@@ -207,7 +207,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 				return err
 			}
 		}
-		if err := r.propose(ctx, table.Remove(m.ID, m.Incarnation)); err != nil {
+		if err := r.cluster.propose(ctx, table.Remove(m.ID, m.Incarnation)); err != nil {
 			return err
 		}
 		r.log.Info("a node was removed from the cluster", "node", m.ID)
@@ -227,7 +227,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		}
 		fallthrough
 	case isNonvoter && srv.Voter:
-		if err := r.propose(ctx, table.SetState(m.ID, m.Incarnation, table.Voter)); err != nil {
+		if err := r.cluster.propose(ctx, table.SetState(m.ID, m.Incarnation, table.Voter)); err != nil {
 			return err
 		}
 		r.log.Info("a node has caught up and is now a voter", "node", m.ID)

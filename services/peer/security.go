@@ -211,7 +211,7 @@ func (s *Service) fetchKeys() error {
 	}
 	err = errs.New(errs.Unavailable, "no other node has the cluster key yet")
 	for _, id := range slices.DeleteFunc(s.roster.others(), s.roster.isReplica) {
-		resp, cerr := callJSON[keysRequest, keysResponse](s.tasks.ctx, s, id, methodKeys, keysRequest{request})
+		resp, cerr := callJSON[keysRequest, keysResponse](s.tasks.ctx, s.cluster, id, methodKeys, keysRequest{request})
 		if cerr == nil {
 			cerr = s.trust.TakeKeys(resp.Sealed)
 		}

@@ -49,7 +49,7 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 
 	r.log.Info("the change of certificates or keys advanced to its next step",
 		"phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
-	if err := r.propose(ctx, table.SetTrust(next)); err != nil {
+	if err := r.cluster.propose(ctx, table.SetTrust(next)); err != nil {
 		return err
 	}
 	r.roster.refresh()
@@ -73,14 +73,14 @@ func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error 
 		if _, known := snap.Invitations[i.ID]; known || i.Expires <= r.time.Now().UnixNano() {
 			continue
 		}
-		if err := r.propose(ctx, table.Invite(i)); err != nil {
+		if err := r.cluster.propose(ctx, table.Invite(i)); err != nil {
 			return err
 		}
 	}
 
 	// This opens the cluster to joining nodes, so their invitations must be there by now.
 	if len(snap.Trust.Authorities) == 0 {
-		if err := r.propose(ctx, table.SetTrust(r.trust.Trust())); err != nil {
+		if err := r.cluster.propose(ctx, table.SetTrust(r.trust.Trust())); err != nil {
 			return err
 		}
 	}
@@ -146,7 +146,7 @@ func (s *Service) admitByToken(ctx context.Context, req *trust.Ask) (*trust.Gran
 	if s.attached.Replica == nil || !s.formed.Load() {
 		return nil, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
-	out, _, err := onLeader(ctx, s, methodAdmit, *req, s.admitAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodAdmit, *req, s.admitAsLeader)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (s *Service) admitByToken(ctx context.Context, req *trust.Ask) (*trust.Gran
 
 // admitAsLeader redeems an invitation, adds the node to the member table, and returns what the node needs to start.
 func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.Grant, err error) {
-	snap, err := s.linearizableMembers(ctx)
+	snap, err := s.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -193,16 +193,16 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 
 // linearizableMembers returns the member table with every change that completed before the call. It works
 // only on the leader.
-func (s *Service) linearizableMembers(ctx context.Context) (*table.Snapshot, error) {
-	if err := s.checkLeader(); err != nil {
+func (cc *clusterClient) linearizableMembers(ctx context.Context) (*table.Snapshot, error) {
+	if err := cc.checkLeader(); err != nil {
 		return nil, err
 	}
-	view, _, err := s.attached.Replica.View(ctx, replica.Linearizable)
+	view, _, err := cc.attached.Replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
 	view.Release()
-	return s.roster.refresh(), nil
+	return cc.roster.refresh(), nil
 }
 
 // inviteRequest and securityRequest add the caller to a request that is forwarded to the leader, which
@@ -229,14 +229,14 @@ const defaultOldCARetention = 30 * 24 * time.Hour
 
 // Invite creates a single-use join token for a new node, and revokes any earlier token for that node.
 func (s *Service) Invite(ctx context.Context, req api.InviteRequest) (api.Invitation, error) {
-	out, _, err := onLeader(ctx, s, methodInvite, inviteRequest{req, callerOf(ctx)}, s.inviteAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodInvite, inviteRequest{req, callerOf(ctx)}, s.inviteAsLeader)
 	return out, err
 }
 
 func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out api.Invitation, err error) {
 	s.securityMu.Lock()
 	defer s.securityMu.Unlock()
-	snap, err := s.linearizableMembers(ctx)
+	snap, err := s.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -260,7 +260,7 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
 	i.Replica = req.Replica
-	if err := s.proposeAs(ctx, req.By, table.Invite(i)); err != nil {
+	if err := s.cluster.proposeAs(ctx, req.By, table.Invite(i)); err != nil {
 		return out, err
 	}
 	return api.Invitation{ID: req.ID, Token: token, Replica: i.Replica, Expires: time.Unix(0, i.Expires).UTC()}, nil
@@ -295,7 +295,7 @@ func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
 // ChangeSecurity starts securing an insecure cluster, or rotating the CA or the cluster key. The change
 // proceeds in steps without downtime, and Security reports its progress.
 func (s *Service) ChangeSecurity(ctx context.Context, req api.SecurityRequest) (api.Security, error) {
-	out, _, err := onLeader(ctx, s, methodTrust, securityRequest{req, callerOf(ctx)}, s.changeSecurityAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodTrust, securityRequest{req, callerOf(ctx)}, s.changeSecurityAsLeader)
 	return out, err
 }
 
@@ -312,7 +312,7 @@ func (s *Service) changeSecurityAsLeader(ctx context.Context, req securityReques
 
 // tryChangeSecurity validates a change and proposes its first step.
 func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (out api.Security, err error) {
-	snap, err := s.linearizableMembers(ctx)
+	snap, err := s.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -363,7 +363,7 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		}
 	}
 
-	if err := s.proposeAs(ctx, req.By, table.SetTrust(next)); err != nil {
+	if err := s.cluster.proposeAs(ctx, req.By, table.SetTrust(next)); err != nil {
 		return out, err
 	}
 	s.wakeReconciler()
@@ -372,12 +372,12 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 
 // Security returns the cluster's CAs, certificates and invitations, and what a change in progress is waiting for.
 func (s *Service) Security(ctx context.Context) (api.Security, error) {
-	out, _, err := onLeader(ctx, s, methodTrustStatus, api.Done{}, s.securityAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodTrustStatus, api.Done{}, s.securityAsLeader)
 	return out, err
 }
 
 func (s *Service) securityAsLeader(ctx context.Context, _ api.Done) (out api.Security, err error) {
-	snap, err := s.linearizableMembers(ctx)
+	snap, err := s.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}

@@ -72,8 +72,9 @@ type Service struct {
 	reconcileSignal leader.Signal
 
 	// The parts, each of which is built on earlier ones.
-	roster *roster
-	links  *linkPool
+	roster  *roster
+	links   *linkPool
+	cluster *clusterClient
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -142,6 +143,12 @@ func New(deps Deps, cfg Config) (*Service, error) {
 func (s *Service) assemble() {
 	s.roster = newRoster(s.env, &s.attached, s.applyMembers)
 	s.links = newLinkPool(s.env, s.tasks, s.dialNode)
+	s.cluster = &clusterClient{
+		env:      s.env,
+		attached: &s.attached,
+		roster:   s.roster,
+		call:     s.links.call,
+	}
 }
 
 // Mux returns the router for peer calls. Register handlers before Start.

@@ -42,7 +42,7 @@ func (s *Service) stampLoop(renewed time.Time) {
 			s.fail(staleDataDirError(s.nodeID))
 			return
 		case stamps.Current != m.Stamp:
-			err = s.propose(s.tasks.ctx, table.Observe(memberFromHello(s.hello(""))))
+			err = s.cluster.propose(s.tasks.ctx, table.Observe(memberFromHello(s.hello(""))))
 		case s.clock.Now().Sub(renewed) >= renewStampAfter:
 			renewed, err = s.renewStamp(renewed)
 		default:

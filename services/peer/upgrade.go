@@ -30,7 +30,7 @@ func (r *reconciler) raiseVersion(ctx context.Context, members []table.Member) e
 		}
 	}
 	r.log.Info("upgrading the cluster version", "version", version)
-	return r.propose(ctx, state.SetClusterVersion(version))
+	return r.cluster.propose(ctx, state.SetClusterVersion(version))
 }
 
 // Finalize raises the cluster version to that of this binary. It is not forwarded, because the leader may still be older.
@@ -45,7 +45,7 @@ func (s *Service) Finalize(ctx context.Context) (api.Finalized, error) {
 	if err := s.confirmSupport(ctx, ids, out.Version); err != nil {
 		return out, err
 	}
-	return out, s.proposeAs(ctx, callerOf(ctx), state.SetClusterVersion(out.Version))
+	return out, s.cluster.proposeAs(ctx, callerOf(ctx), state.SetClusterVersion(out.Version))
 }
 
 // pendingVersion returns the version that waits for Finalize, or 0.

@@ -135,7 +135,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 			continue
 		}
 		remaining++
-		if s.alive(srv.ID) {
+		if s.health.alive(srv.ID) {
 			alive++
 		} else {
 			dead = append(dead, srv.ID)
@@ -188,16 +188,16 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 		return out, errs.New(errs.Conflict, "cannot transfer leadership: node %s is the only voter", s.nodeID)
 	case req.To != "" && !slices.Contains(voters, req.To):
 		return out, errs.Invalid("to", req.To, "a voter: "+strings.Join(voters, ", "))
-	case req.To != "" && !s.alive(req.To):
+	case req.To != "" && !s.health.alive(req.To):
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: it is not responding", req.To)
-	case req.To == "" && slices.ContainsFunc(voters, s.hasFarClock): // Raft would choose without regard to clocks
+	case req.To == "" && slices.ContainsFunc(voters, s.clocks.isFar): // Raft would choose without regard to clocks
 		req.To, _ = s.successor(0)
 	case req.To != "":
-		s.pingOnce(req.To) // its clock may have just been set
+		s.pinger.pingOnce(req.To) // its clock may have just been set
 	}
-	if s.hasFarClock(req.To) {
+	if s.clocks.isFar(req.To) {
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: its clock is %s off the cluster's time, and the limit is %s; correct it first",
-			req.To, s.clockOffset(req.To).Abs().Round(time.Second), clustertime.Far)
+			req.To, s.clocks.offset(req.To).Abs().Round(time.Second), clustertime.Far)
 	}
 	if err := s.attached.Raft.TransferLeadership(ctx, req.To); err != nil {
 		return out, err
@@ -260,7 +260,7 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 		return api.Cluster{}, errs.New(errs.Unavailable, "the node is starting")
 	}
 	snap := s.roster.refresh()
-	reports := s.collectReports(ctx, snap)
+	reports := s.pinger.collectReports(ctx, snap)
 
 	out := api.Cluster{ClusterID: snap.ClusterID, SeenFrom: s.nodeID, Version: snap.ClusterVersion}
 	out.LeaderID, out.Term = s.attached.Replica.Leader()
@@ -320,24 +320,24 @@ func (r *roster) list(snap *table.Snapshot) []table.Member {
 
 // collectReports pings all members in parallel and returns their reports by node ID. The timeout is
 // short, so that a dead node does not delay the status.
-func (s *Service) collectReports(ctx context.Context, snap *table.Snapshot) map[string]api.Report {
+func (p *pinger) collectReports(ctx context.Context, snap *table.Snapshot) map[string]api.Report {
 	type result struct {
 		id string
 		r  api.Report
 		ok bool
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, min(s.cfg.CallTimeout, s.cfg.DialTimeout))
+	ctx, cancel := context.WithTimeout(ctx, min(p.cfg.CallTimeout, p.cfg.DialTimeout))
 	defer cancel()
-	members := s.roster.list(snap)
+	members := p.roster.list(snap)
 	results := make(chan result, len(members))
 	for _, m := range members {
-		if m.ID == s.nodeID {
-			results <- result{m.ID, s.report(), true}
+		if m.ID == p.nodeID {
+			results <- result{m.ID, p.ownReport(), true}
 			continue
 		}
-		if !s.tasks.spawn(func() {
-			r, err := s.ping(ctx, m.ID)
+		if !p.tasks.spawn(func() {
+			r, err := p.ping(ctx, m.ID)
 			results <- result{m.ID, r, err == nil}
 		}) {
 			results <- result{id: m.ID}
@@ -378,13 +378,13 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 
 	if n.Alive {
 		n.Ready, n.Reason, n.AppliedIndex, n.Disk = r.Ready, r.Reason, r.AppliedIndex, r.Disk
-		n.ClockAhead = operation.Duration(s.clockOffset(m.ID).Round(100 * time.Millisecond))
+		n.ClockAhead = operation.Duration(s.clocks.offset(m.ID).Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason
 		}
 		n.Reason = cmp.Or(n.Reason, s.promotionDelayReason(n))
 	} else {
-		n.Reason = s.unreachableReason(m, n)
+		n.Reason = s.health.unreachableReason(m, n)
 		if last := s.health.get(m.ID).report; last != nil {
 			n.AppliedIndex = last.AppliedIndex
 		}
@@ -403,8 +403,8 @@ func (s *Service) promotionDelayReason(n api.Node) string {
 }
 
 // unreachableReason explains why a node does not respond.
-func (s *Service) unreachableReason(m table.Member, n api.Node) string {
-	if v := s.health.get(m.ID).rejection; v != nil {
+func (h *health) unreachableReason(m table.Member, n api.Node) string {
+	if v := h.get(m.ID).rejection; v != nil {
 		return v.Message
 	}
 	if n.LastSeen == nil {

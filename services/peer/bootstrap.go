@@ -75,7 +75,7 @@ func (s *Service) formCluster() {
 		return
 	}
 
-	s.compareClocks()
+	s.clocks.compare()
 	s.formed.Store(true)
 	s.tasks.spawn(s.monitorLag)
 }
@@ -135,7 +135,7 @@ func (s *Service) probePeers() (probeResult, error) {
 			continue
 		}
 		wg.Go(func() {
-			r, err := s.ping(s.formCtx, peer.ID)
+			r, err := s.pinger.ping(s.formCtx, peer.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			rejection, permanent := asRejection(err)

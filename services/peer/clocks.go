@@ -3,6 +3,8 @@ package peer
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/clustertime"
@@ -16,53 +18,65 @@ func (s *Service) LearnTime(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	if s.attached.Raft.HasState() && s.checkDataDir() == nil && s.listen() == nil { // Start returns these errors
-		s.collectReports(ctx, s.roster.refresh())
+		s.pinger.collectReports(ctx, s.roster.refresh())
 	}
 }
 
-func (s *Service) knowsTime() bool { return wake.IsClosed(s.time.Known) }
+// clockSync keeps this node's time in line with the voters' clocks, and tells whose clock is wrong.
+type clockSync struct {
+	env
+	attached *Attached
+	roster   *roster
+	health   *health
 
-// clockOffset returns how far a node's clock was ahead of the cluster's time at the latest ping.
-func (s *Service) clockOffset(id string) time.Duration {
-	return s.health.get(id).machineClock.By - s.time.Measure(s.time.Now(), 0).By
+	mu         sync.Mutex  // serializes compare
+	ownIsWrong atomic.Bool // this machine's clock disagrees with the cluster's time
 }
 
-func (s *Service) hasFarClock(id string) bool {
-	n := s.health.get(id)
-	return n.report != nil && s.clockOffset(id).Abs() > clustertime.Far+n.machineClock.Error
+func (c *clockSync) knowsTime() bool { return wake.IsClosed(c.time.Known) }
+
+// offset returns how far a node's clock was ahead of the cluster's time at the latest ping.
+func (c *clockSync) offset(id string) time.Duration {
+	return c.health.get(id).machineClock.By - c.time.Measure(c.time.Now(), 0).By
 }
 
-// compareClocks sets the node's time from the latest pings, and from a report of its own.
-func (s *Service) compareClocks() {
-	s.timeMu.Lock()
-	defer s.timeMu.Unlock()
-	s.recordReport(s.nodeID, api.Report{Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime()}, 0)
-	voters := s.roster.voters()
-	if len(voters) == 0 && len(s.roster.others()) > 0 { // Raft has no configuration yet
-		voters = slices.DeleteFunc(append(s.roster.others(), s.nodeID), s.roster.isReplica)
+// isFar reports whether a node's clock was too far from the cluster's time for it to lead.
+func (c *clockSync) isFar(id string) bool {
+	n := c.health.get(id)
+	return n.report != nil && c.offset(id).Abs() > clustertime.Far+n.machineClock.Error
+}
+
+// compare sets the node's time from the latest pings, and from a report of its own.
+func (c *clockSync) compare() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.health.recordReport(c.nodeID, api.Report{Now: clustertime.Machine(c.time).Now(), ClusterTime: c.time.Now(), KnowsTime: c.knowsTime()}, 0)
+	voters := c.roster.voters()
+	if len(voters) == 0 && len(c.roster.others()) > 0 { // Raft has no configuration yet
+		voters = slices.DeleteFunc(append(c.roster.others(), c.nodeID), c.roster.isReplica)
 	}
 
 	var machines, inUse []clustertime.Offset
 	for _, id := range voters {
-		if n := s.health.get(id); s.clock.Now().Sub(n.reportedAt) < s.cfg.DeadAfter {
+		if n := c.health.get(id); c.clock.Now().Sub(n.reportedAt) < c.cfg.DeadAfter {
 			machines = append(machines, n.machineClock)
 			if n.report.KnowsTime {
 				inUse = append(inUse, n.clusterTime)
 			}
 		}
 	}
-	view := s.attached.Store.View()
+	view := c.attached.Store.View()
 	if view == nil { // the state is closed
 		return
 	}
 	defer view.Release()
-	s.clockIsWrong.Store(s.time.Agree(machines, inUse, len(voters)/2+1, time.Unix(0, view.Time()), s.cfg.PingInterval*3/2))
+	c.ownIsWrong.Store(c.time.Agree(machines, inUse, len(voters)/2+1, time.Unix(0, view.Time()), c.cfg.PingInterval*3/2))
 }
 
 // monitorClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
 func (s *Service) monitorClock(ctx context.Context) {
 	for applied := uint64(0); sleep.On(ctx, s.clock, s.cfg.PingInterval); applied, _ = s.attached.Store.Applied() {
-		if id, _ := s.successor(applied); id != "" && s.clockIsWrong.Load() { // the voters' reports are up to one interval old
+		if id, _ := s.successor(applied); id != "" && s.clocks.ownIsWrong.Load() { // the voters' reports are up to one interval old
 			s.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
 			if s.attached.Raft.TransferLeadership(ctx, id) != nil {
 				sleep.On(ctx, s.clock, diskTransferRetryDelay)

@@ -570,7 +570,7 @@ func TestRemovalThatLosesTheQuorum(t *testing.T) {
 			if find(t, l.status(t), dead.id).Alive {
 				return "still alive"
 			}
-			if l.svc.alive(dead.id) {
+			if l.svc.health.alive(dead.id) {
 				return "heard of lately"
 			}
 			return ""

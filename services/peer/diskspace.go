@@ -110,7 +110,7 @@ func (s *Service) monitorDisk(ctx context.Context) {
 func (s *Service) successor(applied uint64) (id string, reasons []string) {
 	var voters []candidate
 	for _, id := range slices.DeleteFunc(s.roster.voters(), func(id string) bool { return id == s.nodeID }) {
-		voters = append(voters, candidate{id, s.alive(id), s.health.get(id).report, s.hasFarClock(id)})
+		voters = append(voters, candidate{id, s.health.alive(id), s.health.get(id).report, s.clocks.isFar(id)})
 	}
 	return pickSuccessor(voters, applied, uint64(s.cfg.CatchUpEntries))
 }

@@ -31,8 +31,12 @@ type peerHealth struct {
 	awaitedSince time.Time // when the wait for the node's first start began
 }
 
-// health tracks the other nodes.
+// health is the failure detector. It keeps what this node has observed of each node, and judges which are alive.
 type health struct {
+	env
+	roster   *roster
+	lastSeen func(id string) (time.Time, bool)
+
 	mu    sync.Mutex
 	nodes map[string]*peerHealth
 }
@@ -168,23 +172,15 @@ func (r *roster) others() []string {
 	return out
 }
 
-// pingLoop periodically refreshes the member table and the certificates, and pings every other node that
-// has no ping of this loop in flight.
+// pingLoop periodically refreshes the member table and the certificates, and pings the other nodes.
 func (s *Service) pingLoop() {
 	t := s.clock.NewTicker(s.cfg.PingInterval)
 	defer t.Stop()
 	for {
 		s.roster.refreshIfChanged()
 		s.syncTrust()
-		if len(s.roster.others()) == 0 { // otherwise each ping does it
-			s.compareClocks()
-		}
-		for _, id := range s.roster.others() {
-			start := false
-			s.health.update(id, func(n *peerHealth) { start, n.pinging = !n.pinging, true })
-			if start && !s.tasks.spawn(func() { s.pingOnce(id) }) {
-				return
-			}
+		if !s.pinger.pingAll() {
+			return
 		}
 		if !wake.Wait(s.tasks.ctx, t.C()) {
 			return
@@ -192,25 +188,58 @@ func (s *Service) pingLoop() {
 	}
 }
 
+// pinger fetches the reports of other nodes, and passes them to the failure detector and the clocks.
+type pinger struct {
+	env
+	tasks     *taskGroup
+	roster    *roster
+	cluster   *clusterClient
+	health    *health
+	clocks    *clockSync
+	ownReport func() api.Report
+}
+
+// pingAll starts a ping of every other node whose previous one has ended. It returns false if this node is stopping.
+func (p *pinger) pingAll() bool {
+	if len(p.roster.others()) == 0 { // otherwise each ping does it
+		p.clocks.compare()
+	}
+
+	for _, id := range p.roster.others() {
+		var inFlight bool
+		p.health.update(id, func(n *peerHealth) {
+			inFlight = n.pinging
+			n.pinging = true
+		})
+		if inFlight {
+			continue
+		}
+		if !p.tasks.spawn(func() { p.pingOnce(id) }) {
+			return false
+		}
+	}
+	return true
+}
+
 // pingOnce pings a node and logs a change of its liveness.
-func (s *Service) pingOnce(id string) {
-	ctx, cancel := context.WithTimeout(s.tasks.ctx, max(s.cfg.PingInterval, s.cfg.DialTimeout))
+func (p *pinger) pingOnce(id string) {
+	ctx, cancel := context.WithTimeout(p.tasks.ctx, max(p.cfg.PingInterval, p.cfg.DialTimeout))
 	defer cancel()
-	_, err := s.ping(ctx, id)
-	alive := s.alive(id)
-	s.health.update(id, func(n *peerHealth) {
-		n.downSince = cmp.Or(n.downSince, s.clock.Now())
+	_, err := p.ping(ctx, id)
+	alive := p.health.alive(id)
+	p.health.update(id, func(n *peerHealth) {
+		n.downSince = cmp.Or(n.downSince, p.clock.Now())
 		if alive {
 			n.downSince = time.Time{}
 		}
 	})
-	if !alive && s.awaitsFirstStart(id) {
-		s.health.update(id, func(n *peerHealth) { n.pinging = false })
+	if !alive && p.health.awaitsFirstStart(id) {
+		p.health.update(id, func(n *peerHealth) { n.pinging = false })
 		return
 	}
 
 	var wasAlive, known bool
-	s.health.update(id, func(n *peerHealth) {
+	p.health.update(id, func(n *peerHealth) {
 		n.pinging = false
 		wasAlive, known = n.alive, n.aliveKnown
 		n.alive, n.aliveKnown = alive, true
@@ -218,10 +247,10 @@ func (s *Service) pingOnce(id string) {
 	rejection, _ := asRejection(err)
 	switch {
 	case alive && !wasAlive && known:
-		s.log.Info("a node is reachable again", "node", id)
+		p.log.Info("a node is reachable again", "node", id)
 	case rejection != nil: // logged by handleRejection
-	case !alive && (wasAlive || !known) && s.tasks.ctx.Err() == nil:
-		s.log.Warn("a node is not responding", "node", id, "error", err)
+	case !alive && (wasAlive || !known) && p.tasks.ctx.Err() == nil:
+		p.log.Warn("a node is not responding", "node", id, "error", err)
 	}
 }
 
@@ -230,8 +259,8 @@ func (s *Service) pingOnce(id string) {
 const firstStartGrace = 5 * time.Minute
 
 // awaitsFirstStart reports whether an unreachable node has never run and is still within firstStartGrace.
-func (s *Service) awaitsFirstStart(id string) bool {
-	now, n := s.clock.Now(), s.health.get(id)
+func (h *health) awaitsFirstStart(id string) bool {
+	now, n := h.clock.Now(), h.get(id)
 	if n.aliveKnown {
 		return false
 	}
@@ -240,30 +269,30 @@ func (s *Service) awaitsFirstStart(id string) bool {
 	}
 
 	// A node writes its stamp to the member table when it first runs.
-	if m, member := s.roster.current().Members[id]; !member || m.Stamp != 0 {
+	if m, member := h.roster.current().Members[id]; !member || m.Stamp != 0 {
 		return false
 	}
-	s.health.update(id, func(n *peerHealth) { n.awaitedSince = now })
-	s.log.Info("waiting for a new node to start", "node", id)
+	h.update(id, func(n *peerHealth) { n.awaitedSince = now })
+	h.log.Info("waiting for a new node to start", "node", id)
 	return true
 }
 
 // ping fetches and records a node's report, and compares the clocks again.
-func (s *Service) ping(ctx context.Context, id string) (api.Report, error) {
-	sentAt := s.clock.Now()
-	r, err := callJSON[api.Done, api.Report](ctx, s.cluster, id, methodPing, api.Done{})
+func (p *pinger) ping(ctx context.Context, id string) (api.Report, error) {
+	sentAt := p.clock.Now()
+	r, err := callJSON[api.Done, api.Report](ctx, p.cluster, id, methodPing, api.Done{})
 	if err == nil {
-		s.recordReport(id, r, s.clock.Now().Sub(sentAt))
+		p.health.recordReport(id, r, p.clock.Now().Sub(sentAt))
 	}
-	s.compareClocks()
+	p.clocks.compare()
 	return r, err
 }
 
-func (s *Service) recordReport(id string, r api.Report, roundTrip time.Duration) {
-	r.Now = cmp.Or(r.Now, s.time.Now()) // older versions do not send their time
-	s.health.update(id, func(n *peerHealth) {
-		n.report, n.reportedAt, n.rejection = &r, s.clock.Now(), nil
-		n.machineClock, n.clusterTime = s.time.Measure(r.Now, roundTrip), s.time.Measure(r.ClusterTime, roundTrip)
+func (h *health) recordReport(id string, r api.Report, roundTrip time.Duration) {
+	r.Now = cmp.Or(r.Now, h.time.Now()) // older versions do not send their time
+	h.update(id, func(n *peerHealth) {
+		n.report, n.reportedAt, n.rejection = &r, h.clock.Now(), nil
+		n.machineClock, n.clusterTime = h.time.Measure(r.Now, roundTrip), h.time.Measure(r.ClusterTime, roundTrip)
 	})
 }
 
@@ -273,14 +302,19 @@ const NeverHeard = time.Duration(math.MaxInt64)
 // Silence returns the time since this node, or any node that it can reach, last heard from node id. Thus
 // a node is not considered dead merely because this node cannot reach it.
 func (s *Service) Silence(id string) time.Duration {
-	now := s.clock.Now()
+	return s.health.silence(id)
+}
+
+// silence implements Service.Silence.
+func (h *health) silence(id string) time.Duration {
+	now := h.clock.Now()
 	shortest := NeverHeard
-	if at, ok := s.links.lastSeen(id); ok {
+	if at, ok := h.lastSeen(id); ok {
 		shortest = now.Sub(at)
 	}
-	for _, other := range s.roster.others() {
-		n := s.health.get(other)
-		if n.report == nil || now.Sub(n.reportedAt) > s.cfg.DeadAfter {
+	for _, other := range h.roster.others() {
+		n := h.get(other)
+		if n.report == nil || now.Sub(n.reportedAt) > h.cfg.DeadAfter {
 			continue
 		}
 		if ms, ok := n.report.Silence[id]; ok {
@@ -291,20 +325,31 @@ func (s *Service) Silence(id string) time.Duration {
 }
 
 // silences returns the milliseconds since this node itself last heard from each other node.
-func (s *Service) silences() map[string]int64 {
+func (h *health) silences() map[string]int64 {
 	out := map[string]int64{}
-	for _, id := range s.roster.others() {
-		if at, ok := s.links.lastSeen(id); ok {
-			out[id] = max(s.clock.Now().Sub(at).Milliseconds(), 0)
+	for _, id := range h.roster.others() {
+		if at, ok := h.lastSeen(id); ok {
+			out[id] = max(h.clock.Now().Sub(at).Milliseconds(), 0)
 		}
 	}
 	return out
 }
 
 // alive reports whether node id was heard from within dead_after. This node is always alive.
-func (s *Service) alive(id string) bool {
-	at, ok := s.links.lastSeen(id)
-	return ok && s.clock.Now().Sub(at).Abs() < s.cfg.DeadAfter
+func (h *health) alive(id string) bool {
+	at, ok := h.lastSeen(id)
+	return ok && h.clock.Now().Sub(at).Abs() < h.cfg.DeadAfter
+}
+
+// countAlive returns how many other nodes are alive.
+func (h *health) countAlive() int {
+	n := 0
+	for _, id := range h.roster.others() {
+		if h.alive(id) {
+			n++
+		}
+	}
+	return n
 }
 
 // lastSeen returns when a node last responded or connected, and false if it never has.

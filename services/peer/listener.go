@@ -238,8 +238,8 @@ func (s *Service) serveConn(c net.Conn, release func(), arrival uint64) {
 		}
 	case handshake.Calls, handshake.Bulk:
 		s.links.markReachable(h.NodeID)
-		if !s.knowsTime() { // writes wait for it
-			s.tasks.spawn(func() { s.pingOnce(h.NodeID) })
+		if !s.clocks.knowsTime() { // writes wait for it
+			s.tasks.spawn(func() { s.pinger.pingOnce(h.NodeID) })
 		}
 		s.memberServer.ServeConn(c)
 		s.conns.remove(c)

@@ -56,31 +56,26 @@ func newMetrics() *metrics {
 	}
 }
 
-// register exports the metrics, with gauges that read the state of the node. reg may be nil.
-func (m *metrics) register(reg prometheus.Registerer, s *Service) {
+// register exports the metrics, with gauges that read the given parts. reg may be nil.
+func (m *metrics) register(reg prometheus.Registerer, roster *roster, health *health, clocks *clockSync) {
+	clockOffset := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "nekoq_peer_clock_offset_seconds",
+		Help: "How far this node's clock is ahead of the cluster's time.",
+	}, func() float64 { return clocks.offset(clocks.nodeID).Seconds() })
+	nodes := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "nekoq_peer_nodes",
+		Help: "Other nodes that this node monitors.",
+	}, func() float64 { return float64(len(roster.others())) })
+	nodesAlive := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "nekoq_peer_nodes_alive",
+		Help: "Other nodes that have responded recently.",
+	}, func() float64 { return float64(health.countAlive()) })
+
 	m.reg = reg
 	m.all = []prometheus.Collector{
 		m.calls, m.failures, m.latency, m.dialFailures, m.rejections, m.diskHandovers, m.comparisons, m.diverged,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "nekoq_peer_clock_offset_seconds", Help: "How far this node's clock is ahead of the cluster's time.",
-		}, func() float64 { return s.clockOffset(s.nodeID).Seconds() }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "nekoq_peer_nodes", Help: "Other nodes that this node monitors."},
-			func() float64 { return float64(len(s.Others())) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "nekoq_peer_nodes_alive",
-			Help: "Other nodes that have responded recently.",
-		},
-			func() float64 {
-				n := 0
-				for _, id := range s.Others() {
-					if s.alive(id) {
-						n++
-					}
-				}
-				return float64(n)
-			}),
+		clockOffset, nodes, nodesAlive,
 	}
-
 	if reg != nil {
 		reg.MustRegister(m.all...)
 	}

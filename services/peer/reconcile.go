@@ -159,7 +159,7 @@ func memberFromHello(h handshake.Hello) table.Member {
 // updateMember proposes an update of m's row if the node's hello differs from it.
 func (r *reconciler) updateMember(ctx context.Context, m table.Member) error {
 	observed, ok := r.observedMember(m.ID)
-	if !ok || !r.alive(m.ID) || (!m.Incarnation.IsZero() && observed.Incarnation != m.Incarnation) {
+	if !ok || !r.health.alive(m.ID) || (!m.Incarnation.IsZero() && observed.Incarnation != m.Incarnation) {
 		return nil
 	}
 	observed.State, observed.Joined, observed.Stamp = m.State, m.Joined, m.Stamp // each node proposes its own stamp
@@ -182,7 +182,7 @@ func (r *reconciler) awaitHandOver(ctx context.Context, id string) {
 			return
 		}
 
-		mayReconnect := r.alive(id) && (errs.Has(err, errs.Unavailable) || errs.Has(err, errs.OutcomeUnknown))
+		mayReconnect := r.health.alive(id) && (errs.Has(err, errs.Unavailable) || errs.Has(err, errs.OutcomeUnknown))
 		if !mayReconnect || !sleep.For(ctx, r.cfg.RedialMin) {
 			r.log.Warn("removing a node that has not handed over; its last registrations may be lost", "node", id, "error", err)
 			return
@@ -199,7 +199,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		r.log.Info("this node is being removed; transferring leadership first")
 		return r.attached.Raft.TransferLeadership(ctx, "")
 	case m.State.IsLeaving():
-		if r.alive(m.ID) {
+		if r.health.alive(m.ID) {
 			r.awaitHandOver(ctx, m.ID)
 		}
 		if inRaft {
@@ -213,7 +213,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		r.log.Info("a node was removed from the cluster", "node", m.ID)
 		r.roster.refresh()
 
-	case isNonvoter && !inRaft && !r.alive(m.ID):
+	case isNonvoter && !inRaft && !r.health.alive(m.ID):
 		// The node was admitted with a join token and has not started yet.
 	case isNonvoter && !inRaft:
 		r.log.Info("a node is joining the cluster and catching up", "node", m.ID, "address", m.Address)
@@ -267,7 +267,7 @@ func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
 	}
 
 	applied, _ := s.attached.Store.Applied()
-	report, err := s.ping(ctx, id)
+	report, err := s.pinger.ping(ctx, id)
 	if err != nil {
 		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); %s", id, err, advice).Wrap(err)
 	}

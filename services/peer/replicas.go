@@ -77,9 +77,9 @@ func errReplicasTooNew(version uint32) error {
 }
 
 // isAbsentReplica reports whether id is a read replica from which this node has not heard for replicaGrace.
-func (s *Service) isAbsentReplica(id string) bool {
-	since := s.health.get(id).downSince
-	return s.roster.isReplica(id) && !since.IsZero() && s.clock.Now().Sub(since) > replicaGrace
+func (h *health) isAbsentReplica(id string) bool {
+	since := h.get(id).downSince
+	return h.roster.isReplica(id) && !since.IsZero() && h.clock.Now().Sub(since) > replicaGrace
 }
 
 // stopIfRotationMissed stops a read replica if dialErr shows that it shares no CA with the voter id any more.

@@ -105,7 +105,7 @@ func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 			out[id] = s.trust.Standing(s.plainConnections())
 		case n.report != nil && s.clock.Now().Sub(n.reportedAt) < s.cfg.DeadAfter:
 			out[id] = n.report.Trust
-		case snap.Trust.Phase != table.Secure || !s.isAbsentReplica(id):
+		case snap.Trust.Phase != table.Secure || !s.health.isAbsentReplica(id):
 			out[id] = nil
 		}
 	}
@@ -284,7 +284,7 @@ func nextFreeID(snap *table.Snapshot) string {
 func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
 	for _, alive := range []bool{true, false} {
 		for _, id := range snap.Order {
-			if a := snap.Members[id].Address; s.alive(id) == alive && a != "" && !s.roster.isReplica(id) && len(out) < pki.MaxTokenAddresses {
+			if a := snap.Members[id].Address; s.health.alive(id) == alive && a != "" && !s.roster.isReplica(id) && len(out) < pki.MaxTokenAddresses {
 				out = append(out, a)
 			}
 		}

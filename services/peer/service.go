@@ -50,10 +50,7 @@ type Service struct {
 	flushedAt    atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
 	conns        connSet
 	routes       connSet // connections of other services that use RouteTLS
-	health       health
 	hashes       hashState
-	timeMu       sync.Mutex // serializes compareClocks
-	clockIsWrong atomic.Bool
 	isFounder    atomic.Bool // this process started without data, as an initial node
 	caughtUp     atomic.Bool // set by monitorLag
 
@@ -75,6 +72,9 @@ type Service struct {
 	roster  *roster
 	links   *linkPool
 	cluster *clusterClient
+	health  *health
+	clocks  *clockSync
+	pinger  *pinger
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -134,7 +134,7 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	s.formDone = make(chan struct{})
 	asksToBeReplica := cfg.Replica && id.Get().Phase == identity.New
 	s.roster.selfIsReplica.Store(asksToBeReplica || id.Get().JoinedAsReplica)
-	s.metrics.register(deps.Metrics, s)
+	s.metrics.register(deps.Metrics, s.roster, s.health, s.clocks)
 	s.registerMethods()
 	return s, nil
 }
@@ -148,6 +148,26 @@ func (s *Service) assemble() {
 		attached: &s.attached,
 		roster:   s.roster,
 		call:     s.links.call,
+	}
+	s.health = &health{
+		env:      s.env,
+		roster:   s.roster,
+		lastSeen: s.links.lastSeen,
+	}
+	s.clocks = &clockSync{
+		env:      s.env,
+		attached: &s.attached,
+		roster:   s.roster,
+		health:   s.health,
+	}
+	s.pinger = &pinger{
+		env:       s.env,
+		tasks:     s.tasks,
+		roster:    s.roster,
+		cluster:   s.cluster,
+		health:    s.health,
+		clocks:    s.clocks,
+		ownReport: s.report,
 	}
 }
 
@@ -598,7 +618,7 @@ func (s *Service) notReadyReason() string {
 		if r := s.health.rejectionMessage(); r != "" {
 			return r
 		}
-	} else if !s.knowsTime() {
+	} else if !s.clocks.knowsTime() {
 		return "this node's clock has not been compared with the other voters' yet"
 	} else if s.IsBehind() {
 		return fmt.Sprintf("this read replica is catching up; it is ready once it lags by less than %s (cluster.dead_after)", s.cfg.DeadAfter)
@@ -613,12 +633,12 @@ func (s *Service) report() api.Report {
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
 		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
 		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.diskStatus(),
-		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
+		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.clocks.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
 	}
 	r.Ready = r.Reason == ""
 	r.AppliedIndex, _ = s.attached.Store.Applied()
 	r.LeaderID, r.Term = s.attached.Replica.Leader()
-	r.Silence = s.silences()
+	r.Silence = s.health.silences()
 	if s.trust.Founded() || len(s.roster.current().Trust.Authorities) > 0 {
 		r.Trust = s.trust.Standing(s.plainConnections())
 	}

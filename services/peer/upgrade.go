@@ -60,7 +60,7 @@ func (s *Service) pendingVersion(snap *table.Snapshot) uint32 {
 func (s *Service) upgradeCandidates(members []table.Member) (ids []string, version uint32) {
 	version = s.deps.Version
 	for _, m := range members {
-		if !s.isAbsentReplica(m.ID) {
+		if !s.health.isAbsentReplica(m.ID) {
 			ids, version = append(ids, m.ID), min(version, m.Version) // 0 for a member that has not been seen yet
 		}
 	}
@@ -83,10 +83,10 @@ func (s *Service) confirmSupport(ctx context.Context, ids []string, version uint
 			continue
 		}
 		down := errs.New(errs.FailedPrecond, "cluster version %d needs node %s, which is not responding; start it or remove it", version, id)
-		if !s.alive(id) {
+		if !s.health.alive(id) {
 			return down
 		}
-		report, err := s.ping(ctx, id)
+		report, err := s.pinger.ping(ctx, id)
 		if err != nil {
 			return down.Wrap(err)
 		}

@@ -191,7 +191,7 @@ func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest)
 	case req.To != "" && !s.health.alive(req.To):
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: it is not responding", req.To)
 	case req.To == "" && slices.ContainsFunc(voters, s.clocks.isFar): // Raft would choose without regard to clocks
-		req.To, _ = s.successor(0)
+		req.To, _ = s.monitor.successor(0)
 	case req.To != "":
 		s.pinger.pingOnce(req.To) // its clock may have just been set
 	}

@@ -73,13 +73,13 @@ func (c *clockSync) compare() {
 	c.ownIsWrong.Store(c.time.Agree(machines, inUse, len(voters)/2+1, time.Unix(0, view.Time()), c.cfg.PingInterval*3/2))
 }
 
-// monitorClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
-func (s *Service) monitorClock(ctx context.Context) {
-	for applied := uint64(0); sleep.On(ctx, s.clock, s.cfg.PingInterval); applied, _ = s.attached.Store.Applied() {
-		if id, _ := s.successor(applied); id != "" && s.clocks.ownIsWrong.Load() { // the voters' reports are up to one interval old
-			s.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
-			if s.attached.Raft.TransferLeadership(ctx, id) != nil {
-				sleep.On(ctx, s.clock, diskTransferRetryDelay)
+// watchClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
+func (m *leaderMonitor) watchClock(ctx context.Context) {
+	for applied := uint64(0); sleep.On(ctx, m.clock, m.cfg.PingInterval); applied, _ = m.attached.Store.Applied() {
+		if id, _ := m.successor(applied); id != "" && m.clocks.ownIsWrong.Load() { // the voters' reports are up to one interval old
+			m.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
+			if m.attached.Raft.TransferLeadership(ctx, id) != nil {
+				sleep.On(ctx, m.clock, diskTransferRetryDelay)
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/sleep"
@@ -63,85 +64,97 @@ func (c candidate) ineligibleReason(applied, maxLag uint64) string {
 	return ""
 }
 
+// leaderMonitor makes this node step down as the leader if its disk is full or its clock is wrong, and another
+// voter can take over.
+type leaderMonitor struct {
+	env
+	attached *Attached
+	roster   *roster
+	health   *health
+	clocks   *clockSync
+
+	noSuccessorReason atomic.Pointer[string] // why no voter can take over while this leader's disk is full
+}
+
 // diskStatus returns this node's disk space, or nil if it is not measured.
-func (s *Service) diskStatus() *api.Disk {
-	if s.attached.Disk == nil {
+func (m *leaderMonitor) diskStatus() *api.Disk {
+	if m.attached.Disk == nil {
 		return nil
 	}
-	free, reserve, full := s.attached.Disk()
+	free, reserve, full := m.attached.Disk()
 	d := &api.Disk{FreeBytes: free, ReserveBytes: reserve, Full: full != nil}
 	if full == nil {
 		return d
 	}
 	d.Reason = full.Error()
-	if p := s.noSuccessorReason.Load(); p != nil {
+	if p := m.noSuccessorReason.Load(); p != nil {
 		d.Reason += *p
 	}
 	return d
 }
 
-// monitorDisk runs on the leader, and transfers leadership once the disk has been full for a whole ping
+// watchDisk runs on the leader, and transfers leadership once the disk has been full for a whole ping
 // interval. By then every voter has reported its free space.
-func (s *Service) monitorDisk(ctx context.Context) {
-	defer s.noSuccessorReason.Store(nil)
+func (m *leaderMonitor) watchDisk(ctx context.Context) {
+	defer m.noSuccessorReason.Store(nil)
 	var fullSince time.Time // zero while there is space
-	for sleep.On(ctx, s.clock, s.cfg.PingInterval/2) {
-		d, now := s.diskStatus(), s.clock.Now()
+	for sleep.On(ctx, m.clock, m.cfg.PingInterval/2) {
+		d, now := m.diskStatus(), m.clock.Now()
 		if d == nil || !d.Full {
 			fullSince = time.Time{}
-			s.noSuccessorReason.Store(nil)
+			m.noSuccessorReason.Store(nil)
 			continue
 		}
 
 		if fullSince.IsZero() {
 			fullSince = now
 		}
-		if now.Sub(fullSince) < s.cfg.PingInterval {
+		if now.Sub(fullSince) < m.cfg.PingInterval {
 			continue
 		}
 
-		if !s.transferOnFullDisk(ctx, d) {
-			sleep.On(ctx, s.clock, min(diskTransferRetryDelay, 5*s.cfg.PingInterval))
+		if !m.transferOnFullDisk(ctx, d) {
+			sleep.On(ctx, m.clock, min(diskTransferRetryDelay, 5*m.cfg.PingInterval))
 		}
 	}
 }
 
 // successor is pickSuccessor for the other voters, as of their latest reports.
-func (s *Service) successor(applied uint64) (id string, reasons []string) {
+func (m *leaderMonitor) successor(applied uint64) (id string, reasons []string) {
 	var voters []candidate
-	for _, id := range slices.DeleteFunc(s.roster.voters(), func(id string) bool { return id == s.nodeID }) {
-		voters = append(voters, candidate{id, s.health.alive(id), s.health.get(id).report, s.clocks.isFar(id)})
+	for _, id := range slices.DeleteFunc(m.roster.voters(), func(id string) bool { return id == m.nodeID }) {
+		voters = append(voters, candidate{id, m.health.alive(id), m.health.get(id).report, m.clocks.isFar(id)})
 	}
-	return pickSuccessor(voters, applied, uint64(s.cfg.CatchUpEntries))
+	return pickSuccessor(voters, applied, uint64(m.cfg.CatchUpEntries))
 }
 
 // transferOnFullDisk transfers leadership to a voter with free space, and reports whether it succeeded.
 // If no voter is eligible, it records and logs why.
-func (s *Service) transferOnFullDisk(ctx context.Context, d *api.Disk) bool {
-	applied, _ := s.attached.Store.Applied()
-	id, reasons := s.successor(applied)
+func (m *leaderMonitor) transferOnFullDisk(ctx context.Context, d *api.Disk) bool {
+	applied, _ := m.attached.Store.Applied()
+	id, reasons := m.successor(applied)
 	if id == "" {
 		note := "; no other voter can take over: " + strings.Join(reasons, ", ")
 		if len(reasons) == 0 {
 			note = "; there is no other voter"
 		}
-		s.noSuccessorReason.Store(&note)
-		s.metrics.countHandover("nobody")
-		if s.logLimit.allow("no room") { // a fixed key, because the numbers in note keep changing
-			s.log.Error("the leader is out of disk space and rejects writes"+note, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
+		m.noSuccessorReason.Store(&note)
+		m.metrics.countHandover("nobody")
+		if m.logLimit.allow("no room") { // a fixed key, because the numbers in note keep changing
+			m.log.Error("the leader is out of disk space and rejects writes"+note, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
 		}
 		return false
 	}
 
-	s.log.Warn("the leader is out of disk space; transferring leadership",
+	m.log.Warn("the leader is out of disk space; transferring leadership",
 		"to", id, "free_bytes", d.FreeBytes, "reserve_bytes", d.ReserveBytes)
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.CallTimeout)
 	defer cancel()
-	if err := s.attached.Raft.TransferLeadership(ctx, id); err != nil {
-		s.metrics.countHandover("failed")
-		s.log.Warn("leadership transfer failed; retrying", "to", id, "error", err)
+	if err := m.attached.Raft.TransferLeadership(ctx, id); err != nil {
+		m.metrics.countHandover("failed")
+		m.log.Warn("leadership transfer failed; retrying", "to", id, "error", err)
 		return false
 	}
-	s.metrics.countHandover("done")
+	m.metrics.countHandover("done")
 	return true
 }

@@ -149,8 +149,8 @@ func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 		s.health.update("n2", func(n *peerHealth) {
 			n.report = &api.Report{ID: "n2", AppliedIndex: 50, Disk: &api.Disk{FreeBytes: 100 + i, ReserveBytes: 100}}
 		})
-		require.False(t, s.transferOnFullDisk(t.Context(), &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}))
-		require.Contains(t, *s.noSuccessorReason.Load(), fmt.Sprintf("(%d bytes free, 100 reserved)", 100+i))
+		require.False(t, s.monitor.transferOnFullDisk(t.Context(), &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}))
+		require.Contains(t, *s.monitor.noSuccessorReason.Load(), fmt.Sprintf("(%d bytes free, 100 reserved)", 100+i))
 		clk.Advance(5 * time.Second)
 	}
 	require.Equal(t, 2, strings.Count(log.String(), "level=ERROR"), log.String())

@@ -35,8 +35,8 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	if s.cfg.HashInterval > 0 {
 		wg.Go(func() { s.hashLoop(ctx) })
 	}
-	wg.Go(func() { s.monitorDisk(ctx) })
-	wg.Go(func() { s.monitorClock(ctx) })
+	wg.Go(func() { s.monitor.watchDisk(ctx) })
+	wg.Go(func() { s.monitor.watchClock(ctx) })
 
 	r := reconciler{Service: s, caughtUpSince: map[string]time.Time{}}
 	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.reconcileSignal}

@@ -54,16 +54,15 @@ type Service struct {
 	isFounder    atomic.Bool // this process started without data, as an initial node
 	caughtUp     atomic.Bool // set by monitorLag
 
-	attached          Attached
-	started           atomic.Bool // formCluster was started
-	formed            atomic.Bool
-	bootstrapped      atomic.Bool
-	formCtx           context.Context // ends with ctx, or earlier on Drain
-	cancelForm        context.CancelFunc
-	formDone          chan struct{}
-	securityMu        clock.Mutex            // serializes invitations and security changes on the leader
-	noSuccessorReason atomic.Pointer[string] // why no voter can take over while this leader's disk is full
-	waitReason        atomic.Pointer[string] // what formCluster is waiting for
+	attached     Attached
+	started      atomic.Bool // formCluster was started
+	formed       atomic.Bool
+	bootstrapped atomic.Bool
+	formCtx      context.Context // ends with ctx, or earlier on Drain
+	cancelForm   context.CancelFunc
+	formDone     chan struct{}
+	securityMu   clock.Mutex            // serializes invitations and security changes on the leader
+	waitReason   atomic.Pointer[string] // what formCluster is waiting for
 
 	failed          chan error
 	reconcileSignal leader.Signal
@@ -75,6 +74,7 @@ type Service struct {
 	health  *health
 	clocks  *clockSync
 	pinger  *pinger
+	monitor *leaderMonitor
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -168,6 +168,13 @@ func (s *Service) assemble() {
 		health:    s.health,
 		clocks:    s.clocks,
 		ownReport: s.report,
+	}
+	s.monitor = &leaderMonitor{
+		env:      s.env,
+		attached: &s.attached,
+		roster:   s.roster,
+		health:   s.health,
+		clocks:   s.clocks,
 	}
 }
 
@@ -632,7 +639,7 @@ func (s *Service) report() api.Report {
 	r := api.Report{
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
 		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
-		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.diskStatus(),
+		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.monitor.diskStatus(),
 		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.clocks.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
 	}
 	r.Ready = r.Reason == ""

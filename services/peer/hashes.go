@@ -99,23 +99,35 @@ type hashResponse struct {
 	Next    []byte `json:"next,omitempty"` // where the content after the hashed part begins
 }
 
-func (s *Service) hashOwnState(ctx context.Context, req hashRequest) (hashResponse, error) {
+// hashChecker detects nodes whose state has diverged. The leader compares the hashes of all members at one log
+// index and sends each the result. A node that differs stops serving reads.
+type hashChecker struct {
+	env
+	attached *Attached
+	roster   *roster
+	cluster  *clusterClient
+
+	reports hashState
+}
+
+// hashOwnState answers a hashRequest.
+func (c *hashChecker) hashOwnState(ctx context.Context, req hashRequest) (hashResponse, error) {
 	resp := hashResponse{Index: req.Index}
-	if s.attached.Store == nil {
+	if c.attached.Store == nil {
 		return resp, errs.New(errs.Unavailable, "the node is starting")
 	}
-	if err := s.attached.Store.WaitApplied(ctx, req.Index); err != nil {
+	if err := c.attached.Store.WaitApplied(ctx, req.Index); err != nil {
 		return resp, err
 	}
 
-	chain, ok := s.attached.Store.ChainAt(req.Index)
+	chain, ok := c.attached.Store.ChainAt(req.Index)
 	if !ok {
-		return resp, errs.New(errs.Compacted, "node %s no longer has its hash at index %d", s.nodeID, req.Index)
+		return resp, errs.New(errs.Compacted, "node %s no longer has its hash at index %d", c.nodeID, req.Index)
 	}
 	resp.Chain = hexHash(chain)
 
 	if req.Content {
-		h, err := s.attached.Store.CheckedContent(ctx, req.Index)
+		h, err := c.attached.Store.CheckedContent(ctx, req.Index)
 		if err != nil {
 			return resp, err
 		}
@@ -129,32 +141,32 @@ func hexHash(h uint64) string { return fmt.Sprintf("%016x", h) }
 // CompareHashes compares the nodes' states immediately. It is cheap unless req.Content is set, which
 // makes every node read its whole state while writes continue.
 func (s *Service) CompareHashes(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
-	out, _, err := onLeader(ctx, s.cluster, methodCompare, req, s.handleCompare)
+	out, _, err := onLeader(ctx, s.cluster, methodCompare, req, s.hashes.handleCompare)
 	return out, err
 }
 
-func (s *Service) handleCompare(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
+func (c *hashChecker) handleCompare(ctx context.Context, req api.HashRequest) (api.HashReport, error) {
 	var part *api.ContentPart
 	if req.Content {
 		part = &api.ContentPart{}
 	}
-	return s.compareAsLeader(ctx, part)
+	return c.compareAsLeader(ctx, part)
 }
 
 // compareAsLeader compares the running hashes and, unless part is nil, that range of the content. It
 // sends the report to every node.
-func (s *Service) compareAsLeader(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
-	if err := s.cluster.checkLeader(); err != nil {
+func (c *hashChecker) compareAsLeader(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
+	if err := c.cluster.checkLeader(); err != nil {
 		return api.HashReport{}, err
 	}
-	r, err := s.compare(ctx, part)
+	r, err := c.compare(ctx, part)
 	if err == nil {
-		err = s.cluster.checkLeader()
+		err = c.cluster.checkLeader()
 	}
 	if err != nil {
 		return r, err
 	}
-	return s.broadcastHashReport(ctx, r), nil
+	return c.broadcast(ctx, r), nil
 }
 
 // Each periodic comparison covers at least minPartBytes, which is all of a small state. For a large
@@ -164,23 +176,23 @@ const (
 	fullScanPeriod = 24 * time.Hour
 )
 
-// hashLoop runs the periodic comparison on the leader. A leader whose own state has diverged transfers leadership.
-func (s *Service) hashLoop(ctx context.Context) {
-	for sleep.On(ctx, s.clock, s.cfg.HashInterval) {
-		_, inUse := s.attached.Store.Sizes()
-		share := float64(s.cfg.HashInterval) / float64(fullScanPeriod)
-		part := s.hashes.nextPart(max(minPartBytes, int64(float64(inUse)*share)))
+// run runs the periodic comparison on the leader. A leader whose own state has diverged transfers leadership.
+func (c *hashChecker) run(ctx context.Context) {
+	for sleep.On(ctx, c.clock, c.cfg.HashInterval) {
+		_, inUse := c.attached.Store.Sizes()
+		share := float64(c.cfg.HashInterval) / float64(fullScanPeriod)
+		part := c.reports.nextPart(max(minPartBytes, int64(float64(inUse)*share)))
 
-		r, err := s.compareAsLeader(ctx, &part)
+		r, err := c.compareAsLeader(ctx, &part)
 		if err != nil {
 			if ctx.Err() == nil {
-				s.log.Warn("cannot compare the state hashes", "error", err)
+				c.log.Warn("cannot compare the state hashes", "error", err)
 			}
 			continue
 		}
-		if !r.Equal && s.hashes.divergenceReason(s.nodeID) != "" {
-			if err := s.attached.Raft.TransferLeadership(ctx, ""); err != nil {
-				s.log.Error("this node is the leader although its state has diverged, and no other node can take over", "error", err)
+		if !r.Equal && c.reports.divergenceReason(c.nodeID) != "" {
+			if err := c.attached.Raft.TransferLeadership(ctx, ""); err != nil {
+				c.log.Error("this node is the leader although its state has diverged, and no other node can take over", "error", err)
 			}
 		}
 	}
@@ -188,26 +200,26 @@ func (s *Service) hashLoop(ctx context.Context) {
 
 // compare fetches and compares the hashes of all members at one index: the leader's applied index or, if
 // part is set, the index of the command that requests the content hash.
-func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
-	index, _ := s.attached.Store.Applied()
+func (c *hashChecker) compare(ctx context.Context, part *api.ContentPart) (api.HashReport, error) {
+	index, _ := c.attached.Store.Applied()
 	if part != nil {
 		cmd := state.CheckContent(part.From, uint64(part.Bytes))
-		cmd.Actor = "peer:" + s.nodeID
-		res, err := s.attached.Replica.Propose(ctx, cmd)
+		cmd.Actor = "peer:" + c.nodeID
+		res, err := c.attached.Replica.Propose(ctx, cmd)
 		if err != nil {
 			return api.HashReport{}, err
 		}
 		index = res.Index
 	}
 
-	rep := api.HashReport{At: s.time.Now(), LeaderID: s.nodeID, Index: index, Content: part}
-	ids := s.roster.refresh().Order
+	rep := api.HashReport{At: c.time.Now(), LeaderID: c.nodeID, Index: index, Content: part}
+	ids := c.roster.refresh().Order
 	responses := make([]hashResponse, len(ids))
 	failures := make([]error, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
-			responses[i], failures[i] = s.fetchHash(ctx, id, hashRequest{Index: index, Content: part != nil})
+			responses[i], failures[i] = c.fetchHash(ctx, id, hashRequest{Index: index, Content: part != nil})
 		})
 	}
 	wg.Wait()
@@ -221,7 +233,7 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 		}
 		rep.Nodes = append(rep.Nodes, n)
 	}
-	voters := s.roster.voters()
+	voters := c.roster.voters()
 	markDiverged(&rep, voters, func(n api.NodeHash) string { return n.Chain })
 	if part != nil {
 		markDiverged(&rep, voters, func(n api.NodeHash) string { return n.Content })
@@ -235,18 +247,18 @@ func (s *Service) compare(ctx context.Context, part *api.ContentPart) (api.HashR
 
 // fetchHash returns a node's hashes. Hashing all content may outlast a call, so calls that time out are
 // retried. A quarter of the time is left for reporting the result.
-func (s *Service) fetchHash(ctx context.Context, id string, req hashRequest) (resp hashResponse, err error) {
-	remaining := 4 * s.cfg.CallTimeout
+func (c *hashChecker) fetchHash(ctx context.Context, id string, req hashRequest) (resp hashResponse, err error) {
+	remaining := 4 * c.cfg.CallTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		remaining = time.Until(deadline)
 	}
 	ctx, cancel := context.WithTimeout(ctx, remaining*3/4)
 	defer cancel()
 	for {
-		if id == s.nodeID {
-			return s.hashOwnState(ctx, req)
+		if id == c.nodeID {
+			return c.hashOwnState(ctx, req)
 		}
-		resp, err = callJSON[hashRequest, hashResponse](ctx, s.cluster, id, methodHash, req)
+		resp, err = callJSON[hashRequest, hashResponse](ctx, c.cluster, id, methodHash, req)
 		if !errs.Has(err, errs.DeadlineExceeded) || ctx.Err() != nil {
 			return resp, err
 		}
@@ -288,15 +300,15 @@ func markDiverged(rep *api.HashReport, voters []string, hash func(api.NodeHash) 
 	}
 }
 
-// broadcastHashReport applies a report locally and sends it to all other nodes.
-func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) api.HashReport {
-	rep = s.applyHashReport(rep)
+// broadcast applies a report locally and sends it to all other nodes.
+func (c *hashChecker) broadcast(ctx context.Context, rep api.HashReport) api.HashReport {
+	rep = c.apply(rep)
 	var wg sync.WaitGroup
 	for _, n := range rep.Nodes {
-		if n.ID != s.nodeID {
+		if n.ID != c.nodeID {
 			wg.Go(func() {
-				if _, err := callJSON[api.HashReport, api.Done](ctx, s.cluster, n.ID, methodHashReport, rep); err != nil && n.Verdict == api.HashDiverged {
-					s.log.Error("cannot notify a node that its state has diverged", "node", n.ID, "error", err)
+				if _, err := callJSON[api.HashReport, api.Done](ctx, c.cluster, n.ID, methodHashReport, rep); err != nil && n.Verdict == api.HashDiverged {
+					c.log.Error("cannot notify a node that its state has diverged", "node", n.ID, "error", err)
 				}
 			})
 		}
@@ -305,40 +317,40 @@ func (s *Service) broadcastHashReport(ctx context.Context, rep api.HashReport) a
 	return rep
 }
 
-// applyHashReport stores a report and logs any divergence. While this node is marked as diverged, it serves no reads.
-func (s *Service) applyHashReport(rep api.HashReport) api.HashReport {
-	rep = s.hashes.store(rep)
-	s.reportComparison(rep)
+// apply stores a report and logs any divergence. While this node is marked as diverged, it serves no reads.
+func (c *hashChecker) apply(rep api.HashReport) api.HashReport {
+	rep = c.reports.store(rep)
+	c.reportComparison(rep)
 	var readErr error
-	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
+	if r := c.reports.divergenceReason(c.nodeID); r != "" {
 		readErr = errs.New(errs.Unavailable, "%s", r)
 	}
-	if s.attached.Store != nil {
-		s.attached.Store.Distrust(readErr)
+	if c.attached.Store != nil {
+		c.attached.Store.Distrust(readErr)
 	}
 	return rep
 }
 
-// handleHashReport applies a report from the leader. A node that has diverged stops being ready.
-func (s *Service) handleHashReport(_ context.Context, rep api.HashReport) (api.Done, error) {
+// handleReport applies a report from the leader. A node that has diverged stops being ready.
+func (c *hashChecker) handleReport(_ context.Context, rep api.HashReport) (api.Done, error) {
 	if len(rep.Nodes) == 0 {
 		return api.Done{}, errs.New(errs.ProtocolViolation, "a hash comparison lists no nodes")
 	}
-	rep = s.applyHashReport(rep)
+	rep = c.apply(rep)
 	return api.Done{LeaderID: rep.LeaderID}, nil
 }
 
 // reportComparison updates the metrics, and logs the nodes that have diverged.
-func (s *Service) reportComparison(rep api.HashReport) {
+func (c *hashChecker) reportComparison(rep api.HashReport) {
 	var diverged []string
 	for _, n := range rep.Nodes {
 		if n.Verdict == api.HashDiverged {
 			diverged = append(diverged, n.ID)
 		}
 	}
-	s.metrics.observeComparison(len(diverged))
+	c.metrics.observeComparison(len(diverged))
 	if len(diverged) > 0 {
-		s.log.Error("the replicated state has diverged: nodes hold different data at the same log index",
+		c.log.Error("the replicated state has diverged: nodes hold different data at the same log index",
 			"nodes", strings.Join(diverged, ", "), "index", rep.Index, "leader", rep.LeaderID)
 	}
 }

@@ -110,8 +110,8 @@ func TestContentIsComparedPartByPart(t *testing.T) {
 		require.True(t, g.elect("n1"))
 		leader := nodes[0].svc
 		compareNext := func() api.HashReport {
-			part := leader.hashes.nextPart(1)
-			rep, err := leader.compareAsLeader(t.Context(), &part)
+			part := leader.hashes.reports.nextPart(1)
+			rep, err := leader.hashes.compareAsLeader(t.Context(), &part)
 			require.NoError(t, err)
 			return rep
 		}
@@ -255,7 +255,7 @@ func TestLeaderComparesHashesPeriodically(t *testing.T) {
 		n := g.start(setup{id: "n1", ln: ln, cfg: cfg})
 		n.waitMembers(1)
 		eventually(t, func() string {
-			r := n.svc.hashes.last()
+			r := n.svc.hashes.reports.last()
 			if r == nil || !r.Equal || len(r.Nodes) != 1 || r.Nodes[0].Verdict != api.HashEqual {
 				return fmt.Sprintf("%+v", r)
 			}

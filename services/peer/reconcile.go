@@ -33,7 +33,7 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if s.cfg.HashInterval > 0 {
-		wg.Go(func() { s.hashLoop(ctx) })
+		wg.Go(func() { s.hashes.run(ctx) })
 	}
 	wg.Go(func() { s.monitor.watchDisk(ctx) })
 	wg.Go(func() { s.monitor.watchClock(ctx) })

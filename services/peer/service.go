@@ -49,8 +49,7 @@ type Service struct {
 	unidentified unidentifiedConns
 	flushedAt    atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
 	conns        connSet
-	routes       connSet // connections of other services that use RouteTLS
-	hashes       hashState
+	routes       connSet     // connections of other services that use RouteTLS
 	isFounder    atomic.Bool // this process started without data, as an initial node
 	caughtUp     atomic.Bool // set by monitorLag
 
@@ -75,6 +74,7 @@ type Service struct {
 	clocks  *clockSync
 	pinger  *pinger
 	monitor *leaderMonitor
+	hashes  *hashChecker
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -175,6 +175,12 @@ func (s *Service) assemble() {
 		roster:   s.roster,
 		health:   s.health,
 		clocks:   s.clocks,
+	}
+	s.hashes = &hashChecker{
+		env:      s.env,
+		attached: &s.attached,
+		roster:   s.roster,
+		cluster:  s.cluster,
 	}
 }
 
@@ -612,7 +618,7 @@ func (s *Service) notReadyReason() string {
 	if p := s.roster.removedReason.Load(); p != nil {
 		return *p
 	}
-	if r := s.hashes.divergenceReason(s.nodeID); r != "" {
+	if r := s.hashes.reports.divergenceReason(s.nodeID); r != "" {
 		return r
 	}
 	if !s.formed.Load() {
@@ -639,7 +645,7 @@ func (s *Service) report() api.Report {
 	r := api.Report{
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
 		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
-		Reason: s.notReadyReason(), Hashes: s.hashes.last(), Disk: s.monitor.diskStatus(),
+		Reason: s.notReadyReason(), Hashes: s.hashes.reports.last(), Disk: s.monitor.diskStatus(),
 		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.clocks.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
 	}
 	r.Ready = r.Reason == ""

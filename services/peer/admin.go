@@ -264,7 +264,7 @@ func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
 
 	out := api.Cluster{ClusterID: snap.ClusterID, SeenFrom: s.nodeID, Version: snap.ClusterVersion}
 	out.LeaderID, out.Term = s.attached.Replica.Leader()
-	out.PendingVersion = s.pendingVersion(snap)
+	out.PendingVersion = s.upgrader.pendingVersion(snap)
 	out.Hashes = s.hashes.reports.last()
 	if r, ok := reports[out.LeaderID]; ok && r.Hashes != nil && (out.Hashes == nil || r.Hashes.At.After(out.Hashes.At)) {
 		out.Hashes = r.Hashes

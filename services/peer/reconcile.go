@@ -94,7 +94,7 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 		failures = append(failures, r.advanceMember(ctx, m, srv, inRaft))
 	}
 
-	return errors.Join(append(failures, r.raiseVersion(ctx, slices.Collect(maps.Values(r.roster.refreshIfChanged().Members))))...)
+	return errors.Join(append(failures, r.upgrader.raiseVersion(ctx, slices.Collect(maps.Values(r.roster.refreshIfChanged().Members))))...)
 }
 
 // initCluster assigns the cluster ID and fills the member table from the Raft configuration. This happens
@@ -124,7 +124,7 @@ func (r *reconciler) initCluster(ctx context.Context) error {
 
 	slices.SortFunc(members, func(a, b table.Member) int { return cmp.Compare(a.ID, b.ID) })
 	// The version comes first, so that a new cluster has all features as soon as it is ready.
-	if err := r.raiseVersion(ctx, members); err != nil {
+	if err := r.upgrader.raiseVersion(ctx, members); err != nil {
 		return err
 	}
 	err := r.cluster.propose(ctx, table.Init(cluster, members))

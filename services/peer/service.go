@@ -50,7 +50,6 @@ type Service struct {
 	flushedAt    atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
 	conns        connSet
 	routes       connSet     // connections of other services that use RouteTLS
-	isFounder    atomic.Bool // this process started without data, as an initial node
 	caughtUp     atomic.Bool // set by monitorLag
 
 	attached     Attached
@@ -67,14 +66,15 @@ type Service struct {
 	reconcileSignal leader.Signal
 
 	// The parts, each of which is built on earlier ones.
-	roster  *roster
-	links   *linkPool
-	cluster *clusterClient
-	health  *health
-	clocks  *clockSync
-	pinger  *pinger
-	monitor *leaderMonitor
-	hashes  *hashChecker
+	roster   *roster
+	links    *linkPool
+	cluster  *clusterClient
+	health   *health
+	clocks   *clockSync
+	pinger   *pinger
+	monitor  *leaderMonitor
+	hashes   *hashChecker
+	upgrader *upgrader
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -182,6 +182,15 @@ func (s *Service) assemble() {
 		roster:   s.roster,
 		cluster:  s.cluster,
 	}
+	s.upgrader = &upgrader{
+		env:       s.env,
+		attached:  &s.attached,
+		roster:    s.roster,
+		cluster:   s.cluster,
+		health:    s.health,
+		pinger:    s.pinger,
+		supported: s.deps.Version,
+	}
 }
 
 // Mux returns the router for peer calls. Register handlers before Start.
@@ -211,7 +220,7 @@ func (s *Service) Attach(attached Attached) {
 // Start opens the port and forms the cluster in the background. Ready reports the progress, and Failed
 // any fatal error.
 func (s *Service) Start(context.Context) error {
-	s.isFounder.Store(s.roster.refresh().Revision == 0 && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
+	s.upgrader.isFounder.Store(s.roster.refresh().Revision == 0 && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
 	if v := s.roster.current().ClusterVersion; v > s.deps.Version {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)

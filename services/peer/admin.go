@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"nekoq/internal/clustertime"
+	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
 	"nekoq/services/auth"
 	"nekoq/services/command"
@@ -18,6 +19,21 @@ import (
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/replica"
 )
+
+// memberAdmin serves, on the leader, the requests to remove a node, to promote one and to transfer leadership.
+// It checks that the cluster can afford the change, and wakes the reconciler for those that take several steps.
+type memberAdmin struct {
+	env
+	attached *Attached
+	roster   *roster
+	cluster  *clusterClient
+	health   *health
+	clocks   *clockSync
+	pinger   *pinger
+	monitor  *leaderMonitor
+
+	reconcileSignal leader.Signal
+}
 
 // removeRequest and promoteRequest add the caller to a request that is forwarded to the leader, which
 // records it in the log entry.
@@ -58,7 +74,7 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
 	}
-	out, _, err := onLeader(ctx, s.cluster, methodRemove, removeRequest{req, callerOf(ctx)}, s.removeAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodRemove, removeRequest{req, callerOf(ctx)}, s.admin.removeAsLeader)
 	if err != nil && req.ID == s.nodeID && s.roster.isRemoved() {
 		return api.Done{}, nil // a removed node does not know the current leader
 	}
@@ -70,13 +86,13 @@ func (s *Service) Remove(ctx context.Context, req api.RemoveRequest) (api.Done, 
 
 // removeAsLeader marks a member as leaving and waits until it is removed. To remove itself, the leader
 // transfers leadership and returns NoLeader, so that onLeader retries on its successor.
-func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Done, error) {
-	out := api.Done{LeaderID: s.nodeID}
-	if err := s.cluster.checkLeader(); err != nil {
+func (a *memberAdmin) removeAsLeader(ctx context.Context, req removeRequest) (api.Done, error) {
+	out := api.Done{LeaderID: a.nodeID}
+	if err := a.cluster.checkLeader(); err != nil {
 		return out, err
 	}
 
-	snap := s.roster.refresh()
+	snap := a.roster.refresh()
 	m, ok := snap.Members[req.ID]
 	if !ok && snap.RemovedID(req.ID) {
 		return out, nil // already removed; a retry succeeds like the first attempt
@@ -85,27 +101,27 @@ func (s *Service) removeAsLeader(ctx context.Context, req removeRequest) (api.Do
 		return out, errs.New(errs.NotFound, "node %q not found; the cluster's nodes are %s", req.ID, strings.Join(snap.Order, ", "))
 	}
 
-	if err := s.checkRemoval(m, req.Force); err != nil {
+	if err := a.checkRemoval(m, req.Force); err != nil {
 		return out, err
 	}
-	if req.ID == s.nodeID {
-		if err := s.attached.Raft.TransferLeadership(ctx, ""); err != nil {
+	if req.ID == a.nodeID {
+		if err := a.attached.Raft.TransferLeadership(ctx, ""); err != nil {
 			return out, err
 		}
-		return out, errs.New(errs.NoLeader, "node %s transferred leadership so that the next leader can remove it", s.nodeID)
+		return out, errs.New(errs.NoLeader, "node %s transferred leadership so that the next leader can remove it", a.nodeID)
 	}
 
-	if err := s.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Leaving)); err != nil {
+	if err := a.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Leaving)); err != nil {
 		return out, err
 	}
-	s.wakeReconciler()
+	a.wakeReconciler()
 
 	// Wait for the reconciler, which removes the member from Raft and then from the member table.
 	for {
-		if current, ok := s.roster.refresh().Members[m.ID]; !ok || current.Incarnation != m.Incarnation {
+		if current, ok := a.roster.refresh().Members[m.ID]; !ok || current.Incarnation != m.Incarnation {
 			return out, nil
 		}
-		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
+		if !sleep.On(ctx, a.clock, a.cfg.RedialMin) {
 			return out, errs.New(errs.OutcomeUnknown, "node %s is still being removed; check the cluster status", m.ID)
 		}
 	}
@@ -127,15 +143,15 @@ func (s *Service) handleLeave(ctx context.Context, _ api.Done) (api.Done, error)
 
 // checkRemoval returns an error unless the remaining voters can commit the removal of m and later
 // entries. force skips the quorum check, but the last voter is never removed.
-func (s *Service) checkRemoval(m table.Member, force bool) error {
+func (a *memberAdmin) checkRemoval(m table.Member, force bool) error {
 	remaining, alive := 0, 0
 	var dead []string
-	for _, srv := range s.attached.Raft.Servers() {
-		if !srv.Voter || srv.ID == m.ID || s.roster.current().Members[srv.ID].State.IsLeaving() {
+	for _, srv := range a.attached.Raft.Servers() {
+		if !srv.Voter || srv.ID == m.ID || a.roster.current().Members[srv.ID].State.IsLeaving() {
 			continue
 		}
 		remaining++
-		if s.health.alive(srv.ID) {
+		if a.health.alive(srv.ID) {
 			alive++
 		} else {
 			dead = append(dead, srv.ID)
@@ -156,7 +172,7 @@ func (s *Service) checkRemoval(m table.Member, force bool) error {
 // Transfer transfers leadership to the voter req.To or, if that is empty, to the most up-to-date voter.
 // It returns when the new leader is known.
 func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Done, error) {
-	out, maybeApplied, err := onLeader(ctx, s.cluster, methodTransfer, req, s.transferAsLeader)
+	out, maybeApplied, err := onLeader(ctx, s.cluster, methodTransfer, req, s.admin.transferAsLeader)
 	if leader, _ := s.attached.Replica.Leader(); maybeApplied && err != nil && req.To != "" && leader == req.To {
 		return api.Done{LeaderID: leader}, nil
 	}
@@ -173,42 +189,42 @@ func (r *roster) voters() (ids []string) {
 	return ids
 }
 
-func (s *Service) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
-	out := api.Done{LeaderID: s.nodeID}
-	if err := s.cluster.checkLeader(); err != nil {
+func (a *memberAdmin) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
+	out := api.Done{LeaderID: a.nodeID}
+	if err := a.cluster.checkLeader(); err != nil {
 		return out, err
 	}
-	if req.To == s.nodeID {
+	if req.To == a.nodeID {
 		return out, nil
 	}
 
-	voters := s.roster.voters()
+	voters := a.roster.voters()
 	switch {
 	case len(voters) < 2:
-		return out, errs.New(errs.Conflict, "cannot transfer leadership: node %s is the only voter", s.nodeID)
+		return out, errs.New(errs.Conflict, "cannot transfer leadership: node %s is the only voter", a.nodeID)
 	case req.To != "" && !slices.Contains(voters, req.To):
 		return out, errs.Invalid("to", req.To, "a voter: "+strings.Join(voters, ", "))
-	case req.To != "" && !s.health.alive(req.To):
+	case req.To != "" && !a.health.alive(req.To):
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: it is not responding", req.To)
-	case req.To == "" && slices.ContainsFunc(voters, s.clocks.isFar): // Raft would choose without regard to clocks
-		req.To, _ = s.monitor.successor(0)
+	case req.To == "" && slices.ContainsFunc(voters, a.clocks.isFar): // Raft would choose without regard to clocks
+		req.To, _ = a.monitor.successor(0)
 	case req.To != "":
-		s.pinger.pingOnce(req.To) // its clock may have just been set
+		a.pinger.pingOnce(req.To) // its clock may have just been set
 	}
-	if s.clocks.isFar(req.To) {
+	if a.clocks.isFar(req.To) {
 		return out, errs.New(errs.Conflict, "cannot transfer leadership to node %s: its clock is %s off the cluster's time, and the limit is %s; correct it first",
-			req.To, s.clocks.offset(req.To).Abs().Round(time.Second), clustertime.Far)
+			req.To, a.clocks.offset(req.To).Abs().Round(time.Second), clustertime.Far)
 	}
-	if err := s.attached.Raft.TransferLeadership(ctx, req.To); err != nil {
+	if err := a.attached.Raft.TransferLeadership(ctx, req.To); err != nil {
 		return out, err
 	}
 
 	for {
-		if leader, _ := s.attached.Replica.Leader(); leader != "" && leader != s.nodeID {
+		if leader, _ := a.attached.Replica.Leader(); leader != "" && leader != a.nodeID {
 			out.LeaderID = leader
 			return out, nil
 		}
-		if !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
+		if !sleep.On(ctx, a.clock, a.cfg.RedialMin) {
 			return out, errs.New(errs.OutcomeUnknown, "leadership was transferred, but no new leader is known yet")
 		}
 	}
@@ -219,17 +235,17 @@ func (s *Service) Promote(ctx context.Context, req api.PromoteRequest) (api.Done
 	if err := table.CheckID("id", req.ID); err != nil {
 		return api.Done{}, err
 	}
-	out, _, err := onLeader(ctx, s.cluster, methodPromote, promoteRequest{req, callerOf(ctx)}, s.promoteAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodPromote, promoteRequest{req, callerOf(ctx)}, s.admin.promoteAsLeader)
 	return out, err
 }
 
-func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.Done, error) {
-	out := api.Done{LeaderID: s.nodeID}
-	if err := s.cluster.checkLeader(); err != nil {
+func (a *memberAdmin) promoteAsLeader(ctx context.Context, req promoteRequest) (api.Done, error) {
+	out := api.Done{LeaderID: a.nodeID}
+	if err := a.cluster.checkLeader(); err != nil {
 		return out, err
 	}
 
-	m, ok := s.roster.refresh().Members[req.ID]
+	m, ok := a.roster.refresh().Members[req.ID]
 	switch {
 	case !ok:
 		return out, errs.New(errs.NotFound, "node %q not found in the cluster", req.ID)
@@ -239,19 +255,19 @@ func (s *Service) promoteAsLeader(ctx context.Context, req promoteRequest) (api.
 		return out, errs.New(errs.Conflict, "node %s is being removed", req.ID)
 	}
 
-	if !slices.ContainsFunc(s.attached.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID }) {
+	if !slices.ContainsFunc(a.attached.Raft.Servers(), func(srv Server) bool { return srv.ID == req.ID }) {
 		return out, errs.New(errs.Conflict, "node %s is not receiving the Raft log yet; try again shortly", req.ID)
 	}
 	if req.CaughtUp || m.State == table.Replica {
-		if err := s.checkCaughtUp(ctx, req.ID); err != nil {
+		if err := a.checkCaughtUp(ctx, req.ID); err != nil {
 			return out, err
 		}
 	}
 
-	if err := s.promoteToVoter(ctx, req.ID); err != nil {
+	if err := a.promoteToVoter(ctx, req.ID); err != nil {
 		return out, err
 	}
-	return out, s.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Voter))
+	return out, a.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Voter))
 }
 
 // Status returns the status of the cluster as this node sees it. It pings every member, and works without a quorum.

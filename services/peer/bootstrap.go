@@ -358,7 +358,7 @@ func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinRespon
 		return out, err
 	}
 
-	s.wakeReconciler()
+	s.admin.wakeReconciler()
 	snap := s.roster.refresh()
 	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap), Replica: s.roster.isReplica(m.ID)}, nil
 }

@@ -39,7 +39,7 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	wg.Go(func() { s.monitor.watchClock(ctx) })
 
 	r := reconciler{Service: s, caughtUpSince: map[string]time.Time{}}
-	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.reconcileSignal}
+	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.admin.reconcileSignal}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.logLimit.allow("round "+err.Error()) {
 			s.log.Warn("cannot reconcile the cluster membership yet", "error", err)
@@ -49,7 +49,7 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 }
 
 // wakeReconciler makes the leader reconcile the membership at once.
-func (s *Service) wakeReconciler() { s.reconcileSignal.Notify() }
+func (a *memberAdmin) wakeReconciler() { a.reconcileSignal.Notify() }
 
 // reconciler holds the state of the membership loop for one term of leadership.
 type reconciler struct {
@@ -222,7 +222,7 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 		if !r.staysCaughtUp(ctx, m.ID) || !r.mayPromoteNow(ctx) {
 			return nil
 		}
-		if err := r.promoteToVoter(ctx, m.ID); err != nil {
+		if err := r.admin.promoteToVoter(ctx, m.ID); err != nil {
 			return err
 		}
 		fallthrough
@@ -239,11 +239,11 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 // crash, Raft knows its voters from the log at once, but their addresses would be replayed only after an
 // election, which needs them. A full disk does not block the promotion, because another voter may be the
 // remedy.
-func (s *Service) promoteToVoter(ctx context.Context, id string) error {
-	if err := s.attached.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
+func (a *memberAdmin) promoteToVoter(ctx context.Context, id string) error {
+	if err := a.attached.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
 		return err
 	}
-	return s.attached.Raft.Promote(ctx, id)
+	return a.attached.Raft.Promote(ctx, id)
 }
 
 // flushWhileJoining is a non-voter's counterpart of the flush in promoteToVoter, in case the leader
@@ -260,18 +260,18 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 
 // checkCaughtUp returns an error if a non-voter lags by more than catch_up_entries. The local index is
 // read before the ping, so that concurrent writes do not count as lag.
-func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
+func (a *memberAdmin) checkCaughtUp(ctx context.Context, id string) error {
 	advice := "it becomes a voter automatically once it has caught up"
-	if s.roster.isReplica(id) {
+	if a.roster.isReplica(id) {
 		advice = "try again once it has caught up"
 	}
 
-	applied, _ := s.attached.Store.Applied()
-	report, err := s.pinger.ping(ctx, id)
+	applied, _ := a.attached.Store.Applied()
+	report, err := a.pinger.ping(ctx, id)
 	if err != nil {
 		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); %s", id, err, advice).Wrap(err)
 	}
-	if maxLag := uint64(s.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
+	if maxLag := uint64(a.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
 		return errs.New(errs.FailedPrecond,
 			"node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); %s",
 			id, report.AppliedIndex, applied, maxLag, advice)
@@ -281,7 +281,7 @@ func (s *Service) checkCaughtUp(ctx context.Context, id string) error {
 
 // staysCaughtUp reports whether a joining node has been caught up for catch_up_hold.
 func (r *reconciler) staysCaughtUp(ctx context.Context, id string) bool {
-	if r.checkCaughtUp(ctx, id) != nil {
+	if r.admin.checkCaughtUp(ctx, id) != nil {
 		delete(r.caughtUpSince, id)
 		return false
 	}

@@ -130,7 +130,7 @@ func TestRotationGoesOnWithoutAnAbsentReplica(t *testing.T) {
 				n1 := g.soleVoter(0)
 				r := g.startReplica("r1", n1)
 				r.waitMembers(2)
-				waitsFor := func() string { return n1.svc.securityStatus(n1.svc.roster.refresh()).WaitsFor }
+				waitsFor := func() string { return n1.svc.security.status(n1.svc.roster.refresh()).WaitsFor }
 				_, err := n1.svc.ChangeSecurity(t.Context(), api.SecurityRequest{Change: changeSecure})
 				require.NoError(t, err)
 				wait.For(t, "the cluster is secure", func() bool { return r.svc.trust.Trust().Phase == table.Secure })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"nekoq/internal/sleep"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
@@ -32,7 +33,7 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 		snap = r.roster.refresh()
 	}
 
-	next, changed, _ := trust.Next(snap.Trust, r.trustStatuses(snap), r.time.Now())
+	next, changed, _ := trust.Next(snap.Trust, r.security.trustStatuses(snap), r.time.Now())
 	if t := snap.Trust; !changed && len(t.Authorities) > 0 && t.NextKey == "" && trust.SealingKey(r.trust.Keys()) == t.Key {
 		var err error
 		if next, changed, err = r.trust.Reseal(snap.ClusterID, t); err != nil {
@@ -94,18 +95,32 @@ func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error 
 	return r.trust.EndFirstStart()
 }
 
+// securityAdmin serves, on the leader, the requests for join tokens and for changes of the CA or the cluster key.
+// It proposes the first step of a change, and the reconciler the later ones.
+type securityAdmin struct {
+	env
+	trust            *trust.Keeper
+	roster           *roster
+	cluster          *clusterClient
+	health           *health
+	plainConnections func() int
+	wakeReconciler   func()
+
+	mu clock.Mutex // serializes invitations and changes
+}
+
 // trustStatuses returns the certificate and key status of each member. An entry is nil if the member has
 // not reported within dead_after. An absent read replica has no entry, unless the cluster is being secured.
-func (s *Service) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
+func (sa *securityAdmin) trustStatuses(snap *table.Snapshot) map[string]*api.Standing {
 	out := map[string]*api.Standing{}
 	for _, id := range snap.Order {
-		n := s.health.get(id)
+		n := sa.health.get(id)
 		switch {
-		case id == s.nodeID:
-			out[id] = s.trust.Standing(s.plainConnections())
-		case n.report != nil && s.clock.Now().Sub(n.reportedAt) < s.cfg.DeadAfter:
+		case id == sa.nodeID:
+			out[id] = sa.trust.Standing(sa.plainConnections())
+		case n.report != nil && sa.clock.Now().Sub(n.reportedAt) < sa.cfg.DeadAfter:
 			out[id] = n.report.Trust
-		case snap.Trust.Phase != table.Secure || !s.health.isAbsentReplica(id):
+		case snap.Trust.Phase != table.Secure || !sa.health.isAbsentReplica(id):
 			out[id] = nil
 		}
 	}
@@ -183,7 +198,7 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 		return out, err
 	}
 
-	s.wakeReconciler()
+	s.admin.wakeReconciler()
 	snap = s.roster.refresh()
 	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
 	out.Members, out.Replica, out.Settings = knownMembers(snap), invitation.Replica, s.deps.JoinSettings
@@ -229,14 +244,14 @@ const defaultOldCARetention = 30 * 24 * time.Hour
 
 // Invite creates a single-use join token for a new node, and revokes any earlier token for that node.
 func (s *Service) Invite(ctx context.Context, req api.InviteRequest) (api.Invitation, error) {
-	out, _, err := onLeader(ctx, s.cluster, methodInvite, inviteRequest{req, callerOf(ctx)}, s.inviteAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodInvite, inviteRequest{req, callerOf(ctx)}, s.security.inviteAsLeader)
 	return out, err
 }
 
-func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out api.Invitation, err error) {
-	s.securityMu.Lock()
-	defer s.securityMu.Unlock()
-	snap, err := s.cluster.linearizableMembers(ctx)
+func (sa *securityAdmin) inviteAsLeader(ctx context.Context, req inviteRequest) (out api.Invitation, err error) {
+	sa.mu.Lock()
+	defer sa.mu.Unlock()
+	snap, err := sa.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -255,12 +270,12 @@ func (s *Service) inviteAsLeader(ctx context.Context, req inviteRequest) (out ap
 	}
 	req.ID = cmp.Or(req.ID, nextFreeID(snap))
 
-	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), req.ID, s.time.Now().Add(ttl), s.tokenAddresses(snap)...)
+	token, i, err := trust.NewInvitation(trust.TokenPin(snap.ClusterID, snap.Trust), req.ID, sa.time.Now().Add(ttl), sa.tokenAddresses(snap)...)
 	if err != nil {
 		return out, errs.New(errs.FailedPrecond, "%s", err)
 	}
 	i.Replica = req.Replica
-	if err := s.cluster.proposeAs(ctx, req.By, table.Invite(i)); err != nil {
+	if err := sa.cluster.proposeAs(ctx, req.By, table.Invite(i)); err != nil {
 		return out, err
 	}
 	return api.Invitation{ID: req.ID, Token: token, Replica: i.Replica, Expires: time.Unix(0, i.Expires).UTC()}, nil
@@ -281,10 +296,10 @@ func nextFreeID(snap *table.Snapshot) string {
 }
 
 // tokenAddresses returns the addresses for a join token: those of up to three members, live ones first and no read replicas.
-func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
+func (sa *securityAdmin) tokenAddresses(snap *table.Snapshot) (out []string) {
 	for _, alive := range []bool{true, false} {
 		for _, id := range snap.Order {
-			if a := snap.Members[id].Address; s.health.alive(id) == alive && a != "" && !s.roster.isReplica(id) && len(out) < pki.MaxTokenAddresses {
+			if a := snap.Members[id].Address; sa.health.alive(id) == alive && a != "" && !sa.roster.isReplica(id) && len(out) < pki.MaxTokenAddresses {
 				out = append(out, a)
 			}
 		}
@@ -295,29 +310,29 @@ func (s *Service) tokenAddresses(snap *table.Snapshot) (out []string) {
 // ChangeSecurity starts securing an insecure cluster, or rotating the CA or the cluster key. The change
 // proceeds in steps without downtime, and Security reports its progress.
 func (s *Service) ChangeSecurity(ctx context.Context, req api.SecurityRequest) (api.Security, error) {
-	out, _, err := onLeader(ctx, s.cluster, methodTrust, securityRequest{req, callerOf(ctx)}, s.changeSecurityAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodTrust, securityRequest{req, callerOf(ctx)}, s.security.changeAsLeader)
 	return out, err
 }
 
-func (s *Service) changeSecurityAsLeader(ctx context.Context, req securityRequest) (out api.Security, err error) {
-	s.securityMu.Lock()
-	defer s.securityMu.Unlock()
+func (sa *securityAdmin) changeAsLeader(ctx context.Context, req securityRequest) (out api.Security, err error) {
+	sa.mu.Lock()
+	defer sa.mu.Unlock()
 	for {
 		// Retry on a mismatch: the reconciler may have advanced an earlier change concurrently.
-		if out, err = s.tryChangeSecurity(ctx, req); !errs.Has(err, errs.RevisionMismatch) || !sleep.On(ctx, s.clock, s.cfg.RedialMin) {
+		if out, err = sa.tryChange(ctx, req); !errs.Has(err, errs.RevisionMismatch) || !sleep.On(ctx, sa.clock, sa.cfg.RedialMin) {
 			return out, err
 		}
 	}
 }
 
-// tryChangeSecurity validates a change and proposes its first step.
-func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (out api.Security, err error) {
-	snap, err := s.cluster.linearizableMembers(ctx)
+// tryChange validates a change and proposes its first step.
+func (sa *securityAdmin) tryChange(ctx context.Context, req securityRequest) (out api.Security, err error) {
+	snap, err := sa.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
 	next, secured := snap.Trust, len(snap.Trust.Authorities) > 0
-	_, _, waitingFor := trust.Next(snap.Trust, s.trustStatuses(snap), s.time.Now())
+	_, _, waitingFor := trust.Next(snap.Trust, sa.trustStatuses(snap), sa.time.Now())
 
 	switch {
 	case req.Change != changeSecure && req.Change != changeCA && req.Change != changeKey:
@@ -327,28 +342,28 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 	case req.KeepOld < 0:
 		return out, errs.Invalid("keep_old", time.Duration(req.KeepOld), "0s or more")
 	case req.Change == changeSecure && secured:
-		return s.securityStatus(snap), nil // already started; a retry succeeds like the first attempt
+		return sa.status(snap), nil // already started; a retry succeeds like the first attempt
 	case req.Change != changeSecure && !secured:
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates yet; secure it with `nekoq cluster secure`")
 	case (waitingFor != "" && !trust.AwaitsSigning(next)) || (next.Phase != table.Secure && secured) || next.NextKey != "":
 		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waitingFor)
-	case req.ByHand && len(s.securityStatus(snap).Nodes) < len(s.trustStatuses(snap)):
+	case req.ByHand && len(sa.status(snap).Nodes) < len(sa.trustStatuses(snap)):
 		return out, errs.New(errs.FailedPrecond,
 			"a node is down, or runs a version that does not support manual signing; start, upgrade or remove it (`nekoq cluster status`)")
 	case req.Change == changeKey:
-		if next.NextKey, err = s.trust.NewKey(); err != nil {
+		if next.NextKey, err = sa.trust.NewKey(); err != nil {
 			return out, err
 		}
 	default:
 		if secured { // encrypt the new CA's key with the current cluster key, not an earlier one
-			err = s.trust.Follow(snap.ClusterID, snap.Trust)
-		} else if next.Key = trust.SealingKey(s.trust.Keys()); next.Key == "" {
-			next.Key, err = s.trust.NewKey()
+			err = sa.trust.Follow(snap.ClusterID, snap.Trust)
+		} else if next.Key = trust.SealingKey(sa.trust.Keys()); next.Key == "" {
+			next.Key, err = sa.trust.NewKey()
 		}
 		if err != nil {
 			return out, err
 		}
-		authority, pin, err := s.trust.NextAuthority(snap.ClusterID, snap.Trust, &req.SecurityRequest)
+		authority, pin, err := sa.trust.NextAuthority(snap.ClusterID, snap.Trust, &req.SecurityRequest)
 		if err != nil {
 			return out, err
 		}
@@ -363,30 +378,30 @@ func (s *Service) tryChangeSecurity(ctx context.Context, req securityRequest) (o
 		}
 	}
 
-	if err := s.cluster.proposeAs(ctx, req.By, table.SetTrust(next)); err != nil {
+	if err := sa.cluster.proposeAs(ctx, req.By, table.SetTrust(next)); err != nil {
 		return out, err
 	}
-	s.wakeReconciler()
-	return s.securityStatus(s.roster.refresh()), nil
+	sa.wakeReconciler()
+	return sa.status(sa.roster.refresh()), nil
 }
 
 // Security returns the cluster's CAs, certificates and invitations, and what a change in progress is waiting for.
 func (s *Service) Security(ctx context.Context) (api.Security, error) {
-	out, _, err := onLeader(ctx, s.cluster, methodTrustStatus, api.Done{}, s.securityAsLeader)
+	out, _, err := onLeader(ctx, s.cluster, methodTrustStatus, api.Done{}, s.security.statusAsLeader)
 	return out, err
 }
 
-func (s *Service) securityAsLeader(ctx context.Context, _ api.Done) (out api.Security, err error) {
-	snap, err := s.cluster.linearizableMembers(ctx)
+func (sa *securityAdmin) statusAsLeader(ctx context.Context, _ api.Done) (out api.Security, err error) {
+	snap, err := sa.cluster.linearizableMembers(ctx)
 	if err != nil {
 		return out, err
 	}
-	return s.securityStatus(snap), nil
+	return sa.status(snap), nil
 }
 
-// securityStatus builds the response of Security. It runs only on the leader, which knows the progress of
+// status builds the response of Security. It runs only on the leader, which knows the progress of
 // the other nodes.
-func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
+func (sa *securityAdmin) status(snap *table.Snapshot) api.Security {
 	t := snap.Trust
 	out := api.Security{
 		ClusterID:   snap.ClusterID,
@@ -399,8 +414,8 @@ func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 		out.Authorities = append(out.Authorities, trust.Shown(a, t.Signer))
 	}
 
-	trustStatuses := s.trustStatuses(snap)
-	_, _, out.WaitsFor = trust.Next(t, trustStatuses, s.time.Now())
+	trustStatuses := sa.trustStatuses(snap)
+	_, _, out.WaitsFor = trust.Next(t, trustStatuses, sa.time.Now())
 	for _, id := range snap.Order {
 		if status := trustStatuses[id]; status != nil && !status.Until.IsZero() {
 			out.Nodes = append(out.Nodes, api.NodeCertificate{
@@ -413,7 +428,7 @@ func (s *Service) securityStatus(snap *table.Snapshot) api.Security {
 	}
 
 	for _, i := range snap.Invitations {
-		if i.Expires > s.time.Now().UnixNano() {
+		if i.Expires > sa.time.Now().UnixNano() {
 			out.Invitations = append(out.Invitations, api.Invitation{
 				ID: i.Node, Expires: time.Unix(0, i.Expires).UTC(), Used: !i.Used.IsZero(), Replica: i.Replica,
 			})

@@ -59,11 +59,9 @@ type Service struct {
 	formCtx      context.Context // ends with ctx, or earlier on Drain
 	cancelForm   context.CancelFunc
 	formDone     chan struct{}
-	securityMu   clock.Mutex            // serializes invitations and security changes on the leader
 	waitReason   atomic.Pointer[string] // what formCluster is waiting for
 
-	failed          chan error
-	reconcileSignal leader.Signal
+	failed chan error
 
 	// The parts, each of which is built on earlier ones.
 	roster   *roster
@@ -75,6 +73,8 @@ type Service struct {
 	monitor  *leaderMonitor
 	hashes   *hashChecker
 	upgrader *upgrader
+	admin    *memberAdmin
+	security *securityAdmin
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -115,18 +115,17 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	}
 
 	s := &Service{
-		env:             newEnv(deps.NodeID, cfg, clusterTime, deps.Logger),
-		deps:            deps,
-		identity:        id,
-		trust:           deps.Trust,
-		tasks:           newTaskGroup(),
-		failed:          make(chan error, 1),
-		reconcileSignal: leader.NewSignal(),
-		ln:              deps.Listener,
-		raftLn:          handoff.NewListener(nodeAddr(deps.NodeID)),
-		mux:             wire.NewMux(),
-		guestMux:        wire.NewMux(),
-		unidentified:    unidentifiedConns{limit: cfg.MaxStrangers},
+		env:          newEnv(deps.NodeID, cfg, clusterTime, deps.Logger),
+		deps:         deps,
+		identity:     id,
+		trust:        deps.Trust,
+		tasks:        newTaskGroup(),
+		failed:       make(chan error, 1),
+		ln:           deps.Listener,
+		raftLn:       handoff.NewListener(nodeAddr(deps.NodeID)),
+		mux:          wire.NewMux(),
+		guestMux:     wire.NewMux(),
+		unidentified: unidentifiedConns{limit: cfg.MaxStrangers},
 	}
 	s.assemble()
 
@@ -190,6 +189,26 @@ func (s *Service) assemble() {
 		health:    s.health,
 		pinger:    s.pinger,
 		supported: s.deps.Version,
+	}
+	s.admin = &memberAdmin{
+		env:             s.env,
+		attached:        &s.attached,
+		roster:          s.roster,
+		cluster:         s.cluster,
+		health:          s.health,
+		clocks:          s.clocks,
+		pinger:          s.pinger,
+		monitor:         s.monitor,
+		reconcileSignal: leader.NewSignal(),
+	}
+	s.security = &securityAdmin{
+		env:              s.env,
+		trust:            s.trust,
+		roster:           s.roster,
+		cluster:          s.cluster,
+		health:           s.health,
+		plainConnections: s.plainConnections,
+		wakeReconciler:   s.admin.wakeReconciler,
 	}
 }
 

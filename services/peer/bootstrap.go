@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/backoff"
@@ -23,69 +25,109 @@ import (
 	"nekoq/services/wire"
 )
 
+// formation takes a node from its start to a running Raft node. A node without Raft state first bootstraps a
+// cluster with its initial peers, or joins one.
+type formation struct {
+	env
+	dataDir     string
+	attached    *Attached
+	identity    *identity.Store
+	trust       *trust.Keeper
+	tasks       *taskGroup
+	roster      *roster
+	clocks      *clockSync
+	pinger      *pinger
+	hello       func(target string) handshake.Hello
+	dialAddress func(ctx context.Context, addr, id string, kind handshake.Kind) (net.Conn, handshake.Hello, error)
+	fail        func(error)
+	onFormed    func() // runs in a goroutine of its own
+
+	ctx          context.Context // ends with tasks.ctx, or earlier on drain
+	cancel       context.CancelFunc
+	done         chan struct{}          // closed when run returns
+	started      atomic.Bool            // run was started
+	formed       atomic.Bool            // Raft was started
+	bootstrapped atomic.Bool            // this process has created the cluster
+	waitReason   atomic.Pointer[string] // what run is waiting for
+}
+
+// start forms the cluster in the background.
+func (f *formation) start() {
+	started := f.tasks.spawn(f.run)
+	f.started.Store(started)
+}
+
 // checkDataDir checks that the identity file is consistent with the Raft state. A node that has lost
 // either must not vote, because it may have voted before.
-func (s *Service) checkDataDir() error {
-	id, hasState := s.identity.Get(), s.attached.Raft.HasState()
+func (f *formation) checkDataDir() error {
+	id, hasState := f.identity.Get(), f.attached.Raft.HasState()
 	switch {
-	case hasState && s.identity.Created():
+	case hasState && f.identity.Created():
 		return errs.New(errs.Corrupt,
 			"data directory %s has a Raft log but no %s; restore that file, or run `nekoq cluster remove %s` on a live node and rejoin with an empty data directory (`nekoq cluster invite`)",
-			s.deps.DataDir, identity.FileName, s.nodeID)
+			f.dataDir, identity.FileName, f.nodeID)
 	case !hasState && id.Phase == identity.Member:
 		return errs.New(errs.Corrupt,
 			"node %[1]s belonged to cluster %[2]s, but its Raft log is missing from %[3]s; restore the directory, or run `nekoq cluster remove %[1]s` on a live node and rejoin with an empty data directory (`nekoq cluster invite`)",
-			s.nodeID, id.ClusterID, s.deps.DataDir)
-	case !hasState && id.Phase == identity.New && len(s.cfg.Join) == 0 && len(s.roster.peers) == 0:
+			f.nodeID, id.ClusterID, f.dataDir)
+	case !hasState && id.Phase == identity.New && len(f.cfg.Join) == 0 && len(f.roster.peers) == 0:
 		return errs.New(errs.InvalidArgument,
 			"cluster.peers and cluster.join are both empty: the first start of an insecure node needs the list of initial nodes (peers = [\"%s=%s\", ...]) or the address of an existing node (join)",
-			s.nodeID, s.Address())
+			f.nodeID, f.hello("").Address)
 	}
-	return s.checkReplicaSetting()
+	return f.checkReplicaSetting()
 }
 
-// formCluster bootstraps or joins a cluster if necessary, and then starts Raft.
-func (s *Service) formCluster() {
-	defer close(s.formDone)
-	id := s.identity.Get()
+// run bootstraps or joins a cluster if necessary, and then starts Raft.
+func (f *formation) run() {
+	defer close(f.done)
+	id := f.identity.Get()
 	var err error
 
 	switch {
-	case s.attached.Raft.HasState():
-		err = s.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
-	case len(s.cfg.Join) > 0 && !s.trust.Secured():
-		err = s.join()
+	case f.attached.Raft.HasState():
+		err = f.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
+	case len(f.cfg.Join) > 0 && !f.trust.Secured():
+		err = f.join()
 	case id.Phase == identity.Joining:
 		// The node was already admitted, with a join token or through cluster.join. The leader will contact it.
-		s.tasks.spawn(s.announce)
+		f.tasks.spawn(f.announce)
 	default:
-		err = s.firstStart()
+		err = f.firstStart()
 	}
 
-	if s.formCtx.Err() != nil {
+	if f.ctx.Err() != nil {
 		return
 	}
 	if err == nil {
-		err = s.attached.Raft.Start()
+		err = f.attached.Raft.Start()
 	}
 	if err != nil {
 		reason := err.Error()
-		s.waitReason.Store(&reason) // before fail, because the receiver of Failed may call Ready
-		s.fail(err)
+		f.waitReason.Store(&reason) // before fail, because the receiver of Failed may call Ready
+		f.fail(err)
 		return
 	}
 
-	s.clocks.compare()
-	s.formed.Store(true)
-	s.tasks.spawn(s.monitorLag)
+	f.clocks.compare()
+	f.formed.Store(true)
+	f.tasks.spawn(f.onFormed)
 }
 
 // setWaitReason sets the reason that Ready reports while the cluster forms, and logs it if it changed.
-func (s *Service) setWaitReason(format string, args ...any) {
+func (f *formation) setWaitReason(format string, args ...any) {
 	reason := fmt.Sprintf(format, args...)
-	if old := s.waitReason.Swap(&reason); old == nil || *old != reason {
-		s.log.Info(reason)
+	if old := f.waitReason.Swap(&reason); old == nil || *old != reason {
+		f.log.Info(reason)
 	}
+}
+
+// waitingFor explains why the cluster is not formed yet.
+func (f *formation) waitingFor() string {
+	if reason := f.waitReason.Load(); reason != nil {
+		return *reason
+	}
+	return "the cluster is being formed"
 }
 
 // probeResult summarizes the responses of the initial peers. This node counts as having responded.
@@ -98,44 +140,44 @@ type probeResult struct {
 // firstStart bootstraps the cluster, unless a node of cluster.peers reports that it already exists. It
 // waits for all peers to respond or, after bootstrap_wait, for a majority. Thus a node that has lost its
 // disk is rejected by any peer that remembers it, and an isolated node keeps waiting.
-func (s *Service) firstStart() error {
-	start := s.clock.Now()
+func (f *formation) firstStart() error {
+	start := f.clock.Now()
 	for {
-		p, err := s.probePeers()
+		p, err := f.probePeers()
 		if err != nil {
 			return err
 		}
 		if p.cluster != "" {
-			s.log.Info("the cluster already exists; this node is joining it", "cluster", p.cluster)
+			f.log.Info("the cluster already exists; this node is joining it", "cluster", p.cluster)
 			return nil
 		}
 
-		waited := s.clock.Now().Sub(start)
-		if len(p.unreachable) == 0 || (waited >= s.cfg.BootstrapWait && p.responded >= len(s.roster.peers)/2+1) {
-			return s.bootstrap()
+		waited := f.clock.Now().Sub(start)
+		if len(p.unreachable) == 0 || (waited >= f.cfg.BootstrapWait && p.responded >= len(f.roster.peers)/2+1) {
+			return f.bootstrap()
 		}
 
-		s.setWaitReason("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
-			strings.Join(p.unreachable, ", "), p.responded, len(s.roster.peers), s.cfg.BootstrapWait)
-		if !sleep.On(s.formCtx, s.clock, min(s.cfg.RedialMax, 200*time.Millisecond)) {
-			return s.formCtx.Err()
+		f.setWaitReason("first start: waiting for %s (have %d of %d nodes; a majority is enough after %s)",
+			strings.Join(p.unreachable, ", "), p.responded, len(f.roster.peers), f.cfg.BootstrapWait)
+		if !sleep.On(f.ctx, f.clock, min(f.cfg.RedialMax, 200*time.Millisecond)) {
+			return f.ctx.Err()
 		}
 	}
 }
 
 // probePeers pings all initial peers. It returns an error if a handshake is rejected permanently.
-func (s *Service) probePeers() (probeResult, error) {
+func (f *formation) probePeers() (probeResult, error) {
 	p := probeResult{responded: 1}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var fatal error
 
-	for _, peer := range s.roster.peers {
-		if peer.ID == s.nodeID {
+	for _, peer := range f.roster.peers {
+		if peer.ID == f.nodeID {
 			continue
 		}
 		wg.Go(func() {
-			r, err := s.pinger.ping(s.formCtx, peer.ID)
+			r, err := f.pinger.ping(f.ctx, peer.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			rejection, permanent := asRejection(err)
@@ -154,8 +196,8 @@ func (s *Service) probePeers() (probeResult, error) {
 	}
 
 	wg.Wait()
-	if s.formCtx.Err() != nil {
-		return p, s.formCtx.Err()
+	if f.ctx.Err() != nil {
+		return p, f.ctx.Err()
 	}
 	return p, fatal
 }
@@ -166,22 +208,22 @@ func asRejection(err error) (*handshake.RejectedError, bool) {
 	return r, ok && r.Verdict.Reason != handshake.Busy
 }
 
-func (s *Service) bootstrap() error {
-	servers := make([]Server, len(s.roster.peers))
-	for i, p := range s.roster.peers {
+func (f *formation) bootstrap() error {
+	servers := make([]Server, len(f.roster.peers))
+	for i, p := range f.roster.peers {
 		servers[i] = Server{ID: p.ID, Addr: p.ID, Voter: true}
 	}
-	if err := s.attached.Raft.Bootstrap(servers); err != nil {
+	if err := f.attached.Raft.Bootstrap(servers); err != nil {
 		return err
 	}
 
-	s.bootstrapped.Store(true)
-	s.log.Info("bootstrapping the cluster", "nodes", peerIDs(s.roster.peers))
-	return s.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
+	f.bootstrapped.Store(true)
+	f.log.Info("bootstrapping the cluster", "nodes", peerIDs(f.roster.peers))
+	return f.identity.Update(func(i *identity.Identity) { i.Phase = identity.Member })
 }
 
 // Bootstrapped reports whether this process has created the cluster.
-func (s *Service) Bootstrapped() bool { return s.bootstrapped.Load() }
+func (s *Service) Bootstrapped() bool { return s.formation.bootstrapped.Load() }
 
 // joinRequest describes a node that asks to join an insecure cluster.
 type joinRequest struct {
@@ -204,56 +246,56 @@ type joinResponse struct {
 }
 
 // join tries the addresses of cluster.join in turn until this node is admitted or rejected permanently.
-func (s *Service) join() error {
-	retry := backoff.Backoff{Min: s.cfg.RedialMin, Max: s.cfg.RedialMax}
+func (f *formation) join() error {
+	retry := backoff.Backoff{Min: f.cfg.RedialMin, Max: f.cfg.RedialMax}
 	for {
 		var lastErr error
-		for _, addr := range s.cfg.Join {
-			resp, err := s.joinAt(addr)
+		for _, addr := range f.cfg.Join {
+			resp, err := f.joinAt(addr)
 			if err == nil {
-				return s.saveAdmission(resp)
+				return f.saveAdmission(resp)
 			}
-			if s.formCtx.Err() != nil {
-				return s.formCtx.Err()
+			if f.ctx.Err() != nil {
+				return f.ctx.Err()
 			}
 			if _, permanent := asRejection(err); permanent || (!errs.From(err).
 				Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond)) {
-				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", s.nodeID, addr, errs.From(err).Message).Wrap(err)
+				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", f.nodeID, addr, errs.From(err).Message).Wrap(err)
 			}
 			lastErr = fmt.Errorf("%s: %w", addr, err)
 		}
 
-		s.setWaitReason("joining: no node in cluster.join has admitted this node yet: %v", lastErr)
-		if !sleep.On(s.formCtx, s.clock, retry.Next()) {
-			return s.formCtx.Err()
+		f.setWaitReason("joining: no node in cluster.join has admitted this node yet: %v", lastErr)
+		if !sleep.On(f.ctx, f.clock, retry.Next()) {
+			return f.ctx.Err()
 		}
 	}
 }
 
 // joinAt sends a join request to the member at addr.
-func (s *Service) joinAt(addr string) (joinResponse, error) {
+func (f *formation) joinAt(addr string) (joinResponse, error) {
 	// The member may have to find the leader first, which takes an election at worst.
-	ctx, cancel := context.WithTimeout(s.formCtx, s.cfg.DialTimeout+s.cfg.HandshakeTimeout+4*s.cfg.CallTimeout)
+	ctx, cancel := context.WithTimeout(f.ctx, f.cfg.DialTimeout+f.cfg.HandshakeTimeout+4*f.cfg.CallTimeout)
 	defer cancel()
 	var out joinResponse
 
-	c, member, err := s.dialAddress(ctx, addr, "", handshake.Guest)
+	c, member, err := f.dialAddress(ctx, addr, "", handshake.Guest)
 	if err != nil {
 		return out, err
 	}
-	conn, err := wire.NewConn(ctx, c, wire.Options{Agent: "nekoq-node " + s.nodeID, Limits: s.cfg.wireLimits()})
+	conn, err := wire.NewConn(ctx, c, wire.Options{Agent: "nekoq-node " + f.nodeID, Limits: f.cfg.wireLimits()})
 	if err != nil {
 		return out, err
 	}
 	defer conn.Close()
-	if s.cfg.Replica && member.Version < clusterversion.ReadReplicas { // it would admit a voter
+	if f.cfg.Replica && member.Version < clusterversion.ReadReplicas { // it would admit a voter
 		return out, errReplicasTooNew(member.Version)
 	}
 
-	h := s.hello("")
+	h := f.hello("")
 	req, err := json.Marshal(joinRequest{
 		ID: h.NodeID, Incarnation: h.Incarnation.String(), Address: h.Address, HTTP: h.HTTP, Native: h.Native,
-		Version: h.Version, Software: h.Software, Token: s.cfg.JoinToken, Replica: s.cfg.Replica,
+		Version: h.Version, Software: h.Software, Token: f.cfg.JoinToken, Replica: f.cfg.Replica,
 	})
 	if err != nil {
 		return out, errs.New(errs.Internal, "the join request cannot be encoded").Wrap(err)
@@ -270,18 +312,18 @@ func (s *Service) joinAt(addr string) (joinResponse, error) {
 }
 
 // saveAdmission records the cluster ID and the members. It must run before Raft starts and other nodes connect.
-func (s *Service) saveAdmission(resp joinResponse) error {
-	s.log.Info("this node has joined the cluster", "cluster", resp.ClusterID, "revision", resp.Joined)
+func (f *formation) saveAdmission(resp joinResponse) error {
+	f.log.Info("this node has joined the cluster", "cluster", resp.ClusterID, "revision", resp.Joined)
 	for _, m := range resp.Members {
-		if m.ID != s.nodeID {
-			s.roster.learnAddress(m.ID, m.Address)
+		if m.ID != f.nodeID {
+			f.roster.learnAddress(m.ID, m.Address)
 		}
 	}
-	s.roster.selfIsReplica.Store(resp.Replica)
-	return s.identity.Update(func(i *identity.Identity) {
+	f.roster.selfIsReplica.Store(resp.Replica)
+	return f.identity.Update(func(i *identity.Identity) {
 		i.ClusterID, i.Joined, i.Phase, i.JoinedAsReplica = resp.ClusterID, resp.Joined, identity.Joining, resp.Replica
 		for _, m := range resp.Members {
-			if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != s.nodeID {
+			if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != f.nodeID {
 				i.Peers[m.ID] = m.Incarnation
 			}
 		}
@@ -291,7 +333,7 @@ func (s *Service) saveAdmission(resp joinResponse) error {
 // forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
 // request, and forwards it to the leader.
 func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if s.attached.Replica == nil || !s.formed.Load() || (req.Replica && s.ClusterID() == "") { // a new cluster gets its version before its ID
+	if s.attached.Replica == nil || !s.formation.formed.Load() || (req.Replica && s.ClusterID() == "") { // a new cluster gets its version before its ID
 		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	if err := s.checkJoinToken(req.Token); err != nil {

@@ -17,7 +17,7 @@ import (
 func (s *Service) LearnTime(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	if s.attached.Raft.HasState() && s.checkDataDir() == nil && s.listen() == nil { // Start returns these errors
+	if s.attached.Raft.HasState() && s.formation.checkDataDir() == nil && s.listen() == nil { // Start returns these errors
 		s.pinger.collectReports(ctx, s.roster.refresh())
 	}
 }

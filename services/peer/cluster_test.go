@@ -432,7 +432,7 @@ func TestInterruptedJoin(t *testing.T) {
 		g.heldAtStart = true
 		n4 := g.start(setup{id: "n4", ln: listener(t), cfg: cfg})
 		eventually(t, func() string {
-			if p := n4.svc.identity.Get().Phase; p != identity.Joining || !n4.svc.formed.Load() {
+			if p := n4.svc.identity.Get().Phase; p != identity.Joining || !n4.svc.formation.formed.Load() {
 				return string(p)
 			}
 			return ""

@@ -38,12 +38,12 @@ func (s *Service) IsBehind() bool { return s.roster.selfIsReplica.Load() && !s.c
 // index that the leader sends never exceeds the entries that came with it.
 func (s *Service) monitorLag() {
 	for s.roster.selfIsReplica.Load() {
-		ctx, cancel := context.WithTimeout(s.formCtx, s.cfg.DeadAfter)
+		ctx, cancel := context.WithTimeout(s.formation.ctx, s.cfg.DeadAfter)
 		_, err := replica.Read(ctx, s.attached.Replica, replica.Recent, (*state.View).Index)
 		cancel()
 
 		s.caughtUp.Store(err == nil)
-		if !sleep.On(s.formCtx, s.clock, s.cfg.PingInterval) {
+		if !sleep.On(s.formation.ctx, s.clock, s.cfg.PingInterval) {
 			return
 		}
 	}
@@ -51,15 +51,15 @@ func (s *Service) monitorLag() {
 
 // checkReplicaSetting rejects cluster.replica unless this node has joined as a read replica, or is about to.
 // A promoted node may keep the setting, since the quorum may depend on its next start.
-func (s *Service) checkReplicaSetting() error {
-	id := s.identity.Get()
-	asksToJoin := id.Phase == identity.New && !s.attached.Raft.HasState() && len(s.cfg.Join) > 0 && !s.trust.Secured()
-	if !s.cfg.Replica || id.JoinedAsReplica || asksToJoin {
+func (f *formation) checkReplicaSetting() error {
+	id := f.identity.Get()
+	asksToJoin := id.Phase == identity.New && !f.attached.Raft.HasState() && len(f.cfg.Join) > 0 && !f.trust.Secured()
+	if !f.cfg.Replica || id.JoinedAsReplica || asksToJoin {
 		return nil
 	}
 	return errs.New(errs.InvalidArgument,
 		"cluster.replica: node %[1]s entered its cluster as a voter, and cannot become a read replica. Remove the setting, "+
-			"or run `nekoq cluster remove %[1]s` and rejoin with an empty data directory (`nekoq cluster invite --replica`)", s.nodeID)
+			"or run `nekoq cluster remove %[1]s` and rejoin with an empty data directory (`nekoq cluster invite --replica`)", f.nodeID)
 }
 
 // CheckReplicasSupported returns version_too_old until all nodes support read replicas. It must precede a request

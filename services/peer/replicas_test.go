@@ -114,7 +114,7 @@ func TestReplicaWithAnOldBinaryStops(t *testing.T) {
 		n1 := g.soleVoter(0)
 		g.heldAtStart = true // it never sees the cluster's version
 		r := g.startReplica("r1", n1)
-		wait.For(t, "the replica has joined", r.svc.formed.Load)
+		wait.For(t, "the replica has joined", r.svc.formation.formed.Load)
 
 		r, err := r.startAgain(slowConfig(), SupportedVersion-1)
 		require.NoError(t, err)

@@ -50,7 +50,7 @@ func (s *Service) handshakeCheck(certPeer *trust.Peer) handshake.CheckFunc {
 // confirmed. It returns false if the read fails; the caller then accepts the new member, which may be the
 // only node to catch up from.
 func (s *Service) confirmMembers() bool {
-	if s.attached.Replica == nil || !s.formed.Load() {
+	if s.attached.Replica == nil || !s.formation.formed.Load() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(s.tasks.ctx, min(s.cfg.CallTimeout, time.Second))
@@ -161,9 +161,9 @@ func (p *linkPool) drainAndClose(c *wire.Conn) {
 
 // announce connects once to each address of cluster.join, so that those members reset their backoff for
 // dialling this new node.
-func (s *Service) announce() {
-	for _, address := range s.cfg.Join {
-		if c, _, err := s.dialAddress(s.formCtx, address, "", handshake.Calls); err == nil {
+func (f *formation) announce() {
+	for _, address := range f.cfg.Join {
+		if c, _, err := f.dialAddress(f.ctx, address, "", handshake.Calls); err == nil {
 			c.Close()
 		}
 	}

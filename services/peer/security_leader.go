@@ -158,7 +158,7 @@ func mayPromote(initialVoters, voters, ready int) bool {
 
 // admitByToken forwards the request of a node with a join token to the leader.
 func (s *Service) admitByToken(ctx context.Context, req *trust.Ask) (*trust.Grant, error) {
-	if s.attached.Replica == nil || !s.formed.Load() {
+	if s.attached.Replica == nil || !s.formation.formed.Load() {
 		return nil, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
 	}
 	out, _, err := onLeader(ctx, s.cluster, methodAdmit, *req, s.admitAsLeader)

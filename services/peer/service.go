@@ -52,29 +52,23 @@ type Service struct {
 	routes       connSet     // connections of other services that use RouteTLS
 	caughtUp     atomic.Bool // set by monitorLag
 
-	attached     Attached
-	started      atomic.Bool // formCluster was started
-	formed       atomic.Bool
-	bootstrapped atomic.Bool
-	formCtx      context.Context // ends with ctx, or earlier on Drain
-	cancelForm   context.CancelFunc
-	formDone     chan struct{}
-	waitReason   atomic.Pointer[string] // what formCluster is waiting for
+	attached Attached
 
 	failed chan error
 
 	// The parts, each of which is built on earlier ones.
-	roster   *roster
-	links    *linkPool
-	cluster  *clusterClient
-	health   *health
-	clocks   *clockSync
-	pinger   *pinger
-	monitor  *leaderMonitor
-	hashes   *hashChecker
-	upgrader *upgrader
-	admin    *memberAdmin
-	security *securityAdmin
+	roster    *roster
+	links     *linkPool
+	cluster   *clusterClient
+	health    *health
+	clocks    *clockSync
+	pinger    *pinger
+	monitor   *leaderMonitor
+	hashes    *hashChecker
+	upgrader  *upgrader
+	admin     *memberAdmin
+	security  *securityAdmin
+	formation *formation
 }
 
 // New opens or creates the node's identity and returns a Service that is not started yet.
@@ -129,8 +123,6 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	}
 	s.assemble()
 
-	s.formCtx, s.cancelForm = context.WithCancel(s.tasks.ctx)
-	s.formDone = make(chan struct{})
 	asksToBeReplica := cfg.Replica && id.Get().Phase == identity.New
 	s.roster.selfIsReplica.Store(asksToBeReplica || id.Get().JoinedAsReplica)
 	s.metrics.register(deps.Metrics, s.roster, s.health, s.clocks)
@@ -210,6 +202,26 @@ func (s *Service) assemble() {
 		plainConnections: s.plainConnections,
 		wakeReconciler:   s.admin.wakeReconciler,
 	}
+
+	formCtx, cancelForm := context.WithCancel(s.tasks.ctx)
+	s.formation = &formation{
+		env:         s.env,
+		dataDir:     s.deps.DataDir,
+		attached:    &s.attached,
+		identity:    s.identity,
+		trust:       s.trust,
+		tasks:       s.tasks,
+		roster:      s.roster,
+		clocks:      s.clocks,
+		pinger:      s.pinger,
+		hello:       s.hello,
+		dialAddress: s.dialAddress,
+		fail:        s.fail,
+		onFormed:    s.monitorLag,
+		ctx:         formCtx,
+		cancel:      cancelForm,
+		done:        make(chan struct{}),
+	}
 }
 
 // Mux returns the router for peer calls. Register handlers before Start.
@@ -244,7 +256,7 @@ func (s *Service) Start(context.Context) error {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)
 	}
-	if err := s.checkDataDir(); err != nil {
+	if err := s.formation.checkDataDir(); err != nil {
 		return err
 	}
 
@@ -259,7 +271,7 @@ func (s *Service) Start(context.Context) error {
 
 	s.initServers()
 	s.tasks.spawn(s.acceptLoop)
-	s.started.Store(s.tasks.spawn(s.formCluster))
+	s.formation.start()
 	s.tasks.spawn(s.pingLoop)
 	s.tasks.spawn(func() { s.stampLoop(renewed) })
 
@@ -282,11 +294,16 @@ func (s *Service) fail(err error) {
 // Drain cancels cluster formation and waits for it to end, so that it cannot start Raft any more. Call
 // Drain before stopping the Raft node, and Stop afterwards.
 func (s *Service) Drain(ctx context.Context) error {
-	s.cancelForm()
-	if !s.started.Load() {
+	return s.formation.drain(ctx)
+}
+
+// drain implements Service.Drain.
+func (f *formation) drain(ctx context.Context) error {
+	f.cancel()
+	if !f.started.Load() {
 		return nil
 	}
-	if !wake.Wait(ctx, s.formDone) {
+	if !wake.Wait(ctx, f.done) {
 		return errs.From(ctx.Err())
 	}
 	return nil
@@ -387,7 +404,7 @@ func (s *Service) hello(target string) handshake.Hello {
 	return handshake.Hello{
 		Protocol: handshake.Protocol, ClusterID: cluster, NodeID: s.nodeID, Incarnation: s.identity.Incarnation(),
 		Address: s.Address(), HTTP: s.deps.HTTP, Native: s.deps.Native, Version: s.deps.Version, Software: s.deps.Software,
-		Joined: id.Joined, Stamps: id.Stamps, Formed: s.formed.Load(), Peers: peerIDs(s.roster.peers), Target: target,
+		Joined: id.Joined, Stamps: id.Stamps, Formed: s.formation.formed.Load(), Peers: peerIDs(s.roster.peers), Target: target,
 		Key: s.trust.Key(),
 	}
 }
@@ -596,7 +613,7 @@ func (s *Service) newPeerChecker() *peerChecker {
 		table:   s.roster.refresh(),
 		pinned:  s.identity.Pinned,
 		static:  s.roster.staticPeers,
-		joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formed.Load(),
+		joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formation.formed.Load(),
 	}
 }
 
@@ -609,7 +626,7 @@ func (s *Service) recordPeer(kind handshake.Kind, h handshake.Hello) error {
 	}
 	s.roster.learnAddress(h.NodeID, h.Address)
 	s.health.recordHello(h)
-	if kind != handshake.Raft && !s.formed.Load() && !h.Formed {
+	if kind != handshake.Raft && !s.formation.formed.Load() && !h.Formed {
 		return nil // no votes were cast yet, so its data directory may still be replaced
 	}
 
@@ -649,11 +666,8 @@ func (s *Service) notReadyReason() string {
 	if r := s.hashes.reports.divergenceReason(s.nodeID); r != "" {
 		return r
 	}
-	if !s.formed.Load() {
-		if p := s.waitReason.Load(); p != nil {
-			return *p
-		}
-		return "the cluster is being formed"
+	if !s.formation.formed.Load() {
+		return s.formation.waitingFor()
 	}
 	if leader, _ := s.attached.Replica.Leader(); leader == "" {
 		if r := s.health.rejectionMessage(); r != "" {

@@ -17,7 +17,9 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
+	"nekoq/services/peer/internal/identity"
 	"nekoq/services/peer/internal/table"
+	"nekoq/services/peer/trust"
 	"nekoq/services/replica"
 )
 
@@ -38,7 +40,21 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	wg.Go(func() { s.monitor.watchDisk(ctx) })
 	wg.Go(func() { s.monitor.watchClock(ctx) })
 
-	r := reconciler{Service: s, caughtUpSince: map[string]time.Time{}}
+	r := reconciler{
+		env:           s.env,
+		attached:      &s.attached,
+		identity:      s.identity,
+		trust:         s.trust,
+		roster:        s.roster,
+		cluster:       s.cluster,
+		health:        s.health,
+		upgrader:      s.upgrader,
+		admin:         s.admin,
+		security:      s.security,
+		hello:         s.hello,
+		firstStart:    s.deps.FirstStart,
+		caughtUpSince: map[string]time.Time{},
+	}
 	loop := leader.Loop{Clock: s.clock, Interval: min(s.cfg.PingInterval, 200*time.Millisecond), Signal: s.admin.reconcileSignal}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
 		if err := r.reconcile(ctx); err != nil && ctx.Err() == nil && s.logLimit.allow("round "+err.Error()) {
@@ -53,7 +69,19 @@ func (a *memberAdmin) wakeReconciler() { a.reconcileSignal.Notify() }
 
 // reconciler holds the state of the membership loop for one term of leadership.
 type reconciler struct {
-	*Service
+	env
+	attached   *Attached
+	identity   *identity.Store
+	trust      *trust.Keeper
+	roster     *roster
+	cluster    *clusterClient
+	health     *health
+	upgrader   *upgrader
+	admin      *memberAdmin
+	security   *securityAdmin
+	hello      func(target string) handshake.Hello
+	firstStart func(context.Context, *trust.FirstStart) error // may be nil
+
 	caughtUpSince    map[string]time.Time // by ID of the joining node
 	trustInitialized bool                 // initTrust has succeeded
 }

@@ -86,8 +86,8 @@ func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error 
 		}
 	}
 
-	if r.deps.FirstStart != nil {
-		if err := r.deps.FirstStart(ctx, first); err != nil {
+	if r.firstStart != nil {
+		if err := r.firstStart(ctx, first); err != nil {
 			return fmt.Errorf("creating user root for the new cluster: %w", err)
 		}
 	}

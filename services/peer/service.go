@@ -35,26 +35,26 @@ func Register(reg *state.Registry) { table.Register(reg) }
 // Service runs a node's node-to-node port and manages its cluster membership.
 type Service struct {
 	env
-	tasks    *taskGroup
 	deps     Deps
+	attached Attached
 	identity *identity.Store
+	trust    *trust.Keeper
+	tasks    *taskGroup
+	failed   chan error
 
+	// The port and its connections.
+	ln                        net.Listener
+	raftLn                    *handoff.Listener
 	mux, guestMux             *wire.Mux
 	memberServer, guestServer *wire.Server
-	raftLn                    *handoff.Listener
-	ln                        net.Listener
+	certNumbers               certNumbers
+	unidentified              unidentifiedConns
+	conns                     connSet
+	routes                    connSet // connections of other services that use RouteTLS
 
-	trust        *trust.Keeper
-	certNumbers  certNumbers
-	unidentified unidentifiedConns
-	flushedAt    atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
-	conns        connSet
-	routes       connSet     // connections of other services that use RouteTLS
-	caughtUp     atomic.Bool // set by monitorLag
-
-	attached Attached
-
-	failed chan error
+	// This node's progress as a non-voter.
+	flushedAt atomic.Uint64 // Store.Written at the last flush by flushWhileJoining
+	caughtUp  atomic.Bool   // set by monitorLag
 
 	// The parts, each of which is built on earlier ones.
 	roster    *roster

@@ -1,9 +1,7 @@
 package peer
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,13 +9,9 @@ import (
 	"nekoq/internal/clustertime"
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
-	"nekoq/services/auth"
-	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/operation"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/table"
-	"nekoq/services/replica"
 )
 
 // memberAdmin serves, on the leader, the requests to remove a node, to promote one and to transfer leadership.
@@ -45,26 +39,6 @@ type removeRequest struct {
 type promoteRequest struct {
 	api.PromoteRequest
 	By caller `json:"by"`
-}
-
-// caller identifies the origin of a request, as log entries record it.
-type caller struct {
-	Actor   string `json:"actor"`
-	From    string `json:"from,omitempty"`
-	Request string `json:"request,omitempty"`
-}
-
-func callerOf(ctx context.Context) caller {
-	var cmd command.Command
-	auth.FromContext(ctx).Sign(&cmd)
-	return caller{cmd.Actor, cmd.From, cmd.Request}
-}
-
-// proposeAs proposes cmd on behalf of the caller c.
-func (cc *clusterClient) proposeAs(ctx context.Context, c caller, cmd command.Command) error {
-	cmd.Actor, cmd.From, cmd.Request = c.Actor, c.From, c.Request
-	_, err := cc.attached.Replica.Propose(replica.Essential(ctx), cmd)
-	return err
 }
 
 // Remove removes a node from the cluster and waits until that is complete. Unless req.Force is set, it
@@ -179,16 +153,6 @@ func (s *Service) Transfer(ctx context.Context, req api.TransferRequest) (api.Do
 	return out, err
 }
 
-// voters returns the IDs of the voters in the Raft configuration.
-func (r *roster) voters() (ids []string) {
-	for _, srv := range r.attached.Raft.Servers() {
-		if srv.Voter {
-			ids = append(ids, srv.ID)
-		}
-	}
-	return ids
-}
-
 func (a *memberAdmin) transferAsLeader(ctx context.Context, req api.TransferRequest) (api.Done, error) {
 	out := api.Done{LeaderID: a.nodeID}
 	if err := a.cluster.checkLeader(); err != nil {
@@ -270,161 +234,37 @@ func (a *memberAdmin) promoteAsLeader(ctx context.Context, req promoteRequest) (
 	return out, a.cluster.proposeAs(ctx, req.By, table.SetState(m.ID, m.Incarnation, table.Voter))
 }
 
-// Status returns the status of the cluster as this node sees it. It pings every member, and works without a quorum.
-func (s *Service) Status(ctx context.Context) (api.Cluster, error) {
-	if s.attached.Store == nil {
-		return api.Cluster{}, errs.New(errs.Unavailable, "the node is starting")
+// promoteToVoter makes a node a voter. It first flushes the member table to the state file: after a
+// crash, Raft knows its voters from the log at once, but their addresses would be replayed only after an
+// election, which needs them. A full disk does not block the promotion, because another voter may be the
+// remedy.
+func (a *memberAdmin) promoteToVoter(ctx context.Context, id string) error {
+	if err := a.attached.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
+		return err
 	}
-	snap := s.roster.refresh()
-	reports := s.pinger.collectReports(ctx, snap)
-
-	out := api.Cluster{ClusterID: snap.ClusterID, SeenFrom: s.nodeID, Version: snap.ClusterVersion}
-	out.LeaderID, out.Term = s.attached.Replica.Leader()
-	out.PendingVersion = s.upgrader.pendingVersion(snap)
-	out.Hashes = s.hashes.reports.last()
-	if r, ok := reports[out.LeaderID]; ok && r.Hashes != nil && (out.Hashes == nil || r.Hashes.At.After(out.Hashes.At)) {
-		out.Hashes = r.Hashes
-	}
-
-	var maxApplied uint64
-	for _, r := range reports {
-		maxApplied = max(maxApplied, r.AppliedIndex)
-	}
-
-	for _, m := range s.roster.list(snap) {
-		n := s.nodeStatus(m, reports[m.ID], out)
-		if n.AppliedIndex < maxApplied {
-			n.Lag = maxApplied - n.AppliedIndex
-		}
-		out.Nodes = append(out.Nodes, n)
-		if m.State == table.Voter || m.State == table.Leaving {
-			out.Quorum.Voters++
-			if n.Alive {
-				out.Quorum.Alive++
-			}
-		}
-	}
-	out.Quorum.Judge()
-	return out, nil
+	return a.attached.Raft.Promote(ctx, id)
 }
 
-// Members returns the members from the local state, without contacting other nodes. The result is at
-// least as recent as any view that was taken before the call.
-func (s *Service) Members() []api.Member {
-	snap := s.roster.refresh()
-	members := s.roster.list(snap)
-	out := make([]api.Member, len(members))
-	for i, m := range members {
-		out[i] = api.Member{ID: m.ID, Address: m.Address, Role: m.State.String(), Joined: m.Joined, Replaces: snap.RemovedID(m.ID)}
+// checkCaughtUp returns an error if a non-voter lags by more than catch_up_entries. The local index is
+// read before the ping, so that concurrent writes do not count as lag.
+func (a *memberAdmin) checkCaughtUp(ctx context.Context, id string) error {
+	advice := "it becomes a voter automatically once it has caught up"
+	if a.roster.isReplica(id) {
+		advice = "try again once it has caught up"
 	}
-	return out
+
+	applied, _ := a.attached.Store.Applied()
+	report, err := a.pinger.ping(ctx, id)
+	if err != nil {
+		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); %s", id, err, advice).Wrap(err)
+	}
+	if maxLag := uint64(a.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
+		return errs.New(errs.FailedPrecond,
+			"node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); %s",
+			id, report.AppliedIndex, applied, maxLag, advice)
+	}
+	return nil
 }
 
-// list returns the members, or the nodes of cluster.peers until the member table is initialized.
-func (r *roster) list(snap *table.Snapshot) []table.Member {
-	var out []table.Member
-	for _, id := range snap.Order {
-		out = append(out, snap.Members[id])
-	}
-	if snap.ClusterID == "" {
-		for _, p := range r.peers {
-			out = append(out, table.Member{ID: p.ID, Address: p.Address, State: table.Voter})
-		}
-	}
-	return out
-}
-
-// collectReports pings all members in parallel and returns their reports by node ID. The timeout is
-// short, so that a dead node does not delay the status.
-func (p *pinger) collectReports(ctx context.Context, snap *table.Snapshot) map[string]api.Report {
-	type result struct {
-		id string
-		r  api.Report
-		ok bool
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, min(p.cfg.CallTimeout, p.cfg.DialTimeout))
-	defer cancel()
-	members := p.roster.list(snap)
-	results := make(chan result, len(members))
-	for _, m := range members {
-		if m.ID == p.nodeID {
-			results <- result{m.ID, p.ownReport(), true}
-			continue
-		}
-		if !p.tasks.spawn(func() {
-			r, err := p.ping(ctx, m.ID)
-			results <- result{m.ID, r, err == nil}
-		}) {
-			results <- result{id: m.ID}
-		}
-	}
-
-	out := map[string]api.Report{}
-	for range members {
-		if res := <-results; res.ok {
-			out[res.id] = res.r
-		}
-	}
-	return out
-}
-
-// nodeStatus returns the status of member m. r is its report, which is zero if it did not respond.
-func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.Node {
-	n := api.Node{
-		ID: m.ID, Address: m.Address, HTTPAddress: m.HTTP, NativeAddress: m.Native, Role: m.State.String(),
-		Leader: m.ID == c.LeaderID, Version: m.Version, Software: m.Software, State: api.HashUnknown,
-	}
-
-	if !m.Incarnation.IsZero() {
-		n.Incarnation = m.Incarnation.String()
-	}
-	if c.Hashes != nil {
-		for _, h := range c.Hashes.Nodes {
-			if h.ID == m.ID {
-				n.State = h.Verdict
-			}
-		}
-	}
-
-	n.Alive = r.ID != ""
-	if at, ok := s.links.lastSeen(m.ID); ok {
-		n.LastSeen = new(s.time.Now().Add(at.Sub(s.clock.Now())))
-	}
-
-	if n.Alive {
-		n.Ready, n.Reason, n.AppliedIndex, n.Disk = r.Ready, r.Reason, r.AppliedIndex, r.Disk
-		n.ClockAhead = operation.Duration(s.clocks.offset(m.ID).Round(100 * time.Millisecond))
-		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
-			n.Reason = n.Disk.Reason
-		}
-		n.Reason = cmp.Or(n.Reason, s.promotionDelayReason(n))
-	} else {
-		n.Reason = s.health.unreachableReason(m, n)
-		if last := s.health.get(m.ID).report; last != nil {
-			n.AppliedIndex = last.AppliedIndex
-		}
-	}
-	return n
-}
-
-// promotionDelayReason explains why a ready node of a new cluster is not a voter yet (see mayPromote). It
-// returns "" for other nodes.
-func (s *Service) promotionDelayReason(n api.Node) string {
-	if initialVoters := s.roster.current().Trust.First; initialVoters > 0 && n.Ready && n.Role == table.Joining.String() {
-		return fmt.Sprintf("becomes a voter together with the next node while the cluster grows to its first %d, because two voters are less available than one",
-			initialVoters)
-	}
-	return ""
-}
-
-// unreachableReason explains why a node does not respond.
-func (h *health) unreachableReason(m table.Member, n api.Node) string {
-	if v := h.get(m.ID).rejection; v != nil {
-		return v.Message
-	}
-	if n.LastSeen == nil {
-		return fmt.Sprintf("node %s has not been seen since this node started", m.ID)
-	}
-	return fmt.Sprintf("node %s is not responding", m.ID)
-}
+// wakeReconciler makes the leader reconcile the membership at once.
+func (a *memberAdmin) wakeReconciler() { a.reconcileSignal.Notify() }

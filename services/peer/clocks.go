@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"nekoq/internal/clustertime"
-	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/services/peer/api"
 )
@@ -71,16 +70,4 @@ func (c *clockSync) compare() {
 	}
 	defer view.Release()
 	c.ownIsWrong.Store(c.time.Agree(machines, inUse, len(voters)/2+1, time.Unix(0, view.Time()), c.cfg.PingInterval*3/2))
-}
-
-// watchClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
-func (m *leaderMonitor) watchClock(ctx context.Context) {
-	for applied := uint64(0); sleep.On(ctx, m.clock, m.cfg.PingInterval); applied, _ = m.attached.Store.Applied() {
-		if id, _ := m.successor(applied); id != "" && m.clocks.ownIsWrong.Load() { // the voters' reports are up to one interval old
-			m.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
-			if m.attached.Raft.TransferLeadership(ctx, id) != nil {
-				sleep.On(ctx, m.clock, diskTransferRetryDelay)
-			}
-		}
-	}
 }

@@ -1,7 +1,5 @@
 package peer
 
-import "slices"
-
 // NativeAddresses returns the sorted client-port addresses with which clients discover other nodes: on a read
 // replica those of the read replicas, and otherwise those of the voters.
 func (s *Service) NativeAddresses() []string {
@@ -10,17 +8,6 @@ func (s *Service) NativeAddresses() []string {
 
 // VoterAddresses returns the sorted client-port addresses of all members but the read replicas.
 func (s *Service) VoterAddresses() []string { return s.roster.nativeAddresses(false /* ofReplicas */) }
-
-func (r *roster) nativeAddresses(ofReplicas bool) []string {
-	var out []string
-	for _, m := range r.current().Members {
-		if m.Native != "" && r.isReplica(m.ID) == ofReplicas {
-			out = append(out, m.Native)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
 
 // LeaderNative returns the ID and the client-port address of the leader, as far as this node knows. Both
 // may be empty.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 
-	"nekoq/internal/sleep"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/wire"
@@ -74,85 +73,4 @@ func jsonHandler[In, Out any](f func(context.Context, In) (Out, error)) wire.Una
 		}
 		return append(dst, b...), nil
 	}
-}
-
-// clusterClient sends this package's requests to the cluster: to one node (callJSON), to whichever node leads
-// (onLeader), or to the log (propose).
-type clusterClient struct {
-	env
-	attached *Attached
-	roster   *roster
-	call     func(ctx context.Context, nodeID string, m wire.Method, req []byte) ([]byte, error)
-}
-
-// callJSON calls a jsonHandler on another node, with call_timeout as the timeout.
-func callJSON[In, Out any](ctx context.Context, cc *clusterClient, node string, m wire.Method, in In) (out Out, err error) {
-	req, err := json.Marshal(in)
-	if err != nil {
-		return out, errs.New(errs.Internal, "the peer call cannot be encoded").Wrap(err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, cc.cfg.CallTimeout)
-	defer cancel()
-	b, err := cc.call(ctx, node, m, req)
-	if err != nil {
-		return out, err
-	}
-	if err := json.Unmarshal(b, &out); err != nil {
-		return out, errs.New(errs.ProtocolViolation, "the response of node %s cannot be decoded", node).Wrap(err)
-	}
-	return out, nil
-}
-
-// onLeader runs a request on the leader: it calls local if this node is the leader, and method m on the
-// leader otherwise. It retries across leader changes until ctx ends. maybeApplied is true if an attempt
-// had an unknown outcome.
-func onLeader[In, Out any](
-	ctx context.Context, cc *clusterClient, m wire.Method, in In, local func(context.Context, In) (Out, error),
-) (out Out, maybeApplied bool, err error) {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 4*cc.cfg.CallTimeout)
-		defer cancel()
-	}
-
-	for {
-		leader, _ := cc.attached.Replica.Leader()
-		switch leader {
-		case "":
-			err = errs.New(errs.NoLeader, "the cluster has no leader")
-		case cc.nodeID:
-			out, err = local(ctx, in)
-		default:
-			out, err = callJSON[In, Out](ctx, cc, leader, m, in)
-		}
-
-		if _, permanent := asRejection(err); permanent {
-			return out, maybeApplied, err
-		}
-		switch errs.CodeOf(err) {
-		case errs.NoLeader, errs.Unavailable, errs.ShuttingDown:
-		case errs.OutcomeUnknown:
-			maybeApplied = true
-		default:
-			return out, maybeApplied, err
-		}
-
-		if reason := cc.roster.removedReason.Load(); reason != nil { // no node accepts this node's calls any more
-			if !maybeApplied {
-				err = errs.New(errs.Unavailable, "%s", *reason)
-			}
-			return out, maybeApplied, err
-		}
-		if !sleep.On(ctx, cc.clock, cc.cfg.RedialMin) {
-			return out, maybeApplied, err
-		}
-	}
-}
-
-// checkLeader returns NoLeader unless this node is the leader. Every leader-only handler calls it.
-func (cc *clusterClient) checkLeader() error {
-	if cc.attached.Replica == nil || !cc.attached.Replica.IsLeader() {
-		return errs.New(errs.NoLeader, "node %s is not the leader", cc.nodeID)
-	}
-	return nil
 }

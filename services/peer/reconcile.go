@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -13,14 +14,13 @@ import (
 
 	"nekoq/internal/leader"
 	"nekoq/internal/sleep"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/peer/api"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/peer/trust"
-	"nekoq/services/replica"
+	"nekoq/services/record"
 )
 
 // runLeader runs while this node is the leader. It reconciles the member table with the Raft
@@ -64,9 +64,6 @@ func (s *Service) runLeader(ctx context.Context, _ uint64) {
 	})
 }
 
-// wakeReconciler makes the leader reconcile the membership at once.
-func (a *memberAdmin) wakeReconciler() { a.reconcileSignal.Notify() }
-
 // reconciler holds the state of the membership loop for one term of leadership.
 type reconciler struct {
 	env
@@ -84,15 +81,6 @@ type reconciler struct {
 
 	caughtUpSince    map[string]time.Time // by ID of the joining node
 	trustInitialized bool                 // initTrust has succeeded
-}
-
-// propose submits cmd as an essential command, with this node as the actor.
-func (cc *clusterClient) propose(ctx context.Context, cmd command.Command) error {
-	cmd.Actor = "peer:" + cc.nodeID
-	ctx, cancel := context.WithTimeout(replica.Essential(ctx), cc.cfg.CallTimeout)
-	defer cancel()
-	_, err := cc.attached.Replica.Propose(ctx, cmd)
-	return err
 }
 
 // reconcile runs one round, which advances each member in turn. An error with one member does not block the others.
@@ -263,17 +251,6 @@ func (r *reconciler) advanceMember(ctx context.Context, m table.Member, srv Serv
 	return nil
 }
 
-// promoteToVoter makes a node a voter. It first flushes the member table to the state file: after a
-// crash, Raft knows its voters from the log at once, but their addresses would be replayed only after an
-// election, which needs them. A full disk does not block the promotion, because another voter may be the
-// remedy.
-func (a *memberAdmin) promoteToVoter(ctx context.Context, id string) error {
-	if err := a.attached.Store.Flush(ctx); err != nil && !errs.Has(err, errs.StorageFull) {
-		return err
-	}
-	return a.attached.Raft.Promote(ctx, id)
-}
-
 // flushWhileJoining is a non-voter's counterpart of the flush in promoteToVoter, in case the leader
 // never comes back. It runs before the ping response from which the leader learns that the node has
 // caught up.
@@ -284,27 +261,6 @@ func (s *Service) flushWhileJoining(ctx context.Context) {
 	if at, _ := s.attached.Store.Written(peerTables...); at != s.flushedAt.Load() && s.attached.Store.Flush(ctx) == nil {
 		s.flushedAt.Store(at)
 	}
-}
-
-// checkCaughtUp returns an error if a non-voter lags by more than catch_up_entries. The local index is
-// read before the ping, so that concurrent writes do not count as lag.
-func (a *memberAdmin) checkCaughtUp(ctx context.Context, id string) error {
-	advice := "it becomes a voter automatically once it has caught up"
-	if a.roster.isReplica(id) {
-		advice = "try again once it has caught up"
-	}
-
-	applied, _ := a.attached.Store.Applied()
-	report, err := a.pinger.ping(ctx, id)
-	if err != nil {
-		return errs.New(errs.FailedPrecond, "the lag of node %s is unknown (%v); %s", id, err, advice).Wrap(err)
-	}
-	if maxLag := uint64(a.cfg.CatchUpEntries); report.AppliedIndex == 0 || applied > report.AppliedIndex+maxLag {
-		return errs.New(errs.FailedPrecond,
-			"node %s has applied %d of %d log entries, and the maximum lag is %d (cluster.catch_up_entries); %s",
-			id, report.AppliedIndex, applied, maxLag, advice)
-	}
-	return nil
 }
 
 // staysCaughtUp reports whether a joining node has been caught up for catch_up_hold.
@@ -320,4 +276,107 @@ func (r *reconciler) staysCaughtUp(ctx context.Context, id string) bool {
 		since = now
 	}
 	return now.Sub(since) >= r.cfg.CatchUpHold
+}
+
+// mayPromoteNow applies mayPromote to the current Raft configuration.
+func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
+	initialVoters := int(r.roster.refreshIfChanged().Trust.First)
+	if initialVoters == 0 {
+		return true
+	}
+	ready := 0
+	for _, srv := range r.attached.Raft.Servers() {
+		if !srv.Voter && !r.roster.isReplica(srv.ID) && r.staysCaughtUp(ctx, srv.ID) {
+			ready++
+		}
+	}
+	return mayPromote(initialVoters, len(r.roster.voters()), ready)
+}
+
+// mayPromote reports whether one of the ready (caught-up) nodes may become a voter. Two voters are less
+// available than one, and four less than three. So until a new cluster reaches initialVoters, nodes are
+// promoted in pairs.
+func mayPromote(initialVoters, voters, ready int) bool {
+	if voters+ready >= initialVoters {
+		return true
+	}
+	target := voters + ready
+	if target%2 == 0 {
+		target--
+	}
+	return voters < target
+}
+
+// advanceTrust proposes the next change of the trust configuration, if one is due: its initialization,
+// the next step of securing the cluster or of a rotation, the re-encryption of the CA keys, or the end of
+// the initial growth.
+func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) error {
+	if !r.trustInitialized {
+		if err := r.initTrust(ctx, snap); err != nil {
+			return err
+		}
+		r.trustInitialized = true
+		snap = r.roster.refresh()
+	}
+
+	next, changed, _ := trust.Next(snap.Trust, r.security.trustStatuses(snap), r.time.Now())
+	if t := snap.Trust; !changed && len(t.Authorities) > 0 && t.NextKey == "" && trust.SealingKey(r.trust.Keys()) == t.Key {
+		var err error
+		if next, changed, err = r.trust.Reseal(snap.ClusterID, t); err != nil {
+			return err
+		}
+	}
+	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && len(r.roster.voters()) >= int(initialVoters) {
+		next, changed = snap.Trust, true
+		next.First = 0
+	}
+	if !changed {
+		return nil
+	}
+
+	r.log.Info("the change of certificates or keys advanced to its next step",
+		"phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
+	if err := r.cluster.propose(ctx, table.SetTrust(next)); err != nil {
+		return err
+	}
+	r.roster.refresh()
+	return nil
+}
+
+// initTrust stores what `nekoq cluster init` wrote to the data directory in the replicated state:
+// invitations, the trust configuration and the root user. It is idempotent, because an earlier attempt
+// may have stored some of them.
+func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error {
+	first, err := r.trust.FirstStart()
+	if first == nil || err != nil {
+		return err
+	}
+
+	for _, b := range first.Invitations {
+		i, err := record.Decode[table.Invitation](b)
+		if err != nil {
+			return err
+		}
+		if _, known := snap.Invitations[i.ID]; known || i.Expires <= r.time.Now().UnixNano() {
+			continue
+		}
+		if err := r.cluster.propose(ctx, table.Invite(i)); err != nil {
+			return err
+		}
+	}
+
+	// This opens the cluster to joining nodes, so their invitations must be there by now.
+	if len(snap.Trust.Authorities) == 0 {
+		if err := r.cluster.propose(ctx, table.SetTrust(r.trust.Trust())); err != nil {
+			return err
+		}
+	}
+
+	if r.firstStart != nil {
+		if err := r.firstStart(ctx, first); err != nil {
+			return fmt.Errorf("creating user root for the new cluster: %w", err)
+		}
+	}
+
+	return r.trust.EndFirstStart()
 }

@@ -7,7 +7,6 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/services/errs"
-	"nekoq/services/peer/internal/identity"
 	"nekoq/services/peer/trust"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -21,14 +20,6 @@ const replicaGrace = 5 * time.Minute
 // IsReplica reports whether a member is a read replica. This node knows its own role before it has the log.
 func (s *Service) IsReplica(id string) bool {
 	return s.roster.isReplica(id)
-}
-
-// isReplica implements Service.IsReplica.
-func (r *roster) isReplica(id string) bool {
-	if id == r.nodeID {
-		return r.selfIsReplica.Load()
-	}
-	return r.current().Members[id].State.IsReplica()
 }
 
 // IsBehind reports whether this node is a read replica that has not caught up since it started, or lags by more than dead_after.
@@ -49,19 +40,6 @@ func (s *Service) monitorLag() {
 	}
 }
 
-// checkReplicaSetting rejects cluster.replica unless this node has joined as a read replica, or is about to.
-// A promoted node may keep the setting, since the quorum may depend on its next start.
-func (f *formation) checkReplicaSetting() error {
-	id := f.identity.Get()
-	asksToJoin := id.Phase == identity.New && !f.attached.Raft.HasState() && len(f.cfg.Join) > 0 && !f.trust.Secured()
-	if !f.cfg.Replica || id.JoinedAsReplica || asksToJoin {
-		return nil
-	}
-	return errs.New(errs.InvalidArgument,
-		"cluster.replica: node %[1]s entered its cluster as a voter, and cannot become a read replica. Remove the setting, "+
-			"or run `nekoq cluster remove %[1]s` and rejoin with an empty data directory (`nekoq cluster invite --replica`)", f.nodeID)
-}
-
 // CheckReplicasSupported returns version_too_old until all nodes support read replicas. It must precede a request
 // to the leader, because an older leader would ignore the role and admit a voter.
 func CheckReplicasSupported(ctx context.Context, r replica.Viewer) error {
@@ -74,12 +52,6 @@ func CheckReplicasSupported(ctx context.Context, r replica.Viewer) error {
 
 func errReplicasTooNew(version uint32) error {
 	return state.ErrVersionTooOld("read replicas", clusterversion.ReadReplicas, version)
-}
-
-// isAbsentReplica reports whether id is a read replica from which this node has not heard for replicaGrace.
-func (h *health) isAbsentReplica(id string) bool {
-	since := h.get(id).downSince
-	return h.roster.isReplica(id) && !since.IsZero() && h.clock.Now().Sub(since) > replicaGrace
 }
 
 // stopIfRotationMissed stops a read replica if dialErr shows that it shares no CA with the voter id any more.

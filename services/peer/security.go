@@ -20,7 +20,6 @@ import (
 	"nekoq/services/replica"
 	"nekoq/services/seal"
 	"nekoq/services/state"
-	"nekoq/services/wire"
 )
 
 // The identity in a node's hello is trusted only if there is no certificate: in an insecure cluster, and
@@ -133,42 +132,6 @@ func (s *Service) logTLSRejection(c net.Conn, err error) {
 	}
 }
 
-// serveJoin serves a new node that sends a join token.
-func (s *Service) serveJoin(c net.Conn) {
-	defer c.Close()
-	// The leader may have to be found first, which takes an election at worst.
-	timeout := s.cfg.HandshakeTimeout + 4*s.cfg.CallTimeout
-	ctx, cancel := context.WithTimeout(s.tasks.ctx, timeout)
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
-
-	err := trust.Serve(c, func(req *trust.Ask) (*trust.Grant, error) {
-		_ = c.SetDeadline(time.Now().Add(timeout))
-		return s.admitByToken(ctx, req)
-	})
-	if err != nil && s.logLimit.allow("join "+err.Error()) {
-		s.log.Warn("a node could not join", "from", c.RemoteAddr().String(), "error", err)
-	}
-}
-
-// drainAndClose closes c once its pending calls have ended, or after call_timeout.
-func (p *linkPool) drainAndClose(c *wire.Conn) {
-	deadline := p.clock.Now().Add(p.cfg.CallTimeout)
-	for c.Pending() > 0 && p.clock.Now().Before(deadline) && sleep.On(p.tasks.ctx, p.clock, p.cfg.RedialMin) {
-	}
-	c.Close()
-}
-
-// announce connects once to each address of cluster.join, so that those members reset their backoff for
-// dialling this new node.
-func (f *formation) announce() {
-	for _, address := range f.cfg.Join {
-		if c, _, err := f.dialAddress(f.ctx, address, "", handshake.Calls); err == nil {
-			c.Close()
-		}
-	}
-}
-
 // syncTrust applies the replicated trust configuration, fetches missing cluster keys and renews this
 // node's certificate. Failures are retried on the next tick of pingLoop.
 func (s *Service) syncTrust() {
@@ -241,18 +204,6 @@ func (s *Service) plainConnections() int {
 }
 
 func isPlain(r connInfo) bool { return r.Key.IsZero() && r.kind != handshake.Guest }
-
-// plain returns the links whose connection has no TLS.
-func (ls *linkSet) plain() (out []*link) {
-	ls.mu.RLock()
-	defer ls.mu.RUnlock()
-	for _, l := range ls.m {
-		if l.conn.Load() != nil && l.plain.Load() {
-			out = append(out, l)
-		}
-	}
-	return out
-}
 
 // closePlainConns closes plaintext connections, so that they are redialled with TLS. Calls in progress
 // finish on the old connections, and Raft retransmits what a closed stream loses. The nodes close their

@@ -3,8 +3,6 @@ package peer
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,83 +15,7 @@ import (
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/peer/trust"
 	"nekoq/services/pki"
-	"nekoq/services/record"
-	"nekoq/services/replica"
 )
-
-// advanceTrust proposes the next change of the trust configuration, if one is due: its initialization,
-// the next step of securing the cluster or of a rotation, the re-encryption of the CA keys, or the end of
-// the initial growth.
-func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) error {
-	if !r.trustInitialized {
-		if err := r.initTrust(ctx, snap); err != nil {
-			return err
-		}
-		r.trustInitialized = true
-		snap = r.roster.refresh()
-	}
-
-	next, changed, _ := trust.Next(snap.Trust, r.security.trustStatuses(snap), r.time.Now())
-	if t := snap.Trust; !changed && len(t.Authorities) > 0 && t.NextKey == "" && trust.SealingKey(r.trust.Keys()) == t.Key {
-		var err error
-		if next, changed, err = r.trust.Reseal(snap.ClusterID, t); err != nil {
-			return err
-		}
-	}
-	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && len(r.roster.voters()) >= int(initialVoters) {
-		next, changed = snap.Trust, true
-		next.First = 0
-	}
-	if !changed {
-		return nil
-	}
-
-	r.log.Info("the change of certificates or keys advanced to its next step",
-		"phase", next.Phase.String(), "authorities", len(next.Authorities), "signer", next.Signer.String()[:16])
-	if err := r.cluster.propose(ctx, table.SetTrust(next)); err != nil {
-		return err
-	}
-	r.roster.refresh()
-	return nil
-}
-
-// initTrust stores what `nekoq cluster init` wrote to the data directory in the replicated state:
-// invitations, the trust configuration and the root user. It is idempotent, because an earlier attempt
-// may have stored some of them.
-func (r *reconciler) initTrust(ctx context.Context, snap *table.Snapshot) error {
-	first, err := r.trust.FirstStart()
-	if first == nil || err != nil {
-		return err
-	}
-
-	for _, b := range first.Invitations {
-		i, err := record.Decode[table.Invitation](b)
-		if err != nil {
-			return err
-		}
-		if _, known := snap.Invitations[i.ID]; known || i.Expires <= r.time.Now().UnixNano() {
-			continue
-		}
-		if err := r.cluster.propose(ctx, table.Invite(i)); err != nil {
-			return err
-		}
-	}
-
-	// This opens the cluster to joining nodes, so their invitations must be there by now.
-	if len(snap.Trust.Authorities) == 0 {
-		if err := r.cluster.propose(ctx, table.SetTrust(r.trust.Trust())); err != nil {
-			return err
-		}
-	}
-
-	if r.firstStart != nil {
-		if err := r.firstStart(ctx, first); err != nil {
-			return fmt.Errorf("creating user root for the new cluster: %w", err)
-		}
-	}
-
-	return r.trust.EndFirstStart()
-}
 
 // securityAdmin serves, on the leader, the requests for join tokens and for changes of the CA or the cluster key.
 // It proposes the first step of a change, and the reconciler the later ones.
@@ -125,99 +47,6 @@ func (sa *securityAdmin) trustStatuses(snap *table.Snapshot) map[string]*api.Sta
 		}
 	}
 	return out
-}
-
-// mayPromoteNow applies mayPromote to the current Raft configuration.
-func (r *reconciler) mayPromoteNow(ctx context.Context) bool {
-	initialVoters := int(r.roster.refreshIfChanged().Trust.First)
-	if initialVoters == 0 {
-		return true
-	}
-	ready := 0
-	for _, srv := range r.attached.Raft.Servers() {
-		if !srv.Voter && !r.roster.isReplica(srv.ID) && r.staysCaughtUp(ctx, srv.ID) {
-			ready++
-		}
-	}
-	return mayPromote(initialVoters, len(r.roster.voters()), ready)
-}
-
-// mayPromote reports whether one of the ready (caught-up) nodes may become a voter. Two voters are less
-// available than one, and four less than three. So until a new cluster reaches initialVoters, nodes are
-// promoted in pairs.
-func mayPromote(initialVoters, voters, ready int) bool {
-	if voters+ready >= initialVoters {
-		return true
-	}
-	target := voters + ready
-	if target%2 == 0 {
-		target--
-	}
-	return voters < target
-}
-
-// admitByToken forwards the request of a node with a join token to the leader.
-func (s *Service) admitByToken(ctx context.Context, req *trust.Ask) (*trust.Grant, error) {
-	if s.attached.Replica == nil || !s.formation.formed.Load() {
-		return nil, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
-	}
-	out, _, err := onLeader(ctx, s.cluster, methodAdmit, *req, s.admitAsLeader)
-	if err != nil {
-		return nil, err
-	}
-	return &out, nil
-}
-
-// admitAsLeader redeems an invitation, adds the node to the member table, and returns what the node needs to start.
-func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.Grant, err error) {
-	snap, err := s.cluster.linearizableMembers(ctx)
-	if err != nil {
-		return out, err
-	}
-	if snap.Trust.Phase != table.Secure {
-		return out, errs.New(errs.Unavailable, "the cluster is still being secured and admits no nodes until that is complete")
-	}
-
-	// Check the token before proposing, so that unauthenticated input never reaches the Raft log.
-	var id [8]byte
-	copy(id[:], req.Invitation)
-	invitation := snap.Invitations[id]
-	m, err := req.Member(invitation.Node)
-	if err != nil {
-		return out, err
-	}
-	secret := pki.Pin(sha256.Sum256(req.Secret))
-	if err := invitation.Check(secret, m.Key, s.time.Now().UnixNano()); err != nil {
-		return out, err
-	}
-	if err := checkAddress("cluster.advertise", req.Address, false /* listen */); err != nil {
-		return out, err
-	}
-
-	if out.Joined, err = s.proposeJoin(ctx, table.Admit(id, secret, m), m); err != nil {
-		return out, err
-	}
-
-	s.admin.wakeReconciler()
-	snap = s.roster.refresh()
-	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
-	out.Members, out.Replica, out.Settings = knownMembers(snap), invitation.Replica, s.deps.JoinSettings
-	s.log.Info("a node was admitted to the cluster", "node", m.ID, "address", m.Address)
-	return out, nil
-}
-
-// linearizableMembers returns the member table with every change that completed before the call. It works
-// only on the leader.
-func (cc *clusterClient) linearizableMembers(ctx context.Context) (*table.Snapshot, error) {
-	if err := cc.checkLeader(); err != nil {
-		return nil, err
-	}
-	view, _, err := cc.attached.Replica.View(ctx, replica.Linearizable)
-	if err != nil {
-		return nil, err
-	}
-	view.Release()
-	return cc.roster.refresh(), nil
 }
 
 // inviteRequest and securityRequest add the caller to a request that is forwarded to the leader, which

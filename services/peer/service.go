@@ -6,21 +6,15 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"nekoq/internal/clustertime"
 	"nekoq/internal/handoff"
 	"nekoq/internal/leader"
-	"nekoq/internal/wake"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
 	"nekoq/services/errs"
-	"nekoq/services/peer/api"
-	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
 	"nekoq/services/peer/internal/table"
 	"nekoq/services/peer/trust"
@@ -297,18 +291,6 @@ func (s *Service) Drain(ctx context.Context) error {
 	return s.formation.drain(ctx)
 }
 
-// drain implements Service.Drain.
-func (f *formation) drain(ctx context.Context) error {
-	f.cancel()
-	if !f.started.Load() {
-		return nil
-	}
-	if !wake.Wait(ctx, f.done) {
-		return errs.From(ctx.Err())
-	}
-	return nil
-}
-
 // Stop closes the port and all connections, and waits for the background goroutines. Calls in progress
 // may run until ctx ends.
 func (s *Service) Stop(ctx context.Context) error {
@@ -334,45 +316,6 @@ func (s *Service) Stop(ctx context.Context) error {
 	return err
 }
 
-// taskGroup runs the background goroutines of a Service. It stops in three steps, between which the Service
-// closes its connections: close, cancel and wait.
-type taskGroup struct {
-	ctx    context.Context // tells the goroutines to return
-	cancel context.CancelFunc
-
-	mu     sync.Mutex // guards closed and additions to wg
-	closed bool
-	wg     sync.WaitGroup
-}
-
-func newTaskGroup() *taskGroup {
-	ctx, cancel := context.WithCancel(context.Background())
-	return &taskGroup{ctx: ctx, cancel: cancel}
-}
-
-// spawn runs f in a goroutine of the group. If the group is closed, it returns false without running f.
-func (g *taskGroup) spawn(f func()) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.closed {
-		return false
-	}
-	g.wg.Go(f)
-	return true
-}
-
-// close makes spawn fail from now on. It reports whether this was the first call.
-func (g *taskGroup) close() (first bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	first = !g.closed
-	g.closed = true
-	return first
-}
-
-// wait returns when all goroutines have returned.
-func (g *taskGroup) wait() { g.wg.Wait() }
-
 // Address returns the address at which other nodes reach this node.
 func (s *Service) Address() string {
 	switch {
@@ -395,125 +338,6 @@ func (s *Service) Address() string {
 		return net.JoinHostPort(host, port)
 	}
 	return s.cfg.Listen
-}
-
-// hello returns this node's handshake message. target is the ID of the node being dialled, if known.
-func (s *Service) hello(target string) handshake.Hello {
-	id := s.identity.Get()
-	cluster := cmp.Or(s.roster.current().ClusterID, id.ClusterID)
-	return handshake.Hello{
-		Protocol: handshake.Protocol, ClusterID: cluster, NodeID: s.nodeID, Incarnation: s.identity.Incarnation(),
-		Address: s.Address(), HTTP: s.deps.HTTP, Native: s.deps.Native, Version: s.deps.Version, Software: s.deps.Software,
-		Joined: id.Joined, Stamps: id.Stamps, Formed: s.formation.formed.Load(), Peers: peerIDs(s.roster.peers), Target: target,
-		Key: s.trust.Key(),
-	}
-}
-
-func peerIDs(peers []Peer) string {
-	ids := make([]string, len(peers))
-	for i, p := range peers {
-		ids[i] = p.ID
-	}
-	slices.Sort(ids)
-	return strings.Join(ids, ",")
-}
-
-// roster knows which nodes belong to the cluster, their roles and their addresses. It caches the replicated
-// member table, and falls back on cluster.peers and on handshakes until that is filled.
-type roster struct {
-	env
-	attached *Attached
-	// onRefresh is called with refreshMu held. If it returns false, the next refreshIfChanged calls it again.
-	onRefresh func(old, snap *table.Snapshot) bool
-
-	peers        []Peer            // cluster.peers
-	staticPeers  map[string]string // node ID -> address, from cluster.peers without this node
-	learnedAddrs sync.Map          // node ID -> address, from handshakes and the join response; not persisted
-
-	// This node may learn of its own role and of its removal before its table has them.
-	selfIsReplica atomic.Bool
-	removedReason atomic.Pointer[string]
-
-	refreshMu   sync.Mutex // serializes refreshes, so that an older view never replaces a newer one
-	refreshedAt uint64     // Store.Written at the last refresh; guarded by refreshMu
-	snapshot    atomic.Pointer[table.Snapshot]
-}
-
-func newRoster(e env, attached *Attached, onRefresh func(old, snap *table.Snapshot) bool) *roster {
-	peers, _ := ParsePeers(e.cfg.Peers) // New has validated them
-	r := &roster{
-		env:         e,
-		attached:    attached,
-		onRefresh:   onRefresh,
-		peers:       peers,
-		staticPeers: map[string]string{},
-	}
-	for _, p := range peers {
-		if p.ID != e.nodeID {
-			r.staticPeers[p.ID] = p.Address
-		}
-	}
-	r.snapshot.Store(&table.Snapshot{})
-	return r
-}
-
-// isRemoved reports whether this node knows that it was removed from the cluster.
-func (r *roster) isRemoved() bool { return r.removedReason.Load() != nil }
-
-// learnAddress records the address that a node has announced.
-func (r *roster) learnAddress(id, address string) { r.learnedAddrs.Store(id, address) }
-
-// current returns the member table as of the last refresh.
-func (r *roster) current() *table.Snapshot { return r.snapshot.Load() }
-
-// peerTables lists the tables from which a table.Snapshot is read.
-var peerTables = []state.TableID{table.Cluster, table.Members, table.Removed, table.Security, table.Invitations}
-
-// refreshIfChanged is a cheaper refresh for loops. Unless the tables were written since the last refresh,
-// it only advances the snapshot's revision.
-func (r *roster) refreshIfChanged() *table.Snapshot {
-	if r.attached.Store == nil {
-		return r.current()
-	}
-	r.refreshMu.Lock()
-	writtenAt, revision := r.attached.Store.Written(peerTables...)
-	if writtenAt != r.refreshedAt {
-		r.refreshMu.Unlock()
-		return r.refresh()
-	}
-	defer r.refreshMu.Unlock()
-	snap := *r.current()
-	snap.Revision = max(snap.Revision, revision) // a refresh may have seen a later batch than Written reports
-	r.snapshot.Store(&snap)
-	return &snap
-}
-
-// refresh rereads the member table, and passes it to onRefresh.
-func (r *roster) refresh() *table.Snapshot {
-	if r.attached.Store == nil {
-		return r.current()
-	}
-
-	r.refreshMu.Lock()
-	defer r.refreshMu.Unlock()
-	writtenAt, _ := r.attached.Store.Written(peerTables...)
-	v := r.attached.Store.View()
-	if v == nil { // the state is closed
-		return r.current()
-	}
-	snap, err := table.Read(v)
-	v.Release()
-	if err != nil {
-		r.log.Error("cannot read the membership table", "error", err)
-		return r.current()
-	}
-
-	r.refreshedAt = writtenAt
-	old := r.snapshot.Swap(snap)
-	if !r.onRefresh(old, snap) {
-		r.refreshedAt = 0
-	}
-	return snap
 }
 
 // applyMembers acts on a change of the member table: it persists the cluster ID, closes the connections of
@@ -584,118 +408,18 @@ func (s *Service) syncIdentity(snap *table.Snapshot) bool {
 	return true
 }
 
-// checkPeer decides whether to accept another node, based on the latest local state. A certificate for an
-// unknown member is checked again after confirmMembers.
-func (s *Service) checkPeer(kind handshake.Kind, h handshake.Hello) handshake.Verdict {
-	checker := s.newPeerChecker()
-	v := checker.check(kind, h)
-	if v.OK() && !h.Key.IsZero() && checker.table.ClusterID != "" && !checker.isMember(h) && s.confirmMembers() {
-		checker = s.newPeerChecker()
-		checker.upToDate = true
-		v = checker.check(kind, h)
-	}
-	switch {
-	case !v.OK():
-	case s.roster.isRemoved() && kind != handshake.Guest: // no fault of the caller, which will soon learn of the removal
-		return reject(handshake.Busy, errs.IdentityRefused, "node %s was itself removed from the cluster", s.nodeID)
-	case kind == handshake.Guest && s.trust.Secured():
-		return reject(handshake.Other, errs.IdentityRefused,
-			"this cluster requires a join token: run `nekoq cluster invite` on an existing node, then `nekoq cluster join` on the new node")
-	case !s.certNumbers.observe(h, s.clock.Now()):
-		return handshake.Reject(handshake.StaleDataDir, staleDataDirError(h.NodeID))
-	}
-	return v
-}
-
-func (s *Service) newPeerChecker() *peerChecker {
-	return &peerChecker{
-		self:    s.hello(""),
-		table:   s.roster.refresh(),
-		pinned:  s.identity.Pinned,
-		static:  s.roster.staticPeers,
-		joining: len(s.cfg.Join) > 0 && !s.trust.Secured() && !s.formation.formed.Load(),
-	}
-}
-
-// recordPeer records an accepted node's address for dialling. Until the member table has the node's
-// incarnation, it also pins that in the identity file, which is synced before any message of the node is
-// processed.
-func (s *Service) recordPeer(kind handshake.Kind, h handshake.Hello) error {
-	if kind == handshake.Guest {
-		return nil
-	}
-	s.roster.learnAddress(h.NodeID, h.Address)
-	s.health.recordHello(h)
-	if kind != handshake.Raft && !s.formation.formed.Load() && !h.Formed {
-		return nil // no votes were cast yet, so its data directory may still be replaced
-	}
-
-	snap := s.roster.current()
-	if m, ok := snap.Members[h.NodeID]; ok && !m.Incarnation.IsZero() {
-		return nil
-	}
-
-	var conflict bool
-	err := s.identity.Update(func(i *identity.Identity) {
-		stored, ok := i.Peers[h.NodeID]
-		if ok && stored != h.Incarnation.String() && h.Joined <= snap.Revision {
-			conflict = true // another incarnation connected concurrently
-			return
+// markRemoved records that this node was removed, and closes its connections to all nodes.
+func (s *Service) markRemoved(reason string) {
+	if s.roster.removedReason.CompareAndSwap(nil, &reason) {
+		s.log.Error("this node was removed from the cluster and has stopped serving", "reason", reason)
+		if s.deps.OnRemoved != nil {
+			s.deps.OnRemoved()
 		}
-		i.Peers[h.NodeID] = h.Incarnation.String()
-	})
-	if err == nil && conflict {
-		return errs.New(errs.IdentityRefused, "node %s connected with two incarnations at the same time", h.NodeID)
-	}
-	return err
-}
 
-// Ready returns nil if this node is a working member, and the reason otherwise.
-func (s *Service) Ready(context.Context) error {
-	if r := s.notReadyReason(); r != "" {
-		return errs.New(errs.Unavailable, "%s", r)
+		// Nodes that were removed together may be a majority of their last known configuration. They must
+		// not continue as a cluster of their own.
+		s.conns.closeIf(func(connInfo) bool { return true })
+		s.routes.closeIf(func(connInfo) bool { return true })
+		s.links.retain(func(string) bool { return false })
 	}
-	return nil
-}
-
-// notReadyReason returns why this node is not ready, or "" if it is.
-func (s *Service) notReadyReason() string {
-	if p := s.roster.removedReason.Load(); p != nil {
-		return *p
-	}
-	if r := s.hashes.reports.divergenceReason(s.nodeID); r != "" {
-		return r
-	}
-	if !s.formation.formed.Load() {
-		return s.formation.waitingFor()
-	}
-	if leader, _ := s.attached.Replica.Leader(); leader == "" {
-		if r := s.health.rejectionMessage(); r != "" {
-			return r
-		}
-	} else if !s.clocks.knowsTime() {
-		return "this node's clock has not been compared with the other voters' yet"
-	} else if s.IsBehind() {
-		return fmt.Sprintf("this read replica is catching up; it is ready once it lags by less than %s (cluster.dead_after)", s.cfg.DeadAfter)
-	}
-	return ""
-}
-
-// report returns this node's status, as sent in ping responses.
-func (s *Service) report() api.Report {
-	h := s.hello("")
-	r := api.Report{
-		ID: h.NodeID, Incarnation: h.Incarnation.String(), ClusterID: h.ClusterID, Address: h.Address,
-		HTTPAddress: h.HTTP, NativeAddress: h.Native, Version: h.Version, Software: h.Software,
-		Reason: s.notReadyReason(), Hashes: s.hashes.reports.last(), Disk: s.monitor.diskStatus(),
-		Now: clustertime.Machine(s.time).Now(), ClusterTime: s.time.Now(), KnowsTime: s.clocks.knowsTime(), ManualUpgrade: !s.cfg.AutoUpgrade,
-	}
-	r.Ready = r.Reason == ""
-	r.AppliedIndex, _ = s.attached.Store.Applied()
-	r.LeaderID, r.Term = s.attached.Replica.Leader()
-	r.Silence = s.health.silences()
-	if s.trust.Founded() || len(s.roster.current().Trust.Authorities) > 0 {
-		r.Trust = s.trust.Standing(s.plainConnections())
-	}
-	return r
 }

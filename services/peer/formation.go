@@ -3,7 +3,6 @@ package peer
 import (
 	"cmp"
 	"context"
-	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 	"nekoq/internal/backoff"
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
-	"nekoq/services/command"
+	"nekoq/internal/wake"
 	"nekoq/services/errs"
 	"nekoq/services/peer/internal/handshake"
 	"nekoq/services/peer/internal/identity"
@@ -57,6 +56,18 @@ func (f *formation) start() {
 	f.started.Store(started)
 }
 
+// drain implements Service.Drain.
+func (f *formation) drain(ctx context.Context) error {
+	f.cancel()
+	if !f.started.Load() {
+		return nil
+	}
+	if !wake.Wait(ctx, f.done) {
+		return errs.From(ctx.Err())
+	}
+	return nil
+}
+
 // checkDataDir checks that the identity file is consistent with the Raft state. A node that has lost
 // either must not vote, because it may have voted before.
 func (f *formation) checkDataDir() error {
@@ -76,6 +87,19 @@ func (f *formation) checkDataDir() error {
 			f.nodeID, f.hello("").Address)
 	}
 	return f.checkReplicaSetting()
+}
+
+// checkReplicaSetting rejects cluster.replica unless this node has joined as a read replica, or is about to.
+// A promoted node may keep the setting, since the quorum may depend on its next start.
+func (f *formation) checkReplicaSetting() error {
+	id := f.identity.Get()
+	asksToJoin := id.Phase == identity.New && !f.attached.Raft.HasState() && len(f.cfg.Join) > 0 && !f.trust.Secured()
+	if !f.cfg.Replica || id.JoinedAsReplica || asksToJoin {
+		return nil
+	}
+	return errs.New(errs.InvalidArgument,
+		"cluster.replica: node %[1]s entered its cluster as a voter, and cannot become a read replica. Remove the setting, "+
+			"or run `nekoq cluster remove %[1]s` and rejoin with an empty data directory (`nekoq cluster invite --replica`)", f.nodeID)
 }
 
 // run bootstraps or joins a cluster if necessary, and then starts Raft.
@@ -330,104 +354,12 @@ func (f *formation) saveAdmission(resp joinResponse) error {
 	})
 }
 
-// forwardJoin serves a new node's request to join an insecure cluster. Any member can receive the
-// request, and forwards it to the leader.
-func (s *Service) forwardJoin(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if s.attached.Replica == nil || !s.formation.formed.Load() || (req.Replica && s.ClusterID() == "") { // a new cluster gets its version before its ID
-		return joinResponse{}, errs.New(errs.Unavailable, "node %s is not part of a cluster yet", s.nodeID)
-	}
-	if err := s.checkJoinToken(req.Token); err != nil {
-		return joinResponse{}, err
-	}
-	if req.Replica {
-		if err := CheckReplicasSupported(ctx, s.attached.Replica); err != nil {
-			return joinResponse{}, err
+// announce connects once to each address of cluster.join, so that those members reset their backoff for
+// dialling this new node.
+func (f *formation) announce() {
+	for _, address := range f.cfg.Join {
+		if c, _, err := f.dialAddress(f.ctx, address, "", handshake.Calls); err == nil {
+			c.Close()
 		}
 	}
-	out, _, err := onLeader(ctx, s.cluster, methodJoin, req, s.joinAsLeader)
-	return out, err
-}
-
-// checkJoinToken compares token with cluster.join_token, if that is set. Both the contacted member and
-// the leader check it.
-func (s *Service) checkJoinToken(token string) error {
-	if s.cfg.JoinToken == "" || subtle.ConstantTimeCompare([]byte(token), []byte(s.cfg.JoinToken)) == 1 {
-		return nil
-	}
-	return errs.New(errs.Unauthenticated, "wrong join token; set cluster.join_token to the same value as on the existing nodes")
-}
-
-// joinAsLeader adds a node to the member table. The reconciler then adds it to Raft.
-func (s *Service) joinAsLeader(ctx context.Context, req joinRequest) (joinResponse, error) {
-	var out joinResponse
-	if err := s.cluster.checkLeader(); err != nil {
-		return out, err
-	}
-	if err := s.checkJoinToken(req.Token); err != nil {
-		return out, err
-	}
-
-	inc, err := table.ParseIncarnation(req.Incarnation)
-	if err != nil {
-		return out, err
-	}
-	if err := checkAddress("cluster.advertise", req.Address, false /* listen */); err != nil {
-		return out, err
-	}
-
-	m := table.Member{
-		ID: req.ID, Incarnation: inc, Address: req.Address, HTTP: req.HTTP, Native: req.Native,
-		Version: req.Version, Software: req.Software, State: table.Joining,
-	}
-	if existing, ok := s.roster.refresh().Members[m.ID]; !ok || existing.Incarnation == inc {
-		// Dial the node first: an unreachable member would cost the quorum a vote.
-		c, h, err := s.dialAddress(ctx, m.Address, m.ID, handshake.Guest)
-		if err != nil {
-			return out, errs.New(errs.FailedPrecond, "the leader %s cannot reach node %s at its cluster.advertise address %s: %v",
-				s.nodeID, m.ID, m.Address, err).Wrap(err)
-		}
-		c.Close()
-		s.roster.learnAddress(h.NodeID, h.Address)
-		s.health.recordHello(h)
-	}
-
-	cmd := table.Join(m)
-	if req.Replica {
-		cmd = table.JoinReplica(m)
-	}
-	joined, err := s.proposeJoin(ctx, cmd, m)
-	if err != nil {
-		return out, err
-	}
-
-	s.admin.wakeReconciler()
-	snap := s.roster.refresh()
-	return joinResponse{ClusterID: snap.ClusterID, Joined: joined, Members: knownMembers(snap), Replica: s.roster.isReplica(m.ID)}, nil
-}
-
-// knownMembers describes the members to a node that has just joined.
-func knownMembers(snap *table.Snapshot) (out []trust.Known) {
-	for _, id := range snap.Order {
-		m := snap.Members[id]
-		out = append(out, trust.Known{ID: m.ID, Incarnation: m.Incarnation.String(), Address: m.Address})
-	}
-	return out
-}
-
-// proposeJoin proposes cmd, which adds m, and returns the revision at which m joined. It adds the remedy
-// to an error caused by an incarnation mismatch.
-func (s *Service) proposeJoin(ctx context.Context, cmd command.Command, m table.Member) (uint64, error) {
-	cmd.Actor = "peer:" + m.ID
-	res, err := s.attached.Replica.Propose(ctx, cmd)
-	if err == nil {
-		return table.DecodeJoined(res.Data)
-	}
-
-	existing, ok := s.roster.current().Members[m.ID]
-	if errs.Has(err, errs.IdentityRefused) && ok && existing.Incarnation != m.Incarnation {
-		checker := s.newPeerChecker()
-		v := checker.rejectIncarnation(handshake.Hello{NodeID: m.ID, Incarnation: m.Incarnation}, existing.Incarnation)
-		return 0, errs.New(v.Code, "%s", v.Message).Wrap(err)
-	}
-	return 0, err
 }

@@ -158,3 +158,15 @@ func (m *leaderMonitor) transferOnFullDisk(ctx context.Context, d *api.Disk) boo
 	m.metrics.countHandover("done")
 	return true
 }
+
+// watchClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
+func (m *leaderMonitor) watchClock(ctx context.Context) {
+	for applied := uint64(0); sleep.On(ctx, m.clock, m.cfg.PingInterval); applied, _ = m.attached.Store.Applied() {
+		if id, _ := m.successor(applied); id != "" && m.clocks.ownIsWrong.Load() { // the voters' reports are up to one interval old
+			m.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
+			if m.attached.Raft.TransferLeadership(ctx, id) != nil {
+				sleep.On(ctx, m.clock, diskTransferRetryDelay)
+			}
+		}
+	}
+}

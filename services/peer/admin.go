@@ -118,7 +118,8 @@ func (s *Service) handleLeave(ctx context.Context, _ api.Done) (api.Done, error)
 // checkRemoval returns an error unless the remaining voters can commit the removal of m and later
 // entries. force skips the quorum check, but the last voter is never removed.
 func (a *memberAdmin) checkRemoval(m table.Member, force bool) error {
-	remaining, alive := 0, 0
+	remaining := 0
+	alive := 0
 	var dead []string
 	for _, srv := range a.attached.Raft.Servers() {
 		if !srv.Voter || srv.ID == m.ID || a.roster.current().Members[srv.ID].State.IsLeaving() {

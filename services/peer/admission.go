@@ -153,8 +153,13 @@ func (s *Service) admitAsLeader(ctx context.Context, req trust.Ask) (out trust.G
 
 	s.admin.wakeReconciler()
 	snap = s.roster.refresh()
-	out.ClusterID, out.Node, out.Trust, out.Keys = snap.ClusterID, m.ID, record.Encode(&snap.Trust), s.trust.KeyLines()
-	out.Members, out.Replica, out.Settings = knownMembers(snap), invitation.Replica, s.deps.JoinSettings
+	out.ClusterID = snap.ClusterID
+	out.Node = m.ID
+	out.Trust = record.Encode(&snap.Trust)
+	out.Keys = s.trust.KeyLines()
+	out.Members = knownMembers(snap)
+	out.Replica = invitation.Replica
+	out.Settings = s.deps.JoinSettings
 	s.log.Info("a node was admitted to the cluster", "node", m.ID, "address", m.Address)
 	return out, nil
 }

@@ -132,7 +132,9 @@ func callerOf(ctx context.Context) caller {
 
 // proposeAs proposes cmd on behalf of the caller c.
 func (cc *clusterClient) proposeAs(ctx context.Context, c caller, cmd command.Command) error {
-	cmd.Actor, cmd.From, cmd.Request = c.Actor, c.From, c.Request
+	cmd.Actor = c.Actor
+	cmd.From = c.From
+	cmd.Request = c.Request
 	_, err := cc.attached.Replica.Propose(replica.Essential(ctx), cmd)
 	return err
 }

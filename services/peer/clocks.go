@@ -69,5 +69,9 @@ func (c *clockSync) compare() {
 		return
 	}
 	defer view.Release()
-	c.ownIsWrong.Store(c.time.Agree(machines, inUse, len(voters)/2+1, time.Unix(0, view.Time()), c.cfg.PingInterval*3/2))
+
+	quorum := len(voters)/2 + 1
+	confirmFor := c.cfg.PingInterval * 3 / 2
+	wrong := c.time.Agree(machines, inUse, quorum, time.Unix(0, view.Time()), confirmFor)
+	c.ownIsWrong.Store(wrong)
 }

@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -132,7 +131,8 @@ type Peer struct {
 func ParsePeers(list []string) ([]Peer, []error) {
 	var out []Peer
 	var problems []error
-	byID, byAddr := map[string]int{}, map[string]int{}
+	byID := map[string]int{}
+	byAddr := map[string]int{}
 	for i, entry := range list {
 		field := fmt.Sprintf("peers[%d]", i)
 		id, addr, ok := strings.Cut(entry, "=")
@@ -141,8 +141,13 @@ func ParsePeers(list []string) ([]Peer, []error) {
 			continue
 		}
 
-		id, addr = strings.TrimSpace(id), strings.TrimSpace(addr)
-		if err := cmp.Or(table.CheckID(field, id), checkAddress(field, addr, false /* listen */)); err != nil {
+		id = strings.TrimSpace(id)
+		addr = strings.TrimSpace(addr)
+		if err := table.CheckID(field, id); err != nil {
+			problems = append(problems, err)
+			continue
+		}
+		if err := checkAddress(field, addr, false /* listen */); err != nil {
 			problems = append(problems, err)
 			continue
 		}
@@ -155,7 +160,8 @@ func ParsePeers(list []string) ([]Peer, []error) {
 			problems = append(problems, errs.Invalid(field, entry, fmt.Sprintf("each address only once; %q is also in peers[%d]", addr, j)))
 			continue
 		}
-		byID[id], byAddr[addr] = i, i
+		byID[id] = i
+		byAddr[addr] = i
 		out = append(out, Peer{ID: id, Address: addr})
 	}
 
@@ -175,10 +181,17 @@ func checkAddress(field, addr string, listen bool) error {
 		return errs.Invalid(field, addr, want)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || (n == 0 && !listen) || (host == "" && !listen) || len(addr) > table.MaxAddress {
+	if err != nil || len(addr) > table.MaxAddress {
 		return errs.Invalid(field, addr, want)
 	}
-	if ip := net.ParseIP(host); !listen && ip != nil && ip.IsUnspecified() {
+	if listen {
+		return nil
+	}
+
+	if n == 0 || host == "" {
+		return errs.Invalid(field, addr, want)
+	}
+	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
 		return errs.Invalid(field, addr, "an address that other nodes can reach, not "+host)
 	}
 	return nil

@@ -20,6 +20,23 @@
 // Raft's server addresses are node IDs. They are resolved to network addresses at every dial, so a node
 // can change its address without a change of the Raft configuration.
 //
+// The Service itself runs the port, the handshakes and the admission of new nodes. The rest is done by its
+// parts, each of which uses only those above it, and a few functions of the Service:
+//
+//	roster         who the members are, and their addresses
+//	linkPool       the outgoing connections for calls
+//	clusterClient  requests to a node, to the leader or to the log
+//	health         which nodes are alive
+//	clockSync      the cluster's time, and whose clock is wrong
+//	pinger         the pings that feed health and clockSync
+//	leaderMonitor  stepping down on a full disk or a wrong clock
+//	hashChecker    the comparison of state hashes
+//	upgrader       the cluster version
+//	memberAdmin    requests to remove, to promote and to transfer leadership
+//	securityAdmin  join tokens, and changes of the CA or the cluster key
+//	formation      bootstrap or join, until Raft runs
+//	reconciler     the leader's loop, which completes every change
+//
 // A Service is safe for concurrent use. A link's mutex is never held together with another lock;
 // linkSet.mu, connSet.mu and health.mu are never held while calling out. Package server and tests import
 // this package; it must not import raftnode.

@@ -71,7 +71,8 @@ func (f *formation) drain(ctx context.Context) error {
 // checkDataDir checks that the identity file is consistent with the Raft state. A node that has lost
 // either must not vote, because it may have voted before.
 func (f *formation) checkDataDir() error {
-	id, hasState := f.identity.Get(), f.attached.Raft.HasState()
+	id := f.identity.Get()
+	hasState := f.attached.Raft.HasState()
 	switch {
 	case hasState && f.identity.Created():
 		return errs.New(errs.Corrupt,
@@ -176,8 +177,9 @@ func (f *formation) firstStart() error {
 			return nil
 		}
 
-		waited := f.clock.Now().Sub(start)
-		if len(p.unreachable) == 0 || (waited >= f.cfg.BootstrapWait && p.responded >= len(f.roster.peers)/2+1) {
+		waitIsOver := f.clock.Now().Sub(start) >= f.cfg.BootstrapWait
+		hasMajority := p.responded >= len(f.roster.peers)/2+1
+		if len(p.unreachable) == 0 || (waitIsOver && hasMajority) {
 			return f.bootstrap()
 		}
 
@@ -282,8 +284,7 @@ func (f *formation) join() error {
 			if f.ctx.Err() != nil {
 				return f.ctx.Err()
 			}
-			if _, permanent := asRejection(err); permanent || (!errs.From(err).
-				Retryable() && !errs.Has(err, errs.OutcomeUnknown) && !errs.Has(err, errs.FailedPrecond)) {
+			if !mayRetryJoin(err) {
 				return errs.New(errs.CodeOf(err), "node %s cannot join through %s: %s", f.nodeID, addr, errs.From(err).Message).Wrap(err)
 			}
 			lastErr = fmt.Errorf("%s: %w", addr, err)
@@ -294,6 +295,14 @@ func (f *formation) join() error {
 			return f.ctx.Err()
 		}
 	}
+}
+
+// mayRetryJoin reports whether a later attempt to join may succeed after err.
+func mayRetryJoin(err error) bool {
+	if _, permanent := asRejection(err); permanent {
+		return false
+	}
+	return errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown) || errs.Has(err, errs.FailedPrecond)
 }
 
 // joinAt sends a join request to the member at addr.
@@ -345,7 +354,10 @@ func (f *formation) saveAdmission(resp joinResponse) error {
 	}
 	f.roster.selfIsReplica.Store(resp.Replica)
 	return f.identity.Update(func(i *identity.Identity) {
-		i.ClusterID, i.Joined, i.Phase, i.JoinedAsReplica = resp.ClusterID, resp.Joined, identity.Joining, resp.Replica
+		i.ClusterID = resp.ClusterID
+		i.Joined = resp.Joined
+		i.Phase = identity.Joining
+		i.JoinedAsReplica = resp.Replica
 		for _, m := range resp.Members {
 			if inc, err := table.ParseIncarnation(m.Incarnation); err == nil && !inc.IsZero() && m.ID != f.nodeID {
 				i.Peers[m.ID] = m.Incarnation

@@ -131,7 +131,8 @@ func (c *hashChecker) hashOwnState(ctx context.Context, req hashRequest) (hashRe
 		if err != nil {
 			return resp, err
 		}
-		resp.Content, resp.Next = hexHash(h.Hash), h.Next
+		resp.Content = hexHash(h.Hash)
+		resp.Next = h.Next
 	}
 	return resp, nil
 }
@@ -229,7 +230,9 @@ func (c *hashChecker) compare(ctx context.Context, part *api.ContentPart) (api.H
 		if failures[i] != nil {
 			n.Reason = errs.From(failures[i]).Message
 		} else {
-			n.Index, n.Chain, n.Content = responses[i].Index, responses[i].Chain, responses[i].Content
+			n.Index = responses[i].Index
+			n.Chain = responses[i].Chain
+			n.Content = responses[i].Content
 		}
 		rep.Nodes = append(rep.Nodes, n)
 	}

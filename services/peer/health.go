@@ -54,7 +54,10 @@ func (h *health) update(id string, f func(*peerHealth)) {
 }
 
 func (h *health) recordHello(m handshake.Hello) {
-	h.update(m.NodeID, func(n *peerHealth) { n.hello, n.rejection = &m, nil })
+	h.update(m.NodeID, func(n *peerHealth) {
+		n.hello = &m
+		n.rejection = nil
+	})
 }
 
 func (h *health) get(id string) (out peerHealth) {
@@ -82,7 +85,8 @@ const firstStartGrace = 5 * time.Minute
 
 // awaitsFirstStart reports whether an unreachable node has never run and is still within firstStartGrace.
 func (h *health) awaitsFirstStart(id string) bool {
-	now, n := h.clock.Now(), h.get(id)
+	now := h.clock.Now()
+	n := h.get(id)
 	if n.aliveKnown {
 		return false
 	}
@@ -102,8 +106,11 @@ func (h *health) awaitsFirstStart(id string) bool {
 func (h *health) recordReport(id string, r api.Report, roundTrip time.Duration) {
 	r.Now = cmp.Or(r.Now, h.time.Now()) // older versions do not send their time
 	h.update(id, func(n *peerHealth) {
-		n.report, n.reportedAt, n.rejection = &r, h.clock.Now(), nil
-		n.machineClock, n.clusterTime = h.time.Measure(r.Now, roundTrip), h.time.Measure(r.ClusterTime, roundTrip)
+		n.report = &r
+		n.reportedAt = h.clock.Now()
+		n.rejection = nil
+		n.machineClock = h.time.Measure(r.Now, roundTrip)
+		n.clusterTime = h.time.Measure(r.ClusterTime, roundTrip)
 	})
 }
 

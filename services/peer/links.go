@@ -234,7 +234,8 @@ func (p *linkPool) dialLink(l *link, done chan struct{}) {
 		// Jitter, so that two nodes do not keep missing each other.
 		l.retryAt = p.clock.Now().Add(backoff.Jitter(delay))
 	} else {
-		l.failures, l.retryAt = 0, time.Time{}
+		l.failures = 0
+		l.retryAt = time.Time{}
 	}
 	l.mu.Unlock()
 	close(done)
@@ -276,7 +277,8 @@ func (p *linkPool) markReachable(id string) {
 	l := p.calls.get(id)
 	l.lastHeard.Store(p.clock.Now().UnixNano())
 	l.mu.Lock()
-	l.failures, l.retryAt = 0, time.Time{}
+	l.failures = 0
+	l.retryAt = time.Time{}
 	l.mu.Unlock()
 }
 

@@ -107,7 +107,8 @@ func (s *connSet) evict(limit int, members map[string]table.Member) (victim net.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	accepted, surplus := maps.Clone(s.all), map[string]int{}
+	accepted := maps.Clone(s.all)
+	surplus := map[string]int{}
 	maps.DeleteFunc(accepted, func(_ net.Conn, r connInfo) bool { return r.arrival == 0 || r.kind == handshake.Guest })
 	if len(accepted) <= limit {
 		return nil, ""
@@ -122,7 +123,8 @@ func (s *connSet) evict(limit int, members map[string]table.Member) (victim net.
 	var worst connInfo
 	for c, r := range accepted {
 		if cmp.Or(cmp.Compare(surplus[r.NodeID], surplus[worst.NodeID]), cmp.Compare(worst.arrival, r.arrival)) > 0 {
-			victim, worst = c, r
+			victim = c
+			worst = r
 		}
 	}
 	delete(s.all, victim)

@@ -79,8 +79,10 @@ func (p *pinger) pingOnce(id string) {
 	var wasAlive, known bool
 	p.health.update(id, func(n *peerHealth) {
 		n.pinging = false
-		wasAlive, known = n.alive, n.aliveKnown
-		n.alive, n.aliveKnown = alive, true
+		wasAlive = n.alive
+		known = n.aliveKnown
+		n.alive = alive
+		n.aliveKnown = true
 	})
 	rejection, _ := asRejection(err)
 	switch {

@@ -178,7 +178,9 @@ func (r *reconciler) updateMember(ctx context.Context, m table.Member) error {
 	if !ok || !r.health.alive(m.ID) || (!m.Incarnation.IsZero() && observed.Incarnation != m.Incarnation) {
 		return nil
 	}
-	observed.State, observed.Joined, observed.Stamp = m.State, m.Joined, m.Stamp // each node proposes its own stamp
+	observed.State = m.State
+	observed.Joined = m.Joined
+	observed.Stamp = m.Stamp // each node proposes its own stamp
 	if !m.Key.IsZero() {
 		observed.Key = m.Key // a plaintext connection does not reveal the key
 	}
@@ -327,7 +329,8 @@ func (r *reconciler) advanceTrust(ctx context.Context, snap *table.Snapshot) err
 		}
 	}
 	if initialVoters := snap.Trust.First; !changed && initialVoters > 0 && len(r.roster.voters()) >= int(initialVoters) {
-		next, changed = snap.Trust, true
+		next = snap.Trust
+		changed = true
 		next.First = 0
 	}
 	if !changed {

@@ -30,9 +30,12 @@ func withCertIdentity(h handshake.Hello, certPeer *trust.Peer) handshake.Hello {
 	if certPeer == nil {
 		return h
 	}
-	h.ClusterID, h.NodeID, h.Joined = certPeer.Cluster, certPeer.Name, certPeer.Joined
+	h.ClusterID = certPeer.Cluster
+	h.NodeID = certPeer.Name
+	h.Joined = certPeer.Joined
 	h.Incarnation, _ = table.ParseIncarnation(certPeer.Incarnation) // zero on error, which is rejected later
-	h.Key, h.Number = certPeer.Key, certPeer.Number
+	h.Key = certPeer.Key
+	h.Number = certPeer.Number
 	return h
 }
 

@@ -160,7 +160,8 @@ func (sa *securityAdmin) tryChange(ctx context.Context, req securityRequest) (ou
 	if err != nil {
 		return out, err
 	}
-	next, secured := snap.Trust, len(snap.Trust.Authorities) > 0
+	next := snap.Trust
+	secured := len(snap.Trust.Authorities) > 0
 	_, _, waitingFor := trust.Next(snap.Trust, sa.trustStatuses(snap), sa.time.Now())
 
 	switch {
@@ -174,7 +175,7 @@ func (sa *securityAdmin) tryChange(ctx context.Context, req securityRequest) (ou
 		return sa.status(snap), nil // already started; a retry succeeds like the first attempt
 	case req.Change != changeSecure && !secured:
 		return out, errs.New(errs.FailedPrecond, "this cluster has no certificates yet; secure it with `nekoq cluster secure`")
-	case (waitingFor != "" && !trust.AwaitsSigning(next)) || (next.Phase != table.Secure && secured) || next.NextKey != "":
+	case isChanging(snap.Trust, waitingFor):
 		return out, errs.New(errs.Conflict, "another change of certificates or keys is in progress; it is waiting for %s", waitingFor)
 	case req.ByHand && len(sa.status(snap).Nodes) < len(sa.trustStatuses(snap)):
 		return out, errs.New(errs.FailedPrecond,
@@ -203,7 +204,8 @@ func (sa *securityAdmin) tryChange(ctx context.Context, req securityRequest) (ou
 		next.Authorities = append(next.Authorities, authority)
 		next.KeepOld = cmp.Or(time.Duration(req.KeepOld), defaultOldCARetention)
 		if !secured {
-			next.Signer, next.Phase = pin, table.Both
+			next.Signer = pin
+			next.Phase = table.Both
 		}
 	}
 
@@ -212,6 +214,15 @@ func (sa *securityAdmin) tryChange(ctx context.Context, req securityRequest) (ou
 	}
 	sa.wakeReconciler()
 	return sa.status(sa.roster.refresh()), nil
+}
+
+// isChanging reports whether a change of certificates or keys is in progress that must end before the next
+// begins. waitingFor is the result of trust.Next.
+func isChanging(t table.Trust, waitingFor string) bool {
+	waitsForNodes := waitingFor != "" && !trust.AwaitsSigning(t)
+	beingSecured := len(t.Authorities) > 0 && t.Phase != table.Secure
+	rotatesKey := t.NextKey != ""
+	return waitsForNodes || beingSecured || rotatesKey
 }
 
 // Security returns the cluster's CAs, certificates and invitations, and what a change in progress is waiting for.

@@ -30,7 +30,7 @@ func Register(reg *state.Registry) { table.Register(reg) }
 type Service struct {
 	env
 	deps     Deps
-	attached Attached
+	attached Attached // the parts point to it, because Attach fills it after New
 	identity *identity.Store
 	trust    *trust.Keeper
 	tasks    *taskGroup
@@ -115,7 +115,9 @@ func New(deps Deps, cfg Config) (*Service, error) {
 		guestMux:     wire.NewMux(),
 		unidentified: unidentifiedConns{limit: cfg.MaxStrangers},
 	}
-	s.assemble()
+	s.initMonitoring()
+	s.initLeadership()
+	s.initFormation()
 
 	asksToBeReplica := cfg.Replica && id.Get().Phase == identity.New
 	s.roster.selfIsReplica.Store(asksToBeReplica || id.Get().JoinedAsReplica)
@@ -124,8 +126,8 @@ func New(deps Deps, cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// assemble creates the parts of the Service. They share s.attached, which Attach fills later.
-func (s *Service) assemble() {
+// initMonitoring creates the parts with which every node knows, calls and monitors the others.
+func (s *Service) initMonitoring() {
 	s.roster = newRoster(s.env, &s.attached, s.applyMembers)
 	s.links = newLinkPool(s.env, s.tasks, s.dialNode)
 	s.cluster = &clusterClient{
@@ -154,6 +156,10 @@ func (s *Service) assemble() {
 		clocks:    s.clocks,
 		ownReport: s.report,
 	}
+}
+
+// initLeadership creates the parts that do the leader's work.
+func (s *Service) initLeadership() {
 	s.monitor = &leaderMonitor{
 		env:      s.env,
 		attached: &s.attached,
@@ -196,8 +202,10 @@ func (s *Service) assemble() {
 		plainConnections: s.plainConnections,
 		wakeReconciler:   s.admin.wakeReconciler,
 	}
+}
 
-	formCtx, cancelForm := context.WithCancel(s.tasks.ctx)
+func (s *Service) initFormation() {
+	ctx, cancel := context.WithCancel(s.tasks.ctx)
 	s.formation = &formation{
 		env:         s.env,
 		dataDir:     s.deps.DataDir,
@@ -212,8 +220,8 @@ func (s *Service) assemble() {
 		dialAddress: s.dialAddress,
 		fail:        s.fail,
 		onFormed:    s.monitorLag,
-		ctx:         formCtx,
-		cancel:      cancelForm,
+		ctx:         ctx,
+		cancel:      cancel,
 		done:        make(chan struct{}),
 	}
 }
@@ -245,7 +253,8 @@ func (s *Service) Attach(attached Attached) {
 // Start opens the port and forms the cluster in the background. Ready reports the progress, and Failed
 // any fatal error.
 func (s *Service) Start(context.Context) error {
-	s.upgrader.isFounder.Store(s.roster.refresh().Revision == 0 && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
+	isEmpty := s.roster.refresh().Revision == 0
+	s.upgrader.isFounder.Store(isEmpty && len(s.cfg.Join) == 0 && !s.attached.Raft.HasState())
 	if v := s.roster.current().ClusterVersion; v > s.deps.Version {
 		return errs.New(errs.VersionTooOld,
 			"the data directory belongs to a cluster at version %d, but this binary supports up to %d; use a newer binary", v, s.deps.Version)

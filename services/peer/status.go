@@ -143,7 +143,10 @@ func (s *Service) nodeStatus(m table.Member, r api.Report, c api.Cluster) api.No
 	}
 
 	if n.Alive {
-		n.Ready, n.Reason, n.AppliedIndex, n.Disk = r.Ready, r.Reason, r.AppliedIndex, r.Disk
+		n.Ready = r.Ready
+		n.Reason = r.Reason
+		n.AppliedIndex = r.AppliedIndex
+		n.Disk = r.Disk
 		n.ClockAhead = operation.Duration(s.clocks.offset(m.ID).Round(100 * time.Millisecond))
 		if n.Reason == "" && n.Disk != nil && n.Disk.Full {
 			n.Reason = n.Disk.Reason

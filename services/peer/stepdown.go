@@ -37,7 +37,8 @@ func pickSuccessor(voters []candidate, applied, maxLag uint64) (id string, reaso
 		case reason != "":
 			reasons = append(reasons, c.id+" "+reason)
 		case c.report.Disk.FreeBytes > maxFree:
-			id, maxFree = c.id, c.report.Disk.FreeBytes
+			id = c.id
+			maxFree = c.report.Disk.FreeBytes
 		}
 	}
 	return id, reasons
@@ -99,7 +100,8 @@ func (m *leaderMonitor) watchDisk(ctx context.Context) {
 	defer m.noSuccessorReason.Store(nil)
 	var fullSince time.Time // zero while there is space
 	for sleep.On(ctx, m.clock, m.cfg.PingInterval/2) {
-		d, now := m.diskStatus(), m.clock.Now()
+		d := m.diskStatus()
+		now := m.clock.Now()
 		if d == nil || !d.Full {
 			fullSince = time.Time{}
 			m.noSuccessorReason.Store(nil)
@@ -161,12 +163,14 @@ func (m *leaderMonitor) transferOnFullDisk(ctx context.Context, d *api.Disk) boo
 
 // watchClock runs on the leader, and transfers leadership while the machine's clock is wrong and a voter can take over.
 func (m *leaderMonitor) watchClock(ctx context.Context) {
-	for applied := uint64(0); sleep.On(ctx, m.clock, m.cfg.PingInterval); applied, _ = m.attached.Store.Applied() {
-		if id, _ := m.successor(applied); id != "" && m.clocks.ownIsWrong.Load() { // the voters' reports are up to one interval old
+	var applied uint64 // as of the previous round, because the voters' reports are up to one interval old
+	for sleep.On(ctx, m.clock, m.cfg.PingInterval) {
+		if id, _ := m.successor(applied); id != "" && m.clocks.ownIsWrong.Load() {
 			m.log.Warn("the leader's clock is far from the cluster's time; transferring leadership", "to", id)
 			if m.attached.Raft.TransferLeadership(ctx, id) != nil {
 				sleep.On(ctx, m.clock, diskTransferRetryDelay)
 			}
 		}
+		applied, _ = m.attached.Store.Applied()
 	}
 }

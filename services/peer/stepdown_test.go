@@ -143,7 +143,8 @@ func TestNoSuccessorLogIsRateLimited(t *testing.T) {
 	clk := fakeclock.New(time.Unix(1e9, 0))
 	s := &Service{env: newEnv("n1", testConfig(), clustertime.New(clk), slog.New(slog.NewTextHandler(&log, nil))), attached: Attached{Raft: l, Store: l}}
 	s.tasks = newTaskGroup()
-	s.assemble()
+	s.initMonitoring()
+	s.initLeadership()
 	for i := range int64(20) {
 		s.links.calls.get("n2").lastHeard.Store(clk.Now().UnixNano())
 		s.health.update("n2", func(n *peerHealth) {

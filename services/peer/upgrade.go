@@ -80,7 +80,8 @@ func (u *upgrader) candidates(members []table.Member) (ids []string, version uin
 	version = u.supported
 	for _, m := range members {
 		if !u.health.isAbsentReplica(m.ID) {
-			ids, version = append(ids, m.ID), min(version, m.Version) // 0 for a member that has not been seen yet
+			ids = append(ids, m.ID)
+			version = min(version, m.Version) // 0 for a member that has not been seen yet
 		}
 	}
 	return ids, version

@@ -151,20 +151,24 @@ func (k *Keeper) newSnapshot(cluster string, t table.Trust) (*snapshot, error) {
 			return nil, err
 		}
 
-		// Clients may trust only the oldest CA, so it signs listener certificates until it is retired or
-		// expires. Between two externally issued CAs the switch is immediate, because clients trust the
-		// organisation's root.
 		signs := pki.PinOf(c) == t.Signer
 		if signs {
 			snap.signer = authority
 		}
-		if old := snap.listenerSigner; old == nil ||
-			(signs && ((len(old.Chain) > 0 && len(a.Chain) > 0) || k.deps.Clock.Now().After(old.Certificate.NotAfter))) {
+		if snap.listenerSigner == nil || (signs && takesOverListeners(&a, snap.listenerSigner, k.deps.Clock.Now())) {
 			snap.listenerSigner = authority
 		}
 	}
 	snap.roots = snap.bundle.Pool()
 	return snap, nil
+}
+
+// takesOverListeners reports whether the signing CA replaces old as the issuer of listener certificates.
+// Clients may trust only the oldest CA, so that one issues them until it is retired or expires. Between two
+// externally issued CAs the switch is immediate, because clients trust the organisation's root.
+func takesOverListeners(signer *table.Authority, old *pki.Authority, now time.Time) bool {
+	bothExternal := len(old.Chain) > 0 && len(signer.Chain) > 0
+	return bothExternal || now.After(old.Certificate.NotAfter)
 }
 
 // caKeyPurpose returns the purpose string under which a cluster's CA keys are encrypted.

@@ -319,7 +319,8 @@ func CheckID(field, id string) error {
 	for i := range len(id) {
 		c := id[i]
 		alnum := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
-		if !alnum && (i == 0 || (c != '-' && c != '_' && c != '.')) {
+		separator := i > 0 && (c == '-' || c == '_' || c == '.')
+		if !alnum && !separator {
 			return errs.Invalid(field, id, want)
 		}
 	}

@@ -89,7 +89,10 @@ func (r readiness) ofService(ctx context.Context, name string) error {
 				return errs.New(errs.Unavailable, "%s is %s", c.Name, c.State)
 			}
 		}
-		return cmp.Or(r.checkCurrent(), s.ready(ctx, r.node))
+		if err := r.checkCurrent(); err != nil {
+			return err
+		}
+		return s.ready(ctx, r.node)
 	}
 
 	return errs.Invalid("service", name, "one of "+strings.Join(names, ", "))

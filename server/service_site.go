@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 
 	"nekoq/internal/backup/site"
@@ -64,8 +63,16 @@ func (w siteWiring) suspendGRPC(mode state.SiteMode) {
 
 // admitListener rejects new work on the listeners that have no gate.
 func (n *node) admitListener() error {
-	return cmp.Or(n.site.CheckServing(), n.maintenance.AdmitListener())
+	if err := n.site.CheckServing(); err != nil {
+		return err
+	}
+	return n.maintenance.AdmitListener()
 }
 
 // checkCurrent returns an error if this node no longer learns of changes, so that even its stale reads must end.
-func (n *node) checkCurrent() error { return cmp.Or(n.checkNotRemoved(), n.site.CheckServing()) }
+func (n *node) checkCurrent() error {
+	if err := n.checkNotRemoved(); err != nil {
+		return err
+	}
+	return n.site.CheckServing()
+}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 
 	"nekoq/hosts"
@@ -25,7 +24,12 @@ var tracesService = service{
 			HostName: hosts.NameOf,
 			Replica:  n.replica, Nodes: n.cluster, Auth: n.auth, Outgoing: n.outgoing, DataDir: n.dir.Path, Disk: n.disk, ClusterID: n.cluster.id,
 			Clock: n.clock, Logger: n.log, Metrics: n.scrapeMetrics,
-			Admit: func() error { return cmp.Or(n.checkNotRemoved(), n.admitListener()) },
+			Admit: func() error {
+				if err := n.checkNotRemoved(); err != nil {
+					return err
+				}
+				return n.admitListener()
+			},
 		}, n.cfg.Traces)
 		if err != nil {
 			return running{}, err

@@ -231,7 +231,9 @@ func TestFailedRestoresBlockNothing(t *testing.T) {
 	config := server.StreamConfig{Name: "broken", Storage: server.FileStorage}
 	writeChunk, err := natsserver.Over(conn).BeginRestore(t.Context(), &server.JSApiStreamRestoreRequest{Config: config})
 	require.NoError(t, err)
-	require.Error(t, cmp.Or(writeChunk([]byte("not a snapshot")), writeChunk(nil)))
+	chunkErr := writeChunk([]byte("not a snapshot"))
+	endErr := writeChunk(nil)
+	require.Error(t, cmp.Or(chunkErr, endErr))
 
 	// The listener waits for the ends of 256 restores, and passes further ones on unchanged.
 	const subject, ends = "$JS.SNAPSHOT.RESTORE.stuck.1", 300

@@ -31,7 +31,8 @@ func keepTime(ctx context.Context, n *node) {
 			return leader.Wait()
 		}
 		step, recorded := state.LastClockStep(v)
-		gap, version := time.Duration(n.clock.Now().UnixNano()-v.Time()), v.ClusterVersion()
+		gap := time.Duration(n.clock.Now().UnixNano() - v.Time())
+		version := v.ClusterVersion()
 		v.Release()
 		if n.clock.Now().Sub(time.Unix(0, step.To)).Abs() < state.LargeStep && step.To != logged {
 			logged = step.To

@@ -37,7 +37,8 @@ func (c Config) Validate() []error {
 	_, port, err := net.SplitHostPort(c.Listen)
 	problems.Want(c.Listen == "" || (err == nil && port != ""), "listen", c.Listen, "host:port, such as 127.0.0.1:8500, or empty to disable it")
 	validName := c.Datacenter != "" && len(c.Datacenter) <= 63 && !strings.ContainsFunc(c.Datacenter, func(r rune) bool {
-		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z')
+		alnum := (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9')
+		return !alnum && r != '-' && r != '_'
 	})
 	problems.Want(validName, "datacenter", c.Datacenter, "1 to 63 characters from a-z, 0-9, - and _")
 	problems.Time("request_timeout", c.RequestTimeout, 100*time.Millisecond, 10*time.Minute)

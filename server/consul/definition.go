@@ -17,7 +17,10 @@ import (
 type tenancy struct{ Namespace, Partition string }
 
 func (t tenancy) validate() error {
-	return cmp.Or(checkDefaultTenant("Namespace", t.Namespace), checkDefaultTenant("Partition", t.Partition))
+	if err := checkDefaultTenant("Namespace", t.Namespace); err != nil {
+		return err
+	}
+	return checkDefaultTenant("Partition", t.Partition)
 }
 
 // serviceDefinition is the body of agent/service/register.

@@ -48,7 +48,10 @@ func (s *Door) registerInCatalog(r *request) error {
 	if err := r.readBody(&req); err != nil {
 		return err
 	}
-	if err := cmp.Or(req.validate(), s.selectTarget(r, &req.catalogTarget)); err != nil {
+	if err := req.validate(); err != nil {
+		return err
+	}
+	if err := s.selectTarget(r, &req.catalogTarget); err != nil {
 		return err
 	}
 
@@ -108,7 +111,10 @@ func (s *Door) deregisterFromCatalog(r *request) error {
 	if err := r.readBody(&req); err != nil {
 		return err
 	}
-	if err := cmp.Or(req.validate(), s.selectTarget(r, &req.catalogTarget)); err != nil {
+	if err := req.validate(); err != nil {
+		return err
+	}
+	if err := s.selectTarget(r, &req.catalogTarget); err != nil {
 		return err
 	}
 

@@ -18,7 +18,10 @@ type origin struct {
 }
 
 func (o origin) validate() error {
-	return cmp.Or(o.tenancy.validate(), checkDefaultTenant("PeerName", o.PeerName))
+	if err := o.tenancy.validate(); err != nil {
+		return err
+	}
+	return checkDefaultTenant("PeerName", o.PeerName)
 }
 
 // assignedIndexes are accepted and ignored, so that a client can send back what it has read.
@@ -116,8 +119,13 @@ func (x *externalService) validate(nodeName string) error {
 	if x.Service == "" {
 		return errs.New(errs.InvalidArgument, "Must provide service name (Service.Service)")
 	}
-	return cmp.Or(api.CheckService("Service.Service", x.Service), x.definition().validate(agent{name: nodeName}),
-		checkDefaultTenant("PeerName", x.PeerName))
+	if err := api.CheckService("Service.Service", x.Service); err != nil {
+		return err
+	}
+	if err := x.definition().validate(agent{name: nodeName}); err != nil {
+		return err
+	}
+	return checkDefaultTenant("PeerName", x.PeerName)
 }
 
 // externalCheck is a check in the body of catalog/register.

@@ -166,7 +166,10 @@ func (s *Door) putKey(r *request) error {
 func (s *Door) runKeyOps(r *request, ops []keyOp) (results []*pair, failed []opError, revision uint64, err error) {
 	for i := range ops {
 		op := &ops[i]
-		if err := cmp.Or(checkNotReserved(op.Key), op.validate()); err != nil {
+		if err := checkNotReserved(op.Key); err != nil {
+			return nil, nil, 0, err
+		}
+		if err := op.validate(); err != nil {
 			return nil, nil, 0, err
 		}
 		if op.Key == "" && !strings.HasSuffix(op.Verb, "-tree") {

@@ -43,11 +43,19 @@ func (r *request) allowsStale() bool {
 	return r.has("stale")
 }
 
+// asksForConfirmation reports whether the request is consistent, or has a max_stale that this node exceeds.
+func (r *request) asksForConfirmation() bool {
+	if r.has("consistent") {
+		return true
+	}
+	return r.duration("max_stale") != 0 && !r.allowsStale()
+}
+
 // confirmCatalogRead waits until this node has caught up with the leader, if a read of the catalog asks
 // for that. Other reads of the catalog need no leader.
 func (s *Door) confirmCatalogRead(r *request, rt *route) error {
 	isCatalog := strings.HasPrefix(rt.path, "catalog/") || strings.HasPrefix(rt.path, "health/")
-	if !isCatalog || s.deps.Replica == nil || (!r.has("consistent") && (r.duration("max_stale") == 0 || r.allowsStale())) {
+	if !isCatalog || s.deps.Replica == nil || !r.asksForConfirmation() {
 		return nil
 	}
 

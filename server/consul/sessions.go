@@ -156,7 +156,10 @@ func (s *Door) readSessions(ctx context.Context, sp keys.Span, stale bool) (list
 }
 
 func (s *Door) destroySession(r *request) error {
-	if err := cmp.Or(auth.Require(r.Context(), s.deps.Auth, keys.RevokeLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
+	if err := auth.Require(r.Context(), s.deps.Auth, keys.RevokeLease.Needs(&keys.LeaseRequest{})); err != nil {
+		return err
+	}
+	if err := s.checkWritable(r.Context()); err != nil {
 		return err
 	}
 
@@ -174,7 +177,10 @@ func (s *Door) destroySession(r *request) error {
 }
 
 func (s *Door) renewSession(r *request) error {
-	if err := cmp.Or(auth.Require(r.Context(), s.deps.Auth, keys.KeepLease.Needs(&keys.LeaseRequest{})), s.checkWritable(r.Context())); err != nil {
+	if err := auth.Require(r.Context(), s.deps.Auth, keys.KeepLease.Needs(&keys.LeaseRequest{})); err != nil {
+		return err
+	}
+	if err := s.checkWritable(r.Context()); err != nil {
 		return err
 	}
 

@@ -43,7 +43,8 @@ func (m *attentionMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	counts := map[labels]float64{}
 	for _, code := range noticeCodes {
-		counts[labels{code, api.Warn}], counts[labels{code, api.Bad}] = 0, 0
+		counts[labels{code, api.Warn}] = 0
+		counts[labels{code, api.Bad}] = 0
 	}
 	if notices := m.notices.Load(); notices != nil {
 		for _, n := range *notices {

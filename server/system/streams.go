@@ -129,7 +129,8 @@ func checkStreams(c *api.Cluster) (notices []api.Notice) {
 	}
 	add := func(state string, count int, n api.Notice) {
 		names := c.Streams.Names(func(s *api.Stream) bool { return s.State == state })
-		n.Subject, n.Text = clusterSubject, fmt.Sprintf(n.Text, api.NameStreams(names, count))
+		n.Subject = clusterSubject
+		n.Text = fmt.Sprintf(n.Text, api.NameStreams(names, count))
 		if count > 0 {
 			notices = append(notices, n)
 		}

@@ -11,9 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"nekoq/internal/clustertime"
 	"nekoq/services/peer/api"
-	"nekoq/services/testkit/fakeclock"
 	"nekoq/services/testkit/virtual"
 )
 
@@ -125,34 +123,26 @@ func TestLeaderWithFullDiskTransfersLeadership(t *testing.T) {
 	})
 }
 
-// stuckLeader is a leader that has no successor with free space.
-type stuckLeader struct {
-	Raft
-	Store
-	servers []Server
-}
-
-func (l stuckLeader) Servers() []Server             { return l.servers }
-func (l stuckLeader) Applied() (index, term uint64) { return 50, 1 }
-
 // A leader without a successor retries every few seconds but logs once a minute, even if the other nodes'
 // free space changes.
 func TestNoSuccessorLogIsRateLimited(t *testing.T) {
-	var log bytes.Buffer
-	l := stuckLeader{servers: []Server{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
-	clk := fakeclock.New(time.Unix(1e9, 0))
-	s := &Service{env: newEnv("n1", testConfig(), clustertime.New(clk), slog.New(slog.NewTextHandler(&log, nil))), attached: Attached{Raft: l, Store: l}}
-	s.tasks = newTaskGroup()
-	s.initMonitoring()
-	s.initLeadership()
-	for i := range int64(20) {
-		s.links.calls.get("n2").lastHeard.Store(clk.Now().UnixNano())
-		s.health.update("n2", func(n *peerHealth) {
-			n.report = &api.Report{ID: "n2", AppliedIndex: 50, Disk: &api.Disk{FreeBytes: 100 + i, ReserveBytes: 100}}
-		})
-		require.False(t, s.monitor.transferOnFullDisk(t.Context(), &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}))
-		require.Contains(t, *s.monitor.noSuccessorReason.Load(), fmt.Sprintf("(%d bytes free, 100 reserved)", 100+i))
-		clk.Advance(5 * time.Second)
-	}
-	require.Equal(t, 2, strings.Count(log.String(), "level=ERROR"), log.String())
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		var log bytes.Buffer
+		monitor := &leaderMonitor{env: f.env, attached: f.attached, roster: f.roster, health: f.health, clocks: f.clocks}
+		monitor.log = slog.New(slog.NewTextHandler(&log, nil))
+		full := &api.Disk{FreeBytes: 1, ReserveBytes: 100, Full: true}
+
+		for i := range int64(20) {
+			f.hear("n2", api.Report{Disk: &api.Disk{FreeBytes: 100 + i, ReserveBytes: 100}})
+			require.False(t, monitor.transferOnFullDisk(t.Context(), full))
+			require.Contains(t, *monitor.noSuccessorReason.Load(), fmt.Sprintf("(%d bytes free, 100 reserved)", 100+i))
+			time.Sleep(5 * time.Second)
+		}
+		require.Equal(t, 2, strings.Count(log.String(), "level=ERROR"), log.String())
+
+		f.hear("n2", api.Report{Disk: &api.Disk{FreeBytes: 125, ReserveBytes: 100}})
+		require.True(t, monitor.transferOnFullDisk(t.Context(), full))
+		require.Equal(t, "n2", f.leader)
+	})
 }

@@ -91,3 +91,25 @@ func TestUpgradeStopsWaitingForAnAbsentReplica(t *testing.T) {
 		require.Equal(t, next, n1.status(t).PendingVersion)
 	})
 }
+
+func TestUpgraderAsksEveryNodeFirst(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		u := &upgrader{env: f.env, roster: f.roster, cluster: f.cluster, health: f.health, pinger: f.pinger, supported: SupportedVersion}
+		members := f.roster.list(f.roster.current())
+
+		f.hear("n2", api.Report{Version: SupportedVersion})
+		require.ErrorContains(t, u.raiseVersion(t.Context(), members), "node n3, which is not responding")
+
+		f.hear("n3", api.Report{Version: SupportedVersion - 1})
+		require.ErrorContains(t, u.raiseVersion(t.Context(), members), "upgrade it first")
+
+		f.hear("n3", api.Report{Version: SupportedVersion, ManualUpgrade: true})
+		require.NoError(t, u.raiseVersion(t.Context(), members))
+		require.Equal(t, SupportedVersion, u.pendingVersion(f.roster.refresh()))
+
+		f.hear("n3", api.Report{Version: SupportedVersion})
+		require.NoError(t, u.raiseVersion(t.Context(), members))
+		require.Equal(t, SupportedVersion, f.roster.refresh().ClusterVersion)
+	})
+}

@@ -1,0 +1,22 @@
+package peer
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/peer/api"
+	"nekoq/services/testkit/virtual"
+)
+
+func TestRemovalMustLeaveALiveQuorum(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		admin := &memberAdmin{env: f.env, attached: f.attached, roster: f.roster, health: f.health}
+		f.hear("n2", api.Report{})
+
+		require.NoError(t, admin.checkRemoval(voter(3), false /* force */))
+		require.ErrorContains(t, admin.checkRemoval(voter(2), false /* force */), "(down: n3), but a quorum needs 2")
+		require.NoError(t, admin.checkRemoval(voter(2), true /* force */))
+	})
+}

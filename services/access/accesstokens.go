@@ -29,7 +29,7 @@ type tokenGrant struct {
 
 // getAccessToken issues an access token for a service account key, a refresh token or the request's own credential.
 func (s *Service) getAccessToken(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error) {
-	if d := s.directory(); !d.Enabled {
+	if d := s.store.directory(); !d.Enabled {
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no token is needed")
 	}
 	if len(req.Audience) > 256 {
@@ -74,7 +74,7 @@ func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (
 	grant = tokenGrant{
 		user:       key.Account,
 		refresh:    true,
-		credential: auth.Shown{Revision: s.directory().Revision, By: credentials.ByKey + "/" + key.ID},
+		credential: auth.Shown{Revision: s.store.directory().Revision, By: credentials.ByKey + "/" + key.ID},
 	}
 	if key.Expires != 0 {
 		grant.expires = time.Unix(0, key.Expires)
@@ -84,9 +84,9 @@ func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (
 
 func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant tokenGrant, err error) {
 	now := s.clock.Now()
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
-		d = s.directory()
+		d = s.store.directory()
 		if !errs.From(err).Retryable() {
 			return grant, err
 		}
@@ -113,7 +113,7 @@ const renewalWindow = 10 * time.Minute
 
 func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err error) {
 	p := auth.FromContext(ctx)
-	perms, err := s.permissionsOf(s.directory(), &p)
+	perms, err := s.permissionsOf(s.store.directory(), &p)
 	switch {
 	case err != nil:
 		return grant, err
@@ -124,11 +124,11 @@ func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err erro
 	}
 
 	grant = tokenGrant{user: perms.Name, credential: p.Shown}
-	grant.credential.Revision = min(grant.credential.Revision, s.directory().Revision) // keys and certificates carry the maximum revision
+	grant.credential.Revision = min(grant.credential.Revision, s.store.directory().Revision) // keys and certificates carry the maximum revision
 	now, byKey := s.clock.Now(), strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
 	switch {
 	case perms.Token != nil:
-		grant.credential = auth.Shown{Revision: s.directory().Revision, By: credentials.ByToken + "/" + perms.Token.ID}
+		grant.credential = auth.Shown{Revision: s.store.directory().Revision, By: credentials.ByToken + "/" + perms.Token.ID}
 		if perms.Token.Expires != 0 {
 			grant.expires = time.Unix(0, perms.Token.Expires)
 		}
@@ -150,7 +150,7 @@ func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audie
 		return nil, err
 	}
 
-	d := s.directory()
+	d := s.store.directory()
 	claims := accesstoken.New(grant.user, audience, now, ttl)
 	claims.Revision, claims.By = max(grant.credential.Revision, d.TimedFrom), grant.credential.By
 	if u, ok := d.User(grant.user); ok {
@@ -187,7 +187,7 @@ func (s *Service) signingKey(ctx context.Context) (string, ed25519.PrivateKey, e
 		return "", nil, err
 	}
 	now := s.clock.Now()
-	current, newest := signingKeysAt(s.directory(), now)
+	current, newest := signingKeysAt(s.store.directory(), now)
 	switch {
 	case current == nil:
 		if current, err = s.addSigningKey(replica.AsNode(ctx, "auth"), now, false /* revokeOthers */); err != nil {
@@ -239,15 +239,15 @@ func (s *Service) addSigningKey(ctx context.Context, activeFrom time.Time, revok
 
 	p := accesstable.NewSigningKey{Alone: revokeOthers, Key: accesstable.SigningKey{ID: id, Sealed: encrypted, From: activeFrom.UnixNano()}}
 	p.Key.Public = ed25519.NewKeyFromSeed(seed).Public().(ed25519.PublicKey)
-	if _, newest := signingKeysAt(s.directory(), activeFrom); newest != nil {
+	if _, newest := signingKeysAt(s.store.directory(), activeFrom); newest != nil {
 		p.After = newest.ID
 	}
-	created, _, err := replica.SubmitFor[accesstable.SigningKey](ctx, *s.replica.Load(), accesstable.KindSigningKeyAdd, &p)
+	created, _, err := replica.SubmitFor[accesstable.SigningKey](ctx, s.store.replica(), accesstable.KindSigningKeyAdd, &p)
 	return &created, err
 }
 
 func (s *Service) getPublicKeys(context.Context, *operation.Empty) (*api.PublicKeys, error) {
-	return &api.PublicKeys{Keys: s.directory().PublicKeys().List()}, nil
+	return &api.PublicKeys{Keys: s.store.directory().PublicKeys().List()}, nil
 }
 
 func (s *Service) rotateSigningKey(ctx context.Context, req *api.RotateRequest) (*api.PublicKeys, error) {
@@ -268,7 +268,7 @@ func (s *Service) rotateSigningKey(ctx context.Context, req *api.RotateRequest) 
 
 func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, revokeOthers bool) (*api.PublicKeys, error) {
 	for { // retry if another node adds a key first
-		if _, err := s.linearizableDirectory(ctx); err != nil { // catch up with the newest key
+		if _, err := s.store.linearizableDirectory(ctx); err != nil { // catch up with the newest key
 			return nil, err
 		}
 		created, err := s.addSigningKey(replica.Continued(ctx), activeFrom, revokeOthers)
@@ -285,7 +285,7 @@ func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, r
 		if err := s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
 			return nil, err
 		}
-		s.cancelUnauthorized(s.directory(), true /* changed */) // other nodes do this within reauthorizeInterval
+		s.cancelUnauthorized(s.store.directory(), true /* changed */) // other nodes do this within reauthorizeInterval
 	}
 	return s.getPublicKeys(ctx, nil)
 }

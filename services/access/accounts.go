@@ -39,13 +39,13 @@ func errNoClusterKey(err error) error {
 // a wrong secret return the same error. Neither is throttled, because a secret cannot be guessed.
 func (s *Service) checkKey(ctx context.Context, id, secret string, proof *credentials.Proof, addr string) (*accesstable.AccountKey, error) {
 	now := s.clock.Now()
-	d := s.directory()
+	d := s.store.directory()
 	if d == nil {
 		return nil, errs.New(errs.Unavailable, "the node is starting")
 	}
 	key, known := d.AccountKey(id, now)
 	if !known { // the key may be too new for this node's copy
-		newest, err := s.directoryForLogin(ctx)
+		newest, err := s.store.directoryForLogin(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func toAPIKey(k *accesstable.AccountKey) api.Key {
 }
 
 func (s *Service) listAccounts(ctx context.Context, _ *operation.Empty) (*api.AccountList, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *Service) setAccount(ctx context.Context, req *api.SetAccountRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return toAPIAccount(s.directory(), u), nil
+	return toAPIAccount(s.store.directory(), u), nil
 }
 
 func (s *Service) deleteAccount(ctx context.Context, req *api.AccountRequest) (*operation.Empty, error) {
@@ -181,7 +181,7 @@ func (s *Service) addKey(ctx context.Context, account string, ttl time.Duration)
 		return nil, err
 	}
 
-	created, _, err := replica.SubmitFor[accesstable.AccountKey](ctx, *s.replica.Load(), accesstable.KindAccountKeyAdd, &k)
+	created, _, err := replica.SubmitFor[accesstable.AccountKey](ctx, s.store.replica(), accesstable.KindAccountKeyAdd, &k)
 	if err != nil {
 		return nil, err
 	}
@@ -198,20 +198,20 @@ func errLostSecret(id string) error {
 }
 
 func (s *Service) deleteKey(ctx context.Context, req *api.KeyRequest) (*operation.Empty, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if k, ok := d.AccountKey(req.Key, beforeAnyExpiry); !ok || k.Account != accesstable.ServicePrefix+req.Service {
 		return nil, errs.New(errs.NotFound, "key: %s has no key %q", req.Service, req.Key).With(errs.Detail{Field: "key", Value: req.Key})
 	}
-	_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindAccountKeyDelete, record.Encode(&accesstable.Name{Name: req.Key}))
+	_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindAccountKeyDelete, record.Encode(&accesstable.Name{Name: req.Key}))
 	return &operation.Empty{}, err
 }
 
 // registerAccount lets an application without credentials create its own service account and first key.
 func (s *Service) registerAccount(ctx context.Context, req *api.AccountRequest) (*api.NewKey, error) {
-	d := s.directory()
+	d := s.store.directory()
 	switch {
 	case !d.Enabled:
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no service account is needed")
@@ -232,6 +232,6 @@ func (s *Service) registerAccount(ctx context.Context, req *api.AccountRequest) 
 	}
 
 	// Write as the node, because the caller has no permissions yet.
-	err := replica.Atomically(replica.AsNode(ctx, "registration"), *s.replica.Load(), addAccount, addKey)
+	err := replica.Atomically(replica.AsNode(ctx, "registration"), s.store.replica(), addAccount, addKey)
 	return key, err
 }

@@ -11,7 +11,7 @@ import (
 // IssueAppToken returns an access token with the subject app:APP, with which an app calls a service.
 // NekoQ itself never accepts it. The token is empty while authentication is disabled.
 func (s *Service) IssueAppToken(ctx context.Context, app, service string) (token string, ttl time.Duration, err error) {
-	if !s.directory().Enabled {
+	if !s.store.directory().Enabled {
 		return "", 0, nil
 	}
 	if service == "" || service == accesstoken.Here {

@@ -9,7 +9,7 @@ import (
 // Authenticate implements auth.Authenticator. Listeners verify credentials when they identify a
 // caller, so only a caller without any is left to reject.
 func (s *Service) Authenticate(ctx context.Context) error {
-	d := s.directory()
+	d := s.store.directory()
 	if d == nil || (!d.Enabled && !s.isAuthRequired()) {
 		return nil
 	}

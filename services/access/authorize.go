@@ -17,7 +17,7 @@ func isInternal(listener string) bool { return listener == "internal" || listene
 
 // IsOff implements auth.Policy.
 func (s *Service) IsOff() bool {
-	d := s.directory()
+	d := s.store.directory()
 	return d != nil && !d.Enabled && !s.isAuthRequired()
 }
 
@@ -28,7 +28,7 @@ var guardOff = accesstable.GuardOff()
 // applied after it is enabled. No guard is used before the first user is created, because authentication
 // cannot be enabled without one.
 func (s *Service) Guard() *command.Guard {
-	d := s.directory()
+	d := s.store.directory()
 	switch {
 	case d == nil || (!d.Enabled && d.Revision == accesstable.FirstRevision):
 		return nil
@@ -39,7 +39,7 @@ func (s *Service) Guard() *command.Guard {
 }
 
 // Version implements auth.Policy.
-func (s *Service) Version() any { return s.directory() }
+func (s *Service) Version() any { return s.store.directory() }
 
 // Outdated implements auth.Policy.
 func (s *Service) Outdated(err error) bool { return accesstable.Changed(err) }
@@ -47,7 +47,7 @@ func (s *Service) Outdated(err error) bool { return accesstable.Changed(err) }
 // Allow implements auth.Authorizer. Before it denies an authenticated caller, it checks again after a
 // linearizable read, because this node may be behind.
 func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r auth.Resource) error {
-	d := s.directory()
+	d := s.store.directory()
 	switch {
 	case isInternal(p.Door):
 		return nil
@@ -60,7 +60,7 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 	err := s.authorize(d, &p, a, r)
 	if err != nil && p.Name != auth.Anonymous && p.Name != "" && !auth.IsUnconfirmed(ctx) {
 		// If the read fails, as it does without a quorum, the local decision stands.
-		if newest, e := s.linearizableDirectory(ctx); e == nil && newest != d {
+		if newest, e := s.store.linearizableDirectory(ctx); e == nil && newest != d {
 			err = s.authorize(newest, &p, a, r)
 		}
 	}
@@ -72,7 +72,7 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 
 // Restriction implements auth.Restricter. A token that this node does not know counts as restricted.
 func (s *Service) Restriction(p auth.Principal) string {
-	d := s.directory()
+	d := s.store.directory()
 	if p.Shown.Token == "" || d == nil {
 		return p.Shown.Token
 	}
@@ -85,7 +85,7 @@ func (s *Service) Restriction(p auth.Principal) string {
 // See implements auth.Policy. The local directory suffices, because it is at least as new as the one that
 // denied the request.
 func (s *Service) See(p auth.Principal, demand auth.Demand) []auth.Names {
-	d := s.directory()
+	d := s.store.directory()
 	if d == nil || !d.Enabled {
 		return nil
 	}
@@ -123,7 +123,7 @@ type etcdAuthorizer struct{ s *Service }
 
 // IsOff reports whether Allow has nothing to check, because the listener authenticates its clients.
 func (a etcdAuthorizer) IsOff() bool {
-	d := a.s.directory()
+	d := a.s.store.directory()
 	return d != nil && d.Enabled
 }
 
@@ -236,7 +236,7 @@ func requireLogin(perms *accesstable.Rights, p *auth.Principal) error {
 // DenyRuleOn returns a deny rule of the caller that names an area, and so applies to the areas below
 // it. It returns "" if there is none.
 func (s *Service) DenyRuleOn(p auth.Principal, area string) string {
-	d := s.directory()
+	d := s.store.directory()
 	if d == nil || !d.Enabled || isInternal(p.Door) {
 		return ""
 	}

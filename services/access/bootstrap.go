@@ -30,15 +30,15 @@ func (s *Service) begin(ctx context.Context, tokenID string, tokenHash []byte, k
 	ctx = replica.AsNode(ctx, "auth")
 	user := accesstable.UserSettings{Name: accesstable.Root, Changes: accesstable.SetRoles, Roles: []string{accesstable.Root}}
 	token := accesstable.Token{ID: tokenID, Hash: tokenHash, User: accesstable.Root, Name: "first start of the cluster"}
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return err
 	}
 
-	if _, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindUserSet, record.Encode(&user)); err != nil {
+	if _, err := replica.Submit(ctx, s.store.replica(), accesstable.KindUserSet, record.Encode(&user)); err != nil {
 		return err
 	}
-	if _, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindTokenAdd, record.Encode(&token)); err != nil {
+	if _, err := replica.Submit(ctx, s.store.replica(), accesstable.KindTokenAdd, record.Encode(&token)); err != nil {
 		return err
 	}
 
@@ -52,7 +52,7 @@ func (s *Service) begin(ctx context.Context, tokenID string, tokenHash []byte, k
 	if err != nil {
 		return err
 	}
-	if err := s.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: encrypted, Stays: true}); err != nil {
+	if err := s.store.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: encrypted, Stays: true}); err != nil {
 		return err
 	}
 	s.onEnabled()

@@ -14,7 +14,7 @@ import (
 
 // UserCreated returns the auth revision that created a user, which is embedded in the user's client certificates.
 func (s *Service) UserCreated(ctx context.Context, user string) (uint64, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -41,7 +41,7 @@ func ShownCertificate(c *x509.Certificate) auth.Shown {
 // password change has no effect.
 func (s *Service) ByCertificate(ctx context.Context, user string, credential auth.Shown, addr string) (auth.Principal, error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
-	d := s.directory()
+	d := s.store.directory()
 	if d == nil {
 		return p, errs.New(errs.Unavailable, "the node is starting")
 	}
@@ -51,7 +51,7 @@ func (s *Service) ByCertificate(ctx context.Context, user string, credential aut
 
 	_, known := d.Again(user, credential, s.clock.Now())
 	if !known { // the user may be too new for this node's copy
-		newest, err := s.directoryForLogin(ctx)
+		newest, err := s.store.directoryForLogin(ctx)
 		if err != nil {
 			return p, err
 		}

@@ -22,7 +22,7 @@ func toAPIGroup(g *accesstable.Group) *api.UserGroup {
 }
 
 func (s *Service) listGroups(ctx context.Context, _ *operation.Empty) (*api.UserGroupList, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (s *Service) setGroup(ctx context.Context, req *api.SetUserGroupRequest) (*
 	p.Changes |= setIfGiven(&p.Roles, req.Roles, accesstable.SetRoles)
 	p.Changes |= setIfGiven(&p.Description, req.Description, accesstable.SetDescription)
 
-	to := replica.Conditional(*s.replica.Load(), false, req.IfRoles, state.RowByName(accesstable.Groups, "group", req.Group))
+	to := replica.Conditional(s.store.replica(), false, req.IfRoles, state.RowByName(accesstable.Groups, "group", req.Group))
 	g, _, err := replica.SubmitFor[accesstable.Group](ctx, to, accesstable.KindGroupSet, &p)
 	if err != nil {
 		return nil, err
@@ -54,6 +54,6 @@ func (s *Service) setGroup(ctx context.Context, req *api.SetUserGroupRequest) (*
 }
 
 func (s *Service) deleteGroup(ctx context.Context, req *api.UserGroupRequest) (*operation.Empty, error) {
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindGroupDelete, record.Encode(&accesstable.Name{Name: req.Group}))
+	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindGroupDelete, record.Encode(&accesstable.Name{Name: req.Group}))
 	return &operation.Empty{}, err
 }

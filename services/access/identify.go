@@ -32,7 +32,7 @@ const CookieName = "nekoq_session"
 // The caller is anonymous if credential is empty or authentication is disabled.
 func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.Principal, error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
-	d := s.directory()
+	d := s.store.directory()
 	if d != nil && !d.Enabled {
 		return s.admitUnchecked(p), nil
 	}
@@ -86,10 +86,10 @@ func (s *Service) identifyByTokenOrPassword(ctx context.Context, user, password,
 }
 
 func (s *Service) identifyByToken(ctx context.Context, credential, addr string) (auth.Principal, error) {
-	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, s.directory()
+	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, s.store.directory()
 	perms, verified, ok := d.Identify(credential, s.SessionKey(d), s.clock.Now())
 	if !ok { // the token may be too new for this node's copy
-		newest, err := s.directoryForLogin(ctx)
+		newest, err := s.store.directoryForLogin(ctx)
 		if err != nil {
 			return p, err
 		}
@@ -171,7 +171,7 @@ func (s *Service) identifyByPassword(ctx context.Context, user, password, addr s
 		return p, err
 	}
 
-	d, now := s.directory(), s.clock.Now()
+	d, now := s.store.directory(), s.clock.Now()
 	u, known := d.Who(user, "" /* token */, now)
 	if known {
 		// The cache key includes the stored hash, so a password change invalidates the entry.
@@ -240,15 +240,13 @@ func (s *Service) checkPasswordOnce(ctx context.Context, seenRevision uint64, us
 const electionWait = time.Second
 
 // directoryForLogin is linearizableDirectory, but gives up after electionWait if this node knows no leader.
-func (s *Service) directoryForLogin(ctx context.Context) (*accesstable.Directory, error) {
-	if r := s.replica.Load(); r != nil {
-		if leader, _ := (*r).Leader(); leader == "" {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, electionWait)
-			defer cancel()
-		}
+func (st *store) directoryForLogin(ctx context.Context) (*accesstable.Directory, error) {
+	if !st.hasLeader() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, electionWait)
+		defer cancel()
 	}
-	return s.linearizableDirectory(ctx)
+	return st.linearizableDirectory(ctx)
 }
 
 // checkPassword verifies a password, with throttling, and returns the directory that it used and the
@@ -258,9 +256,9 @@ func (s *Service) checkPassword(ctx context.Context, user, password, addr string
 	if err := s.passwords.Guesses.Check(user, addr, s.clock.Now()); err != nil {
 		return nil, nil, err // avoid the round trip to the leader
 	}
-	d, unconfirmed := s.directoryForLogin(ctx)
+	d, unconfirmed := s.store.directoryForLogin(ctx)
 	if unconfirmed != nil {
-		if d = s.directory(); d == nil || !errs.From(unconfirmed).Retryable() {
+		if d = s.store.directory(); d == nil || !errs.From(unconfirmed).Retryable() {
 			return nil, nil, unconfirmed
 		}
 	}

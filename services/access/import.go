@@ -39,7 +39,7 @@ func (s *Service) importAccounts(ctx context.Context, req *api.ImportAccountsReq
 		p.Users = append(p.Users, user)
 	}
 
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindImport, record.Encode(&p))
+	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindImport, record.Encode(&p))
 	return &operation.Empty{}, err
 }
 
@@ -66,7 +66,7 @@ func fromImportedUser(u *api.ImportedUser) (accesstable.ImportedUser, error) {
 }
 
 func (s *Service) listDigests(ctx context.Context, req *api.AccountDigestsRequest) (*api.AccountDigests, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ func TestCredentialsAreIssuedOnlyToAllowedNetworks(t *testing.T) {
 	s := f.service
 	for network, allowed := range map[string]bool{"10.0.0.0/16": true, "10.1.0.0/16": false} {
 		f.do(accesstable.KindUserSet, &accesstable.UserSettings{Name: "ann", Changes: accesstable.SetNetworks, Networks: []string{network}})
-		d := s.directory()
+		d := s.store.directory()
 		session := credentials.Session{User: "ann", Revision: d.Revision, Until: time.Now().Add(time.Hour)}
 
 		_, refresh := s.grantByRefreshToken(f.request("", ""), session.Seal(s.SessionKey(d), credentials.ForRefresh))

@@ -22,10 +22,10 @@ const maxOwnerRuleBytes = 32 << 10
 
 // OwnerOf implements owner.Authority.
 func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
-	if !s.directory().Enabled {
+	if !s.store.directory().Enabled {
 		return owner.Owner{}, nil
 	}
-	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, clusterversion.Owners); !upgraded {
+	if upgraded, err := s.store.hasVersion(ctx, replica.Linearizable, clusterversion.Owners); !upgraded {
 		return owner.Owner{}, err
 	}
 
@@ -33,7 +33,7 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if isInternal(p.Door) {
 		return owner.FromContext(ctx), nil
 	}
-	perms, err := s.permissionsOf(s.directory(), &p)
+	perms, err := s.permissionsOf(s.store.directory(), &p)
 	if err != nil {
 		return owner.Owner{}, err
 	}
@@ -58,16 +58,16 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 }
 
 // hasVersion reports whether the cluster has reached a version. A positive result is cached.
-func (s *Service) hasVersion(ctx context.Context, c replica.Consistency, version uint32) (bool, error) {
-	if s.clusterVersion.Load() >= version {
+func (st *store) hasVersion(ctx context.Context, c replica.Consistency, version uint32) (bool, error) {
+	if st.clusterVersion.Load() >= version {
 		return true, nil
 	}
-	current, err := replica.Read(ctx, *s.replica.Load(), c, (*state.View).ClusterVersion)
+	current, err := replica.Read(ctx, st.replica(), c, (*state.View).ClusterVersion)
 	if err != nil {
 		return false, err
 	}
 
-	s.clusterVersion.Store(current)
+	st.clusterVersion.Store(current)
 	return current >= version, nil
 }
 
@@ -79,7 +79,7 @@ func (s *Service) denyCredential(d *accesstable.Directory, source string) string
 		return ""
 	}
 
-	view, _, err := (*s.replica.Load()).View(context.Background(), replica.Stale)
+	view, _, err := s.store.replica().View(context.Background(), replica.Stale)
 	if err != nil {
 		return "used a " + kind + " that this node cannot check now"
 	}
@@ -93,11 +93,11 @@ func (s *Service) denyCredential(d *accesstable.Directory, source string) string
 // DenyOwner implements owner.Authority. It denies nothing during the upgrade to cluster version 3,
 // when nobody could take the work over.
 func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
-	d := s.directory()
+	d := s.store.directory()
 	if !d.Enabled {
 		return ""
 	}
-	if upgraded, err := s.hasVersion(context.Background(), replica.Stale, clusterversion.Owners); err == nil && !upgraded {
+	if upgraded, err := s.store.hasVersion(context.Background(), replica.Stale, clusterversion.Owners); err == nil && !upgraded {
 		return ""
 	}
 
@@ -134,7 +134,7 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 
 // DenyOwnerByRule implements owner.Authority.
 func (s *Service) DenyOwnerByRule(o owner.Owner, demands []auth.Demand) string {
-	d := s.directory()
+	d := s.store.directory()
 	perms, exists := d.User(o.User)
 	if !exists || !isOwner(d, perms, o) {
 		return ""
@@ -179,7 +179,7 @@ func (s *Service) OwnersChanged() <-chan struct{} { return s.ownerChanges.change
 func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Directory) {
 	current := ownerInputs{directory: d}
 	if d != nil && d.Enabled {
-		current.upgraded, _ = s.hasVersion(ctx, replica.Stale, clusterversion.Owners) // after an error, the next call sees the change
+		current.upgraded, _ = s.store.hasVersion(ctx, replica.Stale, clusterversion.Owners) // after an error, the next call sees the change
 		if s.areas != nil {
 			current.areas = s.areas()
 		}

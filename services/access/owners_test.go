@@ -79,7 +79,7 @@ func (f *ownerFixture) addUser(name string, roles ...string) {
 }
 
 func (f *ownerFixture) request(user, token string) context.Context {
-	shown := auth.Shown{Token: token, Revision: f.service.directory().Revision}
+	shown := auth.Shown{Token: token, Revision: f.service.store.directory().Revision}
 	return auth.NewContext(f.t.Context(), auth.Principal{Name: user, Door: "http", Addr: "10.0.0.1:5000", Shown: shown})
 }
 
@@ -159,11 +159,11 @@ func TestOwnersAcrossTheUpgrade(t *testing.T) {
 	require.Zero(t, inherited)
 
 	require.NoError(t, f.Check(actor("http:gone")))
-	f.service.announceOwnerChanges(t.Context(), f.service.directory())
+	f.service.announceOwnerChanges(t.Context(), f.service.store.directory())
 	changed := f.Changed()
 
 	f.apply(state.SetClusterVersion(clusterversion.Owners))
-	f.service.announceOwnerChanges(t.Context(), f.service.directory())
+	f.service.announceOwnerChanges(t.Context(), f.service.store.directory())
 	require.NotEqual(t, changed, f.Changed())
 	require.ErrorContains(t, f.Check(actor("http:gone")), "was deleted")
 	for _, permitted := range []string{"native:ann", "http:anonymous", "internal:jobs", "nats:unverified", ""} {

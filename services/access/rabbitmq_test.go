@@ -64,12 +64,12 @@ func TestRabbitAccountsReadBackAndRepeat(t *testing.T) {
 	exported, _ := json.Marshal(list)
 	require.JSONEq(t, `{"users": [{"name": "app", "tags": ["own", "management"]}, {"name": "boss", "tags": ["administrator"]}],`+permissions+"}", string(exported))
 
-	app, _ := f.service.directory().User("app")
+	app, _ := f.service.store.directory().User("app")
 	f.do(accesstable.KindHashRenew, &accesstable.NewHash{Name: "app", Old: app.Hash, New: []byte("argon2id")})
-	before := f.service.directory()
+	before := f.service.store.directory()
 	f.mustSet("boss", all)
 	f.mustSet("boss", string(exported[1:len(exported)-1]))
-	require.Same(t, before, f.service.directory())
+	require.Same(t, before, f.service.store.directory())
 
 	require.False(t, f.mayInMQ("app", "read vhost /"))
 	require.False(t, f.mayInMQ("app", "write topic @s/logs"))
@@ -83,7 +83,7 @@ func TestRabbitAccountsReadBackAndRepeat(t *testing.T) {
 func TestBadRabbitAccountsChangeNothing(t *testing.T) {
 	f := newRabbitFixture(t)
 	f.do(accesstable.KindRoleSet, &accesstable.RoleRules{Name: "rabbitmq:app", Rules: []string{"allow * *"}})
-	before := f.service.directory()
+	before := f.service.store.directory()
 	for rest, want := range map[string]string{
 		`, {"name": "anonymous"}]`:                                       "reserves",
 		`, {"name": "root", "password": "x"}]`:                           "reserves",
@@ -97,7 +97,7 @@ func TestBadRabbitAccountsChangeNothing(t *testing.T) {
 		_, err := f.set("root", `"users": [{"name": "app"}`+rest)
 		require.ErrorContains(t, err, want)
 	}
-	require.Same(t, before, f.service.directory())
+	require.Same(t, before, f.service.store.directory())
 }
 
 func TestRabbitAdministratorNeverBecomesRoot(t *testing.T) {
@@ -144,5 +144,5 @@ func TestRabbitPermissionsEndWithTheirHostOrUser(t *testing.T) {
 	require.True(t, f.mayInMQ("boss", "admin queue @missing/q"))
 
 	require.NoError(t, f.accounts.DeleteUser(f.by("root"), "boss"))
-	require.Equal(t, []string{"team"}, f.service.directory().RoleNames())
+	require.Equal(t, []string{"team"}, f.service.store.directory().RoleNames())
 }

@@ -66,7 +66,7 @@ func (s *Service) Run(ctx context.Context) {
 			s.pollRecovery(ctx)
 		}
 
-		d := s.directory()
+		d := s.store.directory()
 		s.announceOwnerChanges(ctx, d)
 		if d == nil || !d.Enabled {
 			prevDirectory = d
@@ -94,13 +94,11 @@ func (s *Service) Run(ctx context.Context) {
 // recordLeaderContact records the time for checkPolicyAge if this node keeps up with a leader, and so receives
 // changes of users and roles.
 func (s *Service) recordLeaderContact() (recorded bool) {
-	if r := s.replica.Load(); r != nil {
-		if leader, _ := (*r).Leader(); leader != "" && !s.isBehind() {
-			s.lastLeaderContact.Store(s.clock.Now().UnixNano())
-			return true
-		}
+	if !s.store.hasLeader() || s.isBehind() {
+		return false
 	}
-	return false
+	s.lastLeaderContact.Store(s.clock.Now().UnixNano())
+	return true
 }
 
 // cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
@@ -118,7 +116,7 @@ func (s *Service) cancelUnauthorized(d *accesstable.Directory, changed bool) {
 	}
 	s.streams.mu.Unlock()
 
-	d = s.directory() // no older than the one that admitted a new stream
+	d = s.store.directory() // no older than the one that admitted a new stream
 	for _, stream := range due {
 		demands := append(stream.principal.Granted.Demands(), stream.demands...)
 		if name := stream.principal.Name; len(demands) == 0 && name != "" && name != auth.Anonymous {

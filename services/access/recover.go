@@ -86,9 +86,9 @@ func (s *Service) UseFolder(dir string, quorum func() int) {
 			return
 		}
 
-		vote := accesstable.Recovery{Node: (*s.replica.Load()).NodeID(), Token: id, Hash: hash, Need: uint64(need)}
+		vote := accesstable.Recovery{Node: s.store.replica().NodeID(), Token: id, Hash: hash, Need: uint64(need)}
 		out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"),
-			*s.replica.Load(), accesstable.KindRecover, &vote)
+			s.store.replica(), accesstable.KindRecover, &vote)
 		if err != nil {
 			return // Run retries, for example until there is a leader
 		}

@@ -89,8 +89,8 @@ func TestRevokingATokenReachesWhatItCreated(t *testing.T) {
 
 	require.ElementsMatch(t, []string{key.ID, hidden.ID}, f.revoke(root, leaked.ID, true))
 	require.ErrorContains(t, f.Check(byKey), "used a key that was revoked")
-	require.Equal(t, []string{first.ID}, s.directory().TokenIDs())
-	require.Empty(t, s.directory().AccountKeys("service/ci"))
+	require.Equal(t, []string{first.ID}, s.store.directory().TokenIDs())
+	require.Empty(t, s.store.directory().AccountKeys("service/ci"))
 }
 
 func TestOnlyARevocationBlocksStoredWork(t *testing.T) {
@@ -118,7 +118,7 @@ func TestOnlyARevocationBlocksStoredWork(t *testing.T) {
 	expired := f.caller("ann", short.ID)
 	f.now = short.Expires
 	long := f.token(root, api.CreateTokenRequest{User: "ann"})
-	require.Equal(t, []string{long.ID}, f.service.directory().TokenIDs())
+	require.Equal(t, []string{long.ID}, f.service.store.directory().TokenIDs())
 	require.NoError(t, f.Check(expired))
 
 	revoked := f.caller("ann", long.ID)
@@ -180,8 +180,8 @@ func TestEndingACredentialStopsItsWritesInFlight(t *testing.T) {
 }
 
 func (f *ownerFixture) newSession() *api.Session {
-	ann, _ := f.service.directory().User("ann")
-	return f.service.newSession(f.t.Context(), f.service.directory(), ann, "password")
+	ann, _ := f.service.store.directory().User("ann")
+	return f.service.newSession(f.t.Context(), f.service.store.directory(), ann, "password")
 }
 
 func TestASessionFromATimeWithoutALeaderIsListedAndEnds(t *testing.T) {
@@ -259,7 +259,7 @@ func TestALaterCascadeReachesPastOtherRevocations(t *testing.T) {
 			}
 
 			require.Equal(t, []string{chain[3].ID}, f.revoke(root, chain[ancestor].ID, true), "order %v, cascade from %d", order, ancestor)
-			require.Empty(t, f.service.directory().TokenIDs())
+			require.Empty(t, f.service.store.directory().TokenIDs())
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (s *Service) knownAreas(ctx context.Context) []string {
 	slices.Sort(all)
 
 	p := auth.FromContext(ctx)
-	perms, err := s.permissionsOf(s.directory(), &p)
+	perms, err := s.permissionsOf(s.store.directory(), &p)
 	if s.IsOff() || isInternal(p.Door) || len(s.See(p, api.SetRole.Needs(&api.SetRoleRequest{})[0])) > 0 {
 		return all
 	}

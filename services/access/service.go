@@ -83,10 +83,11 @@ func AreasReshaped(tx *state.Tx) error { return accesstable.RaiseRevision(tx) }
 
 // Service provides authentication and authorization on one node. It is safe for concurrent use.
 type Service struct {
-	cfg                 Config
-	clock               clock.Clock
-	log                 *slog.Logger
-	replica             atomic.Pointer[replica.Replica] // nil before Attach; no client is served until then
+	cfg   Config
+	clock clock.Clock
+	log   *slog.Logger
+	store *store
+
 	passwords           *credentials.Passwords
 	proofs              credentials.Proofs
 	basic               basicAuthCache
@@ -108,8 +109,7 @@ type Service struct {
 
 	admittedUnchecked atomic.Bool // see admitUnchecked
 
-	clusterVersion atomic.Uint32 // see hasVersion
-	ownerChanges   ownerChanges
+	ownerChanges ownerChanges
 
 	sessionKeyCache    atomic.Pointer[decryptedKey]
 	fallbackSessionKey []byte // see SessionKey
@@ -132,7 +132,7 @@ type Areas = policy.Areas
 // New returns a service without state, because listeners need their authorizer before the replica exists.
 // Attach supplies the replica.
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
-	return &Service{
+	s := &Service{
 		fallbackSessionKey: newSecret(),
 		isBehind:           func() bool { return false },
 		isSecure:           func() bool { return false },
@@ -146,6 +146,9 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		failureLog:         rate.Sometimes{First: 100, Interval: time.Second},
 		resourceMappers:    map[string]func(auth.Resource) auth.Resource{},
 	}
+
+	s.store = &store{}
+	return s
 }
 
 // UseKeys sets the cluster keys. Like all Use methods, it takes no lock, so it must be called before Run.
@@ -178,7 +181,7 @@ type Hosts interface {
 
 // HasUser reports whether this node knows a user.
 func (s *Service) HasUser(name string) bool {
-	_, ok := s.directory().User(name)
+	_, ok := s.store.directory().User(name)
 	return ok
 }
 
@@ -199,15 +202,36 @@ func (s *Service) OnEnabled(f func()) { s.onEnabled = f }
 // Attach connects the service to the replicated state.
 func (s *Service) Attach(r replica.Replica) {
 	s.lastLeaderContact.Store(s.clock.Now().UnixNano())
-	s.replica.Store(&r)
+	s.store.attach(r)
 }
 
 // Passwords returns the password hasher, which the etcd listener shares.
 func (s *Service) Passwords() *credentials.Passwords { return s.passwords }
 
+// store reads and writes the replicated users, roles and credentials. Its zero value has no replica yet.
+type store struct {
+	attached       atomic.Pointer[replica.Replica] // nil before attach; no client is served until then
+	clusterVersion atomic.Uint32                   // see hasVersion
+}
+
+func (st *store) attach(r replica.Replica) { st.attached.Store(&r) }
+
+// replica must not be called before attach.
+func (st *store) replica() replica.Replica { return *st.attached.Load() }
+
+// hasLeader reports whether this node knows a leader.
+func (st *store) hasLeader() bool {
+	r := st.attached.Load()
+	if r == nil {
+		return false
+	}
+	leader, _ := (*r).Leader()
+	return leader != ""
+}
+
 // directory returns this node's possibly stale copy of users, roles and tokens, or nil before Attach.
-func (s *Service) directory() *accesstable.Directory {
-	r := s.replica.Load()
+func (st *store) directory() *accesstable.Directory {
+	r := st.attached.Load()
 	if r == nil {
 		return nil
 	}
@@ -215,8 +239,8 @@ func (s *Service) directory() *accesstable.Directory {
 }
 
 // linearizableDirectory returns a directory that includes every change completed before the call.
-func (s *Service) linearizableDirectory(ctx context.Context) (*accesstable.Directory, error) {
-	r := s.replica.Load()
+func (st *store) linearizableDirectory(ctx context.Context) (*accesstable.Directory, error) {
+	r := st.attached.Load()
 	if r == nil {
 		return nil, errs.New(errs.Unavailable, "the node is starting")
 	}

@@ -82,7 +82,7 @@ func (s *Service) replaceSessionKey(ctx context.Context) error {
 // does nothing while authentication is disabled.
 func (s *Service) changeMeta(ctx context.Context, change func(*accesstable.AuthMeta)) error {
 	ctx = replica.AsNode(command.NewContext(ctx, command.RequestID{}), "auth")
-	return reseal.ChangeRow(ctx, *s.replica.Load(), accesstable.Meta, accesstable.MetaKey, func(row []byte) ([]byte, error) {
+	return reseal.ChangeRow(ctx, s.store.replica(), accesstable.Meta, accesstable.MetaKey, func(row []byte) ([]byte, error) {
 		meta, err := record.Decode[accesstable.AuthMeta](row)
 		if err != nil || !meta.Enabled {
 			return nil, err

@@ -54,7 +54,7 @@ func (s *Service) listSession(ctx context.Context, l login) error {
 	ctx, cancel := context.WithTimeout(auth.NewContext(ctx, l.Principal), sessionWriteTimeout)
 	defer cancel()
 	row := accesstable.Session{ID: sessionIDOf(&l.Principal), User: l.Name, How: l.method, Addr: l.Addr, Until: l.Shown.Until}
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindSessionAdd, record.Encode(&row))
+	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindSessionAdd, record.Encode(&row))
 	return err
 }
 
@@ -72,7 +72,7 @@ func (s *Service) listLateSessions(ctx context.Context) {
 }
 
 func (s *Service) isValid(l login) bool {
-	_, valid := s.directory().Again(l.Name, l.Shown, s.clock.Now())
+	_, valid := s.store.directory().Again(l.Name, l.Shown, s.clock.Now())
 	return valid
 }
 
@@ -89,7 +89,7 @@ func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*
 	p := auth.FromContext(ctx)
 	user := req.User
 	if !s.allowedOnAllUsers(ctx, auth.Read) {
-		if _, err := s.permissionsOf(s.directory(), &p); err != nil {
+		if _, err := s.permissionsOf(s.store.directory(), &p); err != nil {
 			return nil, err
 		}
 		if user != "" && user != p.Name {
@@ -98,7 +98,7 @@ func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*
 		user = p.Name
 	}
 
-	view, _, err := (*s.replica.Load()).View(ctx, replica.Linearizable)
+	view, _, err := s.store.replica().View(ctx, replica.Linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -136,12 +136,12 @@ func (s *Service) endSession(ctx context.Context, req *api.SessionRequest) (*ope
 			return nil, errs.New(errs.NotFound, "id: you have no session %q", req.ID).With(errs.Detail{Field: "id", Value: req.ID})
 		}
 	}
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: req.ID}))
+	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: req.ID}))
 	return &operation.Empty{}, err
 }
 
 func (s *Service) endSessions(ctx context.Context, req *api.UserRequest) (*operation.Empty, error) {
-	_, err := replica.Submit(ctx, *s.replica.Load(), accesstable.KindUserSessionsEnd, record.Encode(&accesstable.Name{Name: req.User}))
+	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindUserSessionsEnd, record.Encode(&accesstable.Name{Name: req.User}))
 	return &operation.Empty{}, err
 }
 
@@ -150,7 +150,7 @@ func (s *Service) logOut(ctx context.Context, _ *operation.Empty) (*operation.Em
 	p := auth.FromContext(ctx)
 	if id := sessionIDOf(&p); id != "" {
 		end := func() error {
-			_, err := replica.Submit(withoutGuard(ctx), *s.replica.Load(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
+			_, err := replica.Submit(withoutGuard(ctx), s.store.replica(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
 			return err
 		}
 		err := end()

@@ -55,7 +55,7 @@ func (s *Service) requireProvider() (People, error) {
 	switch {
 	case s.provider == nil:
 		return nil, errs.New(errs.FailedPrecond, "no OpenID Connect provider is configured; set auth.oidc.issuer")
-	case !s.directory().Enabled:
+	case !s.store.directory().Enabled:
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no login is needed")
 	}
 	return s.provider, nil
@@ -84,7 +84,7 @@ func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OID
 	if err != nil {
 		return nil, err
 	}
-	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(s.SessionKey(s.directory()), credentials.ForOIDC, b)}, nil
+	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(s.SessionKey(s.store.directory()), credentials.ForOIDC, b)}, nil
 }
 
 func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {
@@ -94,7 +94,7 @@ func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Ses
 	}
 
 	var f flow
-	b, ok := credentials.OpenBytes(s.SessionKey(s.directory()), credentials.ForOIDC, req.Flow)
+	b, ok := credentials.OpenBytes(s.SessionKey(s.store.directory()), credentials.ForOIDC, req.Flow)
 	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
 		return nil, errs.New(errs.Unauthenticated,
 			"this login was not started in this browser, or took longer than %s; start again", loginFlowTTL)
@@ -147,7 +147,7 @@ func (s *Service) finishDevice(ctx context.Context, req *api.DeviceRequest) (*ap
 // logInExternal creates a session for a user that the provider has authenticated. An oidc/ user is
 // created on its first login, and each login updates the roles that it has from the provider.
 func (s *Service) logInExternal(ctx context.Context, person Person, method string) (*api.Session, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -161,10 +161,10 @@ func (s *Service) logInExternal(ctx context.Context, person Person, method strin
 	if !known || (isOIDCUser && !slices.Equal(u.Given, roles)) {
 		p := accesstable.UserSettings{Name: person.User, Changes: accesstable.SetGiven, Given: roles}
 		if _, _, err := replica.SubmitFor[accesstable.User](replica.AsNode(ctx, "oidc"),
-			*s.replica.Load(), accesstable.KindUserSet, &p); err != nil {
+			s.store.replica(), accesstable.KindUserSet, &p); err != nil {
 			return nil, err
 		}
-		d = s.directory()
+		d = s.store.directory()
 	}
 	perms, ok := d.Who(person.User, "" /* token */, s.clock.Now())
 	if !ok {

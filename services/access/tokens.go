@@ -26,7 +26,7 @@ func (s *Service) allowedOnAllUsers(ctx context.Context, a auth.Action) bool {
 
 // authorizeSelfService returns an error unless the caller may create and revoke its own user's tokens and sessions.
 func (s *Service) authorizeSelfService(p *auth.Principal) error {
-	perms, err := s.permissionsOf(s.directory(), p)
+	perms, err := s.permissionsOf(s.store.directory(), p)
 	switch {
 	case err != nil:
 		return err
@@ -39,7 +39,7 @@ func (s *Service) authorizeSelfService(p *auth.Principal) error {
 }
 
 func (s *Service) listTokens(ctx context.Context, _ *operation.Empty) (*api.TokenList, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) 
 		return nil, err
 	}
 
-	created, _, err := replica.SubmitFor[accesstable.Token](ctx, *s.replica.Load(), accesstable.KindTokenAdd, &t)
+	created, _, err := replica.SubmitFor[accesstable.Token](ctx, s.store.replica(), accesstable.KindTokenAdd, &t)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s *Service) credentialOf(ctx context.Context) (string, error) {
 		return "", nil
 	}
 
-	if upgraded, err := s.hasVersion(ctx, replica.Linearizable, clusterversion.Revocations); !upgraded {
+	if upgraded, err := s.store.hasVersion(ctx, replica.Linearizable, clusterversion.Revocations); !upgraded {
 		return "", err
 	}
 	return shown.By, nil
@@ -137,7 +137,7 @@ func (s *Service) limitOwnToken(t *accesstable.Token, shown auth.Shown) error {
 		t.Expires = min(cmp.Or(t.Expires, limit), limit)
 	}
 
-	d, count, size := s.directory(), 1, len(strings.Join(t.Rules, ""))
+	d, count, size := s.store.directory(), 1, len(strings.Join(t.Rules, ""))
 	for _, id := range d.TokenIDs() {
 		if own, valid := d.Who(t.User, id, s.clock.Now()); valid {
 			count, size = count+1, size+len(strings.Join(own.Token.Rules, ""))
@@ -153,10 +153,10 @@ func (s *Service) limitOwnToken(t *accesstable.Token, shown auth.Shown) error {
 // expiryOf returns when the caller's API token or key expires, or 0.
 func (s *Service) expiryOf(shown auth.Shown) int64 {
 	_, id := credentials.SplitBy(shown.By)
-	if t, ok := s.directory().Token(cmp.Or(shown.Token, id)); ok {
+	if t, ok := s.store.directory().Token(cmp.Or(shown.Token, id)); ok {
 		return t.Token.Expires
 	}
-	if k, ok := s.directory().AccountKey(id, beforeAnyExpiry); ok {
+	if k, ok := s.store.directory().AccountKey(id, beforeAnyExpiry); ok {
 		return k.Expires
 	}
 	return 0
@@ -168,7 +168,7 @@ func (s *Service) deleteToken(ctx context.Context, req *api.TokenRequest) (*oper
 }
 
 func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.Revocation, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -184,9 +184,9 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 	}
 
 	out := &api.Revocation{Cascade: req.Cascade, Created: []api.Credential{}}
-	descendants, _, err := replica.SubmitFor[accesstable.Descendants](ctx, *s.replica.Load(), accesstable.KindTokenRevoke, &revoke)
+	descendants, _, err := replica.SubmitFor[accesstable.Descendants](ctx, s.store.replica(), accesstable.KindTokenRevoke, &revoke)
 	if errs.Has(err, errs.VersionTooOld) && !req.Cascade {
-		_, err = replica.Submit(ctx, *s.replica.Load(), accesstable.KindTokenDelete, record.Encode(&accesstable.Name{Name: req.ID}))
+		_, err = replica.Submit(ctx, s.store.replica(), accesstable.KindTokenDelete, record.Encode(&accesstable.Name{Name: req.ID}))
 	}
 	for _, c := range descendants {
 		kind, id := credentials.SplitBy(c.Source)

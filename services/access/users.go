@@ -20,7 +20,7 @@ import (
 )
 
 func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, error) {
-	d := s.directory()
+	d := s.store.directory()
 	out := &api.Self{Enabled: d.Enabled}
 	if s.provider != nil {
 		out.OIDC = s.provider.Name()
@@ -54,7 +54,7 @@ func allowedKinds(perms *accesstable.Rights, p *auth.Principal, actions ...auth.
 // LogIn verifies a password and creates a session. If the request has a token instead, it verifies the
 // token and returns it as the session.
 func (s *Service) LogIn(ctx context.Context, req *api.LogInRequest) (*api.Session, error) {
-	if d := s.directory(); !d.Enabled {
+	if d := s.store.directory(); !d.Enabled {
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no login is needed")
 	}
 
@@ -82,14 +82,14 @@ func (s *Service) upgradeHash(ctx context.Context, u *accesstable.Rights, passwo
 		return
 	}
 	payload := record.Encode(&accesstable.NewHash{Name: u.Name, Old: u.Hash, New: hash})
-	if _, err := replica.Submit(replica.AsNode(ctx, "auth"), *s.replica.Load(), accesstable.KindHashRenew, payload); err != nil {
+	if _, err := replica.Submit(replica.AsNode(ctx, "auth"), s.store.replica(), accesstable.KindHashRenew, payload); err != nil {
 		s.log.Debug("auth: cannot upgrade a password hash", "user", u.Name, "error", err)
 	}
 }
 
 func (s *Service) changePassword(ctx context.Context, req *api.PasswordRequest) (*operation.Empty, error) {
 	p := auth.FromContext(ctx)
-	if _, err := s.permissionsOf(s.directory(), &p); err != nil {
+	if _, err := s.permissionsOf(s.store.directory(), &p); err != nil {
 		return nil, err
 	}
 	if _, _, err := s.checkPassword(ctx, p.Name, req.Old, p.Addr); err != nil {
@@ -104,7 +104,7 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func quoteResource(r string) string {
 }
 
 func (s *Service) enable(ctx context.Context, req *api.EnableRequest) (*api.Self, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -203,11 +203,11 @@ func (s *Service) enable(ctx context.Context, req *api.EnableRequest) (*api.Self
 		}
 	}
 	steps = append(steps, func(ctx context.Context) error {
-		return s.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
+		return s.store.submitWithOutcome(ctx, accesstable.KindEnable, &accesstable.Enable{Secret: newSecret()})
 	})
 
 	// A retry has fewer steps, so it could not read the first result. It changes nothing anyway.
-	if err := replica.Atomically(replica.Continued(ctx), *s.replica.Load(), steps...); err != nil {
+	if err := replica.Atomically(replica.Continued(ctx), s.store.replica(), steps...); err != nil {
 		return nil, err
 	}
 	s.onEnabled() // other nodes do this in Run, within half a second
@@ -215,18 +215,18 @@ func (s *Service) enable(ctx context.Context, req *api.EnableRequest) (*api.Self
 }
 
 func (s *Service) disable(ctx context.Context, _ *operation.Empty) (*api.Self, error) {
-	if s.directory().Stays || s.isSecure() {
+	if s.store.directory().Stays || s.isSecure() {
 		return nil, errs.New(errs.Conflict, "authentication cannot be disabled in a secure cluster: that would open every listener to everyone")
 	}
-	if err := s.submitWithOutcome(ctx, accesstable.KindDisable, &accesstable.Disable{}); err != nil {
+	if err := s.store.submitWithOutcome(ctx, accesstable.KindDisable, &accesstable.Disable{}); err != nil {
 		return nil, err
 	}
 	return s.self(ctx, nil)
 }
 
 // submitWithOutcome submits an etcd-compatible command and converts its Outcome to an error.
-func (s *Service) submitWithOutcome(ctx context.Context, kind command.Kind, payload record.Fields) error {
-	res, err := replica.Submit(ctx, *s.replica.Load(), kind, record.Encode(payload))
+func (st *store) submitWithOutcome(ctx context.Context, kind command.Kind, payload record.Fields) error {
+	res, err := replica.Submit(ctx, st.replica(), kind, record.Encode(payload))
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func toAPIUser(u *accesstable.User) *api.User {
 }
 
 func (s *Service) listUsers(ctx context.Context, _ *operation.Empty) (*api.UserList, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -307,7 +307,7 @@ func (s *Service) writeUser(ctx context.Context, req *api.SetUserRequest) (*acce
 	p.Changes |= setIfGiven(&p.Description, req.Description, accesstable.SetDescription)
 	p.Changes |= setIfGiven(&p.Networks, req.Networks, accesstable.SetNetworks)
 
-	to := replica.Conditional(*s.replica.Load(), false, req.IfRoles, state.RowByName(accesstable.Users, "user", req.User))
+	to := replica.Conditional(s.store.replica(), false, req.IfRoles, state.RowByName(accesstable.Users, "user", req.User))
 	u, _, err := replica.SubmitFor[accesstable.User](ctx, to, accesstable.KindUserSet, &p)
 	if err != nil {
 		return nil, err
@@ -325,11 +325,11 @@ func setIfGiven[T any](field, value *T, flag uint64) uint64 {
 }
 
 func (s *Service) deleteUser(ctx context.Context, req *api.UserRequest) (*operation.Empty, error) {
-	return &operation.Empty{}, s.submitWithOutcome(ctx, accesstable.KindUserDelete, &accesstable.Name{Name: req.User})
+	return &operation.Empty{}, s.store.submitWithOutcome(ctx, accesstable.KindUserDelete, &accesstable.Name{Name: req.User})
 }
 
 func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleList, error) {
-	d, err := s.linearizableDirectory(ctx)
+	d, err := s.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -372,10 +372,10 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 	}
 
 	ifRules := req.IfRules
-	if old, ok := s.directory().Role(req.Role); ok && ifRules != nil { // a response ends with etcd's permissions, which stay
+	if old, ok := s.store.directory().Role(req.Role); ok && ifRules != nil { // a response ends with etcd's permissions, which stay
 		ifRules = new((*ifRules)[:max(0, len(*ifRules)-len(old.PermissionRules()))])
 	}
-	to := replica.Conditional(*s.replica.Load(), req.New, ifRules, state.RowByName(accesstable.Roles, "role", req.Role))
+	to := replica.Conditional(s.store.replica(), req.New, ifRules, state.RowByName(accesstable.Roles, "role", req.Role))
 	role, _, err := replica.SubmitFor[accesstable.Role](ctx, to, accesstable.KindRoleSet, &accesstable.RoleRules{
 		Name: req.Role, Rules: texts, Description: req.Description,
 	})
@@ -388,5 +388,5 @@ func (s *Service) setRole(ctx context.Context, req *api.SetRoleRequest) (*api.Ro
 }
 
 func (s *Service) deleteRole(ctx context.Context, req *api.RoleRequest) (*operation.Empty, error) {
-	return &operation.Empty{}, s.submitWithOutcome(ctx, accesstable.KindRoleDelete, &accesstable.Name{Name: req.Role})
+	return &operation.Empty{}, s.store.submitWithOutcome(ctx, accesstable.KindRoleDelete, &accesstable.Name{Name: req.Role})
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func (f *ownerFixture) overAMQP(user string) auth.Principal {
-	return auth.Principal{Name: user, Door: "amqp", Shown: auth.Shown{Revision: f.service.directory().Revision}, Guard: f.service.Guard()}
+	return auth.Principal{Name: user, Door: "amqp", Shown: auth.Shown{Revision: f.service.store.directory().Revision}, Guard: f.service.Guard()}
 }
 
 // mayInMQ checks "ACTION KIND NAME", where @ stands for the prefix of stored names.
@@ -28,7 +28,7 @@ func (f *ownerFixture) mayInMQ(user, demand string) bool {
 
 func TestRulesForVirtualHosts(t *testing.T) {
 	f := newOwnerFixture(t, 4)
-	ann, _ := f.service.directory().User("ann")
+	ann, _ := f.service.store.directory().User("ann")
 	own, foreign := "@s/"+queueowner.Prefix("ann", ann.Created)+"x", "@s/"+queueowner.Prefix("bob", 1)+"x"
 	builtIn := func(role string) string { return strings.Join(accesstable.BuiltInRoles()[role], ";") }
 	const elsewhere = "read vhost s;admin vhost s;read queue @s/q;write topic @s/t;write reply @s/;read management management"

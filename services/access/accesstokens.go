@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
+	"log/slog"
 	"math"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -91,7 +93,7 @@ func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant 
 			return grant, err
 		}
 	}
-	session, ok := credentials.Open(s.SessionKey(d), credentials.ForRefresh, token, now)
+	session, ok := credentials.Open(s.sessionKey.get(d), credentials.ForRefresh, token, now)
 	credential := auth.Shown{Revision: session.Revision, Until: session.Until.UnixNano(), By: session.By}
 	var perms *accesstable.Rights
 	if ok {
@@ -145,7 +147,7 @@ func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audie
 	if !grant.expires.IsZero() {
 		ttl = min(ttl, grant.expires.Sub(now))
 	}
-	id, key, err := s.signingKey(ctx)
+	id, key, err := s.signingKeys.active(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +170,7 @@ func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audie
 			expires = grant.expires
 		}
 		refresh := credentials.Session{User: grant.user, Revision: grant.credential.Revision, Until: expires, By: grant.credential.By}
-		out.RefreshToken = refresh.Seal(s.SessionKey(d), credentials.ForRefresh)
+		out.RefreshToken = refresh.Seal(s.sessionKey.get(d), credentials.ForRefresh)
 	}
 	return out, nil
 }
@@ -179,23 +181,32 @@ const keyActivationDelay = 24 * time.Hour
 
 func signingPurpose(id string) string { return "auth/signing/" + id }
 
-// signingKey returns the ID and private key of the active signing key. It creates the first key on
+// signingKeys creates and rotates the keys that sign access tokens.
+type signingKeys struct {
+	store       *store
+	clusterKeys *clusterKeys
+	clock       clock.Clock
+	log         *slog.Logger
+	lifetime    time.Duration // auth.signing_key_life
+}
+
+// active returns the ID and private key of the active signing key. It creates the first key on
 // demand, and the successor when rotation is due.
-func (s *Service) signingKey(ctx context.Context) (string, ed25519.PrivateKey, error) {
-	keyring, err := s.requireKeyring()
+func (k *signingKeys) active(ctx context.Context) (string, ed25519.PrivateKey, error) {
+	keyring, err := k.clusterKeys.require()
 	if err != nil {
 		return "", nil, err
 	}
-	now := s.clock.Now()
-	current, newest := signingKeysAt(s.store.directory(), now)
+	now := k.clock.Now()
+	current, newest := signingKeysAt(k.store.directory(), now)
 	switch {
 	case current == nil:
-		if current, err = s.addSigningKey(replica.AsNode(ctx, "auth"), now, false /* revokeOthers */); err != nil {
+		if current, err = k.add(replica.AsNode(ctx, "auth"), now, false /* revokeOthers */); err != nil {
 			return "", nil, err
 		}
-	case newest == current && now.Sub(time.Unix(0, current.From)) >= s.cfg.SigningKeyLife-keyActivationDelay:
-		if _, err := s.addSigningKey(replica.AsNode(ctx, "auth"), now.Add(keyActivationDelay), false /* revokeOthers */); err != nil {
-			s.log.Warn("cannot create the next signing key for access tokens yet", "error", err)
+	case newest == current && now.Sub(time.Unix(0, current.From)) >= k.lifetime-keyActivationDelay:
+		if _, err := k.add(replica.AsNode(ctx, "auth"), now.Add(keyActivationDelay), false /* revokeOthers */); err != nil {
+			k.log.Warn("cannot create the next signing key for access tokens yet", "error", err)
 		}
 	}
 
@@ -222,10 +233,10 @@ func signingKeysAt(d *accesstable.Directory, now time.Time) (current, newest *ac
 	return current, newest
 }
 
-// addSigningKey generates and stores the next signing key. If another node added a key first, it returns
+// add generates and stores the next signing key. If another node added a key first, it returns
 // that key instead.
-func (s *Service) addSigningKey(ctx context.Context, activeFrom time.Time, revokeOthers bool) (*accesstable.SigningKey, error) {
-	keyring, err := s.requireKeyring()
+func (k *signingKeys) add(ctx context.Context, activeFrom time.Time, revokeOthers bool) (*accesstable.SigningKey, error) {
+	keyring, err := k.clusterKeys.require()
 	if err != nil {
 		return nil, err
 	}
@@ -239,10 +250,10 @@ func (s *Service) addSigningKey(ctx context.Context, activeFrom time.Time, revok
 
 	p := accesstable.NewSigningKey{Alone: revokeOthers, Key: accesstable.SigningKey{ID: id, Sealed: encrypted, From: activeFrom.UnixNano()}}
 	p.Key.Public = ed25519.NewKeyFromSeed(seed).Public().(ed25519.PublicKey)
-	if _, newest := signingKeysAt(s.store.directory(), activeFrom); newest != nil {
+	if _, newest := signingKeysAt(k.store.directory(), activeFrom); newest != nil {
 		p.After = newest.ID
 	}
-	created, _, err := replica.SubmitFor[accesstable.SigningKey](ctx, s.store.replica(), accesstable.KindSigningKeyAdd, &p)
+	created, _, err := replica.SubmitFor[accesstable.SigningKey](ctx, k.store.replica(), accesstable.KindSigningKeyAdd, &p)
 	return &created, err
 }
 
@@ -256,10 +267,10 @@ func (s *Service) rotateSigningKey(ctx context.Context, req *api.RotateRequest) 
 	}
 
 	// Sessions end first, so that none of them can get a token under the new key.
-	if _, err := s.requireKeyring(); err != nil {
+	if _, err := s.clusterKeys.require(); err != nil {
 		return nil, err
 	}
-	if err := s.replaceSessionKey(ctx); err != nil {
+	if err := s.sessionKey.replace(ctx); err != nil {
 		return nil, err
 	}
 	keys, err := s.replaceSigningKey(ctx, s.clock.Now(), true /* revokeOthers */)
@@ -271,7 +282,7 @@ func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, r
 		if _, err := s.store.linearizableDirectory(ctx); err != nil { // catch up with the newest key
 			return nil, err
 		}
-		created, err := s.addSigningKey(replica.Continued(ctx), activeFrom, revokeOthers)
+		created, err := s.signingKeys.add(replica.Continued(ctx), activeFrom, revokeOthers)
 		if err != nil {
 			return nil, err
 		}
@@ -282,7 +293,7 @@ func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, r
 
 	// Raise the auth revision, so that writes in flight or waiting are authorized again.
 	if revokeOthers {
-		if err := s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
+		if err := s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
 			return nil, err
 		}
 		s.cancelUnauthorized(s.store.directory(), true /* changed */) // other nodes do this within reauthorizeInterval

@@ -22,12 +22,17 @@ var beforeAnyExpiry = time.Unix(0, 0)
 // keyPurpose returns the encryption context that binds a secret to its key ID.
 func keyPurpose(id string) string { return "auth/key/" + id }
 
-// requireKeyring returns the cluster keys, or an error if this node has none.
-func (s *Service) requireKeyring() (Sealer, error) {
-	if s.keyring == nil {
+// clusterKeys holds the keys that encrypt stored secrets. A node loads them after it has created the service.
+type clusterKeys struct {
+	keyring Sealer // nil without a cluster key
+}
+
+// require returns the cluster keys, or an error if this node has none.
+func (c *clusterKeys) require() (Sealer, error) {
+	if c.keyring == nil {
 		return nil, errs.New(errs.FailedPrecond, "this node has no cluster key, which is needed to encrypt secrets")
 	}
-	return s.keyring, nil
+	return c.keyring, nil
 }
 
 // errNoClusterKey wraps a failure to encrypt or decrypt.
@@ -55,7 +60,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 
 	valid := false
 	if known {
-		keyring, err := s.requireKeyring()
+		keyring, err := s.clusterKeys.require()
 		if err != nil {
 			return nil, err
 		}
@@ -163,7 +168,7 @@ func (s *Service) createKey(ctx context.Context, req *api.CreateKeyRequest) (*ap
 }
 
 func (s *Service) addKey(ctx context.Context, account string, ttl time.Duration) (*api.NewKey, error) {
-	keyring, err := s.requireKeyring()
+	keyring, err := s.clusterKeys.require()
 	if err != nil {
 		return nil, err
 	}

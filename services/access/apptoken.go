@@ -18,7 +18,7 @@ func (s *Service) IssueAppToken(ctx context.Context, app, service string) (token
 		return "", 0, errs.Invalid("service", service, "a service other than "+accesstoken.Here+", which apps call with credentials of their own")
 	}
 
-	id, key, err := s.signingKey(ctx)
+	id, key, err := s.signingKeys.active(ctx)
 	if err != nil {
 		return "", 0, err
 	}

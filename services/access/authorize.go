@@ -301,7 +301,7 @@ func (s *Service) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*a
 	}
 
 	perms, ok := d.Again(p.Name, p.Shown, now)
-	ok = ok && (p.Shown.SessionKey == 0 || p.Shown.SessionKey == credentials.SessionKeyID(s.SessionKey(d)))
+	ok = ok && (p.Shown.SessionKey == 0 || p.Shown.SessionKey == credentials.SessionKeyID(s.sessionKey.get(d)))
 	switch {
 	case ok && perms.MayComeFrom(p.Addr):
 		return perms, nil

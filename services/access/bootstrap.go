@@ -43,12 +43,12 @@ func (s *Service) begin(ctx context.Context, tokenID string, tokenHash []byte, k
 	}
 
 	if d.Enabled && keepSessions {
-		return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true })
+		return s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true })
 	}
 	if d.Enabled { // use a new session key, so that sessions are not shared with the backup's cluster
-		return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret, meta.Stays = newSecret(), true })
+		return s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret, meta.Stays = newSecret(), true })
 	}
-	encrypted, err := s.encryptSessionKey(newSecret())
+	encrypted, err := s.sessionKey.encrypt(newSecret())
 	if err != nil {
 		return err
 	}

@@ -87,14 +87,14 @@ func (s *Service) identifyByTokenOrPassword(ctx context.Context, user, password,
 
 func (s *Service) identifyByToken(ctx context.Context, credential, addr string) (auth.Principal, error) {
 	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, s.store.directory()
-	perms, verified, ok := d.Identify(credential, s.SessionKey(d), s.clock.Now())
+	perms, verified, ok := d.Identify(credential, s.sessionKey.get(d), s.clock.Now())
 	if !ok { // the token may be too new for this node's copy
 		newest, err := s.store.directoryForLogin(ctx)
 		if err != nil {
 			return p, err
 		}
 		if newest.Enabled {
-			perms, verified, ok = newest.Identify(credential, s.SessionKey(newest), s.clock.Now())
+			perms, verified, ok = newest.Identify(credential, s.sessionKey.get(newest), s.clock.Now())
 		}
 	}
 	if !ok {

@@ -9,12 +9,12 @@ import (
 // Reseal re-encrypts the session key, service account keys and signing keys that were encrypted with an
 // older cluster key. It passes each new row to yield, and stops if yield returns false.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, newRow []byte) bool) error {
-	keyring, err := s.requireKeyring()
+	keyring, err := s.clusterKeys.require()
 	if err != nil {
 		return err
 	}
 
-	row, err := s.resealSessionKey(keyring, v.Frozen(accesstable.IndexName).(*accesstable.Directory))
+	row, err := s.sessionKey.reseal(keyring, v.Frozen(accesstable.IndexName).(*accesstable.Directory))
 	if err != nil || (row != nil && !yield(accesstable.Meta, accesstable.MetaKey, row)) {
 		return err
 	}

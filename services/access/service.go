@@ -83,10 +83,13 @@ func AreasReshaped(tx *state.Tx) error { return accesstable.RaiseRevision(tx) }
 
 // Service provides authentication and authorization on one node. It is safe for concurrent use.
 type Service struct {
-	cfg   Config
-	clock clock.Clock
-	log   *slog.Logger
-	store *store
+	cfg         Config
+	clock       clock.Clock
+	log         *slog.Logger
+	store       *store
+	clusterKeys *clusterKeys
+	sessionKey  *sessionKey
+	signingKeys *signingKeys
 
 	passwords           *credentials.Passwords
 	proofs              credentials.Proofs
@@ -98,7 +101,6 @@ type Service struct {
 	onAudit             atomic.Pointer[auditFunc]
 	rejectWhileDisabled atomic.Bool // see Insist
 
-	keyring           Sealer           // nil without a cluster key
 	areas             func() Areas     // if nil, areas do not inherit rules
 	provider          People           // nil without single sign-on
 	hosts             Hosts            // nil if the hosts service is disabled
@@ -111,9 +113,7 @@ type Service struct {
 
 	ownerChanges ownerChanges
 
-	sessionKeyCache    atomic.Pointer[decryptedKey]
-	fallbackSessionKey []byte // see SessionKey
-	isSecure           func() bool
+	isSecure func() bool
 
 	resourceMappers map[string]func(auth.Resource) auth.Resource
 }
@@ -133,26 +133,34 @@ type Areas = policy.Areas
 // Attach supplies the replica.
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	s := &Service{
-		fallbackSessionKey: newSecret(),
-		isBehind:           func() bool { return false },
-		isSecure:           func() bool { return false },
-		cfg:                cfg,
-		clock:              c,
-		log:                cmp.Or(log, slog.New(slog.DiscardHandler)),
-		passwords:          credentials.NewPasswords(cfg.LoginsWaiting),
-		onEnabled:          func() {},
-		streams:            streamSet{open: map[*trackedStream]struct{}{}},
-		unlisted:           make(chan login, maxUnlisted),
-		failureLog:         rate.Sometimes{First: 100, Interval: time.Second},
-		resourceMappers:    map[string]func(auth.Resource) auth.Resource{},
+		isBehind:        func() bool { return false },
+		isSecure:        func() bool { return false },
+		cfg:             cfg,
+		clock:           c,
+		log:             cmp.Or(log, slog.New(slog.DiscardHandler)),
+		passwords:       credentials.NewPasswords(cfg.LoginsWaiting),
+		onEnabled:       func() {},
+		streams:         streamSet{open: map[*trackedStream]struct{}{}},
+		unlisted:        make(chan login, maxUnlisted),
+		failureLog:      rate.Sometimes{First: 100, Interval: time.Second},
+		resourceMappers: map[string]func(auth.Resource) auth.Resource{},
 	}
 
 	s.store = &store{}
+	s.clusterKeys = &clusterKeys{}
+	s.sessionKey = &sessionKey{store: s.store, clusterKeys: s.clusterKeys, fallback: newSecret()}
+	s.signingKeys = &signingKeys{
+		store:       s.store,
+		clusterKeys: s.clusterKeys,
+		clock:       s.clock,
+		log:         s.log,
+		lifetime:    s.cfg.SigningKeyLife,
+	}
 	return s
 }
 
 // UseKeys sets the cluster keys. Like all Use methods, it takes no lock, so it must be called before Run.
-func (s *Service) UseKeys(keys Sealer) { s.keyring = keys }
+func (s *Service) UseKeys(keys Sealer) { s.clusterKeys.keyring = keys }
 
 // UseAreas makes rules that name an area apply to its descendants. current returns the area tree and must be cheap.
 func (s *Service) UseAreas(current func() Areas) { s.areas = current }

@@ -3,6 +3,7 @@ package access
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"nekoq/services/access/accesstable"
@@ -28,28 +29,39 @@ type decryptedKey struct{ stored, key []byte }
 // SessionKey returns the key that signs sessions, or nil while authentication is disabled. A node that
 // lacks the cluster key, as after a restore, uses a random key instead. Its sessions are then valid only
 // on that node, until it stops.
-func (s *Service) SessionKey(d *accesstable.Directory) []byte {
+func (s *Service) SessionKey(d *accesstable.Directory) []byte { return s.sessionKey.get(d) }
+
+// sessionKey decrypts, encrypts and replaces the session key, which is stored in the AuthMeta row.
+type sessionKey struct {
+	store       *store
+	clusterKeys *clusterKeys
+	cache       atomic.Pointer[decryptedKey]
+	fallback    []byte // random, and known only to this process
+}
+
+// get returns the plaintext of the session key in d, or the fallback if it cannot be decrypted.
+func (k *sessionKey) get(d *accesstable.Directory) []byte {
 	if !isEncrypted(d.Secret) {
 		return d.Secret
 	}
-	if last := s.sessionKeyCache.Load(); last != nil && bytes.Equal(last.stored, d.Secret) {
+	if last := k.cache.Load(); last != nil && bytes.Equal(last.stored, d.Secret) {
 		return last.key
 	}
 
-	keyring, err := s.requireKeyring()
+	keyring, err := k.clusterKeys.require()
 	if err != nil {
-		return s.fallbackSessionKey
+		return k.fallback
 	}
 	key, err := keyring.Open(sessionKeyPurpose, d.Secret)
 	if err != nil {
-		return s.fallbackSessionKey
+		return k.fallback
 	}
-	s.sessionKeyCache.Store(&decryptedKey{d.Secret, key})
+	k.cache.Store(&decryptedKey{d.Secret, key})
 	return key
 }
 
-func (s *Service) encryptSessionKey(key []byte) ([]byte, error) {
-	keyring, err := s.requireKeyring()
+func (k *sessionKey) encrypt(key []byte) ([]byte, error) {
+	keyring, err := k.clusterKeys.require()
 	if err != nil {
 		return nil, err
 	}
@@ -68,21 +80,21 @@ func (s *Service) makeAuthPermanentIfSecure(ctx context.Context, d *accesstable.
 
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if err := s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true }); err != nil {
+	if err := s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true }); err != nil {
 		s.log.Debug("cannot make authentication permanent yet", "error", err)
 	}
 }
 
-// replaceSessionKey ends all sessions and refresh tokens.
-func (s *Service) replaceSessionKey(ctx context.Context) error {
-	return s.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret = newSecret() })
+// replace ends all sessions and refresh tokens.
+func (k *sessionKey) replace(ctx context.Context) error {
+	return k.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Secret = newSecret() })
 }
 
 // changeMeta updates the AuthMeta row, and encrypts its session key if authentication is permanent. It
 // does nothing while authentication is disabled.
-func (s *Service) changeMeta(ctx context.Context, change func(*accesstable.AuthMeta)) error {
+func (k *sessionKey) changeMeta(ctx context.Context, change func(*accesstable.AuthMeta)) error {
 	ctx = replica.AsNode(command.NewContext(ctx, command.RequestID{}), "auth")
-	return reseal.ChangeRow(ctx, s.store.replica(), accesstable.Meta, accesstable.MetaKey, func(row []byte) ([]byte, error) {
+	return reseal.ChangeRow(ctx, k.store.replica(), accesstable.Meta, accesstable.MetaKey, func(row []byte) ([]byte, error) {
 		meta, err := record.Decode[accesstable.AuthMeta](row)
 		if err != nil || !meta.Enabled {
 			return nil, err
@@ -90,20 +102,20 @@ func (s *Service) changeMeta(ctx context.Context, change func(*accesstable.AuthM
 
 		change(&meta)
 		if meta.Stays && !isEncrypted(meta.Secret) {
-			meta.Secret, err = s.encryptSessionKey(meta.Secret)
+			meta.Secret, err = k.encrypt(meta.Secret)
 		}
 		return record.Encode(&meta), err
 	})
 }
 
-// resealSessionKey returns the AuthMeta row with its session key re-encrypted, or nil if that is
+// reseal returns the AuthMeta row with its session key re-encrypted, or nil if that is
 // unnecessary. A key that cannot be decrypted is replaced: unlike with other secrets, its loss only
 // forces users to log in again.
-func (s *Service) resealSessionKey(keyring Sealer, d *accesstable.Directory) (row []byte, err error) {
+func (k *sessionKey) reseal(keyring Sealer, d *accesstable.Directory) (row []byte, err error) {
 	if !isEncrypted(d.Secret) || keyring.IsNewest(d.Secret) {
 		return nil, nil
 	}
 	meta := d.AuthMeta
-	meta.Secret, err = s.encryptSessionKey(s.SessionKey(d))
+	meta.Secret, err = k.encrypt(k.get(d))
 	return record.Encode(&meta), err
 }

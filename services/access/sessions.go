@@ -37,7 +37,7 @@ func (s *Service) newSession(ctx context.Context, d *accesstable.Directory, u *a
 		default: // logging out still ends it
 		}
 	}
-	return &api.Session{Token: session.Seal(s.SessionKey(d), credentials.ForDoors), Until: expires, User: u.Name, Roles: u.AllRoles()}
+	return &api.Session{Token: session.Seal(s.sessionKey.get(d), credentials.ForDoors), Until: expires, User: u.Name, Roles: u.AllRoles()}
 }
 
 // login is a caller with a session, and how it got that.

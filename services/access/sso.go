@@ -84,7 +84,7 @@ func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OID
 	if err != nil {
 		return nil, err
 	}
-	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(s.SessionKey(s.store.directory()), credentials.ForOIDC, b)}, nil
+	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(s.sessionKey.get(s.store.directory()), credentials.ForOIDC, b)}, nil
 }
 
 func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {
@@ -94,7 +94,7 @@ func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Ses
 	}
 
 	var f flow
-	b, ok := credentials.OpenBytes(s.SessionKey(s.store.directory()), credentials.ForOIDC, req.Flow)
+	b, ok := credentials.OpenBytes(s.sessionKey.get(s.store.directory()), credentials.ForOIDC, req.Flow)
 	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
 		return nil, errs.New(errs.Unauthenticated,
 			"this login was not started in this browser, or took longer than %s; start again", loginFlowTTL)

@@ -63,7 +63,7 @@ func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (
 			return grant, err
 		}
 	}
-	key, err := s.checkKey(ctx, req.Key, req.Secret, proof, auth.FromContext(ctx).Addr)
+	key, err := s.authenticator.checkKey(ctx, req.Key, req.Secret, proof, auth.FromContext(ctx).Addr)
 	if err != nil {
 		return grant, err
 	}

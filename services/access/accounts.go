@@ -42,15 +42,15 @@ func errNoClusterKey(err error) error {
 
 // checkKey authenticates a service account key by proof, or by secret if proof is nil. An unknown key and
 // a wrong secret return the same error. Neither is throttled, because a secret cannot be guessed.
-func (s *Service) checkKey(ctx context.Context, id, secret string, proof *credentials.Proof, addr string) (*accesstable.AccountKey, error) {
-	now := s.clock.Now()
-	d := s.store.directory()
+func (a *authenticator) checkKey(ctx context.Context, id, secret string, proof *credentials.Proof, addr string) (*accesstable.AccountKey, error) {
+	now := a.clock.Now()
+	d := a.store.directory()
 	if d == nil {
 		return nil, errs.New(errs.Unavailable, "the node is starting")
 	}
 	key, known := d.AccountKey(id, now)
 	if !known { // the key may be too new for this node's copy
-		newest, err := s.store.directoryForLogin(ctx)
+		newest, err := a.store.directoryForLogin(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -60,7 +60,7 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 
 	valid := false
 	if known {
-		keyring, err := s.clusterKeys.require()
+		keyring, err := a.clusterKeys.require()
 		if err != nil {
 			return nil, err
 		}
@@ -75,15 +75,15 @@ func (s *Service) checkKey(ctx context.Context, id, secret string, proof *creden
 		}
 	}
 	if !valid {
-		s.failureLog.Do(func() {
-			s.log.Info("service account key authentication failed", "key", id[:min(len(id), 64)], "from", addr)
+		a.failureLog.Do(func() {
+			a.log.Info("service account key authentication failed", "key", id[:min(len(id), 64)], "from", addr)
 		})
 		account := ""
 		if known {
 			account = key.Account
 		}
 		err := errs.New(errs.Unauthenticated, "wrong key or secret, or the key was deleted or has expired")
-		s.auditFailedLogin(ctx, account, addr, err)
+		a.auditor.recordFailedLogin(ctx, account, addr, err)
 		return nil, err
 	}
 

@@ -46,7 +46,7 @@ func (s *Service) ByCertificate(ctx context.Context, user string, credential aut
 		return p, errs.New(errs.Unavailable, "the node is starting")
 	}
 	if !d.Enabled {
-		return s.admitUnchecked(p), nil
+		return s.authenticator.admitUnchecked(p), nil
 	}
 
 	_, known := d.Again(user, credential, s.clock.Now())

@@ -6,19 +6,23 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	"math"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
+	"golang.org/x/time/rate"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -34,7 +38,7 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
 	d := s.store.directory()
 	if d != nil && !d.Enabled {
-		return s.admitUnchecked(p), nil
+		return s.authenticator.admitUnchecked(p), nil
 	}
 	if credential == "" {
 		return p, nil
@@ -51,50 +55,66 @@ func (s *Service) Identify(ctx context.Context, credential, addr string) (auth.P
 			return p, errs.New(errs.Unauthenticated, "Authorization: Basic requires base64-encoded user:password")
 		}
 		if _, _, isToken := credentials.SplitToken(password); isToken {
-			return s.identifyByTokenOrPassword(ctx, user, password, addr)
+			return s.authenticator.identifyByTokenOrPassword(ctx, user, password, addr)
 		}
-		return s.identifyByPassword(ctx, user, password, addr)
+		return s.authenticator.identifyByPassword(ctx, user, password, addr)
 	}
 	if strings.EqualFold(scheme, "Bearer") {
 		credential = strings.TrimSpace(rest)
 	}
 
-	p, err := s.identifyByToken(ctx, credential, addr)
+	p, err := s.authenticator.identifyByToken(ctx, credential, addr)
 	if errs.Has(err, errs.Unauthenticated) {
-		s.auditFailedLogin(ctx, "", addr, err)
+		s.auditor.recordFailedLogin(ctx, "", addr, err)
 	}
 	return p, err
 }
 
+// authenticator verifies tokens, passwords and service account keys.
+type authenticator struct {
+	store       *store
+	clusterKeys *clusterKeys
+	sessionKey  *sessionKey
+	passwords   *credentials.Passwords
+	auditor     *auditor
+	clock       clock.Clock
+	log         *slog.Logger
+
+	cache             basicAuthCache
+	inFlight          singleflight.Group // see checkPasswordOnce
+	failureLog        rate.Sometimes     // a client may repeat a wrong secret without a pause
+	admittedUnchecked atomic.Bool        // see admitUnchecked
+}
+
 // identifyByTokenOrPassword handles a password that is shaped like a token. It usually is one, because MQTT
 // and some other clients can send a token in no other way.
-func (s *Service) identifyByTokenOrPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
-	p, tokenErr := s.identifyByToken(ctx, password, addr)
+func (a *authenticator) identifyByTokenOrPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
+	p, tokenErr := a.identifyByToken(ctx, password, addr)
 	if !errs.Has(tokenErr, errs.Unauthenticated) {
 		return p, tokenErr
 	}
 	if user == "" {
-		s.auditFailedLogin(ctx, "", addr, tokenErr)
+		a.auditor.recordFailedLogin(ctx, "", addr, tokenErr)
 		return p, tokenErr
 	}
 
-	p, err := s.identifyByPassword(ctx, user, password, addr)
+	p, err := a.identifyByPassword(ctx, user, password, addr)
 	if errs.Has(err, errs.Unauthenticated) || errs.Has(err, errs.TooManyRequests) {
 		return p, tokenErr
 	}
 	return p, err
 }
 
-func (s *Service) identifyByToken(ctx context.Context, credential, addr string) (auth.Principal, error) {
-	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, s.store.directory()
-	perms, verified, ok := d.Identify(credential, s.sessionKey.get(d), s.clock.Now())
+func (a *authenticator) identifyByToken(ctx context.Context, credential, addr string) (auth.Principal, error) {
+	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, a.store.directory()
+	perms, verified, ok := d.Identify(credential, a.sessionKey.get(d), a.clock.Now())
 	if !ok { // the token may be too new for this node's copy
-		newest, err := s.store.directoryForLogin(ctx)
+		newest, err := a.store.directoryForLogin(ctx)
 		if err != nil {
 			return p, err
 		}
 		if newest.Enabled {
-			perms, verified, ok = newest.Identify(credential, s.sessionKey.get(newest), s.clock.Now())
+			perms, verified, ok = newest.Identify(credential, a.sessionKey.get(newest), a.clock.Now())
 		}
 	}
 	if !ok {
@@ -151,9 +171,8 @@ func TokenInQuery(u *url.URL) string {
 // basicAuthCache caches successful password checks for basicAuthTTL. Applications send their password
 // with each request, and a check costs 75 ms.
 type basicAuthCache struct {
-	mu       sync.Mutex
-	entries  map[[sha256.Size]byte]time.Time
-	inFlight singleflight.Group
+	mu      sync.Mutex
+	entries map[basicAuthKey]time.Time // when each expires
 }
 
 const (
@@ -161,55 +180,74 @@ const (
 	maxBasicAuthEntries = 10_000
 )
 
-func (s *Service) identifyByPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
+// basicAuthKey identifies a password check. It covers the stored hash, so a password change invalidates the entry.
+type basicAuthKey [sha256.Size]byte
+
+func newBasicAuthKey(user string, hash []byte, password string) basicAuthKey {
+	return sha256.Sum256([]byte(user + "\x00" + string(hash) + "\x00" + password))
+}
+
+func (c *basicAuthCache) has(key basicAuthKey, now time.Time) bool {
+	c.mu.Lock()
+	expires, cached := c.entries[key]
+	c.mu.Unlock()
+	return cached && now.Before(expires)
+}
+
+// add records a successful check. It empties a full cache first.
+func (c *basicAuthCache) add(key basicAuthKey, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil || len(c.entries) >= maxBasicAuthEntries {
+		c.entries = map[basicAuthKey]time.Time{}
+	}
+	c.entries[key] = now.Add(basicAuthTTL)
+}
+
+func (a *authenticator) identifyByPassword(ctx context.Context, user, password, addr string) (auth.Principal, error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
 	if strings.HasPrefix(user, credentials.KeyPrefix) {
-		key, err := s.checkKey(ctx, user, password, nil, addr)
-		if err == nil {
-			p.Name, p.Shown = key.Account, auth.Shown{Revision: math.MaxUint64, By: credentials.ByKey + "/" + key.ID}
+		key, err := a.checkKey(ctx, user, password, nil, addr)
+		if err != nil {
+			return p, err
 		}
-		return p, err
+		p.Name = key.Account
+		p.Shown = auth.Shown{Revision: math.MaxUint64, By: credentials.ByKey + "/" + key.ID}
+		return p, nil
 	}
 
-	d, now := s.store.directory(), s.clock.Now()
+	d := a.store.directory()
+	now := a.clock.Now()
 	u, known := d.Who(user, "" /* token */, now)
 	if known {
-		// The cache key includes the stored hash, so a password change invalidates the entry.
-		key := sha256.Sum256([]byte(user + "\x00" + string(u.Hash) + "\x00" + password))
-		s.basic.mu.Lock()
-		expires, cached := s.basic.entries[key]
-		s.basic.mu.Unlock()
+		key := newBasicAuthKey(user, u.Hash, password)
 
 		// A paused address must not go on guessing against the cache.
-		if cached && now.Before(expires) && u.MayComeFrom(addr) && s.passwords.Guesses.Check(user, addr, now) == nil {
-			p.Name, p.Shown = user, auth.Shown{Revision: d.Revision}
+		if a.cache.has(key, now) && u.MayComeFrom(addr) && a.passwords.Guesses.Check(user, addr, now) == nil {
+			p.Name = user
+			p.Shown = auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
 		defer func() {
-			if p.Name != user {
-				return
+			if p.Name == user {
+				a.cache.add(key, now)
 			}
-			s.basic.mu.Lock()
-			defer s.basic.mu.Unlock()
-			if s.basic.entries == nil || len(s.basic.entries) >= maxBasicAuthEntries {
-				s.basic.entries = map[[sha256.Size]byte]time.Time{}
-			}
-			s.basic.entries[key] = now.Add(basicAuthTTL)
 		}()
 	}
 
-	revision, err := s.checkPasswordOnce(ctx, d.Revision, user, password, addr)
+	revision, err := a.checkPasswordOnce(ctx, d.Revision, user, password, addr)
 	if err != nil {
 		return p, err
 	}
-	p.Name, p.Shown = user, auth.Shown{Revision: revision}
+	p.Name = user
+	p.Shown = auth.Shown{Revision: revision}
 	return p, nil
 }
 
 // CheckKey verifies a key's secret and returns the name of its service account. It is for listeners with
 // their own login protocol.
 func (s *Service) CheckKey(ctx context.Context, id, secret, addr string) (account string, err error) {
-	key, err := s.checkKey(ctx, id, secret, nil, addr)
+	key, err := s.authenticator.checkKey(ctx, id, secret, nil, addr)
 	if err != nil {
 		return "", err
 	}
@@ -219,16 +257,16 @@ func (s *Service) CheckKey(ctx context.Context, id, secret, addr string) (accoun
 // checkPasswordOnce shares one check among identical concurrent logins from one host, as when an
 // application opens many connections. Callers that saw different auth revisions do not share, because the
 // password may have changed. It returns the auth revision at which the password was valid.
-func (s *Service) checkPasswordOnce(ctx context.Context, seenRevision uint64, user, password, addr string) (uint64, error) {
+func (a *authenticator) checkPasswordOnce(ctx context.Context, seenRevision uint64, user, password, addr string) (uint64, error) {
 	check := func() (any, error) {
-		d, _, err := s.checkPassword(ctx, user, password, addr)
+		d, _, err := a.checkPassword(ctx, user, password, addr)
 		if err != nil {
 			return uint64(0), err
 		}
 		return d.Revision, nil
 	}
 
-	revision, err, shared := s.basic.inFlight.Do(fmt.Sprintf("%d %q %q %s", seenRevision, user, password, policy.AddressOf(addr)), check)
+	revision, err, shared := a.inFlight.Do(fmt.Sprintf("%d %q %q %s", seenRevision, user, password, policy.AddressOf(addr)), check)
 	if shared && ctx.Err() == nil && (errs.Has(err, errs.Canceled) || errs.Has(err, errs.DeadlineExceeded)) {
 		revision, err = check() // the caller that ran the shared check was canceled
 	}
@@ -252,45 +290,45 @@ func (st *store) directoryForLogin(ctx context.Context) (*accesstable.Directory,
 // checkPassword verifies a password, with throttling, and returns the directory that it used and the
 // user. If the leader is unreachable, it falls back to this node's copy, which can confirm a password
 // but may be too old to reject one.
-func (s *Service) checkPassword(ctx context.Context, user, password, addr string) (*accesstable.Directory, *accesstable.Rights, error) {
-	if err := s.passwords.Guesses.Check(user, addr, s.clock.Now()); err != nil {
+func (a *authenticator) checkPassword(ctx context.Context, user, password, addr string) (*accesstable.Directory, *accesstable.Rights, error) {
+	if err := a.passwords.Guesses.Check(user, addr, a.clock.Now()); err != nil {
 		return nil, nil, err // avoid the round trip to the leader
 	}
-	d, unconfirmed := s.store.directoryForLogin(ctx)
+	d, unconfirmed := a.store.directoryForLogin(ctx)
 	if unconfirmed != nil {
-		if d = s.store.directory(); d == nil || !errs.From(unconfirmed).Retryable() {
+		if d = a.store.directory(); d == nil || !errs.From(unconfirmed).Retryable() {
 			return nil, nil, unconfirmed
 		}
 	}
 
-	u, ok := d.Who(user, "" /* token */, s.clock.Now())
+	u, ok := d.Who(user, "" /* token */, a.clock.Now())
 	attempt := credentials.Attempt{User: user, Addr: addr, Password: password}
 	if ok && u.MayComeFrom(addr) {
 		attempt.Hash = u.Hash
 	}
-	renew, err := s.passwords.LogIn(ctx, attempt, s.clock.Now())
+	renew, err := a.passwords.LogIn(ctx, attempt, a.clock.Now())
 	if err != nil {
 		if !ok {
 			user = "" // do not log an unknown name: it may be a password typed into the wrong field
 		}
-		s.failureLog.Do(func() { s.log.Info("login failed", "user", user, "from", addr, "error", err) })
+		a.failureLog.Do(func() { a.log.Info("login failed", "user", user, "from", addr, "error", err) })
 		if errs.Has(err, errs.Unauthenticated) {
-			s.auditFailedLogin(ctx, user, addr, err)
+			a.auditor.recordFailedLogin(ctx, user, addr, err)
 			err = cmp.Or(unconfirmed, err)
 		}
 		return nil, nil, err
 	}
 	if renew {
-		s.upgradeHash(ctx, u, password)
+		a.upgradeHash(ctx, u, password)
 	}
 	return d, u, nil
 }
 
 // admitUnchecked marks a caller whose credentials are ignored because authentication is disabled, or
 // because a joining node has no state yet. Run asks it to reconnect once authentication is enabled.
-func (s *Service) admitUnchecked(p auth.Principal) auth.Principal {
-	if !s.admittedUnchecked.Load() {
-		s.admittedUnchecked.Store(true)
+func (a *authenticator) admitUnchecked(p auth.Principal) auth.Principal {
+	if !a.admittedUnchecked.Load() {
+		a.admittedUnchecked.Store(true)
 	}
 	p.Shown.Unasked = true
 	return p

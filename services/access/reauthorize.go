@@ -73,7 +73,7 @@ func (s *Service) Run(ctx context.Context) {
 			return
 		}
 
-		if s.admittedUnchecked.Swap(false) {
+		if s.authenticator.admittedUnchecked.Swap(false) {
 			reconnectTicks = 10 // repeat, because some connections may still be opening
 		}
 		if reconnectTicks > 0 {

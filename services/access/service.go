@@ -83,22 +83,21 @@ func AreasReshaped(tx *state.Tx) error { return accesstable.RaiseRevision(tx) }
 
 // Service provides authentication and authorization on one node. It is safe for concurrent use.
 type Service struct {
-	cfg         Config
-	clock       clock.Clock
-	log         *slog.Logger
-	store       *store
-	clusterKeys *clusterKeys
-	sessionKey  *sessionKey
-	signingKeys *signingKeys
+	cfg           Config
+	clock         clock.Clock
+	log           *slog.Logger
+	store         *store
+	clusterKeys   *clusterKeys
+	sessionKey    *sessionKey
+	signingKeys   *signingKeys
+	auditor       *auditor
+	authenticator *authenticator
 
 	passwords           *credentials.Passwords
 	proofs              credentials.Proofs
-	basic               basicAuthCache
 	streams             streamSet
-	unlisted            chan login     // see newSession
-	failureLog          rate.Sometimes // a client may repeat a wrong secret without a pause
+	unlisted            chan login // see newSession
 	onEnabled           func()
-	onAudit             atomic.Pointer[auditFunc]
 	rejectWhileDisabled atomic.Bool // see Insist
 
 	areas             func() Areas     // if nil, areas do not inherit rules
@@ -108,8 +107,6 @@ type Service struct {
 	isBehind          func() bool
 	lastLeaderContact atomic.Int64              // Unix nanoseconds
 	pollRecovery      func(ctx context.Context) // see UseFolder; may be nil
-
-	admittedUnchecked atomic.Bool // see admitUnchecked
 
 	ownerChanges ownerChanges
 
@@ -142,7 +139,6 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		onEnabled:       func() {},
 		streams:         streamSet{open: map[*trackedStream]struct{}{}},
 		unlisted:        make(chan login, maxUnlisted),
-		failureLog:      rate.Sometimes{First: 100, Interval: time.Second},
 		resourceMappers: map[string]func(auth.Resource) auth.Resource{},
 	}
 
@@ -155,6 +151,17 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		clock:       s.clock,
 		log:         s.log,
 		lifetime:    s.cfg.SigningKeyLife,
+	}
+	s.auditor = &auditor{}
+	s.authenticator = &authenticator{
+		store:       s.store,
+		clusterKeys: s.clusterKeys,
+		sessionKey:  s.sessionKey,
+		passwords:   s.passwords,
+		auditor:     s.auditor,
+		clock:       s.clock,
+		log:         s.log,
+		failureLog:  rate.Sometimes{First: 100, Interval: time.Second},
 	}
 	return s
 }

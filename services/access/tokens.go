@@ -46,7 +46,7 @@ func (s *Service) listTokens(ctx context.Context, _ *operation.Empty) (*api.Toke
 	p := auth.FromContext(ctx)
 	all := s.allowedOnAllUsers(ctx, auth.Read)
 	if all {
-		s.Note(p, auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "auth", Kind: "tokens"}}, nil)
+		s.auditor.record(p, auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "auth", Kind: "tokens"}}, nil)
 	} else if _, err := s.permissionsOf(d, &p); err != nil {
 		return nil, err
 	}

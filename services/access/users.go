@@ -67,7 +67,7 @@ func (s *Service) LogIn(ctx context.Context, req *api.LogInRequest) (*api.Sessio
 		return &api.Session{Token: token, Until: s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second), User: p.Name}, nil
 	}
 
-	d, u, err := s.checkPassword(ctx, req.User, req.Password, addr)
+	d, u, err := s.authenticator.checkPassword(ctx, req.User, req.Password, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -76,14 +76,14 @@ func (s *Service) LogIn(ctx context.Context, req *api.LogInRequest) (*api.Sessio
 
 // upgradeHash rehashes a password with the current algorithm. It ignores failures, because the next login
 // tries again.
-func (s *Service) upgradeHash(ctx context.Context, u *accesstable.Rights, password string) {
-	hash, err := s.passwords.Hash(ctx, password)
+func (a *authenticator) upgradeHash(ctx context.Context, u *accesstable.Rights, password string) {
+	hash, err := a.passwords.Hash(ctx, password)
 	if err != nil {
 		return
 	}
 	payload := record.Encode(&accesstable.NewHash{Name: u.Name, Old: u.Hash, New: hash})
-	if _, err := replica.Submit(replica.AsNode(ctx, "auth"), s.store.replica(), accesstable.KindHashRenew, payload); err != nil {
-		s.log.Debug("auth: cannot upgrade a password hash", "user", u.Name, "error", err)
+	if _, err := replica.Submit(replica.AsNode(ctx, "auth"), a.store.replica(), accesstable.KindHashRenew, payload); err != nil {
+		a.log.Debug("auth: cannot upgrade a password hash", "user", u.Name, "error", err)
 	}
 }
 
@@ -92,7 +92,7 @@ func (s *Service) changePassword(ctx context.Context, req *api.PasswordRequest) 
 	if _, err := s.permissionsOf(s.store.directory(), &p); err != nil {
 		return nil, err
 	}
-	if _, _, err := s.checkPassword(ctx, p.Name, req.Old, p.Addr); err != nil {
+	if _, _, err := s.authenticator.checkPassword(ctx, p.Name, req.Old, p.Addr); err != nil {
 		return nil, err
 	}
 	_, err := s.setUser(ctx, &api.SetUserRequest{User: p.Name, Password: &req.New})

@@ -115,7 +115,7 @@ const renewalWindow = 10 * time.Minute
 
 func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err error) {
 	p := auth.FromContext(ctx)
-	perms, err := s.permissionsOf(s.store.directory(), &p)
+	perms, err := s.authorizer.permissionsOf(s.store.directory(), &p)
 	switch {
 	case err != nil:
 		return grant, err
@@ -296,7 +296,7 @@ func (s *Service) replaceSigningKey(ctx context.Context, activeFrom time.Time, r
 		if err := s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Revision++ }); err != nil {
 			return nil, err
 		}
-		s.cancelUnauthorized(s.store.directory(), true /* changed */) // other nodes do this within reauthorizeInterval
+		s.streams.cancelUnauthorized(s.store.directory(), true /* changed */) // other nodes do this within reauthorizeInterval
 	}
 	return s.getPublicKeys(ctx, nil)
 }

@@ -2,12 +2,14 @@ package access
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/command"
 	"nekoq/services/errs"
 )
@@ -18,7 +20,7 @@ func isInternal(listener string) bool { return listener == "internal" || listene
 // IsOff implements auth.Policy.
 func (s *Service) IsOff() bool {
 	d := s.store.directory()
-	return d != nil && !d.Enabled && !s.isAuthRequired()
+	return d != nil && !d.Enabled && !s.authorizer.isAuthRequired()
 }
 
 // guardOff is allocated once and shared by the writes made while authentication is disabled.
@@ -54,14 +56,14 @@ func (s *Service) Allow(ctx context.Context, p auth.Principal, a auth.Action, r 
 	case d == nil:
 		return errs.New(errs.Unavailable, "the node is starting")
 	case !d.Enabled:
-		return s.authorizeWhileDisabled(p)
+		return s.authorizer.authorizeWhileDisabled(p)
 	}
 
-	err := s.authorize(d, &p, a, r)
+	err := s.authorizer.authorize(d, &p, a, r)
 	if err != nil && p.Name != auth.Anonymous && p.Name != "" && !auth.IsUnconfirmed(ctx) {
 		// If the read fails, as it does without a quorum, the local decision stands.
 		if newest, e := s.store.linearizableDirectory(ctx); e == nil && newest != d {
-			err = s.authorize(newest, &p, a, r)
+			err = s.authorizer.authorize(newest, &p, a, r)
 		}
 	}
 	if err == nil {
@@ -76,7 +78,7 @@ func (s *Service) Restriction(p auth.Principal) string {
 	if p.Shown.Token == "" || d == nil {
 		return p.Shown.Token
 	}
-	if perms, err := s.permissionsOf(d, &p); err == nil && (perms.Token == nil || len(perms.Token.Rules) == 0) {
+	if perms, err := s.authorizer.permissionsOf(d, &p); err == nil && (perms.Token == nil || len(perms.Token.Rules) == 0) {
 		return ""
 	}
 	return p.Shown.Token
@@ -89,21 +91,45 @@ func (s *Service) See(p auth.Principal, demand auth.Demand) []auth.Names {
 	if d == nil || !d.Enabled {
 		return nil
 	}
-	perms, err := s.permissionsOf(d, &p)
-	if err != nil || s.checkPolicyAge(demand.Resource.Service) != nil {
+	perms, err := s.authorizer.permissionsOf(d, &p)
+	if err != nil || s.policyAge.check(demand.Resource.Service) != nil {
 		return nil
 	}
-	q := s.buildQuestion(perms, &p, demand.Action, demand.Resource)
+	q := s.authorizer.buildQuestion(perms, &p, demand.Action, demand.Resource)
 	return policy.Back(demand.Resource, perms.Within(&q))
+}
+
+// authorizer decides what an identified caller may do, according to the directory that it is given.
+type authorizer struct {
+	sessionKey *sessionKey
+	policyAge  *policyAge
+	clock      clock.Clock
+
+	required            bool        // auth.required
+	rejectWhileDisabled atomic.Bool // see Insist
+
+	// The Use methods of Service set these fields, and requests read them without a lock.
+	areas           func() Areas     // if nil, areas do not inherit rules
+	hosts           Hosts            // nil if the hosts service is disabled
+	parentResolvers []parentResolver // so few that a scan per request beats a map
+	resourceMappers map[string]func(auth.Resource) auth.Resource
+}
+
+// currentAreas returns this node's area tree, or nil if areas do not inherit rules.
+func (az *authorizer) currentAreas() Areas {
+	if az.areas == nil {
+		return nil
+	}
+	return az.areas()
 }
 
 // authorizeWhileDisabled decides a request while authentication is disabled. It rejects all clients after
 // Insist, and remote clients if auth.required is set.
-func (s *Service) authorizeWhileDisabled(p auth.Principal) error {
-	if s.rejectWhileDisabled.Load() {
+func (az *authorizer) authorizeWhileDisabled(p auth.Principal) error {
+	if az.rejectWhileDisabled.Load() {
 		return errAuthNotLoaded()
 	}
-	if !s.cfg.Required || p.Addr == "" || policy.AddressOf(p.Addr).IsLoopback() {
+	if !az.required || p.Addr == "" || policy.AddressOf(p.Addr).IsLoopback() {
 		return nil
 	}
 	return errs.New(errs.Unauthenticated,
@@ -113,17 +139,20 @@ func (s *Service) authorizeWhileDisabled(p auth.Principal) error {
 // BesideEtcd returns the authorizer for the etcd listener. That listener checks users and roles itself,
 // so the authorizer only enforces auth.required and Insist.
 func (s *Service) BesideEtcd() auth.Authorizer {
-	if !s.isAuthRequired() {
+	if !s.authorizer.isAuthRequired() {
 		return auth.AllowAll{}
 	}
-	return etcdAuthorizer{s}
+	return etcdAuthorizer{store: s.store, authorizer: s.authorizer}
 }
 
-type etcdAuthorizer struct{ s *Service }
+type etcdAuthorizer struct {
+	store      *store
+	authorizer *authorizer
+}
 
 // IsOff reports whether Allow has nothing to check, because the listener authenticates its clients.
 func (a etcdAuthorizer) IsOff() bool {
-	d := a.s.store.directory()
+	d := a.store.directory()
 	return d != nil && d.Enabled
 }
 
@@ -131,22 +160,22 @@ func (a etcdAuthorizer) Allow(_ context.Context, p auth.Principal, _ auth.Action
 	if a.IsOff() {
 		return nil
 	}
-	return a.s.authorizeWhileDisabled(p)
+	return a.authorizer.authorizeWhileDisabled(p)
 }
 
 // UseDoorNames registers a function that maps a listener's own resources to those that rules name. It
 // must be called before any listener opens, because requests read the mappings without a lock.
 func (s *Service) UseDoorNames(listener string, mapResource func(auth.Resource) auth.Resource) {
-	s.resourceMappers[listener] = mapResource
+	s.authorizer.resourceMappers[listener] = mapResource
 }
 
 // buildQuestion translates an action on a resource into the terms of rules, applying the mappings of
 // UseDoorNames and UseOwner.
-func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
-	if mapResource := s.resourceMappers[p.Door]; mapResource != nil {
+func (az *authorizer) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a auth.Action, r auth.Resource) accesstable.Question {
+	if mapResource := az.resourceMappers[p.Door]; mapResource != nil {
 		r = mapResource(r)
 	}
-	for _, resolver := range s.parentResolvers {
+	for _, resolver := range az.parentResolvers {
 		if resolver.kind != r.Kind || resolver.service != r.Service || r.Name == "" {
 			continue
 		}
@@ -160,8 +189,8 @@ func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a 
 		q.From = policy.AddressOf(p.Addr)
 	}
 	q.Kind, q.Names = policy.OfDemand(auth.Demand{Action: a, Resource: r})
-	if s.areas != nil && policy.HasAreas(q.Kind) {
-		q.Areas = s.areas()
+	if az.areas != nil && policy.HasAreas(q.Kind) {
+		q.Areas = az.areas()
 		if p.Areas != nil {
 			q.Areas = p.Areas
 		}
@@ -172,18 +201,18 @@ func (s *Service) buildQuestion(perms *accesstable.Rights, p *auth.Principal, a 
 const foreignQueueHint = "another user owns it, so that needs admin on all queues"
 
 // authorize checks one permission against d. The error of a denial names the deciding rule.
-func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.Action, r auth.Resource) error {
+func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a auth.Action, r auth.Resource) error {
 	if !d.Enabled {
-		return s.authorizeWhileDisabled(*p)
+		return az.authorizeWhileDisabled(*p)
 	}
-	if s.isHost(p) {
-		return s.hosts.AllowHost(*p, a, r)
+	if az.isHost(p) {
+		return az.hosts.AllowHost(*p, a, r)
 	}
-	perms, err := s.permissionsOf(d, p)
+	perms, err := az.permissionsOf(d, p)
 	if err != nil {
 		return err
 	}
-	if err := s.checkPolicyAge(r.Service); err != nil {
+	if err := az.policyAge.check(r.Service); err != nil {
 		return err
 	}
 
@@ -192,10 +221,10 @@ func (s *Service) authorize(d *accesstable.Directory, p *auth.Principal, a auth.
 	}
 
 	isOneKey := r.Service == "warehouse" && r.Kind == "kv" && r.Name != "" && r.End == ""
-	if isOneKey && s.resourceMappers[p.Door] == nil && perms.AlwaysAllowsKey(a, r.Name) {
+	if isOneKey && az.resourceMappers[p.Door] == nil && perms.AlwaysAllowsKey(a, r.Name) {
 		return nil
 	}
-	q := s.buildQuestion(perms, p, a, r)
+	q := az.buildQuestion(perms, p, a, r)
 	if perms.Allows(&q) {
 		return nil
 	}
@@ -240,7 +269,7 @@ func (s *Service) DenyRuleOn(p auth.Principal, area string) string {
 	if d == nil || !d.Enabled || isInternal(p.Door) {
 		return ""
 	}
-	perms, err := s.permissionsOf(d, &p)
+	perms, err := s.authorizer.permissionsOf(d, &p)
 	if err != nil {
 		return "" // the caller has no permissions at all
 	}
@@ -266,29 +295,40 @@ func servesWithoutLeader(service string) bool {
 	return service == "naming" || service == "numgen" || service == "mq"
 }
 
-// checkPolicyAge rejects requests to such services once this node has had no leader for
+// policyAge tracks for how long this node may have missed changes of users and roles.
+type policyAge struct {
+	store             *store
+	clock             clock.Clock
+	limit             time.Duration // auth.max_policy_age; 0 for none
+	isBehind          func() bool   // see UseLag
+	lastLeaderContact atomic.Int64  // Unix nanoseconds
+}
+
+func (a *policyAge) reset() { a.lastLeaderContact.Store(a.clock.Now().UnixNano()) }
+
+// check rejects requests to a service that servesWithoutLeader once this node has had no leader for
 // auth.max_policy_age. Otherwise a revoked permission would stay usable here indefinitely. Other services
 // need no check: their data comes from the Raft log, and so is no newer than the rules.
-func (s *Service) checkPolicyAge(service string) error {
-	if s.cfg.MaxPolicyAge == 0 || !servesWithoutLeader(service) {
+func (a *policyAge) check(service string) error {
+	if a.limit == 0 || !servesWithoutLeader(service) {
 		return nil
 	}
-	age := time.Duration(s.clock.Now().UnixNano() - s.lastLeaderContact.Load()).Abs()
-	if age <= s.cfg.MaxPolicyAge || s.recordLeaderContact() { // the clock may have stepped since the last record
+	age := time.Duration(a.clock.Now().UnixNano() - a.lastLeaderContact.Load()).Abs()
+	if age <= a.limit || a.recordLeaderContact() { // the clock may have stepped since the last record
 		return nil
 	}
 	return errs.New(errs.NoLeader,
 		"this node has had no contact with a leader for %s, so its permissions may be out of date (auth.max_policy_age = %s); try another node",
-		age.Round(time.Second), s.cfg.MaxPolicyAge)
+		age.Round(time.Second), a.limit)
 }
 
 // permissionsOf revalidates the caller's credential and address against d, and returns the caller's permissions.
-func (s *Service) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*accesstable.Rights, error) {
-	if s.isHost(p) {
+func (az *authorizer) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*accesstable.Rights, error) {
+	if az.isHost(p) {
 		return nil, errs.New(errs.Forbidden, "%s is a host, and this operation is for users", p.Name)
 	}
 
-	now := s.clock.Now()
+	now := az.clock.Now()
 	if p.Name == "" || p.Name == auth.Anonymous {
 		// A user named "anonymous" defines the permissions of unauthenticated clients, such as DNS lookups.
 		if perms, ok := d.Who(auth.Anonymous, "" /* token */, now); ok && perms.MayComeFrom(p.Addr) {
@@ -301,7 +341,7 @@ func (s *Service) permissionsOf(d *accesstable.Directory, p *auth.Principal) (*a
 	}
 
 	perms, ok := d.Again(p.Name, p.Shown, now)
-	ok = ok && (p.Shown.SessionKey == 0 || p.Shown.SessionKey == credentials.SessionKeyID(s.sessionKey.get(d)))
+	ok = ok && (p.Shown.SessionKey == 0 || p.Shown.SessionKey == credentials.SessionKeyID(az.sessionKey.get(d)))
 	switch {
 	case ok && perms.MayComeFrom(p.Addr):
 		return perms, nil

@@ -12,7 +12,7 @@ import (
 // Insist rejects all clients, even local ones, while authentication is disabled. It is for secure
 // clusters, where authentication is enabled from the first start and appears disabled only until this
 // node has caught up.
-func (s *Service) Insist() { s.rejectWhileDisabled.Store(true) }
+func (s *Service) Insist() { s.authorizer.rejectWhileDisabled.Store(true) }
 
 // Begin permanently enables authentication in a new cluster. It creates the user root and an API token
 // for the cluster's creator, given as its ID and the hash of its secret. A cluster restored from a backup
@@ -66,4 +66,4 @@ func errAuthNotLoaded() error {
 }
 
 // isAuthRequired reports whether some clients are rejected even while authentication is disabled.
-func (s *Service) isAuthRequired() bool { return s.cfg.Required || s.rejectWhileDisabled.Load() }
+func (az *authorizer) isAuthRequired() bool { return az.required || az.rejectWhileDisabled.Load() }

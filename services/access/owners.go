@@ -33,7 +33,7 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 	if isInternal(p.Door) {
 		return owner.FromContext(ctx), nil
 	}
-	perms, err := s.permissionsOf(s.store.directory(), &p)
+	perms, err := s.authorizer.permissionsOf(s.store.directory(), &p)
 	if err != nil {
 		return owner.Owner{}, err
 	}
@@ -121,7 +121,7 @@ func (s *Service) DenyOwner(o owner.Owner, demands []auth.Demand) string {
 
 	p := auth.Principal{Name: o.User, Door: o.Listener, Addr: o.Address}
 	for _, demand := range demands {
-		q := s.buildQuestion(perms, &p, demand.Action, demand.Resource)
+		q := s.authorizer.buildQuestion(perms, &p, demand.Action, demand.Resource)
 		switch {
 		case perms.TokenRefuses(&q):
 			return fmt.Sprintf("used a token that may not %s %s/%s", q.Action, q.Kind, q.Names)
@@ -142,7 +142,7 @@ func (s *Service) DenyOwnerByRule(o owner.Owner, demands []auth.Demand) string {
 
 	perms = perms.FromUnknownAddress()
 	for i, demand := range demands {
-		q := s.buildQuestion(perms, &auth.Principal{Name: o.User, Door: o.Listener}, demand.Action, demand.Resource)
+		q := s.authorizer.buildQuestion(perms, &auth.Principal{Name: o.User, Door: o.Listener}, demand.Action, demand.Resource)
 		if rule := perms.Deciding(&q); rule != nil && rule.Deny {
 			return s.DenyOwner(o, demands[i:i+1])
 		}
@@ -180,9 +180,7 @@ func (s *Service) announceOwnerChanges(ctx context.Context, d *accesstable.Direc
 	current := ownerInputs{directory: d}
 	if d != nil && d.Enabled {
 		current.upgraded, _ = s.store.hasVersion(ctx, replica.Stale, clusterversion.Owners) // after an error, the next call sees the change
-		if s.areas != nil {
-			current.areas = s.areas()
-		}
+		current.areas = s.authorizer.currentAreas()
 	}
 
 	c := &s.ownerChanges

@@ -8,10 +8,15 @@ import (
 	"nekoq/internal/leader"
 	"nekoq/services/access/accesstable"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 )
 
-// streamSet holds the requests that are registered with Follow.
+// streamSet holds the requests that are registered with Follow, and cancels those that lose their permissions.
 type streamSet struct {
+	store      *store
+	authorizer *authorizer
+	clock      clock.Clock
+
 	mu   sync.Mutex
 	open map[*trackedStream]struct{}
 }
@@ -31,20 +36,25 @@ const reauthorizeInterval = 400 * time.Millisecond
 
 // Follow implements auth.Policy.
 func (s *Service) Follow(ctx context.Context, demands []auth.Demand) (context.Context, func()) {
+	return s.streams.follow(ctx, demands)
+}
+
+// follow returns a context that cancelUnauthorized may cancel, and a function that ends the tracking.
+func (set *streamSet) follow(ctx context.Context, demands []auth.Demand) (context.Context, func()) {
 	stream := &trackedStream{principal: auth.FromContext(ctx), demands: demands}
 	ctx, stream.cancel = context.WithCancelCause(ctx)
 	if isInternal(stream.principal.Door) {
 		return ctx, func() { stream.cancel(nil) }
 	}
 
-	s.streams.mu.Lock()
-	s.streams.open[stream] = struct{}{}
-	s.streams.mu.Unlock()
+	set.mu.Lock()
+	set.open[stream] = struct{}{}
+	set.mu.Unlock()
 
 	return ctx, sync.OnceFunc(func() {
-		s.streams.mu.Lock()
-		delete(s.streams.open, stream)
-		s.streams.mu.Unlock()
+		set.mu.Lock()
+		delete(set.open, stream)
+		set.mu.Unlock()
 		stream.cancel(nil)
 	})
 }
@@ -61,7 +71,7 @@ func (s *Service) Run(ctx context.Context) {
 	var prevAreas Areas
 	reconnectTicks := 0 // remaining ticks on which unchecked clients are asked to reconnect
 	leader.Every(ctx, s.clock, reauthorizeInterval, func() {
-		s.recordLeaderContact()
+		s.policyAge.recordLeaderContact()
 		if s.pollRecovery != nil {
 			s.pollRecovery(ctx)
 		}
@@ -81,49 +91,46 @@ func (s *Service) Run(ctx context.Context) {
 			s.onEnabled()
 		}
 
-		areas := Areas(nil)
-		if s.areas != nil {
-			areas = s.areas()
-		}
-		s.cancelUnauthorized(d, d != prevDirectory || areas != prevAreas)
+		areas := s.authorizer.currentAreas()
+		s.streams.cancelUnauthorized(d, d != prevDirectory || areas != prevAreas)
 		prevDirectory, prevAreas = d, areas
 		s.makeAuthPermanentIfSecure(ctx, d)
 	})
 }
 
-// recordLeaderContact records the time for checkPolicyAge if this node keeps up with a leader, and so receives
+// recordLeaderContact resets the age if this node keeps up with a leader, and so receives
 // changes of users and roles.
-func (s *Service) recordLeaderContact() (recorded bool) {
-	if !s.store.hasLeader() || s.isBehind() {
+func (a *policyAge) recordLeaderContact() (recorded bool) {
+	if !a.store.hasLeader() || a.isBehind() {
 		return false
 	}
-	s.lastLeaderContact.Store(s.clock.Now().UnixNano())
+	a.reset()
 	return true
 }
 
 // cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
 // policy changed, and otherwise only the new ones and those whose credential has expired.
-func (s *Service) cancelUnauthorized(d *accesstable.Directory, changed bool) {
-	now := s.clock.Now()
-	s.streams.mu.Lock()
+func (set *streamSet) cancelUnauthorized(d *accesstable.Directory, changed bool) {
+	now := set.clock.Now()
+	set.mu.Lock()
 	var due []*trackedStream
-	for stream := range s.streams.open {
+	for stream := range set.open {
 		p := &stream.principal
-		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || (!valid && !s.isHost(p)) {
+		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || (!valid && !set.authorizer.isHost(p)) {
 			stream.checked = true
 			due = append(due, stream)
 		}
 	}
-	s.streams.mu.Unlock()
+	set.mu.Unlock()
 
-	d = s.store.directory() // no older than the one that admitted a new stream
+	d = set.store.directory() // no older than the one that admitted a new stream
 	for _, stream := range due {
 		demands := append(stream.principal.Granted.Demands(), stream.demands...)
 		if name := stream.principal.Name; len(demands) == 0 && name != "" && name != auth.Anonymous {
 			demands = append(demands, auth.LoggedIn())
 		}
 		for _, demand := range demands {
-			if err := s.authorize(d, &stream.principal, demand.Action, demand.Resource); err != nil {
+			if err := set.authorizer.authorize(d, &stream.principal, demand.Action, demand.Resource); err != nil {
 				stream.cancel(err)
 				break
 			}

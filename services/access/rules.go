@@ -16,15 +16,15 @@ const rootArea = "default"
 // knownAreas returns the sorted names of the areas that a warning may reveal to the caller: those in which it
 // has a permission, or all if it may change a role.
 func (s *Service) knownAreas(ctx context.Context) []string {
-	if s.areas == nil {
+	tree := s.authorizer.currentAreas()
+	if tree == nil {
 		return []string{rootArea}
 	}
-	tree := s.areas()
 	all := append(tree.Below(rootArea), rootArea)
 	slices.Sort(all)
 
 	p := auth.FromContext(ctx)
-	perms, err := s.permissionsOf(s.store.directory(), &p)
+	perms, err := s.authorizer.permissionsOf(s.store.directory(), &p)
 	if s.IsOff() || isInternal(p.Door) || len(s.See(p, api.SetRole.Needs(&api.SetRoleRequest{})[0])) > 0 {
 		return all
 	}

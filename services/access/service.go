@@ -92,27 +92,21 @@ type Service struct {
 	signingKeys   *signingKeys
 	auditor       *auditor
 	authenticator *authenticator
+	policyAge     *policyAge
+	authorizer    *authorizer
+	streams       *streamSet
 
-	passwords           *credentials.Passwords
-	proofs              credentials.Proofs
-	streams             streamSet
-	unlisted            chan login // see newSession
-	onEnabled           func()
-	rejectWhileDisabled atomic.Bool // see Insist
+	passwords *credentials.Passwords
+	proofs    credentials.Proofs
+	unlisted  chan login // see newSession
+	onEnabled func()
 
-	areas             func() Areas     // if nil, areas do not inherit rules
-	provider          People           // nil without single sign-on
-	hosts             Hosts            // nil if the hosts service is disabled
-	parentResolvers   []parentResolver // so few that a scan per request beats a map
-	isBehind          func() bool
-	lastLeaderContact atomic.Int64              // Unix nanoseconds
-	pollRecovery      func(ctx context.Context) // see UseFolder; may be nil
+	provider     People                    // nil without single sign-on
+	pollRecovery func(ctx context.Context) // see UseFolder; may be nil
 
 	ownerChanges ownerChanges
 
 	isSecure func() bool
-
-	resourceMappers map[string]func(auth.Resource) auth.Resource
 }
 
 // Sealer encrypts (Seal) and decrypts (Open) secrets with the cluster key. IsNewest reports whether a
@@ -130,16 +124,13 @@ type Areas = policy.Areas
 // Attach supplies the replica.
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	s := &Service{
-		isBehind:        func() bool { return false },
-		isSecure:        func() bool { return false },
-		cfg:             cfg,
-		clock:           c,
-		log:             cmp.Or(log, slog.New(slog.DiscardHandler)),
-		passwords:       credentials.NewPasswords(cfg.LoginsWaiting),
-		onEnabled:       func() {},
-		streams:         streamSet{open: map[*trackedStream]struct{}{}},
-		unlisted:        make(chan login, maxUnlisted),
-		resourceMappers: map[string]func(auth.Resource) auth.Resource{},
+		isSecure:  func() bool { return false },
+		cfg:       cfg,
+		clock:     c,
+		log:       cmp.Or(log, slog.New(slog.DiscardHandler)),
+		passwords: credentials.NewPasswords(cfg.LoginsWaiting),
+		onEnabled: func() {},
+		unlisted:  make(chan login, maxUnlisted),
 	}
 
 	s.store = &store{}
@@ -163,6 +154,25 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		log:         s.log,
 		failureLog:  rate.Sometimes{First: 100, Interval: time.Second},
 	}
+	s.policyAge = &policyAge{
+		store:    s.store,
+		clock:    s.clock,
+		limit:    s.cfg.MaxPolicyAge,
+		isBehind: func() bool { return false },
+	}
+	s.authorizer = &authorizer{
+		sessionKey:      s.sessionKey,
+		policyAge:       s.policyAge,
+		clock:           s.clock,
+		required:        s.cfg.Required,
+		resourceMappers: map[string]func(auth.Resource) auth.Resource{},
+	}
+	s.streams = &streamSet{
+		store:      s.store,
+		authorizer: s.authorizer,
+		clock:      s.clock,
+		open:       map[*trackedStream]struct{}{},
+	}
 	return s
 }
 
@@ -170,16 +180,16 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 func (s *Service) UseKeys(keys Sealer) { s.clusterKeys.keyring = keys }
 
 // UseAreas makes rules that name an area apply to its descendants. current returns the area tree and must be cheap.
-func (s *Service) UseAreas(current func() Areas) { s.areas = current }
+func (s *Service) UseAreas(current func() Areas) { s.authorizer.areas = current }
 
 // UseLag makes auth.max_policy_age also run while isBehind reports that the log reaches this node too late.
-func (s *Service) UseLag(isBehind func() bool) { s.isBehind = isBehind }
+func (s *Service) UseLag(isBehind func() bool) { s.policyAge.isBehind = isBehind }
 
 // UseOwner authorizes resources that are addressed by ID as their parent resource, such as a run as its
 // job, regardless of the area that the caller names. resolve returns false for an ID that this node does
 // not know.
 func (s *Service) UseOwner(service, kind string, resolve func(name string) (auth.Resource, bool)) {
-	s.parentResolvers = append(s.parentResolvers, parentResolver{service, kind, resolve})
+	s.authorizer.parentResolvers = append(s.authorizer.parentResolvers, parentResolver{service, kind, resolve})
 }
 
 // parentResolver is a function registered with UseOwner.
@@ -201,10 +211,10 @@ func (s *Service) HasUser(name string) bool {
 }
 
 // UseHosts sets the authorizer for hosts.
-func (s *Service) UseHosts(h Hosts) { s.hosts = h }
+func (s *Service) UseHosts(h Hosts) { s.authorizer.hosts = h }
 
-func (s *Service) isHost(p *auth.Principal) bool {
-	return p.Shown.By != "" && s.hosts != nil && s.hosts.IsHost(*p)
+func (az *authorizer) isHost(p *auth.Principal) bool {
+	return p.Shown.By != "" && az.hosts != nil && az.hosts.IsHost(*p)
 }
 
 // UsePeople sets the identity provider for single sign-on.
@@ -216,7 +226,7 @@ func (s *Service) OnEnabled(f func()) { s.onEnabled = f }
 
 // Attach connects the service to the replicated state.
 func (s *Service) Attach(r replica.Replica) {
-	s.lastLeaderContact.Store(s.clock.Now().UnixNano())
+	s.policyAge.reset()
 	s.store.attach(r)
 }
 

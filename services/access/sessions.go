@@ -89,7 +89,7 @@ func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*
 	p := auth.FromContext(ctx)
 	user := req.User
 	if !s.allowedOnAllUsers(ctx, auth.Read) {
-		if _, err := s.permissionsOf(s.store.directory(), &p); err != nil {
+		if _, err := s.authorizer.permissionsOf(s.store.directory(), &p); err != nil {
 			return nil, err
 		}
 		if user != "" && user != p.Name {

@@ -26,7 +26,7 @@ func (s *Service) allowedOnAllUsers(ctx context.Context, a auth.Action) bool {
 
 // authorizeSelfService returns an error unless the caller may create and revoke its own user's tokens and sessions.
 func (s *Service) authorizeSelfService(p *auth.Principal) error {
-	perms, err := s.permissionsOf(s.store.directory(), p)
+	perms, err := s.authorizer.permissionsOf(s.store.directory(), p)
 	switch {
 	case err != nil:
 		return err
@@ -47,7 +47,7 @@ func (s *Service) listTokens(ctx context.Context, _ *operation.Empty) (*api.Toke
 	all := s.allowedOnAllUsers(ctx, auth.Read)
 	if all {
 		s.auditor.record(p, auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "auth", Kind: "tokens"}}, nil)
-	} else if _, err := s.permissionsOf(d, &p); err != nil {
+	} else if _, err := s.authorizer.permissionsOf(d, &p); err != nil {
 		return nil, err
 	}
 

@@ -26,7 +26,7 @@ func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, erro
 		out.OIDC = s.provider.Name()
 	}
 	p := auth.FromContext(ctx)
-	if perms, err := s.permissionsOf(d, &p); d.Enabled && err == nil {
+	if perms, err := s.authorizer.permissionsOf(d, &p); d.Enabled && err == nil {
 		out.User, out.Roles, out.Groups, out.Token = perms.Name, perms.AllRoles(), perms.GroupNames(), p.Shown.Token
 		out.Changes = allowedKinds(perms, &p, auth.Write, auth.Delete, auth.Admin)
 		out.Reads = allowedKinds(perms, &p, auth.Read)
@@ -89,7 +89,7 @@ func (a *authenticator) upgradeHash(ctx context.Context, u *accesstable.Rights, 
 
 func (s *Service) changePassword(ctx context.Context, req *api.PasswordRequest) (*operation.Empty, error) {
 	p := auth.FromContext(ctx)
-	if _, err := s.permissionsOf(s.store.directory(), &p); err != nil {
+	if _, err := s.authorizer.permissionsOf(s.store.directory(), &p); err != nil {
 		return nil, err
 	}
 	if _, _, err := s.authenticator.checkPassword(ctx, p.Name, req.Old, p.Addr); err != nil {
@@ -135,9 +135,7 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 		Names:  parsed.Names,
 		Door:   cmp.Or(req.Door, "http"),
 		From:   policy.AddressOf(req.From),
-	}
-	if s.areas != nil {
-		q.Areas = s.areas()
+		Areas:  s.authorizer.currentAreas(),
 	}
 	v := &api.Verdict{Allowed: perms.Allows(&q)}
 	if rule := perms.Deciding(&q); rule != nil {

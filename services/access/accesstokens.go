@@ -29,9 +29,24 @@ type tokenGrant struct {
 	refresh    bool      // also issue a refresh token
 }
 
-// getAccessToken issues an access token for a service account key, a refresh token or the request's own credential.
-func (s *Service) getAccessToken(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error) {
-	if d := s.store.directory(); !d.Enabled {
+// accessTokenIssuer exchanges credentials for signed access tokens and refresh tokens.
+type accessTokenIssuer struct {
+	store         *store
+	authenticator *authenticator
+	authorizer    *authorizer
+	signingKeys   *signingKeys
+	sessionKey    *sessionKey
+	clock         clock.Clock
+
+	tokenTTL    time.Duration      // auth.token_ttl
+	refreshTTL  time.Duration      // auth.refresh_ttl
+	proofWindow time.Duration      // auth.proof_window
+	proofs      credentials.Proofs // those that were used, to reject a replay
+}
+
+// issue returns an access token for a service account key, a refresh token or the request's own credential.
+func (ti *accessTokenIssuer) issue(ctx context.Context, req *api.AccessTokenRequest) (*api.AccessToken, error) {
+	if d := ti.store.directory(); !d.Enabled {
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no token is needed")
 	}
 	if len(req.Audience) > 256 {
@@ -42,33 +57,33 @@ func (s *Service) getAccessToken(ctx context.Context, req *api.AccessTokenReques
 	var err error
 	switch {
 	case req.Key != "":
-		grant, err = s.grantByKey(ctx, req)
+		grant, err = ti.grantByKey(ctx, req)
 	case req.RefreshToken != "":
-		grant, err = s.grantByRefreshToken(ctx, req.RefreshToken)
+		grant, err = ti.grantByRefreshToken(ctx, req.RefreshToken)
 	default:
-		grant, err = s.grantByCaller(ctx)
+		grant, err = ti.grantByCaller(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s.issueAccessToken(ctx, &grant, req.Audience)
+	return ti.sign(ctx, &grant, req.Audience)
 }
 
-func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (grant tokenGrant, err error) {
-	now := s.clock.Now()
+func (ti *accessTokenIssuer) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (grant tokenGrant, err error) {
+	now := ti.clock.Now()
 	var proof *credentials.Proof
 	if req.Secret == "" {
 		proof = &credentials.Proof{Key: req.Key, Time: req.Time, Nonce: req.Nonce, Sum: strings.ToLower(req.Proof)}
-		if err := proof.CheckTime(s.cfg.ProofWindow, now); err != nil {
+		if err := proof.CheckTime(ti.proofWindow, now); err != nil {
 			return grant, err
 		}
 	}
-	key, err := s.authenticator.checkKey(ctx, req.Key, req.Secret, proof, auth.FromContext(ctx).Addr)
+	key, err := ti.authenticator.checkKey(ctx, req.Key, req.Secret, proof, auth.FromContext(ctx).Addr)
 	if err != nil {
 		return grant, err
 	}
 	if proof != nil {
-		if err := s.proofs.Use(proof, s.cfg.ProofWindow, now); err != nil {
+		if err := ti.proofs.Use(proof, ti.proofWindow, now); err != nil {
 			return grant, err
 		}
 	}
@@ -76,7 +91,7 @@ func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (
 	grant = tokenGrant{
 		user:       key.Account,
 		refresh:    true,
-		credential: auth.Shown{Revision: s.store.directory().Revision, By: credentials.ByKey + "/" + key.ID},
+		credential: auth.Shown{Revision: ti.store.directory().Revision, By: credentials.ByKey + "/" + key.ID},
 	}
 	if key.Expires != 0 {
 		grant.expires = time.Unix(0, key.Expires)
@@ -84,16 +99,16 @@ func (s *Service) grantByKey(ctx context.Context, req *api.AccessTokenRequest) (
 	return grant, nil
 }
 
-func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant tokenGrant, err error) {
-	now := s.clock.Now()
-	d, err := s.store.linearizableDirectory(ctx)
+func (ti *accessTokenIssuer) grantByRefreshToken(ctx context.Context, token string) (grant tokenGrant, err error) {
+	now := ti.clock.Now()
+	d, err := ti.store.linearizableDirectory(ctx)
 	if err != nil {
-		d = s.store.directory()
+		d = ti.store.directory()
 		if !errs.From(err).Retryable() {
 			return grant, err
 		}
 	}
-	session, ok := credentials.Open(s.sessionKey.get(d), credentials.ForRefresh, token, now)
+	session, ok := credentials.Open(ti.sessionKey.get(d), credentials.ForRefresh, token, now)
 	credential := auth.Shown{Revision: session.Revision, Until: session.Until.UnixNano(), By: session.By}
 	var perms *accesstable.Rights
 	if ok {
@@ -113,9 +128,9 @@ func (s *Service) grantByRefreshToken(ctx context.Context, token string) (grant 
 // exchanged for one with a full lifetime.
 const renewalWindow = 10 * time.Minute
 
-func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err error) {
+func (ti *accessTokenIssuer) grantByCaller(ctx context.Context) (grant tokenGrant, err error) {
 	p := auth.FromContext(ctx)
-	perms, err := s.authorizer.permissionsOf(s.store.directory(), &p)
+	perms, err := ti.authorizer.permissionsOf(ti.store.directory(), &p)
 	switch {
 	case err != nil:
 		return grant, err
@@ -126,11 +141,11 @@ func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err erro
 	}
 
 	grant = tokenGrant{user: perms.Name, credential: p.Shown}
-	grant.credential.Revision = min(grant.credential.Revision, s.store.directory().Revision) // keys and certificates carry the maximum revision
-	now, byKey := s.clock.Now(), strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
+	grant.credential.Revision = min(grant.credential.Revision, ti.store.directory().Revision) // keys and certificates carry the maximum revision
+	now, byKey := ti.clock.Now(), strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
 	switch {
 	case perms.Token != nil:
-		grant.credential = auth.Shown{Revision: s.store.directory().Revision, By: credentials.ByToken + "/" + perms.Token.ID}
+		grant.credential = auth.Shown{Revision: ti.store.directory().Revision, By: credentials.ByToken + "/" + perms.Token.ID}
 		if perms.Token.Expires != 0 {
 			grant.expires = time.Unix(0, perms.Token.Expires)
 		}
@@ -140,19 +155,19 @@ func (s *Service) grantByCaller(ctx context.Context) (grant tokenGrant, err erro
 	return grant, nil
 }
 
-// issueAccessToken signs the access token and, if the grant includes one, the refresh token.
-func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audience string) (*api.AccessToken, error) {
+// sign creates the access token and, if the grant includes one, the refresh token.
+func (ti *accessTokenIssuer) sign(ctx context.Context, grant *tokenGrant, audience string) (*api.AccessToken, error) {
 	audience = cmp.Or(audience, accesstoken.Here)
-	now, ttl := s.clock.Now(), s.cfg.TokenTTL
+	now, ttl := ti.clock.Now(), ti.tokenTTL
 	if !grant.expires.IsZero() {
 		ttl = min(ttl, grant.expires.Sub(now))
 	}
-	id, key, err := s.signingKeys.active(ctx)
+	id, key, err := ti.signingKeys.active(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	d := s.store.directory()
+	d := ti.store.directory()
 	claims := accesstoken.New(grant.user, audience, now, ttl)
 	claims.Revision, claims.By = max(grant.credential.Revision, d.TimedFrom), grant.credential.By
 	if u, ok := d.User(grant.user); ok {
@@ -165,12 +180,12 @@ func (s *Service) issueAccessToken(ctx context.Context, grant *tokenGrant, audie
 
 	out := &api.AccessToken{Text: text, Type: "Bearer", ExpiresIn: int64(math.Ceil(ttl.Seconds())), Subject: claims.Subject}
 	if grant.refresh {
-		expires := now.Add(s.cfg.RefreshTTL)
+		expires := now.Add(ti.refreshTTL)
 		if !grant.expires.IsZero() && grant.expires.Before(expires) {
 			expires = grant.expires
 		}
 		refresh := credentials.Session{User: grant.user, Revision: grant.credential.Revision, Until: expires, By: grant.credential.By}
-		out.RefreshToken = refresh.Seal(s.sessionKey.get(d), credentials.ForRefresh)
+		out.RefreshToken = refresh.Seal(ti.sessionKey.get(d), credentials.ForRefresh)
 	}
 	return out, nil
 }

@@ -18,8 +18,8 @@ func TestCredentialsAreIssuedOnlyToAllowedNetworks(t *testing.T) {
 		d := s.store.directory()
 		session := credentials.Session{User: "ann", Revision: d.Revision, Until: time.Now().Add(time.Hour)}
 
-		_, refresh := s.grantByRefreshToken(f.request("", ""), session.Seal(s.sessionKey.get(d), credentials.ForRefresh))
-		_, login := s.logInExternal(f.request("", ""), Person{User: "ann"}, "oidc")
+		_, refresh := s.accessTokens.grantByRefreshToken(f.request("", ""), session.Seal(s.sessionKey.get(d), credentials.ForRefresh))
+		_, login := s.sso.logIn(f.request("", ""), Person{User: "ann"}, "oidc")
 		require.Equal(t, []bool{allowed, allowed}, []bool{refresh == nil, login == nil}, "%s: %v, %v", network, refresh, login)
 	}
 }

@@ -64,7 +64,7 @@ func (set *streamSet) follow(ctx context.Context, demands []auth.Demand) (contex
 // recovery file, and signals OwnersChanged.
 func (s *Service) Run(ctx context.Context) {
 	var listing sync.WaitGroup
-	listing.Go(func() { s.listLateSessions(ctx) })
+	listing.Go(func() { s.sessions.retryUnlisted(ctx) })
 	defer listing.Wait()
 
 	var prevDirectory *accesstable.Directory

@@ -181,7 +181,7 @@ func TestEndingACredentialStopsItsWritesInFlight(t *testing.T) {
 
 func (f *ownerFixture) newSession() *api.Session {
 	ann, _ := f.service.store.directory().User("ann")
-	return f.service.newSession(f.t.Context(), f.service.store.directory(), ann, "password")
+	return f.service.sessions.issue(f.t.Context(), f.service.store.directory(), ann, "password")
 }
 
 func TestASessionFromATimeWithoutALeaderIsListedAndEnds(t *testing.T) {
@@ -200,7 +200,7 @@ func TestASessionFromATimeWithoutALeaderIsListedAndEnds(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(root)
 	f.onPropose = cancel
-	s.listLateSessions(ctx)
+	s.sessions.retryUnlisted(ctx)
 	p, err = s.Identify(root, kept.Token, "")
 	require.NoError(t, err)
 	listed, err := s.listSessions(root, &api.SessionsRequest{})

@@ -95,13 +95,13 @@ type Service struct {
 	policyAge     *policyAge
 	authorizer    *authorizer
 	streams       *streamSet
+	sessions      *sessionIssuer
+	sso           *singleSignOn
+	accessTokens  *accessTokenIssuer
 
 	passwords *credentials.Passwords
-	proofs    credentials.Proofs
-	unlisted  chan login // see newSession
 	onEnabled func()
 
-	provider     People                    // nil without single sign-on
 	pollRecovery func(ctx context.Context) // see UseFolder; may be nil
 
 	ownerChanges ownerChanges
@@ -130,7 +130,6 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		log:       cmp.Or(log, slog.New(slog.DiscardHandler)),
 		passwords: credentials.NewPasswords(cfg.LoginsWaiting),
 		onEnabled: func() {},
-		unlisted:  make(chan login, maxUnlisted),
 	}
 
 	s.store = &store{}
@@ -172,6 +171,31 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		authorizer: s.authorizer,
 		clock:      s.clock,
 		open:       map[*trackedStream]struct{}{},
+	}
+	s.sessions = &sessionIssuer{
+		store:      s.store,
+		sessionKey: s.sessionKey,
+		clock:      s.clock,
+		log:        s.log,
+		ttl:        s.cfg.SessionTTL,
+		unlisted:   make(chan login, maxUnlisted),
+	}
+	s.sso = &singleSignOn{
+		store:      s.store,
+		sessionKey: s.sessionKey,
+		sessions:   s.sessions,
+		clock:      s.clock,
+	}
+	s.accessTokens = &accessTokenIssuer{
+		store:         s.store,
+		authenticator: s.authenticator,
+		authorizer:    s.authorizer,
+		signingKeys:   s.signingKeys,
+		sessionKey:    s.sessionKey,
+		clock:         s.clock,
+		tokenTTL:      s.cfg.TokenTTL,
+		refreshTTL:    s.cfg.RefreshTTL,
+		proofWindow:   s.cfg.ProofWindow,
 	}
 	return s
 }
@@ -218,7 +242,7 @@ func (az *authorizer) isHost(p *auth.Principal) bool {
 }
 
 // UsePeople sets the identity provider for single sign-on.
-func (s *Service) UsePeople(p People) { s.provider = p }
+func (s *Service) UsePeople(p People) { s.sso.provider = p }
 
 // OnEnabled registers f to be called, possibly several times, after authentication is enabled.
 // Connections opened earlier were never authenticated and must reconnect. Call it before Attach.
@@ -288,8 +312,8 @@ func (s *Service) Operations() []*operation.Operation {
 		api.ListAccounts.Do(s.listAccounts), api.SetAccount.Do(s.setAccount),
 		api.DeleteAccount.Do(s.deleteAccount), api.RegisterAccount.Do(s.registerAccount),
 		api.CreateKey.Do(s.createKey), api.DeleteKey.Do(s.deleteKey), api.Import.Do(s.importAccounts), api.ListDigests.Do(s.listDigests),
-		api.GetAccessToken.Do(s.getAccessToken), api.GetPublicKeys.Do(s.getPublicKeys), api.RotateSigningKey.Do(s.rotateSigningKey),
-		api.BeginOIDC.Do(s.beginOIDC), api.FinishOIDC.Do(s.finishOIDC), api.BeginDevice.Do(s.beginDevice), api.FinishDevice.Do(s.finishDevice),
+		api.GetAccessToken.Do(s.accessTokens.issue), api.GetPublicKeys.Do(s.getPublicKeys), api.RotateSigningKey.Do(s.rotateSigningKey),
+		api.BeginOIDC.Do(s.sso.beginOIDC), api.FinishOIDC.Do(s.sso.finishOIDC), api.BeginDevice.Do(s.sso.beginDevice), api.FinishDevice.Do(s.sso.finishDevice),
 	}
 }
 

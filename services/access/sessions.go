@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -21,23 +23,33 @@ import (
 // sessionWriteTimeout is how long a login waits for its session row to be stored.
 const sessionWriteTimeout = 2 * time.Second
 
-// newSession issues a session for an authenticated user and adds it to the session list. If that write
+// sessionIssuer issues sessions, and records them in the replicated session list.
+type sessionIssuer struct {
+	store      *store
+	sessionKey *sessionKey
+	clock      clock.Clock
+	log        *slog.Logger
+	ttl        time.Duration // auth.session_ttl
+	unlisted   chan login    // waiting for retryUnlisted
+}
+
+// issue creates a session for an authenticated user and adds it to the session list. If that write
 // fails, as it does without a leader, the session is still valid, and is listed later.
-func (s *Service) newSession(ctx context.Context, d *accesstable.Directory, u *accesstable.Rights, method string) *api.Session {
-	expires := s.clock.Now().Add(s.cfg.SessionTTL).Truncate(time.Second)
+func (si *sessionIssuer) issue(ctx context.Context, d *accesstable.Directory, u *accesstable.Rights, method string) *api.Session {
+	expires := si.clock.Now().Add(si.ttl).Truncate(time.Second)
 	id := accesstable.SessionID(expires.UnixNano(), credentials.NewSessionID())
 	session := credentials.Session{User: u.Name, Revision: d.Revision, Until: expires, By: credentials.BySession + "/" + id}
 
 	p := auth.FromContext(ctx)
 	p.Name, p.Shown = u.Name, auth.Shown{Revision: d.Revision, Until: expires.UnixNano(), By: session.By}
-	if err := s.listSession(ctx, login{p, method}); err != nil {
-		s.log.Info("cannot add a login to the session list yet", "user", u.Name, "error", err)
+	if err := si.addToList(ctx, login{p, method}); err != nil {
+		si.log.Info("cannot add a login to the session list yet", "user", u.Name, "error", err)
 		select {
-		case s.unlisted <- login{p, method}:
+		case si.unlisted <- login{p, method}:
 		default: // logging out still ends it
 		}
 	}
-	return &api.Session{Token: session.Seal(s.sessionKey.get(d), credentials.ForDoors), Until: expires, User: u.Name, Roles: u.AllRoles()}
+	return &api.Session{Token: session.Seal(si.sessionKey.get(d), credentials.ForDoors), Until: expires, User: u.Name, Roles: u.AllRoles()}
 }
 
 // login is a caller with a session, and how it got that.
@@ -49,30 +61,30 @@ type login struct {
 // maxUnlisted limits the logins that wait for a leader.
 const maxUnlisted = 1000
 
-func (s *Service) listSession(ctx context.Context, l login) error {
+func (si *sessionIssuer) addToList(ctx context.Context, l login) error {
 	l.Guard = nil
 	ctx, cancel := context.WithTimeout(auth.NewContext(ctx, l.Principal), sessionWriteTimeout)
 	defer cancel()
 	row := accesstable.Session{ID: sessionIDOf(&l.Principal), User: l.Name, How: l.method, Addr: l.Addr, Until: l.Shown.Until}
-	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindSessionAdd, record.Encode(&row))
+	_, err := replica.Submit(ctx, si.store.replica(), accesstable.KindSessionAdd, record.Encode(&row))
 	return err
 }
 
-// listLateSessions adds the sessions that newSession could not, while they are valid, until ctx ends.
-func (s *Service) listLateSessions(ctx context.Context) {
+// retryUnlisted adds the sessions that issue could not, while they are valid, until ctx ends.
+func (si *sessionIssuer) retryUnlisted(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case l := <-s.unlisted:
-			for s.isValid(l) && s.listSession(ctx, l) != nil && sleep.On(ctx, s.clock, time.Second) {
+		case l := <-si.unlisted:
+			for si.isValid(l) && si.addToList(ctx, l) != nil && sleep.On(ctx, si.clock, time.Second) {
 			}
 		}
 	}
 }
 
-func (s *Service) isValid(l login) bool {
-	_, valid := s.store.directory().Again(l.Name, l.Shown, s.clock.Now())
+func (si *sessionIssuer) isValid(l login) bool {
+	_, valid := si.store.directory().Again(l.Name, l.Shown, si.clock.Now())
 	return valid
 }
 
@@ -154,8 +166,8 @@ func (s *Service) logOut(ctx context.Context, _ *operation.Empty) (*operation.Em
 			return err
 		}
 		err := end()
-		if errs.Has(err, errs.NotFound) && s.isValid(login{Principal: p}) { // only a listed session can be ended
-			err = cmp.Or(s.listSession(ctx, login{Principal: p}), end())
+		if errs.Has(err, errs.NotFound) && s.sessions.isValid(login{Principal: p}) { // only a listed session can be ended
+			err = cmp.Or(s.sessions.addToList(ctx, login{Principal: p}), end())
 		}
 		if err != nil && !errs.Has(err, errs.NotFound) {
 			s.log.Info("cannot end a session", "user", p.Name, "error", err)

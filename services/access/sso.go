@@ -13,6 +13,7 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/credentials"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
 	"nekoq/services/replica"
@@ -51,21 +52,30 @@ type flow struct {
 	Of     []byte `json:"of"` // opaque state from People.Begin
 }
 
-func (s *Service) requireProvider() (People, error) {
+// singleSignOn logs users in through an external identity provider.
+type singleSignOn struct {
+	store      *store
+	sessionKey *sessionKey
+	sessions   *sessionIssuer
+	clock      clock.Clock
+	provider   People // nil if none is configured
+}
+
+func (sso *singleSignOn) requireProvider() (People, error) {
 	switch {
-	case s.provider == nil:
+	case sso.provider == nil:
 		return nil, errs.New(errs.FailedPrecond, "no OpenID Connect provider is configured; set auth.oidc.issuer")
-	case !s.store.directory().Enabled:
+	case !sso.store.directory().Enabled:
 		return nil, errs.New(errs.FailedPrecond, "authentication is disabled: all requests are allowed and no login is needed")
 	}
-	return s.provider, nil
+	return sso.provider, nil
 }
 
 // CallbackPath is the path to which the provider redirects the browser.
 const CallbackPath = "/v1/auth/oidc/callback"
 
-func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OIDCBegin, error) {
-	provider, err := s.requireProvider()
+func (sso *singleSignOn) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OIDCBegin, error) {
+	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err
 	}
@@ -80,22 +90,22 @@ func (s *Service) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*api.OID
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(flow{Until: s.clock.Now().Add(loginFlowTTL).Unix(), Return: returnPath, Of: providerState})
+	b, err := json.Marshal(flow{Until: sso.clock.Now().Add(loginFlowTTL).Unix(), Return: returnPath, Of: providerState})
 	if err != nil {
 		return nil, err
 	}
-	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(s.sessionKey.get(s.store.directory()), credentials.ForOIDC, b)}, nil
+	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(sso.sessionKey.get(sso.store.directory()), credentials.ForOIDC, b)}, nil
 }
 
-func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {
-	provider, err := s.requireProvider()
+func (sso *singleSignOn) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {
+	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err
 	}
 
 	var f flow
-	b, ok := credentials.OpenBytes(s.sessionKey.get(s.store.directory()), credentials.ForOIDC, req.Flow)
-	if !ok || json.Unmarshal(b, &f) != nil || s.clock.Now().Unix() >= f.Until {
+	b, ok := credentials.OpenBytes(sso.sessionKey.get(sso.store.directory()), credentials.ForOIDC, req.Flow)
+	if !ok || json.Unmarshal(b, &f) != nil || sso.clock.Now().Unix() >= f.Until {
 		return nil, errs.New(errs.Unauthenticated,
 			"this login was not started in this browser, or took longer than %s; start again", loginFlowTTL)
 	}
@@ -108,23 +118,23 @@ func (s *Service) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Ses
 		return nil, err
 	}
 
-	session, err := s.logInExternal(ctx, person, "oidc")
+	session, err := sso.logIn(ctx, person, "oidc")
 	if err == nil {
 		session.Return = f.Return
 	}
 	return session, err
 }
 
-func (s *Service) beginDevice(ctx context.Context, _ *operation.Empty) (*api.Device, error) {
-	provider, err := s.requireProvider()
+func (sso *singleSignOn) beginDevice(ctx context.Context, _ *operation.Empty) (*api.Device, error) {
+	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err
 	}
 	return provider.BeginDevice(ctx)
 }
 
-func (s *Service) finishDevice(ctx context.Context, req *api.DeviceRequest) (*api.DeviceSession, error) {
-	provider, err := s.requireProvider()
+func (sso *singleSignOn) finishDevice(ctx context.Context, req *api.DeviceRequest) (*api.DeviceSession, error) {
+	provider, err := sso.requireProvider()
 	if err != nil {
 		return nil, err
 	}
@@ -137,17 +147,17 @@ func (s *Service) finishDevice(ctx context.Context, req *api.DeviceRequest) (*ap
 		}
 		return nil, err
 	}
-	session, err := s.logInExternal(ctx, person, "device")
+	session, err := sso.logIn(ctx, person, "device")
 	if err != nil {
 		return nil, err
 	}
 	return &api.DeviceSession{Session: *session}, nil
 }
 
-// logInExternal creates a session for a user that the provider has authenticated. An oidc/ user is
+// logIn creates a session for a user that the provider has authenticated. An oidc/ user is
 // created on its first login, and each login updates the roles that it has from the provider.
-func (s *Service) logInExternal(ctx context.Context, person Person, method string) (*api.Session, error) {
-	d, err := s.store.linearizableDirectory(ctx)
+func (sso *singleSignOn) logIn(ctx context.Context, person Person, method string) (*api.Session, error) {
+	d, err := sso.store.linearizableDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -161,17 +171,17 @@ func (s *Service) logInExternal(ctx context.Context, person Person, method strin
 	if !known || (isOIDCUser && !slices.Equal(u.Given, roles)) {
 		p := accesstable.UserSettings{Name: person.User, Changes: accesstable.SetGiven, Given: roles}
 		if _, _, err := replica.SubmitFor[accesstable.User](replica.AsNode(ctx, "oidc"),
-			s.store.replica(), accesstable.KindUserSet, &p); err != nil {
+			sso.store.replica(), accesstable.KindUserSet, &p); err != nil {
 			return nil, err
 		}
-		d = s.store.directory()
+		d = sso.store.directory()
 	}
-	perms, ok := d.Who(person.User, "" /* token */, s.clock.Now())
+	perms, ok := d.Who(person.User, "" /* token */, sso.clock.Now())
 	if !ok {
 		return nil, errs.New(errs.Unauthenticated, "%s is disabled", person.User)
 	}
 	if addr := auth.FromContext(ctx).Addr; !perms.MayComeFrom(addr) {
 		return nil, addressNotAllowed(person.User, addr)
 	}
-	return s.newSession(ctx, d, perms, method), nil
+	return sso.sessions.issue(ctx, d, perms, method), nil
 }

@@ -22,8 +22,8 @@ import (
 func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, error) {
 	d := s.store.directory()
 	out := &api.Self{Enabled: d.Enabled}
-	if s.provider != nil {
-		out.OIDC = s.provider.Name()
+	if s.sso.provider != nil {
+		out.OIDC = s.sso.provider.Name()
 	}
 	p := auth.FromContext(ctx)
 	if perms, err := s.authorizer.permissionsOf(d, &p); d.Enabled && err == nil {
@@ -71,7 +71,7 @@ func (s *Service) LogIn(ctx context.Context, req *api.LogInRequest) (*api.Sessio
 	if err != nil {
 		return nil, err
 	}
-	return s.newSession(ctx, d, u, "password"), nil
+	return s.sessions.issue(ctx, d, u, "password"), nil
 }
 
 // upgradeHash rehashes a password with the current algorithm. It ignores failures, because the next login

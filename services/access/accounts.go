@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"crypto/subtle"
 	"strings"
 	"time"
 
@@ -21,81 +20,6 @@ var beforeAnyExpiry = time.Unix(0, 0)
 
 // keyPurpose returns the encryption context that binds a secret to its key ID.
 func keyPurpose(id string) string { return "auth/key/" + id }
-
-// clusterKeys holds the keys that encrypt stored secrets. A node loads them after it has created the service.
-type clusterKeys struct {
-	keyring Sealer // nil without a cluster key
-}
-
-// require returns the cluster keys, or an error if this node has none.
-func (c *clusterKeys) require() (Sealer, error) {
-	if c.keyring == nil {
-		return nil, errs.New(errs.FailedPrecond, "this node has no cluster key, which is needed to encrypt secrets")
-	}
-	return c.keyring, nil
-}
-
-// errNoClusterKey wraps a failure to encrypt or decrypt.
-func errNoClusterKey(err error) error {
-	return errs.New(errs.FailedPrecond, "secrets are stored encrypted, and this node does not have the cluster key: %v", err).Wrap(err)
-}
-
-// checkKey authenticates a service account key by proof, or by secret if proof is nil. An unknown key and
-// a wrong secret return the same error. Neither is throttled, because a secret cannot be guessed.
-func (a *authenticator) checkKey(ctx context.Context, id, secret string, proof *credentials.Proof, addr string) (*accesstable.AccountKey, error) {
-	now := a.clock.Now()
-	d := a.store.directory()
-	if d == nil {
-		return nil, errs.New(errs.Unavailable, "the node is starting")
-	}
-	key, known := d.AccountKey(id, now)
-	if !known { // the key may be too new for this node's copy
-		newest, err := a.store.directoryForLogin(ctx)
-		if err != nil {
-			return nil, err
-		}
-		d = newest
-		key, known = d.AccountKey(id, now)
-	}
-
-	valid := false
-	if known {
-		keyring, err := a.clusterKeys.require()
-		if err != nil {
-			return nil, err
-		}
-		plain, err := keyring.Open(keyPurpose(id), key.Sealed)
-		if err != nil {
-			return nil, errNoClusterKey(err)
-		}
-		if proof != nil {
-			valid = proof.IsOf(string(plain))
-		} else {
-			valid = subtle.ConstantTimeCompare(plain, []byte(secret)) == 1
-		}
-	}
-	if !valid {
-		a.failureLog.Do(func() {
-			a.log.Info("service account key authentication failed", "key", id[:min(len(id), 64)], "from", addr)
-		})
-		account := ""
-		if known {
-			account = key.Account
-		}
-		err := errs.New(errs.Unauthenticated, "wrong key or secret, or the key was deleted or has expired")
-		a.auditor.recordFailedLogin(ctx, account, addr, err)
-		return nil, err
-	}
-
-	account, enabled := d.Who(key.Account, "" /* token */, now)
-	switch {
-	case !enabled:
-		return nil, errs.New(errs.Unauthenticated, "%s is disabled", key.Account)
-	case !account.MayComeFrom(addr):
-		return nil, addressNotAllowed(key.Account, addr)
-	}
-	return key, nil
-}
 
 // toAPIAccount describes an account and its keys, without their secrets.
 func toAPIAccount(d *accesstable.Directory, u *accesstable.User) *api.Account {

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"time"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/errs"
@@ -65,5 +66,19 @@ func errAuthNotLoaded() error {
 		"this node has not loaded the cluster's users and roles yet because it is starting or catching up; try again shortly")
 }
 
-// isAuthRequired reports whether some clients are rejected even while authentication is disabled.
-func (az *authorizer) isAuthRequired() bool { return az.required || az.rejectWhileDisabled.Load() }
+// UseSecurity sets the function that reports whether this is a secure cluster. Call it before Run.
+func (s *Service) UseSecurity(isSecure func() bool) { s.isSecure = isSecure }
+
+// makeAuthPermanentIfSecure upgrades a cluster that was secured after its first start: authentication can
+// no longer be disabled, and the session key is encrypted.
+func (s *Service) makeAuthPermanentIfSecure(ctx context.Context, d *accesstable.Directory) {
+	if d.Stays || !s.isSecure() {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err := s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true }); err != nil {
+		s.log.Debug("cannot make authentication permanent yet", "error", err)
+	}
+}

@@ -14,7 +14,6 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
-	"nekoq/services/state"
 )
 
 // maxOwnerRuleBytes bounds the rules of a token, because every definition that it applies stores a copy.
@@ -55,20 +54,6 @@ func (s *Service) OwnerOf(ctx context.Context) (owner.Owner, error) {
 			With(errs.Detail{Value: strconv.Itoa(size), Limit: strconv.Itoa(maxOwnerRuleBytes)})
 	}
 	return o, nil
-}
-
-// hasVersion reports whether the cluster has reached a version. A positive result is cached.
-func (st *store) hasVersion(ctx context.Context, c replica.Consistency, version uint32) (bool, error) {
-	if st.clusterVersion.Load() >= version {
-		return true, nil
-	}
-	current, err := replica.Read(ctx, st.replica(), c, (*state.View).ClusterVersion)
-	if err != nil {
-		return false, err
-	}
-
-	st.clusterVersion.Store(current)
-	return current >= version, nil
 }
 
 // denyCredential returns why work that was applied with a credential is blocked, or "".

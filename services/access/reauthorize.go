@@ -59,6 +59,36 @@ func (set *streamSet) follow(ctx context.Context, demands []auth.Demand) (contex
 	})
 }
 
+// cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
+// policy changed, and otherwise only the new ones and those whose credential has expired.
+func (set *streamSet) cancelUnauthorized(d *accesstable.Directory, changed bool) {
+	now := set.clock.Now()
+	set.mu.Lock()
+	var due []*trackedStream
+	for stream := range set.open {
+		p := &stream.principal
+		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || (!valid && !set.authorizer.isHost(p)) {
+			stream.checked = true
+			due = append(due, stream)
+		}
+	}
+	set.mu.Unlock()
+
+	d = set.store.directory() // no older than the one that admitted a new stream
+	for _, stream := range due {
+		demands := append(stream.principal.Granted.Demands(), stream.demands...)
+		if name := stream.principal.Name; len(demands) == 0 && name != "" && name != auth.Anonymous {
+			demands = append(demands, auth.LoggedIn())
+		}
+		for _, demand := range demands {
+			if err := set.authorizer.authorize(d, &stream.principal, demand.Action, demand.Resource); err != nil {
+				stream.cancel(err)
+				break
+			}
+		}
+	}
+}
+
 // Run does the service's periodic work until ctx ends. It cancels streams whose permissions were revoked
 // or whose credentials expired, makes clients reconnect once authentication is enabled, polls for a
 // recovery file, and signals OwnersChanged.
@@ -96,44 +126,4 @@ func (s *Service) Run(ctx context.Context) {
 		prevDirectory, prevAreas = d, areas
 		s.makeAuthPermanentIfSecure(ctx, d)
 	})
-}
-
-// recordLeaderContact resets the age if this node keeps up with a leader, and so receives
-// changes of users and roles.
-func (a *policyAge) recordLeaderContact() (recorded bool) {
-	if !a.store.hasLeader() || a.isBehind() {
-		return false
-	}
-	a.reset()
-	return true
-}
-
-// cancelUnauthorized cancels the streams that are no longer authorized. It checks all streams if the
-// policy changed, and otherwise only the new ones and those whose credential has expired.
-func (set *streamSet) cancelUnauthorized(d *accesstable.Directory, changed bool) {
-	now := set.clock.Now()
-	set.mu.Lock()
-	var due []*trackedStream
-	for stream := range set.open {
-		p := &stream.principal
-		if _, valid := d.Again(p.Name, p.Shown, now); changed || !stream.checked || (!valid && !set.authorizer.isHost(p)) {
-			stream.checked = true
-			due = append(due, stream)
-		}
-	}
-	set.mu.Unlock()
-
-	d = set.store.directory() // no older than the one that admitted a new stream
-	for _, stream := range due {
-		demands := append(stream.principal.Granted.Demands(), stream.demands...)
-		if name := stream.principal.Name; len(demands) == 0 && name != "" && name != auth.Anonymous {
-			demands = append(demands, auth.LoggedIn())
-		}
-		for _, demand := range demands {
-			if err := set.authorizer.authorize(d, &stream.principal, demand.Action, demand.Resource); err != nil {
-				stream.cancel(err)
-				break
-			}
-		}
-	}
 }

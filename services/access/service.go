@@ -11,7 +11,6 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -107,14 +106,6 @@ type Service struct {
 	ownerChanges ownerChanges
 
 	isSecure func() bool
-}
-
-// Sealer encrypts (Seal) and decrypts (Open) secrets with the cluster key. IsNewest reports whether a
-// value was encrypted with the newest key. seal.Keyring implements it.
-type Sealer interface {
-	Seal(purpose string, plain []byte) ([]byte, error)
-	Open(purpose string, encrypted []byte) ([]byte, error)
-	IsNewest(encrypted []byte) bool
 }
 
 // Areas is a snapshot of this node's area tree.
@@ -216,12 +207,6 @@ func (s *Service) UseOwner(service, kind string, resolve func(name string) (auth
 	s.authorizer.parentResolvers = append(s.authorizer.parentResolvers, parentResolver{service, kind, resolve})
 }
 
-// parentResolver is a function registered with UseOwner.
-type parentResolver struct {
-	service, kind string
-	resolve       func(name string) (auth.Resource, bool)
-}
-
 // Hosts authorizes callers that authenticated with a host key. They are not users and have no roles.
 type Hosts interface {
 	IsHost(p auth.Principal) bool
@@ -236,10 +221,6 @@ func (s *Service) HasUser(name string) bool {
 
 // UseHosts sets the authorizer for hosts.
 func (s *Service) UseHosts(h Hosts) { s.authorizer.hosts = h }
-
-func (az *authorizer) isHost(p *auth.Principal) bool {
-	return p.Shown.By != "" && az.hosts != nil && az.hosts.IsHost(*p)
-}
 
 // UsePeople sets the identity provider for single sign-on.
 func (s *Service) UsePeople(p People) { s.sso.provider = p }
@@ -256,47 +237,6 @@ func (s *Service) Attach(r replica.Replica) {
 
 // Passwords returns the password hasher, which the etcd listener shares.
 func (s *Service) Passwords() *credentials.Passwords { return s.passwords }
-
-// store reads and writes the replicated users, roles and credentials. Its zero value has no replica yet.
-type store struct {
-	attached       atomic.Pointer[replica.Replica] // nil before attach; no client is served until then
-	clusterVersion atomic.Uint32                   // see hasVersion
-}
-
-func (st *store) attach(r replica.Replica) { st.attached.Store(&r) }
-
-// replica must not be called before attach.
-func (st *store) replica() replica.Replica { return *st.attached.Load() }
-
-// hasLeader reports whether this node knows a leader.
-func (st *store) hasLeader() bool {
-	r := st.attached.Load()
-	if r == nil {
-		return false
-	}
-	leader, _ := (*r).Leader()
-	return leader != ""
-}
-
-// directory returns this node's possibly stale copy of users, roles and tokens, or nil before Attach.
-func (st *store) directory() *accesstable.Directory {
-	r := st.attached.Load()
-	if r == nil {
-		return nil
-	}
-	return (*r).Current(accesstable.IndexName).(*accesstable.Directory)
-}
-
-// linearizableDirectory returns a directory that includes every change completed before the call.
-func (st *store) linearizableDirectory(ctx context.Context) (*accesstable.Directory, error) {
-	r := st.attached.Load()
-	if r == nil {
-		return nil, errs.New(errs.Unavailable, "the node is starting")
-	}
-	return replica.Read(ctx, *r, replica.Linearizable, func(v *state.View) *accesstable.Directory {
-		return v.Frozen(accesstable.IndexName).(*accesstable.Directory)
-	})
-}
 
 // Operations returns the service's operations, bound to their handlers.
 func (s *Service) Operations() []*operation.Operation {

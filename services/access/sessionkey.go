@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"sync/atomic"
-	"time"
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/command"
@@ -66,23 +65,6 @@ func (k *sessionKey) encrypt(key []byte) ([]byte, error) {
 		return nil, err
 	}
 	return keyring.Seal(sessionKeyPurpose, key)
-}
-
-// UseSecurity sets the function that reports whether this is a secure cluster. Call it before Run.
-func (s *Service) UseSecurity(isSecure func() bool) { s.isSecure = isSecure }
-
-// makeAuthPermanentIfSecure upgrades a cluster that was secured after its first start: authentication can
-// no longer be disabled, and the session key is encrypted.
-func (s *Service) makeAuthPermanentIfSecure(ctx context.Context, d *accesstable.Directory) {
-	if d.Stays || !s.isSecure() {
-		return
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if err := s.sessionKey.changeMeta(ctx, func(meta *accesstable.AuthMeta) { meta.Stays = true }); err != nil {
-		s.log.Debug("cannot make authentication permanent yet", "error", err)
-	}
 }
 
 // replace ends all sessions and refresh tokens.

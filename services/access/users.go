@@ -11,10 +11,8 @@ import (
 	"nekoq/services/access/api"
 	"nekoq/services/access/policy"
 	"nekoq/services/auth"
-	"nekoq/services/command"
 	"nekoq/services/errs"
 	"nekoq/services/operation"
-	"nekoq/services/record"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -72,19 +70,6 @@ func (s *Service) LogIn(ctx context.Context, req *api.LogInRequest) (*api.Sessio
 		return nil, err
 	}
 	return s.sessions.issue(ctx, d, u, "password"), nil
-}
-
-// upgradeHash rehashes a password with the current algorithm. It ignores failures, because the next login
-// tries again.
-func (a *authenticator) upgradeHash(ctx context.Context, u *accesstable.Rights, password string) {
-	hash, err := a.passwords.Hash(ctx, password)
-	if err != nil {
-		return
-	}
-	payload := record.Encode(&accesstable.NewHash{Name: u.Name, Old: u.Hash, New: hash})
-	if _, err := replica.Submit(replica.AsNode(ctx, "auth"), a.store.replica(), accesstable.KindHashRenew, payload); err != nil {
-		a.log.Debug("auth: cannot upgrade a password hash", "user", u.Name, "error", err)
-	}
 }
 
 func (s *Service) changePassword(ctx context.Context, req *api.PasswordRequest) (*operation.Empty, error) {
@@ -220,19 +205,6 @@ func (s *Service) disable(ctx context.Context, _ *operation.Empty) (*api.Self, e
 		return nil, err
 	}
 	return s.self(ctx, nil)
-}
-
-// submitWithOutcome submits an etcd-compatible command and converts its Outcome to an error.
-func (st *store) submitWithOutcome(ctx context.Context, kind command.Kind, payload record.Fields) error {
-	res, err := replica.Submit(ctx, st.replica(), kind, record.Encode(payload))
-	if err != nil {
-		return err
-	}
-	out, _, err := accesstable.DecodeResult(res.Data)
-	if err != nil {
-		return err
-	}
-	return out.Err()
 }
 
 // withoutGuard removes the auth guard from ctx. It is for commands that need no permission.

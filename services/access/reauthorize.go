@@ -102,8 +102,8 @@ func (s *Service) Run(ctx context.Context) {
 	reconnectTicks := 0 // remaining ticks on which unchecked clients are asked to reconnect
 	leader.Every(ctx, s.clock, reauthorizeInterval, func() {
 		s.policyAge.recordLeaderContact()
-		if s.pollRecovery != nil {
-			s.pollRecovery(ctx)
+		if s.recovery != nil {
+			s.recovery.poll(ctx)
 		}
 
 		d := s.store.directory()

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"nekoq/services/access/accesstable"
 	"nekoq/services/access/credentials"
+	"nekoq/services/clock"
 	"nekoq/services/datafile"
 	"nekoq/services/errs"
 	"nekoq/services/replica"
@@ -54,52 +56,83 @@ const recoveryVoteInterval = 5 * time.Second
 // UseFolder makes Run poll the data directory dir for a RecoveryFile and submit a vote for it. quorum
 // returns the number of nodes in a majority, or 0 if this node has no vote.
 func (s *Service) UseFolder(dir string, quorum func() int) {
-	path, lastLogged, nextAttempt := filepath.Join(dir, RecoveryFile), "", time.Time{}
-	s.pollRecovery = func(ctx context.Context) {
-		text, err := os.ReadFile(path)
-		now := s.clock.Now()
-		if errors.Is(err, fs.ErrNotExist) || (string(text) == lastLogged && now.Before(nextAttempt)) {
-			return
-		}
-		isNew := nextAttempt.IsZero() || string(text) != lastLogged
-		nextAttempt = now.Add(recoveryVoteInterval)
-		logOnce := func(log func(string, ...any), message string, args ...any) {
-			if isNew {
-				log(message, args...)
-			}
-			lastLogged = string(text)
-		}
-
-		var id string
-		var hash []byte
-		if err == nil {
-			id, hash, err = parseRecovery(string(text))
-		}
-		if err != nil {
-			logOnce(s.log.Error, "cannot read the root recovery file", "file", path, "error", err)
-			return
-		}
-
-		need := quorum()
-		if need == 0 {
-			logOnce(s.log.Error, "a read replica has no vote in a root recovery; put the file on a majority of the voters", "file", path)
-			return
-		}
-
-		vote := accesstable.Recovery{Node: s.store.replica().NodeID(), Token: id, Hash: hash, Need: uint64(need)}
-		out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"),
-			s.store.replica(), accesstable.KindRecover, &vote)
-		if err != nil {
-			return // Run retries, for example until there is a leader
-		}
-		if !out.Made {
-			logOnce(s.log.Warn, "ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file",
-				"file", path, "have", out.Have, "need", out.Need)
-			return
-		}
-		s.log.Warn("ROOT HAS A NEW TOKEN: a majority of the nodes has the recovery file in its data directory", "token", id)
-		if err := os.Remove(path); err != nil {
-			s.log.Error("cannot remove the file of a completed root recovery", "file", path, "error", err)
-		}
+	s.recovery = &recoveryVoter{
+		store:  s.store,
+		clock:  s.clock,
+		log:    s.log,
+		path:   filepath.Join(dir, RecoveryFile),
+		quorum: quorum,
 	}
+}
+
+// recoveryVoter votes for the token in this node's RecoveryFile. It is not safe for concurrent use.
+type recoveryVoter struct {
+	store  *store
+	clock  clock.Clock
+	log    *slog.Logger
+	path   string
+	quorum func() int // see UseFolder
+
+	lastLogged  string    // the content of the file whose outcome was logged last
+	nextAttempt time.Time // when to vote again for that content
+}
+
+// poll votes if the file exists, and removes it once its token is valid.
+func (v *recoveryVoter) poll(ctx context.Context) {
+	content, err := os.ReadFile(v.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+
+	request := string(content)
+	now := v.clock.Now()
+	if request == v.lastLogged && now.Before(v.nextAttempt) {
+		return
+	}
+	isNew := v.nextAttempt.IsZero() || request != v.lastLogged
+	v.nextAttempt = now.Add(recoveryVoteInterval)
+	logOnce := func(log func(string, ...any), message string, args ...any) {
+		if isNew {
+			log(message, args...)
+		}
+		v.lastLogged = request
+	}
+
+	var id string
+	var hash []byte
+	if err == nil {
+		id, hash, err = parseRecovery(request)
+	}
+	if err != nil {
+		logOnce(v.log.Error, "cannot read the root recovery file", "file", v.path, "error", err)
+		return
+	}
+
+	need := v.quorum()
+	if need == 0 {
+		logOnce(v.log.Error, "a read replica has no vote in a root recovery; put the file on a majority of the voters", "file", v.path)
+		return
+	}
+
+	out, err := v.vote(ctx, id, hash, need)
+	if err != nil {
+		return // Run retries, for example until there is a leader
+	}
+	if !out.Made {
+		logOnce(v.log.Warn, "ROOT RECOVERY IN PROGRESS: a new token becomes valid once enough nodes have the same file",
+			"file", v.path, "have", out.Have, "need", out.Need)
+		return
+	}
+
+	v.log.Warn("ROOT HAS A NEW TOKEN: a majority of the nodes has the recovery file in its data directory", "token", id)
+	if err := os.Remove(v.path); err != nil {
+		v.log.Error("cannot remove the file of a completed root recovery", "file", v.path, "error", err)
+	}
+}
+
+func (v *recoveryVoter) vote(ctx context.Context, tokenID string, hash []byte, need int) (accesstable.Recovered, error) {
+	r := v.store.replica()
+	vote := accesstable.Recovery{Node: r.NodeID(), Token: tokenID, Hash: hash, Need: uint64(need)}
+	out, _, err := replica.SubmitFor[accesstable.Recovered](replica.AsNode(ctx, "recovery"), r, accesstable.KindRecover, &vote)
+	return out, err
 }

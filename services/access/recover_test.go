@@ -19,7 +19,7 @@ func TestEmptyRecoveryFileIsLoggedOnce(t *testing.T) {
 	s := New(DefaultConfig(), clock.System(), slog.New(slog.NewTextHandler(&log, nil)))
 	s.UseFolder(dir, nil)
 
-	s.pollRecovery(t.Context())
-	s.pollRecovery(t.Context())
+	s.recovery.poll(t.Context())
+	s.recovery.poll(t.Context())
 	require.Equal(t, 1, strings.Count(log.String(), "cannot read the root recovery file"))
 }

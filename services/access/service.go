@@ -8,7 +8,6 @@ package access
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"log/slog"
 	"time"
@@ -101,7 +100,7 @@ type Service struct {
 	passwords *credentials.Passwords
 	onEnabled func()
 
-	pollRecovery func(ctx context.Context) // see UseFolder; may be nil
+	recovery *recoveryVoter
 
 	ownerChanges ownerChanges
 

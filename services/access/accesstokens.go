@@ -138,13 +138,14 @@ func (ti *accessTokenIssuer) grantByCaller(ctx context.Context) (grant tokenGran
 	grant = tokenGrant{user: perms.Name, credential: p.Shown}
 	grant.credential.Revision = min(grant.credential.Revision, ti.store.directory().Revision) // keys and certificates carry the maximum revision
 	now, byKey := ti.clock.Now(), strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
+	isRenewal := byKey && p.Shown.Until-now.UnixNano() <= int64(renewalWindow)
 	switch {
 	case perms.Token != nil:
 		grant.credential = auth.Shown{Revision: ti.store.directory().Revision, By: credentials.ByToken + "/" + perms.Token.ID}
 		if perms.Token.Expires != 0 {
 			grant.expires = time.Unix(0, perms.Token.Expires)
 		}
-	case p.Shown.Until != 0 && !(byKey && p.Shown.Until-now.UnixNano() <= int64(renewalWindow)):
+	case p.Shown.Until != 0 && !isRenewal:
 		grant.expires = time.Unix(0, p.Shown.Until)
 	}
 	return grant, nil

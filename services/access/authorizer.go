@@ -94,12 +94,14 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	if rule == nil && r.Service == "system" && r.Kind == "session" && p.Name != auth.Anonymous {
 		return nil // the Go SDK needs a retry session for any write
 	}
-	if r.Service == "mq" && (r.Kind == "default_exchange" || r.Kind == "private_queue") && (rule == nil || !rule.Deny) {
+	isDenied := rule != nil && rule.Deny
+	isAllowedByDefault := r.Service == "mq" && (r.Kind == "default_exchange" || r.Kind == "private_queue")
+	if isAllowedByDefault && !isDenied {
 		return nil // the AMQP listener demands another permission with it, so only a deny rule matters
 	}
 
 	reason := "no rule allows it"
-	if rule != nil && rule.Deny {
+	if isDenied {
 		reason = "denied by " + rule.Text
 	} else if perms.LacksOnlyOwnership(&q) {
 		reason = foreignQueueHint

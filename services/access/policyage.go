@@ -29,7 +29,7 @@ func (a *policyAge) recordLeaderContact() (recorded bool) {
 	return true
 }
 
-// check rejects requests to a service that servesWithoutLeader once this node has had no leader for
+// check rejects requests to the services of servesWithoutLeader once this node has had no leader for
 // auth.max_policy_age. Otherwise a revoked permission would stay usable here indefinitely. Other services
 // need no check: their data comes from the Raft log, and so is no newer than the rules.
 func (a *policyAge) check(service string) error {

@@ -4,6 +4,10 @@
 // [Service] implements auth.Policy. It decides from this node's copy of the rules, so it works without a
 // quorum. The stored state is in package accesstable, the rule language in policy, and password hashing
 // and token formats in credentials.
+//
+// A request first passes the authenticator, which turns its credential into a principal. The authorizer then
+// checks each permission, and whether that credential is still valid. A write carries [Service.Guard], so that it
+// is not applied under newer rules. A long-lived request joins the streamSet, which [Service.Run] authorizes again.
 package access
 
 import (
@@ -81,30 +85,34 @@ func AreasReshaped(tx *state.Tx) error { return accesstable.RaiseRevision(tx) }
 
 // Service provides authentication and authorization on one node. It is safe for concurrent use.
 type Service struct {
-	cfg           Config
-	clock         clock.Clock
-	log           *slog.Logger
-	store         *store
-	clusterKeys   *clusterKeys
-	sessionKey    *sessionKey
-	signingKeys   *signingKeys
-	auditor       *auditor
+	cfg       Config
+	clock     clock.Clock
+	log       *slog.Logger
+	store     *store
+	auditor   *auditor
+	onEnabled func()      // see OnEnabled
+	isSecure  func() bool // see UseSecurity
+
+	// Keys.
+	clusterKeys *clusterKeys
+	sessionKey  *sessionKey
+	signingKeys *signingKeys
+
+	// Who a caller is.
+	passwords     *credentials.Passwords
 	authenticator *authenticator
-	policyAge     *policyAge
-	authorizer    *authorizer
-	streams       *streamSet
-	sessions      *sessionIssuer
-	sso           *singleSignOn
-	accessTokens  *accessTokenIssuer
 
-	passwords *credentials.Passwords
-	onEnabled func()
-
-	recovery *recoveryVoter
-
+	// What a caller may do.
+	policyAge    *policyAge
+	authorizer   *authorizer
+	streams      *streamSet
 	ownerChanges ownerChanges
 
-	isSecure func() bool
+	// New credentials.
+	sessions     *sessionIssuer
+	sso          *singleSignOn
+	accessTokens *accessTokenIssuer
+	recovery     *recoveryVoter // nil without UseFolder
 }
 
 // Areas is a snapshot of this node's area tree.
@@ -114,15 +122,15 @@ type Areas = policy.Areas
 // Attach supplies the replica.
 func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 	s := &Service{
-		isSecure:  func() bool { return false },
 		cfg:       cfg,
 		clock:     c,
 		log:       cmp.Or(log, slog.New(slog.DiscardHandler)),
-		passwords: credentials.NewPasswords(cfg.LoginsWaiting),
+		store:     &store{},
+		auditor:   &auditor{},
 		onEnabled: func() {},
+		isSecure:  func() bool { return false },
 	}
 
-	s.store = &store{}
 	s.clusterKeys = &clusterKeys{}
 	s.sessionKey = &sessionKey{store: s.store, clusterKeys: s.clusterKeys, fallback: newSecret()}
 	s.signingKeys = &signingKeys{
@@ -130,9 +138,10 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		clusterKeys: s.clusterKeys,
 		clock:       s.clock,
 		log:         s.log,
-		lifetime:    s.cfg.SigningKeyLife,
+		lifetime:    cfg.SigningKeyLife,
 	}
-	s.auditor = &auditor{}
+
+	s.passwords = credentials.NewPasswords(cfg.LoginsWaiting)
 	s.authenticator = &authenticator{
 		store:       s.store,
 		clusterKeys: s.clusterKeys,
@@ -143,17 +152,18 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		log:         s.log,
 		failureLog:  rate.Sometimes{First: 100, Interval: time.Second},
 	}
+
 	s.policyAge = &policyAge{
 		store:    s.store,
 		clock:    s.clock,
-		limit:    s.cfg.MaxPolicyAge,
+		limit:    cfg.MaxPolicyAge,
 		isBehind: func() bool { return false },
 	}
 	s.authorizer = &authorizer{
 		sessionKey:      s.sessionKey,
 		policyAge:       s.policyAge,
 		clock:           s.clock,
-		required:        s.cfg.Required,
+		required:        cfg.Required,
 		resourceMappers: map[string]func(auth.Resource) auth.Resource{},
 	}
 	s.streams = &streamSet{
@@ -162,12 +172,13 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		clock:      s.clock,
 		open:       map[*trackedStream]struct{}{},
 	}
+
 	s.sessions = &sessionIssuer{
 		store:      s.store,
 		sessionKey: s.sessionKey,
 		clock:      s.clock,
 		log:        s.log,
-		ttl:        s.cfg.SessionTTL,
+		ttl:        cfg.SessionTTL,
 		unlisted:   make(chan login, maxUnlisted),
 	}
 	s.sso = &singleSignOn{
@@ -183,9 +194,9 @@ func New(cfg Config, c clock.Clock, log *slog.Logger) *Service {
 		signingKeys:   s.signingKeys,
 		sessionKey:    s.sessionKey,
 		clock:         s.clock,
-		tokenTTL:      s.cfg.TokenTTL,
-		refreshTTL:    s.cfg.RefreshTTL,
-		proofWindow:   s.cfg.ProofWindow,
+		tokenTTL:      cfg.TokenTTL,
+		refreshTTL:    cfg.RefreshTTL,
+		proofWindow:   cfg.ProofWindow,
 	}
 	return s
 }
@@ -240,19 +251,52 @@ func (s *Service) Passwords() *credentials.Passwords { return s.passwords }
 // Operations returns the service's operations, bound to their handlers.
 func (s *Service) Operations() []*operation.Operation {
 	return []*operation.Operation{
-		api.GetSelf.Do(s.self), api.LogIn.Do(s.LogIn), api.ChangePassword.Do(s.changePassword), api.Can.Do(s.can),
-		api.LogOut.Do(s.logOut), api.ListSessions.Do(s.listSessions), api.EndSession.Do(s.endSession), api.EndSessions.Do(s.endSessions),
-		api.Enable.Do(s.enable), api.Disable.Do(s.disable),
-		api.ListUsers.Do(s.listUsers), api.SetUser.Do(s.setUser), api.DeleteUser.Do(s.deleteUser),
-		api.ListGroups.Do(s.listGroups), api.SetGroup.Do(s.setGroup), api.DeleteGroup.Do(s.deleteGroup),
-		api.ListRoles.Do(s.listRoles), api.SetRole.Do(s.setRole), api.DeleteRole.Do(s.deleteRole),
-		api.ListTokens.Do(s.listTokens), api.CreateToken.Do(s.createToken), api.DeleteToken.Do(s.deleteToken),
-		api.RevokeToken.Do(s.revokeToken), api.ExplainRules.Do(s.explainRules),
-		api.ListAccounts.Do(s.listAccounts), api.SetAccount.Do(s.setAccount),
-		api.DeleteAccount.Do(s.deleteAccount), api.RegisterAccount.Do(s.registerAccount),
-		api.CreateKey.Do(s.createKey), api.DeleteKey.Do(s.deleteKey), api.Import.Do(s.importAccounts), api.ListDigests.Do(s.listDigests),
-		api.GetAccessToken.Do(s.accessTokens.issue), api.GetPublicKeys.Do(s.getPublicKeys), api.RotateSigningKey.Do(s.rotateSigningKey),
-		api.BeginOIDC.Do(s.sso.beginOIDC), api.FinishOIDC.Do(s.sso.finishOIDC), api.BeginDevice.Do(s.sso.beginDevice), api.FinishDevice.Do(s.sso.finishDevice),
+		api.GetSelf.Do(s.self),
+		api.LogIn.Do(s.LogIn),
+		api.ChangePassword.Do(s.changePassword),
+		api.Can.Do(s.can),
+
+		api.LogOut.Do(s.logOut),
+		api.ListSessions.Do(s.listSessions),
+		api.EndSession.Do(s.endSession),
+		api.EndSessions.Do(s.endSessions),
+
+		api.Enable.Do(s.enable),
+		api.Disable.Do(s.disable),
+
+		api.ListUsers.Do(s.listUsers),
+		api.SetUser.Do(s.setUser),
+		api.DeleteUser.Do(s.deleteUser),
+		api.ListGroups.Do(s.listGroups),
+		api.SetGroup.Do(s.setGroup),
+		api.DeleteGroup.Do(s.deleteGroup),
+		api.ListRoles.Do(s.listRoles),
+		api.SetRole.Do(s.setRole),
+		api.DeleteRole.Do(s.deleteRole),
+
+		api.ListTokens.Do(s.listTokens),
+		api.CreateToken.Do(s.createToken),
+		api.DeleteToken.Do(s.deleteToken),
+		api.RevokeToken.Do(s.revokeToken),
+		api.ExplainRules.Do(s.explainRules),
+
+		api.ListAccounts.Do(s.listAccounts),
+		api.SetAccount.Do(s.setAccount),
+		api.DeleteAccount.Do(s.deleteAccount),
+		api.RegisterAccount.Do(s.registerAccount),
+		api.CreateKey.Do(s.createKey),
+		api.DeleteKey.Do(s.deleteKey),
+		api.Import.Do(s.importAccounts),
+		api.ListDigests.Do(s.listDigests),
+
+		api.GetAccessToken.Do(s.accessTokens.issue),
+		api.GetPublicKeys.Do(s.getPublicKeys),
+		api.RotateSigningKey.Do(s.rotateSigningKey),
+
+		api.BeginOIDC.Do(s.sso.beginOIDC),
+		api.FinishOIDC.Do(s.sso.finishOIDC),
+		api.BeginDevice.Do(s.sso.beginDevice),
+		api.FinishDevice.Do(s.sso.finishDevice),
 	}
 }
 

@@ -77,7 +77,13 @@ func (si *sessionIssuer) retryUnlisted(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case l := <-si.unlisted:
-			for si.isValid(l) && si.addToList(ctx, l) != nil && sleep.On(ctx, si.clock, time.Second) {
+			for si.isValid(l) {
+				if err := si.addToList(ctx, l); err == nil {
+					break
+				}
+				if !sleep.On(ctx, si.clock, time.Second) {
+					break
+				}
 			}
 		}
 	}
@@ -86,6 +92,30 @@ func (si *sessionIssuer) retryUnlisted(ctx context.Context) {
 func (si *sessionIssuer) isValid(l login) bool {
 	_, valid := si.store.directory().Again(l.Name, l.Shown, si.clock.Now())
 	return valid
+}
+
+// revoke ends the session of p, if it has one. That needs no permission.
+func (si *sessionIssuer) revoke(ctx context.Context, p auth.Principal) error {
+	id := sessionIDOf(&p)
+	if id == "" {
+		return nil
+	}
+	err := si.endListed(withoutGuard(ctx), id)
+	if !errs.Has(err, errs.NotFound) || !si.isValid(login{Principal: p}) {
+		return err
+	}
+
+	// The session is valid, but not listed yet. Try to end it even if listing it fails: a write that timed
+	// out may have been applied, and retryUnlisted may have added the row.
+	listErr := si.addToList(ctx, login{Principal: p})
+	endErr := si.endListed(withoutGuard(ctx), id)
+	return cmp.Or(listErr, endErr)
+}
+
+// endListed ends a session. It fails with not_found unless the session is in the list.
+func (si *sessionIssuer) endListed(ctx context.Context, id string) error {
+	_, err := replica.Submit(ctx, si.store.replica(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
+	return err
 }
 
 // sessionIDOf returns the ID of the caller's session, or "" if it has none.
@@ -148,8 +178,7 @@ func (s *Service) endSession(ctx context.Context, req *api.SessionRequest) (*ope
 			return nil, errs.New(errs.NotFound, "id: you have no session %q", req.ID).With(errs.Detail{Field: "id", Value: req.ID})
 		}
 	}
-	_, err := replica.Submit(ctx, s.store.replica(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: req.ID}))
-	return &operation.Empty{}, err
+	return &operation.Empty{}, s.sessions.endListed(ctx, req.ID)
 }
 
 func (s *Service) endSessions(ctx context.Context, req *api.UserRequest) (*operation.Empty, error) {
@@ -160,18 +189,8 @@ func (s *Service) endSessions(ctx context.Context, req *api.UserRequest) (*opera
 // logOut revokes the caller's session. It never fails, so that a browser's cookie is always cleared.
 func (s *Service) logOut(ctx context.Context, _ *operation.Empty) (*operation.Empty, error) {
 	p := auth.FromContext(ctx)
-	if id := sessionIDOf(&p); id != "" {
-		end := func() error {
-			_, err := replica.Submit(withoutGuard(ctx), s.store.replica(), accesstable.KindSessionEnd, record.Encode(&accesstable.Name{Name: id}))
-			return err
-		}
-		err := end()
-		if errs.Has(err, errs.NotFound) && s.sessions.isValid(login{Principal: p}) { // only a listed session can be ended
-			err = cmp.Or(s.sessions.addToList(ctx, login{Principal: p}), end())
-		}
-		if err != nil && !errs.Has(err, errs.NotFound) {
-			s.log.Info("cannot end a session", "user", p.Name, "error", err)
-		}
+	if err := s.sessions.revoke(ctx, p); err != nil && !errs.Has(err, errs.NotFound) {
+		s.log.Info("cannot end a session", "user", p.Name, "error", err)
 	}
 	return &operation.Empty{}, nil
 }

@@ -80,9 +80,7 @@ func (sso *singleSignOn) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*
 		return nil, err
 	}
 	returnPath := cmp.Or(req.Return, "/portal/")
-	// Accept only local paths, to prevent an open redirect.
-	if to, err := url.Parse(returnPath); err != nil || to.IsAbs() || to.Host != "" ||
-		!strings.HasPrefix(returnPath, "/") || strings.HasPrefix(returnPath, "//") || strings.Contains(returnPath, `\`) {
+	if !isLocalPath(returnPath) { // prevent an open redirect
 		return nil, errs.Invalid("return", returnPath, "a path on this server, such as /portal/")
 	}
 
@@ -95,6 +93,15 @@ func (sso *singleSignOn) beginOIDC(ctx context.Context, req *api.OIDCRequest) (*
 		return nil, err
 	}
 	return &api.OIDCBegin{URL: authURL, Flow: credentials.SealBytes(sso.sessionKey.get(sso.store.directory()), credentials.ForOIDC, b)}, nil
+}
+
+// isLocalPath reports whether a browser that is redirected to path stays on this server.
+func isLocalPath(path string) bool {
+	to, err := url.Parse(path)
+	if err != nil || to.IsAbs() || to.Host != "" {
+		return false
+	}
+	return strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") && !strings.Contains(path, `\`)
 }
 
 func (sso *singleSignOn) finishOIDC(ctx context.Context, req *api.OIDCAnswer) (*api.Session, error) {

@@ -137,7 +137,8 @@ func (ti *accessTokenIssuer) grantByCaller(ctx context.Context) (grant tokenGran
 
 	grant = tokenGrant{user: perms.Name, credential: p.Shown}
 	grant.credential.Revision = min(grant.credential.Revision, ti.store.directory().Revision) // keys and certificates carry the maximum revision
-	now, byKey := ti.clock.Now(), strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
+	now := ti.clock.Now()
+	byKey := strings.HasPrefix(p.Shown.By, credentials.ByKey+"/")
 	isRenewal := byKey && p.Shown.Until-now.UnixNano() <= int64(renewalWindow)
 	switch {
 	case perms.Token != nil:
@@ -154,7 +155,8 @@ func (ti *accessTokenIssuer) grantByCaller(ctx context.Context) (grant tokenGran
 // sign creates the access token and, if the grant includes one, the refresh token.
 func (ti *accessTokenIssuer) sign(ctx context.Context, grant *tokenGrant, audience string) (*api.AccessToken, error) {
 	audience = cmp.Or(audience, accesstoken.Here)
-	now, ttl := ti.clock.Now(), ti.tokenTTL
+	now := ti.clock.Now()
+	ttl := ti.tokenTTL
 	if !grant.expires.IsZero() {
 		ttl = min(ttl, grant.expires.Sub(now))
 	}
@@ -165,7 +167,8 @@ func (ti *accessTokenIssuer) sign(ctx context.Context, grant *tokenGrant, audien
 
 	d := ti.store.directory()
 	claims := accesstoken.New(grant.user, audience, now, ttl)
-	claims.Revision, claims.By = max(grant.credential.Revision, d.TimedFrom), grant.credential.By
+	claims.Revision = max(grant.credential.Revision, d.TimedFrom)
+	claims.By = grant.credential.By
 	if u, ok := d.User(grant.user); ok {
 		claims.Roles = u.AllRoles()
 	}

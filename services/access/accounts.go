@@ -47,7 +47,8 @@ func (s *Service) listAccounts(ctx context.Context, _ *operation.Empty) (*api.Ac
 	if err != nil {
 		return nil, err
 	}
-	out, visible := &api.AccountList{Accounts: []api.Account{}}, auth.SightOf(ctx, "auth", "users")
+	out := &api.AccountList{Accounts: []api.Account{}}
+	visible := auth.SightOf(ctx, "auth", "users")
 	for _, name := range d.UserNames() {
 		u, _ := d.User(name)
 		if strings.HasPrefix(name, accesstable.ServicePrefix) && visible.Shows(name) {

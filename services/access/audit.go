@@ -42,7 +42,8 @@ func (a *auditor) record(p auth.Principal, d auth.Demand, err error) {
 func (a *auditor) recordFailedLogin(ctx context.Context, user, addr string, err error) {
 	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
 	if caller := auth.FromContext(ctx); caller.Door != "internal" {
-		p.Door, p.Request = caller.Door, caller.Request
+		p.Door = caller.Door
+		p.Request = caller.Request
 	}
 	a.record(p, auth.Demand{Action: "log-in", Resource: auth.Resource{Service: "auth", Kind: "users", Name: user}}, err)
 }

@@ -59,7 +59,8 @@ func (a *authenticator) identifyByTokenOrPassword(ctx context.Context, user, pas
 }
 
 func (a *authenticator) identifyByToken(ctx context.Context, credential, addr string) (auth.Principal, error) {
-	p, d := auth.Principal{Name: auth.Anonymous, Addr: addr}, a.store.directory()
+	p := auth.Principal{Name: auth.Anonymous, Addr: addr}
+	d := a.store.directory()
 	perms, verified, ok := d.Identify(credential, a.sessionKey.get(d), a.clock.Now())
 	if !ok { // the token may be too new for this node's copy
 		newest, err := a.store.directoryForLogin(ctx)
@@ -73,7 +74,8 @@ func (a *authenticator) identifyByToken(ctx context.Context, credential, addr st
 	if !ok {
 		return p, errs.New(errs.Unauthenticated, "the token or session is not valid: it was revoked, has expired or belongs to another cluster")
 	}
-	p.Name, p.Shown = perms.Name, verified
+	p.Name = perms.Name
+	p.Shown = verified
 	return p, nil
 }
 

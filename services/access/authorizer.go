@@ -112,7 +112,8 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	// Browsers and many other HTTP clients send credentials only after a 401.
 	code := errs.Forbidden
 	if p.Name == auth.Anonymous && p.Door == "http" {
-		code, reason = errs.Unauthenticated, reason+"; log in, or send a token"
+		code = errs.Unauthenticated
+		reason = reason + "; log in, or send a token"
 	}
 	return errs.New(code, "%s may not %s %s/%s: %s", deniedSubject(p, perms, &q), a, q.Kind, q.Names, reason)
 }

@@ -60,6 +60,7 @@ func (s *Service) ByCertificate(ctx context.Context, user string, credential aut
 	if !known {
 		return p, errs.New(errs.Unauthenticated, "the client certificate is for user %q, who is disabled, was deleted or does not exist", user)
 	}
-	p.Name, p.Shown = user, credential
+	p.Name = user
+	p.Shown = credential
 	return p, nil
 }

@@ -27,7 +27,8 @@ func (s *Service) listGroups(ctx context.Context, _ *operation.Empty) (*api.User
 		return nil, err
 	}
 
-	out, visible := &api.UserGroupList{Groups: []api.UserGroup{}}, auth.SightOf(ctx, "auth", "groups")
+	out := &api.UserGroupList{Groups: []api.UserGroup{}}
+	visible := auth.SightOf(ctx, "auth", "groups")
 	for _, g := range d.Groups() {
 		if visible.Shows(g.Name) {
 			out.Groups = append(out.Groups, *toAPIGroup(g))

@@ -89,7 +89,8 @@ func TokenInQuery(u *url.URL) string {
 	if !strings.Contains(u.RawQuery, QueryToken+"=") {
 		return ""
 	}
-	token, rest := "", []string(nil)
+	token := ""
+	rest := []string(nil)
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		if value, ok := strings.CutPrefix(pair, QueryToken+"="); ok {
 			token, _ = url.QueryUnescape(value)

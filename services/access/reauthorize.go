@@ -123,7 +123,8 @@ func (s *Service) Run(ctx context.Context) {
 
 		areas := s.authorizer.currentAreas()
 		s.streams.cancelUnauthorized(d, d != prevDirectory || areas != prevAreas)
-		prevDirectory, prevAreas = d, areas
+		prevDirectory = d
+		prevAreas = areas
 		s.makeAuthPermanentIfSecure(ctx, d)
 	})
 }

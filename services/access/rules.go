@@ -57,7 +57,8 @@ func warningsOf(rules []policy.Rule, areas []string) (warnings []string) {
 }
 
 func (s *Service) explainRules(ctx context.Context, req *api.ExplainRequest) (*api.Explanations, error) {
-	out, areas := &api.Explanations{Rules: []api.Explanation{}}, s.knownAreas(ctx)
+	out := &api.Explanations{Rules: []api.Explanation{}}
+	areas := s.knownAreas(ctx)
 	for _, text := range req.Rules {
 		r, err := policy.Parse("rule", text)
 		if err != nil {

@@ -41,7 +41,8 @@ func (si *sessionIssuer) issue(ctx context.Context, d *accesstable.Directory, u 
 	session := credentials.Session{User: u.Name, Revision: d.Revision, Until: expires, By: credentials.BySession + "/" + id}
 
 	p := auth.FromContext(ctx)
-	p.Name, p.Shown = u.Name, auth.Shown{Revision: d.Revision, Until: expires.UnixNano(), By: session.By}
+	p.Name = u.Name
+	p.Shown = auth.Shown{Revision: d.Revision, Until: expires.UnixNano(), By: session.By}
 	if err := si.addToList(ctx, login{p, method}); err != nil {
 		si.log.Info("cannot add a login to the session list yet", "user", u.Name, "error", err)
 		select {
@@ -145,7 +146,9 @@ func (s *Service) listSessions(ctx context.Context, req *api.SessionsRequest) (*
 		return nil, err
 	}
 	defer view.Release()
-	out, now, after := &api.SessionList{Sessions: []api.SessionEntry{}}, s.clock.Now().UnixNano(), string(req.Cursor())
+	out := &api.SessionList{Sessions: []api.SessionEntry{}}
+	now := s.clock.Now().UnixNano()
+	after := string(req.Cursor())
 	err = accesstable.EachSession(view, func(row *accesstable.Session) bool {
 		if row.Until <= now || (user != "" && row.User != user) || row.ID <= after {
 			return true

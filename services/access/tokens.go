@@ -69,7 +69,8 @@ func toAPIToken(t *accesstable.Token) api.Token {
 }
 
 func (s *Service) createToken(ctx context.Context, req *api.CreateTokenRequest) (*api.NewToken, error) {
-	p, user := auth.FromContext(ctx), req.User
+	p := auth.FromContext(ctx)
+	user := req.User
 	if user == "" {
 		if err := s.authorizeSelfService(&p); err != nil {
 			return nil, err
@@ -137,10 +138,13 @@ func (s *Service) limitOwnToken(t *accesstable.Token, shown auth.Shown) error {
 		t.Expires = min(cmp.Or(t.Expires, limit), limit)
 	}
 
-	d, count, size := s.store.directory(), 1, len(strings.Join(t.Rules, ""))
+	d := s.store.directory()
+	count := 1
+	size := len(strings.Join(t.Rules, ""))
 	for _, id := range d.TokenIDs() {
 		if own, valid := d.Who(t.User, id, s.clock.Now()); valid {
-			count, size = count+1, size+len(strings.Join(own.Token.Rules, ""))
+			count = count + 1
+			size = size + len(strings.Join(own.Token.Rules, ""))
 		}
 	}
 	if count > maxOwnTokens || size > maxOwnRuleBytes {
@@ -172,7 +176,8 @@ func (s *Service) revokeToken(ctx context.Context, req *api.TokenRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	p, revoke := auth.FromContext(ctx), accesstable.Revoke{Token: req.ID, Cascade: req.Cascade}
+	p := auth.FromContext(ctx)
+	revoke := accesstable.Revoke{Token: req.ID, Cascade: req.Cascade}
 	if !s.allowedOnAllUsers(ctx, auth.Admin) {
 		if t, ok := d.Token(req.ID); (ok && t.Name != p.Name) || (!ok && !req.Cascade) {
 			return nil, errs.New(errs.NotFound, "id: you have no token %q", req.ID)

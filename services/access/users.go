@@ -25,11 +25,15 @@ func (s *Service) self(ctx context.Context, _ *operation.Empty) (*api.Self, erro
 	}
 	p := auth.FromContext(ctx)
 	if perms, err := s.authorizer.permissionsOf(d, &p); d.Enabled && err == nil {
-		out.User, out.Roles, out.Groups, out.Token = perms.Name, perms.AllRoles(), perms.GroupNames(), p.Shown.Token
+		out.User = perms.Name
+		out.Roles = perms.AllRoles()
+		out.Groups = perms.GroupNames()
+		out.Token = p.Shown.Token
 		out.Changes = allowedKinds(perms, &p, auth.Write, auth.Delete, auth.Admin)
 		out.Reads = allowedKinds(perms, &p, auth.Read)
 	} else if !d.Enabled {
-		out.Changes, out.Reads = policy.Kinds(), policy.Kinds()
+		out.Changes = policy.Kinds()
+		out.Reads = policy.Kinds()
 	}
 	return out, nil
 }
@@ -95,9 +99,11 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 	}
 
 	p := auth.FromContext(ctx)
-	user, token := req.User, ""
+	user := req.User
+	token := ""
 	if user == "" {
-		user, token = p.Name, p.Shown.Token
+		user = p.Name
+		token = p.Shown.Token
 	}
 	if !d.Enabled {
 		return &api.Verdict{Allowed: true, Reason: "authentication is disabled: all requests are allowed"}, nil
@@ -124,7 +130,9 @@ func (s *Service) can(ctx context.Context, req *api.CanRequest) (*api.Verdict, e
 	}
 	v := &api.Verdict{Allowed: perms.Allows(&q)}
 	if rule := perms.Deciding(&q); rule != nil {
-		v.Rule, v.Role, v.Group = rule.Text, rule.Role, perms.GroupGiving(rule.Role)
+		v.Rule = rule.Text
+		v.Role = rule.Role
+		v.Group = perms.GroupGiving(rule.Role)
 	}
 	v.Reason = explainVerdict(v, user, req.Action+" "+req.Resource)
 	if perms.LacksOnlyOwnership(&q) {
@@ -230,7 +238,8 @@ func (s *Service) listUsers(ctx context.Context, _ *operation.Empty) (*api.UserL
 	if err != nil {
 		return nil, err
 	}
-	out, visible := &api.UserList{Users: []api.User{}}, auth.SightOf(ctx, "auth", "users")
+	out := &api.UserList{Users: []api.User{}}
+	visible := auth.SightOf(ctx, "auth", "users")
 	for _, name := range d.UserNames() {
 		u, _ := d.User(name)
 		if visible.Shows(name) {
@@ -304,7 +313,8 @@ func (s *Service) listRoles(ctx context.Context, _ *operation.Empty) (*api.RoleL
 		return nil, err
 	}
 
-	out, visible := &api.RoleList{Roles: []api.Role{}}, auth.SightOf(ctx, "auth", "roles")
+	out := &api.RoleList{Roles: []api.Role{}}
+	visible := auth.SightOf(ctx, "auth", "roles")
 	for name, rules := range accesstable.BuiltInRoles() {
 		if visible.Shows(name) {
 			out.Roles = append(out.Roles, api.Role{Name: name, Rules: rules, BuiltIn: true})

@@ -450,7 +450,10 @@ func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
 		u = User{Name: p.Name, NoPassword: true, TokensFrom: m.Revision, Created: m.Revision}
 	}
 	if p.Changes&SetPassword != 0 {
-		u.Hash, u.Fingerprint, u.NoPassword, u.TokensFrom = p.Hash, nil, len(p.Hash) == 0, m.Revision
+		u.Hash = p.Hash
+		u.Fingerprint = nil
+		u.NoPassword = len(p.Hash) == 0
+		u.TokensFrom = m.Revision
 	}
 	if p.Changes&SetRoles != 0 {
 		u.Roles = sortedSet(p.Roles)

@@ -168,7 +168,8 @@ func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time
 		if err != nil {
 			return nil, s, false
 		}
-		user, s = claims.User(), auth.Shown{
+		user = claims.User()
+		s = auth.Shown{
 			Revision:   claims.Revision,
 			Until:      claims.Expires().UnixNano(),
 			By:         claims.By,
@@ -179,7 +180,8 @@ func (d *Directory) Identify(credential string, sessionKey []byte, now time.Time
 		if !ok {
 			return nil, s, false
 		}
-		user, s = session.User, auth.Shown{Revision: session.Revision, Until: session.Until.UnixNano(), By: session.By}
+		user = session.User
+		s = auth.Shown{Revision: session.Revision, Until: session.Until.UnixNano(), By: session.By}
 		s.SessionKey = credentials.SessionKeyID(sessionKey)
 	}
 	r, ok = d.Again(user, s, now)
@@ -273,7 +275,8 @@ func (x *index) Change(t state.TableID, key, value []byte) {
 		}
 		if previous != nil {
 			x.frozen = new(*previous)
-			x.frozen.AuthMeta, x.frozen.guard = x.meta, Guard(x.meta.Revision)
+			x.frozen.AuthMeta = x.meta
+			x.frozen.guard = Guard(x.meta.Revision)
 		}
 	}
 }
@@ -333,9 +336,15 @@ func (x *index) Save() func() {
 }
 
 func (x *index) cloneMaps() {
-	x.users, x.roles, x.groups = maps.Clone(x.users), maps.Clone(x.roles), maps.Clone(x.groups)
-	x.tokens, x.expiries = *x.tokens.Copy(), *x.expiries.Copy()
-	x.keys, x.signingKeys, x.revokedSessions, x.rights = maps.Clone(x.keys), maps.Clone(x.signingKeys), maps.Clone(x.revokedSessions), maps.Clone(x.rights)
+	x.users = maps.Clone(x.users)
+	x.roles = maps.Clone(x.roles)
+	x.groups = maps.Clone(x.groups)
+	x.tokens = *x.tokens.Copy()
+	x.expiries = *x.expiries.Copy()
+	x.keys = maps.Clone(x.keys)
+	x.signingKeys = maps.Clone(x.signingKeys)
+	x.revokedSessions = maps.Clone(x.revokedSessions)
+	x.rights = maps.Clone(x.rights)
 	x.shared = false
 }
 

@@ -135,7 +135,10 @@ func (in *RabbitUser) put(tx *state.Tx, revision uint64) error {
 
 	detail := "tags " + strings.Join(in.Tags, ", ")
 	if in.SetPassword {
-		u.Hash, u.Fingerprint, u.NoPassword, u.TokensFrom = in.Hash, in.Fingerprint, len(in.Hash) == 0, revision
+		u.Hash = in.Hash
+		u.Fingerprint = in.Fingerprint
+		u.NoPassword = len(in.Hash) == 0
+		u.TokensFrom = revision
 		detail = "password; " + detail
 	}
 	u.setTags(tx, in.Tags)
@@ -147,7 +150,8 @@ func (in *RabbitUser) put(tx *state.Tx, revision uint64) error {
 // setTags replaces the user's tags, and the roles that stand for them.
 func (u *User) setTags(tx *state.Tx, tags []string) {
 	isTag := func(role string) bool { return IsTagRole(role) && isBuiltIn(tx, role) }
-	u.Tags, u.Roles = tags, slices.DeleteFunc(u.Roles, isTag)
+	u.Tags = tags
+	u.Roles = slices.DeleteFunc(u.Roles, isTag)
 	for _, tag := range tags {
 		if role := TagRolePrefix + tag; isTag(role) {
 			u.Roles = sortedSet(u.Roles, []string{role})

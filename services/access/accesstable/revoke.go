@@ -43,7 +43,8 @@ func (l *Lineage) bypass(creator *Lineage, wasRevoked bool) {
 	if n := len(survived); n > maxSurvived {
 		survived = slices.Delete(survived, maxSurvived/2, n-maxSurvived/2)
 	}
-	l.Creator, l.Survived = creator.Creator, strings.Join(survived, "\x00")
+	l.Creator = creator.Creator
+	l.Survived = strings.Join(survived, "\x00")
 }
 
 // Revoke is the payload of KindTokenRevoke.

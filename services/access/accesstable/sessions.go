@@ -152,9 +152,13 @@ func registerClockBack(reg *state.Registry) {
 	followClock := func(tx *state.Tx, from int64) {
 		follow := func(created, expires, rewound *int64) {
 			if ahead := *created - tx.Time(); ahead > 0 && *expires != 0 {
-				*created, *expires, *rewound = *created-ahead, *expires-ahead, *rewound+ahead
+				*created = *created - ahead
+				*expires = *expires - ahead
+				*rewound = *rewound + ahead
 			} else if *created+*rewound <= tx.Time() && from < *expires {
-				*created, *expires, *rewound = *created+*rewound, *expires+*rewound, 0
+				*created = *created + *rewound
+				*expires = *expires + *rewound
+				*rewound = 0
 			}
 		}
 		statetable.Rewrite(tx, AccountKeys, func(k *AccountKey) { follow(&k.Created, &k.Expires, &k.Rewound) })

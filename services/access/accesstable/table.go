@@ -331,7 +331,8 @@ func EncodeResult(tx *state.Tx, outcome Outcome) ([]byte, error) {
 // DecodeResult is the inverse of EncodeResult.
 func DecodeResult(b []byte) (outcome Outcome, authRevision uint64, err error) {
 	r := record.NewReader(b)
-	outcome, authRevision = Outcome(r.Byte()), r.Uint()
+	outcome = Outcome(r.Byte())
+	authRevision = r.Uint()
 	return outcome, authRevision, r.Err("the result of a user or role change")
 }
 

@@ -25,7 +25,8 @@ func (r *Rights) impliesOnHost(q *Question) bool {
 		return !denied && !r.Confined && (r.Name != auth.Anonymous || r.AllowsAnything(q.Door, q.From))
 	case q.Action == auth.Admin && q.Names == policy.NameSpan(q.Names.From) && !strings.Contains(q.Names.From, "/"):
 		tag := *q
-		tag.Kind, tag.Names = "management", policy.NameSpan("administrator")
+		tag.Kind = "management"
+		tag.Names = policy.NameSpan("administrator")
 		return !denied && r.rulesAllow(&tag)
 	}
 	return false

@@ -124,7 +124,8 @@ func (r *Rule) isInAny(areas []string) bool {
 
 func (r *Rule) findAreaSlip(name string, areas []string) (problem, corrected string) {
 	area, _, _ := strings.Cut(name, "/")
-	problem, names := fmt.Sprintf("matches nothing, because %q is no known area", area), r.Names.String()
+	problem = fmt.Sprintf("matches nothing, because %q is no known area", area)
+	names := r.Names.String()
 	similar := slices.IndexFunc(areas, func(a string) bool { return strings.EqualFold(a, area) })
 	parts := strings.Count(name, "/") + 1
 

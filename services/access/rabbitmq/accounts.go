@@ -194,7 +194,8 @@ func (a *Accounts) GrantToCreator(ctx context.Context, host string) error {
 		return err
 	}
 
-	p, caller := &plan{Accounts: a, stored: d}, auth.FromContext(ctx)
+	p := &plan{Accounts: a, stored: d}
+	caller := auth.FromContext(ctx)
 	if u, exists := d.User(caller.Name); exists && d.Enabled && !u.Root && caller.Door != "internal" && a.CheckHost(host) != nil {
 		roles, g := p.grantOf(u.Name, host)
 		g.Permission = &Permission{User: u.Name, VHost: host, Configure: ".*", Write: ".*", Read: ".*"}

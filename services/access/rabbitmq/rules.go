@@ -63,7 +63,8 @@ func rulesFor(about rulewriter.Report, p Permission, topics []TopicPermission) *
 	}
 
 	// Binding a queue needs write in RabbitMQ. In NekoQ it needs admin, which also declares it.
-	declare, bindTo := configure, configure.And(write)
+	declare := configure
+	bindTo := configure.And(write)
 	if len(bindFrom) > 0 && len(write.Without(configure).Without(rulewriter.One(defaultExchange))) > 0 {
 		about.Change("it can bind only the queues and exchanges that it may also configure")
 	}

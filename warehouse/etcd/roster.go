@@ -46,7 +46,8 @@ func mergeMembers(nodes []peerapi.Member, rows []table.AddedMember) []clusterMem
 	for i := range rows {
 		if e := &rows[i]; e.Started() {
 			if n := slices.IndexFunc(out, func(m clusterMember) bool { return m.node.ID == e.Node && m.node.Joined == e.Joined }); n >= 0 {
-				out[n].id, out[n].added = e.ID, e
+				out[n].id = e.ID
+				out[n].added = e
 			}
 		}
 	}
@@ -67,7 +68,8 @@ func mergeMembers(nodes []peerapi.Member, rows []table.AddedMember) []clusterMem
 		if first < 0 {
 			out = append(out, clusterMember{id: e.ID, added: e})
 		} else {
-			out[first].id, out[first].added = e.ID, e
+			out[first].id = e.ID
+			out[first].added = e
 		}
 	}
 

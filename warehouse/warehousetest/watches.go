@@ -43,14 +43,16 @@ func collectUntil(ctx context.Context, w *warehouse.Watcher, stopKey string) (ou
 			return out, fmt.Errorf("progress went back from %d to %d", last, b.Revision)
 		}
 
-		prev, sub := last, uint32(0)
+		prev := last
+		sub := uint32(0)
 		for i := range b.Events {
 			e := &b.Events[i]
 			rev := e.KV.ModRevision
 			if rev <= last || rev > b.Revision || rev < prev || (rev == prev && e.Sub <= sub) {
 				return out, fmt.Errorf("event %s after revision %d.%d in a batch up to %d", formatEvent(e), prev, sub, b.Revision)
 			}
-			prev, sub = rev, e.Sub
+			prev = rev
+			sub = e.Sub
 			out = append(out, formatEvent(e))
 			if string(e.KV.Key) == stopKey {
 				return out, nil

@@ -81,11 +81,13 @@ func (l Lines) Of(field string) int {
 
 // Within returns the line of the field with exactly this path, or of the innermost one around it.
 func (l Lines) Within(path string) int {
-	line, longest := l.first, 0
+	line := l.first
+	longest := 0
 	for _, f := range l.fields {
 		rest, ok := strings.CutPrefix(path, f.path)
 		if ok && len(f.path) > longest && (rest == "" || rest[0] == '.' || rest[0] == '[') {
-			line, longest = f.line, len(f.path)
+			line = f.line
+			longest = len(f.path)
 		}
 	}
 	return line

@@ -86,7 +86,8 @@ func DecodePut(b []byte) (c PutCommand, err error) {
 	if flags&flagLease != 0 {
 		c.Lease = r.Uint()
 	}
-	c.Key, c.Value = r.Bytes(), r.Bytes()
+	c.Key = r.Bytes()
+	c.Value = r.Bytes()
 	return c, r.Err("a put")
 }
 

@@ -54,7 +54,8 @@ func applySweep(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 	end := logKey(m.Compact, 0)
 	atCompact := m.Swept == m.Compact
 	if atCompact {
-		start, end = logKey(m.Compact, uint32(m.SweptSub)), logKey(m.Compact+1, 0)
+		start = logKey(m.Compact, uint32(m.SweptSub))
+		end = logKey(m.Compact+1, 0)
 	}
 
 	var swept sweep

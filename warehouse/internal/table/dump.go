@@ -75,7 +75,8 @@ func dumpBase(r state.Reader, m Meta, batchBytes int, fn func(rev uint64, sub ui
 		batch = batch[:0]
 		err := forEachBaseRecord(r, m, sizes[from].mod, sizes[i-1].mod, func(key []byte, rec *Record) {
 			clone := *rec
-			clone.Actor, clone.Value = bytes.Clone(rec.Actor), bytes.Clone(rec.Value)
+			clone.Actor = bytes.Clone(rec.Actor)
+			clone.Value = bytes.Clone(rec.Value)
 			batch = append(batch, baseRecord{bytes.Clone(key), clone})
 		})
 		if err != nil {

@@ -258,7 +258,9 @@ func (im *importer) discard() (err error) {
 
 // rebase marks the copy as incomplete and the history up to rev as gone, and interrupts all watches.
 func (im *importer) rebase(rev uint64) {
-	im.stage, im.Base, im.Rebased = stageIncomplete, rev, im.tx.Next()
+	im.stage = stageIncomplete
+	im.Base = rev
+	im.Rebased = im.tx.Next()
 	im.meta.Compact = rev
 	im.meta.Swept = rev
 	im.meta.SweptSub = sweptAll

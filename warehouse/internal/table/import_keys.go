@@ -87,7 +87,8 @@ func (im *importer) insert(rows *arena, k *api.ImportedKey) {
 		r.links = appendLink(nil, age, 0) // a dangling link, as compaction leaves them
 	}
 	rows.reserve(len(k.Key) + recordOverhead + len(r.links) + len(r.Actor) + len(r.Value))
-	key, row := rows.add(k.Key), rows.build(func(b []byte) []byte { return appendRecord(b, &r) })
+	key := rows.add(k.Key)
+	row := rows.build(func(b []byte) []byte { return appendRecord(b, &r) })
 
 	size := len(key) + len(k.Value)
 	im.meta.Keys++

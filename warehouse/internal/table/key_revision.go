@@ -23,7 +23,8 @@ func KeyRevisionAt(v *state.View, storeRevision uint64) (uint64, error) {
 		v.Scan(TableLog, logKey(oldest+uint64(i)+1, 0), nil, func(k, row []byte) bool {
 			l, logErr := decodeLog(k, row)
 			rec, ok, readErr := l.Written(v)
-			isLater, err = !ok || rec.StoreRevision > storeRevision, cmp.Or(err, logErr, readErr)
+			isLater = !ok || rec.StoreRevision > storeRevision
+			err = cmp.Or(err, logErr, readErr)
 			return false
 		})
 		return isLater

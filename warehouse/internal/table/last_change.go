@@ -37,7 +37,8 @@ func LastChange(r state.Reader, start, end []byte, after uint64) (uint64, error)
 // IsUnchanged reports whether no key in [start, end) was put or deleted at revision from or later, which
 // must be above the compact revision. It gives up and returns false after maxRows keys or checkpoints.
 func IsUnchanged(r state.Reader, start, end []byte, from uint64, maxRows int) (unchanged bool, err error) {
-	unchanged, rows := true, 0
+	unchanged = true
+	rows := 0
 	state.ReadHeads(r, true /* heads */).Scan(TableKV, start, end, func(_, row []byte) bool {
 		var mod uint64
 		mod, _, _, err = decodeRevisions(row)

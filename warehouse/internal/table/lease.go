@@ -45,7 +45,8 @@ func deleteLeasedKeys(tx *state.Tx, ends []leasetable.End) error {
 	firstRev := w.meta.Revision
 	events := arena{minAlloc: arenaSize}
 	rows := arena{minAlloc: arenaSize}
-	for i, from := 0, 0; i < len(ends); i++ {
+	from := 0
+	for i := range ends {
 		to := from + len(ends[i].Keys)
 		w.logLeaseEnd(&events, &rows, &ends[i], all[from:to])
 		from = to

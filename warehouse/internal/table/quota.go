@@ -357,9 +357,13 @@ func applyQuota(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 // for any prefix.
 func (q *Quota) initUsage(tx *state.Tx) {
 	counts := &tx.Index(IndexCount).(*countIndex).Counts
-	start, end := q.Prefix, api.PrefixEnd(q.Prefix)
+	start := q.Prefix
+	end := api.PrefixEnd(q.Prefix)
 	all := counts.Sum(tx, start, end)
-	from, to := start, end // narrowed below to the system keys
+
+	// Narrow the range to the system keys.
+	from := start
+	to := end
 	if bytes.Compare(from, systemPrefix) < 0 {
 		from = systemPrefix
 	}

@@ -34,7 +34,8 @@ func (q *Query) Range(req *api.RangeRequest, clone func([]byte) []byte) (api.Ran
 		return b.res, b.readOne()
 	}
 
-	b.inOrder, b.compare = !needsSort(req) && !hasFilters(req), comparator(req)
+	b.inOrder = !needsSort(req) && !hasFilters(req)
+	b.compare = comparator(req)
 	if b.inOrder && req.Limit > 0 {
 		b.res.Items = make([]api.KV, 0, min(req.Limit, initialItems))
 	}
@@ -109,7 +110,8 @@ func (b *resultBuilder) add(k []byte, rec *Record) bool {
 	if b.err = b.reserveItem(); b.err != nil {
 		return false
 	}
-	b.item.Key, b.item.Value = b.clone(k), b.clone(rec.Value)
+	b.item.Key = b.clone(k)
+	b.item.Value = b.clone(rec.Value)
 	b.res.Items = append(b.res.Items, b.item)
 	b.bytes += int64(len(k) + len(rec.Value))
 

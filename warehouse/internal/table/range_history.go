@@ -108,7 +108,8 @@ func (h *histCursor) loadKey() {
 	}
 	n := len(h.rowKey) - 8
 	if n >= 2 && bytes.IndexByte(h.rowKey[:n], 0) == n-2 && h.rowKey[n-1] == 1 {
-		h.prefix, h.key = h.rowKey[:n], h.rowKey[:n-2] // nothing is escaped
+		h.prefix = h.rowKey[:n]
+		h.key = h.rowKey[:n-2] // nothing is escaped
 		return
 	}
 	if h.key, _, h.err = splitHistKey(nil, h.rowKey); h.err == nil {
@@ -232,7 +233,10 @@ func (b *bracket) existedAt(rev uint64) (bool, error) {
 func walkVersions(r state.Reader, start, end []byte, lo, hi uint64, fn func(key []byte, then, now version) bool) error {
 	return walkKeys(r, start, end, func(h *histCursor, key, row []byte) bool {
 		var then, now version
-		from, to := lo, hi // revisions still to resolve; 0 once resolved
+
+		// The revisions still to resolve; 0 once resolved.
+		from := lo
+		to := hi
 
 		if row != nil {
 			var err error

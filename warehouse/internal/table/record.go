@@ -166,7 +166,8 @@ func splitHistKey(dst, row []byte) (key []byte, rev uint64, err error) {
 	if len(row) < 10 {
 		return nil, 0, ErrRecord
 	}
-	body, rev := row[:len(row)-8], binary.BigEndian.Uint64(row[len(row)-8:])
+	body := row[:len(row)-8]
+	rev = binary.BigEndian.Uint64(row[len(row)-8:])
 
 	key = dst
 	for i := 0; i < len(body); i++ {

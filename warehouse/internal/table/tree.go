@@ -27,7 +27,8 @@ type Child struct {
 // Children calls fn, in order, with the children of prefix whose names are greater than after, until fn
 // returns false. It seeks past the keys of each folder. A child is valid only during the call.
 func (q *Query) Children(prefix, delimiter, after []byte, fn func(c Child) bool) error {
-	start, end := prefix, api.PrefixEnd(prefix)
+	start := prefix
+	end := api.PrefixEnd(prefix)
 	if len(after) > 0 {
 		start = afterChild(prefix, after, delimiter)
 	}

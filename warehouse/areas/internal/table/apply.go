@@ -108,7 +108,9 @@ func writeArea(tx *state.Tx, cmd *command.Command, a Area, old *Area) []byte {
 
 // stamp records the revision, time and actor of cmd in a.
 func stamp(tx *state.Tx, cmd *command.Command, a *Area) {
-	a.Revision, a.Updated, a.Actor = tx.Next(), tx.Time(), cmd.Actor
+	a.Revision = tx.Next()
+	a.Updated = tx.Time()
+	a.Actor = cmd.Actor
 }
 
 // getExisting reads an area. It fails if the area does not exist, or if ifRevision is set and does not match.

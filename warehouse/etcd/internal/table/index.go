@@ -43,7 +43,9 @@ func (x *index) Rebuild(r state.Reader) {
 // Change updates the index for one row. It ignores decoding errors, because appliers store only valid rows.
 func (x *index) Change(t state.TableID, key, value []byte) {
 	if x.shared {
-		x.clientURLs, x.added, x.shared = maps.Clone(x.clientURLs), maps.Clone(x.added), false
+		x.clientURLs = maps.Clone(x.clientURLs)
+		x.added = maps.Clone(x.added)
+		x.shared = false
 	}
 	x.frozen = nil
 	switch t {

@@ -30,7 +30,9 @@ func LeaseGuard(revision uint64, user, token string, from netip.Addr, leases []u
 
 func checkLeaseGuard(tx *state.Tx, condition []byte) error {
 	r := record.NewReader(condition)
-	revision, user, token := r.Bytes(), string(r.Bytes()), string(r.Bytes())
+	revision := r.Bytes()
+	user := string(r.Bytes())
+	token := string(r.Bytes())
 	from, _ := netip.AddrFromSlice(r.Bytes()) // the zero address for an in-process client
 	leases := make([]uint64, r.Count())
 	for i := range leases {

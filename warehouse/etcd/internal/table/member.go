@@ -144,7 +144,8 @@ func applyMemberUpdate(tx *state.Tx, e AddedMember, p *AddedMember) (Outcome, er
 	if taken, err := addressTaken(tx, p); err != nil || taken {
 		return AddressTaken, err
 	}
-	e.URLs, e.Revision = p.URLs, tx.Next()
+	e.URLs = p.URLs
+	e.Revision = tx.Next()
 	putAddedMember(tx, e)
 	auditMember(tx, p, state.Changed)
 	return accesstable.OK, nil

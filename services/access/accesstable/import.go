@@ -2,7 +2,6 @@ package accesstable
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"slices"
 	"strings"
@@ -171,10 +170,20 @@ func (p *Import) check(tx *state.Tx) error {
 		granted = append(granted, p.Users[i].Roles...)
 	}
 
-	if err := cmp.Or(checkNames("roles", roles), checkNames("users", users)); err != nil {
+	if err := checkNames("roles", roles); err != nil {
 		return err
 	}
-	return cmp.Or(p.checkOrigins(tx, users, roles), p.checkGranted(tx, sortedSet(granted)), p.checkTokens(tx))
+	if err := checkNames("users", users); err != nil {
+		return err
+	}
+
+	if err := p.checkOrigins(tx, users, roles); err != nil {
+		return err
+	}
+	if err := p.checkGranted(tx, sortedSet(granted)); err != nil {
+		return err
+	}
+	return p.checkTokens(tx)
 }
 
 func checkNames(field string, names []string) error {
@@ -210,13 +219,21 @@ func (u *ImportedUser) check() error {
 // checkOrigins rejects changes to users and roles that the migration did not create.
 func (p *Import) checkOrigins(tx *state.Tx, users, roles []string) error {
 	for _, name := range users {
-		if u, exists, err := getUser(tx, name); err != nil || name == Root || (exists && u.Origin != p.Origin) {
-			return cmp.Or(err, errOtherOrigin("user", name))
+		u, exists, err := getUser(tx, name)
+		if err != nil {
+			return err
+		}
+		if name == Root || (exists && u.Origin != p.Origin) {
+			return errOtherOrigin("user", name)
 		}
 	}
 	for _, name := range roles {
-		if r, exists, err := getRole(tx, name); err != nil || isBuiltIn(tx, name) || (exists && r.Origin != p.Origin) {
-			return cmp.Or(err, errOtherOrigin("role", name))
+		r, exists, err := getRole(tx, name)
+		if err != nil {
+			return err
+		}
+		if isBuiltIn(tx, name) || (exists && r.Origin != p.Origin) {
+			return errOtherOrigin("role", name)
 		}
 	}
 	return nil
@@ -228,8 +245,12 @@ func (p *Import) checkGranted(tx *state.Tx, roles []string) error {
 		if slices.ContainsFunc(p.Roles, func(r ImportedRole) bool { return r.Name == name }) {
 			continue
 		}
-		if r, _, err := getRole(tx, name); err != nil || r.Origin != p.Origin || slices.Contains(p.DeleteRoles, name) {
-			return cmp.Or(err, errOtherOrigin("role", name))
+		r, _, err := getRole(tx, name)
+		if err != nil {
+			return err
+		}
+		if r.Origin != p.Origin || slices.Contains(p.DeleteRoles, name) {
+			return errOtherOrigin("role", name)
 		}
 	}
 	return nil

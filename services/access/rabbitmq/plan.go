@@ -91,7 +91,10 @@ func (p *plan) set(ctx context.Context, defs *Definitions) error {
 		if _, exists := p.stored.User(g.User); !exists && !users[g.User] {
 			return p.aboutGrant(g).wrap(errs.New(errs.InvalidArgument, "the user does not exist; create it first"))
 		}
-		if err := cmp.Or(ctx.Err(), p.setGrant(ctx, g)); err != nil {
+		if err := ctx.Err(); err != nil {
+			return p.aboutGrant(g).wrap(err)
+		}
+		if err := p.setGrant(ctx, g); err != nil {
 			return p.aboutGrant(g).wrap(err)
 		}
 	}

@@ -2,7 +2,6 @@ package warehouse
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"time"
 
@@ -84,5 +83,11 @@ func ScanKeys(v *state.View, span api.Span, fn func(api.KV) error) (err error) {
 		}
 		return err == nil
 	})
-	return cmp.Or(err, scanErr, v.Cut())
+	if err != nil {
+		return err
+	}
+	if scanErr != nil {
+		return scanErr
+	}
+	return v.Cut()
 }

@@ -227,7 +227,10 @@ func (s *Service) Diff(ctx context.Context, req *api.DiffRequest) (out api.Diffe
 	v.Until(ctx)
 
 	to := cmp.Or(req.To, v.meta.Revision)
-	if err := cmp.Or(v.meta.CheckRevision(req.From), v.meta.CheckRevision(to)); err != nil {
+	if err := v.meta.CheckRevision(req.From); err != nil {
+		return out, err
+	}
+	if err := v.meta.CheckRevision(to); err != nil {
 		return out, err
 	}
 

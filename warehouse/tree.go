@@ -2,7 +2,6 @@ package warehouse
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 
 	"nekoq/services/auth"
@@ -97,7 +96,10 @@ func (s *Service) Copy(ctx context.Context, req *api.CopyRequest) (out api.Copie
 
 func (s *Service) copyCommand(req *api.CopyRequest) (*table.CopyCommand, error) {
 	from, to := req.Spans()
-	if err := cmp.Or(s.checkSpan(&from), s.checkSpan(&to)); err != nil {
+	if err := s.checkSpan(&from); err != nil {
+		return nil, err
+	}
+	if err := s.checkSpan(&to); err != nil {
 		return nil, err
 	}
 	switch {
@@ -154,7 +156,10 @@ func (s *Service) authorizeLeasedCopies(ctx context.Context, req *api.CopyReques
 	if c.UnchangedSince == 0 || c.UnchangedSince > v.meta.Revision {
 		c.UnchangedSince = v.meta.Revision
 	}
-	return cmp.Or(denied, v.scanErr(err))
+	if denied != nil {
+		return denied
+	}
+	return v.scanErr(err)
 }
 
 // planCopy implements the dry run of a copy.

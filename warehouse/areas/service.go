@@ -118,7 +118,10 @@ func (s *Service) Create(ctx context.Context, req *api.CreateRequest) (*api.Area
 		return nil, err
 	}
 	req.Parent = cmp.Or(req.Parent, api.Root)
-	if err := cmp.Or(api.CheckName("parent", req.Parent), checkDescription(req.Description)); err != nil {
+	if err := api.CheckName("parent", req.Parent); err != nil {
+		return nil, err
+	}
+	if err := checkDescription(req.Description); err != nil {
 		return nil, err
 	}
 

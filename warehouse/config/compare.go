@@ -13,12 +13,19 @@ import (
 // Compare compares two groups key by key.
 func (s *Service) Compare(ctx context.Context, req api.CompareRequest) (*api.Comparison, error) {
 	req.RightGroup = cmp.Or(req.RightGroup, req.LeftGroup)
-	err := cmp.Or(
-		areasapi.CheckName("left_area", req.LeftArea), api.CheckGroup("left_group", req.LeftGroup),
-		areasapi.CheckName("right_area", req.RightArea), api.CheckGroup("right_group", req.RightGroup))
-	if err != nil {
+	if err := areasapi.CheckName("left_area", req.LeftArea); err != nil {
 		return nil, err
 	}
+	if err := api.CheckGroup("left_group", req.LeftGroup); err != nil {
+		return nil, err
+	}
+	if err := areasapi.CheckName("right_area", req.RightArea); err != nil {
+		return nil, err
+	}
+	if err := api.CheckGroup("right_group", req.RightGroup); err != nil {
+		return nil, err
+	}
+
 	v, err := s.view(ctx, req.Stale)
 	if err != nil {
 		return nil, err

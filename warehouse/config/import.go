@@ -312,10 +312,16 @@ func (s *Service) prepareImportContent(
 func (s *Service) Clone(ctx context.Context, req api.CloneRequest) (*api.Outcome, error) {
 	req.ToGroup = cmp.Or(req.ToGroup, req.FromGroup)
 
-	err := cmp.Or(
-		areasapi.CheckName("from_area", req.FromArea), api.CheckGroup("from_group", req.FromGroup),
-		areasapi.CheckName("to_area", req.ToArea), api.CheckGroup("to_group", req.ToGroup))
-	if err != nil {
+	if err := areasapi.CheckName("from_area", req.FromArea); err != nil {
+		return nil, err
+	}
+	if err := api.CheckGroup("from_group", req.FromGroup); err != nil {
+		return nil, err
+	}
+	if err := areasapi.CheckName("to_area", req.ToArea); err != nil {
+		return nil, err
+	}
+	if err := api.CheckGroup("to_group", req.ToGroup); err != nil {
 		return nil, err
 	}
 

@@ -169,7 +169,10 @@ func (s *Service) Delete(ctx context.Context, req api.ChangeRequest) (*api.Item,
 
 // changeItem proposes an op that needs no content.
 func (s *Service) changeItem(ctx context.Context, verb table.Verb, req api.ChangeRequest) (*api.Item, error) {
-	if err := cmp.Or(req.Check(), checkText("comment", req.Comment)); err != nil {
+	if err := req.Check(); err != nil {
+		return nil, err
+	}
+	if err := checkText("comment", req.Comment); err != nil {
 		return nil, err
 	}
 	return s.writeOne(ctx, table.Op{Verb: verb, Address: req.Address, IfRevision: req.IfRevision, Comment: req.Comment})
@@ -508,7 +511,13 @@ func (s *Service) GrayPromote(ctx context.Context, req api.GrayEndRequest) (*api
 }
 
 func newCanaryOp(verb table.Verb, a api.Address, name, comment string, ifRevision *uint64) (op table.Op, err error) {
-	if err := cmp.Or(a.Check(), api.CheckGroup("gray", name), checkText("comment", comment)); err != nil {
+	if err := a.Check(); err != nil {
+		return op, err
+	}
+	if err := api.CheckGroup("gray", name); err != nil {
+		return op, err
+	}
+	if err := checkText("comment", comment); err != nil {
 		return op, err
 	}
 	return table.Op{Verb: verb, Address: a, IfRevision: ifRevision, Gray: name, Comment: comment}, nil
@@ -516,7 +525,10 @@ func newCanaryOp(verb table.Verb, a api.Address, name, comment string, ifRevisio
 
 // GroupPut sets a group's description and the groups that it includes. These settings apply in every area.
 func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error) {
-	if err := cmp.Or(api.CheckGroup("name", g.Name), checkText("description", g.Description)); err != nil {
+	if err := api.CheckGroup("name", g.Name); err != nil {
+		return nil, err
+	}
+	if err := checkText("description", g.Description); err != nil {
 		return nil, err
 	}
 
@@ -542,7 +554,13 @@ func (s *Service) GroupPut(ctx context.Context, g api.Group) (*api.Group, error)
 
 // ScopePut creates or replaces a scope: a rule that selects the area for clients that name none.
 func (s *Service) ScopePut(ctx context.Context, scope api.Scope) (*api.Scope, error) {
-	if err := cmp.Or(api.CheckGroup("name", scope.Name), areasapi.CheckName("area", scope.Area), scope.Rule.Check("rule")); err != nil {
+	if err := api.CheckGroup("name", scope.Name); err != nil {
+		return nil, err
+	}
+	if err := areasapi.CheckName("area", scope.Area); err != nil {
+		return nil, err
+	}
+	if err := scope.Rule.Check("rule"); err != nil {
 		return nil, err
 	}
 	scope.Stamp = api.Stamp{}

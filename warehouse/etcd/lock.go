@@ -112,7 +112,10 @@ func (s *Door) enqueue(ctx context.Context, key string, value []byte, lease int6
 // cancellation it withdraws the caller's key.
 func (s *Door) waitForPredecessors(ctx context.Context, prefix, key string, rev int64) error {
 	mayWait := func(acc access) error {
-		return cmp.Or(acc.requireOnKeys(auth.Write, []byte(key), nil), acc.requireRead([]byte(prefix), api.PrefixEnd([]byte(prefix))))
+		// Both checks run, so that the audit log names each missing permission.
+		writeErr := acc.requireOnKeys(auth.Write, []byte(key), nil)
+		readErr := acc.requireRead([]byte(prefix), api.PrefixEnd([]byte(prefix)))
+		return cmp.Or(writeErr, readErr)
 	}
 	for {
 		predecessor, err := s.Range(ctx, &pb.RangeRequest{

@@ -2,7 +2,6 @@ package format
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 )
 
@@ -28,7 +27,10 @@ func admitTOML(b []byte, mem budget) error {
 	}
 
 	// Prefer the library's more precise error, but pass it only the part that was measured.
-	return cmp.Or(unmarshalTOML(b[:m.pos], new(map[string]any)), m.errorAt("unexpected character"))
+	if err := unmarshalTOML(b[:m.pos], new(map[string]any)); err != nil {
+		return err
+	}
+	return m.errorAt("unexpected character")
 }
 
 // TOMLKeyBytes estimates the memory for parsing a TOML content. The library keeps the full path of every

@@ -2,7 +2,6 @@ package table
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 
 	"nekoq/services/errs"
@@ -14,12 +13,18 @@ import (
 
 // checkBatch performs the checks of a batch that do not depend on the stored keys.
 func checkBatch(r state.Reader, b *api.ImportRequest) error {
-	if err := cmp.Or(checkPhase(r, b), checkBatchFields(b)); err != nil {
+	if err := checkPhase(r, b); err != nil {
+		return err
+	}
+	if err := checkBatchFields(b); err != nil {
 		return err
 	}
 
 	for i := range b.Keys {
-		if err := cmp.Or(checkImportedKey(r, &b.Keys[i]), checkOrder(b, i)); err != nil {
+		if err := checkImportedKey(r, &b.Keys[i]); err != nil {
+			return err
+		}
+		if err := checkOrder(b, i); err != nil {
 			return err
 		}
 	}

@@ -2,7 +2,6 @@ package table
 
 import (
 	"bytes"
-	"cmp"
 	"strconv"
 
 	"nekoq/internal/clusterversion"
@@ -154,7 +153,10 @@ func (c *RevertCommand) checkUnchanged(r state.Reader, m Meta) error {
 func (c *RevertCommand) differences(w *writer) ([]Difference, error) {
 	m := w.meta
 	m.Revision--
-	if err := cmp.Or(m.CheckRevision(c.Revision), c.checkUnchanged(w.reader(), m)); err != nil {
+	if err := m.CheckRevision(c.Revision); err != nil {
+		return nil, err
+	}
+	if err := c.checkUnchanged(w.reader(), m); err != nil {
 		return nil, err
 	}
 

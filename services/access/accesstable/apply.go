@@ -439,8 +439,9 @@ func applyUserSet(tx *state.Tx, m AuthMeta, p UserSettings) ([]byte, error) {
 		}
 	}
 	isRoot := m.Enabled && p.Name == Root // root must stay able to repair everything else
-	if isRoot && ((p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root)) ||
-		(p.Changes&SetDisabled != 0 && p.Disabled) || len(p.Networks) > 0) {
+	lacksRootRole := p.Changes&SetRoles != 0 && !slices.Contains(p.Roles, Root)
+	disables := p.Changes&SetDisabled != 0 && p.Disabled
+	if isRoot && (lacksRootRole || disables || len(p.Networks) > 0) {
 		return nil, errs.New(errs.Conflict,
 			"name: while authentication is enabled, user root must keep its role, stay enabled and have no network restrictions")
 	}

@@ -124,7 +124,14 @@ func (d *Directory) Again(user string, s auth.Shown, now time.Time) (*Rights, bo
 	if s.SigningKey != "" && !d.publicKeys.Has(s.SigningKey) {
 		return r, false
 	}
-	return r, s.Revision >= r.TokensFrom && (s.Until == 0 || (now.UnixNano() < s.Until && s.Revision >= d.TimedFrom)) && d.isSourceValid(r, s.By, now)
+	if s.Revision < r.TokensFrom {
+		return r, false
+	}
+	hasExpired := s.Until != 0 && (now.UnixNano() >= s.Until || s.Revision < d.TimedFrom)
+	if hasExpired {
+		return r, false
+	}
+	return r, d.isSourceValid(r, s.By, now)
 }
 
 // isSourceValid reports whether the session, user, key or token from which a login derives is still

@@ -86,8 +86,13 @@ func Of(r auth.Resource) (kind string, names Span) {
 // isSingle reports whether a resource without a name is one thing, such as system/transactions.
 // Otherwise it stands for all of a collection, such as auth/users/*.
 func isSingle(r auth.Resource) bool {
-	return (r.Service == "system" && r.Kind != "member") ||
-		(r.Service == "auth" && (r.Kind == "enabled" || r.Kind == "audit" || r.Kind == "signing_keys"))
+	switch r.Service {
+	case "system":
+		return r.Kind != "member"
+	case "auth":
+		return r.Kind == "enabled" || r.Kind == "audit" || r.Kind == "signing_keys"
+	}
+	return false
 }
 
 // kindAndPrefix returns the rule keyword for a resource, and the prefix that its names have in rules.

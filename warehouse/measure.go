@@ -140,7 +140,9 @@ func jsonSize(kv *api.KV) int {
 		switch {
 		case c == '"' || c == '\\':
 			size++
-		case c < ' ' || c == '<' || c == '>' || c == '&' || (c >= utf8.RuneSelf && !valid):
+		case c >= utf8.RuneSelf && !valid:
+			size += len(`\ufffd`) - 1
+		case c < ' ' || c == '<' || c == '>' || c == '&':
 			size += len(`\u0000`) - 1
 		}
 	}

@@ -550,8 +550,11 @@ func (w *Watcher) readHistory(ctx context.Context, v state.Reader, m table.Meta,
 }
 
 func (w *Watcher) matchesKey(key []byte) bool {
-	return bytes.Compare(key, w.req.Start) >= 0 && (w.end == nil || bytes.Compare(key, w.end) < 0) &&
-		(w.system || !bytes.HasPrefix(key, systemPrefix))
+	inRange := bytes.Compare(key, w.req.Start) >= 0 && (w.end == nil || bytes.Compare(key, w.end) < 0)
+	if !inRange {
+		return false
+	}
+	return w.system || !bytes.HasPrefix(key, systemPrefix)
 }
 
 // historyEvent converts a log row and the record that it wrote to an event. The values alias the view.

@@ -74,8 +74,10 @@ func (s *Service) changeOfEvent(group, area string, e *watch.Event) (console.Nam
 		return console.NamedChange{Name: addr.Path()}, true // the node is stopping
 	}
 	defer v.Release()
-	if (area != "" && !slices.Contains(s.newResolver(context.Background(), v, nil).levelsOf(area), addr.Area)) ||
-		(area == "" && group != "" && group != addr.Group) {
+
+	isOtherArea := area != "" && !slices.Contains(s.newResolver(context.Background(), v, nil).levelsOf(area), addr.Area)
+	isOtherGroup := area == "" && group != "" && group != addr.Group
+	if isOtherArea || isOtherGroup {
 		return console.NamedChange{}, false
 	}
 	_, exists := indexOf(v).Item(addr)

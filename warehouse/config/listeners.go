@@ -219,8 +219,11 @@ func (s *Service) Listeners(ctx context.Context, req api.ListenersRequest) (*api
 	}
 	visible := visibleItems(ctx)
 	all = slices.DeleteFunc(all, func(l api.Listener) bool {
-		return !visible.Shows(l.Area+"/"+l.Group+"/"+l.Key) || (req.Area != "" && l.Area != req.Area) ||
-			(req.Group != "" && l.Group != req.Group) || (req.Key != "" && l.Key != req.Key)
+		isHidden := !visible.Shows(l.Area + "/" + l.Group + "/" + l.Key)
+		isOtherArea := req.Area != "" && l.Area != req.Area
+		isOtherGroup := req.Group != "" && l.Group != req.Group
+		isOtherKey := req.Key != "" && l.Key != req.Key
+		return isHidden || isOtherArea || isOtherGroup || isOtherKey
 	})
 	sortListeners(all)
 	if req.Explain {

@@ -60,8 +60,11 @@ func mergeMembers(nodes []peerapi.Member, rows []table.AddedMember) []clusterMem
 		}
 		first := -1 // the earliest node to join at one of the row's addresses
 		for n, m := range out {
-			if m.node != nil && m.added == nil && m.node.Joined > e.Revision && e.HasAddress(canonicalAddress(m.node.Address)) &&
-				(first < 0 || m.node.Joined < out[first].node.Joined) {
+			isUnmatchedNode := m.node != nil && m.added == nil
+			if !isUnmatchedNode || m.node.Joined <= e.Revision || !e.HasAddress(canonicalAddress(m.node.Address)) {
+				continue
+			}
+			if first < 0 || m.node.Joined < out[first].node.Joined {
 				first = n
 			}
 		}

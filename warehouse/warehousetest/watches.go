@@ -48,7 +48,9 @@ func collectUntil(ctx context.Context, w *warehouse.Watcher, stopKey string) (ou
 		for i := range b.Events {
 			e := &b.Events[i]
 			rev := e.KV.ModRevision
-			if rev <= last || rev > b.Revision || rev < prev || (rev == prev && e.Sub <= sub) {
+			outsideBatch := rev <= last || rev > b.Revision
+			outOfOrder := rev < prev || (rev == prev && e.Sub <= sub)
+			if outsideBatch || outOfOrder {
 				return out, fmt.Errorf("event %s after revision %d.%d in a batch up to %d", formatEvent(e), prev, sub, b.Revision)
 			}
 			prev = rev

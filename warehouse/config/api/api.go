@@ -347,10 +347,14 @@ func (r *ItemsRequest) Fits(i *Item) bool {
 	if i.Deleted {
 		return (r.Deleted && len(r.Has) == 0) || slices.Contains(r.Has, IsDeleted)
 	}
-	return len(r.Has) == 0 ||
-		(i.Draft != nil && slices.Contains(r.Has, HasDraft)) ||
-		(i.Scheduled != nil && slices.Contains(r.Has, HasScheduled)) ||
-		(len(i.Gray) > 0 && slices.Contains(r.Has, HasGray))
+	if len(r.Has) == 0 {
+		return true
+	}
+
+	matchesDraft := i.Draft != nil && slices.Contains(r.Has, HasDraft)
+	matchesScheduled := i.Scheduled != nil && slices.Contains(r.Has, HasScheduled)
+	matchesCanary := len(i.Gray) > 0 && slices.Contains(r.Has, HasGray)
+	return matchesDraft || matchesScheduled || matchesCanary
 }
 
 // ItemList is a page of items.

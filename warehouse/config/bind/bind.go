@@ -85,7 +85,8 @@ func (l Lines) Within(path string) int {
 	longest := 0
 	for _, f := range l.fields {
 		rest, ok := strings.CutPrefix(path, f.path)
-		if ok && len(f.path) > longest && (rest == "" || rest[0] == '.' || rest[0] == '[') {
+		encloses := ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
+		if encloses && len(f.path) > longest {
 			line = f.line
 			longest = len(f.path)
 		}

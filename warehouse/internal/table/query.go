@@ -142,8 +142,9 @@ func (m Meta) CheckQuery(req *api.RangeRequest) error {
 }
 
 func matchesFilters(req *api.RangeRequest, rec *Record) bool {
-	return rec.ModRevision >= req.MinMod && (req.MaxMod == 0 || rec.ModRevision <= req.MaxMod) &&
-		rec.CreateRevision >= req.MinCreate && (req.MaxCreate == 0 || rec.CreateRevision <= req.MaxCreate)
+	matchesMod := rec.ModRevision >= req.MinMod && (req.MaxMod == 0 || rec.ModRevision <= req.MaxMod)
+	matchesCreate := rec.CreateRevision >= req.MinCreate && (req.MaxCreate == 0 || rec.CreateRevision <= req.MaxCreate)
+	return matchesMod && matchesCreate
 }
 
 // hasFilters reports whether req filters keys by revision.
@@ -211,8 +212,16 @@ func (q *Query) Count(start, end []byte, rev uint64) (uint64, error) {
 		overBudget = overBudget || rows > logBudget
 		created := l.Kind == Put && l.Prev == 0
 		deleted := l.Kind == Delete
-		if (!created && !deleted) || bytes.Compare(l.Key, start) < 0 || (end != nil && bytes.Compare(l.Key, end) >= 0) ||
-			(bytes.HasPrefix(l.Key, systemPrefix) && !systemRange) || !q.canSee(l.Key) {
+		if !created && !deleted {
+			return !overBudget
+		}
+
+		inRange := bytes.Compare(l.Key, start) >= 0 && (end == nil || bytes.Compare(l.Key, end) < 0)
+		if !inRange {
+			return !overBudget
+		}
+		isHiddenSystemKey := bytes.HasPrefix(l.Key, systemPrefix) && !systemRange
+		if isHiddenSystemKey || !q.canSee(l.Key) {
 			return !overBudget
 		}
 

@@ -88,9 +88,17 @@ func (b *resultBuilder) readOne() error {
 	return nil
 }
 
+// isFull reports whether the result has as many keys or bytes as the request allows.
+func (b *resultBuilder) isFull() bool {
+	if b.req.Limit > 0 && int64(len(b.res.Items)) == b.req.Limit {
+		return true
+	}
+	return b.req.MaxBytes > 0 && b.bytes >= b.req.MaxBytes
+}
+
 // add processes the next key of the range, and reports whether the scan should continue.
 func (b *resultBuilder) add(k []byte, rec *Record) bool {
-	if b.inOrder && ((b.req.Limit > 0 && int64(len(b.res.Items)) == b.req.Limit) || (b.req.MaxBytes > 0 && b.bytes >= b.req.MaxBytes)) {
+	if b.inOrder && b.isFull() {
 		b.res.More = true
 		return false
 	}

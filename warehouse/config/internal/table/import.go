@@ -146,8 +146,17 @@ func errReadOnlyWithSchedule(o *Op) error {
 func checkImportParts(o *Op) error {
 	for i := range o.Parts {
 		p := &o.Parts[i]
-		incomplete := (p.Content == nil && p.Kind != api.PartHistory) || (p.Kind == api.PartHistory && p.Release == nil) ||
-			(p.Kind == api.PartScheduled && p.At == nil) || (p.Kind == api.PartGray && p.Rule == nil)
+		var incomplete bool
+		switch p.Kind {
+		case api.PartHistory:
+			incomplete = p.Release == nil
+		case api.PartScheduled:
+			incomplete = p.Content == nil || p.At == nil
+		case api.PartGray:
+			incomplete = p.Content == nil || p.Rule == nil
+		default:
+			incomplete = p.Content == nil
+		}
 		if incomplete {
 			return errs.Damaged("a configuration command", "part %d of %s is incomplete", i, o.Path())
 		}

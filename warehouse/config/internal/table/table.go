@@ -132,9 +132,13 @@ func (r *Row) IsSecret() bool {
 // CurrentContents iterates over the item's current contents with their keys in Contents: the release, the draft,
 // the scheduled release and the canary releases, in that order.
 func (r *Row) CurrentContents(yield func(c *api.Content, key []byte) bool) {
-	if (r.Release != nil && !yield(&r.Release.Content, ReleaseKey(r.ID, r.Release.Number))) ||
-		(r.Draft != nil && !yield(&r.Draft.Content, SlotKey(r.ID, SlotDraft))) ||
-		(r.Scheduled != nil && !yield(&r.Scheduled.Content, SlotKey(r.ID, SlotScheduled))) {
+	if r.Release != nil && !yield(&r.Release.Content, ReleaseKey(r.ID, r.Release.Number)) {
+		return
+	}
+	if r.Draft != nil && !yield(&r.Draft.Content, SlotKey(r.ID, SlotDraft)) {
+		return
+	}
+	if r.Scheduled != nil && !yield(&r.Scheduled.Content, SlotKey(r.ID, SlotScheduled)) {
 		return
 	}
 	for i := range r.Gray {

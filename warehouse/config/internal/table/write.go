@@ -196,9 +196,16 @@ func CheckCondition(o *Op, row *Row, live bool) error {
 // createRow returns a new row for an unknown or deleted item. Only an op that carries content, an import,
 // or the rollback of a deleted item can create one. A deleted item keeps its ID and release numbers.
 func (w *writer) createRow(o *Op, old Row, known bool) (Row, error) {
-	hasContent := (o.Content != nil && (o.Verb == DoDraft || o.Verb == DoPublish || o.Verb == DoSchedule || o.Verb == DoGray)) ||
-		o.Verb == DoImport
-	if !hasContent && !(known && o.Verb == DoRollback) {
+	mayCreate := false
+	switch o.Verb {
+	case DoDraft, DoPublish, DoSchedule, DoGray:
+		mayCreate = o.Content != nil
+	case DoImport:
+		mayCreate = true
+	case DoRollback:
+		mayCreate = known
+	}
+	if !mayCreate {
 		return old, NotFound(o.Address)
 	}
 	if !w.areas.Exists(w.tx, o.Area) {

@@ -71,7 +71,8 @@ func validURLs(urls []string) bool {
 	}
 	for i, u := range urls {
 		scheme, address, ok := strings.Cut(u, "://")
-		if !ok || (scheme != "http" && scheme != "https") || address == "" || len(u) > MaxURLBytes {
+		isHTTP := scheme == "http" || scheme == "https"
+		if !ok || !isHTTP || address == "" || len(u) > MaxURLBytes {
 			return false
 		}
 		if slices.ContainsFunc(urls[:i], func(o string) bool { return AddressOf(o) == address }) {

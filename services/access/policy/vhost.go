@@ -14,6 +14,10 @@ import (
 // OpenSpan returns the name on which a client needs read to open a virtual host.
 func OpenSpan(host string) Span { return NameSpan(vhost.Escape(host) + "/open") }
 
+func replySpan(host string) Span  { return NameSpan(vhost.Escape(host) + "/reply") }
+func queuesSpan(host string) Span { return PrefixSpan(vhost.Escape(host) + "/queue/") }
+func topicsSpan(host string) Span { return PrefixSpan(vhost.Escape(host) + "/topic/") }
+
 // InHost returns the kind and the prefix by which rules name a virtual host's objects of a kind.
 func InHost(host, objectKind string) (kind, prefix string) {
 	if host == vhost.Default {
@@ -34,12 +38,15 @@ func HostOf(kind string, names Span) (host, objectKind string) {
 
 // OfDemand is like Of, but tells opening a virtual host from administering it.
 func OfDemand(d auth.Demand) (kind string, names Span) {
-	if r := d.Resource; r.Service == "mq" && r.Kind == "vhost" && d.Action == auth.Read {
+	r := d.Resource
+	opensHost := r.Service == "mq" && r.Kind == "vhost" && d.Action == auth.Read
+	if opensHost {
 		return "vhost", OpenSpan(r.Name)
 	}
-	return Of(d.Resource)
+	return Of(r)
 }
 
+// isHostedKind reports whether the objects of a kind belong to a virtual host.
 func isHostedKind(kind string) bool { return kind == "queue" || kind == "topic" || kind == "reply" }
 
 // isHosted reports whether a stored name is in a virtual host other than the default one.
@@ -60,42 +67,69 @@ func hostedNames(objectKind string, stored Span) Span {
 
 // replacePrefix moves a span that starts below one prefix to another, and cuts off what lies beyond.
 func (s Span) replacePrefix(old, prefix string) Span {
-	out := Span{prefix + s.From[len(old):], PrefixSpan(prefix).To}
+	out := Span{
+		From: prefix + s.From[len(old):],
+		To:   PrefixSpan(prefix).To,
+	}
 	if end, ok := strings.CutPrefix(s.To, old); ok && s.To != "" {
 		out.To = prefix + end
 	}
 	return out
 }
 
-// deniesEverywhere reports whether a deny rule reaches beyond its names. One on all queues, topics or replies holds
-// in every host, and one on the objects of a host also keeps that host from being deleted.
+// deniesEverywhere reports whether r is a deny rule that reaches beyond its names.
 func (r *Rule) deniesEverywhere() bool {
-	return r.Deny && ((isHostedKind(r.Kind) && r.Names == Span{}) || (r.Kind == "vhost" && r.Actions&(canAdmin|canDelete) != 0))
+	if !r.Deny {
+		return false
+	}
+
+	// A rule on all queues, topics or replies holds in every host.
+	if isHostedKind(r.Kind) {
+		return r.Names == Span{}
+	}
+
+	// A rule on the objects of a host also keeps that host from being deleted.
+	return r.Kind == "vhost" && r.coversDeletion()
 }
 
-// coversObjectsOf reports whether such a rule is about all queues or all topics of a host.
+// coversDeletion reports whether the rule names an action that deletes objects.
+func (r *Rule) coversDeletion() bool { return r.Actions&(canAdmin|canDelete) != 0 }
+
+// coversObjectsOf reports whether a rule that deniesEverywhere is about all queues or all topics of a host.
 func (r *Rule) coversObjectsOf(host string) bool {
-	at := vhost.Escape(host)
-	return r.Kind != "reply" && (r.Names.contains(PrefixSpan(at+"/queue/")) || r.Names.contains(PrefixSpan(at+"/topic/")))
+	if r.Kind == "reply" {
+		return false
+	}
+	return r.Names.contains(queuesSpan(host)) || r.Names.contains(topicsSpan(host))
 }
 
-// deniedEverywhere returns such a rule that applies to names of the kind vhost, or nil.
+// deniedEverywhere returns the first rule that deniesEverywhere and forbids an action on names of the kind
+// vhost, or nil.
 func (s *spanTable) deniedEverywhere(a auth.Action, kind string, names Span) *Rule {
 	if kind != "vhost" {
 		return nil
 	}
 
 	host, objectKind := HostOf(kind, names)
+	mayDeleteHost := objectKind == "" && a == auth.Admin
 	for _, r := range s.everywhere {
-		deletesObjects := objectKind == "" && a == auth.Admin && r.coversObjectsOf(host)
-		if (r.Kind == objectKind && r.Actions&actionBit(a) != 0) || (deletesObjects && r.Actions&(canAdmin|canDelete) != 0) {
+		deniesAction := r.Kind == objectKind && r.Actions&actionBit(a) != 0
+		protectsObjects := mayDeleteHost && r.coversObjectsOf(host) && r.coversDeletion()
+		if deniesAction || protectsObjects {
 			return r
 		}
 	}
 	return nil
 }
 
-var hostEscapes = strings.NewReplacer("%2A", "*", "%2a", "*", "%2E", ".", "%2e", ".", "%2f", "%2F")
+// hostEscapes converts a host from its spelling in a rule to that in stored names.
+var hostEscapes = strings.NewReplacer(
+	"%2A", "*",
+	"%2a", "*",
+	"%2E", ".",
+	"%2e", ".",
+	"%2f", "%2F",
+)
 
 // unescapeHosted decodes a name of the kind vhost. Its host keeps %25 and %2F.
 func unescapeHosted(name string) string {
@@ -106,13 +140,14 @@ func unescapeHosted(name string) string {
 // findHostSlip is findSlip for the kind vhost.
 func (r *Rule) findHostSlip() (problem, corrected string) {
 	host, objectKind := HostOf(r.Kind, r.Names)
-	at := vhost.Escape(host) + "/"
-	parts := []Span{OpenSpan(host), NameSpan(at + "reply"), PrefixSpan(at + "queue/"), PrefixSpan(at + "topic/")}
+	if host == vhost.Default && isHostedKind(objectKind) {
+		corrected = strings.TrimPrefix(r.Names.String(), vhost.Escape(host)+"/")
+		return "matches nothing, because the objects of the virtual host / have kinds of their own", corrected
+	}
 
-	switch {
-	case host == vhost.Default && isHostedKind(objectKind):
-		return "matches nothing, because the objects of the virtual host / have kinds of their own", strings.TrimPrefix(r.Names.String(), at)
-	case r.Names == NameSpan(vhost.Escape(host)) && r.Actions&canAdmin != 0, slices.ContainsFunc(parts, r.Names.overlaps):
+	administersHost := r.Names == NameSpan(vhost.Escape(host)) && r.Actions&canAdmin != 0
+	parts := []Span{OpenSpan(host), replySpan(host), queuesSpan(host), topicsSpan(host)}
+	if administersHost || slices.ContainsFunc(parts, r.Names.overlaps) {
 		return "", ""
 	}
 	return "matches nothing in a virtual host, whose names are HOST/open, HOST/reply, HOST/queue/… and HOST/topic/…", ""

@@ -35,15 +35,18 @@ type plan struct {
 	newHosts []string
 	hashes   map[passwordChange][]byte // kept across attempts; nil if the plan is only checked
 
-	batches          []*accesstable.RabbitChange
-	bytes, passwords int
+	batches   []*accesstable.RabbitChange
+	bytes     int // the size of all batches
+	passwords int // how many were given in plain text
 }
 
+// passwordChange holds all that the hash of a plain-text password depends on.
 type passwordChange struct{ user, oldHash, password string }
 
-// batch returns the command for a row of the given size.
+// batch returns the command for a row of the given size. A new command starts at each multiple of batchBytes.
 func (p *plan) batch(size int) *accesstable.RabbitChange {
-	if len(p.batches) == 0 || (p.bytes+size)/batchBytes > p.bytes/batchBytes {
+	crossesBoundary := (p.bytes+size)/batchBytes > p.bytes/batchBytes
+	if len(p.batches) == 0 || crossesBoundary {
 		p.batches = append(p.batches, &accesstable.RabbitChange{})
 	}
 	p.bytes += size
@@ -53,14 +56,15 @@ func (p *plan) batch(size int) *accesstable.RabbitChange {
 // submit applies each batch on the condition that nothing but the earlier ones has changed the accounts.
 func (p *plan) submit(ctx context.Context) error {
 	unguarded := auth.FromContext(ctx)
-	revision := p.stored.Revision
 	unguarded.Guard = nil
 	unguarded.Permit = nil
+	ctx = auth.NewContext(ctx, unguarded)
 
+	revision := p.stored.Revision
 	for _, batch := range p.batches {
 		batch.Revision = revision
 		batch.Enabled = p.stored.Enabled
-		if _, err := replica.Submit(replica.Continued(auth.NewContext(ctx, unguarded)), p.Replica, accesstable.KindRabbitChange, record.Encode(batch)); err != nil {
+		if _, err := replica.Submit(replica.Continued(ctx), p.Replica, accesstable.KindRabbitChange, record.Encode(batch)); err != nil {
 			return err
 		}
 		revision++
@@ -68,6 +72,7 @@ func (p *plan) submit(ctx context.Context) error {
 	return nil
 }
 
+// set plans the users of defs, and then their permissions.
 func (p *plan) set(ctx context.Context, defs *Definitions) error {
 	if n := max(len(defs.Users), len(defs.Permissions), len(defs.TopicPermissions)); n > maxEntries {
 		return errs.New(errs.TooLarge, "there are %d users or permissions, and the limit is %d; import them in parts", n, maxEntries)
@@ -101,6 +106,7 @@ func (p *plan) set(ctx context.Context, defs *Definitions) error {
 	return nil
 }
 
+// setUser plans a new user, or a change of its tags or password.
 func (p *plan) setUser(ctx context.Context, u *User) error {
 	if err := u.Check(p.aboutUser(u.Name)); err != nil {
 		return err
@@ -113,7 +119,8 @@ func (p *plan) setUser(ctx context.Context, u *User) error {
 
 	row := accesstable.RabbitUser{Name: u.Name, Tags: u.Tags}
 	if !exists {
-		old, row.Networks = &accesstable.Rights{}, u.Networks(p.aboutUser(u.Name))
+		old = &accesstable.Rights{}
+		row.Networks = u.Networks(p.aboutUser(u.Name))
 	} else if u.Tags == nil {
 		row.Tags = old.CurrentTags()
 	}
@@ -126,9 +133,13 @@ func (p *plan) setUser(ctx context.Context, u *User) error {
 	if err := p.authorize(ctx, u.Name); err != nil {
 		return err
 	}
-	if err := p.setPassword(ctx, &row, u, &old.User); err != nil || (sameTags && !row.SetPassword) {
+	if err := p.setPassword(ctx, &row, u, &old.User); err != nil {
 		return err
 	}
+	if sameTags && !row.SetPassword {
+		return nil
+	}
+
 	batch := p.batch(len(record.Encode(&row)))
 	batch.Users = append(batch.Users, row)
 	p.count(!exists)
@@ -136,43 +147,63 @@ func (p *plan) setUser(ctx context.Context, u *User) error {
 }
 
 // setPassword leaves an unchanged password alone, because a new one ends the user's connections.
-func (p *plan) setPassword(ctx context.Context, row *accesstable.RabbitUser, u *User, old *accesstable.User) (err error) {
+func (p *plan) setPassword(ctx context.Context, row *accesstable.RabbitUser, u *User, old *accesstable.User) error {
 	switch {
 	case u.PasswordHash != "":
-		row.Hash, row.Fingerprint = u.Hash(), api.HashFingerprint(u.Hash())
+		row.Hash = u.Hash()
+		row.Fingerprint = api.HashFingerprint(row.Hash)
 		row.SetPassword = !bytes.Equal(row.Fingerprint, old.Fingerprint)
 	case u.Password != "":
-		row.Hash, err = p.hash(ctx, passwordChange{u.Name, string(old.Hash), u.Password})
+		hash, err := p.cachedHash(ctx, passwordChange{user: u.Name, oldHash: string(old.Hash), password: u.Password})
+		if err != nil {
+			return err
+		}
+		row.Hash = hash
 		row.SetPassword = !bytes.Equal(row.Hash, old.Hash)
 	default:
 		row.SetPassword = u.ClearPassword && len(old.Hash) > 0
 	}
-	return err
+	return nil
 }
 
-// hash returns the old hash if it matches the password, and otherwise a new one.
-func (p *plan) hash(ctx context.Context, c passwordChange) (hash []byte, err error) {
-	if p.passwords++; p.passwords > maxPasswords {
+// cachedHash is hash, but reuses the result of an earlier attempt. It returns nil if the plan is only checked.
+func (p *plan) cachedHash(ctx context.Context, c passwordChange) ([]byte, error) {
+	p.passwords++
+	if p.passwords > maxPasswords {
 		return nil, errs.New(errs.TooLarge, "more than %d users have a password in plain text; use password_hash", maxPasswords)
 	}
-	if hash = p.hashes[c]; hash != nil || p.hashes == nil {
+	if p.hashes == nil {
+		return nil, nil
+	}
+	if hash := p.hashes[c]; hash != nil {
 		return hash, nil
 	}
 
-	hash, same := []byte(c.oldHash), false
-	if len(hash) > 0 {
-		same, _, err = p.Passwords.Verify(ctx, hash, c.password)
-	}
-	if !same && err == nil {
-		hash, err = p.Passwords.Hash(ctx, c.password)
+	hash, err := p.hash(ctx, c)
+	if err != nil {
+		return nil, err
 	}
 	p.hashes[c] = hash
-	return hash, err
+	return hash, nil
+}
+
+// hash returns the old hash if it matches the password, and otherwise a new one.
+func (p *plan) hash(ctx context.Context, c passwordChange) ([]byte, error) {
+	if old := []byte(c.oldHash); len(old) > 0 {
+		matches, _, err := p.Passwords.Verify(ctx, old, c.password)
+		if err != nil {
+			return nil, err
+		}
+		if matches {
+			return old, nil
+		}
+	}
+	return p.Passwords.Hash(ctx, c.password)
 }
 
 // setGrant adds permissions to those that the user has in the host.
 func (p *plan) setGrant(ctx context.Context, add *Grant) error {
-	if add.VHost == "" || (p.CheckHost(add.VHost) != nil && !slices.Contains(p.newHosts, add.VHost)) {
+	if !p.hasHost(add.VHost) {
 		return errs.New(errs.InvalidArgument, "the virtual host does not exist; create it first")
 	}
 	if err := add.checkPatterns(); err != nil {
@@ -183,22 +214,40 @@ func (p *plan) setGrant(ctx context.Context, add *Grant) error {
 	if add.Permission == nil && slices.ContainsFunc(roles, lacksPatterns) {
 		return errs.New(errs.FailedPrecond, "an earlier release migrated its permission without the patterns; set that again first")
 	}
-	if add.Permission != nil && (g.Permission == nil || len(roles) > 1 || *g.Permission != *add.Permission) {
-		p.count(g.Permission == nil)
-		g.Permission = add.Permission
+	if add.Permission != nil {
+		isNew := g.Permission == nil
+		mergesRoles := len(roles) > 1
+		if isNew || mergesRoles || *g.Permission != *add.Permission {
+			p.count(isNew)
+			g.Permission = add.Permission
+		}
 	}
 	for _, t := range add.Topics {
 		if !slices.Contains(g.Topics, t) {
-			p.count(g.setTopic(t))
+			isNew := g.setTopic(t)
+			p.count(isNew)
 		}
 	}
 
-	if changed, err := p.putRole(roles, g); !changed {
+	changed, err := p.putRole(roles, g)
+	if err != nil {
 		return err
+	}
+	if !changed {
+		return nil
 	}
 	return p.authorize(ctx, g.User)
 }
 
+// hasHost reports whether a virtual host exists, or is created by the same change.
+func (p *plan) hasHost(host string) bool {
+	if host == "" {
+		return false
+	}
+	return p.CheckHost(host) == nil || slices.Contains(p.newHosts, host)
+}
+
+// count adds a user or a permission to the result.
 func (p *plan) count(isNew bool) {
 	if isNew {
 		p.Created++
@@ -210,26 +259,43 @@ func (p *plan) count(isNew bool) {
 // putRole replaces all roles that the user has for the host with one.
 func (p *plan) putRole(old []accesstable.Role, g *Grant) (changed bool, err error) {
 	role, err := g.Role(p.aboutGrant(g))
-	if err != nil || (len(old) == 1 && role.Grant == old[0].Grant && slices.Equal(role.Rules, old[0].Rules)) {
+	if err != nil {
 		return false, err
 	}
+	isUnchanged := len(old) == 1 && role.Grant == old[0].Grant && slices.Equal(role.Rules, old[0].Rules)
+	if isUnchanged {
+		return false, nil
+	}
+
+	// The first old role is overwritten, and the others are deleted.
+	var surplus []accesstable.Role
 	if len(old) > 0 {
 		role.Name = old[0].Name
-		old = old[1:]
-	} else if other, taken := p.stored.Role(role.Name); taken && (!isTranslated(&other) || cmp.Or(other.Grant.User, g.User) != g.User) {
+		surplus = old[1:]
+	} else if !p.mayUseRoleName(role.Name, g.User) {
 		return false, errs.New(errs.Conflict, "NekoQ has another role named %q; delete or rename it", role.Name)
 	}
-	if len(old) > 0 {
+	if len(surplus) > 0 {
 		p.aboutGrant(g).Change("it had several permissions there, and keeps only one")
 	}
 
 	batch := p.batch(len(record.Encode(&role)))
 	batch.Roles = append(batch.Roles, role)
-	deleteRoles(batch, old)
+	deleteRoles(batch, surplus)
 	if p.bytes > maxPlanBytes {
 		return false, errs.New(errs.TooLarge, "the rules of all permissions exceed %d bytes; import them in parts", maxPlanBytes)
 	}
 	return true, nil
+}
+
+// mayUseRoleName reports whether a name is free, or names a translated role that belongs to no other user.
+func (p *plan) mayUseRoleName(name, user string) bool {
+	role, taken := p.stored.Role(name)
+	if !taken {
+		return true
+	}
+	belongsToOther := role.Grant.User != "" && role.Grant.User != user
+	return isTranslated(&role) && !belongsToOther
 }
 
 func deleteRoles(batch *accesstable.RabbitChange, roles []accesstable.Role) {
@@ -262,7 +328,8 @@ func lacksPatterns(role accesstable.Role) bool { return role.Grant.Patterns == "
 func hostRoles(d *accesstable.Directory, u *accesstable.Rights) (roles []accesstable.Role) {
 	for _, name := range u.Roles {
 		role, _ := d.Role(name)
-		if role.Grant.User == "" && isFromRabbitMQ(role.Origin) && IsRoleName(name, u.Name, vhost.Default) {
+		isFromEarlierRelease := role.Grant.User == "" && isFromRabbitMQ(role.Origin) && IsRoleName(name, u.Name, vhost.Default)
+		if isFromEarlierRelease {
 			role.Grant = accesstable.HostGrant{User: u.Name, VirtualHost: vhost.Default}
 		}
 		if role.Grant.User == u.Name {
@@ -276,30 +343,60 @@ func hostRoles(d *accesstable.Directory, u *accesstable.Rights) (roles []accesst
 // nothing but what RabbitMQ's permissions and tags allow.
 func (p *plan) authorize(ctx context.Context, user string) error {
 	u, exists := p.stored.User(user)
-	isForeign := func(name string) bool {
-		role, isStored := p.stored.Role(name)
-		return !isTranslated(&role) && (isStored || !accesstable.IsTagRole(name))
-	}
-	if !exists || (isOrdinaryName(user) && (isFromRabbitMQ(u.Origin) || len(u.Roles) > 0) &&
-		len(u.GroupNames()) == 0 && !slices.ContainsFunc(u.AllRoles(), isForeign)) {
+	if !exists || p.isRabbitMQOnly(u) {
 		return nil
 	}
 
 	err := auth.Require(ctx, p.Auth, []auth.Demand{onUser(auth.Admin, user)})
 	if errs.Has(err, errs.Forbidden) {
-		return errs.New(errs.Forbidden, "the tag administrator changes only accounts that have nothing but RabbitMQ's tags and permissions, and %s", errs.From(err).Message)
+		return errs.New(errs.Forbidden,
+			"the tag administrator changes only accounts that have nothing but RabbitMQ's tags and permissions, and %s", errs.From(err).Message)
 	}
 	return err
+}
+
+// isRabbitMQOnly reports whether an account has nothing but RabbitMQ's tags and permissions.
+func (p *plan) isRabbitMQOnly(u *accesstable.Rights) bool {
+	if !isOrdinaryName(u.Name) {
+		return false
+	}
+	if !isFromRabbitMQ(u.Origin) && len(u.Roles) == 0 {
+		return false // nothing ties it to RabbitMQ
+	}
+	if len(u.GroupNames()) > 0 {
+		return false
+	}
+
+	for _, name := range u.AllRoles() {
+		role, isStored := p.stored.Role(name)
+		isBuiltInTag := !isStored && accesstable.IsTagRole(name)
+		if !isTranslated(&role) && !isBuiltInTag {
+			return false
+		}
+	}
+	return true
 }
 
 func isFromRabbitMQ(origin string) bool { return strings.HasPrefix(origin, accesstable.RabbitOrigin) }
 
 // isTranslated reports whether a role comes from RabbitMQ's permissions, and has not been widened beyond them.
 func isTranslated(role *accesstable.Role) bool {
+	if !isFromRabbitMQ(role.Origin) || len(role.Permissions) > 0 {
+		return false
+	}
 	rules, err := policy.ParseAll("rules", role.Rules)
-	return err == nil && isFromRabbitMQ(role.Origin) && len(role.Permissions) == 0 && !slices.ContainsFunc(rules, func(r policy.Rule) bool {
-		return !slices.Equal(r.Doors, []string{"amqp"}) || (r.Kind != "queue" && r.Kind != "topic" && r.Kind != "vhost")
-	})
+	if err != nil {
+		return false
+	}
+
+	for _, r := range rules {
+		isAMQPOnly := slices.Equal(r.Doors, []string{"amqp"})
+		isMessaging := r.Kind == "queue" || r.Kind == "topic" || r.Kind == "vhost"
+		if !isAMQPOnly || !isMessaging {
+			return false
+		}
+	}
+	return true
 }
 
 // subject names a user or a permission in warnings and errors.
@@ -309,11 +406,11 @@ type subject struct {
 }
 
 func (p *plan) aboutUser(name string) subject {
-	return subject{fmt.Sprintf("user %.200q", name), &p.Warnings}
+	return subject{name: fmt.Sprintf("user %.200q", name), warnings: &p.Warnings}
 }
 
 func (p *plan) aboutGrant(g *Grant) subject {
-	return subject{fmt.Sprintf("user %.200q in the virtual host %.255q", g.User, g.VHost), &p.Warnings}
+	return subject{name: fmt.Sprintf("user %.200q in the virtual host %.255q", g.User, g.VHost), warnings: &p.Warnings}
 }
 
 func (s subject) Change(reason string, args ...any) {

@@ -27,7 +27,12 @@ func (plainKeys) Seal(_ string, plain []byte) ([]byte, error)     { return plain
 func (plainKeys) Open(_ string, encrypted []byte) ([]byte, error) { return encrypted, nil }
 func (plainKeys) IsNewest([]byte) bool                            { return true }
 
-func (f *ownerFixture) Leader() (string, uint64) { return "n1", 1 }
+func (f *ownerFixture) Leader() (string, uint64) {
+	if f.leaderless {
+		return "", 1
+	}
+	return "n1", 1
+}
 
 func newRevokeFixture(t *testing.T) *ownerFixture {
 	f := newOwnerFixture(t, clusterversion.Revocations)

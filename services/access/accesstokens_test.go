@@ -1,0 +1,40 @@
+package access
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/services/access/api"
+	"nekoq/services/access/credentials"
+	"nekoq/services/errs"
+	"nekoq/services/testkit/virtual"
+)
+
+func TestAProofGetsOneTokenThatEndsWithItsKey(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newRevokeFixture(t)
+		issuer := f.service.accessTokens
+		key, err := f.service.addKey(t.Context(), "service/ci", time.Minute)
+		require.NoError(t, err)
+
+		proof := credentials.NewProof(key.ID, key.Secret, "", time.Now())
+		req := &api.AccessTokenRequest{Key: key.ID, Time: proof.Time, Proof: proof.Sum}
+		token, err := issuer.issue(t.Context(), req)
+		require.NoError(t, err)
+		require.EqualValues(t, 60, token.ExpiresIn)
+		_, err = issuer.issue(t.Context(), req)
+		require.ErrorContains(t, err, "already used")
+
+		time.Sleep(20 * time.Second)
+		refresh := &api.AccessTokenRequest{RefreshToken: token.RefreshToken}
+		token, err = issuer.issue(t.Context(), refresh)
+		require.NoError(t, err)
+		require.EqualValues(t, 40, token.ExpiresIn)
+
+		time.Sleep(40 * time.Second)
+		_, err = issuer.issue(t.Context(), refresh)
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+	})
+}

@@ -113,7 +113,7 @@ func (az *authorizer) authorize(d *accesstable.Directory, p *auth.Principal, a a
 	code := errs.Forbidden
 	if p.Name == auth.Anonymous && p.Door == "http" {
 		code = errs.Unauthenticated
-		reason = reason + "; log in, or send a token"
+		reason += "; log in, or send a token"
 	}
 	return errs.New(code, "%s may not %s %s/%s: %s", deniedSubject(p, perms, &q), a, q.Kind, q.Names, reason)
 }

@@ -90,7 +90,7 @@ func TokenInQuery(u *url.URL) string {
 		return ""
 	}
 	token := ""
-	rest := []string(nil)
+	var rest []string
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		if value, ok := strings.CutPrefix(pair, QueryToken+"="); ok {
 			token, _ = url.QueryUnescape(value)

@@ -143,8 +143,8 @@ func (s *Service) limitOwnToken(t *accesstable.Token, shown auth.Shown) error {
 	size := len(strings.Join(t.Rules, ""))
 	for _, id := range d.TokenIDs() {
 		if own, valid := d.Who(t.User, id, s.clock.Now()); valid {
-			count = count + 1
-			size = size + len(strings.Join(own.Token.Rules, ""))
+			count++
+			size += len(strings.Join(own.Token.Rules, ""))
 		}
 	}
 	if count > maxOwnTokens || size > maxOwnRuleBytes {

@@ -152,12 +152,12 @@ func registerClockBack(reg *state.Registry) {
 	followClock := func(tx *state.Tx, from int64) {
 		follow := func(created, expires, rewound *int64) {
 			if ahead := *created - tx.Time(); ahead > 0 && *expires != 0 {
-				*created = *created - ahead
-				*expires = *expires - ahead
-				*rewound = *rewound + ahead
+				*created -= ahead
+				*expires -= ahead
+				*rewound += ahead
 			} else if *created+*rewound <= tx.Time() && from < *expires {
-				*created = *created + *rewound
-				*expires = *expires + *rewound
+				*created += *rewound
+				*expires += *rewound
 				*rewound = 0
 			}
 		}

@@ -294,7 +294,7 @@ func (h *historyWalker) nextCheckpoint() (cp checkpoint, ok bool, err error) {
 func TimeOf(r state.Reader, rev uint64) (at int64, err error) {
 	// A revision that a restore or an import skipped has no changes. It takes the time of the next one
 	// that has, or lies in the future.
-	at = int64(math.MaxInt64)
+	at = math.MaxInt64
 	found := true
 	err = Changes(r, rev, math.MaxInt64, func(l LogRow) bool {
 		rec, ok, e := l.Written(r)

@@ -12,6 +12,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/notify"
 	"nekoq/services/operation"
+	"nekoq/services/outgoing"
 	"nekoq/services/owner"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -112,6 +113,38 @@ func (s *Service) checkAlarmDestination(req *api.Alarm) error {
 	default:
 		_, err = s.alerts.Sender.Email.Recipients("email", req.Email)
 	}
+	return err
+}
+
+// encryptAlarm encrypts an alarm's URL and signing secret, and replaces placeholders with the stored secrets.
+func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
+	view, err := s.view(ctx, false /* stale */)
+	if err != nil {
+		return err
+	}
+	defer view.Release()
+	old, _, err := table.ReadNamed[table.Alarm](view, table.Alarms, a.Name)
+	if err != nil {
+		return err
+	}
+
+	old.URL, _ = sealed.Open(s.keys, alarmURLPurpose(a.Name), old.URL) // a URL whose key is lost can still be replaced
+	if a.Secret == hidden && (old.Secret == "" || a.URL != outgoing.RedactURL(old.URL)) {
+		return outgoing.ErrSecretNeeded("secret", "url")
+	}
+	if a.URL, err = outgoing.RestoreURL("url", a.URL, old.URL); err != nil {
+		return err
+	}
+	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: view.ClusterVersion()}
+	if a.URL, err = sealer.URL(alarmURLPurpose(a.Name), a.URL, ""); err != nil {
+		return err
+	}
+
+	if a.Secret == hidden {
+		a.Secret = old.Secret
+		return nil
+	}
+	a.Secret, err = s.keys.SealText(alarmPurpose(a.Name), a.Secret, "")
 	return err
 }
 

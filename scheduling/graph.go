@@ -5,11 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
-	"nekoq/services/clock"
 	"nekoq/services/state"
 )
 
@@ -119,105 +117,6 @@ func (g *graphBuilder) add(job uint32) error {
 
 	g.graph.Jobs = append(g.graph.Jobs, api.GraphJob{JobName: name, State: jobStateToAPI(g.runs, job, head, plan)})
 	return nil
-}
-
-// overviewCache holds recent overviews, because each one scans all jobs and the portal requests them often.
-type overviewCache struct {
-	mu   clock.Mutex
-	last map[api.JobName]overviewEntry // keyed by area and prefix; queries with labels are not cached
-}
-
-type overviewEntry struct {
-	at      time.Time
-	written uint64 // replica.Written of the tables when the entry was computed
-	totals  api.Overview
-}
-
-const (
-	overviewMaxAge    = 2 * time.Second
-	cheapOverviewRows = 1000 // up to this many jobs, runs and workers, an overview is recomputed after every change
-)
-
-func (e *overviewEntry) isCostly() bool {
-	return e.totals.Jobs+e.totals.Running+e.totals.Waiting+e.totals.Workers > cheapOverviewRows
-}
-
-// Overview returns counts of the selected jobs, and of runs and workers.
-func (s *Service) Overview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
-	if len(req.Labels) > 0 || visibleJobs(ctx) != nil {
-		return s.computeOverview(ctx, req)
-	}
-	return s.cachedOverview(ctx, req, overviewMaxAge)
-}
-
-// cachedOverview returns the current overview or, if that is costly, one that is younger than maxAge.
-func (s *Service) cachedOverview(ctx context.Context, req *api.Choice, maxAge time.Duration) (*api.Overview, error) {
-	key := api.JobName{Area: req.Area, Name: req.Prefix}
-	s.overview.mu.Lock()
-	defer s.overview.mu.Unlock()
-	written, _ := s.replica.Written(table.Plans, table.Holders, table.Held, table.Waiting)
-	if last, ok := s.overview.last[key]; ok && (last.written == written || (last.isCostly() && s.clock.Now().Sub(last.at).Abs() < maxAge)) {
-		return &last.totals, nil
-	}
-
-	totals, err := s.computeOverview(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	if len(s.overview.last) > 100 || s.overview.last == nil {
-		s.overview.last = map[api.JobName]overviewEntry{}
-	}
-	s.overview.last[key] = overviewEntry{s.clock.Now(), written, *totals}
-	return totals, nil
-}
-
-func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
-	view, err := s.view(ctx, true /* stale */)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Release()
-	view.Until(ctx)
-
-	totals, runs := &api.Overview{}, &runCounter{view: view}
-	err = eachVisibleJob(ctx, view, req, nil, func(_ []byte, job uint32, _ *table.Head, plan *table.Plan) bool {
-		totals.Jobs++
-		if plan.Paused {
-			totals.Paused++
-		}
-		if plan.Failures > 0 {
-			totals.Failing++
-		}
-		running, waiting := runs.count(job, plan)
-		totals.Running += running
-		totals.Waiting += waiting
-		return true
-	})
-	if err != nil || visibleJobs(ctx) != nil {
-		return totals, err // workers are shared by all jobs, so a caller who sees only some gets no worker counts
-	}
-
-	holdersByLane := map[string]int{}
-	table.EachHolder(view, 0, func(_ uint64, h *table.Holder) bool {
-		if h.Gone || (h.Node == "" && req.Area != "" && h.Area != req.Area) {
-			return true
-		}
-		if h.Node == "" {
-			totals.Workers++
-		}
-		for _, lane := range h.Lanes {
-			holdersByLane[lane]++
-		}
-		return true
-	})
-	for lane, n := range table.CountWaiting(view, 10_000) {
-		area, queue, isWorker := parseWorkerLane(lane)
-		if isWorker && (req.Area == "" || req.Area == area) {
-			totals.Queues = append(totals.Queues, api.QueueWaiting{Area: area, Queue: queue, Waiting: n, Workers: holdersByLane[lane]})
-		}
-	}
-	slices.SortFunc(totals.Queues, func(a, b api.QueueWaiting) int { return strings.Compare(a.Area+"/"+a.Queue, b.Area+"/"+b.Queue) })
-	return totals, view.Cut()
 }
 
 // parseWorkerLane is the inverse of workerLane. isWorker is false for the lanes of nodes.

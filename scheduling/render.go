@@ -246,26 +246,6 @@ type definition struct {
 	invalid error
 }
 
-// loadDefinition returns a version of a job from the cache, and compiles it on a miss.
-func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, version uint64) (*definition, error) {
-	return s.definitions.get(versionKey{job, version}, func() (*definition, error) {
-		stored, _, err := table.ReadVersion(v, job, version)
-		if err != nil {
-			return nil, err
-		}
-		spec, err := s.decryptSpec(head.Area, head.Name, stored.Definition)
-		if err != nil {
-			return nil, err
-		}
-
-		t, err := compileTexts(memory.NewScratch(context.Background()), spec) // the cache bounds its memory
-		return &definition{
-			spec: spec, texts: t, bytes: 1<<10 + 2*len(stored.Definition) + t.bytes,
-			zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: cmp.Or(err, outgoing.RequireSecrets(spec.Target)),
-		}, nil
-	})
-}
-
 // assignment is a run with everything that is needed to execute it.
 type assignment struct {
 	*definition
@@ -276,48 +256,6 @@ type assignment struct {
 
 	overridden bool     // the run has parameters that differ from the job's
 	lenient    leniency // set only for a sample run
-}
-
-// loadAssignment loads a run's definition, and merges the run's parameters over the job's. The result
-// stays valid after the view is released.
-func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) (*assignment, error) {
-	head, ok, err := table.ReadHead(v, k.Job)
-	if err != nil {
-		return nil, err
-	}
-	if !ok {
-		return nil, errs.New(errs.NotFound, "the job of run %s was deleted", formatRunID(k, false /* isPart */))
-	}
-
-	// A version that is no longer stored has no owner, so it must not run from the cache.
-	version := run.Version
-	if version+table.MaxVersions <= head.Version {
-		version = head.Version
-	}
-	compiled, err := s.loadDefinition(v, k.Job, head, version)
-	if err != nil {
-		return nil, err
-	}
-
-	params := compiled.spec.Params
-	if overrides := decodeParams(run.Params); len(overrides) > 0 {
-		params = maps.Clone(params)
-		if params == nil {
-			params = map[string]string{}
-		}
-		maps.Copy(params, overrides)
-	}
-	copied := *run
-	copied.Version = version
-	copied.Params = nil // the bytes are valid only while the view is open
-	return &assignment{
-		definition: compiled, key: k, run: &copied,
-		overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: templateVars{
-			Job: head.Name, Area: head.Area, Run: formatRunID(k, run.Shards > 0),
-			Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(compiled.zone),
-			Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: compiled.spec.Labels,
-		},
-	}, nil
 }
 
 // rendered holds the rendered texts of a run.

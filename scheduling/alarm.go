@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -14,8 +15,11 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/alerts/engine"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 	"nekoq/services/notify"
+	"nekoq/services/replica"
+	"nekoq/services/seal"
 	"nekoq/services/state"
 )
 
@@ -25,27 +29,40 @@ const (
 	missingCheckInterval = time.Minute
 )
 
-// runAlerts runs the alert engine on the job alerts, for one term of leadership.
+// alerter sends the alerts of jobs, and checks their rules.
 //
 // An alarm is the rule of a job alert. Appliers store a notice when a run fails, is late or is skipped,
 // and when its job recovers. Only the lack of a successful run has to be found by evaluation.
-func (s *Service) runAlerts(ctx context.Context, _ uint64) {
-	s.alerts.Run(ctx, engine.Source{
-		Evaluate: s.evaluateAlarms, InitialDelay: missingCheckInterval, Interval: missingCheckInterval,
-		Pending: s.pendingNotices, PendingTopic: table.TopicWork,
+type alerter struct {
+	replica  replica.Replica
+	engine   *engine.Engine
+	silences Silences
+	keys     *seal.Keyring
+	clock    clock.Clock
+	log      *slog.Logger
+}
+
+// run evaluates alarms and delivers notices, for one term of leadership.
+func (al *alerter) run(ctx context.Context, _ uint64) {
+	al.engine.Run(ctx, engine.Source{
+		Evaluate:     al.evaluate,
+		InitialDelay: missingCheckInterval,
+		Interval:     missingCheckInterval,
+		Pending:      al.pendingNotices,
+		PendingTopic: table.TopicWork,
 	})
 }
 
-// evaluateAlarms is never idle, because no event announces a new alarm.
-func (s *Service) evaluateAlarms(ctx context.Context) (idle bool) {
-	s.reportMissingJobs(ctx)
-	s.remind(ctx)
+// evaluate is never idle, because no event announces a new alarm.
+func (al *alerter) evaluate(ctx context.Context) (idle bool) {
+	al.reportMissingJobs(ctx)
+	al.remind(ctx)
 	return false
 }
 
 // pendingNotices returns the oldest notices, each with a delivery for every alarm that it matches. Each
 // notice is its own queue, so notices are sent concurrently and may arrive out of order.
-func (s *Service) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.Batch, error) {
+func (al *alerter) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.Batch, error) {
 	free := maxNoticesInFlight - len(busy)
 	if free == 0 {
 		return nil, nil
@@ -66,23 +83,26 @@ func (s *Service) pendingNotices(v *state.View, busy map[uint64]bool) ([]engine.
 		return nil, err
 	}
 
-	isSilenced, err := s.silences(v, s.clock.Now())
+	isSilenced, err := al.silences(v, al.clock.Now())
 	if err != nil {
 		return nil, err
 	}
 
 	batches := make([]engine.Batch, len(notices))
 	for i, n := range notices {
-		if batches[i], err = s.noticeBatch(v, alarms, numbers[i], &n, isSilenced(n.Area, n.Name)); err != nil {
+		if batches[i], err = al.noticeBatch(v, alarms, numbers[i], &n, isSilenced(n.Area, n.Name)); err != nil {
 			return nil, err
 		}
 	}
 	return batches, nil
 }
 
-func (s *Service) noticeBatch(v *state.View, alarms []table.Alarm, number uint64, n *table.Notice, silenced bool) (engine.Batch, error) {
+func (al *alerter) noticeBatch(v *state.View, alarms []table.Alarm, number uint64, n *table.Notice, silenced bool) (engine.Batch, error) {
 	sent := &table.Sent{Numbers: []uint64{number}, Withheld: silenced}
-	batch := engine.Batch{Queue: number, Done: func(ctx context.Context) error { return s.submit(ctx, table.KindSent, sent) }}
+	batch := engine.Batch{
+		Queue: number,
+		Done:  func(ctx context.Context) error { return submit(ctx, al.replica, table.KindSent, sent) },
+	}
 
 	for i := range alarms {
 		a := &alarms[i]
@@ -98,7 +118,7 @@ func (s *Service) noticeBatch(v *state.View, alarms []table.Alarm, number uint64
 			return batch, err
 		}
 		if !withheld {
-			batch.Deliveries = append(batch.Deliveries, s.noticeDelivery(a, describeNotice(v, a, number, n)))
+			batch.Deliveries = append(batch.Deliveries, al.noticeDelivery(a, describeNotice(v, a, number, n)))
 		}
 	}
 	return batch, nil
@@ -121,16 +141,16 @@ func notificationOf(notice *api.Notice) notify.Notification {
 	}
 }
 
-func (s *Service) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Delivery {
+func (al *alerter) noticeDelivery(a *table.Alarm, notice *api.Notice) engine.Delivery {
 	return engine.Delivery{
 		Notification: notificationOf(notice),
-		Receiver:     func(context.Context) (*engine.Receiver, error) { return s.alarmReceiver(a), nil },
+		Receiver:     func(context.Context) (*engine.Receiver, error) { return al.receiverOf(a), nil },
 		OnFailure: func(f engine.Failure) (retry bool) {
 			// A forbidden delivery is not retried, because the other alarms of its notice wait behind it.
 			if f.Attempts < maxNoticeAttempts && !f.Permanent && !errs.Has(f.Err, errs.Forbidden) {
 				return true
 			}
-			s.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)
+			al.log.Error("jobs: failed to send an alert", "alarm", a.Name, "job", notice.Area+"/"+notice.Job, "notice", notice.Text, "error", f.Err)
 			return false
 		},
 	}
@@ -158,20 +178,25 @@ func describeNotice(v *state.View, a *table.Alarm, number uint64, n *table.Notic
 	return notice
 }
 
-func (s *Service) alarmReceiver(a *table.Alarm) *engine.Receiver {
+// checkOwner returns an error unless the owner of an alarm could set it now.
+func (al *alerter) checkOwner(a *table.Alarm) error {
+	return al.engine.CheckOwner(al.receiverOf(a))
+}
+
+func (al *alerter) receiverOf(a *table.Alarm) *engine.Receiver {
 	return &engine.Receiver{
 		Owner:   a.EffectiveOwner(),
 		Needs:   api.SetAlarm.Needs(&api.Alarm{Alarm: a.Name, Area: a.Area, Topic: a.Topic}),
-		Decrypt: func() (notify.Destination, error) { return s.alarmDestination(a) },
+		Decrypt: func() (notify.Destination, error) { return al.destinationOf(a) },
 	}
 }
 
-func (s *Service) alarmDestination(a *table.Alarm) (notify.Destination, error) {
+func (al *alerter) destinationOf(a *table.Alarm) (notify.Destination, error) {
 	if a.URL == "" {
 		return notify.Destination{Topic: a.Topic, Email: a.Email}, nil
 	}
-	url, urlErr := sealed.Open(s.keys, alarmURLPurpose(a.Name), a.URL)
-	secret, secretErr := s.keys.OpenText(alarmPurpose(a.Name), a.Secret)
+	url, urlErr := sealed.Open(al.keys, alarmURLPurpose(a.Name), a.URL)
+	secret, secretErr := al.keys.OpenText(alarmPurpose(a.Name), a.Secret)
 	if err := cmp.Or(urlErr, secretErr); err != nil {
 		return notify.Destination{}, err
 	}
@@ -179,9 +204,10 @@ func (s *Service) alarmDestination(a *table.Alarm) (notify.Destination, error) {
 	return notify.Destination{URL: url, Keys: keys}, err
 }
 
-func (s *Service) publishNotice(ctx context.Context, topic string, n notify.Notification) error {
-	if s.outside.Publish == nil {
+// publishNotice sends the notification of an alarm whose destination is a topic.
+func (o Outside) publishNotice(ctx context.Context, topic string, n notify.Notification) error {
+	if o.Publish == nil {
 		return errs.New(errs.ServiceOff, "messaging is disabled on this node (services.mq)")
 	}
-	return s.outside.Publish(ctx, &Message{Topic: topic, Key: n.RoutingKey, ID: n.ID, Content: n.Body})
+	return o.Publish(ctx, &Message{Topic: topic, Key: n.RoutingKey, ID: n.ID, Content: n.Body})
 }

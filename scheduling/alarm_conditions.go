@@ -7,6 +7,7 @@ import (
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -36,19 +37,19 @@ func matchesNotice(a *table.Alarm, n *table.Notice) bool {
 }
 
 // reportMissingJobs queues a notice for each job that has not succeeded for too long.
-func (s *Service) reportMissingJobs(ctx context.Context) {
+func (al *alerter) reportMissingJobs(ctx context.Context) {
 	var missing table.Missing
-	now := millis(s.clock.Now())
-	err := s.withView(ctx, func(v *state.View) (err error) {
+	now := millis(al.clock.Now())
+	err := replica.WithView(ctx, al.replica, replica.Stale, func(v *state.View) (err error) {
 		missing.Jobs, err = findMissingJobs(v, now)
 		return err
 	})
 
 	if err == nil && len(missing.Jobs) > 0 {
-		err = s.submit(ctx, table.KindMissing, &missing)
+		err = submit(ctx, al.replica, table.KindMissing, &missing)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("jobs: failed to check for jobs without a recent success; will retry", "error", err)
+		al.log.Warn("jobs: failed to check for jobs without a recent success; will retry", "error", err)
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 // troubleCodes has the codes of alert conditions in the API, in the order of their stored bits.
 var troubleCodes = []string{"failed", "late", "skipped", "missing"}
 
-func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
+func (al *alerter) alarmToAPI(a *table.Alarm) *api.Alarm {
 	out := &api.Alarm{
 		Alarm:    a.Name,
 		Area:     a.Area,
@@ -32,8 +32,9 @@ func (s *Service) alarmToAPI(a *table.Alarm) *api.Alarm {
 		Email:    a.Email,
 		Repeat:   durationOf(a.Repeat),
 		Changed:  stampToAPI(&a.Stamp),
+		Owner:    a.EffectiveOwner().User,
+		Blocked:  owner.Reason(al.checkOwner(a)),
 	}
-	out.Owner, out.Blocked = a.EffectiveOwner().User, owner.Reason(s.alerts.CheckOwner(s.alarmReceiver(a)))
 
 	for name, value := range a.Labels {
 		out.Labels = append(out.Labels, name+"="+value)
@@ -55,7 +56,7 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	if err := api.CheckName("alarm", req.Alarm); err != nil {
 		return nil, err
 	}
-	if err := s.checkAlarmDestination(req); err != nil {
+	if err := s.alerts.checkDestination(req); err != nil {
 		return nil, err
 	}
 	if req.Failures < 0 || req.Failures > 1000 {
@@ -90,7 +91,7 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 		}
 		a.On |= 1 << i
 	}
-	if err := s.encryptAlarm(ctx, &a); err != nil {
+	if err := s.alerts.encryptAlarm(ctx, &a); err != nil {
 		return nil, err
 	}
 
@@ -99,26 +100,29 @@ func (s *Service) SetAlarm(ctx context.Context, req *api.Alarm) (*api.Alarm, err
 	}
 	to := replica.Conditional(s.replica, req.New, req.IfRevision, state.RowByName(table.Alarms, "job alert", req.Alarm))
 	stored, _, err := replica.SubmitFor[table.Alarm](ctx, to, table.KindSetAlarm, &a)
-	return s.alarmToAPI(&stored), err
+	return s.alerts.alarmToAPI(&stored), err
 }
 
-func (s *Service) checkAlarmDestination(req *api.Alarm) error {
-	err := notify.Destination{URL: req.URL, Topic: req.Topic, Email: req.Email}.Check()
-	switch {
-	case err != nil:
-	case req.Email == "":
-		_, err = signingKeys(req.Secret)
-	case req.Secret != "":
-		err = errs.New(errs.InvalidArgument, "secret: email does not use this option; remove it").With(errs.Detail{Field: "secret"})
-	default:
-		_, err = s.alerts.Sender.Email.Recipients("email", req.Email)
+func (al *alerter) checkDestination(req *api.Alarm) error {
+	destination := notify.Destination{URL: req.URL, Topic: req.Topic, Email: req.Email}
+	if err := destination.Check(); err != nil {
+		return err
 	}
+	if req.Email == "" {
+		_, err := signingKeys(req.Secret)
+		return err
+	}
+
+	if req.Secret != "" {
+		return errs.New(errs.InvalidArgument, "secret: email does not use this option; remove it").With(errs.Detail{Field: "secret"})
+	}
+	_, err := al.engine.Sender.Email.Recipients("email", req.Email)
 	return err
 }
 
 // encryptAlarm encrypts an alarm's URL and signing secret, and replaces placeholders with the stored secrets.
-func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
-	view, err := s.view(ctx, false /* stale */)
+func (al *alerter) encryptAlarm(ctx context.Context, a *table.Alarm) error {
+	view, _, err := al.replica.View(ctx, replica.Linearizable)
 	if err != nil {
 		return err
 	}
@@ -128,14 +132,14 @@ func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 		return err
 	}
 
-	old.URL, _ = sealed.Open(s.keys, alarmURLPurpose(a.Name), old.URL) // a URL whose key is lost can still be replaced
+	old.URL, _ = sealed.Open(al.keys, alarmURLPurpose(a.Name), old.URL) // a URL whose key is lost can still be replaced
 	if a.Secret == hidden && (old.Secret == "" || a.URL != outgoing.RedactURL(old.URL)) {
 		return outgoing.ErrSecretNeeded("secret", "url")
 	}
 	if a.URL, err = outgoing.RestoreURL("url", a.URL, old.URL); err != nil {
 		return err
 	}
-	sealer := sealed.Sealer{Keys: s.keys, ClusterVersion: view.ClusterVersion()}
+	sealer := sealed.Sealer{Keys: al.keys, ClusterVersion: view.ClusterVersion()}
 	if a.URL, err = sealer.URL(alarmURLPurpose(a.Name), a.URL, ""); err != nil {
 		return err
 	}
@@ -144,14 +148,14 @@ func (s *Service) encryptAlarm(ctx context.Context, a *table.Alarm) error {
 		a.Secret = old.Secret
 		return nil
 	}
-	a.Secret, err = s.keys.SealText(alarmPurpose(a.Name), a.Secret, "")
+	a.Secret, err = al.keys.SealText(alarmPurpose(a.Name), a.Secret, "")
 	return err
 }
 
 // ListAlarms returns all alarms.
 func (s *Service) ListAlarms(ctx context.Context, _ *operation.Empty) (*api.AlarmList, error) {
 	list := &api.AlarmList{Alarms: []api.Alarm{}}
-	return list, listNamed(ctx, s, table.Alarms, func(a *table.Alarm) { list.Alarms = append(list.Alarms, *s.alarmToAPI(a)) })
+	return list, listNamed(ctx, s, table.Alarms, func(a *table.Alarm) { list.Alarms = append(list.Alarms, *s.alerts.alarmToAPI(a)) })
 }
 
 // DeleteAlarm deletes an alarm.

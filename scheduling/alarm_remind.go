@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"nekoq/scheduling/internal/table"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -26,24 +27,24 @@ func isWithheld(v *state.View, a *table.Alarm, n *table.Notice, silenced bool) (
 }
 
 // remind queues a notice for each open alert whose silence has ended or whose reminder is due.
-func (s *Service) remind(ctx context.Context) {
+func (al *alerter) remind(ctx context.Context) {
 	var remind table.Remind
-	err := s.withView(ctx, func(v *state.View) (err error) {
-		remind, err = s.findReminders(v, s.clock.Now())
+	err := replica.WithView(ctx, al.replica, replica.Stale, func(v *state.View) (err error) {
+		remind, err = al.findReminders(v, al.clock.Now())
 		return err
 	})
 
 	if err == nil && len(remind.Due)+len(remind.Obsolete) > 0 {
-		err = s.submit(ctx, table.KindRemind, &remind)
+		err = submit(ctx, al.replica, table.KindRemind, &remind)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("jobs: failed to queue reminders; will retry", "error", err)
+		al.log.Warn("jobs: failed to queue reminders; will retry", "error", err)
 	}
 }
 
 // findReminders returns as many due and obsolete alerts as fit into one command. Paused jobs get no reminders.
-func (s *Service) findReminders(v *state.View, now time.Time) (remind table.Remind, err error) {
-	isSilenced, err := s.silences(v, now)
+func (al *alerter) findReminders(v *state.View, now time.Time) (remind table.Remind, err error) {
+	isSilenced, err := al.silences(v, now)
 	if err != nil {
 		return remind, err
 	}

@@ -41,7 +41,7 @@ func (s *Service) checkEmail(e *api.Email, clusterVersion uint32) error {
 	if len(problems) > 0 {
 		return problems[0]
 	}
-	_, err := s.alerts.Sender.Email.Recipients("email.to", e.To)
+	_, err := s.engine.Sender.Email.Recipients("email.to", e.To)
 	return err
 }
 
@@ -54,7 +54,7 @@ type mailer struct {
 // runMailer sends email for one term of leadership.
 func (s *Service) runMailer(ctx context.Context, _ uint64) {
 	m := &mailer{Service: s, logReads: semaphore.NewWeighted(maxEmailLogReads)}
-	s.alerts.Run(replica.AsNode(ctx, "jobs"), engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails})
+	s.engine.Run(replica.AsNode(ctx, "jobs"), engine.Source{Pending: m.pending, PendingTopic: table.TopicEmails})
 }
 
 func (m *mailer) pending(v *state.View, busy map[uint64]bool) (batches []engine.Batch, err error) {
@@ -71,7 +71,7 @@ func (m *mailer) pending(v *state.View, busy map[uint64]bool) (batches []engine.
 		batches = append(batches, engine.Batch{
 			Queue:      uint64(job),
 			Deliveries: []engine.Delivery{{Receiver: e.readReceiver, Compose: e.compose, OnFailure: e.onFailure}},
-			Done:       func(ctx context.Context) error { return m.submit(ctx, table.KindEmailed, &row.Key) },
+			Done:       func(ctx context.Context) error { return submit(ctx, m.replica, table.KindEmailed, &row.Key) },
 		})
 	}
 	return batches, nil

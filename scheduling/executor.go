@@ -89,7 +89,7 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		TTL:    uint64(cfg.NodeLease.Milliseconds()),
 	}
 	requestedAt := s.clock.Now()
-	joined, err := propose[table.Joined](ctx, s, table.KindJoin, &join)
+	joined, err := propose[table.Joined](ctx, s.replica, table.KindJoin, &join)
 	if err != nil {
 		return err
 	}

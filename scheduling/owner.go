@@ -96,7 +96,7 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 	}
 
 	alarmsErr := table.EachNamed(v, table.Alarms, func(a *table.Alarm) {
-		if err := s.alerts.CheckOwner(s.alarmReceiver(a)); err != nil {
+		if err := s.alerts.checkOwner(a); err != nil {
 			alarm := api.DeleteAlarm.Needs(&api.AlarmRequest{Alarm: a.Name})[0].Resource
 			notices = append(notices, owner.Notice("job alert "+a.Name, "/portal/jobs/rules", err).About(alarm))
 		}

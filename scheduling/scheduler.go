@@ -132,18 +132,18 @@ func (sc *scheduler) warnRetry(ctx context.Context, msg string, err error) {
 }
 
 // propose submits a command on the node's own behalf, and returns its decoded result.
-func propose[A any, P record.Pointer[A]](ctx context.Context, s *Service, kind command.Kind, payload record.Fields) (A, error) {
+func propose[A any, P record.Pointer[A]](ctx context.Context, to replica.Proposer, kind command.Kind, payload record.Fields) (A, error) {
 	ctx, stop := context.WithTimeout(replica.AsNode(ctx, "jobs"), 10*time.Second)
 	defer stop()
-	result, _, err := replica.SubmitFor[A, P](ctx, s.replica, kind, payload)
+	result, _, err := replica.SubmitFor[A, P](ctx, to, kind, payload)
 	return result, err
 }
 
 // submit is propose for a command without a result.
-func (s *Service) submit(ctx context.Context, kind command.Kind, payload record.Fields) error {
+func submit(ctx context.Context, to replica.Proposer, kind command.Kind, payload record.Fields) error {
 	ctx, stop := context.WithTimeout(replica.AsNode(ctx, "jobs"), 10*time.Second)
 	defer stop()
-	_, err := replica.Submit(ctx, s.replica, kind, record.Encode(payload))
+	_, err := replica.Submit(ctx, to, kind, record.Encode(payload))
 	return err
 }
 
@@ -182,7 +182,7 @@ func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
 
 	var unapplied table.Indexes
 	if err == nil {
-		unapplied, err = propose[table.Indexes](ctx, sc.Service, table.KindFire, &payload)
+		unapplied, err = propose[table.Indexes](ctx, sc.replica, table.KindFire, &payload)
 	}
 	if err != nil { // the command may have been applied, so reload the agenda
 		sc.agendaStale = true
@@ -263,7 +263,7 @@ func (sc *scheduler) reapHolders(ctx context.Context) (more bool) {
 	})
 
 	for _, holder := range gone {
-		if err = sc.submit(ctx, table.KindLose, &table.Lose{Holder: holder.ID}); err != nil {
+		if err = submit(ctx, sc.replica, table.KindLose, &table.Lose{Holder: holder.ID}); err != nil {
 			break
 		}
 	}
@@ -326,13 +326,13 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 	})
 
 	if err == nil && len(orphans.Items) > 0 {
-		err = sc.submit(ctx, table.KindCancel, &orphans)
+		err = submit(ctx, sc.replica, table.KindCancel, &orphans)
 	}
 	if err == nil && len(payload.Items) == 0 {
 		return false
 	}
 	if err == nil {
-		err = sc.submit(ctx, table.KindGive, &payload)
+		err = submit(ctx, sc.replica, table.KindGive, &payload)
 	}
 	if err != nil {
 		sc.waiting = true
@@ -418,7 +418,7 @@ func (sc *scheduler) enforceTimeouts(ctx context.Context) {
 	})
 
 	if err == nil && len(payload.Items) > 0 {
-		err = sc.submit(ctx, table.KindCancel, &payload)
+		err = submit(ctx, sc.replica, table.KindCancel, &payload)
 	}
 	if err != nil && !errs.Has(err, errs.Canceled) {
 		sc.warnRetry(ctx, "failed to check unfinished runs", err)

@@ -120,9 +120,10 @@ type Service struct {
 	log       *slog.Logger
 	cfg       atomic.Pointer[Config]
 	logs      *runlog.Store
-	alerts    engine.Engine
+	engine    *engine.Engine // delivers alerts and the email of runs
 	silences  Silences
 
+	alerts      *alerter
 	schedules   cache[versionKey, *schedule.Schedule]
 	definitions cache[versionKey, *definition]
 	largeRuns   *semaphore.Weighted // bytes; see largeRunBytes
@@ -149,27 +150,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(problems...)
 	}
 
-	s := &Service{
-		replica: d.Replica, events: d.Events, leases: d.Leases, nodes: d.Nodes, members: d.Members,
-		outside: d.Outside, hasArea: d.AreaExists, owners: d.Owners, silences: d.Silences,
-		auth:  cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{}),
-		keys:  cmp.Or(d.Keys, seal.NewKeyring()),
-		clock: cmp.Or(d.Clock, clock.System()),
-		log:   cmp.Or(d.Logger, slog.New(slog.DiscardHandler)),
-	}
-	s.transport, s.singleUse = newTransport(d.Outgoing, 1000), newTransport(d.Outgoing, -1)
-	s.cfg.Store(&cfg)
-	s.largeRuns = semaphore.NewWeighted(largeRunBytes)
-	s.schedules.maxWeight, s.schedules.weight = 20_000, func(*schedule.Schedule) int { return 1 }
-	s.definitions.maxWeight, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
-	if s.silences == nil {
-		s.silences = noSilences
-	}
-	s.alerts = engine.Engine{
-		Replica: s.replica, Events: s.events, Owners: s.owners, Clock: s.clock,
-		Sender: notify.Sender{Transport: s.transport, Publish: s.publishNotice, Email: d.Email, Clock: s.clock},
-	}
-
+	s := newService(d, cfg)
 	var err error
 	s.logs, err = runlog.Open(filepath.Join(d.Folder, "jobs"), runlog.Config{
 		MaxBytes:      cfg.LogBytes,
@@ -181,16 +162,64 @@ func New(d Deps, cfg Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	s.draining, s.startDrain = context.WithCancel(s.stopped)
 	s.initMetrics(d.Metrics)
 	s.batcher.init(s)
 	s.Rest(d.Paused)
+
 	s.replica.OnLeader("jobs", s.runScheduler)
-	s.replica.OnLeader("job alerts", s.runAlerts)
+	s.replica.OnLeader("job alerts", s.alerts.run)
 	s.replica.OnLeader("job email", s.runMailer)
 	s.serving.Go(func() { s.serveNode(replica.AsNode(s.stopped, "jobs")) })
 	return s, nil
+}
+
+// newService connects the parts of a Service that need neither files nor goroutines.
+func newService(d Deps, cfg Config) *Service {
+	s := &Service{
+		replica:   d.Replica,
+		events:    d.Events,
+		leases:    d.Leases,
+		nodes:     d.Nodes,
+		members:   d.Members,
+		outside:   d.Outside,
+		hasArea:   d.AreaExists,
+		owners:    d.Owners,
+		silences:  d.Silences,
+		auth:      cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{}),
+		keys:      cmp.Or(d.Keys, seal.NewKeyring()),
+		clock:     cmp.Or(d.Clock, clock.System()),
+		log:       cmp.Or(d.Logger, slog.New(slog.DiscardHandler)),
+		transport: newTransport(d.Outgoing, 1000),
+		singleUse: newTransport(d.Outgoing, -1),
+	}
+	s.cfg.Store(&cfg)
+	s.largeRuns = semaphore.NewWeighted(largeRunBytes)
+	s.schedules.maxWeight = 20_000
+	s.schedules.weight = func(*schedule.Schedule) int { return 1 }
+	s.definitions.maxWeight, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
+	if s.silences == nil {
+		s.silences = noSilences
+	}
+
+	s.engine = &engine.Engine{
+		Replica: s.replica,
+		Events:  s.events,
+		Owners:  s.owners,
+		Clock:   s.clock,
+		Sender:  notify.Sender{Transport: s.transport, Publish: s.outside.publishNotice, Email: d.Email, Clock: s.clock},
+	}
+	s.alerts = &alerter{
+		replica:  s.replica,
+		engine:   s.engine,
+		silences: s.silences,
+		keys:     s.keys,
+		clock:    s.clock,
+		log:      s.log,
+	}
+	return s
 }
 
 // SetConfig replaces the settings at run time. Only fields tagged "live" may differ from the current ones.

@@ -194,7 +194,7 @@ func (s *Service) retire(ctx context.Context, id uint64) error {
 	if err != nil || !serves {
 		return err
 	}
-	return s.submit(ctx, table.KindRetire, &table.Retire{Holder: id})
+	return submit(ctx, s.replica, table.KindRetire, &table.Retire{Holder: id})
 }
 
 // processReport records the logs, progress and results in a poll. Logs are written first, so that they

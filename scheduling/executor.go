@@ -249,7 +249,7 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		}
 		return
 	}
-	a, err := ex.loadAssignment(v, k, run)
+	a, err := ex.renderer.loadAssignment(v, k, run)
 	if err == nil {
 		err = ex.checkRunOwner(v, a)
 	}
@@ -280,7 +280,7 @@ func (ex *executor) execute(ctx context.Context, a *assignment, timeout time.Dur
 	timeoutCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 
-	texts, release, err := ex.renderRun(timeoutCtx, a)
+	texts, release, err := ex.renderer.renderRun(timeoutCtx, a)
 	defer release()
 
 	switch {

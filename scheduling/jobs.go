@@ -344,7 +344,7 @@ func (s *Service) Rollback(ctx context.Context, req *api.RollbackRequest) (*api.
 				With(errs.Detail{Field: "version"})
 		}
 		if err == nil {
-			spec, err = s.decryptSpec(area, req.Job, stored.Definition)
+			spec, err = decryptSpec(s.keys, area, req.Job, stored.Definition)
 		}
 		return err
 	})

@@ -153,7 +153,7 @@ func TestLegacyTemplatesKeepWorking(t *testing.T) {
 	view := b.m.View()
 	defer view.Release()
 	render := func(params map[string]string) [2]string {
-		a, err := b.s.loadAssignment(view, table.RunKey{Job: 1, Run: 1}, &table.Run{Version: 1, Params: encodeParams(params)})
+		a, err := b.s.renderer.loadAssignment(view, table.RunKey{Job: 1, Run: 1}, &table.Run{Version: 1, Params: encodeParams(params)})
 		require.NoError(t, err)
 		texts, err := a.renderAll(runBudget())
 		require.NoError(t, err)

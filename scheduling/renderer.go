@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
 
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/outgoing"
+	"nekoq/services/replica"
+	"nekoq/services/seal"
 	"nekoq/services/state"
 )
 
@@ -20,31 +25,63 @@ const (
 	renderBytes = maxWorkBytes + 2*maxOutputBytes
 	// smallDefinitionBytes is the largest definition that a run keeps in memory while it waits.
 	smallDefinitionBytes = 32 << 10
+	// definitionCacheBytes limits the compiled definitions that a node keeps.
+	definitionCacheBytes = 24 << 20
 )
 
+// renderer turns stored runs into the texts that their targets receive. It caches compiled definitions, and
+// bounds the memory of all runs that this node renders.
+type renderer struct {
+	replica replica.Viewer
+	keys    *seal.Keyring
+
+	definitions cache[versionKey, *definition]
+	largeRuns   *semaphore.Weighted // bytes; see largeRunBytes
+	largeInputs sync.Mutex          // see renderForWorker
+}
+
+func newRenderer(viewer replica.Viewer, keys *seal.Keyring) *renderer {
+	return &renderer{
+		replica: viewer,
+		keys:    keys,
+		definitions: cache[versionKey, *definition]{
+			maxWeight: definitionCacheBytes,
+			weight:    func(d *definition) int { return d.bytes },
+		},
+		largeRuns: semaphore.NewWeighted(largeRunBytes),
+	}
+}
+
 // loadDefinition returns a version of a job from the cache, and compiles it on a miss.
-func (s *Service) loadDefinition(v *state.View, job uint32, head *table.Head, version uint64) (*definition, error) {
-	return s.definitions.get(versionKey{job, version}, func() (*definition, error) {
+func (r *renderer) loadDefinition(v *state.View, job uint32, head *table.Head, version uint64) (*definition, error) {
+	return r.definitions.get(versionKey{job, version}, func() (*definition, error) {
 		stored, _, err := table.ReadVersion(v, job, version)
 		if err != nil {
 			return nil, err
 		}
-		spec, err := s.decryptSpec(head.Area, head.Name, stored.Definition)
+		spec, err := decryptSpec(r.keys, head.Area, head.Name, stored.Definition)
 		if err != nil {
 			return nil, err
 		}
 
-		t, err := compileTexts(memory.NewScratch(context.Background()), spec) // the cache bounds its memory
+		t, invalid := compileTexts(memory.NewScratch(context.Background()), spec) // the cache bounds its memory
+		if invalid == nil {
+			invalid = outgoing.RequireSecrets(spec.Target)
+		}
 		return &definition{
-			spec: spec, texts: t, bytes: 1<<10 + 2*len(stored.Definition) + t.bytes,
-			zone: zoneOf(spec.Schedule), legacy: isLegacy(stored.Definition), invalid: cmp.Or(err, outgoing.RequireSecrets(spec.Target)),
+			spec:    spec,
+			texts:   t,
+			bytes:   1<<10 + 2*len(stored.Definition) + t.bytes,
+			zone:    zoneOf(spec.Schedule),
+			legacy:  isLegacy(stored.Definition),
+			invalid: invalid,
 		}, nil
 	})
 }
 
 // loadAssignment loads a run's definition, and merges the run's parameters over the job's. The result
 // stays valid after the view is released.
-func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) (*assignment, error) {
+func (r *renderer) loadAssignment(v *state.View, k table.RunKey, run *table.Run) (*assignment, error) {
 	head, ok, err := table.ReadHead(v, k.Job)
 	if err != nil {
 		return nil, err
@@ -58,7 +95,7 @@ func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) 
 	if version+table.MaxVersions <= head.Version {
 		version = head.Version
 	}
-	compiled, err := s.loadDefinition(v, k.Job, head, version)
+	compiled, err := r.loadDefinition(v, k.Job, head, version)
 	if err != nil {
 		return nil, err
 	}
@@ -71,21 +108,31 @@ func (s *Service) loadAssignment(v *state.View, k table.RunKey, run *table.Run) 
 		}
 		maps.Copy(params, overrides)
 	}
+
 	copied := *run
 	copied.Version = version
 	copied.Params = nil // the bytes are valid only while the view is open
 	return &assignment{
-		definition: compiled, key: k, run: &copied,
-		overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params), vars: templateVars{
-			Job: head.Name, Area: head.Area, Run: formatRunID(k, run.Shards > 0),
-			Attempt: max(run.Attempt, 1), Due: timeOf(run.Due).In(compiled.zone),
-			Shard: int(k.Part), Shards: int(cmp.Or(run.Shards, 1)), Params: params, Labels: compiled.spec.Labels,
+		definition: compiled,
+		key:        k,
+		run:        &copied,
+		overridden: len(run.Params) > 0 && !maps.Equal(params, compiled.spec.Params),
+		vars: templateVars{
+			Job:     head.Name,
+			Area:    head.Area,
+			Run:     formatRunID(k, run.Shards > 0),
+			Attempt: max(run.Attempt, 1),
+			Due:     timeOf(run.Due).In(compiled.zone),
+			Shard:   int(k.Part),
+			Shards:  int(cmp.Or(run.Shards, 1)),
+			Params:  params,
+			Labels:  compiled.spec.Labels,
 		},
 	}, nil
 }
 
 // renderRun renders the texts of a run. The caller calls release when it no longer needs them.
-func (s *Service) renderRun(ctx context.Context, a *assignment) (texts *rendered, release func(), err error) {
+func (r *renderer) renderRun(ctx context.Context, a *assignment) (texts *rendered, release func(), err error) {
 	if a.definition != nil {
 		small := smallBudget()
 		texts, err := a.renderAll(small)
@@ -94,30 +141,31 @@ func (s *Service) renderRun(ctx context.Context, a *assignment) (texts *rendered
 		}
 	}
 
-	if err := s.largeRuns.Acquire(ctx, renderBytes); err != nil {
+	if err := r.largeRuns.Acquire(ctx, renderBytes); err != nil {
 		return nil, func() {}, err
 	}
-	b, size := runBudget(), 0
-	if err = s.reloadDefinition(ctx, a); err == nil {
+	b := runBudget()
+	size := 0
+	if err = r.reloadDefinition(ctx, a); err == nil {
 		texts, err = a.renderAll(b)
 		size = min(a.bytes+2*b.output, renderBytes) // a request has a copy of the texts
 	}
 
-	s.largeRuns.Release(int64(renderBytes - size))
-	return texts, func() { s.largeRuns.Release(int64(size)) }, err
+	r.largeRuns.Release(int64(renderBytes - size))
+	return texts, func() { r.largeRuns.Release(int64(size)) }, err
 }
 
 // renderForWorker renders a run for a worker, and returns the budget that it used. Any number of workers
 // may poll at once, and a run must not fail for lack of memory, so large runs are rendered one at a time.
-func (s *Service) renderForWorker(a *assignment) (*rendered, *budget, error) {
+func (r *renderer) renderForWorker(a *assignment) (*rendered, *budget, error) {
 	b := smallBudget()
 	texts, err := a.renderAll(b)
 	if b.exceeded == nil {
 		return texts, b, err
 	}
 
-	s.largeInputs.Lock()
-	defer s.largeInputs.Unlock()
+	r.largeInputs.Lock()
+	defer r.largeInputs.Unlock()
 	b = runBudget()
 	texts, err = a.renderAll(b)
 	return texts, b, err
@@ -152,12 +200,12 @@ func (a *assignment) dropLargeDefinition() {
 	}
 }
 
-func (s *Service) reloadDefinition(ctx context.Context, a *assignment) error {
+func (r *renderer) reloadDefinition(ctx context.Context, a *assignment) error {
 	if a.definition != nil {
 		return nil
 	}
-	return s.withView(ctx, func(v *state.View) (err error) {
-		a.definition, err = s.loadDefinition(v, a.key.Job, &table.Head{Area: a.vars.Area, Name: a.vars.Job}, a.run.Version)
+	return replica.WithView(ctx, r.replica, replica.Stale, func(v *state.View) (err error) {
+		a.definition, err = r.loadDefinition(v, a.key.Job, &table.Head{Area: a.vars.Area, Name: a.vars.Job}, a.run.Version)
 		return err
 	})
 }

@@ -216,7 +216,7 @@ func (s *Service) checkRunParams(ctx context.Context, start *table.Start, params
 		return err
 	}
 	if hasSecrets(spec) && !s.isSecretAdmin(ctx, head.Area) {
-		if spec, err = s.decryptSpec(head.Area, head.Name, stored.Definition); err != nil { // secret environment variables are templates too
+		if spec, err = decryptSpec(s.keys, head.Area, head.Name, stored.Definition); err != nil { // secret environment variables are templates too
 			return err
 		}
 		if param := paramChangingDestination(spec, params); param != "" {
@@ -230,7 +230,7 @@ func (s *Service) checkRunParams(ctx context.Context, start *table.Start, params
 		return err // an earlier step may give the job other parameters
 	}
 
-	d, err := s.loadDefinition(view, job, head, head.Version)
+	d, err := s.renderer.loadDefinition(view, job, head, head.Version)
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func (sc *scheduler) parseAhead(ctx context.Context, now uint64) (more bool) {
 		for _, job := range jobs {
 			if head, ok, _ := table.ReadHead(v, job); ok {
 				sc.schedulesOf(v, job, head)(head.Version)
-				_, _ = sc.loadDefinition(v, job, head, head.Version)
+				_, _ = sc.renderer.loadDefinition(v, job, head, head.Version)
 			}
 		}
 		return nil
@@ -232,7 +232,7 @@ func (sc *scheduler) hashKey(v *state.View, job uint32, head *table.Head, number
 	if head.Rules.HashKey == "" {
 		return head.Area + "/" + head.Name, nil
 	}
-	a, err := sc.loadAssignment(v, table.RunKey{Job: job, Run: number}, run)
+	a, err := sc.renderer.loadAssignment(v, table.RunKey{Job: job, Run: number}, run)
 	if err != nil {
 		return "", err
 	}

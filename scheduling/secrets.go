@@ -16,6 +16,7 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/outgoing"
 	"nekoq/services/record"
+	"nekoq/services/seal"
 	"nekoq/services/state"
 )
 
@@ -240,15 +241,15 @@ func firstHidden(spec *api.JobSpec) string {
 }
 
 // decryptSpec decodes a stored definition and decrypts its secrets.
-func (s *Service) decryptSpec(area, job string, definition []byte) (*api.JobSpec, error) {
+func decryptSpec(keys *seal.Keyring, area, job string, definition []byte) (*api.JobSpec, error) {
 	spec, err := decodeSpec(definition)
 	if err != nil {
 		return nil, err
 	}
-	spec, err = mapSecrets(spec, func(name, text string) (string, error) { return s.keys.OpenText(secretPurpose(area, job, name), text) })
+	spec, err = mapSecrets(spec, func(name, text string) (string, error) { return keys.OpenText(secretPurpose(area, job, name), text) })
 	if err == nil {
 		spec, err = mapSealed(spec, func(name, text string) (string, error) {
-			return sealed.Open(s.keys, secretPurpose(area, job, name), text)
+			return sealed.Open(keys, secretPurpose(area, job, name), text)
 		})
 	}
 	if err != nil {

@@ -25,7 +25,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sync/semaphore"
 
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/runlog"
@@ -123,17 +122,15 @@ type Service struct {
 	engine    *engine.Engine // delivers alerts and the email of runs
 	silences  Silences
 
-	alerts      *alerter
-	schedules   cache[versionKey, *schedule.Schedule]
-	definitions cache[versionKey, *definition]
-	largeRuns   *semaphore.Weighted // bytes; see largeRunBytes
-	largeInputs sync.Mutex          // see renderForWorker
-	batcher     resultBatcher
-	renewals    leaseRenewals
-	deliveries  deliveryCounter
-	overview    overviewCache
-	blocked     blockedCache
-	metrics     metrics
+	alerts     *alerter
+	schedules  cache[versionKey, *schedule.Schedule]
+	renderer   *renderer
+	batcher    resultBatcher
+	renewals   leaseRenewals
+	deliveries deliveryCounter
+	overview   overviewCache
+	blocked    blockedCache
+	metrics    metrics
 
 	maintenance maintenanceState
 	draining    context.Context // done once this node accepts no new runs
@@ -196,10 +193,8 @@ func newService(d Deps, cfg Config) *Service {
 		singleUse: newTransport(d.Outgoing, -1),
 	}
 	s.cfg.Store(&cfg)
-	s.largeRuns = semaphore.NewWeighted(largeRunBytes)
 	s.schedules.maxWeight = 20_000
 	s.schedules.weight = func(*schedule.Schedule) int { return 1 }
-	s.definitions.maxWeight, s.definitions.weight = 24<<20, func(d *definition) int { return d.bytes }
 	if s.silences == nil {
 		s.silences = noSilences
 	}
@@ -219,6 +214,7 @@ func newService(d Deps, cfg Config) *Service {
 		clock:    s.clock,
 		log:      s.log,
 	}
+	s.renderer = newRenderer(s.replica, s.keys)
 	return s
 }
 

@@ -79,7 +79,7 @@ func TestStoredJobOverTheLimits(t *testing.T) {
 	_, err = (&scheduler{Service: b.s}).hashKey(view, 1, &table.Head{Rules: rules}, 1, run)
 	require.NoError(t, err)
 
-	a, err := b.s.loadAssignment(view, table.RunKey{Job: 1, Run: 1}, run)
+	a, err := b.s.renderer.loadAssignment(view, table.RunKey{Job: 1, Run: 1}, run)
 	require.NoError(t, err)
 	_, err = a.renderAll(runBudget())
 	require.ErrorContains(t, err, "10000 commands in total")

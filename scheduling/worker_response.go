@@ -27,12 +27,12 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 		resp.deferred = append(resp.deferred, k)
 		return nil
 	}
-	a, err := s.loadAssignment(v, k, run)
+	a, err := s.renderer.loadAssignment(v, k, run)
 	if err != nil {
 		return err
 	}
 
-	texts, b, err := s.renderForWorker(a)
+	texts, b, err := s.renderer.renderForWorker(a)
 	resp.bytes += b.output + b.work
 	if err == nil {
 		err = s.checkRunOwner(v, a)

@@ -45,6 +45,7 @@ func newBench(t require.TestingT, dir string, begin time.Time) *bench {
 	require.NoError(t, err)
 	s := &Service{log: slog.New(slog.DiscardHandler), clock: clock.System()}
 	s.schedules.maxWeight, s.schedules.weight = 10, func(*schedule.Schedule) int { return 1 }
+	s.workerAccess = &workerAccess{}
 	s.renderer = newRenderer(nil, nil)
 	return &bench{s: s, m: m, now: millis(begin)}
 }

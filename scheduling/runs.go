@@ -390,7 +390,7 @@ func (s *Service) authorizeComplete(ctx context.Context, id string, end *table.A
 	if err != nil || !ok {
 		return cmp.Or(err, notFound("run", id))
 	}
-	holder, err := s.findHolder(ctx, end)
+	holder, err := s.workerAccess.findHolder(ctx, end)
 	if err != nil {
 		return err
 	}
@@ -406,7 +406,7 @@ func (s *Service) authorizeComplete(ctx context.Context, id string, end *table.A
 	if err := auth.AskAny(ctx, s.auth, demands); err != nil || holder == nil {
 		return err
 	}
-	return s.requireOwner(ctx, holder)
+	return s.workerAccess.requireOwner(ctx, holder)
 }
 
 // runFilter selects runs by state and due time.

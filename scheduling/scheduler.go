@@ -155,7 +155,7 @@ func (sc *scheduler) fireDueJobs(ctx context.Context, now uint64) (more bool) {
 	}
 	payload := table.Fire{Now: now}
 	err := sc.withView(ctx, func(v *state.View) error {
-		route := newRouter(v, sc.mayWork)
+		route := newRouter(v, sc.workerAccess.mayWork)
 		runs := 0
 		for i, job := range jobs {
 			if runs >= table.MaxFire {
@@ -287,7 +287,7 @@ func (sc *scheduler) dispatchWaiting(ctx context.Context, now uint64) (more bool
 
 	sc.waiting = false
 	err := sc.withView(ctx, func(v *state.View) (err error) {
-		route := newRouter(v, sc.mayWork)
+		route := newRouter(v, sc.workerAccess.mayWork)
 
 		table.EachLane(v, now, func(lane string) func(table.RunKey) bool {
 			sc.waiting = true

@@ -122,15 +122,16 @@ type Service struct {
 	engine    *engine.Engine // delivers alerts and the email of runs
 	silences  Silences
 
-	alerts     *alerter
-	schedules  cache[versionKey, *schedule.Schedule]
-	renderer   *renderer
-	batcher    resultBatcher
-	renewals   leaseRenewals
-	deliveries deliveryCounter
-	overview   overviewCache
-	blocked    blockedCache
-	metrics    metrics
+	alerts       *alerter
+	schedules    cache[versionKey, *schedule.Schedule]
+	renderer     *renderer
+	batcher      resultBatcher
+	workerAccess *workerAccess
+	workerLeases *leaseRenewer
+	deliveries   deliveryCounter
+	overview     overviewCache
+	blocked      blockedCache
+	metrics      metrics
 
 	maintenance maintenanceState
 	draining    context.Context // done once this node accepts no new runs
@@ -215,6 +216,8 @@ func newService(d Deps, cfg Config) *Service {
 		log:      s.log,
 	}
 	s.renderer = newRenderer(s.replica, s.keys)
+	s.workerAccess = &workerAccess{replica: s.replica, auth: s.auth, owners: s.owners}
+	s.workerLeases = &leaseRenewer{replica: s.replica, leases: s.leases, clock: s.clock}
 	return s
 }
 

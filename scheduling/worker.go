@@ -84,7 +84,7 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 		h := table.GetHolder(view, worker)
 		view.Release()
 		if h != nil && h.Node == "" && h.Area == area {
-			if err := s.authorizeWorker(ctx, h); err != nil || h.Busy > 0 || s.mayWork(h) {
+			if err := s.workerAccess.authorizeWorker(ctx, h); err != nil || h.Busy > 0 || s.workerAccess.mayWork(h) {
 				return worker, err
 			}
 			break // it has a new credential, and must register with that
@@ -123,7 +123,7 @@ func (s *Service) Poll(ctx context.Context, req *api.PollRequest) (*api.Polled, 
 	}
 	updates := watch.Follow(s.events, watch.Filter{Topic: table.TopicHeld, Start: uint64Key(id)}, 1)
 	defer updates.Close()
-	if err := s.renewWorkerLease(ctx, id, req.Worker); err != nil {
+	if err := s.workerLeases.renew(ctx, id, req.Worker, s.cfg.Load().WorkerLease); err != nil {
 		return nil, err
 	}
 	if req.Leaving {
@@ -225,7 +225,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 	}
 
 	for i := range ends {
-		if _, err := s.authorizeReport(ctx, &ends[i]); err != nil {
+		if _, err := s.workerAccess.authorizeReport(ctx, &ends[i]); err != nil {
 			return err
 		}
 	}
@@ -236,7 +236,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		if err != nil {
 			return err
 		}
-		held, err := s.authorizeReport(ctx, &table.AttemptResult{Key: k, Token: l.Token})
+		held, err := s.workerAccess.authorizeReport(ctx, &table.AttemptResult{Key: k, Token: l.Token})
 		if err != nil {
 			return err
 		}

@@ -8,7 +8,15 @@ import (
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 )
+
+// workerAccess decides who may act as a worker or report on its attempts, and which workers may get runs.
+type workerAccess struct {
+	replica replica.Viewer
+	auth    auth.Authorizer
+	owners  owner.Checker
+}
 
 // laneDemands returns the permissions for an action on the queues of workers' lanes.
 func laneDemands(a auth.Action, lanes ...string) (needs []auth.Demand) {
@@ -20,51 +28,51 @@ func laneDemands(a auth.Action, lanes ...string) (needs []auth.Demand) {
 }
 
 // requireOwner admits the user who registered a holder, and the administrators of its queues.
-func (s *Service) requireOwner(ctx context.Context, h *table.Holder) error {
-	if h.Owner.IsZero() || h.Owner.User == auth.FromContext(ctx).Name || auth.May(ctx, s.auth, laneDemands(auth.Admin, h.Lanes...)) {
+func (w *workerAccess) requireOwner(ctx context.Context, h *table.Holder) error {
+	if h.Owner.IsZero() || h.Owner.User == auth.FromContext(ctx).Name || auth.May(ctx, w.auth, laneDemands(auth.Admin, h.Lanes...)) {
 		return nil
 	}
 	return errs.New(errs.Forbidden, "worker: it belongs to another user; acting for it needs admin on worker/%s", h.Area)
 }
 
 // mayWork reports whether a holder may be given runs. One that has lost its access would never receive them.
-func (s *Service) mayWork(h *table.Holder) bool {
-	return h.Owner.IsZero() || s.owners.Check(h.Owner, laneDemands(auth.Write, h.Lanes...)...) == nil
+func (w *workerAccess) mayWork(h *table.Holder) bool {
+	return h.Owner.IsZero() || w.owners.Check(h.Owner, laneDemands(auth.Write, h.Lanes...)...) == nil
 }
 
 // authorizeWorker checks that the caller may act as a holder.
-func (s *Service) authorizeWorker(ctx context.Context, h *table.Holder) error {
-	if auth.AllowsAll(s.auth) {
+func (w *workerAccess) authorizeWorker(ctx context.Context, h *table.Holder) error {
+	if auth.AllowsAll(w.auth) {
 		return nil
 	}
 	if h.Node != "" {
 		return errs.New(errs.Forbidden, "run: a node executes it, so no worker can report on it")
 	}
-	if err := s.requireOwner(ctx, h); err != nil {
+	if err := w.requireOwner(ctx, h); err != nil {
 		return err
 	}
-	return auth.Ask(ctx, s.auth, laneDemands(auth.Write, h.Lanes...))
+	return auth.Ask(ctx, w.auth, laneDemands(auth.Write, h.Lanes...))
 }
 
 // authorizeReport rejects a report on the attempt of another user. held is false if the attempt is not running.
-func (s *Service) authorizeReport(ctx context.Context, r *table.AttemptResult) (held bool, err error) {
-	if auth.AllowsAll(s.auth) {
+func (w *workerAccess) authorizeReport(ctx context.Context, r *table.AttemptResult) (held bool, err error) {
+	if auth.AllowsAll(w.auth) {
 		return true, nil
 	}
-	h, err := s.findHolder(ctx, r)
+	h, err := w.findHolder(ctx, r)
 	if h == nil {
 		return false, err
 	}
-	return true, s.authorizeWorker(ctx, h)
+	return true, w.authorizeWorker(ctx, h)
 }
 
 // findHolder returns the holder of the attempt that r reports on, or nil if the attempt is not running.
 //
 // An attempt never changes its holder, and an old token never becomes valid again, so the result stays true
 // until r is applied. A token that has yet to be issued could become valid, so findHolder voids it.
-func (s *Service) findHolder(ctx context.Context, r *table.AttemptResult) (*table.Holder, error) {
-	for _, stale := range []bool{true, false} {
-		view, err := s.view(ctx, stale)
+func (w *workerAccess) findHolder(ctx context.Context, r *table.AttemptResult) (*table.Holder, error) {
+	for _, consistency := range []replica.Consistency{replica.Stale, replica.Linearizable} {
+		view, _, err := w.replica.View(ctx, consistency)
 		if err != nil {
 			return nil, err
 		}

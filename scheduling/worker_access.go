@@ -9,6 +9,7 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/owner"
+	"nekoq/services/replica"
 )
 
 // workerAccess decides who may act as a worker or report on its attempts, and which workers may get runs.

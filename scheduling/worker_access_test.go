@@ -29,7 +29,7 @@ func TestWorkerAccessToReports(t *testing.T) {
 	access := &workerAccess{replica: b, auth: oneAdmin{}}
 	b.addJob("job", "")
 	key := b.addRun("job")
-	b.apply(t, table.KindDispatch, &table.Dispatch{
+	b.apply(t, table.KindGive, &table.Dispatch{
 		Holders: []uint64{b.addWorker("ann")},
 		Items:   []table.DispatchItem{{Key: key, Picks: []uint64{1}}},
 	})

@@ -90,7 +90,7 @@ func (s *Service) Rules() []console.Rule {
 const monitoringMaxAge = 30 * time.Second
 
 func (s *Service) failingJobNotices(ctx context.Context) []console.Notice {
-	totals, err := s.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
+	totals, err := s.overview.get(ctx, &api.Choice{}, monitoringMaxAge)
 	if err != nil || totals.Failing == 0 {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (s *Service) failingJobNotices(ctx context.Context) []console.Notice {
 }
 
 func (s *Service) noWorkerNotices(ctx context.Context) (notices []console.Notice) {
-	totals, err := s.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
+	totals, err := s.overview.get(ctx, &api.Choice{}, monitoringMaxAge)
 	if err != nil {
 		return nil
 	}

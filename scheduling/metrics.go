@@ -56,7 +56,7 @@ func (overviewCollector) Describe(out chan<- *prometheus.Desc) {
 func (c overviewCollector) Collect(out chan<- prometheus.Metric) {
 	ctx, stop := context.WithTimeout(c.service.stopped, time.Second)
 	defer stop()
-	totals, err := c.service.cachedOverview(ctx, &api.Choice{}, monitoringMaxAge)
+	totals, err := c.service.overview.get(ctx, &api.Choice{}, monitoringMaxAge)
 	if err != nil {
 		return
 	}

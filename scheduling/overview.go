@@ -9,10 +9,14 @@ import (
 	"nekoq/scheduling/api"
 	"nekoq/scheduling/internal/table"
 	"nekoq/services/clock"
+	"nekoq/services/replica"
 )
 
 // overviewCache holds recent overviews, because each one scans all jobs and the portal requests them often.
 type overviewCache struct {
+	replica replica.Viewer
+	clock   clock.Clock
+
 	mu   clock.Mutex
 	last map[api.JobName]overviewEntry // keyed by area and prefix; queries with labels are not cached
 }
@@ -35,41 +39,48 @@ func (e *overviewEntry) isCostly() bool {
 // Overview returns counts of the selected jobs, and of runs and workers.
 func (s *Service) Overview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
 	if len(req.Labels) > 0 || visibleJobs(ctx) != nil {
-		return s.computeOverview(ctx, req)
+		return s.overview.compute(ctx, req)
 	}
-	return s.cachedOverview(ctx, req, overviewMaxAge)
+	return s.overview.get(ctx, req, overviewMaxAge)
 }
 
-// cachedOverview returns the current overview or, if that is costly, one that is younger than maxAge.
-func (s *Service) cachedOverview(ctx context.Context, req *api.Choice, maxAge time.Duration) (*api.Overview, error) {
+// get returns the current overview or, if that is costly, one that is younger than maxAge.
+func (c *overviewCache) get(ctx context.Context, req *api.Choice, maxAge time.Duration) (*api.Overview, error) {
 	key := api.JobName{Area: req.Area, Name: req.Prefix}
-	s.overview.mu.Lock()
-	defer s.overview.mu.Unlock()
-	written, _ := s.replica.Written(table.Plans, table.Holders, table.Held, table.Waiting)
-	if last, ok := s.overview.last[key]; ok && (last.written == written || (last.isCostly() && s.clock.Now().Sub(last.at).Abs() < maxAge)) {
-		return &last.totals, nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	written, _ := c.replica.Written(table.Plans, table.Holders, table.Held, table.Waiting)
+	if last, ok := c.last[key]; ok {
+		unchanged := last.written == written
+		recent := c.clock.Now().Sub(last.at).Abs() < maxAge
+		if unchanged || (recent && last.isCostly()) {
+			return &last.totals, nil
+		}
 	}
 
-	totals, err := s.computeOverview(ctx, req)
+	totals, err := c.compute(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if len(s.overview.last) > 100 || s.overview.last == nil {
-		s.overview.last = map[api.JobName]overviewEntry{}
+	if len(c.last) > 100 || c.last == nil {
+		c.last = map[api.JobName]overviewEntry{}
 	}
-	s.overview.last[key] = overviewEntry{s.clock.Now(), written, *totals}
+	c.last[key] = overviewEntry{c.clock.Now(), written, *totals}
 	return totals, nil
 }
 
-func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Overview, error) {
-	view, err := s.view(ctx, true /* stale */)
+// compute returns the current overview of the jobs that the caller may see. It bypasses the cache.
+func (c *overviewCache) compute(ctx context.Context, req *api.Choice) (*api.Overview, error) {
+	view, _, err := c.replica.View(ctx, replica.Stale)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 	view.Until(ctx)
 
-	totals, runs := &api.Overview{}, &runCounter{view: view}
+	totals := &api.Overview{}
+	runs := &runCounter{view: view}
 	err = eachVisibleJob(ctx, view, req, nil, func(_ []byte, job uint32, _ *table.Head, plan *table.Plan) bool {
 		totals.Jobs++
 		if plan.Paused {
@@ -89,7 +100,8 @@ func (s *Service) computeOverview(ctx context.Context, req *api.Choice) (*api.Ov
 
 	holdersByLane := map[string]int{}
 	table.EachHolder(view, 0, func(_ uint64, h *table.Holder) bool {
-		if h.Gone || (h.Node == "" && req.Area != "" && h.Area != req.Area) {
+		inOtherArea := h.Node == "" && req.Area != "" && h.Area != req.Area
+		if h.Gone || inOtherArea {
 			return true
 		}
 		if h.Node == "" {

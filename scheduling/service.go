@@ -129,7 +129,7 @@ type Service struct {
 	workerAccess *workerAccess
 	workerLeases *leaseRenewer
 	deliveries   deliveryCounter
-	overview     overviewCache
+	overview     *overviewCache
 	blocked      blockedCache
 	metrics      metrics
 
@@ -218,6 +218,7 @@ func newService(d Deps, cfg Config) *Service {
 	s.renderer = newRenderer(s.replica, s.keys)
 	s.workerAccess = &workerAccess{replica: s.replica, auth: s.auth, owners: s.owners}
 	s.workerLeases = &leaseRenewer{replica: s.replica, leases: s.leases, clock: s.clock}
+	s.overview = &overviewCache{replica: s.replica, clock: s.clock}
 	return s
 }
 

@@ -341,7 +341,7 @@ func (ex *executor) reportOutcomes() {
 func (ex *executor) storeOutcomes(ends []table.AttemptResult) {
 	for ex.ctx.Err() == nil {
 		ctx, stop := context.WithTimeout(ex.ctx, 15*time.Second)
-		statuses, err := ex.submitResults(ctx, ends)
+		statuses, err := ex.results.submit(ctx, ends)
 		stop()
 		for i, status := range statuses {
 			if status == table.Stale {

@@ -73,6 +73,6 @@ func (s *Service) limitRedelivery(ctx context.Context, worker uint64, runs []api
 		deliver = append(deliver, run)
 	}
 
-	_, err = s.submitResults(ctx, lost)
+	_, err = s.results.submit(ctx, lost)
 	return deliver, err
 }

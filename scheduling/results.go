@@ -18,7 +18,10 @@ import (
 
 // resultBatcher combines the results from this node and its workers into as few commands as possible.
 type resultBatcher struct {
-	s       *Service
+	replica replica.Proposer
+	metrics *metrics
+	stopped context.Context
+
 	mu      sync.Mutex
 	waiting []*pendingResults
 	wake    leader.Signal
@@ -37,26 +40,26 @@ var errReportElsewhere = errs.New(errs.ShuttingDown, "this node is shutting down
 // resultBatchDelay is the pause between commands under load, which lets batches grow.
 const resultBatchDelay = 10 * time.Millisecond
 
-func (b *resultBatcher) init(s *Service) {
-	b.s, b.wake = s, leader.NewSignal()
-	s.running.Go(b.run)
+// newResultBatcher returns a batcher that works until stopped ends. The caller starts run.
+func newResultBatcher(stopped context.Context, to replica.Proposer, m *metrics) *resultBatcher {
+	return &resultBatcher{replica: to, metrics: m, stopped: stopped, wake: leader.NewSignal()}
 }
 
-// submitResults commits the results of attempts, and returns a status such as table.Accepted for each.
-func (s *Service) submitResults(ctx context.Context, items []table.AttemptResult) ([]byte, error) {
+// submit commits the results of attempts, and returns a status such as table.Accepted for each.
+func (b *resultBatcher) submit(ctx context.Context, items []table.AttemptResult) ([]byte, error) {
 	var statuses []byte
 	for chunk := range slices.Chunk(items, table.MaxEnd) {
 		r := &pendingResults{items: chunk, done: make(chan struct{})}
-		s.batcher.mu.Lock()
-		s.batcher.waiting = append(s.batcher.waiting, r)
-		s.batcher.mu.Unlock()
-		s.batcher.wake.Notify()
+		b.mu.Lock()
+		b.waiting = append(b.waiting, r)
+		b.mu.Unlock()
+		b.wake.Notify()
 
 		select {
 		case <-r.done:
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-s.stopped.Done():
+		case <-b.stopped.Done():
 			return nil, errReportElsewhere
 		}
 		if r.err != nil {
@@ -68,7 +71,7 @@ func (s *Service) submitResults(ctx context.Context, items []table.AttemptResult
 }
 
 func (b *resultBatcher) run() {
-	for wake.Wait(b.s.stopped, b.wake) {
+	for wake.Wait(b.stopped, b.wake) {
 		for batch := b.nextBatch(); len(batch) > 0; batch = b.nextBatch() {
 			b.propose(batch)
 			if len(batch) > 1 {
@@ -96,7 +99,7 @@ func (b *resultBatcher) propose(batch []*pendingResults) {
 	for _, r := range batch {
 		items = append(items, r.items...)
 	}
-	statuses, err := b.submit(items)
+	statuses, err := b.commit(items)
 
 	for _, r := range batch {
 		r.err = err
@@ -107,19 +110,20 @@ func (b *resultBatcher) propose(batch []*pendingResults) {
 	}
 }
 
-// submit commits results. If a command runs out of budget, the remaining results go into another one.
-func (b *resultBatcher) submit(items []table.AttemptResult) (statuses []byte, err error) {
+// commit stores results. If a command runs out of budget, the remaining results go into another one.
+func (b *resultBatcher) commit(items []table.AttemptResult) (statuses []byte, err error) {
 	for len(items) > 0 {
 		ctx, stop := context.WithTimeout(replica.AsNode(context.Background(), "jobs"), 10*time.Second)
-		res, err := replica.Submit(ctx, b.s.replica, table.KindEnd, record.Encode(&table.End{Items: items}))
+		res, err := replica.Submit(ctx, b.replica, table.KindEnd, record.Encode(&table.End{Items: items}))
 		stop()
 		if err != nil {
 			return nil, err
 		}
 
 		done := len(res.Data)
-		b.s.metrics.countResults(items[:done], res.Data)
-		statuses, items = append(statuses, res.Data...), items[done:]
+		b.metrics.countResults(items[:done], res.Data)
+		statuses = append(statuses, res.Data...)
+		items = items[done:]
 	}
 	return statuses, nil
 }

@@ -360,7 +360,7 @@ func (s *Service) CompleteRun(ctx context.Context, req *api.CompleteRequest) (*a
 		return nil, err
 	}
 
-	statuses, err := s.submitResults(ctx, []table.AttemptResult{end})
+	statuses, err := s.results.submit(ctx, []table.AttemptResult{end})
 	if err != nil {
 		return nil, err
 	}

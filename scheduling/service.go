@@ -125,7 +125,7 @@ type Service struct {
 	alerts       *alerter
 	schedules    cache[versionKey, *schedule.Schedule]
 	renderer     *renderer
-	batcher      resultBatcher
+	results      *resultBatcher
 	workerAccess *workerAccess
 	workerLeases *leaseRenewer
 	deliveries   deliveryCounter
@@ -164,7 +164,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	s.draining, s.startDrain = context.WithCancel(s.stopped)
 	s.initMetrics(d.Metrics)
-	s.batcher.init(s)
+	s.results = newResultBatcher(s.stopped, s.replica, &s.metrics)
+	s.running.Go(s.results.run)
 	s.Rest(d.Paused)
 
 	s.replica.OnLeader("jobs", s.runScheduler)

@@ -245,7 +245,7 @@ func (s *Service) processReport(ctx context.Context, req *api.PollRequest, resp 
 		}
 	}
 
-	statuses, err := s.submitResults(ctx, ends)
+	statuses, err := s.results.submit(ctx, ends)
 	if err != nil {
 		return err
 	}

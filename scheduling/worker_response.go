@@ -65,6 +65,6 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 
 // failUndeliverable submits the failures in resp.failed.
 func (s *Service) failUndeliverable(ctx context.Context, resp *workerResponse) error {
-	_, err := s.submitResults(context.WithoutCancel(ctx), resp.failed)
+	_, err := s.results.submit(context.WithoutCancel(ctx), resp.failed)
 	return err
 }

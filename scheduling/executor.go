@@ -52,7 +52,7 @@ func (s *Service) serveNode(ctx context.Context) {
 	defer changes.Close()
 
 	for ctx.Err() == nil && s.draining.Err() == nil {
-		if s.inMaintenance() {
+		if s.maintenance.isOn() {
 			sleep.On(s.draining, s.clock, retryDelay)
 			continue
 		}
@@ -111,7 +111,7 @@ func (s *Service) serveRuns(ctx context.Context) error {
 		ex.keepLeaseAlive()
 		stop()
 	})
-	accepting, stopAccepting := s.acceptContext()
+	accepting, stopAccepting := s.maintenance.acceptContext(s.draining)
 	defer stopAccepting()
 	cancelDrain := context.AfterFunc(accepting, func() {
 		ex.drainRuns()

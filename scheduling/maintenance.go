@@ -14,8 +14,9 @@ type maintenanceState struct {
 
 // Rest turns maintenance mode on or off. In maintenance the node accepts no new runs, but finishes its
 // active ones. Rest does not wait for them.
-func (s *Service) Rest(on bool) {
-	m := &s.maintenance
+func (s *Service) Rest(on bool) { s.maintenance.set(on) }
+
+func (m *maintenanceState) set(on bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.on = on
@@ -24,16 +25,16 @@ func (s *Service) Rest(on bool) {
 	}
 }
 
-func (s *Service) inMaintenance() bool {
-	s.maintenance.mu.Lock()
-	defer s.maintenance.mu.Unlock()
-	return s.maintenance.on
+func (m *maintenanceState) isOn() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.on
 }
 
 // acceptContext returns a context that ends when this node must stop accepting runs, for maintenance or shutdown.
-func (s *Service) acceptContext() (context.Context, context.CancelFunc) {
-	ctx, stop := context.WithCancel(s.draining)
-	m := &s.maintenance
+func (m *maintenanceState) acceptContext(draining context.Context) (context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(draining)
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stop = stop

@@ -291,7 +291,10 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 		page.Jobs, last = append(page.Jobs, *out), slices.Clone(key)
 		return true
 	})
-	return page, cmp.Or(err, decodeErr, view.Cut())
+	if err := cmp.Or(err, decodeErr); err != nil {
+		return page, err
+	}
+	return page, view.Cut()
 }
 
 // ListVersions returns a page of a job's versions, newest first, each with its diff from the previous version.

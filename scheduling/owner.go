@@ -19,8 +19,10 @@ import (
 // required no permission for a job's references, so only a deny rule withdraws it.
 func (s *Service) checkJobOwner(area, name string, version *table.Version, spec *api.JobSpec) error {
 	write := auth.Demand{Action: auth.Write, Resource: api.JobResource(area, name)}
-	return cmp.Or(s.owners.Check(version.EffectiveOwner(), append(s.targetDemands(&spec.Target), write)...),
-		s.owners.CheckDenyRules(version.EffectiveOwner(), api.NeedsOfReferences(area, spec)...))
+	if err := s.owners.Check(version.EffectiveOwner(), append(s.targetDemands(&spec.Target), write)...); err != nil {
+		return err
+	}
+	return s.owners.CheckDenyRules(version.EffectiveOwner(), api.NeedsOfReferences(area, spec)...)
 }
 
 // checkRunOwner checks the owner's permissions before each attempt. A run belongs to the owner of its own
@@ -101,5 +103,8 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 			notices = append(notices, owner.Notice("job alert "+a.Name, "/portal/jobs/rules", err).About(alarm))
 		}
 	})
-	return notices, cmp.Or(jobsErr, alarmsErr, v.Cut())
+	if err := cmp.Or(jobsErr, alarmsErr); err != nil {
+		return notices, err
+	}
+	return notices, v.Cut()
 }

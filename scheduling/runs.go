@@ -387,8 +387,11 @@ func (s *Service) authorizeComplete(ctx context.Context, id string, end *table.A
 	defer view.Release()
 
 	head, ok, err := table.ReadHead(view, end.Key.Job)
-	if err != nil || !ok {
-		return cmp.Or(err, notFound("run", id))
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return notFound("run", id)
 	}
 	holder, err := s.workerAccess.findHolder(ctx, end)
 	if err != nil {
@@ -488,7 +491,10 @@ func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.
 		page.Runs, last = append(page.Runs, *out), number
 		return true
 	})
-	return page, cmp.Or(err, view.Cut())
+	if err != nil {
+		return page, err
+	}
+	return page, view.Cut()
 }
 
 // listOpen fills page with unfinished runs, ordered by job ID.
@@ -526,7 +532,10 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 		page.Runs, last = append(page.Runs, out), k
 		return true
 	})
-	return cmp.Or(err, v.Cut())
+	if err != nil {
+		return err
+	}
+	return v.Cut()
 }
 
 // Timeline returns the recent runs of several jobs.
@@ -570,7 +579,10 @@ func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.
 		page.Jobs, last = append(page.Jobs, jobRuns), slices.Clone(key)
 		return true
 	})
-	return page, cmp.Or(err, scanErr, view.Cut())
+	if err := cmp.Or(err, scanErr); err != nil {
+		return page, err
+	}
+	return page, view.Cut()
 }
 
 // endingFromReport validates the result that a worker reported, and converts it to its stored form.

@@ -56,13 +56,23 @@ func (al *alerter) findReminders(v *state.View, now time.Time) (remind table.Rem
 		key := table.AlertKey{Job: open.Notice.Job, Alarm: open.Alarm}
 		alarm, hasAlarm, alarmErr := table.ReadNamed[table.Alarm](v, table.Alarms, key.Alarm)
 		head, plan, hasJob, jobErr := table.ReadJob(v, key.Job)
+		err = cmp.Or(alarmErr, jobErr)
+		if err != nil {
+			return
+		}
 
-		switch err = cmp.Or(alarmErr, jobErr); {
-		case err != nil:
-		case !hasAlarm || !hasJob || !watchesJob(&alarm, head.Area, head.Rules.Labels) || !watchesAny(&alarm, open.Notice.Trouble):
+		watched := hasAlarm && hasJob && watchesJob(&alarm, head.Area, head.Rules.Labels) && watchesAny(&alarm, open.Notice.Trouble)
+		if !watched {
 			remind.Obsolete = append(remind.Obsolete, key)
-		case open.Queued || plan.Paused || !open.Notice.Persists(plan) || isSilenced(head.Area, head.Name):
-		case open.Withheld || (alarm.Repeat > 0 && uint64(now.Sub(timeOf(open.LastSent)).Abs().Milliseconds()) >= alarm.Repeat):
+			return
+		}
+		if open.Queued || plan.Paused || !open.Notice.Persists(plan) || isSilenced(head.Area, head.Name) {
+			return
+		}
+
+		sinceLastSent := uint64(now.Sub(timeOf(open.LastSent)).Abs().Milliseconds())
+		repeats := alarm.Repeat > 0 && sinceLastSent >= alarm.Repeat
+		if open.Withheld || repeats {
 			remind.Due = append(remind.Due, key)
 		}
 	})

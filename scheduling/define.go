@@ -284,7 +284,8 @@ func setRouting(rules *table.Rules, spec *api.JobSpec) error {
 func checkHTTP(t *api.HTTPTarget) (host string, err error) {
 	plain := actionPattern.ReplaceAllString(t.URL, "x")
 	u, err := url.Parse(plain)
-	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || len(t.URL) > 4096 {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" || len(t.URL) > 4096 {
 		return "", errs.Invalid("target.http.url", outgoing.RedactURL(t.URL), "a URL such as https://shop.example/close, up to 4096 bytes")
 	}
 

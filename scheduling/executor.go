@@ -270,7 +270,9 @@ func (ex *executor) startAttempt(v *state.View, k table.RunKey, run *table.Run) 
 		if err == nil {
 			end = ex.execute(ctx, a, timeout)
 		}
-		end.Key, end.Token, end.Output = k, a.run.Token, outputTail(end.Output)
+		end.Key = k
+		end.Token = a.run.Token
+		end.Output = outputTail(end.Output)
 		ex.outcomes <- end
 	})
 }

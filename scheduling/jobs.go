@@ -271,11 +271,12 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 	defer view.Release()
 	view.Until(ctx)
 
-	page, runs := &api.JobList{Jobs: []api.Job{}}, &runCounter{view: view}
+	page := &api.JobList{Jobs: []api.Job{}}
+	runs := &runCounter{view: view}
 	var last []byte
 	var decodeErr error
 	err = eachVisibleJob(ctx, view, &req.Choice, req.Cursor(), func(key []byte, job uint32, head *table.Head, plan *table.Plan) bool {
-		if (req.Only == "failing" && plan.Failures == 0) || (req.Only == "running" && plan.Active == 0) || (req.Only == "paused" && !plan.Paused) {
+		if !matchesOnly(req.Only, plan) {
 			return true
 		}
 		if operation.IsPageFull(&req.Page, page.Jobs) {
@@ -288,13 +289,27 @@ func (s *Service) ListJobs(ctx context.Context, req *api.ListJobsRequest) (*api.
 		if err != nil {
 			return false
 		}
-		page.Jobs, last = append(page.Jobs, *out), slices.Clone(key)
+		page.Jobs = append(page.Jobs, *out)
+		last = slices.Clone(key)
 		return true
 	})
 	if err := cmp.Or(err, decodeErr); err != nil {
 		return page, err
 	}
 	return page, view.Cut()
+}
+
+// matchesOnly reports whether the option "only" of ListJobs selects the job with this plan.
+func matchesOnly(only string, plan *table.Plan) bool {
+	switch only {
+	case "failing":
+		return plan.Failures > 0
+	case "running":
+		return plan.Active > 0
+	case "paused":
+		return plan.Paused
+	}
+	return true
 }
 
 // ListVersions returns a page of a job's versions, newest first, each with its diff from the previous version.

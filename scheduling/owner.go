@@ -62,7 +62,9 @@ func (s *Service) blockedNotices(ctx context.Context) []console.Notice {
 	written, _ := s.replica.Written(table.Versions, table.Alarms)
 	if changed := s.owners.Changed(); changed != c.changed || written != c.written {
 		if notices, err := s.findBlocked(ctx); err == nil {
-			c.written, c.changed, c.notices = written, changed, notices
+			c.written = written
+			c.changed = changed
+			c.notices = notices
 		}
 	}
 	return slices.Clone(c.notices)
@@ -92,8 +94,9 @@ func (s *Service) findBlocked(ctx context.Context) (notices []console.Notice, er
 	})
 	if blocked > maxBlockedNotices {
 		rest := notices[0].About(api.NeedsOfArea("")[0].Resource)
-		rest.Subject, rest.Link, rest.Text = "jobs", "/portal/jobs", fmt.Sprintf("More jobs are blocked because of their owners: %d",
-			blocked-maxBlockedNotices)
+		rest.Subject = "jobs"
+		rest.Link = "/portal/jobs"
+		rest.Text = fmt.Sprintf("More jobs are blocked because of their owners: %d", blocked-maxBlockedNotices)
 		notices = append(notices, rest)
 	}
 

@@ -104,7 +104,8 @@ func (b *resultBatcher) propose(batch []*pendingResults) {
 	for _, r := range batch {
 		r.err = err
 		if err == nil {
-			r.statuses, statuses = statuses[:len(r.items)], statuses[len(r.items):]
+			r.statuses = statuses[:len(r.items)]
+			statuses = statuses[len(r.items):]
 		}
 		close(r.done)
 	}

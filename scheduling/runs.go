@@ -440,7 +440,10 @@ func (f *runFilter) matches(r *api.Run) bool {
 	if r.Until.After(last) {
 		last = r.Until
 	}
-	return (len(f.states) == 0 || slices.Contains(f.states, r.State)) && !last.Before(f.since) && (f.until.IsZero() || r.Due.Before(f.until))
+	hasState := len(f.states) == 0 || slices.Contains(f.states, r.State)
+	tooEarly := last.Before(f.since)
+	tooLate := !f.until.IsZero() && !r.Due.Before(f.until)
+	return hasState && !tooEarly && !tooLate
 }
 
 // scanHistory calls fn for a job's matching runs, newest first, until fn returns false.
@@ -488,7 +491,8 @@ func (s *Service) ListRuns(ctx context.Context, req *api.ListRunsRequest) (*api.
 			page.GoOnAt(uint64Key(last))
 			return false
 		}
-		page.Runs, last = append(page.Runs, *out), number
+		page.Runs = append(page.Runs, *out)
+		last = number
 		return true
 	})
 	if err != nil {
@@ -516,8 +520,12 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 	var last table.RunKey
 	err = table.EachOpen(v, after, func(k table.RunKey, run *table.Run) bool {
 		head, ok, err := table.ReadHead(v, k.Job)
-		if err != nil || !ok || !hasLabels(head.Rules.Labels, labels) || (req.Area != "" && head.Area != req.Area) ||
-			!strings.HasPrefix(head.Name, req.Prefix) || !visible.Shows(head.Area+"/"+head.Name) {
+		if err != nil || !ok {
+			return true
+		}
+		inArea := req.Area == "" || head.Area == req.Area
+		selected := inArea && strings.HasPrefix(head.Name, req.Prefix) && hasLabels(head.Rules.Labels, labels)
+		if !selected || !visible.Shows(head.Area+"/"+head.Name) {
 			return true
 		}
 		out := openRunToAPI(head, k, run, run.Shards > 0)
@@ -529,7 +537,8 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 			page.GoOnAt([]byte(formatRunID(last, true /* isPart */)))
 			return false
 		}
-		page.Runs, last = append(page.Runs, out), k
+		page.Runs = append(page.Runs, out)
+		last = k
 		return true
 	})
 	if err != nil {
@@ -540,7 +549,8 @@ func listOpen(ctx context.Context, v *state.View, req *api.ListRunsRequest, want
 
 // Timeline returns the recent runs of several jobs.
 func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.Timeline, error) {
-	since, maxRuns := req.Since, cmp.Or(req.Most, 100)
+	since := req.Since
+	maxRuns := cmp.Or(req.Most, 100)
 	if since.IsZero() {
 		since = s.clock.Now().Add(-24 * time.Hour)
 	}
@@ -576,7 +586,8 @@ func (s *Service) Timeline(ctx context.Context, req *api.TimelineRequest) (*api.
 			page.GoOnAt(last)
 			return false
 		}
-		page.Jobs, last = append(page.Jobs, jobRuns), slices.Clone(key)
+		page.Jobs = append(page.Jobs, jobRuns)
+		last = slices.Clone(key)
 		return true
 	})
 	if err := cmp.Or(err, scanErr); err != nil {

@@ -60,15 +60,18 @@ func (r *rendering) Need(optional bool, from any, name string) (any, error) {
 
 // Index replaces the built-in function index, which silently accepts a missing key.
 func (r *rendering) Index(optional bool, from, key any) (any, error) {
-	item, at := reflect.ValueOf(from), reflect.ValueOf(key)
+	item := reflect.ValueOf(from)
+	at := reflect.ValueOf(key)
 	switch kind := item.Kind(); {
 	case kind == reflect.Map && at.Kind() == reflect.String:
 		if found, err := r.Need(optional, from, at.String()); found != true {
 			return found, err
 		}
 		return item.MapIndex(reflect.ValueOf(at.String())).Interface(), nil
-	case (kind == reflect.String || kind == reflect.Slice) && at.CanInt() && at.Int() >= 0 && at.Int() < int64(item.Len()):
-		return item.Index(int(at.Int())).Interface(), nil
+	case kind == reflect.String, kind == reflect.Slice:
+		if at.CanInt() && at.Int() >= 0 && at.Int() < int64(item.Len()) {
+			return item.Index(int(at.Int())).Interface(), nil
+		}
 	}
 	return nil, fmt.Errorf("index: a %T has no element %.40v", from, key)
 }

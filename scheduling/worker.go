@@ -22,7 +22,9 @@ import (
 
 // RegisterWorker registers an external worker for its queues, and grants it a lease.
 func (s *Service) RegisterWorker(ctx context.Context, req *api.RegisterRequest) (*api.Registered, error) {
-	area, slots, weight := api.AreaOf(req.Area), cmp.Or(req.Slots, 1), cmp.Or(req.Weight, 1)
+	area := api.AreaOf(req.Area)
+	slots := cmp.Or(req.Slots, 1)
+	weight := cmp.Or(req.Weight, 1)
 	if len(req.Queues) == 0 || len(req.Queues) > 32 {
 		return nil, errs.Invalid("queues", len(req.Queues), "1 to 32")
 	}

@@ -48,10 +48,12 @@ func (s *Service) addAssignment(v *state.View, k table.RunKey, run *table.Run, r
 		Params: a.vars.Params, Input: texts.input,
 	}
 	if resp.traced {
-		assigned.Traceparent, assigned.Tracestate = run.Trace.Parent, run.Trace.State
+		assigned.Traceparent = run.Trace.Parent
+		assigned.Tracestate = run.Trace.State
 	}
 	if run.Shards > 0 {
-		assigned.Shard, assigned.Shards = a.vars.Shard, a.vars.Shards
+		assigned.Shard = a.vars.Shard
+		assigned.Shards = a.vars.Shards
 	}
 	if target := a.spec.Target.Worker; target != nil {
 		assigned.Queue = target.Queue

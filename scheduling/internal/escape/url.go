@@ -124,7 +124,12 @@ func (t *Text) escapePathValue(s string, v Value) string {
 }
 
 func (t *Text) escapeQueryValue(s string, v Value, part urlPart) string {
-	if v.Kind == URLEncoded || (t.Legacy && (part == inQueryName || (v.FromDefinition && encodedQuery.MatchString(s)))) {
+	switch {
+	case v.Kind == URLEncoded:
+		return s
+	case t.Legacy && part == inQueryName:
+		return s
+	case t.Legacy && v.FromDefinition && encodedQuery.MatchString(s):
 		return s
 	}
 	return escapeComponent(s)

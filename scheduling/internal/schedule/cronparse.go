@@ -175,6 +175,9 @@ func (cp *cronParser) parseItem(item listItem) error {
 	low, high, isRange := strings.Cut(body, "-")
 	from, fromOK := f.parseValue(low)
 	to, toOK := f.parseValue(high)
+	isNth := strings.Contains(body, "#")                               // as in 5#2
+	isLast := !fromOK && strings.HasSuffix(strings.ToUpper(body), "L") // as in 5L
+
 	switch {
 	case body == "":
 		return cp.itemError(item, f.want)
@@ -182,7 +185,7 @@ func (cp *cronParser) parseItem(item listItem) error {
 		return cp.parseSpread(item, body, step, hasStep)
 	case item.field == dateField && strings.ContainsAny(body, "LWlw") && !hasStep:
 		return cp.parseDate(item)
-	case item.field == weekdayField && !hasStep && (strings.Contains(body, "#") || (!fromOK && strings.HasSuffix(strings.ToUpper(body), "L"))):
+	case item.field == weekdayField && !hasStep && (isNth || isLast):
 		return cp.parseWeekday(item)
 	case isRange && (!fromOK || !toOK), !isRange && !fromOK && body != "*" && body != "?":
 		return cp.itemError(item, f.want)

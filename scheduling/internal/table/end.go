@@ -143,7 +143,8 @@ func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result R
 		if err != nil || whole == nil {
 			return err
 		}
-		run, result = whole, *whole.Result
+		run = whole
+		result = *whole.Result
 	} else {
 		rt.tx.DeleteFound(Runs, k.bytes())
 	}
@@ -161,16 +162,17 @@ func (rt *runTx) endAttempt(head *Head, plan *Plan, k RunKey, run *Run, result R
 // is retried at once, and a failed one after an exponential backoff with up to 25% of deterministic
 // jitter.
 func (rt *runTx) scheduleRetry(rules *Rules, k RunKey, run *Run, result *Result) bool {
+	killed := run.Cancelled > 0 && run.CancelOutcome == Killed
 	delay := uint64(0)
 	switch result.Outcome {
 	case Lost:
 		run.Losses++
-		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || (run.Cancelled > 0 && run.CancelOutcome == Killed) {
+		if rules.FailLost || run.Pin != 0 || run.Losses >= MaxLost || killed {
 			return false
 		}
 	case Failed, TimedOut:
 		failures := run.Attempt - run.Losses
-		if failures > rules.Retries || (run.Cancelled > 0 && run.CancelOutcome == Killed) {
+		if failures > rules.Retries || killed {
 			return false
 		}
 		delay = min(rules.Wait<<min(failures-1, 20), max(rules.MaxWait, rules.Wait))

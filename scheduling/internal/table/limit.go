@@ -35,7 +35,8 @@ func applySetLimit(tx *state.Tx, cmd *command.Command, p Limit) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	p.Running, p.Stamp = old.Running, stampOf(tx, cmd)
+	p.Running = old.Running
+	p.Stamp = stampOf(tx, cmd)
 	row := putNamed(tx, Limits, "limit", p.Name, &p)
 	tx.Emit(TopicWork, []byte{0}, nil)
 	return row, nil

@@ -66,7 +66,8 @@ func EachVersion(r state.Reader, job uint32, below uint64, fn func(version uint6
 func EachJob(r state.Reader, area, prefix string, after []byte, fn func(key []byte, job uint32) bool) {
 	var start, end []byte
 	if area != "" {
-		start, end = nameKey(area, prefix), prefixEnd(area)
+		start = nameKey(area, prefix)
+		end = prefixEnd(area)
 	}
 	if after != nil {
 		start = append(bytes.Clone(after), 0)
@@ -142,7 +143,8 @@ func EachOpen(r state.Reader, after *RunKey, fn func(k RunKey, run *Run) bool) e
 func EachHeld(r state.Reader, holder uint64, fn func(k RunKey, run *Run) bool) (err error) {
 	var start, end []byte
 	if holder != 0 {
-		start, end = key64(holder), key64(holder+1)
+		start = key64(holder)
+		end = key64(holder + 1)
 	}
 	r.Scan(Held, start, end, func(k, _ []byte) bool {
 		key := readRunKey(k)

@@ -128,7 +128,10 @@ func (rt *runTx) tryAssign(head *Head, k RunKey, run *Run, holder uint64) bool {
 		return false
 	}
 
-	run.State, run.Token, run.Holder, run.Worker = Running, rt.tx.Next(), holder, h.Name
+	run.State = Running
+	run.Token = rt.tx.Next()
+	run.Holder = holder
+	run.Worker = h.Name
 	run.Attempt++
 	run.Started = rt.now
 	run.NotBefore = 0
@@ -295,7 +298,8 @@ func partKeys(tx *state.Tx, k RunKey, wholeJob bool) []RunKey {
 	start := k.bytes()
 	end := RunKey{k.Job, k.Run + 1, 0}.bytes()
 	if wholeJob {
-		start, end = key32(k.Job), keyAfter(k.Job)
+		start = key32(k.Job)
+		end = keyAfter(k.Job)
 	}
 	return statetable.Keys(tx, Runs, start, end, readRunKey)
 }

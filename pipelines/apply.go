@@ -1,7 +1,6 @@
 package pipelines
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -154,7 +153,10 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 			c.old, err = sealed.Clone()
 		}
 	}
-	if err := cmp.Or(err, c.checkRevision()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := c.checkRevision(); err != nil {
 		return err
 	}
 	if c.old != nil {
@@ -162,7 +164,10 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	}
 
 	restored, err := restoreHidden(c.spec, c.old)
-	if err := cmp.Or(err, checkSize(c.spec), checkDepth(c.spec), c.spec.Validate()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := validateSubmitted(c.spec); err != nil {
 		return err
 	}
 	resolved, err := s.grantSecrets(ctx, view, c)
@@ -170,8 +175,10 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		return err
 	}
 
-	_, err = selectionOf(&resolved.spec.Source)
-	if err := cmp.Or(err, requireProtocol(view, newFeature(resolved.spec))); err != nil {
+	if _, err := selectionOf(&resolved.spec.Source); err != nil {
+		return err
+	}
+	if err := requireProtocol(view, newFeature(resolved.spec)); err != nil {
 		return err
 	}
 
@@ -193,7 +200,10 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 		c.ReplacedTables = c.replacedTables()
 		c.Restart = c.Parallel != old.Parallel || !sameJSON(c.spec.Source, c.old.Source) || !sameJSON(c.spec.Sink, c.old.Sink) ||
 			!slices.Equal(c.spec.Accept, c.old.Accept)
-		if err := cmp.Or(checkRestored(restored, resolved, old), s.checkSourceChange(ctx, view, c, resolved.spec, old)); err != nil {
+		if err := checkRestored(restored, resolved, old); err != nil {
+			return err
+		}
+		if err := s.checkSourceChange(ctx, view, c, resolved.spec, old); err != nil {
 			return err
 		}
 	}
@@ -201,6 +211,17 @@ func (s *Service) prepare(ctx context.Context, view *state.View, c *change) erro
 	c.Spec, err = s.encodeSpec(c.Name, c.spec, sealed)
 	c.outcome = c.Outcome(old)
 	return err
+}
+
+// validateSubmitted checks a definition before its secrets are resolved.
+func validateSubmitted(spec *api.Spec) error {
+	if err := checkSize(spec); err != nil {
+		return err
+	}
+	if err := checkDepth(spec); err != nil {
+		return err
+	}
+	return spec.Validate()
 }
 
 // grantSecrets checks that the caller may read the secrets, and returns the definition with their values.
@@ -221,7 +242,15 @@ func (s *Service) grantSecrets(ctx context.Context, view *state.View, c *change)
 
 	slices.Sort(c.Grants)
 	c.Grants = slices.Compact(c.Grants)
-	return r, cmp.Or(checkSize(spec), spec.Validate())
+	return r, validateResolved(spec)
+}
+
+// validateResolved checks a definition that contains the values of its secrets.
+func validateResolved(spec *api.Spec) error {
+	if err := checkSize(spec); err != nil {
+		return err
+	}
+	return spec.Validate()
 }
 
 // checkRestored rejects a credential that was sent back hidden, if a configuration item has redirected it.

@@ -1,7 +1,6 @@
 package pipelines
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,7 +42,10 @@ func (r *resolved) redirected(a *table.Approval) (fields []string) {
 // checkApproval returns why no runtime may get a pipeline. The permissions that it sees are at least as
 // new as the view that r was resolved in, so a secret that is published after a revocation stays here.
 func (s *Service) checkApproval(e *table.Entry, r *resolved) error {
-	return cmp.Or(s.checkOwner(e, r), checkDestinations(e, r, ""))
+	if err := s.checkOwner(e, r); err != nil {
+		return err
+	}
+	return checkDestinations(e, r, "")
 }
 
 // checkCleanup is checkApproval for dropping a replication slot. That uses only the source, and needs

@@ -1,7 +1,6 @@
 package pipelines
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -73,7 +72,10 @@ func (s *Service) withholdTexts(ctx context.Context, d *described, o *observatio
 // mayReadSource reports whether the caller, or the owner of the alert rule that asks, may read a pipeline's records.
 func (s *Service) mayReadSource(ctx context.Context, name string) bool {
 	allow := func(d auth.Demand) error {
-		return cmp.Or(s.deps.Auth.Allow(auth.Unconfirmed(ctx), auth.FromContext(ctx), d.Action, d.Resource), s.deps.Owners.Check(owner.FromContext(ctx), d))
+		if err := s.deps.Auth.Allow(auth.Unconfirmed(ctx), auth.FromContext(ctx), d.Action, d.Resource); err != nil {
+			return err
+		}
+		return s.deps.Owners.Check(owner.FromContext(ctx), d)
 	}
 	return auth.AllowsAll(s.deps.Auth) || s.readPipeline(ctx, replica.Stale, name, func(view *state.View, e *table.Entry) error {
 		return s.checkSourceAccess(ctx, view, &e.Pipeline, allow)

@@ -241,7 +241,7 @@ func (p *planner) define(ctx context.Context, view *state.View, entries []*table
 func (p *planner) newDefinition(ctx context.Context, view *state.View, e *table.Entry) *definition {
 	r, err := p.resolveStored(ctx, view, &e.Pipeline)
 	if err == nil {
-		err = cmp.Or(checkSize(r.spec), r.spec.Validate()) // a secret may have changed
+		err = validateResolved(r.spec) // a secret may have changed
 	}
 	if err != nil {
 		return &definition{problem: err}

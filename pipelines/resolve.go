@@ -1,7 +1,6 @@
 package pipelines
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -103,7 +102,10 @@ func (s *Service) resolveStored(ctx context.Context, view *state.View, p *table.
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.unseal(p.Name, spec), outgoing.RequireSecrets(literals(spec))); err != nil {
+	if err := s.unseal(p.Name, spec); err != nil {
+		return nil, err
+	}
+	if err := outgoing.RequireSecrets(literals(spec)); err != nil {
 		return nil, err
 	}
 

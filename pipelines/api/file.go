@@ -66,8 +66,10 @@ func matchesPath(pattern, name string) bool {
 }
 
 func (f *FileSource) validate() error {
-	if err := cmp.Or(checkPath("source.file.path", f.Path),
-		checkEnum("source.file.format", f.Format, FormatLines, FormatJSONL, FormatCSV)); err != nil {
+	if err := checkPath("source.file.path", f.Path); err != nil {
+		return err
+	}
+	if err := checkEnum("source.file.format", f.Format, FormatLines, FormatJSONL, FormatCSV); err != nil {
 		return err
 	}
 	if _, err := path.Match(f.Path, ""); err != nil {
@@ -81,7 +83,13 @@ func (f *FileSource) validate() error {
 	case utf8.RuneCountInString(f.Delimiter) != 1 || strings.ContainsAny(f.Delimiter, "\"\r\n\x00\ufffd"):
 		return errs.Invalid("source.file.delimiter", f.Delimiter, "one character other than a quote or line break")
 	}
-	return cmp.Or(f.validateExclude(), f.validateMultiline(), f.validateMove())
+	if err := f.validateExclude(); err != nil {
+		return err
+	}
+	if err := f.validateMultiline(); err != nil {
+		return err
+	}
+	return f.validateMove()
 }
 
 func (f *FileSource) validateExclude() error {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -91,7 +90,13 @@ func checkEnum(field, value string, allowed ...string) error {
 // Validate checks the shape of a definition and the combinations of its fields. Package steps checks
 // the contents of steps.
 func (s *Spec) Validate() error {
-	if err := cmp.Or(s.Source.validate(), checkEnum("mode", s.Mode, ModeCopy, ModeFollow, ModeCopyAndFollow), s.Sink.validate()); err != nil {
+	if err := s.Source.validate(); err != nil {
+		return err
+	}
+	if err := checkEnum("mode", s.Mode, ModeCopy, ModeFollow, ModeCopyAndFollow); err != nil {
+		return err
+	}
+	if err := s.Sink.validate(); err != nil {
 		return err
 	}
 	for i := range s.Steps {
@@ -132,7 +137,10 @@ func (s *Spec) Validate() error {
 		return errs.Invalid("mode", s.Mode,
 			"follow or copy_and_follow, because the queue of a topic source starts empty; to drain a queue, use source.queue")
 	}
-	return cmp.Or(CheckLabels("labels", s.Labels), s.checkLoop())
+	if err := CheckLabels("labels", s.Labels); err != nil {
+		return err
+	}
+	return s.checkLoop()
 }
 
 func (s *Source) validate() error {
@@ -145,7 +153,10 @@ func (s *Source) validate() error {
 	case s.Group != "" && s.Queue == "":
 		return rejected("source.group", "only source.queue has consumer groups; remove it")
 	case s.Group != "":
-		return cmp.Or(mqapi.CheckResourceName("source.queue", s.Queue), mqapi.CheckName("source.group", s.Group))
+		if err := mqapi.CheckResourceName("source.queue", s.Queue); err != nil {
+			return err
+		}
+		return mqapi.CheckName("source.group", s.Group)
 	case s.Queue != "":
 		return mqapi.CheckResourceName("source.queue", s.Queue)
 	case s.Topic != "":
@@ -176,7 +187,10 @@ func (s *Sink) validate() error {
 	case s.MySQL != nil:
 		return s.MySQL.validate("sink.mysql", mysqlSchemes)
 	case s.File != nil:
-		return cmp.Or(checkPath("sink.file.path", s.File.Path), checkEnum("sink.file.content", s.File.Content, ContentEvent, ContentData))
+		if err := checkPath("sink.file.path", s.File.Path); err != nil {
+			return err
+		}
+		return checkEnum("sink.file.content", s.File.Content, ContentEvent, ContentData)
 	case s.HTTP != nil:
 		return s.HTTP.validate()
 	case s.Kafka != nil:

@@ -6,7 +6,6 @@ package pipelinefile
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -58,7 +57,10 @@ func Parse(file string, b []byte) ([]Definition, error) {
 		if d.Name == "" {
 			return nil, bind.ErrorAt(file, d.lines.Within("name"), "name", "missing; every pipeline needs a name")
 		}
-		if err := cmp.Or(api.CheckName(d.Name), d.Validate()); err != nil {
+		if err := api.CheckName(d.Name); err != nil {
+			return nil, d.Locate(err)
+		}
+		if err := d.Validate(); err != nil {
 			return nil, d.Locate(err)
 		}
 	}
@@ -108,7 +110,10 @@ func Decode(scratch *memory.Scratch, name string, b []byte) (*Definition, error)
 	if err := d.decode(file, docs[0]); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(api.CheckName(d.Name), checkLimits(&d.Spec)); err != nil {
+	if err := api.CheckName(d.Name); err != nil {
+		return nil, d.Locate(err)
+	}
+	if err := checkLimits(&d.Spec); err != nil {
 		return nil, d.Locate(err)
 	}
 	if d.Name != name {

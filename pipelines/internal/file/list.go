@@ -1,7 +1,6 @@
 package file
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -205,8 +204,10 @@ func (s *lister) find(l *listing, name string, matched bool) *found {
 	case err == nil && info.Mode().IsRegular():
 		own := lineage{plain: target, base: target}
 		return &found{lineage: own, name: name, path: target, subject: name, matched: matched, dir: d.id, info: info}
+	case matched && err != nil:
+		l.fail(name, err)
 	case matched:
-		l.fail(name, cmp.Or(err, errors.New("it is not a regular file; exclude it")))
+		l.fail(name, errors.New("it is not a regular file; exclude it"))
 	}
 	return nil
 }

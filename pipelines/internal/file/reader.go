@@ -101,7 +101,10 @@ func (r *reader) refresh(watermark int64) error {
 
 	// Checking afterwards also detects a truncation in between. A busy log is spared the checksum.
 	next := r.details
-	if err := cmp.Or(next.observe(r.file, info), r.checkSeen(r.file)); err != nil {
+	if err := next.observe(r.file, info); err != nil {
+		return err
+	}
+	if err := r.checkSeen(r.file); err != nil {
 		return err
 	}
 	if !r.is(compressed) && (next.Size == r.Size || time.Duration(next.Modified-r.Modified).Abs() > quietTime) {

@@ -2,7 +2,6 @@ package file
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -47,7 +46,10 @@ func (s *scan) examine(f *found, decide func(*candidate) error) error {
 			c.inflater = &inflater{ctx: s.ctx, file: file, size: f.info.Size()}
 			c.content = c.inflater
 		}
-		err = cmp.Or(decide(c), s.ctx.Err())
+		err = decide(c)
+		if err == nil {
+			err = s.ctx.Err()
+		}
 	}
 
 	if err == nil || errors.Is(err, errChanged) || s.ctx.Err() != nil {
@@ -218,7 +220,7 @@ func (s *scan) findRepairs() error {
 		err := s.examine(f, func(c *candidate) error {
 			before, errBefore := withoutFraming(r.file, r.At.Offset, r.Size)
 			after, errAfter := withoutFraming(c.file, r.At.Offset, c.info.Size())
-			if cmp.Or(errBefore, errAfter, r.checkRead(c.file)) != nil || !bytes.Equal(before, after) {
+			if errBefore != nil || errAfter != nil || r.checkRead(c.file) != nil || !bytes.Equal(before, after) {
 				return nil
 			}
 			r.detach()

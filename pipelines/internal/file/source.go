@@ -138,7 +138,10 @@ func (s *source) begin(ctx context.Context) error {
 		return s.backlog.problems[i]
 	}
 	if len(s.files) == 0 && len(s.backlog.waits) == 0 && !spec.Follows() {
-		return cmp.Or(s.failure(), fmt.Errorf("no file in the runtime's directory matches %s", s.lister.pattern))
+		if err := s.failure(); err != nil {
+			return err
+		}
+		return fmt.Errorf("no file in the runtime's directory matches %s", s.lister.pattern)
 	}
 
 	// Only reading finds the line number, and the end of the last complete record.

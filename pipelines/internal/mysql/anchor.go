@@ -131,7 +131,10 @@ type logFile struct {
 func listLogFiles(ctx context.Context, c *conn) ([]logFile, error) {
 	rows, err := c.query(ctx, "SHOW BINARY LOGS")
 	if len(rows) == 0 || len(rows[0]) < 2 {
-		return nil, cmp.Or(err, errors.New("SHOW BINARY LOGS returned no result"))
+		if err != nil {
+			return nil, err
+		}
+		return nil, errors.New("SHOW BINARY LOGS returned no result")
 	}
 
 	files := make([]logFile, len(rows))

@@ -215,8 +215,15 @@ func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, foun
 	defer time.AfterFunc(time.Until(due), b.wake).Stop()
 
 	for len(b.records) == 0 && b.redefined == nil && (!b.moved || time.Now().Before(due)) {
-		if err := cmp.Or(b.err, ctx.Err()); err != nil || b.atBarrier() || (!deadline.IsZero() && !time.Now().Before(deadline)) {
+		if b.err != nil {
+			return logBatch{}, false, b.err
+		}
+		if err := ctx.Err(); err != nil {
 			return logBatch{}, false, err
+		}
+		expired := !deadline.IsZero() && !time.Now().Before(deadline)
+		if expired || b.atBarrier() {
+			return logBatch{}, false, nil
 		}
 		b.waitUntil(deadline)
 	}

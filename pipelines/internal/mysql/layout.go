@@ -67,7 +67,10 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 	case len(l.key) == 0:
 		l.bad = fmt.Errorf("table %s had no primary key at the time of the change: add one%s", t, f.recopyAdvice())
 	case slices.Contains(l.key, -1):
-		l.bad, l.unreadable = cmp.Or(l.bad, fmt.Errorf("table %s had an excluded column in its primary key", t)), true
+		l.unreadable = true
+		if l.bad == nil {
+			l.bad = fmt.Errorf("table %s had an excluded column in its primary key", t)
+		}
 	case t.tableType == "SYSTEM VERSIONED":
 		l.bad = fmt.Errorf("table %s is system-versioned, which is not supported", t)
 	}

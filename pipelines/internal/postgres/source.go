@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -119,8 +118,10 @@ func (s *source) next(ctx context.Context) (records []connector.Record, err erro
 
 	for err == nil && len(records) == 0 {
 		switch pause := time.Until(s.nextChunk); {
-		case s.ctx.Err() != nil, ctx.Err() != nil:
-			return nil, cmp.Or(s.ctx.Err(), ctx.Err())
+		case s.ctx.Err() != nil:
+			return nil, s.ctx.Err()
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
 		case t.changed:
 			return nil, nil
 		case follows && t.untilDue(s.at.LSN) <= 0:

@@ -49,9 +49,14 @@ func hasLabels(labels, wanted map[string]string) bool {
 }
 
 func (n *needs) metBy(r *api.Runtime) bool {
+	if n.files && !r.Files {
+		return false
+	}
+	if n.feature != "" && r.Protocol < 1 {
+		return false
+	}
 	lacks := func(plugin string) bool { return !slices.Contains(r.Plugins, plugin) }
-	return hasLabels(r.Labels, n.labels) && (r.Files || !n.files) && !slices.ContainsFunc(n.plugins, lacks) &&
-		(r.Protocol > 0 || n.feature == "")
+	return hasLabels(r.Labels, n.labels) && !slices.ContainsFunc(n.plugins, lacks)
 }
 
 // unmet says which runtime is missing, and how to start it or to equip the built-in one.

@@ -364,5 +364,9 @@ func (s *Spec) checkLoop() error {
 func sameDatabase(a, b *Credential) bool {
 	_, hostsA, pathA := splitURL(a.Value)
 	_, hostsB, pathB := splitURL(b.Value)
-	return a.Secret == b.Secret && hostsA == hostsB && pathA == pathB && (pathA != "" || a.Value == b.Value)
+	if a.Secret != b.Secret || hostsA != hostsB || pathA != pathB {
+		return false
+	}
+	namesDatabase := pathA != ""
+	return namesDatabase || a.Value == b.Value
 }

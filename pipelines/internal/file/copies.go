@@ -74,11 +74,13 @@ func (s *scan) continueInCopy(r *reader, c *candidate) error {
 	sameSize := (c.inflater == nil && c.info.Size() == r.Size) || (c.inflater != nil && c.inflater.statesLength(r.Size))
 	isOpaque := c.inflater == nil && c.isArchive() // another kind of compression
 	// In the usual case, a finished file need not be decompressed.
-	isDone := r.unread() == 0 && r.hasTime(c.modified()) && (isOpaque || (sameSize && hashFirstLine(head(c.content)) == r.FirstLine))
+	readToEnd := r.unread() == 0 && r.hasTime(c.modified())
+	isDone := readToEnd && (isOpaque || (sameSize && hashFirstLine(head(c.content)) == r.FirstLine))
+	isRotatedHeader := r.Path != r.Base && r.At.Lines <= 1 && r.unread() == 0
 
 	switch {
 	case isDone:
-	case !sameSize && (r.is(ignored) || (r.Path != r.Base && r.At.Lines <= 1 && r.unread() == 0)):
+	case !sameSize && (r.is(ignored) || isRotatedHeader):
 		return nil // an old file has expired, and a newer one has the same header
 	case r.checkSeen(c.content) != nil:
 		return nil

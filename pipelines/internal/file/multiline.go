@@ -66,11 +66,12 @@ func (j *joiner) cut(text []byte, end ending) (e entry, exceeds bool) {
 			n = len(line)
 		}
 		tooLong := from+len(line) > api.MaxRecordBytes
+		canMatch := n > 0 || end == idle || tooLong // the line is whole, or its rest is not worth waiting for
 
 		switch {
 		case from == len(text) && end != growing:
 			return e, false
-		case lines > 0 && (n > 0 || end == idle || tooLong) && j.starts(line):
+		case lines > 0 && canMatch && j.starts(line):
 			return e, false
 		case tooLong, n > 0 && lines == j.maxLines:
 			return e, true

@@ -142,9 +142,13 @@ func (s *scan) resume(r *reader, c *candidate) error {
 		s.drop != nil && r.is(finished) && c.modified() != r.Modified:
 		return nil
 	}
-	if !c.matched && ((s.drop != nil && r.is(finished)) || (sameName && !r.is(departed) && s.lister.spec.Excludes(c.name))) {
-		r.set(finished, true) // it has been moved, or is excluded now
-		return nil
+	if !c.matched {
+		wasMoved := s.drop != nil && r.is(finished)
+		isExcluded := sameName && !r.is(departed) && s.lister.spec.Excludes(c.name)
+		if wasMoved || isExcluded {
+			r.set(finished, true)
+			return nil
+		}
 	}
 
 	// If the content has changed, the search for its copy needs the mark as it was stored.
@@ -186,7 +190,8 @@ func (s *scan) findReplacements() error {
 
 		err := s.examine(f, func(c *candidate) error {
 			hasSeen := r.checkSeen(c.file) == nil
-			isRestored := hasSeen && r.restored && !r.truncated && (c.dir != r.Dir || (r.hasTime(c.modified()) && c.info.Size() == r.Size))
+			isCopy := c.dir != r.Dir || (r.hasTime(c.modified()) && c.info.Size() == r.Size)
+			isRestored := hasSeen && r.restored && !r.truncated && isCopy
 			isCorrected := !hasSeen && !r.is(compressed) && r.At.Offset > 0 && r.unread() > 0
 			if (!isRestored && !isCorrected) || (!r.is(compressed) && r.checkRead(c.file) != nil) {
 				return nil

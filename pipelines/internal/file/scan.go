@@ -74,7 +74,9 @@ func (s *scan) locate() {
 		}
 
 		isOver := r.is(finished|ignored) || r.problem != nil
-		if (!r.listed && isOver && (isRemoved(r.info) || !s.stale)) || (r.matched && r.is(ignored)) {
+		isGone := !r.listed && isOver && (isRemoved(r.info) || !s.stale)
+		isIgnored := r.matched && r.is(ignored)
+		if isGone || isIgnored {
 			r.detach()
 		} else {
 			s.owners[id] = r

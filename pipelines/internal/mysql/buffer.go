@@ -153,7 +153,10 @@ func (b *buffer) liftIfReached() bool {
 }
 
 func (b *buffer) atBarrier() bool {
-	return b.barrier != nil && len(b.records) == 0 && (b.barrier.hit || (b.done != nil && b.done.Contain(b.barrier.logged)))
+	if b.barrier == nil || len(b.records) > 0 {
+		return false
+	}
+	return b.barrier.hit || (b.done != nil && b.done.Contain(b.barrier.logged))
 }
 
 // extend takes over the anchor of a chunk.
@@ -229,7 +232,8 @@ func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, foun
 	}
 
 	batch := b.logBatch
-	batch.position, b.lastCount = b.current(), len(b.records)
+	batch.position = b.current()
+	b.lastCount = len(b.records)
 	b.logBatch, b.size, b.moved, b.taken = logBatch{position: b.position}, 0, false, time.Now()
 	b.changed.Broadcast()
 	return batch, true, nil

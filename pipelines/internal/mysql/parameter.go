@@ -91,7 +91,9 @@ func (c *column) parameter(f change.Field) (any, error) {
 func (c *column) integer(text []byte) (any, error) {
 	n, err := parseInteger(string(text))
 	signed, _ := n.(int64)
-	if err != nil || (c.kind == kindBit && signed < 0) || (c.kind == kindYear && signed > 0 && signed < 100) {
+	negativeBits := c.kind == kindBit && signed < 0
+	twoDigitYear := c.kind == kindYear && signed > 0 && signed < 100
+	if err != nil || negativeBits || twoDigitYear {
 		return nil, errOutOfRange
 	}
 	return n, nil
@@ -100,10 +102,14 @@ func (c *column) integer(text []byte) (any, error) {
 // temporal returns MySQL's text, in UTC.
 func (c *column) temporal(text []byte) (string, error) {
 	m, ok := c.value.ParseMoment(text)
-	switch {
-	case c.kind == kindTime && (!ok || m.Date != "" || m.Zone != "" || m.Era != ""):
-		return "", errors.New("use a string such as 15:04:05")
-	case c.kind != kindTime && (!ok || len(m.Date) != len(time.DateOnly) || m.Era != "" || m.Clock[0] == '-'):
+	if c.kind == kindTime {
+		if !ok || m.Date != "" || m.Zone != "" || m.Era != "" {
+			return "", errors.New("use a string such as 15:04:05")
+		}
+		return m.String(), nil
+	}
+
+	if !ok || len(m.Date) != len(time.DateOnly) || m.Era != "" || m.Clock[0] == '-' {
 		return "", errors.New("use a string such as 2006-01-02 or 2006-01-02T15:04:05Z, with a year from 0 to 9999")
 	}
 	return m.String(), nil

@@ -27,7 +27,8 @@ type config struct {
 // parseURL accepts only options that name no file. Its errors never quote the URL.
 func parseURL(text string) (*config, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
-	if err != nil || (u.Scheme != "mysql" && u.Scheme != "mariadb") || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
+	hasScheme := err == nil && (u.Scheme == "mysql" || u.Scheme == "mariadb")
+	if !hasScheme || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
 		return nil, errors.New("the URL must have the form mysql://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded")
 	}
 	if u.Hostname() == "" || strings.ContainsAny(u.Host, `/\,()`) || u.User.Username() == "" {

@@ -129,7 +129,8 @@ func parseURL(text string) (*pgconn.Config, error) {
 // parseHostURL reads a URL with one host.
 func parseHostURL(text, defaultTarget string) (*pgconn.Config, error) {
 	u, err := url.Parse(text)
-	if err != nil || (u.Scheme != "postgres" && u.Scheme != "postgresql") || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
+	hasScheme := err == nil && (u.Scheme == "postgres" || u.Scheme == "postgresql")
+	if !hasScheme || u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@") {
 		return nil, errURLForm
 	}
 	if u.Hostname() == "" || strings.ContainsAny(u.Host, `/\,`) || u.User.Username() == "" {

@@ -55,14 +55,18 @@ func (s *source) resume(ctx context.Context, stored []byte) error {
 	follows := s.env.Task.Spec.Follows()
 	err := json.Unmarshal(stored, &s.at)
 	storage, ok := unpackStorage(s.at.Storage)
-	if c := s.at.cursor(); err != nil || !ok || (follows && s.at.LSN == 0) || (c != nil && (c.Table < 0 || len(c.Key) != len(c.Columns))) {
+	c := s.at.cursor()
+	lacksLSN := follows && s.at.LSN == 0
+	badCursor := c != nil && (c.Table < 0 || len(c.Key) != len(c.Columns))
+	if err != nil || !ok || lacksLSN || badCursor {
 		return s.env.NeedsReset(positionMisfit)
 	}
 	if !follows {
 		return nil
 	}
 
-	s.tracker.storage, s.tracker.publication = storage, s.at.Version
+	s.tracker.storage = storage
+	s.tracker.publication = s.at.Version
 	s.confirmed.Store(uint64(s.at.LSN))
 	if s.at.Timeline, err = verifyHistory(ctx, s.db, s.at); err == nil {
 		_, err = s.slot.verify(ctx, s.at)

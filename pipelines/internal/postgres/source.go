@@ -114,7 +114,8 @@ func (s *source) Read(ctx context.Context) (connector.Batch, error) {
 // next returns once there are records, or a position that is worth storing. After the initial copy, chunks and
 // changes take turns.
 func (s *source) next(ctx context.Context) (records []connector.Record, err error) {
-	follows, t := s.env.Task.Spec.Follows(), s.tracker
+	follows := s.env.Task.Spec.Follows()
+	t := s.tracker
 
 	for err == nil && len(records) == 0 {
 		switch pause := time.Until(s.nextChunk); {

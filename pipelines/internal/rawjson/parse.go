@@ -68,14 +68,16 @@ func (p *Parser) Parse(text []byte) (Value, error) {
 
 // estimateNodes counts the punctuation that precedes values and names, and adds room for a few small texts.
 func estimateNodes(text []byte) int {
-	n, inString := 0, false
+	n := 0
+	inString := false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '\\':
 			i++
 		case c == '"':
 			inString = !inString
-		case !inString && (c == ',' || c == ':' || c == '[' || c == '{'):
+		case inString: // its punctuation does not count
+		case c == ',', c == ':', c == '[', c == '{':
 			n++
 		}
 	}
@@ -240,11 +242,13 @@ func scanDigits(text []byte, start int) (end int, ok bool) {
 }
 
 func skipSpace(text []byte, i int) int {
-	for i < len(text) && text[i] <= ' ' && (text[i] == ' ' || text[i] == '\n' || text[i] == '\r' || text[i] == '\t') {
+	for i < len(text) && text[i] <= ' ' && isSpace(text[i]) {
 		i++
 	}
 	return i
 }
+
+func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\r' || c == '\t' }
 
 // at returns 0, which is valid nowhere in JSON, beyond the end of the text.
 func at(text []byte, i int) byte {

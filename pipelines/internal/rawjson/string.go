@@ -71,7 +71,8 @@ func AppendString[T string | []byte](out []byte, text T) []byte {
 func AppendEscaped[T string | []byte](out []byte, text T) []byte {
 	const digits = "0123456789abcdef"
 
-	raw, start := []byte(text), 0 // only read, so a string is not copied
+	raw := []byte(text) // only read, so a string is not copied
+	start := 0
 	for i := IndexSpecial(raw, 0); i < len(raw); i = IndexSpecial(raw, i+1) {
 		out = append(out, raw[start:i]...)
 		start = i + 1

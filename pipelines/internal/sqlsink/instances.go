@@ -67,7 +67,8 @@ func (s *sink) checkInstances(ctx context.Context, changes []Change, values map[
 			return err
 		}
 		// A table that the user has asked to fill again may be a new one.
-		was, now := known[target.String()], instance{ids, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed)), generation}
+		was := known[target.String()]
+		now := instance{ids, crc32.ChecksumIEEE(fmt.Append(nil, scope, task.Recopies, s.decoder.listed)), generation}
 		if len(ids) == 0 || (was.Scope == now.Scope && was.Generation == generation && maps.Equal(was.IDs, ids)) {
 			continue
 		}

@@ -51,19 +51,31 @@ func (c *KeyColumn) isExact() bool { return c.Text && !c.Pads && c.Collation == 
 
 // keepsApart reports whether the column is sure to tell the values of a source's column apart.
 func (c *KeyColumn) keepsApart(s connector.Column) bool {
-	return s.Caseless || ((c.Text || c.BaseType == s.BaseType) && (!c.Pads || s.Pads) && (c.Collation == "" || c.Collation == s.Collation))
+	if s.Caseless {
+		return true
+	}
+	typeFits := c.Text || c.BaseType == s.BaseType
+	paddingFits := !c.Pads || s.Pads
+	collationFits := c.Collation == "" || c.Collation == s.Collation
+	return typeFits && paddingFits && collationFits
 }
 
 func (c *KeyColumn) isNamed(name string) bool { return strings.EqualFold(c.Name, name) }
 
 // isLooser reports whether the column's type is worth a warning before any key has arrived.
 func (c *KeyColumn) isLooser(env *connector.Env, source []connector.Column) bool {
-	from, to := &env.Task.Spec.Source, &env.Task.Spec.Sink
-	if c.Folds && ((from.Postgres != nil && to.MySQL != nil) || (from.MySQL != nil && to.Postgres != nil)) {
+	from := &env.Task.Spec.Source
+	to := &env.Task.Spec.Sink
+	crossesEngines := (from.Postgres != nil && to.MySQL != nil) || (from.MySQL != nil && to.Postgres != nil)
+	if c.Folds && crossesEngines {
 		return !slices.ContainsFunc(source, func(s connector.Column) bool { return c.isNamed(s.Name) && s.Caseless })
 	}
 	return slices.ContainsFunc(source, func(s connector.Column) bool {
-		return c.isNamed(s.Name) && s.Text && (c.Text || c.IsParsed() || c.Type.Class == sqlvalue.Integer) && !c.keepsApart(s)
+		if !c.isNamed(s.Name) || !s.Text {
+			return false
+		}
+		takesText := c.Text || c.IsParsed() || c.Type.Class == sqlvalue.Integer
+		return takesText && !c.keepsApart(s)
 	})
 }
 

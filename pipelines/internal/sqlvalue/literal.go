@@ -75,10 +75,16 @@ func unquote(element []byte) []byte {
 		return element
 	}
 
-	text, quoted := make([]byte, 0, len(element)), false
+	text := make([]byte, 0, len(element))
+	quoted := false
 	for i := 0; i < len(element); i++ {
-		switch c := element[i]; {
-		case i+1 < len(element) && (c == '\\' || (quoted && c == '"' && element[i+1] == '"')):
+		c := element[i]
+		hasNext := i+1 < len(element)
+		isEscape := hasNext && c == '\\'
+		isDoubledQuote := hasNext && quoted && c == '"' && element[i+1] == '"'
+
+		switch {
+		case isEscape, isDoubledQuote:
 			i++
 			text = append(text, element[i])
 		case c == '"':

@@ -88,7 +88,9 @@ func applyDefinition(tx *state.Tx, a Apply) ([]byte, error) {
 	}
 
 	note := state.Note{Kind: "pipeline", Name: []byte(a.Name), Action: state.SetAction(a.Base != 0), Before: e.Spec, After: a.Spec}
-	e.Definition, e.Approval, e.Revision = a.Definition, a.Approval, tx.Next()
+	e.Definition = a.Definition
+	e.Approval = a.Approval
+	e.Revision = tx.Next()
 	resize(tx, e)
 	e.retry()
 	switch {

@@ -69,7 +69,8 @@ func applyRecopy(tx *state.Tx, r Recopy) ([]byte, error) {
 			"use one of the earlier names, or reset the pipeline", r.Name, len(all), maxRecopies)
 	}
 
-	e.TableChanges.Recopies, e.Revision = all, tx.Next()
+	e.TableChanges.Recopies = all
+	e.Revision = tx.Next()
 	e.retry()
 	reopen(tx, e)
 	tx.Note(state.Note{Kind: "pipeline", Name: []byte(e.Name), Action: "recopy", Detail: fmt.Sprintf("%.500s", strings.Join(r.Tables, ", "))})

@@ -125,7 +125,8 @@ func (s *Selection) Resolve(catalog []Name) (tables []Name, err error) {
 		}
 		for _, n := range candidates {
 			if p.selects(n) && !seen[s.digest(n)] {
-				seen[s.digest(n)], tables = true, append(tables, n)
+				seen[s.digest(n)] = true
+				tables = append(tables, n)
 			}
 		}
 	}

@@ -146,7 +146,9 @@ func isASCII(text string) bool {
 }
 
 func isWordByte(c byte) bool {
-	return c >= utf8.RuneSelf || c == '_' || c == '$' || ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+	isDigit := '0' <= c && c <= '9'
+	isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+	return isDigit || isLetter || c == '_' || c == '$' || c >= utf8.RuneSelf
 }
 
 func isName(token string) bool { return token != "``" && (token[0] == '`' || isWordByte(token[0])) }

@@ -165,9 +165,11 @@ func (s *selection) addSlice(slice spec.SliceSelector, array rawjson.Value) {
 	}
 	lower, upper := slice.Bounds(length)
 
-	i, step, first := 0, slice.Step(), len(s.values)
+	i := 0
+	step := slice.Step()
+	first := len(s.values)
 	for element := range array.Elements() {
-		if (step > 0 && lower <= i && i < upper && (i-lower)%step == 0) || (step < 0 && lower < i && i <= upper && (upper-i)%step == 0) {
+		if inSlice(i, lower, upper, step) {
 			s.add(element)
 		}
 		i++
@@ -175,4 +177,15 @@ func (s *selection) addSlice(slice spec.SliceSelector, array rawjson.Value) {
 	if step < 0 {
 		slices.Reverse(s.values[first:])
 	}
+}
+
+// inSlice reports whether a slice selects an index. A negative step counts down from upper, and zero selects nothing.
+func inSlice(i, lower, upper, step int) bool {
+	switch {
+	case step > 0:
+		return lower <= i && i < upper && (i-lower)%step == 0
+	case step < 0:
+		return lower < i && i <= upper && (upper-i)%step == 0
+	}
+	return false
 }

@@ -17,16 +17,21 @@ const maxReadBackRows = 128
 
 // lockTriggers takes a table's metadata lock, and returns for each action whether a trigger can alter or skip it.
 func lockTriggers(ctx context.Context, c *conn, name tableName) (triggered [sqlsink.Truncate + 1]bool, _ error) {
-	rows, err := c.query(ctx, `SELECT event_manipulation, (SELECT 1 FROM `+quoteTable(name)+` WHERE false) FROM information_schema.triggers
-		WHERE event_object_schema = ? AND event_object_table = ? AND action_timing = 'BEFORE'`, name.Schema, name.Table)
+	// The subquery reads no row. It is there to take the lock.
+	sql := `SELECT event_manipulation, (SELECT 1 FROM ` + quoteTable(name) + ` WHERE false) FROM information_schema.triggers
+		WHERE event_object_schema = ? AND event_object_table = ? AND action_timing = 'BEFORE'`
+	rows, err := c.query(ctx, sql, name.Schema, name.Table)
 	if err != nil {
 		return triggered, fmt.Errorf("table %s: %w", name, err)
 	}
+
 	for _, row := range rows {
-		if row[0] == "DELETE" {
-			triggered[sqlsink.Delete], triggered[sqlsink.Truncate] = true, true
-		} else {
-			triggered[sqlsink.Upsert], triggered[sqlsink.Update] = true, true
+		if event := row[0]; event == "DELETE" {
+			triggered[sqlsink.Delete] = true
+			triggered[sqlsink.Truncate] = true
+		} else { // INSERT or UPDATE
+			triggered[sqlsink.Upsert] = true
+			triggered[sqlsink.Update] = true
 		}
 	}
 	return triggered, nil
@@ -37,9 +42,14 @@ func (s *sinkSession) checkDeleted(ctx context.Context, row *sinkRow, where stri
 	if !row.triggered {
 		return nil
 	}
-	left, err := s.conn.query(ctx, "SELECT 1 FROM "+row.table.quoted()+" WHERE "+where+" LIMIT 1 FOR UPDATE", blobs(args)...)
-	if err != nil || len(left) == 0 {
+
+	sql := "SELECT 1 FROM " + row.table.quoted() + " WHERE " + where + " LIMIT 1 FOR UPDATE"
+	left, err := s.conn.query(ctx, sql, blobs(args)...)
+	if err != nil {
 		return err
+	}
+	if len(left) == 0 {
+		return nil
 	}
 	return s.env.Doubt(api.AcceptSkippedRows,
 		invalidValue("a trigger has skipped the delete: exempt the sink's user from those of "+row.table.String()))
@@ -48,32 +58,51 @@ func (s *sinkSession) checkDeleted(ctx context.Context, row *sinkRow, where stri
 // readBack makes a run bad unless the table has its values.
 func (s *sinkSession) readBack(ctx context.Context, run []sinkRow) error {
 	t := run[0].table
-	mayBeMissing := run[0].action == sqlsink.Update
-	same := t.join(run[0].columns, " AND ", (*column).sameValue)
+	rows := lastOfEachKey(run)
 
-	var args []any
-	keys := map[string]bool{}
-	for _, row := range slices.Backward(run) { // the last row of each key counts
-		if key := fmt.Sprintf("%#v", row.key()); !keys[key] {
-			keys[key], args = true, append(args, row.key()...)
-			for n, i := range row.columns {
-				args = append(args, t.columns[i].asStored(row.values[n]))
-			}
-		}
-	}
-	want := len(keys)
-	if mayBeMissing {
-		same = "NOT (" + same + ")"
+	// Every upserted row must be there with its values. An updated row may be missing, but must not have others.
+	condition := t.join(run[0].columns, " AND ", (*column).sameValue)
+	want := len(rows)
+	if run[0].action == sqlsink.Update {
+		condition = "NOT (" + condition + ")"
 		want = 0
 	}
+	condition = t.match(t.key) + " AND " + condition
 
-	where := strings.Join(slices.Repeat([]string{t.match(t.key) + " AND " + same}, len(keys)), " OR ")
-	found, err := s.conn.query(ctx, "SELECT 1 FROM "+t.quoted()+" WHERE "+where+" FOR UPDATE", blobs(args)...)
-	if err != nil || len(found) == want {
+	var conditions []string
+	var args []any
+	for _, row := range rows {
+		conditions = append(conditions, condition)
+		args = append(args, row.key()...)
+		for n, i := range row.columns {
+			args = append(args, t.columns[i].asStored(row.values[n]))
+		}
+	}
+
+	sql := "SELECT 1 FROM " + t.quoted() + " WHERE " + strings.Join(conditions, " OR ") + " FOR UPDATE"
+	found, err := s.conn.query(ctx, sql, blobs(args)...)
+	if err != nil {
 		return err
+	}
+	if len(found) == want {
+		return nil
 	}
 	return s.env.Doubt(api.AcceptSkippedRows, invalidValue("a trigger has changed or skipped the row: exempt the sink's user from those of "+
 		t.String()+", or leave out the fields that they set, with the source's `exclude_columns` or a step"))
+}
+
+// lastOfEachKey returns the rows of a run that no later one overwrites, in reverse order.
+func lastOfEachKey(run []sinkRow) []sinkRow {
+	rows := make([]sinkRow, 0, len(run))
+	seen := map[string]bool{}
+	for _, row := range slices.Backward(run) {
+		key := fmt.Sprintf("%#v", row.key())
+		if !seen[key] {
+			seen[key] = true
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 // asStored rounds a float, and orders the members of a SET, as the server does.

@@ -67,7 +67,8 @@ func (s *scan) locate() {
 			r.place(f)
 			r.listed = true
 		case isRemoved(r.info) || !s.hides(&r.mark):
-			r.listed, r.matched = false, false
+			r.listed = false
+			r.matched = false
 		}
 		if matched && !r.matched {
 			r.changed = time.Now()

@@ -234,7 +234,10 @@ func (b *buffer) take(ctx context.Context, deadline time.Time) (_ logBatch, foun
 	batch := b.logBatch
 	batch.position = b.current()
 	b.lastCount = len(b.records)
-	b.logBatch, b.size, b.moved, b.taken = logBatch{position: b.position}, 0, false, time.Now()
+	b.logBatch = logBatch{position: b.position}
+	b.size = 0
+	b.moved = false
+	b.taken = time.Now()
 	b.changed.Broadcast()
 	return batch, true, nil
 }

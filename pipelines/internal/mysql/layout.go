@@ -75,7 +75,8 @@ func (f *follower) newLayout(ctx context.Context, t *followedTable, m *replicati
 		l.bad = fmt.Errorf("table %s is system-versioned, which is not supported", t)
 	}
 	if l.unreadable {
-		l.columns, l.key = nil, nil
+		l.columns = nil
+		l.key = nil
 	}
 	l.changes = change.NewTable(f.env.Task.Pipeline, t.Schema, t.Table, changeColumns(l.columns), l.key)
 	return l, nil

@@ -83,7 +83,7 @@ func trackNotice(tx *state.Tx, number uint64, sent *Sent) error {
 		open.Withheld = sent.Withheld
 		open.Queued = false
 		if !sent.Withheld {
-			open.Sent = open.Sent + 1
+			open.Sent++
 			open.LastSent = uint64(tx.Time() / 1e6)
 		}
 		tx.Put(OpenAlerts, key.bytes(), record.Encode(&open))

@@ -121,6 +121,7 @@ func newFixtureAt(t *testing.T, clusterVersion uint32, hosts ...string) *fixture
 	clock := fakeclock.New(time.Now())
 	reg := state.NewRegistry()
 	table.Register(reg, areaTree{})
+	reg.Handle(kindDamageHost, "damage_host", 1, damageHost)
 	hub := watch.NewHub(watch.Options{})
 	machine, err := state.Open(state.Options{Path: filepath.Join(t.TempDir(), "state.db"), Registry: reg, Events: hub, Mode: state.Volatile})
 	require.NoError(t, err)

@@ -53,13 +53,15 @@ func (t *tracker) update(a *appView) (_ *progress, err error) {
 // reread updates the members and pins of the named hosts. After an error, the progress must be discarded.
 func (t *tracker) reread(a *appView, names []string) error {
 	for _, name := range names {
-		var instances []instance
 		host, err := statetable.Get[table.Host](a.view, table.Hosts, []byte(name))
-		if host != nil {
-			instances, err = a.instances([]*table.Host{host})
-		}
 		if err != nil {
 			return err
+		}
+		var instances []instance
+		if host != nil {
+			if instances, err = a.instances([]*table.Host{host}); err != nil {
+				return err
+			}
 		}
 		pin, err := table.GetPin(a.view, a.Key, name)
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 	"nekoq/hosts/api"
 	"nekoq/hosts/internal/platform"
 	"nekoq/hosts/internal/table"
+	"nekoq/services/command"
+	"nekoq/services/replica"
 	"nekoq/services/state"
 )
 
@@ -64,4 +66,25 @@ func TestARolloutFollowsAMovedArea(t *testing.T) {
 
 func (f *fixture) newController() *controller {
 	return &controller{Service: f.Service, elected: f.clock.Now(), trackers: map[string]*tracker{}}
+}
+
+const kindDamageHost command.Kind = 0x60ff
+
+// damageHost makes the row of the host that the payload names unreadable.
+func damageHost(tx *state.Tx, cmd *command.Command) ([]byte, error) {
+	tx.Put(table.Hosts, cmd.Payload, []byte{0xff})
+	return nil, nil
+}
+
+func TestADamagedHostDoesNotSilentlyLeaveARollout(t *testing.T) {
+	f := newFixture(t, "a", "b")
+	f.apply(version("1"))
+	f.apply(version("2", withCanary(api.PromoteManual)))
+	_, err := replica.Submit(t.Context(), f.Replica, kindDamageHost, []byte("b"))
+	require.NoError(t, err)
+
+	tracker := f.leader.trackers[shop.String()]
+	f.read(func(view *state.View) {
+		require.Error(t, tracker.reread(f.viewOf(view, &tracker.app), []string{"b"}))
+	})
 }

@@ -94,8 +94,9 @@ func (a *authenticator) identifyByPassword(ctx context.Context, user, password, 
 	d := a.store.directory()
 	now := a.clock.Now()
 	u, known := d.Who(user, "" /* token */, now)
+	var key basicAuthKey
 	if known {
-		key := newBasicAuthKey(user, u.Hash, password)
+		key = newBasicAuthKey(user, u.Hash, password)
 
 		// A paused address must not go on guessing against the cache.
 		if a.cache.has(key, now) && u.MayComeFrom(addr) && a.passwords.Guesses.Check(user, addr, now) == nil {
@@ -103,17 +104,17 @@ func (a *authenticator) identifyByPassword(ctx context.Context, user, password, 
 			p.Shown = auth.Shown{Revision: d.Revision}
 			return p, nil
 		}
-		defer func() {
-			if p.Name == user {
-				a.cache.add(key, now)
-			}
-		}()
+
 	}
 
 	revision, err := a.checkPasswordOnce(ctx, d.Revision, user, password, addr)
 	if err != nil {
 		return p, err
 	}
+	if known {
+		a.cache.add(key, now)
+	}
+
 	p.Name = user
 	p.Shown = auth.Shown{Revision: revision}
 	return p, nil

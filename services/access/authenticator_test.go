@@ -29,3 +29,14 @@ func TestOnlyTheAuditLogTellsAnUnknownKeyFromAWrongSecret(t *testing.T) {
 	require.EqualError(t, unknown, wrong.Error())
 	require.Equal(t, []string{"log-in users/service/ci", "log-in users/*"}, audited)
 }
+
+// A caller whose login has failed is also named anonymous.
+func TestAWrongPasswordOfTheUserAnonymousIsNotCached(t *testing.T) {
+	f := newRevokeFixture(t)
+	f.addUser(auth.Anonymous, "team")
+
+	for range 2 {
+		_, err := f.basic(auth.Anonymous, "wrong", "10.0.0.1:5000")
+		require.Equal(t, errs.Unauthenticated, errs.CodeOf(err))
+	}
+}

@@ -37,7 +37,7 @@
 //	formation      bootstrap or join, until Raft runs
 //	reconciler     the leader's loop, which completes every change
 //
-// A Service is safe for concurrent use. A link's mutex is never held together with another lock;
+// A Service is safe for concurrent use. Only taskGroup.mu is taken while a link's mutex is held;
 // linkSet.mu, connSet.mu and health.mu are never held while calling out. Package server and tests import
 // this package; it must not import raftnode.
 package peer

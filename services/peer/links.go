@@ -320,7 +320,10 @@ func (p *linkPool) closePlain() {
 // drainAndClose closes c once its pending calls have ended, or after call_timeout.
 func (p *linkPool) drainAndClose(c *wire.Conn) {
 	deadline := p.clock.Now().Add(p.cfg.CallTimeout)
-	for c.Pending() > 0 && p.clock.Now().Before(deadline) && sleep.On(p.tasks.ctx, p.clock, p.cfg.RedialMin) {
+	for c.Pending() > 0 && p.clock.Now().Before(deadline) {
+		if !sleep.On(p.tasks.ctx, p.clock, p.cfg.RedialMin) {
+			break
+		}
 	}
 	c.Close()
 }

@@ -110,7 +110,9 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 		failures = append(failures, r.advanceMember(ctx, m, srv, inRaft))
 	}
 
-	return errors.Join(append(failures, r.upgrader.raiseVersion(ctx, slices.Collect(maps.Values(r.roster.refreshIfChanged().Members))))...)
+	members := slices.Collect(maps.Values(r.roster.refreshIfChanged().Members))
+	failures = append(failures, r.upgrader.raiseVersion(ctx, members))
+	return errors.Join(failures...)
 }
 
 // initCluster assigns the cluster ID and fills the member table from the Raft configuration. This happens

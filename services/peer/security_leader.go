@@ -147,8 +147,13 @@ func (sa *securityAdmin) changeAsLeader(ctx context.Context, req securityRequest
 	sa.mu.Lock()
 	defer sa.mu.Unlock()
 	for {
-		// Retry on a mismatch: the reconciler may have advanced an earlier change concurrently.
-		if out, err = sa.tryChange(ctx, req); !errs.Has(err, errs.RevisionMismatch) || !sleep.On(ctx, sa.clock, sa.cfg.RedialMin) {
+		out, err = sa.tryChange(ctx, req)
+		if !errs.Has(err, errs.RevisionMismatch) {
+			return out, err
+		}
+
+		// The reconciler may have advanced an earlier change concurrently.
+		if !sleep.On(ctx, sa.clock, sa.cfg.RedialMin) {
 			return out, err
 		}
 	}

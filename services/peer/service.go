@@ -357,8 +357,11 @@ func (s *Service) applyMembers(old, snap *table.Snapshot) bool {
 	}
 
 	synced := s.syncIdentity(snap)
-	if m := snap.Members[s.nodeID]; m.State == table.Voter && m.Incarnation == s.identity.Incarnation() && s.roster.selfIsReplica.Swap(false) {
-		s.log.Info("this node was promoted from read replica to voter")
+	if self := snap.Members[s.nodeID]; self.State == table.Voter && self.Incarnation == s.identity.Incarnation() {
+		wasReplica := s.roster.selfIsReplica.Swap(false)
+		if wasReplica {
+			s.log.Info("this node was promoted from read replica to voter")
+		}
 	}
 	for id, m := range snap.Members {
 		if m.Joined != old.Members[id].Joined { // it may replace a node that was down

@@ -57,16 +57,16 @@ const (
 	Owners              = 3 // stored work records its owner, and stays within the owner's permissions
 
 	// Messaging.
-	AMQP         = 3 // the commands of AMQP, and rules with via amqp
+	AMQP         = 3 // AMQP with its names and rules, publishing straight to a queue, and batched trims
 	PoolRotation = 3 // the nodes take turns to receive from a group
 
 	// The other services.
-	AgentProtocol      = 3 // all nodes know the protocol versions of agents
+	AgentProtocol      = 3 // agents' protocol versions, before_release hooks, trials on held hosts and an app's fallback
 	ChangeServiceGroup = 3 // discovery's KindChangeGroup
-	MoreCheckTypes     = 3 // the types of health checks that are stored in NewCheckType
+	StaticChecks       = 3 // static health checks of persistent instances
 	NodeWorkerIDs      = 3 // a client cannot use a worker ID that a node has leased
-	QuotaAfterRemoval  = 3 // a quota subtracts a key only once, however often a command replaces it
-	RuntimeProtocol    = 3 // version 1 of the protocol of pipeline runtimes
+	QuotaAfterRemoval  = 3 // overlapping deletes in a transaction free a key's quota only once
+	RuntimeProtocol    = 3 // version 1 of the protocol of pipeline runtimes, with its commands to recopy, skip and fail
 )
 
 // Version 4, of release bcface70.
@@ -75,7 +75,7 @@ const (
 	Batches            = 4 // state.KindBatch
 	ClockSteps         = 4 // the state records steps of the clock, and timers allow for them
 	CreateOnly         = 4 // state.KindAbsent, the guard of a write that must not replace anything
-	EncryptedFields    = 4 // secrets in URLs, headers and health checks are encrypted
+	EncryptedFields    = 4 // secrets in URLs and message headers are encrypted
 	LargeCommands      = 4 // commands of more than 15 MiB
 	OwnerCredentials   = 4 // an owner includes the credential that applied the work
 	RabbitMQAccounts   = 4 // rules on virtual hosts, and RabbitMQ's accounts
@@ -98,7 +98,7 @@ const (
 	ConditionalRollback = 4 // RollBackApp.IfLatest
 	EtcdLeaseHolders    = 4 // the holder of a lease needs no permission on its keys to use it through etcd's API
 	IDLeaseOwners       = 4 // appliers compare a client's claim on IDs with what it has leased
-	InstanceOwners      = 4 // the clients of discovery have owners
+	InstanceOwners      = 4 // the clients of discovery have owners, and the secrets of health checks are encrypted
 	PipelineAccept      = 4 // the option accept of a pipeline
-	RunUsers            = 4 // a run records its worker's owner, and that its start was authorized
+	RunUsers            = 4 // a worker records its owner, and a start the revision at which it was authorized
 )

@@ -284,7 +284,7 @@ type RegisterAll struct {
 // Fields defines the binary encoding.
 func (x *RegisterAll) Fields(c *record.Codec) {
 	record.List(c, &x.Instances, record.Struct)
-	if c.Since(clusterversion.MoreCheckTypes, x.NewCheckType != "") {
+	if c.Since(clusterversion.StaticChecks, x.NewCheckType != "") {
 		c.String(&x.NewCheckType)
 	}
 }

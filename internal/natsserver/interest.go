@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -30,7 +31,7 @@ func HasPlaceholder(store, stream string) bool {
 
 // protectBacklogs covers the consumers of an interest stream that the server would skip for missing metadata or a
 // damaged state. It would then delete the messages that all other consumers have acknowledged.
-func protectBacklogs(streamDir string) error {
+func protectBacklogs(streamDir string, limits server.StreamConsumerLimits) error {
 	for _, dir := range glob(streamDir, "obs/*") {
 		consumer := consumerMeta(streamDir, filepath.Base(dir))
 		if exists(consumer.path()) {
@@ -40,11 +41,17 @@ func protectBacklogs(streamDir string) error {
 			continue
 		}
 
-		// A deletion that a crash has interrupted leaves the same files, so this must not prevent the start.
-		if needsPlaceholder(consumer) {
-			if err := addPlaceholder(streamDir, consumer); err != nil {
-				return fmt.Errorf("%w: %w; make the directory writable, or free disk space", ErrConsumerAtRisk, err)
-			}
+		if !needsPlaceholder(consumer) {
+			continue
+		}
+
+		// A deletion that a crash has interrupted leaves the same files, so the start goes on if a placeholder can last.
+		if limits.InactiveThreshold > 0 {
+			return fmt.Errorf("%w with its messages: %s is missing; restore the file, or delete its directory to give them up",
+				ErrConsumerAtRisk, consumer.path())
+		}
+		if err := addPlaceholder(streamDir, consumer); err != nil {
+			return fmt.Errorf("%w: %w; make the directory writable, or free disk space", ErrConsumerAtRisk, err)
 		}
 	}
 	return nil
@@ -128,31 +135,37 @@ func isLoadableState(state []byte) bool {
 		return false
 	}
 
-	rest, isComplete := skipList(numbers[4:], 1 /* the base time */, numbersPerPending)
+	pending, rest, isComplete := cutList(numbers[4:], 1 /* the base time */, numbersPerPending)
 	if !isComplete {
 		return false
 	}
-	_, isComplete = skipList(rest, 0, 2 /* a sequence and a count */)
+	for entry := range slices.Chunk(pending, int(numbersPerPending)) {
+		if sequence := ackFloor + entry[0]; sequence == 0 {
+			return false
+		}
+	}
+
+	_, _, isComplete = cutList(rest, 0, 2 /* a sequence and a count */)
 	return isComplete
 }
 
-// skipList skips a count of entries and, unless that is zero or missing, a header and the entries.
-func skipList(numbers []uint64, headerSize, entrySize uint64) (rest []uint64, isComplete bool) {
+// cutList reads a count of entries and, unless that is zero or missing, a header and the entries.
+func cutList(numbers []uint64, headerSize, entrySize uint64) (entries, rest []uint64, isComplete bool) {
 	if len(numbers) == 0 {
-		return nil, true
+		return nil, nil, true
 	}
 	count := numbers[0]
 	rest = numbers[1:]
 	if count == 0 {
-		return rest, true
+		return nil, rest, true
 	}
 
 	available := uint64(len(rest))
 	size := headerSize + count*entrySize
 	if count > available || size > available { // the size alone may have overflowed
-		return nil, false
+		return nil, nil, false
 	}
-	return rest[size:], true
+	return rest[headerSize:size], rest[size:], true
 }
 
 // allVarints decodes data up to its first incomplete varint.

@@ -3,6 +3,7 @@ package natsserver
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
@@ -82,6 +83,16 @@ func TestBacklogOutlivesTheMetadataOfItsConsumer(t *testing.T) {
 		require.False(t, HasPlaceholder(store, "ORDERS"))
 	})
 
+	t.Run("a placeholder that would expire prevents the start", func(t *testing.T) {
+		store, dir := copyStore(t, original)
+		limits := server.StreamConsumerLimits{InactiveThreshold: time.Minute}
+		require.NoError(t, streamMeta(dir).update(map[string]any{"consumer_limits": limits}))
+		require.NoError(t, os.Remove(consumerMeta(dir, "billing").path()))
+
+		_, err := Repair(store, "ORDERS", func(string, []byte) error { return nil })
+		require.ErrorIs(t, err, ErrConsumerAtRisk)
+	})
+
 	t.Run("an empty directory is no consumer", func(t *testing.T) {
 		store, _, _ := startWithout(t, metaFiles.path, metaFiles.sumPath, metaFiles.statePath)
 		require.False(t, HasPlaceholder(store, "ORDERS"))
@@ -93,9 +104,11 @@ func TestRepairRejectsTheConsumerStatesThatTheServerSkips(t *testing.T) {
 	original := storeWithBacklog(t)
 	intact := readFile(t, consumerMeta(StreamDir(original, "ORDERS"), "billing").statePath())
 
-	states := [][]byte{[]byte("garbage"), make([]byte, len(intact))}
+	states := [][]byte{[]byte("garbage")}
 	for size := range len(intact) + 1 {
-		states = append(states, intact[:size])
+		zeroedTail := make([]byte, len(intact))
+		copy(zeroedTail, intact[:size])
+		states = append(states, intact[:size], zeroedTail)
 	}
 
 	for _, state := range states {

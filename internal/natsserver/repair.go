@@ -36,7 +36,7 @@ func Repair(store, stream string, keep func(file string, content []byte) error) 
 		err = errors.Join(err, repairConsumer(consumer, config.Retention))
 	}
 	if config.Retention == server.InterestPolicy {
-		err = errors.Join(err, protectBacklogs(dir))
+		err = errors.Join(err, protectBacklogs(dir, config.ConsumerLimits))
 	}
 
 	r := repair{dir: dir, paths: blockPaths(dir), isReplica: config.Replicas > 1}

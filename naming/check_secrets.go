@@ -132,8 +132,11 @@ func (x *checkSealer) seal(field string, c *api.Check, stored []api.Check) error
 		return err
 	}
 	mayCompare := !hasPlainSecrets(*c) || auth.AllowsAll(x.auth)
-	if err := restoreCheck(field, c, &opened); err != nil || !x.isUpgraded() {
+	if err := restoreCheck(field, c, &opened); err != nil {
 		return err
+	}
+	if !x.isUpgraded() {
+		return nil // the secrets stay in plain text, since older nodes could not decrypt them
 	}
 
 	if mayCompare && old.Headers[secretsHeader] != nil && sameSecrets(*c, opened) {

@@ -85,12 +85,17 @@ func (s *Service) findWorker(ctx context.Context, id string) (uint64, error) {
 		}
 		h := table.GetHolder(view, worker)
 		view.Release()
-		if h != nil && h.Node == "" && h.Area == area {
-			if err := s.workerAccess.authorizeWorker(ctx, h); err != nil || h.Busy > 0 || s.workerAccess.mayWork(h) {
-				return worker, err
-			}
+		if h == nil || h.Node != "" || h.Area != area {
+			continue
+		}
+
+		if err := s.workerAccess.authorizeWorker(ctx, h); err != nil {
+			return worker, err
+		}
+		if h.Busy == 0 && !s.workerAccess.mayWork(h) {
 			break // it has a new credential, and must register with that
 		}
+		return worker, nil
 	}
 	return 0, errUnknownWorker(id)
 }

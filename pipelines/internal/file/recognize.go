@@ -193,7 +193,10 @@ func (s *scan) findReplacements() error {
 			isCopy := c.dir != r.Dir || (r.hasTime(c.modified()) && c.info.Size() == r.Size)
 			isRestored := hasSeen && r.restored && !r.truncated && isCopy
 			isCorrected := !hasSeen && !r.is(compressed) && r.At.Offset > 0 && r.unread() > 0
-			if (!isRestored && !isCorrected) || (!r.is(compressed) && r.checkRead(c.file) != nil) {
+			if !isRestored && !isCorrected {
+				return nil
+			}
+			if !r.is(compressed) && r.checkRead(c.file) != nil {
 				return nil
 			}
 

@@ -29,7 +29,7 @@ const (
 // request is an operation of a connection.
 type request struct {
 	op       mqtttable.Op
-	publish  *publish // for a PUBLISH, which needs no operation if it is refused or bypasses the log
+	publish  *publish // for a PUBLISH, which needs no operation if it is withdrawn or bypasses the log
 	size     int      // of its packet
 	reserved int      // of the connection's input
 	// done gets the result of anything but a publish. It must not block.
@@ -212,8 +212,7 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	for _, t := range turns {
 		for _, r := range t.requests {
 			if r.op.Publish != nil && r.publish.qos > 0 && t.conn.requests.failed {
-				r.publish.refusal = errBehindFailure
-				r.op.Publish = nil
+				r.withdraw(mqtttable.Denied, errBehindFailure)
 			}
 			if r.op.Publish != nil {
 				t.conn.recheck(r)
@@ -254,7 +253,7 @@ func submitWithoutPublishes(ctx context.Context, lease *session.Session, batch m
 	for _, op := range all {
 		switch {
 		case op.Publish != nil:
-			results = append(results, mqtttable.Result{Outcome: outcomeDiskFull})
+			results = append(results, mqtttable.Result{Outcome: mqtttable.DiskFull})
 		case len(others) == 0:
 			return results, err
 		default:

@@ -202,7 +202,7 @@ func (c *connection) leaveSession() {
 		c.removeSubscription(filter)
 	}
 
-	end := mqtttable.Disconnect{ClientID: c.clientID, KeepWill: c.keepWill, Expiry: c.expiry, Unsent: c.stopDelivery()}
+	end := mqtttable.Disconnect{ClientID: c.clientID, KeepWill: c.keepWill, Expiry: c.expiry, Unsent: c.delivery.stop()}
 	c.listener.batcher.add(c, &request{op: mqtttable.Op{Disconnect: &end}, done: func(mqtttable.Result, error) { close(c.done) }})
 }
 
@@ -244,4 +244,9 @@ func reasonOf(err error) *packet.Reason {
 		code = packet.ImplementationSpecific
 	}
 	return &packet.Reason{Code: code, Text: failure.Message}
+}
+
+// needsReconnect reports whether a request has failed for a reason that a new connection may not have.
+func needsReconnect(err error, reason *packet.Reason) bool {
+	return reason.Code == packet.ServerUnavailable || errs.Has(err, errs.Unauthenticated)
 }

@@ -89,9 +89,8 @@ func (c *connection) setPaused(paused bool) {
 	c.pump()
 }
 
-// stopDelivery returns the messages of queues, and the first sequence that no connection has sent.
-func (c *connection) stopDelivery() (unsent uint64) {
-	d := &c.delivery
+// stop gives back the messages of queues, and returns the first sequence that no connection has sent.
+func (d *delivery) stop() (unsent uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
@@ -106,7 +105,7 @@ func (c *connection) stopDelivery() (unsent uint64) {
 
 func (c *connection) sendRetainedFor(s *subscription) {
 	if c.subscriptions[s.filter] != nil {
-		c.stopRetainedFor(s.filter)
+		c.delivery.stopRetainedFor(s.filter)
 	}
 
 	c.delivery.mu.Lock()
@@ -114,10 +113,10 @@ func (c *connection) sendRetainedFor(s *subscription) {
 	c.delivery.retained = append(c.delivery.retained, retainedScan{mqtttable.RetainedScan{Filter: s.filter}, s.Subscription})
 }
 
-func (c *connection) stopRetainedFor(filter string) {
-	c.delivery.mu.Lock()
-	defer c.delivery.mu.Unlock()
-	c.delivery.retained = slices.DeleteFunc(c.delivery.retained, func(scan retainedScan) bool { return scan.Filter == filter })
+func (d *delivery) stopRetainedFor(filter string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.retained = slices.DeleteFunc(d.retained, func(scan retainedScan) bool { return scan.Filter == filter })
 }
 
 // pump sends what the state has for the client, as far as its credit and its output allow.

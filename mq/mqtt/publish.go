@@ -1,9 +1,7 @@
 package mqtt
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,9 +17,6 @@ import (
 	"nekoq/services/replica"
 )
 
-// outcomeDiskFull stands for the result of a publish that was not submitted.
-const outcomeDiskFull mqtttable.Outcome = math.MaxUint8
-
 // repeatsBeforeClose gives a client about a second to complete its earlier messages of QoS 2, or it would send them again.
 const repeatsBeforeClose = 8
 
@@ -33,9 +28,31 @@ type publish struct {
 	id     uint16
 	isHeld bool // it was imported, and the client has sent its PUBREL
 
-	refusal   error     // nobody gets the message
-	rejection error     // NekoQ's topic does not get it
-	unlogged  *nats.Msg // its copy, if it bypasses the log
+	mode     mqtttable.Mode
+	outcome  mqtttable.Outcome // if it needs no command: OK, or the outcome given to withdraw
+	cause    error             // why the node has withdrawn it, or knows that NekoQ's topic cannot take it
+	unlogged *nats.Msg         // its copy, if it bypasses the log
+}
+
+// modeFor returns the mode of the publish on a connection with that version.
+func (p *publish) modeFor(version packet.Version) mqtttable.Mode {
+	switch {
+	case p.qos == 0:
+		return mqtttable.BestEffort
+	case p.isHeld:
+		return mqtttable.Patient
+	case version == packet.V5:
+		return mqtttable.Strict
+	}
+	return mqtttable.Final
+}
+
+// withdraw gives a publish its outcome without a command. It keeps its place in the lane, so that the
+// acknowledgements stay in order.
+func (r *request) withdraw(outcome mqtttable.Outcome, cause error) {
+	r.op.Publish = nil
+	r.publish.outcome = outcome
+	r.publish.cause = cause
 }
 
 func (c *connection) onPublish(h packet.Header, body []byte) error {
@@ -97,37 +114,34 @@ func (c *connection) authorizePublish(m *message) error {
 func (c *connection) prepare(r *request) error {
 	s := c.listener.service
 	p := r.publish
-	if err := c.authorizePublish(p.message); errs.Has(err, errs.Forbidden) {
-		p.refusal = err
+	p.mode = p.modeFor(c.peer.Version)
+
+	err := c.authorizePublish(p.message)
+	switch {
+	case errs.Has(err, errs.Forbidden):
+		r.withdraw(mqtttable.Denied, err)
 		return nil
-	} else if err != nil {
+	case err != nil:
 		return err
-	}
-	if mqtttopic.IsDivided(p.Topic) {
-		p.refusal = packet.InvalidTopic.Errorf("%.60q is only for subscriptions; publish to a topic that the filter matches, or that the queue is bound to", p.Topic)
+	case mqtttopic.IsDivided(p.Topic):
+		r.withdraw(mqtttable.Denied, packet.InvalidTopic.Errorf(
+			"%.60q is only for subscriptions; publish to a topic that the filter matches, or that the queue is bound to", p.Topic))
 		return nil
 	}
 
+	// Once a message of QoS 0 has needed the log, later ones on its topic must not overtake it [MQTT-4.6.0-5].
 	if p.qos == 0 {
-		topic := uint64(1) << (xxh3.HashString(p.Topic) % 64)
-		if c.loggedTopics&topic == 0 && !s.mustLog(p.message) {
+		topicBit := uint64(1) << (xxh3.HashString(p.Topic) % 64)
+		if c.loggedTopics&topicBit == 0 && !s.mustLog(p.message) {
 			p.unlogged = s.bus.unloggedCopy(p.message)
 		}
 		if p.unlogged != nil {
 			return nil
 		}
-		c.loggedTopics |= topic
+		c.loggedTopics |= topicBit
 	}
 
-	op := &mqtttable.Publish{Publication: p.publication(), Mode: mqtttable.Final}
-	switch {
-	case p.qos == 0:
-		op.Mode = mqtttable.BestEffort
-	case p.isHeld: // the client no longer has it
-		op.Mode = mqtttable.Patient
-	case c.peer.Version == packet.V5:
-		op.Mode = mqtttable.Strict
-	}
+	op := &mqtttable.Publish{Publication: p.publication(), Mode: p.mode}
 	r.op = mqtttable.Op{Backlog: c.backlog, Publish: op}
 	if p.isHeld {
 		r.op.Release = p.id
@@ -149,13 +163,20 @@ func (s *Service) mustLog(m *message) bool {
 	return m.retain || s.deps.MQ.IsStored(topic) || filters.IsShared(m.Topic) || s.checkDirect(topic, m) != nil
 }
 
+// addressRequest directs a publish to NekoQ's topic. If that cannot take the message, it starts the action for Rejected.
 func (s *Service) addressRequest(r *request) {
-	r.publish.rejection = s.address(r.op.Publish, r.publish.message)
-	if r.publish.rejection != nil && r.op.Publish.Mode == mqtttable.Strict {
-		r.publish.refusal = r.publish.rejection
-		r.op.Publish = nil
-	} else if r.publish.rejection != nil && r.op.Publish.Mode == mqtttable.Final {
-		r.op.Publish.Message = nil // the log rejects it in its turn
+	p := r.publish
+	p.cause = s.address(r.op.Publish, p.message)
+	if p.cause == nil {
+		return
+	}
+
+	switch p.mode.ActionFor(mqtttable.Rejected) {
+	case mqtttable.Refuse:
+		r.withdraw(mqtttable.Rejected, p.cause)
+	case mqtttable.CloseRejected: // the applier rejects it in its turn, and holds back the later ones
+		r.op.Publish.Message = nil
+	case mqtttable.SkipTopic: // the operation has no Head, so the topic does not get it
 	}
 }
 
@@ -164,52 +185,82 @@ func (c *connection) recheck(r *request) {
 	s := c.listener.service
 	topic := s.topicOf(r.publish.subject)
 	if s.isEnforced() {
-		r.publish.refusal = auth.Ask(c.unconfirmed, s.deps.Auth, []auth.Demand{onTopic(auth.Write, topic)})
+		if err := auth.Ask(c.unconfirmed, s.deps.Auth, []auth.Demand{onTopic(auth.Write, topic)}); err != nil {
+			r.withdraw(mqtttable.Denied, err)
+			return
+		}
 	}
 
-	if r.publish.refusal != nil {
-		r.op.Publish = nil
-	} else if topic != r.op.Publish.Topic {
+	if topic != r.op.Publish.Topic {
 		s.addressRequest(r)
 	}
 }
 
-// finishPublish acts on the outcome of a publish. It returns false if that must be repeated.
+// finishPublish carries out the action for a publish, given the outcome of its command if it needed one.
+// It returns false if the publish must be repeated.
 func (c *connection) finishPublish(r *request, outcome mqtttable.Outcome) (finished bool) {
-	s := c.listener.service
 	p := r.publish
-	isFull := outcome == mqtttable.Full || outcome == outcomeDiskFull
+	if !r.needsCommand() {
+		outcome = p.outcome
+	}
 
-	switch {
-	case p.refusal != nil:
-		c.refuse(p, p.refusal)
-	case p.unlogged != nil:
-		c.listener.live.deliver(p.message, c.backlog, "" /* via */)
-		s.bus.publish(c.listener.ctx, p.unlogged)
-	case outcome == mqtttable.Stale:
-		c.fail(errTakenOver)
-	case outcome == mqtttable.Later:
+	switch p.mode.ActionFor(outcome) {
+	case mqtttable.Accept:
+		c.accept(r, outcome)
+	case mqtttable.Refuse:
+		c.refuse(p, r.explainRefusal(outcome))
+	case mqtttable.SkipTopic: // the applier could not even do that, or it would have returned Unstored
+		c.refuse(p, r.explainRefusal(outcome))
+	case mqtttable.Repeat:
 		return false
-	case isFull && r.op.Publish.Mode.Blocks(mqtttable.Full):
-		return wake.IsClosed(c.done) // the client repeats it after its reconnect
-	case outcome == mqtttable.Rejected && r.op.Publish.Mode == mqtttable.Final: // MQTT 3.1.1 has no other way to refuse it
+	case mqtttable.AwaitRoom:
+		return wake.IsClosed(c.done) // the client repeats it after its reconnect [MQTT-4.4.0-1]
+	case mqtttable.CloseRejected:
 		if c.requests.repeats < repeatsBeforeClose {
 			return false
 		}
-
-		cause := cmp.Or(p.rejection, errNotTaken(r.op.Publish.Topic, outcome))
-		s.metrics.drop(droppedRejected, p.Topic, cause)
-		c.requests.failed = true
-		c.fail(cause)
-	case outcome == outcomeDiskFull:
-		c.refuse(p, errDiskFull)
-	case isFull || outcome == mqtttable.Rejected:
-		c.refuse(p, errNotTaken(r.op.Publish.Topic, outcome))
-	default:
-		s.afterPublish(c.listener.ctx, p.message, r.op.Publish.Topic, outcome, p.rejection)
-		c.acknowledge(p, packet.Reason{})
+		c.closeRejected(r)
+	case mqtttable.CloseTakenOver:
+		c.fail(errTakenOver)
 	}
 	return true
+}
+
+// accept passes a message on to those whom the log does not serve, and acknowledges it.
+func (c *connection) accept(r *request, outcome mqtttable.Outcome) {
+	s := c.listener.service
+	p := r.publish
+	if p.unlogged != nil {
+		c.listener.live.deliver(p.message, c.backlog, "" /* via */)
+		s.bus.publish(c.listener.ctx, p.unlogged)
+		return
+	}
+
+	s.afterPublish(c.listener.ctx, p.message, r.op.Publish.Topic, outcome, p.cause)
+	c.acknowledge(p, packet.Reason{})
+}
+
+// closeRejected closes the connection, and keeps its later publishes from overtaking the rejected one.
+func (c *connection) closeRejected(r *request) {
+	cause := r.publish.cause
+	if cause == nil {
+		cause = errNotTaken(r.op.Publish.Topic, mqtttable.Rejected)
+	}
+
+	c.listener.service.metrics.drop(droppedRejected, r.publish.Topic, cause)
+	c.requests.failed = true
+	c.fail(cause)
+}
+
+// explainRefusal returns why nobody gets the message of a publish.
+func (r *request) explainRefusal(outcome mqtttable.Outcome) error {
+	switch {
+	case !r.needsCommand():
+		return r.publish.cause
+	case outcome == mqtttable.DiskFull:
+		return errDiskFull
+	}
+	return errNotTaken(r.op.Publish.Topic, outcome)
 }
 
 func errNotTaken(topic string, outcome mqtttable.Outcome) error {
@@ -222,28 +273,37 @@ func errNotTaken(topic string, outcome mqtttable.Outcome) error {
 	return errs.New(errs.QuotaExceeded, "topic %q or one of its queues is full, or has rejected the message", topic)
 }
 
-// afterPublish sends the copy for NATS of a message that the log has published.
+// afterPublish sends the copy for NATS of a message that the log has published, and counts one that has
+// skipped its topic. rejection is the result of address.
 func (s *Service) afterPublish(ctx context.Context, m *message, topic string, outcome mqtttable.Outcome, rejection error) {
 	if outcome != mqtttable.OK && outcome != mqtttable.Unstored {
 		return
 	}
-	if outcome == mqtttable.Unstored || rejection != nil {
-		s.metrics.drop(droppedRejected, m.Topic, cmp.Or(rejection, errNotTaken(topic, outcome)))
+
+	switch {
+	case rejection != nil:
+		s.metrics.drop(droppedRejected, m.Topic, rejection)
+	case outcome == mqtttable.Unstored:
+		s.metrics.drop(droppedRejected, m.Topic, errNotTaken(topic, outcome))
 	}
+
 	if rejection == nil || s.deps.MQ.IsStored(topic) { // any other topic would take the copy
 		s.bus.publish(ctx, copyOf(m, true /* logged */))
 	}
 }
 
-// refuse tells the client why nobody gets its message. Where MQTT cannot, the message counts as dropped.
+// refuse tells the client why nobody gets its message. Where MQTT cannot, the message counts as dropped, and is
+// acknowledged like any other ([MQTT-3.3.5-2] of 3.1.1).
 func (c *connection) refuse(p *publish, cause error) {
 	reason := reasonOf(cause)
-	metrics := c.listener.service.metrics
-	switch {
-	case reason.Code == packet.ServerUnavailable, errs.Has(cause, errs.Unauthenticated): // it must not be acknowledged
+	if needsReconnect(cause, reason) { // without an acknowledgement, the client sends the message again
 		c.fail(cause)
 		return
-	case p.qos > 0 && c.peer.Version == packet.V5 && !p.isHeld:
+	}
+
+	metrics := c.listener.service.metrics
+	switch {
+	case p.mode == mqtttable.Strict: // the acknowledgement has the reason
 	case reason.Code == packet.NotAuthorized:
 		metrics.drop(droppedForbidden, p.Topic, cause)
 	default:
@@ -283,9 +343,13 @@ func (c *connection) onRelease(id uint16) error {
 	if r.publish.message, err = decodeMessage(held); err != nil {
 		return err
 	}
-	if err := cmp.Or(c.in.reserve(len(held.Message)), c.prepare(r)); err != nil {
+	if err := c.in.reserve(len(held.Message)); err != nil {
 		return err
 	}
+	if err := c.prepare(r); err != nil {
+		return err
+	}
+
 	r.reserved = c.in.keepPacket()
 	c.listener.batcher.add(c, r)
 	return nil

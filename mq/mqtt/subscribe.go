@@ -80,7 +80,7 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		}
 
 		reason := reasonOf(err)
-		if reason.Code == packet.ServerUnavailable || errs.Has(err, errs.Unauthenticated) { // clients take a failure in SUBACK as final
+		if needsReconnect(err, reason) { // clients take a failure in SUBACK as final
 			return err
 		}
 		codes[i], problem = reason.Code, cmp.Or(problem, reason.Text)
@@ -267,7 +267,7 @@ func (c *connection) removeSubscription(filter string) {
 	if s := c.subscriptions[filter]; s != nil {
 		delete(c.subscriptions, filter)
 		c.listener.live.remove(s)
-		c.stopRetainedFor(filter)
+		c.delivery.stopRetainedFor(filter)
 		c.count(s, -1)
 		s.stop()
 		c.subscribed.Add(-1)

@@ -95,21 +95,29 @@ func applyBatch(tx *state.Tx, p Batch) ([]byte, error) {
 
 	u := begin(tx, p.Limits)
 	u.continueFanout()
-	u.rows = 0
+	u.rows = 0 // the operations have a budget of their own
 
 	results := make(Results, 0, len(p.Ops))
-	waiting := map[uint64]bool{} // the connections whose next publishes must not overtake one that is repeated
-	for i := 0; i < len(p.Ops) && (i == 0 || !u.isSpent()); i++ {
-		op := &p.Ops[i]
-		result := Result{Outcome: Later}
-		if op.Publish == nil || !waiting[op.Connection] {
-			result = u.apply(topology.Client{Lease: p.Lease, Connection: op.Connection}, op)
+	waiting := map[uint64]bool{} // the connections that will repeat a publish
+	for i := range p.Ops {
+		if i > 0 && u.isSpent() {
+			break
 		}
-		if op.Publish != nil && op.Connection != 0 && op.Publish.Mode.Blocks(result.Outcome) {
+
+		op := &p.Ops[i]
+		isClientPublish := op.Publish != nil && op.Connection != 0
+		if isClientPublish && waiting[op.Connection] { // it must not overtake the repeated one [MQTT-4.6.0-5]
+			results = append(results, Result{Outcome: Later})
+			continue
+		}
+
+		result := u.apply(topology.Client{Lease: p.Lease, Connection: op.Connection}, op)
+		if isClientPublish && op.Publish.Mode.ActionFor(result.Outcome).repeats() {
 			waiting[op.Connection] = true
 		}
 		results = append(results, result)
 	}
+
 	u.finish()
 	return record.Encode(&results), nil
 }

@@ -24,22 +24,6 @@ type Publish struct {
 	Mode Mode
 }
 
-// Mode says what becomes of a message that NekoQ's topic does not take.
-type Mode uint8
-
-// The modes.
-const (
-	Strict     Mode = iota // nobody gets it
-	Patient                // the node repeats it while a queue is full; if it is rejected, the subscribers still get it
-	BestEffort             // the subscribers still get it
-	Final                  // like Patient, but if it is rejected, nobody gets it or the connection's later messages
-)
-
-// Blocks reports whether the later publishes of a connection must not pass one with this outcome.
-func (m Mode) Blocks(o Outcome) bool {
-	return o == Later || (o == Full && (m == Patient || m == Final)) || (o == Rejected && m == Final)
-}
-
 // Fields defines the stored encoding.
 func (p *Publish) Fields(c *record.Codec) {
 	p.Publication.Fields(c)
@@ -59,32 +43,55 @@ func TopicOf(t *topology.Topology, subject string) string {
 	return topic
 }
 
+// isDuplicate reports whether the message was published before.
+func (p *Publish) isDuplicate(u *update, from uint64) bool {
+	if p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID))) { // [MQTT-4.3.3-10]
+		return true
+	}
+	return p.Will != nil && !u.has(Wills, p.Will)
+}
+
+// publish applies p. from is the publisher's backlog, or 0 for a will.
 func (u *update) publish(from uint64, p *Publish) Outcome {
 	m, err := record.Decode[Message](p.Message)
-	if err != nil {
+	if err != nil { // a node omits the message to have it rejected in its turn
 		return Rejected
 	}
-	if (p.PacketID != 0 && u.has(Unreleased, pairKey(from, uint64(p.PacketID)))) || (p.Will != nil && !u.has(Wills, p.Will)) {
+	if p.isDuplicate(u, from) {
 		return Existed
 	}
 
 	targets, isLive := u.match(from, m.Topic, &p.Publication)
-	isQueued := len(targets) > 0 && statetable.Any(u.tx, Fanouts, nil, nil)
-	if (isQueued && len(targets) > maxRows) || TopicOf(topology.Of(u.tx), mqtttopic.Subject(m.Topic)) != p.Topic {
+	isLarge := len(targets) > maxRows
+	isBehindFanout := len(targets) > 0 && statetable.Any(u.tx, Fanouts, nil, nil)
+	if isLarge && isBehindFanout {
 		return Later
 	}
+	if TopicOf(topology.Of(u.tx), mqtttopic.Subject(m.Topic)) != p.Topic { // the permission was for another topic
+		return Later
+	}
+
+	// NekoQ's topic comes first, because nothing after it can fail.
 	outcome := u.storeInTopic(p, m.Payload)
-	if (outcome == Full && p.Mode != BestEffort) || (outcome == Rejected && (p.Mode == Strict || p.Mode == Final)) {
+	switch p.Mode.ActionFor(outcome) {
+	case Accept:
+	case SkipTopic:
+		outcome = Unstored
+	default:
 		return outcome
 	}
 
 	content := u.newContent(&p.Publication, 0)
-	if p.Retain && len(m.Payload) > 0 {
-		u.retain(m.Topic, content, p.QoS)
-	} else if p.Retain {
-		u.deleteRetained(m.Topic)
+	switch {
+	case !p.Retain: // the retained message stays [MQTT-3.3.1-8]
+	case len(m.Payload) == 0:
+		u.deleteRetained(m.Topic) // [MQTT-3.3.1-6] [MQTT-3.3.1-7]
+	default:
+		u.retain(m.Topic, content, p.QoS) // [MQTT-3.3.1-5]
 	}
-	if isQueued || len(targets) > maxRows {
+
+	// Each session with a matching subscription gets the message [MQTT-4.5.0-1].
+	if isLarge || isBehindFanout {
 		u.queueFanout(content, targets)
 	} else {
 		u.deliver(&fanout{content, targets})
@@ -93,16 +100,14 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 		u.changes.Live = append(u.changes.Live, Live{p.Publication, from})
 	}
 
+	// From now on it is a duplicate. A refused publish has not come this far, so its ID is free [MQTT-4.3.3-9].
 	if p.PacketID != 0 {
 		u.tx.Put(Unreleased, pairKey(from, uint64(p.PacketID)), nil)
 	}
 	if p.Will != nil {
-		u.deleteWill(p.Will)
+		u.deleteWill(p.Will) // [MQTT-3.1.2-10]
 	}
-	if outcome != OK {
-		return Unstored
-	}
-	return OK
+	return outcome
 }
 
 // storeInTopic returns OK, Full or Rejected.

@@ -111,7 +111,7 @@ func deadLetterMessage(tx *state.Tx, queue *topology.Queue, group uint64, count 
 		count.Dropped++
 	} else {
 		letter := DeadLetter{
-			Reason: reason, Time: wall, Attempts: hold.Attempts, History: hold.History, Priority: uint64(255 - at.rank), Topic: entry.Topic,
+			Reason: reason, Time: wall, Attempts: hold.Attempts, History: hold.History, Priority: at.priority(), Topic: entry.Topic,
 			Sent: entry.Time,
 		}
 		if held && !hold.Requeued && (len(hold.History) == 0 || hold.History[len(hold.History)-1].Time != hold.Since) {

@@ -27,6 +27,8 @@ func slotOf(q *topology.Queue, m *stored.Message, id stored.ID) slot {
 	return slot{rankOfPriority(uint64(min(m.Priority, limit))), id}
 }
 
+func (s slot) priority() uint64 { return uint64(255 - s.rank) }
+
 func (s slot) less(t slot) bool {
 	if s.rank != t.rank {
 		return s.rank < t.rank

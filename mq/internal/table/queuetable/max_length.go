@@ -198,7 +198,7 @@ func (p *publishPlan) deadLetterRejected(to target, m *routedMessage, entry *Ent
 	count := p.counts.get(p.tx, to.group)
 	count.Published++
 
-	priority := uint64(255 - slotOf(to.queue, &m.message, m.id).rank)
+	priority := slotOf(to.queue, &m.message, m.id).priority()
 	letter := DeadLetter{Reason: reasonMaxLength, Time: p.wall, Priority: priority, Topic: entry.Topic, Sent: p.wall}
 	if err := putForward(p.tx, to, count, m.id, &letter, entry, reasonMaxLength); err != nil {
 		panic(err) // corrupt row: the state machine stops the node

@@ -2,7 +2,6 @@ package queuetable
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,11 @@ import (
 	"nekoq/services/record"
 	"nekoq/services/state"
 )
+
+// A queue is extracted from a backup in three steps. KindRestoreQueue creates it if it is gone. ScanPast reads
+// each list of each group from the backup's state. KindRestore then compares a batch of those messages with the
+// group as it is now, and puts back the missing ones. The table Restores has the progress in each list, so that a
+// second run does not bring back what consumers have finished since the first.
 
 // RestoreQueue is the payload of KindRestoreQueue, which creates a queue with its groups.
 type RestoreQueue struct {
@@ -52,6 +56,7 @@ func applyRestoreQueue(tx *state.Tx, cmd *command.Command, p RestoreQueue) ([]by
 		group.Paused = p.Groups[name]
 		tx.Put(topology.Groups, topology.GroupKey(p.Name, name), record.Encode(&group))
 	}
+
 	RenewQueue(tx, p.Name, &p.Queue)
 	topology.ReapplyPolicies(tx, vhost.Of(p.Name))
 	topology.Emit(tx, "queue", p.Name, state.Created, p.Name)
@@ -67,8 +72,9 @@ const (
 
 // PastMessage is a message in a backup. Of its DeadLetter, a live one has only Topic, Sent, Priority and Message.
 type PastMessage struct {
-	ID         stored.ID
-	Order, Due uint64
+	ID    stored.ID
+	Order uint64 // as in Entry
+	Due   uint64 // when a delayed message is delivered, in Unix milliseconds; 0 for the others
 	DeadLetter
 }
 
@@ -88,30 +94,73 @@ func (m *PastMessage) Fields(c *record.Codec) {
 func ScanPast(r state.Reader, group uint64, list string, fn func(PastMessage) bool) error {
 	switch list {
 	case ListDead:
-		return ScanDead(r, group, stored.ID{}, func(id stored.ID, d DeadLetter) bool { return fn(PastMessage{ID: id, DeadLetter: d}) })
+		return scanPastDead(r, group, fn)
 	case ListDelayed:
-		return ScanDelayed(r, stored.ID{}, func(id stored.ID, d DelayedMessage) bool {
-			return !d.waitsFor(r, group, id) ||
-				fn(PastMessage{id, d.Order, d.DueAt(r), DeadLetter{Topic: d.Topic, Sent: d.Time, Priority: d.Priority, Message: d.Message}})
-		})
+		return scanPastDelayed(r, group, fn)
 	}
-	return ScanMessages(r, group, nil, func(key []byte, m QueuedMessage) bool {
-		at := readSlot(key)
-		return fn(PastMessage{at.ID, m.Order, 0, DeadLetter{Topic: m.Topic, Sent: m.Time, Priority: uint64(255 - at.rank), Message: m.Message}})
+	return scanPastQueued(r, group, fn)
+}
+
+func scanPastDead(r state.Reader, group uint64, fn func(PastMessage) bool) error {
+	return ScanDead(r, group, stored.ID{}, func(id stored.ID, letter DeadLetter) bool {
+		return fn(PastMessage{ID: id, DeadLetter: letter})
 	})
 }
 
-func (d *DelayedMessage) waitsFor(r state.Reader, group uint64, id stored.ID) bool {
-	_, listed := r.Get(DelayedFor, delayedKey(group, id))
-	return listed || (!d.Listed && slices.Contains(d.Groups, group))
+func scanPastDelayed(r state.Reader, group uint64, fn func(PastMessage) bool) error {
+	return ScanDelayed(r, stored.ID{}, func(id stored.ID, d DelayedMessage) bool {
+		if !d.waitsFor(r, group, id) {
+			return true
+		}
+		return fn(PastMessage{
+			ID:    id,
+			Order: d.Order,
+			Due:   d.DueAt(r),
+			DeadLetter: DeadLetter{
+				Topic:    d.Topic,
+				Sent:     d.Time,
+				Priority: d.Priority,
+				Message:  d.Message,
+			},
+		})
+	})
 }
 
-// Restore is the payload of KindRestore; api.RestoreMessagesRequest describes its fields. A message keeps its ID,
+func scanPastQueued(r state.Reader, group uint64, fn func(PastMessage) bool) error {
+	return ScanMessages(r, group, nil, func(key []byte, m QueuedMessage) bool {
+		at := readSlot(key)
+		return fn(PastMessage{
+			ID:    at.ID,
+			Order: m.Order,
+			DeadLetter: DeadLetter{
+				Topic:    m.Topic,
+				Sent:     m.Time,
+				Priority: at.priority(),
+				Message:  m.Message,
+			},
+		})
+	})
+}
+
+// waitsFor reports whether a group will get the message when it is due.
+func (d *DelayedMessage) waitsFor(r state.Reader, group uint64, id stored.ID) bool {
+	if _, listed := r.Get(DelayedFor, delayedKey(group, id)); listed {
+		return true
+	}
+	return !d.Listed && slices.Contains(d.Groups, group)
+}
+
+// Restore is the payload of KindRestore: consecutive messages of one list in a backup. A message keeps its ID,
 // which gives it its old place in the order, and shows whether the group still has it.
 type Restore struct {
-	Queue, Group, List               string
-	Source, Offset, Created, Dropped uint64
-	Messages                         []PastMessage
+	Queue    string
+	Group    string
+	List     string // ListQueued, ListDelayed or ListDead
+	Source   uint64 // the revision of the backup
+	Offset   uint64 // how many messages of the list precede these
+	Created  uint64 // the revision that created the group in the backup, or 0
+	Dropped  uint64 // Count.Unconsumed of the group in the backup
+	Messages []PastMessage
 }
 
 // Fields defines the stored encoding.
@@ -127,79 +176,155 @@ func (p *Restore) Fields(c *record.Codec) {
 
 // The result of KindRestore has one of these for each message.
 const (
-	pastMissing byte = iota
-	pastRestored
-	pastPresent
-	pastConsumed
-	pastCancelled
+	pastMissing   byte = iota // the group has lost it, and it was not put back
+	pastRestored              // this command has put it back
+	pastPresent               // the group still has it
+	pastConsumed              // a consumer has finished it
+	pastCancelled             // it was delayed, and deleted before it was due
 )
 
 // RestoreOutcomes names the bytes of that result.
-var RestoreOutcomes = []string{"missing", "restored", "present", "consumed", "cancelled"}
+var RestoreOutcomes = []string{
+	pastMissing:   "missing",
+	pastRestored:  "restored",
+	pastPresent:   "present",
+	pastConsumed:  "consumed",
+	pastCancelled: "cancelled",
+}
 
 func restoreKey(group uint64, list string) []byte { return append(stored.GroupPrefix(group), list...) }
 
 // forgetRestores lets one list, or all for "", be restored again after a user has deleted its messages.
 func forgetRestores(tx *state.Tx, group uint64, list string) {
-	stored.DeleteRows(tx, Restores, restoreKey(group, list), append(restoreKey(group, list), 0xff), MaxRowsPerCommand)
+	start := restoreKey(group, list)
+	end := append(restoreKey(group, list), 0xff)
+	stored.DeleteRows(tx, Restores, start, end, MaxRowsPerCommand)
 }
 
 // progress returns how many messages of the list earlier commands have covered. Consumers may have removed them since.
-func (p *Restore) progress(r state.Reader, group uint64) (done uint64) {
-	var source uint64
-	if row, ok := r.Get(Restores, restoreKey(group, p.List)); !ok || record.DecodeUints("a restore", row, &source, &done) != nil || source != p.Source {
+func (p *Restore) progress(r state.Reader, group uint64) uint64 {
+	row, exists := r.Get(Restores, restoreKey(group, p.List))
+	if !exists {
 		return 0
 	}
-	return done
+
+	var source, covered uint64
+	if err := record.DecodeUints("a restore", row, &source, &covered); err != nil {
+		return 0
+	}
+	if source != p.Source { // the lists of another backup have other offsets
+		return 0
+	}
+	return covered
 }
 
-// lostNothing reports whether the group has removed only the messages that its consumers finished.
+// saveProgress records that the first messages of the list are covered. A repeated batch does not set that back.
+func (p *Restore) saveProgress(tx *state.Tx, group, covered uint64) {
+	covered = max(covered, p.progress(tx, group))
+	tx.Put(Restores, restoreKey(group, p.List), record.AppendUints(nil, p.Source, covered))
+}
+
+// lostNothing reports whether, since the backup, the group has removed only messages that its consumers finished.
 func (p *Restore) lostNothing(r state.Reader, g *topology.Group) bool {
-	return p.Created != 0 && p.Created == g.Created && p.Dropped == new(StoredCount(r, g.Number)).Unconsumed()
+	isSameGroup := p.Created != 0 && p.Created == g.Created
+	if !isSameGroup {
+		return false
+	}
+
+	count := StoredCount(r, g.Number)
+	return count.Unconsumed() == p.Dropped
 }
 
-// Compare returns the result of the command if nothing fits. g is zero for a group that does not exist.
-func (p *Restore) Compare(r state.Reader, g *topology.Group) (outcomes []byte, _ error) {
-	ranks := ranksOf(r, g.Number)
-	done := p.progress(r, g.Number)
-	intact := p.lostNothing(r, g)
-	for i, m := range p.Messages {
-		delayed, pending, err := statetable.Read[DelayedMessage](r, Delayed, m.ID.Append(nil))
-		sent, present, findErr := findMessage(r, g.Number, ranks, m.ID)
-		differs := pending && (delayed.Time != m.Sent || (len(m.Message) > 0 && !bytes.Equal(delayed.Message, m.Message)))
-		unseen := state.WasSkipped(r, m.ID.Revision) // one of the last writes of a lost site
+// Compare returns the outcome of each message before any is put back. g is zero for a group that does not exist.
+func (p *Restore) Compare(r state.Reader, g *topology.Group) ([]byte, error) {
+	current := currentGroup{
+		r:           r,
+		number:      g.Number,
+		ranks:       ranksOf(r, g.Number),
+		covered:     p.progress(r, g.Number),
+		lostNothing: p.lostNothing(r, g),
+	}
 
-		switch {
-		case err != nil || findErr != nil:
-			return nil, cmp.Or(err, findErr)
-		case m.ID.Revision > r.Revision() || differs || (present && sent != m.Sent):
-			return nil, errs.New(errs.FailedPrecond,
-				"message %d-%d is from another cluster; extract it into that cluster, or into one restored from it", m.ID.Revision, m.ID.Place)
-		case present || (pending && delayed.waitsFor(r, g.Number, m.ID)):
-			outcomes = append(outcomes, pastPresent)
-		case !pending && m.Due > stored.WallOf(r): // a delayed message outlives its queues
-			outcomes = append(outcomes, pastCancelled)
-		case (intact && !unseen) || p.Offset+uint64(i) < done:
-			outcomes = append(outcomes, pastConsumed)
-		default:
-			outcomes = append(outcomes, pastMissing)
+	var outcomes []byte
+	for i := range p.Messages {
+		outcome, err := current.outcomeOf(&p.Messages[i], p.Offset+uint64(i))
+		if err != nil {
+			return nil, err
 		}
+		outcomes = append(outcomes, outcome)
 	}
 	return outcomes, nil
 }
 
-// findMessage returns the publish time of a group's message or dead letter.
-func findMessage(r state.Reader, group uint64, ranks []byte, id stored.ID) (sent uint64, found bool, _ error) {
-	for _, rank := range ranks {
-		if row, ok := r.Get(Messages, slot{rank, id}.key(group)); ok {
+// currentGroup is a group as it is now, with which the messages of a backup are compared.
+type currentGroup struct {
+	r           state.Reader
+	number      uint64
+	ranks       []byte // those at which it has messages
+	covered     uint64 // see Restore.progress
+	lostNothing bool   // see Restore.lostNothing
+}
+
+// outcomeOf returns what has become of the message at an offset of its list.
+func (g *currentGroup) outcomeOf(m *PastMessage, offset uint64) (byte, error) {
+	delayed, isDelayed, err := statetable.Read[DelayedMessage](g.r, Delayed, m.ID.Append(nil))
+	if err != nil {
+		return 0, err
+	}
+	sent, isInGroup, err := g.find(m.ID)
+	if err != nil {
+		return 0, err
+	}
+	neverArrived := state.WasSkipped(g.r, m.ID.Revision) // one of the last writes of a lost site
+
+	// An ID identifies a message only within the history of one cluster.
+	isAhead := m.ID.Revision > g.r.Revision()
+	differsFromDelayed := isDelayed && !m.isSameAs(&delayed)
+	differsFromStored := isInGroup && sent != m.Sent
+	if isAhead || differsFromDelayed || differsFromStored {
+		return 0, errs.New(errs.FailedPrecond,
+			"message %d-%d is from another cluster; extract it into that cluster, or into one restored from it", m.ID.Revision, m.ID.Place)
+	}
+
+	switch {
+	case isInGroup:
+		return pastPresent, nil
+	case isDelayed && delayed.waitsFor(g.r, g.number, m.ID):
+		return pastPresent, nil
+	case !isDelayed && m.Due > stored.WallOf(g.r): // a delayed message outlives its queues, so it was not lost with one
+		return pastCancelled, nil
+	case g.lostNothing && !neverArrived: // only a consumer can have removed it
+		return pastConsumed, nil
+	case offset < g.covered: // an earlier command has dealt with it
+		return pastConsumed, nil
+	}
+	return pastMissing, nil
+}
+
+// isSameAs reports whether a delayed message with the ID of m is that message. A dry run has no bytes to compare.
+func (m *PastMessage) isSameAs(d *DelayedMessage) bool {
+	if m.Sent != d.Time {
+		return false
+	}
+	return len(m.Message) == 0 || bytes.Equal(m.Message, d.Message)
+}
+
+// find returns the publish time of a message or dead letter of the group.
+func (g *currentGroup) find(id stored.ID) (sent uint64, found bool, _ error) {
+	for _, rank := range g.ranks {
+		if row, ok := g.r.Get(Messages, slot{rank, id}.key(g.number)); ok {
 			entry, err := DecodeEntry(row)
 			return entry.Time, true, err
 		}
 	}
-	if ref, ok, err := statetable.Read[Ref](r, Refs, stored.BodyKey(group, id)); ok || err != nil { // it may be on its way to an exchange
-		return ref.Time, ok, err
+
+	// A message on its way to an exchange may have only its body here.
+	ref, found, err := statetable.Read[Ref](g.r, Refs, stored.BodyKey(g.number, id))
+	if found || err != nil {
+		return ref.Time, found, err
 	}
-	letter, found, err := statetable.Read[DeadLetter](r, Dead, deadKey(group, id))
+
+	letter, found, err := statetable.Read[DeadLetter](g.r, Dead, deadKey(g.number, id))
 	return letter.Sent, found, err
 }
 
@@ -209,94 +334,151 @@ func applyRestore(tx *state.Tx, p Restore) ([]byte, error) {
 		return nil, err
 	}
 	outcomes, err := p.Compare(tx, &group)
-	if err != nil || (p.lostNothing(tx, &group) && !slices.Contains(outcomes, pastMissing)) {
-		return outcomes, err
+	if err != nil {
+		return nil, err
+	}
+	if p.lostNothing(tx, &group) && !slices.Contains(outcomes, pastMissing) {
+		return outcomes, nil
 	}
 
-	count := StoredCount(tx, group.Number)
-	done := p.Offset
-	put := restoreLive
-	if p.List == ListDead {
-		put = restoreDead
+	// The progress ends before the first message that does not fit, so that a later run continues there.
+	r := restorer{
+		tx:    tx,
+		to:    target{group: group.Number, queue: &queue},
+		count: StoredCount(tx, group.Number),
 	}
+	covered := p.Offset
+	var restored uint64
 	for i, m := range p.Messages {
 		if outcomes[i] == pastMissing {
-			if !put(tx, target{group: group.Number, queue: &queue}, &count, &m) {
+			if fits := r.put(p.List, &m); !fits {
 				break
 			}
 			outcomes[i] = pastRestored
-			count.Published++
+			restored++
+			r.count.Published++
 		}
-		done++
+		covered++
 	}
-
-	tx.Put(Restores, restoreKey(group.Number, p.List), record.AppendUints(nil, p.Source, max(done, p.progress(tx, group.Number))))
-	count.write(tx, group.Number)
+	p.saveProgress(tx, group.Number, covered)
+	r.count.write(tx, group.Number)
 	RenewQueue(tx, p.Queue, &queue)
+
+	// The messages are in their old places, which the search for ready ones may have passed.
 	workIndexOf(tx).resetScan(tx, group.Number)
 	EmitReady(tx, group.Number)
+
 	tx.Note(state.Note{}) // the progress alone needs no audit record
-	topology.AuditBulkAction(tx, p.Queue, p.Group, "restore", uint64(bytes.Count(outcomes, []byte{pastRestored})))
+	topology.AuditBulkAction(tx, p.Queue, p.Group, "restore", restored)
 	return outcomes, nil
 }
 
-// restoreLive stores a ready or delayed message if it fits. As after a redrive, its TTL and delivery count start again.
-func restoreLive(tx *state.Tx, to target, count *Count, past *PastMessage) (fits bool) {
+// restorer puts missing messages back into one group. It never drops another message to make room.
+type restorer struct {
+	tx    *state.Tx
+	to    target
+	count Count // the caller writes it
+}
+
+// put stores a message of a list, unless that would exceed a limit of the queue.
+func (r *restorer) put(list string, past *PastMessage) (fits bool) {
+	if list == ListDead {
+		return r.putDead(past)
+	}
+	return r.putLive(past)
+}
+
+// putLive stores a queued or delayed message. One whose delay has ended since the backup is ready.
+func (r *restorer) putLive(past *PastMessage) (fits bool) {
 	m := stored.Intact(stored.DecodeMessage(past.Message))
-	id := past.ID
 	size := uint64(len(past.Message))
-	messages, used := count.Used()
-	if checkFits(tx, to, messages+1, used+size) != nil || (to.queue.LimitsLength() && checkLength(tx, to, count, &m) != nil) {
+	if !r.hasRoomFor(&m, size) {
 		return false
 	}
-	count.Bytes += size
 
-	if d := stored.MustRead[DelayedMessage](tx, Delayed, id.Append(nil)); d.At != 0 {
-		if !slices.Contains(d.Groups, to.group) {
-			d.Groups = append(d.Groups, to.group)
-		}
-		if d.Listed {
-			indexDelayed(tx, to.group, count, id)
-		}
-		tx.Put(Delayed, id.Append(nil), record.Encode(&d))
-		count.Delayed++
-		return true
+	r.count.Bytes += size
+	delayed := stored.MustRead[DelayedMessage](r.tx, Delayed, past.ID.Append(nil))
+	if isStillDelayed := delayed.At != 0; isStillDelayed {
+		r.joinDelayed(past.ID, &delayed)
+	} else {
+		r.putReady(past, &m)
 	}
-
-	entry := Entry{Time: past.Sent, Order: past.Order, Topic: past.Topic, Bytes: size, Message: past.Message}
-	if size > MaxInlineBytes {
-		entry.Body = to.group
-		entry.ID = id
-		entry.Message = nil
-		putBody(tx, to.group, id, past.Message, Ref{Rows: 1, Time: past.Sent})
-	}
-	at := slotOf(to.queue, &stored.Message{Priority: uint8(past.Priority)}, id)
-	tx.Delete(Held, at.key(to.group)) // left if the message was acknowledged but not released
-	putEntry(tx, to, count, at, &entry, &m, stored.WallOf(tx))
-	count.Messages++
 	return true
 }
 
-// restoreDead stores a dead letter if it fits. A retention that has ended starts again, and so do retries.
-func restoreDead(tx *state.Tx, to target, count *Count, past *PastMessage) (fits bool) {
-	size, now := uint64(len(past.Message)), stored.WallOf(tx)
-	if reason, _, waits := strings.Cut(past.Reason, notForwarded); waits && retriesDead(tx, to.queue) {
-		past.Cause = causeOfDeath(reason, &Hold{})
-		past.scheduleRetry(tx, to.group, past.ID, now)
-		tx.Put(Dead, deadKey(to.group, past.ID), record.Encode(&past.DeadLetter))
-		count.Dead++
+func (r *restorer) hasRoomFor(m *stored.Message, size uint64) bool {
+	usedMessages, usedBytes := r.count.Used()
+	if checkFits(r.tx, r.to, usedMessages+1, usedBytes+size) != nil {
+		return false
+	}
+	return !r.to.queue.LimitsLength() || checkLength(r.tx, r.to, &r.count, m) == nil
+}
+
+// joinDelayed adds the group to those that wait for a delayed message.
+func (r *restorer) joinDelayed(id stored.ID, d *DelayedMessage) {
+	if !slices.Contains(d.Groups, r.to.group) {
+		d.Groups = append(d.Groups, r.to.group)
+	}
+	if d.Listed {
+		indexDelayed(r.tx, r.to.group, &r.count, id)
+	}
+	r.tx.Put(Delayed, id.Append(nil), record.Encode(d))
+	r.count.Delayed++
+}
+
+// putReady stores a message for delivery. As after a redrive, its TTL and delivery count start again.
+func (r *restorer) putReady(past *PastMessage, m *stored.Message) {
+	entry := Entry{
+		Time:  past.Sent,
+		Order: past.Order,
+		Topic: past.Topic,
+		Bytes: uint64(len(past.Message)),
+	}
+	if entry.Bytes <= MaxInlineBytes {
+		entry.Message = past.Message
+	} else {
+		entry.Body = r.to.group
+		entry.ID = past.ID
+		putBody(r.tx, r.to.group, past.ID, past.Message, Ref{Rows: 1, Time: past.Sent})
+	}
+
+	at := slotOf(r.to.queue, &stored.Message{Priority: uint8(past.Priority)}, past.ID)
+	r.tx.Delete(Held, at.key(r.to.group)) // left if the message was acknowledged but not released
+	putEntry(r.tx, r.to, &r.count, at, &entry, m, stored.WallOf(r.tx))
+	r.count.Messages++
+}
+
+// putDead stores a dead letter. A retention that has ended starts again.
+func (r *restorer) putDead(past *PastMessage) (fits bool) {
+	now := stored.WallOf(r.tx)
+	reason, _, awaitsForwarding := strings.Cut(past.Reason, notForwarded)
+	if awaitsForwarding && retriesDead(r.tx, r.to.queue) {
+		r.putRetried(past, reason, now)
 		return true
 	}
 
-	if deadOverLimit(to.queue, &Count{CountV2: CountV2{DeadListed: count.DeadListed + 1, DeadBytes: count.DeadBytes + size}}) {
+	size := uint64(len(past.Message))
+	withLetter := r.count
+	withLetter.DeadListed++
+	withLetter.DeadBytes += size
+	if deadOverLimit(r.to.queue, &withLetter) {
 		return false
 	}
-	if deadExpires(tx, to.queue, past.Time, now) <= now {
+
+	if deadExpires(r.tx, r.to.queue, past.Time, now) <= now {
 		past.Time = now
 	}
-
-	tx.Put(Dead, deadKey(to.group, past.ID), record.Encode(&past.DeadLetter))
-	indexDead(tx, to.group, count, past.ID, past.Time, size)
-	count.Dead++
+	r.tx.Put(Dead, deadKey(r.to.group, past.ID), record.Encode(&past.DeadLetter))
+	indexDead(r.tx, r.to.group, &r.count, past.ID, past.Time, size)
+	r.count.Dead++
 	return true
+}
+
+// putRetried stores a dead letter whose forwarding is tried again. It is not indexed, so neither the limits nor
+// the retention of dead letters apply to it.
+func (r *restorer) putRetried(past *PastMessage, reason string, now uint64) {
+	past.Cause = causeOfDeath(reason, &Hold{})
+	past.scheduleRetry(r.tx, r.to.group, past.ID, now)
+	r.tx.Put(Dead, deadKey(r.to.group, past.ID), record.Encode(&past.DeadLetter))
+	r.count.Dead++
 }

@@ -384,7 +384,7 @@ func (t *takeOp) deliver(at slot, entry *Entry, worker uint64) error {
 	}
 	t.count.Taken++
 	t.taken.Slots = append(t.taken.Slots, Delivery{
-		Priority: uint64(255 - at.rank),
+		Priority: at.priority(),
 		ID:       at.ID,
 		Attempt:  hold.Attempts,
 		Worker:   worker,

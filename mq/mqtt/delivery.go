@@ -132,8 +132,7 @@ func (c *connection) pump() {
 	if err == nil {
 		defer view.Release()
 		s := sender{connection: c, view: view, now: c.listener.service.now(view)}
-		err = cmp.Or(s.sendBacklog(), s.sendRetained())
-		err = cmp.Or(err, s.err)
+		err = s.run()
 	}
 	if err != nil {
 		c.fail(err)
@@ -146,6 +145,16 @@ type sender struct {
 	view *state.View
 	now  uint64
 	err  error
+}
+
+func (s *sender) run() error {
+	if err := s.sendBacklog(); err != nil {
+		return err
+	}
+	if err := s.sendRetained(); err != nil {
+		return err
+	}
+	return s.err
 }
 
 func (s *sender) sendBacklog() error {

@@ -105,7 +105,11 @@ func (c *connection) readConnect() (p packet.Connect, err error) {
 	if size := len(c.connAck(&p, false /* sessionPresent */)); !c.peer.Accepts(size) {
 		return p, packet.TooLarge.Errorf("CONNACK has %d bytes; raise the client's Maximum Packet Size", size)
 	}
-	return p, cmp.Or(c.listener.deps.Admit(), memory.CheckHeap())
+
+	if err := c.listener.deps.Admit(); err != nil {
+		return p, err
+	}
+	return p, memory.CheckHeap()
 }
 
 func checkConnect(p *packet.Connect) error {
@@ -207,8 +211,11 @@ func (c *connection) takeSession(ctx context.Context, op *mqtttable.Connect, old
 
 	for {
 		result, err = c.call(ctx, mqtttable.Op{Connect: op})
-		if err != nil || result.Outcome != mqtttable.Later || time.Since(c.in.connectedAt) > raceTimeout {
-			return result, cmp.Or(err, c.explainConnect(result.Outcome))
+		if err != nil {
+			return result, err
+		}
+		if result.Outcome != mqtttable.Later || time.Since(c.in.connectedAt) > raceTimeout {
+			return result, c.explainConnect(result.Outcome)
 		}
 		if _, err := l.lookUp(ctx, op); err != nil {
 			return result, err
@@ -256,11 +263,13 @@ func (c *connection) resume(ctx context.Context, result mqtttable.Result, connAc
 		if wills, err = mqtttable.ReadEarlierWills(view, c.clientID); err != nil {
 			return err
 		}
-		return cmp.Or(c.loadFlights(view, result.Unsent), mqtttable.ScanSubscriptions(view, c.backlog, nil,
-			func(_ []byte, _ uint64, filter string, row mqtttable.Subscription) bool {
-				stored = append(stored, &subscription{conn: c, filter: filter, Subscription: row})
-				return true
-			}))
+		if err := c.loadFlights(view, result.Unsent); err != nil {
+			return err
+		}
+		return mqtttable.ScanSubscriptions(view, c.backlog, nil, func(_ []byte, _ uint64, filter string, row mqtttable.Subscription) bool {
+			stored = append(stored, &subscription{conn: c, filter: filter, Subscription: row})
+			return true
+		})
 	})
 	if err == errTakenOver { // it had the session for a moment, and learns of the loss as any other would
 		c.accepted = true

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -77,7 +76,10 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	topic, _ := s.topology().GetTopic(p.Topic)
 	if topic.Log {
 		if out := copyOf(m, true /* logged */); out != nil {
-			return cmp.Or(s.checkDirect(p.Topic, m), topic.CheckSize(p.Topic, out.Size()-len(out.Subject)))
+			if err := s.checkDirect(p.Topic, m); err != nil {
+				return err
+			}
+			return topic.CheckSize(p.Topic, out.Size()-len(out.Subject))
 		}
 	}
 	if !s.deps.MQ.IsStored(p.Topic) {

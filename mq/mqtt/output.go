@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -218,7 +217,10 @@ func (o *output) run() {
 func (o *output) write(c *chunk) error {
 	written := 0
 	for _, in := range c.shared {
-		if err := cmp.Or(o.writeAll((*c.bytes)[written:in.offset]), o.writeAll(in.payload.data)); err != nil {
+		if err := o.writeAll((*c.bytes)[written:in.offset]); err != nil {
+			return err
+		}
+		if err := o.writeAll(in.payload.data); err != nil {
 			return err
 		}
 		written = in.offset

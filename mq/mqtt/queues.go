@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -76,7 +75,10 @@ type consumerPace struct {
 // consume sends one batch, and returns those of its messages for which the client has no room any more.
 func (c *connection) consume(ctx context.Context, s *subscription, queue string, pace *consumerPace) error {
 	credit := min(c.awaitCredit(ctx), pace.batch)
-	if err := cmp.Or(ctx.Err(), c.check(permission.ToConsume(queue)...)); err != nil {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := c.check(permission.ToConsume(queue)...); err != nil {
 		return err
 	}
 	taken, err := c.listener.service.deps.MQ.Take(ctx, &api.TakeRequest{Queue: queue, Max: credit, Wait: holdTime, AckWait: holdTime, Member: c.clientID})

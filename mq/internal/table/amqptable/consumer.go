@@ -171,7 +171,8 @@ func removeConsumer(tx *state.Tx, key []byte) (err error) {
 	queuetable.EmitReady(tx, group)
 
 	// The queue may have spared messages for this consumer.
-	return cmp.Or(err, queuetable.EnforceLength(tx, &queue, group))
+	lengthErr := queuetable.EnforceLength(tx, &queue, group)
+	return cmp.Or(err, lengthErr)
 }
 
 func (a *AMQPConsumer) delete(tx *state.Tx, key []byte) {

@@ -1,7 +1,6 @@
 package amqptable
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,8 +71,14 @@ func (d *DeclareExchange) Check(t *topology.Topology) (changes bool, err error) 
 	case strings.HasPrefix(vhost.Local(d.Name), topology.BuiltinPrefix):
 		return false, errs.New(errs.Forbidden, "exchange name '%s' contains reserved prefix 'amq.*'", vhost.Local(d.Name))
 	}
-	err = cmp.Or(t.CheckHostOf(d.Name), t.CheckSubjects(d.Name, topic.Subjects(d.Name)))
-	return err == nil, err
+
+	if err := t.CheckHostOf(d.Name); err != nil {
+		return false, err
+	}
+	if err := t.CheckSubjects(d.Name, topic.Subjects(d.Name)); err != nil {
+		return false, err
+	}
+	return true, nil
 }
 
 func (d *DeclareExchange) checkEquivalent(topic *topology.Topic) error {
@@ -202,7 +207,10 @@ func (p *ChangeBinding) plan(t *topology.Topology) ([]*topology.Binding, error) 
 		return nil, nil
 	}
 
-	if err := cmp.Or(t.CheckEndpoints(b, p.Client), b.AMQP.CheckMatch()); err != nil {
+	if err := t.CheckEndpoints(b, p.Client); err != nil {
+		return nil, err
+	}
+	if err := b.AMQP.CheckMatch(); err != nil {
 		return nil, err
 	}
 	return bindings, nil

@@ -1,7 +1,6 @@
 package amqptable
 
 import (
-	"cmp"
 	"math"
 
 	"nekoq/mq/internal/content"
@@ -63,8 +62,10 @@ func applyConfigureQueue(tx *state.Tx, p ConfigureQueue) ([]byte, error) {
 	if p.Revision == AnyRevision {
 		p.Revision = queue.Revision
 	}
-	changed := topology.CheckChange("queue", p.Name, queue.Revision, false /* equal */, true /* change */, &p.Revision)
-	if err := cmp.Or(changed, checkPolicyRevision(tx, p.Name, p.PolicyRevision)); err != nil {
+	if err := topology.CheckChange("queue", p.Name, queue.Revision, false /* equal */, true /* change */, &p.Revision); err != nil {
+		return nil, err
+	}
+	if err := checkPolicyRevision(tx, p.Name, p.PolicyRevision); err != nil {
 		return nil, err
 	}
 	if group, ok := topology.Of(tx).GetGroup(p.Name, topology.DefaultGroup); queue.AMQP == nil && (!ok || group.Consumer != nil) {

@@ -313,7 +313,10 @@ func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id stored
 	}
 	if to.queue.LimitsLength() {
 		m, err := stored.DecodeMessage(message)
-		if err = cmp.Or(err, checkLength(tx, to, count, &m)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := checkLength(tx, to, count, &m); err != nil {
 			return err
 		}
 	}

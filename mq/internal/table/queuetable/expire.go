@@ -51,7 +51,10 @@ func (p *publishPlan) expirePromptly(to target, at slot, entry *Entry) {
 	count := p.counts.get(p.tx, to.group)
 	count.Expired++
 	err := deadLetterMessage(p.tx, to.queue, to.group, count, at, entry, reasonExpired, p.wall)
-	if err = cmp.Or(err, limitDead(p.tx, to.group, count)); err != nil {
+	if err == nil {
+		err = limitDead(p.tx, to.group, count)
+	}
+	if err != nil {
 		panic(err) // corrupt row: the state machine stops the node
 	}
 }

@@ -1,7 +1,6 @@
 package queuetable
 
 import (
-	"cmp"
 	"slices"
 
 	"nekoq/mq/internal/table/stored"
@@ -81,8 +80,11 @@ func ReleaseHolds(tx *state.Tx, lease uint64) (done bool, err error) {
 func (s *settleOp) releaseHold(at location) error {
 	key := at.key(at.group)
 	hold, err := s.readHold(key)
+	if err != nil {
+		return err
+	}
 	if hold == nil {
-		return cmp.Or[error](err, errs.Damaged("an unacknowledged message", "its delivery record is missing"))
+		return errs.Damaged("an unacknowledged message", "its delivery record is missing")
 	}
 	entry, err := s.readEntry(key)
 	if err != nil {

@@ -261,9 +261,10 @@ func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
 		l.bytes = l.bytes - entry.DataBytes
 		return err == nil && !queue.AMQP.Fits(l.messages, l.bytes)
 	})
-	err = cmp.Or(err, limitDead(tx, group, &count))
+
+	limitErr := limitDead(tx, group, &count)
 	count.write(tx, group)
-	return err
+	return cmp.Or(err, limitErr)
 }
 
 // EnforceLength is dropHead for a command that evicts from one group.

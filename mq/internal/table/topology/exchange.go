@@ -2,7 +2,6 @@ package topology
 
 import (
 	"bytes"
-	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -270,7 +269,10 @@ func (t *Topology) CheckEndpoints(b *Binding, client Client) error {
 		if _, err := t.AccessQueue(b.Queue, client); err != nil {
 			return err
 		}
-		return cmp.Or(t.CheckSameHost(b.Topic, b.Queue), source.CheckServesAMQP(b.Topic))
+		if err := t.CheckSameHost(b.Topic, b.Queue); err != nil {
+			return err
+		}
+		return source.CheckServesAMQP(b.Topic)
 	}
 
 	destination, exists := t.GetTopic(b.ToTopic)
@@ -280,7 +282,10 @@ func (t *Topology) CheckEndpoints(b *Binding, client Client) error {
 	if err := source.checkBindsExchanges(b.Topic, false /* destination */); err != nil {
 		return err
 	}
-	return cmp.Or(t.CheckSameHost(b.Topic, b.ToTopic), destination.checkBindsExchanges(b.ToTopic, true /* destination */))
+	if err := t.CheckSameHost(b.Topic, b.ToTopic); err != nil {
+		return err
+	}
+	return destination.checkBindsExchanges(b.ToTopic, true /* destination */)
 }
 
 // checkBindsExchanges rejects a topic as an end of a binding between exchanges. A message only passes through

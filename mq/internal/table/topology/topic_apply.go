@@ -38,7 +38,10 @@ func applySetTopic(tx *state.Tx, cmd *command.Command, p *SetTopic, onStreamChan
 		return nil, err
 	}
 	if topic.Exchange == nil || p.Spec.Alternate != topic.Alternate {
-		if err := cmp.Or(Of(tx).CheckSameHost(p.Name, cmp.Or(p.Spec.Alternate, p.Name)), checkAlternates(tx, p.Name, p.Spec.Alternate)); err != nil {
+		if err := Of(tx).CheckSameHost(p.Name, cmp.Or(p.Spec.Alternate, p.Name)); err != nil {
+			return nil, err
+		}
+		if err := checkAlternates(tx, p.Name, p.Spec.Alternate); err != nil {
 			return nil, err
 		}
 	}

@@ -112,7 +112,10 @@ func (u *update) publish(from uint64, p *Publish) Outcome {
 
 // storeInTopic returns OK, Full or Rejected.
 func (u *update) storeInTopic(p *Publish, payload []byte) Outcome {
-	if t, _ := topology.Of(u.tx).GetTopic(p.Topic); p.Head == nil || t.Log || t.Level == topology.AtMostOnce {
+	if p.Head == nil {
+		return OK
+	}
+	if t, _ := topology.Of(u.tx).GetTopic(p.Topic); t.Log || t.Level == topology.AtMostOnce {
 		return OK // the copy for NATS serves those two kinds
 	}
 
@@ -134,35 +137,55 @@ type recipient struct {
 	Options
 }
 
+// matchCost is what a matching subscription takes from the command's budget.
+const matchCost = 16
+
 // match returns the backlogs that get a message. isLive says that others may get it with QoS 0.
 func (u *update) match(from uint64, topic string, p *Publication) (all []recipient, isLive bool) {
 	filters := u.tx.Index(IndexFilters).(*Filters)
-	var matched []target
+
+	isLive = true
 	if p.QoS > 0 {
-		u.tx.Spend(filters.sessions.Match(topic, func(t target) {
-			if !t.NoLocal || t.backlog != from {
-				matched = append(matched, t)
-			}
-		}))
-		u.tx.Spend(16 * len(matched))
+		matched, work := filters.matchSessions(topic, from)
+		sessions := mergeBySession(matched, p)
+		u.tx.Spend(work + matchCost*len(matched))
+		u.rows += len(matched) - len(sessions) // overlapping subscriptions write nothing, but take time
+
+		// A session that gets the message with QoS 0 needs no entry.
+		count := len(sessions)
+		all = slices.DeleteFunc(sessions, func(r recipient) bool { return r.QoS == 0 })
+		isLive = len(all) < count
 	}
 
-	slices.SortStableFunc(matched, func(a, b target) int { return cmp.Compare(a.backlog, b.backlog) })
-	for _, t := range matched {
-		if len(all) == 0 || all[len(all)-1].backlog != t.backlog {
-			all = append(all, recipient{backlog: t.backlog})
-		}
-		all[len(all)-1].Add(t.Subscription, p.QoS, p.Retain)
-	}
-	sessions := len(all)
-	u.rows += len(matched) - sessions // overlapping subscriptions write nothing, but take time
-	all = slices.DeleteFunc(all, func(r recipient) bool { return r.QoS == 0 })
-	isLive = p.QoS == 0 || len(all) < sessions
-
-	u.tx.Spend(filters.groups.Match(topic, func(group uint64) {
-		all = append(all, recipient{group, true, Options{QoS: p.QoS, Retain: p.Retain}})
-	}))
+	// A group keeps the publisher's options until it lends the entry to a member.
+	work := filters.groups.Match(topic, func(group uint64) {
+		all = append(all, recipient{backlog: group, isGroup: true, Options: Options{QoS: p.QoS, Retain: p.Retain}})
+	})
+	u.tx.Spend(work)
 	return all, isLive
+}
+
+// matchSessions returns the subscriptions, other than shared ones, that get a message from a publisher's backlog.
+func (f *Filters) matchSessions(topic string, from uint64) (matched []target, work int) {
+	work = f.sessions.Match(topic, func(t target) {
+		if t.NoLocal && t.backlog == from { // [MQTT-3.8.3-3]
+			return
+		}
+		matched = append(matched, t)
+	})
+	return matched, work
+}
+
+// mergeBySession returns one recipient for all subscriptions of a session. It sorts matched.
+func mergeBySession(matched []target, p *Publication) (sessions []recipient) {
+	slices.SortStableFunc(matched, func(a, b target) int { return cmp.Compare(a.backlog, b.backlog) })
+	for i, t := range matched {
+		if i == 0 || t.backlog != matched[i-1].backlog {
+			sessions = append(sessions, recipient{backlog: t.backlog})
+		}
+		sessions[len(sessions)-1].Add(t.Subscription, p.QoS, p.Retain)
+	}
+	return sessions
 }
 
 // fanout is a row of Fanouts. A message for more backlogs than one command may write waits there in parts,

@@ -51,9 +51,15 @@ const (
 // dueMeasure continues to fill in Entry.DataBytes. Its key is where it starts in Messages.
 const dueMeasure byte = 0x68
 
+// DueKey returns the key of a timer. at is in Unix milliseconds.
 func DueKey(at uint64, kind byte, key []byte) []byte {
 	b := make([]byte, 0, 9+len(key))
 	return append(append(binary.BigEndian.AppendUint64(b, at), kind), key...)
+}
+
+// splitDueKey is the inverse of DueKey.
+func splitDueKey(timer []byte) (at uint64, kind byte, key []byte) {
+	return binary.BigEndian.Uint64(timer), timer[8], timer[9:]
 }
 
 // dueSoon is the delay in milliseconds below which a publish wakes the leader's loop. The loop's regular
@@ -92,7 +98,7 @@ func applyDue(tx *state.Tx, cmd *command.Command, p *FireTimers, fireAMQP TimerH
 			moved.More = true
 			break
 		}
-		done, err := due.handle(binary.BigEndian.Uint64(row), row[8], row[9:])
+		done, err := due.handle(splitDueKey(row))
 		if err != nil {
 			return nil, err
 		}
@@ -227,8 +233,7 @@ func onClockBack(tx *state.Tx, _ int64) {
 // review fires a batch of timers early. Each finds in its row when it is really due, and sets a timer for then.
 func (r *dueRunner) review(below []byte) (err error) {
 	next := stored.ReviewTimers(r.tx, Due, below, MaxRowsPerCommand, func(timer []byte) {
-		kind := timer[8]
-		key := timer[9:]
+		_, kind, key := splitDueKey(timer)
 		if onlyFreesSpace(kind) || kind == dueExpiry {
 			return // that may happen late, and takes check a TTL themselves
 		}
@@ -295,7 +300,7 @@ func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 		swept      = map[uint64]bool{}
 	)
 	v.Scan(Due, nil, DueKey(now+1, 0, nil), func(k, _ []byte) bool {
-		switch kind, key := k[8], k[9:]; kind {
+		switch _, kind, key := splitDueKey(k); kind {
 		case dueDelivery:
 			row, _ := v.Get(Delayed, key)
 			size += len(row)

@@ -21,79 +21,118 @@ const (
 
 // nextRetry backs off exponentially, without a counter that each retry would have to write.
 func nextRetry(since, now uint64) uint64 {
-	return now + min(max(remaining(now, since), minRetryDelay), maxRetryDelay)
+	waited := remaining(now, since)
+	return now + min(max(waited, minRetryDelay), maxRetryDelay)
 }
 
 // publishTimers plans the publishes of fired timers. It leaves half of the command to the forwarding list, and
 // sets the remaining timers again.
-func (t *transferOp) publishTimers(timers [][]byte) (err error) {
+func (t *transferOp) publishTimers(timers [][]byte) error {
 	for _, timer := range timers {
-		switch kind, key := timer[8], timer[9:]; {
-		case t.spent() >= state.CommandBudget/2 || t.next.Place >= MaxPublish/2:
+		isHalfUsed := t.spent() >= state.CommandBudget/2 || t.next.Place >= MaxPublish/2
+		if isHalfUsed {
 			t.tx.Put(Due, timer, nil)
-		case kind == dueDelivery:
-			err = t.routeDelayed(key)
-		default:
-			err = t.retryDead(key)
+			continue
 		}
-		if err != nil {
+		if err := t.publishTimer(timer); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-const noRoute = "the dead-letter exchange routes it to no queue"
+func (t *transferOp) publishTimer(timer []byte) error {
+	_, kind, key := splitDueKey(timer)
+	if kind == dueDelivery {
+		return t.routeDelayed(key)
+	}
+	return t.retryDead(key)
+}
 
-// republish plans the publish of m.message, and returns why a queue that should get it does not. If other queues
-// got it, it also returns the groups to which the message is still owed. A retry passes those, and reaches no others.
-func (t *transferOp) republish(exchange string, m *routedMessage, owed []uint64, retries bool) (_ []uint64, problem string) {
+// The problems that republish returns. Dead letters store them, so unlike the text of an error they must not change.
+const (
+	noExchange  = "the dead-letter exchange does not exist"
+	notAccepted = "the dead-letter exchange does not accept it"
+	noRoute     = "the dead-letter exchange routes it to no queue"
+	noRoom      = "a queue of the dead-letter exchange is full"
+)
+
+// republish plans the publish of m.message, and returns why a queue that should get it does not.
+//
+// If other queues got it, stillOwed has the groups that did not. A retry passes those as owed, and reaches no others;
+// nil stands for all groups. retries says that the caller will try again after a problem.
+func (t *transferOp) republish(exchange string, m *routedMessage, owed []uint64, retries bool) (stillOwed []uint64, problem string) {
 	m.bytes = stored.EncodeMessage(&m.message)
 	plan, err := t.route(exchange, m)
-	if err == nil {
-		t.skipTargets(m, owed)
-		_, err = t.reserve(plan, m)
+	if err != nil {
+		return owed, republishProblem(err)
 	}
-	switch {
-	case err != nil && errs.From(err).Code == errs.NotFound:
-		return owed, "the dead-letter exchange does not exist"
-	case err != nil: // the text of an error may change, and so cannot be stored
-		return owed, "the dead-letter exchange does not accept it"
-	case m.isUnrouted() && owed != nil: // the full queues were unbound
+	t.skipTargets(m, owed)
+	if _, err := t.reserve(plan, m); err != nil {
+		return owed, republishProblem(err)
+	}
+	if m.isUnrouted() && owed != nil { // the full queues were unbound
 		return nil, ""
 	}
 
-	var full []uint64
+	full := m.fullGroups()
+	isRetried := false
+	switch {
+	case full != nil:
+		problem = noRoom
+		isRetried = retries
+	case m.isUnrouted() && !plan.keeps(m):
+		problem = noRoute
+		isRetried = retries && m.needsQueue
+	}
+
+	// An attempt that will be repeated in full must leave no trace in the topic.
+	deadLettered := len(m.rejectedBy) - len(full)
+	isTaken := len(m.targets) > 0 || len(m.delayedBy) > 0 || deadLettered > 0
+	if isRetried && !isTaken {
+		return owed, problem
+	}
+
+	t.add(plan, m)
+	return full, problem
+}
+
+func republishProblem(err error) string {
+	if errs.From(err).Code == errs.NotFound {
+		return noExchange
+	}
+	return notAccepted
+}
+
+// fullGroups returns the groups that have rejected the message, except those that dead-letter it.
+func (m *routedMessage) fullGroups() (full []uint64) {
 	for _, to := range m.rejectedBy {
 		if !to.deadLettersRejected() {
 			full = append(full, to.group)
 		}
 	}
-	switch {
-	case full != nil:
-		problem = "a queue of the dead-letter exchange is full"
-	case m.isUnrouted() && !plan.keeps(m):
-		problem = noRoute
-	}
-
-	// An attempt that will be repeated in full must leave no trace in the topic.
-	taken := len(m.targets)+len(m.delayedBy)+len(m.rejectedBy) > len(full)
-	if retries && !taken && (full != nil || (problem == noRoute && m.needsQueue)) {
-		return owed, problem
-	}
-	t.add(plan, m)
-	return full, problem
+	return full
 }
 
 // skipTargets keeps a message from the queues that have it already, and from those that would close a cycle.
 func (t *transferOp) skipTargets(m *routedMessage, owed []uint64) {
-	if owed != nil {
+	isPartlyDelivered := owed != nil
+	if isPartlyDelivered {
 		m.delayedBy = nil
 	}
+
 	matched := len(m.targets)
 	m.targets = slices.DeleteFunc(slices.Clone(m.targets), func(to target) bool {
-		return (owed != nil && !slices.Contains(owed, to.group)) ||
-			(m.message.AMQP != nil && slices.Contains(m.message.AMQP.DiedIn, topology.QueueNameOf(t.tx, to.group)))
+		hasIt := isPartlyDelivered && !slices.Contains(owed, to.group)
+		return hasIt || m.diedIn(t.tx, to.group)
 	})
-	m.narrowed = (owed != nil || len(m.targets) < matched) && t.tx.AtLeastVersion(clusterversion.AMQPManagement)
+
+	isNarrowed := isPartlyDelivered || len(m.targets) < matched
+	m.narrowed = isNarrowed && t.tx.AtLeastVersion(clusterversion.AMQPManagement)
+}
+
+// diedIn reports whether the message was dead-lettered by the queue of a group.
+func (m *routedMessage) diedIn(tx *state.Tx, group uint64) bool {
+	envelope := m.message.AMQP
+	return envelope != nil && slices.Contains(envelope.DiedIn, topology.QueueNameOf(tx, group))
 }

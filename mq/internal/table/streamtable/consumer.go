@@ -34,123 +34,216 @@ func (s *SetConsumer) Fields(c *record.Codec) {
 	c.Uint(&s.IfRevision)
 }
 
-func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte, error) {
-	topo := topology.Of(tx)
-	k := &p.Consumer
-	_, groupName, _ := strings.Cut(k.Name, ":")
-	queue, queueExists := topo.GetQueue(p.Queue)
-	group, groupExists := topo.GetGroup(p.Queue, groupName)
-	prev, exists := topo.FindConsumer(k.Stream, k.Name)
+// setConsumerOp is one KindSetConsumer, with the rows as they were before it.
+type setConsumerOp struct {
+	*SetConsumer
+	tx  *state.Tx
+	cmd *command.Command
 
-	topic, _ := topo.GetTopic(k.Stream)
-	if topic.Number != k.Topic || topo.QueueFor(k.Stream, k.Name) != p.Queue || max(queue.Revision, group.Revision) != p.IfRevision {
-		return nil, errs.New(errs.RevisionMismatch, "consumer %q or its stream was changed concurrently; try again", k.Name)
-	}
-	if err := checkConsumer(topo, &topic, &p, exists); err != nil {
+	topic       topology.Topic
+	queue       topology.Queue
+	queueExists bool
+	groupName   string
+	group       topology.Group
+	groupExists bool
+	previous    topology.NamedGroup // the consumer, if isUpdate
+	isUpdate    bool
+}
+
+func beginSetConsumer(tx *state.Tx, cmd *command.Command, p *SetConsumer) *setConsumerOp {
+	op := &setConsumerOp{SetConsumer: p, tx: tx, cmd: cmd}
+	_, op.groupName, _ = strings.Cut(p.Consumer.Name, ":") // without a colon, it is the default group
+
+	topo := topology.Of(tx)
+	op.topic, _ = topo.GetTopic(p.Consumer.Stream)
+	op.queue, op.queueExists = topo.GetQueue(p.Queue)
+	op.group, op.groupExists = topo.GetGroup(p.Queue, op.groupName)
+	op.previous, op.isUpdate = topo.FindConsumer(p.Consumer.Stream, p.Consumer.Name)
+	return op
+}
+
+func applySetConsumer(tx *state.Tx, cmd *command.Command, p SetConsumer) ([]byte, error) {
+	op := beginSetConsumer(tx, cmd, &p)
+	if err := op.checkUnchanged(); err != nil {
 		return nil, err
 	}
-	patterns, err := patternsFor(tx, &p, groupName, exists)
+	if err := op.checkAgainstOthers(); err != nil {
+		return nil, err
+	}
+
+	// These depend on the old groups and bindings.
+	patterns, err := op.patterns()
 	if err != nil {
 		return nil, err
 	}
-	refill := exists && len(k.Filters) > 0 && !slices.Equal(topo.FiltersOf(k.Stream, &prev), k.Filters)
+	needsBackfill := !op.isUpdate || op.changesFilters()
 
-	if !queueExists || !reflect.DeepEqual(queue.QueueSpec, p.Spec) {
-		queue.QueueSpec = p.Spec
-		queue.Touch(tx, cmd)
-		tx.Put(topology.Queues, []byte(p.Queue), record.Encode(&queue))
-	}
-	topology.Emit(tx, "queue", p.Queue, state.SetAction(queueExists), p.Queue)
+	op.putQueue()
+	group := op.putGroup()
+	setBindings(tx, cmd, p.Consumer.Stream, p.Queue, patterns)
 
-	if !groupExists {
-		if defaultGroup, unused := queuetable.UnusedDefaultGroup(tx, p.Queue); unused {
-			queuetable.DropGroup(tx, p.Queue, topology.DefaultGroup, defaultGroup)
-		}
-		group = topology.PutGroup(tx, cmd, p.Queue, groupName)
+	position := op.position(group.Number)
+	if needsBackfill {
+		position.FillFrom = position.Next
+		position.FillUntil = tx.Next()
 	}
-	group.Touch(tx, cmd)
-	k.Created = group.Updated
-	if exists && group.Consumer != nil {
-		k.Created = group.Consumer.Created
-	}
-	group.Consumer = k
-	tx.Put(topology.Groups, topology.GroupKey(p.Queue, groupName), record.Encode(&group))
-
-	setBindings(tx, cmd, k.Stream, p.Queue, patterns)
-	initPosition(tx, &p, group.Number, exists, refill)
+	queuetable.SetPosition(tx, group.Number, &position)
 	queuetable.EmitReady(tx, group.Number)
 	return record.Encode(&group), nil
 }
 
-// checkConsumer enforces the stream's consumer limit, and rejects overlapping filters on a work-queue stream.
-func checkConsumer(t *topology.Topology, topic *topology.Topic, p *SetConsumer, exists bool) error {
-	s := topic.Stream
-	k := &p.Consumer
-	if s == nil || (s.MaxConsumers == 0 && s.Retention != topology.RetainWorkQueue) {
+// checkUnchanged rejects a command that was made from an older topology.
+func (op *setConsumerOp) checkUnchanged() error {
+	consumer := &op.Consumer
+	isSameStream := op.topic.Number == consumer.Topic
+	isSameQueue := topology.Of(op.tx).QueueFor(consumer.Stream, consumer.Name) == op.Queue
+	isSameRevision := max(op.queue.Revision, op.group.Revision) == op.IfRevision
+	if isSameStream && isSameQueue && isSameRevision {
 		return nil
 	}
-	others := slices.DeleteFunc(t.GroupsBoundTo(s.Name), func(g topology.NamedGroup) bool { return g.ConsumerName(s.Name) == k.Name })
-	if !exists && s.MaxConsumers > 0 && uint64(len(others)) >= s.MaxConsumers {
-		return s.LimitError(errs.QuotaExceeded, "maximum consumers limit reached", "max_consumers", s.MaxConsumers)
-	}
-	if s.Retention != topology.RetainWorkQueue {
+	return errs.New(errs.RevisionMismatch, "consumer %q or its stream was changed concurrently; try again", consumer.Name)
+}
+
+// checkAgainstOthers enforces the stream's consumer limit, and rejects overlapping filters on a work-queue stream.
+func (op *setConsumerOp) checkAgainstOthers() error {
+	stream := op.topic.Stream
+	if stream == nil {
 		return nil
 	}
 
-	for _, g := range others {
-		overlaps := func(filter string) bool { return topology.OverlapsAny(k.Filters, filter) }
-		if (!exists && len(k.Filters) == 0) || slices.ContainsFunc(t.FiltersOf(s.Name, &g), overlaps) {
-			return errs.New(errs.Conflict, "filter_subject: on a workqueue stream each subject has one consumer, and this one overlaps with %q",
-				g.ConsumerName(s.Name)).
-				With(errs.Detail{Field: "filter_subject", Value: g.ConsumerName(s.Name)})
+	isLimited := !op.isUpdate && stream.MaxConsumers > 0
+	if isLimited && uint64(len(op.otherConsumers())) >= stream.MaxConsumers {
+		return stream.LimitError(errs.QuotaExceeded, "maximum consumers limit reached", "max_consumers", stream.MaxConsumers)
+	}
+
+	if stream.Retention != topology.RetainWorkQueue {
+		return nil
+	}
+	for _, other := range op.otherConsumers() {
+		if op.overlaps(&other) {
+			name := other.ConsumerName(stream.Name)
+			return errs.New(errs.Conflict, "filter_subject: on a workqueue stream each subject has one consumer, and this one overlaps with %q", name).
+				With(errs.Detail{Field: "filter_subject", Value: name})
 		}
 	}
 	return nil
 }
 
-// patternsFor returns the sorted binding patterns that a consumer's queue needs to cover the filters of
-// all its groups.
-func patternsFor(tx *state.Tx, p *SetConsumer, group string, exists bool) ([]string, error) {
-	t := topology.Of(tx)
-	k := &p.Consumer
-	var current, wanted []string
-	for _, b := range t.BindingsOf(k.Stream, p.Queue) {
-		current = append(current, b.Pattern)
+func (op *setConsumerOp) otherConsumers() []topology.NamedGroup {
+	stream := op.topic.Stream.Name
+	return slices.DeleteFunc(topology.Of(op.tx).GroupsBoundTo(stream), func(g topology.NamedGroup) bool {
+		return g.ConsumerName(stream) == op.Consumer.Name
+	})
+}
+
+// overlaps reports whether the consumer would share a subject with another one.
+func (op *setConsumerOp) overlaps(other *topology.NamedGroup) bool {
+	if !op.isUpdate && len(op.Consumer.Filters) == 0 {
+		return true
 	}
-	current = slices.Compact(current)
-	if len(k.Filters) == 0 {
+	return slices.ContainsFunc(topology.Of(op.tx).FiltersOf(op.topic.Stream.Name, other), func(filter string) bool {
+		return topology.OverlapsAny(op.Consumer.Filters, filter)
+	})
+}
+
+// changesFilters reports whether an update gives the consumer other filters.
+func (op *setConsumerOp) changesFilters() bool {
+	if len(op.Consumer.Filters) == 0 {
+		return false
+	}
+	previous := topology.Of(op.tx).FiltersOf(op.Consumer.Stream, &op.previous)
+	return !slices.Equal(previous, op.Consumer.Filters)
+}
+
+// patterns returns the sorted binding patterns that the queue needs to cover the filters of all its groups.
+func (op *setConsumerOp) patterns() ([]string, error) {
+	current := op.currentPatterns()
+	if len(op.Consumer.Filters) == 0 {
 		return current, nil
 	}
 
-	filters := slices.Clone(k.Filters)
-	unfiltered := ""
-	_, replacesOwn := queuetable.UnusedDefaultGroup(tx, p.Queue)
-	for _, g := range t.GroupsOf(p.Queue) {
-		switch {
-		case g.Name == group || (g.Name == topology.DefaultGroup && replacesOwn):
-		case g.Consumer != nil && g.Consumer.Stream == k.Stream && len(g.Consumer.Filters) > 0:
-			filters = append(filters, g.Consumer.Filters...)
-		default:
-			unfiltered = g.ConsumerName(k.Stream)
-		}
-	}
+	filters, unfiltered := op.filtersOfQueue()
+	var wanted []string
 	for _, filter := range filters {
-		wanted = append(wanted, topology.PatternOf(k.Stream, filter))
+		wanted = append(wanted, topology.PatternOf(op.Consumer.Stream, filter))
 	}
 	slices.Sort(wanted)
 	wanted = slices.Compact(wanted)
 
 	// A group without filters receives whatever the bindings match, so a new group must not change the bindings.
-	if exists || unfiltered == "" || len(current) == 0 {
+	mustKeepBindings := !op.isUpdate && unfiltered != "" && len(current) > 0
+	if !mustKeepBindings {
 		return wanted, nil
 	}
+
+	matchesAll := current[0] == ""
 	isNew := func(pattern string) bool { return !slices.Contains(current, pattern) }
-	if current[0] != "" && slices.ContainsFunc(wanted, isNew) {
+	if !matchesAll && slices.ContainsFunc(wanted, isNew) {
 		return nil, errs.New(errs.InvalidArgument,
 			"filter_subject: %q shares the bindings of the queue %q with %q, and they do not cover this filter; use a consumer name without a colon",
-			k.Name, p.Queue, unfiltered)
+			op.Consumer.Name, op.Queue, unfiltered)
 	}
 	return current, nil
+}
+
+func (op *setConsumerOp) currentPatterns() []string {
+	var patterns []string
+	for _, b := range topology.Of(op.tx).BindingsOf(op.Consumer.Stream, op.Queue) {
+		patterns = append(patterns, b.Pattern)
+	}
+	return slices.Compact(patterns)
+}
+
+// filtersOfQueue returns the filters that the queue's groups will have for the stream, and the consumer name of
+// a group that has none, or "".
+func (op *setConsumerOp) filtersOfQueue() (filters []string, unfiltered string) {
+	stream := op.Consumer.Stream
+	filters = slices.Clone(op.Consumer.Filters)
+	_, isDefaultUnused := queuetable.UnusedDefaultGroup(op.tx, op.Queue)
+
+	for _, g := range topology.Of(op.tx).GroupsOf(op.Queue) {
+		switch {
+		case g.Name == op.groupName: // its filters are being replaced
+		case g.Name == topology.DefaultGroup && isDefaultUnused: // see putGroup
+		case g.Consumer != nil && g.Consumer.Stream == stream && len(g.Consumer.Filters) > 0:
+			filters = append(filters, g.Consumer.Filters...)
+		default:
+			unfiltered = g.ConsumerName(stream)
+		}
+	}
+	return filters, unfiltered
+}
+
+func (op *setConsumerOp) putQueue() {
+	queue := op.queue
+	if !op.queueExists || !reflect.DeepEqual(queue.QueueSpec, op.Spec) {
+		queue.QueueSpec = op.Spec
+		queue.Touch(op.tx, op.cmd)
+		op.tx.Put(topology.Queues, []byte(op.Queue), record.Encode(&queue))
+	}
+	topology.Emit(op.tx, "queue", op.Queue, state.SetAction(op.queueExists), op.Queue)
+}
+
+// putGroup stores the consumer in its group. A new group replaces a default group that nobody has used.
+func (op *setConsumerOp) putGroup() topology.Group {
+	group := op.group
+	if !op.groupExists {
+		if defaultGroup, unused := queuetable.UnusedDefaultGroup(op.tx, op.Queue); unused {
+			queuetable.DropGroup(op.tx, op.Queue, topology.DefaultGroup, defaultGroup)
+		}
+		group = topology.PutGroup(op.tx, op.cmd, op.Queue, op.groupName)
+	}
+	group.Touch(op.tx, op.cmd)
+
+	consumer := op.Consumer
+	consumer.Created = group.Updated
+	if op.isUpdate && group.Consumer != nil {
+		consumer.Created = group.Consumer.Created
+	}
+	group.Consumer = &consumer
+
+	op.tx.Put(topology.Groups, topology.GroupKey(op.Queue, op.groupName), record.Encode(&group))
+	return group
 }
 
 // setBindings adds and deletes bindings until the queue is bound to the topic with exactly the given patterns.
@@ -173,20 +266,17 @@ func setBindings(tx *state.Tx, cmd *command.Command, topic, queue string, patter
 	}
 }
 
-// initPosition stores the Position of a consumer that was just created or updated, and starts a backfill
-// if the consumer is new or refill is set. An existing group that had no Position continues with the
-// messages it already has.
-func initPosition(tx *state.Tx, p *SetConsumer, group uint64, exists, refill bool) {
-	key := stored.GroupPrefix(group)
-	pos := queuetable.Position{Next: p.Consumer.Start, StartTime: p.StartTime}
-	if _, hasPosition := tx.Get(queuetable.Positions, key); exists && hasPosition {
-		pos = stored.MustRead[queuetable.Position](tx, queuetable.Positions, key)
-	} else if exists {
-		pos = queuetable.Position{Next: stored.ID{Revision: tx.Next()}}
+// position returns where in the stream the consumer starts or continues.
+func (op *setConsumerOp) position(group uint64) queuetable.Position {
+	if !op.isUpdate {
+		return queuetable.Position{Next: op.Consumer.Start, StartTime: op.StartTime}
 	}
 
-	if !exists || refill {
-		pos.FillFrom, pos.FillUntil = pos.Next, tx.Next()
+	key := stored.GroupPrefix(group)
+	if _, hasPosition := op.tx.Get(queuetable.Positions, key); hasPosition {
+		return stored.MustRead[queuetable.Position](op.tx, queuetable.Positions, key)
 	}
-	queuetable.SetPosition(tx, group, &pos)
+
+	// A group that had no Position continues with the messages that it already has.
+	return queuetable.Position{Next: stored.ID{Revision: op.tx.Next()}}
 }

@@ -24,6 +24,10 @@ const (
 	// maxPerBatch leaves room in a command for other connections.
 	maxPerBatch  = 256
 	failurePause = 100 * time.Millisecond
+
+	// The range of the pause before a publish is repeated.
+	minRepeatDelay = 5 * time.Millisecond
+	maxRepeatDelay = time.Second
 )
 
 // request is an operation of a connection.
@@ -40,8 +44,9 @@ func (r *request) needsCommand() bool { return r.publish == nil || r.op.Publish 
 
 // lane is the queue of one connection's requests. The batcher's lock guards it.
 type lane struct {
-	queue        []*request
-	listed, busy bool // it is in batcher.ready, or in a batch
+	queue  []*request
+	listed bool // it is in batcher.ready
+	busy   bool // it is in a batch
 
 	// When a publish must be repeated, the later ones wait behind it and other requests pass. After a
 	// pause, it is tried alone.
@@ -49,6 +54,19 @@ type lane struct {
 	repeats int
 
 	failed bool // a command had no effect; only the batch that has the lane uses this field
+}
+
+// hasWork reports whether a request can be submitted now.
+func (l *lane) hasWork() bool {
+	return slices.ContainsFunc(l.queue, func(r *request) bool { return r.publish == nil || !l.paused })
+}
+
+// lastAck returns the acknowledgements at the end of the queue, or nil.
+func (l *lane) lastAck() *mqtttable.Ack {
+	if len(l.queue) == 0 {
+		return nil
+	}
+	return l.queue[len(l.queue)-1].op.Ack
 }
 
 // batcher combines the requests of all connections into commands, and keeps the order of each connection's.
@@ -82,19 +100,26 @@ func (c *connection) storeAck(more mqtttable.Ack) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if q := c.requests.queue; len(q) == 0 || q[len(q)-1].op.Ack == nil {
-		ack := new(mqtttable.Ack)
-		c.requests.queue = append(q, &request{op: mqtttable.Op{Backlog: c.backlog, Ack: ack}, done: func(result mqtttable.Result, err error) {
-			if err == nil && result.Outcome == mqtttable.OK {
-				c.onAckStored(ack)
-			}
-		}})
+	if c.requests.lastAck() == nil {
+		c.requests.queue = append(c.requests.queue, c.newAckRequest())
 		b.list(c)
 	}
 
-	last := c.requests.queue[len(c.requests.queue)-1].op.Ack
-	last.Received = append(last.Received, more.Received...)
-	last.Done = append(last.Done, more.Done...)
+	ack := c.requests.lastAck()
+	ack.Received = append(ack.Received, more.Received...)
+	ack.Done = append(ack.Done, more.Done...)
+}
+
+func (c *connection) newAckRequest() *request {
+	ack := new(mqtttable.Ack)
+	return &request{
+		op: mqtttable.Op{Backlog: c.backlog, Ack: ack},
+		done: func(result mqtttable.Result, err error) {
+			if err == nil && result.Outcome == mqtttable.OK {
+				c.onAckStored(ack)
+			}
+		},
+	}
 }
 
 // isIdle reports whether a connection has no request that waits.
@@ -108,10 +133,11 @@ func (b *batcher) isIdle(c *connection) bool {
 func (c *connection) call(ctx context.Context, op mqtttable.Op) (mqtttable.Result, error) {
 	var result mqtttable.Result
 	failure := make(chan error, 1)
-	c.listener.batcher.add(c, &request{op: op, size: c.in.packet, done: func(r mqtttable.Result, err error) {
+	done := func(r mqtttable.Result, err error) {
 		result = r
 		failure <- err
-	}})
+	}
+	c.listener.batcher.add(c, &request{op: op, size: c.in.packet, done: done})
 
 	select {
 	case err := <-failure:
@@ -121,13 +147,16 @@ func (c *connection) call(ctx context.Context, op mqtttable.Op) (mqtttable.Resul
 	}
 }
 
+// list adds a connection to ready if it has a request for the next batch. The caller holds mu.
 func (b *batcher) list(c *connection) {
 	l := &c.requests
-	if !l.listed && !l.busy && slices.ContainsFunc(l.queue, func(r *request) bool { return r.publish == nil || !l.paused }) {
-		l.listed = true
-		b.ready = append(b.ready, c)
-		wake.Notify(b.woken)
+	if l.listed || l.busy || !l.hasWork() {
+		return
 	}
+
+	l.listed = true
+	b.ready = append(b.ready, c)
+	wake.Notify(b.woken)
 }
 
 func (b *batcher) run() {
@@ -159,14 +188,15 @@ func (b *batcher) take() (turns []turn) {
 		if len(turns) > 0 && c.session.Client().Lease != turns[0].conn.session.Client().Lease {
 			break
 		}
-		b.ready[0], b.ready = nil, b.ready[1:]
+		b.ready[0] = nil // the array must not keep the connection alive
+		b.ready = b.ready[1:]
 
 		requests := c.requests.take(min(maxPerBatch, mqtttable.MaxOps-count))
 		for _, r := range requests {
 			bytes += max(r.size, r.reserved)
 		}
 		turns = append(turns, turn{c, requests})
-		count = count + len(requests)
+		count += len(requests)
 	}
 
 	if len(b.ready) > 0 {
@@ -175,6 +205,7 @@ func (b *batcher) take() (turns []turn) {
 	return turns
 }
 
+// take removes up to limit requests for a batch.
 func (l *lane) take(limit int) (taken []*request) {
 	l.listed = false
 	l.busy = true
@@ -184,20 +215,58 @@ func (l *lane) take(limit int) (taken []*request) {
 		return taken
 	}
 
-	mayPublish := !l.paused
-	l.queue = slices.DeleteFunc(l.queue, func(r *request) bool {
-		if len(taken) == limit || (r.publish != nil && !mayPublish) {
-			return false
+	publishesLeft := l.maxPublishes(limit)
+	kept := l.queue[:0]
+	for _, r := range l.queue {
+		mustWait := r.publish != nil && publishesLeft == 0
+		if mustWait || len(taken) == limit {
+			kept = append(kept, r)
+			continue
 		}
+
 		taken = append(taken, r)
-		mayPublish = mayPublish && (r.publish == nil || l.repeats == 0)
-		return true
-	})
+		if r.publish != nil {
+			publishesLeft--
+		}
+	}
+	clear(l.queue[len(kept):])
+	l.queue = kept
 	return taken
+}
+
+// maxPublishes returns how many of limit requests may be publishes.
+func (l *lane) maxPublishes(limit int) int {
+	switch {
+	case l.paused:
+		return 0
+	case l.repeats > 0:
+		return 1
+	}
+	return limit
 }
 
 // errBehindFailure refuses a publish that would overtake one that the client has yet to repeat.
 var errBehindFailure = errs.New(errs.Unavailable, "an earlier request of the connection has failed; connect again")
+
+// appendOps checks the publishes of a turn again, and appends the operations of the requests that need a command.
+func (t *turn) appendOps(ops []mqtttable.Op) []mqtttable.Op {
+	c := t.conn
+	for _, r := range t.requests {
+		switch {
+		case r.op.Publish == nil:
+		case r.publish.qos > 0 && c.requests.failed:
+			r.withdraw(mqtttable.Denied, errBehindFailure)
+		default:
+			c.recheck(r)
+		}
+
+		if r.needsCommand() {
+			r.op.Connection = c.session.Client().Connection
+			ops = append(ops, r.op)
+		}
+	}
+	return ops
+}
 
 // submit returns the results for a prefix of the requests that need a command.
 func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
@@ -209,19 +278,8 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	}
 
 	batch := mqtttable.Batch{Lease: lease.Client().Lease, Limits: s.cfg.limits()}
-	for _, t := range turns {
-		for _, r := range t.requests {
-			if r.op.Publish != nil && r.publish.qos > 0 && t.conn.requests.failed {
-				r.withdraw(mqtttable.Denied, errBehindFailure)
-			}
-			if r.op.Publish != nil {
-				t.conn.recheck(r)
-			}
-			if r.needsCommand() {
-				r.op.Connection = t.conn.session.Client().Connection
-				batch.Ops = append(batch.Ops, r.op)
-			}
-		}
+	for i := range turns {
+		batch.Ops = turns[i].appendOps(batch.Ops)
 	}
 	if len(batch.Ops) == 0 {
 		return nil, nil
@@ -232,12 +290,14 @@ func (b *batcher) submit(turns []turn) (mqtttable.Results, error) {
 	if errors.Is(err, session.ErrStorageFull) {
 		results, err = submitWithoutPublishes(ctx, lease, batch)
 	}
-	if err != nil && s.policy != nil && s.policy.Outdated(err) {
+	if err == nil {
+		return results, nil
+	}
+
+	if s.policy != nil && s.policy.Outdated(err) { // without results, all requests are checked and submitted again
 		return nil, nil
 	}
-	if err != nil {
-		sleep.For(lease.Context(), failurePause)
-	}
+	sleep.For(lease.Context(), failurePause)
 	return results, err
 }
 
@@ -250,11 +310,12 @@ func submitWithoutPublishes(ctx context.Context, lease *session.Session, batch m
 		others, err = session.SubmitFor[mqtttable.Results](replica.Essential(ctx), lease, mqtttable.KindBatch, &batch)
 	}
 
+	// Each publish gets its result in its place among the others.
 	for _, op := range all {
 		switch {
 		case op.Publish != nil:
 			results = append(results, mqtttable.Result{Outcome: mqtttable.DiskFull})
-		case len(others) == 0:
+		case len(others) == 0: // the command has stopped here
 			return results, err
 		default:
 			results = append(results, others[0])
@@ -264,67 +325,104 @@ func submitWithoutPublishes(ctx context.Context, lease *session.Session, batch m
 	return results, err
 }
 
+// remainder is what a turn leaves to its lane.
+type remainder struct {
+	requests        []*request // they go back to the front of the queue
+	finishedPublish bool
+	repeatsPublish  bool
+}
+
 // complete passes a connection its results, queues again what is left, and returns the results of the next ones.
 func (b *batcher) complete(t *turn, results mqtttable.Results, err error) mqtttable.Results {
-	c := t.conn
+	var left remainder
 	if err != nil {
-		c.requests.failed = true
-		c.fail(err)
+		left = t.fail(err)
+	} else {
+		left, results = t.finish(results)
 	}
-
-	var left []*request
-	isCut := false
-	repeats := false
-	published := false
-	for _, r := range t.requests {
-		var result mqtttable.Result
-		if r.needsCommand() && err == nil {
-			isCut = len(results) == 0
-			if !isCut {
-				result = results[0]
-				results = results[1:]
-			}
-		}
-
-		switch {
-		case isCut, r.publish != nil && repeats,
-			err != nil && r.op.Disconnect != nil && c.session.Context().Err() == nil: // or the session would stay online
-			left = append(left, r)
-			continue
-		case r.publish == nil:
-			r.done(result, err)
-		case err == nil && !c.finishPublish(r, result.Outcome):
-			left = append(left, r)
-			repeats = true
-			continue
-		default:
-			published = true
-		}
-		c.in.release(r.reserved)
-	}
-
-	b.requeue(c, left, repeats, published)
+	b.requeue(t.conn, left)
 	return results
 }
 
-func (b *batcher) requeue(c *connection, left []*request, repeats, published bool) {
+// finish passes the requests their results, and returns the results that belong to later turns.
+func (t *turn) finish(results mqtttable.Results) (left remainder, later mqtttable.Results) {
+	c := t.conn
+	for i, r := range t.requests {
+		var result mqtttable.Result
+		if r.needsCommand() {
+			if len(results) == 0 { // the command has stopped before this request
+				left.requests = append(left.requests, t.requests[i:]...)
+				break
+			}
+			result = results[0]
+			results = results[1:]
+		}
+
+		if r.publish == nil {
+			r.done(result, nil)
+			c.in.release(r.reserved)
+			continue
+		}
+
+		// Once a publish must be repeated, so must all later ones [MQTT-4.6.0-5].
+		if !left.repeatsPublish {
+			left.repeatsPublish = !c.finishPublish(r, result.Outcome)
+		}
+		if left.repeatsPublish {
+			left.requests = append(left.requests, r)
+			continue
+		}
+		left.finishedPublish = true
+		c.in.release(r.reserved)
+	}
+	return left, results
+}
+
+// fail closes the connection after a failed command. Its publishes get no acknowledgement.
+func (t *turn) fail(err error) (left remainder) {
+	c := t.conn
+	c.requests.failed = true
+	c.fail(err)
+
+	for _, r := range t.requests {
+		// A disconnect is repeated as long as the lease lasts, or the session would stay online.
+		if r.op.Disconnect != nil && c.session.Context().Err() == nil {
+			left.requests = append(left.requests, r)
+			continue
+		}
+
+		if r.publish == nil {
+			r.done(mqtttable.Result{}, err)
+		} else {
+			left.finishedPublish = true
+		}
+		c.in.release(r.reserved)
+	}
+	return left
+}
+
+// requeue ends the turn of a connection. If a publish must be repeated, it pauses the lane.
+func (b *batcher) requeue(c *connection, left remainder) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	l := &c.requests
-	if len(left) > 0 {
-		l.queue = append(left, l.queue...)
+	if len(left.requests) > 0 {
+		l.queue = append(left.requests, l.queue...)
 	}
-	if published && l.repeats > 0 {
+
+	if left.finishedPublish && l.repeats > 0 {
 		l.repeats = 0
 		c.in.stall.End()
 	}
-	if repeats {
+	if left.repeatsPublish {
 		c.in.stall.Begin()
-		time.AfterFunc(backoff.Delay(5*time.Millisecond, time.Second, l.repeats), func() { b.unpause(c) })
+		pause := backoff.Delay(minRepeatDelay, maxRepeatDelay, l.repeats)
+		time.AfterFunc(pause, func() { b.unpause(c) })
 		l.paused = true
-		l.repeats = l.repeats + 1
+		l.repeats++
 	}
+
 	l.busy = false
 	b.list(c)
 }

@@ -28,22 +28,43 @@ type message struct {
 
 func messageOf(p *packet.Publish) *message {
 	return &message{
-		Message: mqtttable.Message{Topic: p.Topic, Properties: p.Properties.Forwarded(), Payload: p.Payload},
-		subject: mqtttopic.Subject(p.Topic), qos: p.QoS, retain: p.Retain, expiry: p.Properties.Number(packet.MessageExpiry),
+		Message: mqtttable.Message{
+			Topic:      p.Topic,
+			Properties: p.Properties.Forwarded(),
+			Payload:    p.Payload,
+		},
+		subject: mqtttopic.Subject(p.Topic),
+		qos:     p.QoS,
+		retain:  p.Retain,
+		expiry:  p.Properties.Number(packet.MessageExpiry),
 	}
 }
 
 // decodeMessage is the inverse of publication.
 func decodeMessage(p *mqtttable.Publication) (*message, error) {
 	m, err := record.Decode[mqtttable.Message](p.Message)
-	return &message{Message: m, subject: mqtttopic.Subject(m.Topic), qos: p.QoS, retain: p.Retain, expiry: p.Expiry}, err
+	return &message{
+		Message: m,
+		subject: mqtttopic.Subject(m.Topic),
+		qos:     p.QoS,
+		retain:  p.Retain,
+		expiry:  p.Expiry,
+	}, err
 }
 
 // publication returns the message as the log has it. The payload moves there, so that the packet can be freed.
 func (m *message) publication() mqtttable.Publication {
-	encoded := record.Append(make([]byte, 0, len(m.Topic)+len(m.Properties)+len(m.Payload)+12), &m.Message)
-	m.Payload = encoded[len(encoded)-len(m.Payload):]
-	return mqtttable.Publication{Message: encoded, QoS: m.qos, Retain: m.retain, Expiry: m.expiry}
+	const lengthBytes = 3 * 4 // each field has its length before it
+	size := len(m.Topic) + len(m.Properties) + len(m.Payload) + lengthBytes
+	encoded := record.Append(make([]byte, 0, size), &m.Message)
+	m.Payload = encoded[len(encoded)-len(m.Payload):] // it is the last field
+
+	return mqtttable.Publication{
+		Message: encoded,
+		QoS:     m.qos,
+		Retain:  m.retain,
+		Expiry:  m.expiry,
+	}
 }
 
 // propertiesFor returns the properties of a delivery.
@@ -58,12 +79,16 @@ func propertiesFor(forwarded packet.Properties, expiry uint32, subscriptionIDs [
 	return all
 }
 
-// secondsUntil returns the expiry interval that is left of a deadline, or 0 if there is none.
+// secondsUntil returns the expiry interval that is left of a deadline [MQTT-3.3.2-6], or 0 if there is none.
+// It rounds up.
 func secondsUntil(deadline, now uint64) uint32 {
-	if deadline == 0 {
+	switch {
+	case deadline == 0:
 		return 0
+	case deadline <= now: // 0 would mean that it never expires
+		return 1
 	}
-	return uint32(max((deadline-min(deadline, now)+999)/1000, 1))
+	return uint32((deadline - now + 999) / 1000)
 }
 
 // maxKeyBytes is the limit of NekoQ's topics.
@@ -74,6 +99,8 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 	p.Topic = s.topicOf(m.subject)
 	p.Head = nil
 	topic, _ := s.topology().GetTopic(p.Topic)
+
+	// An event log stores the copy for NATS, so its limit applies to that.
 	if topic.Log {
 		if out := copyOf(m, true /* logged */); out != nil {
 			if err := s.checkDirect(p.Topic, m); err != nil {
@@ -86,32 +113,48 @@ func (s *Service) address(p *mqtttable.Publish, m *message) error {
 		return s.checkDirect(p.Topic, m)
 	}
 
+	// Any other topic gets the message from the applier.
+	head, err := m.encodeHead(p.Topic)
+	if err != nil {
+		return err
+	}
+	if err := topic.CheckSize(p.Topic, len(head)+len(m.Payload)); err != nil {
+		return err
+	}
+	p.Head = head
+	return nil
+}
+
+// encodeHead returns the message as NekoQ's topic stores it, without the payload.
+func (m *message) encodeHead(topic string) ([]byte, error) {
 	headers := m.textHeaders()
-	if (len(m.Properties) > 0 && !bytes.Equal(propertiesOf(headers), m.Properties)) || mqtttopic.NameOf(m.subject) != m.Topic {
+	if m.needsOrigin(headers) {
 		origin := mqttlink.Origin{Topic: m.Topic, Properties: m.Properties}
 		headers = append(headers, api.Header{Name: mqttlink.OriginHeader, Value: origin.Header()})
 	}
 	headers, err := cloudevents.OfNATS(headers, m.Payload)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	converted := api.NewMessage{Headers: headers}
-	streams.Address(&converted, p.Topic, m.subject)
+	streams.Address(&converted, topic, m.subject)
 	if len(converted.Key) > maxKeyBytes || !streams.IsSubjectKey(converted.Key) {
-		return errs.New(errs.InvalidArgument, "topic %q cannot take the key %.60q; use up to %d bytes, without * and >", p.Topic, converted.Key, maxKeyBytes)
+		return nil, errs.New(errs.InvalidArgument,
+			"topic %q cannot take the key %.60q; use up to %d bytes, without * and >", topic, converted.Key, maxKeyBytes)
 	}
+
 	head := stored.Message{Key: converted.Key, TTL: uint64(m.expiry) * 1000}
 	for _, h := range converted.Headers {
 		head.Headers = append(head.Headers, stored.Header(h))
 	}
+	return stored.EncodeMessage(&head), nil
+}
 
-	encoded := stored.EncodeMessage(&head)
-	if err := topic.CheckSize(p.Topic, len(encoded)+len(m.Payload)); err != nil {
-		return err
-	}
-	p.Head = encoded
-	return nil
+// needsOrigin reports whether the subject and the text headers would not give back the same topic and properties.
+func (m *message) needsOrigin(headers api.Headers) bool {
+	losesProperties := len(m.Properties) > 0 && !bytes.Equal(propertiesOf(headers), m.Properties)
+	return losesProperties || mqtttopic.NameOf(m.subject) != m.Topic
 }
 
 // checkDirect returns why a topic that is not stored cannot take a message.
@@ -121,15 +164,19 @@ func (s *Service) checkDirect(topic string, m *message) error {
 
 // textHeaders returns the headers that other protocols receive.
 func (m *message) textHeaders() api.Headers {
-	return append(headersOf(m.Properties), api.Header{Name: mqttlink.QoSHeader, Value: strconv.Itoa(int(m.qos))})
+	qos := api.Header{Name: mqttlink.QoSHeader, Value: strconv.Itoa(int(m.qos))}
+	return append(headersOf(m.Properties), qos)
 }
 
 // foreignMessage returns a message from NATS or a queue as MQTT subscribers get it. logged says that they
 // have got it from the log.
 func foreignMessage(subject string, headers api.Headers, payload []byte) (m *message, logged bool) {
 	m = &message{Message: mqtttable.Message{Payload: payload}, subject: subject}
+
+	// The origin goes into packets unchanged, so it must be valid there.
 	origin, applies := mqttlink.ParseOrigin(headers.Get(mqttlink.OriginHeader), subject)
-	if !applies || !packet.IsText([]byte(origin.Topic)) || !packet.AreOfMessage(origin.Properties) {
+	hasOrigin := applies && packet.IsText([]byte(origin.Topic)) && packet.AreOfMessage(origin.Properties)
+	if !hasOrigin {
 		m.Topic, m.Properties = mqtttopic.NameOf(subject), propertiesOf(headers)
 		return m, false
 	}

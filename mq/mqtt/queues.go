@@ -43,6 +43,15 @@ func checkQueue(topo *topology.Topology, name string) error {
 	return queue.CheckOwner(name, topology.Client{})
 }
 
+// queueConsumer passes the messages of a queue to one subscription. It loads no more than the connection can take.
+type queueConsumer struct {
+	*subscription
+	queueName string
+
+	batch    int // how many messages like the last ones fill the output
+	refusals int // batches in a row that found no room
+}
+
 // startConsumer takes messages for a subscription until stop is called.
 func (c *connection) startConsumer(s *subscription, queue string) (stop func()) {
 	if c.delivery.settled == nil {
@@ -52,13 +61,8 @@ func (c *connection) startConsumer(s *subscription, queue string) (stop func()) 
 
 	permit := auth.NewPermit(c.unconfirmed, c.listener.service.policy, permission.ToConsume(queue))
 	ctx, stop := context.WithCancel(c.asConsumer(c.ctx, permit))
-	c.listener.serving.Go(func() {
-		for pace := (consumerPace{batch: 1}); ctx.Err() == nil; {
-			if err := c.consume(ctx, s, queue, &pace); err != nil && sleep.For(ctx, retryDelay) { // the queue may be created again
-				c.listener.service.deps.Logger.Debug("mqtt: cannot take messages; will retry", "queue", queue, "error", err)
-			}
-		}
-	})
+	consumer := &queueConsumer{subscription: s, queueName: queue, batch: 1}
+	c.listener.serving.Go(func() { consumer.run(ctx) })
 	return stop
 }
 
@@ -66,84 +70,127 @@ func (c *connection) asConsumer(ctx context.Context, permit *auth.Permit) contex
 	return auth.NewContext(ctx, auth.Principal{Name: c.caller.Name, Door: Name, Addr: c.caller.Addr, Permit: permit})
 }
 
-// consumerPace keeps a consumer from loading more than its connection can take.
-type consumerPace struct {
-	batch    int // how many messages like the last ones fill the output
-	refusals int // batches in a row that found no room
+// run consumes until ctx ends. No error is final, since even a deleted queue may be created again.
+func (q *queueConsumer) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		err := q.consume(ctx)
+		if err == nil {
+			continue
+		}
+
+		if !sleep.For(ctx, retryDelay) {
+			return
+		}
+		q.conn.listener.service.deps.Logger.Debug("mqtt: cannot take messages; will retry", "queue", q.queueName, "error", err)
+	}
 }
 
-// consume sends one batch, and returns those of its messages for which the client has no room any more.
-func (c *connection) consume(ctx context.Context, s *subscription, queue string, pace *consumerPace) error {
-	credit := min(c.awaitCredit(ctx), pace.batch)
+// consume sends one batch, and gives back those of its messages for which the client has no room any more.
+func (q *queueConsumer) consume(ctx context.Context) error {
+	c := q.conn
+	credit := c.awaitCredit(ctx)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := c.check(permission.ToConsume(queue)...); err != nil {
+	if err := c.check(permission.ToConsume(q.queueName)...); err != nil {
 		return err
 	}
-	taken, err := c.listener.service.deps.MQ.Take(ctx, &api.TakeRequest{Queue: queue, Max: credit, Wait: holdTime, AckWait: holdTime, Member: c.clientID})
+
+	taken, err := c.listener.service.deps.MQ.Take(ctx, &api.TakeRequest{
+		Queue:   q.queueName,
+		Max:     min(credit, q.batch),
+		Wait:    holdTime,
+		AckWait: holdTime,
+		Member:  c.clientID,
+	})
 	if err != nil {
 		return err
 	}
 
+	// Nothing is sent after the subscription has ended, or behind a message that goes back.
+	endErr := ctx.Err()
+	isSending := endErr == nil
 	var unsent []string
-	err = ctx.Err()
 	for i := range taken.Messages {
 		m := &taken.Messages[i]
-		p := s.publishOf(m)
-		pace.batch = 1 + maxStoredOutput/(1+len(p.Payload))
-		if err != nil || len(unsent) > 0 || !c.sendHeld(p, hold{queue, m.Receipt}) {
+		p := q.publishOf(m)
+		q.batch = 1 + maxStoredOutput/(1+len(p.Payload))
+		if isSending {
+			isSending = c.sendHeld(p, hold{q.queueName, m.Receipt})
+		}
+		if !isSending {
 			unsent = append(unsent, m.Receipt)
 		}
 	}
 	if len(unsent) == 0 {
-		pace.refusals = 0
-		return err
+		q.refusals = 0
+		return endErr
 	}
 
-	c.settle(settlement{queue: queue, action: api.Return}, unsent)
-	sleep.For(ctx, backoff.Delay(buffers.RetryDelay, buffers.MaxStall, pace.refusals))
-	pace.refusals++
-	return err
+	c.settle(settlement{queue: q.queueName, action: api.Return}, unsent)
+	sleep.For(ctx, backoff.Delay(buffers.RetryDelay, buffers.MaxStall, q.refusals))
+	q.refusals++
+	return endErr
 }
 
 // awaitCredit returns how many messages the client takes, once it takes any or ctx has ended.
 func (c *connection) awaitCredit(ctx context.Context) int {
-	for d := &c.delivery; ; {
-		freed := d.creditFreed.Next()
-		d.mu.Lock()
-		credit := min(d.credit, mqtttable.MaxPrefetch-d.held)
-		d.mu.Unlock()
-
+	for {
+		freed := c.delivery.creditFreed.Next() // before the credit is read, so that no change is missed
+		credit := c.delivery.creditForQueues()
 		if credit <= 0 {
 			if !wake.Wait(ctx, freed) {
 				return 0
 			}
-		} else if c.out.pendingBytes() < maxStoredOutput || !sleep.For(ctx, buffers.RetryDelay) {
+			continue
+		}
+
+		// The output must have room too, which is polled.
+		if c.out.pendingBytes() < maxStoredOutput {
+			return credit
+		}
+		if !sleep.For(ctx, buffers.RetryDelay) {
 			return credit
 		}
 	}
 }
 
+func (d *delivery) creditForQueues() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return min(d.credit, mqtttable.MaxPrefetch-d.held)
+}
+
 // publishOf converts a queue's message. One that was sent straight to the queue has the filter as its topic.
 func (s *subscription) publishOf(in *api.Message) *packet.Publish {
-	subject, headers, payload := streams.Subject(in), in.Headers, in.Bytes()
-	if cloudevents.IsEvent(headers) {
+	subject := streams.Subject(in)
+	headers := in.Headers
+	payload := in.Bytes()
+	if cloudevents.IsEvent(headers) { // its attributes move into the payload
 		payload = cloudevents.JSON(in)
-		headers = append(slices.DeleteFunc(headers, cloudevents.IsEventHeader), api.Header{Name: cloudevents.ContentType, Value: cloudevents.Type})
+		headers = slices.DeleteFunc(headers, cloudevents.IsEventHeader)
+		headers = append(headers, api.Header{Name: cloudevents.ContentType, Value: cloudevents.Type})
 	}
+
 	m, _ := foreignMessage(subject, headers, payload)
 	if topology.IsDefaultExchange(in.Topic) && mqtttopic.IsName(s.filter) {
 		m.Topic = s.filter
 	}
 
+	var expiry uint32
+	if in.Expires != nil {
+		now := s.conn.listener.service.deps.Clock.Now()
+		expiry = secondsUntil(uint64(in.Expires.UnixMilli()), uint64(now.UnixMilli()))
+	}
+
 	var options mqtttable.Options
 	options.Add(s.Subscription, 1 /* qos */, false /* retain */)
-	expiry := uint32(0)
-	if in.Expires != nil {
-		expiry = secondsUntil(uint64(in.Expires.UnixMilli()), uint64(s.conn.listener.service.deps.Clock.Now().UnixMilli()))
+	return &packet.Publish{
+		Topic:      m.Topic,
+		QoS:        options.QoS,
+		Payload:    m.Payload,
+		Properties: propertiesFor(m.Properties, expiry, options.IDs),
 	}
-	return &packet.Publish{Topic: m.Topic, QoS: options.QoS, Payload: m.Payload, Properties: propertiesFor(m.Properties, expiry, options.IDs)}
 }
 
 // hold is a message of a queue that the client has not acknowledged.
@@ -154,27 +201,41 @@ func (c *connection) sendHeld(p *packet.Publish, h hold) bool {
 	d := &c.delivery
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped || (p.QoS > 0 && d.credit == 0) {
+
+	lacksCredit := p.QoS > 0 && d.credit == 0 // [MQTT-4.9.0-2]
+	if d.stopped || lacksCredit {
 		return false
 	}
 
-	for p.ID == 0 || d.flights[p.ID] != nil { // above the IDs of the backlog
-		d.lastQueueID = (d.lastQueueID + 1) % (math.MaxUint16 - mqtttable.BacklogIDs)
-		p.ID = mqtttable.BacklogIDs + 1 + d.lastQueueID
-	}
-	switch size := c.peer.PublishSize(p); {
-	case !c.peer.Accepts(size):
+	p.ID = d.nextQueueID()
+	size := c.peer.PublishSize(p)
+	if !c.peer.Accepts(size) { // [MQTT-3.1.2-25]
 		d.settleLater(h, api.Reject, errTooLarge.Error())
-	case c.out.offerLive(p, size, nil) == 0:
-		return false
-	case p.QoS == 0:
-		d.settleLater(h, api.Ack, "")
-	default:
-		d.flights[p.ID] = &flight{hold: &h, awaits: packet.TypePubAck, isSent: true, usesCredit: true}
-		d.credit = d.credit - 1
-		d.held = d.held + 1
+		return true
 	}
+	if unwritten := c.out.offerLive(p, size, nil); unwritten == 0 {
+		return false
+	}
+
+	if p.QoS == 0 {
+		d.settleLater(h, api.Ack, "")
+		return true
+	}
+	d.flights[p.ID] = &flight{hold: &h, awaits: packet.TypePubAck, isSent: true, usesCredit: true}
+	d.credit--
+	d.held++
 	return true
+}
+
+// nextQueueID returns an unused packet ID [MQTT-2.2.1-4] above those of the backlog. The caller holds mu.
+func (d *delivery) nextQueueID() uint16 {
+	const queueIDs = math.MaxUint16 - mqtttable.BacklogIDs
+	for {
+		d.lastQueueID = (d.lastQueueID + 1) % queueIDs
+		if id := mqtttable.BacklogIDs + 1 + d.lastQueueID; d.flights[id] == nil {
+			return id
+		}
+	}
 }
 
 // settlement is what the receipts of one request have in common.
@@ -198,30 +259,38 @@ func (d *delivery) settleAll(action, reason string) {
 	}
 }
 
+// takeSettlements returns the receipts that wait to be settled, with an extension of all holds if that is due.
+func (d *delivery) takeSettlements(isExtensionDue bool) (pending map[settlement][]string, stopped bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	if isExtensionDue && !d.stopped {
+		d.settleAll(api.Extend, "")
+	}
+	pending = d.settlements
+	d.settlements = nil
+	return pending, d.stopped
+}
+
 // keepHolds stores the settlements of a connection, and extends its other holds, until it has closed.
 func (c *connection) keepHolds() {
-	d, extensions := &c.delivery, time.NewTicker(time.Duration(holdTime)/3)
+	extensions := time.NewTicker(time.Duration(holdTime) / 3)
 	defer extensions.Stop()
 
-	for stopped := false; !stopped; {
-		isDue := false
+	for {
+		isExtensionDue := false
 		select {
-		case <-d.settled:
+		case <-c.delivery.settled:
 		case <-extensions.C:
-			isDue = true
+			isExtensionDue = true
 		}
 
-		d.mu.Lock()
-		if isDue && !d.stopped {
-			d.settleAll(api.Extend, "")
-		}
-		pending := d.settlements
-		d.settlements = nil
-		stopped = d.stopped
-		d.mu.Unlock()
-
+		pending, stopped := c.delivery.takeSettlements(isExtensionDue)
 		for s, receipts := range pending {
 			c.settle(s, receipts)
+		}
+		if stopped {
+			return
 		}
 	}
 }
@@ -234,9 +303,14 @@ func (c *connection) settle(s settlement, receipts []string) {
 		if s.action == api.Extend {
 			req.Delay = holdTime
 		}
+
 		for {
 			_, err := c.listener.service.deps.MQ.Settle(ctx, req)
-			if err == nil || (!errs.From(err).Retryable() && !errs.Has(err, errs.OutcomeUnknown)) || !sleep.For(ctx, failurePause) {
+			if err == nil {
+				break
+			}
+			isTemporary := errs.From(err).Retryable() || errs.Has(err, errs.OutcomeUnknown)
+			if !isTemporary || !sleep.For(ctx, failurePause) {
 				break
 			}
 		}

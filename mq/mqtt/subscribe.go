@@ -99,7 +99,8 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 	}
 
 	var added []*subscription
-	for i, next := 0, 0; i < len(codes); i++ {
+	next := 0 // in wanted, which lacks the filters that have failed
+	for i := range codes {
 		if codes[i].Failed() {
 			continue
 		}
@@ -165,8 +166,13 @@ func checkFilter(text string) error {
 }
 
 func changeOf(s *subscription, f packet.Filter) mqtttable.Change {
-	feeds := !mqtttopic.IsDivided(s.filter)
-	return mqtttable.Change{Filter: s.filter, Subscription: &s.Subscription, FeedNew: feeds && f.RetainHandling < 2, FeedExisting: feeds && f.RetainHandling == 0}
+	getsRetained := !mqtttopic.IsDivided(s.filter) // section 4.8.2
+	return mqtttable.Change{
+		Filter:       s.filter,
+		Subscription: &s.Subscription,
+		FeedNew:      getsRetained && f.RetainHandling != packet.SendRetainedNever,
+		FeedExisting: getsRetained && f.RetainHandling == packet.SendRetainedAlways, // [MQTT-3.8.4-4]
+	}
 }
 
 // change returns an outcome for each change.

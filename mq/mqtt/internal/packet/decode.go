@@ -14,6 +14,13 @@ type Connect struct {
 	User, Password string
 }
 
+const (
+	protocolName   = "MQTT"
+	protocolName31 = "MQIsdp" // of MQTT 3.1, whose clients are told that their version is not supported
+	bridgeBit      = 0x80     // Mosquitto's addition to the protocol level
+	maxQoS         = 2
+)
+
 // The flags of CONNECT.
 const (
 	reservedFlag   = 0x01
@@ -23,33 +30,41 @@ const (
 	willRetainFlag = 0x20
 	passwordFlag   = 0x40
 	userFlag       = 0x80
+
+	willQoSShift = 3
 )
 
 // DecodeConnect decodes a CONNECT. Even with an error, the result has the Version in which to respond, which
 // is 0 for another protocol.
 func DecodeConnect(body []byte) (c Connect, _ error) {
 	r := reader{rest: body}
-	name, level := string(r.binary()), r.byte()
-	c.Version = Version(level & 0x7f)
-	c.Bridge = level&0x80 != 0
-	switch {
-	case name != "MQTT" && name != "MQIsdp":
+
+	// The variable header.
+	name := string(r.binary())
+	if name != protocolName && name != protocolName31 { // [MQTT-3.1.2-1]
 		return Connect{}, Malformed.Errorf("the protocol name is %.20q instead of MQTT", name)
-	case name != "MQTT" || (c.Version != V311 && c.Version != V5):
+	}
+
+	level := r.byte()
+	c.Version = Version(level &^ bridgeBit)
+	c.Bridge = level&bridgeBit != 0
+	isSupported := c.Version == V311 || c.Version == V5
+	if name != protocolName || !isSupported { // [MQTT-3.1.2-2]
 		return Connect{Version: V311}, UnsupportedVersion.Errorf("the protocol level is %d; use MQTT 3.1.1 or 5", level)
 	}
 
 	flags := r.byte()
-	if flags&reservedFlag != 0 || flags&willQoSBits == willQoSBits || (flags&willFlag == 0 && flags&(willQoSBits|willRetainFlag) != 0) ||
-		(c.Version == V311 && flags&(userFlag|passwordFlag) == passwordFlag) {
+	if !areValidConnectFlags(c.Version, flags) {
 		r.fail(Malformed, "the connect flags %#02x are invalid", flags)
 	}
-	c.CleanStart, c.KeepAlive = flags&cleanStartFlag != 0, uint16(r.number(2))
-	c.Properties, c.ClientID = r.properties(c.Version, inConnect), string(r.text())
+	c.CleanStart = flags&cleanStartFlag != 0
+	c.KeepAlive = uint16(r.number(2))
+	c.Properties = r.properties(c.Version, inConnect)
 
+	// The payload has the fields that the flags announce, in this order [MQTT-3.1.3-1].
+	c.ClientID = string(r.text())
 	if flags&willFlag != 0 {
-		c.Will = &Publish{QoS: flags & willQoSBits >> 3, Retain: flags&willRetainFlag != 0}
-		c.Will.Properties, c.Will.Topic, c.Will.Payload = r.properties(c.Version, inWill), string(r.text()), r.binary()
+		c.Will = r.will(c.Version, flags)
 	}
 	if flags&userFlag != 0 {
 		c.User = string(r.text())
@@ -58,6 +73,39 @@ func DecodeConnect(body []byte) (c Connect, _ error) {
 		c.Password = string(r.binary())
 	}
 	return c, r.end()
+}
+
+func areValidConnectFlags(v Version, flags byte) bool {
+	hasWill := flags&willFlag != 0
+	hasOnlyPassword := flags&passwordFlag != 0 && flags&userFlag == 0
+
+	switch {
+	case flags&reservedFlag != 0: // [MQTT-3.1.2-3]
+		return false
+	case willQoS(flags) > maxQoS: // [MQTT-3.1.2-12]
+		return false
+	case !hasWill && willQoS(flags) != 0: // [MQTT-3.1.2-11]
+		return false
+	case !hasWill && flags&willRetainFlag != 0: // [MQTT-3.1.2-13]
+		return false
+	case v == V311 && hasOnlyPassword: // [MQTT-3.1.2-22] of 3.1.1
+		return false
+	}
+	return true
+}
+
+func willQoS(flags byte) uint8 { return (flags & willQoSBits) >> willQoSShift }
+
+// will reads the three fields of a will [MQTT-3.1.2-9].
+func (r *reader) will(v Version, flags byte) *Publish {
+	will := &Publish{
+		QoS:    willQoS(flags),
+		Retain: flags&willRetainFlag != 0, // [MQTT-3.1.2-14] [MQTT-3.1.2-15]
+	}
+	will.Properties = r.properties(v, inWill)
+	will.Topic = string(r.text())
+	will.Payload = r.binary()
+	return will
 }
 
 // Publish is a PUBLISH packet.
@@ -73,20 +121,31 @@ type Publish struct {
 // The flags of PUBLISH.
 const (
 	retainFlag = 0x01
+	qosBits    = 0x06
 	dupFlag    = 0x08
+
+	qosShift = 1
 )
 
 // DecodePublish decodes a PUBLISH with the flags of its header.
 func DecodePublish(v Version, flags byte, body []byte) (Publish, error) {
 	r := reader{rest: body}
-	p := Publish{Topic: string(r.text()), QoS: flags >> 1 & 3, Retain: flags&retainFlag != 0, Dup: flags&dupFlag != 0}
-	if p.QoS == 3 || (p.QoS == 0 && p.Dup) {
-		r.fail(Malformed, "the publish flags %#x are invalid", flags)
-	}
-	if p.QoS > 0 {
-		p.ID = r.packetID()
+	p := Publish{
+		Topic:  string(r.text()), // [MQTT-3.3.2-1]
+		QoS:    (flags & qosBits) >> qosShift,
+		Retain: flags&retainFlag != 0,
+		Dup:    flags&dupFlag != 0,
 	}
 
+	hasBadQoS := p.QoS > maxQoS      // [MQTT-3.3.1-4]
+	hasBadDup := p.QoS == 0 && p.Dup // [MQTT-3.3.1-2]
+	if hasBadQoS || hasBadDup {
+		r.fail(Malformed, "the publish flags %#x are invalid", flags)
+	}
+
+	if p.QoS > 0 { // [MQTT-2.2.1-2]
+		p.ID = r.packetID()
+	}
 	p.Properties = r.properties(v, inPublish)
 	p.Payload = r.take(len(r.rest))
 	return p, r.end()
@@ -130,16 +189,35 @@ type Filter struct {
 	Text                       string
 	QoS                        uint8
 	NoLocal, RetainAsPublished bool
-	RetainHandling             uint8 // 0 sends the retained messages, 1 only to a new subscription, and 2 never
+	RetainHandling             uint8
 }
+
+// The values of RetainHandling, which says when a SUBSCRIBE gets the retained messages.
+const (
+	SendRetainedAlways = 0 // [MQTT-3.3.1-9]
+	SendRetainedIfNew  = 1 // [MQTT-3.3.1-10]
+	SendRetainedNever  = 2 // [MQTT-3.3.1-11]
+)
+
+// The bits of the subscription options. MQTT 3.1.1 has only the QoS.
+const (
+	maxQoSBits            = 0x03
+	noLocalFlag           = 0x04
+	retainAsPublishedFlag = 0x08
+	retainHandlingBits    = 0x30
+	reservedOptionBits    = 0xc0
+
+	retainHandlingShift = 4
+)
 
 // DecodeSubscribe decodes a packet of TypeSubscribe or TypeUnsubscribe with up to maxFilters filters.
 func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscribe, _ error) {
 	r := reader{rest: body}
 	allowed := inSubscribe
 	if t == TypeUnsubscribe {
-		allowed = 1 << UserProperty
+		allowed = inUnsubscribe
 	}
+
 	s.ID, s.SubscriptionID = r.packetID(), r.properties(v, allowed).Number(SubscriptionID)
 	if len(r.rest) == 0 {
 		r.fail(ProtocolError, "the packet has no topic filter")
@@ -160,11 +238,16 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 
 func (r *reader) options(v Version, f *Filter) {
 	options := r.byte()
-	f.QoS = options & 3
-	f.NoLocal = options&4 != 0
-	f.RetainAsPublished = options&8 != 0
-	f.RetainHandling = options >> 4
-	if f.QoS == 3 || f.RetainHandling > 2 || (v == V311 && options > 2) {
+	f.QoS = options & maxQoSBits
+	f.NoLocal = options&noLocalFlag != 0
+	f.RetainAsPublished = options&retainAsPublishedFlag != 0
+	f.RetainHandling = (options & retainHandlingBits) >> retainHandlingShift
+
+	reserved := options & reservedOptionBits // [MQTT-3.8.3-5]
+	if v == V311 {
+		reserved = options &^ maxQoSBits
+	}
+	if reserved != 0 || f.QoS > maxQoS || f.RetainHandling > SendRetainedNever {
 		r.fail(Malformed, "the subscription options %#02x are invalid", options)
 	}
 }

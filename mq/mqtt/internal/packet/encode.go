@@ -24,22 +24,35 @@ const maxReasonBytes = 512
 // build returns a packet whose body is head, the properties and tail. It adds the reason string if that fits.
 func (p Peer) build(t Type, head []byte, properties Properties, text string, tail []byte) []byte {
 	all := properties
-	if text != "" && (!p.NoProblemInfo || t == TypeConnAck || t == TypeDisconnect) {
-		valid := strings.ToValidUTF8(strings.ReplaceAll(text[:min(len(text), maxReasonBytes)], "\x00", ""), "")
-		all = all.Append(Property{ID: ReasonString, Value: []byte(valid)})
+	mayExplain := !p.NoProblemInfo || t == TypeConnAck || t == TypeDisconnect // [MQTT-3.1.2-29]
+	if text != "" && mayExplain {
+		all = all.Append(Property{ID: ReasonString, Value: []byte(reasonString(text))})
 	}
 
+	// Empty properties have a length too [MQTT-2.2.2-1], except at the end of an acknowledgement or a DISCONNECT.
+	omitsLength := len(all) == 0 && t != TypeConnAck && tail == nil
 	body := append(make([]byte, 0, 16), head...)
-	if omitsLength := len(all) == 0 && t != TypeConnAck && tail == nil; p.Version == V5 && !omitsLength {
-		body = append(appendVarint(body, len(all)), all...)
+	if p.Version == V5 && !omitsLength {
+		body = appendVarint(body, len(all))
+		body = append(body, all...)
 	}
 	body = append(body, tail...)
 
-	packet := append(appendVarint(append(make([]byte, 0, len(body)+5), byte(t)<<4|t.flags()), len(body)), body...)
-	if text != "" && !p.Accepts(len(packet)) {
+	packet := make([]byte, 0, len(body)+5)
+	packet = append(packet, byte(t)<<4|t.flags())
+	packet = appendVarint(packet, len(body))
+	packet = append(packet, body...)
+	if text != "" && !p.Accepts(len(packet)) { // [MQTT-3.2.2-19] for CONNACK, and likewise for the others
 		return p.build(t, head, properties, "", tail)
 	}
 	return packet
+}
+
+// reasonString shortens a text, and removes what a string of MQTT cannot hold.
+func reasonString(text string) string {
+	text = text[:min(len(text), maxReasonBytes)]
+	text = strings.ReplaceAll(text, "\x00", "") // [MQTT-1.5.4-2]
+	return strings.ToValidUTF8(text, "")        // [MQTT-1.5.4-1]
 }
 
 // ConnAck returns a CONNACK, or nil if MQTT 3.1.1 has no return code for the reason.
@@ -124,7 +137,7 @@ func (p Peer) publishLength(m *Publish) int {
 
 // AppendPublishHead appends a PUBLISH up to its payload.
 func (p Peer) AppendPublishHead(b []byte, m *Publish) []byte {
-	first := byte(TypePublish)<<4 | m.QoS<<1
+	first := byte(TypePublish)<<4 | m.QoS<<qosShift
 	if m.Retain {
 		first |= retainFlag
 	}

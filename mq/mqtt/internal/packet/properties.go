@@ -37,13 +37,14 @@ const (
 type propertySet uint64
 
 const (
-	forwarded    propertySet = 1<<PayloadFormat | 1<<ContentType | 1<<ResponseTopic | 1<<CorrelationData | 1<<UserProperty
-	inPublish                = forwarded | 1<<MessageExpiry | 1<<TopicAlias
-	inWill                   = forwarded | 1<<MessageExpiry | 1<<WillDelay
-	inAck        propertySet = 1<<ReasonString | 1<<UserProperty
-	inDisconnect             = inAck | 1<<SessionExpiry | 1<<ServerReference
-	inSubscribe  propertySet = 1<<SubscriptionID | 1<<UserProperty
-	inConnect    propertySet = 1<<SessionExpiry | 1<<ReceiveMaximum | 1<<MaximumPacketSize | 1<<TopicAliasMaximum |
+	forwarded     propertySet = 1<<PayloadFormat | 1<<ContentType | 1<<ResponseTopic | 1<<CorrelationData | 1<<UserProperty
+	inPublish                 = forwarded | 1<<MessageExpiry | 1<<TopicAlias
+	inWill                    = forwarded | 1<<MessageExpiry | 1<<WillDelay
+	inAck         propertySet = 1<<ReasonString | 1<<UserProperty
+	inDisconnect              = inAck | 1<<SessionExpiry | 1<<ServerReference
+	inSubscribe   propertySet = 1<<SubscriptionID | 1<<UserProperty
+	inUnsubscribe propertySet = 1 << UserProperty
+	inConnect     propertySet = 1<<SessionExpiry | 1<<ReceiveMaximum | 1<<MaximumPacketSize | 1<<TopicAliasMaximum |
 		1<<RequestResponseInfo | 1<<RequestProblemInfo | 1<<UserProperty | 1<<AuthMethod | 1<<AuthData
 
 	boolean propertySet = 1<<PayloadFormat | 1<<RequestProblemInfo | 1<<RequestResponseInfo

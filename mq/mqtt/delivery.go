@@ -182,9 +182,11 @@ func (s *sender) sendBacklog() error {
 func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 	d, id := &s.delivery, e.PacketID(sequence)
 	f := d.flights[id]
+	isIDInUse := f != nil && (f.sequence != sequence || f.hold != nil) // [MQTT-2.2.1-4]
+	lacksCredit := !e.Received && d.credit == 0                        // a PUBREL needs none [MQTT-4.9.0-2]
 	switch {
 	case e.QoS == 0:
-	case f != nil && (f.sequence != sequence || f.hold != nil), !e.Received && d.credit == 0:
+	case isIDInUse || lacksCredit:
 		d.blocked = true
 		return false
 	case f == nil:
@@ -247,9 +249,15 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 		return postponed
 	}
 
+	expiry := secondsUntil(stored.DueAt(s.view, content.Since, content.Expires), s.now)
 	p := &packet.Publish{
-		Topic: m.Topic, QoS: options.QoS, Retain: options.Retain, Dup: isRepeat && options.QoS > 0, ID: id, Payload: m.Payload,
-		Properties: propertiesFor(m.Properties, secondsUntil(stored.DueAt(s.view, content.Since, content.Expires), s.now), options.IDs),
+		Topic:      m.Topic,
+		QoS:        options.QoS,
+		Retain:     options.Retain,
+		Dup:        isRepeat && options.QoS > 0, // [MQTT-3.3.1-1] [MQTT-3.3.1-2]
+		ID:         id,
+		Payload:    m.Payload,
+		Properties: propertiesFor(m.Properties, expiry, options.IDs),
 	}
 	switch size := s.peer.PublishSize(p); {
 	case !s.peer.Accepts(size):

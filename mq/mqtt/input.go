@@ -197,8 +197,8 @@ func (in *input) reserve(n int) error {
 		in.mu.Lock()
 		waiting := in.memory.Used - in.packet
 		isAlone := waiting < buffers.UncountedBytes
-		hasRoom := (isAlone && (in.conn.accepted || n < buffers.UncountedBytes)) ||
-			(waiting < maxReadAhead && l.deps.Door.Memory.Used() < l.deps.MemoryBytes/4)
+		isLargeConnect := !in.conn.accepted && n >= buffers.UncountedBytes
+		hasRoom := (isAlone && !isLargeConnect) || in.mayReadAhead(waiting)
 		reserved := hasRoom && in.memory.Add(n)
 		in.mu.Unlock()
 		if reserved {
@@ -223,6 +223,12 @@ func (in *input) reserve(n int) error {
 			return context.Cause(in.conn.ctx)
 		}
 	}
+}
+
+// mayReadAhead reports whether a packet may be read while requests with that many bytes wait.
+func (in *input) mayReadAhead(waiting int) bool {
+	deps := &in.conn.listener.deps
+	return waiting < maxReadAhead && deps.Door.Memory.Used() < deps.MemoryBytes/4
 }
 
 // keepPacket passes the reservation of the current packet to the caller, who must release it.

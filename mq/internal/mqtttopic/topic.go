@@ -30,14 +30,22 @@ func IsName(text string) bool { return text != "" && !strings.ContainsAny(text, 
 
 // IsFilter reports whether a text has the syntax of a topic filter.
 func IsFilter(text string) bool {
-	for rest, more := text, true; more; {
-		var level string
-		level, rest, more = strings.Cut(rest, "/")
-		if (len(level) > 1 && strings.ContainsAny(level, "+#")) || (level == "#" && more) {
+	if text == "" { // [MQTT-4.7.3-1]
+		return false
+	}
+
+	for {
+		level, rest, more := strings.Cut(text, "/")
+		switch {
+		case len(level) > 1 && strings.ContainsAny(level, "+#"): // a wildcard is a whole level [MQTT-4.7.1-1] [MQTT-4.7.1-2]
+			return false
+		case !more:
+			return true
+		case level == "#": // it must be the last one [MQTT-4.7.1-1]
 			return false
 		}
+		text = rest
 	}
-	return text != ""
 }
 
 // IsStatistic reports whether a filter asks for the statistics that other brokers publish. Bridges publish the
@@ -72,7 +80,10 @@ func CutShare(text string) (filter string, shared bool) {
 
 // Matches reports whether a filter matches a topic name.
 func Matches(filter, name string) bool {
-	return !(isHidden(name) && (filter[0] == '+' || filter[0] == '#')) && matchesLevels(filter, name)
+	if isHidden(name) && (filter[0] == '+' || filter[0] == '#') {
+		return false
+	}
+	return matchesLevels(filter, name)
 }
 
 func matchesLevels(filter, name string) bool {
@@ -84,8 +95,10 @@ func matchesLevels(filter, name string) bool {
 			return true
 		case want != "+" && want != level:
 			return false
-		case !moreInName || !moreInFilter:
-			return !moreInName && (!moreInFilter || restOfFilter == "#")
+		case !moreInName: // "#" also matches its parent
+			return !moreInFilter || restOfFilter == "#"
+		case !moreInFilter:
+			return false
 		}
 		filter = restOfFilter
 		name = restOfName

@@ -76,8 +76,9 @@ func (d *Deliver) serveInTurn(tx *state.Tx, group uint64, take queuetable.RoundR
 		return drained, err
 	}
 
-	waiter, stored := *d.Waiter, stored.MustRead[Waitlist](tx, Waitlists, stored.GroupPrefix(group))
-	list := stored.with(waiter)
+	waiter := *d.Waiter
+	before := stored.MustRead[Waitlist](tx, Waitlists, stored.GroupPrefix(group))
+	list := before.with(waiter)
 	competing := list
 	if i := list.Index(waiter.Lease); i >= 0 {
 		if d.Overtake {
@@ -93,7 +94,7 @@ func (d *Deliver) serveInTurn(tx *state.Tx, group uint64, take queuetable.RoundR
 		waiter.Consumers = min(waiter.Consumers, waiter.Credit)
 		list = competing.with(waiter)
 	}
-	stored.replace(tx, group, list)
+	before.replace(tx, group, list)
 	return drained, err
 }
 

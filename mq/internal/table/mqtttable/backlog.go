@@ -28,8 +28,15 @@ func (u *update) isFull(b *backlog, size uint64) bool {
 	if u.limits == (Limits{}) || b.Messages == b.Open {
 		return false
 	}
-	return b.Messages >= u.limits.Messages || b.Bytes+size > u.limits.Bytes ||
-		(u.totals.Bytes > u.limits.TotalBytes && b.Bytes+b.Messages*entryOverhead > u.limits.TotalBytes/u.totals.Backlogs)
+	if b.Messages >= u.limits.Messages || b.Bytes+size > u.limits.Bytes {
+		return true
+	}
+	if u.totals.Bytes <= u.limits.TotalBytes {
+		return false
+	}
+
+	equalShare := u.limits.TotalBytes / u.totals.Backlogs
+	return b.Bytes+b.Messages*entryOverhead > equalShare
 }
 
 // dropOldest frees about size bytes. A backlog that is above a limit, as after an import, does not shrink to it.

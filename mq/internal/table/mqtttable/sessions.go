@@ -86,7 +86,7 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	}
 
 	s.kick(false /* byOperator */)
-	if s.Backlog != 0 && (p.CleanStart || (s.EndsAt != 0 && stored.KeptUntil(u.tx, s.Since, s.EndsAt, u.now) <= u.now)) {
+	if s.Backlog != 0 && (p.CleanStart || s.hasExpired()) {
 		s.end()
 	}
 	if s.WillAt > u.now {
@@ -121,6 +121,11 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	result.Unsent = b.Opened
 	u.fillWindow(b)
 	return result
+}
+
+// hasExpired reports whether the expiry interval has passed, even if its timer has yet to fire.
+func (s *session) hasExpired() bool {
+	return s.EndsAt != 0 && stored.KeptUntil(s.tx, s.Since, s.EndsAt, s.now) <= s.now
 }
 
 func (s *session) create() {

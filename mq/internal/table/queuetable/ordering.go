@@ -112,7 +112,9 @@ func (w *workIndex) joinBacklog(at location, hash uint64) bool {
 	key := orderingKey{at.group, hash}
 	first, anyBlocked := w.firstBlocked(key)
 	known := w.backlogs[key]
-	if (anyBlocked && first.hash == hash && first.less(blockedMessage{hash, at})) || (known.count >= shortBacklog && known.last.less(at.slot)) {
+	followsBlocked := anyBlocked && first.hash == hash && first.less(blockedMessage{hash, at})
+	followsLongBacklog := known.count >= shortBacklog && known.last.less(at.slot)
+	if followsBlocked || followsLongBacklog {
 		w.blocked.Set(blockedMessage{hash, at})
 		return true
 	}

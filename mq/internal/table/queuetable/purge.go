@@ -32,7 +32,10 @@ func (p *Purge) Fields(c *record.Codec) {
 
 // matches reports whether the purge selects a message.
 func (p *Purge) matches(id stored.ID, e *Entry) bool {
-	return (p.Topic == "" || e.Topic == p.Topic) && (p.Before == stored.ID{} || id.Less(p.Before)) && (p.Time == 0 || e.Time < p.Time)
+	matchesTopic := p.Topic == "" || e.Topic == p.Topic
+	matchesID := p.Before == stored.ID{} || id.Less(p.Before)
+	matchesTime := p.Time == 0 || e.Time < p.Time
+	return matchesTopic && matchesID && matchesTime
 }
 
 func applyPurge(tx *state.Tx, p Purge) ([]byte, error) {

@@ -225,10 +225,11 @@ func (s *settleOp) settle(r Receipt) (reason RejectReason, accepted bool, err er
 	at := location{r.Group, slot{rankOfPriority(r.Priority), r.ID}}
 	key := s.arena.entryKey(at)
 	hold, err := s.readHold(key)
-	if hold == nil && err == nil && s.jetStream && (s.p.Action == Ack || s.p.Action == Reject) {
-		err = s.settleExhausted(r)
-	}
 	if hold == nil {
+		endsMessage := s.p.Action == Ack || s.p.Action == Reject
+		if err == nil && s.jetStream && endsMessage {
+			err = s.settleExhausted(r)
+		}
 		return Gone, false, err
 	}
 	if !s.accepts(hold, r.Token) {

@@ -122,7 +122,9 @@ func (s *StreamTx) add(now uint64, arrivals ...arrival) {
 	if len(arrivals) == 0 {
 		return
 	}
-	if st, last := stored.MustRead[StreamState](s.tx, topology.StreamStates, s.key), arrivals[len(arrivals)-1].id; st.Last.Less(last) {
+
+	last := arrivals[len(arrivals)-1].id
+	if st := stored.MustRead[StreamState](s.tx, topology.StreamStates, s.key); st.Last.Less(last) {
 		st.Last = last
 		st.LastTime = now
 		s.tx.Put(topology.StreamStates, s.key, record.Encode(&st))
@@ -302,7 +304,9 @@ func (s *StreamTx) enforceLimits(now uint64) (done bool) {
 		}
 
 		// With DiscardNew, only age removes messages, even after a size limit was lowered.
-		if t.Stream.DiscardNew || ((t.KeepMessages == 0 || l.Messages <= t.KeepMessages) && (t.KeepBytes == 0 || l.Bytes <= t.KeepBytes)) {
+		messagesFit := t.KeepMessages == 0 || l.Messages <= t.KeepMessages
+		bytesFit := t.KeepBytes == 0 || l.Bytes <= t.KeepBytes
+		if t.Stream.DiscardNew || (messagesFit && bytesFit) {
 			if t.KeepAge == 0 {
 				return true
 			}

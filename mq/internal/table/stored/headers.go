@@ -53,7 +53,9 @@ type headerBudget struct{ used, omitted int }
 func (b *headerBudget) admit(name, value string) bool {
 	const reserved = 1 << 10
 	used := b.used + derivedOverhead + len(name) + len(value)
-	if name == "" || len(name) > content.MaxShortString || used > MaxDerivedBytes || (used > MaxDerivedBytes-reserved && !isTraceHeader(name)) {
+	hasBadName := name == "" || len(name) > content.MaxShortString
+	takesReserve := used > MaxDerivedBytes-reserved && !isTraceHeader(name)
+	if hasBadName || takesReserve || used > MaxDerivedBytes {
 		b.omitted++
 		return false
 	}

@@ -81,7 +81,9 @@ func (t *Topology) rowsAt(end, from string, limit int) (rows []*Binding) {
 		})
 	}
 
-	switch kind, name := end[:1], end[1:]; kind {
+	kind := end[:1]
+	name := end[1:]
+	switch kind {
 	case endQueue:
 		collect(treesOf(t).byQueue, name+"\x00")
 	case endTopic:

@@ -291,10 +291,11 @@ func (t *Topology) CheckEndpoints(b *Binding, client Client) error {
 // checkBindsExchanges rejects a topic as an end of a binding between exchanges. A message only passes through
 // the destination's bindings, so that topic must promise nothing else. A stream must know all its queues.
 func (t *Topic) checkBindsExchanges(name string, destination bool) error {
+	promisesMore := t.Keeps() || len(t.Producers) > 0 || t.OrderBy != "" || t.Level == ExactlyOnce
 	switch {
 	case t.Stream != nil:
 		return errs.New(errs.FailedPrecond, "topic %q cannot be both a JetStream stream and bound to another exchange; bind queues to it", name)
-	case destination && (t.Keeps() || len(t.Producers) > 0 || t.OrderBy != "" || t.Level == ExactlyOnce):
+	case destination && promisesMore:
 		return errs.New(errs.FailedPrecond,
 			"topic %q cannot both receive from another exchange and have keep_*, producers, order_by or exactly_once; set them on the source", name)
 	}

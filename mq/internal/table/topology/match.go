@@ -73,7 +73,8 @@ func matchesPattern(pattern, key string) bool {
 			return key != ""
 		}
 		word, restOfKey, moreKey := strings.Cut(key, ".")
-		if (want != "*" && want != word) || (word == "" && want == "*") || morePattern != moreKey {
+		matchesWord := want == word || (want == "*" && word != "")
+		if !matchesWord || morePattern != moreKey {
 			return false
 		}
 		if !morePattern {

@@ -115,8 +115,9 @@ func FirstToken(subject string) string {
 // TopicOf returns a topic other than except that receives subject. If subject is a pattern, any overlap is enough.
 func (t *Topology) TopicOf(subject, except string) (name string, ok bool) {
 	root := FirstToken(subject)
-	if topic, exists := treesOf(t).topics.Get(root); exists && topic.exists && IsPlainName(root) &&
-		root != except && (topic.Stream == nil || topic.Stream.Captures(subject)) {
+	topic, exists := treesOf(t).topics.Get(root)
+	isCandidate := exists && topic.exists && IsPlainName(root) && root != except
+	if isCandidate && (topic.Stream == nil || topic.Stream.Captures(subject)) {
 		return root, true
 	}
 

@@ -71,10 +71,12 @@ func (t *Topology) CheckVirtualHost(host string) error {
 
 // CheckHostOf rejects the stored name of a new topic or queue unless it lies in an open virtual host.
 func (t *Topology) CheckHostOf(name string) error {
-	if host, local := vhost.Of(name), vhost.Local(name); name != vhost.Join(host, local) || strings.HasPrefix(local, vhost.Reserved) {
+	host := vhost.Of(name)
+	local := vhost.Local(name)
+	if name != vhost.Join(host, local) || strings.HasPrefix(local, vhost.Reserved) {
 		return errs.Invalid("name", name, "another name: the prefix amq.vhost/ is reserved for amq.vhost/HOST/NAME, with %2F for / and %25 for % in HOST")
 	}
-	return t.CheckVirtualHost(vhost.Of(name))
+	return t.CheckVirtualHost(host)
 }
 
 // CheckNewName is CheckHostOf for the commands that older cluster versions apply without it.

@@ -176,7 +176,8 @@ func (c *connection) logIn(ctx context.Context, p *packet.Connect) error {
 	if rates.Refuses(&limited) {
 		return packet.Banned.Errorf("a limit blocks all requests of %s", caller.Name)
 	}
-	c.caller, c.rate = caller, rates.Of(limited)
+	c.caller = caller
+	c.rate = rates.Of(limited)
 	c.unconfirmed = auth.Unconfirmed(auth.NewContext(context.Background(), caller))
 	return nil
 }

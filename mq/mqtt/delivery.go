@@ -180,7 +180,8 @@ func (s *sender) sendBacklog() error {
 
 // sendEntry returns false if the entry has to wait.
 func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
-	d, id := &s.delivery, e.PacketID(sequence)
+	d := &s.delivery
+	id := e.PacketID(sequence)
 	f := d.flights[id]
 	isIDInUse := f != nil && (f.sequence != sequence || f.hold != nil) // [MQTT-2.2.1-4]
 	lacksCredit := !e.Received && d.credit == 0                        // a PUBREL needs none [MQTT-4.9.0-2]
@@ -197,7 +198,8 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 
 	if e.Received {
 		s.out.send(s.peer.Ack(packet.TypePubRel, id, packet.Reason{}))
-		f.isSent, d.flights[id] = true, f
+		f.isSent = true
+		d.flights[id] = f
 		return true
 	}
 
@@ -211,11 +213,14 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 		return false
 	case result == skipped || e.QoS == 0:
 		if e.QoS > 0 {
-			f.awaits, d.flights[id] = 0, f
+			f.awaits = 0
+			d.flights[id] = f
 		}
 		s.storeAck(mqtttable.Ack{Done: []uint64{sequence}})
 	default:
-		f.isSent, f.usesCredit, d.flights[id] = true, true, f
+		f.isSent = true
+		f.usesCredit = true
+		d.flights[id] = f
 		d.credit--
 	}
 	return true

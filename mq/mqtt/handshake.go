@@ -152,7 +152,8 @@ func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topol
 			if err == nil {
 				progress, err = mqtttable.ReadProgress(view)
 			}
-			old, op.After = session.Client, view.Revision()
+			old = session.Client
+			op.After = view.Revision()
 			return err
 		})
 		if progress.Open {
@@ -175,7 +176,8 @@ func (l *Listener) lookUp(ctx context.Context, op *mqtttable.Connect) (old topol
 func (c *connection) addCaller(op *mqtttable.Connect, will *packet.Publish) error {
 	s := c.listener.service
 	if s.isEnforced() {
-		op.Owner, op.AnyOwner = c.caller.Name, c.check(onOtherSubjects) == nil
+		op.Owner = c.caller.Name
+		op.AnyOwner = c.check(onOtherSubjects) == nil
 	}
 	if will == nil {
 		return nil

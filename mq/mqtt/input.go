@@ -191,7 +191,8 @@ func (in *input) explain(err error, awaited string) error {
 //
 // A reader that waits cannot notice that its client is gone, so the wait ends with the keep-alive.
 func (in *input) reserve(n int) error {
-	l, limit := in.conn.listener, cmp.Or(in.keepAlive*3/2, in.timeout)
+	l := in.conn.listener
+	limit := cmp.Or(in.keepAlive*3/2, in.timeout)
 	var timeout <-chan time.Time
 	for {
 		in.mu.Lock()

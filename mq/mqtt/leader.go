@@ -80,7 +80,8 @@ func (s *Service) publishWills(ctx context.Context, wills []mqtttable.DueWill) e
 		}
 
 		op := mqtttable.Op{Publish: &mqtttable.Publish{Publication: will.Publication, Will: will.Key, Mode: mqtttable.BestEffort}}
-		messages[i], rejections[i] = m, s.address(op.Publish, m)
+		messages[i] = m
+		rejections[i] = s.address(op.Publish, m)
 		if err := s.deps.Owners.Check(will.Owner, onTopic(auth.Write, op.Publish.Topic)); err != nil {
 			s.metrics.drop(droppedForbidden, m.Topic, errs.New(errs.Forbidden, "%s may no longer publish this will", will.Owner.User))
 			op = mqtttable.Op{DiscardWill: will.Key}

@@ -159,7 +159,8 @@ func (l *Listener) add(c *connection) bool {
 	}
 
 	l.lastID++
-	c.id, l.open[l.lastID] = l.lastID, c
+	c.id = l.lastID
+	l.open[l.lastID] = c
 	l.serving.Add(1)
 	l.service.metrics.connections.Inc()
 	return true

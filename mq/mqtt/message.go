@@ -177,11 +177,14 @@ func foreignMessage(subject string, headers api.Headers, payload []byte) (m *mes
 	origin, applies := mqttlink.ParseOrigin(headers.Get(mqttlink.OriginHeader), subject)
 	hasOrigin := applies && packet.IsText([]byte(origin.Topic)) && packet.AreOfMessage(origin.Properties)
 	if !hasOrigin {
-		m.Topic, m.Properties = mqtttopic.NameOf(subject), propertiesOf(headers)
+		m.Topic = mqtttopic.NameOf(subject)
+		m.Properties = propertiesOf(headers)
 		return m, false
 	}
 
 	properties := packet.Properties(origin.Properties)
-	m.Topic, m.Properties, m.expiry = origin.Topic, properties.Forwarded(), properties.Number(packet.MessageExpiry)
+	m.Topic = origin.Topic
+	m.Properties = properties.Forwarded()
+	m.expiry = properties.Number(packet.MessageExpiry)
 	return m, origin.Logged
 }

@@ -200,7 +200,9 @@ func (o *output) run() {
 		o.mu.Lock()
 		next := o.next
 		woken := o.woken
-		o.next, o.woken, o.writing = chunk{}, false, woken || next.bytes != nil
+		o.next = chunk{}
+		o.woken = false
+		o.writing = woken || next.bytes != nil
 		o.mu.Unlock()
 
 		if next.bytes != nil {

@@ -75,7 +75,8 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 			}
 		}
 		if err == nil {
-			wanted, changes = append(wanted, s), append(changes, changeOf(s, f))
+			wanted = append(wanted, s)
+			changes = append(changes, changeOf(s, f))
 			continue
 		}
 
@@ -83,7 +84,8 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		if needsReconnect(err, reason) { // clients take a failure in SUBACK as final
 			return err
 		}
-		codes[i], problem = reason.Code, cmp.Or(problem, reason.Text)
+		codes[i] = reason.Code
+		problem = cmp.Or(problem, reason.Text)
 	}
 
 	c.setPaused(true)
@@ -109,7 +111,8 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 		outcome := outcomes[next]
 		next++
 		if outcome == mqtttable.Full {
-			codes[i], problem = packet.QuotaExceeded, cmp.Or(problem, tooManySubscriptions)
+			codes[i] = packet.QuotaExceeded
+			problem = cmp.Or(problem, tooManySubscriptions)
 			continue
 		}
 

@@ -163,7 +163,8 @@ func removeConsumer(tx *state.Tx, key []byte) (err error) {
 		use.Active = queuetable.ConsumerID{}
 		use.Prefetch = 0
 		err = ScanConsumers(tx, group, func(next AMQPConsumer) bool {
-			use.Active, use.Prefetch = next.ConsumerID, next.capacity()
+			use.Active = next.ConsumerID
+			use.Prefetch = next.capacity()
 			return false
 		})
 	}

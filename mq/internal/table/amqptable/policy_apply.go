@@ -140,6 +140,7 @@ func setExchangePolicy(tx *state.Tx, name string, policy topology.ExchangePolicy
 	if topic.Exchange.Alternate == "" && topic.Policy.Alternate != policy.Alternate {
 		topic.Alternate = policy.Alternate
 	}
-	topic.Policy, topic.Revision = policy, tx.Next()
+	topic.Policy = policy
+	topic.Revision = tx.Next()
 	tx.Put(topology.Topics, []byte(name), record.Encode(&topic))
 }

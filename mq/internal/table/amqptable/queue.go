@@ -65,7 +65,8 @@ func ReadQueueStatus(v *state.View, name string, client topology.Client) (QueueS
 
 	status := QueueStatus{Definition: queue.AMQP, Imported: queue.Imported}
 	if group, ok := topology.Read(v).GetGroup(name, topology.DefaultGroup); ok {
-		status.Ready, status.Consumers = queuetable.ReadyMessages(v, group.Number), queuetable.ConsumerCount(v, group.Number)
+		status.Ready = queuetable.ReadyMessages(v, group.Number)
+		status.Consumers = queuetable.ConsumerCount(v, group.Number)
 	}
 	return status, nil
 }
@@ -90,7 +91,8 @@ func applyDeclareQueue(tx *state.Tx, cmd *command.Command, p DeclareQueue) ([]by
 	status := QueueStatus{Definition: queue.AMQP, Imported: queue.Imported}
 	if group, ok := topology.Of(tx).GetGroup(p.Name, topology.DefaultGroup); ok {
 		count := queuetable.StoredCount(tx, group.Number)
-		status.Ready, status.Consumers = queuetable.CountReady(tx, group.Number, &count), queuetable.ConsumerCount(tx, group.Number)
+		status.Ready = queuetable.CountReady(tx, group.Number, &count)
+		status.Consumers = queuetable.ConsumerCount(tx, group.Number)
 	}
 	return record.Encode(&status), nil
 }

@@ -102,7 +102,12 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 		login.Owner = cmp.Or(login.Owner, s.Owner)
 	}
 	s.setEnd(0)
-	s.Login, s.Client, s.Revision, s.Since, s.Will, s.WillAt = login, client, u.tx.Next(), u.now, 0, 0
+	s.Login = login
+	s.Client = client
+	s.Revision = u.tx.Next()
+	s.Since = u.now
+	s.Will = 0
+	s.WillAt = 0
 	if p.Will != nil {
 		s.Will = u.nextNumber()
 		u.tx.Put(Wills, WillKey(s.id, s.Will), record.Encode(p.Will))

@@ -155,7 +155,8 @@ func (t *takeOp) pick() (at slot, row []byte, ok bool) {
 	}
 	t.tx.Scan(Held, c.resume, stored.PrefixEnd(prefix), func(k, v []byte) bool {
 		hold := stored.Intact(record.Decode[Hold](v))
-		at, ok = readSlot(k), !hold.Acked && hold.timeLeft(t.now) == 0
+		at = readSlot(k)
+		ok = !hold.Acked && hold.timeLeft(t.now) == 0
 		return !ok
 	})
 	if !ok {

@@ -54,7 +54,8 @@ func (f *forward) Fields(c *record.Codec) {
 }
 
 func newForward(tx *state.Tx, from target, id stored.ID, letter *DeadLetter, cause string) *forward {
-	q, name := from.queue.AMQP, topology.QueueNameOf(tx, from.group)
+	q := from.queue.AMQP
+	name := topology.QueueNameOf(tx, from.group)
 	return &forward{
 		queue: name, group: from.group, exchange: topology.Of(tx).Resolve(name, *q.DeadLetterExchange), key: q.DeadLetterKey,
 		cause: cause, id: id, letter: *letter,
@@ -66,7 +67,8 @@ func (f *forward) read(tx *state.Tx) (entry Entry, m stored.Message, _ error) {
 	entry = Entry{Body: f.letter.Body, ID: f.id, Message: f.letter.Message}
 	encoded, err := entry.readMessage(tx)
 	if err == nil {
-		entry.Bytes, err = uint64(len(encoded)), m.Decode(encoded)
+		entry.Bytes = uint64(len(encoded))
+		err = m.Decode(encoded)
 	}
 	return entry, m, err
 }
@@ -260,7 +262,8 @@ func (f *forward) recordDeath(m *stored.Message) (_ stored.Message, history cont
 			headers = headers.Append(string(name), value)
 		}
 	}
-	p[content.Headers], p[content.Expiration] = append(headers, added...), nil
+	p[content.Headers] = append(headers, added...)
+	p[content.Expiration] = nil
 
 	next := stored.Message{Priority: m.Priority, Data: m.Data, AMQP: &stored.Envelope{Exchange: f.exchange, Properties: p.Append(nil)}}
 	if f.key != nil {

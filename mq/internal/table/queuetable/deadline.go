@@ -80,7 +80,8 @@ func (w *workIndex) nextExpiredByWall(from timer, now instant) (ended timer, ok 
 		if t.group != from.group || t.wallDeadline > now.wall {
 			return false
 		}
-		ended, ok = t, t.timeLeft(now) == 0
+		ended = t
+		ok = t.timeLeft(now) == 0
 		return !ok
 	})
 	return ended, ok

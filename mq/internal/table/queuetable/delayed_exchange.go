@@ -45,7 +45,8 @@ func (p *publishPlan) admitToExchanges(m *routedMessage) error {
 // storeInExchanges writes a copy of m for each exchange that delays it.
 func (p *publishPlan) storeInExchanges(m *routedMessage) {
 	const maxCopies = state.MaxAtomicBytes / targetCost // see admitToExchanges
-	id, at := m.id, p.wall+m.message.Delay()
+	id := m.id
+	at := p.wall + m.message.Delay()
 	for i, name := range m.delayedBy {
 		if name != p.name { // queues may have the message under its own ID
 			id.Place = (m.id.Place+1)*maxCopies + uint32(i)

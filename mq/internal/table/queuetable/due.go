@@ -314,7 +314,7 @@ func NextDueCommand(v *state.View, now uint64) (command.Kind, record.Fields) {
 					sweepGroup = group
 				}
 				swept[group] = true
-				size = size + groupBytes
+				size += groupBytes
 			}
 		}
 

@@ -55,7 +55,8 @@ func holdsOf(tx *state.Tx, scope holdScope) *holdCache {
 			c.changed = append(c.changed, readSlot(key))
 			return true
 		})
-		c.scanned, w.holdCaches[scope] = len(c.changed), c
+		c.scanned = len(c.changed)
+		w.holdCaches[scope] = c
 	}
 
 	if c.now != now {
@@ -152,7 +153,8 @@ func unheldRows(tx *state.Tx, scope holdScope, rank byte) nextRow {
 		for more := true; more; more = !ok && c.readAhead(tx, rank) {
 			at, found := firstFrom(c.unheld, from)
 			if found && at.rank == rank {
-				key, from.ID = at.key(scope.group), at.Next()
+				key = at.key(scope.group)
+				from.ID = at.Next()
 				value, ok = tx.Get(Messages, key)
 			}
 		}

@@ -133,7 +133,8 @@ func TakeLeased(tx *state.Tx, cmd *command.Command, queue *topology.Queue, group
 	}
 
 	t := beginTake(tx, cmd, queue, group.Number)
-	t.lease, t.consumer = lease, beginConsumerTake(tx, group)
+	t.lease = lease
+	t.consumer = beginConsumerTake(tx, group)
 	take := func(receivers []Receiver, limit uint64) (uint64, bool, error) {
 		drained, err := t.serveRoundRobin(receivers, limit)
 		return uint64(len(t.taken.Slots)), drained, err
@@ -143,7 +144,8 @@ func TakeLeased(tx *state.Tx, cmd *command.Command, queue *topology.Queue, group
 		return err
 	})
 
-	result.Taken, result.Ready = t.taken, CountReady(tx, t.group, &t.count)
+	result.Taken = t.taken
+	result.Ready = CountReady(tx, t.group, &t.count)
 	result.Drained = (result.Drained || result.Ready == 0) && !result.More
 	return result, err
 }

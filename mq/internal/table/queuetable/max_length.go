@@ -30,16 +30,17 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 	if l.bytes > 0 {
 		l.bytes -= heldDataBytes(tx, group)
 	}
-	prefetch, held := ReadUse(tx, group).Prefetch, remaining(count.Messages-l.messages, settled)
+	prefetch := ReadUse(tx, group).Prefetch
+	held := remaining(count.Messages-l.messages, settled)
 	if l.credit = remaining(prefetch, held); l.credit == 0 || l.messages == 0 {
 		return l
 	}
 
 	if prefetch < UnlimitedPrefetch && (l.credit >= l.messages || l.bytes == 0) && tx.AtLeastVersion(clusterversion.AMQPManagement) {
 		l.spared = min(l.credit, l.messages) // whatever their age and size
-		l.messages = l.messages - l.spared
+		l.messages -= l.spared
 		l.bytes = 0
-		l.credit = l.credit - l.spared
+		l.credit -= l.spared
 		return l
 	}
 
@@ -49,10 +50,10 @@ func measureLength(tx *state.Tx, group uint64, count *Count, settled uint64) *qu
 			l.credit = 0
 			return false
 		}
-		l.messages = l.messages - 1
-		l.bytes = l.bytes - entry.DataBytes
-		l.spared = l.spared + 1
-		l.credit = l.credit - 1
+		l.messages--
+		l.bytes -= entry.DataBytes
+		l.spared++
+		l.credit--
 		return l.credit > 0
 	})
 	return l
@@ -152,7 +153,7 @@ func (l *queueLength) add(m *stored.Message) {
 	case l.credit > 0:
 		l.credit--
 	default:
-		l.messages = l.messages + 1
+		l.messages++
 		l.bytes = l.bytes + uint64(len(m.Data))
 	}
 }
@@ -224,7 +225,8 @@ func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
 	if !queue.DropsHead() {
 		return nil
 	}
-	tx, count := e.tx, StoredCount(e.tx, group)
+	tx := e.tx
+	count := StoredCount(e.tx, group)
 	if queue.AMQP.Fits(count.Messages, count.DataBytes) || queue.AMQP.Fits(countUnheld(tx, group, &count), count.DataBytes) {
 		return nil
 	}
@@ -257,8 +259,8 @@ func (e *eviction) dropHead(queue *topology.Queue, group uint64) (err error) {
 		}
 		err = deadLetterMessage(tx, queue, group, &count, at, entry, reason, e.now)
 		e.dropped++
-		l.messages = l.messages - 1
-		l.bytes = l.bytes - entry.DataBytes
+		l.messages--
+		l.bytes -= entry.DataBytes
 		return err == nil && !queue.AMQP.Fits(l.messages, l.bytes)
 	})
 

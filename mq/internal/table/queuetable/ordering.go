@@ -131,7 +131,8 @@ func (w *workIndex) joinBacklog(at location, hash uint64) bool {
 func (w *workIndex) spanBefore(at location) (s span, covers bool) {
 	w.spans.Descend(span{location: at}, func(found span) bool {
 		if found.group == at.group && found.rank == at.rank {
-			s, covers = found, !found.last.Less(at.ID)
+			s = found
+			covers = !found.last.Less(at.ID)
 		}
 		return false
 	})

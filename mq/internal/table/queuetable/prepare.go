@@ -116,7 +116,8 @@ func applyPrepare(tx *state.Tx, cmd *command.Command) ([]byte, error) {
 		key := m.id.Append(nil)
 		row := PreparedMessage{Topic: p.Topic, Producer: p.Producer, Time: plan.wall, Message: m.bytes}
 		if tx.AtLeastVersion(clusterversion.StrictQueueLimits) {
-			row.Number, row.Owners = plan.topic.Number, plan.owners(m)
+			row.Number = plan.topic.Number
+			row.Owners = plan.owners(m)
 			if m.message.UniqueID != "" && plan.topic.DedupeWindow > 0 {
 				tx.Put(PreparedIDs, preparedIDKey(row.Number, m.message.UniqueID), key)
 			}

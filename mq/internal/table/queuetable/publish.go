@@ -44,7 +44,8 @@ func (p *Publish) Encode() []byte {
 
 func decodePublish(b []byte) (p Publish, err error) {
 	r := record.NewReader(b)
-	p.Topic, p.Producer = string(r.Bytes()), string(r.Bytes())
+	p.Topic = string(r.Bytes())
+	p.Producer = string(r.Bytes())
 	r.Uints(&p.At, &p.After)
 	p.Messages = make([][]byte, r.CountOf(7)) // an empty message has 6 bytes and its length
 	for i := range p.Messages {
@@ -181,7 +182,8 @@ func planPublish(tx *state.Tx, cmd *command.Command, p *Publish, phase phase) (*
 	plan.phase = phase
 	plan.messages = make([]routedMessage, 0, len(p.Messages))
 	if due := max(p.At, plan.wall+p.After); p.At+p.After > 0 && due > plan.wall {
-		plan.due, plan.relative = due, due > p.At && tx.AtLeastVersion(clusterversion.ClockSteps)
+		plan.due = due
+		plan.relative = due > p.At && tx.AtLeastVersion(clusterversion.ClockSteps)
 	}
 	targetCount := 0
 	var m routedMessage
@@ -282,7 +284,8 @@ func (p *publishPlan) route(m *routedMessage) error {
 	p.routing = m.message
 	r := p.topo.NewRouter(p.name, p.routing.RoutingKeys(), &p.routing, topology.MaxRoutingSteps)
 	for topic, queues := range r.Routes() {
-		m.topic, m.targets = topic, filterTargets(p.findTargets(queues), topic, m)
+		m.topic = topic
+		m.targets = filterTargets(p.findTargets(queues), topic, m)
 		if len(m.targets) > 0 {
 			break
 		}
@@ -352,7 +355,8 @@ func (p *publishPlan) admit(m *routedMessage) error {
 
 // admitTo adds a message to the counters of one group, unless the group is full and has reserved no capacity for it.
 func (p *publishPlan) admitTo(to target, m *routedMessage, reserved bool) (Outcome, error) {
-	size, count := uint64(len(m.bytes)), p.counts.get(p.tx, to.group)
+	size := uint64(len(m.bytes))
+	count := p.counts.get(p.tx, to.group)
 	length := p.lengthOf(to, count)
 	if !reserved {
 		if err := length.checkFits(p.tx, to, &m.message); err != nil {

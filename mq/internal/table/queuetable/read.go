@@ -44,7 +44,9 @@ func ScanMessages(r state.Reader, group uint64, from []byte, fn func(key []byte,
 			return false
 		}
 		if held {
-			msg.Hold, msg.Held, msg.Left = &hold, hold.timeLeft(now) > 0, hold.guaranteedTimeLeft(now)
+			msg.Hold = &hold
+			msg.Held = hold.timeLeft(now) > 0
+			msg.Left = hold.guaranteedTimeLeft(now)
 		}
 		return fn(k, msg)
 	})

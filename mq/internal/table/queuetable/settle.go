@@ -464,7 +464,9 @@ func ReadReceipt(b []byte) (r Receipt, ok bool) {
 	if len(b) <= entryKeyBytes {
 		return r, false
 	}
-	r.Group, r.Priority, r.ID = stored.ReadGroup(b), uint64(b[stored.PrefixBytes]), stored.ReadID(b[stored.PrefixBytes+1:])
+	r.Group = stored.ReadGroup(b)
+	r.Priority = uint64(b[stored.PrefixBytes])
+	r.ID = stored.ReadID(b[stored.PrefixBytes+1:])
 	token, n := binary.Uvarint(b[entryKeyBytes:])
 	r.Token = token
 	return r, n == len(b)-entryKeyBytes

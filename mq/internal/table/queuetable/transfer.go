@@ -325,7 +325,8 @@ func AppendRouted(tx *state.Tx, queue string, messages [][]byte, wall uint64) er
 			return errs.New(errs.QuotaExceeded, "queue %q has no room for %d more messages; consume some", queue, len(messages))
 		}
 
-		m.topic, m.id = m.message.AMQP.Exchange, t.nextID()
+		m.topic = m.message.AMQP.Exchange
+		m.id = t.nextID()
 		t.cost += len(encoded) + len(targets)*(targetCost+len(m.topic))
 		if _, err := t.admit(plan, &m); err != nil {
 			return err

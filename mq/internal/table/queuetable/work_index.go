@@ -106,7 +106,7 @@ func (t *timer) merge(next timer) bool {
 		return false
 	}
 	t.Place = next.Place
-	t.preceding = t.preceding + 1
+	t.preceding++
 	return true
 }
 
@@ -184,7 +184,9 @@ func (w *workIndex) Rebuild(r state.Reader) {
 		}
 
 		cur, _ := w.cursors.Get(cursor{group: at.group, rank: at.rank})
-		cur.group, cur.rank, cur.heldUpTo = at.group, at.rank, at.ID // rows come in order
+		cur.group = at.group
+		cur.rank = at.rank
+		cur.heldUpTo = at.ID // rows come in order
 		w.cursors.Set(cur)
 		return true
 	})

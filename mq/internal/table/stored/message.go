@@ -66,11 +66,14 @@ func DecodeMessage(b []byte) (m Message, err error) {
 // Decode overwrites m. It keeps the strings and headers that stay the same, so copies of m may share them.
 func (m *Message) Decode(b []byte) error {
 	r := record.NewReader(b)
-	m.Key, m.UniqueID, m.Reply = r.StringLike(m.Key), string(r.Bytes()), r.StringLike(m.Reply)
+	m.Key = r.StringLike(m.Key)
+	m.UniqueID = string(r.Bytes())
+	m.Reply = r.StringLike(m.Reply)
 	m.Priority = r.Byte()
 	m.AMQP = nil
 	if m.Priority == extendedMessage {
-		m.Priority, m.AMQP = r.Byte(), readEnvelope(&r)
+		m.Priority = r.Byte()
+		m.AMQP = readEnvelope(&r)
 	}
 	m.TTL = r.Uint()
 	m.Headers = readHeaders(&r, m.Headers)

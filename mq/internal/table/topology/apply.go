@@ -32,7 +32,9 @@ func CheckChange(kind, name string, revision uint64, equal, change bool, ifRevis
 
 // Touch records cmd as the last change.
 func (s *Stamp) Touch(tx *state.Tx, cmd *command.Command) {
-	s.Revision, s.Updated, s.Actor = tx.Next(), time.Unix(0, tx.Time()).UTC(), cmd.Actor
+	s.Revision = tx.Next()
+	s.Updated = time.Unix(0, tx.Time()).UTC()
+	s.Actor = cmd.Actor
 	s.Created = cmp.Or(s.Created, s.Revision)
 }
 

@@ -33,7 +33,8 @@ func (r *Router) Routes() iter.Seq2[string, []string] {
 			if len(queues) > 0 && !yield(name, queues) {
 				return
 			}
-			name, more = alternate, r.visit(alternate)
+			name = alternate
+			more = r.visit(alternate)
 		}
 	}
 }

@@ -229,7 +229,8 @@ func clearConsumerFilters(tx *state.Tx, cmd *command.Command, b *Binding) {
 			continue
 		}
 		k := *g.Consumer
-		k.Filters, g.Consumer = nil, &k
+		k.Filters = nil
+		g.Consumer = &k
 		g.Touch(tx, cmd)
 		tx.Put(Groups, GroupKey(g.Queue, g.Name), record.Encode(&g.Group))
 	}

@@ -218,7 +218,8 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 		allowed = inUnsubscribe
 	}
 
-	s.ID, s.SubscriptionID = r.packetID(), r.properties(v, allowed).Number(SubscriptionID)
+	s.ID = r.packetID()
+	s.SubscriptionID = r.properties(v, allowed).Number(SubscriptionID)
 	if len(r.rest) == 0 {
 		r.fail(ProtocolError, "the packet has no topic filter")
 	}

@@ -83,7 +83,8 @@ func (r *reader) property() (p Property) {
 	case p.ID == CorrelationData || p.ID == AuthData:
 		p.Value = r.binary()
 	case p.ID == UserProperty:
-		p.Name, p.Value = r.text(), r.text()
+		p.Name = r.text()
+		p.Value = r.text()
 	default:
 		p.Value = r.text()
 	}

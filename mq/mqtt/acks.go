@@ -31,7 +31,7 @@ func (c *connection) onAck(t packet.Type, body []byte) error {
 	case t == packet.TypePubRec && !code.Failed():
 		f.awaits = 0
 		c.storeAck(mqtttable.Ack{Received: []uint64{f.sequence}})
-	default:
+	default: // a failure ends the delivery too [MQTT-4.4.0-2], even of a shared subscription [MQTT-4.8.2-6]
 		c.land(id, f, code)
 	}
 	return nil
@@ -65,7 +65,7 @@ func (c *connection) land(id uint16, f *flight, code packet.Code) {
 	}
 }
 
-// onAckStored sends the PUBRELs, and frees the packet IDs.
+// onAckStored sends the PUBRELs [MQTT-4.3.3-4], and frees the packet IDs.
 func (c *connection) onAckStored(ack *mqtttable.Ack) {
 	d := &c.delivery
 	d.mu.Lock()

@@ -69,7 +69,7 @@ func (l *lane) lastAck() *mqtttable.Ack {
 	return l.queue[len(l.queue)-1].op.Ack
 }
 
-// batcher combines the requests of all connections into commands, and keeps the order of each connection's.
+// batcher combines the requests of all connections into commands, and keeps the order of each connection's [MQTT-4.6.0-5].
 type batcher struct {
 	listener *Listener
 	woken    chan struct{}

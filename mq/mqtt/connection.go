@@ -60,8 +60,8 @@ type connection struct {
 	keepWill      bool
 	expiry        uint32 // of the session
 	rate          *limits.Caller
-	aliases       map[uint32]string
-	loggedTopics  uint64 // a hash set; later messages of QoS 0 follow the first through the log, to keep their order
+	aliases       map[uint32]string // they end with the connection [MQTT-3.3.2-7]
+	loggedTopics  uint64            // a hash set; later messages of QoS 0 follow the first through the log, to keep their order
 	subscriptions map[string]*subscription
 	granted       map[auth.Demand]int // what the subscriptions need
 	levels        int                 // of their filters
@@ -91,7 +91,7 @@ func (c *connection) serve() {
 	result := make(chan error)
 	go func() { result <- c.handshake() }()
 	err := <-result
-	if err == nil {
+	if err == nil { // nothing is processed after a rejected CONNECT [MQTT-3.1.4-6]
 		lease := c.session.Context()
 		defer context.AfterFunc(lease, func() { c.fail(context.Cause(lease)) })()
 		defer c.listener.deps.TLS.Follow(doors.TLSState(c.socket), func() {
@@ -115,7 +115,7 @@ func (c *connection) fail(reason error) {
 	}
 }
 
-// read handles packets until the connection ends.
+// read handles packets until the connection ends. A malformed packet or a protocol error ends it [MQTT-4.13.1-1].
 func (c *connection) read() error {
 	for c.ctx.Err() == nil {
 		h, body, err := c.in.next()
@@ -133,7 +133,7 @@ func (c *connection) read() error {
 		case packet.TypeDisconnect:
 			err = c.onDisconnect(body)
 		case packet.TypePingReq:
-			c.out.send(packet.PingResp)
+			c.out.send(packet.PingResp) // [MQTT-3.12.4-1]
 		}
 		c.in.releasePacket()
 		if err != nil {
@@ -150,12 +150,12 @@ func (c *connection) onDisconnect(body []byte) error {
 	}
 
 	if expiry, changed := properties.Get(packet.SessionExpiry); changed {
-		if c.expiry == 0 && expiry.Number > 0 {
+		if c.expiry == 0 && expiry.Number > 0 { // section 3.14.2.2.2
 			return packet.ProtocolError.Errorf("DISCONNECT cannot extend a session whose expiry interval was 0; set it in CONNECT")
 		}
 		c.expiry = expiry.Number
 	}
-	c.keepWill = code != packet.Success
+	c.keepWill = code != packet.Success // [MQTT-3.14.4-3]
 	return errLeft
 }
 
@@ -215,10 +215,10 @@ func (c *connection) sayGoodbye(cause error) {
 	switch {
 	case cause == errLeft:
 		c.out.close(nil)
-	case c.accepted:
+	case c.accepted: // DISCONNECT only follows a successful CONNACK [MQTT-3.14.0-1]
 		c.out.close(c.peer.Disconnect(*reason))
 	case c.peer.Version != 0:
-		c.out.close(c.peer.ConnAck(false /* sessionPresent */, *reason, nil))
+		c.out.close(c.peer.ConnAck(false /* sessionPresent */, *reason, nil)) // [MQTT-3.2.2-6] [MQTT-3.2.2-7]
 	}
 
 	// Closing a socket with unread input would reset it, and the client could miss the reason.

@@ -21,12 +21,12 @@ import (
 // delivery is how far a connection has sent what the state has for its session.
 type delivery struct {
 	mu      sync.Mutex
-	paused  bool // a CONNACK or SUBACK must come first
+	paused  bool // a CONNACK [MQTT-3.2.0-1] or SUBACK must come first
 	stopped bool
 
 	next    uint64 // the sequence of the next entry
 	unsent  uint64 // the first one that no earlier connection has sent
-	credit  int    // how many more messages the client takes without acknowledging one
+	credit  int    // how many more messages the client takes without acknowledging one [MQTT-3.3.4-9]
 	blocked bool   // an entry waits for credit, or for its packet ID
 	flights map[uint16]*flight
 
@@ -66,6 +66,7 @@ func firstAck(e *mqtttable.Entry) packet.Type {
 }
 
 // loadFlights finds what earlier connections have sent, which the client may acknowledge before it is repeated.
+// It is repeated with the same packet ID [MQTT-4.4.0-1].
 func (c *connection) loadFlights(view *state.View, unsent uint64) error {
 	d := &c.delivery
 	d.mu.Lock()
@@ -196,7 +197,7 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 		return true
 	}
 
-	if e.Received {
+	if e.Received { // the PUBLISH is not sent again [MQTT-4.3.3-6]
 		s.out.send(s.peer.Ack(packet.TypePubRel, id, packet.Reason{}))
 		f.isSent = true
 		d.flights[id] = f
@@ -205,7 +206,7 @@ func (s *sender) sendEntry(sequence uint64, e *mqtttable.Entry) (done bool) {
 
 	result := skipped
 	isRepeat := sequence < d.unsent
-	if isRepeat || !e.IsExpired(s.view, s.now) {
+	if isRepeat || !e.IsExpired(s.view, s.now) { // only an unsent message expires [MQTT-3.3.2-5] [MQTT-4.3.3-7]
 		result = s.send(e, id, isRepeat)
 	}
 	switch {
@@ -265,7 +266,7 @@ func (s *sender) send(e *mqtttable.Entry, id uint16, isRepeat bool) sendResult {
 		Properties: propertiesFor(m.Properties, expiry, options.IDs),
 	}
 	switch size := s.peer.PublishSize(p); {
-	case !s.peer.Accepts(size):
+	case !s.peer.Accepts(size): // [MQTT-3.1.2-25]
 		service.metrics.drop(droppedTooLarge, p.Topic, errTooLarge)
 		return skipped
 	case !s.out.offerStored(p, size):

@@ -33,7 +33,7 @@ const (
 	handoverDelay = 20 * time.Millisecond
 	importPoll    = 20 * time.Millisecond
 
-	maxClientIDBytes = 4096
+	maxClientIDBytes = 4096 // at least 23 [MQTT-3.1.3-5]
 
 	// The server's offer in CONNACK.
 	receiveMaximum  = 1024
@@ -58,7 +58,7 @@ func (c *connection) handshake() error {
 	if err != nil {
 		return err
 	}
-	if err := c.logIn(ctx, &p); err != nil {
+	if err := c.logIn(ctx, &p); err != nil { // [MQTT-3.1.4-2]
 		return err
 	}
 	if err := c.addCaller(op, p.Will); err != nil {
@@ -72,10 +72,11 @@ func (c *connection) handshake() error {
 	if err != nil {
 		return err
 	}
-	return c.resume(ctx, result, c.connAck(&p, result.Outcome == mqtttable.Existed))
+	sessionPresent := result.Outcome == mqtttable.Existed // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
+	return c.resume(ctx, result, c.connAck(&p, sessionPresent))
 }
 
-// readConnect validates CONNECT, and takes over the client's settings.
+// readConnect validates CONNECT [MQTT-3.1.4-1], and takes over the client's settings.
 func (c *connection) readConnect() (p packet.Connect, err error) {
 	body, err := c.in.first()
 	if err != nil {
@@ -90,18 +91,18 @@ func (c *connection) readConnect() (p packet.Connect, err error) {
 	problemInfo, isSet := p.Properties.Get(packet.RequestProblemInfo)
 	c.peer.MaxPacketSize = int(p.Properties.Number(packet.MaximumPacketSize))
 	c.peer.NoProblemInfo = isSet && problemInfo.Number == 0
-	c.delivery.credit = int(min(cmp.Or(p.Properties.Number(packet.ReceiveMaximum), math.MaxUint16), mqtttable.MaxWindow))
+	c.delivery.credit = int(min(cmp.Or(p.Properties.Number(packet.ReceiveMaximum), math.MaxUint16), mqtttable.MaxWindow)) // [MQTT-4.9.0-1]
 	c.in.keepAlive = time.Duration(p.KeepAlive) * time.Second
 	c.isBridge = p.Bridge
 	c.expiry = p.Properties.Number(packet.SessionExpiry)
-	if p.Version == packet.V311 && !p.CleanStart {
+	if p.Version == packet.V311 && !p.CleanStart { // [MQTT-3.1.2-4] of 3.1.1
 		c.expiry = mqtttable.Forever
 	}
 	if err := checkConnect(&p); err != nil {
 		return p, err
 	}
 
-	c.clientID = cmp.Or(p.ClientID, "auto-"+rand.Text())
+	c.clientID = cmp.Or(p.ClientID, "auto-"+rand.Text()) // [MQTT-3.1.3-6]
 	if size := len(c.connAck(&p, false /* sessionPresent */)); !c.peer.Accepts(size) {
 		return p, packet.TooLarge.Errorf("CONNACK has %d bytes; raise the client's Maximum Packet Size", size)
 	}
@@ -116,13 +117,13 @@ func checkConnect(p *packet.Connect) error {
 	method, hasMethod := p.Properties.Get(packet.AuthMethod)
 	_, hasData := p.Properties.Get(packet.AuthData)
 	switch {
-	case hasMethod:
+	case hasMethod: // [MQTT-4.12.0-1]
 		return packet.BadAuthMethod.Errorf("the authentication method %.40q is not supported; use a password, a token or a certificate", method.Value)
 	case hasData:
 		return packet.ProtocolError.Errorf("CONNECT has authentication data without a method")
-	case len(p.ClientID) > maxClientIDBytes:
+	case len(p.ClientID) > maxClientIDBytes: // [MQTT-3.1.3-8]
 		return packet.InvalidClientID.Errorf("the client ID has %d bytes; shorten it to at most %d", len(p.ClientID), maxClientIDBytes)
-	case p.ClientID == "" && p.Version == packet.V311 && !p.CleanStart:
+	case p.ClientID == "" && p.Version == packet.V311 && !p.CleanStart: // [MQTT-3.1.3-8] of 3.1.1
 		return packet.InvalidClientID.Errorf("a persistent session needs a client ID")
 	case p.Will != nil:
 		return checkTopic(p.Will.Topic)
@@ -131,7 +132,7 @@ func checkConnect(p *packet.Connect) error {
 }
 
 func checkTopic(topic string) error {
-	if !mqtttopic.IsName(topic) {
+	if !mqtttopic.IsName(topic) { // [MQTT-3.3.2-2]
 		return packet.InvalidTopic.Errorf("the topic %.60q is empty or has a wildcard; only subscriptions may use + and #", topic)
 	}
 	if err := mqtttopic.CheckSize(topic); err != nil {
@@ -241,7 +242,7 @@ func (c *connection) explainConnect(outcome mqtttable.Outcome) error {
 
 func (c *connection) connAck(p *packet.Connect, sessionPresent bool) []byte {
 	var offer packet.Properties
-	if p.ClientID == "" {
+	if p.ClientID == "" { // [MQTT-3.2.2-16]
 		offer = offer.Append(packet.Property{ID: packet.AssignedClientID, Value: []byte(c.clientID)})
 	}
 	offer = offer.Append(packet.Property{ID: packet.TopicAliasMaximum, Number: maxTopicAliases}).

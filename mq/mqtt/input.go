@@ -79,7 +79,7 @@ func (in *input) Read(p []byte) (int, error) {
 	return c.socket.Read(p)
 }
 
-// first returns the body of the CONNECT with which a connection must begin.
+// first returns the body of the CONNECT with which a connection must begin [MQTT-3.1.0-1].
 func (in *input) first() ([]byte, error) {
 	in.allow(connectTimeout)
 	h, err := packet.ReadHeader(in.reader)
@@ -107,7 +107,7 @@ func (in *input) peekVersion() packet.Version {
 
 // next returns the next packet, whose memory stays reserved until releasePacket.
 func (in *input) next() (h packet.Header, body []byte, err error) {
-	in.allow(in.keepAlive * 3 / 2)
+	in.allow(in.keepAlive * 3 / 2) // [MQTT-3.1.2-22]
 	if _, err := in.reader.Peek(1); err != nil {
 		return h, nil, in.explain(err, "the next packet, which the keep-alive requires,")
 	}
@@ -136,7 +136,7 @@ func (in *input) check(h packet.Header) error {
 		if h.Length > 0 {
 			return packet.Malformed.Errorf("PINGREQ has a body of %d bytes", h.Length)
 		}
-	default:
+	default: // such as a second CONNECT [MQTT-3.1.0-2]
 		return packet.ProtocolError.Errorf("a connected client cannot send a packet of type %d", h.Type)
 	}
 

@@ -229,7 +229,7 @@ func (l *Listener) apply(changes *mqtttable.Changes) {
 		if c := l.find(closed.Client); c != nil && closed.ByOperator {
 			c.fail(errByOperator)
 		} else if c != nil {
-			c.fail(errTakenOver)
+			c.fail(errTakenOver) // [MQTT-3.1.4-3]
 		}
 	}
 

@@ -133,7 +133,7 @@ func (l *liveSubscriptions) deliver(m *message, from uint64, via string) {
 	var overlaps map[*connection]*overlap
 	l.tree.Match(m.Topic, func(s *subscription) {
 		switch c := s.conn; {
-		case s.NoLocal && c.backlog == from:
+		case s.NoLocal && c.backlog == from: // [MQTT-3.8.3-3]
 		case c.liveFilters == 1:
 			var options mqtttable.Options
 			options.Add(s.Subscription, m.qos, m.retain)
@@ -208,7 +208,7 @@ func (f *fanOut) send(c *connection, options *mqtttable.Options) {
 
 	p := packet.Publish{Topic: f.Topic, Retain: options.Retain, Properties: propertiesFor(f.properties, 0, options.IDs), Payload: f.Payload}
 	size := c.peer.PublishSize(&p)
-	if !c.peer.Accepts(size) {
+	if !c.peer.Accepts(size) { // [MQTT-3.1.2-25]
 		f.service.metrics.drop(droppedTooLarge, f.Topic, errTooLarge)
 		return
 	}

@@ -262,7 +262,8 @@ func (o *output) finish(c *chunk, err error) {
 	o.starved = false
 }
 
-// close sends a last packet, which may be nil, and waits for the writer. The socket must have a deadline.
+// close sends a last packet, which may be nil, and waits for the writer. Nothing follows it [MQTT-3.14.4-1].
+// The socket must have a deadline.
 func (o *output) close(last []byte) {
 	o.send(last)
 

@@ -89,7 +89,7 @@ func (c *connection) resolveTopic(p *packet.Publish) error {
 	alias, hasAlias := p.Properties.Get(packet.TopicAlias)
 	switch {
 	case !hasAlias:
-	case alias.Number == 0 || alias.Number > maxTopicAliases:
+	case alias.Number == 0 || alias.Number > maxTopicAliases: // [MQTT-3.3.2-8] [MQTT-3.3.2-9]
 		return packet.InvalidAlias.Errorf("the topic alias is %d; use 1 to %d", alias.Number, maxTopicAliases)
 	case p.Topic == "":
 		p.Topic = c.aliases[alias.Number]
@@ -316,9 +316,9 @@ func (c *connection) acknowledge(p *publish, reason packet.Reason) {
 	switch {
 	case p.isHeld:
 		c.release(p.id, 0)
-	case p.qos == 1:
+	case p.qos == 1: // [MQTT-4.3.2-4]
 		c.out.send(c.peer.Ack(packet.TypePubAck, p.id, reason))
-	case p.qos == 2:
+	case p.qos == 2: // [MQTT-4.3.3-8]
 		c.out.send(c.peer.Ack(packet.TypePubRec, p.id, reason))
 	}
 }
@@ -355,7 +355,7 @@ func (c *connection) onRelease(id uint16) error {
 	return nil
 }
 
-// release forgets the packet ID of a publish with QoS 2, which the client may then use again.
+// release forgets the packet ID of a publish with QoS 2, which the client may then use again [MQTT-4.3.3-12].
 func (c *connection) release(id uint16, reserved int) {
 	done := func(result mqtttable.Result, err error) {
 		switch {
@@ -363,7 +363,7 @@ func (c *connection) release(id uint16, reserved int) {
 		case result.Outcome == mqtttable.Stale:
 			c.fail(errTakenOver)
 		default: // an unknown ID means that PUBCOMP was lost, and clients would report 0x92 as a failed publish
-			c.out.send(c.peer.Ack(packet.TypePubComp, id, packet.Reason{}))
+			c.out.send(c.peer.Ack(packet.TypePubComp, id, packet.Reason{})) // [MQTT-4.3.3-11]
 		}
 	}
 	c.listener.batcher.add(c, &request{op: mqtttable.Op{Backlog: c.backlog, Release: id}, reserved: reserved, done: done})

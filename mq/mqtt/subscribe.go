@@ -39,7 +39,7 @@ func (c *connection) onSubscribe(t packet.Type, body []byte) error {
 		if !mqtttopic.IsFilter(f.Text) {
 			return packet.Malformed.Errorf("the topic filter %.60q is invalid; + must be a whole level, and # the last one", f.Text)
 		}
-		if f.NoLocal && mqtttopic.IsDivided(f.Text) {
+		if f.NoLocal && mqtttopic.IsDivided(f.Text) { // [MQTT-3.8.3-4]
 			return packet.ProtocolError.Errorf("the shared subscription %.60q cannot have No Local", f.Text)
 		}
 	}
@@ -116,13 +116,13 @@ func (c *connection) subscribe(p *packet.Subscribe) error {
 			continue
 		}
 
-		codes[i] = packet.Code(s.QoS)
+		codes[i] = packet.Code(s.QoS) // [MQTT-3.8.4-7]
 		added = append(added, s)
 		if change.FeedExisting || (change.FeedNew && outcome != mqtttable.Existed) {
 			c.sendRetainedFor(s)
 		}
 	}
-	c.addSubscriptions(added, c.peer.SubAck(packet.TypeSubAck, p.ID, codes, problem))
+	c.addSubscriptions(added, c.peer.SubAck(packet.TypeSubAck, p.ID, codes, problem)) // [MQTT-3.8.4-1] [MQTT-3.8.4-2]
 	return nil
 }
 
@@ -160,7 +160,7 @@ func checkFilter(text string) error {
 	group, _, _ := strings.Cut(strings.TrimPrefix(text, mqtttopic.SharePrefix), "/")
 
 	switch {
-	case shared && (filter == "" || !mqtttopic.IsName(group)):
+	case shared && (filter == "" || !mqtttopic.IsName(group)): // [MQTT-4.8.2-1] [MQTT-4.8.2-2]
 		return errs.New(errs.InvalidArgument, "the shared subscription %.60q lacks its name or filter; use $share/NAME/FILTER", text)
 	case mqtttopic.IsStatistic(filter):
 		return errs.New(errs.InvalidArgument, "there are no statistics in $SYS/broker; read /metrics instead")
@@ -208,7 +208,7 @@ func (c *connection) unsubscribe(p *packet.Subscribe) error {
 			codes[i] = packet.NoSubscriptionExisted
 		}
 	}
-	c.out.send(c.peer.SubAck(packet.TypeUnsubAck, p.ID, codes, ""))
+	c.out.send(c.peer.SubAck(packet.TypeUnsubAck, p.ID, codes, "")) // [MQTT-3.10.4-4] [MQTT-3.10.4-5]
 	return nil
 }
 

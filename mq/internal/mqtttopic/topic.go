@@ -1,5 +1,5 @@
 // Package mqtttopic has the rules for MQTT's topic names and filters: their syntax, how they match, and
-// their NATS subjects. Appliers use it, so its results must not change.
+// their NATS subjects. Appliers use it, so its results must not change. Comments cite the statements of MQTT 5.0.
 package mqtttopic
 
 import (
@@ -25,7 +25,7 @@ func IsDivided(filter string) bool {
 	return strings.HasPrefix(filter, SharePrefix) || strings.HasPrefix(filter, QueuePrefix)
 }
 
-// IsName reports whether a text has the syntax of a topic name.
+// IsName reports whether a text has the syntax of a topic name [MQTT-4.7.0-1] [MQTT-4.7.3-1].
 func IsName(text string) bool { return text != "" && !strings.ContainsAny(text, "+#") }
 
 // IsFilter reports whether a text has the syntax of a topic filter.
@@ -78,7 +78,7 @@ func CutShare(text string) (filter string, shared bool) {
 	return filter, true
 }
 
-// Matches reports whether a filter matches a topic name.
+// Matches reports whether a filter matches a topic name. Neither is normalized [MQTT-4.7.3-4].
 func Matches(filter, name string) bool {
 	if isHidden(name) && (filter[0] == '+' || filter[0] == '#') {
 		return false
@@ -105,7 +105,7 @@ func matchesLevels(filter, name string) bool {
 	}
 }
 
-// isHidden reports whether a filter that starts with a wildcard misses the name.
+// isHidden reports whether a filter that starts with a wildcard misses the name [MQTT-4.7.2-1].
 func isHidden(name string) bool { return strings.HasPrefix(name, "$") }
 
 // Range returns the names from start up to end, among which are all that a filter matches.

@@ -44,7 +44,7 @@ func (t *Tree[V]) walk(prefix, rest string, depth int, fn func(V)) (work int) {
 
 	level, rest, more := strings.Cut(rest, "/")
 	candidates := []string{level}
-	if depth > 0 || !isHidden(level) {
+	if depth > 0 || !isHidden(level) { // [MQTT-4.7.2-1]
 		t.each(prefix+"#\x00", fn)
 		candidates = []string{level, "+"}
 	}

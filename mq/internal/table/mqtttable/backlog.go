@@ -166,7 +166,7 @@ func (a *Ack) Fields(c *record.Codec) {
 }
 
 func (u *update) acknowledge(b *backlog, a *Ack) {
-	for _, sequence := range a.Received {
+	for _, sequence := range a.Received { // only the PUBREL is ever repeated, so the content can go [MQTT-4.3.3-6]
 		if e := u.entry(b, sequence); e != nil && sequence < b.Opened {
 			received := Entry{Options: Options{QoS: e.QoS}, Received: true, ID: e.ID}
 			u.remove(b, sequence, e)

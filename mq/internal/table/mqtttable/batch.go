@@ -145,7 +145,7 @@ func (u *update) apply(client topology.Client, op *Op) (r Result) {
 		r.Outcome = u.publish(b.number, op.Publish)
 	case op.Ack != nil:
 		u.acknowledge(b, op.Ack)
-	case op.Release != 0:
+	case op.Release != 0: // [MQTT-4.3.3-12]
 		if key := pairKey(b.number, uint64(op.Release)); u.has(Unreleased, key) {
 			u.tx.DeleteFound(Unreleased, key)
 			r.Outcome = Existed

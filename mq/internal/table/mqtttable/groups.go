@@ -103,7 +103,7 @@ func (u *update) serve(g *backlog) {
 		}
 
 		borrowed := Entry{Content: e.Content, Loan: &loan{g.number, sequence, e.Options}}
-		borrowed.Add(s, e.QoS, e.Retain)
+		borrowed.Add(s, e.QoS, e.Retain) // [MQTT-4.8.2-3]
 		u.push(member, &borrowed)
 		member.Borrowed = append(member.Borrowed, member.Next-1)
 

@@ -81,7 +81,7 @@ func applyMaintain(tx *state.Tx, limits Limits) ([]byte, error) {
 // fire reports whether the timer's work is done. A timer that fires early sets a new one.
 func (u *update) fire(kind byte, key []byte) (done bool) {
 	switch kind {
-	case timerSession:
+	case timerSession: // [MQTT-4.1.0-2]
 		s := u.session(string(key))
 		if s.EndsAt == 0 || u.postpone(s.Since, s.EndsAt, kind, key) {
 			break

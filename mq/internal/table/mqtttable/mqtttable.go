@@ -1,5 +1,5 @@
 // Package mqtttable holds the state of MQTT: sessions, subscriptions, backlogs, retained messages and wills.
-// mq/mqtt/DESIGN.md follows a message through it.
+// mq/mqtt/DESIGN.md follows a message through it. Comments cite the statements of MQTT 5.0, unless they name 3.1.1.
 //
 // Times are Unix milliseconds, and numbers in keys are big-endian. Backlogs, bodies, wills and fan-outs are
 // numbered from one sequence, and no number is reused.

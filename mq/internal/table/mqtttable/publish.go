@@ -189,7 +189,7 @@ func mergeBySession(matched []target, p *Publication) (sessions []recipient) {
 }
 
 // fanout is a row of Fanouts. A message for more backlogs than one command may write waits there in parts,
-// and later messages wait behind it, to keep their order.
+// and later messages wait behind it, to keep their order [MQTT-4.6.0-5].
 type fanout struct {
 	content    Content
 	recipients []recipient

@@ -147,10 +147,10 @@ func (o *Options) Fields(c *record.Codec) {
 // Add adds a subscription that matches a message with the given QoS and retain flag. A session gets one copy
 // for all of them.
 func (o *Options) Add(s Subscription, qos uint8, retain bool) {
-	o.QoS = max(o.QoS, min(qos, s.QoS))
-	o.Retain = o.Retain || (retain && s.RetainAsPublished)
+	o.QoS = max(o.QoS, min(qos, s.QoS))                    // [MQTT-3.3.4-2] [MQTT-3.8.4-8]
+	o.Retain = o.Retain || (retain && s.RetainAsPublished) // [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if s.ID != 0 {
-		o.IDs = append(o.IDs, s.ID)
+		o.IDs = append(o.IDs, s.ID) // [MQTT-3.3.4-3] [MQTT-3.3.4-4]
 	}
 }
 
@@ -182,7 +182,7 @@ func (e *Entry) idBytes() uint64 { return 4 * uint64(len(e.IDs)) }
 // BacklogIDs is the number of packet IDs, from 1 on, that the entries of a backlog cycle through.
 const BacklogIDs = 1 << 15
 
-// PacketID returns the packet ID of the entry at a sequence.
+// PacketID returns the packet ID of the entry at a sequence, which is the same on every connection [MQTT-4.4.0-1].
 func (e *Entry) PacketID(sequence uint64) uint16 { return cmp.Or(e.ID, uint16(sequence%BacklogIDs)+1) }
 
 // Subscription is a row of Subscriptions.
@@ -204,7 +204,7 @@ func (s *Subscription) Fields(c *record.Codec) {
 
 // ForRetained returns how the subscription gets a message that was retained before it.
 func (s Subscription) ForRetained(m *RetainedMessage) Options {
-	options := Options{Retain: true}
+	options := Options{Retain: true} // [MQTT-3.3.1-8] of 3.1.1
 	options.Add(s, m.QoS, true /* retain */)
 	return options
 }

@@ -85,14 +85,15 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 		return Result{Outcome: Full}
 	}
 
-	s.kick(false /* byOperator */)
-	if s.Backlog != 0 && (p.CleanStart || s.hasExpired()) {
+	s.kick(false /* byOperator */)                          // [MQTT-3.1.4-3]
+	if s.Backlog != 0 && (p.CleanStart || s.hasExpired()) { // [MQTT-3.1.2-4] [MQTT-4.1.0-2]
 		s.end()
 	}
-	if s.WillAt > u.now {
+	if s.WillAt > u.now { // the client is back within the will's delay [MQTT-3.1.3-9]
 		s.discardWill()
 	}
 
+	// A session that is left is resumed [MQTT-3.1.2-5]; otherwise one is created [MQTT-3.1.2-6].
 	result := Result{Outcome: Existed}
 	login := p.Login
 	if s.Backlog == 0 {
@@ -101,14 +102,15 @@ func (u *update) connect(client topology.Client, p *Connect) Result {
 	} else {
 		login.Owner = cmp.Or(login.Owner, s.Owner)
 	}
-	s.setEnd(0)
+
+	s.setEnd(0) // a connected session does not expire [MQTT-4.1.0-1]
 	s.Login = login
 	s.Client = client
 	s.Revision = u.tx.Next()
 	s.Since = u.now
 	s.Will = 0
 	s.WillAt = 0
-	if p.Will != nil {
+	if p.Will != nil { // [MQTT-3.1.2-7]
 		s.Will = u.nextNumber()
 		u.tx.Put(Wills, WillKey(s.id, s.Will), record.Encode(p.Will))
 	}
@@ -144,7 +146,7 @@ func (u *update) disconnect(client topology.Client, p *Disconnect) Outcome {
 		return Stale
 	}
 
-	if !p.KeepWill {
+	if !p.KeepWill { // [MQTT-3.1.2-10]
 		s.discardWill()
 	}
 	s.Expiry = p.Expiry
@@ -169,16 +171,16 @@ func (s *session) goOffline(unsent uint64) {
 	s.Since = s.now
 
 	if will := s.will(); will != nil {
-		s.scheduleWill(will, s.now+uint64(will.Delay)*1000)
+		s.scheduleWill(will, s.now+uint64(will.Delay)*1000) // [MQTT-3.1.2-8]
 	}
-	if s.Expiry == 0 {
+	if s.Expiry == 0 { // any other session outlasts its connection [MQTT-3.1.2-23]
 		s.end()
 	} else if s.Expiry != Forever {
 		s.setEnd(s.now + uint64(s.Expiry)*1000)
 	}
 }
 
-// end ends an offline session. A delayed will is due at once.
+// end ends an offline session. A delayed will is due at once [MQTT-3.1.2-8].
 func (s *session) end() {
 	if will := s.will(); will != nil && will.DueAt > s.now {
 		s.scheduleWill(will, s.now)

@@ -32,10 +32,10 @@ func (u *update) changeSubscription(b *backlog, ch *Change) Outcome {
 	switch {
 	case ch.Subscription == nil && old == nil:
 		return OK
-	case ch.Subscription == nil:
+	case ch.Subscription == nil: // [MQTT-3.10.4-1]
 		u.unsubscribe(b, key, old)
 		return Existed
-	case old != nil:
+	case old != nil: // [MQTT-3.8.4-3]
 		u.putSubscription(b, key, *ch.Subscription, old.Group, ch.FeedExisting)
 		return Existed
 	case b.Subscriptions >= MaxSubscriptions && u.limits != Limits{}:
@@ -65,6 +65,7 @@ func (u *update) putSubscription(b *backlog, key []byte, s Subscription, group u
 	}
 }
 
+// unsubscribe stops new messages [MQTT-3.10.4-2]. Those in the backlog are still delivered [MQTT-3.10.4-3].
 func (u *update) unsubscribe(b *backlog, key []byte, s *Subscription) {
 	u.tx.DeleteFound(Subscriptions, key)
 	u.endFeed(b, key)

@@ -62,12 +62,12 @@ func DecodeConnect(body []byte) (c Connect, _ error) {
 	c.Properties = r.properties(c.Version, inConnect)
 
 	// The payload has the fields that the flags announce, in this order [MQTT-3.1.3-1].
-	c.ClientID = string(r.text())
+	c.ClientID = string(r.text()) // [MQTT-3.1.3-3] [MQTT-3.1.3-4]
 	if flags&willFlag != 0 {
 		c.Will = r.will(c.Version, flags)
 	}
 	if flags&userFlag != 0 {
-		c.User = string(r.text())
+		c.User = string(r.text()) // [MQTT-3.1.3-12]
 	}
 	if flags&passwordFlag != 0 {
 		c.Password = string(r.binary())
@@ -103,7 +103,7 @@ func (r *reader) will(v Version, flags byte) *Publish {
 		Retain: flags&willRetainFlag != 0, // [MQTT-3.1.2-14] [MQTT-3.1.2-15]
 	}
 	will.Properties = r.properties(v, inWill)
-	will.Topic = string(r.text())
+	will.Topic = string(r.text()) // [MQTT-3.1.3-11]
 	will.Payload = r.binary()
 	return will
 }
@@ -220,7 +220,7 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 
 	s.ID = r.packetID()
 	s.SubscriptionID = r.properties(v, allowed).Number(SubscriptionID)
-	if len(r.rest) == 0 {
+	if len(r.rest) == 0 { // [MQTT-3.8.3-2] [MQTT-3.10.3-2]
 		r.fail(ProtocolError, "the packet has no topic filter")
 	}
 
@@ -228,7 +228,7 @@ func DecodeSubscribe(v Version, t Type, body []byte, maxFilters int) (s Subscrib
 		if len(s.Filters) == maxFilters {
 			return s, QuotaExceeded.Errorf("the packet has more than %d topic filters; use wildcards", maxFilters)
 		}
-		filter := Filter{Text: string(r.text())}
+		filter := Filter{Text: string(r.text())} // [MQTT-3.8.3-1] [MQTT-3.10.3-1]
 		if t == TypeSubscribe {
 			r.options(v, &filter)
 		}

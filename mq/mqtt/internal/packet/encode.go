@@ -12,7 +12,7 @@ type Peer struct {
 	NoProblemInfo bool // only CONNACK and DISCONNECT may have a reason string
 }
 
-// Accepts reports whether a packet of that size is within the client's limit.
+// Accepts reports whether a packet of that size is within the client's limit [MQTT-3.1.2-24].
 func (p Peer) Accepts(size int) bool { return p.MaxPacketSize == 0 || size <= p.MaxPacketSize }
 
 // PingResp is the PINGRESP packet.
@@ -57,7 +57,7 @@ func reasonString(text string) string {
 
 // ConnAck returns a CONNACK, or nil if MQTT 3.1.1 has no return code for the reason.
 func (p Peer) ConnAck(sessionPresent bool, r Reason, properties Properties) []byte {
-	if r.Code == ShuttingDown || r.Code == SessionTakenOver || r.Code == AdministrativeAction { // only DISCONNECT may have these
+	if r.Code == ShuttingDown || r.Code == SessionTakenOver || r.Code == AdministrativeAction { // only DISCONNECT may have these [MQTT-3.2.2-8]
 		r.Code = ServerUnavailable
 	}
 
@@ -77,7 +77,7 @@ func (p Peer) ConnAck(sessionPresent bool, r Reason, properties Properties) []by
 		head[1] = 2
 	case BadCredentials, NotAuthorized, Banned:
 		head[1] = 5
-	case Malformed, ProtocolError, InvalidTopic, TooLarge:
+	case Malformed, ProtocolError, InvalidTopic, TooLarge: // [MQTT-3.2.2-6] of 3.1.1
 		return nil
 	default:
 		head[1] = 3 // server unavailable
@@ -93,7 +93,7 @@ func (p Peer) Ack(t Type, id uint16, r Reason) []byte {
 	return p.build(t, []byte{byte(id >> 8), byte(id), byte(r.Code)}, nil, r.Text, nil)
 }
 
-// SubAck returns a SUBACK or UNSUBACK with a code for each filter.
+// SubAck returns a SUBACK or UNSUBACK with a code for each filter, in their order [MQTT-3.9.3-1] [MQTT-3.11.3-1].
 func (p Peer) SubAck(t Type, id uint16, codes []Code, text string) []byte {
 	var tail []byte
 	for _, code := range codes {
@@ -112,7 +112,7 @@ func (p Peer) Disconnect(r Reason) []byte {
 		return nil
 	}
 
-	switch r.Code { // only CONNACK may have these
+	switch r.Code { // only CONNACK may have these [MQTT-3.14.2-1]
 	case ServerUnavailable:
 		r.Code = ServerBusy
 	case Banned:

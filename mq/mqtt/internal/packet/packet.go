@@ -1,5 +1,7 @@
 // Package packet decodes what MQTT 3.1.1 and 5 clients send, and encodes what a server sends. The fixed
 // header is read apart from the body, so that the caller can check the size before it allocates memory.
+//
+// Comments cite the statements of MQTT 5.0, unless they name 3.1.1.
 package packet
 
 import (
@@ -40,7 +42,7 @@ const (
 
 // flags returns the bits that follow the type in every packet but PUBLISH.
 func (t Type) flags() byte {
-	if t == TypePubRel || t == TypeSubscribe || t == TypeUnsubscribe {
+	if t == TypePubRel || t == TypeSubscribe || t == TypeUnsubscribe { // [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1]
 		return 2
 	}
 	return 0
@@ -112,7 +114,7 @@ func ReadHeader(r io.ByteReader) (h Header, err error) {
 	}
 	h.Type = Type(first >> 4)
 	h.Flags = first & 0x0f
-	if h.Type != TypePublish && h.Flags != h.Type.flags() {
+	if h.Type != TypePublish && h.Flags != h.Type.flags() { // [MQTT-2.1.3-1]
 		return h, Malformed.Errorf("a packet of type %d has the flags %#x instead of %#x", h.Type, h.Flags, h.Type.flags())
 	}
 
@@ -136,6 +138,7 @@ func varintSize(n int) (size int) {
 	return size
 }
 
+// appendVarint uses as few bytes as possible [MQTT-1.5.5-1].
 func appendVarint(b []byte, n int) []byte { return binary.AppendUvarint(b, uint64(n)) }
 
 func appendText[T string | []byte](b []byte, text T) []byte {

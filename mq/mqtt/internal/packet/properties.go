@@ -38,7 +38,7 @@ type propertySet uint64
 
 const (
 	forwarded     propertySet = 1<<PayloadFormat | 1<<ContentType | 1<<ResponseTopic | 1<<CorrelationData | 1<<UserProperty
-	inPublish                 = forwarded | 1<<MessageExpiry | 1<<TopicAlias
+	inPublish                 = forwarded | 1<<MessageExpiry | 1<<TopicAlias // no SubscriptionID [MQTT-3.3.4-6]
 	inWill                    = forwarded | 1<<MessageExpiry | 1<<WillDelay
 	inAck         propertySet = 1<<ReasonString | 1<<UserProperty
 	inDisconnect              = inAck | 1<<SessionExpiry | 1<<ServerReference
@@ -82,7 +82,7 @@ func (r *reader) property() (p Property) {
 		p.Number = r.varint()
 	case p.ID == CorrelationData || p.ID == AuthData:
 		p.Value = r.binary()
-	case p.ID == UserProperty:
+	case p.ID == UserProperty: // [MQTT-1.5.7-1]
 		p.Name = r.text()
 		p.Value = r.text()
 	default:
@@ -121,7 +121,7 @@ func checkProperties(block []byte, allowed propertySet) *Reason {
 			r.fail(ProtocolError, "the property %#02x occurs twice", byte(p.ID))
 		case p.Number > 1 && boolean.has(p.ID), p.Number == 0 && nonZero.has(p.ID):
 			r.fail(ProtocolError, "the property %#02x cannot be %d", byte(p.ID), p.Number)
-		case p.ID == ResponseTopic && (len(p.Value) == 0 || bytes.ContainsAny(p.Value, "+#")):
+		case p.ID == ResponseTopic && (len(p.Value) == 0 || bytes.ContainsAny(p.Value, "+#")): // [MQTT-3.3.2-14]
 			r.fail(ProtocolError, "the response topic %.60q is empty or has a wildcard", p.Value)
 		default:
 			seen |= 1 << p.ID
@@ -157,7 +157,8 @@ func (p Properties) Number(id PropertyID) uint32 {
 	return property.Number
 }
 
-// Forwarded returns the properties of a message that reach its subscribers unchanged.
+// Forwarded returns the properties of a message that reach its subscribers unchanged [MQTT-3.3.2-4]
+// [MQTT-3.3.2-15] [MQTT-3.3.2-16] [MQTT-3.3.2-17] [MQTT-3.3.2-20], in their order [MQTT-3.3.2-18].
 func (p Properties) Forwarded() (kept Properties) {
 	for property := range p.All() {
 		if forwarded.has(property.ID) {

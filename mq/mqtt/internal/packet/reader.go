@@ -62,7 +62,7 @@ func (r *reader) varint() uint32 {
 
 func (r *reader) packetID() uint16 {
 	id := uint16(r.number(2))
-	if id == 0 {
+	if id == 0 { // [MQTT-2.2.1-3]
 		r.fail(ProtocolError, "the packet identifier is 0; use 1 to 65535")
 	}
 	return id
@@ -78,7 +78,7 @@ func (r *reader) text() []byte {
 	return text
 }
 
-// IsText reports whether a string of MQTT can hold b.
+// IsText reports whether a string of MQTT can hold b [MQTT-1.5.4-1] [MQTT-1.5.4-2].
 func IsText(b []byte) bool {
 	return len(b) <= MaxTextBytes && utf8.Valid(b) && bytes.IndexByte(b, 0) < 0
 }

@@ -22,7 +22,6 @@ import (
 	"nekoq/services/auth"
 	"nekoq/services/command"
 	"nekoq/services/errs"
-	"nekoq/services/limits"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
 	"nekoq/services/record"
@@ -157,55 +156,6 @@ func (s *Service) forwardCloudEvents(ctx context.Context, req *api.PublishReques
 	}
 }
 
-// publishLimit is a rate limit with the amount that a publish takes from it.
-type publishLimit struct {
-	rate         *limits.Rate
-	n, perSecond int64
-	setting      string
-}
-
-func (s *Service) publishLimits(messages, size int) [2]publishLimit {
-	cfg := s.cfg.Load()
-	return [...]publishLimit{
-		{&s.messageRate, int64(messages), cfg.PublishRate, "mq.publish_rate"},
-		{&s.byteRate, int64(size), cfg.PublishBytes, "mq.publish_bytes_rate"},
-	}
-}
-
-// throttle applies the publish rate limits, so that messages cannot starve other writes. It rejects a
-// publish that would wait too long.
-func (s *Service) throttle(ctx context.Context, messages, bytes int) error {
-	for _, limiter := range s.publishLimits(messages, bytes) {
-		if limiter.perSecond == 0 {
-			continue
-		}
-
-		wait, ok := limiter.rate.Take(limiter.n, limiter.perSecond)
-		if !ok {
-			return errs.New(errs.TooManyRequests, "the publish rate exceeds %s = %d; try again in %s",
-				limiter.setting, limiter.perSecond, wait.Round(time.Millisecond)).
-				With(errs.Detail{Field: limiter.setting, Limit: itoa(limiter.perSecond), Help: "try again in " + wait.Round(time.Millisecond).String()})
-		}
-
-		if wait > 0 {
-			limits.Pause(ctx, wait)
-		}
-		if err := ctx.Err(); err != nil {
-			return errs.From(err)
-		}
-	}
-	return nil
-}
-
-// allowance returns by how many bytes the caller may exceed the size limits. NATS clients are promised a
-// max_payload that is 64 KiB higher and leaves out the subject. Only a topic's own, lower limit overrides it.
-func (s *Service) allowance(ctx context.Context, topic string) int {
-	if auth.FromContext(ctx).Door != "nats" || int64(s.MaxMessageBytes(topic)) < s.cfg.Load().MaxMessageBytes {
-		return 0
-	}
-	return 80 << 10
-}
-
 // encodePublish validates a publish request and returns its command payload.
 func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte, error) {
 	if len(req.Messages) == 0 || len(req.Messages) > queuetable.MaxPublish {
@@ -258,15 +208,6 @@ func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte,
 // withMessageNumber adds the 1-based number of the offending message to err.
 func withMessageNumber(index int, err *errs.Error) error {
 	return err.With(errs.Detail{Field: "message", Value: itoa(index + 1)})
-}
-
-// MaxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
-func (s *Service) MaxMessageBytes(topic string) int {
-	maxBytes := s.cfg.Load().MaxMessageBytes
-	if t, known := s.topology().GetTopic(topic); known && t.MaxMessageBytes > 0 {
-		return int(min(uint64(maxBytes), t.MaxMessageBytes))
-	}
-	return int(maxBytes)
 }
 
 // messageRules selects the routing keys and priorities that a destination accepts.

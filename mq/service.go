@@ -214,3 +214,8 @@ func (n *node) topology() *topology.Topology {
 	topo, _ := n.replica.Current(topology.Index).(*topology.Topology)
 	return topo
 }
+
+// linearizableTopology returns the topology from a linearizable read.
+func (s *Service) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
+	return replica.Read(ctx, s.replica, replica.Linearizable, topology.Read)
+}

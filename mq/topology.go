@@ -58,11 +58,6 @@ func (s *Service) submitTopic(ctx context.Context, set *topology.SetTopic) (*api
 	return toAPITopic(set.Name, &stored), nil
 }
 
-// linearizableTopology returns the topology from a linearizable read.
-func (s *Service) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
-	return replica.Read(ctx, s.replica, replica.Linearizable, topology.Read)
-}
-
 var levelNames = []string{topology.AtLeastOnce: api.AtLeastOnce, topology.AtMostOnce: api.AtMostOnce, topology.ExactlyOnce: api.ExactlyOnce}
 
 // topicSpec validates a topic's definition and fills in the defaults.

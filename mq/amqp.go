@@ -109,23 +109,12 @@ func propertiesJSON(encoded []byte) json.RawMessage {
 // The AMQP listener submits its own commands. These methods give it the rest of what Publish does.
 
 // MaxPublishBytes returns the limit on the messages that are published atomically.
-func (s *Service) MaxPublishBytes() int { return int(s.cfg.Load().MaxPublishBytes) }
+func (s *Service) MaxPublishBytes() int { return s.limiter.maxPublishBytes() }
 
 // Pace charges one message to the publish rate limits. Where Publish would reject it, Pace keeps calling
 // wait, and fails only if that does.
 func (s *Service) Pace(size int, wait func(time.Duration) error) error {
-	for _, limit := range s.publishLimits(1, size) {
-		for charged := limit.perSecond == 0; !charged; {
-			var delay time.Duration
-			if delay, charged = limit.rate.Take(limit.n, limit.perSecond); delay <= 0 {
-				continue
-			}
-			if err := wait(delay); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return s.limiter.pace(size, wait)
 }
 
 // ForwardCloudEvent passes a published AMQP message on to MQTT clients, if it is a CloudEvent.

@@ -128,7 +128,7 @@ func (s *Service) importMessages(ctx context.Context, req *api.ImportMessagesReq
 		p.Messages = append(p.Messages, stored.EncodeMessage(&message))
 	}
 
-	if err := s.throttle(ctx, len(p.Messages), total); err != nil {
+	if err := s.limiter.throttle(ctx, len(p.Messages), total); err != nil {
 		return nil, err
 	}
 	return s.submitImport(ctx, amqptable.KindImportMessages, p.Fence, p)

@@ -23,6 +23,7 @@ func TestWideNamesWaitForTheUpgrade(t *testing.T) {
 		leader := c.WaitLeader().Replica
 		s := &Service{node: node{replica: leader}}
 		s.SetConfig(DefaultConfig())
+		s.limiter = publishLimiter{node: s.node, cfg: &s.cfg}
 
 		for _, version := range []uint32{2, clusterversion.AMQP} {
 			_, err := leader.Propose(t.Context(), state.SetClusterVersion(version))

@@ -91,7 +91,7 @@ func (s *Service) publish(ctx context.Context, kind command.Kind, req *api.Publi
 func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api.PublishRequest) (*api.Published, error) {
 	trace := tracecontext.FromContext(ctx)
 	req = req.WithTrace(trace.Parent, trace.State)
-	payload, err := s.encodePublish(req, s.allowance(ctx, req.Topic))
+	payload, err := s.encodePublish(req, s.limiter.allowance(ctx, req.Topic))
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (s *Service) submitPublish(ctx context.Context, kind command.Kind, req *api
 	if err := expectIDs(ctx, len(req.Messages)); err != nil {
 		return nil, err
 	}
-	if err := s.throttle(ctx, len(req.Messages), len(payload)); err != nil {
+	if err := s.limiter.throttle(ctx, len(req.Messages), len(payload)); err != nil {
 		return nil, err
 	}
 	res, err := replica.Submit(ctx, s.replica, kind, payload)
@@ -209,6 +209,9 @@ func (s *Service) encodePublish(req *api.PublishRequest, allowance int) ([]byte,
 func withMessageNumber(index int, err *errs.Error) error {
 	return err.With(errs.Detail{Field: "message", Value: itoa(index + 1)})
 }
+
+// MaxMessageBytes returns the lower of the node's and the topic's limit on the size of a message.
+func (s *Service) MaxMessageBytes(topic string) int { return s.limiter.maxMessageBytes(topic) }
 
 // messageRules selects the routing keys and priorities that a destination accepts.
 type messageRules int

@@ -105,7 +105,7 @@ func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesR
 			result.Data, err = p.Compare(v, &group)
 			return err
 		})
-	} else if err = s.throttle(ctx, len(p.Messages), size); err == nil {
+	} else if err = s.limiter.throttle(ctx, len(p.Messages), size); err == nil {
 		result, err = replica.Submit(ctx, s.replica, queuetable.KindRestore, record.Encode(p))
 	}
 

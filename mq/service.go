@@ -34,7 +34,6 @@ import (
 	"nekoq/services/clock"
 	"nekoq/services/lease"
 	"nekoq/services/lease/leasetable"
-	"nekoq/services/limits"
 	"nekoq/services/operation"
 	"nekoq/services/outgoing"
 	"nekoq/services/owner"
@@ -105,6 +104,7 @@ type Service struct {
 	amqpConsumers func(func(queue, tag string, client api.ConsumerClient))
 	nativeClients func(func(auth.Principal, time.Time))
 
+	limiter   publishLimiter
 	pools     *poolSet
 	webhooks  *webhooks
 	nats      natsLink
@@ -114,12 +114,10 @@ type Service struct {
 	rates     rateHistory
 	startup   startupImport
 
-	stopCtx     context.Context // cancelled by Drain
-	stop        context.CancelFunc
-	running     sync.WaitGroup
-	settled     wake.Broadcast // wakes subscriptions when messages are settled through this node
-	messageRate limits.Rate    // enforces Config.PublishRate
-	byteRate    limits.Rate    // enforces Config.PublishBytes
+	stopCtx context.Context // cancelled by Drain
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	settled wake.Broadcast // wakes subscriptions when messages are settled through this node
 
 	isLeader      atomic.Bool
 	lastWarnedDue atomic.Uint64 // avoids repeating the warning that a timer waits for the upgrade
@@ -133,7 +131,12 @@ func New(d Deps, cfg Config) (*Service, error) {
 		return nil, errors.Join(problems...)
 	}
 
-	n := node{replica: d.Replica, events: d.Events, clock: cmp.Or(d.Clock, clock.System()), log: cmp.Or(d.Logger, slog.New(slog.DiscardHandler))}
+	n := node{
+		replica: d.Replica,
+		events:  d.Events,
+		clock:   cmp.Or(d.Clock, clock.System()),
+		log:     cmp.Or(d.Logger, slog.New(slog.DiscardHandler)),
+	}
 	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
 	s.auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
 	if d.Passwords != nil {
@@ -141,7 +144,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 		s.accounts = &rabbitmq.Accounts{Replica: d.Replica, Auth: s.auth, Passwords: d.Passwords, CheckHost: checkHost}
 	}
 	s.cfg.Store(&cfg)
-	s.sessions.all, s.sessions.closed = map[*session]struct{}{}, map[sessionKey][]*session{}
+	s.limiter = publishLimiter{node: n, cfg: &s.cfg}
+
+	s.sessions = sessionRegistry{all: map[*session]struct{}{}, closed: map[sessionKey][]*session{}}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}
 	s.members = memberRegistry{node: n, nats: &s.nats, groups: map[groupKey]map[string]*member{}}
 	s.pools = newPoolSet(n, d.Peers, &s.sessions)
@@ -216,6 +221,6 @@ func (n *node) topology() *topology.Topology {
 }
 
 // linearizableTopology returns the topology from a linearizable read.
-func (s *Service) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
-	return replica.Read(ctx, s.replica, replica.Linearizable, topology.Read)
+func (n *node) linearizableTopology(ctx context.Context) (*topology.Topology, error) {
+	return replica.Read(ctx, n.replica, replica.Linearizable, topology.Read)
 }

@@ -26,7 +26,7 @@ func (s *Service) ServePeers(mux *wire.Mux) {
 		if err := operation.Decode(req, &queues); err != nil {
 			return nil, err
 		}
-		return operation.Encode(dst, s.countLocalConsumers(ctx, queues))
+		return operation.Encode(dst, s.consumers.countLocal(ctx, queues))
 	})
 }
 
@@ -55,34 +55,37 @@ func (s *Service) addActivity(ctx context.Context, queues ...api.Queue) {
 		names[i] = queues[i].Name
 	}
 
-	counts, topology := s.countConsumers(ctx, names), s.topology()
+	counts := s.consumers.count(ctx, names)
+	topo := s.topology()
 	for i := range queues {
 		for j := range queues[i].Groups {
 			g := &queues[i].Groups[j]
-			stored, _ := topology.GetGroup(queues[i].Name, g.Name) // a group that was just deleted is idle
+			stored, _ := topo.GetGroup(queues[i].Name, g.Name) // a group that was just deleted is idle
 			g.Activity = &api.Activity{
-				Consumers: counts.Groups[stored.Number], Incomplete: counts.Incomplete, Rates: s.rates.current(stored.Number, s.clock.Now()),
+				Consumers:  counts.Groups[stored.Number],
+				Incomplete: counts.Incomplete,
+				Rates:      s.rates.current(stored.Number, s.clock.Now()),
 			}
 		}
 	}
 }
 
-// countConsumers counts the consumers of the queues with one call to each node.
-func (s *Service) countConsumers(ctx context.Context, queues []string) consumerCounts {
+// count counts the consumers of the queues with one call to each node.
+func (d *consumerDirectory) count(ctx context.Context, queues []string) consumerCounts {
 	if len(queues) == 0 {
 		return consumerCounts{}
 	}
 
 	req, _ := json.Marshal(queues) // strings always encode
-	remote, unreachable := askPeers(ctx, s.peers, func(ctx context.Context, node string) (counts consumerCounts, err error) {
-		resp, err := s.peers.Call(ctx, node, methodCountConsumers, req)
+	remote, unreachable := askPeers(ctx, d.peers, func(ctx context.Context, node string) (counts consumerCounts, err error) {
+		resp, err := d.peers.Call(ctx, node, methodCountConsumers, req)
 		if err == nil {
 			err = operation.Decode(resp, &counts)
 		}
 		return counts, err
 	})
 
-	total := s.countLocalConsumers(ctx, queues)
+	total := d.countLocal(ctx, queues)
 	total.Incomplete = total.Incomplete || len(unreachable) > 0
 	for _, counts := range remote {
 		total.Incomplete = total.Incomplete || counts.Incomplete
@@ -93,16 +96,17 @@ func (s *Service) countConsumers(ctx context.Context, queues []string) consumerC
 	return total
 }
 
-func (s *Service) countLocalConsumers(ctx context.Context, queues []string) consumerCounts {
+func (d *consumerDirectory) countLocal(ctx context.Context, queues []string) consumerCounts {
 	wanted := make(map[string]bool, len(queues))
 	for _, queue := range queues {
 		wanted[queue] = true
 	}
-	consumers, truncated, err := s.localConsumers(ctx, wanted)
+	consumers, truncated, err := d.localConsumers(ctx, wanted)
 
-	counts, topology := consumerCounts{Groups: map[uint64]int{}, Incomplete: truncated || err != nil}, s.topology()
+	counts := consumerCounts{Groups: map[uint64]int{}, Incomplete: truncated || err != nil}
+	topo := d.topology()
 	for _, c := range consumers {
-		if g, exists := topology.GetGroup(c.queue, c.group); exists {
+		if g, exists := topo.GetGroup(c.queue, c.group); exists {
 			counts.Groups[g.Number]++
 		}
 	}

@@ -49,21 +49,40 @@ func union(a, b []string) []string {
 	return slices.Compact(all)
 }
 
+// consumerDirectory lists and counts the consumers of queues, over all protocols and on all nodes.
+type consumerDirectory struct {
+	node
+	peers Peers // nil for a single node
+
+	// These know the consumers of this node.
+	sessions      *sessionRegistry
+	members       *memberRegistry
+	nats          *natsLink
+	amqpConsumers func(func(queue, tag string, client api.ConsumerClient)) // may be nil
+	nativeClients func(func(auth.Principal, time.Time))                    // may be nil
+}
+
 // ListConsumers lists the consumers of a queue. It collects their clients from every node, because
 // only their own node knows them, and reads AMQP consumers and unacknowledged messages from the
 // replicated state.
 func (s *Service) ListConsumers(ctx context.Context, req *api.ListConsumersRequest) (*api.ConsumerList, error) {
-	if _, ok := s.topology().GetQueue(req.Queue); !ok {
+	return s.consumers.list(ctx, req)
+}
+
+// list returns the consumers of a queue. If req names a node, those are only the ones that this node serves.
+func (d *consumerDirectory) list(ctx context.Context, req *api.ListConsumersRequest) (*api.ConsumerList, error) {
+	if _, ok := d.topology().GetQueue(req.Queue); !ok {
 		return nil, topology.NotFound("queue", req.Queue)
 	}
 
-	list, set := &api.ConsumerList{}, consumerSet{}
-	if err := s.addLocalConsumers(ctx, req.Queue, set, list); err != nil {
+	list := &api.ConsumerList{}
+	set := consumerSet{}
+	if err := d.addLocal(ctx, req.Queue, set, list); err != nil {
 		return nil, err
 	}
 	if req.Node == "" {
-		s.addRemoteConsumers(ctx, req.Queue, set, list)
-		if err := s.addReplicated(ctx, req.Queue, set, list); err != nil {
+		d.addRemote(ctx, req.Queue, set, list)
+		if err := d.addReplicated(ctx, req.Queue, set, list); err != nil {
 			return nil, err
 		}
 	}
@@ -92,14 +111,14 @@ func (set consumerSet) fill(list *api.ConsumerList) {
 	list.Truncated = list.Truncated || room < 0
 }
 
-func (s *Service) addLocalConsumers(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
-	consumers, truncated, err := s.localConsumers(ctx, map[string]bool{queue: true})
+func (d *consumerDirectory) addLocal(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
+	consumers, truncated, err := d.localConsumers(ctx, map[string]bool{queue: true})
 	if err != nil {
 		return err
 	}
 	list.Truncated = truncated
 
-	topo := s.topology()
+	topo := d.topology()
 	for _, c := range consumers {
 		if _, exists := topo.GetGroup(queue, c.group); exists {
 			set.add(api.Consumer{
@@ -108,10 +127,10 @@ func (s *Service) addLocalConsumers(ctx context.Context, queue string, set consu
 		}
 	}
 
-	s.members.mu.Lock()
-	defer s.members.mu.Unlock()
+	d.members.mu.Lock()
+	defer d.members.mu.Unlock()
 	for _, g := range topo.GroupsOf(queue) {
-		for _, m := range s.members.groups[groupKey{queue, g.Name}] {
+		for _, m := range d.members.groups[groupKey{queue, g.Name}] {
 			if _, listed := set[[2]string{g.Name, m.name}]; listed {
 				set.add(api.Consumer{Group: g.Name, Name: m.name, Waiting: m.waiting})
 			}
@@ -120,10 +139,10 @@ func (s *Service) addLocalConsumers(ctx context.Context, queue string, set consu
 	return nil
 }
 
-func (s *Service) addRemoteConsumers(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) {
+func (d *consumerDirectory) addRemote(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) {
 	var lists []*api.ConsumerList
-	lists, list.Unreachable = askPeers(ctx, s.peers, func(ctx context.Context, node string) (*api.ConsumerList, error) {
-		return operation.CallNode(ctx, s.peers, node, &api.ListConsumers, &api.ListConsumersRequest{Queue: queue, Node: node})
+	lists, list.Unreachable = askPeers(ctx, d.peers, func(ctx context.Context, node string) (*api.ConsumerList, error) {
+		return operation.CallNode(ctx, d.peers, node, &api.ListConsumers, &api.ListConsumersRequest{Queue: queue, Node: node})
 	})
 
 	for _, remote := range lists {
@@ -134,8 +153,8 @@ func (s *Service) addRemoteConsumers(ctx context.Context, queue string, set cons
 	}
 }
 
-func (s *Service) addReplicated(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
-	view, err := s.view(ctx, true /* stale */)
+func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, set consumerSet, list *api.ConsumerList) error {
+	view, err := d.view(ctx, true /* stale */)
 	if err != nil {
 		return err
 	}
@@ -183,14 +202,14 @@ type localConsumer struct {
 }
 
 // localConsumers returns the consumers of the wanted queues that this node serves, over any protocol.
-func (s *Service) localConsumers(ctx context.Context, wanted map[string]bool) (all []localConsumer, truncated bool, err error) {
-	if all, truncated, err = s.listedSessions(ctx, wanted); err != nil {
+func (d *consumerDirectory) localConsumers(ctx context.Context, wanted map[string]bool) (all []localConsumer, truncated bool, err error) {
+	if all, truncated, err = d.listedSessions(ctx, wanted); err != nil {
 		return nil, false, err
 	}
-	all = s.mergeNATSPulls(all)
+	all = d.mergeNATSPulls(all)
 
-	if s.amqpConsumers != nil {
-		s.amqpConsumers(func(queue, tag string, client api.ConsumerClient) {
+	if d.amqpConsumers != nil {
+		d.amqpConsumers(func(queue, tag string, client api.ConsumerClient) {
 			if wanted[queue] {
 				all = append(all, localConsumer{groupKey{queue: queue}, tag, client})
 			}
@@ -205,15 +224,16 @@ func (s *Service) localConsumers(ctx context.Context, wanted map[string]bool) (a
 	return all, truncated, nil
 }
 
-func (s *Service) listedSessions(ctx context.Context, wanted map[string]bool) (all []localConsumer, truncated bool, err error) {
-	groups := s.sessions.snapshot() // first, so that the view has their takes
-	view, err := s.view(ctx, true /* stale */)
+func (d *consumerDirectory) listedSessions(ctx context.Context, wanted map[string]bool) (all []localConsumer, truncated bool, err error) {
+	groups := d.sessions.snapshot() // first, so that the view has their takes
+	view, err := d.view(ctx, true /* stale */)
 	if err != nil {
 		return nil, false, err
 	}
 	defer view.Release()
 
-	now, isConnected := s.clock.Now(), s.connectionCheck()
+	now := d.clock.Now()
+	isConnected := d.connectionCheck()
 	for key, sessions := range groups {
 		if !wanted[key.queue] {
 			continue
@@ -226,8 +246,9 @@ func (s *Service) listedSessions(ctx context.Context, wanted map[string]bool) (a
 
 		for _, c := range sessions {
 			held := holds.count(c.batches...)
-			if c.open || ((held > 0 || now.Before(c.listedUntil)) && isConnected(c.key.origin)) {
-				client := api.ConsumerClient{Protocol: c.key.protocol, Address: c.address, Node: s.replica.NodeID(), Unacknowledged: held}
+			lingers := held > 0 || now.Before(c.listedUntil)
+			if c.open || (lingers && isConnected(c.key.origin)) {
+				client := api.ConsumerClient{Protocol: c.key.protocol, Address: c.address, Node: d.replica.NodeID(), Unacknowledged: held}
 				all = append(all, localConsumer{key, c.key.name, client})
 			}
 		}
@@ -236,18 +257,18 @@ func (s *Service) listedSessions(ctx context.Context, wanted map[string]bool) (a
 }
 
 // connectionCheck returns a function that reports false for the clients that are known to have disconnected.
-func (s *Service) connectionCheck() func(origin) bool {
-	if s.nativeClients == nil {
+func (d *consumerDirectory) connectionCheck() func(origin) bool {
+	if d.nativeClients == nil {
 		return func(origin) bool { return true }
 	}
 
 	connected := map[string]bool{}
-	s.nativeClients(func(p auth.Principal, _ time.Time) { connected[p.Addr] = true })
+	d.nativeClients(func(p auth.Principal, _ time.Time) { connected[p.Addr] = true })
 	return func(o origin) bool { return o.protocol != protocolNative || connected[o.address] }
 }
 
 // mergeNATSPulls replaces the pulls among the consumers with one consumer for each group and open connection.
-func (s *Service) mergeNATSPulls(all []localConsumer) (merged []localConsumer) {
+func (d *consumerDirectory) mergeNATSPulls(all []localConsumer) (merged []localConsumer) {
 	held := map[localConsumer]int{}
 	for _, c := range all {
 		if c.Protocol != protocolNATS {
@@ -259,7 +280,7 @@ func (s *Service) mergeNATSPulls(all []localConsumer) (merged []localConsumer) {
 		held[c] += n
 	}
 
-	network, _ := s.nats.get() // a stopped listener has no clients
+	network, _ := d.nats.get() // a stopped listener has no clients
 	listener, ok := network.(interface{ ClientAddresses() map[string]bool })
 	if !ok || len(held) == 0 {
 		return merged

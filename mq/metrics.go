@@ -86,7 +86,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for name := range c.service.topology().Queues() {
 		queues = append(queues, name)
 	}
-	consumers := c.service.countConsumers(c.service.stopCtx, queues)
+	consumers := c.service.consumers.count(c.service.stopCtx, queues)
 
 	view, err := c.service.view(context.Background(), true /* stale */)
 	if err != nil {

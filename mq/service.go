@@ -94,15 +94,12 @@ type node struct {
 // Service is the messaging service of one node.
 type Service struct {
 	node
-	peers Peers
-	auth  auth.Authorizer
+	auth auth.Authorizer
 
 	accounts *rabbitmq.Accounts // nil without Deps.Passwords
 	cfg      atomic.Pointer[Config]
 
-	amqpAddr      func() net.Addr
-	amqpConsumers func(func(queue, tag string, client api.ConsumerClient))
-	nativeClients func(func(auth.Principal, time.Time))
+	amqpAddr func() net.Addr
 
 	limiter   publishLimiter
 	pools     *poolSet
@@ -111,6 +108,7 @@ type Service struct {
 	receivers directReceivers
 	members   memberRegistry
 	sessions  sessionRegistry
+	consumers consumerDirectory
 	rates     rateHistory
 	startup   startupImport
 
@@ -137,7 +135,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		clock:   cmp.Or(d.Clock, clock.System()),
 		log:     cmp.Or(d.Logger, slog.New(slog.DiscardHandler)),
 	}
-	s := &Service{node: n, peers: d.Peers, amqpAddr: d.AMQPAddr, amqpConsumers: d.AMQPConsumers, nativeClients: d.NativeClients}
+	s := &Service{node: n, amqpAddr: d.AMQPAddr}
 	s.auth = cmp.Or[auth.Authorizer](d.Auth, auth.AllowAll{})
 	if d.Passwords != nil {
 		checkHost := func(host string) error { return s.topology().CheckVirtualHost(host) }
@@ -151,6 +149,15 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.members = memberRegistry{node: n, nats: &s.nats, groups: map[groupKey]map[string]*member{}}
 	s.pools = newPoolSet(n, d.Peers, &s.sessions)
 	s.webhooks = &webhooks{node: n, service: s, keys: cmp.Or(d.Keys, seal.NewKeyring()), owners: d.Owners, outgoing: d.Outgoing}
+	s.consumers = consumerDirectory{
+		node:          n,
+		peers:         d.Peers,
+		sessions:      &s.sessions,
+		members:       &s.members,
+		nats:          &s.nats,
+		amqpConsumers: d.AMQPConsumers,
+		nativeClients: d.NativeClients,
+	}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)

@@ -2,9 +2,11 @@ package mq
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"nekoq/internal/leader"
+	"nekoq/internal/wake"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/command"
@@ -13,24 +15,34 @@ import (
 	"nekoq/services/state"
 )
 
-// lead runs while this node is the leader. It handles delayed and expired messages, check-backs for
+// timerLoop does the work that no client asks for. It handles delayed and expired messages, check-backs for
 // prepared messages, timeouts of last deliveries, dead-letter exchanges, and the rows that deletions leave behind.
-func (s *Service) lead(ctx context.Context, _ uint64) {
-	s.setLeader(true)
-	defer s.setLeader(false)
+type timerLoop struct {
+	node
+	cfg *atomic.Pointer[Config]
+
+	isLeader      atomic.Bool
+	leadership    wake.Broadcast // notified when isLeader changes
+	lastWarnedDue atomic.Uint64  // avoids repeating the warning that a timer waits for the upgrade
+}
+
+// lead runs while this node is the leader.
+func (l *timerLoop) lead(ctx context.Context, _ uint64) {
+	l.setLeader(true)
+	defer l.setLeader(false)
 
 	loop := leader.Loop{
-		Clock:         s.clock,
-		Interval:      s.cfg.Load().Tick,
-		Events:        s.events,
+		Clock:         l.clock,
+		Interval:      l.cfg.Load().Tick,
+		Events:        l.events,
 		Subscriptions: []leader.Subscription{{Topic: queuetable.TopicDue}},
-		First:         leader.WaitAtMost(s.cfg.Load().Tick),
+		First:         leader.WaitAtMost(l.cfg.Load().Tick),
 	}
 	loop.Run(ctx, func(leader.Wakeup) leader.Next {
-		switch more, next := s.leadOnce(ctx); {
+		switch more, next := l.leadOnce(ctx); {
 		case more:
 			return leader.Again()
-		case next > 0 && next <= s.cfg.Load().Tick: // The next tick could be too late.
+		case next > 0 && next <= l.cfg.Load().Tick: // The next tick could be too late.
 			return leader.WaitAtMost(next)
 		default:
 			return leader.Wait()
@@ -38,25 +50,27 @@ func (s *Service) lead(ctx context.Context, _ uint64) {
 	})
 }
 
-func (s *Service) setLeader(isLeader bool) {
-	s.isLeader.Store(isLeader)
-	s.leadership.Notify()
+func (l *timerLoop) setLeader(isLeader bool) {
+	l.isLeader.Store(isLeader)
+	l.leadership.Notify()
 }
 
 // Leads reports whether this node is the leader, and returns a channel that is closed when that changes.
-func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) {
-	changed = s.leadership.Next()
-	return s.isLeader.Load(), changed
+func (s *Service) Leads() (isLeader bool, changed <-chan struct{}) { return s.timers.leads() }
+
+func (l *timerLoop) leads() (isLeader bool, changed <-chan struct{}) {
+	changed = l.leadership.Next()
+	return l.isLeader.Load(), changed
 }
 
 // leadOnce proposes the next command, and reports whether more work may be ready. next is the time
 // until the next known deadline, or 0 if there is none.
-func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) {
-	view, err := s.view(ctx, true /* stale */)
+func (l *timerLoop) leadOnce(ctx context.Context) (more bool, next time.Duration) {
+	view, err := l.view(ctx, true /* stale */)
 	if err != nil {
 		return false, 0
 	}
-	now := uint64(s.clock.Now().UnixMilli())
+	now := uint64(l.clock.Now().UnixMilli())
 	kind, payload := nextLeaderCommand(view, now)
 	var cleanupKind command.Kind
 	var cleanup record.Fields
@@ -70,14 +84,14 @@ func (s *Service) leadOnce(ctx context.Context) (more bool, next time.Duration) 
 		left = due - now
 	}
 
-	if payload == nil && hasDue && due <= now && s.lastWarnedDue.Swap(due) != due {
-		s.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1",
+	if payload == nil && hasDue && due <= now && l.lastWarnedDue.Swap(due) != due {
+		l.log.Warn("mq: delayed and expired messages wait until all nodes are upgraded: they are too large for one command of cluster version 1",
 			"due", fromUnixMillis(due))
 	}
 	if cleanup != nil {
-		s.proposeAsNode(ctx, cleanupKind, cleanup)
+		l.proposeAsNode(ctx, cleanupKind, cleanup)
 	}
-	return payload != nil && s.proposeAsNode(ctx, kind, payload), duration(left)
+	return payload != nil && l.proposeAsNode(ctx, kind, payload), duration(left)
 }
 
 // nextLeaderCommand returns the command that the leader should propose at now, in Unix milliseconds. The
@@ -102,12 +116,12 @@ func nextCleanupCommand(view *state.View, now uint64) (command.Kind, record.Fiel
 	return 0, nil
 }
 
-func (s *Service) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
+func (l *timerLoop) proposeAsNode(ctx context.Context, kind command.Kind, payload record.Fields) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	_, _, err := replica.SubmitFor[queuetable.BatchResult](replica.AsNode(ctx, "mq"), s.replica, kind, payload)
+	_, _, err := replica.SubmitFor[queuetable.BatchResult](replica.AsNode(ctx, "mq"), l.replica, kind, payload)
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("mq: failed to process delayed and expired messages; will retry", "error", err)
+		l.log.Warn("mq: failed to process delayed and expired messages; will retry", "error", err)
 	}
 	return err == nil
 }

@@ -102,6 +102,7 @@ type Service struct {
 	amqpAddr func() net.Addr
 
 	limiter   publishLimiter
+	timers    timerLoop
 	pools     *poolSet
 	webhooks  *webhooks
 	nats      natsLink
@@ -116,10 +117,6 @@ type Service struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	settled wake.Broadcast // wakes subscriptions when messages are settled through this node
-
-	isLeader      atomic.Bool
-	lastWarnedDue atomic.Uint64 // avoids repeating the warning that a timer waits for the upgrade
-	leadership    wake.Broadcast
 }
 
 // New creates the service and registers its leader loops. It must be called before the replica starts, so
@@ -143,6 +140,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 	s.cfg.Store(&cfg)
 	s.limiter = publishLimiter{node: n, cfg: &s.cfg}
+	s.timers = timerLoop{node: n, cfg: &s.cfg}
 
 	s.sessions = sessionRegistry{all: map[*session]struct{}{}, closed: map[sessionKey][]*session{}}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}
@@ -165,7 +163,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 		d.Metrics.MustRegister(collector{s})
 	}
 
-	s.replica.OnLeader("messages", s.lead)
+	s.replica.OnLeader("messages", s.timers.lead)
 	s.replica.OnLeader("policies", s.scanPolicies)
 	s.replica.OnLeader("webhooks", s.webhooks.lead)
 	return s, nil

@@ -56,14 +56,22 @@ func (s *Service) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPag
 	return network.ReadLog(ctx, req)
 }
 
-// setLog stores the definition of an event log, and then creates or updates its stream. The definition
+// eventLogs keeps the definitions of event logs and their streams in step. No transaction covers both, so
+// it orders the two changes such that a failure between them can be repaired.
+type eventLogs struct {
+	node
+	nats        *natsLink
+	submitTopic func(context.Context, *topology.SetTopic) (*api.Topic, error) // stores a definition
+}
+
+// set stores the definition of an event log, and then creates or updates its stream. The definition
 // comes first because it can be reverted, whereas tighter limits on a stream delete messages.
-func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topic, error) {
-	network, err := s.nats.get()
+func (l *eventLogs) set(ctx context.Context, set *topology.SetTopic) (*api.Topic, error) {
+	network, err := l.nats.get()
 	if err != nil {
 		return nil, err
 	}
-	prev, err := s.linearizableTopology(ctx)
+	prev, err := l.linearizableTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -75,16 +83,16 @@ func (s *Service) setLog(ctx context.Context, set *topology.SetTopic) (*api.Topi
 	}
 	if checker, ok := network.(logChecker); ok && replica.DraftOf(ctx) != nil {
 		next := toAPITopic(set.Name, &topology.Topic{TopicSpec: set.Spec})
-		if replica.DraftOf(ctx).Drift, err = checker.PlanLog(ctx, toAPITopic(set.Name, &stored), next, s.growthOfLogs(prev, set)); err != nil {
+		if replica.DraftOf(ctx).Drift, err = checker.PlanLog(ctx, toAPITopic(set.Name, &stored), next, l.growth(prev, set)); err != nil {
 			return nil, err
 		}
 	}
 
-	topic, err := s.submitTopic(ctx, set)
+	topic, err := l.submitTopic(ctx, set)
 	if err != nil {
 		return nil, err
 	}
-	return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return s.setUpStream(ctx, network, topic, old) })
+	return topic, replica.AfterCommit(ctx, func(ctx context.Context) error { return l.setUpStream(ctx, network, topic, old) })
 }
 
 // logChecker is a Network that can tell beforehand what SetLog and DeleteLog would do.
@@ -93,10 +101,10 @@ type logChecker interface {
 	HasLogStream(ctx context.Context, topic string) (bool, error)
 }
 
-// growthOfLogs returns how many more bytes all event logs reserve after a draft and set, or 0 if set adds none.
-func (s *Service) growthOfLogs(draft *topology.Topology, set *topology.SetTopic) int64 {
+// growth returns how many more bytes all event logs reserve after a draft and set, or 0 if set adds none.
+func (l *eventLogs) growth(draft *topology.Topology, set *topology.SetTopic) int64 {
 	growthOf := func(name string, spec *topology.TopicSpec) int64 {
-		committed, _ := s.topology().GetTopic(name)
+		committed, _ := l.topology().GetTopic(name)
 		return int64(spec.KeepBytes) - int64(committed.KeepBytes)
 	}
 	total := growthOf(set.Name, &set.Spec)
@@ -113,16 +121,16 @@ func (s *Service) growthOfLogs(draft *topology.Topology, set *topology.SetTopic)
 }
 
 // setUpStream makes a stream match its stored topic. old is the earlier definition, or nil for a new topic.
-func (s *Service) setUpStream(ctx context.Context, network Network, topic *api.Topic, old *topology.TopicSpec) error {
+func (l *eventLogs) setUpStream(ctx context.Context, network Network, topic *api.Topic, old *topology.TopicSpec) error {
 	// A retry gets the command's original result even if it was reverted since, so compare it with the current topic.
-	current, _ := s.topology().GetTopic(topic.Name)
+	current, _ := l.topology().GetTopic(topic.Name)
 	if !reflect.DeepEqual(toAPITopic(topic.Name, &current).TopicSpec, topic.TopicSpec) {
 		return errs.New(errs.Conflict, "topic %q was changed or deleted while its stream was being set up; set it again", topic.Name)
 	}
 
 	// Revert only after a definite rejection. After any other error, the stream may have changed.
 	err := network.SetLog(ctx, topic)
-	if errs.Has(err, errs.FailedPrecond) && s.revertTopic(ctx, topic.Name, current.Revision, old) == nil {
+	if errs.Has(err, errs.FailedPrecond) && l.revertTopic(ctx, topic.Name, current.Revision, old) == nil {
 		return errs.New(errs.FailedPrecond, "event log %q was not set: %s", topic.Name, errs.From(err).Message).Wrap(err)
 	}
 	return replica.Partial(err, "the definition of event log %q was stored (set the topic again to set up its stream)", topic.Name)
@@ -130,22 +138,22 @@ func (s *Service) setUpStream(ctx context.Context, network Network, topic *api.T
 
 // revertTopic restores a topic's old definition, or deletes the topic if it was new. It fails if
 // the topic has changed again.
-func (s *Service) revertTopic(ctx context.Context, name string, revision uint64, old *topology.TopicSpec) (err error) {
+func (l *eventLogs) revertTopic(ctx context.Context, name string, revision uint64, old *topology.TopicSpec) (err error) {
 	ctx = replica.Continued(ctx)
 	if old != nil {
-		_, err = s.submitTopic(ctx, &topology.SetTopic{Name: name, Spec: *old, Change: true, IfRevision: &revision})
+		_, err = l.submitTopic(ctx, &topology.SetTopic{Name: name, Spec: *old, Change: true, IfRevision: &revision})
 	} else {
-		_, _, err = replica.SubmitFor[topology.Topic](ctx, s.replica, topology.KindDeleteTopic, &topology.Named{Name: name, IfRevision: &revision})
+		_, _, err = replica.SubmitFor[topology.Topic](ctx, l.replica, topology.KindDeleteTopic, &topology.Named{Name: name, IfRevision: &revision})
 	}
 	return err
 }
 
-// deleteLog deletes the stream of a topic if the topic is an event log and may be deleted. The stream
+// delete deletes the stream of a topic if the topic is an event log and may be deleted. The stream
 // must be deleted before the topic: deleting a topic without a stream can be retried, but a stream
 // without a topic would leak. A draft has to take the opposite order, so there a deletion at revision 0,
 // which no topic has, removes such a stream.
-func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLog bool, err error) {
-	topo, err := s.linearizableTopology(ctx)
+func (l *eventLogs) delete(ctx context.Context, deletion *topology.Named) (isLog bool, err error) {
+	topo, err := l.linearizableTopology(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -159,7 +167,7 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 		return true, err
 	}
 
-	network, err := s.nats.get()
+	network, err := l.nats.get()
 	if err != nil {
 		return true, err
 	}
@@ -170,7 +178,7 @@ func (s *Service) deleteLog(ctx context.Context, deletion *topology.Named) (isLo
 	}
 
 	return true, replica.AfterCommit(ctx, func(ctx context.Context) error {
-		if inDraft && s.IsLog(deletion.Name) {
+		if current, _ := l.topology().GetTopic(deletion.Name); inDraft && current.Log {
 			return errs.New(errs.Conflict, "event log %q was created again, so it keeps its messages", deletion.Name)
 		}
 		return network.DeleteLog(ctx, deletion.Name)

@@ -103,6 +103,7 @@ type Service struct {
 
 	limiter   publishLimiter
 	timers    timerLoop
+	logs      eventLogs
 	pools     *poolSet
 	webhooks  *webhooks
 	nats      natsLink
@@ -141,6 +142,7 @@ func New(d Deps, cfg Config) (*Service, error) {
 	s.cfg.Store(&cfg)
 	s.limiter = publishLimiter{node: n, cfg: &s.cfg}
 	s.timers = timerLoop{node: n, cfg: &s.cfg}
+	s.logs = eventLogs{node: n, nats: &s.nats, submitTopic: s.submitTopic}
 
 	s.sessions = sessionRegistry{all: map[*session]struct{}{}, closed: map[sessionKey][]*session{}}
 	s.receivers = directReceivers{node: n, nats: &s.nats, groups: map[groupKey]*directReceiver{}}

@@ -42,7 +42,7 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 
 	set := topology.SetTopic{Name: req.Topic, Spec: spec, Change: req.IfRevision != nil, IfRevision: req.IfRevision}
 	if spec.Log {
-		return s.setLog(ctx, &set)
+		return s.logs.set(ctx, &set)
 	}
 	return s.submitTopic(ctx, &set)
 }
@@ -226,7 +226,7 @@ func (s *Service) ListTopics(ctx context.Context, req *api.ListTopicsRequest) (*
 // DeleteTopic deletes a topic with its bindings.
 func (s *Service) DeleteTopic(ctx context.Context, req *api.DeleteTopicRequest) (*api.Deleted, error) {
 	deletion := &topology.Named{Name: req.Topic, IfRevision: req.IfRevision}
-	wasLog, err := s.deleteLog(ctx, deletion)
+	wasLog, err := s.logs.delete(ctx, deletion)
 	if err != nil {
 		return nil, err
 	}

@@ -133,7 +133,7 @@ func (s *Service) Rules() []console.Rule {
 		{Code: "queue_nearly_full", Judge: s.fullQueueNotices},
 		{Code: "dead_letters", Judge: s.deadLetterNotices},
 		{Code: "webhook_failing", Judge: s.failingWebhookNotices},
-		{Code: "definitions_failed", Judge: s.definitionsNotices},
+		{Code: "definitions_failed", Judge: s.startup.notices},
 		{Code: owner.Code, Judge: s.webhooks.blockedNotices},
 	}
 }

@@ -112,7 +112,9 @@ type Service struct {
 	sessions  sessionRegistry
 	consumers consumerDirectory
 	rates     rateHistory
-	startup   startupImport
+
+	// These bring in definitions and messages from elsewhere.
+	startup startupImport
 
 	stopCtx context.Context // cancelled by Drain
 	stop    context.CancelFunc
@@ -158,6 +160,8 @@ func New(d Deps, cfg Config) (*Service, error) {
 		amqpConsumers: d.AMQPConsumers,
 		nativeClients: d.NativeClients,
 	}
+
+	s.startup = startupImport{node: n, importFile: s.importDefinitionsFile}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)

@@ -27,14 +27,22 @@ const (
 // maxFree stands for no limit. Every JSON parser reads it exactly.
 const maxFree = 1 << 50
 
-func (s *Service) compareDefinitions(ctx context.Context, req *api.CompareDefinitionsRequest) (*api.Comparison, error) {
-	view, err := s.view(ctx, false /* stale */)
+// rabbitMQMigration stores the definitions and messages that nekoq migrate reads from a RabbitMQ broker.
+// Each write carries the migration's fence, so that a repeated batch or a replaced command changes nothing.
+type rabbitMQMigration struct {
+	node
+	limiter *publishLimiter
+}
+
+func (r *rabbitMQMigration) compareDefinitions(ctx context.Context, req *api.CompareDefinitionsRequest) (*api.Comparison, error) {
+	view, err := r.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Release()
 
-	topo, maxBytes := topology.Read(view), s.MaxMessageBytes(topology.DefaultExchange)
+	topo := topology.Read(view)
+	maxBytes := r.limiter.maxMessageBytes(topology.DefaultExchange)
 	var usage *amqptable.Usage
 	if req.Usage {
 		usage = amqptable.ReadUsage(view)
@@ -47,7 +55,8 @@ func (s *Service) compareDefinitions(ctx context.Context, req *api.CompareDefini
 			room := queuetable.RoomOf(view, topo, d.Name)
 			largest := min(room.Bytes, room.DataBytes) / uint64(maxBytes)
 			results[i].Room = int(min(api.MaxImport, room.Messages, max(largest, 1)))
-			results[i].FreeMessages, results[i].FreeBytes = min(room.Messages, maxFree), min(room.Bytes, room.DataBytes, maxFree)
+			results[i].FreeMessages = min(room.Messages, maxFree)
+			results[i].FreeBytes = min(room.Bytes, room.DataBytes, maxFree)
 			group, _ := topo.GetGroup(d.Name, topology.DefaultGroup)
 			results[i].Consumers = queuetable.ConsumerCount(view, group.Number)
 		}
@@ -70,11 +79,11 @@ func compareDefinition(topo *topology.Topology, usage *amqptable.Usage, d *api.D
 	return api.DefinitionStatus{State: state, InUse: usage != nil && state != api.DefinitionMissing && object.InUse(usage)}
 }
 
-func (s *Service) importDefinitions(ctx context.Context, req *api.ImportDefinitionsRequest) (*api.Imported, error) {
+func (r *rabbitMQMigration) importDefinitions(ctx context.Context, req *api.ImportDefinitionsRequest) (*api.Imported, error) {
 	if err := memory.CheckHeap(); err != nil && !req.Remove {
 		return nil, err
 	}
-	p, err := s.planImport(ctx, req)
+	p, err := r.planImport(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -82,12 +91,12 @@ func (s *Service) importDefinitions(ctx context.Context, req *api.ImportDefiniti
 	if req.Remove { // a migration must be able to end on a full disk
 		ctx = replica.Essential(ctx)
 	}
-	return s.submitImport(ctx, amqptable.KindImportDefinitions, p.Fence, p)
+	return r.submit(ctx, amqptable.KindImportDefinitions, p.Fence, p)
 }
 
 // planImport leaves out the definitions that conflict, and the removals of what is in use.
-func (s *Service) planImport(ctx context.Context, req *api.ImportDefinitionsRequest) (*amqptable.ImportDefinitions, error) {
-	view, err := s.view(ctx, false /* stale */)
+func (r *rabbitMQMigration) planImport(ctx context.Context, req *api.ImportDefinitionsRequest) (*amqptable.ImportDefinitions, error) {
+	view, err := r.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -110,15 +119,16 @@ func (s *Service) planImport(ctx context.Context, req *api.ImportDefinitionsRequ
 	return p, nil
 }
 
-func (s *Service) importMessages(ctx context.Context, req *api.ImportMessagesRequest) (*api.Imported, error) {
+func (r *rabbitMQMigration) importMessages(ctx context.Context, req *api.ImportMessagesRequest) (*api.Imported, error) {
 	p := &amqptable.ImportMessages{Fence: migrationtable.Fence(req.Fence), Queue: req.Queue}
 	total := 0
 	for i, m := range req.Messages {
-		if limit := s.MaxMessageBytes(topology.DefaultExchange); m.Size() > limit {
+		if limit := r.limiter.maxMessageBytes(topology.DefaultExchange); m.Size() > limit {
 			return nil, errs.New(errs.TooLarge, "messages[%d]: %d bytes exceed the limit of %d; raise mq.max_message_bytes", i, m.Size(), limit)
 		}
-		if total += m.Size(); total > s.MaxPublishBytes() {
-			return nil, errs.New(errs.TooLarge, "messages: %d bytes exceed mq.max_publish_bytes = %d; send fewer", total, s.MaxPublishBytes())
+		total += m.Size()
+		if limit := r.limiter.maxPublishBytes(); total > limit {
+			return nil, errs.New(errs.TooLarge, "messages: %d bytes exceed mq.max_publish_bytes = %d; send fewer", total, limit)
 		}
 
 		message, err := stored.NewAMQPMessage(m.Exchange, string(m.Key), m.Properties, m.Body)
@@ -128,17 +138,17 @@ func (s *Service) importMessages(ctx context.Context, req *api.ImportMessagesReq
 		p.Messages = append(p.Messages, stored.EncodeMessage(&message))
 	}
 
-	if err := s.limiter.throttle(ctx, len(p.Messages), total); err != nil {
+	if err := r.limiter.throttle(ctx, len(p.Messages), total); err != nil {
 		return nil, err
 	}
-	return s.submitImport(ctx, amqptable.KindImportMessages, p.Fence, p)
+	return r.submit(ctx, amqptable.KindImportMessages, p.Fence, p)
 }
 
-func (s *Service) submitImport(ctx context.Context, kind command.Kind, fence migrationtable.Fence, payload record.Fields) (*api.Imported, error) {
+func (r *rabbitMQMigration) submit(ctx context.Context, kind command.Kind, fence migrationtable.Fence, payload record.Fields) (*api.Imported, error) {
 	if fence.System != amqptable.ImportSystem {
 		return nil, errs.Invalid("fence.system", fence.System, amqptable.ImportSystem)
 	}
-	if _, err := replica.Submit(ctx, s.replica, kind, record.Encode(payload)); err != nil {
+	if _, err := replica.Submit(ctx, r.replica, kind, record.Encode(payload)); err != nil {
 		return nil, err
 	}
 	return &api.Imported{}, nil

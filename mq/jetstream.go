@@ -29,8 +29,14 @@ var (
 	}
 )
 
-func (s *Service) jetStream() (jetStream, error) {
-	n, err := s.nats.get()
+// natsMigration gives nekoq migrate the parts of this node's JetStream API that it needs to move streams.
+type natsMigration struct {
+	node
+	nats *natsLink
+}
+
+func (m *natsMigration) jetStream() (jetStream, error) {
+	n, err := m.nats.get()
 	if err != nil {
 		return nil, err
 	}
@@ -41,22 +47,22 @@ func (s *Service) jetStream() (jetStream, error) {
 	return js, nil
 }
 
-func (s *Service) getJetStream(context.Context, *operation.Empty) (*api.JetStream, error) {
-	js, err := s.jetStream()
+func (m *natsMigration) describe(context.Context, *operation.Empty) (*api.JetStream, error) {
+	js, err := m.jetStream()
 	if err != nil {
 		return nil, err
 	}
 	return js.DescribeJetStream()
 }
 
-func (s *Service) readJetStream(ctx context.Context, req *api.JetStreamRequest) (*api.JetStreamData, error) {
-	return s.callJetStream(ctx, req, jetStreamReads)
+func (m *natsMigration) read(ctx context.Context, req *api.JetStreamRequest) (*api.JetStreamData, error) {
+	return m.call(ctx, req, jetStreamReads)
 }
 
-// importJetStream checks the token before each request, so that a command that was replaced cannot go on
+// write checks the token before each request, so that a command that was replaced cannot go on
 // to delete the streams of its successor.
-func (s *Service) importJetStream(ctx context.Context, req *api.JetStreamRequest) (*api.JetStreamData, error) {
-	view, err := s.view(ctx, false /* stale */)
+func (m *natsMigration) write(ctx context.Context, req *api.JetStreamRequest) (*api.JetStreamData, error) {
+	view, err := m.view(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -69,16 +75,16 @@ func (s *Service) importJetStream(ctx context.Context, req *api.JetStreamRequest
 	if !record.InProgress() || record.Token != req.Token {
 		return nil, errs.New(errs.StaleToken, "the migration from nats has ended, or another command has taken it over")
 	}
-	return s.callJetStream(ctx, req, jetStreamWrites)
+	return m.call(ctx, req, jetStreamWrites)
 }
 
-func (s *Service) callJetStream(ctx context.Context, req *api.JetStreamRequest, allowed []string) (*api.JetStreamData, error) {
+func (m *natsMigration) call(ctx context.Context, req *api.JetStreamRequest, allowed []string) (*api.JetStreamData, error) {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(req.Subject, prefix) }
 	if !slices.ContainsFunc(allowed, hasPrefix) || strings.ContainsAny(req.Subject, " \t\r\n") {
 		return nil, errs.Invalid("subject", req.Subject, "a subject that starts with one of "+strings.Join(allowed, ", "))
 	}
 
-	js, err := s.jetStream()
+	js, err := m.jetStream()
 	if err != nil {
 		return nil, err
 	}
@@ -89,12 +95,12 @@ func (s *Service) callJetStream(ctx context.Context, req *api.JetStreamRequest, 
 	return &api.JetStreamData{Data: data}, nil
 }
 
-func (s *Service) exportJetStream(ctx context.Context, req *api.ExportJetStreamRequest, send func(*api.JetStreamData) error) error {
+func (m *natsMigration) export(ctx context.Context, req *api.ExportJetStreamRequest, send func(*api.JetStreamData) error) error {
 	if req.Stream == "" || strings.ContainsAny(req.Stream, " \t\r\n.*>") {
 		return errs.Invalid("stream", req.Stream, "the name of a stream")
 	}
 
-	js, err := s.jetStream()
+	js, err := m.jetStream()
 	if err != nil {
 		return err
 	}
@@ -107,8 +113,8 @@ func (send chunkSender) Write(p []byte) (int, error) {
 	return len(p), send(&api.JetStreamData{Data: slices.Clone(p)})
 }
 
-func (s *Service) syncJetStream(ctx context.Context, _ *api.NATSRequest) (*api.SyncedStreams, error) {
-	js, err := s.jetStream()
+func (m *natsMigration) sync(ctx context.Context, _ *api.NATSRequest) (*api.SyncedStreams, error) {
+	js, err := m.jetStream()
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,14 @@ import (
 // maxRestoreBytes has room for the JSON of the largest message that any setting allows.
 const maxRestoreBytes = 25 << 20
 
-func (s *Service) restoreQueue(ctx context.Context, req *api.RestoreQueueRequest) (*api.Imported, error) {
+// queueRestorer brings back a queue that nekoq backup extract has read as a PastQueue. Its requests carry
+// stored encodings, but come from a client, so it validates them like any others.
+type queueRestorer struct {
+	node
+	limiter *publishLimiter
+}
+
+func (r *queueRestorer) restoreQueue(ctx context.Context, req *api.RestoreQueueRequest) (*api.Imported, error) {
 	spec, err := queueSpec(&api.SetQueueRequest{Queue: req.Queue, QueueSpec: req.QueueSpec})
 	for name := range req.Groups {
 		err = cmp.Or(err, api.CheckName("groups", cmp.Or(name, "default")))
@@ -56,7 +63,7 @@ func (s *Service) restoreQueue(ctx context.Context, req *api.RestoreQueueRequest
 		p.Queue.Imported = d.Imported || len(d.Policy) > 0
 		p.Queue.Policy = d.Policy
 	}
-	_, err = replica.Submit(ctx, s.replica, queuetable.KindRestoreQueue, record.Encode(p))
+	_, err = replica.Submit(ctx, r.replica, queuetable.KindRestoreQueue, record.Encode(p))
 	return &api.Imported{}, err
 }
 
@@ -67,16 +74,16 @@ func checkFieldTable(t content.Table) error {
 	return nil
 }
 
-func (s *Service) restoreBinding(ctx context.Context, req *api.RestoreBindingRequest) (*api.Imported, error) {
+func (r *queueRestorer) restoreBinding(ctx context.Context, req *api.RestoreBindingRequest) (*api.Imported, error) {
 	if err := cmp.Or(checkFieldTable(req.Arguments), memory.CheckHeap()); err != nil {
 		return nil, err
 	}
 	p := &amqptable.ChangeBinding{Topic: req.Topic, Queue: req.Queue, Key: string(req.Key), Arguments: req.Arguments}
-	_, err := replica.Submit(ctx, s.replica, amqptable.KindChangeBinding, record.Encode(p))
+	_, err := replica.Submit(ctx, r.replica, amqptable.KindChangeBinding, record.Encode(p))
 	return &api.Imported{}, err
 }
 
-func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesRequest) (_ *api.RestoredMessages, err error) {
+func (r *queueRestorer) restoreMessages(ctx context.Context, req *api.RestoreMessagesRequest) (_ *api.RestoredMessages, err error) {
 	if !slices.Contains([]string{queuetable.ListQueued, queuetable.ListDelayed, queuetable.ListDead}, req.List) {
 		return nil, errs.Invalid("list", req.List, "queued, delayed or dead")
 	}
@@ -100,13 +107,13 @@ func (s *Service) restoreMessages(ctx context.Context, req *api.RestoreMessagesR
 
 	var result replica.Result
 	if req.DryRun {
-		err = replica.WithView(ctx, s.replica, replica.Linearizable, func(v *state.View) (err error) {
+		err = replica.WithView(ctx, r.replica, replica.Linearizable, func(v *state.View) (err error) {
 			group, _ := topology.Read(v).GetGroup(p.Queue, p.Group)
 			result.Data, err = p.Compare(v, &group)
 			return err
 		})
-	} else if err = s.limiter.throttle(ctx, len(p.Messages), size); err == nil {
-		result, err = replica.Submit(ctx, s.replica, queuetable.KindRestore, record.Encode(p))
+	} else if err = r.limiter.throttle(ctx, len(p.Messages), size); err == nil {
+		result, err = replica.Submit(ctx, r.replica, queuetable.KindRestore, record.Encode(p))
 	}
 
 	resp := &api.RestoredMessages{Outcomes: []string{}}

@@ -114,7 +114,10 @@ type Service struct {
 	rates     rateHistory
 
 	// These bring in definitions and messages from elsewhere.
-	startup startupImport
+	startup      startupImport
+	fromRabbitMQ rabbitMQMigration
+	fromNATS     natsMigration
+	fromBackup   queueRestorer
 
 	stopCtx context.Context // cancelled by Drain
 	stop    context.CancelFunc
@@ -162,6 +165,9 @@ func New(d Deps, cfg Config) (*Service, error) {
 	}
 
 	s.startup = startupImport{node: n, importFile: s.importDefinitionsFile}
+	s.fromRabbitMQ = rabbitMQMigration{node: n, limiter: &s.limiter}
+	s.fromNATS = natsMigration{node: n, nats: &s.nats}
+	s.fromBackup = queueRestorer{node: n, limiter: &s.limiter}
 
 	s.stopCtx, s.stop = context.WithCancel(context.Background())
 	d.Leases.TickWhile(queuetable.AnyHeld, queuetable.Held)
@@ -207,13 +213,17 @@ func (s *Service) Operations() []*operation.Operation {
 		api.ListVirtualHosts.Do(s.ListVirtualHosts), api.DeleteVirtualHost.Do(s.DeleteVirtualHost),
 		api.SetPolicy.Do(s.SetPolicy), api.ListPolicies.Do(s.ListPolicies), api.DeletePolicy.Do(s.DeletePolicy),
 		api.ConfigureQueue.Do(s.ConfigureQueue),
-		api.ImportDefinitionsFile.Do(s.importDefinitionsFile).BodyUpTo(api.MaxDefinitionsFile * 3 / 2), api.ExportDefinitionsFile.Do(s.exportDefinitionsFile),
+		api.ImportDefinitionsFile.Do(s.importDefinitionsFile).BodyUpTo(api.MaxDefinitionsFile * 3 / 2),
+		api.ExportDefinitionsFile.Do(s.exportDefinitionsFile),
 		api.GetNATS.Do(s.GetNATS), api.GetAMQP.Do(s.GetAMQP),
-		api.CompareDefinitions.Do(s.compareDefinitions).BodyUpTo(maxDefinitionsBytes), api.ImportDefinitions.Do(s.importDefinitions).BodyUpTo(maxDefinitionsBytes),
-		api.ImportMessages.Do(s.importMessages).BodyUpTo(maxBytes*4/3 + maxEnvelopesBytes),
-		api.RestoreQueue.Do(s.restoreQueue), api.RestoreBinding.Do(s.restoreBinding), api.RestoreMessages.Do(s.restoreMessages).BodyUpTo(maxRestoreBytes),
-		api.GetJetStream.Do(s.getJetStream), api.ReadJetStream.Do(s.readJetStream), api.ImportJetStream.Do(s.importJetStream),
-		api.ExportJetStream.Send(s.exportJetStream), api.SyncJetStream.Do(s.syncJetStream),
+		api.CompareDefinitions.Do(s.fromRabbitMQ.compareDefinitions).BodyUpTo(maxDefinitionsBytes),
+		api.ImportDefinitions.Do(s.fromRabbitMQ.importDefinitions).BodyUpTo(maxDefinitionsBytes),
+		api.ImportMessages.Do(s.fromRabbitMQ.importMessages).BodyUpTo(maxBytes*4/3 + maxEnvelopesBytes),
+		api.RestoreQueue.Do(s.fromBackup.restoreQueue),
+		api.RestoreBinding.Do(s.fromBackup.restoreBinding),
+		api.RestoreMessages.Do(s.fromBackup.restoreMessages).BodyUpTo(maxRestoreBytes),
+		api.GetJetStream.Do(s.fromNATS.describe), api.ReadJetStream.Do(s.fromNATS.read), api.ImportJetStream.Do(s.fromNATS.write),
+		api.ExportJetStream.Send(s.fromNATS.export), api.SyncJetStream.Do(s.fromNATS.sync),
 		api.CallTopic.Do(s.Call), api.Ask.Do(s.Ask), api.Reply.Do(s.Reply), api.ReadLog.Do(s.ReadLog),
 		api.SetWebhook.Do(s.SetWebhook), api.ListWebhooks.Do(s.ListWebhooks), api.DeleteWebhook.Do(s.DeleteWebhook),
 	}

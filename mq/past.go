@@ -32,22 +32,51 @@ func ReadPastQueue(view *state.View, name string) (*PastQueue, error) {
 		return nil, errs.New(errs.NotFound, "the backup has no queue %q at that moment; check the name, or choose an earlier moment", name)
 	}
 
-	q := &PastQueue{Queue: describeQueue(view, name, &row), AMQPBindings: map[string]*api.RestoreBindingRequest{}, JetStream: map[string]bool{}, view: view}
-	q.Definition = api.RestoreQueueRequest{Queue: name, QueueSpec: q.QueueSpec, Groups: map[string]bool{}}
-	if d := row.AMQP; d != nil {
-		q.Definition.AMQP = &api.AMQPDeclaration{Durable: d.Durable, AutoDelete: d.AutoDelete, Imported: row.Imported, Arguments: d.Arguments, Policy: row.Policy, Settings: d.Settings}
+	q := &PastQueue{
+		Queue:        describeQueue(view, name, &row),
+		AMQPBindings: map[string]*api.RestoreBindingRequest{},
+		JetStream:    map[string]bool{},
+		view:         view,
 	}
+	q.Definition = api.RestoreQueueRequest{
+		Queue:     name,
+		QueueSpec: q.QueueSpec,
+		Groups:    map[string]bool{},
+		AMQP:      toAPIDeclaration(&row),
+	}
+
 	for _, g := range topo.GroupsOf(name) {
 		q.Definition.Groups[g.Name] = g.Paused
 		q.JetStream[g.Name] = g.Consumer != nil
 	}
+
 	for b := range topo.BindingsOfQueue(name) {
 		q.Bindings = append(q.Bindings, toAPIBinding(b))
 		if b.AMQP != nil {
-			q.AMQPBindings[b.ID()] = &api.RestoreBindingRequest{Topic: b.Topic, Queue: name, Key: []byte(b.Pattern), Arguments: b.AMQP.Arguments}
+			q.AMQPBindings[b.ID()] = &api.RestoreBindingRequest{
+				Topic:     b.Topic,
+				Queue:     name,
+				Key:       []byte(b.Pattern),
+				Arguments: b.AMQP.Arguments,
+			}
 		}
 	}
 	return q, nil
+}
+
+// toAPIDeclaration returns the AMQP declaration of a queue, or nil if it has none.
+func toAPIDeclaration(queue *topology.Queue) *api.AMQPDeclaration {
+	if queue.AMQP == nil {
+		return nil
+	}
+	return &api.AMQPDeclaration{
+		Durable:    queue.AMQP.Durable,
+		AutoDelete: queue.AMQP.AutoDelete,
+		Imported:   queue.Imported,
+		Arguments:  queue.AMQP.Arguments,
+		Policy:     queue.Policy,
+		Settings:   queue.AMQP.Settings,
+	}
 }
 
 // Webhook returns a group's webhook as the API lists it, and with its secrets. Both are nil if it has none.
@@ -57,45 +86,89 @@ func (q *PastQueue) Webhook(group string, keys *seal.Keyring) (listed, plain *ap
 		return nil, nil, err
 	}
 
+	listed = describeWebhook(q.Name, group, &hook)
+	plain = describeWebhook(q.Name, group, &hook)
+
+	// The URL and the secrets are encrypted apart, so one may be readable without the other.
 	id := groupKey{q.Name, group}
-	listed, plain = describeWebhook(q.Name, group, &hook), describeWebhook(q.Name, group, &hook)
-	plain.URL, err = sealed.Open(keys, webhookPurpose(id)+"/url", hook.URL)
-	err = cmp.Or(err, transformWebhookSecrets(id, &hook, keys.OpenText))
+	url, urlErr := sealed.Open(keys, webhookPurpose(id)+"/url", hook.URL)
+	secretsErr := transformWebhookSecrets(id, &hook, keys.OpenText)
+
+	plain.URL = url
 	plain.Secret = hook.Secret
 	plain.PreviousSecret = hook.PreviousSecret
 	plain.Headers = (*api.WebhookHeaders)(&hook.Headers)
-	return listed, plain, err
+	return listed, plain, cmp.Or(urlErr, secretsErr)
 }
 
 // Batches calls fn with the requests for one list of a group, and the IDs of their messages, until fn fails.
 func (q *PastQueue) Batches(group, list string, fn func(req api.RestoreMessagesRequest, ids []string) error) (err error) {
-	const batchBytes = 1 << 20
 	g, _ := topology.Read(q.view).GetGroup(q.Name, group)
-	req := api.RestoreMessagesRequest{
-		Queue: q.Name, Group: group, List: list, Source: q.view.Revision(), Created: g.Created,
-		Dropped: new(queuetable.StoredCount(q.view, g.Number)).Unconsumed(),
-	}
+	count := queuetable.StoredCount(q.view, g.Number)
+	batch := restoreBatch{req: api.RestoreMessagesRequest{
+		Queue:   q.Name,
+		Group:   group,
+		List:    list,
+		Source:  q.view.Revision(),
+		Created: g.Created,
+		Dropped: count.Unconsumed(),
+	}}
 
-	ids := []string{}
-	size := 0
 	scanErr := queuetable.ScanPast(q.view, g.Number, list, func(m queuetable.PastMessage) bool {
-		message := m.Message
-		m.Message = nil
-		if len(ids) == queuetable.MaxPublish || (size > 0 && size+len(message) > batchBytes) {
-			err = fn(req, ids)
-			req.Offset = req.Offset + uint64(len(ids))
-			req.Messages = nil
-			ids = nil
-			size = 0
+		if !batch.hasRoomFor(m.Message) {
+			if err = fn(batch.req, batch.ids); err != nil {
+				return false
+			}
+			batch.startNext()
 		}
-		row := record.Encode(&m)
-		req.Messages = append(req.Messages, api.BackupMessage{Record: row, Message: message})
-		ids = append(ids, formatID(m.ID))
-		size = size + len(row) + len(message)
-		return err == nil
+		batch.add(m)
+		return true
 	})
-	if err := cmp.Or(err, scanErr, q.view.Cut()); err != nil || len(ids) == 0 {
+	if err := cmp.Or(err, scanErr); err != nil {
 		return err
 	}
-	return fn(req, ids)
+	if err := q.view.Cut(); err != nil {
+		return err
+	}
+
+	if len(batch.ids) == 0 {
+		return nil
+	}
+	return fn(batch.req, batch.ids)
+}
+
+// restoreBatchBytes is the size at which a restoreBatch is full. A single message may exceed it.
+const restoreBatchBytes = 1 << 20
+
+// restoreBatch collects consecutive messages of a list into a request.
+type restoreBatch struct {
+	req  api.RestoreMessagesRequest
+	ids  []string // of req.Messages
+	size int      // of req.Messages, in bytes
+}
+
+func (b *restoreBatch) hasRoomFor(content []byte) bool {
+	if len(b.ids) == 0 {
+		return true
+	}
+	return len(b.ids) < queuetable.MaxPublish && b.size+len(content) <= restoreBatchBytes
+}
+
+// add keeps the content of m apart from its record, so that a dry run can leave it out.
+func (b *restoreBatch) add(m queuetable.PastMessage) {
+	content := m.Message
+	m.Message = nil
+	row := record.Encode(&m)
+
+	b.req.Messages = append(b.req.Messages, api.BackupMessage{Record: row, Message: content})
+	b.ids = append(b.ids, formatID(m.ID))
+	b.size += len(row) + len(content)
+}
+
+// startNext empties the batch for the messages that follow. It reuses no slice, since the receiver may keep them.
+func (b *restoreBatch) startNext() {
+	b.req.Offset += uint64(len(b.ids))
+	b.req.Messages = nil
+	b.ids = nil
+	b.size = 0
 }

@@ -27,35 +27,80 @@ type Plan struct {
 	Accounts rabbitmq.Definitions
 	Warnings Warnings
 
-	topo       *topology.Topology
-	into, from string                        // the target that replaces the file's only host, and that host
-	declared   map[[2]string]*api.Definition // by kind and name
+	topo     *topology.Topology
+	into     string                       // the virtual host that replaces the file's only one, or ""
+	from     string                       // the first virtual host that an item of the file names
+	declared map[objectID]*api.Definition // indexes Objects
 }
+
+// objectID identifies an exchange or a queue.
+type objectID struct{ kind, name string }
 
 type policySet map[topology.PolicyID]*amqptable.SetPolicy
 
 // Plan validates the file against a topology. If into is not "", everything goes into that virtual host.
 func (f *File) Plan(t *topology.Topology, into string) (*Plan, error) {
-	p := &Plan{
-		Hosts: map[string]*api.SetVirtualHostRequest{}, Policies: map[string]policySet{}, Warnings: slices.Clone(f.warnings),
-		topo: t, into: into, declared: map[[2]string]*api.Definition{},
+	if err := t.CheckVirtualHost(into); err != nil {
+		return nil, err
 	}
-	var hosts []virtualHost
+
+	p := &Plan{
+		Hosts:    map[string]*api.SetVirtualHostRequest{},
+		Policies: map[string]policySet{},
+		Warnings: slices.Clone(f.warnings),
+		topo:     t,
+		into:     into,
+		declared: map[objectID]*api.Definition{},
+	}
+
 	if into == "" {
-		hosts, p.Accounts = f.VirtualHosts, *f.Definitions
-	} else if len(f.VirtualHosts)+len(f.Users)+len(f.Permissions)+len(f.TopicPermissions) > 0 {
+		p.addAccounts(f.Definitions)
+		if err := each("vhosts", f.VirtualHosts, p.addHost); err != nil {
+			return nil, err
+		}
+	} else if f.hasHostsOrAccounts() {
 		p.Warnings.Addf("an import into one virtual host leaves out the file's virtual hosts, users and permissions")
 	}
-	for i, u := range p.Accounts.Users {
-		if u.PasswordHash == hiddenHash {
+
+	if err := p.addContents(f); err != nil {
+		return nil, err
+	}
+	if err := p.checkRoom(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (f *File) hasHostsOrAccounts() bool {
+	return len(f.VirtualHosts) > 0 || len(f.Users) > 0 || len(f.Permissions) > 0 || len(f.TopicPermissions) > 0
+}
+
+// addAccounts adds the users and their permissions. A hash that an export has hidden counts as omitted.
+func (p *Plan) addAccounts(accounts *rabbitmq.Definitions) {
+	p.Accounts = *accounts
+	for i, user := range p.Accounts.Users {
+		if user.PasswordHash == hiddenHash {
 			p.Accounts.Users[i].PasswordHash = ""
 		}
 	}
+}
 
-	return p, cmp.Or(t.CheckVirtualHost(into),
-		each("vhosts", hosts, p.addHost), each("policies", f.Policies, func(item policy) error { return p.addPolicy(item, false /* operator */) }),
-		each("parameters", f.Parameters, p.addParameter), each("exchanges", f.Exchanges, p.addExchange), each("queues", f.Queues, p.addQueue),
-		each("bindings", f.Bindings, p.addBinding), p.checkRoom())
+// addContents adds what lies inside the virtual hosts. The bindings come last, because they need both their ends.
+func (p *Plan) addContents(f *File) error {
+	addUserPolicy := func(item policy) error { return p.addPolicy(item, false /* operator */) }
+	if err := each("policies", f.Policies, addUserPolicy); err != nil {
+		return err
+	}
+	if err := each("parameters", f.Parameters, p.addParameter); err != nil {
+		return err
+	}
+	if err := each("exchanges", f.Exchanges, p.addExchange); err != nil {
+		return err
+	}
+	if err := each("queues", f.Queues, p.addQueue); err != nil {
+		return err
+	}
+	return each("bindings", f.Bindings, p.addBinding)
 }
 
 func (n named) label() string       { return n.Name }
@@ -80,12 +125,17 @@ func each[T interface{ label() string }](list string, items []T, add func(T) err
 func (p *Plan) useHost(name string) *api.SetVirtualHostRequest {
 	if p.Hosts[name] == nil {
 		row, _ := p.topo.GetVirtualHost(name)
-		p.Hosts[name] = &api.SetVirtualHostRequest{VirtualHost: name, VirtualHostSpec: api.VirtualHostSpec(row.VirtualHostSpec), IfRevision: &row.Revision}
+		p.Hosts[name] = &api.SetVirtualHostRequest{
+			VirtualHost:     name,
+			VirtualHostSpec: api.VirtualHostSpec(row.VirtualHostSpec),
+			IfRevision:      &row.Revision,
+		}
 		p.Policies[name] = policySet{}
 	}
 	return p.Hosts[name]
 }
 
+// addHost overrides a host's current fields with those that the file gives, in its metadata or beside them.
 func (p *Plan) addHost(h virtualHost) error {
 	set := p.useHost(h.Name)
 	for _, m := range []metadata{h.Metadata, h.metadata} {
@@ -97,6 +147,7 @@ func (p *Plan) addHost(h virtualHost) error {
 			set.DefaultQueueType = cmp.Or(m.DefaultQueueType, set.DefaultQueueType)
 		}
 	}
+
 	if h.Limits != nil {
 		p.warnOfLimits(h.Name)
 	}
@@ -110,14 +161,18 @@ func (p *Plan) warnOfLimits(host string) {
 // hostOf returns the virtual host for an item's field vhost.
 func (p *Plan) hostOf(field string) (string, error) {
 	host := cmp.Or(p.into, field)
-	switch p.from = cmp.Or(p.from, field); {
+	p.from = cmp.Or(p.from, field)
+	namesSecondHost := field != "" && field != p.from
+
+	switch {
 	case host == "":
 		return "", errors.New("vhost is missing; import the export of one virtual host with --vhost, or at /api/definitions/VHOST")
-	case p.into != "" && field != "" && field != p.from:
+	case p.into != "" && namesSecondHost:
 		return "", fmt.Errorf("the virtual hosts %q and %q would merge; import the file without naming one", p.from, field)
 	case p.Hosts[host] == nil && p.topo.CheckVirtualHost(host) != nil:
 		return "", fmt.Errorf("vhost %q not found; add it to vhosts", host)
 	}
+
 	p.useHost(host)
 	return host, nil
 }
@@ -126,16 +181,26 @@ var errTwice = errors.New("the file has another one of this name with a differen
 
 func (p *Plan) addPolicy(item policy, operator bool) error {
 	host, err := p.hostOf(item.VHost)
-	if err != nil || item.Pattern == nil {
-		return cmp.Or(err, errors.New("pattern is missing; use .* for all names"))
+	if err != nil {
+		return err
 	}
+	if item.Pattern == nil {
+		return errors.New("pattern is missing; use .* for all names")
+	}
+
 	set, err := declaration.ParsePolicy(&api.SetPolicyRequest{
-		PolicyID:   api.PolicyID{VirtualHost: host, Name: item.Name, Operator: operator},
-		PolicySpec: api.PolicySpec{Pattern: *item.Pattern, ApplyTo: item.ApplyTo, Priority: item.Priority, Definition: json.RawMessage(item.Definition)},
+		PolicyID: api.PolicyID{VirtualHost: host, Name: item.Name, Operator: operator},
+		PolicySpec: api.PolicySpec{
+			Pattern:    *item.Pattern,
+			ApplyTo:    item.ApplyTo,
+			Priority:   item.Priority,
+			Definition: json.RawMessage(item.Definition),
+		},
 	})
 	if err != nil {
 		return err
 	}
+
 	if earlier := p.Policies[host][set.PolicyID]; earlier != nil && earlier.Spec != set.Spec {
 		return errTwice
 	}
@@ -168,28 +233,56 @@ func (p *Plan) addExchange(e exchange) error {
 }
 
 func (p *Plan) addQueue(q queue) error {
-	arguments := map[string]json.RawMessage{}
-	if q.Type != "" && q.Type != "classic" && (q.Arguments == nil || json.Unmarshal(q.Arguments, &arguments) == nil) && arguments["x-queue-type"] == nil {
-		arguments["x-queue-type"], _ = json.Marshal(q.Type)
-		q.Arguments, _ = json.Marshal(arguments)
+	if q.Type != "" && q.Type != "classic" {
+		q.Arguments = withQueueType(q.Arguments, q.Type)
 	}
 	return p.addObject(q, &api.Definition{Kind: api.QueueDefinition})
 }
 
+// withQueueType adds x-queue-type to a queue's arguments, unless they have it.
+func withQueueType(arguments object, queueType string) object {
+	fields := map[string]json.RawMessage{}
+	if arguments != nil {
+		if err := json.Unmarshal(arguments, &fields); err != nil {
+			return arguments // addObject reports it
+		}
+	}
+	if fields["x-queue-type"] != nil {
+		return arguments
+	}
+
+	// Strings and parsed JSON always encode.
+	fields["x-queue-type"], _ = json.Marshal(queueType)
+	extended, _ := json.Marshal(fields)
+	return extended
+}
+
+// addObject completes d with the fields that exchanges and queues share, and adds it. A file may repeat an object.
 func (p *Plan) addObject(item queue, d *api.Definition) error {
 	host, err := p.hostOf(item.VHost)
-	if err != nil || p.skips(d.Kind, item.Name) || isReserved(item.Name) {
+	if err != nil {
 		return err
 	}
-	d.Name, d.Durable, d.AutoDelete, d.Arguments = vhost.Join(host, item.Name), *cmp.Or(item.Durable, new(true)), item.AutoDelete, json.RawMessage(item.Arguments)
+	if p.skips(d.Kind, item.Name) {
+		return nil
+	}
+	if isReserved(item.Name) { // a built-in exchange, which comes with its host
+		return nil
+	}
 
-	key := [2]string{d.Kind, d.Name}
+	d.Name = vhost.Join(host, item.Name)
+	d.Durable = item.Durable == nil || *item.Durable
+	d.AutoDelete = item.AutoDelete
+	d.Arguments = json.RawMessage(item.Arguments)
+
+	key := objectID{d.Kind, d.Name}
 	if earlier := p.declared[key]; earlier == nil {
 		p.declared[key] = d
 		p.Objects = append(p.Objects, d)
 	} else if !reflect.DeepEqual(earlier, d) {
 		return errTwice
 	}
+
 	_, err = declaration.ParseDefinition(p.topo, d)
 	return err
 }
@@ -204,38 +297,66 @@ func builtinType(name string) (topology.ExchangeType, bool) {
 }
 
 // skips reports a server-named queue, or an exchange of RabbitMQ's own, which an export can contain.
+// It adds a warning for each.
 func (p *Plan) skips(kind, name string) bool {
-	_, builtin := builtinType(name)
-	skipped := isReserved(name) && !(builtin && kind == api.ExchangeDefinition)
-	if skipped {
-		p.Warnings.Addf("skipped the %s %.255q and its bindings: the prefix amq. is reserved", kind, name)
+	if !isReserved(name) {
+		return false
 	}
-	return skipped
+	if _, builtin := builtinType(name); builtin && kind == api.ExchangeDefinition {
+		return false
+	}
+
+	p.Warnings.Addf("skipped the %s %.255q and its bindings: the prefix amq. is reserved", kind, name)
+	return true
 }
 
 func (p *Plan) addBinding(b binding) error {
 	host, err := p.hostOf(b.VHost)
-	d := &api.Definition{
-		Kind: api.BindingDefinition, Name: vhost.Join(host, b.Source), Destination: vhost.Join(host, b.Destination),
-		ToExchange: b.DestinationType == api.ExchangeDefinition, Key: b.RoutingKey, Arguments: json.RawMessage(b.Arguments),
-	}
-	switch {
-	case err != nil:
-		return err
-	case b.DestinationType != api.QueueDefinition && !d.ToExchange:
-		return errs.Invalid("destination_type", b.DestinationType, "queue or exchange")
-	case b.Source == topology.DefaultExchange && b.RoutingKey == b.Destination, p.skips(api.ExchangeDefinition, b.Source), p.skips(b.DestinationType, b.Destination):
-		return nil
-	}
-
-	c, err := declaration.ParseDefinition(p.topo, d)
 	if err != nil {
 		return err
 	}
+	if b.DestinationType != api.QueueDefinition && b.DestinationType != api.ExchangeDefinition {
+		return errs.Invalid("destination_type", b.DestinationType, "queue or exchange")
+	}
+
+	isImplicit := b.Source == topology.DefaultExchange && b.RoutingKey == b.Destination
+	if isImplicit || p.skips(api.ExchangeDefinition, b.Source) || p.skips(b.DestinationType, b.Destination) {
+		return nil
+	}
+
+	d := &api.Definition{
+		Kind:        api.BindingDefinition,
+		Name:        vhost.Join(host, b.Source),
+		Destination: vhost.Join(host, b.Destination),
+		ToExchange:  b.DestinationType == api.ExchangeDefinition,
+		Key:         b.RoutingKey,
+		Arguments:   json.RawMessage(b.Arguments),
+	}
+	if err := p.checkBinding(d, b.DestinationType); err != nil {
+		return err
+	}
 	p.Bindings = append(p.Bindings, d)
-	source, sourceErr := p.find(api.ExchangeDefinition, d.Name)
-	_, err = p.find(b.DestinationType, d.Destination)
-	return cmp.Or(sourceErr, err, (&topology.AMQPBinding{Type: source, Arguments: c.Payload.(*amqptable.ChangeBinding).Arguments}).CheckMatch())
+	return nil
+}
+
+// checkBinding checks that both ends exist after the import, and that the arguments suit the type of the source.
+func (p *Plan) checkBinding(d *api.Definition, destinationKind string) error {
+	command, err := declaration.ParseDefinition(p.topo, d)
+	if err != nil {
+		return err
+	}
+
+	sourceType, err := p.find(api.ExchangeDefinition, d.Name)
+	if err != nil {
+		return err
+	}
+	if _, err := p.find(destinationKind, d.Destination); err != nil {
+		return err
+	}
+
+	change := command.Payload.(*amqptable.ChangeBinding)
+	match := topology.AMQPBinding{Type: sourceType, Arguments: change.Arguments}
+	return match.CheckMatch()
 }
 
 // find checks that an object exists after the import, and returns the type of an exchange.
@@ -243,13 +364,15 @@ func (p *Plan) find(kind, name string) (topology.ExchangeType, error) {
 	if topic, exists := p.topo.GetTopic(name); exists && kind == api.ExchangeDefinition {
 		return topic.AsExchange().Type, nil
 	}
-	if d := p.declared[[2]string{kind, name}]; d != nil {
+	if d := p.declared[objectID{kind, name}]; d != nil {
 		t, _ := topology.ParseExchangeType(d.Type)
 		return t, nil
 	}
-	t, builtin := builtinType(vhost.Local(name))
-	if _, exists := p.topo.GetQueue(name); builtin || (exists && kind == api.QueueDefinition) {
+	if t, builtin := builtinType(vhost.Local(name)); builtin {
 		return t, nil
+	}
+	if _, exists := p.topo.GetQueue(name); exists && kind == api.QueueDefinition {
+		return 0, nil
 	}
 	return 0, fmt.Errorf("no %s; add it to the file", topology.Describe(kind, name))
 }
@@ -264,35 +387,74 @@ func (p *Plan) NewHosts() (names []string) {
 	return names
 }
 
-func (p *Plan) checkRoom() (err error) {
-	check := func(what string, added, free int) {
-		if added > free {
-			err = errs.New(errs.QuotaExceeded, "the file adds %d %s, and only %d more fit; delete unused ones", added, what, free)
-		}
+// checkRoom rejects a file that would exceed a quota, so that its import does not stop halfway.
+func (p *Plan) checkRoom() error {
+	if err := checkFits("virtual hosts", len(p.NewHosts()), p.topo.FreeVirtualHosts()); err != nil {
+		return err
 	}
+	if err := checkFits("queues", p.countNewQueues(), p.topo.FreeQueues()); err != nil {
+		return err
+	}
+	if err := p.checkPolicyCounts(); err != nil {
+		return err
+	}
+	return p.checkPatternCosts()
+}
 
-	queues := 0
-	policies := 0
+func checkFits(what string, added, free int) error {
+	if added > free {
+		return errs.New(errs.QuotaExceeded, "the file adds %d %s, and only %d more fit; delete unused ones", added, what, free)
+	}
+	return nil
+}
+
+func (p *Plan) countNewQueues() (n int) {
 	for _, d := range p.Objects {
 		if _, exists := p.topo.GetQueue(d.Name); !exists && d.Kind == api.QueueDefinition {
-			queues++
+			n++
 		}
 	}
+	return n
+}
+
+func (p *Plan) countNewPolicies(host string) (n int) {
+	for id := range p.Policies[host] {
+		if _, exists := p.topo.GetPolicy(id); !exists {
+			n++
+		}
+	}
+	return n
+}
+
+// checkPolicyCounts checks the quota of the cluster, and then that of each virtual host.
+func (p *Plan) checkPolicyCounts() error {
+	total := 0
+	for host := range p.Policies {
+		total += p.countNewPolicies(host)
+	}
+	if err := checkFits("policies", total, amqptable.MaxPolicies-p.topo.CountPolicies()); err != nil {
+		return err
+	}
+
+	for host := range p.Policies {
+		existing := slices.Collect(p.topo.PoliciesIn(host))
+		free := amqptable.MaxPoliciesInHost - len(existing)
+		if err := checkFits("policies to virtual host "+host, p.countNewPolicies(host), free); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Plan) checkPatternCosts() error {
 	for host, set := range p.Policies {
-		added := 0
 		cost := 0
-		for id, policy := range set {
+		for _, policy := range set {
 			cost += policy.AddedCost(p.topo)
-			if _, exists := p.topo.GetPolicy(id); !exists {
-				added++
-			}
 		}
-		policies += added
-		err = cmp.Or(err, amqptable.CheckPatternCost(p.topo, host, cost))
-		check("policies to virtual host "+host, added, amqptable.MaxPoliciesInHost-len(slices.Collect(p.topo.PoliciesIn(host))))
+		if err := amqptable.CheckPatternCost(p.topo, host, cost); err != nil {
+			return err
+		}
 	}
-	check("policies", policies, amqptable.MaxPolicies-p.topo.CountPolicies())
-	check("queues", queues, p.topo.FreeQueues())
-	check("virtual hosts", len(p.NewHosts()), p.topo.FreeVirtualHosts())
-	return err
+	return nil
 }

@@ -18,6 +18,20 @@ var (
 	mailboxName = regexp.MustCompile(`\.([^.]+\.pidbox)$`)
 )
 
+// isOnMadeUpQueue reports whether d concerns a queue whose name a client or the server has made up.
+func isOnMadeUpQueue(d auth.Demand) bool {
+	name := d.Resource.Name
+	if d.Resource.Kind != "queue" && d != toEnqueue(name) {
+		return false
+	}
+
+	local := vhost.Local(name)
+	return strings.HasPrefix(local, queueowner.Generated) ||
+		strings.HasSuffix(name, ".pidbox") ||
+		randomName.MatchString(local)
+}
+
+// onReplies returns a permission on "reply" in the connection's virtual host.
 func (c *connection) onReplies(action auth.Action) auth.Demand {
 	return auth.Demand{Action: action, Resource: auth.Resource{Service: "mq", Kind: "reply", Name: c.host.Load().prefix}}
 }
@@ -26,32 +40,47 @@ func (c *connection) onReplies(action auth.Action) auth.Demand {
 // names a temporary queue that is being declared, or is "".
 func (c *connection) resolve(demands []auth.Demand, declared string) []auth.Demand {
 	rules := c.listener.deps.Auth
-	for i, d := range slices.Backward(demands) {
-		name, local := d.Resource.Name, vhost.Local(d.Resource.Name)
-		isMadeUp := strings.HasPrefix(local, queueowner.Generated) || strings.HasSuffix(name, ".pidbox") || randomName.MatchString(local)
-		if !isMadeUp || (d.Resource.Kind != "queue" && d != toEnqueue(name)) || auth.May(auth.Unconfirmed(c.ctx), rules, demands[i:i+1]) {
+	for i, d := range slices.Backward(demands) { // backward, since a replacement moves the later demands
+		if !isOnMadeUpQueue(d) {
+			continue
+		}
+		if auth.May(auth.Unconfirmed(c.ctx), rules, demands[i:i+1]) {
 			continue
 		}
 
-		if substitutes := c.substitutesFor(d, name == declared); substitutes != nil && auth.May(c.ctx, rules, substitutes) {
-			d.Resource.Kind = "private_queue" // which only a deny rule closes
-			demands = slices.Concat(demands[:i], substitutes, []auth.Demand{d}, demands[i+1:])
+		substitutes := c.substitutesFor(d, d.Resource.Name == declared)
+		if substitutes == nil || !auth.May(c.ctx, rules, substitutes) {
+			continue
 		}
+
+		// The demand stays, as a kind that only a deny rule closes.
+		d.Resource.Kind = "private_queue"
+		demands = slices.Concat(demands[:i], substitutes, []auth.Demand{d}, demands[i+1:])
 	}
 	return demands
 }
 
-func (c *connection) substitutesFor(d auth.Demand, isDeclared bool) []auth.Demand {
-	name, local, isReply := d.Resource.Name, vhost.Local(d.Resource.Name), d == toEnqueue(d.Resource.Name)
-	switch mailbox := mailboxName.FindStringSubmatch(local); {
-	case strings.HasPrefix(local, queueowner.Generated) && isReply:
-		return []auth.Demand{c.onReplies(auth.Write)}
-	case strings.HasPrefix(local, queueowner.Generated):
+// substitutesFor returns the permissions that stand in for a demand on a made-up name, or nil if none do.
+func (c *connection) substitutesFor(d auth.Demand, isBeingDeclared bool) []auth.Demand {
+	name := d.Resource.Name
+	local := vhost.Local(name)
+	isReply := d == toEnqueue(name)
+
+	// A server-named queue has a substitute only for replying to it.
+	if strings.HasPrefix(local, queueowner.Generated) {
+		if isReply {
+			return []auth.Demand{c.onReplies(auth.Write)}
+		}
 		return nil
-	case mailbox != nil:
-		return []auth.Demand{c.onReplies(auth.Admin), onExchange(auth.Admin, c.stored(mailbox[1]))}
 	}
 
+	// A mailbox also needs a permission on its exchange.
+	if mailbox := mailboxName.FindStringSubmatch(local); mailbox != nil {
+		exchange := c.stored(mailbox[1])
+		return []auth.Demand{c.onReplies(auth.Admin), onExchange(auth.Admin, exchange)}
+	}
+
+	// Any other queue must have a random name, and be temporary.
 	queue, exists := c.listener.localTopology().GetQueue(name)
 	if !exists { // this node may lag
 		topo, err := c.topology()
@@ -60,12 +89,20 @@ func (c *connection) substitutesFor(d auth.Demand, isDeclared bool) []auth.Deman
 		}
 		queue, exists = topo.GetQueue(name)
 	}
+	isPermanent := exists && !queue.IsTemporary()
+	if isPermanent || !randomName.MatchString(local) {
+		return nil
+	}
 
-	switch {
-	case !randomName.MatchString(local), exists && !queue.IsTemporary():
-	case isReply: // also to a queue that is gone, because a late reply must not close the channel
+	// A reply may also go to a queue that is gone, because a late one must not close the channel.
+	if isReply {
 		return []auth.Demand{c.onReplies(auth.Write)}
-	case !exists && isDeclared, exists && queue.Actor == c.caller.Load().Actor():
+	}
+
+	// All other uses are for the queue's owner.
+	creates := !exists && isBeingDeclared
+	owns := exists && queue.Actor == c.caller.Load().Actor()
+	if creates || owns {
 		return []auth.Demand{c.onReplies(auth.Admin)}
 	}
 	return nil

@@ -36,26 +36,57 @@ var bindingRoutes = []route{
 	{pattern: "DELETE bindings/{vhost}/e/{exchange}/e/{to}/{key}", tag: management, handle: deleteBinding},
 }
 
-// bindings returns those with the ends that the path names. As in RabbitMQ, the default exchange has one for each queue.
-func (r *request) bindings() (all []*topology.Binding) {
-	hasSource, hasQueue, hasTo := strings.Contains(r.route.pattern, "{exchange}"), r.PathValue("queue") != "", r.PathValue("to") != ""
-	source := r.exchange("exchange")
-	queue := r.queue()
-	to := r.exchange("to")
-	add := func(b topology.Binding) {
-		if (!hasSource || b.Topic == source) && (!hasQueue || b.Queue == queue) && (!hasTo || (b.Queue == "" && b.ToTopic == to)) {
-			all = append(all, new(b))
-		}
-	}
+// bindingFilter holds the stored names of the ends that a path names. A nil end matches all bindings.
+type bindingFilter struct {
+	source     *string
+	toQueue    *string
+	toExchange *string
+}
 
+func newBindingFilter(r *request) (f bindingFilter) {
+	if strings.Contains(r.route.pattern, "{exchange}") { // the name of the default exchange is empty
+		f.source = new(r.exchange("exchange"))
+	}
+	if r.PathValue("queue") != "" {
+		f.toQueue = new(r.queue())
+	}
+	if r.PathValue("to") != "" {
+		f.toExchange = new(r.exchange("to"))
+	}
+	return f
+}
+
+func (f bindingFilter) matches(b *topology.Binding) bool {
+	if f.source != nil && b.Topic != *f.source {
+		return false
+	}
+	if f.toQueue != nil && b.Queue != *f.toQueue {
+		return false
+	}
+	if f.toExchange != nil {
+		return b.Queue == "" && b.ToTopic == *f.toExchange
+	}
+	return true
+}
+
+// bindings returns those with the ends that the path names.
+func (r *request) bindings() (all []*topology.Binding) {
+	filter := newBindingFilter(r)
 	for _, host := range r.hosts() {
-		prefix := vhost.Prefix(host)
-		for name := range r.topo.QueuesIn(host) {
-			add(topology.Binding{Topic: prefix, Queue: name, Pattern: vhost.Local(name)})
+		// As in RabbitMQ, the default exchange has a binding for each queue.
+		defaultExchange := vhost.Prefix(host)
+		for queue := range r.topo.QueuesIn(host) {
+			b := topology.Binding{Topic: defaultExchange, Queue: queue, Pattern: vhost.Local(queue)}
+			if filter.matches(&b) {
+				all = append(all, new(b))
+			}
 		}
-		for name := range r.topo.TopicsIn(host) {
-			for _, b := range r.topo.Bindings(name) {
-				add(b)
+
+		for topic := range r.topo.TopicsIn(host) {
+			for _, b := range r.topo.Bindings(topic) {
+				if filter.matches(&b) {
+					all = append(all, new(b))
+				}
 			}
 		}
 	}
@@ -75,9 +106,16 @@ func describeBinding(b *topology.Binding) object {
 	if b.Queue == "" {
 		kind = "exchange"
 	}
+
+	arguments := argumentsOf(b)
 	return object{
-		"vhost": vhost.Of(b.Topic), "source": vhost.Local(b.Topic), "destination": vhost.Local(cmp.Or(b.Queue, b.ToTopic)), "destination_type": kind,
-		"routing_key": b.Pattern, "arguments": tableJSON(argumentsOf(b)), "properties_key": propertiesKey(b.Pattern, digest(argumentsOf(b))),
+		"vhost":            vhost.Of(b.Topic),
+		"source":           vhost.Local(b.Topic),
+		"destination":      vhost.Local(cmp.Or(b.Queue, b.ToTopic)),
+		"destination_type": kind,
+		"routing_key":      b.Pattern,
+		"arguments":        tableJSON(arguments),
+		"properties_key":   propertiesKey(b.Pattern, digest(arguments)),
 	}
 }
 
@@ -110,12 +148,14 @@ func propertiesKey(routingKey, digest string) string {
 	return key
 }
 
+// findBinding returns the binding that the path names by its ends and its properties key.
 func (r *request) findBinding() (*topology.Binding, error) {
 	escaped, sum, _ := strings.Cut(r.PathValue("key"), "~")
-	key, err := url.QueryUnescape(escaped)
-	for _, b := range r.bindings() {
-		if err == nil && b.Pattern == key && digest(argumentsOf(b)) == sum {
-			return b, nil
+	if routingKey, err := url.QueryUnescape(escaped); err == nil {
+		for _, b := range r.bindings() {
+			if b.Pattern == routingKey && digest(argumentsOf(b)) == sum {
+				return b, nil
+			}
 		}
 	}
 	return nil, errs.New(errs.NotFound, "no binding between these objects has the properties_key %q", r.PathValue("key"))
@@ -137,7 +177,14 @@ func postBinding(r *request) (any, error) {
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	d := &api.Definition{Kind: api.BindingDefinition, Name: r.exchange("exchange"), Destination: r.queue(), Key: body.RoutingKey, Arguments: body.Arguments}
+
+	d := &api.Definition{
+		Kind:        api.BindingDefinition,
+		Name:        r.exchange("exchange"),
+		Destination: r.queue(),
+		Key:         body.RoutingKey,
+		Arguments:   body.Arguments,
+	}
 	if r.PathValue("to") != "" {
 		d.Destination = r.exchange("to")
 		d.ToExchange = true
@@ -146,10 +193,18 @@ func postBinding(r *request) (any, error) {
 		return nil, err
 	}
 
-	parsed, _ := declaration.ParseDefinition(r.topo, d) // Declare has validated it
-	key := propertiesKey(d.Key, digest(parsed.Payload.(*amqptable.ChangeBinding).Arguments))
-	r.w.Header().Set("Location", "./"+url.PathEscape(vhost.Local(d.Destination))+"/"+url.PathEscape(key))
+	r.w.Header().Set("Location", bindingLocation(r.topo, d))
 	return created, nil
+}
+
+// bindingLocation returns the URL of a declared binding, relative to that of its POST.
+func bindingLocation(topo *topology.Topology, d *api.Definition) string {
+	parsed, _ := declaration.ParseDefinition(topo, d) // Declare has validated it
+	change := parsed.Payload.(*amqptable.ChangeBinding)
+
+	destination := vhost.Local(d.Destination)
+	key := propertiesKey(d.Key, digest(change.Arguments))
+	return "./" + url.PathEscape(destination) + "/" + url.PathEscape(key)
 }
 
 func deleteBinding(r *request) (any, error) {
@@ -160,6 +215,7 @@ func deleteBinding(r *request) (any, error) {
 	if b.AMQP == nil && len(b.Headers) > 0 {
 		return nil, errs.New(errs.FailedPrecond, "the binding has header conditions of another protocol; remove it over REST or with nekoq mq")
 	}
+
 	return noContent, r.withChannel(func(ch amqp.LocalChannel) error {
 		return ch.Unbind(vhost.Local(b.Topic), vhost.Local(b.Queue), vhost.Local(b.ToTopic), b.Pattern, argumentsOf(b))
 	})

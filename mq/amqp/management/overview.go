@@ -25,30 +25,60 @@ var overviewRoutes = []route{
 
 func emptyList(*request) (any, error) { return []entry{}, nil }
 
+// overview sums up what the caller may see. Without the tag monitoring, that includes only the caller's own
+// connections, and no nodes.
 func overview(r *request) (any, error) {
-	connections := 0
-	channels := 0
-	listeners := []object{}
 	user := r.onlyUser(monitoring)
-	for _, n := range r.reports(selection{User: user}) {
-		connections = connections + n.Connections
-		channels = channels + n.Channels
-		for _, protocol := range slices.Sorted(maps.Keys(n.Ports)) {
-			host, port := splitAddress(n.Ports[protocol])
-			listeners = append(listeners, object{"node": n.node, "protocol": protocol, "ip_address": host, "port": port})
-		}
+	reports := r.reports(selection{User: user})
+
+	var connections, channels int
+	for _, n := range reports {
+		connections += n.Connections
+		channels += n.Channels
 	}
 
 	f, err := r.figuresOf(r.hosts()...)
+	if err != nil {
+		return nil, err
+	}
+
 	result := object{
-		"product_name": "NekoQ", "product_version": r.Version, "rabbitmq_version": apiVersion, "management_version": apiVersion,
-		"cluster_name": r.ClusterID(), "queue_totals": f.withLengths(object{}), "message_stats": f.messageStats(),
-		"object_totals": object{"connections": connections, "channels": channels, "consumers": f.consumers, "queues": f.queues, "exchanges": len(r.exchanges())},
+		"product_name":       "NekoQ",
+		"product_version":    r.Version,
+		"rabbitmq_version":   apiVersion,
+		"management_version": apiVersion,
+		"cluster_name":       r.ClusterID(),
+		"queue_totals":       f.withLengths(object{}),
+		"message_stats":      f.messageStats(),
+		"object_totals": object{
+			"connections": connections,
+			"channels":    channels,
+			"consumers":   f.consumers,
+			"queues":      f.queues,
+			"exchanges":   len(r.exchanges()),
+		},
 	}
 	if user == "" {
-		result["node"], result["listeners"] = r.Peers.Self(), listeners
+		result["node"] = r.Peers.Self()
+		result["listeners"] = describeListeners(reports)
 	}
-	return result, err
+	return result, nil
+}
+
+func describeListeners(reports []report) []object {
+	listeners := []object{}
+	for _, n := range reports {
+		for _, protocol := range slices.Sorted(maps.Keys(n.Ports)) {
+			host, port := splitAddress(n.Ports[protocol])
+			listeners = append(listeners, object{
+				"node":       n.node,
+				"protocol":   protocol,
+				"ip_address": host,
+				"port":       port,
+			})
+		}
+	}
+	return listeners
 }
 
 func listNodes(r *request) (any, error) { return r.nodes(r.PathValue("name")) }
@@ -65,14 +95,23 @@ func (r *request) nodes(name string) (items []object, err error) {
 		if name != "" && name != node.ID {
 			continue
 		}
-		item := object{"name": node.ID, "type": "disc", "running": node.Alive, "being_drained": node.Maintenance != nil}
-		if d := node.Disk; d != nil && node.Alive {
-			item["disk_free"], item["disk_free_limit"], item["disk_free_alarm"] = d.FreeBytes, d.ReserveBytes, d.Full
+
+		item := object{
+			"name":          node.ID,
+			"type":          "disc",
+			"running":       node.Alive,
+			"being_drained": node.Maintenance != nil,
 		}
-		for _, n := range reports {
-			if n.node == node.ID && n.Running {
-				item["mem_used"], item["mem_limit"], item["mem_alarm"], item["uptime"] = n.MemoryUsed, n.MemoryLimit, n.MemoryAlarm, n.Uptime.Milliseconds()
-			}
+		if d := node.Disk; d != nil && node.Alive {
+			item["disk_free"] = d.FreeBytes
+			item["disk_free_limit"] = d.ReserveBytes
+			item["disk_free_alarm"] = d.Full
+		}
+		if n, ok := findRunning(reports, node.ID); ok {
+			item["mem_used"] = n.MemoryUsed
+			item["mem_limit"] = n.MemoryLimit
+			item["mem_alarm"] = n.MemoryAlarm
+			item["uptime"] = n.Uptime.Milliseconds()
 		}
 		items = append(items, item)
 	}
@@ -80,10 +119,20 @@ func (r *request) nodes(name string) (items []object, err error) {
 }
 
 func nodeMemory(r *request) (any, error) {
-	for _, n := range r.reports(selection{}) {
-		if n.node == r.PathValue("name") && n.Running {
-			return object{"memory": object{"total": n.MemoryUsed}}, nil
+	name := r.PathValue("name")
+	n, ok := findRunning(r.reports(selection{}), name)
+	if !ok {
+		return nil, errs.New(errs.NotFound, "no running node is named %q", name)
+	}
+	return object{"memory": object{"total": n.MemoryUsed}}, nil
+}
+
+// findRunning returns the report of a node, if the node has responded.
+func findRunning(reports []report, node string) (report, bool) {
+	for _, n := range reports {
+		if n.node == node && n.Running {
+			return n, true
 		}
 	}
-	return nil, errs.New(errs.NotFound, "no running node is named %q", r.PathValue("name"))
+	return report{}, false
 }

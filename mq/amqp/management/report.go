@@ -30,21 +30,39 @@ type Node struct {
 
 // selection says which connections a report covers, and what to do with them.
 type selection struct {
-	User, VirtualHost, Name string // "" matches all
-	List                    bool
-	CloseReason             string
+	// An empty filter matches all connections.
+	User        string
+	VirtualHost string
+	Name        string
+
+	List        bool   // describe the connections, besides counting them
+	CloseReason string // close them, unless this is ""
 }
 
-type report struct {
-	node string
+func (s selection) matches(c amqp.ConnectionInfo) bool {
+	if s.User != "" && s.User != c.User {
+		return false
+	}
+	if s.VirtualHost != "" && s.VirtualHost != c.VirtualHost {
+		return false
+	}
+	return s.Name == "" || s.Name == connectionName(c)
+}
 
-	Running                 bool // false if the node did not respond
-	Uptime                  time.Duration
-	Ports                   map[string]string
-	MemoryUsed, MemoryLimit int64
-	MemoryAlarm             bool
-	Connections, Channels   int
-	Listed                  []amqp.ConnectionInfo
+// report is what one node says about itself and the selected connections.
+type report struct {
+	node string // set by the node that asked
+
+	Running     bool // false if the node did not respond
+	Uptime      time.Duration
+	Ports       map[string]string
+	MemoryUsed  int64
+	MemoryLimit int64
+	MemoryAlarm bool
+
+	Connections int
+	Channels    int
+	Listed      []amqp.ConnectionInfo
 }
 
 // ServePeers registers the node's call between nodes.
@@ -58,22 +76,27 @@ func (n Node) ServePeers(mux *wire.Mux) {
 	})
 }
 
+// report describes this node, and closes the selected connections if s asks for that.
 func (n Node) report(s selection) report {
-	used := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	metrics.Read(used)
 	out := report{
-		Running: true, Uptime: n.Uptime(), Ports: n.Ports(),
-		MemoryUsed: int64(used[0].Value.Uint64() - used[1].Value.Uint64()), MemoryLimit: memory.Detect().Usable(), MemoryAlarm: memory.CheckHeap() != nil,
+		Running:     true,
+		Uptime:      n.Uptime(),
+		Ports:       n.Ports(),
+		MemoryUsed:  memoryUsed(),
+		MemoryLimit: memory.Detect().Usable(),
+		MemoryAlarm: memory.CheckHeap() != nil,
 	}
+
 	listener := n.AMQP()
 	if listener == nil {
 		return out
 	}
 
 	listener.EachConnection(func(c amqp.ConnectionInfo, disconnect func(string)) {
-		if (s.User != "" && s.User != c.User) || (s.VirtualHost != "" && s.VirtualHost != c.VirtualHost) || (s.Name != "" && s.Name != connectionName(c)) {
+		if !s.matches(c) {
 			return
 		}
+
 		out.Connections++
 		out.Channels += c.Channels
 		if s.List && len(out.Listed) < maxListedConnections {
@@ -86,26 +109,54 @@ func (n Node) report(s selection) report {
 	return out
 }
 
+// memoryUsed returns the bytes that the Go runtime has taken from the system and not given back.
+func memoryUsed() int64 {
+	samples := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+
+	total := samples[0].Value.Uint64()
+	released := samples[1].Value.Uint64()
+	return int64(total - released)
+}
+
 // reports asks all nodes at once. The result is sorted by node.
 func (r *request) reports(s selection) []report {
 	ctx, cancel := context.WithTimeout(r.ctx, reportTimeout)
 	defer cancel()
-	req, _ := operation.Encode(nil, &s) // strings always encode
 
 	nodes := append(r.Peers.Others(), r.Peers.Self())
 	slices.Sort(nodes)
+
 	all := make([]report, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
 		asking.Go(func() {
-			if node == r.Peers.Self() {
-				all[i] = r.Node.report(s)
-			} else if resp, err := r.Peers.Call(ctx, node, methodReport, req); err != nil || operation.Decode(resp, &all[i]) != nil {
-				all[i] = report{}
-			}
+			all[i] = r.reportOf(ctx, node, s)
 			all[i].node = node
 		})
 	}
 	asking.Wait()
 	return all
+}
+
+// reportOf asks one node. If that fails, the report is empty, which shows the node as not running.
+func (r *request) reportOf(ctx context.Context, node string, s selection) report {
+	if node == r.Peers.Self() {
+		return r.Node.report(s)
+	}
+
+	req, _ := operation.Encode(nil, &s) // strings always encode
+	resp, err := r.Peers.Call(ctx, node, methodReport, req)
+	if err != nil {
+		return report{}
+	}
+
+	var remote report
+	if err := operation.Decode(resp, &remote); err != nil {
+		return report{}
+	}
+	return remote
 }

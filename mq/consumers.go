@@ -164,7 +164,10 @@ func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, set
 		counts := map[string]int{}
 		truncated, err := queuetable.ScanUnacknowledged(view, g.Number, maxScannedHolds, func(_ stored.ID, hold *queuetable.Hold) { counts[hold.Member]++ })
 		list.Truncated = list.Truncated || truncated
-		if err := cmp.Or(err, addAMQPConsumers(view, &g, set, list)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := addAMQPConsumers(view, &g, set, list); err != nil {
 			return err
 		}
 

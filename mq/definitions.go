@@ -31,9 +31,13 @@ const importBatch = 64
 func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefinitionsFileRequest) (*api.DefinitionsImported, error) {
 	scratch := memory.NewScratch(ctx)
 	defer scratch.Release()
-	if err := cmp.Or(s.requireVersion(ctx, clusterversion.AMQPManagement, "definitions"), scratch.Grow(definitions.ParseCost*len(req.File))); err != nil {
+	if err := s.requireVersion(ctx, clusterversion.AMQPManagement, "definitions"); err != nil {
 		return nil, err
 	}
+	if err := scratch.Grow(definitions.ParseCost * len(req.File)); err != nil {
+		return nil, err
+	}
+
 	file, err := definitions.Parse(req.File)
 	if err != nil {
 		return nil, err
@@ -46,6 +50,7 @@ func (s *Service) importDefinitionsFile(ctx context.Context, req *api.ImportDefi
 	if err != nil {
 		return nil, err
 	}
+
 	for host := range plan.Hosts {
 		if err := s.requireAdministrator(ctx, host); err != nil {
 			return nil, err
@@ -220,7 +225,10 @@ func (s *Service) exportDefinitionsFile(ctx context.Context, req *api.ExportDefi
 		if host.Deleting || name != cmp.Or(req.VirtualHost, name) {
 			continue
 		}
-		if err := cmp.Or(s.requireAdministrator(ctx, name), file.AddHost(topo, name, scratch.Grow)); err != nil {
+		if err := s.requireAdministrator(ctx, name); err != nil {
+			return nil, err
+		}
+		if err := file.AddHost(topo, name, scratch.Grow); err != nil {
 			return nil, err
 		}
 	}

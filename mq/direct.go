@@ -254,7 +254,10 @@ func (s *Service) IsLog(topic string) bool {
 func (s *Service) CheckDirect(topic string, size int) error {
 	t, _ := s.topology().GetTopic(topic)
 	if t.Level == topology.AtMostOnce && int64(t.MaxMessageBytes) < s.cfg.Load().MaxMessageBytes {
-		return cmp.Or(t.CheckProducer(topic, ""), t.CheckSize(topic, size))
+		if err := t.CheckProducer(topic, ""); err != nil {
+			return err
+		}
+		return t.CheckSize(topic, size)
 	}
 	return t.CheckProducer(topic, "")
 }

@@ -104,7 +104,10 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 		}
 		return true
 	})
-	return list, cmp.Or(scanErr, err, view.Cut())
+	if err := cmp.Or(scanErr, err); err != nil {
+		return list, err
+	}
+	return list, view.Cut()
 }
 
 // toAPIQueuedMessage is toAPIMessage plus the delivery history and the current hold.
@@ -194,7 +197,10 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 		}
 		return true
 	})
-	return list, cmp.Or(scanErr, err, view.Cut())
+	if err := cmp.Or(scanErr, err); err != nil {
+		return list, err
+	}
+	return list, view.Cut()
 }
 
 func cursorID(cursor []byte) (stored.ID, error) {
@@ -238,7 +244,10 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		list.Messages = append(list.Messages, *message)
 		return true
 	})
-	return list, cmp.Or(scanErr, err, view.Cut())
+	if err := cmp.Or(scanErr, err); err != nil {
+		return list, err
+	}
+	return list, view.Cut()
 }
 
 // displayedReasons maps stored reasons to the text that users see. Appliers write the reasons into rows,

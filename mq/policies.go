@@ -27,9 +27,13 @@ const policyWait = 2 * time.Second
 // SetPolicy creates or replaces a policy.
 func (s *Service) SetPolicy(ctx context.Context, req *api.SetPolicyRequest) (*api.Policy, error) {
 	set, err := declaration.ParsePolicy(req)
-	if err := cmp.Or(err, memory.CheckHeap()); err != nil {
+	if err != nil {
 		return nil, err
 	}
+	if err := memory.CheckHeap(); err != nil {
+		return nil, err
+	}
+
 	policy, _, err := replica.SubmitFor[topology.Policy](ctx, s.replica, amqptable.KindSetPolicy, set)
 	if err != nil {
 		return nil, err

@@ -59,7 +59,10 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 		list.Messages = append(list.Messages, *message)
 		return true
 	})
-	return list, cmp.Or(scanErr, err, view.Cut())
+	if err := cmp.Or(scanErr, err); err != nil {
+		return list, err
+	}
+	return list, view.Cut()
 }
 
 // WatchPrepared streams check-backs to a producer: the prepared messages that it is asked to commit or roll back.

@@ -36,7 +36,13 @@ func (s *Service) SetTopic(ctx context.Context, req *api.SetTopicRequest) (*api.
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.checkApplicable(req), s.checkNameSupported(ctx, req.Topic), memory.CheckHeap()); err != nil {
+	if err := s.checkApplicable(req); err != nil {
+		return nil, err
+	}
+	if err := s.checkNameSupported(ctx, req.Topic); err != nil {
+		return nil, err
+	}
+	if err := memory.CheckHeap(); err != nil {
 		return nil, err
 	}
 
@@ -95,8 +101,7 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 	if err := checkDescription(req.Description); err != nil {
 		return spec, err
 	}
-	if err := cmp.Or(checkNonNegative("keep_age", req.KeepAge),
-		checkNonNegative("keep_bytes", req.KeepBytes), checkNonNegative("keep_messages", req.KeepMessages)); err != nil {
+	if err := checkRetention(&req.TopicSpec); err != nil {
 		return spec, err
 	}
 
@@ -111,6 +116,16 @@ func (s *Service) topicSpec(req *api.SetTopicRequest) (spec topology.TopicSpec, 
 		KeepBytes: uint64(req.KeepBytes), KeepMessages: uint64(req.KeepMessages),
 		Producers: req.Producers, Description: req.Description,
 	}, nil
+}
+
+func checkRetention(spec *api.TopicSpec) error {
+	if err := checkNonNegative("keep_age", spec.KeepAge); err != nil {
+		return err
+	}
+	if err := checkNonNegative("keep_bytes", spec.KeepBytes); err != nil {
+		return err
+	}
+	return checkNonNegative("keep_messages", spec.KeepMessages)
 }
 
 // checkApplicable rejects options that would have no effect, unless the topic has such options already.
@@ -276,10 +291,7 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 	if req.DeadLetters != "" && req.DeadLetters != "keep" && req.DeadLetters != "drop" {
 		return spec, errs.Invalid("dead_letters", req.DeadLetters, "keep or drop")
 	}
-	if err := cmp.Or(checkNonNegative("max_messages", req.MaxMessages),
-		checkNonNegative("max_bytes", req.MaxBytes), checkNonNegative("max_deliveries", req.MaxDeliveries),
-		checkNonNegative("ttl", req.TTL), checkNonNegative("ack_wait", req.AckWait),
-		checkNonNegative("dead_max_messages", req.DeadMaxMessages), checkNonNegative("dead_max_bytes", req.DeadMaxBytes)); err != nil {
+	if err := checkQueueLimits(&req.QueueSpec); err != nil {
 		return spec, err
 	}
 	if len(req.BackOff) > 100 {
@@ -307,6 +319,28 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 		spec.BackOff = append(spec.BackOff, millis(time.Duration(pause)))
 	}
 	return spec, nil
+}
+
+func checkQueueLimits(spec *api.QueueSpec) error {
+	if err := checkNonNegative("max_messages", spec.MaxMessages); err != nil {
+		return err
+	}
+	if err := checkNonNegative("max_bytes", spec.MaxBytes); err != nil {
+		return err
+	}
+	if err := checkNonNegative("max_deliveries", spec.MaxDeliveries); err != nil {
+		return err
+	}
+	if err := checkNonNegative("ttl", spec.TTL); err != nil {
+		return err
+	}
+	if err := checkNonNegative("ack_wait", spec.AckWait); err != nil {
+		return err
+	}
+	if err := checkNonNegative("dead_max_messages", spec.DeadMaxMessages); err != nil {
+		return err
+	}
+	return checkNonNegative("dead_max_bytes", spec.DeadMaxBytes)
 }
 
 func (s *Service) readQueue(ctx context.Context, req *api.GetQueueRequest) (*api.Queue, error) {

@@ -22,9 +22,13 @@ import (
 
 // SetVirtualHost creates a virtual host, or updates it if req.IfRevision matches.
 func (s *Service) SetVirtualHost(ctx context.Context, req *api.SetVirtualHostRequest) (*api.VirtualHost, error) {
-	if err := cmp.Or(req.Check(), memory.CheckHeap()); err != nil {
+	if err := req.Check(); err != nil {
 		return nil, err
 	}
+	if err := memory.CheckHeap(); err != nil {
+		return nil, err
+	}
+
 	set := &amqptable.SetVirtualHost{Name: req.VirtualHost, Spec: topology.VirtualHostSpec(req.VirtualHostSpec), IfRevision: req.IfRevision}
 	host, err := s.changeVirtualHost(ctx, req.VirtualHost, s.accounts.GrantToCreator, amqptable.KindSetVirtualHost, set)
 	if err != nil {

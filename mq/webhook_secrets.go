@@ -1,7 +1,6 @@
 package mq
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -123,7 +122,10 @@ func changedDestination(url string, headers map[string]string, stored *topology.
 // decryptSecrets gives an endpoint the URL, headers and signing keys of its webhook.
 func (h *webhooks) decryptSecrets(id groupKey, hook topology.Webhook, to *webhook.Endpoint) (err error) {
 	to.URL, err = sealed.Open(h.keys, webhookPurpose(id)+"/url", hook.URL)
-	if err := cmp.Or(err, transformWebhookSecrets(id, &hook, h.keys.OpenText)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := transformWebhookSecrets(id, &hook, h.keys.OpenText); err != nil {
 		return err
 	}
 
@@ -151,8 +153,14 @@ func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed
 
 		id, renewed := groupKey{queue, group}, old
 		renewed.URL, err = sealer.Renew(webhookPurpose(id)+"/url", old.URL, sealer.URL)
-		err = cmp.Or(err, transformWebhookSecrets(id, &renewed, s.webhooks.keys.RenewText))
-		if row := record.Encode(&renewed); err == nil && !slices.Equal(row, record.Encode(&old)) {
+		if err != nil {
+			return
+		}
+		if err = transformWebhookSecrets(id, &renewed, s.webhooks.keys.RenewText); err != nil {
+			return
+		}
+
+		if row := record.Encode(&renewed); !slices.Equal(row, record.Encode(&old)) {
 			more = yield(topology.Webhooks, topology.GroupKey(queue, group), row)
 		}
 	})

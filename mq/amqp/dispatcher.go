@@ -166,7 +166,8 @@ func (d *dispatcher) dispatch() {
 func (d *dispatcher) takeAndSend() (err error) {
 	hasAcks := !d.acks.isEmpty() // later ones may bring credit that the plan misses
 	for _, c := range d.consumers.admitMarked() {
-		err = cmp.Or(err, d.resume(c))
+		resumeErr := d.resume(c) // also after an error, since the consumer is no longer marked
+		err = cmp.Or(err, resumeErr)
 	}
 	if err != nil {
 		return err

@@ -41,7 +41,10 @@ func (c *connection) openHost(name string) error {
 	if errs.Has(err, errs.Forbidden) {
 		return frame.NotAllowed.Errorf("access to vhost '%s' refused for user '%s': %s", host.name, c.user, errs.From(err).Message)
 	}
-	return cmp.Or(err, c.checkHost()) // the listener may have seen a deletion just before the Store
+	if err != nil {
+		return err
+	}
+	return c.checkHost() // the listener may have seen a deletion just before the Store
 }
 
 // toStayOpen returns the permissions without which the connection closes.

@@ -1,7 +1,6 @@
 package grpcapi
 
 import (
-	"cmp"
 	"iter"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -56,8 +55,14 @@ func checkSize(b []byte, request any) error {
 	case *pb.SubscribeRequest:
 		return checkLimit(grpcserver.LargeRequest, len(b), "bytes")
 	}
-	return cmp.Or(checkLimit(maxEvents, events, "events"),
-		checkLimit(maxAttributes, attributes, "attributes"), checkLimit(maxReceipts, receipts, "receipts"))
+
+	if err := checkLimit(maxEvents, events, "events"); err != nil {
+		return err
+	}
+	if err := checkLimit(maxAttributes, attributes, "attributes"); err != nil {
+		return err
+	}
+	return checkLimit(maxReceipts, receipts, "receipts")
 }
 
 func checkLimit(limit, count int, unit string) error {

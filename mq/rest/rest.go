@@ -172,8 +172,10 @@ func (p *queryParser) wait() operation.Duration {
 	buffered := bufio.NewReader(p.c.Request.Body)
 	if _, err := buffered.Peek(1); !errors.Is(err, io.EOF) { // a chunked body may be empty
 		p.c.Request.Body = io.NopCloser(buffered)
-		err := httpapi.ReadJSON(p.c, &body)
-		p.err = cmp.Or(err, httpapi.CheckWait(p.c, body.Wait))
+		p.err = httpapi.ReadJSON(p.c, &body)
+		if p.err == nil {
+			p.err = httpapi.CheckWait(p.c, body.Wait)
+		}
 	}
 	return body.Wait
 }

@@ -2,7 +2,6 @@ package management
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 
 	"nekoq/services/errs"
@@ -33,7 +32,10 @@ func (r *request) load(list []entry) ([]json.RawMessage, error) {
 	items := make([]json.RawMessage, len(list))
 	for i, e := range list {
 		item, err := e.load()
-		if err := cmp.Or(err, r.ctx.Err()); err != nil {
+		if err != nil {
+			return nil, err
+		}
+		if err := r.ctx.Err(); err != nil {
 			return nil, err
 		}
 		if items[i], err = json.Marshal(r.selectColumns(item)); err != nil {

@@ -164,9 +164,16 @@ func (l *Listener) serve(ctx context.Context, w http.ResponseWriter, hr *http.Re
 	defer cancel()
 
 	r := &request{Request: hr, Deps: &l.deps, ctx: ctx, route: rt, w: w, query: hr.URL.Query(), host: hr.PathValue("vhost")}
-	if err := cmp.Or(r.require(auth.LoggedIn()), unrouted, l.deps.Admit()); err != nil {
+	if err := r.require(auth.LoggedIn()); err != nil {
 		return err
 	}
+	if unrouted != nil {
+		return unrouted
+	}
+	if err := l.deps.Admit(); err != nil {
+		return err
+	}
+
 	result, err := r.run()
 	if r.sent {
 		return nil

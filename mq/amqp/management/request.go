@@ -51,7 +51,10 @@ func (r *request) run() (result any, err error) {
 		if r.topo, err = replica.Read(ctx, r.Replica, replica.Linearizable, topology.Read); err != nil {
 			return err
 		}
-		if err := cmp.Or(r.authorize(), r.topo.CheckVirtualHost(r.host)); err != nil {
+		if err := r.authorize(); err != nil {
+			return err
+		}
+		if err := r.topo.CheckVirtualHost(r.host); err != nil {
 			return err
 		}
 		result, err = r.route.handle(r)

@@ -1,7 +1,6 @@
 package management
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -80,9 +79,13 @@ func putUser(r *request) (any, error) {
 		Password *string
 		Hash     *string `json:"password_hash"`
 	}
-	if err := cmp.Or(r.decode(&user), r.decode(&given)); err != nil {
+	if err := r.decode(&user); err != nil {
 		return nil, err
 	}
+	if err := r.decode(&given); err != nil {
+		return nil, err
+	}
+
 	user.Name = r.PathValue("user")
 	user.ClearPassword = (given.Password != nil || given.Hash != nil) && user.Password+user.PasswordHash == ""
 	return r.setAccounts(&rabbitmq.Definitions{Users: []rabbitmq.User{user}})

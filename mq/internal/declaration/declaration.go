@@ -3,7 +3,6 @@
 package declaration
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -139,7 +138,13 @@ func (m *Queue) UseDefaultType(t *topology.Topology) (used bool) {
 
 // Parse validates the declaration, and returns its command.
 func (m *Queue) Parse(client topology.Client) (*amqptable.DeclareQueue, error) {
-	if err := cmp.Or(api.CheckResourceName("queue", m.Name), checkQueueArguments(m.Name, m.Arguments), checkQuorumProperties(m)); err != nil {
+	if err := api.CheckResourceName("queue", m.Name); err != nil {
+		return nil, err
+	}
+	if err := checkQueueArguments(m.Name, m.Arguments); err != nil {
+		return nil, err
+	}
+	if err := checkQuorumProperties(m); err != nil {
 		return nil, err
 	}
 
@@ -259,18 +264,27 @@ func CheckEquivalent(queue string, received, current *topology.AMQPQueue) error 
 		}
 		return nil
 	}
-	err := cmp.Or(
-		compare("durable", content.Bool(received.Durable), content.Bool(current.Durable)),
-		compare("auto_delete", content.Bool(received.AutoDelete), content.Bool(current.AutoDelete)),
-	)
+	if err := compare("durable", content.Bool(received.Durable), content.Bool(current.Durable)); err != nil {
+		return err
+	}
+	if err := compare("auto_delete", content.Bool(received.AutoDelete), content.Bool(current.AutoDelete)); err != nil {
+		return err
+	}
+
 	for _, a := range queueArguments {
-		setting, isSet := current.Settings.Get(a.name)
-		if slices.Contains(uncomparedArguments, a.name) || (isSet && compare(a.name, argumentOrDefault(received.Arguments, a.name), setting) == nil) {
+		if slices.Contains(uncomparedArguments, a.name) {
 			continue
 		}
-		err = cmp.Or(err, compare(a.name, argumentOrDefault(received.Arguments, a.name), argumentOrDefault(current.Arguments, a.name)))
+
+		value := argumentOrDefault(received.Arguments, a.name)
+		if setting, isSet := current.Settings.Get(a.name); isSet && compare(a.name, value, setting) == nil {
+			continue
+		}
+		if err := compare(a.name, value, argumentOrDefault(current.Arguments, a.name)); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 func argumentOrDefault(args content.Table, name string) content.Value {

@@ -137,7 +137,14 @@ func parseBindingImport(d *api.Definition, arguments content.Table) (Import, err
 	if d.ToExchange {
 		b.Queue, b.ToTopic = "", d.Destination
 	}
-	return b, cmp.Or(api.CheckResourceName("name", d.Name), api.CheckResourceName("destination", d.Destination), CheckBindingArguments(arguments))
+
+	if err := api.CheckResourceName("name", d.Name); err != nil {
+		return b, err
+	}
+	if err := api.CheckResourceName("destination", d.Destination); err != nil {
+		return b, err
+	}
+	return b, CheckBindingArguments(arguments)
 }
 
 func (b *bindingImport) AddTo(p *amqptable.ImportDefinitions) {
@@ -158,19 +165,30 @@ func tableOfJSON(field string, text json.RawMessage) (content.Table, error) {
 		return nil, nil
 	}
 
-	var object map[string]any
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	err := decoder.Decode(&object)
-	t, _ := valueOfJSON(object).AsTable()
-	if err := cmp.Or(err, checkFieldNames(object), t.Validate()); err != nil {
+	t, err := decodeTable(text)
+	if err != nil {
 		return nil, errs.New(errs.InvalidArgument, "%s: not an AMQP field table: %v", field, err)
 	}
 	return t, nil
 }
 
+func decodeTable(text json.RawMessage) (content.Table, error) {
+	var object map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err := decoder.Decode(&object); err != nil {
+		return nil, err
+	}
+	if err := checkFieldNames(object); err != nil {
+		return nil, err
+	}
+
+	t, _ := valueOfJSON(object).AsTable()
+	return t, t.Validate()
+}
+
 // checkFieldNames rejects a name that a table would truncate.
-func checkFieldNames(v any) (err error) {
+func checkFieldNames(v any) error {
 	items, _ := v.([]any)
 	fields, _ := v.(map[string]any)
 	for name, item := range fields {
@@ -180,9 +198,11 @@ func checkFieldNames(v any) (err error) {
 		items = append(items, item)
 	}
 	for _, item := range items {
-		err = cmp.Or(err, checkFieldNames(item))
+		if err := checkFieldNames(item); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 func valueOfJSON(v any) content.Value {

@@ -117,7 +117,10 @@ func parseDefinition(field string, text json.RawMessage, keys []string, ignored 
 
 func checkPolicyValue(key string, value content.Value) error {
 	if name, _ := value.AsString(); strings.HasSuffix(key, "-exchange") && name != topology.DefaultExchange {
-		return cmp.Or(checkShortString(value), api.CheckResourceName("name", name))
+		if err := checkShortString(value); err != nil {
+			return err
+		}
+		return api.CheckResourceName("name", name)
 	}
 	for _, argument := range queueArguments {
 		if argument.name == "x-"+key {

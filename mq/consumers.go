@@ -179,7 +179,8 @@ func (d *consumerDirectory) addReplicated(ctx context.Context, queue string, set
 }
 
 func addAMQPConsumers(view *state.View, g *topology.NamedGroup, set consumerSet, list *api.ConsumerList) error {
-	nodes, scanned := amqptable.ListenerNodes(view), 0
+	nodes := amqptable.ListenerNodes(view)
+	scanned := 0
 	return amqptable.ScanConsumers(view, g.Number, func(c amqptable.AMQPConsumer) bool {
 		if scanned++; scanned > maxListedConsumers {
 			list.Truncated = true

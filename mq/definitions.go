@@ -138,8 +138,10 @@ func inBatches[T any](ctx context.Context, items []T, do func(context.Context, T
 
 // step changes objects of a virtual host, if the caller is still an administrator when that is applied.
 func (im *definitionsImport) step(ctx context.Context, host string, change func(context.Context) (changed int, err error)) error {
+	// The caller's grant and permit belong to the request's goroutine.
 	caller := auth.FromContext(ctx)
-	caller.Granted, caller.Permit = nil, nil // they belong to the request's goroutine
+	caller.Granted = nil
+	caller.Permit = nil
 
 	return permission.Guarded(auth.NewContext(ctx, caller), im.auth, func(ctx context.Context) error {
 		if err := im.requireAdministrator(ctx, host); err != nil {

@@ -84,7 +84,8 @@ func (s *Service) Peek(ctx context.Context, req *api.PeekRequest) (*api.MessageL
 		return nil, err
 	}
 
-	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
+	list := &api.MessageList{Messages: []api.Message{}}
+	scanned := 0
 	scanErr := queuetable.ScanMessages(view, group.Number, req.Cursor(), func(key []byte, w queuetable.QueuedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt(bytes.Clone(key))
@@ -179,7 +180,8 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 		return nil, err
 	}
 
-	list, scanned := &api.MessageList{Messages: []api.Message{}}, 0
+	list := &api.MessageList{Messages: []api.Message{}}
+	scanned := 0
 	scanErr := queuetable.ScanDead(view, group.Number, from, func(id stored.ID, d queuetable.DeadLetter) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) || scanned == maxScannedPerPage {
 			list.GoOnAt([]byte(formatID(id)))
@@ -190,7 +192,9 @@ func (s *Service) ListDead(ctx context.Context, req *api.DeadRequest) (*api.Mess
 		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: d.Topic, Time: d.Sent}, d.Message); err != nil {
 			return false
 		}
-		message.Attempt, message.Past, message.Death = d.Attempts, toAPIAttempts(d.History), &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
+		message.Attempt = d.Attempts
+		message.Past = toAPIAttempts(d.History)
+		message.Death = &api.Death{Reason: displayReason(d.Reason), Time: fromUnixMillis(d.Time)}
 		if matchesQuery(req.Query, message) {
 			message.Properties = propertiesJSON(d.Message)
 			list.Messages = append(list.Messages, *message)
@@ -227,7 +231,8 @@ func (s *Service) ListDelayed(ctx context.Context, req *api.DelayedRequest) (*ap
 		return nil, err
 	}
 
-	list, visible := &api.MessageList{Messages: []api.Message{}}, auth.SightOf(ctx, "mq", "topic")
+	list := &api.MessageList{Messages: []api.Message{}}
+	visible := auth.SightOf(ctx, "mq", "topic")
 	scanErr := queuetable.ScanDelayed(view, from, func(id stored.ID, d queuetable.DelayedMessage) bool {
 		if operation.IsPageFull(&req.Page, list.Messages) {
 			list.GoOnAt([]byte(formatID(id)))

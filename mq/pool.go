@@ -275,7 +275,9 @@ func (p *pool) serve(waiting []*waiter) (recheckIn time.Duration, err error) {
 	// A queue with x-expires needs the command too, as proof that it is in use.
 	queue, _ := p.set.topology().GetQueue(p.key.queue)
 	expires := duration(queue.Expires())
-	if (next.ready && next.quota > 0) || next.turn.Join || !found || expires > 0 || p.anyNonBlocking(waiting) {
+	mayDeliver := next.ready && next.quota > 0
+	needsCommand := next.turn.Join || !found || expires > 0
+	if mayDeliver || needsCommand || p.anyNonBlocking(waiting) {
 		if more, err := p.take(waiting, next.workers(waiting), next.turn); err != nil || more {
 			return 0, err
 		}

@@ -44,7 +44,7 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 	list = &api.MessageList{Messages: []api.Message{}}
 	page := operation.Page{Limit: queuetable.MaxPublish}
 	scanErr := queuetable.ScanPrepared(view, from, func(id stored.ID, p queuetable.PreparedMessage) bool {
-		if p.Topic != req.Topic || (req.Producer != "" && p.Producer != req.Producer) || (req.Asked && p.CheckBacks == 0) {
+		if !selectsPrepared(req, &p) {
 			return true
 		}
 		if operation.IsPageFull(&page, list.Messages) {
@@ -55,7 +55,8 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 		if message, err = toAPIMessage(id, &queuetable.Entry{Topic: p.Topic, Time: p.Time}, p.Message); err != nil {
 			return false
 		}
-		message.Asked, message.Producer = p.CheckBacks, p.Producer
+		message.Asked = p.CheckBacks
+		message.Producer = p.Producer
 		list.Messages = append(list.Messages, *message)
 		return true
 	})
@@ -63,6 +64,17 @@ func listPrepared(view *state.View, req *api.PreparedRequest) (list *api.Message
 		return list, err
 	}
 	return list, view.Cut()
+}
+
+// selectsPrepared reports whether a message passes the filters of req.
+func selectsPrepared(req *api.PreparedRequest, p *queuetable.PreparedMessage) bool {
+	if p.Topic != req.Topic {
+		return false
+	}
+	if req.Producer != "" && p.Producer != req.Producer {
+		return false
+	}
+	return !req.Asked || p.CheckBacks > 0
 }
 
 // WatchPrepared streams check-backs to a producer: the prepared messages that it is asked to commit or roll back.

@@ -308,7 +308,9 @@ func queueSpec(req *api.SetQueueRequest) (spec topology.QueueSpec, err error) {
 		MaxDeliveries: uint64(cmp.Or(req.MaxDeliveries, queuetable.MaxDeliveries)),
 		DropDead:      req.DeadLetters == "drop", Description: req.Description,
 	}
-	spec.DeadMaxMessages, spec.DeadMaxBytes, spec.DeadRetention = uint64(req.DeadMaxMessages), uint64(req.DeadMaxBytes), queuetable.Forever
+	spec.DeadMaxMessages = uint64(req.DeadMaxMessages)
+	spec.DeadMaxBytes = uint64(req.DeadMaxBytes)
+	spec.DeadRetention = queuetable.Forever
 	if req.DeadRetention >= 0 {
 		spec.DeadRetention = millis(time.Duration(req.DeadRetention))
 	}
@@ -514,7 +516,10 @@ func (s *Service) Unbind(ctx context.Context, req *api.UnbindRequest) (*api.Dele
 func checkPattern(key string) error {
 	words := strings.Split(key, ".")
 	for i, word := range words {
-		if (key != "" && word == "") || (len(word) > 1 && strings.ContainsAny(word, "*>")) || (word == ">" && i < len(words)-1) {
+		isEmpty := key != "" && word == ""
+		embedsWildcard := len(word) > 1 && strings.ContainsAny(word, "*>")
+		endsTooEarly := word == ">" && i < len(words)-1
+		if isEmpty || embedsWildcard || endsTooEarly {
 			return errs.Invalid("key", key, "dot-separated words, with * for one word and > for all remaining words")
 		}
 	}

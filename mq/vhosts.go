@@ -82,7 +82,8 @@ func (s *Service) ListVirtualHosts(ctx context.Context, req *api.ListVirtualHost
 		return auth.May(auth.Unconfirmed(ctx), s.auth, []auth.Demand{api.OnVirtualHost(a, name)})
 	}
 
-	list, from := &api.VirtualHostList{VirtualHosts: []api.VirtualHost{}}, string(req.Cursor())
+	list := &api.VirtualHostList{VirtualHosts: []api.VirtualHost{}}
+	from := string(req.Cursor())
 	for name, host := range topo.VirtualHosts() {
 		if name < from {
 			continue

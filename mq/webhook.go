@@ -69,7 +69,8 @@ func (s *Service) SetWebhook(ctx context.Context, req *api.Webhook) (*api.Webhoo
 // parse validates a definition. The secrets of its result are not encrypted yet.
 func (h *webhooks) parse(req *api.Webhook) (*topology.Webhook, error) {
 	target, err := url.Parse(req.URL)
-	if err != nil || (target.Scheme != "http" && target.Scheme != "https") || target.Host == "" || len(req.URL) > 2048 {
+	isHTTP := err == nil && (target.Scheme == "http" || target.Scheme == "https")
+	if !isHTTP || target.Host == "" || len(req.URL) > 2048 {
 		return nil, errs.Invalid("url", outgoing.RedactURL(req.URL), "a URL such as https://shop.example/messages, up to 2048 bytes")
 	}
 	if err := h.outgoing.CheckURL(target); err != nil {

@@ -129,7 +129,8 @@ func (h *webhooks) decryptSecrets(id groupKey, hook topology.Webhook, to *webhoo
 		return err
 	}
 
-	to.Headers, to.Keys = hook.Headers, nil
+	to.Headers = hook.Headers
+	to.Keys = nil
 	for _, secret := range []string{hook.Secret, hook.PreviousSecret} {
 		if secret == "" {
 			continue
@@ -145,13 +146,15 @@ func (h *webhooks) decryptSecrets(id groupKey, hook topology.Webhook, to *webhoo
 
 // Reseal re-encrypts the webhook secrets that use an older key or none, and yields each changed row.
 func (s *Service) Reseal(v *state.View, yield func(t state.TableID, key, renewed []byte) bool) (err error) {
-	sealer, more := sealed.Sealer{Keys: s.webhooks.keys, ClusterVersion: v.ClusterVersion()}, true
+	sealer := sealed.Sealer{Keys: s.webhooks.keys, ClusterVersion: v.ClusterVersion()}
+	more := true
 	scanErr := topology.ScanWebhooks(v, func(queue, group string, old topology.Webhook) {
 		if err != nil || !more {
 			return
 		}
 
-		id, renewed := groupKey{queue, group}, old
+		id := groupKey{queue, group}
+		renewed := old
 		renewed.URL, err = sealer.Renew(webhookPurpose(id)+"/url", old.URL, sealer.URL)
 		if err != nil {
 			return

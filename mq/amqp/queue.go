@@ -102,9 +102,13 @@ func (c *connection) useQueue(name string) (amqptable.QueueStatus, error) {
 	status, err := amqptable.ReadQueueStatus(view, name, c.session.Client())
 	claims := status.Imported && amqptable.ClaimOnQueue(name).IsOpen(view)
 	view.Release()
-
-	if err != nil || (!claims && (status.Definition == nil || status.Definition.Expires == 0 || status.Consumers > 0)) {
+	if err != nil {
 		return status, err
+	}
+
+	isExpiring := status.Definition != nil && status.Definition.Expires != 0 && status.Consumers == 0
+	if !claims && !isExpiring {
+		return status, nil
 	}
 	return submitFor[amqptable.QueueStatus](c, amqptable.KindDeclareQueue, &amqptable.DeclareQueue{Name: name, Client: c.session.Client()})
 }

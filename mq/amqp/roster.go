@@ -50,7 +50,8 @@ func (r *roster) mark(c *consumer) {
 	defer r.mu.Unlock()
 
 	if !c.marked {
-		c.marked, r.marked = true, append(r.marked, c)
+		c.marked = true
+		r.marked = append(r.marked, c)
 	}
 }
 
@@ -59,7 +60,8 @@ func (r *roster) admitMarked() (marked []*consumer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	marked, r.marked = r.marked, nil
+	marked = r.marked
+	r.marked = nil
 	for _, c := range marked {
 		c.marked = false
 		if r.all[c.id] == c {

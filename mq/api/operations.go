@@ -48,8 +48,9 @@ var (
 		Needs: func(r *SetQueueRequest) []auth.Demand {
 			isUpdate := r.IfRevision != nil && *r.IfRevision != 0
 			limitsDead := r.DeadMaxMessages != 0 || r.DeadMaxBytes != 0 || r.DeadRetention > 0
+			dropsMessages := r.TTL != 0 || r.WhenFull == "drop_oldest" || r.DeadLetters == "drop"
 			// These settings can delete stored messages.
-			if isUpdate && (limitsDead || r.TTL != 0 || r.WhenFull == "drop_oldest" || r.DeadLetters == "drop") {
+			if isUpdate && (limitsDead || dropsMessages) {
 				return adminAndDelete(onQueue, r.Queue)
 			}
 			return onQueue(auth.Admin, r.Queue)

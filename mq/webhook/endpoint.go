@@ -79,8 +79,8 @@ func (e *Endpoint) Post(ctx context.Context, m *api.Message) Response {
 	r := e.post(ctx, m.ID, header, body)
 
 	// Some servers close the connection instead of responding.
-	isRejected := r.Status == http.StatusRequestHeaderFieldsTooLarge ||
-		r.Status == http.StatusBadRequest || (r.Err != nil && r.Connected && !r.timedOut())
+	wasClosed := r.Err != nil && r.Connected && !r.timedOut()
+	isRejected := wasClosed || r.Status == http.StatusRequestHeaderFieldsTooLarge || r.Status == http.StatusBadRequest
 	if !isRejected || withinSafeLimits(header) {
 		return r
 	}

@@ -64,7 +64,9 @@ func (r *request) figuresOf(hosts ...string) (f figures, err error) {
 
 // withLengths adds the numbers of messages to an object.
 func (f *figures) withLengths(o object) object {
-	o["messages"], o["messages_ready"], o["messages_unacknowledged"] = f.ready+f.unacked, f.ready, f.unacked
+	o["messages"] = f.ready + f.unacked
+	o["messages_ready"] = f.ready
+	o["messages_unacknowledged"] = f.unacked
 	return o
 }
 

@@ -107,9 +107,11 @@ func describeMessages(messages []frame.BasicGetOk, truncate int, encoding string
 			"properties": tableJSON(declaration.PropertyTable(m.Properties)), "payload_bytes": len(m.Body),
 		}
 		if encoding == "auto" && utf8.Valid(payload) {
-			items[i]["payload"], items[i]["payload_encoding"] = string(payload), "string"
+			items[i]["payload"] = string(payload)
+			items[i]["payload_encoding"] = "string"
 		} else {
-			items[i]["payload"], items[i]["payload_encoding"] = base64.StdEncoding.EncodeToString(payload), "base64"
+			items[i]["payload"] = base64.StdEncoding.EncodeToString(payload)
+			items[i]["payload_encoding"] = "base64"
 		}
 	}
 	return items

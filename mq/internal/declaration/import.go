@@ -135,7 +135,8 @@ func parseBindingImport(d *api.Definition, arguments content.Table) (Import, err
 	b := &bindingImport{}
 	b.ChangeBinding = amqptable.ChangeBinding{Topic: d.Name, Queue: d.Destination, Key: d.Key, Arguments: arguments}
 	if d.ToExchange {
-		b.Queue, b.ToTopic = "", d.Destination
+		b.Queue = ""
+		b.ToTopic = d.Destination
 	}
 
 	if err := api.CheckResourceName("name", d.Name); err != nil {

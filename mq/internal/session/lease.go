@@ -201,7 +201,9 @@ func (l *lease) submit(caller context.Context, kind command.Kind, payload []byte
 	}
 
 	delay := backoff.Backoff{Min: 5 * time.Millisecond, Max: 200 * time.Millisecond}
-	for start, maybeApplied := time.Now(), false; ; {
+	start := time.Now()
+	maybeApplied := false
+	for {
 		res, err := replica.Submit(ctx, l.Replica, kind, payload)
 		if err == nil {
 			return res.Data, l.awaitApplied(res.Revision)

@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"context"
 	"path/filepath"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"nekoq/services/lease/leasetable"
 	"nekoq/services/record"
 	"nekoq/services/state"
+	"nekoq/services/testkit/virtual"
 )
 
 // The leader's loop runs out of work even if a queue was deleted during the last delivery of one of its messages.
@@ -72,4 +74,30 @@ func TestLeaderLoopBecomesIdle(t *testing.T) {
 		apply(kind, record.Encode(payload))
 	}
 	t.Fatal("the leader still has something to do after 20 commands")
+}
+
+func TestTimerLoopReleasesADelayedMessageOnTime(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		n := startNode(t)
+		loop := &timerLoop{node: n.node, cfg: liveConfig(DefaultConfig())}
+		ctx, stepDown := context.WithCancel(t.Context())
+		defer stepDown()
+
+		_, changed := loop.leads()
+		go loop.lead(ctx, 1)
+		<-changed
+		isLeader, changed := loop.leads()
+		require.True(t, isLeader)
+
+		n.publish(1, 3*time.Second)
+		time.Sleep(2900 * time.Millisecond)
+		require.Zero(t, n.queued("work"))
+		time.Sleep(200 * time.Millisecond)
+		require.Equal(t, 1, n.queued("work"))
+
+		stepDown()
+		<-changed
+		isLeader, _ = loop.leads()
+		require.False(t, isLeader)
+	})
 }

@@ -253,13 +253,13 @@ func (s *Service) IsLog(topic string) bool {
 // Such a message names no producer group. The listeners apply the node's size limit, and an event log its own.
 func (s *Service) CheckDirect(topic string, size int) error {
 	t, _ := s.topology().GetTopic(topic)
+	if err := t.CheckProducer(topic, ""); err != nil {
+		return err
+	}
 	if t.Level == topology.AtMostOnce && int64(t.MaxMessageBytes) < s.cfg.Load().MaxMessageBytes {
-		if err := t.CheckProducer(topic, ""); err != nil {
-			return err
-		}
 		return t.CheckSize(topic, size)
 	}
-	return t.CheckProducer(topic, "")
+	return nil
 }
 
 // networkFor checks a publish that bypasses the replicated state, and returns the NATS listener that takes it.

@@ -5,15 +5,11 @@ import (
 	"slices"
 
 	"nekoq/manifest/api"
-	"nekoq/manifest/internal/table"
 	"nekoq/services/errs"
 )
 
-const (
-	maxPlans     = 20 // how often an apply starts over because others have changed its objects
-	maxDiffBytes = 4 << 20
-	maxNotes     = 100
-)
+// maxPlans limits how often an apply starts over because others have changed its objects.
+const maxPlans = 20
 
 func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*api.AppliedManifest, error) {
 	if err := checkRequest(req); err != nil {
@@ -21,19 +17,27 @@ func (s *Service) apply(ctx context.Context, req *api.ApplyManifestRequest) (*ap
 	}
 
 	for attempt := 1; ; attempt++ {
-		p := &plan{req: req, out: api.AppliedManifest{Changes: []api.ItemChange{}}, entries: map[string]*entry{}, records: map[string]*table.Item{}}
-		if err := s.inDraft(ctx, p.make); err != nil || req.DryRun {
-			return &p.out, err
+		p := newPlan(req)
+		out := &p.report.AppliedManifest
+		err := s.inDraft(ctx, p.make)
+		if err != nil || req.DryRun {
+			return out, err
 		}
 
-		// The draft accepted every step, so a rejected one means that the state has changed.
-		err := p.commit(ctx)
-		outdated := err != nil && !errs.Has(err, errs.TooLarge) &&
-			slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == "steps" })
-		if !outdated || attempt == maxPlans {
-			return &p.out, err
+		out.Revision, err = p.batch.commit(ctx, s.deps.Replica)
+		if !isOutdated(err) || attempt == maxPlans {
+			return out, err
 		}
 	}
+}
+
+// isOutdated reports whether a commit failed because the state has changed since the draft. The draft accepted
+// every step, so that is what a rejected step means.
+func isOutdated(err error) bool {
+	if err == nil || errs.Has(err, errs.TooLarge) {
+		return false
+	}
+	return slices.ContainsFunc(errs.From(err).Details, func(d errs.Detail) bool { return d.Field == "steps" })
 }
 
 func checkRequest(req *api.ApplyManifestRequest) error {

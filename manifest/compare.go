@@ -1,8 +1,6 @@
 package manifest
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 
 	"nekoq/internal/statetable"
@@ -11,101 +9,184 @@ import (
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
+	"nekoq/services/owner"
 )
 
 var errUnreadable = errs.New(errs.Forbidden, "applying it also needs the permission to read it")
 
-// compare decides whether an item has changed its object, and updates its record.
+// compare decides whether an item has changed its object, reports that, and updates its record. now is the
+// object after the put, or nil if the caller may not read it.
 func (p *plan) compare(e *entry, now *object) error {
 	if now == nil {
 		return errUnreadable
 	}
 	stored, err := p.recordOf(e.id())
-	if err := cmp.Or(err, now.complete()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := now.complete(); err != nil {
 		return err
 	}
 
-	if e.missingSecret != nil {
-		if outgoing.RequireSecrets(now.item) != nil { // the placeholder was also part of another text
-			return e.missingSecret
-		}
-		p.notef("%s has no value for its secrets yet; apply it with the values in place of %s", e.id(), outgoing.Hidden)
-	}
-
-	fields := append(fielddiff.Compare(e.old.item, now.item), fielddiff.Compare(e.old.inputs, now.inputs)...)
-	secrets, hidden := secretsOf(e.item, now.item)
-	if secrets != "" && !p.hasReceipt(e.id(), e.old, secrets) {
-		for _, field := range hidden {
-			if !slices.ContainsFunc(fields, func(f fielddiff.FieldChange) bool { return f.Path == field.Path }) {
-				fields = append(fields, field)
-			}
-		}
-	}
-
-	switch e.changed = e.wrote && len(fields) > 0; {
-	case !e.changed && len(e.drift) == 0:
-		p.out.Unchanged++
-	case e.old.item == nil:
-		p.report(e, api.Created, e.drift, "")
-	default:
-		p.report(e, api.Changed, slices.Concat(fields, e.drift), "")
-	}
-
-	if now.warning != "" {
-		p.notef("%s %s", e.id(), now.warning)
-	}
-	if e.awaited != nil {
-		if e.changed && !e.old.idle && (e.old.item != nil || p.req.Prune) { // it would take the place of one that works
-			return e.awaited
-		}
-		p.notef("%s cannot run yet: %s, and apply it again", e.id(), errs.From(e.awaited).Message)
-	}
-
-	if err := p.takeOver(e, now, stored); err != nil {
+	c := newComparison(e, now, stored, p.receipts())
+	if err := c.checkUsable(p.req.Prune); err != nil {
 		return err
 	}
-	if e.changed && (secrets != "" || stored.Owner != "") {
-		if secrets != "" {
-			stored.Receipt = p.receipt(e.id(), now, secrets)
-		} else if len(fields) > 0 || e.old.revision > stored.Revision {
-			stored.Receipt = ""
+	c.addTo(p.report)
+
+	// This follows the report, because a new owner alone is not shown as a change.
+	if now.owner != nil && e.wrote {
+		caller, err := p.deps.Owners.Caller(p.ctx)
+		if err != nil {
+			return err
 		}
-		stored.Revision, p.records[stored.ID] = 0, stored
+		c.takeOver(caller, p.report)
 	}
-	if _, listed := stored.Sets[p.req.Set]; !listed && p.req.Set != "" {
-		stored.Sets[p.req.Set], p.records[stored.ID] = p.req.Source, stored
+
+	e.changed = c.changed
+	if c.updateRecord(p.req.Set, p.req.Source) {
+		p.batch.putRecord(stored)
 	}
 	return nil
 }
 
-// takeOver keeps the commands of unchanged work if they make the caller, with its current token, the owner.
-// That is no drift, so it is only noted.
-func (p *plan) takeOver(e *entry, now *object, stored *table.Item) error {
-	if now.owner == nil || !e.wrote {
-		return nil
-	}
-	caller, err := p.deps.Owners.Caller(p.ctx)
-	if err != nil || caller.IsZero() {
-		return err
-	}
-
-	identity := fmt.Sprint(caller.User, " ", caller.Credential)
-	otherUser := e.old.owner != nil && *e.old.owner != caller.User
-	if otherUser {
-		p.notef("applying %s makes %s its owner", e.id(), caller.User)
-	}
-	e.changed = e.changed || otherUser || stored.Owner != identity || e.old.revision > stored.Revision
-	stored.Owner = identity
-	return nil
-}
-
-func (p *plan) recordOf(id string) (*table.Item, error) {
-	view := p.View()
+// recordOf returns the stored record of an item, or an empty one.
+func (d *draft) recordOf(id string) (*table.Item, error) {
+	view := d.View()
 	defer view.Release()
+
 	item, _, err := statetable.Read[table.Item](view, table.Items, []byte(id))
 	item.ID = id
 	if item.Sets == nil {
 		item.Sets = map[string]string{}
 	}
 	return &item, err
+}
+
+// comparison decides what the put of one item amounts to. It neither reads nor writes the draft.
+type comparison struct {
+	entry    *entry
+	now      *object     // after the put
+	stored   *table.Item // the item's record
+	receipts receipts
+
+	secrets string                  // see secretsOf
+	fields  []fielddiff.FieldChange // those that differ, and the secrets that may
+	changed bool                    // the item's commands must be committed
+}
+
+func newComparison(e *entry, now *object, stored *table.Item, r receipts) *comparison {
+	fields := fielddiff.Compare(e.old.item, now.item)
+	fields = append(fields, fielddiff.Compare(e.old.inputs, now.inputs)...)
+
+	// Secrets do not read back, so without a receipt they count as replaced.
+	secrets, hidden := secretsOf(e.item, now.item)
+	if secrets != "" && !r.verify(stored, e.old, secrets) {
+		for _, field := range hidden {
+			if !hasPath(fields, field.Path) {
+				fields = append(fields, field)
+			}
+		}
+	}
+
+	return &comparison{
+		entry:    e,
+		now:      now,
+		stored:   stored,
+		receipts: r,
+		secrets:  secrets,
+		fields:   fields,
+		changed:  e.wrote && len(fields) > 0,
+	}
+}
+
+func hasPath(fields []fielddiff.FieldChange, path string) bool {
+	return slices.ContainsFunc(fields, func(f fielddiff.FieldChange) bool { return f.Path == path })
+}
+
+// checkUsable fails for an item that lacks a secret or a package, if storing it without them would do harm.
+func (c *comparison) checkUsable(pruning bool) error {
+	e := c.entry
+	if e.missingSecret != nil && outgoing.RequireSecrets(c.now.item) != nil {
+		return e.missingSecret // the placeholder was also part of another text
+	}
+
+	// Work that cannot run must not replace work that can. When pruning, a new item may be a renamed one.
+	mayReplace := e.old.exists() || pruning
+	if c.changed && mayReplace && !e.old.idle {
+		return e.awaited
+	}
+	return nil
+}
+
+// addTo reports the item, and what is left to do for it.
+func (c *comparison) addTo(r *report) {
+	e := c.entry
+	switch {
+	case !c.changed && len(e.drift) == 0:
+		r.Unchanged++
+	case !e.old.exists():
+		r.add(e, api.Created, e.drift, "")
+	default:
+		r.add(e, api.Changed, slices.Concat(c.fields, e.drift), "")
+	}
+
+	if e.missingSecret != nil {
+		r.notef("%s has no value for its secrets yet; apply it with the values in place of %s", e.id(), outgoing.Hidden)
+	}
+	if c.now.warning != "" {
+		r.notef("%s %s", e.id(), c.now.warning)
+	}
+	if e.awaited != nil {
+		r.notef("%s cannot run yet: %s, and apply it again", e.id(), errs.From(e.awaited).Message)
+	}
+}
+
+// takeOver keeps the commands of unchanged work if they make the caller, with its current token, the owner.
+func (c *comparison) takeOver(caller owner.Owner, r *report) {
+	if caller.IsZero() {
+		return
+	}
+
+	old := c.entry.old
+	ofOtherUser := old.owner != nil && *old.owner != caller.User
+	if ofOtherUser {
+		r.notef("applying %s makes %s its owner", c.entry.id(), caller.User)
+	}
+
+	// An object shows only its owner's name. The record has the token too, but is true only until the object changes.
+	identity := caller.User + " " + caller.Credential
+	hasSameToken := c.stored.Owner == identity && !old.changedSince(c.stored)
+	if ofOtherUser || !hasSameToken {
+		c.changed = true
+	}
+	c.stored.Owner = identity
+}
+
+// updateRecord renews the item's receipt and adds it to the set. It reports whether the record must be stored.
+func (c *comparison) updateRecord(set, source string) (dirty bool) {
+	hasSecretsOrOwner := c.secrets != "" || c.stored.Owner != ""
+	if c.changed && hasSecretsOrOwner {
+		c.stored.Receipt = c.nextReceipt()
+		c.stored.Revision = 0 // stands for that of the commit
+		dirty = true
+	}
+
+	if _, listed := c.stored.Sets[set]; !listed && set != "" {
+		c.stored.Sets[set] = source
+		dirty = true
+	}
+	return dirty
+}
+
+// nextReceipt returns the receipt that is true once the item's commands are committed.
+func (c *comparison) nextReceipt() string {
+	switch {
+	case c.secrets != "":
+		return c.receipts.issue(c.stored.ID, c.now, c.secrets)
+	case len(c.fields) > 0, c.entry.old.changedSince(c.stored):
+		return ""
+	default: // only the owner changes
+		return c.stored.Receipt
+	}
 }

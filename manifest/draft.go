@@ -2,7 +2,9 @@ package manifest
 
 import (
 	"context"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"nekoq/manifest/api"
@@ -18,9 +20,10 @@ import (
 
 // draft calls operations on a replica.Draft, as the caller of one request.
 type draft struct {
-	*Service
 	*replica.Draft
-	ctx context.Context
+	ctx        context.Context
+	deps       *Deps
+	operations func() map[string]*operation.Operation // by name
 
 	// A view freezes every index that has changed, so these are kept instead of taking one for each item.
 	areas    *areas.Tree
@@ -39,7 +42,7 @@ func (s *Service) inDraft(ctx context.Context, fn func(*draft) error) error {
 
 	ctx = operation.WithBegin(ctx, func(*operation.Operation, []auth.Demand) error { return nil }) // the request has begun
 	return replica.WithDraft(ctx, s.deps.Replica, func(ctx context.Context, d *replica.Draft) error {
-		return fn(&draft{Service: s, Draft: d, ctx: ctx})
+		return fn(&draft{Draft: d, ctx: ctx, deps: &s.deps, operations: s.operations})
 	})
 }
 
@@ -49,6 +52,16 @@ func peek[T any](d *draft, get func(*state.View) T) T {
 	defer view.Release()
 	return get(view)
 }
+
+// takeSteps returns the commands that the draft has accepted since they were last taken or discarded.
+func (d *draft) takeSteps() []state.Step {
+	steps := d.Steps
+	d.discardSteps()
+	return steps
+}
+
+// discardSteps forgets the accepted commands. What they wrote stays in the draft.
+func (d *draft) discardSteps() { d.Steps = nil }
 
 // context makes the rules that name an area cover the areas that the draft has put below it.
 func (d *draft) context() context.Context {
@@ -132,6 +145,8 @@ type listing struct {
 	objects    map[string]*object
 	incomplete string // why there may be others
 }
+
+func (l listing) names() []string { return slices.Sorted(maps.Keys(l.objects)) }
 
 func (d *draft) read(k *kind) (listing, error) {
 	objects := map[string]*object{}

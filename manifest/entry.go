@@ -1,63 +1,119 @@
 package manifest
 
 import (
-	"cmp"
+	"context"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 
+	"nekoq/manifest/api"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/memory"
 )
 
+// notListed is the index of an entry that the manifest does not have.
+const notListed = -1
+
 // entry is an item of the manifest, or one that is pruned.
 type entry struct {
 	kind  *kind
 	name  string
-	index int // in its list; -1 if it is pruned
+	index int // in its list, or notListed
 	item  any
-	old   *object
-	spent int64                   // by its commands
-	drift []fielddiff.FieldChange // see replica.Draft
+	old   *object // before the apply; the zero object if there was none
 
-	wrote, changed bool  // its commands have written in the draft; they are committed
-	missingSecret  error // why it was created with outgoing.Unset
-	awaited        error // see replica.Awaits
+	// What putting the item has done in the draft.
+	wrote         bool                    // its commands have changed the draft
+	spent         int64                   // by its commands
+	drift         []fielddiff.FieldChange // see replica.Draft
+	missingSecret error                   // why it was created with outgoing.Unset
+	awaited       error                   // see replica.Awaits
+
+	// changed is the result of the comparison. Only the commands of a changed entry are committed.
+	changed bool
+}
+
+// entriesOf checks the items of one list of a manifest, and returns their entries.
+func entriesOf(k *kind, list reflect.Value) ([]*entry, error) {
+	var entries []*entry
+	byName := map[string]*entry{}
+	for i := range list.Len() {
+		item := list.Index(i).Addr().Interface()
+		e := &entry{kind: k, name: k.name(item), index: i, item: item}
+
+		if first := byName[e.name]; first != nil {
+			twice := errs.New(errs.InvalidArgument, "defined twice")
+			return nil, e.failure(twice.With(errs.Detail{Field: "name", Value: first.position()}))
+		}
+		if err := checkNoStatus(k, item); err != nil {
+			return nil, e.failure(err)
+		}
+
+		byName[e.name] = e
+		entries = append(entries, e)
+	}
+	return entries, nil
+}
+
+func checkNoStatus(k *kind, item any) error {
+	for name, field := range api.StatusFields(k.list, item) {
+		if !field.IsZero() {
+			return errs.New(errs.InvalidArgument, "%s: not part of a definition; remove it", name).With(errs.Detail{Field: name})
+		}
+	}
+	return nil
 }
 
 func (e *entry) id() string { return e.kind.list + "/" + e.name }
 
-var leadingField = regexp.MustCompile(`^([\w.\[\]-]{1,256}): `)
+func (e *entry) position() string { return fmt.Sprintf("%s[%d]", e.kind.list, e.index) }
 
 // failure names the item in an error. Its last detail has the position, such as queues[2].ttl.
 func (e *entry) failure(err error) error {
-	failure := *errs.From(err)
-	failure.Message = fmt.Sprintf("%s %.300q: %s", e.kind.list, e.name, failure.Message)
-	if e.index < 0 {
+	cause := errs.From(err)
+	failure := *cause
+	failure.Message = fmt.Sprintf("%s %.300q: %s", e.kind.list, e.name, cause.Message)
+	if e.index == notListed {
 		failure.Message = "cannot prune " + failure.Message
 		return &failure
 	}
 
-	position := fmt.Sprintf("%s[%d]", e.kind.list, e.index)
-	if len(failure.Details) > 0 && failure.Details[0].Field != "" {
-		position += "." + failure.Details[0].Field
-	} else if field := leadingField.FindStringSubmatch(errs.From(err).Message); field != nil {
-		position += "." + field[1]
+	position := e.position()
+	if field := fieldOf(cause); field != "" {
+		position += "." + field
 	}
 	return failure.With(errs.Detail{Field: position})
 }
 
+var leadingField = regexp.MustCompile(`^([\w.\[\]-]{1,256}): `)
+
+// fieldOf returns the field that an error is about, or "".
+func fieldOf(err *errs.Error) string {
+	if len(err.Details) > 0 && err.Details[0].Field != "" {
+		return err.Details[0].Field
+	}
+	if match := leadingField.FindStringSubmatch(err.Message); match != nil {
+		return match[1]
+	}
+	return ""
+}
+
 // inAnyOrder calls do for the entries of one list. If they can refer to each other, it repeats those that
 // fail for as long as others succeed.
-func (p *plan) inAnyOrder(entries []*entry, do func(*entry) error) error {
+func inAnyOrder(ctx context.Context, entries []*entry, do func(*entry) error) error {
 	for len(entries) > 0 {
 		var failed []*entry
 		var cause error
 		for _, e := range entries {
-			if err := cmp.Or(p.ctx.Err(), memory.CheckHeap()); err != nil {
+			if err := ctx.Err(); err != nil {
 				return errs.From(err)
 			}
+			if err := memory.CheckHeap(); err != nil {
+				return errs.From(err)
+			}
+
 			err := do(e)
 			if err == nil {
 				continue
@@ -65,7 +121,7 @@ func (p *plan) inAnyOrder(entries []*entry, do func(*entry) error) error {
 			if !e.kind.linked {
 				return e.failure(err)
 			}
-			if cause == nil || (errs.Has(cause, errs.NotFound) && !errs.Has(err, errs.NotFound)) { // the former may follow from the latter
+			if cause == nil || mayFollowFrom(cause, err) {
 				cause = e.failure(err)
 			}
 			failed = append(failed, e)
@@ -78,4 +134,9 @@ func (p *plan) inAnyOrder(entries []*entry, do func(*entry) error) error {
 		entries = failed
 	}
 	return nil
+}
+
+// mayFollowFrom reports whether one item may have failed only because another has, and so was not found.
+func mayFollowFrom(err, other error) bool {
+	return errs.Has(err, errs.NotFound) && !errs.Has(other, errs.NotFound)
 }

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -16,16 +15,14 @@ import (
 )
 
 func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*api.ExportedManifest, error) {
-	out := &api.ExportedManifest{}
-	lists := maps.Collect(out.Manifest.Lists())
+	x := newExporter()
 	for _, name := range req.Lists {
-		if _, known := lists[name]; !known {
-			return nil, errs.Invalid("lists", name, "one of "+strings.Join(slices.Sorted(maps.Keys(lists)), ", "))
+		if _, known := x.lists[name]; !known {
+			return nil, errs.Invalid("lists", name, "one of "+strings.Join(slices.Sorted(maps.Keys(x.lists)), ", "))
 		}
 	}
 
-	size := 0
-	return out, s.inDraft(ctx, func(d *draft) error {
+	err := s.inDraft(ctx, func(d *draft) error {
 		for _, k := range kinds {
 			if len(req.Lists) > 0 && !slices.Contains(req.Lists, k.list) {
 				continue
@@ -34,34 +31,74 @@ func (s *Service) export(ctx context.Context, req *api.ExportManifestRequest) (*
 			if err != nil {
 				return err
 			}
-			if found.incomplete != "" {
-				out.Notes = append(out.Notes, k.list+": "+found.incomplete)
-			}
-
-			omitted := map[string]int{}
-			for _, name := range slices.Sorted(maps.Keys(found.objects)) {
-				o := found.objects[name]
-				if o.implicit || o.foreign != "" {
-					omitted[when(!o.implicit, o.foreign)]++
-					continue
-				}
-				if err := cmp.Or(o.complete(), ctx.Err()); err != nil {
-					return err
-				}
-				if size += len(fielddiff.Text(o.item)); size > api.MaxBytes {
-					return operation.ResponseTooLarge(api.MaxBytes, "export fewer lists at a time")
-				}
-				if o.lacks != "" {
-					out.Notes = append(out.Notes, k.list+"/"+name+": left out "+o.lacks)
-				}
-				lists[k.list].Set(reflect.Append(lists[k.list], reflect.ValueOf(o.item).Elem()))
-			}
-
-			delete(omitted, "")
-			for _, reason := range slices.Sorted(maps.Keys(omitted)) {
-				out.Notes = append(out.Notes, fmt.Sprintf("%s: left out %d %s", k.list, omitted[reason], reason))
+			if err := x.addList(ctx, k.list, found); err != nil {
+				return err
 			}
 		}
 		return nil
 	})
+	return x.out, err
+}
+
+// exporter builds the response of an export.
+type exporter struct {
+	out   *api.ExportedManifest
+	lists map[string]reflect.Value // those of out, by name
+	size  int                      // of the items, as JSON
+}
+
+func newExporter() *exporter {
+	out := &api.ExportedManifest{}
+	return &exporter{out: out, lists: maps.Collect(out.Manifest.Lists())}
+}
+
+// addList adds the objects that items can describe, and notes what it leaves out.
+func (x *exporter) addList(ctx context.Context, list string, found listing) error {
+	if found.incomplete != "" {
+		x.notef("%s: %s", list, found.incomplete)
+	}
+
+	foreign := map[string]int{} // by reason
+	for _, name := range found.names() {
+		o := found.objects[name]
+		if o.implicit {
+			continue
+		}
+		if o.foreign != "" {
+			foreign[o.foreign]++
+			continue
+		}
+
+		if err := x.addItem(ctx, x.lists[list], o); err != nil {
+			return err
+		}
+		if o.lacks != "" {
+			x.notef("%s/%s: left out %s", list, name, o.lacks)
+		}
+	}
+
+	for _, reason := range slices.Sorted(maps.Keys(foreign)) {
+		x.notef("%s: left out %d %s", list, foreign[reason], reason)
+	}
+	return nil
+}
+
+func (x *exporter) addItem(ctx context.Context, items reflect.Value, o *object) error {
+	if err := o.complete(); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+
+	x.size += len(fielddiff.Text(o.item))
+	if x.size > api.MaxBytes {
+		return operation.ResponseTooLarge(api.MaxBytes, "export fewer lists at a time")
+	}
+	items.Set(reflect.Append(items, reflect.ValueOf(o.item).Elem()))
+	return nil
+}
+
+func (x *exporter) notef(format string, args ...any) {
+	x.out.Notes = append(x.out.Notes, fmt.Sprintf(format, args...))
 }

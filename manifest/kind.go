@@ -1,5 +1,7 @@
 package manifest
 
+import "nekoq/manifest/internal/table"
+
 // kinds lists each kind after those that its items can refer to. Pruning takes the reverse order.
 //
 // Virtual hosts precede all accounts, because their command names the revision of the accounts, and a
@@ -33,7 +35,10 @@ type kind = kindOf[any]
 // define erases the type of a kind's items.
 func define[T any](k kindOf[T]) *kind {
 	erased := &kind{
-		list: k.list, read: k.read, linked: k.linked, loose: k.loose,
+		list:   k.list,
+		read:   k.read,
+		linked: k.linked,
+		loose:  k.loose,
 		name:   func(item any) string { return k.name(item.(T)) },
 		put:    func(p *plan, item any, old *object) error { return k.put(p, item.(T), old) },
 		remove: func(p *plan, item any, old *object) error { return k.remove(p, item.(T), old) },
@@ -63,6 +68,12 @@ type object struct {
 	idle     bool   // it is work that cannot run
 }
 
+func (o *object) exists() bool { return o.item != nil }
+
+// changedSince reports whether the object was changed after an apply wrote its record.
+func (o *object) changedSince(stored *table.Item) bool { return o.revision > stored.Revision }
+
+// complete calls load, at most once.
 func (o *object) complete() error {
 	if load := o.load; load != nil {
 		o.load = nil

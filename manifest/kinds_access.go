@@ -62,13 +62,13 @@ var roleKind = define(kindOf[*api.RoleItem]{
 			if last := len(rules) - 1; last >= 0 && rules[last] == rule {
 				rules = rules[:last]
 			} else if !slices.Contains(rules, rule) {
-				p.notef("role %s keeps a permission that an etcd client has granted: %s; etcdctl can revoke it", r.Name, rule)
+				p.report.notef("role %s keeps a permission that an etcd client has granted: %s; etcdctl can revoke it", r.Name, rule)
 			}
 		}
 
 		role, err := call(p.draft, &access.SetRole, &access.SetRoleRequest{Role: r.Name, Description: r.Description, Rules: rules})
 		if err == nil && len(role.Warnings) > 0 {
-			p.notef("role %s: %s", r.Name, role.Warnings[0])
+			p.report.notef("role %s: %s", r.Name, role.Warnings[0])
 		}
 		return err
 	},

@@ -83,8 +83,8 @@ var topicKind = define(kindOf[*api.TopicItem]{
 	remove: func(p *plan, t *api.TopicItem, _ *object) error {
 		if t.Kind == "log" {
 			id := streamList + "/" + t.Name
-			p.records[id] = &table.Item{ID: id, Sets: map[string]string{p.req.Set: p.req.Source}}
-			p.streams = append(p.streams, table.Item{ID: id})
+			p.batch.putRecord(&table.Item{ID: id, Sets: map[string]string{p.req.Set: p.req.Source}})
+			p.batch.deleteRecordAfterEffects(id)
 		}
 		return run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: t.Name})
 	},

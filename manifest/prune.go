@@ -10,28 +10,20 @@ import (
 	"nekoq/manifest/internal/table"
 	mq "nekoq/mq/api"
 	"nekoq/services/errs"
-	"nekoq/services/state"
 )
 
 // prune deletes what the set applied earlier, and no set lists any more.
 func (p *plan) prune() error {
-	dropped := map[string][]*table.Item{} // by list
-	err := peek(p.draft, func(view *state.View) error {
-		return statetable.Scan(view, table.Items, nil, nil, func(_ []byte, item table.Item) bool {
-			if _, listed := item.Sets[p.req.Set]; listed && p.entries[item.ID] == nil {
-				list, _, _ := strings.Cut(item.ID, "/")
-				dropped[list] = append(dropped[list], &item)
-			}
-			return true
-		})
-	})
+	dropped, err := p.droppedRecords()
 	if err != nil || len(dropped) == 0 {
 		return err
 	}
 
-	before := map[*kind]listing{}
+	// A deletion can affect objects of any kind. removeAll takes those that it means to delete out of this.
+	bystanders := map[*kind]listing{}
 	for _, k := range kinds {
-		if before[k], err = p.read(k); err != nil {
+		bystanders[k], err = p.read(k)
+		if err != nil {
 			return err
 		}
 	}
@@ -40,25 +32,97 @@ func (p *plan) prune() error {
 		return err
 	}
 
-	spent := p.Spent()
-	p.Steps = nil
+	// Only the commands of the removals are committed, and none of the checks around them.
+	p.discardSteps()
+	spentBefore := p.Spent()
 	for _, k := range slices.Backward(kinds) {
-		if err := p.removeAll(k, dropped[k.list], before[k]); err != nil {
+		if err := p.removeAll(k, dropped[k.list], bystanders[k]); err != nil {
 			return err
 		}
 	}
-	p.steps, p.spent = append(p.steps, p.Steps...), p.spent+p.Spent()-spent
+	p.batch.steps = append(p.batch.steps, p.takeSteps()...)
+	p.batch.spent += p.Spent() - spentBefore
 
 	for _, k := range kinds {
-		if err := p.reportCascade(k, before[k]); err != nil {
+		if err := p.reportCascade(k, bystanders[k]); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(p.checkLoose(), p.checkConfirmed())
+	if err := p.checkLoose(); err != nil {
+		return err
+	}
+	return p.report.checkConfirmed(p.req)
 }
 
-// removeAll takes items out of the set, deletes their objects, and takes those out of before.
-func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
+// droppedRecords returns, by list, the records of the set's items that the manifest no longer has.
+func (p *plan) droppedRecords() (map[string][]*table.Item, error) {
+	view := p.View()
+	defer view.Release()
+
+	dropped := map[string][]*table.Item{}
+	err := statetable.Scan(view, table.Items, nil, nil, func(_ []byte, item table.Item) bool {
+		if _, inSet := item.Sets[p.req.Set]; inSet && p.entries[item.ID] == nil {
+			list, _, _ := strings.Cut(item.ID, "/")
+			dropped[list] = append(dropped[list], &item)
+		}
+		return true
+	})
+	return dropped, err
+}
+
+// pruneAction is what becomes of an item that its set has dropped.
+type pruneAction int
+
+const (
+	keepInSet    pruneAction = iota // its object may exist unseen, so a later apply must decide
+	leaveSet                        // its object stays, or is gone already
+	deleteObject                    // with its record
+)
+
+// pruneRules decides what becomes of the items that a request drops.
+type pruneRules struct {
+	set, source string
+	implied     []string // IDs of the parts of the manifest's items; an export lists them, but a file need not
+}
+
+func newPruneRules(req *api.ApplyManifestRequest) pruneRules {
+	rules := pruneRules{set: req.Set, source: req.Source}
+	for i := range req.Pipelines {
+		rules.implied = append(rules.implied, partsOf(&req.Pipelines[i])...)
+	}
+	return rules
+}
+
+// action decides on a record of the set. o is its object, or nil if the listing of its kind has none.
+func (r pruneRules) action(stored *table.Item, o *object, listingIsComplete bool) pruneAction {
+	inOtherSets := len(stored.Sets) > 1
+	switch {
+	case o == nil && !listingIsComplete:
+		return keepInSet
+	case o == nil:
+		return leaveSet
+	case o.builtIn, inOtherSets, slices.Contains(r.implied, stored.ID):
+		return leaveSet
+	default:
+		return deleteObject
+	}
+}
+
+// warning returns why an item may be missing from the manifest by mistake, or "".
+func (r pruneRules) warning(stored *table.Item, o *object) string {
+	appliedFrom := stored.Sets[r.set]
+	switch {
+	case r.source != "" && appliedFrom != r.source:
+		return "it was applied from " + cmp.Or(appliedFrom, "another file") + ", under the same name of the set"
+	case o.foreign != "":
+		return "an export leaves it out"
+	default:
+		return ""
+	}
+}
+
+// removeAll prunes the dropped items of one kind. It takes the objects that it deletes out of bystanders.
+func (p *plan) removeAll(k *kind, dropped []*table.Item, bystanders listing) error {
 	if len(dropped) == 0 {
 		return nil
 	}
@@ -67,71 +131,72 @@ func (p *plan) removeAll(k *kind, dropped []*table.Item, before listing) error {
 		return err
 	}
 
-	var implied []string // an export lists them, but a file need not
-	for i := range p.req.Pipelines {
-		implied = append(implied, partsOf(&p.req.Pipelines[i])...)
-	}
-
+	rules := newPruneRules(p.req)
 	var entries []*entry
 	warnings := map[*entry]string{}
-	for _, item := range dropped {
-		name := strings.TrimPrefix(item.ID, k.list+"/")
-		source := item.Sets[p.req.Set]
+	for _, stored := range dropped {
+		name := strings.TrimPrefix(stored.ID, k.list+"/")
 		o := current.objects[name]
-		if o == nil && current.incomplete != "" {
-			p.notef("%s: an item of the set was not pruned: it is gone, you may not read it, or its service is disabled", k.list)
-			continue
-		}
 
-		delete(item.Sets, p.req.Set)
-		p.records[item.ID] = item
-		if o == nil || o.builtIn || len(item.Sets) > 0 || slices.Contains(implied, item.ID) {
-			continue
+		switch rules.action(stored, o, current.incomplete == "") {
+		case keepInSet:
+			p.report.notef("%s: an item of the set was not pruned: it is gone, you may not read it, or its service is disabled", k.list)
+		case leaveSet:
+			delete(stored.Sets, p.req.Set)
+			p.batch.putRecord(stored)
+		case deleteObject:
+			e := &entry{kind: k, name: name, index: notListed, item: o.item, old: o}
+			entries = append(entries, e)
+			warnings[e] = rules.warning(stored, o)
+			p.batch.deleteRecord(stored.ID)
+			delete(bystanders.objects, name)
 		}
-
-		e := &entry{kind: k, name: name, index: -1, item: o.item, old: o}
-		if p.req.Source != "" && source != p.req.Source {
-			warnings[e] = "it was applied from " + cmp.Or(source, "another file") + ", under the same name of the set"
-		} else if o.foreign != "" {
-			warnings[e] = "an export leaves it out"
-		}
-		entries, *item = append(entries, e), table.Item{ID: item.ID}
-		delete(before.objects, name)
 	}
 
-	return p.inAnyOrder(entries, func(e *entry) error {
-		warning := warnings[e]
-		if k.caution != nil && (!p.req.Force || p.req.DryRun) {
-			if err := k.caution(p, e.item); errs.Has(err, errs.FailedPrecond) {
-				warning = strings.TrimPrefix(warning+"; "+errs.From(err).Message, "; ")
-			} else if err != nil {
-				return err
-			}
-		}
-		if err := k.remove(p, e.item, e.old); err != nil {
+	return inAnyOrder(p.ctx, entries, func(e *entry) error { return p.remove(e, warnings[e]) })
+}
+
+// remove deletes the object of an entry. It reports that with warning, and with the caution of the entry's kind.
+func (p *plan) remove(e *entry, warning string) error {
+	forced := p.req.Force && !p.req.DryRun
+	if e.kind.caution != nil && !forced {
+		err := e.kind.caution(p, e.item)
+		if errs.Has(err, errs.FailedPrecond) {
+			warning = appendWarning(warning, errs.From(err).Message)
+		} else if err != nil {
 			return err
 		}
-		p.report(e, api.Deleted, nil, warning)
-		return nil
-	})
+	}
+
+	if err := e.kind.remove(p, e.item, e.old); err != nil {
+		return err
+	}
+	p.report.add(e, api.Deleted, nil, warning)
+	return nil
 }
 
 // removeStreams completes the deletions of an interrupted apply.
 func (p *plan) removeStreams(left []*table.Item) error {
-	for _, item := range left {
-		e := &entry{kind: topicKind, name: strings.TrimPrefix(item.ID, streamList+"/"), index: -1}
-		p.streams = append(p.streams, table.Item{ID: item.ID})
+	for _, stored := range left {
+		e := &entry{kind: topicKind, name: strings.TrimPrefix(stored.ID, streamList+"/"), index: notListed}
+		p.batch.deleteRecordAfterEffects(stored.ID)
 
 		// At revision 0 this always fails, but first schedules the deletion of a stream that has no log.
-		effects := len(p.Deferred)
-		action := api.Deleted
-		if err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)}); errs.Has(err, errs.RevisionMismatch) {
+		effectsBefore := len(p.Deferred)
+		err := run(p, &mq.DeleteTopic, &mq.DeleteTopicRequest{Topic: e.name, IfRevision: new(uint64)})
+		streamExists := len(p.Deferred) > effectsBefore
+
+		var action string
+		switch {
+		case errs.Has(err, errs.NotFound):
+			action = api.Deleted
+		case errs.Has(err, errs.RevisionMismatch):
 			action = api.Changed // another topic has the name now
-		} else if !errs.Has(err, errs.NotFound) {
+		default:
 			return e.failure(err)
 		}
-		if len(p.Deferred) > effects {
-			p.report(e, action, nil, "an interrupted apply has left the stream of an event log of this name; its messages will be deleted")
+		if streamExists {
+			p.report.add(e, action, nil, "an interrupted apply has left the stream of an event log of this name; its messages will be deleted")
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -25,62 +24,100 @@ func (p *plan) reportCascade(k *kind, before listing) error {
 		return err
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(before.objects)) {
+	for _, name := range before.names() {
 		old := before.objects[name]
-		e := &entry{kind: k, name: name}
-		action := api.Deleted
-		var fields []fielddiff.FieldChange
-		if now := after.objects[name]; now != nil {
-			action, fields = api.Changed, fielddiff.Compare(old.item, now.item)
-			if len(fields) == 0 {
-				continue
-			}
+		action, fields := changeBetween(old, after.objects[name])
+		if action == "" {
+			continue
 		}
 
+		e := &entry{kind: k, name: name, index: notListed}
 		if listed := p.entries[e.id()]; listed != nil {
 			return listed.failure(errStillNeeded("an item"))
 		}
-		if !old.implicit {
-			p.report(e, action, fields, when(!slices.Contains(p.parts, e.id()), "it is not in the set, but refers to an item that is deleted"))
+
+		switch {
+		case old.implicit: // no item has made it
+		case slices.Contains(p.parts, e.id()):
+			p.report.add(e, action, fields, "")
+		default:
+			p.report.add(e, action, fields, "it is not in the set, but refers to an item that is deleted")
 		}
 	}
 	return nil
 }
 
-// checkLoose finds the objects that need a deleted one. The commands of its puts are not committed.
-func (p *plan) checkLoose() error {
-	deleted := map[string]*api.ItemChange{}
-	for i, c := range p.out.Changes {
-		if c.Action == api.Deleted {
-			deleted[c.ID()] = &p.out.Changes[i]
-		}
+// changeBetween returns what has happened to an object, or "" if nothing has. now is nil for one that is gone.
+func changeBetween(old, now *object) (action string, fields []fielddiff.FieldChange) {
+	if now == nil {
+		return api.Deleted, nil
 	}
+	fields = fielddiff.Compare(old.item, now.item)
+	if len(fields) == 0 {
+		return "", nil
+	}
+	return api.Changed, fields
+}
 
-	for _, k := range slices.DeleteFunc(slices.Clone(kinds), func(k *kind) bool { return !k.loose }) {
+// checkLoose finds the objects that need a deleted one. That is an error for an item of the manifest, and
+// otherwise a warning.
+func (p *plan) checkLoose() error {
+	deleted := p.report.deletions()
+	for _, k := range kinds {
+		if !k.loose {
+			continue
+		}
 		current, err := p.read(k)
 		if err != nil {
 			return err
 		}
-		for _, name := range slices.Sorted(maps.Keys(current.objects)) {
-			listed := p.entries[k.list+"/"+name]
-			o := current.objects[name]
-			for _, id := range referencesOf(o.item) {
-				if c := deleted[id]; c != nil && listed != nil {
-					return listed.failure(errStillNeeded("an item (" + id + ")"))
-				} else if c != nil && !strings.HasSuffix(c.Warning, " uses it") {
-					c.Warning = strings.TrimPrefix(c.Warning+"; "+k.list+"/"+name+" uses it", "; ")
-				}
-			}
 
+		for _, name := range current.names() {
+			id := k.list + "/" + name
+			o := current.objects[name]
+			listed := p.entries[id]
 			if listed == nil {
+				warnOfUse(id, o, deleted)
 				continue
 			}
-			if err := cmp.Or(o.complete(), p.put(listed, o)); err != nil {
-				return listed.failure(errs.New(errs.CodeOf(err), "it would be invalid after pruning: %s", errs.From(err).Message))
+			if err := p.checkStillValid(listed, o, deleted); err != nil {
+				return listed.failure(err)
 			}
 		}
 	}
 	return nil
+}
+
+// warnOfUse adds a warning to the deletions of what an object needs. Each names only the first such object.
+func warnOfUse(id string, o *object, deleted map[string]*api.ItemChange) {
+	const usesIt = " uses it"
+	for _, needed := range referencesOf(o.item) {
+		if c := deleted[needed]; c != nil && !strings.HasSuffix(c.Warning, usesIt) {
+			c.Warning = appendWarning(c.Warning, id+usesIt)
+		}
+	}
+}
+
+// checkStillValid fails if an item of the manifest, whose object is o, needs a deleted one.
+func (p *plan) checkStillValid(e *entry, o *object, deleted map[string]*api.ItemChange) error {
+	for _, needed := range referencesOf(o.item) {
+		if deleted[needed] != nil {
+			return errStillNeeded("an item (" + needed + ")")
+		}
+	}
+
+	// Its service knows the other references, and checks them in a put. That put is not committed.
+	if err := o.complete(); err != nil {
+		return errInvalidAfterPruning(err)
+	}
+	if err := p.put(e, o); err != nil {
+		return errInvalidAfterPruning(err)
+	}
+	return nil
+}
+
+func errInvalidAfterPruning(cause error) error {
+	return errs.New(errs.CodeOf(cause), "it would be invalid after pruning: %s", errs.From(cause).Message)
 }
 
 // referencesOf returns the IDs of the topics, queues and bindings that an item needs.

@@ -9,30 +9,86 @@ import (
 	"nekoq/services/fielddiff"
 )
 
-func (p *plan) report(e *entry, action string, fields []fielddiff.FieldChange, warning string) {
-	if p.diffBytes += len(fielddiff.Text(fielddiff.Shorten(fields))); p.diffBytes > maxDiffBytes {
+// Limits of a report.
+const (
+	maxDiffBytes = 4 << 20
+	maxNotes     = 100
+)
+
+// report builds the response of an apply.
+type report struct {
+	api.AppliedManifest
+	diffBytes int // of the fields of all changes
+}
+
+func newReport() *report {
+	return &report{AppliedManifest: api.AppliedManifest{Changes: []api.ItemChange{}}}
+}
+
+// add reports a change. One with a warning needs a confirmation.
+func (r *report) add(e *entry, action string, fields []fielddiff.FieldChange, warning string) {
+	fields = fielddiff.Shorten(fields)
+	r.diffBytes += len(fielddiff.Text(fields))
+	if r.diffBytes > maxDiffBytes {
 		fields = nil
 	}
-	p.out.Changes = append(p.out.Changes, api.ItemChange{List: e.kind.list, Name: e.name, Action: action, Fields: fields, Warning: warning})
+
+	r.Changes = append(r.Changes, api.ItemChange{
+		List:    e.kind.list,
+		Name:    e.name,
+		Action:  action,
+		Fields:  fields,
+		Warning: warning,
+	})
 }
 
-func (p *plan) notef(format string, args ...any) {
-	switch note := fmt.Sprintf(format, args...); {
-	case slices.Contains(p.out.Notes, note):
-	case len(p.out.Notes) < maxNotes:
-		p.out.Notes = append(p.out.Notes, note)
-	default:
-		p.out.Notes[maxNotes-1] = "further notes are left out"
+// notef adds a note, unless the report has it already.
+func (r *report) notef(format string, args ...any) {
+	note := fmt.Sprintf(format, args...)
+	if slices.Contains(r.Notes, note) {
+		return
 	}
+	if len(r.Notes) == maxNotes {
+		r.Notes[maxNotes-1] = "further notes are left out"
+		return
+	}
+	r.Notes = append(r.Notes, note)
 }
 
-func (p *plan) checkConfirmed() error {
-	slices.Sort(p.req.Confirmed)
-	for _, c := range p.out.Changes {
-		if _, confirmed := slices.BinarySearch(p.req.Confirmed, c.ID()); c.Warning != "" && !confirmed && !p.req.Force && !p.req.DryRun {
+// deletions returns the deleted items by ID. The pointers are valid until the next add.
+func (r *report) deletions() map[string]*api.ItemChange {
+	deleted := map[string]*api.ItemChange{}
+	for i, c := range r.Changes {
+		if c.Action == api.Deleted {
+			deleted[c.ID()] = &r.Changes[i]
+		}
+	}
+	return deleted
+}
+
+// checkConfirmed fails if a change has a warning that the request does not confirm.
+func (r *report) checkConfirmed(req *api.ApplyManifestRequest) error {
+	if req.Force || req.DryRun {
+		return nil
+	}
+
+	confirmed := map[string]bool{}
+	for _, id := range req.Confirmed {
+		confirmed[id] = true
+	}
+	for _, c := range r.Changes {
+		if c.Warning != "" && !confirmed[c.ID()] {
 			return errs.New(errs.FailedPrecond, "pruning needs a confirmation for %s %q: %s; nothing was changed", c.List, c.Name, c.Warning).
 				With(errs.Detail{Field: "force", Help: "review a dry run, and set force (nekoq apply --prune --yes)"})
 		}
 	}
 	return nil
+}
+
+// appendWarning adds a reason to a warning, which may be empty.
+func appendWarning(warning, reason string) string {
+	if warning == "" {
+		return reason
+	}
+	return warning + "; " + reason
 }

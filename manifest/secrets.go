@@ -6,14 +6,13 @@ import (
 	"strings"
 
 	"nekoq/manifest/api"
+	"nekoq/manifest/internal/table"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 	"nekoq/services/outgoing"
+	"nekoq/services/seal"
 )
-
-// A service does not tell whether a secret equals the stored one, because that would confirm a guess.
-// A receipt proves instead that the same user has sent the same secrets, and that nobody has replaced them since.
 
 // secretsOf returns a text that changes with the secrets that an item sets, or "" if it sets none, and the
 // fields that hide them. shown is the item as it reads back.
@@ -41,25 +40,43 @@ func secretsOf(sent, shown any) (secrets string, hidden []fielddiff.FieldChange)
 	return fielddiff.Text(differences), hidden
 }
 
-func (p *plan) digest(o *object, secrets string) string {
-	sum := sha256.Sum256([]byte(fielddiff.Text([]any{auth.FromContext(p.ctx).Name, o.salt, secrets})))
+// receipts issues and verifies the receipts of one user.
+//
+// A service does not tell whether a secret equals the stored one, because that would confirm a guess.
+// A receipt proves instead that the same user has sent the same secrets, and that nobody has replaced them since.
+type receipts struct {
+	keys *seal.Keyring
+	user string
+}
+
+func (r receipts) digest(o *object, secrets string) string {
+	sum := sha256.Sum256([]byte(fielddiff.Text([]any{r.user, o.salt, secrets})))
 	return string(sum[:])
 }
 
-// receipt is encrypted, so that a backup allows no guessing either. Without a key there is none.
-func (p *plan) receipt(id string, o *object, secrets string) string {
-	sealed, _ := p.deps.Keys.SealText("manifest/"+id, p.digest(o, secrets), "")
+// issue returns a receipt. It is encrypted, so that a backup allows no guessing either. Without a key it is empty.
+func (r receipts) issue(id string, o *object, secrets string) string {
+	sealed, _ := r.keys.SealText("manifest/"+id, r.digest(o, secrets), "")
 	return sealed
 }
 
-// hasReceipt reports whether an object is known to hold these secrets.
-func (p *plan) hasReceipt(id string, o *object, secrets string) bool {
-	stored, err := p.recordOf(id)
-	if err != nil || o.item == nil || o.revision > stored.Revision {
+// verify reports whether a record proves that its object holds these secrets.
+func (r receipts) verify(stored *table.Item, o *object, secrets string) bool {
+	if !o.exists() || o.changedSince(stored) {
 		return false
 	}
-	digest, err := p.deps.Keys.OpenText("manifest/"+id, stored.Receipt)
-	return err == nil && digest == p.digest(o, secrets)
+	digest, err := r.keys.OpenText("manifest/"+stored.ID, stored.Receipt)
+	return err == nil && digest == r.digest(o, secrets)
+}
+
+func (d *draft) receipts() receipts {
+	return receipts{keys: d.deps.Keys, user: auth.FromContext(d.ctx).Name}
+}
+
+// hasReceipt reports whether an object is known to hold these secrets.
+func (d *draft) hasReceipt(id string, o *object, secrets string) bool {
+	stored, err := d.recordOf(id)
+	return err == nil && d.receipts().verify(stored, o, secrets)
 }
 
 // needsSecret reports whether err is an outgoing.ErrSecretNeeded.

@@ -43,13 +43,18 @@ func Register(reg *state.Registry) { table.Register(reg) }
 
 // New returns a Service.
 func New(d Deps) *Service {
-	return &Service{deps: d, drafts: make(chan struct{}, maxDrafts), operations: sync.OnceValue(func() map[string]*operation.Operation {
+	indexOperations := func() map[string]*operation.Operation {
 		byName := map[string]*operation.Operation{}
 		for _, op := range d.Operations() {
 			byName[op.Name] = op
 		}
 		return byName
-	})}
+	}
+	return &Service{
+		deps:       d,
+		operations: sync.OnceValue(indexOperations),
+		drafts:     make(chan struct{}, maxDrafts),
+	}
 }
 
 // Operations returns the service's operations, bound to their handlers.

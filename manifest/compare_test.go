@@ -1,0 +1,99 @@
+package manifest
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"nekoq/manifest/internal/table"
+	"nekoq/services/fielddiff"
+	"nekoq/services/outgoing"
+	"nekoq/services/owner"
+	"nekoq/services/replica"
+	"nekoq/services/seal"
+)
+
+// hook is an item with a secret.
+type hook struct {
+	URL    string `json:"url"`
+	Secret string `json:"secret"`
+}
+
+func storedHook(url string, revision uint64) *object {
+	return &object{item: &hook{URL: url, Secret: outgoing.Hidden}, revision: revision, owner: new("ann")}
+}
+
+// compareHook compares after a user has put sent over old.
+func compareHook(user string, old *object, sent hook, stored table.Item) *comparison {
+	e := &entry{kind: webhookKind, name: "orders", item: &sent, old: old, wrote: true}
+	stored.ID = e.id()
+	r := receipts{keys: seal.NewKeyring(seal.Key{1}), user: user}
+	return newComparison(e, storedHook(sent.URL, old.revision+1), &stored, r)
+}
+
+func TestASecretIsUnchangedOnlyWithItsReceipt(t *testing.T) {
+	first := compareHook("ann", &object{}, hook{URL: "a", Secret: "right"}, table.Item{})
+	require.True(t, first.updateRecord("", ""))
+	stored := table.Item{Receipt: first.stored.Receipt, Revision: 5}
+
+	for name, c := range map[string]struct {
+		user, secret string
+		revision     uint64
+		changed      bool
+	}{
+		"the same again":             {"ann", "right", 5, false},
+		"an export":                  {"bob", outgoing.Hidden, 5, false},
+		"another secret":             {"ann", "wrong", 5, true},
+		"another user's right guess": {"bob", "right", 5, true},
+		"after a change by hand":     {"ann", "right", 6, true},
+	} {
+		got := compareHook(c.user, storedHook("a", c.revision), hook{URL: "a", Secret: c.secret}, stored)
+		require.Equal(t, c.changed, got.changed, name)
+		require.NotContains(t, fielddiff.Text(got.fields), c.secret, name)
+	}
+}
+
+func TestUnchangedWorkIsCommittedForANewOwner(t *testing.T) {
+	ann := owner.Owner{User: "ann", Credential: "token/1"}
+	stored := table.Item{Owner: "ann token/1", Receipt: "receipt", Revision: 5}
+	for name, c := range map[string]struct {
+		caller   owner.Owner
+		revision uint64
+		changed  bool
+		receipt  string
+		notes    int
+	}{
+		"the same token":         {ann, 5, false, "receipt", 0},
+		"no authentication":      {owner.Owner{}, 5, false, "receipt", 0},
+		"a new token":            {owner.Owner{User: "ann", Credential: "token/2"}, 5, true, "receipt", 0},
+		"another user":           {owner.Owner{User: "bob"}, 5, true, "receipt", 1},
+		"after a change by hand": {ann, 6, true, "", 0},
+	} {
+		r := newReport()
+		got := compareHook(c.caller.User, storedHook("a", c.revision), hook{URL: "a", Secret: outgoing.Hidden}, stored)
+		got.takeOver(c.caller, r)
+		require.Equal(t, c.changed, got.changed, name)
+		require.Equal(t, c.changed, got.updateRecord("", ""), name)
+		require.Equal(t, c.receipt, got.stored.Receipt, name)
+		require.Len(t, r.Notes, c.notes, name)
+	}
+}
+
+func TestWorkThatCannotRunReplacesNoneThatCan(t *testing.T) {
+	idle := storedHook("old", 5)
+	idle.idle = true
+	for name, c := range map[string]struct {
+		old               *object
+		pruning, rejected bool
+	}{
+		"new":                      {old: &object{}},
+		"new, and perhaps renamed": {old: &object{}, pruning: true, rejected: true},
+		"over work that runs":      {old: storedHook("old", 5), rejected: true},
+		"over idle work":           {old: idle},
+		"unchanged":                {old: storedHook("a", 5)},
+	} {
+		got := compareHook("ann", c.old, hook{URL: "a", Secret: outgoing.Hidden}, table.Item{})
+		got.entry.awaited = replica.ErrAwaited
+		require.Equal(t, c.rejected, got.checkUsable(c.pruning) != nil, name)
+	}
+}

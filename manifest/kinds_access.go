@@ -43,15 +43,18 @@ func accountOf(d *draft, name, description string, roles, networks []string, dis
 }
 
 var roleKind = define(kindOf[*api.RoleItem]{
-	list: "roles", name: func(r *api.RoleItem) string { return r.Name },
+	list: "roles",
+	name: func(r *api.RoleItem) string { return r.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListRoles, &operation.Empty{}, func(r *access.Role) {
 			stored, _ := d.accounts.Role(r.Name)
 			rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule string) bool { return strings.HasSuffix(rule, accesstable.OnlyInEtcd) })
 			add(object{
-				item:    &api.RoleItem{Name: r.Name, Description: r.Description, Rules: rules},
-				lacks:   when(len(rules) < len(r.Rules), "etcd permissions that no rule can express"),
-				builtIn: r.BuiltIn, implicit: r.BuiltIn, foreign: when(stored.Grant.User != "", ofAMQP),
+				item:     &api.RoleItem{Name: r.Name, Description: r.Description, Rules: rules},
+				lacks:    when(len(rules) < len(r.Rules), "etcd permissions that no rule can express"),
+				builtIn:  r.BuiltIn,
+				implicit: r.BuiltIn,
+				foreign:  when(stored.Grant.User != "", ofAMQP),
 			})
 		})
 	},
@@ -78,20 +81,27 @@ var roleKind = define(kindOf[*api.RoleItem]{
 })
 
 var userKind = define(kindOf[*api.UserItem]{
-	list: "users", name: func(u *api.UserItem) string { return u.Name },
+	list: "users",
+	name: func(u *api.UserItem) string { return u.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListUsers, &operation.Empty{}, func(u *access.User) {
 			stored, _ := d.accounts.User(u.Name)
 			add(object{
-				item: &api.UserItem{AccountItem: accountOf(d, u.Name, u.Description, u.Roles, u.Networks, u.Disabled)}, salt: stored.Hash,
-				builtIn: u.Name == accesstable.Root, implicit: u.Name == accesstable.Root || strings.HasPrefix(u.Name, accesstable.ServicePrefix),
-				foreign: when(stored.Confined, ofAMQP),
+				item:     &api.UserItem{AccountItem: accountOf(d, u.Name, u.Description, u.Roles, u.Networks, u.Disabled)},
+				salt:     stored.Hash,
+				builtIn:  u.Name == accesstable.Root,
+				implicit: u.Name == accesstable.Root || strings.HasPrefix(u.Name, accesstable.ServicePrefix),
+				foreign:  when(stored.Confined, ofAMQP),
 			})
 		})
 	},
 	put: func(p *plan, u *api.UserItem, old *object) error {
 		req := &access.SetUserRequest{
-			User: u.Name, Description: &u.Description, Roles: withGrants(p.draft, u.Name, u.Roles), Networks: &u.Networks, Disabled: u.Disabled,
+			User:        u.Name,
+			Description: &u.Description,
+			Roles:       withGrants(p.draft, u.Name, u.Roles),
+			Networks:    &u.Networks,
+			Disabled:    u.Disabled,
 		}
 		if password, _ := secretsOf(u, nil); password != "" && !p.hasReceipt("users/"+u.Name, old, password) {
 			req.Password = u.Password // setting it ends the user's sessions
@@ -110,7 +120,8 @@ var userKind = define(kindOf[*api.UserItem]{
 })
 
 var accountKind = define(kindOf[*api.AccountItem]{
-	list: "service_accounts", name: func(a *api.AccountItem) string { return a.Name },
+	list: "service_accounts",
+	name: func(a *api.AccountItem) string { return a.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &access.ListAccounts, &operation.Empty{}, func(a *access.Account) {
 			add(object{item: new(accountOf(d, a.Service, a.Description, a.Roles, a.Networks, a.Disabled))})
@@ -118,8 +129,11 @@ var accountKind = define(kindOf[*api.AccountItem]{
 	},
 	put: func(p *plan, a *api.AccountItem, _ *object) error {
 		return run(p, &access.SetAccount, &access.SetAccountRequest{
-			Service: a.Name, Description: &a.Description, Roles: withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles),
-			Networks: &a.Networks, Disabled: a.Disabled,
+			Service:     a.Name,
+			Description: &a.Description,
+			Roles:       withGrants(p.draft, accesstable.ServicePrefix+a.Name, a.Roles),
+			Networks:    &a.Networks,
+			Disabled:    a.Disabled,
 		})
 	},
 	remove: func(p *plan, a *api.AccountItem, _ *object) error {

@@ -16,20 +16,28 @@ import (
 func inArea(area, name string) string { return cmp.Or(area, areas.Root) + "/" + name }
 
 var areaKind = define(kindOf[*areas.CreateRequest]{
-	list: "areas", name: func(a *areas.CreateRequest) string { return a.Name }, linked: true,
+	list:   "areas",
+	name:   func(a *areas.CreateRequest) string { return a.Name },
+	linked: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &areas.List, &areas.ListRequest{}, func(a *areas.Area) {
+			isRoot := a.Name == areas.Root
 			add(object{
-				item:    &areas.CreateRequest{Name: a.Name, Parent: a.Parent, Description: a.Description},
-				builtIn: a.Name == areas.Root, implicit: a.Name == areas.Root && a.Description == "",
+				item:     &areas.CreateRequest{Name: a.Name, Parent: a.Parent, Description: a.Description},
+				builtIn:  isRoot,
+				implicit: isRoot && a.Description == "",
 			})
 		})
 	},
 	put: func(p *plan, a *areas.CreateRequest, old *object) error {
-		if old.item == nil {
+		if !old.exists() {
 			return run(p, &areas.Create, a)
 		}
-		parent := cmp.Or(a.Parent, when(!old.builtIn, areas.Root))
+
+		parent := a.Parent
+		if parent == "" && !old.builtIn {
+			parent = areas.Root
+		}
 		return run(p, &areas.Update, &areas.UpdateRequest{Name: a.Name, Parent: &parent, Description: &a.Description})
 	},
 	remove: func(p *plan, a *areas.CreateRequest, _ *object) error {
@@ -38,7 +46,9 @@ var areaKind = define(kindOf[*areas.CreateRequest]{
 })
 
 var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
-	list: "config_groups", name: func(g *api.ConfigGroupItem) string { return g.Name }, linked: true,
+	list:   "config_groups",
+	name:   func(g *api.ConfigGroupItem) string { return g.Name },
+	linked: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &config.ListGroups, &config.ListRequest{}, func(g *config.Group) {
 			add(object{item: &api.ConfigGroupItem{Name: g.Name, Description: g.Description, Quotes: g.Quotes}})
@@ -53,18 +63,15 @@ var configGroupKind = define(kindOf[*api.ConfigGroupItem]{
 })
 
 var configKind = define(kindOf[*api.ConfigItem]{
-	list: "config", name: configName, linked: true, loose: true,
+	list:   "config",
+	name:   configName,
+	linked: true,
+	loose:  true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &config.ListItems, &config.ItemsRequest{}, func(i *config.Item) { add(configObject(d, i)) })
 	},
-	put: putConfig,
-	remove: func(p *plan, c *api.ConfigItem, _ *object) error {
-		address, err := addressOf(c)
-		if c.ReadOnly {
-			err = run(p, &config.ChangeSettings, &config.SettingsRequest{Address: address, ReadOnly: new(false)})
-		}
-		return cmp.Or(err, run(p, &config.DeleteItem, &config.ChangeRequest{Address: address}))
-	},
+	put:    putConfig,
+	remove: removeConfig,
 })
 
 func configName(c *api.ConfigItem) string {
@@ -74,9 +81,13 @@ func configName(c *api.ConfigItem) string {
 	return inArea(c.Area, c.Group+"/"+cmp.Or(c.Key, c.Name))
 }
 
+// addressOf returns the address of an item, which has either a whole path as its name, or a field for each part.
 func addressOf(c *api.ConfigItem) (config.Address, error) {
 	parts := strings.SplitN(configName(c), "/", 3)
-	if len(parts) < 3 || (c.Group == "" && c.Area+c.Key != "") || (c.Key != "" && c.Name != "") || strings.Contains(c.Area+c.Group, "/") {
+	lacksGroup := c.Group == "" && (c.Area != "" || c.Key != "")
+	hasTwoKeys := c.Key != "" && c.Name != ""
+	hasSlash := strings.Contains(c.Area, "/") || strings.Contains(c.Group, "/")
+	if len(parts) < 3 || lacksGroup || hasTwoKeys || hasSlash {
 		return config.Address{}, errs.Invalid("name", c.Name, "either AREA/GROUP/KEY, or the fields area, group and key")
 	}
 	return config.Address{Area: parts[0], Group: parts[1], Key: parts[2]}, nil
@@ -84,7 +95,13 @@ func addressOf(c *api.ConfigItem) (config.Address, error) {
 
 func configObject(d *draft, i *config.Item) object {
 	item := &api.ConfigItem{Name: i.Path(), Description: i.Description, ReadOnly: i.ReadOnly}
-	o := object{item: item, revision: i.Revision, inputs: map[string]any{"published": i.Release != nil}}
+	o := object{
+		item:     item,
+		load:     func() error { return loadConfig(d, i, item) },
+		revision: i.Revision,
+		inputs:   map[string]any{"published": i.Release != nil},
+	}
+
 	switch {
 	case i.Release != nil && !i.Release.Secret:
 		item.Type = i.Release.Type
@@ -100,25 +117,27 @@ func configObject(d *draft, i *config.Item) object {
 	default:
 		o.foreign = "without a release"
 	}
-
-	get := func(which string, text *string) error {
-		content, err := call(d, &config.GetItem, &config.ItemRequest{Address: i.Address, Which: which})
-		if err == nil {
-			*text = string(content.Bytes)
-		}
-		return err
-	}
-	o.load = func() (err error) {
-		if i.Schema != nil {
-			err = get("schema", &item.Schema)
-		}
-		if i.Release != nil && !i.Release.Secret {
-			item.Content = new("")
-			err = cmp.Or(err, get("release", item.Content))
-		}
-		return err
-	}
 	return o
+}
+
+// loadConfig adds to item what the list of items lacks: the schema, and any content that is no secret.
+func loadConfig(d *draft, listed *config.Item, item *api.ConfigItem) error {
+	if listed.Schema != nil {
+		schema, err := call(d, &config.GetItem, &config.ItemRequest{Address: listed.Address, Which: "schema"})
+		if err != nil {
+			return err
+		}
+		item.Schema = string(schema.Bytes)
+	}
+
+	if listed.Release != nil && !listed.Release.Secret {
+		release, err := call(d, &config.GetItem, &config.ItemRequest{Address: listed.Address, Which: "release"})
+		if err != nil {
+			return err
+		}
+		item.Content = new(string(release.Bytes))
+	}
+	return nil
 }
 
 // putConfig lifts the settings that could reject the new content, publishes it, and applies the new settings.
@@ -127,48 +146,115 @@ func putConfig(p *plan, c *api.ConfigItem, old *object) error {
 	if err != nil {
 		return err
 	}
-	was, _ := old.item.(*api.ConfigItem)
-	was = cmp.Or(was, &api.ConfigItem{})
+	was, exists := old.item.(*api.ConfigItem)
+	if !exists {
+		was = &api.ConfigItem{}
+	}
+	changesSchema := c.Schema != was.Schema
 
-	settings := &config.SettingsRequest{Address: address, ReadOnly: new(false)}
-	if c.Schema != was.Schema {
-		settings.Schema = new("")
+	hasObsoleteSchema := changesSchema && was.Schema != ""
+	if was.ReadOnly || hasObsoleteSchema {
+		lifted := &config.SettingsRequest{Address: address, ReadOnly: new(false)}
+		if changesSchema {
+			lifted.Schema = new("")
+		}
+		if err := run(p, &config.ChangeSettings, lifted); err != nil {
+			return err
+		}
 	}
-	if was.ReadOnly || (was.Schema != "" && settings.Schema != nil) {
-		err = run(p, &config.ChangeSettings, settings)
-	}
-	if err := cmp.Or(err, publishConfig(p, address, c, was)); err != nil {
+
+	if err := publishConfig(p, address, c, was); err != nil {
 		return err
 	}
 
-	if settings.Schema != nil {
-		settings.Schema = &c.Schema
-	} else if !c.ReadOnly && c.Description == was.Description {
-		return nil // settings need a permission of their own
+	// Settings need a permission of their own, so they are sent only if they must be.
+	if !changesSchema && !c.ReadOnly && c.Description == was.Description {
+		return nil
 	}
-	settings.Description = &c.Description
-	settings.ReadOnly = &c.ReadOnly
+	settings := &config.SettingsRequest{Address: address, Description: &c.Description, ReadOnly: &c.ReadOnly}
+	if changesSchema {
+		settings.Schema = &c.Schema
+	}
 	return run(p, &config.ChangeSettings, settings)
 }
 
-func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) error {
-	secret := *cmp.Or(c.Secret, was.Secret, new(false))
-	hidden := c.Content == nil || *c.Content == outgoing.Hidden
-	publish := &config.PublishRequest{Address: address, Type: c.Type, Secret: c.Secret, Comment: c.Comment}
+// contentAction is what a put does about the content of a configuration item.
+type contentAction int
+
+const (
+	publishContent contentAction = iota
+	keepSecret                   // the item hides a secret that is stored
+	awaitSecret                  // the item hides a secret that is new
+	lacksContent                 // the item is invalid
+)
+
+// contentActionOf decides on the item c. was is the stored item, or zero if there is none.
+func contentActionOf(c, was *api.ConfigItem) contentAction {
+	wasSecret := was.Secret != nil
+	isSecret := wasSecret
+	if c.Secret != nil {
+		isSecret = *c.Secret
+	}
+	keepsType := c.Type == "" || c.Type == was.Type
+	isNew := was.Name == ""
+
 	switch {
-	case !hidden || (c.Content != nil && !secret && was.Secret == nil):
-		publish.Bytes = append([]byte{}, *c.Content...)
+	case c.Content != nil && *c.Content != outgoing.Hidden:
+		return publishContent
+	case c.Content != nil && !isSecret && !wasSecret: // the placeholder is then ordinary text
+		return publishContent
+	case isSecret && wasSecret && keepsType:
+		return keepSecret
+	case isSecret && isNew:
+		return awaitSecret
+	default:
+		return lacksContent
+	}
+}
+
+func publishConfig(p *plan, address config.Address, c, was *api.ConfigItem) error {
+	publish := &config.PublishRequest{Address: address, Type: c.Type, Secret: c.Secret, Comment: c.Comment}
+	switch contentActionOf(c, was) {
+	case publishContent:
+		publish.Bytes = []byte(*c.Content)
 		return run(p, &config.Publish, publish)
-	case secret && was.Secret != nil && cmp.Or(c.Type, was.Type) == was.Type:
+	case keepSecret:
 		return auth.Require(p.context(), p.deps.Auth, config.Publish.Needs(publish))
-	case !secret || was.Name != "":
+	case awaitSecret:
+		return writePlaceholder(p, address, c.Type)
+	default:
 		return errs.New(errs.InvalidArgument, "content: missing; only a secret can keep its stored content").With(errs.Detail{Field: "content"})
-	case p.req.Prune:
+	}
+}
+
+// writePlaceholder creates a secret that has no value yet. It is not published, so no client gets it.
+func writePlaceholder(p *plan, address config.Address, contentType string) error {
+	if p.req.Prune {
 		return errHiddenWithPrune
 	}
 
-	empty := when(cmp.Or(c.Type, format.TypeOf(address.Key)) == config.JSON, "{}")
+	empty := []byte{}
+	if cmp.Or(contentType, format.TypeOf(address.Key)) == config.JSON {
+		empty = []byte("{}")
+	}
 	return run(p, &config.WriteDraft, &config.WriteRequest{
-		Address: address, Type: c.Type, Secret: &secret, Bytes: append([]byte{}, empty...), Comment: config.PlaceholderComment,
+		Address: address,
+		Type:    contentType,
+		Secret:  new(true),
+		Bytes:   empty,
+		Comment: config.PlaceholderComment,
 	})
+}
+
+func removeConfig(p *plan, c *api.ConfigItem, _ *object) error {
+	address, err := addressOf(c)
+	if err != nil {
+		return err
+	}
+	if c.ReadOnly {
+		if err := run(p, &config.ChangeSettings, &config.SettingsRequest{Address: address, ReadOnly: new(false)}); err != nil {
+			return err
+		}
+	}
+	return run(p, &config.DeleteItem, &config.ChangeRequest{Address: address})
 }

@@ -43,33 +43,47 @@ func inEachHost(read func(d *draft, host string, add func(object)) error) func(*
 }
 
 var virtualHostKind = define(kindOf[*api.VirtualHostItem]{
-	list: "virtual_hosts", name: func(h *api.VirtualHostItem) string { return h.Name },
+	list: "virtual_hosts",
+	name: func(h *api.VirtualHostItem) string { return h.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &mq.ListVirtualHosts, &mq.ListVirtualHostsRequest{}, func(h *mq.VirtualHost) {
 			if !h.Deleting {
 				add(object{
-					item: &api.VirtualHostItem{Name: h.Name, VirtualHostSpec: h.VirtualHostSpec}, revision: h.Revision,
-					builtIn: h.Name == vhost.Default, implicit: h.Name == vhost.Default && fielddiff.Text(h.VirtualHostSpec) == "{}",
+					item:     &api.VirtualHostItem{Name: h.Name, VirtualHostSpec: h.VirtualHostSpec},
+					revision: h.Revision,
+					builtIn:  h.Name == vhost.Default,
+					implicit: h.Name == vhost.Default && fielddiff.Text(h.VirtualHostSpec) == "{}",
 				})
 			}
 		})
 	},
 	put: func(p *plan, h *api.VirtualHostItem, old *object) error {
-		return run(p, &mq.SetVirtualHost, &mq.SetVirtualHostRequest{VirtualHost: h.Name, VirtualHostSpec: h.VirtualHostSpec, IfRevision: &old.revision})
+		return run(p, &mq.SetVirtualHost, &mq.SetVirtualHostRequest{
+			VirtualHost:     h.Name,
+			VirtualHostSpec: h.VirtualHostSpec,
+			IfRevision:      &old.revision,
+		})
 	},
 	remove: func(p *plan, h *api.VirtualHostItem, _ *object) error {
 		inUse := mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", "", h.Name)
-		return cmp.Or(run(p, &mq.DeleteVirtualHost, &mq.DeleteVirtualHostRequest{VirtualHost: h.Name}), inUse) // a denial comes first
+		if err := run(p, &mq.DeleteVirtualHost, &mq.DeleteVirtualHostRequest{VirtualHost: h.Name}); err != nil {
+			return err // a denial comes first
+		}
+		return inUse
 	},
 })
 
 var topicKind = define(kindOf[*api.TopicItem]{
-	list: "topics", name: func(t *api.TopicItem) string { return t.Name }, linked: true,
+	list:   "topics",
+	name:   func(t *api.TopicItem) string { return t.Name },
+	linked: true,
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListTopics, &mq.ListTopicsRequest{VirtualHost: host}, func(t *mq.Topic) {
 			predeclared := t.Exchange != nil && strings.HasPrefix(vhost.Local(t.Name), "amq.")
 			add(object{
-				item: &api.TopicItem{Name: t.Name, TopicSpec: mqservice.EffectiveSpec(t.TopicSpec)}, revision: t.Revision, foreign: originOf(d, t.Name, ""),
+				item:     &api.TopicItem{Name: t.Name, TopicSpec: mqservice.EffectiveSpec(t.TopicSpec)},
+				revision: t.Revision,
+				foreign:  originOf(d, t.Name, ""),
 				implicit: predeclared && t.KeepAge == 0 && t.KeepBytes == 0 && t.KeepMessages == 0,
 			})
 		})
@@ -91,7 +105,8 @@ var topicKind = define(kindOf[*api.TopicItem]{
 })
 
 var queueKind = define(kindOf[*api.QueueItem]{
-	list: "queues", name: func(q *api.QueueItem) string { return q.Name },
+	list: "queues",
+	name: func(q *api.QueueItem) string { return q.Name },
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListQueues, &mq.ListQueuesRequest{VirtualHost: host}, func(q *mq.Queue) {
 			item := &api.QueueItem{Name: q.Name, QueueSpec: q.QueueSpec}
@@ -106,20 +121,7 @@ var queueKind = define(kindOf[*api.QueueItem]{
 			add(object{item: item, revision: q.Revision, foreign: originOf(d, "", q.Name)})
 		})
 	}),
-	put: func(p *plan, q *api.QueueItem, old *object) error {
-		err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision})
-		if was, exists := old.item.(*api.QueueItem); err == nil && (q.Settings != nil || (exists && was.Settings != nil)) {
-			err = run(p, &mq.ConfigureQueue, &mq.ConfigureQueueRequest{Queue: q.Name, Settings: []byte(cmp.Or(string(q.Settings), "{}"))})
-		}
-
-		// The default group comes last, because a named one replaces it while it is unused.
-		for _, group := range slices.Backward(slices.Sorted(slices.Values(q.Groups))) {
-			if err == nil {
-				err = run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name, Group: group})
-			}
-		}
-		return err
-	},
+	put: putQueue,
 	caution: func(p *plan, q *api.QueueItem) error {
 		return mqservice.RequireEmpty(p.ctx, p.deps.Replica, "", q.Name, "")
 	},
@@ -128,20 +130,61 @@ var queueKind = define(kindOf[*api.QueueItem]{
 	},
 })
 
+func putQueue(p *plan, q *api.QueueItem, old *object) error {
+	if err := run(p, &mq.SetQueue, &mq.SetQueueRequest{Queue: q.Name, QueueSpec: q.QueueSpec, IfRevision: &old.revision}); err != nil {
+		return err
+	}
+
+	was, exists := old.item.(*api.QueueItem)
+	hadSettings := exists && was.Settings != nil
+	if q.Settings != nil || hadSettings {
+		settings := cmp.Or(string(q.Settings), "{}")
+		if err := run(p, &mq.ConfigureQueue, &mq.ConfigureQueueRequest{Queue: q.Name, Settings: []byte(settings)}); err != nil {
+			return err
+		}
+	}
+
+	// The default group comes last, because a named one replaces it while it is unused.
+	groups := slices.Sorted(slices.Values(q.Groups))
+	for _, group := range slices.Backward(groups) {
+		if err := run(p, &mq.SetGroup, &mq.SetGroupRequest{Queue: q.Name, Group: group}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // word quotes a part of a name if it could be mistaken for several.
 func word(text string) string {
-	return cmp.Or(when(strings.ContainsAny(text, ` "`), fielddiff.Text(text)), text)
+	if strings.ContainsAny(text, ` "`) {
+		return fielddiff.Text(text)
+	}
+	return text
+}
+
+func bindingName(b *api.BindingItem) string {
+	name := word(b.Topic) + " -> " + word(b.Queue+b.Destination)
+	if b.Key != "" {
+		name += " key " + word(b.Key)
+	}
+	if len(b.Headers) > 0 {
+		name += " " + cmp.Or(b.Match, "all") + " of " + fielddiff.Text(b.Headers)
+	}
+	if b.AMQP.Type != "" {
+		name += " id " + b.ID
+	}
+	return name
 }
 
 var bindingKind = define(kindOf[*api.BindingItem]{
 	list: "bindings",
-	name: func(b *api.BindingItem) string {
-		return word(b.Topic) + " -> " + word(b.Queue+b.Destination) + when(b.Key != "", " key "+word(b.Key)) +
-			when(len(b.Headers) > 0, " "+cmp.Or(b.Match, "all")+" of "+fielddiff.Text(b.Headers)) + when(b.AMQP.Type != "", " id "+b.ID)
-	},
+	name: bindingName,
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListBindings, &mq.ListBindingsRequest{VirtualHost: host}, func(b *mq.Binding) {
-			add(object{item: &api.BindingItem{Binding: *b}, foreign: cmp.Or(when(b.AMQP.Type != "", ofAMQP), originOf(d, b.Topic, b.Queue))})
+			add(object{
+				item:    &api.BindingItem{Binding: *b},
+				foreign: cmp.Or(when(b.AMQP.Type != "", ofAMQP), originOf(d, b.Topic, b.Queue)),
+			})
 		})
 	}),
 	put: func(p *plan, b *api.BindingItem, _ *object) error { return run(p, &mq.Bind, &b.Binding) },
@@ -151,15 +194,19 @@ var bindingKind = define(kindOf[*api.BindingItem]{
 })
 
 var webhookKind = define(kindOf[*api.WebhookItem]{
-	list: "webhooks", name: func(w *api.WebhookItem) string {
+	list: "webhooks",
+	name: func(w *api.WebhookItem) string {
 		return word(cmp.Or(w.Queue, w.Name)) + when(w.Group != "", " group "+w.Group)
 	},
 	read: inEachHost(func(d *draft, host string, add func(object)) error {
 		return each(d, &mq.ListWebhooks, &mq.ListWebhooksRequest{VirtualHost: host}, func(w *mq.Webhook) {
 			w.Secret = when(w.Signed, outgoing.Hidden)
 			add(object{
-				item: &api.WebhookItem{Webhook: *w}, revision: w.Revision,
-				owner: &w.Owner, inputs: blocked(w.Blocked), foreign: originOf(d, "", w.Queue),
+				item:     &api.WebhookItem{Webhook: *w},
+				revision: w.Revision,
+				owner:    &w.Owner,
+				inputs:   blocked(w.Blocked),
+				foreign:  originOf(d, "", w.Queue),
 			})
 		})
 	}),

@@ -21,26 +21,14 @@ import (
 )
 
 var generatorKind = define(kindOf[*numgen.CreateRequest]{
-	list: "generators", name: func(g *numgen.CreateRequest) string { return g.Name },
+	list: "generators",
+	name: func(g *numgen.CreateRequest) string { return g.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &numgen.List, &numgen.ListRequest{}, func(g *numgen.Generator) {
 			add(object{item: &numgen.CreateRequest{Name: g.Name, Kind: g.Kind, Description: g.Description, Options: g.Options}})
 		})
 	},
-	// After an update of what can change, creating the generator again fails if anything else differs.
-	put: func(p *plan, g *numgen.CreateRequest, old *object) (err error) {
-		if was, exists := old.item.(*numgen.CreateRequest); exists {
-			update := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description}
-			o := &g.Options
-			if was.Options.MinStep > 0 {
-				o.MinStep, o.MaxStep = cmp.Or(o.MinStep, was.Options.MinStep), cmp.Or(o.MaxStep, was.Options.MaxStep)
-				update.MinStep = &o.MinStep
-				update.MaxStep = &o.MaxStep
-			}
-			err = run(p, &numgen.Update, update)
-		}
-		return cmp.Or(err, run(p, &numgen.Create, g))
-	},
+	put: putGenerator,
 	caution: func(_ *plan, g *numgen.CreateRequest) error {
 		if g.Options.Start == 0 {
 			return nil
@@ -52,33 +40,68 @@ var generatorKind = define(kindOf[*numgen.CreateRequest]{
 	},
 })
 
+// putGenerator updates what can change. Creating the generator again then fails if anything else differs.
+func putGenerator(p *plan, g *numgen.CreateRequest, old *object) error {
+	was, exists := old.item.(*numgen.CreateRequest)
+	if !exists {
+		return run(p, &numgen.Create, g)
+	}
+
+	update := &numgen.UpdateRequest{Name: g.Name, Description: &g.Description}
+	if was.Options.MinStep > 0 { // its kind has steps, which stay unless the item sets them
+		g.Options.MinStep = cmp.Or(g.Options.MinStep, was.Options.MinStep)
+		g.Options.MaxStep = cmp.Or(g.Options.MaxStep, was.Options.MaxStep)
+		update.MinStep = &g.Options.MinStep
+		update.MaxStep = &g.Options.MaxStep
+	}
+	if err := run(p, &numgen.Update, update); err != nil {
+		return err
+	}
+	return run(p, &numgen.Create, g)
+}
+
 var serviceKind = define(kindOf[*api.ServiceItem]{
-	list: "services", name: func(s *api.ServiceItem) string { return inArea(s.Area, strings.ToLower(s.Name)) },
-	// The list of services comes from memory, which knows no draft.
-	read: func(d *draft, add func(object)) error {
-		if _, err := d.operation(naming.List.Name); err != nil {
-			return err
-		}
-		for _, s := range peek(d, namingservice.Definitions) {
-			resource := auth.Resource{Service: "naming", Kind: "service", Name: naming.ResourceOf(s.Area, strings.ToLower(s.Name))}
-			if auth.May(d.context(), d.deps.Auth, []auth.Demand{{Action: auth.Read, Resource: resource}}) {
-				add(object{item: &api.ServiceItem{Name: s.Name, Area: s.Area, ServiceSpec: s.ServiceSpec}, revision: s.Revision})
-			} else {
-				d.incomplete = hiddenByPermissions
-			}
-		}
-		return nil
-	},
+	list: "services",
+	name: func(s *api.ServiceItem) string { return inArea(s.Area, strings.ToLower(s.Name)) },
+	read: readServices,
 	put: func(p *plan, s *api.ServiceItem, old *object) error {
-		return run(p, &naming.SetService, &naming.SetServiceRequest{Service: s.Name, Area: s.Area, ServiceSpec: s.ServiceSpec, IfRevision: &old.revision})
+		return run(p, &naming.SetService, &naming.SetServiceRequest{
+			Service:     s.Name,
+			Area:        s.Area,
+			ServiceSpec: s.ServiceSpec,
+			IfRevision:  &old.revision,
+		})
 	},
 	remove: func(p *plan, s *api.ServiceItem, _ *object) error {
 		return run(p, &naming.DeleteService, &naming.DeleteServiceRequest{Service: s.Name, Area: s.Area})
 	},
 })
 
+// readServices reads the state and checks the permissions itself, because naming.List responds from memory,
+// which knows no draft.
+func readServices(d *draft, add func(object)) error {
+	if _, err := d.operation(naming.List.Name); err != nil {
+		return err
+	}
+
+	for _, s := range peek(d, namingservice.Definitions) {
+		name := naming.ResourceOf(s.Area, strings.ToLower(s.Name))
+		read := auth.Demand{Action: auth.Read, Resource: auth.Resource{Service: "naming", Kind: "service", Name: name}}
+		if !auth.May(d.context(), d.deps.Auth, []auth.Demand{read}) {
+			d.incomplete = hiddenByPermissions
+			continue
+		}
+		add(object{
+			item:     &api.ServiceItem{Name: s.Name, Area: s.Area, ServiceSpec: s.ServiceSpec},
+			revision: s.Revision,
+		})
+	}
+	return nil
+}
+
 var calendarKind = define(kindOf[*api.CalendarItem]{
-	list: "calendars", name: func(c *api.CalendarItem) string { return c.Name },
+	list: "calendars",
+	name: func(c *api.CalendarItem) string { return c.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &jobs.ListCalendars, &operation.Empty{}, func(c *jobs.Calendar) {
 			add(object{item: &api.CalendarItem{Name: c.Calendar, Description: c.Description, Days: c.Days}})
@@ -93,7 +116,8 @@ var calendarKind = define(kindOf[*api.CalendarItem]{
 })
 
 var limitKind = define(kindOf[*api.LimitItem]{
-	list: "limits", name: func(l *api.LimitItem) string { return l.Name },
+	list: "limits",
+	name: func(l *api.LimitItem) string { return l.Name },
 	read: func(d *draft, add func(object)) error {
 		return each(d, &jobs.ListLimits, &operation.Empty{}, func(l *jobs.Limit) {
 			add(object{item: &api.LimitItem{Name: l.Limit, Description: l.Description, Most: &l.Most}})
@@ -111,12 +135,17 @@ var limitKind = define(kindOf[*api.LimitItem]{
 })
 
 var jobKind = define(kindOf[*jobs.NamedSpec]{
-	list: "jobs", name: func(j *jobs.NamedSpec) string { return inArea(j.Area, j.Name) }, linked: true, loose: true,
+	list:   "jobs",
+	name:   func(j *jobs.NamedSpec) string { return inArea(j.Area, j.Name) },
+	linked: true,
+	loose:  true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &jobs.ListJobs, &jobs.ListJobsRequest{}, func(j *jobs.Job) {
 			add(object{
-				item: &jobs.NamedSpec{Area: j.Area, Name: j.Name, JobSpec: j.JobSpec}, revision: j.Revision,
-				owner: &j.State.Owner, inputs: blocked(j.State.Blocked),
+				item:     &jobs.NamedSpec{Area: j.Area, Name: j.Name, JobSpec: j.JobSpec},
+				revision: j.Revision,
+				owner:    &j.State.Owner,
+				inputs:   blocked(j.State.Blocked),
 			})
 		})
 	},
@@ -129,23 +158,22 @@ var jobKind = define(kindOf[*jobs.NamedSpec]{
 })
 
 var pipelineKind = define(kindOf[*api.PipelineItem]{
-	list: "pipelines", name: func(p *api.PipelineItem) string { return p.Name }, linked: true, loose: true,
+	list:   "pipelines",
+	name:   func(p *api.PipelineItem) string { return p.Name },
+	linked: true,
+	loose:  true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &pipelines.List, &pipelines.ListRequest{}, func(p *pipelines.Pipeline) {
 			add(object{
-				item: &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec}, revision: p.Revision,
-				owner: &p.Owner, inputs: blocked(p.Reason), idle: p.Reason != "",
+				item:     &api.PipelineItem{Ref: pipelines.Ref{Name: p.Name}, Spec: p.Spec},
+				revision: p.Revision,
+				owner:    &p.Owner,
+				inputs:   blocked(p.Reason),
+				idle:     p.Reason != "",
 			})
 		})
 	},
-	put: func(p *plan, item *api.PipelineItem, old *object) error {
-		steps := len(p.Steps)
-		err := run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
-		if len(p.Steps) > steps+1 && old.item != nil { // it has created some of its topics, its queue or its binding
-			old.inputs["topology"] = "incomplete"
-		}
-		return err
-	},
+	put: putPipeline,
 	caution: func(p *plan, item *api.PipelineItem) error {
 		if item.Source.Topic == "" {
 			return nil
@@ -158,6 +186,19 @@ var pipelineKind = define(kindOf[*api.PipelineItem]{
 	},
 })
 
+func putPipeline(p *plan, item *api.PipelineItem, old *object) error {
+	stepsBefore := len(p.Steps)
+	err := run(p, &pipelines.Apply, &pipelines.ApplyRequest{Ref: item.Ref, Spec: item.Spec})
+
+	// Any command beside the pipeline's own has created one of its topics, its queue or its binding.
+	// That is a change even if the pipeline reads the same.
+	createdParts := len(p.Steps) > stepsBefore+1
+	if createdParts && old.exists() {
+		old.inputs["topology"] = "incomplete"
+	}
+	return err
+}
+
 // partsOf returns the IDs of the queue and the binding that are created and deleted with a pipeline.
 func partsOf(item *api.PipelineItem) []string {
 	if item.Source.Topic == "" {
@@ -168,27 +209,42 @@ func partsOf(item *api.PipelineItem) []string {
 }
 
 var appKind = define(kindOf[*api.AppItem]{
-	list: "apps", name: func(a *api.AppItem) string { return inArea(a.Area, a.Name) }, loose: true,
+	list:  "apps",
+	name:  func(a *api.AppItem) string { return inArea(a.Area, a.Name) },
+	loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &hosts.ListApps, &hosts.ListAppsRequest{}, func(a *hosts.App) {
 			inputs := blocked(a.Blocked)
 			inputs["release"] = a.Latest.Number // a new one also follows from new configuration, or from a failed one
-			add(object{item: &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec}, owner: &a.Owner, inputs: inputs, idle: a.Blocked != "" && a.Current == 0})
+			add(object{
+				item:   &api.AppItem{AppRef: a.AppRef, AppSpec: a.Latest.Spec},
+				owner:  &a.Owner,
+				inputs: inputs,
+				idle:   a.Blocked != "" && a.Current == 0,
+			})
 		})
 	},
-	put: func(p *plan, a *api.AppItem, _ *object) (err error) {
-		for _, hash := range a.Package {
-			if err == nil && slices.Contains(p.req.Uploads, hash) {
-				err = hostsservice.AssumePackage(p.ctx, p.deps.Replica, a.AppRef, hash)
-			}
-		}
-		return cmp.Or(err, run(p, &hosts.ApplyApp, &hosts.ApplyAppRequest{AppRef: a.AppRef, AppSpec: a.AppSpec}))
-	},
+	put:    putApp,
 	remove: func(p *plan, a *api.AppItem, _ *object) error { return run(p, &hosts.DeleteApp, &a.AppRef) },
 })
 
+// putApp lets the draft have the packages that a dry run takes as uploaded, and then applies the app.
+func putApp(p *plan, a *api.AppItem, _ *object) error {
+	for _, hash := range a.Package {
+		if !slices.Contains(p.req.Uploads, hash) {
+			continue
+		}
+		if err := hostsservice.AssumePackage(p.ctx, p.deps.Replica, a.AppRef, hash); err != nil {
+			return err
+		}
+	}
+	return run(p, &hosts.ApplyApp, &hosts.ApplyAppRequest{AppRef: a.AppRef, AppSpec: a.AppSpec})
+}
+
 var alertKind = define(kindOf[*alerts.Rule]{
-	list: "alerts", name: func(r *alerts.Rule) string { return r.Name }, loose: true,
+	list:  "alerts",
+	name:  func(r *alerts.Rule) string { return r.Name },
+	loose: true,
 	read: func(d *draft, add func(object)) error {
 		return each(d, &alerts.ListRules, &operation.Empty{}, func(r *alerts.Rule) {
 			add(object{item: r, revision: r.Revision, owner: new(r.Owner), inputs: blocked(r.Blocked)})

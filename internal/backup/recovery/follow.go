@@ -1,0 +1,184 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"nekoq/internal/backup/backuprepo"
+	"nekoq/internal/backup/objectstore"
+	"nekoq/internal/sleep"
+	"nekoq/services/errs"
+	"nekoq/services/seal"
+)
+
+const (
+	followInterval = time.Second
+	// bulkInterval is how often a standby looks for streams and packages.
+	bulkInterval = 10 * time.Second
+	// unusableInterval is how long it waits before it downloads an unusable full backup again.
+	unusableInterval = time.Minute
+	// firstBackupTimeout lets a standby start together with its cluster.
+	firstBackupTimeout = 30 * time.Second
+	lockInterval       = 100 * time.Millisecond
+)
+
+// Follow keeps the standby in dir current, until ctx ends or it is promoted. The directory remembers its cluster.
+// readKeys is called again after a failure, so that a rotated key can be added.
+func (t *Tool) Follow(ctx context.Context, dir, url, cluster string, readKeys func() (*seal.Keyring, error)) error {
+	keys, err := readKeys()
+	if err != nil {
+		return err
+	}
+	if err := t.prepareStandby(ctx, dir, url, cluster, keys); err != nil {
+		return err
+	}
+	following, err := lock(dir, followLock)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = following.Close() }()
+
+	for ; ctx.Err() == nil; sleep.For(ctx, lockInterval) {
+		if isLocked(dir, promoteLock) {
+			continue
+		}
+		if s, err := ReadStandby(dir); err != nil || s.Promoted != nil {
+			return err
+		}
+		err := t.withStandby(ctx, dir, url, keys, func(s *standby) error { return s.follow(ctx, readKeys) })
+		if err != nil && !isLocked(dir, promoteLock) {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepareStandby makes an empty directory that of a standby, or checks that it is one.
+func (t *Tool) prepareStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+	switch s, err := ReadStandby(dir); {
+	case errs.Has(err, errs.NotFound):
+		err := createStandby(ctx, dir, url, cluster, keys)
+		if errs.Has(err, errs.NotFound) {
+			t.Warnf("waiting up to %s for the cluster's first full backup", firstBackupTimeout)
+		}
+		for start := time.Now(); errs.Has(err, errs.NotFound) && time.Since(start) < firstBackupTimeout && sleep.For(ctx, followInterval); {
+			err = createStandby(ctx, dir, url, cluster, keys)
+		}
+		if err != nil {
+			return err
+		}
+	case err != nil:
+		return err
+	case s.Promoted != nil:
+		return errs.New(errs.Conflict, "the standby in %s was promoted; start it with `nekoq serve`, or follow in an empty directory", dir)
+	case cluster != "" && cluster != s.Cluster:
+		return errs.New(errs.Conflict, "the standby in %s follows cluster %s; follow another one in an empty directory", dir, s.Cluster)
+	}
+	return dirError(dir, os.MkdirAll(filepath.Join(dir, stateDir), 0o700))
+}
+
+func createStandby(ctx context.Context, dir, url, cluster string, keys *seal.Keyring) error {
+	store, err := objectstore.Open(url, nil)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	claim, err := claimEmpty(dir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = claim.Close() }()
+
+	repo, err := backuprepo.Find(ctx, store, cluster, keys)
+	if err != nil {
+		return err
+	}
+
+	if standby, _ := repo.PromotedStandby(ctx); standby != "" {
+		return errs.New(errs.NotFound, "cluster %s was replaced by its standby; follow the new cluster once it has uploaded a full backup", repo.Cluster)
+	}
+	bases, _, err := repo.Bases(ctx)
+	if len(bases) > 0 {
+		_, err = repo.Manifest(ctx, bases[len(bases)-1]) // a wrong key fails the command at once
+	}
+	if err != nil && !errs.Has(err, errs.Corrupt) {
+		return err
+	}
+
+	if _, err := mergeKeys(dir, keys); err != nil {
+		return err
+	}
+	return (&Standby{ID: rand.Text(), URL: url, Cluster: repo.Cluster}).save(dir)
+}
+
+// follow runs until ctx ends or a promotion begins.
+func (s *standby) follow(ctx context.Context, readKeys func() (*seal.Keyring, error)) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() {
+		for !isLocked(s.dir, promoteLock) && sleep.For(ctx, lockInterval) {
+		}
+		cancel()
+	})
+
+	// Downloading a full backup must not delay the log.
+	wg.Go(func() {
+		for pause := time.Duration(0); sleep.For(ctx, pause); {
+			lacking, err := s.fetchBulk(ctx)
+			pause = bulkInterval
+			if errs.Has(err, errs.Corrupt) {
+				pause = unusableInterval
+			} else if err == nil && len(lacking) > 0 {
+				err = errs.New(errs.NotFound, "the standby lacks %s", lacking[0])
+			}
+			_ = s.report(ctx, &s.bulkErr, err) // the other loop fails too if the disk does
+		}
+	})
+
+	for ctx.Err() == nil && s.machine.Err() == nil {
+		start := time.Now()
+		err := s.catchUp(ctx, false /* thorough */)
+		if err := s.report(ctx, &s.logErr, err); err != nil {
+			return err
+		}
+		if s.snapshot().Error != "" {
+			s.addKeys(readKeys)
+		}
+		sleep.For(ctx, followInterval-time.Since(start))
+	}
+	return s.machine.Err()
+}
+
+func (s *standby) addKeys(readKeys func() (*seal.Keyring, error)) {
+	keys, _ := readKeys() // the file may be gone; the data directory has its own
+	if keys, err := mergeRotated(s.dir, keys); err == nil {
+		for _, key := range keys.Keys() {
+			s.repo.Keys.Add(key)
+		}
+	}
+}
+
+// report records the outcome of one of the loops in slot, and tells the user what has changed.
+func (s *standby) report(ctx context.Context, slot *error, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return s.update(func(status *Standby) {
+		*slot = err
+		before := status.Error
+		status.Error = ""
+		if err := cmp.Or(s.logErr, s.bulkErr); err != nil {
+			status.Error = errs.From(err).Message
+		}
+		if status.Error != before {
+			s.Warnf("%s", cmp.Or(status.Error, "the standby follows the backup again"))
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,6 +86,19 @@ func (runs Runs) Add(s Segment) Runs {
 	return append(runs, s)
 }
 
+// End returns the last index of the log, or 0.
+func (runs Runs) End() uint64 {
+	if len(runs) == 0 {
+		return 0
+	}
+	return runs[len(runs)-1].Last
+}
+
+// Cover reports whether the log has all entries from first to last.
+func (runs Runs) Cover(first, last uint64) bool {
+	return slices.ContainsFunc(runs, func(run Segment) bool { return run.First <= first && run.Last >= last })
+}
+
 // Catalog is what the names of a cluster's objects say. Its size does not grow with the log.
 type Catalog struct {
 	Bases   []Base
@@ -126,7 +140,9 @@ func (c *Catalog) HasGap() bool {
 // Reach returns the last index and the last moment that can be restored from a full backup.
 func (c *Catalog) Reach(b Base) (uint64, time.Time) {
 	for _, run := range c.Runs {
-		if run.First <= b.Index+1 && (run.Last > b.Index || (run.Last == b.Index && run.Time.After(b.Time))) {
+		joins := run.First <= b.Index+1
+		endsLater := run.Last > b.Index || (run.Last == b.Index && run.Time.After(b.Time))
+		if joins && endsLater {
 			return run.Last, run.Time
 		}
 	}

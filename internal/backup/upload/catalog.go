@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"nekoq/internal/backup/backuprepo"
+	"nekoq/services/backup/api"
 )
 
 // catalog is the last listing of the store, with what this leader has uploaded since.
@@ -24,7 +25,8 @@ func (c *catalog) get() backuprepo.Catalog {
 func (c *catalog) addSegment(s backuprepo.Segment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known.Runs, c.recent = c.known.Runs.Add(s), c.recent.Add(s)
+	c.known.Runs = c.known.Runs.Add(s)
+	c.recent = c.recent.Add(s)
 }
 
 func (c *catalog) setBases(bases []backuprepo.Base) {
@@ -50,4 +52,32 @@ func (c *catalog) refresh(ctx context.Context, repo *backuprepo.Repo) error {
 		c.known.Runs = c.known.Runs.Add(run)
 	}
 	return nil
+}
+
+// describe fills in what can be restored.
+func (c *catalog) describe(s *api.Status) {
+	known := c.get()
+	s.Periods = known.Periods()
+	s.Gap = len(known.Bases) > 0 && known.HasGap()
+	for _, b := range known.Bases {
+		if !b.Incomplete {
+			s.LastFull = &b.Time
+		}
+	}
+}
+
+// hasLoss reports whether a listing lacks a known full backup, or a known part of the log. It has listed the log
+// only from an index on.
+func hasLoss(known, listed backuprepo.Catalog, from uint64) bool {
+	for _, b := range known.Bases {
+		if !slices.Contains(listed.Bases, b) {
+			return true
+		}
+	}
+	for _, run := range known.Runs {
+		if run.Last >= from && !listed.Runs.Cover(max(run.First, from), run.Last) {
+			return true
+		}
+	}
+	return false
 }

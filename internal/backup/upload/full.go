@@ -19,8 +19,8 @@ const (
 	listInterval      = time.Hour
 	idleCheckInterval = time.Minute
 
-	// A failed attempt is repeated after five times its duration, within these limits.
-	minRetry, maxRetry = 5 * time.Second, 5 * time.Minute
+	minRetry = 5 * time.Second
+	maxRetry = 5 * time.Minute
 )
 
 // fullUploader takes and prunes full backups.
@@ -34,36 +34,76 @@ type fullUploader struct {
 	err                 error // of the last attempt
 }
 
+// step calls maintain, unless that has failed too recently.
 func (f *fullUploader) step(ctx context.Context) error {
 	f.busy.Lock()
 	defer f.busy.Unlock()
-	if start := time.Now(); f.err == nil || start.After(f.retryAt) {
-		f.err = f.maintain(ctx)
-		f.retryAt = time.Now().Add(min(max(5*time.Since(start), minRetry), maxRetry))
+	start := time.Now()
+	if f.err != nil && !start.After(f.retryAt) {
+		return f.err
 	}
+
+	f.err = f.maintain(ctx)
+	f.retryAt = time.Now().Add(retryDelay(time.Since(start)))
 	return f.err
 }
 
-// maintain takes a full backup if one is due or the log has a gap, and then deletes what is older than keep_for.
+// retryDelay grows with the duration of a failed attempt, so that a large backup is not sent again and again.
+func retryDelay(attempt time.Duration) time.Duration {
+	return min(max(5*attempt, minRetry), maxRetry)
+}
+
+// fullTask is what the full backups need next.
+type fullTask int
+
+const (
+	takeAny      fullTask = iota // even an incomplete backup is better than none
+	takeComplete                 // to replace an incomplete one
+	pruneExpired
+)
+
+// nextFullTask decides from what the store has. due is as in Policy.
+func nextFullTask(c backuprepo.Catalog, due, now time.Time) fullTask {
+	newest := c.Newest()
+	byWrongClock := newest.Time.After(now.Add(time.Minute))
+	switch {
+	case newest.Time.Before(due), byWrongClock, c.HasGap():
+		return takeAny
+	case newest.Incomplete:
+		return takeComplete
+	default:
+		return pruneExpired
+	}
+}
+
+// maintain checks the store, and does the next task. A cluster that is not active only checks.
 func (f *fullUploader) maintain(ctx context.Context) error {
-	if err := f.list(ctx); err != nil || f.mode(ctx) != state.SiteActive {
+	if err := f.list(ctx); err != nil {
 		return err
+	}
+	if f.mode(ctx) != state.SiteActive {
+		return nil
 	}
 
 	c := f.catalog.get()
 	policy := f.Policy()
 	now := f.Clock.Now()
-	// If one is needed, an incomplete backup is better than none.
-	needed := c.HasGap() || c.Newest().Time.Before(policy.Due) || c.Newest().Time.After(now.Add(time.Minute))
-	if needed || c.Newest().Incomplete {
-		file, err := f.take(ctx, needed || policy.AllowIncomplete, false /* urgent */)
-		if err != nil || policy.AllowIncomplete {
-			return err
-		}
-		return file.Manifest.CheckComplete()
+	task := nextFullTask(c, policy.Due, now)
+	if task == pruneExpired {
+		return f.prune(ctx, c.Bases, policy.KeepFor, now)
 	}
 
-	n := backuprepo.Expired(c.Bases, replica.RetentionTime(ctx, f.Replica, now).Add(-policy.KeepFor), now)
+	file, err := f.take(ctx, task == takeAny || policy.AllowIncomplete, false /* urgent */)
+	if err != nil || policy.AllowIncomplete {
+		return err
+	}
+	return file.Manifest.CheckComplete() // an incomplete backup stays in the store, but counts as a failure
+}
+
+// prune deletes what no moment within keepFor needs.
+func (f *fullUploader) prune(ctx context.Context, bases []backuprepo.Base, keepFor time.Duration, now time.Time) error {
+	cutoff := replica.RetentionTime(ctx, f.Replica, now).Add(-keepFor)
+	n := backuprepo.Expired(bases, cutoff, now)
 	if n == 0 {
 		return nil
 	}
@@ -71,15 +111,29 @@ func (f *fullUploader) maintain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.catalog.setBases(c.Bases[n:])
-	f.checked = max(f.checked, c.Bases[n].Index)
-	return f.repo.Prune(ctx, c.Bases, n, inUse)
+
+	// Forget the objects first, so that the next check does not report them as lost.
+	f.catalog.setBases(bases[n:])
+	f.checked = max(f.checked, bases[n].Index)
+	return f.repo.Prune(ctx, bases, n, inUse)
+}
+
+// isCheckDue reports whether to look for lost objects, given the index at which the uploaded log ends.
+func (f *fullUploader) isCheckDue(logEnd uint64) bool {
+	switch {
+	case f.err != nil:
+		return true
+	case logEnd == f.checked:
+		return time.Since(f.checkedAt) >= idleCheckInterval
+	default:
+		return time.Since(f.checkedAt) >= pollInterval
+	}
 }
 
 // list checks that the store still has the full backups and the end of the log, and otherwise lists it again.
 func (f *fullUploader) list(ctx context.Context) error {
 	known := f.catalog.get()
-	if since := time.Since(f.checkedAt); f.err == nil && (since < pollInterval || (since < idleCheckInterval && endOf(known.Runs) == f.checked)) {
+	if !f.isCheckDue(known.Runs.End()) {
 		return nil
 	}
 	lost, err := f.findLoss(ctx, known)
@@ -87,7 +141,7 @@ func (f *fullUploader) list(ctx context.Context) error {
 		return err
 	}
 	if lost {
-		f.reportLoss()
+		f.health.reportLoss()
 	}
 
 	if lost || time.Since(f.listedAt) >= listInterval {
@@ -95,17 +149,12 @@ func (f *fullUploader) list(ctx context.Context) error {
 			return err
 		}
 		f.packages.listed.Store(false)
-		f.listedAt, known = time.Now(), f.catalog.get()
+		f.listedAt = time.Now()
+		known = f.catalog.get()
 	}
-	f.checkedAt, f.checked = time.Now(), endOf(known.Runs)
+	f.checkedAt = time.Now()
+	f.checked = known.Runs.End()
 	return nil
-}
-
-func endOf(runs backuprepo.Runs) uint64 {
-	if len(runs) == 0 {
-		return 0
-	}
-	return runs[len(runs)-1].Last
 }
 
 // findLoss reports whether a known full backup is missing, or a known part of the log since the last check.
@@ -114,21 +163,15 @@ func (f *fullUploader) findLoss(ctx context.Context, known backuprepo.Catalog) (
 	if err != nil || f.listedAt.IsZero() {
 		return false, err
 	}
-	var stored backuprepo.Runs
+
+	listed := backuprepo.Catalog{Bases: bases}
 	for s, err := range f.repo.Segments(ctx, f.checked, nil) {
 		if err != nil {
 			return false, err
 		}
-		stored = stored.Add(s)
+		listed.Runs = listed.Runs.Add(s)
 	}
-
-	for _, run := range known.Runs {
-		covers := func(s backuprepo.Segment) bool { return s.First <= max(run.First, f.checked) && s.Last >= run.Last }
-		if run.Last >= f.checked && !slices.ContainsFunc(stored, covers) {
-			return true, nil
-		}
-	}
-	return slices.ContainsFunc(known.Bases, func(b backuprepo.Base) bool { return !slices.Contains(bases, b) }), nil
+	return hasLoss(known, listed, f.checked), nil
 }
 
 // Upload takes a full backup now.
@@ -165,7 +208,13 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 	m.Taken = m.Taken.Add(time.Millisecond) // it was rounded down
 	m.ClusterID = f.repo.Cluster
 	m.Continuous = f.log != nil
-	b := backuprepo.Base{Index: index, Revision: m.Revision, Time: m.Taken, Incomplete: len(m.Omissions()) > 0 && !f.Policy().AllowIncomplete}
+	b := backuprepo.Base{
+		Index:      index,
+		Revision:   m.Revision,
+		Time:       m.Taken,
+		Incomplete: len(m.Omissions()) > 0 && !f.Policy().AllowIncomplete,
+	}
+
 	known := f.catalog.get()
 	if known.Newest().Index > index {
 		return nil, errs.New(errs.Conflict, "object %s is newer than this node's data; "+
@@ -184,12 +233,13 @@ func (f *fullUploader) store(ctx context.Context, m *api.Manifest, index uint64,
 
 	file := &api.File{Name: f.repo.Path(b.Name()), Manifest: *m}
 	err := f.repo.Stream(ctx, b.Name(), m.Bytes(), func(w io.Writer) error { return write(counter{w, &file.Bytes}) })
-	if err == nil {
-		err = f.readBack(ctx, b.Name())
-	}
 	if err != nil {
 		return nil, err
 	}
+	if err := f.readBack(ctx, b.Name()); err != nil {
+		return nil, err
+	}
+
 	f.catalog.setBases(append(slices.Clip(known.Bases), b))
 	f.Logger.Info("backup uploaded", "object", file.Name, "bytes", file.Bytes, "revision", m.Revision)
 	return file, nil

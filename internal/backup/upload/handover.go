@@ -1,7 +1,6 @@
 package upload
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"time"
@@ -90,12 +89,10 @@ func (t *term) uploadRest(ctx context.Context) error {
 
 	if t.log != nil {
 		err := t.full.takeInto(ctx, t.Policy().AllowIncomplete, true /* urgent */, func(m *api.Manifest, index uint64, write func(io.Writer) error) error {
-			c := t.catalog.get()
-			last, err := t.repo.Manifest(ctx, c.Newest())
-			if err == nil && !c.HasGap() && hasOnlyState(last) && hasOnlyState(m) {
+			if t.logSuffices(ctx, m) {
 				return t.packages.step(ctx)
 			}
-			_, err = t.full.store(ctx, m, index, write)
+			_, err := t.full.store(ctx, m, index, write)
 			return err
 		})
 		if err != nil {
@@ -103,6 +100,16 @@ func (t *term) uploadRest(ctx context.Context) error {
 		}
 	}
 	return SetMode(ctx, t.Replica, state.SiteHandingOver, state.SiteHandedOver)
+}
+
+// logSuffices reports whether the newest full backup and the log restore the same as a new backup m would.
+func (t *term) logSuffices(ctx context.Context, m *api.Manifest) bool {
+	c := t.catalog.get()
+	newest, err := t.repo.Manifest(ctx, c.Newest())
+	if err != nil || c.HasGap() {
+		return false
+	}
+	return hasOnlyState(newest) && hasOnlyState(m)
 }
 
 func hasOnlyState(m *api.Manifest) bool { return len(m.Streams) == 0 && len(m.Omissions()) == 0 }
@@ -113,7 +120,10 @@ func (t *term) undoHandover(ctx context.Context, mode state.SiteMode) error {
 	if mode == state.SiteActive {
 		return nil
 	}
-	if err := cmp.Or(t.checkNotReplaced(ctx), t.repo.CheckPresent(ctx)); err != nil {
+	if err := t.checkNotReplaced(ctx); err != nil {
+		return err
+	}
+	if err := t.repo.CheckPresent(ctx); err != nil {
 		return err
 	}
 

@@ -34,7 +34,7 @@ func (l *logUploader) step(ctx context.Context) error {
 	l.busy.Lock()
 	defer l.busy.Unlock()
 	if time.Since(l.uploadedAt) < heartbeatInterval && l.onlyPeriodic() {
-		l.setLag(0)
+		l.health.setLag(0)
 		return nil
 	}
 	return l.upload(ctx)
@@ -43,7 +43,7 @@ func (l *logUploader) step(ctx context.Context) error {
 // Flush uploads the last writes of a leader that is about to stop.
 func (u *Uploader) Flush(ctx context.Context) {
 	if t := u.term.Load(); t != nil && t.log != nil {
-		u.record(ctx, uploadingLog, t.log.step(ctx))
+		u.health.record(ctx, uploadingLog, t.log.step(ctx))
 	}
 }
 
@@ -54,19 +54,26 @@ func (l *logUploader) flush(ctx context.Context) error {
 	return l.upload(ctx)
 }
 
+// onlyPeriodic reports whether the entries that are not stored yet are all housekeeping, which can wait.
 func (l *logUploader) onlyPeriodic() bool {
 	applied, _ := l.Machine.Applied()
-	for l.periodicTo = max(l.periodicTo, l.position); l.periodicTo < applied; l.periodicTo++ {
-		if _, data, err := l.Log.Entry(l.periodicTo + 1); err != nil || (data != nil && !l.Machine.IsPeriodic(data)) {
+	l.periodicTo = max(l.periodicTo, l.position)
+	for l.periodicTo < applied {
+		_, data, err := l.Log.Entry(l.periodicTo + 1)
+		if err != nil {
 			return false
 		}
+		if data != nil && !l.Machine.IsPeriodic(data) {
+			return false
+		}
+		l.periodicTo++
 	}
 	return true
 }
 
 // upload stores the log up to the entry that is applied now.
 func (l *logUploader) upload(ctx context.Context) error {
-	l.fallBehind()
+	l.health.fallBehind()
 	if err := l.findPosition(ctx); err != nil {
 		return err
 	}
@@ -82,54 +89,78 @@ func (l *logUploader) upload(ctx context.Context) error {
 		return err
 	}
 
-	for done := false; !done; done = l.position == end.Index {
-		s, content, err := l.nextSegment(end, now)
-		if errs.Has(err, errs.Compacted) {
-			l.Logger.Warn("backup: the log was trimmed before it could be uploaded; a full backup closes the gap", "from", l.position+1, "to", end.Index)
-			l.position = end.Index
-			l.afterGap = true
-			s, content, err = l.nextSegment(end, now)
-		}
-		if err == nil {
-			err = l.store(ctx, s, content)
-		}
-		if err != nil {
+	// Without new entries, this stores one empty segment: the heartbeat.
+	for {
+		if err := l.uploadSegment(ctx, end, now); err != nil {
 			return err
 		}
+		if l.position == end.Index {
+			l.health.setLag(time.Since(start))
+			return nil
+		}
 	}
-	l.setLag(time.Since(start))
+}
+
+// uploadSegment stores the next segment. If its entries are trimmed already, it leaves a gap up to end.
+func (l *logUploader) uploadSegment(ctx context.Context, end state.Hash, now time.Time) error {
+	s, content, err := l.nextSegment(end, now)
+	if errs.Has(err, errs.Compacted) {
+		l.Logger.Warn("backup: the log was trimmed before it could be uploaded; a full backup closes the gap", "from", l.position+1, "to", end.Index)
+		l.position = end.Index
+		l.afterGap = true
+		s, content, err = l.nextSegment(end, now)
+	}
+	if err != nil {
+		return err
+	}
+	return l.store(ctx, s, content)
+}
+
+// findPosition finds where the stored log ends, once in a term.
+func (l *logUploader) findPosition(ctx context.Context) error {
+	if l.positioned {
+		return nil
+	}
+	applied, _ := l.Machine.Applied()
+	last, err := l.lastSegment(ctx, applied)
+	if err != nil {
+		return err
+	}
+
+	switch {
+	case last.Last == 0: // the stored log begins here
+		l.position = applied
+		l.afterGap = true
+	case last.Last > applied || l.contradicts(ctx, last):
+		return errs.New(errs.Conflict, "object %s does not fit this node's log; "+
+			"a cluster that was started from an older copy of its disks needs a new backup.url", l.repo.Path(last.Name()))
+	default:
+		l.position = last.Last
+	}
+	l.positioned = true
+
+	if last.Last < l.uploaded.Load() {
+		l.health.reportLoss() // of what the previous leader had uploaded
+	}
 	return nil
 }
 
-// findPosition finds the end of the stored log. It looks back in growing steps, since listing all of it takes long.
-func (l *logUploader) findPosition(ctx context.Context) error {
-	applied, _ := l.Machine.Applied()
-	for back := uint64(256); !l.positioned; back *= 16 {
+// lastSegment returns the last stored segment, or the zero one. It looks back from an index in growing steps,
+// since listing the whole log takes long.
+func (l *logUploader) lastSegment(ctx context.Context, index uint64) (backuprepo.Segment, error) {
+	for back := uint64(256); ; back *= 16 {
+		from := index - min(back, index)
 		var last backuprepo.Segment
-		for s, err := range l.repo.Segments(ctx, applied-min(back, applied), nil) {
+		for s, err := range l.repo.Segments(ctx, from, nil) {
 			if err != nil {
-				return err
+				return backuprepo.Segment{}, err
 			}
 			last = s
 		}
-
-		switch {
-		case last.Last > applied || (last.Last > 0 && l.contradicts(ctx, last)):
-			return errs.New(errs.Conflict, "object %s does not fit this node's log; "+
-				"a cluster that was started from an older copy of its disks needs a new backup.url", l.repo.Path(last.Name()))
-		case last.Last > 0:
-			l.position = last.Last
-			l.positioned = true
-		case back >= applied:
-			l.position = applied
-			l.positioned = true
-			l.afterGap = true
-		}
-		if l.positioned && last.Last < l.uploaded.Load() {
-			l.reportLoss() // of what the previous leader had uploaded
+		if last.Last > 0 || from == 0 {
+			return last, nil
 		}
 	}
-	return nil
 }
 
 // contradicts reports whether a stored segment is known to be of another history.
@@ -159,6 +190,7 @@ func (l *logUploader) nextSegment(end state.Hash, now time.Time) (backuprepo.Seg
 		}
 	}
 
+	// A segment that is cut short has the hash and the time of its own last entry.
 	if s.Last < end.Index {
 		content.Chain, _ = l.Machine.ChainAt(s.Last)
 		_ = command.ParseBatch(content.Entries[len(content.Entries)-1].Data, func(cmd *command.Command) error {
@@ -186,8 +218,11 @@ func (l *logUploader) store(ctx context.Context, s backuprepo.Segment, content *
 		}
 	}
 
-	l.afterGap = l.afterGap && s.Last == l.position
-	l.position, l.uploadedAt = s.Last, time.Now()
+	if s.Last != l.position { // an empty segment leaves the position right after the gap
+		l.afterGap = false
+	}
+	l.position = s.Last
+	l.uploadedAt = time.Now()
 	l.uploaded.Store(s.Last)
 	l.catalog.addSegment(s)
 	return nil

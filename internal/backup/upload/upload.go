@@ -7,7 +7,6 @@
 package upload
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -90,16 +89,12 @@ type Uploader struct {
 	terms    chan context.Context // the newest term that Run has not begun
 	term     atomic.Pointer[term]
 	uploaded atomic.Uint64 // index of the last uploaded entry, as far as this node knows
-	lostAt   atomic.Pointer[time.Time]
-
-	mu          sync.Mutex
-	behindSince time.Time        // zero while the upload of the log keeps up
-	failures    map[string]error // by activity
+	health   *health
 }
 
 // New returns an Uploader. Call it before the replica starts.
 func New(d Deps) *Uploader {
-	u := &Uploader{Deps: d, terms: make(chan context.Context), failures: map[string]error{}}
+	u := &Uploader{Deps: d, terms: make(chan context.Context), health: newHealth(d.Logger)}
 	if d.Log != nil {
 		d.Log.RetainAfter(0)
 	}
@@ -148,20 +143,28 @@ func (u *Uploader) retainLog(ctx context.Context) {
 	}
 
 	if id, _ := u.Replica.Leader(); id != "" && !u.Replica.IsLeader() {
-		ctx, cancel := context.WithTimeout(replica.AsNode(ctx, "backup"), pollInterval)
-		defer cancel()
-		switch s, err := operation.CallNode(ctx, u.Nodes, id, &api.GetStatus, &api.ListRequest{OnNode: operation.OnNode{Node: id}}); {
-		case err != nil:
-		case !s.Continuous:
-			u.fallBehind()
-			u.record(ctx, uploadingLog, errs.New(errs.FailedPrecond, "the leader %s does not upload the log; set the same backup.url on every node", id))
-		default:
-			u.uploaded.Store(s.UploadedIndex)
-			u.setLag(time.Duration(s.Lag))
-			u.record(ctx, uploadingLog, nil)
-		}
+		u.askLeader(ctx, id)
 	}
 	u.Log.RetainAfter(u.uploaded.Load())
+}
+
+// askLeader copies the leader's progress. Without a response, what this node knows stays as it is.
+func (u *Uploader) askLeader(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(replica.AsNode(ctx, "backup"), pollInterval)
+	defer cancel()
+	s, err := operation.CallNode(ctx, u.Nodes, id, &api.GetStatus, &api.ListRequest{OnNode: operation.OnNode{Node: id}})
+	if err != nil {
+		return
+	}
+
+	if !s.Continuous {
+		u.health.fallBehind()
+		u.health.record(ctx, uploadingLog, errs.New(errs.FailedPrecond, "the leader %s does not upload the log; set the same backup.url on every node", id))
+		return
+	}
+	u.uploaded.Store(s.UploadedIndex)
+	u.health.setLag(time.Duration(s.Lag))
+	u.health.record(ctx, uploadingLog, nil)
 }
 
 // term is the work of one leadership.
@@ -185,13 +188,15 @@ func (u *Uploader) lead(ctx context.Context) {
 	})
 
 	t := &term{Uploader: u, repo: u.repo()}
-	t.packages, t.full = packageUploader{term: t}, fullUploader{term: t}
+	t.packages = packageUploader{term: t}
+	t.full = fullUploader{term: t}
+
 	var wg sync.WaitGroup
 	repeat := func(activity string, interval time.Duration, step func(context.Context) error) {
 		loop := leader.Loop{Clock: u.Clock, Interval: interval}
 		wg.Go(func() {
 			loop.Run(ctx, func(leader.Wakeup) leader.Next {
-				u.record(ctx, activity, step(ctx))
+				u.health.record(ctx, activity, step(ctx))
 				return leader.Wait()
 			})
 		})
@@ -207,9 +212,7 @@ func (u *Uploader) lead(ctx context.Context) {
 	u.term.Store(t)
 	wg.Wait()
 	u.term.Store(nil)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	clear(u.failures) // the next leader reports its own
+	u.health.clearFailures() // the next leader reports its own
 }
 
 func (u *Uploader) repo() *backuprepo.Repo {
@@ -236,28 +239,23 @@ func (u *Uploader) leading(ctx context.Context) (*term, error) {
 	return nil, errs.New(errs.NoLeader, "node %s does not upload backups now; only the leader does", u.Replica.NodeID())
 }
 
+// Failure returns why full backups or packages cannot be uploaded. A failure of the log shows as its lag.
+func (u *Uploader) Failure() error { return u.health.failure() }
+
+// LostObjects reports whether this node has missed uploaded objects within the last hour.
+func (u *Uploader) LostObjects() bool { return u.health.lostRecently() }
+
 // Describe fills in what this node knows about the uploads.
 func (u *Uploader) Describe(s *api.Status) {
-	s.ClusterID, s.Continuous, s.UploadedIndex = u.ClusterID(), u.Log != nil, u.uploaded.Load()
-	for _, key := range u.Keys.Keys() {
-		s.Key = key.ID()
-	}
-	if t := u.term.Load(); t != nil {
-		c := t.catalog.get()
-		s.Periods, s.Gap = c.Periods(), len(c.Bases) > 0 && c.HasGap()
-		for _, b := range c.Bases {
-			if !b.Incomplete {
-				s.LastFull = &b.Time
-			}
-		}
+	s.ClusterID = u.ClusterID()
+	s.Continuous = u.Log != nil
+	s.UploadedIndex = u.uploaded.Load()
+	if keys := u.Keys.Keys(); len(keys) > 0 {
+		s.Key = keys[len(keys)-1].ID()
 	}
 
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if !u.behindSince.IsZero() {
-		s.Lag = operation.Duration(time.Since(u.behindSince).Round(time.Millisecond))
+	if t := u.term.Load(); t != nil {
+		t.catalog.describe(s)
 	}
-	if err := cmp.Or(u.failures[uploadingLog], u.failures[takingFull], u.failures[uploadingPackages], u.failures[watchingStandby]); err != nil {
-		s.Error = errs.From(err).Message
-	}
+	u.health.describe(s)
 }

@@ -2,7 +2,7 @@
 //
 // A restore from a URL loads a full backup into a state.Machine, and applies the uploaded log to it, without
 // Raft and without services (replay.go). A standby keeps doing that (standby.go). Both end by making the state
-// that of a new cluster (restore.go).
+// that of a new cluster (restore.go). ../DESIGN.md follows a log entry through all of it.
 package recovery
 
 import (
@@ -88,11 +88,12 @@ func (f *Files) withState(dir string, mode state.Mode, fn func(*state.Machine) e
 	}
 	defer context.AfterFunc(ctx, func() { _ = m.Close() })()
 
-	err = cmp.Or(fn(m), m.Close())
+	err = fn(m)
+	closeErr := m.Close()
 	if ctx.Err() != nil {
 		return errs.New(errs.StorageFull, "the disk of %s is full; free some space, and run the command again", dir)
 	}
-	return err
+	return cmp.Or(err, closeErr)
 }
 
 func withView(m *state.Machine, fn func(*state.View) error) error {
@@ -106,7 +107,8 @@ func withView(m *state.Machine, fn func(*state.View) error) error {
 
 func (f *Files) summarize(ctx context.Context, m *state.Machine, out *api.Checked) error {
 	tables, err := m.Contents(ctx)
-	out.Services, out.Incomplete = f.groupByService(tables), out.Manifest.Omissions()
+	out.Services = f.groupByService(tables)
+	out.Incomplete = out.Manifest.Omissions()
 	return err
 }
 
@@ -157,7 +159,10 @@ func (f *Files) readSections(ctx context.Context, in io.Reader, to sections) (m 
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err := cmp.Or(err, ctx.Err()); err != nil {
+		if err != nil {
+			return m, nil, err
+		}
+		if err := ctx.Err(); err != nil {
 			return m, nil, err
 		}
 

@@ -1,9 +1,7 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -19,16 +17,8 @@ import (
 
 // findRoute lists the objects. It fails if their names already show that the moment cannot be restored.
 func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
-	// After a step of the clock, several segments can span a time. The one that spans the step is the longest.
-	var previous, spanning backuprepo.Segment
-	var span time.Duration
-	catalog, err := r.repo.Scan(ctx, func(s backuprepo.Segment) {
-		if d := s.Time.Sub(previous.Time); previous.Time.Before(at.At) && !s.Time.Before(at.At) && (span == 0 || d < span) {
-			spanning = s
-			span = d
-		}
-		previous = s
-	})
+	log := &logScan{at: at.At}
+	catalog, err := r.repo.Scan(ctx, log.add)
 	if err != nil {
 		return route{}, err
 	}
@@ -36,32 +26,18 @@ func (r *replayer) findRoute(ctx context.Context, at Moment) (route, error) {
 		r.Warnf("object %q is no part of a backup, and is ignored", name)
 	}
 
-	rt := routeToEnd(catalog)
-	rt.Moment = at
-	switch {
-	case at.BeforeRevision > 0:
-		rt.limit.stop = stopAtRevision(at.BeforeRevision - 1)
-		rt.startFrom(func(b backuprepo.Base) bool { return b.Revision < at.BeforeRevision })
-	case !at.At.IsZero():
-		rt.startFrom(func(b backuprepo.Base) bool { return !b.Time.After(at.At) && (span == 0 || b.Index <= spanning.Last) })
-		rt.limit = limit{last: spanning.Last, stop: stopAfter(at.At, spanning)}
-	}
+	rt := routeTo(at, catalog, log)
 	if len(rt.bases) == 0 {
-		return rt, r.tooEarly(&catalog)
+		return route{}, r.tooEarly(&catalog)
 	}
 
-	newest := rt.bases[0]
-	switch err := r.checkLogReaches(ctx, &catalog, newest); {
-	case newest.Time.Equal(at.At):
-		rt.limit = limit{last: newest.Index}
-	case err != nil || at == Moment{}:
-		return rt, err
-	case previous.Last < newest.Index && time.Until(at.At) < time.Minute:
-		r.Warnf("there is no log after the full backup of %s, so that moment is used", backuprepo.FormatTime(newest.Time))
-		rt.Moment = Moment{At: newest.Time}
-		rt.limit = limit{last: newest.Index}
-	case at.BeforeRevision == 0 && span == 0:
-		return rt, errs.New(errs.NotFound, "--at: the backup does not reach %s; %s", backuprepo.FormatTime(at.At), describePeriods(catalog.Periods()))
+	lostLog := r.checkLogReaches(ctx, &catalog, rt.bases[0])
+	movedBack, err := rt.fitToLog(log, lostLog, time.Now())
+	if err != nil {
+		return route{}, err
+	}
+	if movedBack {
+		r.Warnf("there is no log after the full backup of %s, so that moment is used", backuprepo.FormatTime(rt.At))
 	}
 	return rt, nil
 }
@@ -85,44 +61,56 @@ func (r *replayer) travel(ctx context.Context, rt route, streamsDir string, out 
 		return err
 	}
 
-	to, beforeLast := rt.limit, uint64(0) // the revision before the last applied command
-	to.stop = func(cmd *command.Command, index, revision uint64) bool {
-		if rt.limit.stop != nil && rt.limit.stop(cmd, index, revision) {
+	var end arrival
+	end.beforeLast, end.err = r.replayRoute(ctx, rt)
+	end.moment = r.moment
+	var lastWrite time.Time
+	err = withView(r.machine, func(view *state.View) error {
+		end.revision = view.Revision()
+		lastWrite = time.Unix(0, view.Time())
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+
+	// The revision was that of a step in a transaction, which must go as a whole. A state cannot go back, so start again.
+	if rt.passedRevision(end) {
+		rt.stopBefore(end.beforeLast + 1)
+		return r.travel(ctx, rt, streamsDir, out)
+	}
+	if err := rt.checkArrival(end); err != nil {
+		return err
+	}
+
+	out.AtRevision = end.revision
+	switch {
+	case rt.BeforeRevision > 0:
+		out.Moment = lastWrite.UTC()
+	case !rt.At.IsZero():
+		out.Moment = rt.At.UTC()
+	default:
+		out.Moment = end.moment.UTC()
+		if err := r.checkNewest(base.Name()); err != nil {
+			r.Warnf("%s", errs.From(err).Message)
+		}
+	}
+	return nil
+}
+
+// replayRoute applies the log up to a route's limit. It returns the revision before the last applied command.
+func (r *replayer) replayRoute(ctx context.Context, rt route) (beforeLast uint64, err error) {
+	stop := func(cmd *command.Command, index, revision uint64) bool {
+		if rt.limit.stopsBefore(cmd, index, revision) {
 			return true
 		}
 		beforeLast = revision
 		return false
 	}
-	r.reportProgress(to.last)
-	replayErr := r.replay(ctx, to)
-	err = withView(r.machine, func(view *state.View) error {
-		out.AtRevision, out.Moment = view.Revision(), time.Unix(0, view.Time()).UTC()
-		return nil
-	})
 
-	switch reached := rt.BeforeRevision > 0 && out.AtRevision+1 >= rt.BeforeRevision && !errors.Is(replayErr, errDiverged); {
-	case err != nil:
-		return err
-	case reached && out.AtRevision >= rt.BeforeRevision: // it was a step of a transaction, which must go as a whole
-		rt.BeforeRevision, rt.limit.stop = beforeLast+1, stopAtRevision(beforeLast)
-		return r.travel(ctx, rt, streamsDir, out)
-	case reached:
-		return nil
-	case isUnusable(replayErr):
-		return errs.New(errs.CodeOf(replayErr), "%s; the last moment before it that can be restored is %s",
-			errs.From(replayErr).Message, backuprepo.FormatTime(r.moment))
-	case replayErr != nil && !errors.Is(replayErr, errStopped):
-		return replayErr
-	case rt.BeforeRevision > 0:
-		return errs.New(errs.NotFound, "--before-revision: the backup ends at store revision %d, before %d; %s",
-			out.AtRevision, rt.BeforeRevision, describePeriods(rt.catalog.Periods()))
-	}
-
-	out.Moment = cmp.Or(rt.At, r.moment).UTC()
-	if err := r.checkNewest(base.Name()); err != nil && rt.At.IsZero() {
-		r.Warnf("%s", errs.From(err).Message)
-	}
-	return nil
+	r.reportProgress(rt.limit.last)
+	err = r.replay(ctx, limit{last: rt.limit.last, stop: stop})
+	return beforeLast, err
 }
 
 // loadAny loads the newest usable full backup of a route.

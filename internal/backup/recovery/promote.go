@@ -68,6 +68,8 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	if err := keepSecrets(s.machine, Options{KeepCA: true}, &api.Restored{Dir: s.dir}); err != nil {
 		return err // a missing key must show before the original is stopped
 	}
+
+	// A promotion is forced once the user has had to accept a loss.
 	forced := len(a.losses) > 0
 	if forced {
 		if err := confirm(a.losses); err != nil {
@@ -87,16 +89,33 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
+	// The handover may have been undone before the marker appeared.
 	if !forced && len(a.losses) > 0 {
 		forced = true
 		if err := confirm(a.losses); err != nil {
-			return cmp.Or(s.repo.UnmarkPromoted(ctx), err)
+			unmarkErr := s.repo.UnmarkPromoted(ctx)
+			return cmp.Or(unmarkErr, err)
 		}
 	}
 
-	m := s.status.Manifest
-	out := &api.Restored{Dir: s.dir, Moment: s.status.Moment, Manifest: m, Streams: m.Streams, Incomplete: a.lacking}
-	if err := cmp.Or(s.machine.Flush(ctx), keepSecrets(s.machine, Options{Hold: forced, KeepCA: true}, out)); err != nil {
+	return s.recordPromotion(ctx, forced, a.lacking)
+}
+
+// recordPromotion makes the state durable, and then the promotion, which cannot be withdrawn after that.
+func (s *standby) recordPromotion(ctx context.Context, hold bool, lacking []string) error {
+	if err := s.machine.Flush(ctx); err != nil {
+		return err
+	}
+
+	out := &api.Restored{
+		Dir:        s.dir,
+		Moment:     s.status.Moment,
+		Manifest:   s.status.Manifest,
+		Streams:    s.status.Manifest.Streams,
+		Incomplete: lacking,
+	}
+	if err := keepSecrets(s.machine, Options{Hold: hold, KeepCA: true}, out); err != nil {
 		return err
 	}
 	return s.update(func(status *Standby) {
@@ -106,54 +125,84 @@ func (s *standby) decide(ctx context.Context, confirm func(losses []string) erro
 	})
 }
 
+// findings is what a standby has learned by fetching all that the store has.
+type findings struct {
+	storeErr        error    // the store cannot be reached
+	readErr         error    // the backup cannot be read to its end
+	promoted        string   // the ID of the standby that the marker names
+	lackingPackages []string // as in api.Restored.Incomplete
+}
+
 // assessment is what a promotion would cost now.
 type assessment struct {
-	losses   []string // sentences for the user; none after a handover
-	lacking  []string // as in api.Restored.Incomplete
-	storeErr error    // the store cannot be reached
+	findings
+	losses  []string // sentences for the user; none after a handover
+	lacking []string // as in api.Restored.Incomplete
 }
 
 // probeTimeout keeps a store that was lost with its site from delaying a promotion.
 const probeTimeout = 10 * time.Second
 
-// assess fetches all that the store has.
-func (s *standby) assess(ctx context.Context) (a assessment) {
-	probe, cancel := context.WithTimeout(ctx, probeTimeout)
-	other, err := s.repo.PromotedStandby(probe)
-	if err == nil || isUnusable(err) {
-		err = s.repo.CheckPresent(probe)
-	}
-	cancel()
-
-	if err != nil {
-		a.storeErr, a.losses = err, []string{notFenced(err)}
-		err = s.publish(false, s.status.Diverged)
+// assess brings the standby up to date, and says what it still lacks.
+func (s *standby) assess(ctx context.Context) assessment {
+	var f findings
+	f.promoted, f.storeErr = s.probe(ctx)
+	if f.storeErr != nil {
+		f.readErr = s.publish(false /* hasLog */, s.status.Diverged)
 	} else {
-		logErr := s.catchUp(ctx, true /* thorough */)
-		a.lacking, err = s.fetchBulk(ctx)
-		err = cmp.Or(logErr, err, s.checkNewest(s.status.Base))
+		f.lackingPackages, f.readErr = s.fetchAll(ctx)
 	}
+	return newAssessment(&s.status, f, time.Now())
+}
 
-	if err != nil {
-		a.losses = append(a.losses, "The backup cannot be read to its end: "+errs.From(err).Message+". "+
+// probe checks that the store can be reached and has the cluster. It returns the ID in the marker, or "".
+func (s *standby) probe(ctx context.Context) (promoted string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	promoted, err = s.repo.PromotedStandby(ctx)
+	if isTransient(err) {
+		return promoted, err
+	}
+	return promoted, s.repo.CheckPresent(ctx)
+}
+
+// fetchAll fetches the log, and the streams and packages even if that fails.
+func (s *standby) fetchAll(ctx context.Context) (lackingPackages []string, _ error) {
+	logErr := s.catchUp(ctx, true /* thorough */)
+	lackingPackages, bulkErr := s.fetchBulk(ctx)
+	if err := cmp.Or(logErr, bulkErr); err != nil {
+		return lackingPackages, err
+	}
+	return lackingPackages, s.checkNewest(s.status.Base)
+}
+
+// newAssessment names all that promoting a standby would lose.
+func newAssessment(status *Standby, f findings, now time.Time) assessment {
+	a := assessment{findings: f}
+	if f.storeErr != nil {
+		a.losses = append(a.losses, notFenced(f.storeErr))
+	}
+	if f.readErr != nil {
+		a.losses = append(a.losses, "The backup cannot be read to its end: "+errs.From(f.readErr).Message+". "+
 			"If the old cluster runs, `nekoq backup upload` replaces damaged objects.")
 	}
-	if s.status.Diverged {
+	if status.Diverged {
 		a.losses = append(a.losses, "The standby's data differs from the old cluster's. Prefer `nekoq restore --keep-ca`.")
 	}
-	if other != "" && other != s.status.ID {
+	if f.promoted != "" && f.promoted != status.ID {
 		a.losses = append(a.losses, "Another standby was already promoted. This one lacks its writes, and does not stop it.")
 	}
-	if !s.status.HandedOver {
+
+	if !status.HandedOver {
 		streams := "All JetStream streams are lost."
-		if s.status.Base != "" {
-			streams = "JetStream streams return to the full backup of " + backuprepo.FormatTime(s.status.Manifest.Taken) + "."
+		if status.Base != "" {
+			streams = "JetStream streams return to the full backup of " + backuprepo.FormatTime(status.Manifest.Taken) + "."
 		}
 		a.losses = append(a.losses, fmt.Sprintf("There was no handover, as far as the backup reaches: writes after %s (%s ago; store revision %d) are lost. %s",
-			backuprepo.FormatTime(s.status.Moment), time.Since(s.status.Moment).Round(time.Second), s.status.Revision, streams))
+			backuprepo.FormatTime(status.Moment), now.Sub(status.Moment).Round(time.Second), status.Revision, streams))
 	}
 
-	a.lacking = slices.Concat(s.status.Manifest.Omissions(), a.lacking)
+	a.lacking = slices.Concat(status.Manifest.Omissions(), f.lackingPackages)
 	for _, what := range a.lacking {
 		a.losses = append(a.losses, "The backup lacks "+what+".")
 	}

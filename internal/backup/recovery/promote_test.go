@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"nekoq/services/errs"
 	"nekoq/services/state"
 )
 
@@ -70,4 +71,25 @@ func TestAStandbyPassesAGapWithAFullBackup(t *testing.T) {
 	_, err := o.tool.Promote(t.Context(), dir, nil, func([]string) error { return nil })
 	require.NoError(t, err)
 	o.requireRestored(dir, "abc", state.SiteHeld)
+}
+
+func TestAnAssessmentNamesEachLoss(t *testing.T) {
+	failure := errs.New(errs.Unavailable, "no response")
+	for want, cause := range map[string]func(*Standby, *findings){
+		"cannot be told to stop":         func(_ *Standby, f *findings) { f.storeErr = failure },
+		"cannot be read to its end":      func(_ *Standby, f *findings) { f.readErr = failure },
+		"Another standby":                func(_ *Standby, f *findings) { f.promoted = "other" },
+		"lacks a package":                func(_ *Standby, f *findings) { f.lackingPackages = []string{"a package"} },
+		"differs from the old cluster's": func(s *Standby, _ *findings) { s.Diverged = true },
+		"(2m0s ago; store revision 7)":   func(s *Standby, _ *findings) { s.HandedOver = false },
+		"no node responded: ORDERS":      func(s *Standby, _ *findings) { s.Manifest.LeftOut = []string{"ORDERS"} },
+	} {
+		status := Standby{ID: "this", Moment: minute(5), Index: 5, Revision: 7, HandedOver: true, Base: baseAt(5).Name()}
+		found := findings{promoted: "this"}
+		cause(&status, &found)
+
+		losses := newAssessment(&status, found, minute(7)).losses
+		require.Len(t, losses, 1, want)
+		require.Contains(t, losses[0], want)
+	}
 }

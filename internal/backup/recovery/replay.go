@@ -40,6 +40,10 @@ type limit struct {
 // stopFunc reports whether a replay ends before a command, given the index of its entry and the store revision before it.
 type stopFunc func(cmd *command.Command, index, revision uint64) bool
 
+func (l limit) stopsBefore(cmd *command.Command, index, revision uint64) bool {
+	return l.stop != nil && l.stop(cmd, index, revision)
+}
+
 var wholeLog = limit{last: math.MaxUint64}
 
 var (
@@ -96,13 +100,18 @@ func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 	defer cancel()
 
 	// Segments are small and stores are far away, so several download while one is applied.
-	const maxDownloads, maxBytes = 32, 4 * backuprepo.SegmentBytes
+	const (
+		maxDownloads = 32
+		maxBytes     = 4 * backuprepo.SegmentBytes
+	)
 	var queue []*download
 	var queuedBytes int64
 	applyQueued := func(keep int) error {
 		for len(queue) > keep || queuedBytes > maxBytes {
 			d := queue[0]
-			queue[0], queue, queuedBytes = nil, queue[1:], queuedBytes-d.Bytes
+			queue[0] = nil // or the array would keep its content in memory
+			queue = queue[1:]
+			queuedBytes -= d.Bytes
 			if err := r.apply(ctx, d, to); err != nil {
 				return err
 			}
@@ -118,7 +127,7 @@ func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 			return listErr
 		}
 		queue = append(queue, r.startDownload(ctx, s))
-		queuedBytes = queuedBytes + s.Bytes
+		queuedBytes += s.Bytes
 		if err := applyQueued(maxDownloads); err != nil {
 			return err
 		}
@@ -128,37 +137,70 @@ func (r *replayer) replayOnce(ctx context.Context, to limit) error {
 
 // following yields the segments that continue the state up to the index last, and an error at a gap.
 func (r *replayer) following(ctx context.Context, last uint64) iter.Seq2[backuprepo.Segment, error] {
-	// Another leader's segment, which ends a little later, may cover what looks like a gap.
-	const maxSkipped = 100
 	return func(yield func(backuprepo.Segment, error) bool) {
-		reached := r.applied()
-		moment := r.moment
-		var skipped []backuprepo.Segment
-		for s, err := range r.repo.Segments(ctx, reached, nil) {
-			if (reached >= last && s.Last > last) || len(skipped) == maxSkipped {
+		c := logCursor{reached: r.applied(), moment: r.moment}
+		for s, err := range r.repo.Segments(ctx, c.reached, nil) {
+			if c.endsBefore(s, last) {
 				break
 			}
-			switch {
-			case slices.ContainsFunc(r.damaged, func(d *download) bool { return d.Segment == s }):
-			case s.First > reached+1:
-				skipped = append(skipped, s)
-			case err != nil || s.Last > reached || s.Time.After(moment):
-				reached = s.Last
-				moment = s.Time
-				skipped = nil
-				if !yield(s, err) {
-					return
-				}
+			if err != nil {
+				yield(s, err)
+				return
+			}
+			if r.isDamaged(s) {
+				continue
+			}
+
+			continues := c.advance(s)
+			if continues && !yield(s, nil) {
+				return
 			}
 		}
 
 		switch {
-		case len(skipped) > 0:
-			yield(skipped[0], r.gapError(ctx, reached, skipped[0]))
-		case reached < last && last != wholeLog.last:
-			yield(backuprepo.Segment{}, errs.New(errs.Corrupt, "the objects with the log entries %d to %d have disappeared", reached+1, last))
+		case len(c.afterGap) > 0:
+			yield(c.afterGap[0], r.gapError(ctx, c.reached, c.afterGap[0]))
+		case c.reached < last && last != wholeLog.last:
+			yield(backuprepo.Segment{}, errs.New(errs.Corrupt, "the objects with the log entries %d to %d have disappeared", c.reached+1, last))
 		}
 	}
+}
+
+func (r *replayer) isDamaged(s backuprepo.Segment) bool {
+	return slices.ContainsFunc(r.damaged, func(d *download) bool { return d.Segment == s })
+}
+
+// maxAfterGap is how many segments are listed beyond what looks like a gap. Another leader's segment, which ends
+// a little later, may cover it.
+const maxAfterGap = 100
+
+// logCursor picks from a listing the segments that continue a state.
+type logCursor struct {
+	reached  uint64               // the index after those that it has picked
+	moment   time.Time            // the time after them
+	afterGap []backuprepo.Segment // listed since, but they begin too late
+}
+
+// advance takes the next segment of the listing, and reports whether to apply it.
+func (c *logCursor) advance(s backuprepo.Segment) bool {
+	if s.First > c.reached+1 {
+		c.afterGap = append(c.afterGap, s)
+		return false
+	}
+	if s.Last <= c.reached && !s.Time.After(c.moment) {
+		return false
+	}
+
+	c.reached = s.Last
+	c.moment = s.Time
+	c.afterGap = nil
+	return true
+}
+
+// endsBefore reports whether a replay up to the index last has no use for s or for the segments after it.
+func (c *logCursor) endsBefore(s backuprepo.Segment, last uint64) bool {
+	arrived := c.reached >= last && s.Last > last
+	return arrived || len(c.afterGap) == maxAfterGap
 }
 
 // gapError describes the gap between an index and the next segment.
@@ -199,7 +241,7 @@ func (r *replayer) apply(ctx context.Context, d *download, to limit) error {
 
 	for _, e := range d.content.Entries {
 		stop := func(cmd *command.Command, revision uint64) bool {
-			return to.stop != nil && to.stop(cmd, e.Index, revision)
+			return to.stopsBefore(cmd, e.Index, revision)
 		}
 		// Indexes retain parts of an entry, which must not keep the whole segment in memory.
 		switch stopped, err := r.machine.ApplyUntil(e.Index, e.Term, bytes.Clone(e.Data), stop); {
@@ -286,3 +328,6 @@ func (r *replayer) restorePackages(ctx context.Context, dir string, have map[str
 func isUnusable(err error) bool {
 	return errs.Has(err, errs.Corrupt) || errs.Has(err, errs.NotFound) || errs.Has(err, errs.FailedPrecond) || errs.Has(err, errs.VersionTooOld)
 }
+
+// isTransient reports whether err is a failure that a later attempt may not have, such as an outage of the store.
+func isTransient(err error) bool { return err != nil && !isUnusable(err) }

@@ -62,7 +62,8 @@ func (t *Tool) RestoreFile(ctx context.Context, in io.Reader, dir string, o Opti
 		if out.Manifest, out.Streams, err = t.readSections(ctx, in, to); err != nil {
 			return err
 		}
-		out.Moment, out.Incomplete = out.Manifest.Taken, out.Manifest.Omissions()
+		out.Moment = out.Manifest.Taken
+		out.Incomplete = out.Manifest.Omissions()
 		return finish(ctx, m, nil, o, out)
 	})
 }
@@ -75,7 +76,8 @@ func (t *Tool) stage(dir string, fill func(m *state.Machine, staging string, out
 	}
 	defer func() { _ = claim.Close() }()
 
-	out, staging := &api.Restored{Dir: dir}, filepath.Join(dir, Unfinished, "data")
+	out := &api.Restored{Dir: dir}
+	staging := filepath.Join(dir, Unfinished, "data")
 	if err := os.MkdirAll(staging, 0o700); err != nil {
 		return nil, dirError(dir, err)
 	}
@@ -203,20 +205,32 @@ func MakeNew(ctx context.Context, m *state.Machine, r state.Restoration) (revisi
 	var skip uint64
 	err = withView(m, func(view *state.View) error {
 		r.Taken = time.Unix(0, view.Time())
-		for _, known := range []*state.View{view, r.Later} {
-			if known != nil && !r.Lossless {
-				skip = max(skip, resumeRevision(max(known.Revision(), view.Revision()), time.Unix(0, known.Time()), r.Now)-view.Revision())
-			}
-		}
+		skip = revisionsToSkip(view, r)
 		return nil
 	})
-	if err == nil {
-		revision, err = m.FinishRestore(r, skip)
+	if err != nil {
+		return 0, err
 	}
+
+	revision, err = m.FinishRestore(r, skip)
 	if err != nil {
 		return 0, err
 	}
 	return revision, m.Flush(ctx)
+}
+
+// revisionsToSkip returns how far a restored state must jump to pass every revision of the original.
+func revisionsToSkip(restored *state.View, r state.Restoration) uint64 {
+	if r.Lossless {
+		return 0
+	}
+
+	resume := resumeRevision(restored.Revision(), r.Taken, r.Now)
+	if r.Later != nil {
+		revision := max(r.Later.Revision(), restored.Revision())
+		resume = max(resume, resumeRevision(revision, time.Unix(0, r.Later.Time()), r.Now))
+	}
+	return resume - restored.Revision()
 }
 
 // Restores know nothing of each other, so they take their revision from the clock: a later one resumes higher,

@@ -108,31 +108,43 @@ func (s *standby) snapshot() Standby {
 // Unless it is thorough, it lists the full backups only while the log brings nothing.
 func (s *standby) catchUp(ctx context.Context, thorough bool) error {
 	err := s.applyLog(ctx)
-	if err == nil && !thorough && s.snapshot().Continuous && time.Since(s.moment) < maxSilence {
-		return nil
-	}
-	if err != nil && !isUnusable(err) {
+	if isTransient(err) {
 		return err
+	}
+	logIsLive := err == nil && s.snapshot().Continuous && time.Since(s.moment) < maxSilence
+	if logIsLive && !thorough {
+		return nil
 	}
 
 	bases, _, err := s.repo.Bases(ctx)
-	if err == nil && len(bases) == 0 {
-		err = errs.New(errs.NotFound, "the URL has no full backup of cluster %s", s.repo.Cluster)
-	}
 	if err != nil {
 		return err
+	}
+	if len(bases) == 0 {
+		return errs.New(errs.NotFound, "the URL has no full backup of cluster %s", s.repo.Cluster)
 	}
 
 	// The log is uploaded before a full backup, so it reaches those that were just listed, unless it is broken.
 	err = s.applyLog(ctx)
-	newest := bases[len(bases)-1]
-	if (newest.Index <= s.applied() && !(s.snapshot().Diverged && newest.Index == s.applied())) || (err != nil && !isUnusable(err)) {
+	if isTransient(err) {
 		return err
 	}
+	if !supersedes(bases[len(bases)-1], s.applied(), s.snapshot().Diverged) {
+		return err
+	}
+
 	if !thorough && time.Since(s.loadFailedAt) < unusableInterval {
 		return s.loadErr
 	}
 	return s.reload(ctx, bases, err)
+}
+
+// supersedes reports whether a full backup is better than a state that has the log up to applied.
+func supersedes(b backuprepo.Base, applied uint64, diverged bool) bool {
+	if diverged {
+		return b.Index >= applied
+	}
+	return b.Index > applied
 }
 
 // reload replaces the state with a newer full backup, and applies the log after it.
@@ -144,7 +156,8 @@ func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause err
 	}
 	b, err := s.loadAny(ctx, rt, "", &api.Restored{})
 	if errs.Has(err, errs.Corrupt) {
-		s.loadErr, s.loadFailedAt = err, time.Now()
+		s.loadErr = err
+		s.loadFailedAt = time.Now()
 	}
 	if err != nil {
 		return err
@@ -154,10 +167,14 @@ func (s *standby) reload(ctx context.Context, bases []backuprepo.Base, cause err
 		s.Warnf("%s", errs.From(cause).Message)
 	}
 	s.Warnf("loaded the full backup of cluster %s from %s", s.repo.Cluster, backuprepo.FormatTime(b.Time))
-	return cmp.Or(s.update(func(status *Standby) {
+
+	// The log is applied even if the status cannot be saved, so that a promotion has all of it.
+	saveErr := s.update(func(status *Standby) {
 		status.Diverged = false
 		status.Continuous = false
-	}), s.applyLog(ctx))
+	})
+	logErr := s.applyLog(ctx)
+	return cmp.Or(saveErr, logErr)
 }
 
 func (s *standby) applyLog(ctx context.Context) error {
@@ -181,7 +198,10 @@ func (s *standby) applyLog(ctx context.Context) error {
 	if errors.Is(err, errDiverged) {
 		s.Warnf("%s", errs.From(err).Message)
 	}
-	return cmp.Or(s.publish(hasLog, errors.Is(err, errDiverged) && s.machine.Err() == nil), err)
+
+	diverged := errors.Is(err, errDiverged) && s.machine.Err() == nil
+	publishErr := s.publish(hasLog, diverged)
+	return cmp.Or(publishErr, err)
 }
 
 // publish copies the position of the state to the status.
@@ -191,7 +211,9 @@ func (s *standby) publish(hasLog, diverged bool) error {
 			if status.Index != view.Index() || s.moment.After(status.Moment) {
 				status.Moment = s.moment
 			}
-			status.Index, status.Revision, status.HandedOver = view.Index(), view.Revision(), state.SiteOf(view).Mode == state.SiteHandedOver
+			status.Index = view.Index()
+			status.Revision = view.Revision()
+			status.HandedOver = state.SiteOf(view).Mode == state.SiteHandedOver
 			status.Continuous = status.Continuous || hasLog
 			status.Diverged = diverged
 		})
@@ -200,24 +222,44 @@ func (s *standby) publish(hasLog, diverged bool) error {
 
 // fetchBulk fetches the streams of the newest usable full backup, and the packages. It describes those that are lacking.
 func (s *standby) fetchBulk(ctx context.Context) (lacking []string, _ error) {
-	bases, _, err := s.repo.Bases(ctx)
-	for _, b := range slices.Backward(bases) {
-		if b.Name() > s.snapshot().Base && (err == nil || isUnusable(err)) {
-			err = cmp.Or(s.fetchStreams(ctx, b), err)
-		}
-	}
-	if err != nil && !isUnusable(err) {
-		return nil, err
+	streamsErr := s.fetchNewestStreams(ctx)
+	if isTransient(streamsErr) {
+		return nil, streamsErr
 	}
 	lacking, packagesErr := s.restorePackages(ctx, filepath.Join(s.dir, stateDir), s.packages)
-	return lacking, cmp.Or(err, packagesErr)
+	return lacking, cmp.Or(streamsErr, packagesErr)
+}
+
+// fetchNewestStreams tries the full backups that are newer than the standby's streams, newest first. It returns
+// the last failure, even if an older backup has then worked.
+func (s *standby) fetchNewestStreams(ctx context.Context) error {
+	bases, _, err := s.repo.Bases(ctx)
+	if err != nil {
+		return err
+	}
+
+	var failure error
+	for _, b := range slices.Backward(bases) {
+		if b.Name() <= s.snapshot().Base {
+			continue
+		}
+		err := s.fetchStreams(ctx, b)
+		if isTransient(err) {
+			return err
+		}
+		if err != nil {
+			failure = err
+		}
+	}
+	return failure
 }
 
 func streamsOf(dir, base string) string { return filepath.Join(dir, streamsDir, "of-"+path.Base(base)) }
 
 func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
 	m, err := s.repo.Manifest(ctx, b)
-	if err := cmp.Or(err, s.removeOtherStreams()); err != nil {
+	removeErr := s.removeOtherStreams() // an unfinished copy goes in any case
+	if err := cmp.Or(err, removeErr); err != nil {
 		return err
 	}
 
@@ -232,7 +274,12 @@ func (s *standby) fetchStreams(ctx context.Context, b backuprepo.Base) error {
 			return err
 		}
 	}
-	if err := s.update(func(status *Standby) { status.Base, status.Manifest = b.Name(), *m }); err != nil {
+
+	err = s.update(func(status *Standby) {
+		status.Base = b.Name()
+		status.Manifest = *m
+	})
+	if err != nil {
 		return err
 	}
 	return s.removeOtherStreams()

@@ -33,8 +33,13 @@ func (t *Tool) VerifyURL(ctx context.Context, repo *backuprepo.Repo, scratch str
 		}
 		v.problems = append(v.problems, v.ignored...)
 		_, markerErr := repo.PromotedStandby(ctx)
-		return errors.Join(v.note(markerErr), v.note(v.checkNewest(catalog.Newest().Name())), v.note(v.checkLogReaches(ctx, &catalog, catalog.Newest())),
-			v.checkPackages(ctx), t.summarize(ctx, m, &v.out))
+		return errors.Join(
+			v.note(markerErr),
+			v.note(v.checkNewest(catalog.Newest().Name())),
+			v.note(v.checkLogReaches(ctx, &catalog, catalog.Newest())),
+			v.checkPackages(ctx),
+			t.summarize(ctx, m, &v.out),
+		)
 	})
 
 	const maxProblems = 10
@@ -89,10 +94,7 @@ func (v *verifier) checkBase(ctx context.Context, b backuprepo.Base) error {
 		return err
 	}
 
-	to := limit{last: b.Index}
-	if n := len(v.catalog.Runs); n > 0 {
-		to.last = max(b.Index, v.catalog.Runs[n-1].Last)
-	}
+	to := limit{last: max(b.Index, v.catalog.Runs.End())}
 	v.reportProgress(to.last)
 	err = v.replay(ctx, to)
 	v.out.Periods = append(v.out.Periods, api.Period{From: b.Time, To: v.moment, FullBackups: 1})

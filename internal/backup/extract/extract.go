@@ -66,6 +66,17 @@ func (r *Run) decide(exists, equal bool) (string, error) {
 	return Skip, errNewer
 }
 
+// createIfMissing returns the action for an item that is never overwritten.
+func createIfMissing(exists bool) string {
+	if exists {
+		return Unchanged
+	}
+	return Create
+}
+
+// writes reports whether an action changes the cluster.
+func writes(action string) bool { return action == Create || action == Overwrite }
+
 // isRejection reports whether err concerns only the items of one request, so that others may succeed.
 func isRejection(err error) bool {
 	return err != nil && slices.Contains([]errs.Code{
@@ -78,12 +89,16 @@ func isRejection(err error) bool {
 func (r *Run) report(action, kind, name string, err error) error {
 	switch {
 	case isRejection(err):
-		r.Report(Item{Skip, kind, name, 1, errs.From(err).Message})
+		r.skip(kind, name, errs.From(err).Message)
 		return nil
 	case err == nil:
-		r.Report(Item{action, kind, name, 1, ""})
+		r.Report(Item{Action: action, Kind: kind, Name: name, Count: 1})
 	}
 	return err
+}
+
+func (r *Run) skip(kind, name, reason string) {
+	r.Report(Item{Action: Skip, Kind: kind, Name: name, Count: 1, Reason: reason})
 }
 
 // invoke sends a request, and waits up to ten minutes for a rate limit.

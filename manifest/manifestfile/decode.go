@@ -144,7 +144,8 @@ func decodeScalar(dst any, text, _ string) (want string) {
 	var err error
 	switch p := dst.(type) {
 	case *operation.Duration:
-		want, err = "a duration such as 500ms, 30s or 24h", p.UnmarshalText([]byte(text))
+		want = "a duration such as 500ms, 30s or 24h"
+		err = p.UnmarshalText([]byte(text))
 	case *int64:
 		want = "a whole number"
 		*p, err = strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64)

@@ -63,7 +63,8 @@ func Read(paths []string, stdin io.Reader) (*Files, error) {
 
 	if f.Set == "" && len(paths) == 1 && !descriptor.MatchString(paths[0]) {
 		source, err := filepath.Abs(paths[0])
-		f.Source, f.Set = source, filepath.Base(source)
+		f.Source = source
+		f.Set = filepath.Base(source)
 		if isManifest(source) {
 			f.Set = strings.TrimSuffix(f.Set, filepath.Ext(source))
 		}

@@ -61,7 +61,8 @@ func (s *Service) status(ctx context.Context, req *api.ListRequest) (*api.Status
 		if err != nil {
 			list = &api.Backups{Error: errs.From(err).Message}
 		}
-		out.Error, out.LastFull = list.Error, s.cfg.Load().lastSuccess(list)
+		out.Error = list.Error
+		out.LastFull = s.cfg.Load().lastSuccess(list)
 		for _, f := range slices.Backward(list.Files) {
 			if f.Error == "" {
 				out.Periods = append(out.Periods, api.Period{From: f.Manifest.Taken, To: f.Manifest.Taken, FullBackups: 1})

@@ -56,7 +56,8 @@ func Find(ctx context.Context, store objectstore.Store, cluster string, keys *se
 		case dir == cluster:
 			return r, nil
 		}
-		all, choices = append(all, r), append(choices, dir+" (last full backup at "+FormatTime(bases[len(bases)-1].Time)+")")
+		all = append(all, r)
+		choices = append(choices, dir+" (last full backup at "+FormatTime(bases[len(bases)-1].Time)+")")
 		if standby, _ := r.PromotedStandby(ctx); standby == "" {
 			current = append(current, r)
 		} else {

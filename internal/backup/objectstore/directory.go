@@ -97,7 +97,10 @@ func (d *directory) removeAbandoned() {
 func (d *directory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	f, err := os.Open(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cmp.Or(d.checkRoot(), notFound(name))
+		if err := d.checkRoot(); err != nil {
+			return nil, err
+		}
+		return nil, notFound(name)
 	}
 	return f, d.wrap(err)
 }

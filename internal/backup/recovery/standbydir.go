@@ -55,7 +55,8 @@ type Standby struct {
 
 // ReadStandby describes the standby in a data directory.
 func ReadStandby(dir string) (*Standby, error) {
-	s, path := &Standby{}, filepath.Join(dir, standbyFile)
+	s := &Standby{}
+	path := filepath.Join(dir, standbyFile)
 	switch err := datafile.LoadJSON(path, s); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, errs.New(errs.NotFound, "%s is not the data directory of a standby; create one with `nekoq standby follow`", dir)

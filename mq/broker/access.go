@@ -10,8 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,9 +80,6 @@ func (c *clientState) identity() identity {
 	host, _, _ := net.SplitHostPort(c.principal.Addr)
 	return identity{c.principal.Name, host, c.principal.Shown}
 }
-
-// internalUser is the user name of the broker's internal connections.
-const internalUser = "nekoq-door"
 
 func newAccessControl(ctx context.Context, d Deps, r *running) *accessControl {
 	_, allowAll := d.Auth.(auth.AllowAll)
@@ -321,116 +316,4 @@ func (a *accessControl) checkUsersLoaded(ctx context.Context, p auth.Principal) 
 		return err
 	}
 	return nil
-}
-
-// authTimeout limits the authentication of a client, including the time for which a password check is queued.
-const authTimeout = 2 * time.Second
-
-// The policy's version is checked every policyPollInterval. Clients are reauthorized when it has changed,
-// and at least every reauthorizeInterval, because tokens expire. If the authorizer has no versions, they
-// are reauthorized at every poll.
-const (
-	policyPollInterval  = 400 * time.Millisecond
-	reauthorizeInterval = 10 * time.Second
-)
-
-// watchPermissions keeps the permissions of connected clients up to date until the broker drains.
-func (a *accessControl) watchPermissions() {
-	var lastCheck time.Time
-	for sleep.On(a.ctx, a.deps.Clock, policyPollInterval) {
-		a.catchUp()
-		if now := a.deps.Clock.Now(); a.policy == nil || now.Sub(lastCheck) >= reauthorizeInterval {
-			lastCheck = now
-			a.reauthorizeAll()
-		}
-	}
-}
-
-// catchUp returns when the grants reflect the present policy. It precedes the input and output of clients,
-// and other listeners' messages, so that a queue group does not choose a member that has lost its permission.
-func (a *accessControl) catchUp() {
-	a.recoverFromStall()
-	if a.version() == a.caughtUp.Load() {
-		return
-	}
-
-	a.catchingUp.Lock()
-	defer a.catchingUp.Unlock()
-	if version := a.version(); version != a.caughtUp.Load() {
-		a.reauthorizeAll()
-		a.caughtUp.Store(version)
-	}
-}
-
-// reauthorizeAll recomputes the permissions of all connected clients.
-func (a *accessControl) reauthorizeAll() { a.reauthorize(func(*clientState) bool { return true }) }
-
-// reauthorizeCaller recomputes the permissions of the client in ctx, so that it can immediately use a
-// stream or consumer that it has created.
-func (a *accessControl) reauthorizeCaller(ctx context.Context) {
-	addr := auth.FromContext(ctx).Addr
-	a.reauthorize(func(client *clientState) bool { return client.principal.Addr == addr })
-}
-
-// reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
-// permissions cannot be replaced in place.
-func (a *accessControl) reauthorize(selected func(*clientState) bool) {
-	srv := a.currentServer()
-	if srv == nil || a.allowAll {
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	// Clients with the same credential and host have the same permissions, so compute them once.
-	grants, version := map[identity]*grant{}, a.version()
-	for id, client := range a.clients {
-		if !selected(client) {
-			continue
-		}
-		if srv.GetClient(id) == nil {
-			client.stopWatching()
-			delete(a.clients, id)
-			continue
-		}
-
-		key := client.identity()
-		next, cached := grants[key]
-		if !cached && a.isEnforced() {
-			next = a.computeGrant(auth.Unconfirmed(a.ctx), client.principal)
-			grants[key] = next
-		}
-		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
-		client.policyVersion = version
-		if reflect.DeepEqual(next, prev) {
-			continue
-		}
-
-		// Under an unchanged policy, a client loses only the subjects of deleted or unbound topics and
-		// queues. It stays connected unless it subscribes to one of them.
-		if extends := next.extends(prev); extends || (samePolicy && next.canReplace(prev) && !client.origin.mqtt) {
-			client.grant = next
-			if f := client.origin.filter; f != nil {
-				f.grant.Store(next)
-				f.applyGrant.Store(new(client.applier()))
-				if !slices.Equal(prev.unreadable, next.unreadable) { // a push consumer's client may send nothing for minutes
-					f.handoff.client.Write([]byte("PING\r\n"), 0)
-				}
-			} else {
-				client.applier()()
-			}
-			if extends || !subscribesTo(srv, id, lostSubjects(prev.subscribe, next.subscribe)) {
-				continue
-			}
-		}
-
-		if f := client.origin.filter; f != nil {
-			f.revoked.Store(true)
-		}
-		client.stopWatching()
-		delete(a.clients, id)
-		if err := srv.DisconnectClientByID(id); err != nil {
-			a.deps.Logger.Debug("nats: a client whose permissions changed had already disconnected", "client", client.principal.Addr, "error", err)
-		}
-	}
 }

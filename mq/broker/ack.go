@@ -149,10 +149,3 @@ func (b *bridge) confirmAck(id consumerID, m inbound) {
 		b.reply(m, nil)
 	}
 }
-
-// replyNoResponders sends the status 503 to the reply subject of m, if there is one.
-func (b *bridge) replyNoResponders(m inbound) {
-	if m.Reply != "" && b.leaf != nil {
-		b.sendStatus(m.from, m.Reply, statusNoResponders)
-	}
-}

@@ -13,7 +13,6 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
-	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -57,62 +56,6 @@ func importCalls(srv *server.Server) error {
 
 // maxConcurrentCalls limits the API calls that a node serves at a time. Further calls wait in the subscription.
 const maxConcurrentCalls = 256
-
-// serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
-// on which nodes coordinate.
-func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.access.secret), nats.ErrorHandler(b.onAsyncError),
-		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
-	if err != nil {
-		return err
-	}
-
-	return subscribeAll(b.systemConn, map[string]nats.MsgHandler{
-		callPrefix(b.server) + ">": func(m *nats.Msg) { b.startCall(inbound{Msg: m}) },
-		b.ownConflictSubject():     b.serveConflict,
-		waitingSubject:             b.serveWaiting,
-		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
-		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
-		replicas.HoldSubject:       b.holds.Serve,
-		replicas.SnapshotSubject:   func(m *nats.Msg) { replicas.ServeSnapshot(b.server, m) },
-		streamInboxSubject:         b.serveStreamInboxes,
-		replicas.ConsumersSubject:  func(m *nats.Msg) { replicas.ServeConsumers(b.server, m) },
-	})
-}
-
-// askNodes returns the responses of all nodes to a request in the system account, and after a timeout
-// those that have arrived. It asks nobody if this node is the only one.
-func (b *bridge) askNodes(subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
-	if b.server.SystemAccount().Interest(subject) <= 1 {
-		return nil, nil
-	}
-	return b.ask(subject, request, timeout)
-}
-
-func (b *bridge) ask(subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
-	nodes := b.server.SystemAccount().Interest(subject)
-	if nodes == 0 {
-		return nil, nil
-	}
-
-	inbox, err := b.systemConn.SubscribeSync(b.systemConn.NewInbox())
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = inbox.Unsubscribe() }() // fails only if the connection is closed
-	if err := b.systemConn.PublishRequest(subject, inbox.Subject, request); err != nil {
-		return nil, err
-	}
-
-	for range nodes {
-		response, err := inbox.NextMsg(timeout)
-		if err != nil {
-			return responses, err
-		}
-		responses = append(responses, response.Data)
-	}
-	return responses, nil
-}
 
 // startCall serves a call in the background. It blocks while maxConcurrentCalls are being served.
 func (b *bridge) startCall(m inbound) {
@@ -215,24 +158,4 @@ func (b *bridge) principalOf(client *server.ClientInfo) auth.Principal {
 		principal.Addr = b.web.addressOf(client.ID, "["+client.Host+"]:0")
 	}
 	return principal
-}
-
-func resourceOf(kind, name string) auth.Resource {
-	return auth.Resource{Service: "mq", Kind: kind, Name: name}
-}
-
-func (b *bridge) newAPI() *jsapi.API {
-	return jsapi.New(jsapi.Deps{
-		Service: b.service, Auth: b.auth, Waiting: b.countWaiting, EncodeHeaders: encodeHeaders,
-		Nodes: func() int {
-			if b.cluster == nil {
-				return 1
-			}
-			return len(voters{b.cluster}.Members())
-		},
-		Changed: func(ctx context.Context, stream string) {
-			b.awaitTopic(ctx, stream)
-			b.access.reauthorizeCaller(ctx)
-		},
-	})
 }

@@ -1,13 +1,8 @@
 package broker
 
 import (
-	"bytes"
-	"errors"
 	"maps"
-	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -36,15 +31,6 @@ type backlogTracker struct {
 	mu      sync.Mutex
 	watched map[*nats.Subscription]bool
 	counted map[*nats.Subscription]int // drops already added to the metric
-}
-
-// onAsyncError replaces the client library's handler, which writes to standard error.
-func (b *bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
-	if errors.Is(err, nats.ErrSlowConsumer) {
-		b.watchBacklog(sub)
-	} else if b.ctx.Err() == nil {
-		b.log.Warn("nats: error on an internal connection", "error", err)
-	}
 }
 
 // watchBacklog starts a goroutine that throttles the publishers of a subscription and counts its dropped
@@ -102,72 +88,4 @@ func (t *backlogTracker) takeDrops(sub *nats.Subscription, last bool) int {
 	n := total - t.counted[sub]
 	t.counted[sub] = total
 	return n
-}
-
-// throttle delays the input of clients that publish to a paused subject. It searches the input and does
-// not parse it, so it costs nothing while there is no pause. A payload that looks like such a publish
-// delays its sender too.
-type throttle struct {
-	mu     sync.Mutex // serializes updates of pauses
-	pauses atomic.Pointer[[]subjectPause]
-}
-
-type subjectPause struct {
-	operation []byte // the text that identifies a PUB or HPUB to the subject
-	until     time.Time
-}
-
-// pause throttles the publishers of subject for the duration d. The subject may contain wildcards.
-func (t *throttle) pause(subject string, d time.Duration) {
-	literal, _, hasWildcard := strings.Cut(strings.ReplaceAll(subject, ">", "*"), "*")
-	if !hasWildcard {
-		literal += " "
-	}
-	t.update(subjectPause{[]byte("PUB " + literal), time.Now().Add(d)})
-}
-
-// update adds pauses and removes those that have ended.
-func (t *throttle) update(pauses ...subjectPause) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if prev := t.pauses.Load(); prev != nil {
-		pauses = append(pauses, *prev...)
-	}
-
-	now := time.Now()
-	if pauses = slices.DeleteFunc(pauses, func(p subjectPause) bool { return !p.until.After(now) }); len(pauses) > 0 {
-		t.pauses.Store(&pauses)
-	} else {
-		t.pauses.Store(nil)
-	}
-}
-
-// delayOf returns how long the current pauses delay input.
-func (t *throttle) delayOf(input []byte) time.Duration {
-	pauses := t.pauses.Load()
-	if pauses == nil {
-		return 0
-	}
-
-	for _, p := range *pauses { // the newest first
-		remaining := time.Until(p.until)
-		if remaining <= 0 {
-			t.update()
-			break
-		}
-		if bytes.Contains(input, p.operation) {
-			return remaining
-		}
-	}
-	return 0
-}
-
-// throttleInput blocks until a client's input may be passed to the server, or its connection is closed.
-func (l *listener) throttleInput(input []byte, closed <-chan struct{}) {
-	for delay := l.throttle.delayOf(input); delay > 0; delay = l.throttle.delayOf(input) {
-		l.metrics.throttled.Add(delay.Seconds())
-		if !sleep.Unless(closed, delay) {
-			return
-		}
-	}
 }

@@ -140,3 +140,29 @@ func (q *batcher) linger(handled []inbound, timeout time.Duration) {
 }
 
 func (q *batcher) needsMore() bool { return len(q.waiting) < q.awaited && q.bytes < fullBatchBytes }
+
+// reserve throttles a local client while the batchers of all topics together are full. It returns the
+// share that the batcher releases.
+func (b *bridge) reserve(size int) int64 {
+	share := min(int64(size), b.maxQueued)
+	if b.queued.TryAcquire(share) {
+		return share
+	}
+
+	start := time.Now()
+	if b.queued.Acquire(b.ctx, share) != nil {
+		return 0
+	}
+	b.metrics.throttled.Add(time.Since(start).Seconds())
+	return share
+}
+
+func (b *bridge) unreserve(msgs []inbound) {
+	var shares int64
+	for _, m := range msgs {
+		shares += m.reserved
+	}
+	if shares > 0 {
+		b.queued.Release(shares)
+	}
+}

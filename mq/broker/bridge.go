@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -66,12 +66,6 @@ type bridge struct {
 	topics        map[string]*batcher
 	pulls         map[consumerID]pullQueues
 	closed        bool
-}
-
-// connectInProcess opens a connection that does not reconnect, unless opts say otherwise.
-func connectInProcess(srv *server.Server, opts ...nats.Option) (*nats.Conn, error) {
-	defaults := []nats.Option{nats.InProcessServer(srv), nats.NoReconnect(), nats.Timeout(2 * stallRecovery)}
-	return nats.Connect("", append(defaults, opts...)...)
 }
 
 // open connects a new bridge to a server.
@@ -159,29 +153,10 @@ func subscribeAll(conn *nats.Conn, handlers map[string]nats.MsgHandler) error {
 	return conn.Flush()
 }
 
-// flush waits until the server has the bridge's subscriptions. It ignores errors, which mean that a
-// connection was lost.
-func (b *bridge) flush() {
-	b.resubscribeMu.Lock()
-	defer b.resubscribeMu.Unlock()
-	if b.leaf != nil && !b.isLeader {
-		_ = b.leaf.Flush()
-	} else {
-		_ = b.conn.Flush()
-	}
-}
-
 // topicOf returns the topic that receives a subject, or "" if there is none.
 func (b *bridge) topicOf(subject string) string {
 	topic, _ := b.streams.Topology().TopicOf(subject, "")
 	return topic
-}
-
-// batcherOf returns the batcher of a topic, or nil.
-func (b *bridge) batcherOf(topic string) *batcher {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.topics[topic]
 }
 
 // flushBatchers waits until the publishes and acknowledgements that have arrived are handled.
@@ -208,15 +183,6 @@ func (b *bridge) drain(timeout time.Duration) {
 	b.cancel()
 }
 
-// start runs f in a goroutine that close waits for. It does nothing if the bridge is closed.
-func (b *bridge) start(f func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.closed {
-		b.wg.Go(f)
-	}
-}
-
 // isConnected reports whether all of the bridge's connections are open.
 func (b *bridge) isConnected() bool {
 	return !b.conn.IsClosed() && (b.leaf == nil || (!b.leaf.IsClosed() && !b.systemConn.IsClosed()))
@@ -239,11 +205,57 @@ func (b *bridge) close() {
 	}
 }
 
-// cutTopic splits a subject into topic and key.
-func cutTopic(subject string) (topic, key string) {
-	topic, key, _ = strings.Cut(subject, ".")
-	return topic, key
+// catchUp applies the changes of topics and leadership that happened while the bridge was being opened.
+func (b *bridge) catchUp() {
+	b.syncAllTopics()
+	isLeader, _ := b.service.Leads()
+	b.setLeading(isLeader)
+	b.caughtUp.Store(true)
 }
 
-// subjectsOf returns root and the wildcard that matches all subjects below it.
-func subjectsOf(root string) []string { return []string{root, root + ".>"} }
+// serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
+// on which nodes coordinate.
+func (b *bridge) serveCalls() (err error) {
+	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.access.secret), nats.ErrorHandler(b.onAsyncError),
+		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
+	if err != nil {
+		return err
+	}
+
+	return subscribeAll(b.systemConn, map[string]nats.MsgHandler{
+		callPrefix(b.server) + ">": func(m *nats.Msg) { b.startCall(inbound{Msg: m}) },
+		b.ownConflictSubject():     b.serveConflict,
+		waitingSubject:             b.serveWaiting,
+		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
+		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
+		replicas.HoldSubject:       b.holds.Serve,
+		replicas.SnapshotSubject:   func(m *nats.Msg) { replicas.ServeSnapshot(b.server, m) },
+		streamInboxSubject:         b.serveStreamInboxes,
+		replicas.ConsumersSubject:  func(m *nats.Msg) { replicas.ServeConsumers(b.server, m) },
+	})
+}
+
+func (b *bridge) newAPI() *jsapi.API {
+	return jsapi.New(jsapi.Deps{
+		Service: b.service, Auth: b.auth, Waiting: b.countWaiting, EncodeHeaders: encodeHeaders,
+		Nodes: func() int {
+			if b.cluster == nil {
+				return 1
+			}
+			return len(voters{b.cluster}.Members())
+		},
+		Changed: func(ctx context.Context, stream string) {
+			b.awaitTopic(ctx, stream)
+			b.access.reauthorizeCaller(ctx)
+		},
+	})
+}
+
+// onAsyncError replaces the client library's handler, which writes to standard error.
+func (b *bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
+	if errors.Is(err, nats.ErrSlowConsumer) {
+		b.watchBacklog(sub)
+	} else if b.ctx.Err() == nil {
+		b.log.Warn("nats: error on an internal connection", "error", err)
+	}
+}

@@ -3,12 +3,14 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/doors"
@@ -79,3 +81,79 @@ func (k *bridgeKeeper) supervise() {
 }
 
 func (k *bridgeKeeper) notifyDown() { wake.Notify(k.down) }
+
+// followLeader notifies the bridge whenever this node gains or loses leadership.
+func (k *bridgeKeeper) followLeader() {
+	for {
+		isLeader, changed := k.service.Leads()
+		if b := k.currentBridge(); b != nil {
+			b.setLeading(isLeader)
+		}
+		if !wake.Wait(k.ctx, changed) {
+			return
+		}
+	}
+}
+
+// followTopology updates the bridge's subscriptions and the clients' permissions when topics, queues or
+// groups change. It scans all of them only at the start and after it has missed events.
+func (k *bridgeKeeper) followTopology() {
+	changes := watch.Follow(k.events, watch.Filter{Topic: mq.TopicTopology}, 0)
+	defer changes.Close()
+
+	k.syncAll()
+	for {
+		events, missed, err := changes.Next(k.ctx)
+		switch {
+		case err != nil:
+			return
+		case missed:
+			k.syncAll()
+		default:
+			k.syncChanged(events)
+		}
+	}
+}
+
+func (k *bridgeKeeper) syncAll() {
+	k.access.reauthorizeAll()
+	if b := k.currentBridge(); b != nil {
+		b.syncAllTopics()
+		k.service.RenewListening(false /* resubscribe */)
+	}
+}
+
+func (k *bridgeKeeper) syncChanged(events []watch.Event) {
+	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
+		k.access.reauthorizeAffected(topics, queues)
+	}
+	if b := k.currentBridge(); b != nil {
+		topics, queues := namesIn(events)
+		b.syncTopics(topics...)
+		k.service.RenewListeningOf(queues)
+	}
+}
+
+// changesNoGrant reports whether an event concerns only topics and queues that NATS clients cannot name.
+func changesNoGrant(e watch.Event) bool {
+	change := e.Data.(topology.Event)
+	if change.Kind == "topic" {
+		return !topology.IsPlainName(change.Name)
+	}
+	return change.Temporary || !slices.ContainsFunc(change.Queues, topology.IsPlainName)
+}
+
+// namesIn returns the topics and queues that events affect, each once.
+func namesIn(events []watch.Event) (topics, queues []string) {
+	for _, e := range events {
+		change := e.Data.(topology.Event)
+		if change.Kind == "topic" {
+			topics = append(topics, change.Name)
+		}
+		queues = append(queues, change.Queues...)
+	}
+
+	slices.Sort(topics)
+	slices.Sort(queues)
+	return slices.Compact(topics), slices.Compact(queues)
+}

@@ -226,8 +226,6 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 	return heldDialer{srv, d.access}.InProcessConn()
 }
 
-var errNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
-
 // Drain detaches the broker from the service, stores the messages that have arrived, and cancels its
 // background work. Connections stay open until Stop.
 func (d *Door) Drain(context.Context) error {

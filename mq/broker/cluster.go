@@ -305,3 +305,17 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 	}
 	return nil
 }
+
+// startMove moves the streams in the background, until stop is called.
+func (s *supervisor) startMove() (stop func()) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	done := make(chan struct{})
+	s.wg.Go(func() {
+		defer close(done)
+		(&mover{supervisor: s, ctx: ctx}).run()
+	})
+	return func() {
+		cancel()
+		<-done
+	}
+}

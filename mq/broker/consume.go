@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -304,21 +303,6 @@ func (b *bridge) endPull(p *pull, status string) {
 			"\r\n" + server.JSPullRequestPendingBytes + ": " + strconv.Itoa(p.MaxBytes)
 	}
 	b.sendStatus(p.from, p.inbox, status)
-}
-
-func (b *bridge) sendStatus(requester *localClient, inbox, status string) {
-	b.send(requester, inbox, natsserver.Delivery{Headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
-}
-
-// send writes messages to the requester if the inbox is its own, and passes them to the server otherwise.
-func (b *bridge) send(requester *localClient, inbox string, deliveries ...natsserver.Delivery) {
-	if requester.send(inbox, deliveries...) {
-		return
-	}
-
-	groups := natsserver.QueueGroups(b.subscriptions, inbox)
-	groups = slices.DeleteFunc(groups, func(name string) bool { return strings.HasPrefix(name, wideGroups) })
-	_ = b.leaf.Send(inbox, groups, deliveries...) // after a failure the keeper reconnects, and the messages are redelivered after ack_wait
 }
 
 // statusOf converts an error into the final status of a pull.

@@ -14,10 +14,6 @@ import (
 	"nekoq/services/errs"
 )
 
-// rejectedCall is the call of our JetStream API that responds with its payload, an error. The
-// filter sends it in place of a request that it rejects.
-const rejectedCall = "REJECTED"
-
 // callsWithDestinations are the calls of nats-server's JetStream API whose requests name subjects at
 // which the server then publishes or subscribes, without any permission check.
 var callsWithDestinations = []string{

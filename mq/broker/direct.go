@@ -9,6 +9,8 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/internal/table/topology"
+	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 	"nekoq/services/operation"
@@ -32,24 +34,6 @@ func sendError(err error) error {
 		return errs.New(errs.TooLarge, "the message exceeds mq.max_message_bytes; send a smaller one").Wrap(err)
 	}
 	return errs.New(errs.Unavailable, "the NATS listener of this node did not accept the message: %v; try another node", err).Wrap(err)
-}
-
-// natsMessage converts m into a NATS message with the subject root, or root.key if m has a key.
-func natsMessage(root string, m *api.NewMessage) *nats.Msg {
-	out := &nats.Msg{Subject: root, Reply: m.ReplyTo, Data: m.Bytes()}
-	if m.Key != "" {
-		out.Subject += "." + m.Key
-	}
-	if len(m.Headers) > 0 || m.ID != "" {
-		out.Header = nats.Header{}
-	}
-	for _, h := range m.Headers {
-		out.Header[h.Name] = append(out.Header[h.Name], relayedValue(h.Name, h.Value))
-	}
-	if m.ID != "" && out.Header[headerID] == nil {
-		out.Header[headerID] = []string{relayedValue(headerID, m.ID)}
-	}
-	return out
 }
 
 // Listen implements mq.Network.
@@ -157,4 +141,48 @@ func requestError(subject string, err error) error {
 		return err
 	}
 	return sendError(err)
+}
+
+// ShowEvent implements mq.Network.
+func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
+	b := d.currentBridge()
+	if b == nil || d.deps.MQTT.Listen == "" {
+		return
+	}
+
+	out := d.encoder.encode(topic, m)
+	out.Reply = ""
+	if isStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
+		d.access.catchUp()
+		_ = b.conn.PublishMsg(out) // subscribers get it at most once
+	}
+}
+
+// CheckReplies rejects messages from other listeners whose reply subject the caller may not publish
+// to: a subscriber would respond there with its own permissions.
+func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) error {
+	var g *grant
+	for i := range messages {
+		reply := messages[i].ReplyTo
+		if reply == "" || isInbox(reply) || !d.access.isEnforced() {
+			continue
+		}
+
+		if g == nil {
+			g = d.access.computeGrant(ctx, auth.FromContext(ctx))
+		}
+		if !g.mayPublish(reply) {
+			return errs.New(errs.Forbidden,
+				"reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.user, reply).
+				With(errs.Detail{Field: "reply_to", Value: reply})
+		}
+	}
+	return nil
+}
+
+// AwaitTopic implements mq.Network.
+func (d *Door) AwaitTopic(ctx context.Context, name string) {
+	if b := d.currentBridge(); b != nil && topology.IsPlainName(name) {
+		b.awaitTopic(ctx, name)
+	}
 }

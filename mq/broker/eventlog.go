@@ -53,18 +53,6 @@ func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
 	return b.js, l.checkMoved(topic)
 }
 
-// maxPendingAcks limits the published messages that await acknowledgement, across all requests.
-const maxPendingAcks = 1 << 18
-
-// newJetStream creates the JetStream client of a connection. All requests share it, because each client
-// keeps a subscription open.
-func newJetStream(conn *nats.Conn) (jetstream.JetStream, error) {
-	return jetstream.New(conn, jetstream.WithPublishAsyncMaxPending(maxPendingAcks), jetstream.WithPublishAsyncTimeout(2*streamTimeout))
-}
-
-// streamTimeout bounds requests about streams whose callers set no deadline.
-const streamTimeout = 10 * time.Second
-
 // set creates or updates the stream of a topic.
 func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	js, err := l.jetStream(topic.Name)
@@ -135,14 +123,6 @@ const (
 	codeTooFewNodes         = 10005
 )
 
-// replicasFor returns the replica count for streams that the broker creates. cluster is nil in LocalSwitch.
-func replicasFor(cluster Cluster) int {
-	if cluster == nil || len(voters{cluster}.Members()) < 3 {
-		return 1
-	}
-	return 3
-}
-
 // remove deletes the stream of a topic, if it has one.
 func (l *eventLogs) remove(ctx context.Context, topic string) error {
 	js, err := l.jetStream(topic)
@@ -155,28 +135,6 @@ func (l *eventLogs) remove(ctx context.Context, topic string) error {
 		return streamError(err)
 	}
 	return nil
-}
-
-// streamError converts a JetStream error into an error with a NekoQ code.
-func streamError(err error) error {
-	if err == nil {
-		return nil
-	}
-	if isOutOfSpace(err) {
-		return errs.New(errs.StorageFull,
-			"JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge a stream, or free some disk space").Wrap(err)
-	}
-	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code < 500 {
-		return errRejected(e)
-	}
-	if errors.Is(err, context.Canceled) {
-		return err
-	}
-	return errs.New(errs.Unavailable, "JetStream is unavailable: %v; try again", err).Wrap(err)
-}
-
-func errRejected(e *jetstream.APIError) error {
-	return errs.New(errs.FailedPrecond, "JetStream rejected the request: %s", e.Description).Wrap(e)
 }
 
 // publish appends messages to an event log.

@@ -71,23 +71,26 @@ func headersWithTypes(header nats.Header) api.Headers {
 	return headers
 }
 
-// ShowEvent implements mq.Network.
-func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
-	b := d.currentBridge()
-	if b == nil || d.deps.MQTT.Listen == "" {
-		return
-	}
-
-	out := d.encoder.encode(topic, m)
-	out.Reply = ""
-	if isStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
-		d.access.catchUp()
-		_ = b.conn.PublishMsg(out) // subscribers get it at most once
-	}
-}
-
 // isStoredEventCopy reports whether m is the copy that ShowEvent sends to subscribers after the topic has
 // stored the event.
 func isStoredEventCopy(m *nats.Msg) bool {
 	return m.Reply == "" && m.Header.Get(headerEvent) == m.Subject
+}
+
+// natsMessage converts m into a NATS message with the subject root, or root.key if m has a key.
+func natsMessage(root string, m *api.NewMessage) *nats.Msg {
+	out := &nats.Msg{Subject: root, Reply: m.ReplyTo, Data: m.Bytes()}
+	if m.Key != "" {
+		out.Subject += "." + m.Key
+	}
+	if len(m.Headers) > 0 || m.ID != "" {
+		out.Header = nats.Header{}
+	}
+	for _, h := range m.Headers {
+		out.Header[h.Name] = append(out.Header[h.Name], relayedValue(h.Name, h.Value))
+	}
+	if m.ID != "" && out.Header[headerID] == nil {
+		out.Header[headerID] = []string{relayedValue(headerID, m.ID)}
+	}
+	return out
 }

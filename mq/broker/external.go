@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
-	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/settings"
 	"nekoq/services/errs"
 )
@@ -111,41 +109,6 @@ func (l *eventLogs) createMissingLogs() {
 		cancel()
 		if err != nil && l.ctx.Err() == nil {
 			l.log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
-		}
-	}
-}
-
-// forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
-// relays its responses.
-func (b *bridge) forwardToExternal(msgs []inbound) {
-	js, err := b.logs.external.jetStream()
-	acks := make([]jetstream.PubAckFuture, len(msgs))
-	for i, m := range msgs {
-		if err == nil {
-			acks[i], err = js.PublishMsgAsync(&nats.Msg{Subject: m.Subject, Header: relayedHeader(m.Header), Data: m.Data})
-		}
-	}
-
-	timeout := time.After(streamTimeout)
-	for i, m := range msgs {
-		resp, failure := pubAck{}, err
-		if acks[i] != nil {
-			select {
-			case ack := <-acks[i].Ok():
-				resp, failure = pubAck{Stream: ack.Stream, Sequence: ack.Sequence, Duplicate: ack.Duplicate, Domain: ack.Domain}, nil
-			case failure = <-acks[i].Err():
-			case <-timeout:
-				failure = errs.New(errs.OutcomeUnknown, "the external NATS cluster that stores the event logs did not respond in time")
-			case <-b.ctx.Done():
-				return
-			}
-		}
-		if failure != nil {
-			resp.Error = jsapi.ErrorOf(streamError(failure))
-			b.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
-		}
-		if m.Reply != "" {
-			b.respond(m, resp)
 		}
 	}
 }

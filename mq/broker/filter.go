@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -212,15 +211,6 @@ func (f *filter) reserveSubscription(subject []byte) bool {
 
 	f.uncheckedBytes = 0
 	return true
-}
-
-// checkHeap returns an error if the heap is full, and logs it at most every 10 s.
-func (l *listener) checkHeap() error {
-	err := memory.CheckHeap()
-	if err != nil && l.fullHeapLog.allow(1, 10*time.Second) {
-		l.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
-	}
-	return err
 }
 
 // shrink frees an empty buffer that is much larger than the reads have become.

@@ -3,6 +3,7 @@ package broker
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
@@ -10,7 +11,11 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"strings"
+	"sync/atomic"
 	"time"
+
+	"nekoq/internal/sleep"
 )
 
 // filteredWebSocket wraps a WebSocket client's connection. Read returns the upgrade request, followed
@@ -190,4 +195,55 @@ func writeFrame(out *bytes.Buffer, head byte, payload []byte) {
 		out.Write([]byte{head, maskedFrame | length16, byte(n >> 8), byte(n), 0, 0, 0, 0})
 	}
 	out.Write(payload)
+}
+
+// openWebSocket opens the port, if it is configured and not open yet.
+func (l *listener) openWebSocket() error {
+	if l.web.listener != nil || l.webSocketAddr == "" {
+		return nil
+	}
+	port, err := l.limits.ListenToForward("mq.websocket.listen", l.webSocketAddr, fdsPerProxiedConn)
+	if err != nil {
+		return err
+	}
+
+	l.web.open(port, func(ctx context.Context, conn net.Conn) func() {
+		return func() { l.serveWebSocket(ctx, conn) }
+	})
+	return nil
+}
+
+func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
+	greeting := readGreeting(conn)
+	srv := l.currentServer()
+	if len(greeting) == 0 || srv == nil {
+		return
+	}
+
+	var clientID atomic.Uint64
+	remoteAddr := conn.RemoteAddr().String()
+	recordAddress := func(id uint64) {
+		clientID.Store(id)
+		l.web.addresses.Store(id, remoteAddr)
+	}
+
+	filtered, err := l.filterWebSocket(prepend(greeting, conn))
+	if err != nil {
+		return
+	}
+	defer filtered.filter.close()
+	if l.servesMQTT && asksForMQTT(filtered.request) {
+		l.serveMQTT(filtered)
+		return
+	}
+
+	c := &proxiedConn{Conn: filtered, onAuth: recordAddress}
+	if l.tls != nil {
+		c.innerTLS = &tls.Config{InsecureSkipVerify: true} // the server is in this process
+	}
+	_, serverAddr, _ := strings.Cut(srv.WebsocketURL(), "://")
+	l.web.forward(c, nil /* greeting */, serverAddr)
+
+	sleep.For(ctx, lingerTime)
+	l.web.addresses.CompareAndDelete(clientID.Load(), remoteAddr)
 }

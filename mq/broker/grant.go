@@ -1,15 +1,10 @@
 package broker
 
 import (
-	"context"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
-
-	"nekoq/mq/api"
-	"nekoq/services/auth"
-	"nekoq/services/errs"
 )
 
 // grant holds the subject permissions of one client while authentication is on.
@@ -25,11 +20,6 @@ type grant struct {
 	// checks by their stored subject. So wide requires permission to read every queue.
 	wide bool
 }
-
-// wideGroups is the prefix of the queue groups into which the filter puts wide subscriptions. A deny rule
-// can name a group, and so hide all inboxes from wide subscriptions while the client's inbox
-// subscriptions keep working.
-const wideGroups = "$WIDE."
 
 // permissions returns the part of g that the server enforces. MQTT clients have no inboxes and no filter.
 func (g *grant) permissions(mqtt bool) *server.Permissions {
@@ -77,21 +67,6 @@ func lostSubjects(prev, next *server.SubjectPermission) []string {
 	return slices.DeleteFunc(slices.Clone(prev.Allow), func(subject string) bool { return allowed[subject] })
 }
 
-// subscribesTo reports whether a client has a subscription that overlaps one of the subjects. It returns
-// true if the server cannot list them.
-func subscribesTo(srv *server.Server, id uint64, subjects []string) bool {
-	if len(subjects) == 0 {
-		return false
-	}
-	list, err := srv.Connz(&server.ConnzOptions{CID: id, Subscriptions: true})
-	if err != nil || len(list.Conns) != 1 {
-		return true
-	}
-	return slices.ContainsFunc(list.Conns[0].Subs, func(sub string) bool {
-		return slices.ContainsFunc(subjects, func(subject string) bool { return server.SubjectsCollide(sub, subject) })
-	})
-}
-
 // ownsPrefix reports whether a subject is below the inbox prefix that is reserved for the user.
 func (g *grant) ownsPrefix(subject string) bool {
 	return strings.HasPrefix(subject, userInboxes) && strings.HasPrefix(subject, inboxOf(g.user)+".")
@@ -120,24 +95,5 @@ func covers(p *server.SubjectPermission, pattern string) bool {
 	return slices.ContainsFunc(p.Allow, allows) && !slices.ContainsFunc(p.Deny, denies)
 }
 
-// CheckReplies rejects messages from other listeners whose reply subject the caller may not publish
-// to: a subscriber would respond there with its own permissions.
-func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) error {
-	var g *grant
-	for i := range messages {
-		reply := messages[i].ReplyTo
-		if reply == "" || isInbox(reply) || !d.access.isEnforced() {
-			continue
-		}
-
-		if g == nil {
-			g = d.access.computeGrant(ctx, auth.FromContext(ctx))
-		}
-		if !g.mayPublish(reply) {
-			return errs.New(errs.Forbidden,
-				"reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.user, reply).
-				With(errs.Detail{Field: "reply_to", Value: reply})
-		}
-	}
-	return nil
-}
+// allowsByDefault reports whether g allows all subjects but those that it lists.
+func (g *grant) allowsByDefault() bool { return len(g.publish.Allow) > 0 && g.publish.Allow[0] == ">" }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -261,10 +260,6 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 	r.set(r.publish, admin && r.mayCreateStreams, subjectsToCreate(name)...)
 }
 
-// The JetStream domain that exposes NekoQ's topics and queues, and the prefixes of its API and
-// acknowledgement subjects.
-const (
-	Domain    = jsapi.Domain
-	apiPrefix = "$JS." + Domain + ".API."
-	ackPrefix = "$JS.ACK." + Domain + "."
-)
+func resourceOf(kind, name string) auth.Resource {
+	return auth.Resource{Service: "mq", Kind: kind, Name: name}
+}

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -83,4 +85,48 @@ func encodeHeaders(m *api.Message) []byte {
 		return nil
 	}
 	return append(b, "\r\n"...)
+}
+
+// Headers that JetStream interprets. Consumers receive them unchanged.
+const (
+	headerID     = "Nats-Msg-Id"
+	headerTTL    = "Nats-TTL"
+	headerStream = "Nats-Expected-Stream"
+)
+
+// headersOf returns the headers sorted by name, without the reserved ones.
+func headersOf(headers nats.Header) (out api.Headers) {
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		if isReservedHeader(name) {
+			continue
+		}
+		for _, value := range headers[name] {
+			out = append(out, api.Header{Name: name, Value: value})
+		}
+	}
+	return out
+}
+
+// isReservedHeader reports whether a consumer might trust a header as set by a server, such as the
+// sender's identity. Such headers are removed from clients' messages.
+func isReservedHeader(name string) bool {
+	prefix, _, hasPrefix := strings.Cut(name, "-")
+	return (hasPrefix && strings.EqualFold(prefix, "Nekoq")) || strings.EqualFold(name, "Nats-Request-Info")
+}
+
+// isLoggedMQTTCopy reports whether the MQTT listener has stored m in its topic already.
+func isLoggedMQTTCopy(m *nats.Msg) bool {
+	origin, applies := mqttlink.ParseOrigin(m.Header.Get(mqttlink.OriginHeader), m.Subject)
+	return applies && origin.Logged
+}
+
+var originLine = []byte("\n" + mqttlink.OriginHeader + ":")
+
+// voidMQTTOrigin renames that header in a NATS client's message, in place. Otherwise a client that passes on a
+// message with its headers would keep it from topics and from MQTT subscribers.
+func voidMQTTOrigin(headers []byte) {
+	for i := bytes.Index(headers, originLine); i >= 0; i = bytes.Index(headers, originLine) {
+		headers = headers[i:]
+		copy(headers, "\nNekoq-Void:")
+	}
 }

@@ -20,26 +20,6 @@ import (
 // inboxes. And since every responder learns the token, subscriptions of different holders must not overlap.
 // A holder is a user, or its tokens with equal rules. The same goes for tokens below the user's own prefix.
 
-const (
-	defaultInboxes  = "_INBOX."
-	userInboxes     = "_INBOX_."
-	internalInboxes = userInboxes + "%" // no user can have this prefix; it may receive messages of any topic
-)
-
-var inboxEscaper = strings.NewReplacer("%", "%25", ".", "%2E", "*", "%2A", ">", "%3E", " ", "%20")
-
-// inboxOf returns the inbox prefix that is reserved for one user.
-func inboxOf(user string) string { return userInboxes + inboxEscaper.Replace(user) }
-
-func isInbox(subject string) bool {
-	return strings.HasPrefix(subject, defaultInboxes) || strings.HasPrefix(subject, userInboxes)
-}
-
-// matchesInboxes reports whether a pattern matches any inbox.
-func matchesInboxes(pattern string) bool {
-	return isInbox(pattern) || pattern == ">" || strings.HasPrefix(pattern, "*.")
-}
-
 // inboxClaim is a subscription to inboxes.
 type inboxClaim struct {
 	User    string `json:"user"` // the holder
@@ -65,14 +45,6 @@ func (c inboxClaim) root() string {
 // isUnchecked reports whether a user with all its permissions subscribes below its own prefix.
 func (c inboxClaim) isUnchecked() bool {
 	return strings.HasPrefix(c.Subject, userInboxes) && !strings.Contains(c.User, "\x00")
-}
-
-// inboxKey returns the subject of a subscription without a final wildcard *.
-func inboxKey(subject string) string {
-	if strings.HasSuffix(subject, ".*") {
-		return strings.TrimSuffix(subject, "*")
-	}
-	return subject
 }
 
 // inboxRegistry counts the claims of this node's clients.

@@ -2,18 +2,15 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
-	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/internal/backoff"
-	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
@@ -99,13 +96,6 @@ func isRejection(err error) bool {
 	return errs.Has(err, errs.QuotaExceeded) || errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument)
 }
 
-// Headers that JetStream interprets. Consumers receive them unchanged.
-const (
-	headerID     = "Nats-Msg-Id"
-	headerTTL    = "Nats-TTL"
-	headerStream = "Nats-Expected-Stream"
-)
-
 // unsupportedHeaders request JetStream features that topics lack. A message with one is rejected, so that
 // the header is not silently ignored.
 var unsupportedHeaders = []string{
@@ -164,19 +154,6 @@ func (b *bridge) checkDeliverable(m *api.NewMessage) error {
 	return nil
 }
 
-// headersOf returns the headers sorted by name, without the reserved ones.
-func headersOf(headers nats.Header) (out api.Headers) {
-	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		if isReservedHeader(name) {
-			continue
-		}
-		for _, value := range headers[name] {
-			out = append(out, api.Header{Name: name, Value: value})
-		}
-	}
-	return out
-}
-
 // parseTTL parses a number of seconds or a duration. It returns 0, meaning no expiry, for "never" and "".
 func parseTTL(text string) (time.Duration, error) {
 	if text == "" || text == "never" {
@@ -224,24 +201,37 @@ func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, i
 	b.respond(m, ack)
 }
 
-func (b *bridge) respond(m inbound, ack pubAck) {
-	body, _ := json.Marshal(&ack) // strings and numbers always encode
-	b.reply(m, body)
-}
-
-// reply sends data to the reply subject of m.
-func (b *bridge) reply(m inbound, data []byte) {
-	if m.from.send(m.Reply, natsserver.Delivery{Data: data}) {
-		return
+// forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
+// relays its responses.
+func (b *bridge) forwardToExternal(msgs []inbound) {
+	js, err := b.logs.external.jetStream()
+	acks := make([]jetstream.PubAckFuture, len(msgs))
+	for i, m := range msgs {
+		if err == nil {
+			acks[i], err = js.PublishMsgAsync(&nats.Msg{Subject: m.Subject, Header: relayedHeader(m.Header), Data: m.Data})
+		}
 	}
-	if err := b.conn.Publish(m.Reply, data); err != nil && b.ctx.Err() == nil {
-		b.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
-	}
-}
 
-// isReservedHeader reports whether a consumer might trust a header as set by a server, such as the
-// sender's identity. Such headers are removed from clients' messages.
-func isReservedHeader(name string) bool {
-	prefix, _, hasPrefix := strings.Cut(name, "-")
-	return (hasPrefix && strings.EqualFold(prefix, "Nekoq")) || strings.EqualFold(name, "Nats-Request-Info")
+	timeout := time.After(streamTimeout)
+	for i, m := range msgs {
+		resp, failure := pubAck{}, err
+		if acks[i] != nil {
+			select {
+			case ack := <-acks[i].Ok():
+				resp, failure = pubAck{Stream: ack.Stream, Sequence: ack.Sequence, Duplicate: ack.Duplicate, Domain: ack.Domain}, nil
+			case failure = <-acks[i].Err():
+			case <-timeout:
+				failure = errs.New(errs.OutcomeUnknown, "the external NATS cluster that stores the event logs did not respond in time")
+			case <-b.ctx.Done():
+				return
+			}
+		}
+		if failure != nil {
+			resp.Error = jsapi.ErrorOf(streamError(failure))
+			b.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
+		}
+		if m.Reply != "" {
+			b.respond(m, resp)
+		}
+	}
 }

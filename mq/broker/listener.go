@@ -19,6 +19,7 @@ import (
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/services/doors"
 	"nekoq/services/doors/tlsdoor"
+	"nekoq/services/memory"
 )
 
 // listener accepts the connections of NATS and WebSocket clients, ends their TLS, and puts a filter
@@ -228,3 +229,12 @@ func (l *listener) handshake(conn *tls.Conn) error {
 
 // prepend returns a connection that yields the bytes that were read ahead before those of conn.
 func prepend(ahead []byte, conn net.Conn) net.Conn { return &porthandoff.Conn{Conn: conn, Head: ahead} }
+
+// checkHeap returns an error if the heap is full, and logs it at most every 10 s.
+func (l *listener) checkHeap() error {
+	err := memory.CheckHeap()
+	if err != nil && l.fullHeapLog.allow(1, 10*time.Second) {
+		l.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
+	}
+	return err
+}

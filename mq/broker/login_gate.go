@@ -32,3 +32,6 @@ func (g loginGate) shut() (open func()) {
 	_ = g.logins.Acquire(context.Background(), math.MaxInt32)
 	return func() { g.logins.Release(math.MaxInt32) }
 }
+
+// authTimeout limits the authentication of a client, including the time for which a password check is queued.
+const authTimeout = 2 * time.Second

@@ -2,11 +2,7 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -14,7 +10,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/replicas"
-	"nekoq/services/datafile"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
 )
@@ -102,27 +97,4 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 		return nil, err
 	}
 	return out, nil
-}
-
-// storePositions gives this replica of a staged copy the positions that it loads when it gets its sources.
-func storePositions(srv *server.Server, config *server.StreamConfig) error {
-	var positions natsserver.Positions
-	hasPositions := len(config.Sources) == 0 && json.Unmarshal([]byte(config.Metadata[natsserver.PositionsKey]), &positions) == nil
-	if !hasPositions {
-		return nil
-	}
-	stream := &server.JSApiStreamRestoreRequest{Config: *config, State: server.StreamState{LastSeq: positions.AsOf}}
-	return positions.Store(filepath.Dir(srv.StoreDir()), stream, nil)
-}
-
-func syncTree(ctx context.Context, dir string) error {
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err == nil {
-			err = datafile.SyncDir(path) // it syncs a file as well
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server deletes files meanwhile
-			return errs.File(path, err, "")
-		}
-		return ctx.Err()
-	})
 }

@@ -36,20 +36,6 @@ type mover struct {
 	begun         sync.Map // names of the streams whose restore the cluster may have accepted
 }
 
-// startMove moves the streams in the background, until stop is called.
-func (s *supervisor) startMove() (stop func()) {
-	ctx, cancel := context.WithCancel(s.ctx)
-	done := make(chan struct{})
-	s.wg.Go(func() {
-		defer close(done)
-		(&mover{supervisor: s, ctx: ctx}).run()
-	})
-	return func() {
-		cancel()
-		<-done
-	}
-}
-
 // nodeTag returns the placement tag of a node's server.
 func nodeTag(node string) string { return "nekoq-node:" + node }
 

@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"regexp"
-
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
@@ -55,16 +53,6 @@ func isAnnounced(srv *server.Server, subject string) bool {
 func (r *running) checkMoved(stream string) error {
 	if srv := r.started.Load(); srv != nil && isAnnounced(srv, movingStream+stream) {
 		return errs.New(errs.Unavailable, "stream %.255q is being moved into the cluster; try again", stream)
-	}
-	return nil
-}
-
-var streamDeclaration = regexp.MustCompile(`^\$JS\.API\.STREAM\.(?:CREATE|UPDATE|RESTORE)\.(.+)`)
-
-// checkDeclaration is checkMoved for the subject of a client's request.
-func (r *running) checkDeclaration(subject []byte) error {
-	if m := streamDeclaration.FindSubmatch(subject); m != nil {
-		return r.checkMoved(string(m[1]))
 	}
 	return nil
 }

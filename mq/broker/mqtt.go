@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"context"
 	"net"
 	"path/filepath"
@@ -30,31 +29,6 @@ func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
 func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.mqtt.Store(&listener) }
 
 func (l mqttLink) ServeLegacy(conn net.Conn) { l.door.legacy.Serve(conn) }
-
-// mqttListener returns nil until that has started.
-func (l *listener) mqttListener() mqttlink.Listener {
-	if attached := l.mqtt.Load(); attached != nil {
-		return *attached
-	}
-	return nil
-}
-
-// isLoggedMQTTCopy reports whether the MQTT listener has stored m in its topic already.
-func isLoggedMQTTCopy(m *nats.Msg) bool {
-	origin, applies := mqttlink.ParseOrigin(m.Header.Get(mqttlink.OriginHeader), m.Subject)
-	return applies && origin.Logged
-}
-
-var originLine = []byte("\n" + mqttlink.OriginHeader + ":")
-
-// voidMQTTOrigin renames that header in a NATS client's message, in place. Otherwise a client that passes on a
-// message with its headers would keep it from topics and from MQTT subscribers.
-func voidMQTTOrigin(headers []byte) {
-	for i := bytes.Index(headers, originLine); i >= 0; i = bytes.Index(headers, originLine) {
-		headers = headers[i:]
-		copy(headers, "\nNekoq-Void:")
-	}
-}
 
 func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 	return legacymqtt.New(legacymqtt.Deps{

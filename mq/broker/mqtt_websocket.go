@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"nekoq/mq/internal/mqttlink"
 )
 
 // MQTT clients share the WebSocket port with those of NATS, but do not reach the server. So their handshake and
@@ -155,4 +157,12 @@ func (c *mqttWebSocket) writeFrame(opcode byte, payload []byte) error {
 	c.closed = opcode == closeFrame
 	_, err := c.Conn.Write(append(frame, payload...))
 	return err
+}
+
+// mqttListener returns nil until that has started.
+func (l *listener) mqttListener() mqttlink.Listener {
+	if attached := l.mqtt.Load(); attached != nil {
+		return *attached
+	}
+	return nil
 }

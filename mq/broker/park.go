@@ -65,29 +65,6 @@ func parkedPath(store, stream string) string {
 	return filepath.Join(store, parkedDir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
 }
 
-// parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
-func (s *supervisor) parkAndStop() {
-	b := s.currentBridge()
-	if b == nil || b.server.JetStreamIsClustered() {
-		s.stopServer()
-		return
-	}
-	streams := func() []server.StreamDetail { return replicas.LocalStreams(b.server, server.JSzOptions{}) }
-	if slices.ContainsFunc(streams(), func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }) {
-		defer s.listener.holds.HoldAll(s.ctx)()
-	}
-
-	b = s.removeBridge() // first, so that the keeper resumes no interest retention
-	for _, stream := range streams() {
-		if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
-			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
-		}
-	}
-	s.started.Store(nil)
-	b.close()
-	shutDown(b.server)
-}
-
 func (s *supervisor) parked() (paths []string) {
 	dir := filepath.Join(s.deps.Folder, standaloneDir, parkedDir)
 	files, _ := os.ReadDir(dir) // it usually does not exist

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -20,25 +19,6 @@ func Register(reg *state.Registry) { table.Register(reg) }
 
 // KnowsStreams reports whether the cluster's inventory lists any stream.
 func KnowsStreams(r state.Reader) bool { return statetable.Any(r, table.Inventory, nil, nil) }
-
-// systemUser is the user name of the broker's connections to the system account, which may change
-// JetStream's meta group.
-const systemUser = "nekoq-system"
-
-// replicaServer returns the running server as package replicas needs it, or nil.
-func (r *running) replicaServer() *replicas.Server {
-	if b := r.currentBridge(); b != nil {
-		return b.replicaServer()
-	}
-	return nil
-}
-
-func (b *bridge) replicaServer() *replicas.Server {
-	return &replicas.Server{
-		Server: b.server, JetStream: b.js, API: natsserver.Over(b.conn), System: b.systemConn, AskAll: b.askNodes,
-		Moving: isAnnounced(b.server, movingStreams),
-	}
-}
 
 func (s *supervisor) newMonitor() *replicas.Monitor {
 	m := &replicas.Monitor{Server: s.replicaServer, Replica: s.deps.Service.Streams(), Logs: s.eventLogs, Clock: s.deps.Clock}
@@ -59,17 +39,6 @@ func (s *supervisor) eventLogs() (names []string) {
 		}
 	}
 	return names
-}
-
-// serverNameFile holds the name of a server in JetStream's cluster, unless that is the node's ID.
-const serverNameFile = "server-name"
-
-func storedServerName(dir, nodeID string) (string, error) {
-	name, err := os.ReadFile(filepath.Join(dir, serverNameFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nodeID, nil
-	}
-	return string(name), err
 }
 
 // loadServerName sets the server's name in JetStream's cluster. It is chosen once, before the server first joins.

@@ -45,31 +45,6 @@ func (r *routeProxy) initPools(fds, clientFDs int) (taken int) {
 	return slots * fdsPerSlotPair
 }
 
-// chooseRoutesPort determines the route port to advertise. A fixed port is opened only when there are
-// other nodes. Port 0 selects any free port, which must be opened now to learn its number.
-func (s *supervisor) chooseRoutesPort() (err error) {
-	if _, s.routes.port, err = splitAddress(s.cfg.Routes.Listen); err != nil || s.routes.port > 0 {
-		return err
-	}
-	if err := s.openRoutes(); err != nil {
-		return err
-	}
-	s.routes.port = s.routes.listener.Addr().(*net.TCPAddr).Port
-	return nil
-}
-
-// openRoutes opens the port, if it is not open yet.
-func (s *supervisor) openRoutes() error {
-	if s.routes.listener != nil {
-		return nil
-	}
-	listener, err := s.deps.Door.ListenToForward("mq.nats.routes.listen", s.cfg.Routes.Listen, 0)
-	if err == nil {
-		s.routes.open(listener, s.routes.accept)
-	}
-	return err
-}
-
 // recordMemberHost resolves the host of a member's address, from which its connections will most likely come.
 func (r *routeProxy) recordMemberHost(ctx context.Context, node, address string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)

@@ -2,16 +2,19 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
 )
@@ -100,11 +103,6 @@ func (s *supervisor) stopServer() {
 	}
 }
 
-func shutDown(srv *server.Server) {
-	srv.Shutdown()
-	srv.WaitForShutdown()
-}
-
 // preparePorts opens the ports that outlast a restart of the server.
 func (s *supervisor) preparePorts(routed bool) error {
 	if s.deps.InProcess {
@@ -118,13 +116,6 @@ func (s *supervisor) preparePorts(routed bool) error {
 	}
 	return nil
 }
-
-// The stream directories. nats-server deletes a standalone server's streams when it starts with routes on
-// the same directory, so the two modes never share one (move.go).
-const (
-	standaloneDir = "alone"
-	clusterDir    = "cluster"
-)
 
 // maxPending is how many bytes may wait for one connection before it is closed as a slow consumer:
 // nats-server's default, or less in a process with little memory.
@@ -214,3 +205,51 @@ func splitAddress(addr string) (host string, port int, err error) {
 
 // clusterPoll is how often a node checks for membership changes.
 const clusterPoll = time.Second
+
+// chooseRoutesPort determines the route port to advertise. A fixed port is opened only when there are
+// other nodes. Port 0 selects any free port, which must be opened now to learn its number.
+func (s *supervisor) chooseRoutesPort() (err error) {
+	if _, s.routes.port, err = splitAddress(s.cfg.Routes.Listen); err != nil || s.routes.port > 0 {
+		return err
+	}
+	if err := s.openRoutes(); err != nil {
+		return err
+	}
+	s.routes.port = s.routes.listener.Addr().(*net.TCPAddr).Port
+	return nil
+}
+
+// openRoutes opens the port, if it is not open yet.
+func (s *supervisor) openRoutes() error {
+	if s.routes.listener != nil {
+		return nil
+	}
+	listener, err := s.deps.Door.ListenToForward("mq.nats.routes.listen", s.cfg.Routes.Listen, 0)
+	if err == nil {
+		s.routes.open(listener, s.routes.accept)
+	}
+	return err
+}
+
+// parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
+func (s *supervisor) parkAndStop() {
+	b := s.currentBridge()
+	if b == nil || b.server.JetStreamIsClustered() {
+		s.stopServer()
+		return
+	}
+	streams := func() []server.StreamDetail { return replicas.LocalStreams(b.server, server.JSzOptions{}) }
+	if slices.ContainsFunc(streams(), func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }) {
+		defer s.listener.holds.HoldAll(s.ctx)()
+	}
+
+	b = s.removeBridge() // first, so that the keeper resumes no interest retention
+	for _, stream := range streams() {
+		if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
+			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
+		}
+	}
+	s.started.Store(nil)
+	b.close()
+	shutDown(b.server)
+}

@@ -2,8 +2,11 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
+	"path/filepath"
 	"slices"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -63,4 +66,15 @@ func positionsOf(ctx context.Context, conn *nats.Conn, info *jetstream.StreamInf
 		return nil, nil
 	}
 	return natsserver.Over(conn).Positions(ctx, info.Config.Name)
+}
+
+// storePositions gives this replica of a staged copy the positions that it loads when it gets its sources.
+func storePositions(srv *server.Server, config *server.StreamConfig) error {
+	var positions natsserver.Positions
+	hasPositions := len(config.Sources) == 0 && json.Unmarshal([]byte(config.Metadata[natsserver.PositionsKey]), &positions) == nil
+	if !hasPositions {
+		return nil
+	}
+	stream := &server.JSApiStreamRestoreRequest{Config: *config, State: server.StreamState{LastSeq: positions.AsOf}}
+	return positions.Store(filepath.Dir(srv.StoreDir()), stream, nil)
 }

@@ -1,14 +1,12 @@
 package broker
 
 import (
-	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
@@ -133,14 +131,4 @@ func (s *supervisor) setFull(full bool) {
 		limits = map[string]server.JetStreamAccountLimits{"": noStorage}
 	}
 	_ = b.server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
-}
-
-// isOutOfSpace reports whether one of the two limits has rejected a request.
-func isOutOfSpace(err error) bool {
-	e, ok := errors.AsType[*jetstream.APIError](err)
-	if !ok {
-		return false
-	}
-	code := server.ErrorIdentifier(e.ErrorCode)
-	return code == server.JSInsufficientResourcesErr || code == server.JSAccountResourcesExceededErr
 }

@@ -9,109 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-
-	"nekoq/mq"
-	"nekoq/mq/internal/table/topology"
-	"nekoq/services/auth"
-	"nekoq/services/watch"
 )
-
-// followTopology updates the bridge's subscriptions and the clients' permissions when topics, queues or
-// groups change. It scans all of them only at the start and after it has missed events.
-func (k *bridgeKeeper) followTopology() {
-	changes := watch.Follow(k.events, watch.Filter{Topic: mq.TopicTopology}, 0)
-	defer changes.Close()
-
-	k.syncAll()
-	for {
-		events, missed, err := changes.Next(k.ctx)
-		switch {
-		case err != nil:
-			return
-		case missed:
-			k.syncAll()
-		default:
-			k.syncChanged(events)
-		}
-	}
-}
-
-func (k *bridgeKeeper) syncAll() {
-	k.access.reauthorizeAll()
-	if b := k.currentBridge(); b != nil {
-		b.syncAllTopics()
-		k.service.RenewListening(false /* resubscribe */)
-	}
-}
-
-func (k *bridgeKeeper) syncChanged(events []watch.Event) {
-	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
-		k.access.reauthorizeAffected(topics, queues)
-	}
-	if b := k.currentBridge(); b != nil {
-		topics, queues := namesIn(events)
-		b.syncTopics(topics...)
-		k.service.RenewListeningOf(queues)
-	}
-}
-
-// changesNoGrant reports whether an event concerns only topics and queues that NATS clients cannot name.
-func changesNoGrant(e watch.Event) bool {
-	change := e.Data.(topology.Event)
-	if change.Kind == "topic" {
-		return !topology.IsPlainName(change.Name)
-	}
-	return change.Temporary || !slices.ContainsFunc(change.Queues, topology.IsPlainName)
-}
-
-// namesIn returns the topics and queues that events affect, each once.
-func namesIn(events []watch.Event) (topics, queues []string) {
-	for _, e := range events {
-		change := e.Data.(topology.Event)
-		if change.Kind == "topic" {
-			topics = append(topics, change.Name)
-		}
-		queues = append(queues, change.Queues...)
-	}
-
-	slices.Sort(topics)
-	slices.Sort(queues)
-	return slices.Compact(topics), slices.Compact(queues)
-}
-
-// reauthorizeAffected reauthorizes the clients whose subjects can depend on the given topics and queues.
-func (a *accessControl) reauthorizeAffected(topics, queues []string) {
-	hasAccess := map[identity]bool{}
-	a.reauthorize(func(client *clientState) bool {
-		switch g := client.grant; {
-		case g == nil || g.publish == nil:
-			return false // no subjects are listed
-		case g.allowsByDefault():
-			return true
-		}
-
-		key := client.identity()
-		if _, cached := hasAccess[key]; !cached {
-			hasAccess[key] = a.mayUseAny(a.ctx, client.principal, topics, queues)
-		}
-		return hasAccess[key]
-	})
-}
-
-// allowsByDefault reports whether g allows all subjects but those that it lists.
-func (g *grant) allowsByDefault() bool { return len(g.publish.Allow) > 0 && g.publish.Allow[0] == ">" }
-
-// mayUseAny reports whether one of the topics or queues adds to the subjects that a client is allowed.
-func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
-	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
-	may := func(kind, name string, actions ...auth.Action) bool {
-		return slices.ContainsFunc(actions, func(action auth.Action) bool {
-			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
-		})
-	}
-	return slices.ContainsFunc(topics, func(name string) bool { return may("topic", name, auth.Read, auth.Write, auth.Admin) }) ||
-		slices.ContainsFunc(queues, func(name string) bool { return may("queue", name, auth.Read) })
-}
 
 // syncAllTopics calls syncTopic for every topic that exists or still has subscriptions.
 func (b *bridge) syncAllTopics() {
@@ -172,28 +70,6 @@ func (b *bridge) syncTopic(name string) {
 			delete(b.subjects, subject)
 			delete(b.owners, subject)
 		}
-	}
-}
-
-// handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
-func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
-	switch {
-	case !topology.IsPlainName(name):
-		return nil
-	case isInbox(name + "."):
-		return nil // an earlier release allowed such a topic, which would store all users' replies
-	case topic.Log && b.logs.external != nil:
-		return b.forwardToExternal
-	case topic.Log || topic.Level == topology.AtMostOnce:
-		return nil // NATS delivers or stores these messages itself
-	}
-	return func(msgs []inbound) { b.publish(name, msgs) }
-}
-
-// AwaitTopic implements mq.Network.
-func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.currentBridge(); b != nil && topology.IsPlainName(name) {
-		b.awaitTopic(ctx, name)
 	}
 }
 

@@ -108,3 +108,11 @@ func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	}
 	return "", ctx.Err()
 }
+
+// replicasFor returns the replica count for streams that the broker creates. cluster is nil in LocalSwitch.
+func replicasFor(cluster Cluster) int {
+	if cluster == nil || len(voters{cluster}.Members()) < 3 {
+		return 1
+	}
+	return 3
+}

@@ -1,0 +1,102 @@
+package broker
+
+import (
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/internal/table/topology"
+)
+
+// inbound is a publish, an acknowledgement, a pull request or an API call.
+type inbound struct {
+	*nats.Msg
+	headerBytes int
+	from        *localClient // nil if the message came through the server
+	reserved    int64        // its share of bridge.queued
+}
+
+// size estimates the memory of the message.
+func (m inbound) size() int {
+	const overhead = 128 // of the message, and of each decoded header
+	return len(m.Subject) + len(m.Reply) + m.headerBytes + len(m.Data) + overhead*(1+len(m.Header))
+}
+
+// headerBytesOf returns the wire size of the headers of a message received by a subscription.
+func headerBytesOf(m *nats.Msg) int { return m.Size() - len(m.Subject) - len(m.Reply) - len(m.Data) }
+
+// receiveFromLeaf dispatches a message of the leaf connection, which must not block.
+func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
+	if len(headers) > 0 {
+		m.Header, _ = decodeHeaders(headers)
+	}
+	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: len(headers)}, false /* wait */)
+}
+
+// dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
+func (b *bridge) dispatch(topic string, m inbound, wait bool) {
+	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.service.IsStored(topic) {
+		b.legacy.WakeRelay()
+		return
+	}
+
+	if b.dropServerResponse(m.Msg) || ((isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.service.IsStored(topic)) {
+		return
+	}
+	if m.Reply != "" && !b.mayRespondTo(m.Reply) {
+		m.Reply = ""
+	}
+
+	if m.from != nil && isGet(m.Subject) {
+		b.startCall(m)
+		return
+	}
+	if names, isPull := strings.CutPrefix(m.Subject, nextPrefix); isPull {
+		if id := strings.Split(names, "."); len(id) == 2 && m.Reply != "" {
+			b.queuePull(consumerID{id[0], id[1]}, m, m.Data)
+		}
+		return
+	}
+
+	queue := b.acks
+	if !isAckSubject(m.Subject) {
+		queue = b.batcherOf(topic)
+	}
+	if queue == nil && m.from != nil { // followTopology has not seen the topic yet
+		b.syncTopic(topic)
+		queue = b.batcherOf(topic)
+	}
+
+	if queue != nil && m.from != nil {
+		m.reserved = b.reserve(m.size())
+	}
+	if queue != nil && queue.add(m, wait) {
+		return
+	}
+	if queue != nil && m.Reply == "" {
+		b.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
+	}
+	b.replyNoResponders(m) // client libraries retry on this status
+}
+
+// mayRespondTo keeps the bridge, whose permissions are unrestricted, from responding into a topic, a bucket or an API.
+func (b *bridge) mayRespondTo(reply string) bool {
+	root, _ := cutTopic(reply)
+	return !strings.HasPrefix(root, "$") && !b.service.IsTopic(root) && b.topicOf(reply) == ""
+}
+
+// handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
+func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
+	switch {
+	case !topology.IsPlainName(name):
+		return nil
+	case isInbox(name + "."):
+		return nil // an earlier release allowed such a topic, which would store all users' replies
+	case topic.Log && b.logs.external != nil:
+		return b.forwardToExternal
+	case topic.Log || topic.Level == topology.AtMostOnce:
+		return nil // NATS delivers or stores these messages itself
+	}
+	return func(msgs []inbound) { b.publish(name, msgs) }
+}

@@ -1,0 +1,88 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/errs"
+)
+
+// Folder provides offline access to the streams in the data directory of a stopped node.
+type Folder struct {
+	*temporaryServer
+	dir  string
+	ends map[string]uint64 // the last sequence of each restored stream
+}
+
+// OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
+// without ports.
+func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
+	dir := filepath.Join(dataDir, FolderName, standaloneDir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, errs.File("the stream directory "+dir, err, "")
+	}
+	srv, err := startTemporary(&server.Options{
+		ServerName: "restore", DontListen: true, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
+		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, // the node applies its own limits later
+	}, log)
+	if err != nil {
+		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
+	}
+	return &Folder{srv, dir, map[string]uint64{}}, nil
+}
+
+// RestoreStream restores a snapshot taken by Door.SaveStream. The stream has one replica until it is
+// moved into a cluster.
+func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Reader) error {
+	var req streamHead
+	if err := json.Unmarshal(head, &req); err != nil {
+		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
+	}
+	req.Config.Replicas, req.Config.Placement = 1, nil
+	replicas.ResumeInterest(&req.Config)
+
+	first := req.JSApiStreamRestoreRequest
+	if len(req.Config.Sources) > 0 { // it gets them after its positions
+		first.Config = withoutInputs(req.Config)
+		req.Positions = cmp.Or(req.Positions, &natsserver.Positions{Read: map[string]uint64{}})
+	}
+	rewritten := natsserver.ForOneReplica(req.Config.Name, req.Positions, content)
+	defer rewritten.Close()
+	if err := restoreSnapshot(ctx, f.conn, &first, rewritten); err != nil {
+		return err
+	}
+
+	f.ends[req.Config.Name] = req.State.LastSeq
+	if req.Positions != nil {
+		if err := req.Positions.Store(f.dir, &first, f.ends); err != nil {
+			return err
+		}
+		if err := natsserver.Over(f.conn).Call(ctx, "STREAM.UPDATE."+req.Config.Name, &req.Config, nil); err != nil {
+			return streamFailure(req.Config.Name, err)
+		}
+	}
+	return park(ctx, f.conn, f.dir, &req.Config)
+}
+
+// SaveStream writes the snapshot of a stream to content.
+func (f *Folder) SaveStream(ctx context.Context, name string, content io.Writer) error {
+	return takeSnapshot(ctx, natsserver.Snapshot{Conn: f.conn, Stream: name}, func(*server.JSApiStreamRestoreRequest) error { return nil }, content)
+}
+
+// StreamFiles returns the storage files of a stream. They are complete after Close.
+func (f *Folder) StreamFiles(name string) fs.FS {
+	return os.DirFS(natsserver.StreamDir(f.dir, name))
+}
+
+// Close flushes the streams to disk and stops the temporary server.
+func (f *Folder) Close() { f.close() }

@@ -29,7 +29,7 @@ import (
 // in place if that is safe. Otherwise the client is disconnected, and gets the new list when it
 // reconnects.
 type accessControl struct {
-	*running
+	running  locator
 	ctx      context.Context // canceled when the broker drains
 	deps     Deps
 	secret   string      // the password of the broker's internal connections
@@ -220,8 +220,8 @@ func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
 // awaitServing holds a client while the server accepts connections but has no bridge yet. It returns false
 // if the server is stopping.
 func (a *accessControl) awaitServing(ctx context.Context) bool {
-	for a.currentServer() == nil {
-		if a.started.Load() == nil || !sleep.For(ctx, 5*time.Millisecond) {
+	for a.running.currentServer() == nil {
+		if a.running.startedServer() == nil || !sleep.For(ctx, 5*time.Millisecond) {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/watch"
@@ -28,7 +29,7 @@ func (k *bridgeKeeper) publishAdvisories() {
 		}
 
 		isLeader, _ := k.service.Leads()
-		if b := k.currentBridge(); b != nil && isLeader {
+		if b := k.running.currentBridge(); b != nil && isLeader {
 			for _, e := range events {
 				b.adviseMaxDeliver(e.Data.(queuetable.Exhausted))
 			}
@@ -46,7 +47,7 @@ func (b *bridge) adviseMaxDeliver(m queuetable.Exhausted) {
 
 	advisory, _ := json.Marshal(server.JSConsumerDeliveryExceededAdvisory{ // its fields always encode
 		TypedEvent: server.TypedEvent{Type: server.JSConsumerDeliveryExceededAdvisoryType, ID: rand.Text(), Time: time.Now().UTC()},
-		Stream:     m.Topic, Consumer: consumer, StreamSeq: streams.Sequence(m.ID), Deliveries: m.Deliveries, Domain: Domain,
+		Stream:     m.Topic, Consumer: consumer, StreamSeq: streams.Sequence(m.ID), Deliveries: m.Deliveries, Domain: jsapi.Domain,
 	})
 	_ = b.conn.Publish(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+m.Topic+"."+consumer, advisory) // at most once, as in JetStream
 }

@@ -23,7 +23,7 @@ import (
 
 // streamBackup reads the streams of a running cluster for a backup.
 type streamBackup struct {
-	*running
+	running locator
 	logs    *eventLogs
 	monitor *replicas.Monitor
 	damage  damageWatch
@@ -35,21 +35,21 @@ const listTimeout = 3 * time.Second
 
 // list returns the streams that a backup can save, and the names of the unavailable ones.
 func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
-	b := s.currentBridge()
-	if b == nil {
+	current := s.running.currentInstance()
+	if current == nil {
 		return nil, nil, errNotStarted
 	}
 
 	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
 	if err == nil {
 		leaderless := slices.DeleteFunc(verdicts, func(v peerapi.Stream) bool { return v.State != peerapi.StreamNoLeader })
-		all, missing, err = s.listStreams(ctx, b.js, s.logs.isExternal, leaderless)
+		all, missing, err = s.listStreams(ctx, current.js, s.logs.isExternal, leaderless)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 
-	for _, name := range b.unloaded {
+	for _, name := range current.unloaded {
 		if !slices.ContainsFunc(all, func(s api.Stream) bool { return s.Name == name }) {
 			missing = append(missing, name+" (its files cannot be loaded)")
 		}
@@ -140,11 +140,11 @@ type streamHead struct {
 
 // save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
 func (s *streamBackup) save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
-	b := s.currentBridge()
-	if b == nil {
+	current := s.running.currentInstance()
+	if current == nil {
 		return errNotStarted
 	}
-	js, conn := b.js, b.conn
+	js, conn := current.js, current.conn
 	if s.logs.isExternal(name) {
 		js, conn = s.logs.external.js, s.logs.external.conn
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/semaphore"
 
 	"nekoq/internal/natsserver"
@@ -28,18 +27,14 @@ import (
 // ack.go).
 type bridge struct {
 	bridgeDeps
-	server       *server.Server
-	conn         *nats.Conn
-	js           jetstream.JetStream
+	*instance
 	leaf         *natsserver.Leaf // nil with Deps.InProcess
 	acks         *batcher         // nil with Deps.InProcess
-	systemConn   *nats.Conn       // in the system account; nil with Deps.InProcess
 	api          *jsapi.API
 	streams      *streams.Store
 	dropWarnings logLimit
 
 	subscriptions *server.Sublist // of all nodes' clients
-	unloaded      []string        // the streams whose files a standalone server could not load
 
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages
@@ -72,7 +67,7 @@ type bridge struct {
 func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b := &bridge{
 		bridgeDeps: k.bridgeDeps,
-		server:     srv,
+		instance:   &instance{server: srv},
 		calls:      make(chan struct{}, maxConcurrentCalls),
 		subjects:   map[string]*nats.Subscription{},
 		topics:     map[string]*batcher{},

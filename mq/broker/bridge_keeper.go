@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"time"
 
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
@@ -20,7 +21,7 @@ import (
 // bridgeKeeper opens bridges, replaces one that has lost a connection, and tells the current one about
 // changes of topics (topology.go) and leadership (intake.go).
 type bridgeKeeper struct {
-	*running
+	running *running
 	bridgeDeps
 	ctx    context.Context // canceled when the broker drains
 	events watch.Source
@@ -54,11 +55,14 @@ type bridgeDeps struct {
 	onDisconnect func() // called when a connection of the bridge has closed
 }
 
+// reopenDelay follows a failed attempt to open a bridge.
+const reopenDelay = 100 * time.Millisecond
+
 // supervise replaces the bridge when one of its connections closes. The server closes all of them
 // when its routes are reloaded.
 func (k *bridgeKeeper) supervise() {
 	for wake.Wait(k.ctx, k.down) {
-		old := k.currentBridge()
+		old := k.running.currentBridge()
 		if old == nil || old.isConnected() {
 			continue
 		}
@@ -66,11 +70,11 @@ func (k *bridgeKeeper) supervise() {
 		if err != nil {
 			k.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
 			k.notifyDown()
-			sleep.On(k.ctx, k.clock, readyPoll)
+			sleep.On(k.ctx, k.clock, reopenDelay)
 			continue
 		}
 
-		if !k.current.CompareAndSwap(old, b) { // the server was stopped meanwhile
+		if !k.running.current.CompareAndSwap(old, b) { // the server was stopped meanwhile
 			b.close()
 			continue
 		}
@@ -86,7 +90,7 @@ func (k *bridgeKeeper) notifyDown() { wake.Notify(k.down) }
 func (k *bridgeKeeper) followLeader() {
 	for {
 		isLeader, changed := k.service.Leads()
-		if b := k.currentBridge(); b != nil {
+		if b := k.running.currentBridge(); b != nil {
 			b.setLeading(isLeader)
 		}
 		if !wake.Wait(k.ctx, changed) {
@@ -117,7 +121,7 @@ func (k *bridgeKeeper) followTopology() {
 
 func (k *bridgeKeeper) syncAll() {
 	k.access.reauthorizeAll()
-	if b := k.currentBridge(); b != nil {
+	if b := k.running.currentBridge(); b != nil {
 		b.syncAllTopics()
 		k.service.RenewListening(false /* resubscribe */)
 	}
@@ -127,7 +131,7 @@ func (k *bridgeKeeper) syncChanged(events []watch.Event) {
 	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
 		k.access.reauthorizeAffected(topics, queues)
 	}
-	if b := k.currentBridge(); b != nil {
+	if b := k.running.currentBridge(); b != nil {
 		topics, queues := namesIn(events)
 		b.syncTopics(topics...)
 		k.service.RenewListeningOf(queues)

@@ -31,6 +31,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -43,6 +44,9 @@ import (
 	peerapi "nekoq/services/peer/api"
 	"nekoq/services/watch"
 )
+
+// Domain is the JetStream domain that exposes NekoQ's topics and queues.
+const Domain = jsapi.Domain
 
 // Cluster is the broker's view of the cluster membership.
 type Cluster interface {
@@ -94,9 +98,9 @@ func isStopped(checkServing func() error) bool { return checkServing != nil && c
 // Door is the NATS broker of one node: a listener with its filter, the bridge to topics and queues, and the
 // supervisor of the embedded server. It is safe for concurrent use.
 type Door struct {
-	*running
-	deps Deps
-	cfg  Config
+	running *running
+	deps    Deps
+	cfg     Config
 
 	listener   *listener
 	access     *accessControl
@@ -210,7 +214,7 @@ func (d *Door) Failed() <-chan error { return d.supervisor.failed }
 
 // Addr returns the address of the NATS port, or nil if it is not open.
 func (d *Door) Addr() net.Addr {
-	srv := d.currentServer()
+	srv := d.running.currentServer()
 	if srv == nil || d.deps.InProcess {
 		return nil
 	}
@@ -219,7 +223,7 @@ func (d *Door) Addr() net.Addr {
 
 // Dial opens an in-process connection to the embedded server.
 func (d *Door) Dial(context.Context) (net.Conn, error) {
-	srv := d.currentServer()
+	srv := d.running.currentServer()
 	if srv == nil {
 		return nil, errNotStarted
 	}
@@ -230,7 +234,7 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 // background work. Connections stay open until Stop.
 func (d *Door) Drain(context.Context) error {
 	d.deps.Service.Attach(nil)
-	if b := d.currentBridge(); b != nil {
+	if b := d.running.currentBridge(); b != nil {
 		b.drain(drainTimeout)
 	}
 	d.cancel()
@@ -259,7 +263,7 @@ func (d *Door) Status(context.Context) (*api.NATS, error) { return d.status(maxL
 
 func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.supervisor.routes.port, Connections: []api.NATSConnection{}}
-	srv := d.currentServer()
+	srv := d.running.currentServer()
 	if srv == nil {
 		return out, nil
 	}
@@ -307,7 +311,7 @@ func (d *Door) ClientAddresses() map[string]bool {
 // Disconnect closes the client connections for which match returns true, and returns their
 // number. Clients reconnect automatically, to another node if they know one.
 func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
-	srv := d.currentServer()
+	srv := d.running.currentServer()
 	status, err := d.status(math.MaxInt32)
 	if srv == nil || err != nil {
 		return 0

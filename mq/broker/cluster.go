@@ -101,7 +101,7 @@ func (s *supervisor) followCluster() {
 				continue // the node has caught up meanwhile
 			}
 		}
-		if !isMember || s.currentServer() != nil {
+		if !isMember || s.running.currentServer() != nil {
 			waitingSince = now
 		}
 
@@ -120,7 +120,7 @@ func (s *supervisor) followCluster() {
 		}
 
 		poll := clusterPoll
-		if s.currentServer() == nil {
+		if s.running.currentServer() == nil {
 			poll = startPoll
 		}
 		if !sleep.On(s.ctx, s.deps.Clock, poll) {
@@ -196,7 +196,7 @@ func (s *supervisor) ask(node string) (*api.NATS, error) {
 // leaveUnformedCluster stops the server and discards its clustered directory, if the peers that it expects were
 // removed before it ever had a leader. It could not elect one without them, and has stored nothing yet.
 func (s *supervisor) leaveUnformedCluster() (stopped bool) {
-	meta, found := metaGroupOf(s.currentServer())
+	meta, found := metaGroupOf(s.running.currentServer())
 	if !found || meta.PIndex > 0 || meta.QuorumNeeded <= len(s.routeTargets()) {
 		return false
 	}
@@ -286,7 +286,7 @@ func (s *supervisor) mayReload() bool {
 
 // isConnected reports whether the server has a route to every other member.
 func (s *supervisor) isConnected() bool {
-	srv := s.currentServer()
+	srv := s.running.currentServer()
 	return srv != nil && srv.NumRemotes() >= len(s.deps.Cluster.Members())-1
 }
 
@@ -300,7 +300,7 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 	defer s.listener.gate.shut()()
 	s.access.reloading.Store(true)
 	defer s.access.reloading.Store(false)
-	if err := s.currentServer().ReloadOptions(o); err != nil {
+	if err := s.running.currentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}
 	return nil

@@ -15,6 +15,16 @@ const internalUser = "nekoq-door"
 // JetStream's meta group.
 const systemUser = "nekoq-system"
 
+// routeUser is the user name with which servers connect to each other.
+const routeUser = "nekoq"
+
+// loopback is the host of the ports that only this process dials.
+const loopback = "127.0.0.1"
+
+// stallRecovery is how long a node that has stood still may hold the traffic of its connections, while it
+// catches up with the leader.
+const stallRecovery = 5 * time.Second
+
 // connectInProcess opens a connection that does not reconnect, unless opts say otherwise.
 func connectInProcess(srv *server.Server, opts ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{nats.InProcessServer(srv), nats.NoReconnect(), nats.Timeout(2 * stallRecovery)}

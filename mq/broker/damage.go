@@ -75,8 +75,8 @@ func (s *supervisor) damageRule() console.Rule {
 		for _, stream := range streams {
 			add(stream.Name(), " had damaged files, and lacks the messages in the damaged parts", damageRemedy+". To end this notice, delete "+filepath.Join(dir, stream.Name()))
 		}
-		if b := s.currentBridge(); b != nil {
-			for _, stream := range b.unloaded {
+		if current := s.running.currentInstance(); current != nil {
+			for _, stream := range current.unloaded {
 				add(stream, " could not be loaded; its files are unchanged", "The node's log names the cause. Fix it, and restart the node")
 			}
 		}

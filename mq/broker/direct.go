@@ -18,12 +18,12 @@ import (
 
 // Send implements mq.Network.
 func (d *Door) Send(root string, m *api.NewMessage) error {
-	b := d.currentBridge()
-	if b == nil {
+	current := d.running.currentInstance()
+	if current == nil {
 		return errNotStarted
 	}
 	d.access.catchUp()
-	return sendError(b.conn.PublishMsg(d.encoder.encode(root, m)))
+	return sendError(current.conn.PublishMsg(d.encoder.encode(root, m)))
 }
 
 func sendError(err error) error {
@@ -38,14 +38,14 @@ func sendError(err error) error {
 
 // Listen implements mq.Network.
 func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubscribe func(), err error) {
-	b := d.currentBridge()
-	if b == nil {
+	current := d.running.currentInstance()
+	if current == nil {
 		return nil, errNotStarted
 	}
 	if isInbox(subject) {
 		return nil, errs.Invalid("subject", subject, "a subject that is not an inbox")
 	}
-	sub, err := b.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
+	sub, err := current.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
 		topic, key := cutTopic(m.Subject)
 		headers, content := decodeFromTopic(m.Header, m.Data)
 		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(headerID), Headers: headers, ReplyTo: m.Reply, Content: content})
@@ -53,36 +53,36 @@ func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubsc
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = sub.Unsubscribe() }, b.conn.Flush() // Unsubscribe fails only if the connection is closed
+	return func() { _ = sub.Unsubscribe() }, current.conn.Flush() // Unsubscribe fails only if the connection is closed
 }
 
 // Request implements mq.Network.
 func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxReplies int) ([]api.Answer, error) {
-	b := d.currentBridge()
-	if b == nil {
+	current := d.running.currentInstance()
+	if current == nil {
 		return nil, errNotStarted
 	}
 	d.access.catchUp()
 	request := natsMessage(root, m)
 	var replies []api.Answer
 	if maxReplies == 1 {
-		reply, err := b.conn.RequestMsgWithContext(ctx, request)
+		reply, err := current.conn.RequestMsgWithContext(ctx, request)
 		if err != nil {
 			return nil, requestError(request.Subject, err)
 		}
 		return append(replies, decodeReply(reply)), nil
 	}
 
-	request.Reply = b.conn.NewInbox()
-	sub, err := b.conn.SubscribeSync(request.Reply)
+	request.Reply = current.conn.NewInbox()
+	sub, err := current.conn.SubscribeSync(request.Reply)
 	if err != nil {
 		return nil, sendError(err)
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
-	if err := b.conn.PublishMsg(request); err != nil {
+	if err := current.conn.PublishMsg(request); err != nil {
 		return nil, sendError(err)
 	}
-	tracker, size := replyTracker{pendingNodes: b.server.NumRemotes() + 1}, 0
+	tracker, size := replyTracker{pendingNodes: current.server.NumRemotes() + 1}, 0
 	for (maxReplies == mq.Everybody && !tracker.isComplete(len(replies))) || len(replies) < maxReplies {
 		reply, err := sub.NextMsgWithContext(ctx)
 		if err != nil && len(replies) > 0 && errors.Is(err, context.DeadlineExceeded) {
@@ -145,7 +145,7 @@ func requestError(subject string, err error) error {
 
 // ShowEvent implements mq.Network.
 func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	if b == nil || d.deps.MQTT.Listen == "" {
 		return
 	}
@@ -182,7 +182,7 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 
 // AwaitTopic implements mq.Network.
 func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.currentBridge(); b != nil && topology.IsPlainName(name) {
+	if b := d.running.currentBridge(); b != nil && topology.IsPlainName(name) {
 		b.awaitTopic(ctx, name)
 	}
 }

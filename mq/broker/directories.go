@@ -52,3 +52,6 @@ func syncTree(ctx context.Context, dir string) error {
 		return ctx.Err()
 	})
 }
+
+// minFreeBytes is the available space below which the disk is considered full.
+const minFreeBytes = 1 << 20

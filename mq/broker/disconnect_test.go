@@ -25,6 +25,6 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 	}
 
 	d := &Door{running: &running{}, listener: &listener{}, supervisor: &supervisor{}}
-	d.current.Store(&bridge{server: srv})
+	d.running.setBridge(&bridge{instance: &instance{server: srv}})
 	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == strconv.Itoa(maxListedConnections) }))
 }

@@ -27,7 +27,7 @@ import (
 
 // eventLogs stores event logs, which are JetStream streams with the name of their topic.
 type eventLogs struct {
-	*running
+	running    locator
 	ctx        context.Context // canceled when the broker drains
 	nodeID     string
 	maxPayload int64
@@ -46,11 +46,11 @@ func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
 	if l.external != nil {
 		return l.external.jetStream()
 	}
-	b := l.currentBridge()
-	if b == nil {
+	current := l.running.currentInstance()
+	if current == nil {
 		return nil, errNotStarted
 	}
-	return b.js, l.checkMoved(topic)
+	return current.js, checkMoved(l.running, topic)
 }
 
 // set creates or updates the stream of a topic.

@@ -53,17 +53,17 @@ func (l *eventLogs) expireOnLeader(names func() []string) {
 
 // expire purges the old messages at the start of a log. JetStream's client bounds each request.
 func (l *eventLogs) expire(ctx context.Context, name string) error {
-	b := l.currentBridge()
-	if b == nil || isAnnounced(b.server, movingStreams) {
+	current := l.running.currentInstance()
+	if current == nil || isAnnounced(current.server, movingStreams) {
 		return nil
 	}
-	stream, err := b.js.Stream(ctx, name)
+	stream, err := current.js.Stream(ctx, name)
 	if err != nil {
 		return err
 	}
 	info := stream.CachedInfo()
 	if l.takeOverAge(ctx, &info.Config) {
-		_, err = b.js.UpdateStream(ctx, info.Config)
+		_, err = current.js.UpdateStream(ctx, info.Config)
 		return err
 	}
 

@@ -21,15 +21,15 @@ import (
 )
 
 // Subscriptions returns the number of subscriptions on the bridge's connection.
-func (d *Door) Subscriptions() int { return d.currentBridge().conn.NumSubscriptions() }
+func (d *Door) Subscriptions() int { return d.running.currentBridge().conn.NumSubscriptions() }
 
 // SetLeading makes the bridge subscribe as a leader or as a follower, until the leadership changes.
-func (d *Door) SetLeading(leads bool) { d.currentBridge().setLeading(leads) }
+func (d *Door) SetLeading(leads bool) { d.running.currentBridge().setLeading(leads) }
 
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
 func (d *Door) CatchUp() error {
-	d.currentBridge().catchUp()
-	return d.currentBridge().conn.FlushTimeout(wait.Timeout)
+	d.running.currentBridge().catchUp()
+	return d.running.currentBridge().conn.FlushTimeout(wait.Timeout)
 }
 
 // ReconnectOutside forces a reconnect to the external cluster.
@@ -37,7 +37,7 @@ func (d *Door) ReconnectOutside() { _ = d.logs.external.conn.ForceReconnect() }
 
 // Peers is how many nodes the group that keeps JetStream's streams has, 0 where another node leads it.
 func (d *Door) Peers() int {
-	srv := d.currentServer()
+	srv := d.running.currentServer()
 	if srv == nil || !srv.JetStreamIsLeader() {
 		return 0
 	}
@@ -64,38 +64,40 @@ func (d *Door) ReservedInboxes() int {
 
 // RoutesAPIResponses reports whether the server subscribes to the responses of its APIs.
 func (d *Door) RoutesAPIResponses() bool {
-	subs, _ := d.currentServer().Subsz(&server.SubszOptions{Subscriptions: true, Account: server.DEFAULT_SYSTEM_ACCOUNT})
+	subs, _ := d.running.currentServer().Subsz(&server.SubszOptions{Subscriptions: true, Account: server.DEFAULT_SYSTEM_ACCOUNT})
 	return slices.ContainsFunc(subs.Subs, func(s server.SubDetail) bool { return strings.HasPrefix(s.Subject, "_R_.") })
 }
 
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
-func (d *Door) InboxPeers() int { return d.currentServer().SystemAccount().Interest(conflictSubject) }
+func (d *Door) InboxPeers() int {
+	return d.running.currentServer().SystemAccount().Interest(conflictSubject)
+}
 
 // InboxReplicas is how many read replicas this node would also ask about an inbox that is in use.
 func (d *Door) InboxReplicas() int {
-	return d.currentServer().SystemAccount().Interest(replicaConflictSubject)
+	return d.running.currentServer().SystemAccount().Interest(replicaConflictSubject)
 }
 
 // FreezeInboxes keeps this node from responding about inboxes until thaw is called.
 func (d *Door) FreezeInboxes() (thaw func()) {
-	mu := &d.currentBridge().inboxes.mu
+	mu := &d.running.currentBridge().inboxes.mu
 	mu.Lock()
 	return mu.Unlock
 }
 
 // AskAboutInbox fails if a node that is asked about an inbox does not respond.
 func (d *Door) AskAboutInbox(subject string) error {
-	_, err := d.currentBridge().inboxes.queryConflict(inboxClaim{User: "alice", Subject: subject})
+	_, err := d.running.currentBridge().inboxes.queryConflict(inboxClaim{User: "alice", Subject: subject})
 	return err
 }
 
 // HasInterest reports whether this node knows of a subscription to a subject.
 func (d *Door) HasInterest(subject string) bool {
-	return d.currentServer().GlobalAccount().SubscriptionInterest(subject)
+	return d.running.currentServer().GlobalAccount().SubscriptionInterest(subject)
 }
 
 func (d *Door) buffer(subject string) *nats.Subscription {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.subjects[subject]
@@ -110,11 +112,11 @@ func (d *Door) LimitBuffer(subject string, messages int) error {
 }
 
 // FlushBridge returns when the server knows the bridge's subscriptions.
-func (d *Door) FlushBridge() error { return d.currentBridge().conn.FlushTimeout(wait.Timeout) }
+func (d *Door) FlushBridge() error { return d.running.currentBridge().conn.FlushTimeout(wait.Timeout) }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
 func (d *Door) StallTopic(topic string) (resume func()) {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	b.mu.Lock()
 	l := b.topics[topic]
 	b.mu.Unlock()
@@ -132,7 +134,7 @@ func (d *Door) StallTopic(topic string) (resume func()) {
 
 // Follows reports whether this node has subscribed for a topic.
 func (d *Door) Follows(topic string) bool {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.topics[topic] != nil
@@ -140,7 +142,7 @@ func (d *Door) Follows(topic string) bool {
 
 // AskToFollow asks a node what a follower asks the leader after it has set a topic.
 func (d *Door) AskToFollow(node, topic string, revision uint64) error {
-	return d.currentBridge().requestFollow(d.bridges.ctx, node, followRequest{topic, revision})
+	return d.running.currentBridge().requestFollow(d.bridges.ctx, node, followRequest{topic, revision})
 }
 
 // MayPublish reports whether a connected client of the user may publish to a subject.
@@ -156,20 +158,20 @@ func (d *Door) MayPublish(user, subject string) bool {
 }
 
 // SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.
-func (d *Door) SyncsEachWrite() bool { return d.currentServer().JetStreamConfig().SyncAlways }
+func (d *Door) SyncsEachWrite() bool { return d.running.currentServer().JetStreamConfig().SyncAlways }
 
 // PrivateMQTTPort returns the port on which the embedded server itself listens for MQTT.
 func (d *Door) PrivateMQTTPort() int {
-	vars, _ := d.currentServer().Varz(nil)
+	vars, _ := d.running.currentServer().Varz(nil)
 	return vars.MQTT.Port
 }
 
 // RoutedMessages returns how many messages have reached the bridge through the server.
-func (d *Door) RoutedMessages() uint64 { return d.currentBridge().conn.Stats().InMsgs }
+func (d *Door) RoutedMessages() uint64 { return d.running.currentBridge().conn.Stats().InMsgs }
 
 // IsBatcherFull reports whether further publishes to a topic must wait.
 func (d *Door) IsBatcherFull(topic string) bool {
-	q := d.currentBridge().batcherOf(topic)
+	q := d.running.currentBridge().batcherOf(topic)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) == maxBatchMessages
@@ -177,10 +179,10 @@ func (d *Door) IsBatcherFull(topic string) bool {
 
 // ReplaceBridge opens a new bridge, and returns when the old one has begun to drain.
 func (d *Door) ReplaceBridge(t testing.TB) {
-	old := d.currentBridge()
+	old := d.running.currentBridge()
 	b, err := d.bridges.open(old.server)
 	require.NoError(t, err)
-	require.True(t, d.current.CompareAndSwap(old, b))
+	require.True(t, d.running.current.CompareAndSwap(old, b))
 
 	d.wg.Go(func() {
 		old.drain(wait.Timeout)
@@ -197,9 +199,9 @@ func (d *Door) ReplaceBridge(t testing.TB) {
 
 // FailDelivery closes the leaf connection, as a failed write does. isReplaced reports whether there is a new bridge since.
 func (d *Door) FailDelivery() (isReplaced func() bool) {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	b.leaf.Close()
-	return func() bool { return d.currentBridge() != b }
+	return func() bool { return d.running.currentBridge() != b }
 }
 
 // RequestMemory returns the node's memory budget for requests.
@@ -207,7 +209,7 @@ func (d *Door) RequestMemory() *memory.Budget { return d.deps.Door.Requests }
 
 // IsQueueMemoryFree reports whether no message holds a share of the batchers' common limit.
 func (d *Door) IsQueueMemoryFree() bool {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	free := b.queued.TryAcquire(b.maxQueued)
 	if free {
 		b.queued.Release(b.maxQueued)
@@ -217,7 +219,7 @@ func (d *Door) IsQueueMemoryFree() bool {
 
 // HasPulls reports whether this node serves a pull.
 func (d *Door) HasPulls() bool {
-	b := d.currentBridge()
+	b := d.running.currentBridge()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.pulls) > 0
@@ -229,7 +231,7 @@ func (d *Door) Directory() (dir, store string) {
 }
 
 // SlowConsumers returns the value of the metric.
-func (d *Door) SlowConsumers() float64 { return d.slowConsumers() }
+func (d *Door) SlowConsumers() float64 { return d.running.slowConsumers() }
 
 // Reload makes a standalone server reload its options, as a node does when a member joins.
 func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }
@@ -253,6 +255,6 @@ func (d *Door) Reauthorize() { d.access.reauthorizeAll() }
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
 	m := &mover{supervisor: d.supervisor, ctx: ctx}
 	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
-	_, err := m.beginRestore(ctx, natsserver.Over(d.currentBridge().conn), &server.JSApiStreamRestoreRequest{Config: config})
+	_, err := m.beginRestore(ctx, natsserver.Over(d.running.currentBridge().conn), &server.JSApiStreamRestoreRequest{Config: config})
 	return func() error { return m.moveStream(from, from.Conn(), info) }, err
 }

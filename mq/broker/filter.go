@@ -338,7 +338,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 			return false
 		}
 		body := f.in.Bytes()[len(line)+headerBytes : len(line)+size]
-		if err := cmp.Or(f.checkRequest(body), f.handoff.running.checkDeclaration(subjects[0])); err != nil {
+		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.handoff.running, subjects[0])); err != nil {
 			reason := jsapi.Failure(rejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)

@@ -215,7 +215,7 @@ func (l *listener) openWebSocket() error {
 
 func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 	greeting := readGreeting(conn)
-	srv := l.currentServer()
+	srv := l.running.currentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"nekoq/mq/api"
 	backupapi "nekoq/services/backup/api"
@@ -46,22 +47,25 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 // HasUnmovedStreams reports whether a running node has streams that ListStreams misses, because they are
 // not in the cluster yet.
 func (d *Door) HasUnmovedStreams() bool {
-	srv := d.supervisor.currentServer()
+	srv := d.running.currentServer()
 	return d.supervisor.health.unmoved.Load() || (srv != nil && isAnnounced(srv, unmovedStreams))
 }
+
+// overlapTimeout limits the search for a stream that has the subjects of a new event log.
+const overlapTimeout = 2 * time.Second
 
 // CheckLog reports what would make JetStream reject the stream of a topic, as far as this node can tell.
 // growth is how many more bytes all event logs would reserve.
 func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int64) error {
-	b := d.currentBridge()
-	if b == nil || d.logs.external != nil {
+	current := d.running.currentInstance()
+	if current == nil || d.logs.external != nil {
 		return nil
 	}
 
 	if growth > 0 && !d.supervisor.readReplica.Load() {
 		room := d.cfg.StreamBytes
 		if c := d.deps.Cluster; c == nil || len(voters{c}.Members()) == replicasFor(c) { // else the logs may be elsewhere
-			info, _ := b.server.Jsz(nil) // it fails only for options
+			info, _ := current.server.Jsz(nil) // it fails only for options
 			room = min(room, room-int64(info.ReservedStore)-(growth-keepBytes))
 		}
 		if keepBytes > room {
@@ -69,10 +73,10 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, followTimeout)
+	ctx, cancel := context.WithTimeout(ctx, overlapTimeout)
 	defer cancel()
 	for _, subject := range subjectsOf(topic) {
-		if other, err := b.js.StreamNameBySubject(ctx, subject); err == nil && other != topic {
+		if other, err := current.js.StreamNameBySubject(ctx, subject); err == nil && other != topic {
 			return errs.New(errs.FailedPrecond, "a JetStream stream already stores messages of %s; choose another name", subject)
 		}
 	}

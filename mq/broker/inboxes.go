@@ -49,7 +49,7 @@ func (c inboxClaim) isUnchecked() bool {
 
 // inboxRegistry counts the claims of this node's clients.
 type inboxRegistry struct {
-	running   *running
+	running   locator
 	inCluster bool
 	pullers   sync.Map // the *inboxSet of each connection that has pulled from a stream
 
@@ -177,7 +177,7 @@ func (b *bridge) serveConflict(m *nats.Msg) {
 
 // conflictsRemotely reports whether a claim conflicts on another node.
 func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
-	srv := r.running.started.Load()
+	srv := r.running.startedServer()
 	if srv == nil || !r.inCluster || srv.NumRemotes() == 0 || c.isUnchecked() {
 		return false, nil
 	}
@@ -200,16 +200,16 @@ func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 // not asked about the usual inbox of a new client: its overlaps all show in the routes, and the voters know
 // the reservations.
 func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
-	b := r.running.currentBridge()
-	if b == nil {
+	current := r.running.currentInstance()
+	if current == nil {
 		return false, errNotStarted
 	}
 
 	request, _ := json.Marshal(c) // strings always encode
-	responses, err := b.ask(conflictSubject, request, conflictTimeout)
-	if c.Subject != c.root()+".*" || b.server.GlobalAccount().SubscriptionInterest(c.Subject) ||
-		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(b.server), c.Subject) {
-		more, replicaErr := b.ask(replicaConflictSubject, request, conflictTimeout)
+	responses, err := current.ask(conflictSubject, request, conflictTimeout)
+	if c.Subject != c.root()+".*" || current.server.GlobalAccount().SubscriptionInterest(c.Subject) ||
+		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(current.server), c.Subject) {
+		more, replicaErr := current.ask(replicaConflictSubject, request, conflictTimeout)
 		responses, err = append(responses, more...), errors.Join(err, replicaErr)
 	}
 	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {
@@ -258,11 +258,11 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 		s.deny(subject)
 		return false, err
 	}
-	isNew, b := s.registry.reserve(c), s.registry.running.currentBridge()
-	if isNew && b != nil && b.systemConn != nil {
-		granted, _ := json.Marshal(c)                      // strings always encode
-		_ = b.systemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
-		_ = b.systemConn.Publish(replicaConflictSubject, granted)
+	isNew, current := s.registry.reserve(c), s.registry.running.currentInstance()
+	if isNew && current != nil && current.systemConn != nil {
+		granted, _ := json.Marshal(c)                            // strings always encode
+		_ = current.systemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
+		_ = current.systemConn.Publish(replicaConflictSubject, granted)
 	}
 
 	s.mu.Lock()

@@ -121,7 +121,7 @@ func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) 
 	if m.Header.Get(headerTTL) == "never" {
 		if t, _ := b.streams.Topology().GetTopic(topic); t.Stream != nil && t.KeepAge > 0 {
 			return nil, errs.New(errs.InvalidArgument,
-				"%s: never is not supported in the domain %s: the max_age of %q applies to every message", headerTTL, Domain, topic)
+				"%s: never is not supported in the domain %s: the max_age of %q applies to every message", headerTTL, jsapi.Domain, topic)
 		}
 	}
 
@@ -191,7 +191,7 @@ func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, i
 		err = errs.New(errs.ShuttingDown, "the NATS listener is stopping, and has not stored the message; try another node")
 	}
 
-	ack := pubAck{Stream: topic, Domain: Domain}
+	ack := pubAck{Stream: topic, Domain: jsapi.Domain}
 	if err != nil {
 		ack.Error = jsapi.ErrorOf(err)
 	} else {

@@ -25,9 +25,9 @@ import (
 // listener accepts the connections of NATS and WebSocket clients, ends their TLS, and puts a filter
 // between each of them and the server.
 type listener struct {
-	*running
-	ctx context.Context // canceled when the broker drains
-	log *slog.Logger
+	running *running
+	ctx     context.Context // canceled when the broker drains
+	log     *slog.Logger
 
 	addr, webSocketAddr string   // "" for a port that is off
 	origins             []string // of WebSocket clients
@@ -131,6 +131,9 @@ func (c *plainConn) Close() error {
 	c.filter.close()
 	return c.TCPConn.Close()
 }
+
+// handshakeTimeout limits the TLS handshake of a NATS client.
+const handshakeTimeout = 10 * time.Second
 
 // upgradingConn implements the TLS upgrade of NATS: the server sends INFO in plaintext, then the client
 // starts the handshake, which runs on the first read.

@@ -41,7 +41,7 @@ func nodeTag(node string) string { return "nekoq-node:" + node }
 
 // run moves the streams. If some are left, it tells the other nodes so until it is stopped.
 func (s *mover) run() {
-	dir, srv := filepath.Join(s.deps.Folder, standaloneDir), s.started.Load()
+	dir, srv := filepath.Join(s.deps.Folder, standaloneDir), s.running.startedServer()
 	if !natsserver.HasStore(dir) || srv == nil {
 		return
 	}
@@ -157,17 +157,17 @@ func (s *mover) moveFrom(from *nats.Conn) (unmoved int) {
 // JetStream turns an interrupted restore into an empty stream. So the copy is staged: it takes no messages
 // until it is verified, and only then gets its real configuration.
 func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
-	b := s.currentBridge()
-	if b == nil {
+	current := s.running.currentInstance()
+	if current == nil {
 		return errNotStarted
 	}
 	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano) // id identifies the original
 
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
-	switch target, err := b.js.Stream(s.ctx, name); {
+	switch target, err := current.js.Stream(s.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		if _, begun := s.begun.Load(name); begun { // a restore that has stalled leaves no stream, but keeps its name
-			_ = b.js.DeleteStream(s.ctx, name) // if the name stays taken, the next restore says so
+			_ = current.js.DeleteStream(s.ctx, name) // if the name stays taken, the next restore says so
 		}
 	case err != nil:
 		return err
@@ -178,7 +178,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 			"a client has created a non-empty stream with the same name; save and delete it, or remove the old one from %s; then restart this node",
 			filepath.Join(s.deps.Folder, standaloneDir))
 	default:
-		if err := b.js.DeleteStream(s.ctx, name); err != nil {
+		if err := current.js.DeleteStream(s.ctx, name); err != nil {
 			return err
 		}
 	}
@@ -187,11 +187,11 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	if err != nil {
 		return err
 	}
-	original, err := s.copyStream(from, b.conn, name, positions)
+	original, err := s.copyStream(from, current.conn, name, positions)
 	if err != nil {
 		return err
 	}
-	if err := replicas.AwaitRestored(s.ctx, b.replicaServer(), name, &original.State); err != nil {
+	if err := replicas.AwaitRestored(s.ctx, current.replicaServer(), name, &original.State); err != nil {
 		return err
 	}
 	if err := positions.Store(filepath.Join(s.deps.Folder, clusterDir), original, nil); err != nil {
@@ -202,7 +202,7 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	config.Replicas, config.Placement, config.Metadata = 1, nil, map[string]string{}
 	maps.Copy(config.Metadata, original.Config.Metadata)
 	config.Metadata[replicas.MovedFromKey] = id
-	if err := natsserver.Over(b.conn).Call(s.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
+	if err := natsserver.Over(current.conn).Call(s.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
 		return err
 	}
 	return s.deleteOriginal(old, name)

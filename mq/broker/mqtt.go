@@ -36,7 +36,7 @@ func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.listener.maxMessageBytes,
 		IsEnforced: d.access.isEnforced, HeadersOf: headersOf, IsRejection: isRejection,
 		Current: func() *legacymqtt.Server {
-			if b := d.currentBridge(); b != nil {
+			if b := d.running.currentBridge(); b != nil {
 				return b.legacyServer
 			}
 			return nil

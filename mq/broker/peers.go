@@ -20,6 +20,11 @@ func Register(reg *state.Registry) { table.Register(reg) }
 // KnowsStreams reports whether the cluster's inventory lists any stream.
 func KnowsStreams(r state.Reader) bool { return statetable.Any(r, table.Inventory, nil, nil) }
 
+// replicaServer returns the running server as package replicas needs it, or nil.
+func (s *supervisor) replicaServer() *replicas.Server {
+	return s.running.currentInstance().replicaServer()
+}
+
 func (s *supervisor) newMonitor() *replicas.Monitor {
 	m := &replicas.Monitor{Server: s.replicaServer, Replica: s.deps.Service.Streams(), Logs: s.eventLogs, Clock: s.deps.Clock}
 	if s.inCluster() {

@@ -23,7 +23,7 @@ type routeProxy struct {
 	cluster Cluster
 	log     *slog.Logger
 	port    int
-	server  *atomic.Pointer[server.Server] // holds nil while no server runs
+	running locator
 
 	memberPool, otherPool handshakePool
 	hosts                 sync.Map // node → []net.IP
@@ -45,9 +45,11 @@ func (r *routeProxy) initPools(fds, clientFDs int) (taken int) {
 	return slots * fdsPerSlotPair
 }
 
+const lookupTimeout = 2 * time.Second
+
 // recordMemberHost resolves the host of a member's address, from which its connections will most likely come.
 func (r *routeProxy) recordMemberHost(ctx context.Context, node, address string) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	host, _, _ := net.SplitHostPort(address)
 	if ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host); err == nil {
@@ -87,7 +89,7 @@ func (r *routeProxy) accept(ctx context.Context, conn net.Conn) (serve func()) {
 // and release frees its slot.
 func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePool, release func()) {
 	greeting := readGreeting(conn)
-	srv := r.server.Load()
+	srv := r.running.startedServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}
@@ -111,7 +113,7 @@ func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePo
 		releaseServerConn()
 	}
 	r.forward(&proxiedConn{Conn: conn, onAuth: admit}, greeting, serverAddr.String())
-	if !isRoute.Load() && ctx.Err() == nil && r.server.Load() == srv {
+	if !isRoute.Load() && ctx.Err() == nil && r.running.startedServer() == srv {
 		r.warn("nats: a connection on the route port failed to authenticate as a node of this cluster", conn)
 	}
 }

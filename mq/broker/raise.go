@@ -18,7 +18,7 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	var config struct {
 		Replicas int `json:"num_replicas"`
 	}
-	srv := l.replicaServer()
+	srv := l.running.currentInstance().replicaServer()
 	if json.Unmarshal(body, &config) != nil || config.Replicas < 2 || srv == nil || config.Replicas > srv.NumRemotes()+1 {
 		return
 	}
@@ -32,9 +32,9 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 var streamDeclaration = regexp.MustCompile(`^\$JS\.API\.STREAM\.(?:CREATE|UPDATE|RESTORE)\.(.+)`)
 
 // checkDeclaration is checkMoved for the subject of a client's request.
-func (r *running) checkDeclaration(subject []byte) error {
+func checkDeclaration(running locator, subject []byte) error {
 	if m := streamDeclaration.FindSubmatch(subject); m != nil {
-		return r.checkMoved(string(m[1]))
+		return checkMoved(running, string(m[1]))
 	}
 	return nil
 }

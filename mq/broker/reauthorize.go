@@ -92,7 +92,7 @@ func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics,
 // reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
 // permissions cannot be replaced in place.
 func (a *accessControl) reauthorize(selected func(*clientState) bool) {
-	srv := a.currentServer()
+	srv := a.running.currentServer()
 	if srv == nil || a.allowAll {
 		return
 	}

@@ -21,12 +21,29 @@ type running struct {
 
 func (r *running) currentBridge() *bridge { return r.current.Load() }
 
+// currentInstance returns the server and the connections of the current bridge, or nil.
+func (r *running) currentInstance() *instance {
+	if b := r.currentBridge(); b != nil {
+		return b.instance
+	}
+	return nil
+}
+
 func (r *running) currentServer() *server.Server {
 	if b := r.currentBridge(); b != nil {
 		return b.server
 	}
 	return nil
 }
+
+// startedServer returns the server from just before its start until it is told to stop, and otherwise nil.
+func (r *running) startedServer() *server.Server { return r.started.Load() }
+
+// setStarted records a server that is about to start, or nil for one that is about to stop.
+func (r *running) setStarted(srv *server.Server) { r.started.Store(srv) }
+
+// setBridge makes a new server and its bridge the current ones.
+func (r *running) setBridge(b *bridge) { r.current.Store(b) }
 
 // removeBridge returns the bridge of a server that is about to stop, or nil if none runs.
 func (r *running) removeBridge() *bridge {

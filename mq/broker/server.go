@@ -57,7 +57,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		}
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
 	s.access.server.Store(srv)
-	s.started.Store(srv)
+	s.running.setStarted(srv)
 	stored := natsserver.StoredStreams(o.StoreDir)
 	srv.Start()
 	for start := time.Now(); len(fatal) == 0 && !srv.ReadyForConnections(readyPoll); {
@@ -70,7 +70,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		}
 	}
 	if len(fatal) > 0 {
-		s.started.Store(nil)
+		s.running.setStarted(nil)
 		natsserver.ShutdownAfterFailedStart(srv)
 		return <-fatal
 	}
@@ -81,7 +81,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		b, err = s.bridges.open(srv)
 	}
 	if err != nil {
-		s.started.Store(nil)
+		s.running.setStarted(nil)
 		shutDown(srv)
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
@@ -89,15 +89,15 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		s.unpark(b.conn, false /* forMove */)
 		b.unloaded = notLoaded(srv, stored)
 	}
-	s.current.Store(b)
+	s.running.setBridge(b)
 	b.catchUp()
 	s.deps.Service.RenewListening(true /* resubscribe */)
 	return nil
 }
 
 func (s *supervisor) stopServer() {
-	s.started.Store(nil)
-	if b := s.removeBridge(); b != nil {
+	s.running.setStarted(nil)
+	if b := s.running.removeBridge(); b != nil {
 		b.close()
 		shutDown(b.server)
 	}
@@ -179,10 +179,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 }
 
 const (
-	loopback         = "127.0.0.1"
-	routeUser        = "nekoq"
-	maxHeaderBytes   = 64 << 10 // allowed in addition to Deps.MaxPayload
-	handshakeTimeout = 10 * time.Second
+	maxHeaderBytes = 64 << 10 // allowed in addition to Deps.MaxPayload
 	// maxQueuedRequests replaces the server's 10,000, at which it drops all waiting JetStream requests. An MQTT
 	// subscription makes one for each retained message.
 	maxQueuedRequests = 1 << 20
@@ -233,7 +230,7 @@ func (s *supervisor) openRoutes() error {
 
 // parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
 func (s *supervisor) parkAndStop() {
-	b := s.currentBridge()
+	b := s.running.currentBridge()
 	if b == nil || b.server.JetStreamIsClustered() {
 		s.stopServer()
 		return
@@ -243,13 +240,13 @@ func (s *supervisor) parkAndStop() {
 		defer s.listener.holds.HoldAll(s.ctx)()
 	}
 
-	b = s.removeBridge() // first, so that the keeper resumes no interest retention
+	b = s.running.removeBridge() // first, so that the keeper resumes no interest retention
 	for _, stream := range streams() {
 		if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
 			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
 		}
 	}
-	s.started.Store(nil)
+	s.running.setStarted(nil)
 	b.close()
 	shutDown(b.server)
 }

@@ -30,9 +30,6 @@ const (
 	spacePoll     = 250 * time.Millisecond
 	lowSpacePoll  = 10 * time.Millisecond
 	lowSpaceBytes = 1 << 30
-
-	// minFreeBytes is the available space below which the disk is considered full.
-	minFreeBytes = 1 << 20
 )
 
 // streamSpace tracks the disk usage of local streams, and which nodes have full disks.
@@ -108,14 +105,14 @@ func (s *supervisor) followDisk() {
 
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
 func (s *supervisor) setFull(full bool) {
-	b := s.currentBridge()
-	if b == nil || b.systemConn == nil || !b.server.JetStreamIsClustered() {
+	current := s.running.currentInstance()
+	if current == nil || current.systemConn == nil || !current.server.JetStreamIsClustered() {
 		s.space.rejecting.Store(full && !s.readReplica.Load())
 		return
 	}
 
 	if full {
-		_ = b.systemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
+		_ = current.systemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}
 	nodes := s.space.fullNodes()
 	full = full || (nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster))
@@ -130,5 +127,5 @@ func (s *supervisor) setFull(full bool) {
 		noStorage.MaxStore = 1
 		limits = map[string]server.JetStreamAccountLimits{"": noStorage}
 	}
-	_ = b.server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
+	_ = current.server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
 }

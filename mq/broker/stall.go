@@ -10,7 +10,7 @@ import (
 
 // A change of access does not wait for a node that has stood still for stallTime. Such a node holds its
 // clients' messages for up to stallRecovery.
-const stallTime, stallRecovery = time.Second, 5 * time.Second
+const stallTime = time.Second
 
 // recoverFromStall fetches the changes that this node may have missed. Each poll shows that the process is running.
 func (a *accessControl) recoverFromStall() {

@@ -124,18 +124,18 @@ func (c *streamInboxCache) overlaps(subject string) bool {
 
 // isStreamInbox reports whether a subscription could receive from a stream outside topics.
 func (a *accessControl) isStreamInbox(subject string) bool {
-	c, b := &a.streamInboxes, a.currentBridge()
+	c, current := &a.streamInboxes, a.running.currentInstance()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	version := a.version()
 	mayHaveEnded := time.Since(c.loaded) > time.Second && c.overlaps(subject)
-	if b == nil || (c.subjects != nil && version == c.version && b.server.NumRemotes() == c.remotes && !mayHaveEnded) {
+	if current == nil || (c.subjects != nil && version == c.version && current.server.NumRemotes() == c.remotes && !mayHaveEnded) {
 		return c.overlaps(subject)
 	}
 
-	c.version, c.remotes, c.subjects = version, b.server.NumRemotes(), map[string][]string{}
-	responses, _ := b.ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
+	c.version, c.remotes, c.subjects = version, current.server.NumRemotes(), map[string][]string{}
+	responses, _ := current.ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
 	for _, data := range responses {
 		var inboxes []streamInbox
 		_ = json.Unmarshal(data, &inboxes) // serveStreamInboxes has encoded it

@@ -6,12 +6,10 @@ import (
 	"nekoq/mq/broker/internal/jsapi"
 )
 
-// The JetStream domain that exposes NekoQ's topics and queues, and the prefixes of its API and
-// acknowledgement subjects.
+// The prefixes of the API and of acknowledgements in the JetStream domain of topics and queues.
 const (
-	Domain    = jsapi.Domain
-	apiPrefix = "$JS." + Domain + ".API."
-	ackPrefix = "$JS.ACK." + Domain + "."
+	apiPrefix = "$JS." + jsapi.Domain + ".API."
+	ackPrefix = "$JS.ACK." + jsapi.Domain + "."
 )
 
 // nextPrefix is the subject prefix of pull requests.

@@ -15,10 +15,10 @@ import (
 // its routes in line with the cluster (cluster.go), moves streams into the cluster (move.go), keeps them
 // replicated (peers.go), restarts the server after a failed write (restart.go) and keeps the disk reserve (space.go).
 type supervisor struct {
-	*running
-	deps Deps
-	cfg  Config
-	log  *slog.Logger
+	running *running
+	deps    Deps
+	cfg     Config
+	log     *slog.Logger
 
 	listener *listener
 	access   *accessControl
@@ -48,7 +48,7 @@ func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access 
 	s := &supervisor{
 		running: l.running, deps: d, cfg: cfg, log: d.Logger,
 		listener: l, access: access, bridges: bridges,
-		routes: routeProxy{cluster: d.Cluster, log: d.Logger, server: &l.started},
+		routes: routeProxy{cluster: d.Cluster, log: d.Logger, running: l.running},
 		failed: make(chan error, 1), ctx: ctx, stopMove: func() {},
 	}
 	s.monitor = s.newMonitor()
@@ -114,7 +114,7 @@ func (s *supervisor) reserveFDs() {
 
 // ready returns nil while the listener can serve clients.
 func (s *supervisor) ready() error {
-	b := s.currentBridge()
+	b := s.running.currentBridge()
 	switch {
 	case b == nil && s.health.disabled.Load():
 		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")

@@ -17,6 +17,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/backup/api"
+	"nekoq/services/console"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
 )
@@ -24,11 +25,26 @@ import (
 // streamBackup reads the streams of a running cluster for a backup.
 type streamBackup struct {
 	running locator
-	logs    *eventLogs
+	logs    backupLogs
 	monitor *replicas.Monitor
 	damage  damageWatch
 	offline sync.Map // stream → omittedConsumers, if the last list found consumers that do not respond
 }
+
+// backupLogs reaches the event logs that an external NATS cluster stores.
+type backupLogs interface {
+	isExternal(stream string) bool
+	externalClient() jetstream.JetStream // nil without such a cluster
+	checkExternal() error                // fails while it is unreachable
+}
+
+// newStreamBackup returns the reader of a node.
+func newStreamBackup(running locator, logs backupLogs, monitor *replicas.Monitor) *streamBackup {
+	return &streamBackup{running: running, logs: logs, monitor: monitor}
+}
+
+// rule reports the streams in which a backup has found damaged messages.
+func (s *streamBackup) rule() console.Rule { return s.damage.rule() }
 
 // listTimeout limits the requests for stream names and sizes, which get no response during an election.
 const listTimeout = 3 * time.Second
@@ -54,15 +70,14 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 			missing = append(missing, name+" (its files cannot be loaded)")
 		}
 	}
-	if s.logs.external == nil {
+	if s.logs.externalClient() == nil {
 		return all, missing, nil
 	}
 
-	js, err := s.logs.external.jetStream()
-	if err != nil {
+	if err := s.logs.checkExternal(); err != nil {
 		return nil, nil, err
 	}
-	logs, missingLogs, err := s.listStreams(ctx, js, func(name string) bool { return !s.logs.isExternal(name) }, nil)
+	logs, missingLogs, err := s.listStreams(ctx, s.logs.externalClient(), func(name string) bool { return !s.logs.isExternal(name) }, nil)
 	return append(all, logs...), append(missing, missingLogs...), err
 }
 
@@ -144,10 +159,12 @@ func (s *streamBackup) save(ctx context.Context, name string, begin func(head []
 	if current == nil {
 		return errNotStarted
 	}
-	js, conn := current.js, current.conn
+
+	js := current.js
 	if s.logs.isExternal(name) {
-		js, conn = s.logs.external.js, s.logs.external.conn
+		js = s.logs.externalClient()
 	}
+	conn := js.Conn()
 
 	// Check first, because in a cluster a snapshot request for a deleted stream gets no response.
 	stream, err := js.Stream(ctx, name)

@@ -98,9 +98,10 @@ func isStopped(checkServing func() error) bool { return checkServing != nil && c
 // Door is the NATS broker of one node: a listener with its filter, the bridge to topics and queues, and the
 // supervisor of the embedded server. It is safe for concurrent use.
 type Door struct {
-	running *running
-	deps    Deps
-	cfg     Config
+	running     *running
+	deps        Deps
+	cfg         Config
+	clusterTime clock.Clock // deps.Clock is the machine's
 
 	listener   *listener
 	access     *accessControl
@@ -129,15 +130,12 @@ func New(deps Deps, cfg Config) (*Door, error) {
 	deps.Door = cmp.Or(deps.Door, (*doors.Guard)(nil).Door("nats"))
 
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &Door{running: &running{}, deps: deps, cfg: cfg, cancel: cancel}
+	d := &Door{running: &running{}, deps: deps, cfg: cfg, clusterTime: clusterTime, cancel: cancel}
 	metrics := newMetrics(deps.Metrics, deps.Logger, d.running)
 
 	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
 	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
-	d.logs = &eventLogs{
-		running: d.running, ctx: ctx, nodeID: deps.NodeID, maxPayload: deps.MaxPayload, clock: clusterTime,
-		service: deps.Service, cluster: deps.Cluster, encoder: d.encoder, log: deps.Logger, holds: &d.listener.holds,
-	}
+	d.logs = d.newEventLogs(ctx)
 	d.access = newAccessControl(ctx, deps, d.running)
 	d.listener.catchUp, d.listener.isStreamInbox = d.access.catchUp, d.access.isStreamInbox
 	d.legacy = d.newLegacyMQTT(ctx)
@@ -146,8 +144,8 @@ func New(deps Deps, cfg Config) (*Door, error) {
 	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
 	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
 	d.supervisor.legacy = d.legacy
-	d.expiry = &expiryGuard{deps: deps, clusterTime: clusterTime}
-	d.backup = &streamBackup{running: d.running, logs: d.logs, monitor: d.supervisor.monitor}
+	d.expiry = d.newExpiryGuard()
+	d.backup = newStreamBackup(d.running, d.logs, d.supervisor.monitor)
 	d.bridges.bridgeDeps = bridgeDeps{
 		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
 		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
@@ -160,18 +158,18 @@ func New(deps Deps, cfg Config) (*Door, error) {
 
 // Start opens the ports. In a cluster, that happens in the background once the other nodes' route
 // addresses are known.
-func (d *Door) Start(context.Context) (err error) {
+func (d *Door) Start(context.Context) error {
 	if !d.deps.InProcess && d.deps.TLS.Mode("nats") != tlsdoor.Off {
 		d.listener.tls = d.deps.TLS.Config()
 	}
 
-	if d.logs.external, err = d.logs.dialExternal(d.cfg); err != nil {
+	if err := d.logs.dialExternal(d.cfg); err != nil {
 		return err
 	}
 	d.expiry.start()
 	if err := d.supervisor.start(); err != nil {
 		d.listener.web.close()
-		d.logs.external.close()
+		d.logs.closeExternal()
 		return err
 	}
 
@@ -185,9 +183,9 @@ func (d *Door) Start(context.Context) (err error) {
 	d.wg.Go(func() { d.expiry.run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.expireOnLeader(d.supervisor.eventLogs) })
 	if d.deps.Cluster != nil {
-		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.expiry.clusterTime) })
+		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.clusterTime) })
 	}
-	if d.logs.external != nil {
+	if d.logs.externalClient() != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}
 	if !d.access.allowAll {
@@ -206,7 +204,7 @@ func (d *Door) Streams(ctx context.Context, fresh bool) ([]peerapi.Stream, error
 
 // Rules returns the console rules that report unavailable streams.
 func (d *Door) Rules() []console.Rule {
-	return append(d.supervisor.rules(), d.backup.damage.rule(), d.expiry.rule())
+	return append(d.supervisor.rules(), d.backup.rule(), d.expiry.rule())
 }
 
 // Failed returns a channel that receives the broker's fatal error.
@@ -249,8 +247,8 @@ func (d *Door) Stop(ctx context.Context) error {
 		defer close(done)
 		d.wg.Wait()
 		d.supervisor.stop()
-		d.expiry.round(0)
-		d.logs.external.close()
+		d.expiry.stop()
+		d.logs.closeExternal()
 	}()
 	if !wake.Wait(ctx, done) {
 		return errs.New(errs.DeadlineExceeded, "the NATS listener did not stop in time").Wrap(ctx.Err())

@@ -312,10 +312,25 @@ func (s *supervisor) startMove() (stop func()) {
 	done := make(chan struct{})
 	s.wg.Go(func() {
 		defer close(done)
-		(&mover{supervisor: s, ctx: ctx}).run()
+		s.newMover(ctx).run()
 	})
 	return func() {
 		cancel()
 		<-done
 	}
+}
+
+func (s *supervisor) newMover(ctx context.Context) *mover {
+	return newMover(ctx, moverDeps{
+		nodeID:  s.deps.NodeID,
+		folder:  s.deps.Folder,
+		secret:  s.access.secret,
+		running: s.running,
+		parking: s.parking,
+		unmoved: &s.health.unmoved,
+		options: func() (*server.Options, error) { return s.options(nil) },
+		spawn:   s.wg.Go,
+		clock:   s.deps.Clock,
+		log:     s.log,
+	})
 }

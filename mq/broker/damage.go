@@ -61,8 +61,8 @@ func notLoaded(srv *server.Server, stored []string) []string {
 }
 
 // damageRule reports what was wrong with this node's files when its server started.
-func (s *supervisor) damageRule() console.Rule {
-	node, dir := s.deps.NodeID, filepath.Join(s.deps.Folder, damagedDir)
+func damageRule(running locator, node, folder string) console.Rule {
+	dir := filepath.Join(folder, damagedDir)
 	return console.Rule{Code: "streams_damaged", Judge: func(context.Context) (notices []console.Notice) {
 		add := func(stream, text, remedy string) {
 			notices = append(notices, console.Notice{
@@ -75,7 +75,7 @@ func (s *supervisor) damageRule() console.Rule {
 		for _, stream := range streams {
 			add(stream.Name(), " had damaged files, and lacks the messages in the damaged parts", damageRemedy+". To end this notice, delete "+filepath.Join(dir, stream.Name()))
 		}
-		if current := s.running.currentInstance(); current != nil {
+		if current := running.currentInstance(); current != nil {
 			for _, stream := range current.unloaded {
 				add(stream, " could not be loaded; its files are unchanged", "The node's log names the cause. Fix it, and restart the node")
 			}

@@ -93,7 +93,7 @@ func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 		return nil
 	case isInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
-	case topic.Log && b.logs.external != nil:
+	case topic.Log && b.logs.externalClient() != nil:
 		return b.forwardToExternal
 	case topic.Log || topic.Level == topology.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself

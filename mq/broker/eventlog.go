@@ -27,17 +27,28 @@ import (
 
 // eventLogs stores event logs, which are JetStream streams with the name of their topic.
 type eventLogs struct {
-	running    locator
-	ctx        context.Context // canceled when the broker drains
+	ctx      context.Context // canceled when the broker drains
+	deps     eventLogDeps
+	external *externalCluster // nil if the embedded server stores the event logs
+}
+
+// eventLogDeps holds the dependencies of the event logs.
+type eventLogDeps struct {
 	nodeID     string
 	maxPayload int64
-	service    *mq.Service
-	cluster    Cluster // nil in LocalSwitch
-	encoder    *topicEncoder
-	clock      clock.Clock // the cluster's time
-	log        *slog.Logger
-	holds      *replicas.Holds
-	external   *externalCluster // nil if the embedded server stores the event logs
+	replicas   func() int // of a new stream
+
+	running locator
+	service *mq.Service
+	encoder *topicEncoder
+	holds   *replicas.Holds
+	clock   clock.Clock // the cluster's time
+	log     *slog.Logger
+}
+
+// newEventLogs returns the event logs of a node. Their background work ends with ctx.
+func newEventLogs(ctx context.Context, deps eventLogDeps) *eventLogs {
+	return &eventLogs{ctx: ctx, deps: deps}
 }
 
 // jetStream returns the JetStream client for an event log, which is connected to the external cluster or
@@ -46,11 +57,11 @@ func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
 	if l.external != nil {
 		return l.external.jetStream()
 	}
-	current := l.running.currentInstance()
+	current := l.deps.running.currentInstance()
 	if current == nil {
 		return nil, errNotStarted
 	}
-	return current.js, checkMoved(l.running, topic)
+	return current.js, checkMoved(l.deps.running, topic)
 }
 
 // set creates or updates the stream of a topic.
@@ -77,12 +88,12 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 func (l *eventLogs) configOf(topic *api.Topic) jetstream.StreamConfig {
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name),
-		Storage: jetstream.FileStorage, Replicas: replicasFor(l.cluster),
+		Storage: jetstream.FileStorage, Replicas: l.deps.replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
 		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
-	if topic.MaxMessageBytes >= l.maxPayload && l.external == nil {
+	if topic.MaxMessageBytes >= l.deps.maxPayload && l.external == nil {
 		config.MaxMsgSize = -1 // the server's max_payload applies
 	}
 	if config.MaxAge > 0 {
@@ -152,7 +163,7 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 	defer cancel()
 	futures := make([]jetstream.PubAckFuture, len(messages))
 	for i, m := range encoded {
-		l.holds.Wait(ctx.Done(), []byte(m.Subject))
+		l.deps.holds.Wait(ctx.Done(), []byte(m.Subject))
 		if futures[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
 			return nil, appendError(0, err)
 		} else if err != nil {
@@ -183,10 +194,10 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 // encodeBatch converts a batch into NATS messages. It rejects the whole batch if the stream would reject
 // one message after storing the others. A message can be larger in NATS than in the request.
 func (l *eventLogs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
-	limit := l.service.MaxMessageBytes(topic)
+	limit := l.deps.service.MaxMessageBytes(topic)
 	encoded := make([]*nats.Msg, len(messages))
 	for i := range messages {
-		m := l.encoder.encode(topic, &messages[i])
+		m := l.deps.encoder.encode(topic, &messages[i])
 		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
 			return nil, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
@@ -279,7 +290,7 @@ func (l *eventLogs) fillPage(ctx context.Context, consumer jetstream.Consumer, m
 	limit := operation.Page{Limit: maxMessages}
 	for !operation.IsPageFull(&limit, page.Messages) {
 		prevLen := len(page.Messages)
-		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.maxPayload, 1)), 1))
+		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.deps.maxPayload, 1)), 1))
 		if err := fetchAvailable(ctx, consumer, n, page); err != nil || len(page.Messages) < prevLen+n {
 			return err
 		}

@@ -15,33 +15,43 @@ import (
 	"nekoq/services/fielddiff"
 )
 
-// PlanLog is the dry run of SetLog. old is the stored definition, without a revision for a new topic. If the stream
-// differs from it, as after an interrupted request or a NATS client's edit, PlanLog returns the changes to the stream.
-func (d *Door) PlanLog(ctx context.Context, old, topic *api.Topic, growth int64) ([]fielddiff.FieldChange, error) {
-	actual, err := d.logs.storedConfig(ctx, topic.Name)
-	wanted := d.logs.configOf(topic)
-	changes := d.logs.compare(actual, wanted)
-	if err != nil || len(changes) == 0 {
+// plan returns the changes to a topic's stream that the difference between old and topic does not show. If
+// the stream would change at all, it calls check with the bytes that old reserves and the stream does not.
+func (l *eventLogs) plan(ctx context.Context, old, topic *api.Topic, check func(drift int64) error) ([]fielddiff.FieldChange, error) {
+	actual, err := l.storedConfig(ctx, topic.Name)
+	if err != nil {
 		return nil, err
 	}
 
-	growth += old.KeepBytes - max(actual.MaxBytes, 0)
-	if err := cmp.Or(checkUpdate(&actual, &wanted), d.CheckLog(ctx, topic.Name, topic.KeepBytes, growth)); err != nil {
-		return nil, err
-	}
-
-	switch {
-	case actual.Name == "" && old.Revision == 0, old.Revision > 0 && len(d.logs.compare(actual, d.logs.configOf(old))) == 0:
+	wanted := l.configOf(topic)
+	changes := l.compare(actual, wanted)
+	if len(changes) == 0 {
 		return nil, nil
-	case actual.Name == "":
+	}
+
+	if err := checkUpdate(&actual, &wanted); err != nil {
+		return nil, err
+	}
+	if err := check(old.KeepBytes - max(actual.MaxBytes, 0)); err != nil {
+		return nil, err
+	}
+
+	isNewTopic := old.Revision == 0
+	hasStream := actual.Name != ""
+	switch {
+	case isNewTopic && !hasStream:
+		return nil, nil
+	case !isNewTopic && len(l.compare(actual, l.configOf(old))) == 0: // the stream matches the stored definition
+		return nil, nil
+	case !hasStream:
 		return []fielddiff.FieldChange{{Path: "stream.name", After: fielddiff.Text(topic.Name)}}, nil
 	}
 	return changes, nil
 }
 
-// HasLogStream reports whether a stream has the name and the subjects of an event log.
-func (d *Door) HasLogStream(ctx context.Context, topic string) (bool, error) {
-	actual, err := d.logs.storedConfig(ctx, topic)
+// hasStream reports whether a stream has the name and the subjects of an event log.
+func (l *eventLogs) hasStream(ctx context.Context, topic string) (bool, error) {
+	actual, err := l.storedConfig(ctx, topic)
 	return slices.Equal(actual.Subjects, subjectsOf(topic)), err
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -31,8 +32,7 @@ const (
 // expiryGuard keeps the files of the streams whose messages nats-server expires by the machine's clock, so
 // that a step of that clock deletes nothing for good. See "The age of messages" in DESIGN.md.
 type expiryGuard struct {
-	deps        Deps
-	clusterTime clock.Clock
+	deps expiryDeps
 
 	stored struct {
 		Seen time.Time                // the machine's clock at the last round
@@ -41,6 +41,19 @@ type expiryGuard struct {
 	savedAt time.Time
 	failing bool
 }
+
+// expiryDeps holds the dependencies of an expiryGuard.
+type expiryDeps struct {
+	NodeID      string
+	Folder      string        // the broker's directory
+	Disk        *disk.Account // nil means no limit
+	Clock       clock.Clock   // the machine's
+	ClusterTime clock.Clock
+	Logger      *slog.Logger
+}
+
+// newExpiryGuard returns a guard that is not started yet.
+func newExpiryGuard(deps expiryDeps) *expiryGuard { return &expiryGuard{deps: deps} }
 
 func (g *expiryGuard) path(parts ...string) string {
 	return filepath.Join(g.deps.Folder, filepath.Join(parts...))
@@ -61,6 +74,9 @@ func (g *expiryGuard) run(ctx context.Context) {
 	}
 }
 
+// stop follows the last changes of a server that has stopped.
+func (g *expiryGuard) stop() { g.round(0) }
+
 func (g *expiryGuard) round(elapsed time.Duration) {
 	err := g.updateLinks()
 
@@ -69,7 +85,7 @@ func (g *expiryGuard) round(elapsed time.Duration) {
 	if _, missing := os.Stat(g.path(linksDir)); missing == nil && step > state.LargeStep {
 		err = errors.Join(err, moveInto(g.path(linksDir), g.path(heldDir, now.Add(-state.LargeStep/2).Format(stepLayout))))
 	}
-	if now.Sub(g.clusterTime.Now()) > state.LargeStep {
+	if now.Sub(g.deps.ClusterTime.Now()) > state.LargeStep {
 		elapsed = 0 // the other nodes know that this clock is wrong
 	}
 	err = errors.Join(err, g.reviewHolds(elapsed, step < -time.Minute))

@@ -17,8 +17,8 @@ import (
 func TestExpiryGuardHoldsFilesForAnHourOfRunningTime(t *testing.T) {
 	t.Parallel()
 	machine, cluster := fakeclock.New(time.Now()), fakeclock.New(time.Now())
-	deps := Deps{Folder: t.TempDir(), Clock: machine, Logger: slog.New(slog.DiscardHandler)}
-	g := &expiryGuard{deps: deps, clusterTime: cluster}
+	deps := expiryDeps{Folder: t.TempDir(), Clock: machine, ClusterTime: cluster, Logger: slog.New(slog.DiscardHandler)}
+	g := newExpiryGuard(deps)
 	dir := natsserver.StreamDir(g.path(clusterDir), "orders")
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "msgs"), 0o700))
 	write := func(file, content string) {
@@ -65,7 +65,7 @@ func TestExpiryGuardHoldsFilesForAnHourOfRunningTime(t *testing.T) {
 
 	cluster.Step(24 * time.Hour)
 	pass(30)
-	g = &expiryGuard{deps: deps, clusterTime: cluster}
+	g = newExpiryGuard(deps)
 	g.start()
 	pass(20)
 	require.Equal(t, "Bcd", contentOf(heldDir+"/*"))

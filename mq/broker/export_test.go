@@ -33,7 +33,7 @@ func (d *Door) CatchUp() error {
 }
 
 // ReconnectOutside forces a reconnect to the external cluster.
-func (d *Door) ReconnectOutside() { _ = d.logs.external.conn.ForceReconnect() }
+func (d *Door) ReconnectOutside() { _ = d.logs.externalClient().Conn().ForceReconnect() }
 
 // Peers is how many nodes the group that keeps JetStream's streams has, 0 where another node leads it.
 func (d *Door) Peers() int {
@@ -253,7 +253,7 @@ func (d *Door) Reauthorize() { d.access.reauthorizeAll() }
 
 // StallMove begins to move a stream from another server, but sends no data. It returns the next attempt.
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
-	m := &mover{supervisor: d.supervisor, ctx: ctx}
+	m := d.supervisor.newMover(ctx)
 	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
 	_, err := m.beginRestore(ctx, natsserver.Over(d.running.currentBridge().conn), &server.JSApiStreamRestoreRequest{Config: config})
 	return func() error { return m.moveStream(from, from.Conn(), info) }, err

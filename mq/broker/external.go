@@ -22,25 +22,25 @@ type externalCluster struct {
 
 // isExternal reports whether a stream is an event log that an external cluster stores.
 func (l *eventLogs) isExternal(stream string) bool {
-	return l.external != nil && l.service.IsLog(stream)
+	return l.external != nil && l.deps.service.IsLog(stream)
 }
 
-// dialExternal connects to the external cluster, or returns nil if none is configured. If the cluster is
+// dialExternal connects to the external cluster, if one is configured. If the cluster is
 // unreachable or the connection breaks, the client keeps retrying in the background.
-func (l *eventLogs) dialExternal(cfg Config) (*externalCluster, error) {
+func (l *eventLogs) dialExternal(cfg settings.Config) error {
 	if cfg.URL == "" {
-		return nil, nil
+		return nil
 	}
 	c := &externalCluster{redactedURL: settings.WithoutPasswords(cfg.URL)}
 	options := []nats.Option{
-		nats.Name("nekoq " + l.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
+		nats.Name("nekoq " + l.deps.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if l.ctx.Err() == nil {
-				l.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
+				l.deps.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
 			}
 		}),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			l.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
+			l.deps.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
 		}),
 	}
 	if cfg.Credentials != "" {
@@ -49,20 +49,37 @@ func (l *eventLogs) dialExternal(cfg Config) (*externalCluster, error) {
 
 	var err error
 	if c.conn, err = nats.Connect(cfg.URL, options...); err != nil {
-		return nil, errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).
+		return errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).
 			With(errs.Detail{Field: "mq.nats.url", Value: c.redactedURL}).Wrap(err)
 	}
 	if c.js, err = newJetStream(c.conn); err != nil {
 		c.conn.Close()
-		return nil, err
+		return err
 	}
-	return c, nil
+
+	l.external = c
+	return nil
 }
 
-func (c *externalCluster) close() {
-	if c != nil {
-		c.conn.Close()
+// closeExternal closes the connection to the external cluster, if there is one.
+func (l *eventLogs) closeExternal() {
+	if l.external != nil {
+		l.external.conn.Close()
 	}
+}
+
+// externalClient returns the JetStream client of the external cluster, or nil if none is configured.
+func (l *eventLogs) externalClient() jetstream.JetStream {
+	if l.external == nil {
+		return nil
+	}
+	return l.external.js
+}
+
+// checkExternal returns an error while the external cluster is unreachable. One must be configured.
+func (l *eventLogs) checkExternal() error {
+	_, err := l.external.jetStream()
+	return err
 }
 
 // jetStream returns the cluster's JetStream client, or an error while it is disconnected.
@@ -80,7 +97,7 @@ func (l *eventLogs) watchExternal() {
 	connected := l.external.conn.StatusChanged(nats.CONNECTED)
 	for open := true; open; {
 		if l.external.conn.IsConnected() {
-			l.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", l.external.redactedURL)
+			l.deps.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", l.external.redactedURL)
 			l.createMissingLogs()
 		}
 		select {
@@ -94,21 +111,21 @@ func (l *eventLogs) watchExternal() {
 // createMissingLogs creates the streams of event logs that the external cluster lacks, because their
 // topics predate the setting or were created while the cluster was unreachable.
 func (l *eventLogs) createMissingLogs() {
-	for _, name := range l.service.Names().Topics {
-		if !l.service.IsLog(name) {
+	for _, name := range l.deps.service.Names().Topics {
+		if !l.deps.service.IsLog(name) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(l.ctx, streamTimeout)
 		_, err := l.external.js.Stream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			var topic *api.Topic
-			if topic, err = l.service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
+			if topic, err = l.deps.service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
 				err = l.set(ctx, topic)
 			}
 		}
 		cancel()
 		if err != nil && l.ctx.Err() == nil {
-			l.log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
+			l.deps.log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
 		}
 	}
 }

@@ -19,9 +19,9 @@ import (
 
 // Folder provides offline access to the streams in the data directory of a stopped node.
 type Folder struct {
-	*temporaryServer
-	dir  string
-	ends map[string]uint64 // the last sequence of each restored stream
+	temporary *temporaryServer
+	dir       string
+	ends      map[string]uint64 // the last sequence of each restored stream
 }
 
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
@@ -38,7 +38,7 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-	return &Folder{srv, dir, map[string]uint64{}}, nil
+	return &Folder{temporary: srv, dir: dir, ends: map[string]uint64{}}, nil
 }
 
 // RestoreStream restores a snapshot taken by Door.SaveStream. The stream has one replica until it is
@@ -58,7 +58,7 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 	}
 	rewritten := natsserver.ForOneReplica(req.Config.Name, req.Positions, content)
 	defer rewritten.Close()
-	if err := restoreSnapshot(ctx, f.conn, &first, rewritten); err != nil {
+	if err := restoreSnapshot(ctx, f.temporary.conn, &first, rewritten); err != nil {
 		return err
 	}
 
@@ -67,16 +67,16 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 		if err := req.Positions.Store(f.dir, &first, f.ends); err != nil {
 			return err
 		}
-		if err := natsserver.Over(f.conn).Call(ctx, "STREAM.UPDATE."+req.Config.Name, &req.Config, nil); err != nil {
+		if err := natsserver.Over(f.temporary.conn).Call(ctx, "STREAM.UPDATE."+req.Config.Name, &req.Config, nil); err != nil {
 			return streamFailure(req.Config.Name, err)
 		}
 	}
-	return park(ctx, f.conn, f.dir, &req.Config)
+	return park(ctx, f.temporary.conn, f.dir, &req.Config)
 }
 
 // SaveStream writes the snapshot of a stream to content.
 func (f *Folder) SaveStream(ctx context.Context, name string, content io.Writer) error {
-	return takeSnapshot(ctx, natsserver.Snapshot{Conn: f.conn, Stream: name}, func(*server.JSApiStreamRestoreRequest) error { return nil }, content)
+	return takeSnapshot(ctx, natsserver.Snapshot{Conn: f.temporary.conn, Stream: name}, func(*server.JSApiStreamRestoreRequest) error { return nil }, content)
 }
 
 // StreamFiles returns the storage files of a stream. They are complete after Close.
@@ -85,4 +85,4 @@ func (f *Folder) StreamFiles(name string) fs.FS {
 }
 
 // Close flushes the streams to disk and stops the temporary server.
-func (f *Folder) Close() { f.close() }
+func (f *Folder) Close() { f.temporary.close() }

@@ -9,6 +9,7 @@ import (
 	"nekoq/mq/api"
 	backupapi "nekoq/services/backup/api"
 	"nekoq/services/errs"
+	"nekoq/services/fielddiff"
 )
 
 // SetLog implements mq.Network.
@@ -58,7 +59,7 @@ const overlapTimeout = 2 * time.Second
 // growth is how many more bytes all event logs would reserve.
 func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int64) error {
 	current := d.running.currentInstance()
-	if current == nil || d.logs.external != nil {
+	if current == nil || d.logs.externalClient() != nil {
 		return nil
 	}
 
@@ -81,4 +82,17 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 		}
 	}
 	return nil
+}
+
+// PlanLog is the dry run of SetLog. old is the stored definition, without a revision for a new topic. If the stream
+// differs from it, as after an interrupted request or a NATS client's edit, PlanLog returns the changes to the stream.
+func (d *Door) PlanLog(ctx context.Context, old, topic *api.Topic, growth int64) ([]fielddiff.FieldChange, error) {
+	return d.logs.plan(ctx, old, topic, func(drift int64) error {
+		return d.CheckLog(ctx, topic.Name, topic.KeepBytes, growth+drift)
+	})
+}
+
+// HasLogStream reports whether a stream has the name and the subjects of an event log.
+func (d *Door) HasLogStream(ctx context.Context, topic string) (bool, error) {
+	return d.logs.hasStream(ctx, topic)
 }

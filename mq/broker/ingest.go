@@ -204,7 +204,8 @@ func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, i
 // forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
 // relays its responses.
 func (b *bridge) forwardToExternal(msgs []inbound) {
-	js, err := b.logs.external.jetStream()
+	js := b.logs.externalClient()
+	err := b.logs.checkExternal()
 	acks := make([]jetstream.PubAckFuture, len(msgs))
 	for i, m := range msgs {
 		if err == nil {

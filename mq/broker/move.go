@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -19,6 +21,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/clock"
 	"nekoq/services/errs"
 )
 
@@ -30,78 +33,96 @@ const moveRetryDelay = 2 * time.Second
 
 // mover moves the streams for one run of the clustered server.
 type mover struct {
-	*supervisor
-	ctx           context.Context // replaces the supervisor's
+	ctx           context.Context
+	deps          moverDeps
 	announcements announcements
 	begun         sync.Map // names of the streams whose restore the cluster may have accepted
 }
+
+// moverDeps holds the dependencies of a move.
+type moverDeps struct {
+	nodeID string
+	folder string // the broker's directory
+	secret string // the password of the broker's internal connections
+
+	running locator
+	parking *parking
+	unmoved *atomic.Bool                    // set while streams are left
+	options func() (*server.Options, error) // of a standalone server
+	spawn   func(func())                    // starts a goroutine that the broker's shutdown waits for
+	clock   clock.Clock
+	log     *slog.Logger
+}
+
+// newMover returns a mover that stops when ctx ends.
+func newMover(ctx context.Context, deps moverDeps) *mover { return &mover{ctx: ctx, deps: deps} }
 
 // nodeTag returns the placement tag of a node's server.
 func nodeTag(node string) string { return "nekoq-node:" + node }
 
 // run moves the streams. If some are left, it tells the other nodes so until it is stopped.
-func (s *mover) run() {
-	dir, srv := filepath.Join(s.deps.Folder, standaloneDir), s.running.startedServer()
+func (m *mover) run() {
+	dir, srv := filepath.Join(m.deps.folder, standaloneDir), m.deps.running.startedServer()
 	if !natsserver.HasStore(dir) || srv == nil {
 		return
 	}
-	if err := s.announcements.open(srv, s.access.secret); err != nil {
-		s.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
+	if err := m.announcements.open(srv, m.deps.secret); err != nil {
+		m.deps.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
 	}
-	defer s.announcements.close()
+	defer m.announcements.close()
 
-	s.announcements.begin(unmovedStreams, movingStreams, movingMQTT, movingStream+"*")
-	s.moveStreams(dir)
-	if s.health.unmoved.Load() {
-		s.announcements.end(movingStreams, movingMQTT, movingStream+"*")
-		<-s.ctx.Done()
+	m.announcements.begin(unmovedStreams, movingStreams, movingMQTT, movingStream+"*")
+	m.moveStreams(dir)
+	if m.deps.unmoved.Load() {
+		m.announcements.end(movingStreams, movingMQTT, movingStream+"*")
+		<-m.ctx.Done()
 	}
 }
 
 // moveStreams moves the streams in the standalone directory into the cluster, and removes the directory
 // if all were moved.
-func (s *mover) moveStreams(dir string) {
-	old, err := s.openStandalone()
+func (m *mover) moveStreams(dir string) {
+	old, err := m.openStandalone()
 	if err != nil {
-		s.health.unmoved.Store(true)
-		s.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
+		m.deps.unmoved.Store(true)
+		m.deps.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
-	s.unpark(old.conn, true /* forMove */)
-	unmoved := s.moveFrom(old.conn)
+	m.deps.parking.unpark(m.ctx, old.conn, true /* forMove */)
+	unmoved := m.moveFrom(old.conn)
 	old.close()
-	if unmoved > 0 || s.ctx.Err() != nil || len(s.parked()) > 0 {
+	if unmoved > 0 || m.ctx.Err() != nil || len(m.deps.parking.parked()) > 0 {
 		return
 	}
 	if left := natsserver.StoredStreams(dir); len(left) > 0 {
-		s.health.unmoved.Store(true)
-		s.log.Error("nats: cannot load some streams created before this node joined a cluster; fix the cause above and restart the node", "folder", dir, "streams", left)
+		m.deps.unmoved.Store(true)
+		m.deps.log.Error("nats: cannot load some streams created before this node joined a cluster; fix the cause above and restart the node", "folder", dir, "streams", left)
 		return
 	}
 
-	s.announcements.end(unmovedStreams)
-	s.health.unmoved.Store(false)
+	m.announcements.end(unmovedStreams)
+	m.deps.unmoved.Store(false)
 	if err := os.RemoveAll(dir); err != nil {
-		s.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
+		m.deps.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
 	}
 }
 
 // openStandalone starts a server without ports on the standalone directory, and connects to it.
-func (s *mover) openStandalone() (*temporaryServer, error) {
-	o, err := s.options(nil)
+func (m *mover) openStandalone() (*temporaryServer, error) {
+	o, err := m.deps.options()
 	if err != nil {
 		return nil, err
 	}
 
-	o.DontListen, o.ServerName = true, s.deps.NodeID+"-before"
+	o.DontListen, o.ServerName = true, m.deps.nodeID+"-before"
 	o.JetStreamMaxMemory *= 2 // a full stream exceeds the limit slightly, and could not be loaded
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
-	return startTemporary(o, s.log, nats.UserInfo(internalUser, s.access.secret))
+	return startTemporary(o, m.deps.log, nats.UserInfo(internalUser, m.deps.secret))
 }
 
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
 // each stream until it is moved, its name conflicts or the broker drains.
-func (s *mover) moveFrom(from *nats.Conn) (unmoved int) {
+func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 	js, err := jetstream.New(from)
 	if err != nil {
 		return 1
@@ -109,44 +130,44 @@ func (s *mover) moveFrom(from *nats.Conn) (unmoved int) {
 
 	// Read the whole list first: the listing times out after five seconds, and a move may take longer.
 	var infos []*jetstream.StreamInfo
-	streams := js.ListStreams(s.ctx)
+	streams := js.ListStreams(m.ctx)
 	for info := range streams.Info() {
 		infos = append(infos, info)
-		s.announcements.begin(movingStream + info.Config.Name)
+		m.announcements.begin(movingStream + info.Config.Name)
 	}
-	s.announcements.end(movingStream + "*")
+	m.announcements.end(movingStream + "*")
 	infos = originsFirst(infos)
 
-	s.health.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(s.parked()) > 0)
+	m.deps.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(m.deps.parking.parked()) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {
-			s.announcements.end(movingMQTT)
+			m.announcements.end(movingMQTT)
 		}
 
 		info := infos[0]
-		switch err := s.moveStream(js, from, info); {
+		switch err := m.moveStream(js, from, info); {
 		case err == nil:
-			s.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
-		case s.ctx.Err() != nil:
+			m.deps.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
+		case m.ctx.Err() != nil:
 			return unmoved + 1
 		case errs.Has(err, errs.Conflict):
-			s.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
+			m.deps.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
 			unmoved++
 		default:
-			s.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			if srv := s.replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
+			m.deps.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
+			if srv := m.deps.running.currentInstance().replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
 				infos = postpone(infos)
 			}
-			sleep.On(s.ctx, s.deps.Clock, moveRetryDelay)
+			sleep.On(m.ctx, m.deps.clock, moveRetryDelay)
 			continue
 		}
-		s.announcements.end(movingStream + info.Config.Name)
+		m.announcements.end(movingStream + info.Config.Name)
 		infos = infos[1:]
 	}
 
 	if err := streams.Err(); err != nil {
-		s.log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
+		m.deps.log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
 		unmoved++
 	}
 	return unmoved
@@ -156,45 +177,45 @@ func (s *mover) moveFrom(from *nats.Conn) (unmoved int) {
 //
 // JetStream turns an interrupted restore into an empty stream. So the copy is staged: it takes no messages
 // until it is verified, and only then gets its real configuration.
-func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
-	current := s.running.currentInstance()
+func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
+	current := m.deps.running.currentInstance()
 	if current == nil {
 		return errNotStarted
 	}
 	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano) // id identifies the original
 
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
-	switch target, err := current.js.Stream(s.ctx, name); {
+	switch target, err := current.js.Stream(m.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		if _, begun := s.begun.Load(name); begun { // a restore that has stalled leaves no stream, but keeps its name
-			_ = current.js.DeleteStream(s.ctx, name) // if the name stays taken, the next restore says so
+		if _, begun := m.begun.Load(name); begun { // a restore that has stalled leaves no stream, but keeps its name
+			_ = current.js.DeleteStream(m.ctx, name) // if the name stays taken, the next restore says so
 		}
 	case err != nil:
 		return err
 	case target.CachedInfo().Config.Metadata[replicas.MovedFromKey] == id && target.CachedInfo().State.LastSeq >= info.State.LastSeq:
-		return s.deleteOriginal(old, name)
+		return m.deleteOriginal(old, name)
 	case target.CachedInfo().State.LastSeq > 0 && !isStaged(&target.CachedInfo().Config):
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; save and delete it, or remove the old one from %s; then restart this node",
-			filepath.Join(s.deps.Folder, standaloneDir))
+			filepath.Join(m.deps.folder, standaloneDir))
 	default:
-		if err := current.js.DeleteStream(s.ctx, name); err != nil {
+		if err := current.js.DeleteStream(m.ctx, name); err != nil {
 			return err
 		}
 	}
 
-	positions, err := positionsOf(s.ctx, from, info)
+	positions, err := positionsOf(m.ctx, from, info)
 	if err != nil {
 		return err
 	}
-	original, err := s.copyStream(from, current.conn, name, positions)
+	original, err := m.copyStream(from, current.conn, name, positions)
 	if err != nil {
 		return err
 	}
-	if err := replicas.AwaitRestored(s.ctx, current.replicaServer(), name, &original.State); err != nil {
+	if err := replicas.AwaitRestored(m.ctx, current.replicaServer(), name, &original.State); err != nil {
 		return err
 	}
-	if err := positions.Store(filepath.Join(s.deps.Folder, clusterDir), original, nil); err != nil {
+	if err := positions.Store(filepath.Join(m.deps.folder, clusterDir), original, nil); err != nil {
 		return err
 	}
 
@@ -202,17 +223,17 @@ func (s *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	config.Replicas, config.Placement, config.Metadata = 1, nil, map[string]string{}
 	maps.Copy(config.Metadata, original.Config.Metadata)
 	config.Metadata[replicas.MovedFromKey] = id
-	if err := natsserver.Over(current.conn).Call(s.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
+	if err := natsserver.Over(current.conn).Call(m.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
 		return err
 	}
-	return s.deleteOriginal(old, name)
+	return m.deleteOriginal(old, name)
 }
 
-func (s *mover) deleteOriginal(old jetstream.JetStream, name string) error {
-	if err := os.RemoveAll(parkedPath(filepath.Join(s.deps.Folder, standaloneDir), name)); err != nil {
+func (m *mover) deleteOriginal(old jetstream.JetStream, name string) error {
+	if err := os.RemoveAll(parkedPath(filepath.Join(m.deps.folder, standaloneDir), name)); err != nil {
 		return err
 	}
-	return old.DeleteStream(s.ctx, name)
+	return old.DeleteStream(m.ctx, name)
 }
 
 // stagedMark is the metadata key of a staged copy, and the start of its only subject.
@@ -221,8 +242,8 @@ const stagedMark = "nekoq-moving"
 // stage returns the configuration of a staged copy. A crash after a restore with several replicas can empty
 // them all, so the keeper adds the others later. Until then the copy stays on this node, since the new ones
 // have yet to prove themselves.
-func (s *mover) stage(c server.StreamConfig) server.StreamConfig {
-	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{nodeTag(s.deps.NodeID)}}
+func (m *mover) stage(c server.StreamConfig) server.StreamConfig {
+	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{nodeTag(m.deps.nodeID)}}
 	c.Metadata = map[string]string{stagedMark: "true"}
 	return withoutInputs(c)
 }
@@ -240,31 +261,31 @@ func isStaged(c *jetstream.StreamConfig) bool {
 	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
-func (s *mover) beginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
-	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: s.stage(original.Config), State: original.State})
+func (m *mover) beginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
+	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: m.stage(original.Config), State: original.State})
 	if _, rejected := errors.AsType[*server.ApiError](err); !rejected { // the response may have been lost
-		s.begun.Store(original.Config.Name, true)
+		m.begun.Store(original.Config.Name, true)
 	}
 	return writeChunk, err
 }
 
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
 // configuration and state of the original.
-func (s *mover) copyStream(from, to *nats.Conn, name string, positions *natsserver.Positions) (*server.JSApiStreamRestoreRequest, error) {
-	ctx, cancel := context.WithCancel(s.ctx)
+func (m *mover) copyStream(from, to *nats.Conn, name string, positions *natsserver.Positions) (*server.JSApiStreamRestoreRequest, error) {
+	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
 
 	var original *server.JSApiStreamRestoreRequest
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
 		original = req
-		writeChunk, err = s.beginRestore(ctx, natsserver.Over(to), req)
+		writeChunk, err = m.beginRestore(ctx, natsserver.Over(to), req)
 		return err
 	}
 
 	content, w := io.Pipe()
 	defer content.Close()
-	s.wg.Go(func() {
+	m.deps.spawn(func() {
 		w.CloseWithError(takeSnapshot(ctx, natsserver.Snapshot{Conn: from, Stream: name}, begin, w))
 	})
 	rewritten := natsserver.ForOneReplica(name, positions, content)

@@ -31,7 +31,7 @@ func TestReadersAreMovedAfterAnOriginThatHasFailed(t *testing.T) {
 
 func TestRestoreWithoutAResponseMayHaveTakenTheName(t *testing.T) {
 	for _, lost := range []error{nil, nats.ErrConnectionClosed, context.DeadlineExceeded} {
-		s := &mover{supervisor: &supervisor{}}
+		s := newMover(t.Context(), moverDeps{})
 		reject := func(context.Context, string, []byte) ([]byte, error) {
 			return []byte(`{"error":{"code":400,"err_code":10130}}`), lost
 		}

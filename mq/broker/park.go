@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -65,8 +67,29 @@ func parkedPath(store, stream string) string {
 	return filepath.Join(store, parkedDir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
 }
 
-func (s *supervisor) parked() (paths []string) {
-	dir := filepath.Join(s.deps.Folder, standaloneDir, parkedDir)
+// parking holds the parked files of a node.
+type parking struct {
+	store   string // the standalone directory
+	unmoved *atomic.Bool
+	log     *slog.Logger
+}
+
+// newParking returns the parked files in the broker's directory. It sets unmoved when one cannot be loaded.
+func newParking(folder string, unmoved *atomic.Bool, log *slog.Logger) *parking {
+	return &parking{store: filepath.Join(folder, standaloneDir), unmoved: unmoved, log: log}
+}
+
+// parkAll saves what the streams of a standalone server keep in memory, even after ctx has ended.
+func (p *parking) parkAll(ctx context.Context, conn *nats.Conn, streams []server.StreamDetail) {
+	for _, stream := range streams {
+		if err := park(context.WithoutCancel(ctx), conn, p.store, stream.Config); err != nil {
+			p.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
+		}
+	}
+}
+
+func (p *parking) parked() (paths []string) {
+	dir := filepath.Join(p.store, parkedDir)
 	files, _ := os.ReadDir(dir) // it usually does not exist
 	for _, file := range files {
 		if filepath.Ext(file.Name()) == "" { // a crash may have left a temporary file
@@ -78,22 +101,22 @@ func (s *supervisor) parked() (paths []string) {
 
 // unpark loads the parked files into a standalone server. Unless that only serves a move, which may have to be
 // repeated, it also ends the parking.
-func (s *supervisor) unpark(conn *nats.Conn, forMove bool) {
-	for _, path := range s.parked() {
-		err := s.unparkFile(context.WithoutCancel(s.ctx), conn, path, forMove)
+func (p *parking) unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
+	for _, path := range p.parked() {
+		err := p.unparkFile(context.WithoutCancel(ctx), conn, path, forMove)
 		if err == nil && !forMove {
 			err = os.Remove(path)
 		}
 
 		if err != nil {
-			s.health.unmoved.Store(true)
-			s.log.Error("nats: cannot load a stream or consumer with memory storage; raise mq.nats.memory_bytes if that is the cause, or delete the file; then restart the node",
+			p.unmoved.Store(true)
+			p.log.Error("nats: cannot load a stream or consumer with memory storage; raise mq.nats.memory_bytes if that is the cause, or delete the file; then restart the node",
 				"file", path, "error", err)
 		}
 	}
 }
 
-func (s *supervisor) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
+func (p *parking) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
 	var head parkedHead
 	file, err := os.ReadFile(path)
 	line, content, _ := bytes.Cut(file, []byte("\n"))
@@ -108,7 +131,7 @@ func (s *supervisor) unparkFile(ctx context.Context, conn *nats.Conn, path strin
 		return err // a failed restore would leave a part
 	}
 	if state := head.State; len(head.Config.Sources) > 0 && state.Msgs < state.LastSeq {
-		s.log.Warn("nats: a stream with memory storage resumes its sources from the messages that it still has", "stream", head.Config.Name)
+		p.log.Warn("nats: a stream with memory storage resumes its sources from the messages that it still has", "stream", head.Config.Name)
 	}
 	return restoreSnapshot(ctx, conn, &head.JSApiStreamRestoreRequest, bytes.NewReader(content))
 }

@@ -14,12 +14,13 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/broker/settings"
 	"nekoq/services/errs"
 )
 
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
 // so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
-func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg Config, log *slog.Logger) error {
+func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Config, log *slog.Logger) error {
 	dir := filepath.Join(dataDir, FolderName, clusterDir)
 	metaDir := natsserver.RaftGroupDir(dir, natsserver.MetaGroup)
 	var streams []string

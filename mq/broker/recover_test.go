@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/replicas"
+	"nekoq/mq/broker/settings"
 	loopbacknet "nekoq/services/testkit/loopback"
 	"nekoq/services/testkit/slow"
 	"nekoq/services/testkit/wait"
@@ -31,10 +33,10 @@ type pair struct {
 func startPair(t *testing.T) *pair {
 	p := &pair{t: t, dirs: map[string]string{}, servers: map[string]*temporaryServer{}}
 	route := loopbacknet.Addr(t)
-	_, port, err := splitAddress(route)
+	addr, err := netip.ParseAddrPort(route)
 	require.NoError(t, err)
 
-	for name, port := range map[string]int{"n1": port, "n2": -1} {
+	for name, port := range map[string]int{"n1": int(addr.Port()), "n2": -1} {
 		p.dirs[name] = t.TempDir()
 		p.servers[name], err = startTemporary(&server.Options{
 			ServerName: name, Host: loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(p.dirs[name], FolderName, clusterDir),
@@ -76,7 +78,7 @@ func (p *pair) crashAndRecover(name string) *Folder {
 		dir = p.t.TempDir()
 		return os.CopyFS(dir, os.DirFS(p.dirs[name]))
 	})
-	require.NoError(p.t, ReplayStreams(p.t.Context(), dir, name, Config{}, log))
+	require.NoError(p.t, ReplayStreams(p.t.Context(), dir, name, settings.Config{}, log))
 	require.NoError(p.t, RecoverStreams(dir))
 
 	folder, err := OpenFolder(dir, log)
@@ -92,7 +94,7 @@ func TestRecoveryAppliesTheLastEntryOfAFollower(t *testing.T) {
 	follower := p.create(jetstream.StreamConfig{Name: "orders"})
 	p.publish("1")
 
-	info, err := p.crashAndRecover(follower).server.Jsz(nil)
+	info, err := p.crashAndRecover(follower).temporary.server.Jsz(nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, info.Messages)
 }
@@ -123,7 +125,7 @@ func TestRecoveryAppliesTheLastAcksOfConsumers(t *testing.T) {
 		wait.NoError(t, "the ack is stored", func() error { return m.DoubleAck(context.Background()) })
 	}
 
-	api := natsserver.Over(p.crashAndRecover(follower).conn)
+	api := natsserver.Over(p.crashAndRecover(follower).temporary.conn)
 	for _, name := range names {
 		var info server.ConsumerInfo
 		require.NoError(t, api.Call(t.Context(), "CONSUMER.INFO.orders."+name, nil, &info))
@@ -149,7 +151,7 @@ func TestRecoveryKeepsPositionsThatAreNewerThanTheSnapshot(t *testing.T) {
 		}
 	}
 
-	api := natsserver.Over(p.crashAndRecover("n1").conn)
+	api := natsserver.Over(p.crashAndRecover("n1").temporary.conn)
 	wait.For(t, "the source is current", func() bool {
 		positions, err := api.Positions(t.Context(), "all")
 		return err == nil && positions.Read["orders > >"] == 2
@@ -210,7 +212,7 @@ func TestRecoveryKeepsAStreamWhoseRestoreTookLong(t *testing.T) {
 	})
 	p.publish("2")
 
-	info, err := p.crashAndRecover(runRounds(2)).server.Jsz(nil)
+	info, err := p.crashAndRecover(runRounds(2)).temporary.server.Jsz(nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, info.Messages)
 }

@@ -115,7 +115,7 @@ func (s *supervisor) rules() []console.Rule {
 	}
 
 	return []console.Rule{
-		s.damageRule(),
+		damageRule(s.running, node, s.deps.Folder),
 		ruleFor(&s.health.disabled, console.Notice{
 			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs and JetStream streams may be unavailable on node " + node + ": a write to their files failed",

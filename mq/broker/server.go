@@ -2,7 +2,6 @@ package broker
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net"
 	"net/url"
@@ -86,7 +85,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
 	if len(routes) == 0 {
-		s.unpark(b.conn, false /* forMove */)
+		s.parking.unpark(s.ctx, b.conn, false /* forMove */)
 		b.unloaded = notLoaded(srv, stored)
 	}
 	s.running.setBridge(b)
@@ -241,11 +240,7 @@ func (s *supervisor) parkAndStop() {
 	}
 
 	b = s.running.removeBridge() // first, so that the keeper resumes no interest retention
-	for _, stream := range streams() {
-		if err := park(context.WithoutCancel(s.ctx), b.conn, filepath.Join(s.deps.Folder, standaloneDir), stream.Config); err != nil {
-			s.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
-		}
-	}
+	s.parking.parkAll(s.ctx, b.conn, streams())
 	s.running.setStarted(nil)
 	b.close()
 	shutDown(b.server)

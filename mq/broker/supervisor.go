@@ -26,6 +26,7 @@ type supervisor struct {
 	legacy   *legacymqtt.Hooks
 
 	monitor     *replicas.Monitor
+	parking     *parking
 	name        string // of the server while it has routes
 	stopMove    func() // ends the move into the cluster, if there is one
 	routes      routeProxy
@@ -52,6 +53,7 @@ func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access 
 		failed: make(chan error, 1), ctx: ctx, stopMove: func() {},
 	}
 	s.monitor = s.newMonitor()
+	s.parking = newParking(d.Folder, &s.health.unmoved, d.Logger)
 	return s
 }
 

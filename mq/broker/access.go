@@ -3,12 +3,12 @@ package broker
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -20,7 +20,10 @@ import (
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
+	"nekoq/services/doors"
+	"nekoq/services/doors/tlsdoor"
 	"nekoq/services/errs"
+	"nekoq/services/owner"
 )
 
 // accessControl authenticates connections and maintains their permissions. nats-server calls Check once,
@@ -29,28 +32,47 @@ import (
 // in place if that is safe. Otherwise the client is disconnected, and gets the new list when it
 // reconnects.
 type accessControl struct {
-	running  locator
 	ctx      context.Context // canceled when the broker drains
-	deps     Deps
-	secret   string      // the password of the broker's internal connections
+	deps     accessDeps
 	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
 	allowAll bool        // the authorizer allows everything, so checks are skipped
 	// server is the server that calls Check, also while it starts or stops.
 	server    atomic.Pointer[server.Server]
 	reloading atomic.Bool // the server is reloading its options, and checks all connections again
 
-	originOf func(server.ClientAuthentication) origin
-	// prepare creates what an MQTT client needs before it is admitted, or rejects the client with errs.Forbidden.
-	prepare func(id uint64, p auth.Principal) error
-
 	mu      sync.Mutex
 	clients map[uint64]*clientState
 
-	streamInboxes streamInboxCache
-	catchingUp    clock.Mutex
-	caughtUp      atomic.Value // the policy's version that all grants reflect
-	created       time.Time
-	lastRunning   atomic.Int64 // since created; see recoverFromStall
+	catchingUp  clock.Mutex
+	caughtUp    atomic.Value // the policy's version that all grants reflect
+	created     time.Time
+	lastRunning atomic.Int64 // since created; see recoverFromStall
+}
+
+// accessDeps holds the dependencies of a accessControl.
+type accessDeps struct {
+	Secret  string // the password of the broker's internal connections
+	Running locator
+	Auth    auth.Authorizer
+	Grants  *grantIssuer
+	Owners  owner.Checker
+	TLS     *tlsdoor.Keeper // nil without TLS
+	Limits  *doors.Door
+	Clock   clock.Clock
+	Logger  *slog.Logger
+
+	// Identify authenticates a credential. If it is nil, the client's user name is trusted.
+	Identify func(ctx context.Context, credential, addr string) (auth.Principal, error)
+	// ByCertificate authenticates a client that sent no credential. It may be nil.
+	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
+	// OriginOf describes the connection of a client.
+	OriginOf func(server.ClientAuthentication) origin
+	// PrepareMQTT creates what an MQTT client needs before it is admitted, or rejects the client with errs.Forbidden.
+	PrepareMQTT func(id uint64, p auth.Principal) error
+	// SyncState waits until this node has applied all earlier changes.
+	SyncState func(context.Context) error
+	// IsStopped reports whether clients must get no response, as after a handover.
+	IsStopped func() bool
 }
 
 // clientState is an authenticated connection and its current permissions.
@@ -81,12 +103,37 @@ func (c *clientState) identity() identity {
 	return identity{c.principal.Name, host, c.principal.Shown}
 }
 
-func newAccessControl(ctx context.Context, d Deps, r *running) *accessControl {
-	_, allowAll := d.Auth.(auth.AllowAll)
-	policy, _ := d.Auth.(auth.Policy)
+// newAccessControl returns the access control of a node. Its background work ends with ctx.
+func newAccessControl(ctx context.Context, deps accessDeps) *accessControl {
+	_, allowAll := deps.Auth.(auth.AllowAll)
+	policy, _ := deps.Auth.(auth.Policy)
 	return &accessControl{
-		running: r, ctx: ctx, deps: d, secret: rand.Text(), policy: policy, allowAll: allowAll, clients: map[uint64]*clientState{}, created: time.Now(),
+		ctx:      ctx,
+		deps:     deps,
+		policy:   policy,
+		allowAll: allowAll,
+		clients:  map[uint64]*clientState{},
+		created:  time.Now(),
 	}
+}
+
+// setServer names the server that calls Check. Call it before that server starts.
+func (a *accessControl) setServer(srv *server.Server) { a.server.Store(srv) }
+
+// setReloading says whether the server is reloading its options, and so checks all connections again.
+func (a *accessControl) setReloading(reloading bool) { a.reloading.Store(reloading) }
+
+// allowsAll reports whether the authorizer can never deny anything. Clients are not tracked then.
+func (a *accessControl) allowsAll() bool { return a.allowAll }
+
+// principalOf returns the principal of a tracked client.
+func (a *accessControl) principalOf(id uint64) (_ auth.Principal, found bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if client := a.clients[id]; client != nil {
+		return client.principal, true
+	}
+	return auth.Principal{}, false
 }
 
 // disconnect closes a client's connection.
@@ -114,15 +161,15 @@ func (a *accessControl) version() any {
 func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
 	if o.Username == internalUser {
-		if o.Password != a.secret {
+		if o.Password != a.deps.Secret {
 			return false
 		}
 		c.RegisterUser(&server.User{Username: internalUser})
 		return true
 	}
-	if o.Username == systemUser || (o.Username == "" && o.Password == a.secret) { // see announcements.open
+	if o.Username == systemUser || (o.Username == "" && o.Password == a.deps.Secret) { // see announcements.open
 		account := a.server.Load().SystemAccount()
-		if o.Password != a.secret || account == nil {
+		if o.Password != a.deps.Secret || account == nil {
 			return false
 		}
 		c.RegisterUser(&server.User{Username: o.Username, Account: account})
@@ -132,7 +179,7 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 		return false // a leaf node would see every subject
 	}
 
-	from := a.originOf(c)
+	from := a.deps.OriginOf(c)
 	err := a.logIn(c, from)
 	switch {
 	case err == nil:
@@ -154,7 +201,7 @@ var errReconnect = errors.New("the client must reconnect")
 func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error {
 	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
 	defer cancel()
-	if !a.awaitServing(ctx) || isStopped(a.deps.CheckServing) {
+	if !a.awaitServing(ctx) || a.deps.IsStopped() {
 		return errReconnect
 	}
 
@@ -170,18 +217,18 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 	if err != nil {
 		return err
 	}
-	if a.deps.Door.Rates.Refuses(&p) {
+	if a.deps.Limits.Rates.Refuses(&p) {
 		return errs.New(errs.Forbidden, "a limit blocks all requests of %s", p.Name)
 	}
 	if from.mqtt {
-		if err := a.prepare(c.GetID(), p); err != nil {
+		if err := a.deps.PrepareMQTT(c.GetID(), p); err != nil {
 			return err
 		}
 	}
 
 	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.version()}
 	if enforced {
-		client.grant, client.holder = a.computeGrant(ctx, p), a.inboxHolder(ctx, p)
+		client.grant, client.holder = a.deps.Grants.computeGrant(ctx, p), a.inboxHolder(ctx, p)
 	}
 	a.admit(client)
 	if addr, ok := c.RemoteAddress().(legacymqtt.Addr); ok {
@@ -220,8 +267,8 @@ func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
 // awaitServing holds a client while the server accepts connections but has no bridge yet. It returns false
 // if the server is stopping.
 func (a *accessControl) awaitServing(ctx context.Context) bool {
-	for a.running.currentServer() == nil {
-		if a.running.startedServer() == nil || !sleep.For(ctx, 5*time.Millisecond) {
+	for a.deps.Running.currentServer() == nil {
+		if a.deps.Running.startedServer() == nil || !sleep.For(ctx, 5*time.Millisecond) {
 			return false
 		}
 	}
@@ -236,7 +283,7 @@ func (a *accessControl) admit(client *clientState) {
 	client.applier()()
 	if f := client.origin.filter; f != nil {
 		login := auth.NewPermit(auth.NewContext(context.Background(), client.principal), a.policy, []auth.Demand{auth.LoggedIn()})
-		f.admit(newLocalClient(client), client.grant, client.holder, login)
+		f.admit(newLocalClient(client.conn, client.origin.addr, client.principal), client.grant, client.holder, login)
 	}
 	if a.allowAll {
 		return
@@ -249,7 +296,7 @@ func (a *accessControl) admit(client *clientState) {
 	client.stopWatching = a.watchCredentials(id, client.origin.tls, client.principal)
 	a.clients[id] = client
 	if f := client.origin.filter; f != nil {
-		f.forget.Store(new(func() { a.forget(id) }))
+		f.onFullHeap(func() { a.forget(id) })
 	}
 }
 

@@ -123,14 +123,11 @@ func (b *bridge) identifyCaller(m inbound) (auth.Principal, error) {
 		return auth.Principal{}, errs.New(errs.InvalidArgument, "the request has malformed headers, or more than 20")
 	}
 
-	a := b.access
-	if a.allowAll {
+	if b.access.allowsAll() {
 		return b.principalOf(&client), nil
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if state := a.clients[client.ID]; state != nil {
-		return state.principal, nil
+	if principal, found := b.access.principalOf(client.ID); found {
+		return principal, nil
 	}
 	return auth.Principal{}, errs.New(errs.Forbidden, "the request does not come from a connected client")
 }
@@ -155,7 +152,7 @@ func hasAuthenticClientInfo(m *nats.Msg) bool {
 func (b *bridge) principalOf(client *server.ClientInfo) auth.Principal {
 	principal := auth.Principal{Name: cmp.Or(client.User, auth.Anonymous), Door: "nats"}
 	if client.Host != "" {
-		principal.Addr = b.web.addressOf(client.ID, "["+client.Host+"]:0")
+		principal.Addr = b.addressOf(client.ID, "["+client.Host+"]:0")
 	}
 	return principal
 }

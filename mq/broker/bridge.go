@@ -16,7 +16,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
-	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -28,6 +27,7 @@ import (
 type bridge struct {
 	bridgeDeps
 	*instance
+	onDisconnect func()           // called when a connection has closed
 	leaf         *natsserver.Leaf // nil with Deps.InProcess
 	acks         *batcher         // nil with Deps.InProcess
 	api          *jsapi.API
@@ -66,12 +66,13 @@ type bridge struct {
 // open connects a new bridge to a server.
 func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b := &bridge{
-		bridgeDeps: k.bridgeDeps,
-		instance:   &instance{server: srv},
-		calls:      make(chan struct{}, maxConcurrentCalls),
-		subjects:   map[string]*nats.Subscription{},
-		topics:     map[string]*batcher{},
-		pulls:      map[consumerID]pullQueues{},
+		bridgeDeps:   k.bridgeDeps,
+		onDisconnect: k.notifyDown,
+		instance:     &instance{server: srv},
+		calls:        make(chan struct{}, maxConcurrentCalls),
+		subjects:     map[string]*nats.Subscription{},
+		topics:       map[string]*batcher{},
+		pulls:        map[consumerID]pullQueues{},
 	}
 	b.owners, b.followed = map[string]string{}, map[string]topology.Topic{}
 	b.subscriptions = natsserver.SubscriptionsOf(srv)
@@ -81,8 +82,8 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(k.ctx, auth.Principal{Name: "client", Door: "nats"}))
 
 	var err error
-	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.access.secret), nats.Name("nekoq"),
-		nats.InProcessServer(heldDialer{srv, b.access}), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
+	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.secret), nats.Name("nekoq"),
+		nats.InProcessServer(b.access.dialer(srv)), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()
@@ -107,7 +108,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 func (b *bridge) subscribe() error {
 	if !b.inProcess {
 		b.acks = newBatcher(b, b.settle)
-		leaf, err := natsserver.DialLeaf(b.server, internalUser, b.access.secret, "nekoq-"+b.nodeID, b.receiveFromLeaf, b.onDisconnect)
+		leaf, err := natsserver.DialLeaf(b.server, internalUser, b.secret, "nekoq-"+b.nodeID, b.receiveFromLeaf, b.onDisconnect)
 		if err != nil {
 			return err
 		}
@@ -211,37 +212,25 @@ func (b *bridge) catchUp() {
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.access.secret), nats.ErrorHandler(b.onAsyncError),
+	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.secret), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		return err
 	}
 
-	return subscribeAll(b.systemConn, map[string]nats.MsgHandler{
-		callPrefix(b.server) + ">": func(m *nats.Msg) { b.startCall(inbound{Msg: m}) },
-		b.ownConflictSubject():     b.serveConflict,
-		waitingSubject:             b.serveWaiting,
-		pauseSubject:               func(m *nats.Msg) { b.throttle.pause(string(m.Data), pauseTime) },
-		fullSubject:                func(m *nats.Msg) { b.space.recordFull(string(m.Data)) },
-		replicas.HoldSubject:       b.holds.Serve,
-		replicas.SnapshotSubject:   func(m *nats.Msg) { replicas.ServeSnapshot(b.server, m) },
-		streamInboxSubject:         b.serveStreamInboxes,
-		replicas.ConsumersSubject:  func(m *nats.Msg) { replicas.ServeConsumers(b.server, m) },
-	})
+	handlers := b.systemHandlers(b.server)
+	handlers[callPrefix(b.server)+">"] = func(m *nats.Msg) { b.startCall(inbound{Msg: m}) }
+	handlers[waitingSubject] = b.serveWaiting
+	return subscribeAll(b.systemConn, handlers)
 }
 
 func (b *bridge) newAPI() *jsapi.API {
 	return jsapi.New(jsapi.Deps{
 		Service: b.service, Auth: b.auth, Waiting: b.countWaiting, EncodeHeaders: encodeHeaders,
-		Nodes: func() int {
-			if b.cluster == nil {
-				return 1
-			}
-			return len(voters{b.cluster}.Members())
-		},
+		Nodes: b.voters,
 		Changed: func(ctx context.Context, stream string) {
 			b.awaitTopic(ctx, stream)
-			b.access.reauthorizeCaller(ctx)
+			b.grants.reauthorizeCaller(ctx)
 		},
 	})
 }

@@ -6,6 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"nekoq/internal/sleep"
 	"nekoq/internal/wake"
 	"nekoq/mq"
@@ -23,36 +27,64 @@ import (
 type bridgeKeeper struct {
 	running *running
 	bridgeDeps
-	ctx    context.Context // canceled when the broker drains
-	events watch.Source
-	down   chan struct{} // signals that a connection of the bridge has closed
+	ctx  context.Context // canceled when the broker drains
+	down chan struct{}   // signals that a connection of the bridge has closed
 }
 
 // bridgeDeps is what a bridge needs. It outlasts the bridge.
 type bridgeDeps struct {
 	nodeID     string
-	inProcess  bool
-	maxQueued  int64 // the capacity of bridge.queued
-	maxPayload int   // as the server announces it
+	secret     string // the password of the broker's internal connections
+	inProcess  bool   // the broker has no ports
+	maxQueued  int64  // bytes of local clients' messages that may wait to be stored
+	maxPayload int    // as the server announces it
 
 	service *mq.Service
-	cluster Cluster // nil in LocalSwitch
+	events  watch.Source
 	auth    auth.Authorizer
+	policy  auth.Policy // the authorizer, if its rules can change; otherwise nil
+	access  bridgeAccess
+	grants  bridgeGrants
+	logs    bridgeLogs
+	holds   *replicas.Holds
+	legacy  *legacymqtt.Hooks
 	limits  *doors.Door
+	metrics *metrics
 	clock   clock.Clock
 	log     *slog.Logger
-	metrics *metrics
 
-	access   *accessControl
-	inboxes  *inboxRegistry
-	throttle *throttle
-	holds    *replicas.Holds
-	web      *webSocketProxy
-	space    *streamSpace
-	logs     *eventLogs
-	legacy   *legacymqtt.Hooks
+	// voters returns the number of nodes that are no read replicas.
+	voters func() int
+	// addressOf returns the real address of a client behind a proxy, and fallback for any other client.
+	addressOf func(id uint64, fallback string) string
+	// systemHandlers returns the subscriptions of the broker's other parts in the system account, by subject.
+	systemHandlers func(*server.Server) map[string]nats.MsgHandler
+}
 
-	onDisconnect func() // called when a connection of the bridge has closed
+// bridgeAccess is the bridge's view of the clients' logins.
+type bridgeAccess interface {
+	allowsAll() bool  // nothing can ever be denied, and so no client is known
+	isEnforced() bool // something can be denied now
+	principalOf(client uint64) (_ auth.Principal, found bool)
+	dialer(*server.Server) nats.InProcessConnProvider
+}
+
+// bridgeGrants recomputes the permissions of connected clients after topics or queues have changed.
+type bridgeGrants interface {
+	reauthorizeAll()
+	reauthorizeAffected(topics, queues []string)
+	reauthorizeCaller(context.Context)
+}
+
+// bridgeLogs reaches the external NATS cluster that stores the event logs.
+type bridgeLogs interface {
+	externalClient() jetstream.JetStream // nil without such a cluster
+	checkExternal() error                // fails while it is unreachable
+}
+
+// newBridgeKeeper returns a keeper whose loops and bridges end with ctx.
+func newBridgeKeeper(ctx context.Context, r *running, deps bridgeDeps) *bridgeKeeper {
+	return &bridgeKeeper{ctx: ctx, running: r, bridgeDeps: deps, down: make(chan struct{}, 1)}
 }
 
 // reopenDelay follows a failed attempt to open a bridge.
@@ -120,7 +152,7 @@ func (k *bridgeKeeper) followTopology() {
 }
 
 func (k *bridgeKeeper) syncAll() {
-	k.access.reauthorizeAll()
+	k.grants.reauthorizeAll()
 	if b := k.running.currentBridge(); b != nil {
 		b.syncAllTopics()
 		k.service.RenewListening(false /* resubscribe */)
@@ -129,7 +161,7 @@ func (k *bridgeKeeper) syncAll() {
 
 func (k *bridgeKeeper) syncChanged(events []watch.Event) {
 	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
-		k.access.reauthorizeAffected(topics, queues)
+		k.grants.reauthorizeAffected(topics, queues)
 	}
 	if b := k.running.currentBridge(); b != nil {
 		topics, queues := namesIn(events)

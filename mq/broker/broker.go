@@ -14,6 +14,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -33,6 +34,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
@@ -93,16 +95,18 @@ type Deps struct {
 	Metrics   prometheus.Registerer // nil registers no metrics
 }
 
-func isStopped(checkServing func() error) bool { return checkServing != nil && checkServing() != nil }
-
 // Door is the NATS broker of one node: a listener with its filter, the bridge to topics and queues, and the
 // supervisor of the embedded server. It is safe for concurrent use.
 type Door struct {
-	running     *running
 	deps        Deps
 	cfg         Config
 	clusterTime clock.Clock // deps.Clock is the machine's
+	secret      string      // the password of the broker's internal connections
 
+	running    *running
+	holds      *replicas.Holds
+	inboxes    *inboxRegistry
+	grants     *grantIssuer
 	listener   *listener
 	access     *accessControl
 	bridges    *bridgeKeeper
@@ -130,29 +134,8 @@ func New(deps Deps, cfg Config) (*Door, error) {
 	deps.Door = cmp.Or(deps.Door, (*doors.Guard)(nil).Door("nats"))
 
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &Door{running: &running{}, deps: deps, cfg: cfg, clusterTime: clusterTime, cancel: cancel}
-	metrics := newMetrics(deps.Metrics, deps.Logger, d.running)
-
-	d.encoder = &topicEncoder{service: deps.Service, maxPayload: deps.MaxPayload, forMQTT: deps.MQTT.Listen != ""}
-	d.listener = newListener(ctx, deps, cfg.Listen, d.running, metrics)
-	d.logs = d.newEventLogs(ctx)
-	d.access = newAccessControl(ctx, deps, d.running)
-	d.listener.catchUp, d.listener.isStreamInbox = d.access.catchUp, d.access.isStreamInbox
-	d.legacy = d.newLegacyMQTT(ctx)
-	d.access.originOf, d.access.prepare = d.listener.originOf, d.legacy.Prepare
-
-	d.bridges = &bridgeKeeper{running: d.running, ctx: ctx, events: deps.Events, down: make(chan struct{}, 1)}
-	d.supervisor = newSupervisor(ctx, deps, cfg, d.listener, d.access, d.bridges)
-	d.supervisor.legacy = d.legacy
-	d.expiry = d.newExpiryGuard()
-	d.backup = newStreamBackup(d.running, d.logs, d.supervisor.monitor)
-	d.bridges.bridgeDeps = bridgeDeps{
-		nodeID: deps.NodeID, inProcess: deps.InProcess, maxQueued: maxPending(deps.MaxPayload), maxPayload: int(deps.MaxPayload + maxHeaderBytes),
-		service: deps.Service, cluster: deps.Cluster, auth: deps.Auth, limits: deps.Door, clock: deps.Clock, log: deps.Logger, metrics: metrics,
-		access: d.access, inboxes: &d.listener.inboxes, throttle: &d.listener.throttle, web: &d.listener.web,
-		space: &d.supervisor.space, holds: &d.listener.holds, logs: d.logs,
-		legacy: d.legacy, onDisconnect: d.bridges.notifyDown,
-	}
+	d := &Door{deps: deps, cfg: cfg, clusterTime: clusterTime, secret: rand.Text(), cancel: cancel}
+	d.wire(ctx)
 	return d, nil
 }
 
@@ -160,7 +143,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 // addresses are known.
 func (d *Door) Start(context.Context) error {
 	if !d.deps.InProcess && d.deps.TLS.Mode("nats") != tlsdoor.Off {
-		d.listener.tls = d.deps.TLS.Config()
+		d.listener.enableTLS()
 	}
 
 	if err := d.logs.dialExternal(d.cfg); err != nil {
@@ -168,7 +151,7 @@ func (d *Door) Start(context.Context) error {
 	}
 	d.expiry.start()
 	if err := d.supervisor.start(); err != nil {
-		d.listener.web.close()
+		d.listener.closeWebSocket()
 		d.logs.closeExternal()
 		return err
 	}
@@ -188,7 +171,7 @@ func (d *Door) Start(context.Context) error {
 	if d.logs.externalClient() != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}
-	if !d.access.allowAll {
+	if !d.access.allowsAll() {
 		d.wg.Go(d.access.watchPermissions)
 	}
 	return nil
@@ -225,7 +208,7 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 	if srv == nil {
 		return nil, errNotStarted
 	}
-	return heldDialer{srv, d.access}.InProcessConn()
+	return d.access.dialer(srv).InProcessConn()
 }
 
 // Drain detaches the broker from the service, stores the messages that have arrived, and cancels its
@@ -260,7 +243,7 @@ func (d *Door) Stop(ctx context.Context) error {
 func (d *Door) Status(context.Context) (*api.NATS, error) { return d.status(maxListedConnections) }
 
 func (d *Door) status(maxConnections int) (*api.NATS, error) {
-	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.supervisor.routes.port, Connections: []api.NATSConnection{}}
+	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.supervisor.routesPort, Connections: []api.NATSConnection{}}
 	srv := d.running.currentServer()
 	if srv == nil {
 		return out, nil
@@ -281,7 +264,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: d.listener.web.addressOf(c.Cid, net.JoinHostPort(c.IP, strconv.Itoa(c.Port))),
+			ID: c.Cid, Address: d.listener.addressOf(c.Cid, net.JoinHostPort(c.IP, strconv.Itoa(c.Port))),
 			Name: cmp.Or(c.Name, c.MQTTClient), User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})

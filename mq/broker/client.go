@@ -25,17 +25,25 @@ type localClient struct {
 	keyOfSID map[string]string
 }
 
-func newLocalClient(state *clientState) *localClient {
-	options := state.conn.GetOpts()
+// newLocalClient returns the client that has logged in on conn. addr is its real address.
+func newLocalClient(conn server.ClientAuthentication, addr string, principal auth.Principal) *localClient {
+	options := conn.GetOpts()
 	c := &localClient{
-		Client: natsserver.ClientOf(state.conn), addr: state.origin.addr, principal: state.principal,
-		verbose: options.Verbose, headers: options.Headers,
+		Client:    natsserver.ClientOf(conn),
+		addr:      addr,
+		principal: principal,
+		verbose:   options.Verbose,
+		headers:   options.Headers,
 	}
 	if c.headers { // otherwise the server must remove them from deliveries
-		c.sids, c.keyOfSID = map[string]string{}, map[string]string{}
+		c.sids = map[string]string{}
+		c.keyOfSID = map[string]string{}
 	}
 	return c
 }
+
+// supportsHeaders reports whether the client has enabled headers.
+func (c *localClient) supportsHeaders() bool { return c.headers }
 
 func (c *localClient) address() string {
 	if c == nil {

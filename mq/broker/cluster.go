@@ -254,7 +254,7 @@ func (s *supervisor) fetchRouteAddr(m peerapi.Member) string {
 		return ""
 	}
 	if m.ID == s.deps.NodeID {
-		return net.JoinHostPort(host, strconv.Itoa(s.routes.port))
+		return net.JoinHostPort(host, strconv.Itoa(s.routesPort))
 	}
 
 	status, err := s.ask(m.ID)
@@ -297,9 +297,10 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 		return err
 	}
 
-	defer s.listener.gate.shut()()
-	s.access.reloading.Store(true)
-	defer s.access.reloading.Store(false)
+	resumeLogins := s.listener.suspendLogins()
+	defer resumeLogins()
+	s.access.setReloading(true)
+	defer s.access.setReloading(false)
 	if err := s.running.currentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}
@@ -324,7 +325,7 @@ func (s *supervisor) newMover(ctx context.Context) *mover {
 	return newMover(ctx, moverDeps{
 		nodeID:  s.deps.NodeID,
 		folder:  s.deps.Folder,
-		secret:  s.access.secret,
+		secret:  s.secret,
 		running: s.running,
 		parking: s.parking,
 		unmoved: &s.health.unmoved,

@@ -66,7 +66,7 @@ func (b *bridge) servePull(p *pull) (status string) {
 	ctx := memory.NewContext(b.ctx, account)
 	if p.from != nil {
 		caller, needs := p.from.principal, api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
-		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), b.access.policy, needs)
+		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), b.policy, needs)
 		ctx = auth.NewContext(ctx, caller)
 	}
 

@@ -169,7 +169,7 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 		}
 
 		if g == nil {
-			g = d.access.computeGrant(ctx, auth.FromContext(ctx))
+			g = d.grants.computeGrant(ctx, auth.FromContext(ctx))
 		}
 		if !g.mayPublish(reply) {
 			return errs.New(errs.Forbidden,

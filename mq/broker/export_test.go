@@ -50,16 +50,14 @@ func (d *Door) Peers() int {
 
 // ClaimedInboxes is how many inboxes the clients of this node have.
 func (d *Door) ClaimedInboxes() int {
-	d.listener.inboxes.mu.Lock()
-	defer d.listener.inboxes.mu.Unlock()
-	return len(d.listener.inboxes.claims)
+	claimed, _ := inboxProbe{Registry: d.inboxes}.Counts()
+	return claimed
 }
 
 // ReservedInboxes is how many inboxes this node keeps for their users.
 func (d *Door) ReservedInboxes() int {
-	d.listener.inboxes.mu.Lock()
-	defer d.listener.inboxes.mu.Unlock()
-	return len(d.listener.inboxes.reserved)
+	_, reserved := inboxProbe{Registry: d.inboxes}.Counts()
+	return reserved
 }
 
 // RoutesAPIResponses reports whether the server subscribes to the responses of its APIs.
@@ -80,15 +78,12 @@ func (d *Door) InboxReplicas() int {
 
 // FreezeInboxes keeps this node from responding about inboxes until thaw is called.
 func (d *Door) FreezeInboxes() (thaw func()) {
-	mu := &d.running.currentBridge().inboxes.mu
-	mu.Lock()
-	return mu.Unlock
+	return inboxProbe{Registry: d.inboxes}.Freeze()
 }
 
 // AskAboutInbox fails if a node that is asked about an inbox does not respond.
 func (d *Door) AskAboutInbox(subject string) error {
-	_, err := d.running.currentBridge().inboxes.queryConflict(inboxClaim{User: "alice", Subject: subject})
-	return err
+	return inboxProbe{Registry: d.inboxes}.Ask("alice", subject)
 }
 
 // HasInterest reports whether this node knows of a subscription to a subject.
@@ -147,14 +142,7 @@ func (d *Door) AskToFollow(node, topic string, revision uint64) error {
 
 // MayPublish reports whether a connected client of the user may publish to a subject.
 func (d *Door) MayPublish(user, subject string) bool {
-	d.access.mu.Lock()
-	defer d.access.mu.Unlock()
-	for _, client := range d.access.clients {
-		if client.principal.Name == user && client.grant.mayPublish(subject) {
-			return true
-		}
-	}
-	return false
+	return accessProbe{Control: d.access}.MayPublish(user, subject)
 }
 
 // SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.

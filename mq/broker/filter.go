@@ -17,7 +17,6 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/jsapi"
-	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -29,16 +28,13 @@ import (
 //
 // It also removes the operations that its handoff takes.
 type filter struct {
-	source        io.Reader
-	inboxes       *inboxSet
-	maxPayload    int
-	checkHeap     func() error
-	checkServing  func() error
-	catchUp       func()
-	isStreamInbox func(subject string) bool
-	throttle      func(input []byte, closed <-chan struct{})
-	holds         *replicas.Holds
-	gate          loginGate
+	deps      *listenerDeps
+	source    io.Reader
+	proxied   bool // the output reaches the server through the WebSocket proxy
+	inboxes   *inboxSet
+	gate      loginGate
+	checkHeap func() error
+	throttle  func(input []byte, closed <-chan struct{})
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
 
@@ -48,13 +44,14 @@ type filter struct {
 	applyGrant atomic.Pointer[func()]
 	admitted   chan struct{} // closed when CONNECT was accepted
 	login      *auth.Permit  // set before admitted is closed
+	client     *localClient  // likewise
 	closed     chan struct{}
 	closing    sync.Once
 	revoked    atomic.Bool            // the grant no longer holds
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
-	handoff     handoff // its client is set before admitted is closed
+	handoff     messageTaker // set before admitted is closed
 	state       filterState
 	readBytes   int    // the size of the next read
 	unwanted    string // the last subject of the current read that the handoff did not want
@@ -65,6 +62,16 @@ type filter struct {
 
 	hasSubscribed, checksDeliveries bool
 	uncheckedBytes                  int // see reserveSubscription
+}
+
+// messageTaker takes messages of one connection past the server. Only its reading goroutine calls the methods.
+type messageTaker interface {
+	// wants reports whether a message should be offered, and which topic stores it, if any.
+	wants(subject string, size int) (topic string, wanted bool, rejection error)
+	// take handles a wanted message, or returns false if the server must. It may block.
+	take(topic, subject, reply string, headers, data []byte, rejection error) bool
+	// end returns when all further operations can be left to the server.
+	end()
 }
 
 type filterState int
@@ -86,9 +93,16 @@ const minReadBytes, maxReadBytes = 512, 64 << 10
 
 func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
-		source: source, catchUp: l.catchUp, isStreamInbox: l.isStreamInbox, inboxes: l.inboxes.newSet(), maxPayload: l.maxMessageBytes,
-		checkHeap: l.checkHeap, checkServing: l.checkServing, throttle: l.throttleInput, handoff: handoff{running: l.running}, readBytes: minReadBytes,
-		holds: &l.holds, gate: l.gate, beforeUpdate: l.beforeUpdate, admitted: make(chan struct{}), closed: make(chan struct{}),
+		deps:         &l.deps,
+		source:       source,
+		inboxes:      l.deps.inboxes.newSet(),
+		gate:         l.gate,
+		checkHeap:    l.checkHeap,
+		throttle:     l.throttleInput,
+		beforeUpdate: l.beforeUpdate,
+		admitted:     make(chan struct{}),
+		closed:       make(chan struct{}),
+		readBytes:    minReadBytes,
 	}
 }
 
@@ -96,13 +110,32 @@ func (l *listener) newFilter(source io.Reader) *filter {
 // server's goroutine for the connection.
 func (f *filter) admit(client *localClient, g *grant, holder string, login *auth.Permit) {
 	if !f.isAdmitted() {
-		f.handoff.client, f.inboxes.holder, f.login = client, holder, login
+		f.client = client
+		f.handoff = f.deps.newHandoff(client, f.proxied)
+		f.inboxes.setHolder(holder)
+		f.login = login
 		f.grant.Store(g)
 		close(f.admitted)
 	}
 }
 
 func (f *filter) isAdmitted() bool { return wake.IsClosed(f.admitted) }
+
+// replaceGrant changes the grant of an admitted client. apply gives it to the server, and is called before the
+// client's next operation.
+func (f *filter) replaceGrant(g *grant, apply func()) {
+	f.grant.Store(g)
+	f.applyGrant.Store(&apply)
+}
+
+// ping makes an admitted client send an operation.
+func (f *filter) ping() { f.client.Write([]byte("PING\r\n"), 0) }
+
+// revoke fails all further reads and writes of an admitted client.
+func (f *filter) revoke() { f.revoked.Store(true) }
+
+// onFullHeap sets the function that is called when the filter ends the connection for lack of memory.
+func (f *filter) onFullHeap(forget func()) { f.forget.Store(&forget) }
 
 func (f *filter) close() {
 	f.closing.Do(func() {
@@ -118,9 +151,9 @@ func (f *filter) checkAccess() error {
 		return nil
 	}
 	if !f.revoked.Load() {
-		f.catchUp()
+		f.deps.catchUp()
 	}
-	if f.revoked.Load() || isStopped(f.checkServing) || errs.Has(f.login.Check(), errs.Unauthenticated) {
+	if f.revoked.Load() || f.deps.isStopped() || errs.Has(f.login.Check(), errs.Unauthenticated) {
 		return net.ErrClosed
 	}
 	return nil
@@ -270,7 +303,7 @@ func (f *filter) step() bool {
 	case isOperation(fields, "SUB", 2):
 		return f.reserveSubscription(fields[1]) && f.subscribe(line, fields[1:])
 	case isOperation(fields, "UNSUB", 1):
-		f.handoff.client.unsubscribe(string(fields[1]))
+		f.client.unsubscribe(string(fields[1]))
 		f.inboxes.unsubscribe(string(fields[1]), len(fields) == 3 && parseSize(fields[2]) > 0)
 		return f.pass(line)
 	case isOperation(fields, "PING", 0), isOperation(fields, "PONG", 0):
@@ -315,7 +348,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	switch {
 	case headerBytes < 0 || size < headerBytes:
 		return f.unparsable()
-	case size > f.maxPayload:
+	case size > f.deps.maxMessageBytes:
 		return f.endWith(line)
 	}
 
@@ -338,7 +371,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 			return false
 		}
 		body := f.in.Bytes()[len(line)+headerBytes : len(line)+size]
-		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.handoff.running, subjects[0])); err != nil {
+		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.deps.running, subjects[0])); err != nil {
 			reason := jsapi.Failure(rejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)
@@ -353,12 +386,12 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	}
 
 	// Both of these block, so the server gets the earlier operations first.
-	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.holds.Covers(subjects[0]) {
+	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.deps.holds.Covers(subjects[0]) {
 		if f.out.Len() > 0 || (isUpdate && f.in.Len() < len(line)+size) {
 			return false
 		}
-		f.holds.Wait(f.closed, subjects[0])
-		if isUpdate && f.handoff.client.MayPublish(string(subjects[0])) {
+		f.deps.holds.Wait(f.closed, subjects[0])
+		if isUpdate && f.client.MayPublish(string(subjects[0])) {
 			f.beforeUpdate(subjects[0], f.in.Bytes()[len(line)+headerBytes:len(line)+size])
 		}
 	}
@@ -453,7 +486,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && isInbox(subject) && f.isStreamInbox(subject):
+	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && isInbox(subject) && f.deps.isStreamInbox(subject):
 		allowed = false
 	case strings.HasPrefix(subject, defaultInboxes), g.ownsPrefix(subject):
 		var err error
@@ -475,7 +508,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 		return f.replace(len(line), "SUB %s %s %s\r\n", subject, natsserver.RejectedGroup, sid)
 	}
 	if len(args) == 2 { // the server chooses among the members of a group
-		f.handoff.client.subscribe(subject, sid)
+		f.client.subscribe(subject, sid)
 	}
 	return f.pass(line)
 }

@@ -11,11 +11,7 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"strings"
-	"sync/atomic"
 	"time"
-
-	"nekoq/internal/sleep"
 )
 
 // filteredWebSocket wraps a WebSocket client's connection. Read returns the upgrade request, followed
@@ -58,7 +54,7 @@ func (l *listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	limited.N = math.MaxInt64
 
 	w.request, w.filter = request, l.newFilter(&w.frames)
-	w.filter.handoff.proxied = true
+	w.filter.proxied = true
 	return w, request.Write(&w.out)
 }
 
@@ -199,32 +195,29 @@ func writeFrame(out *bytes.Buffer, head byte, payload []byte) {
 
 // openWebSocket opens the port, if it is configured and not open yet.
 func (l *listener) openWebSocket() error {
-	if l.web.listener != nil || l.webSocketAddr == "" {
+	if l.web.hasPort() || l.deps.webSocketAddr == "" {
 		return nil
 	}
-	port, err := l.limits.ListenToForward("mq.websocket.listen", l.webSocketAddr, fdsPerProxiedConn)
+	port, err := l.deps.limits.ListenToForward("mq.websocket.listen", l.deps.webSocketAddr, fdsPerProxiedConn)
 	if err != nil {
 		return err
 	}
 
-	l.web.open(port, func(ctx context.Context, conn net.Conn) func() {
-		return func() { l.serveWebSocket(ctx, conn) }
-	})
+	l.web.open(port, l.serveWebSocket)
 	return nil
 }
 
+// closeWebSocket closes the port and its connections. The server must be stopped first.
+func (l *listener) closeWebSocket() { l.web.close() }
+
+// addressOf returns the real address of a WebSocket client, and fallback for any other client.
+func (l *listener) addressOf(id uint64, fallback string) string { return l.web.addressOf(id, fallback) }
+
 func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 	greeting := readGreeting(conn)
-	srv := l.running.currentServer()
+	srv := l.deps.running.currentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
-	}
-
-	var clientID atomic.Uint64
-	remoteAddr := conn.RemoteAddr().String()
-	recordAddress := func(id uint64) {
-		clientID.Store(id)
-		l.web.addresses.Store(id, remoteAddr)
 	}
 
 	filtered, err := l.filterWebSocket(prepend(greeting, conn))
@@ -232,18 +225,10 @@ func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 		return
 	}
 	defer filtered.filter.close()
-	if l.servesMQTT && asksForMQTT(filtered.request) {
+	if l.deps.servesMQTT && asksForMQTT(filtered.request) {
 		l.serveMQTT(filtered)
 		return
 	}
 
-	c := &proxiedConn{Conn: filtered, onAuth: recordAddress}
-	if l.tls != nil {
-		c.innerTLS = &tls.Config{InsecureSkipVerify: true} // the server is in this process
-	}
-	_, serverAddr, _ := strings.Cut(srv.WebsocketURL(), "://")
-	l.web.forward(c, nil /* greeting */, serverAddr)
-
-	sleep.For(ctx, lingerTime)
-	l.web.addresses.CompareAndDelete(clientID.Load(), remoteAddr)
+	l.web.forward(ctx, filtered, srv, l.tls != nil)
 }

@@ -22,7 +22,7 @@ func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.log
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
 	d.access.catchUp()
 	published, err := d.logs.publish(ctx, topic, messages)
-	if err == nil && isStopped(d.deps.CheckServing) {
+	if err == nil && d.isStopped() {
 		return nil, errs.New(errs.OutcomeUnknown, "the cluster was handed over during the request, so the new site may lack the messages")
 	}
 	return published, err

@@ -12,12 +12,25 @@ import (
 	"nekoq/services/errs"
 )
 
+// grantIssuer computes grants from the present rules, topics and queues.
+type grantIssuer struct {
+	auth     auth.Authorizer
+	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
+	topology func() *topology.Topology
+}
+
+// newGrantIssuer returns an issuer that asks authorizer about the topics and queues that current returns.
+func newGrantIssuer(authorizer auth.Authorizer, current func() *topology.Topology) *grantIssuer {
+	policy, _ := authorizer.(auth.Policy)
+	return &grantIssuer{auth: authorizer, policy: policy, topology: current}
+}
+
 // computeGrant translates a principal's permissions into NATS subjects. Subjects that belong to no topic
 // require the admin permission on mq/nats.
-func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *grant {
+func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant {
 	// A principal that is no longer authenticated loses even the subjects that all users have, which ends
 	// its connection.
-	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unauthenticated) {
+	if err := i.auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unauthenticated) {
 		none := &server.SubjectPermission{Deny: []string{">"}}
 		return &grant{user: p.Name, publish: none, subscribe: none}
 	}
@@ -27,11 +40,11 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	r := subjectRules{
 		may: func(action auth.Action, kind, name string) bool {
-			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
+			return i.auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
 		},
 		publish: &server.SubjectPermission{}, subscribe: &server.SubjectPermission{},
 	}
-	if a.policy != nil && r.allowsEverything() { // a policy that allows all names allows each of them
+	if i.policy != nil && r.allowsEverything() { // a policy that allows all names allows each of them
 		return &grant{user: p.Name, wide: true} // covers future topics too, so a new topic changes nothing
 	}
 
@@ -44,12 +57,12 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	} else {
 		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
 	}
-	topo := a.deps.Service.Streams().Topology()
-	if r.defaultAllow || a.policy == nil {
+	topo := i.topology()
+	if r.defaultAllow || i.policy == nil {
 		r.addTopology(topo)
 	} else {
 		r.addVisible(topo, func(action auth.Action, kind string) []auth.Names {
-			return a.policy.See(p, auth.Demand{Action: action, Resource: resourceOf(kind, "")})
+			return i.policy.See(p, auth.Demand{Action: action, Resource: resourceOf(kind, "")})
 		})
 	}
 
@@ -58,9 +71,9 @@ func (a *accessControl) computeGrant(ctx context.Context, p auth.Principal) *gra
 	r.set(r.publish, true /* allowed */, apiPrefix+rejectedCall, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
 	r.set(r.publish, true /* allowed */, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
 	r.set(r.publish, true /* allowed */, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
-	r.set(r.publish, a.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
+	r.set(r.publish, i.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
 		apiPrefix+"STREAM.PURGE.*", apiPrefix+"STREAM.MSG.DELETE.*")
-	r.set(r.publish, a.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>",
+	r.set(r.publish, i.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>",
 		apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
 
 	// A responder must be able to publish to inboxes. nats-server's response permission is not used,
@@ -89,8 +102,8 @@ func (r *subjectRules) unreadableStreams(topo *topology.Topology) (subjects []st
 
 // mayAdministerAny reports whether the principal might be allowed to create or delete some resource of
 // the kind, "topic" or "queue".
-func (a *accessControl) mayAdministerAny(p auth.Principal, kind string) bool {
-	return a.policy == nil || len(a.policy.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
+func (i *grantIssuer) mayAdministerAny(p auth.Principal, kind string) bool {
+	return i.policy == nil || len(i.policy.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
 }
 
 // subjectsToConsume returns the subjects that a client publishes to in order to read a stream. Verbs and

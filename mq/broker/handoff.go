@@ -31,6 +31,11 @@ type handoff struct {
 	routed map[string]bool // the topics whose publishes go through the server
 }
 
+// newHandoff returns the handoff of a client that has logged in.
+func newHandoff(r *running, client *localClient, proxied bool) *handoff {
+	return &handoff{running: r, client: client, proxied: proxied}
+}
+
 // wants reports whether messages for a subject should be offered to take. topic is the topic that stores
 // them, or "". With a rejection, it is the topic that must not get a message of this size through the server.
 func (h *handoff) wants(subject string, size int) (topic string, wanted bool, rejection error) {
@@ -63,7 +68,7 @@ func (h *handoff) wants(subject string, size int) (topic string, wanted bool, re
 // take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
 func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejection error) bool {
-	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.headers) {
+	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.supportsHeaders()) {
 		return false
 	}
 	isRestore := strings.HasPrefix(subject, restorePrefix) // of its chunks, only the empty last one is taken

@@ -61,6 +61,17 @@ type inboxRegistry struct {
 	ages     map[string][]string // reserved roots by user, oldest first
 }
 
+// newInboxRegistry returns a registry without claims. In a cluster it consults those of the other nodes.
+func newInboxRegistry(running locator, inCluster bool) *inboxRegistry {
+	return &inboxRegistry{
+		running:   running,
+		inCluster: inCluster,
+		claims:    map[string]map[string]map[string]int{},
+		reserved:  map[string]string{},
+		ages:      map[string][]string{},
+	}
+}
+
 // add records a claim, unless it conflicts.
 func (r *inboxRegistry) add(c inboxClaim) bool {
 	r.mu.Lock()
@@ -156,21 +167,22 @@ const (
 	conflictTimeout        = time.Second
 )
 
-func (b *bridge) ownConflictSubject() string {
-	if !b.server.JetStreamEnabled() {
+// conflictSubjectOf returns the subject on which a server is asked about claims.
+func conflictSubjectOf(srv *server.Server) string {
+	if !srv.JetStreamEnabled() {
 		return replicaConflictSubject
 	}
 	return conflictSubject
 }
 
 // serveConflict responds with a payload if a claim conflicts on this node, and with none otherwise.
-func (b *bridge) serveConflict(m *nats.Msg) {
+func (r *inboxRegistry) serveConflict(m *nats.Msg) {
 	var c inboxClaim
 	var response []byte
-	if json.Unmarshal(m.Data, &c) != nil || b.inboxes.conflicts(c) {
+	if json.Unmarshal(m.Data, &c) != nil || r.conflicts(c) {
 		response = []byte("conflict")
 	} else if m.Reply == "" {
-		b.inboxes.reserve(c)
+		r.reserve(c)
 	}
 	_ = m.Respond(response) // fails only if the connection is closed, or nobody asked
 }
@@ -240,6 +252,9 @@ const (
 func (r *inboxRegistry) newSet() *inboxSet {
 	return &inboxSet{registry: r, bySID: map[string]inboxClaim{}, subjects: map[string]int{}}
 }
+
+// setHolder names the holder of all claims. Call it before the first one.
+func (s *inboxSet) setHolder(holder string) { s.holder = holder }
 
 // subscribe claims a subject for a subscription, and reports whether the user may have it.
 func (s *inboxSet) subscribe(subject, sid string) (bool, error) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/prometheus/client_golang/prometheus"
 
 	porthandoff "nekoq/internal/handoff"
 	"nekoq/internal/natsserver"
@@ -25,48 +26,62 @@ import (
 // listener accepts the connections of NATS and WebSocket clients, ends their TLS, and puts a filter
 // between each of them and the server.
 type listener struct {
-	running *running
-	ctx     context.Context // canceled when the broker drains
-	log     *slog.Logger
-
-	addr, webSocketAddr string   // "" for a port that is off
-	origins             []string // of WebSocket clients
-	servesMQTT          bool
-	maxMessageBytes     int // including headers
-
-	limits        *doors.Door
-	certificates  *tlsdoor.Keeper
-	tls           *tls.Config // nil without TLS
-	metrics       *metrics
-	checkServing  func() error
-	catchUp       func() // see accessControl
-	isStreamInbox func(subject string) bool
+	ctx  context.Context // canceled when the broker drains
+	deps listenerDeps
+	tls  *tls.Config // nil without TLS
 
 	web      webSocketProxy
 	mqtt     atomic.Pointer[mqttlink.Listener]
-	inboxes  inboxRegistry
 	throttle throttle
-	holds    replicas.Holds
 	gate     loginGate
 
 	failedHandshakeLog logLimit
 	fullHeapLog        logLimit
 }
 
-func newListener(ctx context.Context, d Deps, addr string, r *running, m *metrics) *listener {
-	return &listener{
-		running: r, ctx: ctx, log: d.Logger,
-		addr: addr, webSocketAddr: d.WebSocket.Listen, origins: d.WebSocket.Origins, servesMQTT: d.MQTT.Listen != "", maxMessageBytes: int(d.MaxPayload + maxHeaderBytes),
-		limits: d.Door, certificates: d.TLS, metrics: m, checkServing: d.CheckServing, gate: newLoginGate(),
-		inboxes: inboxRegistry{
-			running: r, inCluster: d.Cluster != nil, claims: map[string]map[string]map[string]int{}, reserved: map[string]string{}, ages: map[string][]string{},
-		},
-	}
+// listenerDeps holds the settings and dependencies of a listener.
+type listenerDeps struct {
+	addr            string
+	webSocketAddr   string   // "" if the port is off
+	origins         []string // of WebSocket clients
+	servesMQTT      bool
+	maxMessageBytes int // including headers
+
+	running      locator
+	limits       *doors.Door
+	certificates *tlsdoor.Keeper
+	inboxes      *inboxRegistry
+	holds        *replicas.Holds
+	throttled    prometheus.Counter // seconds for which clients have waited
+	log          *slog.Logger
+
+	// isStopped reports whether clients must get no response, as after a handover.
+	isStopped func() bool
+	// catchUp returns when the grants of all filters reflect the present policy.
+	catchUp func()
+	// isStreamInbox reports whether a subscription could receive from a stream outside topics.
+	isStreamInbox func(subject string) bool
+	// newHandoff is called when a client has logged in. proxied says that the server gets its input with a delay.
+	newHandoff func(client *localClient, proxied bool) messageTaker
 }
+
+// newListener returns a listener whose ports are not open yet.
+func newListener(ctx context.Context, deps listenerDeps) *listener {
+	return &listener{ctx: ctx, deps: deps, gate: newLoginGate()}
+}
+
+// enableTLS must be called before the ports are opened.
+func (l *listener) enableTLS() { l.tls = l.deps.certificates.Config() }
+
+// tlsConfig returns nil without TLS.
+func (l *listener) tlsConfig() *tls.Config { return l.tls }
+
+// suspendLogins waits for the running logins, and holds off new ones until resume is called.
+func (l *listener) suspendLogins() (resume func()) { return l.gate.shut() }
 
 // listenForClients opens the NATS port and hands it to a server that has not started yet.
 func (l *listener) listenForClients(srv *server.Server) error {
-	port, err := l.limits.ListenToForward("mq.nats.listen", l.addr, 0)
+	port, err := l.deps.limits.ListenToForward("mq.nats.listen", l.deps.addr, 0)
 	if err != nil {
 		return err
 	}
@@ -148,7 +163,7 @@ type upgradingConn struct {
 }
 
 func (c *upgradingConn) isTLSRequired() bool {
-	return c.owner.certificates.Mode("nats") != tlsdoor.Optional
+	return c.owner.deps.certificates.Mode("nats") != tlsdoor.Optional
 }
 
 func (c *upgradingConn) readPlaintext(p []byte) (n int, err error) {
@@ -225,7 +240,7 @@ func (c *upgradingConn) Close() error {
 func (l *listener) handshake(conn *tls.Conn) error {
 	err := conn.Handshake()
 	if err != nil && l.failedHandshakeLog.allow(1, 10*time.Second) {
-		l.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
+		l.deps.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
 	}
 	return err
 }
@@ -237,7 +252,7 @@ func prepend(ahead []byte, conn net.Conn) net.Conn { return &porthandoff.Conn{Co
 func (l *listener) checkHeap() error {
 	err := memory.CheckHeap()
 	if err != nil && l.fullHeapLog.allow(1, 10*time.Second) {
-		l.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
+		l.deps.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
 	}
 	return err
 }

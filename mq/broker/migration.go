@@ -58,7 +58,7 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 		return nil, errNotStarted
 	}
 
-	conn, err := connectInProcess(srv, nats.UserInfo(internalUser, d.access.secret))
+	conn, err := connectInProcess(srv, nats.UserInfo(internalUser, d.secret))
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot reach the embedded NATS server: %v", err).Wrap(err)
 	}

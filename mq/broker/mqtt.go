@@ -19,21 +19,21 @@ type mqttLink struct{ door *Door }
 
 func (l mqttLink) InProcessConn() (net.Conn, error) { return l.door.Dial(context.Background()) }
 
-func (l mqttLink) Login() nats.Option { return nats.UserInfo(internalUser, l.door.access.secret) }
+func (l mqttLink) Login() nats.Option { return nats.UserInfo(internalUser, l.door.secret) }
 
 func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
 	l.door.access.catchUp()
-	l.door.listener.holds.Wait(ctx.Done(), []byte(subject))
+	l.door.holds.Wait(ctx.Done(), []byte(subject))
 }
 
-func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.mqtt.Store(&listener) }
+func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.attachMQTT(listener) }
 
 func (l mqttLink) ServeLegacy(conn net.Conn) { l.door.legacy.Serve(conn) }
 
 func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 	return legacymqtt.New(legacymqtt.Deps{
 		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Clock: d.deps.Clock, Log: d.deps.Logger,
-		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.listener.maxMessageBytes,
+		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.maxMessageBytes(),
 		IsEnforced: d.access.isEnforced, HeadersOf: headersOf, IsRejection: isRejection,
 		Current: func() *legacymqtt.Server {
 			if b := d.running.currentBridge(); b != nil {
@@ -45,6 +45,6 @@ func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 			return d.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(d.deps.Folder, standaloneDir))
 		},
 		Replicas:   func() int { return replicasFor(d.deps.Cluster) },
-		AwaitHolds: func() { d.listener.holds.Wait(ctx.Done(), []byte(">")) },
+		AwaitHolds: func() { d.holds.Wait(ctx.Done(), []byte(">")) },
 	})
 }

@@ -72,7 +72,7 @@ func (l *listener) serveMQTT(w *filteredWebSocket) {
 // allowsOrigin keeps the pages of other sites from a listener that may need no authentication. Most programs send no origin.
 func (l *listener) allowsOrigin(w *filteredWebSocket) bool {
 	origin := w.request.Header.Get("Origin")
-	allowed := l.origins
+	allowed := l.deps.origins
 	if len(allowed) == 0 && w.tls != nil {
 		allowed = []string{"https://" + w.request.Host}
 	} else if len(allowed) == 0 {
@@ -158,6 +158,9 @@ func (c *mqttWebSocket) writeFrame(opcode byte, payload []byte) error {
 	_, err := c.Conn.Write(append(frame, payload...))
 	return err
 }
+
+// attachMQTT sets the listener that serves the MQTT clients of the WebSocket port.
+func (l *listener) attachMQTT(mqtt mqttlink.Listener) { l.mqtt.Store(&mqtt) }
 
 // mqttListener returns nil until that has started.
 func (l *listener) mqttListener() mqttlink.Listener {

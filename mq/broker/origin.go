@@ -55,7 +55,7 @@ func (l *listener) originOf(c server.ClientAuthentication) origin {
 		return o
 	}
 	o.addr = proxied.RemoteAddr().String()
-	if w, ok := proxied.Conn.(*filteredWebSocket); ok {
+	if w, ok := proxied.(*filteredWebSocket); ok {
 		o.tls, o.filter = tlsStateOf(w.tls), w.filter
 	}
 	return o

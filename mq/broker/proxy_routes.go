@@ -19,10 +19,9 @@ import (
 // handshakePool until the server has authenticated it. Connections from the members' hosts have a
 // separate pool, so that a flood from other hosts cannot evict them.
 type routeProxy struct {
-	proxy
-	cluster Cluster
+	proxy   proxy
+	cluster routeCluster
 	log     *slog.Logger
-	port    int
 	running locator
 
 	memberPool, otherPool handshakePool
@@ -30,12 +29,40 @@ type routeProxy struct {
 	warnings              logLimit
 }
 
+// routeCluster is the proxy's view of the cluster.
+type routeCluster interface {
+	ID() string
+	WasRemoved(node string) bool
+}
+
+// newRouteProxy returns a proxy without a port. Call initPools before it gets one.
+func newRouteProxy(running locator, cluster routeCluster, log *slog.Logger) *routeProxy {
+	return &routeProxy{running: running, cluster: cluster, log: log}
+}
+
+// open accepts the connections of a port in the background.
+func (r *routeProxy) open(port net.Listener) { r.proxy.open(port, r.accept) }
+
+// addr returns the address of the port, or nil if it has not been opened.
+func (r *routeProxy) addr() net.Addr {
+	if r.proxy.listener == nil {
+		return nil
+	}
+	return r.proxy.listener.Addr()
+}
+
+// close closes the port and its connections. The server must be stopped first.
+func (r *routeProxy) close() { r.proxy.close() }
+
 // The size range of each handshake pool, and the file descriptors needed for one slot in both pools.
 const (
 	minPoolSlots   = 4
 	maxPoolSlots   = 256
 	fdsPerSlotPair = 2 * fdsPerProxiedConn
 )
+
+// maxRouteFDs is the number of file descriptors that the largest pools use.
+const maxRouteFDs = maxPoolSlots * fdsPerSlotPair
 
 // initPools sizes the pools to use the file descriptors that clients do not need, or a quarter of fds if
 // that is more. It returns the number of descriptors taken.
@@ -112,7 +139,7 @@ func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePo
 		release()
 		releaseServerConn()
 	}
-	r.forward(&proxiedConn{Conn: conn, onAuth: admit}, greeting, serverAddr.String())
+	r.proxy.forward(&proxiedConn{Conn: conn, onAuth: admit}, greeting, serverAddr.String())
 	if !isRoute.Load() && ctx.Err() == nil && r.running.startedServer() == srv {
 		r.warn("nats: a connection on the route port failed to authenticate as a node of this cluster", conn)
 	}
@@ -133,7 +160,7 @@ func (r *routeProxy) Check(c server.ClientAuthentication) bool {
 	if o.Username != routeUser || subtle.ConstantTimeCompare([]byte(o.Password), []byte(r.cluster.ID())) != 1 {
 		return false
 	}
-	r.notifyAuth(c.RemoteAddress(), c.GetID())
+	r.proxy.notifyAuth(c.RemoteAddress(), c.GetID())
 	return true
 }
 

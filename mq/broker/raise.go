@@ -18,14 +18,14 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	var config struct {
 		Replicas int `json:"num_replicas"`
 	}
-	srv := l.running.currentInstance().replicaServer()
+	srv := l.deps.running.currentInstance().replicaServer()
 	if json.Unmarshal(body, &config) != nil || config.Replicas < 2 || srv == nil || config.Replicas > srv.NumRemotes()+1 {
 		return
 	}
 
 	stream := string(bytes.TrimPrefix(subject, updatePrefix))
-	if err := l.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(body)); err != nil {
-		l.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
+	if err := l.deps.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(body)); err != nil {
+		l.deps.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
 	}
 }
 

@@ -92,7 +92,7 @@ func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics,
 // reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
 // permissions cannot be replaced in place.
 func (a *accessControl) reauthorize(selected func(*clientState) bool) {
-	srv := a.running.currentServer()
+	srv := a.deps.Running.currentServer()
 	if srv == nil || a.allowAll {
 		return
 	}
@@ -114,7 +114,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 		key := client.identity()
 		next, cached := grants[key]
 		if !cached && a.isEnforced() {
-			next = a.computeGrant(auth.Unconfirmed(a.ctx), client.principal)
+			next = a.deps.Grants.computeGrant(auth.Unconfirmed(a.ctx), client.principal)
 			grants[key] = next
 		}
 		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
@@ -128,10 +128,9 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 		if extends := next.extends(prev); extends || (samePolicy && next.canReplace(prev) && !client.origin.mqtt) {
 			client.grant = next
 			if f := client.origin.filter; f != nil {
-				f.grant.Store(next)
-				f.applyGrant.Store(new(client.applier()))
+				f.replaceGrant(next, client.applier())
 				if !slices.Equal(prev.unreadable, next.unreadable) { // a push consumer's client may send nothing for minutes
-					f.handoff.client.Write([]byte("PING\r\n"), 0)
+					f.ping()
 				}
 			} else {
 				client.applier()()
@@ -142,7 +141,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 		}
 
 		if f := client.origin.filter; f != nil {
-			f.revoked.Store(true)
+			f.revoke()
 		}
 		client.stopWatching()
 		delete(a.clients, id)

@@ -55,7 +55,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 			s.fail(err)
 		}
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
-	s.access.server.Store(srv)
+	s.access.setServer(srv)
 	s.running.setStarted(srv)
 	stored := natsserver.StoredStreams(o.StoreDir)
 	srv.Start()
@@ -146,7 +146,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		id := s.deps.Cluster.ID()
 		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, clusterDir)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
-		o.CustomRouterAuthentication, o.Tags = &s.routes, []string{nodeTag(s.deps.NodeID)}
+		o.CustomRouterAuthentication, o.Tags = s.routes, []string{nodeTag(s.deps.NodeID)}
 		o.Cluster = server.ClusterOpts{
 			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: routeUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
@@ -158,13 +158,13 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	if s.deps.InProcess {
 		return o, nil
 	}
-	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: s.access.secret} // only for the bridge
+	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: s.secret} // only for the bridge
 	// The handshake of clientListener counts towards it.
 	o.AuthTimeout = (handshakeTimeout + time.Second).Seconds()
 
 	if s.deps.WebSocket.Listen != "" {
 		o.Websocket.Host, o.Websocket.Port = loopback, -1
-		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.tls, s.listener.tls == nil
+		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.tlsConfig(), s.listener.tlsConfig() == nil
 		o.Websocket.HandshakeTimeout = greetingTimeout
 		o.Websocket.AllowedOrigins = s.deps.WebSocket.Origins
 		// Other sites' pages must not reach a listener that may need no authentication.
@@ -205,24 +205,24 @@ const clusterPoll = time.Second
 // chooseRoutesPort determines the route port to advertise. A fixed port is opened only when there are
 // other nodes. Port 0 selects any free port, which must be opened now to learn its number.
 func (s *supervisor) chooseRoutesPort() (err error) {
-	if _, s.routes.port, err = splitAddress(s.cfg.Routes.Listen); err != nil || s.routes.port > 0 {
+	if _, s.routesPort, err = splitAddress(s.cfg.Routes.Listen); err != nil || s.routesPort > 0 {
 		return err
 	}
 	if err := s.openRoutes(); err != nil {
 		return err
 	}
-	s.routes.port = s.routes.listener.Addr().(*net.TCPAddr).Port
+	s.routesPort = s.routes.addr().(*net.TCPAddr).Port
 	return nil
 }
 
 // openRoutes opens the port, if it is not open yet.
 func (s *supervisor) openRoutes() error {
-	if s.routes.listener != nil {
+	if s.routes.addr() != nil {
 		return nil
 	}
 	listener, err := s.deps.Door.ListenToForward("mq.nats.routes.listen", s.cfg.Routes.Listen, 0)
 	if err == nil {
-		s.routes.open(listener, s.routes.accept)
+		s.routes.open(listener)
 	}
 	return err
 }
@@ -236,7 +236,7 @@ func (s *supervisor) parkAndStop() {
 	}
 	streams := func() []server.StreamDetail { return replicas.LocalStreams(b.server, server.JSzOptions{}) }
 	if slices.ContainsFunc(streams(), func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }) {
-		defer s.listener.holds.HoldAll(s.ctx)()
+		defer s.holds.HoldAll(s.ctx)()
 	}
 
 	b = s.running.removeBridge() // first, so that the keeper resumes no interest retention

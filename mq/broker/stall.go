@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 )
 
 // A change of access does not wait for a node that has stood still for stallTime. Such a node holds its
@@ -33,7 +34,12 @@ func (a *accessControl) recoverFromStall() {
 func (a *accessControl) syncPolicy(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
-	_ = a.deps.Service.Streams().CatchUp(ctx)
+	_ = a.deps.SyncState(ctx)
+}
+
+// dialer returns a source of in-process connections to srv that get nothing while the node recovers from a stall.
+func (a *accessControl) dialer(srv *server.Server) nats.InProcessConnProvider {
+	return heldDialer{server: srv, access: a}
 }
 
 // heldDialer opens in-process connections whose messages go on to the clients of other listeners.

@@ -84,33 +84,34 @@ func (s *inboxSet) longestPull() (left time.Duration) {
 	return min(left, limit)
 }
 
-func (b *bridge) serveStreamInboxes(m *nats.Msg) {
-	// Clients that have lost their permission on the asking node must not pull after this response.
-	b.access.syncPolicy(conflictTimeout / 4)
-	b.access.catchUp()
-
+// serveStreamInboxes responds with the inboxes to which this node's streams may deliver, except for event logs.
+func (r *inboxRegistry) serveStreamInboxes(m *nats.Msg, srv *server.Server, isLog func(stream string) bool) {
 	var inboxes []streamInbox
-	for key := range b.inboxes.pullers.Range {
+	for key := range r.pullers.Range {
 		s := key.(*inboxSet)
 		s.mu.Lock()
 		inboxes = slices.AppendSeq(inboxes, maps.Values(s.pulls))
 		s.mu.Unlock()
 	}
-	for _, stream := range replicas.LocalStreams(b.server, server.JSzOptions{Consumer: true}) {
+	for _, stream := range replicas.LocalStreams(srv, server.JSzOptions{Consumer: true}) {
 		for _, c := range stream.Consumer {
 			inboxes = append(inboxes, streamInbox{Subject: c.Config.DeliverSubject, stream: stream.Name})
 		}
 	}
 
-	data, _ := json.Marshal(slices.DeleteFunc(inboxes, func(inbox streamInbox) bool { // strings always encode
-		topic, _ := b.streams.Topology().GetTopic(inbox.stream)
-		return topic.Log || !isInbox(inbox.Subject) || (!inbox.until.IsZero() && time.Now().After(inbox.until))
-	}))
-	_ = m.Respond(data) // fails only if the connection is closed
+	inboxes = slices.DeleteFunc(inboxes, func(inbox streamInbox) bool {
+		hasEnded := !inbox.until.IsZero() && time.Now().After(inbox.until)
+		return isLog(inbox.stream) || !isInbox(inbox.Subject) || hasEnded
+	})
+	data, _ := json.Marshal(inboxes) // strings always encode
+	_ = m.Respond(data)              // fails only if the connection is closed
 }
 
 // streamInboxCache holds the nodes' responses. Only a change of the policy takes a permission away.
 type streamInboxCache struct {
+	running       locator
+	policyVersion func() any
+
 	mu       clock.Mutex
 	version  any
 	remotes  int
@@ -118,23 +119,36 @@ type streamInboxCache struct {
 	subjects map[string][]string // by root
 }
 
+// newStreamInboxCache returns a cache that asks the nodes again when policyVersion returns another value.
+func newStreamInboxCache(running locator, policyVersion func() any) *streamInboxCache {
+	return &streamInboxCache{running: running, policyVersion: policyVersion}
+}
+
 func (c *streamInboxCache) overlaps(subject string) bool {
 	return slices.ContainsFunc(c.subjects[inboxClaim{Subject: subject}.root()], func(inbox string) bool { return server.SubjectsCollide(inbox, subject) })
 }
 
 // isStreamInbox reports whether a subscription could receive from a stream outside topics.
-func (a *accessControl) isStreamInbox(subject string) bool {
-	c, current := &a.streamInboxes, a.running.currentInstance()
+func (c *streamInboxCache) isStreamInbox(subject string) bool {
+	current := c.running.currentInstance()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	version := a.version()
-	mayHaveEnded := time.Since(c.loaded) > time.Second && c.overlaps(subject)
-	if current == nil || (c.subjects != nil && version == c.version && current.server.NumRemotes() == c.remotes && !mayHaveEnded) {
+	version := c.policyVersion()
+	if current == nil {
 		return c.overlaps(subject)
 	}
 
-	c.version, c.remotes, c.subjects = version, current.server.NumRemotes(), map[string][]string{}
+	isCurrent := c.subjects != nil && version == c.version && current.server.NumRemotes() == c.remotes
+	mayHaveEnded := time.Since(c.loaded) > time.Second && c.overlaps(subject)
+	if isCurrent && !mayHaveEnded {
+		return c.overlaps(subject)
+	}
+
+	c.version = version
+	c.remotes = current.server.NumRemotes()
+	c.subjects = map[string][]string{}
+
 	responses, _ := current.ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
 	for _, data := range responses {
 		var inboxes []streamInbox

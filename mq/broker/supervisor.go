@@ -19,7 +19,9 @@ type supervisor struct {
 	deps    Deps
 	cfg     Config
 	log     *slog.Logger
+	secret  string // the password of the broker's internal connections
 
+	holds    *replicas.Holds
 	listener *listener
 	access   *accessControl
 	bridges  *bridgeKeeper
@@ -29,7 +31,8 @@ type supervisor struct {
 	parking     *parking
 	name        string // of the server while it has routes
 	stopMove    func() // ends the move into the cluster, if there is one
-	routes      routeProxy
+	routes      *routeProxy
+	routesPort  int  // as advertised
 	servesMQTT  bool // the server has its own MQTT enabled
 	reservedFDs int
 	maxConns    int // the configured limit, capped by the available file descriptors
@@ -43,18 +46,6 @@ type supervisor struct {
 
 	ctx context.Context // canceled when the broker drains
 	wg  sync.WaitGroup
-}
-
-func newSupervisor(ctx context.Context, d Deps, cfg Config, l *listener, access *accessControl, bridges *bridgeKeeper) *supervisor {
-	s := &supervisor{
-		running: l.running, deps: d, cfg: cfg, log: d.Logger,
-		listener: l, access: access, bridges: bridges,
-		routes: routeProxy{cluster: d.Cluster, log: d.Logger, running: l.running},
-		failed: make(chan error, 1), ctx: ctx, stopMove: func() {},
-	}
-	s.monitor = s.newMonitor()
-	s.parking = newParking(d.Folder, &s.health.unmoved, d.Logger)
-	return s
 }
 
 func (s *supervisor) inCluster() bool { return s.deps.Cluster != nil && !s.deps.InProcess }
@@ -77,7 +68,7 @@ func (s *supervisor) start() error {
 func (s *supervisor) supervise() {
 	if s.inCluster() {
 		s.wg.Go(s.followCluster)
-		keeper := &replicas.Keeper{Monitor: s.monitor, Holds: &s.listener.holds, Log: s.log}
+		keeper := &replicas.Keeper{Monitor: s.monitor, Holds: s.holds, Log: s.log}
 		s.wg.Go(func() { keeper.Run(s.ctx) })
 	} else {
 		s.wg.Go(s.superviseStandalone)
@@ -91,7 +82,7 @@ func (s *supervisor) stop() {
 	s.wg.Wait()
 	s.stopServer()
 	s.routes.close()
-	s.listener.web.close()
+	s.listener.closeWebSocket()
 	s.deps.Door.Return(s.reservedFDs)
 }
 
@@ -100,7 +91,7 @@ func (s *supervisor) stop() {
 func (s *supervisor) reserveFDs() {
 	clients := s.cfg.MaxConnections
 	if s.inCluster() {
-		s.reservedFDs = s.deps.Door.Reserve(clients + maxPoolSlots*fdsPerSlotPair)
+		s.reservedFDs = s.deps.Door.Reserve(clients + maxRouteFDs)
 		s.maxConns = min(clients, max(s.reservedFDs-s.routes.initPools(s.reservedFDs, clients), s.reservedFDs/2))
 	} else {
 		s.reservedFDs = s.deps.Door.Reserve(clients)

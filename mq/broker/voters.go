@@ -82,7 +82,7 @@ func (s *supervisor) formMetaGroup() error {
 // It returns the directory that this server has created.
 func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	quiet := slog.New(slog.DiscardHandler) // both servers warn until they have met
-	own, err := startClustered(dir, s.name, s.access.secret, noRoute, true /* syncAlways */, quiet)
+	own, err := startClustered(dir, s.name, s.secret, noRoute, true /* syncAlways */, quiet)
 	if err != nil {
 		return "", err
 	}
@@ -93,7 +93,7 @@ func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	}
 
 	route := own.server.ClusterAddr().String()
-	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.access.secret, route, false /* syncAlways */, quiet)
+	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.secret, route, false /* syncAlways */, quiet)
 	if err != nil {
 		return "", err
 	}
@@ -109,9 +109,17 @@ func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	return "", ctx.Err()
 }
 
+// countVoters returns the number of nodes that store streams. cluster is nil in LocalSwitch.
+func countVoters(cluster Cluster) int {
+	if cluster == nil {
+		return 1
+	}
+	return len(voters{cluster}.Members())
+}
+
 // replicasFor returns the replica count for streams that the broker creates. cluster is nil in LocalSwitch.
 func replicasFor(cluster Cluster) int {
-	if cluster == nil || len(voters{cluster}.Members()) < 3 {
+	if countVoters(cluster) < 3 {
 		return 1
 	}
 	return 3

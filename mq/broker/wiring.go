@@ -1,9 +1,159 @@
 package broker
 
-import "context"
+import (
+	"context"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"nekoq/mq/broker/internal/replicas"
+	"nekoq/services/auth"
+)
 
 // The parts of the broker know each other only through what this file passes to them. Where two need each other,
 // a closure defers the look-up until both exist.
+
+// wire creates the parts. ctx ends their background work.
+func (d *Door) wire(ctx context.Context) {
+	d.running = &running{}
+	d.holds = &replicas.Holds{}
+	d.inboxes = newInboxRegistry(d.running, d.deps.Cluster != nil)
+	d.grants = newGrantIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
+	d.encoder = &topicEncoder{service: d.deps.Service, maxPayload: d.deps.MaxPayload, forMQTT: d.deps.MQTT.Listen != ""}
+	metrics := newMetrics(d.deps.Metrics, d.deps.Logger, d.running)
+
+	d.access = d.newAccessControl(ctx)
+	d.listener = d.newListener(ctx, metrics.throttled)
+	d.legacy = d.newLegacyMQTT(ctx)
+	d.logs = d.newEventLogs(ctx)
+	d.bridges = d.newBridgeKeeper(ctx, metrics)
+	d.supervisor = d.newSupervisor(ctx)
+	d.expiry = d.newExpiryGuard()
+	d.backup = newStreamBackup(d.running, d.logs, d.supervisor.monitor)
+}
+
+// isStopped reports whether clients must get no response, as after a handover.
+func (d *Door) isStopped() bool { return d.deps.CheckServing != nil && d.deps.CheckServing() != nil }
+
+// maxMessageBytes returns the server's max_payload, which includes the headers.
+func (d *Door) maxMessageBytes() int { return int(d.deps.MaxPayload + maxHeaderBytes) }
+
+func (d *Door) newAccessControl(ctx context.Context) *accessControl {
+	return newAccessControl(ctx, accessDeps{
+		Secret:        d.secret,
+		Running:       d.running,
+		Auth:          d.deps.Auth,
+		Grants:        d.grants,
+		Owners:        d.deps.Owners,
+		TLS:           d.deps.TLS,
+		Limits:        d.deps.Door,
+		Clock:         d.deps.Clock,
+		Logger:        d.deps.Logger,
+		Identify:      d.deps.Identify,
+		ByCertificate: d.deps.ByCertificate,
+		OriginOf:      func(c server.ClientAuthentication) origin { return d.listener.originOf(c) },
+		PrepareMQTT:   func(id uint64, p auth.Principal) error { return d.legacy.Prepare(id, p) },
+		SyncState:     d.deps.Service.Streams().CatchUp,
+		IsStopped:     d.isStopped,
+	})
+}
+
+func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *listener {
+	return newListener(ctx, listenerDeps{
+		addr:            d.cfg.Listen,
+		webSocketAddr:   d.deps.WebSocket.Listen,
+		origins:         d.deps.WebSocket.Origins,
+		servesMQTT:      d.deps.MQTT.Listen != "",
+		maxMessageBytes: d.maxMessageBytes(),
+		running:         d.running,
+		limits:          d.deps.Door,
+		certificates:    d.deps.TLS,
+		inboxes:         d.inboxes,
+		holds:           d.holds,
+		throttled:       throttled,
+		log:             d.deps.Logger,
+		isStopped:       d.isStopped,
+		catchUp:         d.access.catchUp,
+		isStreamInbox:   newStreamInboxCache(d.running, d.access.version).isStreamInbox,
+		newHandoff: func(client *localClient, proxied bool) messageTaker {
+			return newHandoff(d.running, client, proxied)
+		},
+	})
+}
+
+func (d *Door) newBridgeKeeper(ctx context.Context, metrics *metrics) *bridgeKeeper {
+	policy, _ := d.deps.Auth.(auth.Policy)
+	return newBridgeKeeper(ctx, d.running, bridgeDeps{
+		nodeID:         d.deps.NodeID,
+		secret:         d.secret,
+		inProcess:      d.deps.InProcess,
+		maxQueued:      maxPending(d.deps.MaxPayload),
+		maxPayload:     d.maxMessageBytes(),
+		service:        d.deps.Service,
+		events:         d.deps.Events,
+		auth:           d.deps.Auth,
+		policy:         policy,
+		access:         d.access,
+		grants:         d.access,
+		logs:           d.logs,
+		holds:          d.holds,
+		legacy:         d.legacy,
+		limits:         d.deps.Door,
+		metrics:        metrics,
+		clock:          d.deps.Clock,
+		log:            d.deps.Logger,
+		voters:         func() int { return countVoters(d.deps.Cluster) },
+		addressOf:      d.listener.addressOf,
+		systemHandlers: d.systemHandlers,
+	})
+}
+
+// systemHandlers returns the subjects of the system account on which nodes coordinate, with their handlers.
+func (d *Door) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
+	return map[string]nats.MsgHandler{
+		conflictSubjectOf(srv):    d.inboxes.serveConflict,
+		streamInboxSubject:        func(m *nats.Msg) { d.serveStreamInboxes(srv, m) },
+		pauseSubject:              func(m *nats.Msg) { d.listener.pausePublishers(string(m.Data), pauseTime) },
+		fullSubject:               func(m *nats.Msg) { d.supervisor.space.recordFull(string(m.Data)) },
+		replicas.HoldSubject:      d.holds.Serve,
+		replicas.SnapshotSubject:  func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },
+		replicas.ConsumersSubject: func(m *nats.Msg) { replicas.ServeConsumers(srv, m) },
+	}
+}
+
+func (d *Door) serveStreamInboxes(srv *server.Server, m *nats.Msg) {
+	// Clients that have lost their permission on the asking node must not pull after this response.
+	d.access.syncPolicy(conflictTimeout / 4)
+	d.access.catchUp()
+
+	d.inboxes.serveStreamInboxes(m, srv, func(stream string) bool {
+		topic, _ := d.deps.Service.Streams().Topology().GetTopic(stream)
+		return topic.Log
+	})
+}
+
+func (d *Door) newSupervisor(ctx context.Context) *supervisor {
+	s := &supervisor{
+		ctx:      ctx,
+		deps:     d.deps,
+		cfg:      d.cfg,
+		log:      d.deps.Logger,
+		secret:   d.secret,
+		running:  d.running,
+		holds:    d.holds,
+		listener: d.listener,
+		access:   d.access,
+		bridges:  d.bridges,
+		legacy:   d.legacy,
+		routes:   newRouteProxy(d.running, d.deps.Cluster, d.deps.Logger),
+		failed:   make(chan error, 1),
+		stopMove: func() {},
+	}
+	s.monitor = s.newMonitor()
+	s.parking = newParking(d.deps.Folder, &s.health.unmoved, d.deps.Logger)
+	return s
+}
 
 func (d *Door) newEventLogs(ctx context.Context) *eventLogs {
 	return newEventLogs(ctx, eventLogDeps{
@@ -13,7 +163,7 @@ func (d *Door) newEventLogs(ctx context.Context) *eventLogs {
 		running:    d.running,
 		service:    d.deps.Service,
 		encoder:    d.encoder,
-		holds:      &d.listener.holds,
+		holds:      d.holds,
 		clock:      d.clusterTime,
 		log:        d.deps.Logger,
 	})

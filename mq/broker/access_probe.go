@@ -1,0 +1,16 @@
+package broker
+
+// accessProbe gives the tests of whole nodes access to the clients' grants. The program does not use it.
+type accessProbe struct{ Control *accessControl }
+
+// MayPublish reports whether a connected client of the user may publish to a subject.
+func (p accessProbe) MayPublish(user, subject string) bool {
+	p.Control.mu.Lock()
+	defer p.Control.mu.Unlock()
+	for _, client := range p.Control.clients {
+		if client.principal.Name == user && client.grant.mayPublish(subject) {
+			return true
+		}
+	}
+	return false
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
@@ -75,8 +76,17 @@ func parseAck(body []byte) (s queuetable.Settle, next []byte, ok bool) {
 	return s, next, true
 }
 
+// settler applies the acknowledgements of clients to their queues.
+type settler struct {
+	ctx     context.Context
+	api     *jsapi.API
+	streams *streams.Store
+	pulls   *pullServer // for +NXT
+	out     *responder
+}
+
 // settle applies acknowledgements, those of different consumers concurrently.
-func (b *bridge) settle(msgs []inbound) {
+func (s *settler) settle(msgs []inbound) {
 	byConsumer := map[consumerID][]inbound{}
 	for _, m := range msgs {
 		_, id, _ := parseAckSubject(m.Subject)
@@ -85,7 +95,7 @@ func (b *bridge) settle(msgs []inbound) {
 
 	var wg sync.WaitGroup
 	for id, msgs := range byConsumer {
-		wg.Go(func() { b.settleConsumer(id, msgs) })
+		wg.Go(func() { s.settleConsumer(id, msgs) })
 	}
 	wg.Wait()
 }
@@ -93,59 +103,59 @@ func (b *bridge) settle(msgs []inbound) {
 // settleConsumer applies a consumer's acknowledgements in order, and responds to the clients that wait for
 // confirmation. A failure gets the status "no responders": client libraries report that as an error
 // immediately, but treat any other response as success.
-func (b *bridge) settleConsumer(id consumerID, msgs []inbound) {
-	c, _ := b.api.ConfirmConsumer(b.ctx, id.stream, id.consumer) // nil after an error
+func (s *settler) settleConsumer(id consumerID, msgs []inbound) {
+	c, _ := s.api.ConfirmConsumer(s.ctx, id.stream, id.consumer) // nil after an error
 
 	var settles []queuetable.Settle
 	receipts := make([]queuetable.Receipt, len(msgs)) // zero for those that need no command
 	for i, m := range msgs {
-		s, _, ok := parseAck(m.Data)
+		settle, _, ok := parseAck(m.Data)
 		text, _, _ := parseAckSubject(m.Subject)
-		receipt, err := b.streams.ParseReceipt(text)
+		receipt, err := s.streams.ParseReceipt(text)
 		if c != nil && ok && strings.HasPrefix(text, streams.DirectReceiptPrefix) {
-			b.confirmAck(id, m)
+			s.confirmAck(id, m)
 			continue
 		}
 		if c == nil || !ok || err != nil || receipt.Group != c.Number { // the client's permission covers only this consumer
-			b.replyNoResponders(m)
+			s.out.replyNoResponders(m)
 			continue
 		}
 
-		if n := len(settles) - 1; n < 0 || settles[n].Action != s.Action || settles[n].Delay != s.Delay || settles[n].Reason != s.Reason {
-			settles = append(settles, s)
+		if n := len(settles) - 1; n < 0 || settles[n].Action != settle.Action || settles[n].Delay != settle.Delay || settles[n].Reason != settle.Reason {
+			settles = append(settles, settle)
 		}
 		run := &settles[len(settles)-1]
 		run.Receipts, receipts[i] = append(run.Receipts, receipt), receipt
 	}
 
-	stale, err := b.acknowledge(b.ctx, settles)
+	stale, err := acknowledge(s.ctx, s.streams, settles)
 	for i, m := range msgs {
 		switch {
 		case m.Reply == "" || receipts[i] == queuetable.Receipt{}:
 		case err != nil || stale[receipts[i]]:
-			b.replyNoResponders(m)
+			s.out.replyNoResponders(m)
 		default:
-			b.confirmAck(id, m)
+			s.confirmAck(id, m)
 		}
 	}
 }
 
 // acknowledge submits settlements, if there are any, and again after a change of the leader.
-func (b *bridge) acknowledge(ctx context.Context, settles []queuetable.Settle) (stale map[queuetable.Receipt]bool, err error) {
+func acknowledge(ctx context.Context, store *streams.Store, settles []queuetable.Settle) (stale map[queuetable.Receipt]bool, err error) {
 	if len(settles) == 0 {
 		return nil, nil
 	}
-	stale, err = retryOverload(ctx, b.streams.Acknowledge, settles)
+	stale, err = retryOverload(ctx, store.Acknowledge, settles)
 	if errs.Has(err, errs.OutcomeUnknown) { // at worst, a repeated nak causes one more delivery
-		return b.streams.Acknowledge(ctx, settles)
+		return store.Acknowledge(ctx, settles)
 	}
 	return stale, err
 }
 
-func (b *bridge) confirmAck(id consumerID, m inbound) {
+func (s *settler) confirmAck(id consumerID, m inbound) {
 	if _, next, _ := parseAck(m.Data); next != nil && m.Reply != "" {
-		b.queuePull(id, m, next)
+		s.pulls.queuePull(id, m, next)
 	} else if m.Reply != "" {
-		b.reply(m, nil)
+		s.out.reply(m, nil)
 	}
 }

@@ -19,7 +19,7 @@ const advisoryBuffer = 1 << 16
 // publishAdvisories announces the messages that have used up their deliveries. Every node gets the events,
 // so only the leader publishes.
 func (k *bridgeKeeper) publishAdvisories() {
-	exhausted := watch.Follow(k.events, watch.Filter{Topic: queuetable.TopicExhausted}, advisoryBuffer)
+	exhausted := watch.Follow(k.deps.events, watch.Filter{Topic: queuetable.TopicExhausted}, advisoryBuffer)
 	defer exhausted.Close()
 
 	for {
@@ -28,7 +28,7 @@ func (k *bridgeKeeper) publishAdvisories() {
 			return
 		}
 
-		isLeader, _ := k.service.Leads()
+		isLeader, _ := k.deps.service.Leads()
 		if b := k.running.currentBridge(); b != nil && isLeader {
 			for _, e := range events {
 				b.adviseMaxDeliver(e.Data.(queuetable.Exhausted))

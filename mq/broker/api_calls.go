@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 )
@@ -57,46 +59,65 @@ func importCalls(srv *server.Server) error {
 // maxConcurrentCalls limits the API calls that a node serves at a time. Further calls wait in the subscription.
 const maxConcurrentCalls = 256
 
+// callServer serves the API calls of this node's clients in the domain mq, and audits those outside it (audit.go).
+type callServer struct {
+	ctx        context.Context
+	maxPayload int
+	link       *link
+	tasks      *taskGroup
+	api        *jsapi.API
+	access     bridgeAccess
+	auth       auth.Authorizer
+	holds      *replicas.Holds
+	addressOf  func(id uint64, fallback string) string
+	log        *slog.Logger
+
+	slots chan struct{} // has a value for each call that is being served
+}
+
 // startCall serves a call in the background. It blocks while maxConcurrentCalls are being served.
-func (b *bridge) startCall(m inbound) {
+func (s *callServer) startCall(m inbound) {
 	select {
-	case b.calls <- struct{}{}:
-		b.start(func() { b.serveCall(m); <-b.calls })
-	case <-b.ctx.Done():
+	case s.slots <- struct{}{}:
+		s.tasks.start(func() {
+			s.serveCall(m)
+			<-s.slots
+		})
+	case <-s.ctx.Done():
 	}
 }
 
-func (b *bridge) serveCall(m inbound) {
+func (s *callServer) serveCall(m inbound) {
 	if m.Reply == "" || strings.HasPrefix(m.Reply, "$") { // a response or delivery that a client directed here
 		return
 	}
-	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, apiPrefix), callPrefix(b.server))
-	principal, err := b.identifyCaller(m)
+	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, apiPrefix), callPrefix(s.link.server))
+	principal, err := s.identifyCaller(m)
 	if err != nil {
-		b.respondToCall(m, call, jsapi.Failure(call, err))
+		s.respondToCall(m, call, jsapi.Failure(call, err))
 		return
 	}
 	if call == rejectedCall {
-		b.respondToCall(m, call, natsserver.Delivery{Data: m.Data})
+		s.respondToCall(m, call, natsserver.Delivery{Data: m.Data})
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(auth.NewContext(b.ctx, principal), apiTimeout)
+	ctx, cancel := context.WithTimeout(auth.NewContext(s.ctx, principal), apiTimeout)
 	defer cancel()
-	b.respondToCall(m, call, b.api.Call(ctx, call, m.Data))
+	s.respondToCall(m, call, s.api.Call(ctx, call, m.Data))
 }
 
 const apiTimeout = 10 * time.Second
 
 // respondToCall sends the response to an API call, or an error if it must pass the server and is too large for that.
-func (b *bridge) respondToCall(m inbound, call string, response natsserver.Delivery) {
+func (s *callServer) respondToCall(m inbound, call string, response natsserver.Delivery) {
 	if m.from.send(m.Reply, response) {
 		return
 	}
 
-	conn := b.systemConn
+	conn := s.link.systemConn
 	if m.from != nil { // the reply subject is in the clients' account
-		conn = b.conn
+		conn = s.link.conn
 	}
 	publish := func(d natsserver.Delivery) error {
 		header, _ := nats.DecodeHeadersMsg(d.Headers) // nil if there are none
@@ -105,15 +126,15 @@ func (b *bridge) respondToCall(m inbound, call string, response natsserver.Deliv
 	err := publish(response)
 	if errors.Is(err, nats.ErrMaxPayload) {
 		err = publish(jsapi.Failure(call, errs.New(errs.TooLarge,
-			"the response exceeds the max_payload of %d bytes; to get such a message, %s", b.maxPayload, useOwnInbox)))
+			"the response exceeds the max_payload of %d bytes; to get such a message, %s", s.maxPayload, useOwnInbox)))
 	}
-	if err != nil && b.ctx.Err() == nil {
-		b.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
+	if err != nil && s.ctx.Err() == nil {
+		s.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
 	}
 }
 
 // identifyCaller returns the principal of the connection that sent an API call.
-func (b *bridge) identifyCaller(m inbound) (auth.Principal, error) {
+func (s *callServer) identifyCaller(m inbound) (auth.Principal, error) {
 	if m.from != nil {
 		return m.from.principal, nil
 	}
@@ -123,10 +144,10 @@ func (b *bridge) identifyCaller(m inbound) (auth.Principal, error) {
 		return auth.Principal{}, errs.New(errs.InvalidArgument, "the request has malformed headers, or more than 20")
 	}
 
-	if b.access.allowsAll() {
-		return b.principalOf(&client), nil
+	if s.access.allowsAll() {
+		return s.principalOf(&client), nil
 	}
-	if principal, found := b.access.principalOf(client.ID); found {
+	if principal, found := s.access.principalOf(client.ID); found {
 		return principal, nil
 	}
 	return auth.Principal{}, errs.New(errs.Forbidden, "the request does not come from a connected client")
@@ -149,10 +170,10 @@ func hasAuthenticClientInfo(m *nats.Msg) bool {
 }
 
 // principalOf converts nats-server's description of a client into a principal without a credential.
-func (b *bridge) principalOf(client *server.ClientInfo) auth.Principal {
+func (s *callServer) principalOf(client *server.ClientInfo) auth.Principal {
 	principal := auth.Principal{Name: cmp.Or(client.User, auth.Anonymous), Door: "nats"}
 	if client.Host != "" {
-		principal.Addr = b.addressOf(client.ID, "["+client.Host+"]:0")
+		principal.Addr = s.addressOf(client.ID, "["+client.Host+"]:0")
 	}
 	return principal
 }

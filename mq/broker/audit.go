@@ -16,12 +16,12 @@ var auditVerbs = map[string]string{"CREATE": "create", "UPDATE": "change", "DELE
 
 // auditStreamCall handles an API advisory of nats-server. It audits a client's successful change to a
 // native JetStream stream, which leaves no command in the Raft log.
-func (b *bridge) auditStreamCall(m *nats.Msg) {
+func (s *callServer) auditStreamCall(m *nats.Msg) {
 	var call server.JSAPIAudit
 	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == internalUser {
 		return
 	}
-	if call.Client.Server != b.server.Name() {
+	if call.Client.Server != s.link.server.Name() {
 		return // only the client's own node knows the address of a WebSocket client
 	}
 
@@ -34,7 +34,7 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 		return
 	}
 	if resp.Error != nil {
-		b.holds.Rejected(stream, call.Request)
+		s.holds.Rejected(stream, call.Request)
 		return
 	}
 
@@ -42,7 +42,7 @@ func (b *bridge) auditStreamCall(m *nats.Msg) {
 		return // the server creates these streams itself
 	}
 
-	auth.Note(b.auth, b.principalOf(call.Client), auth.Demand{
+	auth.Note(s.auth, s.principalOf(call.Client), auth.Demand{
 		Action:   auth.Action(auditVerbs[verb]),
 		Resource: resourceOf("topic", stream),
 	}, nil)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"maps"
 	"sync"
 	"time"
@@ -28,31 +29,36 @@ const (
 
 // backlogTracker tracks the subscriptions that have fallen behind.
 type backlogTracker struct {
+	ctx     context.Context
+	link    *link
+	tasks   *taskGroup
+	metrics *metrics
+
 	mu      sync.Mutex
 	watched map[*nats.Subscription]bool
 	counted map[*nats.Subscription]int // drops already added to the metric
 }
 
-// watchBacklog starts a goroutine that throttles the publishers of a subscription and counts its dropped
+// watch starts a goroutine that throttles the publishers of a subscription and counts its dropped
 // messages, until the subscription has caught up.
-func (b *bridge) watchBacklog(sub *nats.Subscription) {
-	if sub == nil || !b.backlogs.begin(sub) {
+func (t *backlogTracker) watch(sub *nats.Subscription) {
+	if sub == nil || !t.begin(sub) {
 		return
 	}
 
-	b.start(func() {
-		for b.ctx.Err() == nil {
+	t.tasks.start(func() {
+		for t.ctx.Err() == nil {
 			messages, size, _ := sub.Pending() // negative once sub is closed
-			if b.systemConn != nil && (messages > backlogMessages || size > backlogBytes) {
-				_ = b.systemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
+			if t.link.systemConn != nil && (messages > backlogMessages || size > backlogBytes) {
+				_ = t.link.systemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
 			}
-			if n := b.backlogs.takeDrops(sub, messages <= 0); n > 0 {
-				b.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)
+			if n := t.takeDrops(sub, messages <= 0); n > 0 {
+				t.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)
 			}
 			if messages <= 0 {
 				return
 			}
-			sleep.For(b.ctx, backlogPoll)
+			sleep.For(t.ctx, backlogPoll)
 		}
 	})
 }

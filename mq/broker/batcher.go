@@ -4,12 +4,14 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // batcher is a bounded queue that passes messages to handle in order. Each batch holds all messages that
 // are waiting. Its goroutine runs only while there are messages.
 type batcher struct {
-	bridge *bridge
+	group  *batcherGroup
 	handle func([]inbound)
 	// release lets the batcher of a deleted topic be garbage collected before the bridge closes.
 	release func() bool
@@ -30,10 +32,21 @@ const (
 	maxBatchBytes    = 8 << 20
 )
 
-func newBatcher(b *bridge, handle func([]inbound)) *batcher {
-	q := &batcher{bridge: b, handle: handle}
+// batcherGroup is what the batchers of one bridge share, above all a limit on their memory.
+type batcherGroup struct {
+	ctx      context.Context
+	tasks    *taskGroup
+	backlogs *backlogTracker
+	metrics  *metrics
+
+	queued    *semaphore.Weighted // bytes of local clients' messages in all batchers
+	maxQueued int64               // its capacity
+}
+
+func (g *batcherGroup) newBatcher(handle func([]inbound)) *batcher {
+	q := &batcher{group: g, handle: handle}
 	q.changed = sync.NewCond(&q.mu)
-	q.release = context.AfterFunc(b.ctx, q.wake)
+	q.release = context.AfterFunc(g.ctx, q.wake)
 	return q
 }
 
@@ -47,7 +60,7 @@ func (q *batcher) wake() {
 func (q *batcher) add(m inbound, wait bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for (len(q.waiting) >= maxBatchMessages || q.bytes >= maxBatchBytes) && q.bridge.ctx.Err() == nil {
+	for (len(q.waiting) >= maxBatchMessages || q.bytes >= maxBatchBytes) && q.group.ctx.Err() == nil {
 		if !wait {
 			return false
 		}
@@ -61,19 +74,19 @@ func (q *batcher) add(m inbound, wait bool) bool {
 	}
 	if !q.running {
 		q.running = true
-		q.bridge.start(q.run)
+		q.group.tasks.start(q.run)
 	}
 	return true
 }
 
 // awaitRoom waits for the next batch. That throttles a local client, whose input is not read meanwhile.
 func (q *batcher) awaitRoom(m inbound) {
-	q.bridge.watchBacklog(m.Sub)
+	q.group.backlogs.watch(m.Sub)
 	start := time.Now()
 	q.changed.Wait()
 
 	if m.from != nil {
-		q.bridge.metrics.throttled.Add(time.Since(start).Seconds())
+		q.group.metrics.throttled.Add(time.Since(start).Seconds())
 	}
 }
 
@@ -85,7 +98,7 @@ func (q *batcher) flush() {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for added := q.added; q.handled < added && q.bridge.ctx.Err() == nil; {
+	for added := q.added; q.handled < added && q.group.ctx.Err() == nil; {
 		q.changed.Wait()
 	}
 }
@@ -102,7 +115,7 @@ func (q *batcher) run() {
 		q.mu.Unlock()
 		start := time.Now()
 		q.handle(msgs)
-		q.bridge.unreserve(msgs)
+		q.group.unreserve(msgs)
 		q.mu.Lock()
 
 		q.handled += len(msgs)
@@ -143,26 +156,26 @@ func (q *batcher) needsMore() bool { return len(q.waiting) < q.awaited && q.byte
 
 // reserve throttles a local client while the batchers of all topics together are full. It returns the
 // share that the batcher releases.
-func (b *bridge) reserve(size int) int64 {
-	share := min(int64(size), b.maxQueued)
-	if b.queued.TryAcquire(share) {
+func (g *batcherGroup) reserve(size int) int64 {
+	share := min(int64(size), g.maxQueued)
+	if g.queued.TryAcquire(share) {
 		return share
 	}
 
 	start := time.Now()
-	if b.queued.Acquire(b.ctx, share) != nil {
+	if g.queued.Acquire(g.ctx, share) != nil {
 		return 0
 	}
-	b.metrics.throttled.Add(time.Since(start).Seconds())
+	g.metrics.throttled.Add(time.Since(start).Seconds())
 	return share
 }
 
-func (b *bridge) unreserve(msgs []inbound) {
+func (g *batcherGroup) unreserve(msgs []inbound) {
 	var shares int64
 	for _, m := range msgs {
 		shares += m.reserved
 	}
 	if shares > 0 {
-		b.queued.Release(shares)
+		g.queued.Release(shares)
 	}
 }

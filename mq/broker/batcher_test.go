@@ -26,9 +26,9 @@ func timePerMessage(t *testing.T, senders int) (mean time.Duration) {
 			responses[strconv.Itoa(i)] = make(chan struct{}, 1)
 		}
 
-		b := &bridge{ctx: t.Context()}
-		defer b.wg.Wait()
-		q := newBatcher(b, func(msgs []inbound) {
+		group := &batcherGroup{ctx: t.Context(), tasks: &taskGroup{}}
+		defer group.tasks.wait()
+		q := group.newBatcher(func(msgs []inbound) {
 			time.Sleep(commitTime)
 			for _, m := range msgs {
 				responses[m.Reply] <- struct{}{}

@@ -3,87 +3,63 @@ package broker
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
-	"golang.org/x/sync/semaphore"
 
 	"nekoq/internal/natsserver"
-	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/internal/streams"
-	"nekoq/mq/internal/table/topology"
-	"nekoq/services/auth"
 )
 
 // bridge connects the embedded server to the messaging service. It stores the messages that clients
 // publish to topics (ingest.go), and serves the JetStream API of the domain mq (api_calls.go, pulls.go,
 // ack.go).
 type bridge struct {
-	bridgeDeps
-	*instance
-	onDisconnect func()           // called when a connection has closed
-	leaf         *natsserver.Leaf // nil with Deps.InProcess
-	acks         *batcher         // nil with Deps.InProcess
-	api          *jsapi.API
+	link
+	ctx          context.Context // canceled when the bridge has drained
+	cancel       context.CancelFunc
+	deps         bridgeDeps
 	streams      *streams.Store
-	dropWarnings logLimit
+	onDisconnect func() // called when a connection has closed
 
-	subscriptions *server.Sublist // of all nodes' clients
+	tasks        taskGroup
+	intake       *intake
+	backlogs     *backlogTracker
+	batchers     *batcherGroup
+	acks         *batcher // nil if the broker has no ports
+	publisher    *publisher
+	settler      *settler
+	pulls        *pullServer
+	calls        *callServer
+	out          *responder
+	legacyServer *legacymqtt.Server
 
 	drainMu  sync.RWMutex // locked for reading during each handoff
 	draining bool         // the listener hands over no more messages
 
-	queued *semaphore.Weighted // bytes of local clients' messages in all batchers
-	calls  chan struct{}       // has a value for each API call that is being served
-
-	restores atomic.Int32 // those that endRestore is waiting for
-
-	backlogs     backlogTracker
-	legacyServer *legacymqtt.Server
+	restores     atomic.Int32 // those that endRestore is waiting for
 	caughtUp     atomic.Bool
+	dropWarnings logLimit
+}
 
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-
-	resubscribeMu sync.Mutex // held by setLeading and flush
-	mu            sync.Mutex
-	isLeader      bool                          // selects the connection that subscribes; see intake.go
-	subjects      map[string]*nats.Subscription // subscribed subjects; the value is nil on the leaf connection
-	owners        map[string]string             // subject → its topic
-	followed      map[string]topology.Topic     // the topic definitions that the subscriptions reflect
-	topics        map[string]*batcher
-	pulls         map[consumerID]pullQueues
-	closed        bool
+// link holds a bridge's connections to the server. They are set while the bridge opens.
+type link struct {
+	*instance
+	leaf          *natsserver.Leaf // nil if the broker has no ports
+	subscriptions *server.Sublist  // of all nodes' clients
 }
 
 // open connects a new bridge to a server.
 func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
-	b := &bridge{
-		bridgeDeps:   k.bridgeDeps,
-		onDisconnect: k.notifyDown,
-		instance:     &instance{server: srv},
-		calls:        make(chan struct{}, maxConcurrentCalls),
-		subjects:     map[string]*nats.Subscription{},
-		topics:       map[string]*batcher{},
-		pulls:        map[consumerID]pullQueues{},
-	}
-	b.owners, b.followed = map[string]string{}, map[string]topology.Topic{}
-	b.subscriptions = natsserver.SubscriptionsOf(srv)
-	b.queued = semaphore.NewWeighted(b.maxQueued)
-	b.api, b.streams = b.newAPI(), b.service.Streams()
-	b.isLeader, _ = b.service.Leads()
-	b.ctx, b.cancel = context.WithCancel(auth.NewContext(k.ctx, auth.Principal{Name: "client", Door: "nats"}))
+	b := newBridge(k.ctx, srv, k.deps, k.notifyDown)
 
 	var err error
-	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.secret), nats.Name("nekoq"),
-		nats.InProcessServer(b.access.dialer(srv)), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
+	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.deps.secret), nats.Name("nekoq"),
+		nats.InProcessServer(b.deps.access.dialer(srv)), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()
@@ -92,7 +68,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 
 	b.js, err = newJetStream(b.conn)
 	b.legacyServer = &legacymqtt.Server{
-		Server: srv, Conn: b.conn, JetStream: b.js, Ctx: b.ctx, Hooks: b.legacy, IsMoving: func() bool { return isAnnounced(srv, movingMQTT) },
+		Server: srv, Conn: b.conn, JetStream: b.js, Ctx: b.ctx, Hooks: b.deps.legacy, IsMoving: func() bool { return isAnnounced(srv, movingMQTT) },
 	}
 	if err == nil {
 		err = b.subscribe()
@@ -106,9 +82,9 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 
 // subscribe opens the leaf and system connections, unless the broker is in-process, and creates all subscriptions.
 func (b *bridge) subscribe() error {
-	if !b.inProcess {
-		b.acks = newBatcher(b, b.settle)
-		leaf, err := natsserver.DialLeaf(b.server, internalUser, b.secret, "nekoq-"+b.nodeID, b.receiveFromLeaf, b.onDisconnect)
+	if !b.deps.inProcess {
+		b.acks = b.batchers.newBatcher(b.settler.settle)
+		leaf, err := natsserver.DialLeaf(b.server, internalUser, b.deps.secret, "nekoq-"+b.deps.nodeID, b.receiveFromLeaf, b.onDisconnect)
 		if err != nil {
 			return err
 		}
@@ -118,15 +94,12 @@ func (b *bridge) subscribe() error {
 			return err
 		}
 
-		b.mu.Lock()
-		err = errors.Join(b.listen(nextPrefix+">"), b.listen(ackPattern))
-		b.mu.Unlock()
-		if err != nil {
+		if err := b.intake.listenToConsumers(); err != nil {
 			return err
 		}
 	}
 
-	if err := subscribeAll(b.conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.auditStreamCall, followSubject(b.nodeID): b.serveFollow}); err != nil {
+	if err := subscribeAll(b.conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.calls.auditStreamCall, followSubject(b.deps.nodeID): b.intake.serveFollow}); err != nil {
 		return err
 	}
 
@@ -135,7 +108,7 @@ func (b *bridge) subscribe() error {
 		return err
 	}
 
-	b.syncAllTopics()
+	b.intake.syncAllTopics()
 	return b.conn.Flush()
 }
 
@@ -157,11 +130,7 @@ func (b *bridge) topicOf(subject string) string {
 
 // flushBatchers waits until the publishes and acknowledgements that have arrived are handled.
 func (b *bridge) flushBatchers() {
-	b.mu.Lock()
-	batchers := append(slices.Collect(maps.Values(b.topics)), b.acks)
-	b.mu.Unlock()
-
-	for _, q := range batchers {
+	for _, q := range append(b.intake.allBatchers(), b.acks) {
 		q.flush()
 	}
 }
@@ -184,18 +153,31 @@ func (b *bridge) isConnected() bool {
 	return !b.conn.IsClosed() && (b.leaf == nil || (!b.leaf.IsClosed() && !b.systemConn.IsClosed()))
 }
 
+// isReady reports whether the bridge is connected, and has subscribed for all topics.
+func (b *bridge) isReady() bool { return b.isConnected() && b.caughtUp.Load() }
+
+// Context returns a context that ends when the bridge has drained.
+func (b *bridge) Context() context.Context { return b.ctx }
+
+// LegacyServer returns the server as package legacymqtt needs it.
+func (b *bridge) LegacyServer() *legacymqtt.Server { return b.legacyServer }
+
+// awaitTopic waits until publishes to a new or changed topic are stored in order.
+func (b *bridge) awaitTopic(ctx context.Context, name string) { b.intake.awaitTopic(ctx, name) }
+
 // close closes the connections and waits for the bridge's goroutines.
 func (b *bridge) close() {
 	b.drain(drainTimeout)
-	b.mu.Lock()
-	b.closed = true
-	b.mu.Unlock()
+	b.tasks.close()
+	b.pulls.close()
+	b.intake.close()
 
 	b.conn.Close()
 	if b.systemConn != nil {
 		b.systemConn.Close()
 	}
-	b.wg.Wait()
+	b.tasks.wait()
+	b.pulls.wait()
 	if b.leaf != nil {
 		b.leaf.Close()
 	}
@@ -203,43 +185,32 @@ func (b *bridge) close() {
 
 // catchUp applies the changes of topics and leadership that happened while the bridge was being opened.
 func (b *bridge) catchUp() {
-	b.syncAllTopics()
-	isLeader, _ := b.service.Leads()
-	b.setLeading(isLeader)
+	b.intake.syncAllTopics()
+	isLeader, _ := b.deps.service.Leads()
+	b.intake.setLeading(isLeader)
 	b.caughtUp.Store(true)
 }
 
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.secret), nats.ErrorHandler(b.onAsyncError),
+	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.deps.secret), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		return err
 	}
 
-	handlers := b.systemHandlers(b.server)
-	handlers[callPrefix(b.server)+">"] = func(m *nats.Msg) { b.startCall(inbound{Msg: m}) }
-	handlers[waitingSubject] = b.serveWaiting
+	handlers := b.deps.systemHandlers(b.server)
+	handlers[callPrefix(b.server)+">"] = func(m *nats.Msg) { b.calls.startCall(inbound{Msg: m}) }
+	handlers[waitingSubject] = b.pulls.serveWaiting
 	return subscribeAll(b.systemConn, handlers)
-}
-
-func (b *bridge) newAPI() *jsapi.API {
-	return jsapi.New(jsapi.Deps{
-		Service: b.service, Auth: b.auth, Waiting: b.countWaiting, EncodeHeaders: encodeHeaders,
-		Nodes: b.voters,
-		Changed: func(ctx context.Context, stream string) {
-			b.awaitTopic(ctx, stream)
-			b.grants.reauthorizeCaller(ctx)
-		},
-	})
 }
 
 // onAsyncError replaces the client library's handler, which writes to standard error.
 func (b *bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrSlowConsumer) {
-		b.watchBacklog(sub)
+		b.backlogs.watch(sub)
 	} else if b.ctx.Err() == nil {
-		b.log.Warn("nats: error on an internal connection", "error", err)
+		b.deps.log.Warn("nats: error on an internal connection", "error", err)
 	}
 }

@@ -26,9 +26,9 @@ import (
 // changes of topics (topology.go) and leadership (intake.go).
 type bridgeKeeper struct {
 	running *running
-	bridgeDeps
-	ctx  context.Context // canceled when the broker drains
-	down chan struct{}   // signals that a connection of the bridge has closed
+	deps    bridgeDeps
+	ctx     context.Context // canceled when the broker drains
+	down    chan struct{}   // signals that a connection of the bridge has closed
 }
 
 // bridgeDeps is what a bridge needs. It outlasts the bridge.
@@ -84,7 +84,7 @@ type bridgeLogs interface {
 
 // newBridgeKeeper returns a keeper whose loops and bridges end with ctx.
 func newBridgeKeeper(ctx context.Context, r *running, deps bridgeDeps) *bridgeKeeper {
-	return &bridgeKeeper{ctx: ctx, running: r, bridgeDeps: deps, down: make(chan struct{}, 1)}
+	return &bridgeKeeper{ctx: ctx, running: r, deps: deps, down: make(chan struct{}, 1)}
 }
 
 // reopenDelay follows a failed attempt to open a bridge.
@@ -100,19 +100,19 @@ func (k *bridgeKeeper) supervise() {
 		}
 		b, err := k.open(old.server)
 		if err != nil {
-			k.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
+			k.deps.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
 			k.notifyDown()
-			sleep.On(k.ctx, k.clock, reopenDelay)
+			sleep.On(k.ctx, k.deps.clock, reopenDelay)
 			continue
 		}
 
-		if !k.running.current.CompareAndSwap(old, b) { // the server was stopped meanwhile
+		if !k.running.replaceBridge(old, b) { // the server was stopped meanwhile
 			b.close()
 			continue
 		}
 		old.close()
 		b.catchUp()
-		k.service.RenewListening(true /* resubscribe */)
+		k.deps.service.RenewListening(true /* resubscribe */)
 	}
 }
 
@@ -121,9 +121,9 @@ func (k *bridgeKeeper) notifyDown() { wake.Notify(k.down) }
 // followLeader notifies the bridge whenever this node gains or loses leadership.
 func (k *bridgeKeeper) followLeader() {
 	for {
-		isLeader, changed := k.service.Leads()
+		isLeader, changed := k.deps.service.Leads()
 		if b := k.running.currentBridge(); b != nil {
-			b.setLeading(isLeader)
+			b.intake.setLeading(isLeader)
 		}
 		if !wake.Wait(k.ctx, changed) {
 			return
@@ -134,7 +134,7 @@ func (k *bridgeKeeper) followLeader() {
 // followTopology updates the bridge's subscriptions and the clients' permissions when topics, queues or
 // groups change. It scans all of them only at the start and after it has missed events.
 func (k *bridgeKeeper) followTopology() {
-	changes := watch.Follow(k.events, watch.Filter{Topic: mq.TopicTopology}, 0)
+	changes := watch.Follow(k.deps.events, watch.Filter{Topic: mq.TopicTopology}, 0)
 	defer changes.Close()
 
 	k.syncAll()
@@ -152,21 +152,21 @@ func (k *bridgeKeeper) followTopology() {
 }
 
 func (k *bridgeKeeper) syncAll() {
-	k.grants.reauthorizeAll()
+	k.deps.grants.reauthorizeAll()
 	if b := k.running.currentBridge(); b != nil {
-		b.syncAllTopics()
-		k.service.RenewListening(false /* resubscribe */)
+		b.intake.syncAllTopics()
+		k.deps.service.RenewListening(false /* resubscribe */)
 	}
 }
 
 func (k *bridgeKeeper) syncChanged(events []watch.Event) {
 	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
-		k.grants.reauthorizeAffected(topics, queues)
+		k.deps.grants.reauthorizeAffected(topics, queues)
 	}
 	if b := k.running.currentBridge(); b != nil {
 		topics, queues := namesIn(events)
-		b.syncTopics(topics...)
-		k.service.RenewListeningOf(queues)
+		b.intake.syncTopics(topics...)
+		k.deps.service.RenewListeningOf(queues)
 	}
 }
 

@@ -50,7 +50,7 @@ func (m *meshTarget) check(b *bridge, now time.Time) error {
 		return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %s", health.Error)
 	}
 	if !srv.JetStreamEnabled() { // a read replica has to ask
-		if _, err := replicas.Names(b.ctx, b.js, clusterPoll); err != nil {
+		if _, err := replicas.Names(b.Context(), b.js, clusterPoll); err != nil {
 			return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %v", err)
 		}
 	}

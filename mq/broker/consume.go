@@ -48,11 +48,11 @@ const (
 
 // servePull delivers messages until the pull is satisfied or expires. It returns the final status for the
 // client, or "" if none is to be sent.
-func (b *bridge) servePull(p *pull) (status string) {
-	c, err := b.api.ConfirmConsumer(b.ctx, p.stream, p.consumer)
+func (s *pullServer) servePull(p *pull) (status string) {
+	c, err := s.api.ConfirmConsumer(s.ctx, p.stream, p.consumer)
 	switch {
 	case err != nil:
-		return b.statusOf(err)
+		return s.statusOf(err)
 	case c == nil:
 		return statusNoResponders
 	}
@@ -61,37 +61,37 @@ func (b *bridge) servePull(p *pull) (status string) {
 	}
 
 	// A batch counts towards the node's memory for requests until the client has read most of it.
-	account := &memory.Account{Budget: b.limits.Requests}
+	account := &memory.Account{Budget: s.limits.Requests}
 	defer account.Close()
-	ctx := memory.NewContext(b.ctx, account)
+	ctx := memory.NewContext(s.ctx, account)
 	if p.from != nil {
 		caller, needs := p.from.principal, api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
-		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), b.policy, needs)
+		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), s.policy, needs)
 		ctx = auth.NewContext(ctx, caller)
 	}
 
 	for limitsBytes := p.MaxBytes > 0; ; account.Release() {
-		taken, err := b.takeFor(ctx, p, c)
+		taken, err := s.takeFor(ctx, p, c)
 		if err != nil {
-			return b.statusOf(err)
+			return s.statusOf(err)
 		}
-		if !b.hasSubscriber(p) {
-			b.requeue(c.Queue, taken.Messages)
+		if !s.hasSubscriber(p) {
+			s.requeue(c.Queue, taken.Messages)
 			return ""
 		}
-		if current := b.api.FindConsumer(p.stream, p.consumer); current == nil || current.Number != c.Number {
-			b.requeue(c.Queue, taken.Messages)
+		if current := s.api.FindConsumer(p.stream, p.consumer); current == nil || current.Number != c.Number {
+			s.requeue(c.Queue, taken.Messages)
 			return statusDeleted
 		}
 
-		fitting, tooLarge := b.prepare(p, c, taken.Messages)
-		sent := b.sendPaced(p, fitting)
-		b.requeue(c.Queue, taken.Messages[sent:])
+		fitting, tooLarge := s.prepare(p, c, taken.Messages)
+		sent := s.sendPaced(p, fitting)
+		s.requeue(c.Queue, taken.Messages[sent:])
 		switch {
-		case sent < len(fitting) && b.ctx.Err() != nil:
+		case sent < len(fitting) && s.ctx.Err() != nil:
 			return statusStopping
 		case sent < len(fitting): // the inbox may still have a subscriber, which the server knows by now
-			if !b.hasSubscriber(p) {
+			if !s.hasSubscriber(p) {
 				return ""
 			}
 		case tooLarge != "":
@@ -106,14 +106,14 @@ func (b *bridge) servePull(p *pull) (status string) {
 		case p.hasExpired():
 			return statusTimeout
 		case p.Heartbeat > 0:
-			b.sendStatus(p.from, p.inbox, statusHeartbeat)
+			s.out.sendStatus(p.from, p.inbox, statusHeartbeat)
 		}
 	}
 }
 
 // takeFor waits for the next messages of a pull. It retries through an election, because some client
 // libraries do not pull again after an error until they miss their heartbeats.
-func (b *bridge) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.Taken, error) {
+func (s *pullServer) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.Taken, error) {
 	messages, bytes := min(p.Batch, maxTake), uint64(0)
 	if p.MaxBytes > 0 { // what does not fit would have to be returned
 		messages = min(messages, p.MaxBytes/minAckBytes+1)
@@ -123,10 +123,10 @@ func (b *bridge) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.
 	}
 
 	for {
-		taken, err := b.service.PullBytes(ctx, p.from.address(), bytes, &api.TakeRequest{
+		taken, err := s.service.PullBytes(ctx, p.from.address(), bytes, &api.TakeRequest{
 			Queue: c.Queue, Group: c.Group, Member: queuetable.PullMember, Max: messages, Wait: operation.Duration(p.nextWait()),
 		})
-		if !isTransient(err) || p.isImmediate() || !sleep.For(ctx, retryDelay) || p.hasExpired() || !b.hasSubscriber(p) {
+		if !isTransient(err) || p.isImmediate() || !sleep.For(ctx, retryDelay) || p.hasExpired() || !s.hasSubscriber(p) {
 			return taken, err
 		}
 	}
@@ -159,23 +159,23 @@ func (p *pull) nextWait() time.Duration {
 }
 
 // hasSubscriber reports whether the inbox of a pull has a subscriber on any node.
-func (b *bridge) hasSubscriber(p *pull) bool {
+func (s *pullServer) hasSubscriber(p *pull) bool {
 	// A client that loses a permission is disconnected, and could come back with the same inbox.
-	if p.from != nil && p.from.IsClosed() && b.access.isEnforced() {
+	if p.from != nil && p.from.IsClosed() && s.access.isEnforced() {
 		return false
 	}
-	return p.from.subscribes(p.inbox) || b.subscriptions.HasInterest(p.inbox)
+	return p.from.subscribes(p.inbox) || s.link.subscriptions.HasInterest(p.inbox)
 }
 
 // awaitSubscriber waits briefly for the subscription of a pull, which can arrive later if either has
 // crossed a route or the WebSocket proxy.
-func (b *bridge) awaitSubscriber(p *pull) bool {
+func (s *pullServer) awaitSubscriber(p *pull) bool {
 	const attempts, pause = 200, 10 * time.Millisecond
 	for range attempts {
-		if !sleep.For(b.ctx, pause) {
+		if !sleep.For(s.ctx, pause) {
 			return false
 		}
-		if b.hasSubscriber(p) {
+		if s.hasSubscriber(p) {
 			return true
 		}
 	}
@@ -183,10 +183,10 @@ func (b *bridge) awaitSubscriber(p *pull) bool {
 }
 
 // requeue returns messages that were taken but not sent, also while the bridge closes.
-func (b *bridge) requeue(queue string, messages []api.Message) {
+func (s *pullServer) requeue(queue string, messages []api.Message) {
 	unsent := queuetable.Settle{Action: queuetable.Return}
 	for i := range slices.Backward(messages) { // only the latest delivery number can be used again
-		if receipt, err := b.streams.ParseReceipt(messages[i].Receipt); err == nil { // an unstored message has no receipt
+		if receipt, err := s.streams.ParseReceipt(messages[i].Receipt); err == nil { // an unstored message has no receipt
 			unsent.Receipts = append(unsent.Receipts, receipt)
 		}
 	}
@@ -194,21 +194,21 @@ func (b *bridge) requeue(queue string, messages []api.Message) {
 		return
 	}
 
-	ctx, cancel := context.WithCancel(context.WithoutCancel(b.ctx))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(s.ctx))
 	defer cancel()
-	defer context.AfterFunc(b.ctx, func() { time.AfterFunc(drainTimeout, cancel) })()
-	if _, err := b.acknowledge(ctx, []queuetable.Settle{unsent}); err != nil {
-		b.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
+	defer context.AfterFunc(s.ctx, func() { time.AfterFunc(drainTimeout, cancel) })()
+	if _, err := acknowledge(ctx, s.streams, []queuetable.Settle{unsent}); err != nil {
+		s.log.Debug("nats: failed to return the messages of a disconnected consumer; they will be redelivered after ack_wait",
 			"queue", queue, "messages", len(messages), "error", err)
 	}
 }
 
 // prepare converts messages for the pull's inbox. It stops at one that is too large, and returns the status for that.
-func (b *bridge) prepare(p *pull, c *jsapi.Consumer, messages []api.Message) (fitting []natsserver.Delivery, status string) {
+func (s *pullServer) prepare(p *pull, c *jsapi.Consumer, messages []api.Message) (fitting []natsserver.Delivery, status string) {
 	if len(messages) == 0 {
 		return nil, ""
 	}
-	sequences, pending := b.api.Deliveries(c, messages)
+	sequences, pending := s.api.Deliveries(c, messages)
 	for i := range messages {
 		if messages[i].Attempt == 1 {
 			pending++
@@ -231,8 +231,8 @@ func (b *bridge) prepare(p *pull, c *jsapi.Consumer, messages []api.Message) (fi
 		if p.MaxBytes > 0 && size > p.MaxBytes {
 			return fitting, statusTooLarge
 		}
-		if n := len(d.Headers) + len(d.Data); n > b.maxPayload && !p.direct { // the server would close the leaf connection
-			return fitting, fmt.Sprintf("409 the next message has %d bytes, over the max_payload of %d; %s", n, b.maxPayload, useOwnInbox)
+		if n := len(d.Headers) + len(d.Data); n > s.maxPayload && !p.direct { // the server would close the leaf connection
+			return fitting, fmt.Sprintf("409 the next message has %d bytes, over the max_payload of %d; %s", n, s.maxPayload, useOwnInbox)
 		}
 		fitting = append(fitting, d)
 	}
@@ -247,20 +247,20 @@ func sizeOf(d *natsserver.Delivery) int {
 // sendPaced sends the messages of a pull no faster than a local client reads them, so that a large batch
 // does not make it a slow consumer, and deducts them from its remaining batch and bytes. It stops when the
 // subscription ends or the bridge closes.
-func (b *bridge) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent int) {
+func (s *pullServer) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent int) {
 	if len(deliveries) == 0 {
 		return 0
 	}
 
-	defer b.awaitReader(p)
+	defer s.awaitReader(p)
 	for sent < len(deliveries) {
 		end, size := sent, 0
 		for ; end < len(deliveries) && size < maxUnreadBytes; end++ {
 			size += sizeOf(&deliveries[end])
 		}
 
-		b.awaitReader(p)
-		if b.ctx.Err() != nil || !b.sendToPull(p, deliveries[sent:end]) {
+		s.awaitReader(p)
+		if s.ctx.Err() != nil || !s.sendToPull(p, deliveries[sent:end]) {
 			break
 		}
 		p.Batch, p.MaxBytes, p.delivered = p.Batch-(end-sent), max(p.MaxBytes-size, 0), true
@@ -271,15 +271,15 @@ func (b *bridge) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent int)
 
 // sendToPull reports whether it has sent the messages. When the requester's subscription has just ended,
 // the server may still list it, and would drop them.
-func (b *bridge) sendToPull(p *pull, deliveries []natsserver.Delivery) bool {
+func (s *pullServer) sendToPull(p *pull, deliveries []natsserver.Delivery) bool {
 	if p.direct {
 		p.direct = p.from.send(p.inbox, deliveries...)
 		return p.direct
 	}
-	if !b.hasSubscriber(p) {
+	if !s.hasSubscriber(p) {
 		return false
 	}
-	b.send(p.from, p.inbox, deliveries...)
+	s.out.send(p.from, p.inbox, deliveries...)
 	return true
 }
 
@@ -287,28 +287,28 @@ const maxUnreadBytes = 256 << 10
 
 // awaitReader waits while more than maxUnreadBytes are buffered for a local client. The server disconnects
 // one that stops reading.
-func (b *bridge) awaitReader(p *pull) {
+func (s *pullServer) awaitReader(p *pull) {
 	delay := backoff.Backoff{Min: 200 * time.Microsecond, Max: 50 * time.Millisecond}
 	for p.from.subscribes(p.inbox) && p.from.PendingBytes() > maxUnreadBytes {
-		if !sleep.For(b.ctx, delay.Next()) {
+		if !sleep.For(s.ctx, delay.Next()) {
 			return
 		}
 	}
 }
 
 // endPull sends the final status of a pull, with the number of requested messages and bytes that were not delivered.
-func (b *bridge) endPull(p *pull, status string) {
+func (s *pullServer) endPull(p *pull, status string) {
 	if status != statusNoResponders {
 		status += "\r\n" + server.JSPullRequestPendingMsgs + ": " + strconv.Itoa(p.Batch) +
 			"\r\n" + server.JSPullRequestPendingBytes + ": " + strconv.Itoa(p.MaxBytes)
 	}
-	b.sendStatus(p.from, p.inbox, status)
+	s.out.sendStatus(p.from, p.inbox, status)
 }
 
 // statusOf converts an error into the final status of a pull.
-func (b *bridge) statusOf(err error) string {
+func (s *pullServer) statusOf(err error) string {
 	switch {
-	case b.ctx.Err() != nil || errs.Has(err, errs.ShuttingDown):
+	case s.ctx.Err() != nil || errs.Has(err, errs.ShuttingDown):
 		return statusStopping
 	case errs.Has(err, errs.NotFound):
 		return statusDeleted

@@ -25,6 +25,8 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 	}
 
 	d := &Door{running: &running{}, listener: &listener{}, supervisor: &supervisor{}}
-	d.running.setBridge(&bridge{instance: &instance{server: srv}})
+	b := &bridge{}
+	b.instance = &instance{server: srv}
+	d.running.setBridge(b)
 	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == strconv.Itoa(maxListedConnections) }))
 }

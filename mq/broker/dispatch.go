@@ -14,7 +14,7 @@ type inbound struct {
 	*nats.Msg
 	headerBytes int
 	from        *localClient // nil if the message came through the server
-	reserved    int64        // its share of bridge.queued
+	reserved    int64        // its share of batcherGroup.queued
 }
 
 // size estimates the memory of the message.
@@ -26,6 +26,11 @@ func (m inbound) size() int {
 // headerBytesOf returns the wire size of the headers of a message received by a subscription.
 func headerBytesOf(m *nats.Msg) int { return m.Size() - len(m.Subject) - len(m.Reply) - len(m.Data) }
 
+// receive dispatches a message of the client connection.
+func (b *bridge) receive(m *nats.Msg) {
+	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytesOf(m)}, true /* wait */)
+}
+
 // receiveFromLeaf dispatches a message of the leaf connection, which must not block.
 func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 	if len(headers) > 0 {
@@ -36,12 +41,12 @@ func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
 func (b *bridge) dispatch(topic string, m inbound, wait bool) {
-	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.service.IsStored(topic) {
-		b.legacy.WakeRelay()
+	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.deps.service.IsStored(topic) {
+		b.deps.legacy.WakeRelay()
 		return
 	}
 
-	if b.dropServerResponse(m.Msg) || ((isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.service.IsStored(topic)) {
+	if b.dropServerResponse(m.Msg) || ((isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.deps.service.IsStored(topic)) {
 		return
 	}
 	if m.Reply != "" && !b.mayRespondTo(m.Reply) {
@@ -49,41 +54,41 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 	}
 
 	if m.from != nil && isGet(m.Subject) {
-		b.startCall(m)
+		b.calls.startCall(m)
 		return
 	}
 	if names, isPull := strings.CutPrefix(m.Subject, nextPrefix); isPull {
 		if id := strings.Split(names, "."); len(id) == 2 && m.Reply != "" {
-			b.queuePull(consumerID{id[0], id[1]}, m, m.Data)
+			b.pulls.queuePull(consumerID{id[0], id[1]}, m, m.Data)
 		}
 		return
 	}
 
 	queue := b.acks
 	if !isAckSubject(m.Subject) {
-		queue = b.batcherOf(topic)
+		queue = b.intake.batcherOf(topic)
 	}
 	if queue == nil && m.from != nil { // followTopology has not seen the topic yet
-		b.syncTopic(topic)
-		queue = b.batcherOf(topic)
+		b.intake.syncTopic(topic)
+		queue = b.intake.batcherOf(topic)
 	}
 
 	if queue != nil && m.from != nil {
-		m.reserved = b.reserve(m.size())
+		m.reserved = b.batchers.reserve(m.size())
 	}
 	if queue != nil && queue.add(m, wait) {
 		return
 	}
 	if queue != nil && m.Reply == "" {
-		b.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
+		b.deps.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
-	b.replyNoResponders(m) // client libraries retry on this status
+	b.out.replyNoResponders(m) // client libraries retry on this status
 }
 
 // mayRespondTo keeps the bridge, whose permissions are unrestricted, from responding into a topic, a bucket or an API.
 func (b *bridge) mayRespondTo(reply string) bool {
 	root, _ := cutTopic(reply)
-	return !strings.HasPrefix(root, "$") && !b.service.IsTopic(root) && b.topicOf(reply) == ""
+	return !strings.HasPrefix(root, "$") && !b.deps.service.IsTopic(root) && b.topicOf(reply) == ""
 }
 
 // handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
@@ -93,10 +98,10 @@ func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 		return nil
 	case isInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
-	case topic.Log && b.logs.externalClient() != nil:
-		return b.forwardToExternal
+	case topic.Log && b.deps.logs.externalClient() != nil:
+		return b.publisher.forwardToExternal
 	case topic.Log || topic.Level == topology.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself
 	}
-	return func(msgs []inbound) { b.publish(name, msgs) }
+	return func(msgs []inbound) { b.publisher.publish(name, msgs) }
 }

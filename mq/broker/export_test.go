@@ -5,11 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
@@ -20,11 +18,13 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
+func (d *Door) probe() bridgeProbe { return bridgeProbe{Bridge: d.running.currentBridge()} }
+
 // Subscriptions returns the number of subscriptions on the bridge's connection.
 func (d *Door) Subscriptions() int { return d.running.currentBridge().conn.NumSubscriptions() }
 
 // SetLeading makes the bridge subscribe as a leader or as a follower, until the leadership changes.
-func (d *Door) SetLeading(leads bool) { d.running.currentBridge().setLeading(leads) }
+func (d *Door) SetLeading(leads bool) { d.probe().SetLeading(leads) }
 
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
 func (d *Door) CatchUp() error {
@@ -91,53 +91,26 @@ func (d *Door) HasInterest(subject string) bool {
 	return d.running.currentServer().GlobalAccount().SubscriptionInterest(subject)
 }
 
-func (d *Door) buffer(subject string) *nats.Subscription {
-	b := d.running.currentBridge()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.subjects[subject]
-}
-
 // HasBuffer reports whether this node takes a subject in as the leader does.
-func (d *Door) HasBuffer(subject string) bool { return d.buffer(subject) != nil }
+func (d *Door) HasBuffer(subject string) bool { return d.probe().Subscription(subject) != nil }
 
 // LimitBuffer sets how many messages of a subject may wait before further ones are dropped.
 func (d *Door) LimitBuffer(subject string, messages int) error {
-	return d.buffer(subject).SetPendingLimits(messages, -1)
+	return d.probe().Subscription(subject).SetPendingLimits(messages, -1)
 }
 
 // FlushBridge returns when the server knows the bridge's subscriptions.
 func (d *Door) FlushBridge() error { return d.running.currentBridge().conn.FlushTimeout(wait.Timeout) }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
-func (d *Door) StallTopic(topic string) (resume func()) {
-	b := d.running.currentBridge()
-	b.mu.Lock()
-	l := b.topics[topic]
-	b.mu.Unlock()
-
-	resumed := make(chan struct{})
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	handle := l.handle
-	l.handle = func(all []inbound) {
-		<-resumed
-		handle(all)
-	}
-	return sync.OnceFunc(func() { close(resumed) })
-}
+func (d *Door) StallTopic(topic string) (resume func()) { return d.probe().StallTopic(topic) }
 
 // Follows reports whether this node has subscribed for a topic.
-func (d *Door) Follows(topic string) bool {
-	b := d.running.currentBridge()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.topics[topic] != nil
-}
+func (d *Door) Follows(topic string) bool { return d.probe().Follows(topic) }
 
 // AskToFollow asks a node what a follower asks the leader after it has set a topic.
 func (d *Door) AskToFollow(node, topic string, revision uint64) error {
-	return d.running.currentBridge().requestFollow(d.bridges.ctx, node, followRequest{topic, revision})
+	return d.probe().AskToFollow(node, topic, revision)
 }
 
 // MayPublish reports whether a connected client of the user may publish to a subject.
@@ -158,37 +131,26 @@ func (d *Door) PrivateMQTTPort() int {
 func (d *Door) RoutedMessages() uint64 { return d.running.currentBridge().conn.Stats().InMsgs }
 
 // IsBatcherFull reports whether further publishes to a topic must wait.
-func (d *Door) IsBatcherFull(topic string) bool {
-	q := d.running.currentBridge().batcherOf(topic)
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.waiting) == maxBatchMessages
-}
+func (d *Door) IsBatcherFull(topic string) bool { return d.probe().IsBatcherFull(topic) }
 
 // ReplaceBridge opens a new bridge, and returns when the old one has begun to drain.
 func (d *Door) ReplaceBridge(t testing.TB) {
 	old := d.running.currentBridge()
 	b, err := d.bridges.open(old.server)
 	require.NoError(t, err)
-	require.True(t, d.running.current.CompareAndSwap(old, b))
+	require.True(t, d.running.replaceBridge(old, b))
 
 	d.wg.Go(func() {
 		old.drain(wait.Timeout)
 		old.close()
 	})
-	wait.For(t, "the old bridge drains", func() bool {
-		if !old.drainMu.TryRLock() {
-			return true
-		}
-		defer old.drainMu.RUnlock()
-		return old.draining
-	})
+	wait.For(t, "the old bridge drains", bridgeProbe{Bridge: old}.IsDraining)
 }
 
 // FailDelivery closes the leaf connection, as a failed write does. isReplaced reports whether there is a new bridge since.
 func (d *Door) FailDelivery() (isReplaced func() bool) {
 	b := d.running.currentBridge()
-	b.leaf.Close()
+	bridgeProbe{Bridge: b}.CloseLeaf()
 	return func() bool { return d.running.currentBridge() != b }
 }
 
@@ -196,22 +158,10 @@ func (d *Door) FailDelivery() (isReplaced func() bool) {
 func (d *Door) RequestMemory() *memory.Budget { return d.deps.Door.Requests }
 
 // IsQueueMemoryFree reports whether no message holds a share of the batchers' common limit.
-func (d *Door) IsQueueMemoryFree() bool {
-	b := d.running.currentBridge()
-	free := b.queued.TryAcquire(b.maxQueued)
-	if free {
-		b.queued.Release(b.maxQueued)
-	}
-	return free
-}
+func (d *Door) IsQueueMemoryFree() bool { return d.probe().IsQueueMemoryFree() }
 
 // HasPulls reports whether this node serves a pull.
-func (d *Door) HasPulls() bool {
-	b := d.running.currentBridge()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.pulls) > 0
-}
+func (d *Door) HasPulls() bool { return d.probe().HasPulls() }
 
 // Directory returns the broker's directory, and the one of a standalone server's streams in it.
 func (d *Door) Directory() (dir, store string) {

@@ -56,10 +56,10 @@ func (h *handoff) wants(subject string, size int) (topic string, wanted bool, re
 	if topic == "" {
 		return "", false, nil
 	}
-	if h.bridge.service.IsStored(topic) {
+	if h.bridge.deps.service.IsStored(topic) {
 		return topic, !h.proxied && !h.routed[topic], nil
 	}
-	if err := h.bridge.service.CheckDirect(topic, size); err != nil {
+	if err := h.bridge.deps.service.CheckDirect(topic, size); err != nil {
 		return topic, true, err
 	}
 	return "", false, nil
@@ -80,7 +80,7 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejec
 	defer b.drainMu.RUnlock()
 	if rejection != nil {
 		h.client.confirm()
-		b.ackPublish(topic, inbound{Msg: &nats.Msg{Subject: subject, Reply: reply}, from: h.client}, nil, 0, rejection)
+		b.publisher.ackPublish(topic, inbound{Msg: &nats.Msg{Subject: subject, Reply: reply}, from: h.client}, nil, 0, rejection)
 		return true
 	}
 	if b.draining || natsserver.IsReservedReply(reply) ||
@@ -93,7 +93,10 @@ func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejec
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
 	if isRestore {
 		b.restores.Add(1)
-		b.start(func() { b.endRestore(m); b.restores.Add(-1) })
+		b.tasks.start(func() {
+			b.endRestore(m)
+			b.restores.Add(-1)
+		})
 		return true
 	}
 	if len(headers) > 0 {
@@ -126,12 +129,12 @@ func (h *handoff) route(topic string) {
 	if topic == "" {
 		return
 	}
-	h.bridge.batcherOf(topic).flush()
+	h.bridge.intake.batcherOf(topic).flush()
 
 	if n := len(h.routed); n == 0 {
 		h.routed = map[string]bool{}
 	} else if n&(n-1) == 0 { // whenever the set has doubled
-		maps.DeleteFunc(h.routed, func(topic string, _ bool) bool { return !h.bridge.service.IsTopic(topic) })
+		maps.DeleteFunc(h.routed, func(topic string, _ bool) bool { return !h.bridge.deps.service.IsTopic(topic) })
 	}
 	h.routed[topic] = true
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"nekoq/internal/backoff"
 	"nekoq/internal/sleep"
+	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/cloudevents"
@@ -20,28 +22,40 @@ import (
 	"nekoq/services/operation"
 )
 
+// publisher stores the messages that clients publish to topics, and acknowledges them as JetStream does.
+type publisher struct {
+	ctx        context.Context
+	maxPayload int
+	service    *mq.Service
+	streams    *streams.Store
+	logs       bridgeLogs
+	out        *responder
+	metrics    *metrics
+	log        *slog.Logger
+}
+
 // publish stores messages in a topic, in as few commands as maxCommandBytes allows.
-func (b *bridge) publish(topic string, msgs []inbound) {
+func (p *publisher) publish(topic string, msgs []inbound) {
 	req := &api.PublishRequest{Topic: topic, Messages: make([]api.NewMessage, 0, len(msgs))}
 	sources := make([]inbound, 0, len(msgs))
 	size := 0
 	for i, m := range msgs {
-		message, err := b.newMessage(topic, m.Msg)
+		message, err := p.newMessage(topic, m.Msg)
 		if err != nil {
-			b.ackPublish(topic, m, nil, 0, err)
+			p.ackPublish(topic, m, nil, 0, err)
 			continue
 		}
 
 		if size += m.size(); size > maxCommandBytes && len(sources) > 0 {
-			b.publishBatch(req, sources)
-			b.publish(topic, msgs[i:])
+			p.publishBatch(req, sources)
+			p.publish(topic, msgs[i:])
 			return
 		}
 		req.Messages, sources = append(req.Messages, *message), append(sources, m)
 	}
 
 	if len(sources) > 0 {
-		b.publishBatch(req, sources)
+		p.publishBatch(req, sources)
 	}
 }
 
@@ -50,8 +64,8 @@ const maxCommandBytes = 1 << 20
 
 // publishBatch submits req and responds to sources, the NATS messages that it was built from. If the
 // batch is rejected, it retries each half, so that one bad message does not fail the others.
-func (b *bridge) publishBatch(req *api.PublishRequest, sources []inbound) {
-	published, err := b.submitPublish(req, sources)
+func (p *publisher) publishBatch(req *api.PublishRequest, sources []inbound) {
+	published, err := p.submitPublish(req, sources)
 	if err != nil && len(sources) > 1 && isRejection(err) {
 		size := (len(sources) + 1) / 2
 		if errs.Has(err, errs.QuotaExceeded) { // a full queue would reject most halves too
@@ -59,22 +73,22 @@ func (b *bridge) publishBatch(req *api.PublishRequest, sources []inbound) {
 		}
 		for i := 0; i < len(sources); i += size {
 			end := min(i+size, len(sources))
-			b.publishBatch(&api.PublishRequest{Topic: req.Topic, Messages: req.Messages[i:end]}, sources[i:end])
+			p.publishBatch(&api.PublishRequest{Topic: req.Topic, Messages: req.Messages[i:end]}, sources[i:end])
 		}
 		return
 	}
 	for i, m := range sources {
-		b.ackPublish(req.Topic, m, published, i, err)
+		p.ackPublish(req.Topic, m, published, i, err)
 	}
 }
 
 // submitPublish stores messages. It retries during an overload if a sender expects no response, and so
 // cannot retry itself.
-func (b *bridge) submitPublish(req *api.PublishRequest, sources []inbound) (*api.Published, error) {
+func (p *publisher) submitPublish(req *api.PublishRequest, sources []inbound) (*api.Published, error) {
 	if slices.ContainsFunc(sources, func(m inbound) bool { return m.Reply == "" }) {
-		return retryOverload(b.ctx, b.service.Publish, req)
+		return retryOverload(p.ctx, p.service.Publish, req)
 	}
-	return b.service.Publish(b.ctx, req)
+	return p.service.Publish(p.ctx, req)
 }
 
 const overloadTimeout = 10 * time.Second
@@ -105,7 +119,7 @@ var unsupportedHeaders = []string{
 }
 
 // newMessage validates a NATS message and converts it for publishing to topic.
-func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) {
+func (p *publisher) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) {
 	for _, name := range unsupportedHeaders {
 		if m.Header.Get(name) != "" {
 			return nil, errs.New(errs.InvalidArgument, "header %s is not supported for topic %q; use a separate JetStream stream", name, topic)
@@ -119,7 +133,7 @@ func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) 
 		return nil, err
 	}
 	if m.Header.Get(headerTTL) == "never" {
-		if t, _ := b.streams.Topology().GetTopic(topic); t.Stream != nil && t.KeepAge > 0 {
+		if t, _ := p.streams.Topology().GetTopic(topic); t.Stream != nil && t.KeepAge > 0 {
 			return nil, errs.New(errs.InvalidArgument,
 				"%s: never is not supported in the domain %s: the max_age of %q applies to every message", headerTTL, jsapi.Domain, topic)
 		}
@@ -132,24 +146,24 @@ func (b *bridge) newMessage(topic string, m *nats.Msg) (*api.NewMessage, error) 
 
 	message := &api.NewMessage{ID: m.Header.Get(headerID), TTL: operation.Duration(ttl), Headers: headers, Content: api.Content{Data: m.Data}}
 	streams.Address(message, topic, m.Subject)
-	return message, b.checkDeliverable(message)
+	return message, p.checkDeliverable(message)
 }
 
 // checkDeliverable rejects a message whose headers would grow beyond max_payload when they are encoded
 // again. The server would close the leaf connection at its delivery.
-func (b *bridge) checkDeliverable(m *api.NewMessage) error {
+func (p *publisher) checkDeliverable(m *api.NewMessage) error {
 	size := len(m.Data)
 	for _, h := range m.Headers {
 		size += len(h.Name) + len(h.Value) + len(": \r\n")
 	}
-	if size < b.maxPayload/2 {
+	if size < p.maxPayload/2 {
 		return nil
 	}
 
 	const sizeHeaderBytes = 32 // replaces the data for a consumer with headers_only
 	size = len(encodeHeaders(&api.Message{Headers: m.Headers, Content: m.Content})) + max(len(m.Data), sizeHeaderBytes)
-	if size > b.maxPayload {
-		return errs.New(errs.TooLarge, "the message would be delivered with %d bytes, over the max_payload of %d", size, b.maxPayload)
+	if size > p.maxPayload {
+		return errs.New(errs.TooLarge, "the message would be delivered with %d bytes, over the max_payload of %d", size, p.maxPayload)
 	}
 	return nil
 }
@@ -180,10 +194,10 @@ type pubAck struct {
 
 // ackPublish responds to m with err, or with the result at index in published. A failed message without a
 // reply subject is counted as dropped.
-func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, index int, err error) {
+func (p *publisher) ackPublish(topic string, m inbound, published *api.Published, index int, err error) {
 	if m.Reply == "" {
 		if err != nil {
-			b.metrics.drop(droppedRejected, m.Subject, 1, err)
+			p.metrics.drop(droppedRejected, m.Subject, 1, err)
 		}
 		return
 	}
@@ -198,14 +212,14 @@ func (b *bridge) ackPublish(topic string, m inbound, published *api.Published, i
 		ack.Sequence = streams.ParseSequence(published.IDs[index])
 		ack.Duplicate = slices.Contains(published.DuplicatesAt, index)
 	}
-	b.respond(m, ack)
+	p.out.respond(m, ack)
 }
 
 // forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
 // relays its responses.
-func (b *bridge) forwardToExternal(msgs []inbound) {
-	js := b.logs.externalClient()
-	err := b.logs.checkExternal()
+func (p *publisher) forwardToExternal(msgs []inbound) {
+	js := p.logs.externalClient()
+	err := p.logs.checkExternal()
 	acks := make([]jetstream.PubAckFuture, len(msgs))
 	for i, m := range msgs {
 		if err == nil {
@@ -223,16 +237,16 @@ func (b *bridge) forwardToExternal(msgs []inbound) {
 			case failure = <-acks[i].Err():
 			case <-timeout:
 				failure = errs.New(errs.OutcomeUnknown, "the external NATS cluster that stores the event logs did not respond in time")
-			case <-b.ctx.Done():
+			case <-p.ctx.Done():
 				return
 			}
 		}
 		if failure != nil {
 			resp.Error = jsapi.ErrorOf(streamError(failure))
-			b.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
+			p.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
 		}
 		if m.Reply != "" {
-			b.respond(m, resp)
+			p.out.respond(m, resp)
 		}
 	}
 }

@@ -1,10 +1,17 @@
 package broker
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"maps"
+	"slices"
+	"sync"
 
 	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/internal/streams"
+	"nekoq/mq/internal/table/topology"
 )
 
 // Messages that the listener has not handed to the bridge (handoff.go) arrive through the server: those of
@@ -15,77 +22,120 @@ import (
 // a client's messages. So the leader's bridge subscribes as a client, and the others as leaf nodes. Leaf
 // nodes receive messages only while the group has no client, such as during an election.
 
-// listen subscribes to a subject in bridgeGroup. The caller must hold b.mu.
-func (b *bridge) listen(subject string) (err error) {
-	if b.leaf != nil && !b.isLeader {
-		b.subjects[subject] = nil
-		return b.leaf.Subscribe(subject, bridgeGroup)
+// intake keeps a subscription for each subject of a stored topic, and a batcher for each such topic.
+type intake struct {
+	ctx      context.Context
+	nodeID   string
+	link     *link
+	streams  *streams.Store
+	batchers *batcherGroup
+	log      *slog.Logger
+
+	// receive gets the messages of the client connection.
+	receive nats.MsgHandler
+	// handlerOf returns the function that stores the messages of a topic, or nil if it needs no subscription.
+	handlerOf func(name string, topic *topology.Topic) func([]inbound)
+
+	resubscribeMu sync.Mutex // held by setLeading and flush, before mu
+	mu            sync.Mutex
+	isLeader      bool                          // selects the connection that subscribes
+	subjects      map[string]*nats.Subscription // subscribed subjects; the value is nil on the leaf connection
+	owners        map[string]string             // subject → its topic
+	followed      map[string]topology.Topic     // the topic definitions that the subscriptions reflect
+	topics        map[string]*batcher
+	closed        bool
+}
+
+// listenToConsumers subscribes to all pull requests and acknowledgements.
+func (in *intake) listenToConsumers() error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return errors.Join(in.listen(nextPrefix+">"), in.listen(ackPattern))
+}
+
+// listen subscribes to a subject in bridgeGroup. The caller must hold in.mu.
+func (in *intake) listen(subject string) (err error) {
+	if in.link.leaf != nil && !in.isLeader {
+		in.subjects[subject] = nil
+		return in.link.leaf.Subscribe(subject, bridgeGroup)
 	}
-	b.subjects[subject], err = b.conn.QueueSubscribe(subject, bridgeGroup, func(m *nats.Msg) {
-		b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytesOf(m)}, true /* wait */)
-	})
+	in.subjects[subject], err = in.link.conn.QueueSubscribe(subject, bridgeGroup, in.receive)
 	return err
 }
 
 // unlisten ends a subscription created by listen. Messages that have already arrived are still handled.
-func (b *bridge) unlisten(subject string, sub *nats.Subscription) {
+func (in *intake) unlisten(subject string, sub *nats.Subscription) {
 	if sub != nil {
 		_ = sub.Drain() // fails only if the connection is closed
-	} else if b.leaf != nil {
-		_ = b.leaf.Unsubscribe(subject, bridgeGroup)
+	} else if in.link.leaf != nil {
+		_ = in.link.leaf.Unsubscribe(subject, bridgeGroup)
 	}
 }
 
 // setLeading moves the subscriptions between the client connection and the leaf connection. It creates
 // the new subscriptions before it ends the old ones.
-func (b *bridge) setLeading(isLeader bool) {
-	b.resubscribeMu.Lock()
-	defer b.resubscribeMu.Unlock()
-	b.mu.Lock()
-	if isLeader == b.isLeader || b.leaf == nil || b.closed {
-		b.mu.Unlock()
+func (in *intake) setLeading(isLeader bool) {
+	in.resubscribeMu.Lock()
+	defer in.resubscribeMu.Unlock()
+	in.mu.Lock()
+	if isLeader == in.isLeader || in.link.leaf == nil || in.closed {
+		in.mu.Unlock()
 		return
 	}
-	b.isLeader = isLeader
-	prev := maps.Clone(b.subjects)
+	in.isLeader = isLeader
+	prev := maps.Clone(in.subjects)
 	var err error
 	for subject := range prev {
-		err = errors.Join(err, b.listen(subject))
+		err = errors.Join(err, in.listen(subject))
 	}
-	b.mu.Unlock()
+	in.mu.Unlock()
 
-	// Flush without b.mu: both connections may be delivering messages, which needs that lock.
-	if err = errors.Join(err, b.conn.Flush(), b.leaf.Flush()); err != nil {
-		if b.ctx.Err() == nil {
-			b.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
+	// Flush without in.mu: both connections may be delivering messages, which needs that lock.
+	if err = errors.Join(err, in.link.conn.Flush(), in.link.leaf.Flush()); err != nil {
+		if in.ctx.Err() == nil {
+			in.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
 		}
-		b.conn.Close()
+		in.link.conn.Close()
 		return
 	}
 	for subject, sub := range prev {
-		b.unlisten(subject, sub)
+		in.unlisten(subject, sub)
 	}
 
 	// Until the server has processed the unsubscribes, messages can arrive on both connections, out of
 	// order. A failed flush loses no message.
-	_, _ = b.conn.Flush(), b.leaf.Flush()
+	_, _ = in.link.conn.Flush(), in.link.leaf.Flush()
 }
 
 // flush waits until the server has the bridge's subscriptions. It ignores errors, which mean that a
 // connection was lost.
-func (b *bridge) flush() {
-	b.resubscribeMu.Lock()
-	defer b.resubscribeMu.Unlock()
-	if b.leaf != nil && !b.isLeader {
-		_ = b.leaf.Flush()
+func (in *intake) flush() {
+	in.resubscribeMu.Lock()
+	defer in.resubscribeMu.Unlock()
+	if in.link.leaf != nil && !in.isLeader {
+		_ = in.link.leaf.Flush()
 	} else {
-		_ = b.conn.Flush()
+		_ = in.link.conn.Flush()
 	}
 }
 
 // batcherOf returns the batcher of a topic, or nil.
-func (b *bridge) batcherOf(topic string) *batcher {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.topics[topic]
+func (in *intake) batcherOf(topic string) *batcher {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.topics[topic]
+}
+
+// allBatchers returns the batchers of all topics.
+func (in *intake) allBatchers() []*batcher {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return slices.Collect(maps.Values(in.topics))
+}
+
+// close makes the intake ignore changes of the leadership.
+func (in *intake) close() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.closed = true
 }

@@ -37,7 +37,7 @@ func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 		IsEnforced: d.access.isEnforced, HeadersOf: headersOf, IsRejection: isRejection,
 		Current: func() *legacymqtt.Server {
 			if b := d.running.currentBridge(); b != nil {
-				return b.legacyServer
+				return b.LegacyServer()
 			}
 			return nil
 		},

@@ -1,13 +1,20 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/internal/streams"
+	"nekoq/services/auth"
+	"nekoq/services/doors"
 )
 
 // consumerID identifies a consumer, whose name is unique only within its stream.
@@ -28,48 +35,78 @@ type pull struct {
 // pullQueues holds the pulls of one consumer by inbox. The first pull of each inbox is being served.
 type pullQueues map[string][]*pull
 
+// pullServer queues the pull requests that reach this node, and serves them from the queues (consume.go).
+type pullServer struct {
+	ctx        context.Context
+	maxPayload int
+	link       *link
+	out        *responder
+	api        *jsapi.API
+	service    *mq.Service
+	streams    *streams.Store
+	access     bridgeAccess
+	policy     auth.Policy
+	limits     *doors.Door
+	log        *slog.Logger
+
+	mu     sync.Mutex
+	pulls  map[consumerID]pullQueues
+	closed bool
+	wg     sync.WaitGroup
+}
+
+// close makes the server ignore further pulls. Those that it has end with its context.
+func (s *pullServer) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+}
+
+// wait returns when the pulls of a closed server have ended.
+func (s *pullServer) wait() { s.wg.Wait() }
+
 // queuePull parses a pull request and queues it behind earlier ones for the same inbox. If they were
 // served concurrently, their messages would arrive out of order.
-func (b *bridge) queuePull(id consumerID, m inbound, body []byte) {
+func (s *pullServer) queuePull(id consumerID, m inbound, body []byte) {
 	req, status := jsapi.ParsePull(body)
 	p := &pull{Pull: req, consumerID: id, inbox: m.Reply, from: m.from, deadline: time.Now().Add(req.Expires)}
 	p.direct = p.from.subscribes(p.inbox)
 	if status != "" {
-		b.endPull(p, lineBreaks.Replace(status))
+		s.endPull(p, lineBreaks.Replace(status))
 		return
 	}
 	maxWaiting := server.JSWaitQueueDefaultMax
-	if c := b.api.FindConsumer(id.stream, id.consumer); c != nil {
+	if c := s.api.FindConsumer(id.stream, id.consumer); c != nil {
 		maxWaiting = c.Config.MaxWaiting
 	}
 
-	if !b.addPull(p, maxWaiting) {
-		b.endPull(p, statusTooMany)
+	if !s.addPull(p, maxWaiting) {
+		s.endPull(p, statusTooMany)
 	}
 }
 
 // addPull queues p, and starts serving it if it is the first for its inbox. It returns false if the
 // consumer already has maxWaiting pulls with subscribers on this node, or the node has no memory for another.
-func (b *bridge) addPull(p *pull, maxWaiting int) (added bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	queues := b.pulls[p.consumerID]
-	if b.closed {
+func (s *pullServer) addPull(p *pull, maxWaiting int) (added bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	queues := s.pulls[p.consumerID]
+	if s.closed {
 		return true
 	}
-	if queues.count(nil) >= maxWaiting && queues.count(b.hasSubscriber) >= maxWaiting {
+	if queues.count(nil) >= maxWaiting && queues.count(s.hasSubscriber) >= maxWaiting {
 		return false
 	}
-	if b.limits.Requests.AddWaiter() != nil {
+	if s.limits.Requests.AddWaiter() != nil {
 		return false
 	}
 
 	if queues == nil {
 		queues = pullQueues{}
-		b.pulls[p.consumerID] = queues
+		s.pulls[p.consumerID] = queues
 	}
 	if queues[p.inbox] = append(queues[p.inbox], p); len(queues[p.inbox]) == 1 {
-		b.wg.Go(func() { b.servePulls(p) })
+		s.wg.Go(func() { s.servePulls(p) })
 	}
 	return true
 }
@@ -85,35 +122,35 @@ func (q pullQueues) count(isSubscribed func(*pull) bool) (n int) {
 }
 
 // servePulls serves p and the later pulls of its inbox in order.
-func (b *bridge) servePulls(p *pull) {
+func (s *pullServer) servePulls(p *pull) {
 	for first := true; p != nil; first = false {
 		status := ""
-		if b.hasSubscriber(p) || (first && b.awaitSubscriber(p)) {
-			status = b.servePull(p)
+		if s.hasSubscriber(p) || (first && s.awaitSubscriber(p)) {
+			status = s.servePull(p)
 		}
 
-		next := b.removePull(p)
+		next := s.removePull(p)
 		if status != "" {
-			b.endPull(p, status)
+			s.endPull(p, status)
 		}
 		p = next
 	}
 }
 
 // removePull dequeues p and returns the next pull of its inbox, or nil.
-func (b *bridge) removePull(p *pull) (next *pull) {
-	b.limits.Requests.RemoveWaiter()
+func (s *pullServer) removePull(p *pull) (next *pull) {
+	s.limits.Requests.RemoveWaiter()
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	queues := b.pulls[p.consumerID]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	queues := s.pulls[p.consumerID]
 	if queues[p.inbox] = queues[p.inbox][1:]; len(queues[p.inbox]) > 0 {
 		return queues[p.inbox][0]
 	}
 
 	delete(queues, p.inbox)
 	if len(queues) == 0 {
-		delete(b.pulls, p.consumerID)
+		delete(s.pulls, p.consumerID)
 	}
 	return nil
 }
@@ -126,10 +163,10 @@ const (
 )
 
 // countWaiting returns the number of waiting pulls for each consumer of a stream, on the nodes that respond in time.
-func (b *bridge) countWaiting(stream string) map[string]int {
-	responses, _ := b.askNodes(waitingSubject, []byte(stream), waitingTimeout)
+func (s *pullServer) countWaiting(stream string) map[string]int {
+	responses, _ := s.link.askNodes(waitingSubject, []byte(stream), waitingTimeout)
 	if len(responses) == 0 {
-		return b.countLocalWaiting(stream)
+		return s.countLocalWaiting(stream)
 	}
 
 	total := map[string]int{}
@@ -143,19 +180,19 @@ func (b *bridge) countWaiting(stream string) map[string]int {
 	return total
 }
 
-func (b *bridge) countLocalWaiting(stream string) map[string]int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (s *pullServer) countLocalWaiting(stream string) map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	counts := map[string]int{}
-	for id, queues := range b.pulls {
+	for id, queues := range s.pulls {
 		if id.stream == stream {
-			counts[id.consumer] = queues.count(b.hasSubscriber)
+			counts[id.consumer] = queues.count(s.hasSubscriber)
 		}
 	}
 	return counts
 }
 
-func (b *bridge) serveWaiting(m *nats.Msg) {
-	response, _ := json.Marshal(b.countLocalWaiting(string(m.Data))) // strings and numbers always encode
+func (s *pullServer) serveWaiting(m *nats.Msg) {
+	response, _ := json.Marshal(s.countLocalWaiting(string(m.Data))) // strings and numbers always encode
 	_ = m.Respond(response)                                          // fails only if the connection is closed
 }

@@ -45,6 +45,9 @@ func (r *running) setStarted(srv *server.Server) { r.started.Store(srv) }
 // setBridge makes a new server and its bridge the current ones.
 func (r *running) setBridge(b *bridge) { r.current.Store(b) }
 
+// replaceBridge makes next the current bridge, unless old no longer is.
+func (r *running) replaceBridge(old, next *bridge) bool { return r.current.CompareAndSwap(old, next) }
+
 // removeBridge returns the bridge of a server that is about to stop, or nil if none runs.
 func (r *running) removeBridge() *bridge {
 	r.slowMu.Lock()

@@ -22,7 +22,7 @@ func (b *bridge) dropServerResponse(m *nats.Msg) bool {
 		return false
 	}
 	if b.dropWarnings.allow(1, 10*time.Second) {
-		b.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
+		b.deps.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
 	}
 	return true
 }
@@ -35,7 +35,7 @@ func (b *bridge) isServerResponse(m *nats.Msg) bool {
 	// Clients can send the remaining formats too, so these are dropped only while permissions are enforced.
 	isStatus := len(m.Data) == 0 && len(m.Header.Get("Status")) == 3 && m.Header.Get("Description") != ""
 	isAPIResponse := bytes.HasPrefix(m.Data, []byte(`{"type":"io.nats.jetstream.api.`))
-	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.access.isEnforced()
+	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.deps.access.isEnforced()
 }
 
 // isEventLogAck reports whether data is an event log's response to a publish.
@@ -47,5 +47,5 @@ func (b *bridge) isEventLogAck(data []byte) bool {
 	var ack server.JSPubAckResponse
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
-	return decoder.Decode(&ack) == nil && ack.PubAck != nil && b.service.IsLog(ack.Stream)
+	return decoder.Decode(&ack) == nil && ack.PubAck != nil && b.deps.service.IsLog(ack.Stream)
 }

@@ -113,7 +113,7 @@ func (s *supervisor) ready() error {
 		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
 	case b == nil:
 		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)
-	case !b.isConnected() || !b.caughtUp.Load():
+	case !b.isReady():
 		return errs.New(errs.Unavailable, "the NATS listener is not connected to the topics yet")
 	}
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -78,11 +79,14 @@ func TestClientsCannotChooseALogLevel(t *testing.T) {
 }
 
 func TestAFloodHidesOnlyItsOwnKind(t *testing.T) {
-	l := &logger{}
-	const upgrade = "127.0.0.1:4000 - websocket handshake error: invalid value for header 'Upgrade'"
-	require.True(t, warns(l, l.Errorf, upgrade))
+	synctest.Test(t, func(t *testing.T) {
+		l := &logger{}
+		const upgrade = "127.0.0.1:4000 - websocket handshake error: invalid value for header 'Upgrade'"
+		for range 20 {
+			require.True(t, warns(l, l.Errorf, upgrade))
+		}
 
-	l.failedUpgrades.since, l.failedUpgrades.lines = time.Now().Add(time.Hour), 20
-	require.False(t, warns(l, l.Errorf, upgrade))
-	require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - authentication error"))
+		require.False(t, warns(l, l.Errorf, upgrade))
+		require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - authentication error"))
+	})
 }

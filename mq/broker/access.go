@@ -123,11 +123,11 @@ func (a *accessControl) setServer(srv *server.Server) { a.server.Store(srv) }
 // setReloading says whether the server is reloading its options, and so checks all connections again.
 func (a *accessControl) setReloading(reloading bool) { a.reloading.Store(reloading) }
 
-// allowsAll reports whether the authorizer can never deny anything. Clients are not tracked then.
-func (a *accessControl) allowsAll() bool { return a.allowAll }
+// AllowsAll reports whether the authorizer can never deny anything. Clients are not tracked then.
+func (a *accessControl) AllowsAll() bool { return a.allowAll }
 
-// principalOf returns the principal of a tracked client.
-func (a *accessControl) principalOf(id uint64) (_ auth.Principal, found bool) {
+// PrincipalOf returns the principal of a tracked client.
+func (a *accessControl) PrincipalOf(id uint64) (_ auth.Principal, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if client := a.clients[id]; client != nil {
@@ -143,8 +143,8 @@ func (a *accessControl) disconnect(id uint64) {
 	}
 }
 
-// isEnforced reports whether the authorizer can currently deny anything.
-func (a *accessControl) isEnforced() bool {
+// IsEnforced reports whether the authorizer can currently deny anything.
+func (a *accessControl) IsEnforced() bool {
 	return !a.allowAll && (a.policy == nil || !a.policy.IsOff())
 }
 
@@ -205,7 +205,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 		return errReconnect
 	}
 
-	enforced, admitted := a.isEnforced(), from.filter != nil && from.filter.isAdmitted()
+	enforced, admitted := a.IsEnforced(), from.filter != nil && from.filter.isAdmitted()
 	if from.privatePort || (enforced && (from.bypassesFilter() || admitted)) {
 		return errReconnect // its next connection is filtered
 	}
@@ -267,8 +267,8 @@ func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
 // awaitServing holds a client while the server accepts connections but has no bridge yet. It returns false
 // if the server is stopping.
 func (a *accessControl) awaitServing(ctx context.Context) bool {
-	for a.deps.Running.currentServer() == nil {
-		if a.deps.Running.startedServer() == nil || !sleep.For(ctx, 5*time.Millisecond) {
+	for a.deps.Running.CurrentServer() == nil {
+		if a.deps.Running.StartedServer() == nil || !sleep.For(ctx, 5*time.Millisecond) {
 			return false
 		}
 	}

@@ -144,10 +144,10 @@ func (s *callServer) identifyCaller(m inbound) (auth.Principal, error) {
 		return auth.Principal{}, errs.New(errs.InvalidArgument, "the request has malformed headers, or more than 20")
 	}
 
-	if s.access.allowsAll() {
+	if s.access.AllowsAll() {
 		return s.principalOf(&client), nil
 	}
-	if principal, found := s.access.principalOf(client.ID); found {
+	if principal, found := s.access.PrincipalOf(client.ID); found {
 		return principal, nil
 	}
 	return auth.Principal{}, errs.New(errs.Forbidden, "the request does not come from a connected client")
@@ -169,7 +169,7 @@ func hasAuthenticClientInfo(m *nats.Msg) bool {
 	return senders == 1 && unparsed <= maxUnparsedBytes
 }
 
-// principalOf converts nats-server's description of a client into a principal without a credential.
+// PrincipalOf converts nats-server's description of a client into a principal without a credential.
 func (s *callServer) principalOf(client *server.ClientInfo) auth.Principal {
 	principal := auth.Principal{Name: cmp.Or(client.User, auth.Anonymous), Door: "nats"}
 	if client.Host != "" {

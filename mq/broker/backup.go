@@ -33,9 +33,9 @@ type streamBackup struct {
 
 // backupLogs reaches the event logs that an external NATS cluster stores.
 type backupLogs interface {
-	isExternal(stream string) bool
-	externalClient() jetstream.JetStream // nil without such a cluster
-	checkExternal() error                // fails while it is unreachable
+	IsExternal(stream string) bool
+	ExternalClient() jetstream.JetStream // nil without such a cluster
+	CheckExternal() error                // fails while it is unreachable
 }
 
 // newStreamBackup returns the reader of a node.
@@ -51,7 +51,7 @@ const listTimeout = 3 * time.Second
 
 // list returns the streams that a backup can save, and the names of the unavailable ones.
 func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
-	current := s.running.currentInstance()
+	current := s.running.CurrentInstance()
 	if current == nil {
 		return nil, nil, errNotStarted
 	}
@@ -59,7 +59,7 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
 	if err == nil {
 		leaderless := slices.DeleteFunc(verdicts, func(v peerapi.Stream) bool { return v.State != peerapi.StreamNoLeader })
-		all, missing, err = s.listStreams(ctx, current.js, s.logs.isExternal, leaderless)
+		all, missing, err = s.listStreams(ctx, current.js, s.logs.IsExternal, leaderless)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -70,14 +70,14 @@ func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []st
 			missing = append(missing, name+" (its files cannot be loaded)")
 		}
 	}
-	if s.logs.externalClient() == nil {
+	if s.logs.ExternalClient() == nil {
 		return all, missing, nil
 	}
 
-	if err := s.logs.checkExternal(); err != nil {
+	if err := s.logs.CheckExternal(); err != nil {
 		return nil, nil, err
 	}
-	logs, missingLogs, err := s.listStreams(ctx, s.logs.externalClient(), func(name string) bool { return !s.logs.isExternal(name) }, nil)
+	logs, missingLogs, err := s.listStreams(ctx, s.logs.ExternalClient(), func(name string) bool { return !s.logs.IsExternal(name) }, nil)
 	return append(all, logs...), append(missing, missingLogs...), err
 }
 
@@ -155,14 +155,14 @@ type streamHead struct {
 
 // save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
 func (s *streamBackup) save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
-	current := s.running.currentInstance()
+	current := s.running.CurrentInstance()
 	if current == nil {
 		return errNotStarted
 	}
 
 	js := current.js
-	if s.logs.isExternal(name) {
-		js = s.logs.externalClient()
+	if s.logs.IsExternal(name) {
+		js = s.logs.ExternalClient()
 	}
 	conn := js.Conn()
 

@@ -12,6 +12,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/internal/streams"
 )
 
@@ -43,7 +44,7 @@ type bridge struct {
 
 	restores     atomic.Int32 // those that endRestore is waiting for
 	caughtUp     atomic.Bool
-	dropWarnings logLimit
+	dropWarnings loglimit.Limit
 }
 
 // link holds a bridge's connections to the server. They are set while the bridge opens.
@@ -59,7 +60,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 
 	var err error
 	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.deps.secret), nats.Name("nekoq"),
-		nats.InProcessServer(b.deps.access.dialer(srv)), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
+		nats.InProcessServer(b.deps.access.Dialer(srv)), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()

@@ -63,23 +63,23 @@ type bridgeDeps struct {
 
 // bridgeAccess is the bridge's view of the clients' logins.
 type bridgeAccess interface {
-	allowsAll() bool  // nothing can ever be denied, and so no client is known
-	isEnforced() bool // something can be denied now
-	principalOf(client uint64) (_ auth.Principal, found bool)
-	dialer(*server.Server) nats.InProcessConnProvider
+	AllowsAll() bool  // nothing can ever be denied, and so no client is known
+	IsEnforced() bool // something can be denied now
+	PrincipalOf(client uint64) (_ auth.Principal, found bool)
+	Dialer(*server.Server) nats.InProcessConnProvider
 }
 
 // bridgeGrants recomputes the permissions of connected clients after topics or queues have changed.
 type bridgeGrants interface {
-	reauthorizeAll()
-	reauthorizeAffected(topics, queues []string)
-	reauthorizeCaller(context.Context)
+	ReauthorizeAll()
+	ReauthorizeAffected(topics, queues []string)
+	ReauthorizeCaller(context.Context)
 }
 
 // bridgeLogs reaches the external NATS cluster that stores the event logs.
 type bridgeLogs interface {
-	externalClient() jetstream.JetStream // nil without such a cluster
-	checkExternal() error                // fails while it is unreachable
+	ExternalClient() jetstream.JetStream // nil without such a cluster
+	CheckExternal() error                // fails while it is unreachable
 }
 
 // newBridgeKeeper returns a keeper whose loops and bridges end with ctx.
@@ -152,7 +152,7 @@ func (k *bridgeKeeper) followTopology() {
 }
 
 func (k *bridgeKeeper) syncAll() {
-	k.deps.grants.reauthorizeAll()
+	k.deps.grants.ReauthorizeAll()
 	if b := k.running.currentBridge(); b != nil {
 		b.intake.syncAllTopics()
 		k.deps.service.RenewListening(false /* resubscribe */)
@@ -161,7 +161,7 @@ func (k *bridgeKeeper) syncAll() {
 
 func (k *bridgeKeeper) syncChanged(events []watch.Event) {
 	if topics, queues := namesIn(slices.DeleteFunc(slices.Clone(events), changesNoGrant)); len(topics)+len(queues) > 0 {
-		k.deps.grants.reauthorizeAffected(topics, queues)
+		k.deps.grants.ReauthorizeAffected(topics, queues)
 	}
 	if b := k.running.currentBridge(); b != nil {
 		topics, queues := namesIn(events)

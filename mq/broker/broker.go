@@ -168,10 +168,10 @@ func (d *Door) Start(context.Context) error {
 	if d.deps.Cluster != nil {
 		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.clusterTime) })
 	}
-	if d.logs.externalClient() != nil {
+	if d.logs.ExternalClient() != nil {
 		d.wg.Go(d.logs.watchExternal)
 	}
-	if !d.access.allowsAll() {
+	if !d.access.AllowsAll() {
 		d.wg.Go(d.access.watchPermissions)
 	}
 	return nil
@@ -195,7 +195,7 @@ func (d *Door) Failed() <-chan error { return d.supervisor.failed }
 
 // Addr returns the address of the NATS port, or nil if it is not open.
 func (d *Door) Addr() net.Addr {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil || d.deps.InProcess {
 		return nil
 	}
@@ -204,11 +204,11 @@ func (d *Door) Addr() net.Addr {
 
 // Dial opens an in-process connection to the embedded server.
 func (d *Door) Dial(context.Context) (net.Conn, error) {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil {
 		return nil, errNotStarted
 	}
-	return d.access.dialer(srv).InProcessConn()
+	return d.access.Dialer(srv).InProcessConn()
 }
 
 // Drain detaches the broker from the service, stores the messages that have arrived, and cancels its
@@ -244,7 +244,7 @@ func (d *Door) Status(context.Context) (*api.NATS, error) { return d.status(maxL
 
 func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	out := &api.NATS{Node: d.deps.NodeID, RoutesPort: d.supervisor.routesPort, Connections: []api.NATSConnection{}}
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil {
 		return out, nil
 	}
@@ -292,7 +292,7 @@ func (d *Door) ClientAddresses() map[string]bool {
 // Disconnect closes the client connections for which match returns true, and returns their
 // number. Clients reconnect automatically, to another node if they know one.
 func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	status, err := d.status(math.MaxInt32)
 	if srv == nil || err != nil {
 		return 0

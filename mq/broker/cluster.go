@@ -101,7 +101,7 @@ func (s *supervisor) followCluster() {
 				continue // the node has caught up meanwhile
 			}
 		}
-		if !isMember || s.running.currentServer() != nil {
+		if !isMember || s.running.CurrentServer() != nil {
 			waitingSince = now
 		}
 
@@ -120,7 +120,7 @@ func (s *supervisor) followCluster() {
 		}
 
 		poll := clusterPoll
-		if s.running.currentServer() == nil {
+		if s.running.CurrentServer() == nil {
 			poll = startPoll
 		}
 		if !sleep.On(s.ctx, s.deps.Clock, poll) {
@@ -196,7 +196,7 @@ func (s *supervisor) ask(node string) (*api.NATS, error) {
 // leaveUnformedCluster stops the server and discards its clustered directory, if the peers that it expects were
 // removed before it ever had a leader. It could not elect one without them, and has stored nothing yet.
 func (s *supervisor) leaveUnformedCluster() (stopped bool) {
-	meta, found := metaGroupOf(s.running.currentServer())
+	meta, found := metaGroupOf(s.running.CurrentServer())
 	if !found || meta.PIndex > 0 || meta.QuorumNeeded <= len(s.routeTargets()) {
 		return false
 	}
@@ -286,7 +286,7 @@ func (s *supervisor) mayReload() bool {
 
 // isConnected reports whether the server has a route to every other member.
 func (s *supervisor) isConnected() bool {
-	srv := s.running.currentServer()
+	srv := s.running.CurrentServer()
 	return srv != nil && srv.NumRemotes() >= len(s.deps.Cluster.Members())-1
 }
 
@@ -301,7 +301,7 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 	defer resumeLogins()
 	s.access.setReloading(true)
 	defer s.access.setReloading(false)
-	if err := s.running.currentServer().ReloadOptions(o); err != nil {
+	if err := s.running.CurrentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}
 	return nil

@@ -161,7 +161,7 @@ func (p *pull) nextWait() time.Duration {
 // hasSubscriber reports whether the inbox of a pull has a subscriber on any node.
 func (s *pullServer) hasSubscriber(p *pull) bool {
 	// A client that loses a permission is disconnected, and could come back with the same inbox.
-	if p.from != nil && p.from.IsClosed() && s.access.isEnforced() {
+	if p.from != nil && p.from.IsClosed() && s.access.IsEnforced() {
 		return false
 	}
 	return p.from.subscribes(p.inbox) || s.link.subscriptions.HasInterest(p.inbox)

@@ -75,7 +75,7 @@ func damageRule(running locator, node, folder string) console.Rule {
 		for _, stream := range streams {
 			add(stream.Name(), " had damaged files, and lacks the messages in the damaged parts", damageRemedy+". To end this notice, delete "+filepath.Join(dir, stream.Name()))
 		}
-		if current := running.currentInstance(); current != nil {
+		if current := running.CurrentInstance(); current != nil {
 			for _, stream := range current.unloaded {
 				add(stream, " could not be loaded; its files are unchanged", "The node's log names the cause. Fix it, and restart the node")
 			}

@@ -18,7 +18,7 @@ import (
 
 // Send implements mq.Network.
 func (d *Door) Send(root string, m *api.NewMessage) error {
-	current := d.running.currentInstance()
+	current := d.running.CurrentInstance()
 	if current == nil {
 		return errNotStarted
 	}
@@ -38,7 +38,7 @@ func sendError(err error) error {
 
 // Listen implements mq.Network.
 func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubscribe func(), err error) {
-	current := d.running.currentInstance()
+	current := d.running.CurrentInstance()
 	if current == nil {
 		return nil, errNotStarted
 	}
@@ -58,7 +58,7 @@ func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubsc
 
 // Request implements mq.Network.
 func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxReplies int) ([]api.Answer, error) {
-	current := d.running.currentInstance()
+	current := d.running.CurrentInstance()
 	if current == nil {
 		return nil, errNotStarted
 	}
@@ -164,7 +164,7 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 	var g *grant
 	for i := range messages {
 		reply := messages[i].ReplyTo
-		if reply == "" || isInbox(reply) || !d.access.isEnforced() {
+		if reply == "" || isInbox(reply) || !d.access.IsEnforced() {
 			continue
 		}
 

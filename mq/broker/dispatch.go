@@ -98,7 +98,7 @@ func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 		return nil
 	case isInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
-	case topic.Log && b.deps.logs.externalClient() != nil:
+	case topic.Log && b.deps.logs.ExternalClient() != nil:
 		return b.publisher.forwardToExternal
 	case topic.Log || topic.Level == topology.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself

@@ -57,7 +57,7 @@ func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
 	if l.external != nil {
 		return l.external.jetStream()
 	}
-	current := l.deps.running.currentInstance()
+	current := l.deps.running.CurrentInstance()
 	if current == nil {
 		return nil, errNotStarted
 	}

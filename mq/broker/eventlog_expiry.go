@@ -53,7 +53,7 @@ func (l *eventLogs) expireOnLeader(names func() []string) {
 
 // expire purges the old messages at the start of a log. JetStream's client bounds each request.
 func (l *eventLogs) expire(ctx context.Context, name string) error {
-	current := l.deps.running.currentInstance()
+	current := l.deps.running.CurrentInstance()
 	if current == nil || isAnnounced(current.server, movingStreams) {
 		return nil
 	}

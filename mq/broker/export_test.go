@@ -33,11 +33,11 @@ func (d *Door) CatchUp() error {
 }
 
 // ReconnectOutside forces a reconnect to the external cluster.
-func (d *Door) ReconnectOutside() { _ = d.logs.externalClient().Conn().ForceReconnect() }
+func (d *Door) ReconnectOutside() { _ = d.logs.ExternalClient().Conn().ForceReconnect() }
 
 // Peers is how many nodes the group that keeps JetStream's streams has, 0 where another node leads it.
 func (d *Door) Peers() int {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil || !srv.JetStreamIsLeader() {
 		return 0
 	}
@@ -62,18 +62,18 @@ func (d *Door) ReservedInboxes() int {
 
 // RoutesAPIResponses reports whether the server subscribes to the responses of its APIs.
 func (d *Door) RoutesAPIResponses() bool {
-	subs, _ := d.running.currentServer().Subsz(&server.SubszOptions{Subscriptions: true, Account: server.DEFAULT_SYSTEM_ACCOUNT})
+	subs, _ := d.running.CurrentServer().Subsz(&server.SubszOptions{Subscriptions: true, Account: server.DEFAULT_SYSTEM_ACCOUNT})
 	return slices.ContainsFunc(subs.Subs, func(s server.SubDetail) bool { return strings.HasPrefix(s.Subject, "_R_.") })
 }
 
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
 func (d *Door) InboxPeers() int {
-	return d.running.currentServer().SystemAccount().Interest(conflictSubject)
+	return d.running.CurrentServer().SystemAccount().Interest(conflictSubject)
 }
 
 // InboxReplicas is how many read replicas this node would also ask about an inbox that is in use.
 func (d *Door) InboxReplicas() int {
-	return d.running.currentServer().SystemAccount().Interest(replicaConflictSubject)
+	return d.running.CurrentServer().SystemAccount().Interest(replicaConflictSubject)
 }
 
 // FreezeInboxes keeps this node from responding about inboxes until thaw is called.
@@ -88,7 +88,7 @@ func (d *Door) AskAboutInbox(subject string) error {
 
 // HasInterest reports whether this node knows of a subscription to a subject.
 func (d *Door) HasInterest(subject string) bool {
-	return d.running.currentServer().GlobalAccount().SubscriptionInterest(subject)
+	return d.running.CurrentServer().GlobalAccount().SubscriptionInterest(subject)
 }
 
 // HasBuffer reports whether this node takes a subject in as the leader does.
@@ -119,11 +119,11 @@ func (d *Door) MayPublish(user, subject string) bool {
 }
 
 // SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.
-func (d *Door) SyncsEachWrite() bool { return d.running.currentServer().JetStreamConfig().SyncAlways }
+func (d *Door) SyncsEachWrite() bool { return d.running.CurrentServer().JetStreamConfig().SyncAlways }
 
 // PrivateMQTTPort returns the port on which the embedded server itself listens for MQTT.
 func (d *Door) PrivateMQTTPort() int {
-	vars, _ := d.running.currentServer().Varz(nil)
+	vars, _ := d.running.CurrentServer().Varz(nil)
 	return vars.MQTT.Port
 }
 
@@ -187,7 +187,7 @@ func (d *Door) EndRetentionHold(t testing.TB) {
 }
 
 // Reauthorize recomputes the permissions of all clients, as the next poll would.
-func (d *Door) Reauthorize() { d.access.reauthorizeAll() }
+func (d *Door) Reauthorize() { d.access.ReauthorizeAll() }
 
 // StallMove begins to move a stream from another server, but sends no data. It returns the next attempt.
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {

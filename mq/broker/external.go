@@ -20,8 +20,8 @@ type externalCluster struct {
 	redactedURL string
 }
 
-// isExternal reports whether a stream is an event log that an external cluster stores.
-func (l *eventLogs) isExternal(stream string) bool {
+// IsExternal reports whether a stream is an event log that an external cluster stores.
+func (l *eventLogs) IsExternal(stream string) bool {
 	return l.external != nil && l.deps.service.IsLog(stream)
 }
 
@@ -68,16 +68,16 @@ func (l *eventLogs) closeExternal() {
 	}
 }
 
-// externalClient returns the JetStream client of the external cluster, or nil if none is configured.
-func (l *eventLogs) externalClient() jetstream.JetStream {
+// ExternalClient returns the JetStream client of the external cluster, or nil if none is configured.
+func (l *eventLogs) ExternalClient() jetstream.JetStream {
 	if l.external == nil {
 		return nil
 	}
 	return l.external.js
 }
 
-// checkExternal returns an error while the external cluster is unreachable. One must be configured.
-func (l *eventLogs) checkExternal() error {
+// CheckExternal returns an error while the external cluster is unreachable. One must be configured.
+func (l *eventLogs) CheckExternal() error {
 	_, err := l.external.jetStream()
 	return err
 }

@@ -66,12 +66,12 @@ type filter struct {
 
 // messageTaker takes messages of one connection past the server. Only its reading goroutine calls the methods.
 type messageTaker interface {
-	// wants reports whether a message should be offered, and which topic stores it, if any.
-	wants(subject string, size int) (topic string, wanted bool, rejection error)
-	// take handles a wanted message, or returns false if the server must. It may block.
-	take(topic, subject, reply string, headers, data []byte, rejection error) bool
-	// end returns when all further operations can be left to the server.
-	end()
+	// Wants reports whether a message should be offered, and which topic stores it, if any.
+	Wants(subject string, size int) (topic string, wanted bool, rejection error)
+	// Take handles a wanted message, or returns false if the server must. It may block.
+	Take(topic, subject, reply string, headers, data []byte, rejection error) bool
+	// End returns when all further operations can be left to the server.
+	End()
 }
 
 type filterState int
@@ -318,7 +318,7 @@ func (f *filter) unparsable() bool {
 		return f.endWith([]byte(rejectedOperation))
 	}
 
-	f.handoff.end()
+	f.handoff.End()
 	f.state = passing
 	return false
 }
@@ -405,7 +405,7 @@ func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 		return f.passMessage(line, size)
 	}
 	subject := string(subjectField)
-	topic, wanted, rejection := f.handoff.wants(subject, size)
+	topic, wanted, rejection := f.handoff.Wants(subject, size)
 	if !wanted && topic != "" {
 		return f.passToTopic(line, subject, reply, headerBytes, size)
 	}
@@ -421,7 +421,7 @@ func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 	}
 
 	body, wellFormed := bytes.CutSuffix(f.in.Bytes()[len(line):end], []byte("\r\n"))
-	if !wellFormed || !f.handoff.take(topic, subject, string(reply), body[:headerBytes], body[headerBytes:], rejection) {
+	if !wellFormed || !f.handoff.Take(topic, subject, string(reply), body[:headerBytes], body[headerBytes:], rejection) {
 		return f.passToTopic(line, subject, reply, headerBytes, size)
 	}
 	f.in.Next(end)

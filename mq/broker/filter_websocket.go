@@ -215,7 +215,7 @@ func (l *listener) addressOf(id uint64, fallback string) string { return l.web.a
 
 func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 	greeting := readGreeting(conn)
-	srv := l.deps.running.currentServer()
+	srv := l.deps.running.CurrentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}

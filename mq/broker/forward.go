@@ -48,7 +48,7 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 // HasUnmovedStreams reports whether a running node has streams that ListStreams misses, because they are
 // not in the cluster yet.
 func (d *Door) HasUnmovedStreams() bool {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	return d.supervisor.health.unmoved.Load() || (srv != nil && isAnnounced(srv, unmovedStreams))
 }
 
@@ -58,8 +58,8 @@ const overlapTimeout = 2 * time.Second
 // CheckLog reports what would make JetStream reject the stream of a topic, as far as this node can tell.
 // growth is how many more bytes all event logs would reserve.
 func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int64) error {
-	current := d.running.currentInstance()
-	if current == nil || d.logs.externalClient() != nil {
+	current := d.running.CurrentInstance()
+	if current == nil || d.logs.ExternalClient() != nil {
 		return nil
 	}
 

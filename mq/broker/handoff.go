@@ -36,9 +36,9 @@ func newHandoff(r *running, client *localClient, proxied bool) *handoff {
 	return &handoff{running: r, client: client, proxied: proxied}
 }
 
-// wants reports whether messages for a subject should be offered to take. topic is the topic that stores
+// Wants reports whether messages for a subject should be offered to take. topic is the topic that stores
 // them, or "". With a rejection, it is the topic that must not get a message of this size through the server.
-func (h *handoff) wants(subject string, size int) (topic string, wanted bool, rejection error) {
+func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, rejection error) {
 	if h.bridge == nil {
 		h.bridge = h.running.currentBridge()
 	}
@@ -65,9 +65,9 @@ func (h *handoff) wants(subject string, size int) (topic string, wanted bool, re
 	return "", false, nil
 }
 
-// take handles a message, or returns false if the server must. It blocks while the message's batcher is
+// Take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
-func (h *handoff) take(topic, subject, reply string, headers, data []byte, rejection error) bool {
+func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejection error) bool {
 	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.supportsHeaders()) {
 		return false
 	}
@@ -139,8 +139,8 @@ func (h *handoff) route(topic string) {
 	h.routed[topic] = true
 }
 
-// end leaves all further operations of the connection to the server.
-func (h *handoff) end() {
+// End leaves all further operations of the connection to the server.
+func (h *handoff) End() {
 	h.client.forgetInboxes()
 	if h.bridge != nil {
 		h.bridge.flushBatchers()

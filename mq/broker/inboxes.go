@@ -189,7 +189,7 @@ func (r *inboxRegistry) serveConflict(m *nats.Msg) {
 
 // conflictsRemotely reports whether a claim conflicts on another node.
 func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
-	srv := r.running.startedServer()
+	srv := r.running.StartedServer()
 	if srv == nil || !r.inCluster || srv.NumRemotes() == 0 || c.isUnchecked() {
 		return false, nil
 	}
@@ -212,7 +212,7 @@ func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 // not asked about the usual inbox of a new client: its overlaps all show in the routes, and the voters know
 // the reservations.
 func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
-	current := r.running.currentInstance()
+	current := r.running.CurrentInstance()
 	if current == nil {
 		return false, errNotStarted
 	}
@@ -273,7 +273,7 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 		s.deny(subject)
 		return false, err
 	}
-	isNew, current := s.registry.reserve(c), s.registry.running.currentInstance()
+	isNew, current := s.registry.reserve(c), s.registry.running.CurrentInstance()
 	if isNew && current != nil && current.systemConn != nil {
 		granted, _ := json.Marshal(c)                            // strings always encode
 		_ = current.systemConn.Publish(conflictSubject, granted) // fails only if the connection is closed

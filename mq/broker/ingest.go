@@ -218,8 +218,8 @@ func (p *publisher) ackPublish(topic string, m inbound, published *api.Published
 // forwardToExternal forwards messages that clients publish to an event log to the external cluster, and
 // relays its responses.
 func (p *publisher) forwardToExternal(msgs []inbound) {
-	js := p.logs.externalClient()
-	err := p.logs.checkExternal()
+	js := p.logs.ExternalClient()
+	err := p.logs.CheckExternal()
 	acks := make([]jetstream.PubAckFuture, len(msgs))
 	for i, m := range msgs {
 		if err == nil {

@@ -23,12 +23,12 @@ type instance struct {
 // locator finds the embedded server. A restart replaces the server and a reload its connections, so look
 // them up for each use.
 type locator interface {
-	// currentInstance returns nil until the server is ready, and while a node waits for its cluster.
-	currentInstance() *instance
-	// currentServer returns the server of that instance, or nil.
-	currentServer() *server.Server
-	// startedServer returns the server from just before its start, when it may already get connections, or nil.
-	startedServer() *server.Server
+	// CurrentInstance returns nil until the server is ready, and while a node waits for its cluster.
+	CurrentInstance() *instance
+	// CurrentServer returns the server of that instance, or nil.
+	CurrentServer() *server.Server
+	// StartedServer returns the server from just before its start, when it may already get connections, or nil.
+	StartedServer() *server.Server
 }
 
 // askNodes returns the responses of all nodes to a request in the system account, and after a timeout

@@ -16,6 +16,7 @@ import (
 
 	porthandoff "nekoq/internal/handoff"
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/services/doors"
@@ -35,8 +36,8 @@ type listener struct {
 	throttle throttle
 	gate     loginGate
 
-	failedHandshakeLog logLimit
-	fullHeapLog        logLimit
+	failedHandshakeLog loglimit.Limit
+	fullHeapLog        loglimit.Limit
 }
 
 // listenerDeps holds the settings and dependencies of a listener.
@@ -239,7 +240,7 @@ func (c *upgradingConn) Close() error {
 // handshake completes TLS with a client, and logs a failure at most every 10 s.
 func (l *listener) handshake(conn *tls.Conn) error {
 	err := conn.Handshake()
-	if err != nil && l.failedHandshakeLog.allow(1, 10*time.Second) {
+	if err != nil && l.failedHandshakeLog.Allow(1, 10*time.Second) {
 		l.deps.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
 	}
 	return err
@@ -251,7 +252,7 @@ func prepend(ahead []byte, conn net.Conn) net.Conn { return &porthandoff.Conn{Co
 // checkHeap returns an error if the heap is full, and logs it at most every 10 s.
 func (l *listener) checkHeap() error {
 	err := memory.CheckHeap()
-	if err != nil && l.fullHeapLog.allow(1, 10*time.Second) {
+	if err != nil && l.fullHeapLog.Allow(1, 10*time.Second) {
 		l.deps.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
 	}
 	return err

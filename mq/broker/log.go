@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/services/errs"
 )
 
@@ -32,7 +33,7 @@ type logger struct {
 	hangups streak // routes that the peer closed
 
 	// A flood of these must neither fill the disk nor hide the others.
-	slowConsumers, failedRoutes, failedUpgrades logLimit
+	slowConsumers, failedRoutes, failedUpgrades loglimit.Limit
 }
 
 func (l *logger) Debugf(format string, v ...any) {
@@ -44,7 +45,7 @@ func (l *logger) Tracef(format string, v ...any) { l.Debugf(format, v...) }
 func (l *logger) Noticef(format string, v ...any) {
 	line, level := natsserver.ParseLogLine(format, v), slog.LevelDebug
 	isSlow := strings.HasPrefix(line.Format, "Slow Consumer") && !strings.HasPrefix(line.Format, "Slow Consumer Recovered")
-	if isSlow && l.slowConsumers.allow(20, 10*time.Second) {
+	if isSlow && l.slowConsumers.Allow(20, 10*time.Second) {
 		level = slog.LevelWarn
 	}
 	l.write(level, line)
@@ -90,11 +91,11 @@ func (l *logger) isNoise(line natsserver.LogLine) bool {
 	case natsserver.LeafNode: // the bridge closes its connection before the server stops or restarts
 		return strings.HasPrefix(line.Format, "Error flushing")
 	case natsserver.Route:
-		return l.isPassingHangup(line) || !l.failedRoutes.allow(20, 10*time.Second)
+		return l.isPassingHangup(line) || !l.failedRoutes.Allow(20, 10*time.Second)
 	case "":
 		// trust.Keeper verifies the certificates of routes; nats-server sees only that the standard verification is off.
 		return strings.HasPrefix(line.Format, "TLS certificate chain and hostname of solicited routes") || l.isStartupNoise(line.String()) ||
-			(failedUpgrade.MatchString(line.Format) && !l.failedUpgrades.allow(20, 10*time.Second))
+			(failedUpgrade.MatchString(line.Format) && !l.failedUpgrades.Allow(20, 10*time.Second))
 	}
 	return false
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"nekoq/mq/broker/internal/loglimit"
 )
 
 // Values of the label "reason" of dropped messages.
@@ -16,7 +18,7 @@ const (
 // metrics counts message loss and throttling that are not reported to publishers.
 type metrics struct {
 	log       *slog.Logger
-	warnings  logLimit
+	warnings  loglimit.Limit
 	dropped   *prometheus.CounterVec
 	throttled prometheus.Counter
 }
@@ -48,7 +50,7 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger, r *running) *m
 // drop counts dropped messages, and logs at most five times in 10 s.
 func (m *metrics) drop(reason, subject string, messages int, cause error) {
 	m.dropped.WithLabelValues(reason).Add(float64(messages))
-	if m.warnings.allow(5, 10*time.Second) {
+	if m.warnings.Allow(5, 10*time.Second) {
 		m.log.Warn("nats: messages were dropped; see nekoq_nats_dropped_total for the total",
 			"reason", reason, "subject", subject, "messages", messages,
 			"error", cause, "help", "publish with JetStream, which acknowledges or rejects each message")

@@ -16,7 +16,7 @@ import (
 
 // DescribeJetStream returns what a migration must know before it restores streams.
 func (d *Door) DescribeJetStream() (*api.JetStream, error) {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil {
 		return nil, errNotStarted
 	}
@@ -33,14 +33,14 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 		}
 	}
 
-	if d.access.isEnforced() {
+	if d.access.IsEnforced() {
 		out.Reserved[defaultInboxes+">"], out.Reserved[userInboxes+">"] = "private inboxes", "private inboxes"
 	}
 	for name, topic := range d.deps.Service.Streams().Topology().Topics() {
 		for _, subject := range topic.Subjects(name) {
 			out.Reserved[subject] = fmt.Sprintf("topic %q", name)
 		}
-		if d.logs.isExternal(name) {
+		if d.logs.IsExternal(name) {
 			out.ExternalLogs = append(out.ExternalLogs, name)
 		}
 	}
@@ -53,7 +53,7 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 	if limit := d.deps.MaxPayload + maxHeaderBytes; int64(len(body)) > limit {
 		return nil, errs.New(errs.TooLarge, "data has %d bytes, and the limit is %d; raise mq.max_message_bytes", len(body), limit)
 	}
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil {
 		return nil, errNotStarted
 	}
@@ -74,7 +74,7 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 // SyncStreams syncs the files of this node's streams. JetStream does not do so for a replica that has caught
 // up after a restore, nor for any stream while mq.nats.sync_interval is set.
 func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
-	srv := d.running.currentServer()
+	srv := d.running.CurrentServer()
 	if srv == nil {
 		return nil, errNotStarted
 	}

@@ -62,7 +62,7 @@ func nodeTag(node string) string { return "nekoq-node:" + node }
 
 // run moves the streams. If some are left, it tells the other nodes so until it is stopped.
 func (m *mover) run() {
-	dir, srv := filepath.Join(m.deps.folder, standaloneDir), m.deps.running.startedServer()
+	dir, srv := filepath.Join(m.deps.folder, standaloneDir), m.deps.running.StartedServer()
 	if !natsserver.HasStore(dir) || srv == nil {
 		return
 	}
@@ -156,7 +156,7 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 			unmoved++
 		default:
 			m.deps.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			if srv := m.deps.running.currentInstance().replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
+			if srv := m.deps.running.CurrentInstance().replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
 				infos = postpone(infos)
 			}
 			sleep.On(m.ctx, m.deps.clock, moveRetryDelay)
@@ -178,7 +178,7 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 // JetStream turns an interrupted restore into an empty stream. So the copy is staged: it takes no messages
 // until it is verified, and only then gets its real configuration.
 func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
-	current := m.deps.running.currentInstance()
+	current := m.deps.running.CurrentInstance()
 	if current == nil {
 		return errNotStarted
 	}

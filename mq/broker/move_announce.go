@@ -51,7 +51,7 @@ func isAnnounced(srv *server.Server, subject string) bool {
 // checkMoved returns an error while a stream is being moved. It looks missing then, and a client that created
 // it again would replace it with an empty one.
 func checkMoved(running locator, stream string) error {
-	if srv := running.startedServer(); srv != nil && isAnnounced(srv, movingStream+stream) {
+	if srv := running.StartedServer(); srv != nil && isAnnounced(srv, movingStream+stream) {
 		return errs.New(errs.Unavailable, "stream %.255q is being moved into the cluster; try again", stream)
 	}
 	return nil

@@ -80,7 +80,7 @@ func (b *bridge) wireAPI() {
 		Waiting:       func(stream string) map[string]int { return b.pulls.countWaiting(stream) },
 		Changed: func(ctx context.Context, stream string) {
 			b.intake.awaitTopic(ctx, stream)
-			b.deps.grants.reauthorizeCaller(ctx)
+			b.deps.grants.ReauthorizeCaller(ctx)
 		},
 	})
 

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/loglimit"
 )
 
 // routeProxy is the proxy for the route port, to which the other nodes connect. It never stops accepting,
@@ -26,7 +28,7 @@ type routeProxy struct {
 
 	memberPool, otherPool handshakePool
 	hosts                 sync.Map // node → []net.IP
-	warnings              logLimit
+	warnings              loglimit.Limit
 }
 
 // routeCluster is the proxy's view of the cluster.
@@ -116,7 +118,7 @@ func (r *routeProxy) accept(ctx context.Context, conn net.Conn) (serve func()) {
 // and release frees its slot.
 func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePool, release func()) {
 	greeting := readGreeting(conn)
-	srv := r.running.startedServer()
+	srv := r.running.StartedServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}
@@ -140,7 +142,7 @@ func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePo
 		releaseServerConn()
 	}
 	r.proxy.forward(&proxiedConn{Conn: conn, onAuth: admit}, greeting, serverAddr.String())
-	if !isRoute.Load() && ctx.Err() == nil && r.running.startedServer() == srv {
+	if !isRoute.Load() && ctx.Err() == nil && r.running.StartedServer() == srv {
 		r.warn("nats: a connection on the route port failed to authenticate as a node of this cluster", conn)
 	}
 }
@@ -148,7 +150,7 @@ func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePo
 // warn logs text with the peer's address, at most every 10 s. The server's own log lines show only the
 // proxy's address.
 func (r *routeProxy) warn(text string, conn net.Conn) {
-	if r.warnings.allow(1, 10*time.Second) {
+	if r.warnings.Allow(1, 10*time.Second) {
 		r.log.Warn(text, "from", conn.RemoteAddr().String())
 	}
 }

@@ -18,7 +18,7 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	var config struct {
 		Replicas int `json:"num_replicas"`
 	}
-	srv := l.deps.running.currentInstance().replicaServer()
+	srv := l.deps.running.CurrentInstance().replicaServer()
 	if json.Unmarshal(body, &config) != nil || config.Replicas < 2 || srv == nil || config.Replicas > srv.NumRemotes()+1 {
 		return
 	}

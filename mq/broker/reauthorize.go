@@ -27,7 +27,7 @@ func (a *accessControl) watchPermissions() {
 		a.catchUp()
 		if now := a.deps.Clock.Now(); a.policy == nil || now.Sub(lastCheck) >= reauthorizeInterval {
 			lastCheck = now
-			a.reauthorizeAll()
+			a.ReauthorizeAll()
 		}
 	}
 }
@@ -43,23 +43,23 @@ func (a *accessControl) catchUp() {
 	a.catchingUp.Lock()
 	defer a.catchingUp.Unlock()
 	if version := a.version(); version != a.caughtUp.Load() {
-		a.reauthorizeAll()
+		a.ReauthorizeAll()
 		a.caughtUp.Store(version)
 	}
 }
 
-// reauthorizeAll recomputes the permissions of all connected clients.
-func (a *accessControl) reauthorizeAll() { a.reauthorize(func(*clientState) bool { return true }) }
+// ReauthorizeAll recomputes the permissions of all connected clients.
+func (a *accessControl) ReauthorizeAll() { a.reauthorize(func(*clientState) bool { return true }) }
 
-// reauthorizeCaller recomputes the permissions of the client in ctx, so that it can immediately use a
+// ReauthorizeCaller recomputes the permissions of the client in ctx, so that it can immediately use a
 // stream or consumer that it has created.
-func (a *accessControl) reauthorizeCaller(ctx context.Context) {
+func (a *accessControl) ReauthorizeCaller(ctx context.Context) {
 	addr := auth.FromContext(ctx).Addr
 	a.reauthorize(func(client *clientState) bool { return client.principal.Addr == addr })
 }
 
-// reauthorizeAffected reauthorizes the clients whose subjects can depend on the given topics and queues.
-func (a *accessControl) reauthorizeAffected(topics, queues []string) {
+// ReauthorizeAffected reauthorizes the clients whose subjects can depend on the given topics and queues.
+func (a *accessControl) ReauthorizeAffected(topics, queues []string) {
 	hasAccess := map[identity]bool{}
 	a.reauthorize(func(client *clientState) bool {
 		switch g := client.grant; {
@@ -92,7 +92,7 @@ func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics,
 // reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
 // permissions cannot be replaced in place.
 func (a *accessControl) reauthorize(selected func(*clientState) bool) {
-	srv := a.deps.Running.currentServer()
+	srv := a.deps.Running.CurrentServer()
 	if srv == nil || a.allowAll {
 		return
 	}
@@ -113,7 +113,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 
 		key := client.identity()
 		next, cached := grants[key]
-		if !cached && a.isEnforced() {
+		if !cached && a.IsEnforced() {
 			next = a.deps.Grants.computeGrant(auth.Unconfirmed(a.ctx), client.principal)
 			grants[key] = next
 		}

@@ -59,7 +59,7 @@ func (h *streamHealth) recordRestart(now time.Time) {
 // watchWrites notices when the server has disabled streams.
 func (s *supervisor) watchWrites() {
 	for checked := s.deps.Clock.Now(); sleep.On(s.ctx, s.deps.Clock, clusterPoll); {
-		srv, now := s.running.currentServer(), s.deps.Clock.Now()
+		srv, now := s.running.CurrentServer(), s.deps.Clock.Now()
 		if srv == nil || s.health.disabled.Load() || s.readReplica.Load() {
 			continue
 		}
@@ -71,7 +71,7 @@ func (s *supervisor) watchWrites() {
 			cause, checked = s.checkStreams(srv), now
 		}
 
-		if cause != "" && srv == s.running.currentServer() { // otherwise it was stopped on purpose
+		if cause != "" && srv == s.running.CurrentServer() { // otherwise it was stopped on purpose
 			s.log.Error("nats: streams are disabled until the listener restarts", "cause", cause)
 			s.health.disabled.Store(true)
 		}

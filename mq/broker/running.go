@@ -21,23 +21,23 @@ type running struct {
 
 func (r *running) currentBridge() *bridge { return r.current.Load() }
 
-// currentInstance returns the server and the connections of the current bridge, or nil.
-func (r *running) currentInstance() *instance {
+// CurrentInstance returns the server and the connections of the current bridge, or nil.
+func (r *running) CurrentInstance() *instance {
 	if b := r.currentBridge(); b != nil {
 		return b.instance
 	}
 	return nil
 }
 
-func (r *running) currentServer() *server.Server {
+func (r *running) CurrentServer() *server.Server {
 	if b := r.currentBridge(); b != nil {
 		return b.server
 	}
 	return nil
 }
 
-// startedServer returns the server from just before its start until it is told to stop, and otherwise nil.
-func (r *running) startedServer() *server.Server { return r.started.Load() }
+// StartedServer returns the server from just before its start until it is told to stop, and otherwise nil.
+func (r *running) StartedServer() *server.Server { return r.started.Load() }
 
 // setStarted records a server that is about to start, or nil for one that is about to stop.
 func (r *running) setStarted(srv *server.Server) { r.started.Store(srv) }
@@ -63,7 +63,7 @@ func (r *running) removeBridge() *bridge {
 func (r *running) slowConsumers() float64 {
 	r.slowMu.Lock()
 	defer r.slowMu.Unlock()
-	if srv := r.currentServer(); srv != nil {
+	if srv := r.CurrentServer(); srv != nil {
 		return float64(r.earlierSlowConsumers + srv.NumSlowConsumers())
 	}
 	return float64(r.earlierSlowConsumers)

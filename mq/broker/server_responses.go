@@ -21,7 +21,7 @@ func (b *bridge) dropServerResponse(m *nats.Msg) bool {
 	if !b.isServerResponse(m) {
 		return false
 	}
-	if b.dropWarnings.allow(1, 10*time.Second) {
+	if b.dropWarnings.Allow(1, 10*time.Second) {
 		b.deps.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
 	}
 	return true
@@ -35,7 +35,7 @@ func (b *bridge) isServerResponse(m *nats.Msg) bool {
 	// Clients can send the remaining formats too, so these are dropped only while permissions are enforced.
 	isStatus := len(m.Data) == 0 && len(m.Header.Get("Status")) == 3 && m.Header.Get("Description") != ""
 	isAPIResponse := bytes.HasPrefix(m.Data, []byte(`{"type":"io.nats.jetstream.api.`))
-	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.deps.access.isEnforced()
+	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.deps.access.IsEnforced()
 }
 
 // isEventLogAck reports whether data is an event log's response to a publish.

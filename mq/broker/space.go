@@ -105,7 +105,7 @@ func (s *supervisor) followDisk() {
 
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
 func (s *supervisor) setFull(full bool) {
-	current := s.running.currentInstance()
+	current := s.running.CurrentInstance()
 	if current == nil || current.systemConn == nil || !current.server.JetStreamIsClustered() {
 		s.space.rejecting.Store(full && !s.readReplica.Load())
 		return

@@ -24,7 +24,7 @@ func (a *accessControl) recoverFromStall() {
 
 	a.catchingUp.Lock()
 	defer a.catchingUp.Unlock()
-	if !isCurrent(stallTime) && a.isEnforced() {
+	if !isCurrent(stallTime) && a.IsEnforced() {
 		a.syncPolicy(stallRecovery)
 	}
 	a.lastRunning.Store(int64(time.Since(a.created)))
@@ -37,8 +37,8 @@ func (a *accessControl) syncPolicy(timeout time.Duration) {
 	_ = a.deps.SyncState(ctx)
 }
 
-// dialer returns a source of in-process connections to srv that get nothing while the node recovers from a stall.
-func (a *accessControl) dialer(srv *server.Server) nats.InProcessConnProvider {
+// Dialer returns a source of in-process connections to srv that get nothing while the node recovers from a stall.
+func (a *accessControl) Dialer(srv *server.Server) nats.InProcessConnProvider {
 	return heldDialer{server: srv, access: a}
 }
 

@@ -130,7 +130,7 @@ func (c *streamInboxCache) overlaps(subject string) bool {
 
 // isStreamInbox reports whether a subscription could receive from a stream outside topics.
 func (c *streamInboxCache) isStreamInbox(subject string) bool {
-	current := c.running.currentInstance()
+	current := c.running.CurrentInstance()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 

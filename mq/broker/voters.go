@@ -57,7 +57,7 @@ func (s *supervisor) routeTargets() []peerapi.Member {
 
 // needsOwnMetaGroup reports whether this node is a standalone voter that needs routes only for read replicas.
 func (s *supervisor) needsOwnMetaGroup() bool {
-	return s.running.currentServer() != nil && len(s.routeTargets()) == 1 &&
+	return s.running.CurrentServer() != nil && len(s.routeTargets()) == 1 &&
 		slices.ContainsFunc(s.deps.Cluster.Members(), isReadReplica) && !s.readReplica.Load() && !s.wasClustered()
 }
 

@@ -15,7 +15,7 @@ import (
 // clock. As a leader, nats-server would stamp messages with that clock, and deliver from a replica that expires early.
 func (s *supervisor) yieldWhileClockIsWrong(clusterTime clock.Clock) {
 	for sleep.On(s.ctx, s.deps.Clock, clusterPoll) {
-		if srv := s.running.currentServer(); srv != nil && clustertime.IsCorrected(clusterTime) {
+		if srv := s.running.CurrentServer(); srv != nil && clustertime.IsCorrected(clusterTime) {
 			yieldLeadership(srv)
 		}
 	}

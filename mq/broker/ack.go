@@ -14,6 +14,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/errs"
@@ -24,7 +25,7 @@ import (
 // not number its deliveries, the stream sequence is used as the consumer sequence.
 func ackSubject(p *pull, m *api.Message, delivery, pending uint64) string {
 	sequence := streams.ParseSequence(m.ID)
-	b := append(make([]byte, 0, 256), ackPrefix...)
+	b := append(make([]byte, 0, 256), protocol.AckPrefix...)
 	for _, name := range []string{m.Receipt, p.stream, p.consumer} {
 		b = append(append(b, name...), '.')
 	}
@@ -37,7 +38,7 @@ func ackSubject(p *pull, m *api.Message, delivery, pending uint64) string {
 
 // parseAckSubject extracts the receipt and the consumer from a subject built by ackSubject.
 func parseAckSubject(subject string) (receipt string, id consumerID, ok bool) {
-	receipt, rest, _ := strings.Cut(strings.TrimPrefix(subject, ackPrefix), ".")
+	receipt, rest, _ := strings.Cut(strings.TrimPrefix(subject, protocol.AckPrefix), ".")
 	id.stream, rest, _ = strings.Cut(rest, ".")
 	id.consumer, _, _ = strings.Cut(rest, ".")
 	return receipt, id, isAckSubject(subject)
@@ -45,10 +46,10 @@ func parseAckSubject(subject string) (receipt string, id consumerID, ok bool) {
 
 // ackPattern matches the subjects of ackSubject. Those of an ordinary stream that is named like the domain
 // have the same prefix, but fewer tokens.
-const ackPattern = ackPrefix + "*.*.*.*.*.*.*.*.*"
+const ackPattern = protocol.AckPrefix + "*.*.*.*.*.*.*.*.*"
 
 func isAckSubject(subject string) bool {
-	return strings.HasPrefix(subject, ackPrefix) && strings.Count(subject, ".") == strings.Count(ackPattern, ".")
+	return strings.HasPrefix(subject, protocol.AckPrefix) && strings.Count(subject, ".") == strings.Count(ackPattern, ".")
 }
 
 // parseAck parses the payload of a JetStream acknowledgement. next is the pull request that accompanies

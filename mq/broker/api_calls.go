@@ -14,6 +14,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -26,16 +27,16 @@ import (
 // importedCalls lists all subjects of that API except pull requests (pulls.go).
 var importedCalls = []string{
 	"INFO", "STREAM.>", "DIRECT.>", "CONSUMER.NAMES.>", "CONSUMER.LIST.>", "CONSUMER.INFO.>", "CONSUMER.CREATE.>", "CONSUMER.DURABLE.>",
-	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.RESET.>", "CONSUMER.LEADER.>", rejectedCall,
+	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.RESET.>", "CONSUMER.LEADER.>", protocol.RejectedCall,
 }
 
 // isGet reports whether a subject is a call that returns a stored message. The listener hands these to the
 // bridge, because their responses can exceed max_payload, and the server would not pass them on.
 func isGet(subject string) bool {
-	return strings.HasPrefix(subject, apiPrefix+"STREAM.MSG.GET.") || strings.HasPrefix(subject, apiPrefix+"DIRECT.GET.")
+	return strings.HasPrefix(subject, protocol.APIPrefix+"STREAM.MSG.GET.") || strings.HasPrefix(subject, protocol.APIPrefix+"DIRECT.GET.")
 }
 
-// callPrefix returns the prefix that replaces apiPrefix in the system account. No other server subscribes to it.
+// callPrefix returns the prefix that replaces protocol.APIPrefix in the system account. No other server subscribes to it.
 func callPrefix(srv *server.Server) string { return "$NEKOQ." + srv.ID() + "." }
 
 // importCalls routes the API calls of a server's clients into its system account. Call it once for each server.
@@ -46,7 +47,7 @@ func importCalls(srv *server.Server) error {
 	}
 
 	for _, call := range importedCalls {
-		if err := clients.AddServiceImport(system, apiPrefix+call, prefix+call); err != nil {
+		if err := clients.AddServiceImport(system, protocol.APIPrefix+call, prefix+call); err != nil {
 			return err
 		}
 		if err := clients.SetServiceImportSharing(system, prefix+call, true); err != nil {
@@ -91,13 +92,13 @@ func (s *callServer) serveCall(m inbound) {
 	if m.Reply == "" || strings.HasPrefix(m.Reply, "$") { // a response or delivery that a client directed here
 		return
 	}
-	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, apiPrefix), callPrefix(s.link.server))
+	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, protocol.APIPrefix), callPrefix(s.link.server))
 	principal, err := s.identifyCaller(m)
 	if err != nil {
 		s.respondToCall(m, call, jsapi.Failure(call, err))
 		return
 	}
-	if call == rejectedCall {
+	if call == protocol.RejectedCall {
 		s.respondToCall(m, call, natsserver.Delivery{Data: m.Data})
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/loglimit"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
 )
 
@@ -60,7 +61,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 
 	var err error
 	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.deps.secret), nats.Name("nekoq"),
-		nats.InProcessServer(b.deps.access.Dialer(srv)), nats.CustomInboxPrefix(internalInboxes), nats.ErrorHandler(b.onAsyncError),
+		nats.InProcessServer(b.deps.access.Dialer(srv)), nats.CustomInboxPrefix(protocol.InternalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()
@@ -105,7 +106,7 @@ func (b *bridge) subscribe() error {
 	}
 
 	// The server subscribes to the responses of its APIs during the first call, and can lose that of a simultaneous one.
-	if err := b.conn.PublishRequest(apiPrefix+rejectedCall, b.conn.NewInbox(), nil); err != nil {
+	if err := b.conn.PublishRequest(protocol.APIPrefix+protocol.RejectedCall, b.conn.NewInbox(), nil); err != nil {
 		return err
 	}
 

@@ -34,6 +34,7 @@ import (
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -115,7 +116,7 @@ type Door struct {
 	expiry     *expiryGuard
 	backup     *streamBackup
 	legacy     *legacymqtt.Hooks
-	encoder    *topicEncoder
+	encoder    *protocol.TopicEncoder
 
 	cancel context.CancelFunc // ends the background work of all parts
 	wg     sync.WaitGroup

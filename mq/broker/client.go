@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/auth"
 )
 
@@ -21,7 +22,7 @@ type localClient struct {
 	verbose, headers bool // options of CONNECT
 
 	inboxMu  sync.Mutex
-	sids     map[string]string // subscription IDs by inboxKey; nil if subscriptions are not followed
+	sids     map[string]string // subscription IDs by protocol.InboxKey; nil if subscriptions are not followed
 	keyOfSID map[string]string
 }
 
@@ -64,8 +65,8 @@ func (c *localClient) confirm() {
 func (c *localClient) subscribe(subject, sid string) {
 	c.inboxMu.Lock()
 	defer c.inboxMu.Unlock()
-	if c.sids != nil && c.keyOfSID[sid] == "" && isInbox(subject) && server.IsValidSubject(subject) {
-		c.sids[inboxKey(subject)], c.keyOfSID[sid] = sid, inboxKey(subject)
+	if c.sids != nil && c.keyOfSID[sid] == "" && protocol.IsInbox(subject) && server.IsValidSubject(subject) {
+		c.sids[protocol.InboxKey(subject)], c.keyOfSID[sid] = sid, protocol.InboxKey(subject)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/queuetable"
 	"nekoq/services/auth"
@@ -225,7 +226,7 @@ func (s *pullServer) prepare(p *pull, c *jsapi.Consumer, messages []api.Message)
 		if c.Config.HeadersOnly {
 			m.Headers, d.Data = append(slices.Clip(m.Headers), api.Header{Name: server.JSMsgSize, Value: strconv.Itoa(len(d.Data))}), nil
 		}
-		d.Headers = encodeHeaders(m)
+		d.Headers = protocol.EncodeHeaders(m)
 
 		size += sizeOf(&d)
 		if p.MaxBytes > 0 && size > p.MaxBytes {
@@ -313,5 +314,5 @@ func (s *pullServer) statusOf(err error) string {
 	case errs.Has(err, errs.NotFound):
 		return statusDeleted
 	}
-	return "409 " + lineBreaks.Replace(errs.From(err).Message)
+	return "409 " + protocol.LineBreaks.Replace(errs.From(err).Message)
 }

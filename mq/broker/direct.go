@@ -9,6 +9,7 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -23,7 +24,7 @@ func (d *Door) Send(root string, m *api.NewMessage) error {
 		return errNotStarted
 	}
 	d.access.catchUp()
-	return sendError(current.conn.PublishMsg(d.encoder.encode(root, m)))
+	return sendError(current.conn.PublishMsg(d.encoder.Encode(root, m)))
 }
 
 func sendError(err error) error {
@@ -42,13 +43,13 @@ func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubsc
 	if current == nil {
 		return nil, errNotStarted
 	}
-	if isInbox(subject) {
+	if protocol.IsInbox(subject) {
 		return nil, errs.Invalid("subject", subject, "a subject that is not an inbox")
 	}
 	sub, err := current.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
-		topic, key := cutTopic(m.Subject)
-		headers, content := decodeFromTopic(m.Header, m.Data)
-		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(headerID), Headers: headers, ReplyTo: m.Reply, Content: content})
+		topic, key := protocol.CutTopic(m.Subject)
+		headers, content := protocol.DecodeFromTopic(m.Header, m.Data)
+		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(protocol.HeaderID), Headers: headers, ReplyTo: m.Reply, Content: content})
 	})
 	if err != nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxR
 		return nil, errNotStarted
 	}
 	d.access.catchUp()
-	request := natsMessage(root, m)
+	request := protocol.NATSMessage(root, m)
 	var replies []api.Answer
 	if maxReplies == 1 {
 		reply, err := current.conn.RequestMsgWithContext(ctx, request)
@@ -128,7 +129,7 @@ func (t *replyTracker) isComplete(replies int) bool {
 }
 
 func decodeReply(m *nats.Msg) api.Answer {
-	return api.Answer{Headers: headersOf(m.Header), Content: api.ContentOf(m.Data)}
+	return api.Answer{Headers: protocol.HeadersOf(m.Header), Content: api.ContentOf(m.Data)}
 }
 
 func requestError(subject string, err error) error {
@@ -150,9 +151,9 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 		return
 	}
 
-	out := d.encoder.encode(topic, m)
+	out := d.encoder.Encode(topic, m)
 	out.Reply = ""
-	if isStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
+	if protocol.IsStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
 		d.access.catchUp()
 		_ = b.conn.PublishMsg(out) // subscribers get it at most once
 	}
@@ -164,7 +165,7 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 	var g *grant
 	for i := range messages {
 		reply := messages[i].ReplyTo
-		if reply == "" || isInbox(reply) || !d.access.IsEnforced() {
+		if reply == "" || protocol.IsInbox(reply) || !d.access.IsEnforced() {
 			continue
 		}
 

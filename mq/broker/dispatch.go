@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 )
 
@@ -34,7 +35,7 @@ func (b *bridge) receive(m *nats.Msg) {
 // receiveFromLeaf dispatches a message of the leaf connection, which must not block.
 func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 	if len(headers) > 0 {
-		m.Header, _ = decodeHeaders(headers)
+		m.Header, _ = protocol.DecodeHeaders(headers)
 	}
 	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: len(headers)}, false /* wait */)
 }
@@ -46,7 +47,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		return
 	}
 
-	if b.dropServerResponse(m.Msg) || ((isStoredEventCopy(m.Msg) || isLoggedMQTTCopy(m.Msg)) && b.deps.service.IsStored(topic)) {
+	if b.dropServerResponse(m.Msg) || ((protocol.IsStoredEventCopy(m.Msg) || protocol.IsLoggedMQTTCopy(m.Msg)) && b.deps.service.IsStored(topic)) {
 		return
 	}
 	if m.Reply != "" && !b.mayRespondTo(m.Reply) {
@@ -57,7 +58,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		b.calls.startCall(m)
 		return
 	}
-	if names, isPull := strings.CutPrefix(m.Subject, nextPrefix); isPull {
+	if names, isPull := strings.CutPrefix(m.Subject, protocol.NextPrefix); isPull {
 		if id := strings.Split(names, "."); len(id) == 2 && m.Reply != "" {
 			b.pulls.queuePull(consumerID{id[0], id[1]}, m, m.Data)
 		}
@@ -87,7 +88,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 
 // mayRespondTo keeps the bridge, whose permissions are unrestricted, from responding into a topic, a bucket or an API.
 func (b *bridge) mayRespondTo(reply string) bool {
-	root, _ := cutTopic(reply)
+	root, _ := protocol.CutTopic(reply)
 	return !strings.HasPrefix(root, "$") && !b.deps.service.IsTopic(root) && b.topicOf(reply) == ""
 }
 
@@ -96,7 +97,7 @@ func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 	switch {
 	case !topology.IsPlainName(name):
 		return nil
-	case isInbox(name + "."):
+	case protocol.IsInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
 	case topic.Log && b.deps.logs.ExternalClient() != nil:
 		return b.publisher.forwardToExternal

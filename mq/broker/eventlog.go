@@ -18,6 +18,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 	"nekoq/services/errs"
@@ -40,7 +41,7 @@ type eventLogDeps struct {
 
 	running locator
 	service *mq.Service
-	encoder *topicEncoder
+	encoder *protocol.TopicEncoder
 	holds   *replicas.Holds
 	clock   clock.Clock // the cluster's time
 	log     *slog.Logger
@@ -87,7 +88,7 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 
 func (l *eventLogs) configOf(topic *api.Topic) jetstream.StreamConfig {
 	config := jetstream.StreamConfig{
-		Name: topic.Name, Description: topic.Description, Subjects: subjectsOf(topic.Name),
+		Name: topic.Name, Description: topic.Description, Subjects: protocol.SubjectsOf(topic.Name),
 		Storage: jetstream.FileStorage, Replicas: l.deps.replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
 		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (addTopic)
@@ -197,7 +198,7 @@ func (l *eventLogs) encodeBatch(topic string, messages []api.NewMessage) ([]*nat
 	limit := l.deps.service.MaxMessageBytes(topic)
 	encoded := make([]*nats.Msg, len(messages))
 	for i := range messages {
-		m := l.deps.encoder.encode(topic, &messages[i])
+		m := l.deps.encoder.Encode(topic, &messages[i])
 		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
 			return nil, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
@@ -334,10 +335,10 @@ func addToPage(ctx context.Context, page *api.LogPage, batch jetstream.MessageBa
 			return err
 		}
 
-		topic, key := cutTopic(m.Subject())
-		headers, content := decodeFromTopic(m.Headers(), m.Data())
+		topic, key := protocol.CutTopic(m.Subject())
+		headers, content := protocol.DecodeFromTopic(m.Headers(), m.Data())
 		page.Messages = append(page.Messages, api.Message{
-			ID: strconv.FormatUint(meta.Sequence.Stream, 10), Topic: topic, Key: key, UniqueID: m.Headers().Get(headerID),
+			ID: strconv.FormatUint(meta.Sequence.Stream, 10), Topic: topic, Key: key, UniqueID: m.Headers().Get(protocol.HeaderID),
 			Headers: headers, Published: meta.Timestamp.UTC(), Content: content,
 		})
 		page.Next = meta.Sequence.Stream + 1

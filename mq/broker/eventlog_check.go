@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
 )
@@ -52,7 +53,7 @@ func (l *eventLogs) plan(ctx context.Context, old, topic *api.Topic, check func(
 // hasStream reports whether a stream has the name and the subjects of an event log.
 func (l *eventLogs) hasStream(ctx context.Context, topic string) (bool, error) {
 	actual, err := l.storedConfig(ctx, topic)
-	return slices.Equal(actual.Subjects, subjectsOf(topic)), err
+	return slices.Equal(actual.Subjects, protocol.SubjectsOf(topic)), err
 }
 
 // storedConfig returns the zero value for a missing stream.

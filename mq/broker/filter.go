@@ -17,6 +17,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -364,7 +365,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		if f.in.Len() < len(line)+headerBytes {
 			return false
 		}
-		voidMQTTOrigin(f.in.Bytes()[len(line):][:headerBytes])
+		protocol.VoidMQTTOrigin(f.in.Bytes()[len(line):][:headerBytes])
 	}
 	if isCallWithDestinations(subjects[0]) {
 		if f.in.Len() < len(line)+size {
@@ -372,9 +373,9 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		}
 		body := f.in.Bytes()[len(line)+headerBytes : len(line)+size]
 		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.deps.running, subjects[0])); err != nil {
-			reason := jsapi.Failure(rejectedCall, err).Data
+			reason := jsapi.Failure(protocol.RejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
-			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", apiPrefix+rejectedCall, reply, len(reason), reason)
+			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", protocol.APIPrefix+protocol.RejectedCall, reply, len(reason), reason)
 		}
 	}
 
@@ -437,7 +438,7 @@ func (f *filter) passToTopic(line []byte, subject string, reply []byte, headerBy
 	if f.in.Len() < len(line)+headerBytes {
 		return false
 	}
-	_, repaired := decodeHeaders(f.in.Bytes()[len(line):][:headerBytes])
+	_, repaired := protocol.DecodeHeaders(f.in.Bytes()[len(line):][:headerBytes])
 	if repaired == nil {
 		return f.passMessage(line, size)
 	}
@@ -469,7 +470,7 @@ func (f *filter) maySendTo(subject string) bool {
 		return false // the response would go to the other user
 	case g.mayPublish(subject), g.ownsPrefix(subject):
 		return true
-	case !strings.HasPrefix(subject, defaultInboxes):
+	case !strings.HasPrefix(subject, protocol.DefaultInboxes):
 		return false
 	}
 
@@ -486,21 +487,21 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && isInbox(subject) && f.deps.isStreamInbox(subject):
+	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && protocol.IsInbox(subject) && f.deps.isStreamInbox(subject):
 		allowed = false
-	case strings.HasPrefix(subject, defaultInboxes), g.ownsPrefix(subject):
+	case strings.HasPrefix(subject, protocol.DefaultInboxes), g.ownsPrefix(subject):
 		var err error
 		if allowed, err = f.inboxes.subscribe(subject, sid); err != nil {
 			f.err = err // the client reconnects and subscribes again
 			return false
 		}
-	case matchesInboxes(subject) && !isInbox(subject) && g.wide:
+	case protocol.MatchesInboxes(subject) && !protocol.IsInbox(subject) && g.wide:
 		group := rand.Text()
 		if len(args) == 3 {
 			group = hex.EncodeToString(args[1])
 		}
-		return f.replace(len(line), "SUB %s %s%s %s\r\n", subject, wideGroups, group, sid)
-	case matchesInboxes(subject):
+		return f.replace(len(line), "SUB %s %s%s %s\r\n", subject, protocol.WideGroups, group, sid)
+	case protocol.MatchesInboxes(subject):
 		allowed = false
 	}
 
@@ -518,14 +519,14 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 func (f *filter) checkDeliveries() {
 	if g := f.grant.Load(); f.hasSubscribed && !f.checksDeliveries && g != nil && len(g.unreadable) > 0 {
 		f.checksDeliveries = true
-		fmt.Fprintf(&f.out, "SUB %s%s.* %[2]s\r\nUNSUB %[2]s\r\n", defaultInboxes, rand.Text())
+		fmt.Fprintf(&f.out, "SUB %s%s.* %[2]s\r\nUNSUB %[2]s\r\n", protocol.DefaultInboxes, rand.Text())
 	}
 }
 
 // isReservedGroup reports whether a member of a queue group would intercept messages for queues. The groups
 // mq.QUEUE.GROUP receive those of at_most_once topics.
 func isReservedGroup(group string) bool {
-	return group == bridgeGroup || (strings.HasPrefix(group, "mq.") && strings.Count(group, ".") >= 2)
+	return group == protocol.BridgeGroup || (strings.HasPrefix(group, "mq.") && strings.Count(group, ".") >= 2)
 }
 
 // maxFields is the length of the longest operation: HPUB with a reply subject.

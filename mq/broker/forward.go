@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/protocol"
 	backupapi "nekoq/services/backup/api"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
@@ -76,7 +77,7 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 
 	ctx, cancel := context.WithTimeout(ctx, overlapTimeout)
 	defer cancel()
-	for _, subject := range subjectsOf(topic) {
+	for _, subject := range protocol.SubjectsOf(topic) {
 		if other, err := current.js.StreamNameBySubject(ctx, subject); err == nil && other != topic {
 			return errs.New(errs.FailedPrecond, "a JetStream stream already stores messages of %s; choose another name", subject)
 		}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/protocol"
 )
 
 // grant holds the subject permissions of one client while authentication is on.
@@ -24,7 +26,7 @@ type grant struct {
 // permissions returns the part of g that the server enforces. MQTT clients have no inboxes and no filter.
 func (g *grant) permissions(mqtt bool) *server.Permissions {
 	if g == nil && mqtt { // "#" would get the responses to the broker's own requests
-		return &server.Permissions{Subscribe: &server.SubjectPermission{Deny: []string{internalInboxes + ".>"}}}
+		return &server.Permissions{Subscribe: &server.SubjectPermission{Deny: []string{protocol.InternalInboxes + ".>"}}}
 	}
 	if g == nil {
 		return nil
@@ -34,11 +36,11 @@ func (g *grant) permissions(mqtt bool) *server.Permissions {
 	if g.subscribe != nil {
 		subscribe = *g.subscribe
 	}
-	group := " " + wideGroups + "*"
+	group := " " + protocol.WideGroups + "*"
 	if mqtt {
 		group = ""
 	}
-	subscribe.Deny = slices.Concat(subscribe.Deny, g.unreadable, []string{defaultInboxes + ">" + group, userInboxes + ">" + group})
+	subscribe.Deny = slices.Concat(subscribe.Deny, g.unreadable, []string{protocol.DefaultInboxes + ">" + group, protocol.UserInboxes + ">" + group})
 	return &server.Permissions{Publish: g.publish, Subscribe: &subscribe}
 }
 
@@ -69,7 +71,7 @@ func lostSubjects(prev, next *server.SubjectPermission) []string {
 
 // ownsPrefix reports whether a subject is below the inbox prefix that is reserved for the user.
 func (g *grant) ownsPrefix(subject string) bool {
-	return strings.HasPrefix(subject, userInboxes) && strings.HasPrefix(subject, inboxOf(g.user)+".")
+	return strings.HasPrefix(subject, protocol.UserInboxes) && strings.HasPrefix(subject, protocol.InboxOf(g.user)+".")
 }
 
 // mayPublish reports whether the client may publish to every subject that a pattern matches.
@@ -77,7 +79,7 @@ func (g *grant) mayPublish(pattern string) bool { return covers(g.publish, patte
 
 // mayCapture reports whether a stream of the client may store every subject that a pattern matches.
 func (g *grant) mayCapture(pattern string) bool {
-	return !matchesInboxes(pattern) && covers(g.subscribe, pattern)
+	return !protocol.MatchesInboxes(pattern) && covers(g.subscribe, pattern)
 }
 
 // covers reports whether p allows every subject that pattern matches.
@@ -86,7 +88,7 @@ func covers(p *server.SubjectPermission, pattern string) bool {
 		return true
 	}
 
-	root, _ := cutTopic(pattern)
+	root, _ := protocol.CutTopic(pattern)
 	mayOverlap := func(rule string) bool { // a cheap test that avoids most comparisons
 		return rule == ">" || root == ">" || root == "*" || strings.HasPrefix(rule, root)
 	}

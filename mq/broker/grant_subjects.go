@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 	"nekoq/services/errs"
@@ -55,7 +56,7 @@ func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant
 		r.publish.Allow, r.subscribe.Allow = []string{">"}, []string{">"}
 		r.set(r.publish, r.mayCreateStreams, subjectsToCreate("*")...)
 	} else {
-		r.publish.Allow, r.subscribe.Allow = []string{apiPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", inboxOf(p.Name) + ".>"}
+		r.publish.Allow, r.subscribe.Allow = []string{protocol.APIPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", protocol.InboxOf(p.Name) + ".>"}
 	}
 	topo := i.topology()
 	if r.defaultAllow || i.policy == nil {
@@ -68,18 +69,18 @@ func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant
 
 	// API calls are authorized individually (api_calls.go). In addition, a client that may administer
 	// nothing cannot send the calls that make changes.
-	r.set(r.publish, true /* allowed */, apiPrefix+rejectedCall, apiPrefix+"STREAM.NAMES", apiPrefix+"STREAM.LIST", apiPrefix+"STREAM.INFO.*")
-	r.set(r.publish, true /* allowed */, apiPrefix+"CONSUMER.NAMES.*", apiPrefix+"CONSUMER.LIST.*", apiPrefix+"CONSUMER.INFO.*.*")
-	r.set(r.publish, true /* allowed */, apiPrefix+"STREAM.MSG.GET.*", apiPrefix+"DIRECT.GET.>")
-	r.set(r.publish, i.mayAdministerAny(p, "topic"), apiPrefix+"STREAM.CREATE.*", apiPrefix+"STREAM.UPDATE.*", apiPrefix+"STREAM.DELETE.*",
-		apiPrefix+"STREAM.PURGE.*", apiPrefix+"STREAM.MSG.DELETE.*")
-	r.set(r.publish, i.mayAdministerAny(p, "queue"), apiPrefix+"CONSUMER.CREATE.>",
-		apiPrefix+"CONSUMER.DURABLE.CREATE.>", apiPrefix+"CONSUMER.DELETE.>")
+	r.set(r.publish, true /* allowed */, protocol.APIPrefix+protocol.RejectedCall, protocol.APIPrefix+"STREAM.NAMES", protocol.APIPrefix+"STREAM.LIST", protocol.APIPrefix+"STREAM.INFO.*")
+	r.set(r.publish, true /* allowed */, protocol.APIPrefix+"CONSUMER.NAMES.*", protocol.APIPrefix+"CONSUMER.LIST.*", protocol.APIPrefix+"CONSUMER.INFO.*.*")
+	r.set(r.publish, true /* allowed */, protocol.APIPrefix+"STREAM.MSG.GET.*", protocol.APIPrefix+"DIRECT.GET.>")
+	r.set(r.publish, i.mayAdministerAny(p, "topic"), protocol.APIPrefix+"STREAM.CREATE.*", protocol.APIPrefix+"STREAM.UPDATE.*", protocol.APIPrefix+"STREAM.DELETE.*",
+		protocol.APIPrefix+"STREAM.PURGE.*", protocol.APIPrefix+"STREAM.MSG.DELETE.*")
+	r.set(r.publish, i.mayAdministerAny(p, "queue"), protocol.APIPrefix+"CONSUMER.CREATE.>",
+		protocol.APIPrefix+"CONSUMER.DURABLE.CREATE.>", protocol.APIPrefix+"CONSUMER.DELETE.>")
 
 	// A responder must be able to publish to inboxes. nats-server's response permission is not used,
 	// because a client could write anywhere by sending a request to itself.
 	if r.receivesRequests {
-		r.set(r.publish, true /* allowed */, "_INBOX.>", userInboxes+">")
+		r.set(r.publish, true /* allowed */, "_INBOX.>", protocol.UserInboxes+">")
 	}
 	return &grant{
 		user: p.Name, publish: r.publish, subscribe: r.subscribe, unreadable: r.unreadableStreams(topo),
@@ -93,8 +94,8 @@ func (r *subjectRules) unreadableStreams(topo *topology.Topology) (subjects []st
 		subjects = []string{"$KV.>", "$O.>"}
 	}
 	for name, topic := range topo.Topics() {
-		if topic.Log && !isInbox(name+".") && !r.may(auth.Read, "topic", name) {
-			subjects = append(subjects, subjectsOf(name)...)
+		if topic.Log && !protocol.IsInbox(name+".") && !r.may(auth.Read, "topic", name) {
+			subjects = append(subjects, protocol.SubjectsOf(name)...)
 		}
 	}
 	return subjects
@@ -176,7 +177,7 @@ func (r *subjectRules) addTopology(topo *topology.Topology) {
 		if !topology.IsPlainName(name) {
 			continue
 		}
-		if !isInbox(name + ".") {
+		if !protocol.IsInbox(name + ".") {
 			r.addTopic(name, topic.Subjects(name))
 		}
 		for _, g := range topo.ConsumersOf(name) {
@@ -200,7 +201,7 @@ func (r *subjectRules) addVisible(topo *topology.Topology, see func(auth.Action,
 	for _, names := range slices.Concat(see(auth.Read, "topic"), see(auth.Write, "topic"), see(auth.Admin, "topic")) {
 		topo.AscendTopics(names.From, func(name string, topic topology.Topic) bool {
 			inRange := names.To == "" || name < names.To
-			if inRange && !added[name] && topology.IsPlainName(name) && !isInbox(name+".") {
+			if inRange && !added[name] && topology.IsPlainName(name) && !protocol.IsInbox(name+".") {
 				added[name] = true
 				r.addTopic(name, topic.Subjects(name))
 			}
@@ -237,7 +238,7 @@ func (r *subjectRules) allowPulls(topo *topology.Topology, queue string) {
 // subjectsToPull returns the subjects on which a client pulls and acknowledges the messages of a consumer
 // in the domain mq.
 func subjectsToPull(stream, consumer string) []string {
-	return []string{nextPrefix + stream + "." + consumer, ackPrefix + "*." + stream + "." + consumer + ".>"}
+	return []string{protocol.NextPrefix + stream + "." + consumer, protocol.AckPrefix + "*." + stream + "." + consumer + ".>"}
 }
 
 func (r *subjectRules) addTopic(name string, subjects []string) {
@@ -264,7 +265,7 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 
 	// The response to a direct get is the bare message, sent to any reply subject. It is
 	// indistinguishable from a publish, so it requires access to all topics.
-	r.set(r.publish, read && r.mayCreateStreams, subjectsOf("$JS.API.DIRECT.GET."+name)...)
+	r.set(r.publish, read && r.mayCreateStreams, protocol.SubjectsOf("$JS.API.DIRECT.GET."+name)...)
 
 	admin := r.may(auth.Admin, "topic", name)
 	r.set(r.publish, admin && r.may(auth.Delete, "topic", name), "$JS.API.STREAM.DELETE."+name,

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/protocol"
 )
 
 // handoff passes one connection's publishes to topics, pulls, gets and acknowledgements straight to this
@@ -44,9 +45,9 @@ func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, re
 	}
 
 	switch {
-	case h.bridge == nil || isInbox(subject):
+	case h.bridge == nil || protocol.IsInbox(subject):
 		return "", false, nil
-	case isAckSubject(subject), strings.HasPrefix(subject, nextPrefix), isGet(subject):
+	case isAckSubject(subject), strings.HasPrefix(subject, protocol.NextPrefix), isGet(subject):
 		return "", true, nil
 	case strings.HasPrefix(subject, restorePrefix):
 		return "", h.bridge.server.ClusterAddr() != nil, nil
@@ -84,7 +85,7 @@ func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 		return true
 	}
 	if b.draining || natsserver.IsReservedReply(reply) ||
-		(topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, bridgeGroup))) {
+		(topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, protocol.BridgeGroup))) {
 		h.route(topic)
 		return false
 	}
@@ -100,7 +101,7 @@ func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 		return true
 	}
 	if len(headers) > 0 {
-		m.Header, _ = decodeHeaders(headers)
+		m.Header, _ = protocol.DecodeHeaders(headers)
 	}
 	b.dispatch(topic, inbound{Msg: m, headerBytes: len(headers), from: h.client}, true /* wait */)
 	return true
@@ -151,7 +152,7 @@ func (h *handoff) End() {
 // get the same one (see subjectsToPull), so that the server finds the result in its cache.
 func permissionSubject(subject string) string {
 	if _, id, isAck := parseAckSubject(subject); isAck {
-		return ackPrefix + "_." + id.stream + "." + id.consumer + "._"
+		return protocol.AckPrefix + "_." + id.stream + "." + id.consumer + "._"
 	}
 	return subject
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/protocol"
 )
 
 // Clients choose inboxes of the form _INBOX.<random>, with or without further tokens. Two rules keep them
@@ -34,17 +35,17 @@ func (c inboxClaim) token() string {
 
 // root returns the subject up to the end of its token.
 func (c inboxClaim) root() string {
-	_, rest := cutTopic(c.Subject)
-	if strings.HasPrefix(c.Subject, userInboxes) {
-		_, rest = cutTopic(rest)
+	_, rest := protocol.CutTopic(c.Subject)
+	if strings.HasPrefix(c.Subject, protocol.UserInboxes) {
+		_, rest = protocol.CutTopic(rest)
 	}
-	token, _ := cutTopic(rest)
+	token, _ := protocol.CutTopic(rest)
 	return c.Subject[:len(c.Subject)-len(rest)+len(token)]
 }
 
 // isUnchecked reports whether a user with all its permissions subscribes below its own prefix.
 func (c inboxClaim) isUnchecked() bool {
-	return strings.HasPrefix(c.Subject, userInboxes) && !strings.Contains(c.User, "\x00")
+	return strings.HasPrefix(c.Subject, protocol.UserInboxes) && !strings.Contains(c.User, "\x00")
 }
 
 // inboxRegistry counts the claims of this node's clients.
@@ -237,7 +238,7 @@ type inboxSet struct {
 
 	mu       sync.Mutex
 	bySID    map[string]inboxClaim  // nil after close
-	subjects map[string]int         // the number of claims by inboxKey
+	subjects map[string]int         // the number of claims by protocol.InboxKey
 	expiring []string               // IDs of auto-unsubscribing subscriptions, oldest first
 	denied   []string               // subjects that another user had claimed, oldest first
 	pulls    map[string]streamInbox // by the subject of the subscription
@@ -288,7 +289,7 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 	}
 	s.release(sid)
 	s.bySID[sid] = c
-	s.subjects[inboxKey(c.Subject)]++
+	s.subjects[protocol.InboxKey(c.Subject)]++
 	s.denied = slices.DeleteFunc(s.denied, func(denied string) bool { return denied == subject })
 	return true, nil
 }
@@ -323,9 +324,9 @@ func (s *inboxSet) unsubscribe(sid string, deferred bool) {
 func (s *inboxSet) release(sid string) {
 	if c, claimed := s.bySID[sid]; claimed {
 		delete(s.bySID, sid)
-		decrement(s.subjects, inboxKey(c.Subject))
+		decrement(s.subjects, protocol.InboxKey(c.Subject))
 		s.registry.remove(c)
-		if s.subjects[inboxKey(c.Subject)] == 0 {
+		if s.subjects[protocol.InboxKey(c.Subject)] == 0 {
 			delete(s.pulls, c.Subject)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/cloudevents"
 	"nekoq/mq/internal/streams"
 	"nekoq/services/errs"
@@ -125,26 +126,26 @@ func (p *publisher) newMessage(topic string, m *nats.Msg) (*api.NewMessage, erro
 			return nil, errs.New(errs.InvalidArgument, "header %s is not supported for topic %q; use a separate JetStream stream", name, topic)
 		}
 	}
-	if want := m.Header.Get(headerStream); want != "" && want != topic {
+	if want := m.Header.Get(protocol.HeaderStream); want != "" && want != topic {
 		return nil, server.NewJSStreamNotMatchError()
 	}
-	ttl, err := parseTTL(m.Header.Get(headerTTL))
+	ttl, err := parseTTL(m.Header.Get(protocol.HeaderTTL))
 	if err != nil {
 		return nil, err
 	}
-	if m.Header.Get(headerTTL) == "never" {
+	if m.Header.Get(protocol.HeaderTTL) == "never" {
 		if t, _ := p.streams.Topology().GetTopic(topic); t.Stream != nil && t.KeepAge > 0 {
 			return nil, errs.New(errs.InvalidArgument,
-				"%s: never is not supported in the domain %s: the max_age of %q applies to every message", headerTTL, jsapi.Domain, topic)
+				"%s: never is not supported in the domain %s: the max_age of %q applies to every message", protocol.HeaderTTL, jsapi.Domain, topic)
 		}
 	}
 
-	headers, err := cloudevents.OfNATS(headersWithTypes(m.Header), m.Data)
+	headers, err := cloudevents.OfNATS(protocol.HeadersWithTypes(m.Header), m.Data)
 	if err != nil {
 		return nil, err
 	}
 
-	message := &api.NewMessage{ID: m.Header.Get(headerID), TTL: operation.Duration(ttl), Headers: headers, Content: api.Content{Data: m.Data}}
+	message := &api.NewMessage{ID: m.Header.Get(protocol.HeaderID), TTL: operation.Duration(ttl), Headers: headers, Content: api.Content{Data: m.Data}}
 	streams.Address(message, topic, m.Subject)
 	return message, p.checkDeliverable(message)
 }
@@ -161,7 +162,7 @@ func (p *publisher) checkDeliverable(m *api.NewMessage) error {
 	}
 
 	const sizeHeaderBytes = 32 // replaces the data for a consumer with headers_only
-	size = len(encodeHeaders(&api.Message{Headers: m.Headers, Content: m.Content})) + max(len(m.Data), sizeHeaderBytes)
+	size = len(protocol.EncodeHeaders(&api.Message{Headers: m.Headers, Content: m.Content})) + max(len(m.Data), sizeHeaderBytes)
 	if size > p.maxPayload {
 		return errs.New(errs.TooLarge, "the message would be delivered with %d bytes, over the max_payload of %d", size, p.maxPayload)
 	}
@@ -178,7 +179,7 @@ func parseTTL(text string) (time.Duration, error) {
 	}
 	ttl, err := time.ParseDuration(text)
 	if err != nil || ttl < 0 {
-		return 0, errs.Invalid(headerTTL, text, "seconds, a duration such as 1m30s, or never")
+		return 0, errs.Invalid(protocol.HeaderTTL, text, "seconds, a duration such as 1m30s, or never")
 	}
 	return ttl, nil
 }
@@ -223,7 +224,7 @@ func (p *publisher) forwardToExternal(msgs []inbound) {
 	acks := make([]jetstream.PubAckFuture, len(msgs))
 	for i, m := range msgs {
 		if err == nil {
-			acks[i], err = js.PublishMsgAsync(&nats.Msg{Subject: m.Subject, Header: relayedHeader(m.Header), Data: m.Data})
+			acks[i], err = js.PublishMsgAsync(&nats.Msg{Subject: m.Subject, Header: protocol.RelayedHeader(m.Header), Data: m.Data})
 		}
 	}
 

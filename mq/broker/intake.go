@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
 	"nekoq/mq/internal/table/topology"
 )
@@ -50,16 +51,16 @@ type intake struct {
 func (in *intake) listenToConsumers() error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return errors.Join(in.listen(nextPrefix+">"), in.listen(ackPattern))
+	return errors.Join(in.listen(protocol.NextPrefix+">"), in.listen(ackPattern))
 }
 
-// listen subscribes to a subject in bridgeGroup. The caller must hold in.mu.
+// listen subscribes to a subject in protocol.BridgeGroup. The caller must hold in.mu.
 func (in *intake) listen(subject string) (err error) {
 	if in.link.leaf != nil && !in.isLeader {
 		in.subjects[subject] = nil
-		return in.link.leaf.Subscribe(subject, bridgeGroup)
+		return in.link.leaf.Subscribe(subject, protocol.BridgeGroup)
 	}
-	in.subjects[subject], err = in.link.conn.QueueSubscribe(subject, bridgeGroup, in.receive)
+	in.subjects[subject], err = in.link.conn.QueueSubscribe(subject, protocol.BridgeGroup, in.receive)
 	return err
 }
 
@@ -68,7 +69,7 @@ func (in *intake) unlisten(subject string, sub *nats.Subscription) {
 	if sub != nil {
 		_ = sub.Drain() // fails only if the connection is closed
 	} else if in.link.leaf != nil {
-		_ = in.link.leaf.Unsubscribe(subject, bridgeGroup)
+		_ = in.link.leaf.Unsubscribe(subject, protocol.BridgeGroup)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/disk"
 	"nekoq/services/errs"
@@ -34,7 +35,7 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 	}
 
 	if d.access.IsEnforced() {
-		out.Reserved[defaultInboxes+">"], out.Reserved[userInboxes+">"] = "private inboxes", "private inboxes"
+		out.Reserved[protocol.DefaultInboxes+">"], out.Reserved[protocol.UserInboxes+">"] = "private inboxes", "private inboxes"
 	}
 	for name, topic := range d.deps.Service.Streams().Topology().Topics() {
 		for _, subject := range topic.Subjects(name) {

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/mqttlink"
 )
 
@@ -34,7 +35,7 @@ func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 	return legacymqtt.New(legacymqtt.Deps{
 		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Clock: d.deps.Clock, Log: d.deps.Logger,
 		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.maxMessageBytes(),
-		IsEnforced: d.access.IsEnforced, HeadersOf: headersOf, IsRejection: isRejection,
+		IsEnforced: d.access.IsEnforced, HeadersOf: protocol.HeadersOf, IsRejection: isRejection,
 		Current: func() *legacymqtt.Server {
 			if b := d.running.currentBridge(); b != nil {
 				return b.LegacyServer()

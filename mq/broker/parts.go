@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
 )
@@ -75,7 +76,7 @@ func (b *bridge) wireAPI() {
 	api := jsapi.New(jsapi.Deps{
 		Service:       b.deps.service,
 		Auth:          b.deps.auth,
-		EncodeHeaders: encodeHeaders,
+		EncodeHeaders: protocol.EncodeHeaders,
 		Nodes:         b.deps.voters,
 		Waiting:       func(stream string) map[string]int { return b.pulls.countWaiting(stream) },
 		Changed: func(ctx context.Context, stream string) {

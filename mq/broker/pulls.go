@@ -12,6 +12,7 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/broker/internal/jsapi"
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
 	"nekoq/services/auth"
 	"nekoq/services/doors"
@@ -72,7 +73,7 @@ func (s *pullServer) queuePull(id consumerID, m inbound, body []byte) {
 	p := &pull{Pull: req, consumerID: id, inbox: m.Reply, from: m.from, deadline: time.Now().Add(req.Expires)}
 	p.direct = p.from.subscribes(p.inbox)
 	if status != "" {
-		s.endPull(p, lineBreaks.Replace(status))
+		s.endPull(p, protocol.LineBreaks.Replace(status))
 		return
 	}
 	maxWaiting := server.JSWaitQueueDefaultMax

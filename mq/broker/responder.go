@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/protocol"
 )
 
 // responder sends responses and deliveries: straight to a local client if it can, and otherwise through the server.
@@ -24,7 +25,7 @@ func (r *responder) send(requester *localClient, inbox string, deliveries ...nat
 	}
 
 	groups := natsserver.QueueGroups(r.link.subscriptions, inbox)
-	groups = slices.DeleteFunc(groups, func(name string) bool { return strings.HasPrefix(name, wideGroups) })
+	groups = slices.DeleteFunc(groups, func(name string) bool { return strings.HasPrefix(name, protocol.WideGroups) })
 	_ = r.link.leaf.Send(inbox, groups, deliveries...) // after a failure the keeper reconnects, and the messages are redelivered after ack_wait
 }
 

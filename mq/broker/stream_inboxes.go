@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
 )
@@ -41,7 +42,7 @@ func (s *inboxSet) recordPull(subject, reply string, body []byte) {
 	var p server.JSApiConsumerGetNextRequest
 	_ = json.Unmarshal(body, &p) // any other body means no expiry
 	inbox := streamInbox{Subject: subscription}
-	inbox.stream, _ = cutTopic(subject[len(streamPullPrefix):])
+	inbox.stream, _ = protocol.CutTopic(subject[len(streamPullPrefix):])
 	if p.Expires > 0 || p.NoWait {
 		inbox.until = time.Now().Add(p.Expires)
 	}
@@ -101,7 +102,7 @@ func (r *inboxRegistry) serveStreamInboxes(m *nats.Msg, srv *server.Server, isLo
 
 	inboxes = slices.DeleteFunc(inboxes, func(inbox streamInbox) bool {
 		hasEnded := !inbox.until.IsZero() && time.Now().After(inbox.until)
-		return isLog(inbox.stream) || !isInbox(inbox.Subject) || hasEnded
+		return isLog(inbox.stream) || !protocol.IsInbox(inbox.Subject) || hasEnded
 	})
 	data, _ := json.Marshal(inboxes) // strings always encode
 	_ = m.Respond(data)              // fails only if the connection is closed

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/broker/internal/protocol"
 )
 
 // syncAllTopics calls syncTopic for every topic that exists or still has subscriptions.
@@ -85,7 +87,7 @@ type followRequest struct {
 // followSubject returns the subject on which a node receives followRequests. It is an inbox, which hides
 // it from clients.
 func followSubject(node string) string {
-	return internalInboxes + ".follow." + inboxEscaper.Replace(node)
+	return protocol.InternalInboxes + ".follow." + protocol.InboxEscaper.Replace(node)
 }
 
 // awaitTopic waits until this node's server knows the leader's subscriptions for a topic. Before that, a
@@ -116,7 +118,7 @@ func (in *intake) requestFollow(ctx context.Context, node string, r followReques
 // response crosses the route after the subscriptions.
 func (in *intake) serveFollow(m *nats.Msg) {
 	var r followRequest
-	if !strings.HasPrefix(m.Reply, internalInboxes+".") || json.Unmarshal(m.Data, &r) != nil {
+	if !strings.HasPrefix(m.Reply, protocol.InternalInboxes+".") || json.Unmarshal(m.Data, &r) != nil {
 		return
 	}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 )
@@ -20,7 +21,7 @@ func (d *Door) wire(ctx context.Context) {
 	d.holds = &replicas.Holds{}
 	d.inboxes = newInboxRegistry(d.running, d.deps.Cluster != nil)
 	d.grants = newGrantIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
-	d.encoder = &topicEncoder{service: d.deps.Service, maxPayload: d.deps.MaxPayload, forMQTT: d.deps.MQTT.Listen != ""}
+	d.encoder = &protocol.TopicEncoder{Service: d.deps.Service, MaxPayload: d.deps.MaxPayload, ForMQTT: d.deps.MQTT.Listen != ""}
 	metrics := newMetrics(d.deps.Metrics, d.deps.Logger, d.running)
 
 	d.access = d.newAccessControl(ctx)

@@ -1,4 +1,4 @@
-package broker
+package protocol
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"nekoq/mq/internal/table/stored"
 )
 
-var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
+var LineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
 // relayedValue sanitizes a client's header value before an internal connection sends it.
 //
@@ -30,11 +30,11 @@ func relayedValue(name, value string) string {
 	if name == mqttlink.OriginHeader {
 		return ""
 	}
-	return lineBreaks.Replace(value)
+	return LineBreaks.Replace(value)
 }
 
-// relayedHeader applies relayedValue to all values, in place.
-func relayedHeader(header nats.Header) nats.Header {
+// RelayedHeader applies relayedValue to all values, in place.
+func RelayedHeader(header nats.Header) nats.Header {
 	for name, values := range header {
 		for i := range values {
 			values[i] = relayedValue(name, values[i])
@@ -43,9 +43,9 @@ func relayedHeader(header nats.Header) nats.Header {
 	return header
 }
 
-// decodeHeaders decodes a client's headers without their malformed lines. nats.go would drop all of them,
+// DecodeHeaders decodes a client's headers without their malformed lines. nats.go would drop all of them,
 // while JetStream still finds Nats-Msg-Id. repaired is nil if the block is well-formed.
-func decodeHeaders(block []byte) (header nats.Header, repaired []byte) {
+func DecodeHeaders(block []byte) (header nats.Header, repaired []byte) {
 	header, err := nats.DecodeHeadersMsg(block)
 	if err == nil && !bytes.Contains(block[:len(block)-1], []byte("\r\n\r\n")) { // an empty line hides the later ones
 		return header, nil
@@ -62,9 +62,9 @@ func decodeHeaders(block []byte) (header nats.Header, repaired []byte) {
 	return header, repaired
 }
 
-// encodeHeaders returns a message's headers in the NATS wire format, or nil if it has none. A producer's
+// EncodeHeaders returns a message's headers in the NATS wire format, or nil if it has none. A producer's
 // message ID is sent as Nats-Msg-Id, where JetStream clients expect it.
-func encodeHeaders(m *api.Message) []byte {
+func EncodeHeaders(m *api.Message) []byte {
 	var b []byte
 	line := func(name, value string) {
 		if b == nil {
@@ -78,8 +78,8 @@ func encodeHeaders(m *api.Message) []byte {
 			line(h.Name, h.Value)
 		}
 	}
-	if m.UniqueID != "" && m.Headers.Get(headerID) == "" {
-		line(headerID, m.UniqueID)
+	if m.UniqueID != "" && m.Headers.Get(HeaderID) == "" {
+		line(HeaderID, m.UniqueID)
 	}
 	if b == nil {
 		return nil
@@ -89,13 +89,13 @@ func encodeHeaders(m *api.Message) []byte {
 
 // Headers that JetStream interprets. Consumers receive them unchanged.
 const (
-	headerID     = "Nats-Msg-Id"
-	headerTTL    = "Nats-TTL"
-	headerStream = "Nats-Expected-Stream"
+	HeaderID     = "Nats-Msg-Id"
+	HeaderTTL    = "Nats-TTL"
+	HeaderStream = "Nats-Expected-Stream"
 )
 
-// headersOf returns the headers sorted by name, without the reserved ones.
-func headersOf(headers nats.Header) (out api.Headers) {
+// HeadersOf returns the headers sorted by name, without the reserved ones.
+func HeadersOf(headers nats.Header) (out api.Headers) {
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		if isReservedHeader(name) {
 			continue
@@ -114,17 +114,17 @@ func isReservedHeader(name string) bool {
 	return (hasPrefix && strings.EqualFold(prefix, "Nekoq")) || strings.EqualFold(name, "Nats-Request-Info")
 }
 
-// isLoggedMQTTCopy reports whether the MQTT listener has stored m in its topic already.
-func isLoggedMQTTCopy(m *nats.Msg) bool {
+// IsLoggedMQTTCopy reports whether the MQTT listener has stored m in its topic already.
+func IsLoggedMQTTCopy(m *nats.Msg) bool {
 	origin, applies := mqttlink.ParseOrigin(m.Header.Get(mqttlink.OriginHeader), m.Subject)
 	return applies && origin.Logged
 }
 
 var originLine = []byte("\n" + mqttlink.OriginHeader + ":")
 
-// voidMQTTOrigin renames that header in a NATS client's message, in place. Otherwise a client that passes on a
+// VoidMQTTOrigin renames that header in a NATS client's message, in place. Otherwise a client that passes on a
 // message with its headers would keep it from topics and from MQTT subscribers.
-func voidMQTTOrigin(headers []byte) {
+func VoidMQTTOrigin(headers []byte) {
 	for i := bytes.Index(headers, originLine); i >= 0; i = bytes.Index(headers, originLine) {
 		headers = headers[i:]
 		copy(headers, "\nNekoq-Void:")

@@ -1,4 +1,4 @@
-package broker
+package protocol
 
 import (
 	"maps"
@@ -20,23 +20,23 @@ import (
 // mark no longer matches if a client republishes the message on another subject.
 const headerEvent = "Nekoq-Event"
 
-// topicEncoder converts messages for the subscribers of topics.
-type topicEncoder struct {
-	service    *mq.Service
-	maxPayload int64
-	forMQTT    bool // this node has an MQTT port
+// TopicEncoder converts messages for the subscribers of topics.
+type TopicEncoder struct {
+	Service    *mq.Service
+	MaxPayload int64
+	ForMQTT    bool // this node has an MQTT port
 }
 
-// encode converts m into the NATS message that the subscribers of a topic receive.
-func (e *topicEncoder) encode(topic string, m *api.NewMessage) *nats.Msg {
+// Encode converts m into the NATS message that the subscribers of a topic receive.
+func (e *TopicEncoder) Encode(topic string, m *api.NewMessage) *nats.Msg {
 	bound := *m
 	bound.Headers = cloudevents.ToNATS(m.Headers, &m.Content)
-	out := natsMessage(topic, &bound)
-	if !e.forMQTT || !cloudevents.IsEvent(m.Headers) || !e.service.IsTopic(topic) {
+	out := NATSMessage(topic, &bound)
+	if !e.ForMQTT || !cloudevents.IsEvent(m.Headers) || !e.Service.IsTopic(topic) {
 		return out
 	}
 	event := cloudevents.JSON(&api.Message{Headers: m.Headers, Content: m.Content})
-	if int64(len(event)) > e.maxPayload {
+	if int64(len(event)) > e.MaxPayload {
 		return out
 	}
 
@@ -47,9 +47,9 @@ func (e *topicEncoder) encode(topic string, m *api.NewMessage) *nats.Msg {
 	return out
 }
 
-// decodeFromTopic reverses topicEncoder.encode, and returns the original headers and content.
-func decodeFromTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
-	headers := headersWithTypes(header)
+// DecodeFromTopic reverses TopicEncoder.encode, and returns the original headers and content.
+func DecodeFromTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
+	headers := HeadersWithTypes(header)
 	if header.Get(headerEvent) == "" {
 		return headers, api.ContentOf(data)
 	}
@@ -62,23 +62,23 @@ func decodeFromTopic(header nats.Header, data []byte) (api.Headers, api.Content)
 	return append(events[0].Headers, others...), api.ContentOf(events[0].Data)
 }
 
-// headersWithTypes is like headersOf, but keeps the header with the types of an event's attributes and data.
-func headersWithTypes(header nats.Header) api.Headers {
-	headers := headersOf(header)
+// HeadersWithTypes is like HeadersOf, but keeps the header with the types of an event's attributes and data.
+func HeadersWithTypes(header nats.Header) api.Headers {
+	headers := HeadersOf(header)
 	if types := header.Get(cloudevents.TypesHeader); types != "" && cloudevents.IsEvent(headers) {
 		return append(headers, api.Header{Name: cloudevents.TypesHeader, Value: types})
 	}
 	return headers
 }
 
-// isStoredEventCopy reports whether m is the copy that ShowEvent sends to subscribers after the topic has
+// IsStoredEventCopy reports whether m is the copy that ShowEvent sends to subscribers after the topic has
 // stored the event.
-func isStoredEventCopy(m *nats.Msg) bool {
+func IsStoredEventCopy(m *nats.Msg) bool {
 	return m.Reply == "" && m.Header.Get(headerEvent) == m.Subject
 }
 
-// natsMessage converts m into a NATS message with the subject root, or root.key if m has a key.
-func natsMessage(root string, m *api.NewMessage) *nats.Msg {
+// NATSMessage converts m into a NATS message with the subject root, or root.key if m has a key.
+func NATSMessage(root string, m *api.NewMessage) *nats.Msg {
 	out := &nats.Msg{Subject: root, Reply: m.ReplyTo, Data: m.Bytes()}
 	if m.Key != "" {
 		out.Subject += "." + m.Key
@@ -89,8 +89,8 @@ func natsMessage(root string, m *api.NewMessage) *nats.Msg {
 	for _, h := range m.Headers {
 		out.Header[h.Name] = append(out.Header[h.Name], relayedValue(h.Name, h.Value))
 	}
-	if m.ID != "" && out.Header[headerID] == nil {
-		out.Header[headerID] = []string{relayedValue(headerID, m.ID)}
+	if m.ID != "" && out.Header[HeaderID] == nil {
+		out.Header[HeaderID] = []string{relayedValue(HeaderID, m.ID)}
 	}
 	return out
 }

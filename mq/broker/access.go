@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -52,7 +53,7 @@ type accessControl struct {
 // accessDeps holds the dependencies of a accessControl.
 type accessDeps struct {
 	Secret  string // the password of the broker's internal connections
-	Running locator
+	Running embedded.Locator
 	Auth    auth.Authorizer
 	Grants  *grantIssuer
 	Owners  owner.Checker
@@ -160,14 +161,14 @@ func (a *accessControl) version() any {
 // which clients stop reconnecting. So for any temporary cause, it closes the connection first.
 func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
-	if o.Username == internalUser {
+	if o.Username == embedded.InternalUser {
 		if o.Password != a.deps.Secret {
 			return false
 		}
-		c.RegisterUser(&server.User{Username: internalUser})
+		c.RegisterUser(&server.User{Username: embedded.InternalUser})
 		return true
 	}
-	if o.Username == systemUser || (o.Username == "" && o.Password == a.deps.Secret) { // see announcements.open
+	if o.Username == embedded.SystemUser || (o.Username == "" && o.Password == a.deps.Secret) { // see announcements.open
 		account := a.server.Load().SystemAccount()
 		if o.Password != a.deps.Secret || account == nil {
 			return false
@@ -283,7 +284,7 @@ func (a *accessControl) admit(client *clientState) {
 	client.applier()()
 	if f := client.origin.filter; f != nil {
 		login := auth.NewPermit(auth.NewContext(context.Background(), client.principal), a.policy, []auth.Demand{auth.LoggedIn()})
-		f.admit(newLocalClient(client.conn, client.origin.addr, client.principal), client.grant, client.holder, login)
+		f.admit(embedded.NewLocalClient(client.conn, client.origin.addr, client.principal), client.grant, client.holder, login)
 	}
 	if a.allowAll {
 		return

@@ -49,5 +49,5 @@ func (b *bridge) adviseMaxDeliver(m queuetable.Exhausted) {
 		TypedEvent: server.TypedEvent{Type: server.JSConsumerDeliveryExceededAdvisoryType, ID: rand.Text(), Time: time.Now().UTC()},
 		Stream:     m.Topic, Consumer: consumer, StreamSeq: streams.Sequence(m.ID), Deliveries: m.Deliveries, Domain: jsapi.Domain,
 	})
-	_ = b.conn.Publish(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+m.Topic+"."+consumer, advisory) // at most once, as in JetStream
+	_ = b.Conn.Publish(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+m.Topic+"."+consumer, advisory) // at most once, as in JetStream
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
@@ -92,7 +93,7 @@ func (s *callServer) serveCall(m inbound) {
 	if m.Reply == "" || strings.HasPrefix(m.Reply, "$") { // a response or delivery that a client directed here
 		return
 	}
-	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, protocol.APIPrefix), callPrefix(s.link.server))
+	call := strings.TrimPrefix(strings.TrimPrefix(m.Subject, protocol.APIPrefix), callPrefix(s.link.Server))
 	principal, err := s.identifyCaller(m)
 	if err != nil {
 		s.respondToCall(m, call, jsapi.Failure(call, err))
@@ -112,13 +113,13 @@ const apiTimeout = 10 * time.Second
 
 // respondToCall sends the response to an API call, or an error if it must pass the server and is too large for that.
 func (s *callServer) respondToCall(m inbound, call string, response natsserver.Delivery) {
-	if m.from.send(m.Reply, response) {
+	if m.from.Send(m.Reply, response) {
 		return
 	}
 
-	conn := s.link.systemConn
+	conn := s.link.SystemConn
 	if m.from != nil { // the reply subject is in the clients' account
-		conn = s.link.conn
+		conn = s.link.Conn
 	}
 	publish := func(d natsserver.Delivery) error {
 		header, _ := nats.DecodeHeadersMsg(d.Headers) // nil if there are none
@@ -127,7 +128,7 @@ func (s *callServer) respondToCall(m inbound, call string, response natsserver.D
 	err := publish(response)
 	if errors.Is(err, nats.ErrMaxPayload) {
 		err = publish(jsapi.Failure(call, errs.New(errs.TooLarge,
-			"the response exceeds the max_payload of %d bytes; to get such a message, %s", s.maxPayload, useOwnInbox)))
+			"the response exceeds the max_payload of %d bytes; to get such a message, %s", s.maxPayload, embedded.UseOwnInbox)))
 	}
 	if err != nil && s.ctx.Err() == nil {
 		s.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
@@ -137,7 +138,7 @@ func (s *callServer) respondToCall(m inbound, call string, response natsserver.D
 // identifyCaller returns the principal of the connection that sent an API call.
 func (s *callServer) identifyCaller(m inbound) (auth.Principal, error) {
 	if m.from != nil {
-		return m.from.principal, nil
+		return m.from.Principal, nil
 	}
 
 	var client server.ClientInfo

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/services/auth"
 )
 
@@ -18,10 +19,10 @@ var auditVerbs = map[string]string{"CREATE": "create", "UPDATE": "change", "DELE
 // native JetStream stream, which leaves no command in the Raft log.
 func (s *callServer) auditStreamCall(m *nats.Msg) {
 	var call server.JSAPIAudit
-	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == internalUser {
+	if json.Unmarshal(m.Data, &call) != nil || call.Client == nil || call.Client.User == embedded.InternalUser {
 		return
 	}
-	if call.Client.Server != s.link.server.Name() {
+	if call.Client.Server != s.link.Server.Name() {
 		return // only the client's own node knows the address of a WebSocket client
 	}
 

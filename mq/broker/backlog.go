@@ -49,8 +49,8 @@ func (t *backlogTracker) watch(sub *nats.Subscription) {
 	t.tasks.start(func() {
 		for t.ctx.Err() == nil {
 			messages, size, _ := sub.Pending() // negative once sub is closed
-			if t.link.systemConn != nil && (messages > backlogMessages || size > backlogBytes) {
-				_ = t.link.systemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
+			if t.link.SystemConn != nil && (messages > backlogMessages || size > backlogBytes) {
+				_ = t.link.SystemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
 			}
 			if n := t.takeDrops(sub, messages <= 0); n > 0 {
 				t.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/backup/api"
 	"nekoq/services/console"
@@ -24,7 +25,7 @@ import (
 
 // streamBackup reads the streams of a running cluster for a backup.
 type streamBackup struct {
-	running locator
+	running embedded.Locator
 	logs    backupLogs
 	monitor *replicas.Monitor
 	damage  damageWatch
@@ -39,7 +40,7 @@ type backupLogs interface {
 }
 
 // newStreamBackup returns the reader of a node.
-func newStreamBackup(running locator, logs backupLogs, monitor *replicas.Monitor) *streamBackup {
+func newStreamBackup(running embedded.Locator, logs backupLogs, monitor *replicas.Monitor) *streamBackup {
 	return &streamBackup{running: running, logs: logs, monitor: monitor}
 }
 
@@ -53,19 +54,19 @@ const listTimeout = 3 * time.Second
 func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
 	current := s.running.CurrentInstance()
 	if current == nil {
-		return nil, nil, errNotStarted
+		return nil, nil, embedded.ErrNotStarted
 	}
 
 	verdicts, err := s.monitor.Streams(ctx, false /* fresh */)
 	if err == nil {
 		leaderless := slices.DeleteFunc(verdicts, func(v peerapi.Stream) bool { return v.State != peerapi.StreamNoLeader })
-		all, missing, err = s.listStreams(ctx, current.js, s.logs.IsExternal, leaderless)
+		all, missing, err = s.listStreams(ctx, current.JetStream, s.logs.IsExternal, leaderless)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 
-	for _, name := range current.unloaded {
+	for _, name := range current.Unloaded {
 		if !slices.ContainsFunc(all, func(s api.Stream) bool { return s.Name == name }) {
 			missing = append(missing, name+" (its files cannot be loaded)")
 		}
@@ -92,7 +93,7 @@ func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, 
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, nil, errs.New(errs.Unavailable, "no response from a JetStream leader; it needs a quorum of nodes and a few seconds after they start")
 	} else if err != nil {
-		return nil, nil, streamError(err)
+		return nil, nil, embedded.StreamError(err)
 	}
 	names = slices.DeleteFunc(names, skip)
 	s.damage.forgetDeleted(names, skip)
@@ -157,10 +158,10 @@ type streamHead struct {
 func (s *streamBackup) save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
 	current := s.running.CurrentInstance()
 	if current == nil {
-		return errNotStarted
+		return embedded.ErrNotStarted
 	}
 
-	js := current.js
+	js := current.JetStream
 	if s.logs.IsExternal(name) {
 		js = s.logs.ExternalClient()
 	}

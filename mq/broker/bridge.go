@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/broker/internal/protocol"
@@ -50,7 +51,7 @@ type bridge struct {
 
 // link holds a bridge's connections to the server. They are set while the bridge opens.
 type link struct {
-	*instance
+	*embedded.Instance
 	leaf          *natsserver.Leaf // nil if the broker has no ports
 	subscriptions *server.Sublist  // of all nodes' clients
 }
@@ -60,7 +61,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 	b := newBridge(k.ctx, srv, k.deps, k.notifyDown)
 
 	var err error
-	b.conn, err = connectInProcess(srv, nats.UserInfo(internalUser, b.deps.secret), nats.Name("nekoq"),
+	b.Conn, err = embedded.ConnectInProcess(srv, nats.UserInfo(embedded.InternalUser, b.deps.secret), nats.Name("nekoq"),
 		nats.InProcessServer(b.deps.access.Dialer(srv)), nats.CustomInboxPrefix(protocol.InternalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
@@ -68,9 +69,9 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 		return nil, err
 	}
 
-	b.js, err = newJetStream(b.conn)
+	b.JetStream, err = embedded.NewJetStream(b.Conn)
 	b.legacyServer = &legacymqtt.Server{
-		Server: srv, Conn: b.conn, JetStream: b.js, Ctx: b.ctx, Hooks: b.deps.legacy, IsMoving: func() bool { return isAnnounced(srv, movingMQTT) },
+		Server: srv, Conn: b.Conn, JetStream: b.JetStream, Ctx: b.ctx, Hooks: b.deps.legacy, IsMoving: func() bool { return embedded.IsAnnounced(srv, embedded.MovingMQTT) },
 	}
 	if err == nil {
 		err = b.subscribe()
@@ -86,7 +87,7 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 func (b *bridge) subscribe() error {
 	if !b.deps.inProcess {
 		b.acks = b.batchers.newBatcher(b.settler.settle)
-		leaf, err := natsserver.DialLeaf(b.server, internalUser, b.deps.secret, "nekoq-"+b.deps.nodeID, b.receiveFromLeaf, b.onDisconnect)
+		leaf, err := natsserver.DialLeaf(b.Server, embedded.InternalUser, b.deps.secret, "nekoq-"+b.deps.nodeID, b.receiveFromLeaf, b.onDisconnect)
 		if err != nil {
 			return err
 		}
@@ -101,17 +102,17 @@ func (b *bridge) subscribe() error {
 		}
 	}
 
-	if err := subscribeAll(b.conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.calls.auditStreamCall, followSubject(b.deps.nodeID): b.intake.serveFollow}); err != nil {
+	if err := subscribeAll(b.Conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.calls.auditStreamCall, followSubject(b.deps.nodeID): b.intake.serveFollow}); err != nil {
 		return err
 	}
 
 	// The server subscribes to the responses of its APIs during the first call, and can lose that of a simultaneous one.
-	if err := b.conn.PublishRequest(protocol.APIPrefix+protocol.RejectedCall, b.conn.NewInbox(), nil); err != nil {
+	if err := b.Conn.PublishRequest(protocol.APIPrefix+protocol.RejectedCall, b.Conn.NewInbox(), nil); err != nil {
 		return err
 	}
 
 	b.intake.syncAllTopics()
-	return b.conn.Flush()
+	return b.Conn.Flush()
 }
 
 // subscribeAll returns when the server has the subscriptions.
@@ -152,7 +153,7 @@ func (b *bridge) drain(timeout time.Duration) {
 
 // isConnected reports whether all of the bridge's connections are open.
 func (b *bridge) isConnected() bool {
-	return !b.conn.IsClosed() && (b.leaf == nil || (!b.leaf.IsClosed() && !b.systemConn.IsClosed()))
+	return !b.Conn.IsClosed() && (b.leaf == nil || (!b.leaf.IsClosed() && !b.SystemConn.IsClosed()))
 }
 
 // isReady reports whether the bridge is connected, and has subscribed for all topics.
@@ -174,9 +175,9 @@ func (b *bridge) close() {
 	b.pulls.close()
 	b.intake.close()
 
-	b.conn.Close()
-	if b.systemConn != nil {
-		b.systemConn.Close()
+	b.Conn.Close()
+	if b.SystemConn != nil {
+		b.SystemConn.Close()
 	}
 	b.tasks.wait()
 	b.pulls.wait()
@@ -196,16 +197,16 @@ func (b *bridge) catchUp() {
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
 func (b *bridge) serveCalls() (err error) {
-	b.systemConn, err = connectInProcess(b.server, nats.UserInfo(systemUser, b.deps.secret), nats.ErrorHandler(b.onAsyncError),
+	b.SystemConn, err = embedded.ConnectInProcess(b.Server, nats.UserInfo(embedded.SystemUser, b.deps.secret), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		return err
 	}
 
-	handlers := b.deps.systemHandlers(b.server)
-	handlers[callPrefix(b.server)+">"] = func(m *nats.Msg) { b.calls.startCall(inbound{Msg: m}) }
+	handlers := b.deps.systemHandlers(b.Server)
+	handlers[callPrefix(b.Server)+">"] = func(m *nats.Msg) { b.calls.startCall(inbound{Msg: m}) }
 	handlers[waitingSubject] = b.pulls.serveWaiting
-	return subscribeAll(b.systemConn, handlers)
+	return subscribeAll(b.SystemConn, handlers)
 }
 
 // onAsyncError replaces the client library's handler, which writes to standard error.

@@ -98,7 +98,7 @@ func (k *bridgeKeeper) supervise() {
 		if old == nil || old.isConnected() {
 			continue
 		}
-		b, err := k.open(old.server)
+		b, err := k.open(old.Server)
 		if err != nil {
 			k.deps.log.Warn("nats: cannot reach the embedded server; will retry", "error", err)
 			k.notifyDown()

@@ -32,6 +32,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
@@ -207,7 +208,7 @@ func (d *Door) Addr() net.Addr {
 func (d *Door) Dial(context.Context) (net.Conn, error) {
 	srv := d.running.CurrentServer()
 	if srv == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
 	return d.access.Dialer(srv).InProcessConn()
 }
@@ -261,7 +262,7 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	}
 	out.Truncated = list.Total > maxConnections
 	for _, c := range list.Conns {
-		if c.AuthorizedUser == internalUser || c.Account == server.DEFAULT_SYSTEM_ACCOUNT {
+		if c.AuthorizedUser == embedded.InternalUser || c.Account == server.DEFAULT_SYSTEM_ACCOUNT {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{

@@ -16,6 +16,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 	peerapi "nekoq/services/peer/api"
@@ -38,8 +39,8 @@ type meshTarget struct {
 }
 
 func (m *meshTarget) check(b *bridge, now time.Time) error {
-	srv, age := b.server, now.Sub(m.started)
-	if m.reached.Load() || age > startupGrace {
+	srv, age := b.Server, now.Sub(m.started)
+	if m.reached.Load() || age > embedded.StartupGrace {
 		return nil
 	}
 
@@ -50,11 +51,11 @@ func (m *meshTarget) check(b *bridge, now time.Time) error {
 		return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %s", health.Error)
 	}
 	if !srv.JetStreamEnabled() { // a read replica has to ask
-		if _, err := replicas.Names(b.Context(), b.js, clusterPoll); err != nil {
+		if _, err := replicas.Names(b.Context(), b.JetStream, clusterPoll); err != nil {
 			return errs.New(errs.Unavailable, "streams and event logs do not respond yet: %v", err)
 		}
 	}
-	if isAnnounced(srv, movingStreams) {
+	if embedded.IsAnnounced(srv, embedded.MovingStreams) {
 		return errs.New(errs.Unavailable, "streams are being moved into the cluster")
 	}
 
@@ -144,7 +145,7 @@ func (s *supervisor) applyRoutes(addresses []string, missing int, routed bool) (
 
 	urls := make([]*url.URL, len(addresses))
 	for i, addr := range addresses {
-		urls[i] = &url.URL{Scheme: "nats", Host: addr, User: url.UserPassword(routeUser, s.deps.Cluster.ID())}
+		urls[i] = &url.URL{Scheme: "nats", Host: addr, User: url.UserPassword(embedded.RouteUser, s.deps.Cluster.ID())}
 	}
 	if routed {
 		return true, s.reloadRoutes(urls)

@@ -13,6 +13,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
@@ -66,7 +67,7 @@ func (s *pullServer) servePull(p *pull) (status string) {
 	defer account.Close()
 	ctx := memory.NewContext(s.ctx, account)
 	if p.from != nil {
-		caller, needs := p.from.principal, api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
+		caller, needs := p.from.Principal, api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
 		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), s.policy, needs)
 		ctx = auth.NewContext(ctx, caller)
 	}
@@ -124,7 +125,7 @@ func (s *pullServer) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*
 	}
 
 	for {
-		taken, err := s.service.PullBytes(ctx, p.from.address(), bytes, &api.TakeRequest{
+		taken, err := s.service.PullBytes(ctx, p.from.Address(), bytes, &api.TakeRequest{
 			Queue: c.Queue, Group: c.Group, Member: queuetable.PullMember, Max: messages, Wait: operation.Duration(p.nextWait()),
 		})
 		if !isTransient(err) || p.isImmediate() || !sleep.For(ctx, retryDelay) || p.hasExpired() || !s.hasSubscriber(p) {
@@ -165,7 +166,7 @@ func (s *pullServer) hasSubscriber(p *pull) bool {
 	if p.from != nil && p.from.IsClosed() && s.access.IsEnforced() {
 		return false
 	}
-	return p.from.subscribes(p.inbox) || s.link.subscriptions.HasInterest(p.inbox)
+	return p.from.Subscribes(p.inbox) || s.link.subscriptions.HasInterest(p.inbox)
 }
 
 // awaitSubscriber waits briefly for the subscription of a pull, which can arrive later if either has
@@ -233,7 +234,7 @@ func (s *pullServer) prepare(p *pull, c *jsapi.Consumer, messages []api.Message)
 			return fitting, statusTooLarge
 		}
 		if n := len(d.Headers) + len(d.Data); n > s.maxPayload && !p.direct { // the server would close the leaf connection
-			return fitting, fmt.Sprintf("409 the next message has %d bytes, over the max_payload of %d; %s", n, s.maxPayload, useOwnInbox)
+			return fitting, fmt.Sprintf("409 the next message has %d bytes, over the max_payload of %d; %s", n, s.maxPayload, embedded.UseOwnInbox)
 		}
 		fitting = append(fitting, d)
 	}
@@ -274,7 +275,7 @@ func (s *pullServer) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent 
 // the server may still list it, and would drop them.
 func (s *pullServer) sendToPull(p *pull, deliveries []natsserver.Delivery) bool {
 	if p.direct {
-		p.direct = p.from.send(p.inbox, deliveries...)
+		p.direct = p.from.Send(p.inbox, deliveries...)
 		return p.direct
 	}
 	if !s.hasSubscriber(p) {
@@ -290,7 +291,7 @@ const maxUnreadBytes = 256 << 10
 // one that stops reading.
 func (s *pullServer) awaitReader(p *pull) {
 	delay := backoff.Backoff{Min: 200 * time.Microsecond, Max: 50 * time.Millisecond}
-	for p.from.subscribes(p.inbox) && p.from.PendingBytes() > maxUnreadBytes {
+	for p.from.Subscribes(p.inbox) && p.from.PendingBytes() > maxUnreadBytes {
 		if !sleep.For(s.ctx, delay.Next()) {
 			return
 		}

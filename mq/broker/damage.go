@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/console"
@@ -61,7 +62,7 @@ func notLoaded(srv *server.Server, stored []string) []string {
 }
 
 // damageRule reports what was wrong with this node's files when its server started.
-func damageRule(running locator, node, folder string) console.Rule {
+func damageRule(running embedded.Locator, node, folder string) console.Rule {
 	dir := filepath.Join(folder, damagedDir)
 	return console.Rule{Code: "streams_damaged", Judge: func(context.Context) (notices []console.Notice) {
 		add := func(stream, text, remedy string) {
@@ -76,7 +77,7 @@ func damageRule(running locator, node, folder string) console.Rule {
 			add(stream.Name(), " had damaged files, and lacks the messages in the damaged parts", damageRemedy+". To end this notice, delete "+filepath.Join(dir, stream.Name()))
 		}
 		if current := running.CurrentInstance(); current != nil {
-			for _, stream := range current.unloaded {
+			for _, stream := range current.Unloaded {
 				add(stream, " could not be loaded; its files are unchanged", "The node's log names the cause. Fix it, and restart the node")
 			}
 		}

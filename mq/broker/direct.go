@@ -9,6 +9,7 @@ import (
 
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -21,10 +22,10 @@ import (
 func (d *Door) Send(root string, m *api.NewMessage) error {
 	current := d.running.CurrentInstance()
 	if current == nil {
-		return errNotStarted
+		return embedded.ErrNotStarted
 	}
 	d.access.catchUp()
-	return sendError(current.conn.PublishMsg(d.encoder.Encode(root, m)))
+	return sendError(current.Conn.PublishMsg(d.encoder.Encode(root, m)))
 }
 
 func sendError(err error) error {
@@ -41,12 +42,12 @@ func sendError(err error) error {
 func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubscribe func(), err error) {
 	current := d.running.CurrentInstance()
 	if current == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
 	if protocol.IsInbox(subject) {
 		return nil, errs.Invalid("subject", subject, "a subject that is not an inbox")
 	}
-	sub, err := current.conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
+	sub, err := current.Conn.QueueSubscribe(subject, group, func(m *nats.Msg) {
 		topic, key := protocol.CutTopic(m.Subject)
 		headers, content := protocol.DecodeFromTopic(m.Header, m.Data)
 		handle(&api.Message{Topic: topic, Key: key, UniqueID: m.Header.Get(protocol.HeaderID), Headers: headers, ReplyTo: m.Reply, Content: content})
@@ -54,36 +55,36 @@ func (d *Door) Listen(subject, group string, handle func(*api.Message)) (unsubsc
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = sub.Unsubscribe() }, current.conn.Flush() // Unsubscribe fails only if the connection is closed
+	return func() { _ = sub.Unsubscribe() }, current.Conn.Flush() // Unsubscribe fails only if the connection is closed
 }
 
 // Request implements mq.Network.
 func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxReplies int) ([]api.Answer, error) {
 	current := d.running.CurrentInstance()
 	if current == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
 	d.access.catchUp()
 	request := protocol.NATSMessage(root, m)
 	var replies []api.Answer
 	if maxReplies == 1 {
-		reply, err := current.conn.RequestMsgWithContext(ctx, request)
+		reply, err := current.Conn.RequestMsgWithContext(ctx, request)
 		if err != nil {
 			return nil, requestError(request.Subject, err)
 		}
 		return append(replies, decodeReply(reply)), nil
 	}
 
-	request.Reply = current.conn.NewInbox()
-	sub, err := current.conn.SubscribeSync(request.Reply)
+	request.Reply = current.Conn.NewInbox()
+	sub, err := current.Conn.SubscribeSync(request.Reply)
 	if err != nil {
 		return nil, sendError(err)
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
-	if err := current.conn.PublishMsg(request); err != nil {
+	if err := current.Conn.PublishMsg(request); err != nil {
 		return nil, sendError(err)
 	}
-	tracker, size := replyTracker{pendingNodes: current.server.NumRemotes() + 1}, 0
+	tracker, size := replyTracker{pendingNodes: current.Server.NumRemotes() + 1}, 0
 	for (maxReplies == mq.Everybody && !tracker.isComplete(len(replies))) || len(replies) < maxReplies {
 		reply, err := sub.NextMsgWithContext(ctx)
 		if err != nil && len(replies) > 0 && errors.Is(err, context.DeadlineExceeded) {
@@ -155,7 +156,7 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 	out.Reply = ""
 	if protocol.IsStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
 		d.access.catchUp()
-		_ = b.conn.PublishMsg(out) // subscribers get it at most once
+		_ = b.Conn.PublishMsg(out) // subscribers get it at most once
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 )
 
 func TestDisconnectReachesUnlistedClients(t *testing.T) {
@@ -26,7 +27,7 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 
 	d := &Door{running: &running{}, listener: &listener{}, supervisor: &supervisor{}}
 	b := &bridge{}
-	b.instance = &instance{server: srv}
+	b.Instance = &embedded.Instance{Server: srv}
 	d.running.setBridge(b)
 	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == strconv.Itoa(maxListedConnections) }))
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
@@ -14,8 +15,8 @@ import (
 type inbound struct {
 	*nats.Msg
 	headerBytes int
-	from        *localClient // nil if the message came through the server
-	reserved    int64        // its share of batcherGroup.queued
+	from        *embedded.LocalClient // nil if the message came through the server
+	reserved    int64                 // its share of batcherGroup.queued
 }
 
 // size estimates the memory of the message.

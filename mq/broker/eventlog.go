@@ -18,6 +18,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
@@ -39,7 +40,7 @@ type eventLogDeps struct {
 	maxPayload int64
 	replicas   func() int // of a new stream
 
-	running locator
+	running embedded.Locator
 	service *mq.Service
 	encoder *protocol.TopicEncoder
 	holds   *replicas.Holds
@@ -60,9 +61,9 @@ func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
 	}
 	current := l.deps.running.CurrentInstance()
 	if current == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
-	return current.js, checkMoved(l.deps.running, topic)
+	return current.JetStream, embedded.CheckMoved(l.deps.running, topic)
 }
 
 // set creates or updates the stream of a topic.
@@ -72,7 +73,7 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
 	defer cancel()
 
 	config := l.configOf(topic)
@@ -81,9 +82,9 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 
 	// JetStream reports an invalid configuration and a lack of storage with the status 500.
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code == 500 {
-		return errRejected(e)
+		return embedded.ErrRejected(e)
 	}
-	return streamError(err)
+	return embedded.StreamError(err)
 }
 
 func (l *eventLogs) configOf(topic *api.Topic) jetstream.StreamConfig {
@@ -141,10 +142,10 @@ func (l *eventLogs) remove(ctx context.Context, topic string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
 	defer cancel()
 	if err := js.DeleteStream(ctx, topic); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
-		return streamError(err)
+		return embedded.StreamError(err)
 	}
 	return nil
 }
@@ -160,7 +161,7 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
 	defer cancel()
 	futures := make([]jetstream.PubAckFuture, len(messages))
 	for i, m := range encoded {
@@ -168,7 +169,7 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 		if futures[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
 			return nil, appendError(0, err)
 		} else if err != nil {
-			return nil, streamError(err)
+			return nil, embedded.StreamError(err)
 		}
 	}
 
@@ -181,8 +182,8 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 				out.Duplicates, out.DuplicatesAt = out.Duplicates+1, append(out.DuplicatesAt, i)
 			}
 		case err := <-future.Err():
-			if i == 0 && isOutOfSpace(err) && allOutOfSpace(ctx, futures[1:]) {
-				return nil, streamError(err)
+			if i == 0 && embedded.IsOutOfSpace(err) && allOutOfSpace(ctx, futures[1:]) {
+				return nil, embedded.StreamError(err)
 			}
 			return nil, appendError(i, err)
 		case <-ctx.Done():
@@ -217,7 +218,7 @@ func allOutOfSpace(ctx context.Context, futures []jetstream.PubAckFuture) bool {
 	return !slices.ContainsFunc(futures, func(future jetstream.PubAckFuture) bool {
 		select {
 		case err := <-future.Err():
-			return !isOutOfSpace(err)
+			return !embedded.IsOutOfSpace(err)
 		case <-future.Ok():
 		case <-ctx.Done():
 		}
@@ -243,7 +244,7 @@ func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.Wait)+streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.Wait)+embedded.StreamTimeout)
 	defer cancel()
 
 	// Each request uses its own temporary consumer.
@@ -251,7 +252,7 @@ func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage
 		AckPolicy:         jetstream.AckNonePolicy,
 		MemoryStorage:     true,
 		Replicas:          1,
-		InactiveThreshold: time.Duration(req.Wait) + streamTimeout,
+		InactiveThreshold: time.Duration(req.Wait) + embedded.StreamTimeout,
 	}
 	if req.Key != "" {
 		config.FilterSubject = req.Topic + "." + req.Key
@@ -264,7 +265,7 @@ func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage
 	}
 	consumer, err := js.CreateConsumer(ctx, req.Topic, config)
 	if err != nil {
-		return nil, streamError(err)
+		return nil, embedded.StreamError(err)
 	}
 	// On failure, the consumer expires soon.
 	defer func() { _ = js.DeleteConsumer(context.WithoutCancel(ctx), req.Topic, consumer.CachedInfo().Name) }()
@@ -277,7 +278,7 @@ func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage
 
 	batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(time.Duration(req.Wait)))
 	if err != nil {
-		return nil, streamError(err)
+		return nil, embedded.StreamError(err)
 	}
 	return page, addToPage(ctx, page, batch)
 }
@@ -324,7 +325,7 @@ func addToPage(ctx context.Context, page *api.LogPage, batch jetstream.MessageBa
 			return errs.From(ctx.Err())
 		}
 		if m == nil {
-			return streamError(batch.Error())
+			return embedded.StreamError(batch.Error())
 		}
 
 		meta, err := m.Metadata()

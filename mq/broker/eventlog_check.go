@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/errs"
 	"nekoq/services/fielddiff"
@@ -62,14 +63,14 @@ func (l *eventLogs) storedConfig(ctx context.Context, topic string) (none jetstr
 	if err != nil {
 		return none, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	ctx, cancel := context.WithTimeout(ctx, embedded.StreamTimeout)
 	defer cancel()
 
 	stream, err := js.Stream(ctx, topic)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return none, nil
 	} else if err != nil {
-		return none, streamError(err)
+		return none, embedded.StreamError(err)
 	}
 	return stream.CachedInfo().Config, nil
 }

@@ -14,6 +14,7 @@ import (
 	"nekoq/internal/clusterversion"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/services/replica"
 	"nekoq/services/state"
 )
@@ -54,16 +55,16 @@ func (l *eventLogs) expireOnLeader(names func() []string) {
 // expire purges the old messages at the start of a log. JetStream's client bounds each request.
 func (l *eventLogs) expire(ctx context.Context, name string) error {
 	current := l.deps.running.CurrentInstance()
-	if current == nil || isAnnounced(current.server, movingStreams) {
+	if current == nil || embedded.IsAnnounced(current.Server, embedded.MovingStreams) {
 		return nil
 	}
-	stream, err := current.js.Stream(ctx, name)
+	stream, err := current.JetStream.Stream(ctx, name)
 	if err != nil {
 		return err
 	}
 	info := stream.CachedInfo()
 	if l.takeOverAge(ctx, &info.Config) {
-		_, err = current.js.UpdateStream(ctx, info.Config)
+		_, err = current.JetStream.UpdateStream(ctx, info.Config)
 		return err
 	}
 

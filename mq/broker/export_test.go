@@ -21,7 +21,7 @@ import (
 func (d *Door) probe() bridgeProbe { return bridgeProbe{Bridge: d.running.currentBridge()} }
 
 // Subscriptions returns the number of subscriptions on the bridge's connection.
-func (d *Door) Subscriptions() int { return d.running.currentBridge().conn.NumSubscriptions() }
+func (d *Door) Subscriptions() int { return d.running.currentBridge().Conn.NumSubscriptions() }
 
 // SetLeading makes the bridge subscribe as a leader or as a follower, until the leadership changes.
 func (d *Door) SetLeading(leads bool) { d.probe().SetLeading(leads) }
@@ -29,7 +29,7 @@ func (d *Door) SetLeading(leads bool) { d.probe().SetLeading(leads) }
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
 func (d *Door) CatchUp() error {
 	d.running.currentBridge().catchUp()
-	return d.running.currentBridge().conn.FlushTimeout(wait.Timeout)
+	return d.running.currentBridge().Conn.FlushTimeout(wait.Timeout)
 }
 
 // ReconnectOutside forces a reconnect to the external cluster.
@@ -100,7 +100,7 @@ func (d *Door) LimitBuffer(subject string, messages int) error {
 }
 
 // FlushBridge returns when the server knows the bridge's subscriptions.
-func (d *Door) FlushBridge() error { return d.running.currentBridge().conn.FlushTimeout(wait.Timeout) }
+func (d *Door) FlushBridge() error { return d.running.currentBridge().Conn.FlushTimeout(wait.Timeout) }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
 func (d *Door) StallTopic(topic string) (resume func()) { return d.probe().StallTopic(topic) }
@@ -128,7 +128,7 @@ func (d *Door) PrivateMQTTPort() int {
 }
 
 // RoutedMessages returns how many messages have reached the bridge through the server.
-func (d *Door) RoutedMessages() uint64 { return d.running.currentBridge().conn.Stats().InMsgs }
+func (d *Door) RoutedMessages() uint64 { return d.running.currentBridge().Conn.Stats().InMsgs }
 
 // IsBatcherFull reports whether further publishes to a topic must wait.
 func (d *Door) IsBatcherFull(topic string) bool { return d.probe().IsBatcherFull(topic) }
@@ -136,7 +136,7 @@ func (d *Door) IsBatcherFull(topic string) bool { return d.probe().IsBatcherFull
 // ReplaceBridge opens a new bridge, and returns when the old one has begun to drain.
 func (d *Door) ReplaceBridge(t testing.TB) {
 	old := d.running.currentBridge()
-	b, err := d.bridges.open(old.server)
+	b, err := d.bridges.open(old.Server)
 	require.NoError(t, err)
 	require.True(t, d.running.replaceBridge(old, b))
 
@@ -193,6 +193,6 @@ func (d *Door) Reauthorize() { d.access.ReauthorizeAll() }
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
 	m := d.supervisor.newMover(ctx)
 	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
-	_, err := m.beginRestore(ctx, natsserver.Over(d.running.currentBridge().conn), &server.JSApiStreamRestoreRequest{Config: config})
+	_, err := m.beginRestore(ctx, natsserver.Over(d.running.currentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
 	return func() error { return m.moveStream(from, from.Conn(), info) }, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/settings"
 	"nekoq/services/errs"
 )
@@ -33,7 +34,7 @@ func (l *eventLogs) dialExternal(cfg settings.Config) error {
 	}
 	c := &externalCluster{redactedURL: settings.WithoutPasswords(cfg.URL)}
 	options := []nats.Option{
-		nats.Name("nekoq " + l.deps.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(streamTimeout),
+		nats.Name("nekoq " + l.deps.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(embedded.StreamTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if l.ctx.Err() == nil {
 				l.deps.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
@@ -52,7 +53,7 @@ func (l *eventLogs) dialExternal(cfg settings.Config) error {
 		return errs.New(errs.Unavailable, "mq.nats.url = %q cannot be used: %v", c.redactedURL, err).
 			With(errs.Detail{Field: "mq.nats.url", Value: c.redactedURL}).Wrap(err)
 	}
-	if c.js, err = newJetStream(c.conn); err != nil {
+	if c.js, err = embedded.NewJetStream(c.conn); err != nil {
 		c.conn.Close()
 		return err
 	}
@@ -115,7 +116,7 @@ func (l *eventLogs) createMissingLogs() {
 		if !l.deps.service.IsLog(name) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(l.ctx, streamTimeout)
+		ctx, cancel := context.WithTimeout(l.ctx, embedded.StreamTimeout)
 		_, err := l.external.js.Stream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			var topic *api.Topic

@@ -16,6 +16,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/wake"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/auth"
@@ -43,9 +44,9 @@ type filter struct {
 	// applyGrant gives the server a new grant. That waits for the client's next operation, because it turns off
 	// the check of deliveries until the filter can insert one.
 	applyGrant atomic.Pointer[func()]
-	admitted   chan struct{} // closed when CONNECT was accepted
-	login      *auth.Permit  // set before admitted is closed
-	client     *localClient  // likewise
+	admitted   chan struct{}         // closed when CONNECT was accepted
+	login      *auth.Permit          // set before admitted is closed
+	client     *embedded.LocalClient // likewise
 	closed     chan struct{}
 	closing    sync.Once
 	revoked    atomic.Bool            // the grant no longer holds
@@ -109,7 +110,7 @@ func (l *listener) newFilter(source io.Reader) *filter {
 
 // admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *filter) admit(client *localClient, g *grant, holder string, login *auth.Permit) {
+func (f *filter) admit(client *embedded.LocalClient, g *grant, holder string, login *auth.Permit) {
 	if !f.isAdmitted() {
 		f.client = client
 		f.handoff = f.deps.newHandoff(client, f.proxied)
@@ -304,7 +305,7 @@ func (f *filter) step() bool {
 	case isOperation(fields, "SUB", 2):
 		return f.reserveSubscription(fields[1]) && f.subscribe(line, fields[1:])
 	case isOperation(fields, "UNSUB", 1):
-		f.client.unsubscribe(string(fields[1]))
+		f.client.Unsubscribe(string(fields[1]))
 		f.inboxes.unsubscribe(string(fields[1]), len(fields) == 3 && parseSize(fields[2]) > 0)
 		return f.pass(line)
 	case isOperation(fields, "PING", 0), isOperation(fields, "PONG", 0):
@@ -509,7 +510,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 		return f.replace(len(line), "SUB %s %s %s\r\n", subject, natsserver.RejectedGroup, sid)
 	}
 	if len(args) == 2 { // the server chooses among the members of a group
-		f.client.subscribe(subject, sid)
+		f.client.Subscribe(subject, sid)
 	}
 	return f.pass(line)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	backupapi "nekoq/services/backup/api"
 	"nekoq/services/errs"
@@ -50,7 +51,7 @@ func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []by
 // not in the cluster yet.
 func (d *Door) HasUnmovedStreams() bool {
 	srv := d.running.CurrentServer()
-	return d.supervisor.health.unmoved.Load() || (srv != nil && isAnnounced(srv, unmovedStreams))
+	return d.supervisor.health.unmoved.Load() || (srv != nil && embedded.IsAnnounced(srv, embedded.UnmovedStreams))
 }
 
 // overlapTimeout limits the search for a stream that has the subjects of a new event log.
@@ -67,7 +68,7 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 	if growth > 0 && !d.supervisor.readReplica.Load() {
 		room := d.cfg.StreamBytes
 		if c := d.deps.Cluster; c == nil || len(voters{c}.Members()) == replicasFor(c) { // else the logs may be elsewhere
-			info, _ := current.server.Jsz(nil) // it fails only for options
+			info, _ := current.Server.Jsz(nil) // it fails only for options
 			room = min(room, room-int64(info.ReservedStore)-(growth-keepBytes))
 		}
 		if keepBytes > room {
@@ -78,7 +79,7 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 	ctx, cancel := context.WithTimeout(ctx, overlapTimeout)
 	defer cancel()
 	for _, subject := range protocol.SubjectsOf(topic) {
-		if other, err := current.js.StreamNameBySubject(ctx, subject); err == nil && other != topic {
+		if other, err := current.JetStream.StreamNameBySubject(ctx, subject); err == nil && other != topic {
 			return errs.New(errs.FailedPrecond, "a JetStream stream already stores messages of %s; choose another name", subject)
 		}
 	}

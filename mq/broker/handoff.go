@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 )
 
@@ -23,7 +24,7 @@ import (
 // Only the connection's reading goroutine uses a handoff.
 type handoff struct {
 	running *running
-	client  *localClient
+	client  *embedded.LocalClient
 	// proxied says that the server gets the input with a delay. Publishes then stay in the input, or they
 	// could miss a subscription that precedes them.
 	proxied bool
@@ -33,7 +34,7 @@ type handoff struct {
 }
 
 // newHandoff returns the handoff of a client that has logged in.
-func newHandoff(r *running, client *localClient, proxied bool) *handoff {
+func newHandoff(r *running, client *embedded.LocalClient, proxied bool) *handoff {
 	return &handoff{running: r, client: client, proxied: proxied}
 }
 
@@ -50,7 +51,7 @@ func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, re
 	case isAckSubject(subject), strings.HasPrefix(subject, protocol.NextPrefix), isGet(subject):
 		return "", true, nil
 	case strings.HasPrefix(subject, restorePrefix):
-		return "", h.bridge.server.ClusterAddr() != nil, nil
+		return "", h.bridge.Server.ClusterAddr() != nil, nil
 	}
 
 	topic = h.bridge.topicOf(subject)
@@ -69,18 +70,18 @@ func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, re
 // Take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
 func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejection error) bool {
-	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.supportsHeaders()) {
+	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.SupportsHeaders()) {
 		return false
 	}
 	isRestore := strings.HasPrefix(subject, restorePrefix) // of its chunks, only the empty last one is taken
-	if (isGet(subject) && !h.client.subscribes(reply)) || (isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores)) {
+	if (isGet(subject) && !h.client.Subscribes(reply)) || (isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores)) {
 		return false
 	}
 
 	b := h.lockBridge()
 	defer b.drainMu.RUnlock()
 	if rejection != nil {
-		h.client.confirm()
+		h.client.Confirm()
 		b.publisher.ackPublish(topic, inbound{Msg: &nats.Msg{Subject: subject, Reply: reply}, from: h.client}, nil, 0, rejection)
 		return true
 	}
@@ -90,7 +91,7 @@ func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 		return false
 	}
 
-	h.client.confirm()
+	h.client.Confirm()
 	m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(data)}
 	if isRestore {
 		b.restores.Add(1)
@@ -142,7 +143,7 @@ func (h *handoff) route(topic string) {
 
 // End leaves all further operations of the connection to the server.
 func (h *handoff) End() {
-	h.client.forgetInboxes()
+	h.client.ForgetInboxes()
 	if h.bridge != nil {
 		h.bridge.flushBatchers()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 )
 
@@ -50,7 +51,7 @@ func (c inboxClaim) isUnchecked() bool {
 
 // inboxRegistry counts the claims of this node's clients.
 type inboxRegistry struct {
-	running   locator
+	running   embedded.Locator
 	inCluster bool
 	pullers   sync.Map // the *inboxSet of each connection that has pulled from a stream
 
@@ -63,7 +64,7 @@ type inboxRegistry struct {
 }
 
 // newInboxRegistry returns a registry without claims. In a cluster it consults those of the other nodes.
-func newInboxRegistry(running locator, inCluster bool) *inboxRegistry {
+func newInboxRegistry(running embedded.Locator, inCluster bool) *inboxRegistry {
 	return &inboxRegistry{
 		running:   running,
 		inCluster: inCluster,
@@ -215,14 +216,14 @@ func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
 	current := r.running.CurrentInstance()
 	if current == nil {
-		return false, errNotStarted
+		return false, embedded.ErrNotStarted
 	}
 
 	request, _ := json.Marshal(c) // strings always encode
-	responses, err := current.ask(conflictSubject, request, conflictTimeout)
-	if c.Subject != c.root()+".*" || current.server.GlobalAccount().SubscriptionInterest(c.Subject) ||
-		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(current.server), c.Subject) {
-		more, replicaErr := current.ask(replicaConflictSubject, request, conflictTimeout)
+	responses, err := current.Ask(conflictSubject, request, conflictTimeout)
+	if c.Subject != c.root()+".*" || current.Server.GlobalAccount().SubscriptionInterest(c.Subject) ||
+		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(current.Server), c.Subject) {
+		more, replicaErr := current.Ask(replicaConflictSubject, request, conflictTimeout)
 		responses, err = append(responses, more...), errors.Join(err, replicaErr)
 	}
 	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {
@@ -275,10 +276,10 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 		return false, err
 	}
 	isNew, current := s.registry.reserve(c), s.registry.running.CurrentInstance()
-	if isNew && current != nil && current.systemConn != nil {
+	if isNew && current != nil && current.SystemConn != nil {
 		granted, _ := json.Marshal(c)                            // strings always encode
-		_ = current.systemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
-		_ = current.systemConn.Publish(replicaConflictSubject, granted)
+		_ = current.SystemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
+		_ = current.SystemConn.Publish(replicaConflictSubject, granted)
 	}
 
 	s.mu.Lock()

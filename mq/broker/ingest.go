@@ -15,6 +15,7 @@ import (
 	"nekoq/internal/sleep"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/cloudevents"
@@ -228,7 +229,7 @@ func (p *publisher) forwardToExternal(msgs []inbound) {
 		}
 	}
 
-	timeout := time.After(streamTimeout)
+	timeout := time.After(embedded.StreamTimeout)
 	for i, m := range msgs {
 		resp, failure := pubAck{}, err
 		if acks[i] != nil {
@@ -243,7 +244,7 @@ func (p *publisher) forwardToExternal(msgs []inbound) {
 			}
 		}
 		if failure != nil {
-			resp.Error = jsapi.ErrorOf(streamError(failure))
+			resp.Error = jsapi.ErrorOf(embedded.StreamError(failure))
 			p.log.Warn("nats: failed to forward a message to an event log", "subject", m.Subject, "error", failure)
 		}
 		if m.Reply != "" {

@@ -60,7 +60,7 @@ func (in *intake) listen(subject string) (err error) {
 		in.subjects[subject] = nil
 		return in.link.leaf.Subscribe(subject, protocol.BridgeGroup)
 	}
-	in.subjects[subject], err = in.link.conn.QueueSubscribe(subject, protocol.BridgeGroup, in.receive)
+	in.subjects[subject], err = in.link.Conn.QueueSubscribe(subject, protocol.BridgeGroup, in.receive)
 	return err
 }
 
@@ -92,11 +92,11 @@ func (in *intake) setLeading(isLeader bool) {
 	in.mu.Unlock()
 
 	// Flush without in.mu: both connections may be delivering messages, which needs that lock.
-	if err = errors.Join(err, in.link.conn.Flush(), in.link.leaf.Flush()); err != nil {
+	if err = errors.Join(err, in.link.Conn.Flush(), in.link.leaf.Flush()); err != nil {
 		if in.ctx.Err() == nil {
 			in.log.Warn("nats: failed to subscribe; reconnecting to the embedded server", "error", err)
 		}
-		in.link.conn.Close()
+		in.link.Conn.Close()
 		return
 	}
 	for subject, sub := range prev {
@@ -105,7 +105,7 @@ func (in *intake) setLeading(isLeader bool) {
 
 	// Until the server has processed the unsubscribes, messages can arrive on both connections, out of
 	// order. A failed flush loses no message.
-	_, _ = in.link.conn.Flush(), in.link.leaf.Flush()
+	_, _ = in.link.Conn.Flush(), in.link.leaf.Flush()
 }
 
 // flush waits until the server has the bridge's subscriptions. It ignores errors, which mean that a
@@ -116,7 +116,7 @@ func (in *intake) flush() {
 	if in.link.leaf != nil && !in.isLeader {
 		_ = in.link.leaf.Flush()
 	} else {
-		_ = in.link.conn.Flush()
+		_ = in.link.Conn.Flush()
 	}
 }
 

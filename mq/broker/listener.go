@@ -16,6 +16,7 @@ import (
 
 	porthandoff "nekoq/internal/handoff"
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/mqttlink"
@@ -48,7 +49,7 @@ type listenerDeps struct {
 	servesMQTT      bool
 	maxMessageBytes int // including headers
 
-	running      locator
+	running      embedded.Locator
 	limits       *doors.Door
 	certificates *tlsdoor.Keeper
 	inboxes      *inboxRegistry
@@ -63,7 +64,7 @@ type listenerDeps struct {
 	// isStreamInbox reports whether a subscription could receive from a stream outside topics.
 	isStreamInbox func(subject string) bool
 	// newHandoff is called when a client has logged in. proxied says that the server gets its input with a delay.
-	newHandoff func(client *localClient, proxied bool) messageTaker
+	newHandoff func(client *embedded.LocalClient, proxied bool) messageTaker
 }
 
 // newListener returns a listener whose ports are not open yet.

@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/disk"
@@ -19,7 +20,7 @@ import (
 func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 	srv := d.running.CurrentServer()
 	if srv == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
 
 	out := &api.JetStream{
@@ -56,10 +57,10 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 	}
 	srv := d.running.CurrentServer()
 	if srv == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
 
-	conn, err := connectInProcess(srv, nats.UserInfo(internalUser, d.secret))
+	conn, err := embedded.ConnectInProcess(srv, nats.UserInfo(embedded.InternalUser, d.secret))
 	if err != nil {
 		return nil, errs.New(errs.Unavailable, "cannot reach the embedded NATS server: %v", err).Wrap(err)
 	}
@@ -77,7 +78,7 @@ func (d *Door) CallJetStream(ctx context.Context, subject string, body []byte) (
 func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 	srv := d.running.CurrentServer()
 	if srv == nil {
-		return nil, errNotStarted
+		return nil, embedded.ErrNotStarted
 	}
 	account, err := srv.JszAccount(&server.JSzOptions{Account: server.DEFAULT_GLOBAL_ACCOUNT, Streams: true, Config: true})
 	if err != nil {

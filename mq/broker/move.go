@@ -19,6 +19,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
@@ -35,7 +36,7 @@ const moveRetryDelay = 2 * time.Second
 type mover struct {
 	ctx           context.Context
 	deps          moverDeps
-	announcements announcements
+	announcements embedded.Announcements
 	begun         sync.Map // names of the streams whose restore the cluster may have accepted
 }
 
@@ -45,7 +46,7 @@ type moverDeps struct {
 	folder string // the broker's directory
 	secret string // the password of the broker's internal connections
 
-	running locator
+	running embedded.Locator
 	parking *parking
 	unmoved *atomic.Bool                    // set while streams are left
 	options func() (*server.Options, error) // of a standalone server
@@ -66,15 +67,15 @@ func (m *mover) run() {
 	if !natsserver.HasStore(dir) || srv == nil {
 		return
 	}
-	if err := m.announcements.open(srv, m.deps.secret); err != nil {
+	if err := m.announcements.Open(srv, m.deps.secret); err != nil {
 		m.deps.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
 	}
-	defer m.announcements.close()
+	defer m.announcements.Close()
 
-	m.announcements.begin(unmovedStreams, movingStreams, movingMQTT, movingStream+"*")
+	m.announcements.Begin(embedded.UnmovedStreams, embedded.MovingStreams, embedded.MovingMQTT, embedded.MovingStream+"*")
 	m.moveStreams(dir)
 	if m.deps.unmoved.Load() {
-		m.announcements.end(movingStreams, movingMQTT, movingStream+"*")
+		m.announcements.End(embedded.MovingStreams, embedded.MovingMQTT, embedded.MovingStream+"*")
 		<-m.ctx.Done()
 	}
 }
@@ -100,7 +101,7 @@ func (m *mover) moveStreams(dir string) {
 		return
 	}
 
-	m.announcements.end(unmovedStreams)
+	m.announcements.End(embedded.UnmovedStreams)
 	m.deps.unmoved.Store(false)
 	if err := os.RemoveAll(dir); err != nil {
 		m.deps.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
@@ -117,7 +118,7 @@ func (m *mover) openStandalone() (*temporaryServer, error) {
 	o.DontListen, o.ServerName = true, m.deps.nodeID+"-before"
 	o.JetStreamMaxMemory *= 2 // a full stream exceeds the limit slightly, and could not be loaded
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
-	return startTemporary(o, m.deps.log, nats.UserInfo(internalUser, m.deps.secret))
+	return startTemporary(o, m.deps.log, nats.UserInfo(embedded.InternalUser, m.deps.secret))
 }
 
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
@@ -133,16 +134,16 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 	streams := js.ListStreams(m.ctx)
 	for info := range streams.Info() {
 		infos = append(infos, info)
-		m.announcements.begin(movingStream + info.Config.Name)
+		m.announcements.Begin(embedded.MovingStream + info.Config.Name)
 	}
-	m.announcements.end(movingStream + "*")
+	m.announcements.End(embedded.MovingStream + "*")
 	infos = originsFirst(infos)
 
 	m.deps.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(m.deps.parking.parked()) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {
-			m.announcements.end(movingMQTT)
+			m.announcements.End(embedded.MovingMQTT)
 		}
 
 		info := infos[0]
@@ -156,13 +157,13 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 			unmoved++
 		default:
 			m.deps.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			if srv := m.deps.running.CurrentInstance().replicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
+			if srv := m.deps.running.CurrentInstance().ReplicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
 				infos = postpone(infos)
 			}
 			sleep.On(m.ctx, m.deps.clock, moveRetryDelay)
 			continue
 		}
-		m.announcements.end(movingStream + info.Config.Name)
+		m.announcements.End(embedded.MovingStream + info.Config.Name)
 		infos = infos[1:]
 	}
 
@@ -180,15 +181,15 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
 	current := m.deps.running.CurrentInstance()
 	if current == nil {
-		return errNotStarted
+		return embedded.ErrNotStarted
 	}
 	name, id := info.Config.Name, info.Created.UTC().Format(time.RFC3339Nano) // id identifies the original
 
 	// The stream may already exist, because an earlier move was interrupted or a client created it first.
-	switch target, err := current.js.Stream(m.ctx, name); {
+	switch target, err := current.JetStream.Stream(m.ctx, name); {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		if _, begun := m.begun.Load(name); begun { // a restore that has stalled leaves no stream, but keeps its name
-			_ = current.js.DeleteStream(m.ctx, name) // if the name stays taken, the next restore says so
+			_ = current.JetStream.DeleteStream(m.ctx, name) // if the name stays taken, the next restore says so
 		}
 	case err != nil:
 		return err
@@ -199,7 +200,7 @@ func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 			"a client has created a non-empty stream with the same name; save and delete it, or remove the old one from %s; then restart this node",
 			filepath.Join(m.deps.folder, standaloneDir))
 	default:
-		if err := current.js.DeleteStream(m.ctx, name); err != nil {
+		if err := current.JetStream.DeleteStream(m.ctx, name); err != nil {
 			return err
 		}
 	}
@@ -208,11 +209,11 @@ func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	if err != nil {
 		return err
 	}
-	original, err := m.copyStream(from, current.conn, name, positions)
+	original, err := m.copyStream(from, current.Conn, name, positions)
 	if err != nil {
 		return err
 	}
-	if err := replicas.AwaitRestored(m.ctx, current.replicaServer(), name, &original.State); err != nil {
+	if err := replicas.AwaitRestored(m.ctx, current.ReplicaServer(), name, &original.State); err != nil {
 		return err
 	}
 	if err := positions.Store(filepath.Join(m.deps.folder, clusterDir), original, nil); err != nil {
@@ -223,7 +224,7 @@ func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	config.Replicas, config.Placement, config.Metadata = 1, nil, map[string]string{}
 	maps.Copy(config.Metadata, original.Config.Metadata)
 	config.Metadata[replicas.MovedFromKey] = id
-	if err := natsserver.Over(current.conn).Call(m.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
+	if err := natsserver.Over(current.Conn).Call(m.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
 		return err
 	}
 	return m.deleteOriginal(old, name)

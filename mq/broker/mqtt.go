@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/mqttlink"
@@ -20,7 +21,7 @@ type mqttLink struct{ door *Door }
 
 func (l mqttLink) InProcessConn() (net.Conn, error) { return l.door.Dial(context.Background()) }
 
-func (l mqttLink) Login() nats.Option { return nats.UserInfo(internalUser, l.door.secret) }
+func (l mqttLink) Login() nats.Option { return nats.UserInfo(embedded.InternalUser, l.door.secret) }
 
 func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
 	l.door.access.catchUp()

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
@@ -17,7 +18,7 @@ import (
 // newBridge returns a bridge that is not connected yet.
 func newBridge(ctx context.Context, srv *server.Server, deps bridgeDeps, onDisconnect func()) *bridge {
 	b := &bridge{
-		link:         link{instance: &instance{server: srv}, subscriptions: natsserver.SubscriptionsOf(srv)},
+		link:         link{Instance: &embedded.Instance{Server: srv}, subscriptions: natsserver.SubscriptionsOf(srv)},
 		deps:         deps,
 		streams:      deps.service.Streams(),
 		onDisconnect: onDisconnect,

@@ -22,7 +22,7 @@ func KnowsStreams(r state.Reader) bool { return statetable.Any(r, table.Inventor
 
 // replicaServer returns the running server as package replicas needs it, or nil.
 func (s *supervisor) replicaServer() *replicas.Server {
-	return s.running.CurrentInstance().replicaServer()
+	return s.running.CurrentInstance().ReplicaServer()
 }
 
 func (s *supervisor) newMonitor() *replicas.Monitor {

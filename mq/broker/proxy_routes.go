@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/loglimit"
 )
 
@@ -24,7 +25,7 @@ type routeProxy struct {
 	proxy   proxy
 	cluster routeCluster
 	log     *slog.Logger
-	running locator
+	running embedded.Locator
 
 	memberPool, otherPool handshakePool
 	hosts                 sync.Map // node → []net.IP
@@ -38,7 +39,7 @@ type routeCluster interface {
 }
 
 // newRouteProxy returns a proxy without a port. Call initPools before it gets one.
-func newRouteProxy(running locator, cluster routeCluster, log *slog.Logger) *routeProxy {
+func newRouteProxy(running embedded.Locator, cluster routeCluster, log *slog.Logger) *routeProxy {
 	return &routeProxy{running: running, cluster: cluster, log: log}
 }
 
@@ -159,7 +160,7 @@ func (r *routeProxy) warn(text string, conn net.Conn) {
 // node certificate. The password is the cluster ID, which keeps out the nodes of other clusters.
 func (r *routeProxy) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
-	if o.Username != routeUser || subtle.ConstantTimeCompare([]byte(o.Password), []byte(r.cluster.ID())) != 1 {
+	if o.Username != embedded.RouteUser || subtle.ConstantTimeCompare([]byte(o.Password), []byte(r.cluster.ID())) != 1 {
 		return false
 	}
 	r.proxy.notifyAuth(c.RemoteAddress(), c.GetID())

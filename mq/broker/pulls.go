@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/mq"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/streams"
@@ -27,7 +28,7 @@ type pull struct {
 	consumerID
 
 	inbox     string
-	from      *localClient
+	from      *embedded.LocalClient
 	deadline  time.Time // applies only if Expires is set
 	delivered bool
 	direct    bool // the bridge writes to the requester's own subscription
@@ -71,7 +72,7 @@ func (s *pullServer) wait() { s.wg.Wait() }
 func (s *pullServer) queuePull(id consumerID, m inbound, body []byte) {
 	req, status := jsapi.ParsePull(body)
 	p := &pull{Pull: req, consumerID: id, inbox: m.Reply, from: m.from, deadline: time.Now().Add(req.Expires)}
-	p.direct = p.from.subscribes(p.inbox)
+	p.direct = p.from.Subscribes(p.inbox)
 	if status != "" {
 		s.endPull(p, protocol.LineBreaks.Replace(status))
 		return
@@ -165,7 +166,7 @@ const (
 
 // countWaiting returns the number of waiting pulls for each consumer of a stream, on the nodes that respond in time.
 func (s *pullServer) countWaiting(stream string) map[string]int {
-	responses, _ := s.link.askNodes(waitingSubject, []byte(stream), waitingTimeout)
+	responses, _ := s.link.AskNodes(waitingSubject, []byte(stream), waitingTimeout)
 	if len(responses) == 0 {
 		return s.countLocalWaiting(stream)
 	}

@@ -6,6 +6,8 @@ import (
 	"regexp"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/embedded"
 )
 
 // A client may give a stream more replicas or restore it itself, which needs the same precautions as when the
@@ -18,7 +20,7 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 	var config struct {
 		Replicas int `json:"num_replicas"`
 	}
-	srv := l.deps.running.CurrentInstance().replicaServer()
+	srv := l.deps.running.CurrentInstance().ReplicaServer()
 	if json.Unmarshal(body, &config) != nil || config.Replicas < 2 || srv == nil || config.Replicas > srv.NumRemotes()+1 {
 		return
 	}
@@ -31,10 +33,10 @@ func (l *listener) beforeUpdate(subject, body []byte) {
 
 var streamDeclaration = regexp.MustCompile(`^\$JS\.API\.STREAM\.(?:CREATE|UPDATE|RESTORE)\.(.+)`)
 
-// checkDeclaration is checkMoved for the subject of a client's request.
-func checkDeclaration(running locator, subject []byte) error {
+// checkDeclaration is embedded.CheckMoved for the subject of a client's request.
+func checkDeclaration(running embedded.Locator, subject []byte) error {
 	if m := streamDeclaration.FindSubmatch(subject); m != nil {
-		return checkMoved(running, string(m[1]))
+		return embedded.CheckMoved(running, string(m[1]))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/settings"
 	"nekoq/services/errs"
@@ -61,26 +62,26 @@ func startWithoutPeers(dir, nodeID string, syncAlways bool, log *slog.Logger) (*
 }
 
 // noRoute leads nowhere. JetStream needs a route to run as a cluster.
-const noRoute = loopback + ":0"
+const noRoute = embedded.Loopback + ":0"
 
 // startClustered starts a temporary server with one route.
 func startClustered(dir, name, secret, route string, syncAlways bool, log *slog.Logger) (*temporaryServer, error) {
 	system := server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
 	srv, err := startTemporary(&server.Options{
-		ServerName: name, Host: loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
+		ServerName: name, Host: embedded.Loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
 		JetStream: true, StoreDir: dir, JetStreamMaxStore: 1 << 50, JetStreamMaxMemory: 1 << 40, SyncAlways: syncAlways,
 		Accounts: []*server.Account{system}, SystemAccount: system.Name,
-		Users:    []*server.User{{Username: systemUser, Password: secret, Account: system}},
-		Cluster:  server.ClusterOpts{Name: "recovery", Host: loopback, Port: -1, Username: routeUser, Password: secret},
-		LeafNode: server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: secret},
-		Routes:   []*url.URL{{Scheme: "nats", Host: route, User: url.UserPassword(routeUser, secret)}},
-	}, log, nats.UserInfo(systemUser, secret))
+		Users:    []*server.User{{Username: embedded.SystemUser, Password: secret, Account: system}},
+		Cluster:  server.ClusterOpts{Name: "recovery", Host: embedded.Loopback, Port: -1, Username: embedded.RouteUser, Password: secret},
+		LeafNode: server.LeafNodeOpts{Host: embedded.Loopback, Port: -1, Username: embedded.InternalUser, Password: secret},
+		Routes:   []*url.URL{{Scheme: "nats", Host: route, User: url.UserPassword(embedded.RouteUser, secret)}},
+	}, log, nats.UserInfo(embedded.SystemUser, secret))
 	if err != nil {
 		return nil, err
 	}
 
 	// Raft does not start before the server has a route or a leaf node. The shutdown closes this one.
-	if _, err := natsserver.DialLeaf(srv.server, internalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {}); err != nil {
+	if _, err := natsserver.DialLeaf(srv.server, embedded.InternalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {}); err != nil {
 		srv.close()
 		return nil, err
 	}

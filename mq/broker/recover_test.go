@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/settings"
 	loopbacknet "nekoq/services/testkit/loopback"
@@ -39,9 +40,9 @@ func startPair(t *testing.T) *pair {
 	for name, port := range map[string]int{"n1": int(addr.Port()), "n2": -1} {
 		p.dirs[name] = t.TempDir()
 		p.servers[name], err = startTemporary(&server.Options{
-			ServerName: name, Host: loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(p.dirs[name], FolderName, clusterDir),
+			ServerName: name, Host: embedded.Loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(p.dirs[name], FolderName, clusterDir),
 			SyncAlways: true, FeatureFlags: map[string]bool{server.FeatureFlagJsSnapshotSources: true},
-			Cluster: server.ClusterOpts{Name: "pair", Host: loopback, Port: port}, Routes: []*url.URL{{Scheme: "nats", Host: route}},
+			Cluster: server.ClusterOpts{Name: "pair", Host: embedded.Loopback, Port: port}, Routes: []*url.URL{{Scheme: "nats", Host: route}},
 		}, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		t.Cleanup(p.servers[name].close)

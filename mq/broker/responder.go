@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 )
 
@@ -19,8 +20,8 @@ type responder struct {
 }
 
 // send writes messages to the requester if the inbox is its own, and passes them to the server otherwise.
-func (r *responder) send(requester *localClient, inbox string, deliveries ...natsserver.Delivery) {
-	if requester.send(inbox, deliveries...) {
+func (r *responder) send(requester *embedded.LocalClient, inbox string, deliveries ...natsserver.Delivery) {
+	if requester.Send(inbox, deliveries...) {
 		return
 	}
 
@@ -29,16 +30,16 @@ func (r *responder) send(requester *localClient, inbox string, deliveries ...nat
 	_ = r.link.leaf.Send(inbox, groups, deliveries...) // after a failure the keeper reconnects, and the messages are redelivered after ack_wait
 }
 
-func (r *responder) sendStatus(requester *localClient, inbox, status string) {
+func (r *responder) sendStatus(requester *embedded.LocalClient, inbox, status string) {
 	r.send(requester, inbox, natsserver.Delivery{Headers: []byte("NATS/1.0 " + status + "\r\n\r\n")})
 }
 
 // reply sends data to the reply subject of m.
 func (r *responder) reply(m inbound, data []byte) {
-	if m.from.send(m.Reply, natsserver.Delivery{Data: data}) {
+	if m.from.Send(m.Reply, natsserver.Delivery{Data: data}) {
 		return
 	}
-	if err := r.link.conn.Publish(m.Reply, data); err != nil && r.ctx.Err() == nil {
+	if err := r.link.Conn.Publish(m.Reply, data); err != nil && r.ctx.Err() == nil {
 		r.log.Warn("nats: failed to send a response", "subject", m.Subject, "error", err)
 	}
 }

@@ -26,15 +26,15 @@ const (
 func (b *bridge) endRestore(m *nats.Msg) {
 	ctx, cancel := context.WithTimeout(b.ctx, maxRestoreWait)
 	defer cancel()
-	response, err := b.conn.RequestWithContext(ctx, m.Subject, nil)
+	response, err := b.Conn.RequestWithContext(ctx, m.Subject, nil)
 
 	var restored server.JSApiStreamCreateResponse
 	if err == nil && json.Unmarshal(response.Data, &restored) == nil && restored.StreamInfo != nil {
-		err = replicas.AwaitRestored(ctx, b.replicaServer(), restored.Config.Name, &restored.State)
+		err = replicas.AwaitRestored(ctx, b.ReplicaServer(), restored.Config.Name, &restored.State)
 	}
 	if err != nil {
 		response = &nats.Msg{Data: jsapi.Failure(m.Subject, errs.New(errs.OutcomeUnknown,
 			"the restore is unconfirmed: %v; check the stream, or delete it and restore it again", err)).Data}
 	}
-	_ = b.conn.Publish(m.Reply, response.Data) // fails only if the connection is closed
+	_ = b.Conn.Publish(m.Reply, response.Data) // fails only if the connection is closed
 }

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"nekoq/mq/broker/internal/embedded"
 )
 
 // running holds the embedded server and its bridge. The supervisor replaces both, so the other parts of the
@@ -22,16 +24,16 @@ type running struct {
 func (r *running) currentBridge() *bridge { return r.current.Load() }
 
 // CurrentInstance returns the server and the connections of the current bridge, or nil.
-func (r *running) CurrentInstance() *instance {
+func (r *running) CurrentInstance() *embedded.Instance {
 	if b := r.currentBridge(); b != nil {
-		return b.instance
+		return b.Instance
 	}
 	return nil
 }
 
 func (r *running) CurrentServer() *server.Server {
 	if b := r.currentBridge(); b != nil {
-		return b.server
+		return b.Server
 	}
 	return nil
 }
@@ -54,7 +56,7 @@ func (r *running) removeBridge() *bridge {
 	defer r.slowMu.Unlock()
 	b := r.current.Swap(nil)
 	if b != nil {
-		r.earlierSlowConsumers += b.server.NumSlowConsumers()
+		r.earlierSlowConsumers += b.Server.NumSlowConsumers()
 	}
 	return b
 }

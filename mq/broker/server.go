@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -48,7 +49,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 
 	// The server reports a failed start as a fatal log line, before Start returns.
 	fatal := make(chan error, 1)
-	srv.SetLoggerV2(&logger{log: s.log, started: time.Now(), onError: s.health.suspect, disconnect: s.access.disconnect, fail: func(err error) {
+	srv.SetLoggerV2(&embedded.Logger{Log: s.log, Started: time.Now(), OnError: s.health.suspect, Disconnect: s.access.disconnect, Fail: func(err error) {
 		select {
 		case fatal <- err:
 		default:
@@ -81,12 +82,12 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	}
 	if err != nil {
 		s.running.setStarted(nil)
-		shutDown(srv)
+		embedded.ShutDown(srv)
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
 	if len(routes) == 0 {
-		s.parking.unpark(s.ctx, b.conn, false /* forMove */)
-		b.unloaded = notLoaded(srv, stored)
+		s.parking.unpark(s.ctx, b.Conn, false /* forMove */)
+		b.Unloaded = notLoaded(srv, stored)
 	}
 	s.running.setBridge(b)
 	b.catchUp()
@@ -98,7 +99,7 @@ func (s *supervisor) stopServer() {
 	s.running.setStarted(nil)
 	if b := s.running.removeBridge(); b != nil {
 		b.close()
-		shutDown(b.server)
+		embedded.ShutDown(b.Server)
 	}
 }
 
@@ -145,10 +146,10 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	if len(routes) > 0 {
 		id := s.deps.Cluster.ID()
 		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, clusterDir)
-		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, routeErrorEvery, routeErrorEvery
+		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, embedded.RouteErrorEvery, embedded.RouteErrorEvery
 		o.CustomRouterAuthentication, o.Tags = s.routes, []string{nodeTag(s.deps.NodeID)}
 		o.Cluster = server.ClusterOpts{
-			Name: "nekoq-" + id, Host: loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: routeUser, Password: id,
+			Name: "nekoq-" + id, Host: embedded.Loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: embedded.RouteUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
 		}
 		if secure := s.deps.Cluster.Secure(); secure != nil {
@@ -158,12 +159,12 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	if s.deps.InProcess {
 		return o, nil
 	}
-	o.LeafNode = server.LeafNodeOpts{Host: loopback, Port: -1, Username: internalUser, Password: s.secret} // only for the bridge
+	o.LeafNode = server.LeafNodeOpts{Host: embedded.Loopback, Port: -1, Username: embedded.InternalUser, Password: s.secret} // only for the bridge
 	// The handshake of clientListener counts towards it.
 	o.AuthTimeout = (handshakeTimeout + time.Second).Seconds()
 
 	if s.deps.WebSocket.Listen != "" {
-		o.Websocket.Host, o.Websocket.Port = loopback, -1
+		o.Websocket.Host, o.Websocket.Port = embedded.Loopback, -1
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.tlsConfig(), s.listener.tlsConfig() == nil
 		o.Websocket.HandshakeTimeout = greetingTimeout
 		o.Websocket.AllowedOrigins = s.deps.WebSocket.Origins
@@ -171,7 +172,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		o.Websocket.SameOrigin = len(s.deps.WebSocket.Origins) == 0
 	}
 	if s.servesMQTT {
-		o.MQTT.Host, o.MQTT.Port = loopback, -1 // only to enable MQTT; clients arrive through legacymqtt
+		o.MQTT.Host, o.MQTT.Port = embedded.Loopback, -1 // only to enable MQTT; clients arrive through legacymqtt
 		o.JetStreamRequestQueueLimit = maxQueuedRequests
 	}
 	return o, nil
@@ -230,18 +231,18 @@ func (s *supervisor) openRoutes() error {
 // parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
 func (s *supervisor) parkAndStop() {
 	b := s.running.currentBridge()
-	if b == nil || b.server.JetStreamIsClustered() {
+	if b == nil || b.Server.JetStreamIsClustered() {
 		s.stopServer()
 		return
 	}
-	streams := func() []server.StreamDetail { return replicas.LocalStreams(b.server, server.JSzOptions{}) }
+	streams := func() []server.StreamDetail { return replicas.LocalStreams(b.Server, server.JSzOptions{}) }
 	if slices.ContainsFunc(streams(), func(d server.StreamDetail) bool { return d.Config.Storage == server.MemoryStorage }) {
 		defer s.holds.HoldAll(s.ctx)()
 	}
 
 	b = s.running.removeBridge() // first, so that the keeper resumes no interest retention
-	s.parking.parkAll(s.ctx, b.conn, streams())
+	s.parking.parkAll(s.ctx, b.Conn, streams())
 	s.running.setStarted(nil)
 	b.close()
-	shutDown(b.server)
+	embedded.ShutDown(b.Server)
 }

@@ -106,13 +106,13 @@ func (s *supervisor) followDisk() {
 // setFull rejects publishes while this node's disk is full, or those of enough nodes to cost a stream its quorum.
 func (s *supervisor) setFull(full bool) {
 	current := s.running.CurrentInstance()
-	if current == nil || current.systemConn == nil || !current.server.JetStreamIsClustered() {
+	if current == nil || current.SystemConn == nil || !current.Server.JetStreamIsClustered() {
 		s.space.rejecting.Store(full && !s.readReplica.Load())
 		return
 	}
 
 	if full {
-		_ = current.systemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
+		_ = current.SystemConn.Publish(fullSubject, []byte(s.deps.NodeID)) // fails only if the connection is closed
 	}
 	nodes := s.space.fullNodes()
 	full = full || (nodes > 0 && 2*nodes >= replicasFor(s.deps.Cluster))
@@ -127,5 +127,5 @@ func (s *supervisor) setFull(full bool) {
 		noStorage.MaxStore = 1
 		limits = map[string]server.JetStreamAccountLimits{"": noStorage}
 	}
-	_ = current.server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
+	_ = current.Server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
 }

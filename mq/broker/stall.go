@@ -7,10 +7,12 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/broker/internal/embedded"
 )
 
 // A change of access does not wait for a node that has stood still for stallTime. Such a node holds its
-// clients' messages for up to stallRecovery.
+// clients' messages for up to embedded.StallRecovery.
 const stallTime = time.Second
 
 // recoverFromStall fetches the changes that this node may have missed. Each poll shows that the process is running.
@@ -25,7 +27,7 @@ func (a *accessControl) recoverFromStall() {
 	a.catchingUp.Lock()
 	defer a.catchingUp.Unlock()
 	if !isCurrent(stallTime) && a.IsEnforced() {
-		a.syncPolicy(stallRecovery)
+		a.syncPolicy(embedded.StallRecovery)
 	}
 	a.lastRunning.Store(int64(time.Since(a.created)))
 }

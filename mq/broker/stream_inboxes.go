@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/clock"
@@ -110,7 +111,7 @@ func (r *inboxRegistry) serveStreamInboxes(m *nats.Msg, srv *server.Server, isLo
 
 // streamInboxCache holds the nodes' responses. Only a change of the policy takes a permission away.
 type streamInboxCache struct {
-	running       locator
+	running       embedded.Locator
 	policyVersion func() any
 
 	mu       clock.Mutex
@@ -121,7 +122,7 @@ type streamInboxCache struct {
 }
 
 // newStreamInboxCache returns a cache that asks the nodes again when policyVersion returns another value.
-func newStreamInboxCache(running locator, policyVersion func() any) *streamInboxCache {
+func newStreamInboxCache(running embedded.Locator, policyVersion func() any) *streamInboxCache {
 	return &streamInboxCache{running: running, policyVersion: policyVersion}
 }
 
@@ -140,17 +141,17 @@ func (c *streamInboxCache) isStreamInbox(subject string) bool {
 		return c.overlaps(subject)
 	}
 
-	isCurrent := c.subjects != nil && version == c.version && current.server.NumRemotes() == c.remotes
+	isCurrent := c.subjects != nil && version == c.version && current.Server.NumRemotes() == c.remotes
 	mayHaveEnded := time.Since(c.loaded) > time.Second && c.overlaps(subject)
 	if isCurrent && !mayHaveEnded {
 		return c.overlaps(subject)
 	}
 
 	c.version = version
-	c.remotes = current.server.NumRemotes()
+	c.remotes = current.Server.NumRemotes()
 	c.subjects = map[string][]string{}
 
-	responses, _ := current.ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
+	responses, _ := current.Ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
 	for _, data := range responses {
 		var inboxes []streamInbox
 		_ = json.Unmarshal(data, &inboxes) // serveStreamInboxes has encoded it

@@ -6,6 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"nekoq/mq/broker/internal/embedded"
 )
 
 // temporaryServer serves a stream directory that the broker's own server does not use, for a restore, a
@@ -23,12 +25,12 @@ func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option
 	}
 
 	var fatal error
-	srv.SetLoggerV2(&logger{log: log, fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
+	srv.SetLoggerV2(&embedded.Logger{Log: log, Fail: func(err error) { fatal = err }}, false /* debug */, false /* trace */, false /* sysTrace */)
 	srv.Start()
 
-	conn, err := connectInProcess(srv, connOpts...)
+	conn, err := embedded.ConnectInProcess(srv, connOpts...)
 	if err = errors.Join(fatal, err); err != nil {
-		shutDown(srv)
+		embedded.ShutDown(srv)
 		return nil, err
 	}
 	return &temporaryServer{srv, conn}, nil
@@ -36,5 +38,5 @@ func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option
 
 func (t *temporaryServer) close() {
 	t.conn.Close()
-	shutDown(t.server)
+	embedded.ShutDown(t.server)
 }

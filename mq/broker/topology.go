@@ -110,7 +110,7 @@ func (in *intake) requestFollow(ctx context.Context, node string, r followReques
 	defer cancel()
 
 	request, _ := json.Marshal(r) // strings and numbers always encode
-	_, err := in.link.conn.RequestWithContext(ctx, followSubject(node), request)
+	_, err := in.link.Conn.RequestWithContext(ctx, followSubject(node), request)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/embedded"
 	peerapi "nekoq/services/peer/api"
 )
 
@@ -89,7 +90,7 @@ func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	defer own.close()
 
 	if !own.server.ReadyForConnections(readyTimeout) {
-		return "", errNotStarted
+		return "", embedded.ErrNotStarted
 	}
 
 	route := own.server.ClusterAddr().String()

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
@@ -77,7 +78,7 @@ func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *l
 		isStopped:       d.isStopped,
 		catchUp:         d.access.catchUp,
 		isStreamInbox:   newStreamInboxCache(d.running, d.access.version).isStreamInbox,
-		newHandoff: func(client *localClient, proxied bool) messageTaker {
+		newHandoff: func(client *embedded.LocalClient, proxied bool) messageTaker {
 			return newHandoff(d.running, client, proxied)
 		},
 	})

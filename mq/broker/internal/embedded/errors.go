@@ -1,4 +1,4 @@
-package broker
+package embedded
 
 import (
 	"context"
@@ -10,19 +10,19 @@ import (
 	"nekoq/services/errs"
 )
 
-var errNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
+var ErrNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
 
-// streamError converts a JetStream error into an error with a NekoQ code.
-func streamError(err error) error {
+// StreamError converts a JetStream error into an error with a NekoQ code.
+func StreamError(err error) error {
 	if err == nil {
 		return nil
 	}
-	if isOutOfSpace(err) {
+	if IsOutOfSpace(err) {
 		return errs.New(errs.StorageFull,
 			"JetStream has reached mq.nats.stream_bytes or the disk reserve (cluster.disk_reserve_bytes); purge a stream, or free some disk space").Wrap(err)
 	}
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok && e.Code < 500 {
-		return errRejected(e)
+		return ErrRejected(e)
 	}
 	if errors.Is(err, context.Canceled) {
 		return err
@@ -30,12 +30,12 @@ func streamError(err error) error {
 	return errs.New(errs.Unavailable, "JetStream is unavailable: %v; try again", err).Wrap(err)
 }
 
-func errRejected(e *jetstream.APIError) error {
+func ErrRejected(e *jetstream.APIError) error {
 	return errs.New(errs.FailedPrecond, "JetStream rejected the request: %s", e.Description).Wrap(e)
 }
 
-// isOutOfSpace reports whether one of the two limits has rejected a request.
-func isOutOfSpace(err error) bool {
+// IsOutOfSpace reports whether one of the two limits has rejected a request.
+func IsOutOfSpace(err error) bool {
 	e, ok := errors.AsType[*jetstream.APIError](err)
 	if !ok {
 		return false

@@ -1,4 +1,4 @@
-package broker
+package embedded
 
 import (
 	"cmp"
@@ -13,12 +13,12 @@ import (
 	"nekoq/services/auth"
 )
 
-// localClient is a NATS client of this node, to whose inboxes the bridge can write. A nil localClient
+// LocalClient is a NATS client of this node, to whose inboxes the bridge can write. A nil LocalClient
 // stands for an unknown sender, and has no inboxes.
-type localClient struct {
+type LocalClient struct {
 	natsserver.Client
 	addr             string
-	principal        auth.Principal
+	Principal        auth.Principal
 	verbose, headers bool // options of CONNECT
 
 	inboxMu  sync.Mutex
@@ -26,13 +26,13 @@ type localClient struct {
 	keyOfSID map[string]string
 }
 
-// newLocalClient returns the client that has logged in on conn. addr is its real address.
-func newLocalClient(conn server.ClientAuthentication, addr string, principal auth.Principal) *localClient {
+// NewLocalClient returns the client that has logged in on conn. addr is its real address.
+func NewLocalClient(conn server.ClientAuthentication, addr string, principal auth.Principal) *LocalClient {
 	options := conn.GetOpts()
-	c := &localClient{
+	c := &LocalClient{
 		Client:    natsserver.ClientOf(conn),
 		addr:      addr,
-		principal: principal,
+		Principal: principal,
 		verbose:   options.Verbose,
 		headers:   options.Headers,
 	}
@@ -43,26 +43,26 @@ func newLocalClient(conn server.ClientAuthentication, addr string, principal aut
 	return c
 }
 
-// supportsHeaders reports whether the client has enabled headers.
-func (c *localClient) supportsHeaders() bool { return c.headers }
+// SupportsHeaders reports whether the client has enabled headers.
+func (c *LocalClient) SupportsHeaders() bool { return c.headers }
 
-func (c *localClient) address() string {
+func (c *LocalClient) Address() string {
 	if c == nil {
 		return ""
 	}
 	return c.addr
 }
 
-// confirm does for a message that bypasses the server what the server does on receiving one.
-func (c *localClient) confirm() {
+// Confirm does for a message that bypasses the server what the server does on receiving one.
+func (c *LocalClient) Confirm() {
 	c.CountInbound()
 	if c.verbose {
 		c.Write([]byte("+OK\r\n"), 0)
 	}
 }
 
-// subscribe records a subscription if it is for an inbox.
-func (c *localClient) subscribe(subject, sid string) {
+// Subscribe records a subscription if it is for an inbox.
+func (c *LocalClient) Subscribe(subject, sid string) {
 	c.inboxMu.Lock()
 	defer c.inboxMu.Unlock()
 	if c.sids != nil && c.keyOfSID[sid] == "" && protocol.IsInbox(subject) && server.IsValidSubject(subject) {
@@ -70,30 +70,30 @@ func (c *localClient) subscribe(subject, sid string) {
 	}
 }
 
-// unsubscribe leaves a subscription to the server, which ends it now or counts its remaining messages.
-func (c *localClient) unsubscribe(sid string) {
+// Unsubscribe leaves a subscription to the server, which ends it now or counts its remaining messages.
+func (c *LocalClient) Unsubscribe(sid string) {
 	c.inboxMu.Lock()
 	defer c.inboxMu.Unlock()
 	delete(c.sids, c.keyOfSID[sid])
 	delete(c.keyOfSID, sid)
 }
 
-// forgetInboxes leaves all subscriptions to the server.
-func (c *localClient) forgetInboxes() {
+// ForgetInboxes leaves all subscriptions to the server.
+func (c *LocalClient) ForgetInboxes() {
 	c.inboxMu.Lock()
 	defer c.inboxMu.Unlock()
 	c.sids, c.keyOfSID = nil, nil
 }
 
 // sidOf returns the ID of the subscription that receives an inbox, or "". The caller holds inboxMu.
-func (c *localClient) sidOf(inbox string) string {
+func (c *LocalClient) sidOf(inbox string) string {
 	if c.IsClosed() {
 		return "" // the client may have reconnected with the same inbox
 	}
 	return cmp.Or(c.sids[inbox], c.sids[inbox[:strings.LastIndexByte(inbox, '.')+1]])
 }
 
-func (c *localClient) subscribes(inbox string) bool {
+func (c *LocalClient) Subscribes(inbox string) bool {
 	if c == nil {
 		return false
 	}
@@ -103,11 +103,11 @@ func (c *localClient) subscribes(inbox string) bool {
 	return c.sidOf(inbox) != ""
 }
 
-// useOwnInbox tells a client how to get a message that exceeds max_payload, which only send can deliver.
-const useOwnInbox = "enable headers and reply to an _INBOX subject of the same connection, without a queue group or auto-unsubscribe"
+// UseOwnInbox tells a client how to get a message that exceeds max_payload, which only send can deliver.
+const UseOwnInbox = "enable headers and reply to an _INBOX subject of the same connection, without a queue group or auto-unsubscribe"
 
-// send writes messages to an inbox of the client. It returns false if the server must deliver them.
-func (c *localClient) send(inbox string, deliveries ...natsserver.Delivery) bool {
+// Send writes messages to an inbox of the client. It returns false if the server must deliver them.
+func (c *LocalClient) Send(inbox string, deliveries ...natsserver.Delivery) bool {
 	if c == nil {
 		return false
 	}

@@ -1,4 +1,4 @@
-package broker
+package embedded
 
 import (
 	"context"
@@ -18,17 +18,17 @@ import (
 	"nekoq/services/errs"
 )
 
-// logger adapts nats-server's logging to slog, and passes fatal errors to fail. The server's own logger
+// Logger adapts nats-server's logging to slog, and passes fatal errors to fail. The server's own logger
 // would call os.Exit, and without a logger the server would keep running half started.
 //
 // A line can contain a client's text, so only the server's own words choose its level.
-type logger struct {
-	log     *slog.Logger
-	fail    func(error)
-	started time.Time // zero for a temporary server
+type Logger struct {
+	Log     *slog.Logger
+	Fail    func(error)
+	Started time.Time // zero for a temporary server
 
-	onError    func()              // nil for a temporary server
-	disconnect func(client uint64) // likewise
+	OnError    func()              // nil for a temporary server
+	Disconnect func(client uint64) // likewise
 
 	hangups streak // routes that the peer closed
 
@@ -36,13 +36,13 @@ type logger struct {
 	slowConsumers, failedRoutes, failedUpgrades loglimit.Limit
 }
 
-func (l *logger) Debugf(format string, v ...any) {
+func (l *Logger) Debugf(format string, v ...any) {
 	l.write(slog.LevelDebug, natsserver.ParseLogLine(format, v))
 }
-func (l *logger) Tracef(format string, v ...any) { l.Debugf(format, v...) }
+func (l *Logger) Tracef(format string, v ...any) { l.Debugf(format, v...) }
 
 // Noticef logs at debug level, except for slow consumer notices, which mean lost messages.
-func (l *logger) Noticef(format string, v ...any) {
+func (l *Logger) Noticef(format string, v ...any) {
 	line, level := natsserver.ParseLogLine(format, v), slog.LevelDebug
 	isSlow := strings.HasPrefix(line.Format, "Slow Consumer") && !strings.HasPrefix(line.Format, "Slow Consumer Recovered")
 	if isSlow && l.slowConsumers.Allow(20, 10*time.Second) {
@@ -52,10 +52,10 @@ func (l *logger) Noticef(format string, v ...any) {
 }
 
 // Warnf disconnects an MQTT client that has missed retained messages or a subscription, so that it subscribes again.
-func (l *logger) Warnf(format string, v ...any) {
+func (l *Logger) Warnf(format string, v ...any) {
 	line := natsserver.ParseLogLine(format, v)
-	if l.disconnect != nil && legacymqtt.MustResubscribe(line) {
-		go l.disconnect(line.ID) // the server holds its logging lock
+	if l.Disconnect != nil && legacymqtt.MustResubscribe(line) {
+		go l.Disconnect(line.ID) // the server holds its logging lock
 	}
 
 	level := slog.LevelWarn
@@ -65,20 +65,20 @@ func (l *logger) Warnf(format string, v ...any) {
 	l.write(level, line)
 }
 
-func (l *logger) Errorf(format string, v ...any) {
-	if l.onError != nil {
-		l.onError()
+func (l *Logger) Errorf(format string, v ...any) {
+	if l.OnError != nil {
+		l.OnError()
 	}
 	l.Warnf(format, v...)
 }
 
-func (l *logger) Fatalf(format string, v ...any) {
-	l.fail(errs.New(errs.Unavailable, "the NATS listener failed: %s", natsserver.ParseLogLine(format, v)))
+func (l *Logger) Fatalf(format string, v ...any) {
+	l.Fail(errs.New(errs.Unavailable, "the NATS listener failed: %s", natsserver.ParseLogLine(format, v)))
 }
 
-func (l *logger) write(level slog.Level, line natsserver.LogLine) {
-	if l.log.Enabled(context.Background(), level) {
-		l.log.Log(context.Background(), level, "nats: "+line.String())
+func (l *Logger) write(level slog.Level, line natsserver.LogLine) {
+	if l.Log.Enabled(context.Background(), level) {
+		l.Log.Log(context.Background(), level, "nats: "+line.String())
 	}
 }
 
@@ -86,7 +86,7 @@ func (l *logger) write(level slog.Level, line natsserver.LogLine) {
 var failedUpgrade = regexp.MustCompile(`^(?:websocket: |\S+ - websocket handshake error)`)
 
 // isNoise reports whether a warning is expected, or part of a flood of failed connections.
-func (l *logger) isNoise(line natsserver.LogLine) bool {
+func (l *Logger) isNoise(line natsserver.LogLine) bool {
 	switch line.Kind {
 	case natsserver.LeafNode: // the bridge closes its connection before the server stops or restarts
 		return strings.HasPrefix(line.Format, "Error flushing")
@@ -101,11 +101,11 @@ func (l *logger) isNoise(line natsserver.LogLine) bool {
 }
 
 const (
-	// routeErrorEvery is the number of failed attempts, a second apart, between nats-server's reports of
+	// RouteErrorEvery is the number of failed attempts, a second apart, between nats-server's reports of
 	// an unreachable route.
-	routeErrorEvery = 30
-	// startupGrace is how long servers may take to connect and elect a JetStream leader.
-	startupGrace = 30 * time.Second
+	RouteErrorEvery = 30
+	// StartupGrace is how long servers may take to connect and elect a JetStream leader.
+	StartupGrace = 30 * time.Second
 )
 
 // catchingUp matches the warnings of a readiness check that meets a server between its first contact with the leader and its first entry.
@@ -113,11 +113,11 @@ var catchingUp = regexp.MustCompile(`^RAFT \[\w+ - _meta_\] (?:Falling behind in
 
 // isStartupNoise reports whether nats-server warns of something that is normal while nodes start one
 // after another. It repeats each of these warnings if the condition lasts.
-func (l *logger) isStartupNoise(text string) bool {
+func (l *Logger) isStartupNoise(text string) bool {
 	if strings.HasPrefix(text, "Error trying to connect to route (attempt 1)") {
 		return true
 	}
-	if time.Since(l.started) >= startupGrace {
+	if time.Since(l.Started) >= StartupGrace {
 		return false
 	}
 	return catchingUp.MatchString(text) || slices.Contains([]string{
@@ -131,11 +131,11 @@ func (l *logger) isStartupNoise(text string) bool {
 // isPassingHangup reports whether a peer closed a route, unless that keeps recurring. A peer does so while its
 // server starts or restarts, and when two servers have dialled each other. Whether a handshake, a read or a
 // write notices it is a matter of timing.
-func (l *logger) isPassingHangup(line natsserver.LogLine) bool {
+func (l *Logger) isPassingHangup(line natsserver.LogLine) bool {
 	hungUp := slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE}, func(hangup error) bool {
 		return errors.Is(line.Cause(), hangup)
 	})
-	return hungUp && l.hangups.extend(time.Now()) < startupGrace
+	return hungUp && l.hangups.extend(time.Now()) < StartupGrace
 }
 
 // streak measures how long an event has kept recurring.

@@ -1,4 +1,4 @@
-package broker
+package embedded
 
 import (
 	"errors"
@@ -15,9 +15,9 @@ import (
 )
 
 // warns reports whether log writes a warning to l.
-func warns(l *logger, log func(string, ...any), format string, v ...any) bool {
+func warns(l *Logger, log func(string, ...any), format string, v ...any) bool {
 	var out strings.Builder
-	l.log = slog.New(slog.NewTextHandler(&out, nil))
+	l.Log = slog.New(slog.NewTextHandler(&out, nil))
 	log(format, v...)
 	return strings.Contains(out.String(), "level=WARN")
 }
@@ -29,7 +29,7 @@ func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
 		noRoute   = "Error trying to connect to route (attempt %v): %v"
 		handshake = "10.0.0.2:9312 - rid:9 - TLS %s handshake error: %v%s"
 	)
-	l := &logger{started: time.Now().Add(time.Hour)}
+	l := &Logger{Started: time.Now().Add(time.Hour)}
 	require.False(t, warns(l, l.Warnf, "%s", noLeader))
 	require.False(t, warns(l, l.Warnf, behind, 0, 3))
 	require.False(t, warns(l, l.Warnf, "RAFT [BXScrY9i - _meta_] Health check OK, no longer falling behind"))
@@ -38,8 +38,8 @@ func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
 	require.True(t, warns(l, l.Errorf, noRoute, 30, "connection refused"))
 	require.True(t, warns(l, l.Errorf, handshake, "route", errors.New("the node was removed"), ""))
 
-	l.started = time.Now().Add(-startupGrace)
-	l.hangups.first, l.hangups.last = l.started, time.Now().Add(time.Hour)
+	l.Started = time.Now().Add(-StartupGrace)
+	l.hangups.first, l.hangups.last = l.Started, time.Now().Add(time.Hour)
 	require.True(t, warns(l, l.Warnf, "%s", noLeader))
 	require.True(t, warns(l, l.Warnf, behind, 0, 3))
 	require.True(t, warns(l, l.Errorf, handshake, "route", io.EOF, ""))
@@ -48,23 +48,23 @@ func TestStartupNoiseIsAWarningIfItLasts(t *testing.T) {
 func TestARouteThatThePeerClosesIsAWarningIfItRecurs(t *testing.T) {
 	for _, text := range []string{"TLS route handshake error: %v", "read error: %v", "Error flushing: %v"} {
 		for _, cause := range []error{io.EOF, syscall.ECONNRESET, syscall.EPIPE} {
-			l, format, err := &logger{}, "10.0.0.2:9312 - rid:9 - "+text, &net.OpError{Op: "write", Err: cause}
+			l, format, err := &Logger{}, "10.0.0.2:9312 - rid:9 - "+text, &net.OpError{Op: "write", Err: cause}
 			require.False(t, warns(l, l.Errorf, format, err), format, err)
 
-			l.hangups.first, l.hangups.last = time.Now().Add(-startupGrace), time.Now().Add(time.Hour)
+			l.hangups.first, l.hangups.last = time.Now().Add(-StartupGrace), time.Now().Add(time.Hour)
 			require.True(t, warns(l, l.Errorf, format, err), format, err)
 		}
 	}
 }
 
 func TestClosingTheBridgeIsNoWarning(t *testing.T) {
-	l := &logger{}
+	l := &Logger{}
 	require.False(t, warns(l, l.Errorf, "127.0.0.1:39740 - lid:13 - Error flushing: %v", "connection reset by peer"))
 	require.True(t, warns(l, l.Errorf, "10.0.0.2:9312 - rid:9 - Error flushing: %v", syscall.EHOSTUNREACH))
 }
 
 func TestClientsCannotChooseALogLevel(t *testing.T) {
-	l := &logger{started: time.Now().Add(time.Hour)}
+	l := &Logger{Started: time.Now().Add(time.Hour)}
 	for _, name := range []string{
 		"websocket", " - rid:1 - TLS route handshake error", " - lid:1 - Error flushing", "hostname of solicited routes will not be verified",
 		"Slow Consumer", "Slow Consumer Recovered",
@@ -80,7 +80,7 @@ func TestClientsCannotChooseALogLevel(t *testing.T) {
 
 func TestAFloodHidesOnlyItsOwnKind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &logger{}
+		l := &Logger{}
 		const upgrade = "127.0.0.1:4000 - websocket handshake error: invalid value for header 'Upgrade'"
 		for range 20 {
 			require.True(t, warns(l, l.Errorf, upgrade))

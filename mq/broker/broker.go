@@ -33,6 +33,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
@@ -113,7 +114,7 @@ type Door struct {
 	access     *accessControl
 	bridges    *bridgeKeeper
 	supervisor *supervisor
-	logs       *eventLogs
+	logs       *eventlog.Logs
 	expiry     *expiryGuard
 	backup     *streamBackup
 	legacy     *legacymqtt.Hooks
@@ -148,13 +149,13 @@ func (d *Door) Start(context.Context) error {
 		d.listener.enableTLS()
 	}
 
-	if err := d.logs.dialExternal(d.cfg); err != nil {
+	if err := d.logs.DialExternal(d.cfg); err != nil {
 		return err
 	}
 	d.expiry.start()
 	if err := d.supervisor.start(); err != nil {
 		d.listener.closeWebSocket()
-		d.logs.closeExternal()
+		d.logs.CloseExternal()
 		return err
 	}
 
@@ -166,12 +167,12 @@ func (d *Door) Start(context.Context) error {
 	d.wg.Go(d.bridges.supervise)
 	d.wg.Go(d.legacy.Run)
 	d.wg.Go(func() { d.expiry.run(d.supervisor.ctx) })
-	d.wg.Go(func() { d.logs.expireOnLeader(d.supervisor.eventLogs) })
+	d.wg.Go(func() { d.logs.ExpireOnLeader(d.supervisor.eventLogs) })
 	if d.deps.Cluster != nil {
 		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.clusterTime) })
 	}
 	if d.logs.ExternalClient() != nil {
-		d.wg.Go(d.logs.watchExternal)
+		d.wg.Go(d.logs.WatchExternal)
 	}
 	if !d.access.AllowsAll() {
 		d.wg.Go(d.access.watchPermissions)
@@ -233,7 +234,7 @@ func (d *Door) Stop(ctx context.Context) error {
 		d.wg.Wait()
 		d.supervisor.stop()
 		d.expiry.stop()
-		d.logs.closeExternal()
+		d.logs.CloseExternal()
 	}()
 	if !wake.Wait(ctx, done) {
 		return errs.New(errs.DeadlineExceeded, "the NATS listener did not stop in time").Wrap(ctx.Err())

@@ -176,7 +176,7 @@ func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }
 
 // ExpireLog checks the age of an event log's messages now. Like the leader, it tries again after a failure.
 func (d *Door) ExpireLog(t testing.TB, name string) {
-	wait.NoError(t, "the log is checked", func() error { return d.logs.expire(t.Context(), name) })
+	wait.NoError(t, "the log is checked", func() error { return d.logs.Expire(t.Context(), name) })
 }
 
 // EndRetentionHold lets the running time pass for which retention waits after a step of the clock.

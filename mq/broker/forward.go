@@ -15,15 +15,15 @@ import (
 )
 
 // SetLog implements mq.Network.
-func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error { return d.logs.set(ctx, topic) }
+func (d *Door) SetLog(ctx context.Context, topic *api.Topic) error { return d.logs.Set(ctx, topic) }
 
 // DeleteLog implements mq.Network.
-func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.logs.remove(ctx, topic) }
+func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.logs.Remove(ctx, topic) }
 
 // Append implements mq.Network.
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
 	d.access.catchUp()
-	published, err := d.logs.publish(ctx, topic, messages)
+	published, err := d.logs.Publish(ctx, topic, messages)
 	if err == nil && d.isStopped() {
 		return nil, errs.New(errs.OutcomeUnknown, "the cluster was handed over during the request, so the new site may lack the messages")
 	}
@@ -32,7 +32,7 @@ func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessa
 
 // ReadLog implements mq.Network.
 func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
-	return d.logs.read(ctx, req)
+	return d.logs.Read(ctx, req)
 }
 
 // ListStreams returns the streams of this node's cluster, and the names of the streams that are
@@ -89,12 +89,12 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 // PlanLog is the dry run of SetLog. old is the stored definition, without a revision for a new topic. If the stream
 // differs from it, as after an interrupted request or a NATS client's edit, PlanLog returns the changes to the stream.
 func (d *Door) PlanLog(ctx context.Context, old, topic *api.Topic, growth int64) ([]fielddiff.FieldChange, error) {
-	return d.logs.plan(ctx, old, topic, func(drift int64) error {
+	return d.logs.Plan(ctx, old, topic, func(drift int64) error {
 		return d.CheckLog(ctx, topic.Name, topic.KeepBytes, growth+drift)
 	})
 }
 
 // HasLogStream reports whether a stream has the name and the subjects of an event log.
 func (d *Door) HasLogStream(ctx context.Context, topic string) (bool, error) {
-	return d.logs.hasStream(ctx, topic)
+	return d.logs.HasStream(ctx, topic)
 }

@@ -33,7 +33,7 @@ func (s *supervisor) newMonitor() *replicas.Monitor {
 	return m
 }
 
-// eventLogs returns the event logs whose streams this node's server can see.
+// eventlog.Logs returns the event logs whose streams this node's server can see.
 func (s *supervisor) eventLogs() (names []string) {
 	if s.cfg.URL != "" || (s.deps.Cluster != nil && !s.inCluster()) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
@@ -157,17 +158,17 @@ func (d *Door) newSupervisor(ctx context.Context) *supervisor {
 	return s
 }
 
-func (d *Door) newEventLogs(ctx context.Context) *eventLogs {
-	return newEventLogs(ctx, eventLogDeps{
-		nodeID:     d.deps.NodeID,
-		maxPayload: d.deps.MaxPayload,
-		replicas:   func() int { return replicasFor(d.deps.Cluster) },
-		running:    d.running,
-		service:    d.deps.Service,
-		encoder:    d.encoder,
-		holds:      d.holds,
-		clock:      d.clusterTime,
-		log:        d.deps.Logger,
+func (d *Door) newEventLogs(ctx context.Context) *eventlog.Logs {
+	return eventlog.New(ctx, eventlog.Deps{
+		NodeID:     d.deps.NodeID,
+		MaxPayload: d.deps.MaxPayload,
+		Replicas:   func() int { return replicasFor(d.deps.Cluster) },
+		Running:    d.running,
+		Service:    d.deps.Service,
+		Encoder:    d.encoder,
+		Holds:      d.holds,
+		Clock:      d.clusterTime,
+		Log:        d.deps.Logger,
 	})
 }
 

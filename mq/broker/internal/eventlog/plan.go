@@ -1,4 +1,4 @@
-package broker
+package eventlog
 
 import (
 	"cmp"
@@ -17,9 +17,9 @@ import (
 	"nekoq/services/fielddiff"
 )
 
-// plan returns the changes to a topic's stream that the difference between old and topic does not show. If
+// Plan returns the changes to a topic's stream that the difference between old and topic does not show. If
 // the stream would change at all, it calls check with the bytes that old reserves and the stream does not.
-func (l *eventLogs) plan(ctx context.Context, old, topic *api.Topic, check func(drift int64) error) ([]fielddiff.FieldChange, error) {
+func (l *Logs) Plan(ctx context.Context, old, topic *api.Topic, check func(drift int64) error) ([]fielddiff.FieldChange, error) {
 	actual, err := l.storedConfig(ctx, topic.Name)
 	if err != nil {
 		return nil, err
@@ -51,14 +51,14 @@ func (l *eventLogs) plan(ctx context.Context, old, topic *api.Topic, check func(
 	return changes, nil
 }
 
-// hasStream reports whether a stream has the name and the subjects of an event log.
-func (l *eventLogs) hasStream(ctx context.Context, topic string) (bool, error) {
+// HasStream reports whether a stream has the name and the subjects of an event log.
+func (l *Logs) HasStream(ctx context.Context, topic string) (bool, error) {
 	actual, err := l.storedConfig(ctx, topic)
 	return slices.Equal(actual.Subjects, protocol.SubjectsOf(topic)), err
 }
 
 // storedConfig returns the zero value for a missing stream.
-func (l *eventLogs) storedConfig(ctx context.Context, topic string) (none jetstream.StreamConfig, err error) {
+func (l *Logs) storedConfig(ctx context.Context, topic string) (none jetstream.StreamConfig, err error) {
 	js, err := l.jetStream(topic)
 	if err != nil {
 		return none, err
@@ -96,7 +96,7 @@ func checkUpdate(actual, wanted *jetstream.StreamConfig) error {
 }
 
 // compare returns the differences in the fields that setStream replaces, with the server's defaults filled in.
-func (l *eventLogs) compare(actual, wanted jetstream.StreamConfig) []fielddiff.FieldChange {
+func (l *Logs) compare(actual, wanted jetstream.StreamConfig) []fielddiff.FieldChange {
 	if l.external == nil && actual.MaxAge == 0 {
 		actual.MaxAge, _ = time.ParseDuration(actual.Metadata[keepAgeKey]) // 0 without the key
 	}

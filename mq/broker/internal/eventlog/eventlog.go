@@ -1,4 +1,6 @@
-package broker
+// Package eventlog stores the topics of the kind "log" as JetStream streams, in the embedded server or in an
+// external NATS cluster. Logs is safe for concurrent use once DialExternal has returned.
+package eventlog
 
 import (
 	"cmp"
@@ -27,47 +29,47 @@ import (
 	"nekoq/services/operation"
 )
 
-// eventLogs stores event logs, which are JetStream streams with the name of their topic.
-type eventLogs struct {
+// Logs stores event logs, which are JetStream streams with the name of their topic.
+type Logs struct {
 	ctx      context.Context // canceled when the broker drains
-	deps     eventLogDeps
+	deps     Deps
 	external *externalCluster // nil if the embedded server stores the event logs
 }
 
-// eventLogDeps holds the dependencies of the event logs.
-type eventLogDeps struct {
-	nodeID     string
-	maxPayload int64
-	replicas   func() int // of a new stream
+// Deps holds the dependencies of the event logs.
+type Deps struct {
+	NodeID     string
+	MaxPayload int64
+	Replicas   func() int // of a new stream
 
-	running embedded.Locator
-	service *mq.Service
-	encoder *protocol.TopicEncoder
-	holds   *replicas.Holds
-	clock   clock.Clock // the cluster's time
-	log     *slog.Logger
+	Running embedded.Locator
+	Service *mq.Service
+	Encoder *protocol.TopicEncoder
+	Holds   *replicas.Holds
+	Clock   clock.Clock // the cluster's time
+	Log     *slog.Logger
 }
 
-// newEventLogs returns the event logs of a node. Their background work ends with ctx.
-func newEventLogs(ctx context.Context, deps eventLogDeps) *eventLogs {
-	return &eventLogs{ctx: ctx, deps: deps}
+// New returns the event logs of a node. Their background work ends with ctx.
+func New(ctx context.Context, deps Deps) *Logs {
+	return &Logs{ctx: ctx, deps: deps}
 }
 
 // jetStream returns the JetStream client for an event log, which is connected to the external cluster or
 // the embedded server.
-func (l *eventLogs) jetStream(topic string) (jetstream.JetStream, error) {
+func (l *Logs) jetStream(topic string) (jetstream.JetStream, error) {
 	if l.external != nil {
 		return l.external.jetStream()
 	}
-	current := l.deps.running.CurrentInstance()
+	current := l.deps.Running.CurrentInstance()
 	if current == nil {
 		return nil, embedded.ErrNotStarted
 	}
-	return current.JetStream, embedded.CheckMoved(l.deps.running, topic)
+	return current.JetStream, embedded.CheckMoved(l.deps.Running, topic)
 }
 
-// set creates or updates the stream of a topic.
-func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
+// Set creates or updates the stream of a topic.
+func (l *Logs) Set(ctx context.Context, topic *api.Topic) error {
 	js, err := l.jetStream(topic.Name)
 	if err != nil {
 		return err
@@ -87,15 +89,15 @@ func (l *eventLogs) set(ctx context.Context, topic *api.Topic) error {
 	return embedded.StreamError(err)
 }
 
-func (l *eventLogs) configOf(topic *api.Topic) jetstream.StreamConfig {
+func (l *Logs) configOf(topic *api.Topic) jetstream.StreamConfig {
 	config := jetstream.StreamConfig{
 		Name: topic.Name, Description: topic.Description, Subjects: protocol.SubjectsOf(topic.Name),
-		Storage: jetstream.FileStorage, Replicas: l.deps.replicas(),
+		Storage: jetstream.FileStorage, Replicas: l.deps.Replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
 		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (addTopic)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
-	if topic.MaxMessageBytes >= l.deps.maxPayload && l.external == nil {
+	if topic.MaxMessageBytes >= l.deps.MaxPayload && l.external == nil {
 		config.MaxMsgSize = -1 // the server's max_payload applies
 	}
 	if config.MaxAge > 0 {
@@ -136,8 +138,8 @@ const (
 	codeTooFewNodes         = 10005
 )
 
-// remove deletes the stream of a topic, if it has one.
-func (l *eventLogs) remove(ctx context.Context, topic string) error {
+// Remove deletes the stream of a topic, if it has one.
+func (l *Logs) Remove(ctx context.Context, topic string) error {
 	js, err := l.jetStream(topic)
 	if err != nil {
 		return err
@@ -150,8 +152,8 @@ func (l *eventLogs) remove(ctx context.Context, topic string) error {
 	return nil
 }
 
-// publish appends messages to an event log.
-func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
+// Publish appends messages to an event log.
+func (l *Logs) Publish(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
 	js, err := l.jetStream(topic)
 	if err != nil {
 		return nil, err
@@ -165,7 +167,7 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 	defer cancel()
 	futures := make([]jetstream.PubAckFuture, len(messages))
 	for i, m := range encoded {
-		l.deps.holds.Wait(ctx.Done(), []byte(m.Subject))
+		l.deps.Holds.Wait(ctx.Done(), []byte(m.Subject))
 		if futures[i], err = js.PublishMsgAsync(m); err != nil && i > 0 {
 			return nil, appendError(0, err)
 		} else if err != nil {
@@ -195,11 +197,11 @@ func (l *eventLogs) publish(ctx context.Context, topic string, messages []api.Ne
 
 // encodeBatch converts a batch into NATS messages. It rejects the whole batch if the stream would reject
 // one message after storing the others. A message can be larger in NATS than in the request.
-func (l *eventLogs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
-	limit := l.deps.service.MaxMessageBytes(topic)
+func (l *Logs) encodeBatch(topic string, messages []api.NewMessage) ([]*nats.Msg, error) {
+	limit := l.deps.Service.MaxMessageBytes(topic)
 	encoded := make([]*nats.Msg, len(messages))
 	for i := range messages {
-		m := l.deps.encoder.Encode(topic, &messages[i])
+		m := l.deps.Encoder.Encode(topic, &messages[i])
 		if size := m.Size() - len(m.Subject) - len(m.Reply); size > limit {
 			return nil, errs.New(errs.TooLarge,
 				"messages: message %d has %d bytes including its NATS headers, but topic %q accepts at most %d", i+1, size, topic, limit)
@@ -238,8 +240,8 @@ func appendError(appended int, err error) error {
 
 const defaultReadLimit = 100
 
-// read returns a page of an event log.
-func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
+// Read returns a page of an event log.
+func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, error) {
 	js, err := l.jetStream(req.Topic)
 	if err != nil {
 		return nil, err
@@ -288,11 +290,11 @@ func (l *eventLogs) read(ctx context.Context, req *api.LogRequest) (*api.LogPage
 const maxFetchBytes = 2 * operation.MaxPageBytes
 
 // fillPage adds messages until the page is full or the consumer has no more.
-func (l *eventLogs) fillPage(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
+func (l *Logs) fillPage(ctx context.Context, consumer jetstream.Consumer, maxMessages int, page *api.LogPage) error {
 	limit := operation.Page{Limit: maxMessages}
 	for !operation.IsPageFull(&limit, page.Messages) {
 		prevLen := len(page.Messages)
-		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.deps.maxPayload, 1)), 1))
+		n := min(maxMessages-prevLen, max(int(maxFetchBytes/max(l.deps.MaxPayload, 1)), 1))
 		if err := fetchAvailable(ctx, consumer, n, page); err != nil || len(page.Messages) < prevLen+n {
 			return err
 		}

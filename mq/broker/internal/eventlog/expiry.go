@@ -1,4 +1,4 @@
-package broker
+package eventlog
 
 import (
 	"cmp"
@@ -24,8 +24,8 @@ const keepAgeKey = "nekoq-keep-age"
 
 // takeOverAge moves max_age into the metadata, and reports whether it did. A leader of an earlier release
 // would ignore it there, and a client may have configured a stream that cannot be scanned or purged.
-func (l *eventLogs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) bool {
-	version, _ := replica.Read(ctx, l.deps.service.Streams(), replica.Stale, (*state.View).ClusterVersion)
+func (l *Logs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) bool {
+	version, _ := replica.Read(ctx, l.deps.Service.Streams(), replica.Stale, (*state.View).ClusterVersion)
 	if c.MaxAge == 0 || l.external != nil || version < clusterversion.ClockSteps || c.DenyPurge || c.Retention != jetstream.LimitsPolicy {
 		return false
 	}
@@ -36,25 +36,25 @@ func (l *eventLogs) takeOverAge(ctx context.Context, c *jetstream.StreamConfig) 
 	return true
 }
 
-// expireOnLeader checks each log ten times per keep_age, at intervals of a second to a minute, while this node leads.
-func (l *eventLogs) expireOnLeader(names func() []string) {
-	for second := uint64(0); sleep.On(l.ctx, l.deps.clock, time.Second); second++ {
+// ExpireOnLeader checks each log ten times per keep_age, at intervals of a second to a minute, while this node leads.
+func (l *Logs) ExpireOnLeader(names func() []string) {
+	for second := uint64(0); sleep.On(l.ctx, l.deps.Clock, time.Second); second++ {
 		for _, name := range names() {
-			topic, _ := l.deps.service.Streams().Topology().GetTopic(name)
+			topic, _ := l.deps.Service.Streams().Topology().GetTopic(name)
 			interval := cmp.Or(min((topic.KeepAge+9_999)/10_000, 60), 60) // also without keep_age, as a client may set max_age
-			if leads, _ := l.deps.service.Leads(); !leads || second%interval != 0 {
+			if leads, _ := l.deps.Service.Leads(); !leads || second%interval != 0 {
 				continue
 			}
-			if err := l.expire(l.ctx, name); err != nil && l.ctx.Err() == nil {
-				l.deps.log.Debug("nats: cannot delete the old messages of an event log; will retry", "topic", name, "error", err)
+			if err := l.Expire(l.ctx, name); err != nil && l.ctx.Err() == nil {
+				l.deps.Log.Debug("nats: cannot delete the old messages of an event log; will retry", "topic", name, "error", err)
 			}
 		}
 	}
 }
 
-// expire purges the old messages at the start of a log. JetStream's client bounds each request.
-func (l *eventLogs) expire(ctx context.Context, name string) error {
-	current := l.deps.running.CurrentInstance()
+// Expire purges the old messages at the start of a log. JetStream's client bounds each request.
+func (l *Logs) Expire(ctx context.Context, name string) error {
+	current := l.deps.Running.CurrentInstance()
 	if current == nil || embedded.IsAnnounced(current.Server, embedded.MovingStreams) {
 		return nil
 	}
@@ -69,9 +69,9 @@ func (l *eventLogs) expire(ctx context.Context, name string) error {
 	}
 
 	// The stream's leader stamps the messages. If its clock is behind, new ones only look old.
-	now := slices.MinFunc([]time.Time{l.deps.clock.Now(), info.TimeStamp}, time.Time.Compare)
+	now := slices.MinFunc([]time.Time{l.deps.Clock.Now(), info.TimeStamp}, time.Time.Compare)
 	age, _ := time.ParseDuration(info.Config.Metadata[keepAgeKey])
-	cutoff := replica.RetentionTime(ctx, l.deps.service.Streams(), now).Add(-age)
+	cutoff := replica.RetentionTime(ctx, l.deps.Service.Streams(), now).Add(-age)
 	future := now.Add(state.BackStep)
 	isYoung := func(stamp time.Time) bool { return stamp.After(cutoff) && stamp.Before(future) }
 	if age <= 0 || info.Config.MaxAge > 0 || info.State.Msgs == 0 || isYoung(info.State.FirstTime) {

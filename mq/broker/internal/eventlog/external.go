@@ -1,4 +1,4 @@
-package broker
+package eventlog
 
 import (
 	"cmp"
@@ -22,26 +22,26 @@ type externalCluster struct {
 }
 
 // IsExternal reports whether a stream is an event log that an external cluster stores.
-func (l *eventLogs) IsExternal(stream string) bool {
-	return l.external != nil && l.deps.service.IsLog(stream)
+func (l *Logs) IsExternal(stream string) bool {
+	return l.external != nil && l.deps.Service.IsLog(stream)
 }
 
-// dialExternal connects to the external cluster, if one is configured. If the cluster is
+// DialExternal connects to the external cluster, if one is configured. If the cluster is
 // unreachable or the connection breaks, the client keeps retrying in the background.
-func (l *eventLogs) dialExternal(cfg settings.Config) error {
+func (l *Logs) DialExternal(cfg settings.Config) error {
 	if cfg.URL == "" {
 		return nil
 	}
 	c := &externalCluster{redactedURL: settings.WithoutPasswords(cfg.URL)}
 	options := []nats.Option{
-		nats.Name("nekoq " + l.deps.nodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(embedded.StreamTimeout),
+		nats.Name("nekoq " + l.deps.NodeID), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Timeout(embedded.StreamTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if l.ctx.Err() == nil {
-				l.deps.log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
+				l.deps.Log.Warn("nats: cannot reach the external cluster that stores the event logs; will retry", "mq.nats.url", c.redactedURL, "error", err)
 			}
 		}),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			l.deps.log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
+			l.deps.Log.Warn("nats: error from the external cluster that stores the event logs", "mq.nats.url", c.redactedURL, "error", err)
 		}),
 	}
 	if cfg.Credentials != "" {
@@ -62,15 +62,15 @@ func (l *eventLogs) dialExternal(cfg settings.Config) error {
 	return nil
 }
 
-// closeExternal closes the connection to the external cluster, if there is one.
-func (l *eventLogs) closeExternal() {
+// CloseExternal closes the connection to the external cluster, if there is one.
+func (l *Logs) CloseExternal() {
 	if l.external != nil {
 		l.external.conn.Close()
 	}
 }
 
 // ExternalClient returns the JetStream client of the external cluster, or nil if none is configured.
-func (l *eventLogs) ExternalClient() jetstream.JetStream {
+func (l *Logs) ExternalClient() jetstream.JetStream {
 	if l.external == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (l *eventLogs) ExternalClient() jetstream.JetStream {
 }
 
 // CheckExternal returns an error while the external cluster is unreachable. One must be configured.
-func (l *eventLogs) CheckExternal() error {
+func (l *Logs) CheckExternal() error {
 	_, err := l.external.jetStream()
 	return err
 }
@@ -93,12 +93,12 @@ func (c *externalCluster) jetStream() (jetstream.JetStream, error) {
 		c.redactedURL, cmp.Or(c.conn.LastError(), nats.ErrConnectionReconnecting))
 }
 
-// watchExternal creates missing event logs each time the connection to the external cluster is established.
-func (l *eventLogs) watchExternal() {
+// WatchExternal creates missing event logs each time the connection to the external cluster is established.
+func (l *Logs) WatchExternal() {
 	connected := l.external.conn.StatusChanged(nats.CONNECTED)
 	for open := true; open; {
 		if l.external.conn.IsConnected() {
-			l.deps.log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", l.external.redactedURL)
+			l.deps.Log.Info("nats: connected to the external cluster that stores the event logs", "mq.nats.url", l.external.redactedURL)
 			l.createMissingLogs()
 		}
 		select {
@@ -111,22 +111,22 @@ func (l *eventLogs) watchExternal() {
 
 // createMissingLogs creates the streams of event logs that the external cluster lacks, because their
 // topics predate the setting or were created while the cluster was unreachable.
-func (l *eventLogs) createMissingLogs() {
-	for _, name := range l.deps.service.Names().Topics {
-		if !l.deps.service.IsLog(name) {
+func (l *Logs) createMissingLogs() {
+	for _, name := range l.deps.Service.Names().Topics {
+		if !l.deps.Service.IsLog(name) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(l.ctx, embedded.StreamTimeout)
 		_, err := l.external.js.Stream(ctx, name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			var topic *api.Topic
-			if topic, err = l.deps.service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
-				err = l.set(ctx, topic)
+			if topic, err = l.deps.Service.GetTopic(ctx, &api.GetTopicRequest{Topic: name, Stale: true}); err == nil {
+				err = l.Set(ctx, topic)
 			}
 		}
 		cancel()
 		if err != nil && l.ctx.Err() == nil {
-			l.deps.log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
+			l.deps.Log.Warn("nats: an event log has no stream yet; set its topic again", "topic", name, "error", err)
 		}
 	}
 }

@@ -32,6 +32,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/jsapi"
@@ -115,8 +116,8 @@ type Door struct {
 	bridges    *bridgeKeeper
 	supervisor *supervisor
 	logs       *eventlog.Logs
-	expiry     *expiryGuard
-	backup     *streamBackup
+	expiry     *custody.ExpiryGuard
+	backup     *custody.Backup
 	legacy     *legacymqtt.Hooks
 	encoder    *protocol.TopicEncoder
 
@@ -152,7 +153,7 @@ func (d *Door) Start(context.Context) error {
 	if err := d.logs.DialExternal(d.cfg); err != nil {
 		return err
 	}
-	d.expiry.start()
+	d.expiry.Start()
 	if err := d.supervisor.start(); err != nil {
 		d.listener.closeWebSocket()
 		d.logs.CloseExternal()
@@ -166,7 +167,7 @@ func (d *Door) Start(context.Context) error {
 	d.wg.Go(d.bridges.followLeader)
 	d.wg.Go(d.bridges.supervise)
 	d.wg.Go(d.legacy.Run)
-	d.wg.Go(func() { d.expiry.run(d.supervisor.ctx) })
+	d.wg.Go(func() { d.expiry.Run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.ExpireOnLeader(d.supervisor.eventLogs) })
 	if d.deps.Cluster != nil {
 		d.wg.Go(func() { d.supervisor.yieldWhileClockIsWrong(d.clusterTime) })
@@ -190,7 +191,7 @@ func (d *Door) Streams(ctx context.Context, fresh bool) ([]peerapi.Stream, error
 
 // Rules returns the console rules that report unavailable streams.
 func (d *Door) Rules() []console.Rule {
-	return append(d.supervisor.rules(), d.backup.rule(), d.expiry.rule())
+	return append(d.supervisor.rules(), d.backup.Rule(), d.expiry.Rule())
 }
 
 // Failed returns a channel that receives the broker's fatal error.
@@ -233,7 +234,7 @@ func (d *Door) Stop(ctx context.Context) error {
 		defer close(done)
 		d.wg.Wait()
 		d.supervisor.stop()
-		d.expiry.stop()
+		d.expiry.Stop()
 		d.logs.CloseExternal()
 	}()
 	if !wake.Wait(ctx, done) {

@@ -16,6 +16,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
@@ -208,7 +209,7 @@ func (s *supervisor) leaveUnformedCluster() (stopped bool) {
 	s.stopMove()
 	s.stopServer()
 	s.health.unmoved.Store(false)
-	if err := os.RemoveAll(filepath.Join(s.deps.Folder, clusterDir)); err != nil {
+	if err := os.RemoveAll(filepath.Join(s.deps.Folder, custody.ClusterDir)); err != nil {
 		s.log.Warn("nats: cannot discard the empty directory of the cluster", "error", err)
 	}
 	return true
@@ -217,7 +218,7 @@ func (s *supervisor) leaveUnformedCluster() (stopped bool) {
 // wasClustered reports whether this node has been part of the NATS cluster before. If so, its JetStream
 // state already lists the other members, some of which may be down now.
 func (s *supervisor) wasClustered() bool {
-	return natsserver.HasStore(filepath.Join(s.deps.Folder, clusterDir))
+	return natsserver.HasStore(filepath.Join(s.deps.Folder, custody.ClusterDir))
 }
 
 // findRoutes returns the members' known route addresses and the number of unknown ones. It caches
@@ -314,7 +315,7 @@ func (s *supervisor) startMove() (stop func()) {
 	done := make(chan struct{})
 	s.wg.Go(func() {
 		defer close(done)
-		s.newMover(ctx).run()
+		s.newMover(ctx).Run()
 	})
 	return func() {
 		cancel()
@@ -322,17 +323,17 @@ func (s *supervisor) startMove() (stop func()) {
 	}
 }
 
-func (s *supervisor) newMover(ctx context.Context) *mover {
-	return newMover(ctx, moverDeps{
-		nodeID:  s.deps.NodeID,
-		folder:  s.deps.Folder,
-		secret:  s.secret,
-		running: s.running,
-		parking: s.parking,
-		unmoved: &s.health.unmoved,
-		options: func() (*server.Options, error) { return s.options(nil) },
-		spawn:   s.wg.Go,
-		clock:   s.deps.Clock,
-		log:     s.log,
+func (s *supervisor) newMover(ctx context.Context) *custody.Mover {
+	return custody.NewMover(ctx, custody.MoverDeps{
+		NodeID:  s.deps.NodeID,
+		Folder:  s.deps.Folder,
+		Secret:  s.secret,
+		Running: s.running,
+		Parking: s.parking,
+		Unmoved: &s.health.unmoved,
+		Options: func() (*server.Options, error) { return s.options(nil) },
+		Spawn:   s.wg.Go,
+		Clock:   s.deps.Clock,
+		Log:     s.log,
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -165,7 +166,7 @@ func (d *Door) HasPulls() bool { return d.probe().HasPulls() }
 
 // Directory returns the broker's directory, and the one of a standalone server's streams in it.
 func (d *Door) Directory() (dir, store string) {
-	return d.deps.Folder, filepath.Join(d.deps.Folder, standaloneDir)
+	return d.deps.Folder, filepath.Join(d.deps.Folder, custody.StandaloneDir)
 }
 
 // SlowConsumers returns the value of the metric.
@@ -193,6 +194,6 @@ func (d *Door) Reauthorize() { d.access.ReauthorizeAll() }
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
 	m := d.supervisor.newMover(ctx)
 	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
-	_, err := m.beginRestore(ctx, natsserver.Over(d.running.currentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
-	return func() error { return m.moveStream(from, from.Conn(), info) }, err
+	_, err := m.BeginRestore(ctx, natsserver.Over(d.running.currentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
+	return func() error { return m.MoveStream(from, from.Conn(), info) }, err
 }

@@ -38,13 +38,13 @@ func (d *Door) ReadLog(ctx context.Context, req *api.LogRequest) (*api.LogPage, 
 // ListStreams returns the streams of this node's cluster, and the names of the streams that are
 // unavailable. From an external cluster it includes only the event logs.
 func (d *Door) ListStreams(ctx context.Context) (all []backupapi.Stream, missing []string, err error) {
-	return d.backup.list(ctx)
+	return d.backup.List(ctx)
 }
 
 // SaveStream takes a snapshot of a stream for Folder.RestoreStream. It passes the stream's configuration
 // and state to begin, and then writes the data to content.
 func (d *Door) SaveStream(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
-	return d.backup.save(ctx, name, begin, content)
+	return d.backup.Save(ctx, name, begin, content)
 }
 
 // HasUnmovedStreams reports whether a running node has streams that ListStreams misses, because they are

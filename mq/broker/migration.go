@@ -9,6 +9,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/replicas"
@@ -87,7 +88,7 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 
 	out := &api.SyncedStreams{LastSequences: map[string]uint64{}}
 	for _, stream := range account.Streams {
-		if err := storePositions(srv, stream.Config); err != nil {
+		if err := custody.StorePositions(srv, stream.Config); err != nil {
 			return nil, err
 		}
 		if replicas.Snapshot(srv, stream.Name, stream.Cluster.RaftGroup) {
@@ -95,7 +96,7 @@ func (d *Door) SyncStreams(ctx context.Context) (*api.SyncedStreams, error) {
 		}
 	}
 
-	if err := syncTree(ctx, d.deps.Folder); err != nil {
+	if err := custody.SyncTree(ctx, d.deps.Folder); err != nil {
 		return nil, err
 	}
 	return out, nil

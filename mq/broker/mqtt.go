@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
@@ -44,7 +45,7 @@ func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 			return nil
 		},
 		HasUnmoved: func() bool {
-			return d.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(d.deps.Folder, standaloneDir))
+			return d.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(d.deps.Folder, custody.StandaloneDir))
 		},
 		Replicas:   func() int { return replicasFor(d.deps.Cluster) },
 		AwaitHolds: func() { d.holds.Wait(ctx.Done(), []byte(">")) },

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/statetable"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/broker/internal/table"
 	"nekoq/services/datafile"
@@ -53,9 +54,9 @@ func (s *supervisor) loadServerName() (err error) {
 		return nil
 	}
 
-	dir := filepath.Join(s.deps.Folder, clusterDir)
-	wasAlone := len(s.routeTargets()) == 1 && natsserver.HasStore(filepath.Join(s.deps.Folder, standaloneDir))
-	if s.name, err = storedServerName(dir, s.deps.NodeID); err != nil || s.wasClustered() || wasAlone {
+	dir := filepath.Join(s.deps.Folder, custody.ClusterDir)
+	wasAlone := len(s.routeTargets()) == 1 && natsserver.HasStore(filepath.Join(s.deps.Folder, custody.StandaloneDir))
+	if s.name, err = custody.StoredServerName(dir, s.deps.NodeID); err != nil || s.wasClustered() || wasAlone {
 		return err
 	}
 
@@ -69,7 +70,7 @@ func (s *supervisor) loadServerName() (err error) {
 	for _, m := range s.deps.Cluster.Members() {
 		if m.ID == s.deps.NodeID && m.Replaces {
 			s.name = replicas.ServerName(m)
-			return errors.Join(os.MkdirAll(dir, 0o700), datafile.Replace(filepath.Join(dir, serverNameFile), []byte(s.name)))
+			return errors.Join(os.MkdirAll(dir, 0o700), datafile.Replace(filepath.Join(dir, custody.ServerNameFile), []byte(s.name)))
 		}
 	}
 	return nil

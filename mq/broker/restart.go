@@ -13,6 +13,7 @@ import (
 	"nekoq/internal/backoff"
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/console"
 	"nekoq/services/errs"
@@ -115,7 +116,7 @@ func (s *supervisor) rules() []console.Rule {
 	}
 
 	return []console.Rule{
-		damageRule(s.running, node, s.deps.Folder),
+		custody.DamageRule(s.running, node, s.deps.Folder),
 		ruleFor(&s.health.disabled, console.Notice{
 			Code: "streams_given_up", Severity: console.Bad,
 			Text:   "Event logs and JetStream streams may be unavailable on node " + node + ": a write to their files failed",

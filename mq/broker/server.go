@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
@@ -34,7 +35,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	if err != nil {
 		return err
 	}
-	srv, err := newServer(o, s.log)
+	srv, err := custody.NewServer(o, s.log)
 	if err != nil {
 		return errs.New(errs.Unavailable, "the NATS listener cannot start: %v", err).Wrap(err)
 	}
@@ -86,8 +87,8 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
 	if len(routes) == 0 {
-		s.parking.unpark(s.ctx, b.Conn, false /* forMove */)
-		b.Unloaded = notLoaded(srv, stored)
+		s.parking.Unpark(s.ctx, b.Conn, false /* forMove */)
+		b.Unloaded = custody.NotLoaded(srv, stored)
 	}
 	s.running.setBridge(b)
 	b.catchUp()
@@ -137,7 +138,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		NoSigs: true, DisableJetStreamBanner: true, MaxConn: s.maxConns, MaxPayload: int32(s.deps.MaxPayload + maxHeaderBytes),
 		MaxPending:                 maxPending(s.deps.MaxPayload),
 		CustomClientAuthentication: s.access,
-		JetStream:                  !s.readReplica.Load(), StoreDir: filepath.Join(s.deps.Folder, standaloneDir),
+		JetStream:                  !s.readReplica.Load(), StoreDir: filepath.Join(s.deps.Folder, custody.StandaloneDir),
 		JetStreamMaxStore: s.cfg.StreamBytes, JetStreamMaxMemory: s.cfg.MemoryBytes,
 		SyncAlways: s.cfg.SyncInterval == 0 && !s.deps.Temporary, SyncInterval: s.cfg.SyncInterval,
 		// New replicas need the positions in sources. They would be stale after a crash, unless the stream returns to its snapshot.
@@ -145,9 +146,9 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	}
 	if len(routes) > 0 {
 		id := s.deps.Cluster.ID()
-		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, clusterDir)
+		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, custody.ClusterDir)
 		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, embedded.RouteErrorEvery, embedded.RouteErrorEvery
-		o.CustomRouterAuthentication, o.Tags = s.routes, []string{nodeTag(s.deps.NodeID)}
+		o.CustomRouterAuthentication, o.Tags = s.routes, []string{custody.NodeTag(s.deps.NodeID)}
 		o.Cluster = server.ClusterOpts{
 			Name: "nekoq-" + id, Host: embedded.Loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: embedded.RouteUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
@@ -241,7 +242,7 @@ func (s *supervisor) parkAndStop() {
 	}
 
 	b = s.running.removeBridge() // first, so that the keeper resumes no interest retention
-	s.parking.parkAll(s.ctx, b.Conn, streams())
+	s.parking.ParkAll(s.ctx, b.Conn, streams())
 	s.running.setStarted(nil)
 	b.close()
 	embedded.ShutDown(b.Server)

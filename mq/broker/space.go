@@ -10,6 +10,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/services/disk"
 )
@@ -73,7 +74,7 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 
 	s.deps.Disk.Follow(func(available func(disk.Class) int64) {
 		bytes, allowed := atomic.LoadInt64(used), int64(-1)
-		if free := available(class); free >= minFreeBytes {
+		if free := available(class); free >= custody.MinFreeBytes {
 			allowed = min(s.cfg.StreamBytes, bytes+free/2) // a replica writes each message twice
 		}
 		atomic.StoreInt64(limit, allowed)
@@ -90,7 +91,7 @@ func (s *supervisor) followDisk() {
 	for interval := lowSpacePoll; sleep.On(s.ctx, s.deps.Clock, interval); {
 		s.deps.Disk.Reclaim()
 		available := s.deps.Disk.Room(disk.Durable)
-		s.setFull(available < minFreeBytes)
+		s.setFull(available < custody.MinFreeBytes)
 
 		if current := s.space.used.Load(); current != used {
 			used, changed = current, time.Now()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
@@ -28,7 +29,7 @@ type supervisor struct {
 	legacy   *legacymqtt.Hooks
 
 	monitor     *replicas.Monitor
-	parking     *parking
+	parking     *custody.Parking
 	name        string // of the server while it has routes
 	stopMove    func() // ends the move into the cluster, if there is one
 	routes      *routeProxy

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	peerapi "nekoq/services/peer/api"
 )
@@ -66,7 +67,7 @@ func (s *supervisor) needsOwnMetaGroup() bool {
 // two to form. So a temporary one takes part, which the keeper then removes like any former node.
 func (s *supervisor) formMetaGroup() error {
 	scratch := filepath.Join(s.deps.Folder, "forming")
-	dir := filepath.Join(s.deps.Folder, clusterDir)
+	dir := filepath.Join(s.deps.Folder, custody.ClusterDir)
 	if err := errors.Join(os.RemoveAll(scratch), os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
@@ -83,28 +84,28 @@ func (s *supervisor) formMetaGroup() error {
 // It returns the directory that this server has created.
 func (s *supervisor) electWithPartner(dir string) (store string, _ error) {
 	quiet := slog.New(slog.DiscardHandler) // both servers warn until they have met
-	own, err := startClustered(dir, s.name, s.secret, noRoute, true /* syncAlways */, quiet)
+	own, err := custody.StartClustered(dir, s.name, s.secret, custody.NoRoute, true /* syncAlways */, quiet)
 	if err != nil {
 		return "", err
 	}
-	defer own.close()
+	defer own.Close()
 
-	if !own.server.ReadyForConnections(readyTimeout) {
+	if !own.Server.ReadyForConnections(readyTimeout) {
 		return "", embedded.ErrNotStarted
 	}
 
-	route := own.server.ClusterAddr().String()
-	partner, err := startClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.secret, route, false /* syncAlways */, quiet)
+	route := own.Server.ClusterAddr().String()
+	partner, err := custody.StartClustered(filepath.Join(dir, "partner"), s.deps.NodeID+"~0", s.secret, route, false /* syncAlways */, quiet)
 	if err != nil {
 		return "", err
 	}
-	defer partner.close()
+	defer partner.Close()
 
 	ctx, cancel := context.WithTimeout(s.ctx, readyTimeout)
 	defer cancel()
 	for sleep.For(ctx, startPoll) {
-		if meta, _ := metaGroupOf(own.server); meta.Applied > 0 && len(meta.Peers) > 0 {
-			return own.server.StoreDir(), nil
+		if meta, _ := metaGroupOf(own.Server); meta.Applied > 0 && len(meta.Peers) > 0 {
+			return own.Server.StoreDir(), nil
 		}
 	}
 	return "", ctx.Err()

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/protocol"
@@ -33,7 +34,7 @@ func (d *Door) wire(ctx context.Context) {
 	d.bridges = d.newBridgeKeeper(ctx, metrics)
 	d.supervisor = d.newSupervisor(ctx)
 	d.expiry = d.newExpiryGuard()
-	d.backup = newStreamBackup(d.running, d.logs, d.supervisor.monitor)
+	d.backup = custody.NewBackup(d.running, d.logs, d.supervisor.monitor)
 }
 
 // isStopped reports whether clients must get no response, as after a handover.
@@ -154,7 +155,7 @@ func (d *Door) newSupervisor(ctx context.Context) *supervisor {
 		stopMove: func() {},
 	}
 	s.monitor = s.newMonitor()
-	s.parking = newParking(d.deps.Folder, &s.health.unmoved, d.deps.Logger)
+	s.parking = custody.NewParking(d.deps.Folder, &s.health.unmoved, d.deps.Logger)
 	return s
 }
 
@@ -172,8 +173,8 @@ func (d *Door) newEventLogs(ctx context.Context) *eventlog.Logs {
 	})
 }
 
-func (d *Door) newExpiryGuard() *expiryGuard {
-	return newExpiryGuard(expiryDeps{
+func (d *Door) newExpiryGuard() *custody.ExpiryGuard {
+	return custody.NewExpiryGuard(custody.ExpiryDeps{
 		NodeID:      d.deps.NodeID,
 		Folder:      d.deps.Folder,
 		Disk:        d.deps.Disk,

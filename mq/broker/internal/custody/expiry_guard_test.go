@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"log/slog"
@@ -17,9 +17,9 @@ import (
 func TestExpiryGuardHoldsFilesForAnHourOfRunningTime(t *testing.T) {
 	t.Parallel()
 	machine, cluster := fakeclock.New(time.Now()), fakeclock.New(time.Now())
-	deps := expiryDeps{Folder: t.TempDir(), Clock: machine, ClusterTime: cluster, Logger: slog.New(slog.DiscardHandler)}
-	g := newExpiryGuard(deps)
-	dir := natsserver.StreamDir(g.path(clusterDir), "orders")
+	deps := ExpiryDeps{Folder: t.TempDir(), Clock: machine, ClusterTime: cluster, Logger: slog.New(slog.DiscardHandler)}
+	g := NewExpiryGuard(deps)
+	dir := natsserver.StreamDir(g.path(ClusterDir), "orders")
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "msgs"), 0o700))
 	write := func(file, content string) {
 		require.NoError(t, datafile.Replace(filepath.Join(dir, file), []byte(content)))
@@ -45,7 +45,7 @@ func TestExpiryGuardHoldsFilesForAnHourOfRunningTime(t *testing.T) {
 	write("meta.inf", `{}`)
 	write("msgs/1.blk", "a")
 	write("msgs/2.blk", "b")
-	g.start()
+	g.Start()
 	require.NoDirExists(t, g.path("links"), "nothing expires")
 	write("meta.inf", `{"max_age": 1}`)
 	pass(10)
@@ -65,13 +65,13 @@ func TestExpiryGuardHoldsFilesForAnHourOfRunningTime(t *testing.T) {
 
 	cluster.Step(24 * time.Hour)
 	pass(30)
-	g = newExpiryGuard(deps)
-	g.start()
+	g = NewExpiryGuard(deps)
+	g.Start()
 	pass(20)
 	require.Equal(t, "Bcd", contentOf(heldDir+"/*"))
 	pass(10)
 	require.Empty(t, contentOf(heldDir+"/*"))
-	require.Empty(t, g.rule().Judge(t.Context()))
+	require.Empty(t, g.Rule().Judge(t.Context()))
 
 	require.NoError(t, os.RemoveAll(dir))
 	pass(10)

@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"cmp"
@@ -23,35 +23,35 @@ import (
 	peerapi "nekoq/services/peer/api"
 )
 
-// streamBackup reads the streams of a running cluster for a backup.
-type streamBackup struct {
+// Backup reads the streams of a running cluster for a backup.
+type Backup struct {
 	running embedded.Locator
-	logs    backupLogs
+	logs    ExternalLogs
 	monitor *replicas.Monitor
 	damage  damageWatch
 	offline sync.Map // stream → omittedConsumers, if the last list found consumers that do not respond
 }
 
-// backupLogs reaches the event logs that an external NATS cluster stores.
-type backupLogs interface {
+// ExternalLogs reaches the event logs that an external NATS cluster stores.
+type ExternalLogs interface {
 	IsExternal(stream string) bool
 	ExternalClient() jetstream.JetStream // nil without such a cluster
 	CheckExternal() error                // fails while it is unreachable
 }
 
-// newStreamBackup returns the reader of a node.
-func newStreamBackup(running embedded.Locator, logs backupLogs, monitor *replicas.Monitor) *streamBackup {
-	return &streamBackup{running: running, logs: logs, monitor: monitor}
+// NewBackup returns the reader of a node.
+func NewBackup(running embedded.Locator, logs ExternalLogs, monitor *replicas.Monitor) *Backup {
+	return &Backup{running: running, logs: logs, monitor: monitor}
 }
 
-// rule reports the streams in which a backup has found damaged messages.
-func (s *streamBackup) rule() console.Rule { return s.damage.rule() }
+// Rule reports the streams in which a backup has found damaged messages.
+func (s *Backup) Rule() console.Rule { return s.damage.rule() }
 
 // listTimeout limits the requests for stream names and sizes, which get no response during an election.
 const listTimeout = 3 * time.Second
 
-// list returns the streams that a backup can save, and the names of the unavailable ones.
-func (s *streamBackup) list(ctx context.Context) (all []api.Stream, missing []string, err error) {
+// List returns the streams that a backup can save, and the names of the unavailable ones.
+func (s *Backup) List(ctx context.Context) (all []api.Stream, missing []string, err error) {
 	current := s.running.CurrentInstance()
 	if current == nil {
 		return nil, nil, embedded.ErrNotStarted
@@ -88,7 +88,7 @@ const maxParallelInfos = 256
 // listStreams queries each stream individually. JetStream's own list includes the streams of a stopped
 // node, and times out as a whole after a node has crashed. It leaves out the leaderless ones: a query of a stuck
 // stream takes one of JetStream's few workers for good, and what an unfinished restore leaves has no snapshot.
-func (s *streamBackup) listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool, leaderless []peerapi.Stream) (all []api.Stream, missing []string, err error) {
+func (s *Backup) listStreams(ctx context.Context, js jetstream.JetStream, skip func(name string) bool, leaderless []peerapi.Stream) (all []api.Stream, missing []string, err error) {
 	names, err := replicas.Names(ctx, js, listTimeout)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, nil, errs.New(errs.Unavailable, "no response from a JetStream leader; it needs a quorum of nodes and a few seconds after they start")
@@ -154,8 +154,8 @@ type streamHead struct {
 	Positions *natsserver.Positions `json:"positions,omitempty"`
 }
 
-// save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
-func (s *streamBackup) save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
+// Save takes a snapshot of a stream. It passes the configuration and state to begin, and writes the data to content.
+func (s *Backup) Save(ctx context.Context, name string, begin func(head []byte) error, content io.Writer) error {
 	current := s.running.CurrentInstance()
 	if current == nil {
 		return embedded.ErrNotStarted

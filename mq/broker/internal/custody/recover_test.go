@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"context"
@@ -27,12 +27,12 @@ import (
 type pair struct {
 	t       *testing.T
 	dirs    map[string]string
-	servers map[string]*temporaryServer
+	servers map[string]*TemporaryServer
 	js      jetstream.JetStream
 }
 
 func startPair(t *testing.T) *pair {
-	p := &pair{t: t, dirs: map[string]string{}, servers: map[string]*temporaryServer{}}
+	p := &pair{t: t, dirs: map[string]string{}, servers: map[string]*TemporaryServer{}}
 	route := loopbacknet.Addr(t)
 	addr, err := netip.ParseAddrPort(route)
 	require.NoError(t, err)
@@ -40,12 +40,12 @@ func startPair(t *testing.T) *pair {
 	for name, port := range map[string]int{"n1": int(addr.Port()), "n2": -1} {
 		p.dirs[name] = t.TempDir()
 		p.servers[name], err = startTemporary(&server.Options{
-			ServerName: name, Host: embedded.Loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(p.dirs[name], FolderName, clusterDir),
+			ServerName: name, Host: embedded.Loopback, Port: -1, NoSigs: true, JetStream: true, StoreDir: filepath.Join(p.dirs[name], FolderName, ClusterDir),
 			SyncAlways: true, FeatureFlags: map[string]bool{server.FeatureFlagJsSnapshotSources: true},
 			Cluster: server.ClusterOpts{Name: "pair", Host: embedded.Loopback, Port: port}, Routes: []*url.URL{{Scheme: "nats", Host: route}},
 		}, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
-		t.Cleanup(p.servers[name].close)
+		t.Cleanup(p.servers[name].Close)
 	}
 	p.js, err = jetstream.New(p.servers["n1"].conn, jetstream.WithDefaultTimeout(time.Second))
 	require.NoError(t, err)
@@ -95,7 +95,7 @@ func TestRecoveryAppliesTheLastEntryOfAFollower(t *testing.T) {
 	follower := p.create(jetstream.StreamConfig{Name: "orders"})
 	p.publish("1")
 
-	info, err := p.crashAndRecover(follower).temporary.server.Jsz(nil)
+	info, err := p.crashAndRecover(follower).temporary.Server.Jsz(nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, info.Messages)
 }
@@ -140,7 +140,7 @@ func TestRecoveryKeepsPositionsThatAreNewerThanTheSnapshot(t *testing.T) {
 	p := startPair(t)
 	p.create(jetstream.StreamConfig{Name: "orders"})
 	p.create(jetstream.StreamConfig{Name: "all", Sources: []*jetstream.StreamSource{{Name: "orders"}}})
-	srv := p.servers["n1"].server
+	srv := p.servers["n1"].Server
 	for i, id := range []string{"1", "2"} {
 		p.publish(id)
 		wait.For(t, "both streams have the message", func() bool {
@@ -183,17 +183,17 @@ func TestRecoveryKeepsAStreamWhoseRestoreTookLong(t *testing.T) {
 	runRounds := func(messages uint64) (follower string) {
 		wait.For(t, "the follower is current", func() bool {
 			for name, s := range p.servers {
-				for _, local := range replicas.LocalStreams(s.server, server.JSzOptions{}) {
+				for _, local := range replicas.LocalStreams(s.Server, server.JSzOptions{}) {
 					if leader := local.Cluster.Leader; leader != "" && leader != name && local.State.Msgs == messages {
 						follower = name
-						return s.server.JetStreamIsStreamCurrent(server.DEFAULT_GLOBAL_ACCOUNT, "orders")
+						return s.Server.JetStreamIsStreamCurrent(server.DEFAULT_GLOBAL_ACCOUNT, "orders")
 					}
 				}
 			}
 			return false
 		})
 		for range 20 {
-			snapshotters[follower].SecureNewGroups(p.servers[follower].server)
+			snapshotters[follower].SecureNewGroups(p.servers[follower].Server)
 		}
 		return follower
 	}
@@ -213,7 +213,7 @@ func TestRecoveryKeepsAStreamWhoseRestoreTookLong(t *testing.T) {
 	})
 	p.publish("2")
 
-	info, err := p.crashAndRecover(runRounds(2)).temporary.server.Jsz(nil)
+	info, err := p.crashAndRecover(runRounds(2)).temporary.Server.Jsz(nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 2, info.Messages)
 }

@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"context"
@@ -32,49 +32,49 @@ import (
 
 const moveRetryDelay = 2 * time.Second
 
-// mover moves the streams for one run of the clustered server.
-type mover struct {
+// Mover moves the streams for one run of the clustered server.
+type Mover struct {
 	ctx           context.Context
-	deps          moverDeps
+	deps          MoverDeps
 	announcements embedded.Announcements
 	begun         sync.Map // names of the streams whose restore the cluster may have accepted
 }
 
-// moverDeps holds the dependencies of a move.
-type moverDeps struct {
-	nodeID string
-	folder string // the broker's directory
-	secret string // the password of the broker's internal connections
+// MoverDeps holds the dependencies of a move.
+type MoverDeps struct {
+	NodeID string
+	Folder string // the broker's directory
+	Secret string // the password of the broker's internal connections
 
-	running embedded.Locator
-	parking *parking
-	unmoved *atomic.Bool                    // set while streams are left
-	options func() (*server.Options, error) // of a standalone server
-	spawn   func(func())                    // starts a goroutine that the broker's shutdown waits for
-	clock   clock.Clock
-	log     *slog.Logger
+	Running embedded.Locator
+	Parking *Parking
+	Unmoved *atomic.Bool                    // set while streams are left
+	Options func() (*server.Options, error) // of a standalone server
+	Spawn   func(func())                    // starts a goroutine that the broker's shutdown waits for
+	Clock   clock.Clock
+	Log     *slog.Logger
 }
 
-// newMover returns a mover that stops when ctx ends.
-func newMover(ctx context.Context, deps moverDeps) *mover { return &mover{ctx: ctx, deps: deps} }
+// NewMover returns a mover that stops when ctx ends.
+func NewMover(ctx context.Context, deps MoverDeps) *Mover { return &Mover{ctx: ctx, deps: deps} }
 
-// nodeTag returns the placement tag of a node's server.
-func nodeTag(node string) string { return "nekoq-node:" + node }
+// NodeTag returns the placement tag of a node's server.
+func NodeTag(node string) string { return "nekoq-node:" + node }
 
-// run moves the streams. If some are left, it tells the other nodes so until it is stopped.
-func (m *mover) run() {
-	dir, srv := filepath.Join(m.deps.folder, standaloneDir), m.deps.running.StartedServer()
+// Run moves the streams. If some are left, it tells the other nodes so until it is stopped.
+func (m *Mover) Run() {
+	dir, srv := filepath.Join(m.deps.Folder, StandaloneDir), m.deps.Running.StartedServer()
 	if !natsserver.HasStore(dir) || srv == nil {
 		return
 	}
-	if err := m.announcements.Open(srv, m.deps.secret); err != nil {
-		m.deps.log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
+	if err := m.announcements.Open(srv, m.deps.Secret); err != nil {
+		m.deps.Log.Warn("nats: cannot tell the other nodes that streams are being moved", "error", err)
 	}
 	defer m.announcements.Close()
 
 	m.announcements.Begin(embedded.UnmovedStreams, embedded.MovingStreams, embedded.MovingMQTT, embedded.MovingStream+"*")
 	m.moveStreams(dir)
-	if m.deps.unmoved.Load() {
+	if m.deps.Unmoved.Load() {
 		m.announcements.End(embedded.MovingStreams, embedded.MovingMQTT, embedded.MovingStream+"*")
 		<-m.ctx.Done()
 	}
@@ -82,48 +82,48 @@ func (m *mover) run() {
 
 // moveStreams moves the streams in the standalone directory into the cluster, and removes the directory
 // if all were moved.
-func (m *mover) moveStreams(dir string) {
+func (m *Mover) moveStreams(dir string) {
 	old, err := m.openStandalone()
 	if err != nil {
-		m.deps.unmoved.Store(true)
-		m.deps.log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
+		m.deps.Unmoved.Store(true)
+		m.deps.Log.Error("nats: cannot read the streams created before this node joined a cluster; leaving them in place", "folder", dir, "error", err)
 		return
 	}
-	m.deps.parking.unpark(m.ctx, old.conn, true /* forMove */)
+	m.deps.Parking.Unpark(m.ctx, old.conn, true /* forMove */)
 	unmoved := m.moveFrom(old.conn)
-	old.close()
-	if unmoved > 0 || m.ctx.Err() != nil || len(m.deps.parking.parked()) > 0 {
+	old.Close()
+	if unmoved > 0 || m.ctx.Err() != nil || len(m.deps.Parking.parked()) > 0 {
 		return
 	}
 	if left := natsserver.StoredStreams(dir); len(left) > 0 {
-		m.deps.unmoved.Store(true)
-		m.deps.log.Error("nats: cannot load some streams created before this node joined a cluster; fix the cause above and restart the node", "folder", dir, "streams", left)
+		m.deps.Unmoved.Store(true)
+		m.deps.Log.Error("nats: cannot load some streams created before this node joined a cluster; fix the cause above and restart the node", "folder", dir, "streams", left)
 		return
 	}
 
 	m.announcements.End(embedded.UnmovedStreams)
-	m.deps.unmoved.Store(false)
+	m.deps.Unmoved.Store(false)
 	if err := os.RemoveAll(dir); err != nil {
-		m.deps.log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
+		m.deps.Log.Warn("nats: moved the streams into the cluster, but cannot remove their old directory", "folder", dir, "error", err)
 	}
 }
 
 // openStandalone starts a server without ports on the standalone directory, and connects to it.
-func (m *mover) openStandalone() (*temporaryServer, error) {
-	o, err := m.deps.options()
+func (m *Mover) openStandalone() (*TemporaryServer, error) {
+	o, err := m.deps.Options()
 	if err != nil {
 		return nil, err
 	}
 
-	o.DontListen, o.ServerName = true, m.deps.nodeID+"-before"
+	o.DontListen, o.ServerName = true, m.deps.NodeID+"-before"
 	o.JetStreamMaxMemory *= 2 // a full stream exceeds the limit slightly, and could not be loaded
 	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
-	return startTemporary(o, m.deps.log, nats.UserInfo(embedded.InternalUser, m.deps.secret))
+	return startTemporary(o, m.deps.Log, nats.UserInfo(embedded.InternalUser, m.deps.Secret))
 }
 
 // moveFrom moves all streams of the server behind from, and returns how many were not moved. It retries
 // each stream until it is moved, its name conflicts or the broker drains.
-func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
+func (m *Mover) moveFrom(from *nats.Conn) (unmoved int) {
 	js, err := jetstream.New(from)
 	if err != nil {
 		return 1
@@ -139,7 +139,7 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 	m.announcements.End(embedded.MovingStream + "*")
 	infos = originsFirst(infos)
 
-	m.deps.unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(m.deps.parking.parked()) > 0)
+	m.deps.Unmoved.Store(len(infos) > 0 || streams.Err() != nil || len(m.deps.Parking.parked()) > 0)
 
 	for len(infos) > 0 { // sorted by name, so those of MQTT come early
 		if !slices.ContainsFunc(infos, legacymqtt.IsStream) {
@@ -147,20 +147,20 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 		}
 
 		info := infos[0]
-		switch err := m.moveStream(js, from, info); {
+		switch err := m.MoveStream(js, from, info); {
 		case err == nil:
-			m.deps.log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
+			m.deps.Log.Info("nats: moved a stream into the cluster", "stream", info.Config.Name, "messages", info.State.Msgs)
 		case m.ctx.Err() != nil:
 			return unmoved + 1
 		case errs.Has(err, errs.Conflict):
-			m.deps.log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
+			m.deps.Log.Error("nats: cannot move a stream created before this node joined a cluster", "stream", info.Config.Name, "error", err)
 			unmoved++
 		default:
-			m.deps.log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
-			if srv := m.deps.running.CurrentInstance().ReplicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
+			m.deps.Log.Info("nats: a stream is waiting to be moved into the cluster", "stream", info.Config.Name, "error", err)
+			if srv := m.deps.Running.CurrentInstance().ReplicaServer(); srv != nil && srv.HasLeader() { // so the fault is this stream's
 				infos = postpone(infos)
 			}
-			sleep.On(m.ctx, m.deps.clock, moveRetryDelay)
+			sleep.On(m.ctx, m.deps.Clock, moveRetryDelay)
 			continue
 		}
 		m.announcements.End(embedded.MovingStream + info.Config.Name)
@@ -168,18 +168,18 @@ func (m *mover) moveFrom(from *nats.Conn) (unmoved int) {
 	}
 
 	if err := streams.Err(); err != nil {
-		m.deps.log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
+		m.deps.Log.Error("nats: could not list all streams created before this node joined a cluster; restart the node", "error", err)
 		unmoved++
 	}
 	return unmoved
 }
 
-// moveStream copies one stream with its consumers and deletes the old one.
+// MoveStream copies one stream with its consumers and deletes the old one.
 //
 // JetStream turns an interrupted restore into an empty stream. So the copy is staged: it takes no messages
 // until it is verified, and only then gets its real configuration.
-func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
-	current := m.deps.running.CurrentInstance()
+func (m *Mover) MoveStream(old jetstream.JetStream, from *nats.Conn, info *jetstream.StreamInfo) error {
+	current := m.deps.Running.CurrentInstance()
 	if current == nil {
 		return embedded.ErrNotStarted
 	}
@@ -198,7 +198,7 @@ func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	case target.CachedInfo().State.LastSeq > 0 && !isStaged(&target.CachedInfo().Config):
 		return errs.New(errs.Conflict,
 			"a client has created a non-empty stream with the same name; save and delete it, or remove the old one from %s; then restart this node",
-			filepath.Join(m.deps.folder, standaloneDir))
+			filepath.Join(m.deps.Folder, StandaloneDir))
 	default:
 		if err := current.JetStream.DeleteStream(m.ctx, name); err != nil {
 			return err
@@ -216,7 +216,7 @@ func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	if err := replicas.AwaitRestored(m.ctx, current.ReplicaServer(), name, &original.State); err != nil {
 		return err
 	}
-	if err := positions.Store(filepath.Join(m.deps.folder, clusterDir), original, nil); err != nil {
+	if err := positions.Store(filepath.Join(m.deps.Folder, ClusterDir), original, nil); err != nil {
 		return err
 	}
 
@@ -230,8 +230,8 @@ func (m *mover) moveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	return m.deleteOriginal(old, name)
 }
 
-func (m *mover) deleteOriginal(old jetstream.JetStream, name string) error {
-	if err := os.RemoveAll(parkedPath(filepath.Join(m.deps.folder, standaloneDir), name)); err != nil {
+func (m *Mover) deleteOriginal(old jetstream.JetStream, name string) error {
+	if err := os.RemoveAll(parkedPath(filepath.Join(m.deps.Folder, StandaloneDir), name)); err != nil {
 		return err
 	}
 	return old.DeleteStream(m.ctx, name)
@@ -243,8 +243,8 @@ const stagedMark = "nekoq-moving"
 // stage returns the configuration of a staged copy. A crash after a restore with several replicas can empty
 // them all, so the keeper adds the others later. Until then the copy stays on this node, since the new ones
 // have yet to prove themselves.
-func (m *mover) stage(c server.StreamConfig) server.StreamConfig {
-	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{nodeTag(m.deps.nodeID)}}
+func (m *Mover) stage(c server.StreamConfig) server.StreamConfig {
+	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{NodeTag(m.deps.NodeID)}}
 	c.Metadata = map[string]string{stagedMark: "true"}
 	return withoutInputs(c)
 }
@@ -262,7 +262,7 @@ func isStaged(c *jetstream.StreamConfig) bool {
 	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
-func (m *mover) beginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
+func (m *Mover) BeginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
 	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: m.stage(original.Config), State: original.State})
 	if _, rejected := errors.AsType[*server.ApiError](err); !rejected { // the response may have been lost
 		m.begun.Store(original.Config.Name, true)
@@ -272,7 +272,7 @@ func (m *mover) beginRestore(ctx context.Context, to natsserver.Requester, origi
 
 // copyStream pipes a stream's snapshot from one server into a staged copy on another. It returns the
 // configuration and state of the original.
-func (m *mover) copyStream(from, to *nats.Conn, name string, positions *natsserver.Positions) (*server.JSApiStreamRestoreRequest, error) {
+func (m *Mover) copyStream(from, to *nats.Conn, name string, positions *natsserver.Positions) (*server.JSApiStreamRestoreRequest, error) {
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
 
@@ -280,13 +280,13 @@ func (m *mover) copyStream(from, to *nats.Conn, name string, positions *natsserv
 	var writeChunk func(chunk []byte) error
 	begin := func(req *server.JSApiStreamRestoreRequest) (err error) {
 		original = req
-		writeChunk, err = m.beginRestore(ctx, natsserver.Over(to), req)
+		writeChunk, err = m.BeginRestore(ctx, natsserver.Over(to), req)
 		return err
 	}
 
 	content, w := io.Pipe()
 	defer content.Close()
-	m.deps.spawn(func() {
+	m.deps.Spawn(func() {
 		w.CloseWithError(takeSnapshot(ctx, natsserver.Snapshot{Conn: from, Stream: name}, begin, w))
 	})
 	rewritten := natsserver.ForOneReplica(name, positions, content)

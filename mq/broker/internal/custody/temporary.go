@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"errors"
@@ -10,16 +10,16 @@ import (
 	"nekoq/mq/broker/internal/embedded"
 )
 
-// temporaryServer serves a stream directory that the broker's own server does not use, for a restore, a
+// TemporaryServer serves a stream directory that the broker's own server does not use, for a restore, a
 // move or a recovery.
-type temporaryServer struct {
-	server *server.Server
+type TemporaryServer struct {
+	Server *server.Server
 	conn   *nats.Conn
 }
 
 // startTemporary starts a server and connects to it.
-func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option) (*temporaryServer, error) {
-	srv, err := newServer(o, log)
+func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option) (*TemporaryServer, error) {
+	srv, err := NewServer(o, log)
 	if err != nil {
 		return nil, err
 	}
@@ -33,10 +33,10 @@ func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option
 		embedded.ShutDown(srv)
 		return nil, err
 	}
-	return &temporaryServer{srv, conn}, nil
+	return &TemporaryServer{srv, conn}, nil
 }
 
-func (t *temporaryServer) close() {
+func (t *TemporaryServer) Close() {
 	t.conn.Close()
-	embedded.ShutDown(t.server)
+	embedded.ShutDown(t.Server)
 }

@@ -1,4 +1,9 @@
-package broker
+// Package custody keeps JetStream's streams whole whenever they leave a running server: for a backup
+// (backup.go) or a restore (folder.go), for the move into a cluster (move.go), after the loss of a cluster
+// (recover.go), after a crash (repair.go) and after a step of the clock (expiry_guard.go).
+//
+// A Backup and the console rules are safe for concurrent use; the other types are not.
+package custody
 
 import (
 	"context"
@@ -19,29 +24,29 @@ const FolderName = "nats"
 // The stream directories. nats-server deletes a standalone server's streams when it starts with routes on
 // the same directory, so the two modes never share one (move.go).
 const (
-	standaloneDir = "alone"
-	clusterDir    = "cluster"
+	StandaloneDir = "alone"
+	ClusterDir    = "cluster"
 )
 
 // HasStreams reports whether a data directory holds any JetStream stream.
 func HasStreams(dataDir string) bool {
-	return slices.ContainsFunc([]string{standaloneDir, clusterDir}, func(store string) bool {
+	return slices.ContainsFunc([]string{StandaloneDir, ClusterDir}, func(store string) bool {
 		return len(natsserver.StreamDirs(filepath.Join(dataDir, FolderName, store))) > 0
 	})
 }
 
-// serverNameFile holds the name of a server in JetStream's cluster, unless that is the node's ID.
-const serverNameFile = "server-name"
+// ServerNameFile holds the name of a server in JetStream's cluster, unless that is the node's ID.
+const ServerNameFile = "server-name"
 
-func storedServerName(dir, nodeID string) (string, error) {
-	name, err := os.ReadFile(filepath.Join(dir, serverNameFile))
+func StoredServerName(dir, nodeID string) (string, error) {
+	name, err := os.ReadFile(filepath.Join(dir, ServerNameFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nodeID, nil
 	}
 	return string(name), err
 }
 
-func syncTree(ctx context.Context, dir string) error {
+func SyncTree(ctx context.Context, dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err == nil {
 			err = datafile.SyncDir(path) // it syncs a file as well
@@ -53,5 +58,5 @@ func syncTree(ctx context.Context, dir string) error {
 	})
 }
 
-// minFreeBytes is the available space below which the disk is considered full.
-const minFreeBytes = 1 << 20
+// MinFreeBytes is the available space below which the disk is considered full.
+const MinFreeBytes = 1 << 20

@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"context"
@@ -22,7 +22,7 @@ import (
 // ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
 // so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
 func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Config, log *slog.Logger) error {
-	dir := filepath.Join(dataDir, FolderName, clusterDir)
+	dir := filepath.Join(dataDir, FolderName, ClusterDir)
 	metaDir := natsserver.RaftGroupDir(dir, natsserver.MetaGroup)
 	var streams []string
 	for _, path := range natsserver.StreamDirs(dir) {
@@ -36,8 +36,8 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Con
 	if err != nil {
 		return errs.New(errs.Unavailable, "cannot open the streams in %s: %v", dir, err).Wrap(err)
 	}
-	left, err := replicas.Replay(ctx, &replicas.Server{Server: srv.server, System: srv.conn}, streams)
-	srv.close()
+	left, err := replicas.Replay(ctx, &replicas.Server{Server: srv.Server, System: srv.conn}, streams)
+	srv.Close()
 	if ctx.Err() != nil {
 		return errs.From(ctx.Err())
 	} else if err != nil {
@@ -45,7 +45,7 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Con
 	}
 
 	// Without the meta group, a second call cannot revive the streams that RecoverStreams has moved.
-	if err := syncTree(ctx, dir); err != nil {
+	if err := SyncTree(ctx, dir); err != nil {
 		return err
 	}
 	return os.RemoveAll(metaDir)
@@ -53,19 +53,19 @@ func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg settings.Con
 
 // startWithoutPeers starts a temporary server on a clustered directory. It must sync as the node did, since that
 // decides whether it cuts its streams back to their snapshots before it applies their logs.
-func startWithoutPeers(dir, nodeID string, syncAlways bool, log *slog.Logger) (*temporaryServer, error) {
-	name, err := storedServerName(dir, nodeID)
+func startWithoutPeers(dir, nodeID string, syncAlways bool, log *slog.Logger) (*TemporaryServer, error) {
+	name, err := StoredServerName(dir, nodeID)
 	if err != nil {
 		return nil, err
 	}
-	return startClustered(dir, name, rand.Text(), noRoute, syncAlways, log)
+	return StartClustered(dir, name, rand.Text(), NoRoute, syncAlways, log)
 }
 
-// noRoute leads nowhere. JetStream needs a route to run as a cluster.
-const noRoute = embedded.Loopback + ":0"
+// NoRoute leads nowhere. JetStream needs a route to run as a cluster.
+const NoRoute = embedded.Loopback + ":0"
 
-// startClustered starts a temporary server with one route.
-func startClustered(dir, name, secret, route string, syncAlways bool, log *slog.Logger) (*temporaryServer, error) {
+// StartClustered starts a temporary server with one route.
+func StartClustered(dir, name, secret, route string, syncAlways bool, log *slog.Logger) (*TemporaryServer, error) {
 	system := server.NewAccount(server.DEFAULT_SYSTEM_ACCOUNT)
 	srv, err := startTemporary(&server.Options{
 		ServerName: name, Host: embedded.Loopback, Port: -1, NoSigs: true, DisableJetStreamBanner: true, MaxPayload: server.MAX_PENDING_SIZE,
@@ -81,8 +81,8 @@ func startClustered(dir, name, secret, route string, syncAlways bool, log *slog.
 	}
 
 	// Raft does not start before the server has a route or a leaf node. The shutdown closes this one.
-	if _, err := natsserver.DialLeaf(srv.server, embedded.InternalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {}); err != nil {
-		srv.close()
+	if _, err := natsserver.DialLeaf(srv.Server, embedded.InternalUser, secret, "recovery", func(*nats.Msg, []byte) {}, func() {}); err != nil {
+		srv.Close()
 		return nil, err
 	}
 	return srv, nil
@@ -92,14 +92,14 @@ func startClustered(dir, name, secret, route string, syncAlways bool, log *slog.
 // Replicated streams would never regain a quorum, so it reduces them to one replica and moves them from
 // the clustered directory to the standalone one. It is idempotent.
 func RecoverStreams(dataDir string) error {
-	from := filepath.Join(dataDir, FolderName, clusterDir)
+	from := filepath.Join(dataDir, FolderName, ClusterDir)
 	kept := false
 	for _, dir := range natsserver.StreamDirs(from) {
 		rel, err := filepath.Rel(from, dir)
 		if err != nil {
 			return err
 		}
-		to := filepath.Join(dataDir, FolderName, standaloneDir, rel)
+		to := filepath.Join(dataDir, FolderName, StandaloneDir, rel)
 		if _, err := os.Stat(to); err == nil {
 			kept = true // the stream's move into the cluster had not finished
 			continue

@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 
 // Folder provides offline access to the streams in the data directory of a stopped node.
 type Folder struct {
-	temporary *temporaryServer
+	temporary *TemporaryServer
 	dir       string
 	ends      map[string]uint64 // the last sequence of each restored stream
 }
@@ -27,7 +27,7 @@ type Folder struct {
 // OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
 // without ports.
 func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
-	dir := filepath.Join(dataDir, FolderName, standaloneDir)
+	dir := filepath.Join(dataDir, FolderName, StandaloneDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, errs.File("the stream directory "+dir, err, "")
 	}
@@ -85,4 +85,4 @@ func (f *Folder) StreamFiles(name string) fs.FS {
 }
 
 // Close flushes the streams to disk and stops the temporary server.
-func (f *Folder) Close() { f.temporary.close() }
+func (f *Folder) Close() { f.temporary.Close() }

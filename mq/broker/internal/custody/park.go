@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"bytes"
@@ -67,20 +67,20 @@ func parkedPath(store, stream string) string {
 	return filepath.Join(store, parkedDir, fmt.Sprintf("%x", sha256.Sum256([]byte(stream)))) // a name may be too long
 }
 
-// parking holds the parked files of a node.
-type parking struct {
+// Parking holds the parked files of a node.
+type Parking struct {
 	store   string // the standalone directory
 	unmoved *atomic.Bool
 	log     *slog.Logger
 }
 
-// newParking returns the parked files in the broker's directory. It sets unmoved when one cannot be loaded.
-func newParking(folder string, unmoved *atomic.Bool, log *slog.Logger) *parking {
-	return &parking{store: filepath.Join(folder, standaloneDir), unmoved: unmoved, log: log}
+// NewParking returns the parked files in the broker's directory. It sets unmoved when one cannot be loaded.
+func NewParking(folder string, unmoved *atomic.Bool, log *slog.Logger) *Parking {
+	return &Parking{store: filepath.Join(folder, StandaloneDir), unmoved: unmoved, log: log}
 }
 
-// parkAll saves what the streams of a standalone server keep in memory, even after ctx has ended.
-func (p *parking) parkAll(ctx context.Context, conn *nats.Conn, streams []server.StreamDetail) {
+// ParkAll saves what the streams of a standalone server keep in memory, even after ctx has ended.
+func (p *Parking) ParkAll(ctx context.Context, conn *nats.Conn, streams []server.StreamDetail) {
 	for _, stream := range streams {
 		if err := park(context.WithoutCancel(ctx), conn, p.store, stream.Config); err != nil {
 			p.log.Error("nats: cannot save what a stream keeps in memory; those messages or consumers are lost", "stream", stream.Name, "error", err)
@@ -88,7 +88,7 @@ func (p *parking) parkAll(ctx context.Context, conn *nats.Conn, streams []server
 	}
 }
 
-func (p *parking) parked() (paths []string) {
+func (p *Parking) parked() (paths []string) {
 	dir := filepath.Join(p.store, parkedDir)
 	files, _ := os.ReadDir(dir) // it usually does not exist
 	for _, file := range files {
@@ -99,9 +99,9 @@ func (p *parking) parked() (paths []string) {
 	return paths
 }
 
-// unpark loads the parked files into a standalone server. Unless that only serves a move, which may have to be
+// Unpark loads the parked files into a standalone server. Unless that only serves a move, which may have to be
 // repeated, it also ends the parking.
-func (p *parking) unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
+func (p *Parking) Unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
 	for _, path := range p.parked() {
 		err := p.unparkFile(context.WithoutCancel(ctx), conn, path, forMove)
 		if err == nil && !forMove {
@@ -116,7 +116,7 @@ func (p *parking) unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
 	}
 }
 
-func (p *parking) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
+func (p *Parking) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
 	var head parkedHead
 	file, err := os.ReadFile(path)
 	line, content, _ := bytes.Cut(file, []byte("\n"))

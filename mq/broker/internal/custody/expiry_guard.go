@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"cmp"
@@ -29,10 +29,10 @@ const (
 	stepLayout = "20060102T150405Z"
 )
 
-// expiryGuard keeps the files of the streams whose messages nats-server expires by the machine's clock, so
+// ExpiryGuard keeps the files of the streams whose messages nats-server expires by the machine's clock, so
 // that a step of that clock deletes nothing for good. See "The age of messages" in DESIGN.md.
-type expiryGuard struct {
-	deps expiryDeps
+type ExpiryGuard struct {
+	deps ExpiryDeps
 
 	stored struct {
 		Seen time.Time                // the machine's clock at the last round
@@ -42,8 +42,8 @@ type expiryGuard struct {
 	failing bool
 }
 
-// expiryDeps holds the dependencies of an expiryGuard.
-type expiryDeps struct {
+// ExpiryDeps holds the dependencies of an ExpiryGuard.
+type ExpiryDeps struct {
 	NodeID      string
 	Folder      string        // the broker's directory
 	Disk        *disk.Account // nil means no limit
@@ -52,21 +52,21 @@ type expiryDeps struct {
 	Logger      *slog.Logger
 }
 
-// newExpiryGuard returns a guard that is not started yet.
-func newExpiryGuard(deps expiryDeps) *expiryGuard { return &expiryGuard{deps: deps} }
+// NewExpiryGuard returns a guard that is not started yet.
+func NewExpiryGuard(deps ExpiryDeps) *ExpiryGuard { return &ExpiryGuard{deps: deps} }
 
-func (g *expiryGuard) path(parts ...string) string {
+func (g *ExpiryGuard) path(parts ...string) string {
 	return filepath.Join(g.deps.Folder, filepath.Join(parts...))
 }
 
-// start must precede the server, which expires messages while it loads them.
-func (g *expiryGuard) start() {
+// Start must precede the server, which expires messages while it loads them.
+func (g *ExpiryGuard) Start() {
 	_ = datafile.LoadJSON(g.path(guardFile), &g.stored) // without it, this start counts as a step
 	g.round(0)
 }
 
-// run repeats the round each second, or less often if that would take over 0.5 % of the time.
-func (g *expiryGuard) run(ctx context.Context) {
+// Run repeats the round each second, or less often if that would take over 0.5 % of the time.
+func (g *ExpiryGuard) Run(ctx context.Context) {
 	for interval := time.Second; sleep.On(ctx, g.deps.Clock, interval); {
 		began := time.Now()
 		g.round(interval)
@@ -74,10 +74,10 @@ func (g *expiryGuard) run(ctx context.Context) {
 	}
 }
 
-// stop follows the last changes of a server that has stopped.
-func (g *expiryGuard) stop() { g.round(0) }
+// Stop follows the last changes of a server that has stopped.
+func (g *ExpiryGuard) Stop() { g.round(0) }
 
-func (g *expiryGuard) round(elapsed time.Duration) {
+func (g *ExpiryGuard) round(elapsed time.Duration) {
 	err := g.updateLinks()
 
 	now := g.deps.Clock.Now().UTC() // without the monotonic reading
@@ -103,15 +103,15 @@ func (g *expiryGuard) round(elapsed time.Duration) {
 }
 
 // hasStepped reports whether a change that was just observed may be due to a step. Its link must then stay.
-func (g *expiryGuard) hasStepped() bool {
+func (g *ExpiryGuard) hasStepped() bool {
 	return g.deps.Clock.Now().Sub(g.stored.Seen) > state.LargeStep
 }
 
 // updateLinks makes linksDir follow the streams. After a step, it only adds files.
-func (g *expiryGuard) updateLinks() (err error) {
+func (g *ExpiryGuard) updateLinks() (err error) {
 	root := g.path(linksDir)
 	wanted := map[string]bool{}
-	for _, store := range []string{g.path(standaloneDir), g.path(clusterDir)} { // the original of a move comes first
+	for _, store := range []string{g.path(StandaloneDir), g.path(ClusterDir)} { // the original of a move comes first
 		for _, stream := range natsserver.StoredStreams(store) {
 			config := natsserver.StoredConfig(store, stream)
 			if (config.MaxAge == 0 && !config.AllowMsgTTL) || wanted[filepath.Join(root, stream)] {
@@ -137,7 +137,7 @@ func (g *expiryGuard) updateLinks() (err error) {
 	}))
 }
 
-func (g *expiryGuard) link(file, link string) error {
+func (g *ExpiryGuard) link(file, link string) error {
 	old, missing := os.Stat(link)
 	if current, err := os.Stat(file); err != nil || (missing == nil && os.SameFile(old, current)) {
 		return nil
@@ -153,7 +153,7 @@ func (g *expiryGuard) link(file, link string) error {
 }
 
 // reviewHolds keeps the held streams for the operator if the clock has come back, and otherwise ends their hold in time.
-func (g *expiryGuard) reviewHolds(elapsed time.Duration, isBack bool) (err error) {
+func (g *ExpiryGuard) reviewHolds(elapsed time.Duration, isBack bool) (err error) {
 	steps, _ := os.ReadDir(g.path(heldDir)) // it usually does not exist
 	held := map[string]time.Duration{}
 	for _, entry := range steps {
@@ -161,7 +161,7 @@ func (g *expiryGuard) reviewHolds(elapsed time.Duration, isBack bool) (err error
 		switch ran := g.stored.Held[step] + elapsed; {
 		case isBack:
 			err = errors.Join(err, g.prepareCopies(step), moveInto(g.path(heldDir, step), g.path(expiredDir, step)))
-		case ran >= state.RetentionHold || g.deps.Disk.Room(disk.Durable) < minFreeBytes:
+		case ran >= state.RetentionHold || g.deps.Disk.Room(disk.Durable) < MinFreeBytes:
 			err = errors.Join(err, os.RemoveAll(g.path(heldDir, step)))
 		default:
 			held[step] = ran
@@ -172,7 +172,7 @@ func (g *expiryGuard) reviewHolds(elapsed time.Duration, isBack bool) (err error
 }
 
 // prepareCopies makes the held streams loadable by a standalone server, and drops the empty ones.
-func (g *expiryGuard) prepareCopies(step string) error {
+func (g *ExpiryGuard) prepareCopies(step string) error {
 	before, err := time.Parse(stepLayout, step)
 	if err != nil {
 		return err
@@ -194,8 +194,8 @@ func moveInto(from, to string) error {
 	return cmp.Or(os.MkdirAll(filepath.Dir(to), 0o700), os.Rename(from, to))
 }
 
-// rule reports the copies in expiredDir.
-func (g *expiryGuard) rule() console.Rule {
+// Rule reports the copies in expiredDir.
+func (g *ExpiryGuard) Rule() console.Rule {
 	node, dir := g.deps.NodeID, g.path(expiredDir)
 	return console.Rule{Code: "streams_expired", Judge: func(context.Context) []console.Notice {
 		if copies, _ := fs.Glob(os.DirFS(dir), "*/*"); len(copies) == 0 { // only a bad pattern fails

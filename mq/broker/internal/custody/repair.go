@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"cmp"
@@ -22,8 +22,8 @@ import (
 // damagedDir is beside the stream directories. It keeps the damaged files of each stream until an operator deletes them.
 const damagedDir = "damaged"
 
-// newServer returns a server that is not started yet, and repairs the files of its streams.
-func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
+// NewServer returns a server that is not started yet, and repairs the files of its streams.
+func NewServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 	var uncertain []string
 	for _, stream := range natsserver.StoredStreams(o.StoreDir) {
 		mayRegain, err := natsserver.Repair(o.StoreDir, stream, func(file string, content []byte) error {
@@ -52,8 +52,8 @@ func newServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 	return server.NewServer(o)
 }
 
-// notLoaded returns those of the stored streams that srv lacks. A standalone server only logs that it skips one.
-func notLoaded(srv *server.Server, stored []string) []string {
+// NotLoaded returns those of the stored streams that srv lacks. A standalone server only logs that it skips one.
+func NotLoaded(srv *server.Server, stored []string) []string {
 	loaded := map[string]bool{}
 	for _, stream := range replicas.LocalStreams(srv, server.JSzOptions{}) {
 		loaded[stream.Name] = true
@@ -61,8 +61,8 @@ func notLoaded(srv *server.Server, stored []string) []string {
 	return slices.DeleteFunc(stored, func(name string) bool { return loaded[name] })
 }
 
-// damageRule reports what was wrong with this node's files when its server started.
-func damageRule(running embedded.Locator, node, folder string) console.Rule {
+// DamageRule reports what was wrong with this node's files when its server started.
+func DamageRule(running embedded.Locator, node, folder string) console.Rule {
 	dir := filepath.Join(folder, damagedDir)
 	return console.Rule{Code: "streams_damaged", Judge: func(context.Context) (notices []console.Notice) {
 		add := func(stream, text, remedy string) {

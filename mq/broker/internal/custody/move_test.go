@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"context"
@@ -31,11 +31,11 @@ func TestReadersAreMovedAfterAnOriginThatHasFailed(t *testing.T) {
 
 func TestRestoreWithoutAResponseMayHaveTakenTheName(t *testing.T) {
 	for _, lost := range []error{nil, nats.ErrConnectionClosed, context.DeadlineExceeded} {
-		s := newMover(t.Context(), moverDeps{})
+		s := NewMover(t.Context(), MoverDeps{})
 		reject := func(context.Context, string, []byte) ([]byte, error) {
 			return []byte(`{"error":{"code":400,"err_code":10130}}`), lost
 		}
-		_, err := s.beginRestore(t.Context(), reject, &server.JSApiStreamRestoreRequest{Config: server.StreamConfig{Name: "s", Storage: server.FileStorage}})
+		_, err := s.BeginRestore(t.Context(), reject, &server.JSApiStreamRestoreRequest{Config: server.StreamConfig{Name: "s", Storage: server.FileStorage}})
 		require.Error(t, err)
 
 		_, begun := s.begun.Load("s")

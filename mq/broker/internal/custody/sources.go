@@ -1,4 +1,4 @@
-package broker
+package custody
 
 import (
 	"context"
@@ -68,8 +68,8 @@ func positionsOf(ctx context.Context, conn *nats.Conn, info *jetstream.StreamInf
 	return natsserver.Over(conn).Positions(ctx, info.Config.Name)
 }
 
-// storePositions gives this replica of a staged copy the positions that it loads when it gets its sources.
-func storePositions(srv *server.Server, config *server.StreamConfig) error {
+// StorePositions gives this replica of a staged copy the positions that it loads when it gets its sources.
+func StorePositions(srv *server.Server, config *server.StreamConfig) error {
 	var positions natsserver.Positions
 	hasPositions := len(config.Sources) == 0 && json.Unmarshal([]byte(config.Metadata[natsserver.PositionsKey]), &positions) == nil
 	if !hasPositions {

@@ -1,0 +1,34 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+
+	"nekoq/mq/broker/internal/custody"
+)
+
+// FolderName is the name of the broker's subdirectory in a node's data directory.
+const FolderName = custody.FolderName
+
+// HasStreams reports whether a data directory holds any JetStream stream.
+func HasStreams(dataDir string) bool { return custody.HasStreams(dataDir) }
+
+// Folder provides offline access to the streams in the data directory of a stopped node.
+type Folder = custody.Folder
+
+// OpenFolder opens or creates the stream directory in a node's data directory. It runs a temporary server
+// without ports.
+func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
+	return custody.OpenFolder(dataDir, log)
+}
+
+// ReplayStreams applies the Raft logs of the stream replicas of a stopped node that has lost its cluster,
+// so that they have every message that reached it. Call RecoverStreams next. It is idempotent.
+func ReplayStreams(ctx context.Context, dataDir, nodeID string, cfg Config, log *slog.Logger) error {
+	return custody.ReplayStreams(ctx, dataDir, nodeID, cfg, log)
+}
+
+// RecoverStreams makes the local stream replicas of a node that has lost its cluster usable again.
+// Replicated streams would never regain a quorum, so it reduces them to one replica and moves them from
+// the clustered directory to the standalone one. It is idempotent.
+func RecoverStreams(dataDir string) error { return custody.RecoverStreams(dataDir) }

@@ -227,7 +227,7 @@ func (s *supervisor) findRoutes(known map[string]string) (addresses []string, mi
 	connected := s.isConnected()
 	for _, m := range s.deps.Cluster.Members() {
 		if isReadReplica(m) && !connected {
-			s.routes.recordMemberHost(s.ctx, m.ID, m.Address)
+			s.routes.RecordMemberHost(s.ctx, m.ID, m.Address)
 		}
 	}
 
@@ -235,7 +235,7 @@ func (s *supervisor) findRoutes(known map[string]string) (addresses []string, mi
 		if !connected || known[m.ID] == "" {
 			if addr := s.fetchRouteAddr(m); addr != "" {
 				known[m.ID] = addr
-				s.routes.recordMemberHost(s.ctx, m.ID, addr)
+				s.routes.RecordMemberHost(s.ctx, m.ID, addr)
 			}
 		}
 		if addr := known[m.ID]; addr != "" {

@@ -12,6 +12,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"nekoq/mq/broker/internal/proxy"
 )
 
 // filteredWebSocket wraps a WebSocket client's connection. Read returns the upgrade request, followed
@@ -30,7 +32,7 @@ const maxUpgradeBytes = 1 << 20
 
 // filterWebSocket terminates TLS and reads the upgrade request.
 func (l *listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
-	_ = conn.SetDeadline(time.Now().Add(greetingTimeout))
+	_ = conn.SetDeadline(time.Now().Add(proxy.GreetingTimeout))
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 
 	w := &filteredWebSocket{Conn: conn}
@@ -82,7 +84,7 @@ func (w *filteredWebSocket) Write(p []byte) (int, error) {
 }
 
 func (w *filteredWebSocket) CloseWrite() error {
-	closeWrite(w.Conn)
+	proxy.CloseWrite(w.Conn)
 	return nil
 }
 
@@ -195,26 +197,26 @@ func writeFrame(out *bytes.Buffer, head byte, payload []byte) {
 
 // openWebSocket opens the port, if it is configured and not open yet.
 func (l *listener) openWebSocket() error {
-	if l.web.hasPort() || l.deps.webSocketAddr == "" {
+	if l.web.HasPort() || l.deps.webSocketAddr == "" {
 		return nil
 	}
-	port, err := l.deps.limits.ListenToForward("mq.websocket.listen", l.deps.webSocketAddr, fdsPerProxiedConn)
+	port, err := l.deps.limits.ListenToForward("mq.websocket.listen", l.deps.webSocketAddr, proxy.FDsPerConn)
 	if err != nil {
 		return err
 	}
 
-	l.web.open(port, l.serveWebSocket)
+	l.web.Open(port, l.serveWebSocket)
 	return nil
 }
 
 // closeWebSocket closes the port and its connections. The server must be stopped first.
-func (l *listener) closeWebSocket() { l.web.close() }
+func (l *listener) closeWebSocket() { l.web.Close() }
 
 // addressOf returns the real address of a WebSocket client, and fallback for any other client.
-func (l *listener) addressOf(id uint64, fallback string) string { return l.web.addressOf(id, fallback) }
+func (l *listener) addressOf(id uint64, fallback string) string { return l.web.AddressOf(id, fallback) }
 
 func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
-	greeting := readGreeting(conn)
+	greeting := proxy.ReadGreeting(conn)
 	srv := l.deps.running.CurrentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
@@ -230,5 +232,5 @@ func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 		return
 	}
 
-	l.web.forward(ctx, filtered, srv, l.tls != nil)
+	l.web.Forward(ctx, filtered, srv, l.tls != nil)
 }

@@ -18,6 +18,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/loglimit"
+	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/mq/internal/mqttlink"
 	"nekoq/services/doors"
@@ -32,7 +33,7 @@ type listener struct {
 	deps listenerDeps
 	tls  *tls.Config // nil without TLS
 
-	web      webSocketProxy
+	web      proxy.WebSocket
 	mqtt     atomic.Pointer[mqttlink.Listener]
 	throttle throttle
 	gate     loginGate

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/internal/mqttlink"
 )
 
@@ -62,7 +63,7 @@ func (l *listener) serveMQTT(w *filteredWebSocket) {
 		response = fmt.Sprintf("%d %s\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n%s\n", status, http.StatusText(status), problem)
 	}
 
-	_ = w.SetWriteDeadline(time.Now().Add(greetingTimeout))
+	_ = w.SetWriteDeadline(time.Now().Add(proxy.GreetingTimeout))
 	if _, err := io.WriteString(w.Conn, "HTTP/1.1 "+response); err == nil && status == 0 {
 		_ = w.SetWriteDeadline(time.Time{})
 		mqtt.Serve(&mqttWebSocket{Conn: w.Conn, frames: &w.frames})

@@ -50,7 +50,7 @@ func (l *listener) originOf(c server.ClientAuthentication) origin {
 		return o
 	}
 
-	proxied := l.web.notifyAuth(remote, c.GetID())
+	proxied := l.web.NotifyAuth(remote, c.GetID())
 	if proxied == nil {
 		return o
 	}

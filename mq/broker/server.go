@@ -15,6 +15,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 	"nekoq/services/memory"
@@ -154,7 +155,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
 		}
 		if secure := s.deps.Cluster.Secure(); secure != nil {
-			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, greetingTimeout.Seconds()
+			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, proxy.GreetingTimeout.Seconds()
 		}
 	}
 	if s.deps.InProcess {
@@ -167,7 +168,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	if s.deps.WebSocket.Listen != "" {
 		o.Websocket.Host, o.Websocket.Port = embedded.Loopback, -1
 		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.tlsConfig(), s.listener.tlsConfig() == nil
-		o.Websocket.HandshakeTimeout = greetingTimeout
+		o.Websocket.HandshakeTimeout = proxy.GreetingTimeout
 		o.Websocket.AllowedOrigins = s.deps.WebSocket.Origins
 		// Other sites' pages must not reach a listener that may need no authentication.
 		o.Websocket.SameOrigin = len(s.deps.WebSocket.Origins) == 0
@@ -213,18 +214,18 @@ func (s *supervisor) chooseRoutesPort() (err error) {
 	if err := s.openRoutes(); err != nil {
 		return err
 	}
-	s.routesPort = s.routes.addr().(*net.TCPAddr).Port
+	s.routesPort = s.routes.Addr().(*net.TCPAddr).Port
 	return nil
 }
 
 // openRoutes opens the port, if it is not open yet.
 func (s *supervisor) openRoutes() error {
-	if s.routes.addr() != nil {
+	if s.routes.Addr() != nil {
 		return nil
 	}
 	listener, err := s.deps.Door.ListenToForward("mq.nats.routes.listen", s.cfg.Routes.Listen, 0)
 	if err == nil {
-		s.routes.open(listener)
+		s.routes.Open(listener)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/legacymqtt"
+	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
@@ -32,7 +33,7 @@ type supervisor struct {
 	parking     *custody.Parking
 	name        string // of the server while it has routes
 	stopMove    func() // ends the move into the cluster, if there is one
-	routes      *routeProxy
+	routes      *proxy.Routes
 	routesPort  int  // as advertised
 	servesMQTT  bool // the server has its own MQTT enabled
 	reservedFDs int
@@ -82,7 +83,7 @@ func (s *supervisor) supervise() {
 func (s *supervisor) stop() {
 	s.wg.Wait()
 	s.stopServer()
-	s.routes.close()
+	s.routes.Close()
 	s.listener.closeWebSocket()
 	s.deps.Door.Return(s.reservedFDs)
 }
@@ -92,8 +93,8 @@ func (s *supervisor) stop() {
 func (s *supervisor) reserveFDs() {
 	clients := s.cfg.MaxConnections
 	if s.inCluster() {
-		s.reservedFDs = s.deps.Door.Reserve(clients + maxRouteFDs)
-		s.maxConns = min(clients, max(s.reservedFDs-s.routes.initPools(s.reservedFDs, clients), s.reservedFDs/2))
+		s.reservedFDs = s.deps.Door.Reserve(clients + proxy.MaxRouteFDs)
+		s.maxConns = min(clients, max(s.reservedFDs-s.routes.InitPools(s.reservedFDs, clients), s.reservedFDs/2))
 	} else {
 		s.reservedFDs = s.deps.Door.Reserve(clients)
 		s.maxConns = s.reservedFDs

@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/protocol"
+	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 )
@@ -150,7 +151,7 @@ func (d *Door) newSupervisor(ctx context.Context) *supervisor {
 		access:   d.access,
 		bridges:  d.bridges,
 		legacy:   d.legacy,
-		routes:   newRouteProxy(d.running, d.deps.Cluster, d.deps.Logger),
+		routes:   proxy.NewRoutes(d.running, d.deps.Cluster, d.deps.Logger),
 		failed:   make(chan error, 1),
 		stopMove: func() {},
 	}

@@ -1,4 +1,6 @@
-package broker
+// Package proxy limits and forwards the connections to the embedded server's route and WebSocket ports.
+// A proxy is opened and closed by one goroutine at a time, and serves each connection in its own.
+package proxy
 
 import (
 	"context"
@@ -19,11 +21,11 @@ import (
 // through the proxy, unless a filter must read the traffic (filter_websocket.go).
 
 const (
-	// fdsPerProxiedConn is the number of file descriptors that a proxied connection uses: its own, and
+	// FDsPerConn is the number of file descriptors that a proxied connection uses: its own, and
 	// both ends of the connection to the server.
-	fdsPerProxiedConn = 3
-	// greetingTimeout limits the wait for a connection's first bytes, and then its TLS handshake.
-	greetingTimeout = 5 * time.Second
+	FDsPerConn = 3
+	// GreetingTimeout limits the wait for a connection's first bytes, and then its TLS handshake.
+	GreetingTimeout = 5 * time.Second
 	// writeTimeout limits a blocked write to either side. The server's own timeout is shorter.
 	writeTimeout = 30 * time.Second
 	// acceptRetryDelay follows a failed Accept, whose most likely cause is a lack of file descriptors.
@@ -84,7 +86,7 @@ func (p *proxy) close() {
 	}
 }
 
-// notifyAuth finds the connection that the server sees as coming from innerAddr, calls its onAuth with
+// NotifyAuth finds the connection that the server sees as coming from innerAddr, calls its onAuth with
 // id, and returns it. It returns nil if the connection did not come through this proxy.
 func (p *proxy) notifyAuth(innerAddr net.Addr, id uint64) *proxiedConn {
 	if innerAddr == nil {
@@ -100,12 +102,12 @@ func (p *proxy) notifyAuth(innerAddr net.Addr, id uint64) *proxiedConn {
 	return c
 }
 
-// readGreeting returns the first bytes of a connection, or none if they do not arrive in time or the peer
+// ReadGreeting returns the first bytes of a connection, or none if they do not arrive in time or the peer
 // has disconnected. In both protocols the peer sends first, so silent connections need not reach the
 // server.
-func readGreeting(conn net.Conn) []byte {
+func ReadGreeting(conn net.Conn) []byte {
 	greeting := make([]byte, 2<<10)
-	_ = conn.SetReadDeadline(time.Now().Add(greetingTimeout))
+	_ = conn.SetReadDeadline(time.Now().Add(GreetingTimeout))
 	n, _ := conn.Read(greeting)
 
 	// After a flood, the accept queue is full of connections that their peers have closed. A second read
@@ -123,7 +125,7 @@ func readGreeting(conn net.Conn) []byte {
 // forward copies bytes in both directions. It returns only when the server has closed its side, even if
 // the peer disconnected long before, because the server's file descriptor must be counted until then.
 func (p *proxy) forward(c *proxiedConn, greeting []byte, serverAddr string) {
-	inner, err := net.DialTimeout("tcp", serverAddr, greetingTimeout)
+	inner, err := net.DialTimeout("tcp", serverAddr, GreetingTimeout)
 	if err != nil {
 		return // the server is stopping, and the peer will retry
 	}
@@ -140,12 +142,12 @@ func (p *proxy) forward(c *proxiedConn, greeting []byte, serverAddr string) {
 		if _, err := inner.Write(greeting); err == nil {
 			copyBytes(inner, c.Conn)
 		}
-		closeWrite(inner)
+		CloseWrite(inner)
 	})
 	copyBytes(c.Conn, inner)
 
-	closeWrite(c.Conn)
-	closeWrite(inner)
+	CloseWrite(c.Conn)
+	CloseWrite(inner)
 	_, _ = io.Copy(io.Discard, inner)
 }
 
@@ -169,7 +171,7 @@ func copyBytes(dst, src net.Conn) {
 	}
 }
 
-func closeWrite(conn net.Conn) {
+func CloseWrite(conn net.Conn) {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // fails only if the connection is closed
 	}

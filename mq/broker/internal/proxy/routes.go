@@ -1,4 +1,4 @@
-package broker
+package proxy
 
 import (
 	"container/list"
@@ -17,13 +17,13 @@ import (
 	"nekoq/mq/broker/internal/loglimit"
 )
 
-// routeProxy is the proxy for the route port, to which the other nodes connect. It never stops accepting,
+// Routes is the proxy for the route port, to which the other nodes connect. It never stops accepting,
 // or members would queue behind unauthenticated connections. A connection occupies a slot in a
 // handshakePool until the server has authenticated it. Connections from the members' hosts have a
 // separate pool, so that a flood from other hosts cannot evict them.
-type routeProxy struct {
+type Routes struct {
 	proxy   proxy
-	cluster routeCluster
+	cluster Cluster
 	log     *slog.Logger
 	running embedded.Locator
 
@@ -32,44 +32,44 @@ type routeProxy struct {
 	warnings              loglimit.Limit
 }
 
-// routeCluster is the proxy's view of the cluster.
-type routeCluster interface {
+// Cluster is the proxy's view of the cluster.
+type Cluster interface {
 	ID() string
 	WasRemoved(node string) bool
 }
 
-// newRouteProxy returns a proxy without a port. Call initPools before it gets one.
-func newRouteProxy(running embedded.Locator, cluster routeCluster, log *slog.Logger) *routeProxy {
-	return &routeProxy{running: running, cluster: cluster, log: log}
+// NewRoutes returns a proxy without a port. Call InitPools before it gets one.
+func NewRoutes(running embedded.Locator, cluster Cluster, log *slog.Logger) *Routes {
+	return &Routes{running: running, cluster: cluster, log: log}
 }
 
-// open accepts the connections of a port in the background.
-func (r *routeProxy) open(port net.Listener) { r.proxy.open(port, r.accept) }
+// Open accepts the connections of a port in the background.
+func (r *Routes) Open(port net.Listener) { r.proxy.open(port, r.accept) }
 
-// addr returns the address of the port, or nil if it has not been opened.
-func (r *routeProxy) addr() net.Addr {
+// Addr returns the address of the port, or nil if it has not been opened.
+func (r *Routes) Addr() net.Addr {
 	if r.proxy.listener == nil {
 		return nil
 	}
 	return r.proxy.listener.Addr()
 }
 
-// close closes the port and its connections. The server must be stopped first.
-func (r *routeProxy) close() { r.proxy.close() }
+// Close closes the port and its connections. The server must be stopped first.
+func (r *Routes) Close() { r.proxy.close() }
 
 // The size range of each handshake pool, and the file descriptors needed for one slot in both pools.
 const (
 	minPoolSlots   = 4
 	maxPoolSlots   = 256
-	fdsPerSlotPair = 2 * fdsPerProxiedConn
+	fdsPerSlotPair = 2 * FDsPerConn
 )
 
-// maxRouteFDs is the number of file descriptors that the largest pools use.
-const maxRouteFDs = maxPoolSlots * fdsPerSlotPair
+// MaxRouteFDs is the number of file descriptors that the largest pools use.
+const MaxRouteFDs = maxPoolSlots * fdsPerSlotPair
 
-// initPools sizes the pools to use the file descriptors that clients do not need, or a quarter of fds if
+// InitPools sizes the pools to use the file descriptors that clients do not need, or a quarter of fds if
 // that is more. It returns the number of descriptors taken.
-func (r *routeProxy) initPools(fds, clientFDs int) (taken int) {
+func (r *Routes) InitPools(fds, clientFDs int) (taken int) {
 	slots := min(max(fds/4/fdsPerSlotPair, (fds-clientFDs)/fdsPerSlotPair, minPoolSlots), maxPoolSlots)
 	r.memberPool.serverConns, r.otherPool.serverConns = make(chan struct{}, slots), make(chan struct{}, slots)
 	return slots * fdsPerSlotPair
@@ -77,8 +77,8 @@ func (r *routeProxy) initPools(fds, clientFDs int) (taken int) {
 
 const lookupTimeout = 2 * time.Second
 
-// recordMemberHost resolves the host of a member's address, from which its connections will most likely come.
-func (r *routeProxy) recordMemberHost(ctx context.Context, node, address string) {
+// RecordMemberHost resolves the host of a member's address, from which its connections will most likely come.
+func (r *Routes) RecordMemberHost(ctx context.Context, node, address string) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	host, _, _ := net.SplitHostPort(address)
@@ -87,7 +87,7 @@ func (r *routeProxy) recordMemberHost(ctx context.Context, node, address string)
 	}
 }
 
-func (r *routeProxy) poolFor(conn net.Conn) *handshakePool {
+func (r *Routes) poolFor(conn net.Conn) *handshakePool {
 	from := conn.RemoteAddr().(*net.TCPAddr).IP
 	for node, ips := range r.hosts.Range {
 		if slices.ContainsFunc(ips.([]net.IP), from.Equal) && !r.cluster.WasRemoved(node.(string)) {
@@ -97,7 +97,7 @@ func (r *routeProxy) poolFor(conn net.Conn) *handshakePool {
 	return &r.otherPool
 }
 
-func (r *routeProxy) accept(ctx context.Context, conn net.Conn) (serve func()) {
+func (r *Routes) accept(ctx context.Context, conn net.Conn) (serve func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	pool := r.poolFor(conn)
 	release, evicted := pool.add(func() {
@@ -117,8 +117,8 @@ func (r *routeProxy) accept(ctx context.Context, conn net.Conn) (serve func()) {
 
 // serve forwards a connection to the server. ctx is canceled if the connection is evicted from the pool,
 // and release frees its slot.
-func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePool, release func()) {
-	greeting := readGreeting(conn)
+func (r *Routes) serve(ctx context.Context, conn net.Conn, pool *handshakePool, release func()) {
+	greeting := ReadGreeting(conn)
 	srv := r.running.StartedServer()
 	if len(greeting) == 0 || srv == nil {
 		return
@@ -150,7 +150,7 @@ func (r *routeProxy) serve(ctx context.Context, conn net.Conn, pool *handshakePo
 
 // warn logs text with the peer's address, at most every 10 s. The server's own log lines show only the
 // proxy's address.
-func (r *routeProxy) warn(text string, conn net.Conn) {
+func (r *Routes) warn(text string, conn net.Conn) {
 	if r.warnings.Allow(1, 10*time.Second) {
 		r.log.Warn(text, "from", conn.RemoteAddr().String())
 	}
@@ -158,7 +158,7 @@ func (r *routeProxy) warn(text string, conn net.Conn) {
 
 // Check implements server.Authentication for routes. In a secure cluster the peer has already presented a
 // node certificate. The password is the cluster ID, which keeps out the nodes of other clusters.
-func (r *routeProxy) Check(c server.ClientAuthentication) bool {
+func (r *Routes) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
 	if o.Username != embedded.RouteUser || subtle.ConstantTimeCompare([]byte(o.Password), []byte(r.cluster.ID())) != 1 {
 		return false

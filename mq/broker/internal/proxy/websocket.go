@@ -1,4 +1,4 @@
-package broker
+package proxy
 
 import (
 	"context"
@@ -14,9 +14,9 @@ import (
 	"nekoq/internal/sleep"
 )
 
-// webSocketProxy is the proxy for the WebSocket port. As on the other listeners, new connections wait
+// WebSocket is the proxy for the WebSocket port. As on the other listeners, new connections wait
 // while no file descriptors are available.
-type webSocketProxy struct {
+type WebSocket struct {
 	proxy     proxy
 	addresses sync.Map // the server's client ID → the client's real address
 }
@@ -25,21 +25,21 @@ type webSocketProxy struct {
 // descriptor for half a second after it has rejected a large request.
 const lingerTime = time.Second
 
-// open accepts the connections of a port in the background. Each is closed when serve returns.
-func (w *webSocketProxy) open(port net.Listener, serve func(context.Context, net.Conn)) {
+// Open accepts the connections of a port in the background. Each is closed when serve returns.
+func (w *WebSocket) Open(port net.Listener, serve func(context.Context, net.Conn)) {
 	w.proxy.open(port, func(ctx context.Context, conn net.Conn) func() {
 		return func() { serve(ctx, conn) }
 	})
 }
 
-// hasPort reports whether the proxy has been opened.
-func (w *webSocketProxy) hasPort() bool { return w.proxy.listener != nil }
+// HasPort reports whether the proxy has been opened.
+func (w *WebSocket) HasPort() bool { return w.proxy.listener != nil }
 
-// close closes the port and its connections. The server must be stopped first.
-func (w *webSocketProxy) close() { w.proxy.close() }
+// Close closes the port and its connections. The server must be stopped first.
+func (w *WebSocket) Close() { w.proxy.close() }
 
-// forward connects a client to the server's own WebSocket port, and returns when both sides have closed.
-func (w *webSocketProxy) forward(ctx context.Context, conn net.Conn, srv *server.Server, serverHasTLS bool) {
+// Forward connects a client to the server's own WebSocket port, and returns when both sides have closed.
+func (w *WebSocket) Forward(ctx context.Context, conn net.Conn, srv *server.Server, serverHasTLS bool) {
 	var clientID atomic.Uint64
 	remoteAddr := conn.RemoteAddr().String()
 	recordAddress := func(id uint64) {
@@ -58,17 +58,17 @@ func (w *webSocketProxy) forward(ctx context.Context, conn net.Conn, srv *server
 	w.addresses.CompareAndDelete(clientID.Load(), remoteAddr)
 }
 
-// notifyAuth records the ID of the client that the server sees at innerAddr. It returns the forwarded
+// NotifyAuth records the ID of the client that the server sees at innerAddr. It returns the forwarded
 // connection, or nil if the client did not come through the proxy.
-func (w *webSocketProxy) notifyAuth(innerAddr net.Addr, id uint64) net.Conn {
+func (w *WebSocket) NotifyAuth(innerAddr net.Addr, id uint64) net.Conn {
 	if c := w.proxy.notifyAuth(innerAddr, id); c != nil {
 		return c.Conn
 	}
 	return nil
 }
 
-// addressOf returns the real address of a client that logged in through the proxy, and fallback for any other client.
-func (w *webSocketProxy) addressOf(id uint64, fallback string) string {
+// AddressOf returns the real address of a client that logged in through the proxy, and fallback for any other client.
+func (w *WebSocket) AddressOf(id uint64, fallback string) string {
 	if remoteAddr, ok := w.addresses.Load(id); ok {
 		return remoteAddr.(string)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
@@ -55,7 +56,7 @@ type accessDeps struct {
 	Secret  string // the password of the broker's internal connections
 	Running embedded.Locator
 	Auth    auth.Authorizer
-	Grants  *grantIssuer
+	Grants  *grant.Issuer
 	Owners  owner.Checker
 	TLS     *tlsdoor.Keeper // nil without TLS
 	Limits  *doors.Door
@@ -81,15 +82,15 @@ type clientState struct {
 	conn          server.ClientAuthentication
 	principal     auth.Principal
 	origin        origin
-	holder        string // of its inboxes
-	grant         *grant // nil while authentication is off
-	policyVersion any    // read before grant was computed
-	stopWatching  func() // see watchCredentials
+	holder        string       // of its inboxes
+	grant         *grant.Grant // nil while authentication is off
+	policyVersion any          // read before grant was computed
+	stopWatching  func()       // see watchCredentials
 }
 
 // applier returns a function that gives the server the client's present grant.
 func (c *clientState) applier() func() {
-	user := &server.User{Username: c.principal.Name, Permissions: c.grant.permissions(c.origin.mqtt)}
+	user := &server.User{Username: c.principal.Name, Permissions: c.grant.Permissions(c.origin.mqtt)}
 	return func() { c.conn.RegisterUser(user) }
 }
 
@@ -229,7 +230,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 
 	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.version()}
 	if enforced {
-		client.grant, client.holder = a.deps.Grants.computeGrant(ctx, p), a.inboxHolder(ctx, p)
+		client.grant, client.holder = a.deps.Grants.Issue(ctx, p), a.inboxHolder(ctx, p)
 	}
 	a.admit(client)
 	if addr, ok := c.RemoteAddress().(legacymqtt.Addr); ok {
@@ -242,7 +243,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 func (a *accessControl) mayPublish(client *clientState, subject string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.allowAll || (a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.mayPublish(subject)))
+	return a.allowAll || (a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.MayPublish(subject)))
 }
 
 // inboxHolder returns the name under which a client claims inboxes. Tokens of one user share them only if
@@ -360,7 +361,7 @@ func (a *accessControl) checkUsersLoaded(ctx context.Context, p auth.Principal) 
 	if p.Name != auth.Anonymous {
 		return nil
 	}
-	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unavailable) {
+	if err := a.deps.Auth.Allow(auth.NewContext(ctx, p), p, auth.Read, grant.ResourceOf("nats", "")); errs.Has(err, errs.Unavailable) {
 		return err
 	}
 	return nil

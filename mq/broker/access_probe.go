@@ -8,7 +8,7 @@ func (p accessProbe) MayPublish(user, subject string) bool {
 	p.Control.mu.Lock()
 	defer p.Control.mu.Unlock()
 	for _, client := range p.Control.clients {
-		if client.principal.Name == user && client.grant.mayPublish(subject) {
+		if client.principal.Name == user && client.grant.MayPublish(subject) {
 			return true
 		}
 	}

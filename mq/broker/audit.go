@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/services/auth"
 )
 
@@ -45,6 +46,6 @@ func (s *callServer) auditStreamCall(m *nats.Msg) {
 
 	auth.Note(s.auth, s.principalOf(call.Client), auth.Demand{
 		Action:   auth.Action(auditVerbs[verb]),
-		Resource: resourceOf("topic", stream),
+		Resource: grant.ResourceOf("topic", stream),
 	}, nil)
 }

@@ -35,6 +35,7 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
@@ -110,7 +111,7 @@ type Door struct {
 	running    *running
 	holds      *replicas.Holds
 	inboxes    *inboxRegistry
-	grants     *grantIssuer
+	grants     *grant.Issuer
 	listener   *listener
 	access     *accessControl
 	bridges    *bridgeKeeper

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
 )
@@ -62,11 +63,11 @@ func (f *filter) checkDestinations(d *destinations) error {
 	if d.DeliverSubject != "" && !f.maySendTo(d.DeliverSubject) {
 		return errPublishDenied(g, "deliver_subject", d.DeliverSubject)
 	}
-	if d.RePublish != nil && !g.mayPublish(patternOfMapping(d.RePublish.Destination)) {
+	if d.RePublish != nil && !g.MayPublish(patternOfMapping(d.RePublish.Destination)) {
 		return errPublishDenied(g, "republish.dest", d.RePublish.Destination)
 	}
 	for _, subject := range d.Subjects {
-		if !g.mayCapture(subject) {
+		if !g.MayCapture(subject) {
 			return errCaptureDenied(g, "subjects", subject)
 		}
 	}
@@ -81,16 +82,16 @@ func (f *filter) checkDestinations(d *destinations) error {
 	return nil
 }
 
-func checkSource(g *grant, source *server.StreamSource) error {
-	if c := source.Consumer; c != nil && c.DeliverSubject != "" && !g.mayCapture(c.DeliverSubject) {
+func checkSource(g *grant.Grant, source *server.StreamSource) error {
+	if c := source.Consumer; c != nil && c.DeliverSubject != "" && !g.MayCapture(c.DeliverSubject) {
 		return errCaptureDenied(g, "consumer.deliver_subject", c.DeliverSubject)
 	}
 
 	switch e := source.External; {
 	case e == nil:
-	case e.ApiPrefix != "" && !g.mayPublish(e.ApiPrefix+".CONSUMER.>"):
+	case e.ApiPrefix != "" && !g.MayPublish(e.ApiPrefix+".CONSUMER.>"):
 		return errPublishDenied(g, "external.api", e.ApiPrefix)
-	case e.DeliverPrefix != "" && !g.mayPublish(e.DeliverPrefix+".>"):
+	case e.DeliverPrefix != "" && !g.MayPublish(e.DeliverPrefix+".>"):
 		return errPublishDenied(g, "external.deliver", e.DeliverPrefix)
 	}
 	return nil
@@ -108,11 +109,11 @@ func patternOfMapping(destination string) string {
 	return strings.Join(tokens, ".")
 }
 
-func errPublishDenied(g *grant, field, subject string) error {
-	return errs.New(errs.Forbidden, "%s: %s may not publish to %.200q; use an inbox, or a subject that you may write", field, g.user, subject)
+func errPublishDenied(g *grant.Grant, field, subject string) error {
+	return errs.New(errs.Forbidden, "%s: %s may not publish to %.200q; use an inbox, or a subject that you may write", field, g.User, subject)
 }
 
-func errCaptureDenied(g *grant, field, subject string) error {
+func errCaptureDenied(g *grant.Grant, field, subject string) error {
 	return errs.New(errs.Forbidden, "%s: a stream of %s may not store %.200q; use subjects that you may read and that match no inbox",
-		field, g.user, subject)
+		field, g.User, subject)
 }

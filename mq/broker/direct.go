@@ -10,6 +10,7 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/internal/table/topology"
 	"nekoq/services/auth"
@@ -163,7 +164,7 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 // CheckReplies rejects messages from other listeners whose reply subject the caller may not publish
 // to: a subscriber would respond there with its own permissions.
 func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) error {
-	var g *grant
+	var g *grant.Grant
 	for i := range messages {
 		reply := messages[i].ReplyTo
 		if reply == "" || protocol.IsInbox(reply) || !d.access.IsEnforced() {
@@ -171,11 +172,11 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 		}
 
 		if g == nil {
-			g = d.grants.computeGrant(ctx, auth.FromContext(ctx))
+			g = d.grants.Issue(ctx, auth.FromContext(ctx))
 		}
-		if !g.mayPublish(reply) {
+		if !g.MayPublish(reply) {
 			return errs.New(errs.Forbidden,
-				"reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.user, reply).
+				"reply_to: %s may not publish to %q; use a subject under _INBOX, or a subject of a topic that you may write", g.User, reply).
 				With(errs.Detail{Field: "reply_to", Value: reply})
 		}
 	}

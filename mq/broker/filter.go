@@ -17,6 +17,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/auth"
@@ -40,7 +41,7 @@ type filter struct {
 	// beforeUpdate is called with a permitted request to update a stream.
 	beforeUpdate func(subject, body []byte)
 
-	grant atomic.Pointer[grant] // nil allows everything
+	grant atomic.Pointer[grant.Grant] // nil allows everything
 	// applyGrant gives the server a new grant. That waits for the client's next operation, because it turns off
 	// the check of deliveries until the filter can insert one.
 	applyGrant atomic.Pointer[func()]
@@ -110,7 +111,7 @@ func (l *listener) newFilter(source io.Reader) *filter {
 
 // admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *filter) admit(client *embedded.LocalClient, g *grant, holder string, login *auth.Permit) {
+func (f *filter) admit(client *embedded.LocalClient, g *grant.Grant, holder string, login *auth.Permit) {
 	if !f.isAdmitted() {
 		f.client = client
 		f.handoff = f.deps.newHandoff(client, f.proxied)
@@ -125,7 +126,7 @@ func (f *filter) isAdmitted() bool { return wake.IsClosed(f.admitted) }
 
 // replaceGrant changes the grant of an admitted client. apply gives it to the server, and is called before the
 // client's next operation.
-func (f *filter) replaceGrant(g *grant, apply func()) {
+func (f *filter) replaceGrant(g *grant.Grant, apply func()) {
 	f.grant.Store(g)
 	f.applyGrant.Store(&apply)
 }
@@ -380,7 +381,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		}
 	}
 
-	if g := f.grant.Load(); bytes.HasPrefix(subjects[0], streamPullPrefix) && (g == nil || !g.onlyTopics) {
+	if g := f.grant.Load(); bytes.HasPrefix(subjects[0], streamPullPrefix) && (g == nil || !g.OnlyTopics) {
 		if f.in.Len() < len(line)+size {
 			return false
 		}
@@ -469,7 +470,7 @@ func (f *filter) maySendTo(subject string) bool {
 	switch {
 	case f.inboxes.wasDenied(subject):
 		return false // the response would go to the other user
-	case g.mayPublish(subject), g.ownsPrefix(subject):
+	case g.MayPublish(subject), g.OwnsPrefix(subject):
 		return true
 	case !strings.HasPrefix(subject, protocol.DefaultInboxes):
 		return false
@@ -488,15 +489,15 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && isReservedGroup(string(args[1])), g.onlyTopics && protocol.IsInbox(subject) && f.deps.isStreamInbox(subject):
+	case len(args) == 3 && isReservedGroup(string(args[1])), g.OnlyTopics && protocol.IsInbox(subject) && f.deps.isStreamInbox(subject):
 		allowed = false
-	case strings.HasPrefix(subject, protocol.DefaultInboxes), g.ownsPrefix(subject):
+	case strings.HasPrefix(subject, protocol.DefaultInboxes), g.OwnsPrefix(subject):
 		var err error
 		if allowed, err = f.inboxes.subscribe(subject, sid); err != nil {
 			f.err = err // the client reconnects and subscribes again
 			return false
 		}
-	case protocol.MatchesInboxes(subject) && !protocol.IsInbox(subject) && g.wide:
+	case protocol.MatchesInboxes(subject) && !protocol.IsInbox(subject) && g.Wide:
 		group := rand.Text()
 		if len(args) == 3 {
 			group = hex.EncodeToString(args[1])
@@ -518,7 +519,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 // checkDeliveries makes the server check each message for a subscriber against grant.unreadable. It begins to
 // do so at the first wildcard subscription that overlaps a denied subject, as one to inboxes does.
 func (f *filter) checkDeliveries() {
-	if g := f.grant.Load(); f.hasSubscribed && !f.checksDeliveries && g != nil && len(g.unreadable) > 0 {
+	if g := f.grant.Load(); f.hasSubscribed && !f.checksDeliveries && g != nil && len(g.Unreadable) > 0 {
 		f.checksDeliveries = true
 		fmt.Fprintf(&f.out, "SUB %s%s.* %[2]s\r\nUNSUB %[2]s\r\n", protocol.DefaultInboxes, rand.Text())
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/sleep"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/services/auth"
 )
 
@@ -63,9 +64,9 @@ func (a *accessControl) ReauthorizeAffected(topics, queues []string) {
 	hasAccess := map[identity]bool{}
 	a.reauthorize(func(client *clientState) bool {
 		switch g := client.grant; {
-		case g == nil || g.publish == nil:
+		case g == nil || g.Publish == nil:
 			return false // no subjects are listed
-		case g.allowsByDefault():
+		case g.AllowsByDefault():
 			return true
 		}
 
@@ -82,7 +83,7 @@ func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics,
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	may := func(kind, name string, actions ...auth.Action) bool {
 		return slices.ContainsFunc(actions, func(action auth.Action) bool {
-			return a.deps.Auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
+			return a.deps.Auth.Allow(ctx, p, action, grant.ResourceOf(kind, name)) == nil
 		})
 	}
 	return slices.ContainsFunc(topics, func(name string) bool { return may("topic", name, auth.Read, auth.Write, auth.Admin) }) ||
@@ -100,7 +101,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 	defer a.mu.Unlock()
 
 	// Clients with the same credential and host have the same permissions, so compute them once.
-	grants, version := map[identity]*grant{}, a.version()
+	grants, version := map[identity]*grant.Grant{}, a.version()
 	for id, client := range a.clients {
 		if !selected(client) {
 			continue
@@ -114,7 +115,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 		key := client.identity()
 		next, cached := grants[key]
 		if !cached && a.IsEnforced() {
-			next = a.deps.Grants.computeGrant(auth.Unconfirmed(a.ctx), client.principal)
+			next = a.deps.Grants.Issue(auth.Unconfirmed(a.ctx), client.principal)
 			grants[key] = next
 		}
 		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
@@ -125,17 +126,17 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 
 		// Under an unchanged policy, a client loses only the subjects of deleted or unbound topics and
 		// queues. It stays connected unless it subscribes to one of them.
-		if extends := next.extends(prev); extends || (samePolicy && next.canReplace(prev) && !client.origin.mqtt) {
+		if extends := next.Extends(prev); extends || (samePolicy && next.CanReplace(prev) && !client.origin.mqtt) {
 			client.grant = next
 			if f := client.origin.filter; f != nil {
 				f.replaceGrant(next, client.applier())
-				if !slices.Equal(prev.unreadable, next.unreadable) { // a push consumer's client may send nothing for minutes
+				if !slices.Equal(prev.Unreadable, next.Unreadable) { // a push consumer's client may send nothing for minutes
 					f.ping()
 				}
 			} else {
 				client.applier()()
 			}
-			if extends || !subscribesTo(srv, id, lostSubjects(prev.subscribe, next.subscribe)) {
+			if extends || !subscribesTo(srv, id, grant.LostSubjects(prev.Subscribe, next.Subscribe)) {
 				continue
 			}
 		}

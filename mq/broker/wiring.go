@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
+	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
@@ -24,7 +25,7 @@ func (d *Door) wire(ctx context.Context) {
 	d.running = &running{}
 	d.holds = &replicas.Holds{}
 	d.inboxes = newInboxRegistry(d.running, d.deps.Cluster != nil)
-	d.grants = newGrantIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
+	d.grants = grant.NewIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
 	d.encoder = &protocol.TopicEncoder{Service: d.deps.Service, MaxPayload: d.deps.MaxPayload, ForMQTT: d.deps.MQTT.Listen != ""}
 	metrics := newMetrics(d.deps.Metrics, d.deps.Logger, d.running)
 

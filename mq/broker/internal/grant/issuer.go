@@ -1,4 +1,4 @@
-package broker
+package grant
 
 import (
 	"context"
@@ -13,27 +13,27 @@ import (
 	"nekoq/services/errs"
 )
 
-// grantIssuer computes grants from the present rules, topics and queues.
-type grantIssuer struct {
+// Issuer computes grants from the present rules, topics and queues.
+type Issuer struct {
 	auth     auth.Authorizer
 	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
 	topology func() *topology.Topology
 }
 
-// newGrantIssuer returns an issuer that asks authorizer about the topics and queues that current returns.
-func newGrantIssuer(authorizer auth.Authorizer, current func() *topology.Topology) *grantIssuer {
+// NewIssuer returns an issuer that asks authorizer about the topics and queues that current returns.
+func NewIssuer(authorizer auth.Authorizer, current func() *topology.Topology) *Issuer {
 	policy, _ := authorizer.(auth.Policy)
-	return &grantIssuer{auth: authorizer, policy: policy, topology: current}
+	return &Issuer{auth: authorizer, policy: policy, topology: current}
 }
 
-// computeGrant translates a principal's permissions into NATS subjects. Subjects that belong to no topic
+// Issue translates a principal's permissions into NATS subjects. Subjects that belong to no topic
 // require the admin permission on mq/nats.
-func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant {
+func (i *Issuer) Issue(ctx context.Context, p auth.Principal) *Grant {
 	// A principal that is no longer authenticated loses even the subjects that all users have, which ends
 	// its connection.
-	if err := i.auth.Allow(auth.NewContext(ctx, p), p, auth.Read, resourceOf("nats", "")); errs.Has(err, errs.Unauthenticated) {
+	if err := i.auth.Allow(auth.NewContext(ctx, p), p, auth.Read, ResourceOf("nats", "")); errs.Has(err, errs.Unauthenticated) {
 		none := &server.SubjectPermission{Deny: []string{">"}}
-		return &grant{user: p.Name, publish: none, subscribe: none}
+		return &Grant{User: p.Name, Publish: none, Subscribe: none}
 	}
 
 	// Check against the local state. If this node is behind, watchPermissions corrects the permissions
@@ -41,12 +41,12 @@ func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	r := subjectRules{
 		may: func(action auth.Action, kind, name string) bool {
-			return i.auth.Allow(ctx, p, action, resourceOf(kind, name)) == nil
+			return i.auth.Allow(ctx, p, action, ResourceOf(kind, name)) == nil
 		},
 		publish: &server.SubjectPermission{}, subscribe: &server.SubjectPermission{},
 	}
 	if i.policy != nil && r.allowsEverything() { // a policy that allows all names allows each of them
-		return &grant{user: p.Name, wide: true} // covers future topics too, so a new topic changes nothing
+		return &Grant{User: p.Name, Wide: true} // covers future topics too, so a new topic changes nothing
 	}
 
 	// A stream can capture and republish any subject, regardless of its creator's permissions. Creating
@@ -63,7 +63,7 @@ func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant
 		r.addTopology(topo)
 	} else {
 		r.addVisible(topo, func(action auth.Action, kind string) []auth.Names {
-			return i.policy.See(p, auth.Demand{Action: action, Resource: resourceOf(kind, "")})
+			return i.policy.See(p, auth.Demand{Action: action, Resource: ResourceOf(kind, "")})
 		})
 	}
 
@@ -82,9 +82,9 @@ func (i *grantIssuer) computeGrant(ctx context.Context, p auth.Principal) *grant
 	if r.receivesRequests {
 		r.set(r.publish, true /* allowed */, "_INBOX.>", protocol.UserInboxes+">")
 	}
-	return &grant{
-		user: p.Name, publish: r.publish, subscribe: r.subscribe, unreadable: r.unreadableStreams(topo),
-		onlyTopics: !r.defaultAllow, wide: r.defaultAllow && !r.hasUnreadableQueue,
+	return &Grant{
+		User: p.Name, Publish: r.publish, Subscribe: r.subscribe, Unreadable: r.unreadableStreams(topo),
+		OnlyTopics: !r.defaultAllow, Wide: r.defaultAllow && !r.hasUnreadableQueue,
 	}
 }
 
@@ -103,8 +103,8 @@ func (r *subjectRules) unreadableStreams(topo *topology.Topology) (subjects []st
 
 // mayAdministerAny reports whether the principal might be allowed to create or delete some resource of
 // the kind, "topic" or "queue".
-func (i *grantIssuer) mayAdministerAny(p auth.Principal, kind string) bool {
-	return i.policy == nil || len(i.policy.See(p, auth.Demand{Action: auth.Admin, Resource: resourceOf(kind, "")})) > 0
+func (i *Issuer) mayAdministerAny(p auth.Principal, kind string) bool {
+	return i.policy == nil || len(i.policy.See(p, auth.Demand{Action: auth.Admin, Resource: ResourceOf(kind, "")})) > 0
 }
 
 // subjectsToConsume returns the subjects that a client publishes to in order to read a stream. Verbs and
@@ -274,6 +274,6 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 	r.set(r.publish, admin && r.mayCreateStreams, subjectsToCreate(name)...)
 }
 
-func resourceOf(kind, name string) auth.Resource {
+func ResourceOf(kind, name string) auth.Resource {
 	return auth.Resource{Service: "mq", Kind: kind, Name: name}
 }

@@ -36,6 +36,7 @@ import (
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/grant"
+	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
@@ -110,7 +111,7 @@ type Door struct {
 
 	running    *running
 	holds      *replicas.Holds
-	inboxes    *inboxRegistry
+	inboxes    *inbox.Registry
 	grants     *grant.Issuer
 	listener   *listener
 	access     *accessControl

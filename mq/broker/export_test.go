@@ -13,6 +13,7 @@ import (
 
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/custody"
+	"nekoq/mq/broker/internal/inbox"
 	"nekoq/services/memory"
 	"nekoq/services/replica"
 	"nekoq/services/state"
@@ -51,13 +52,13 @@ func (d *Door) Peers() int {
 
 // ClaimedInboxes is how many inboxes the clients of this node have.
 func (d *Door) ClaimedInboxes() int {
-	claimed, _ := inboxProbe{Registry: d.inboxes}.Counts()
+	claimed, _ := inbox.Probe{Registry: d.inboxes}.Counts()
 	return claimed
 }
 
 // ReservedInboxes is how many inboxes this node keeps for their users.
 func (d *Door) ReservedInboxes() int {
-	_, reserved := inboxProbe{Registry: d.inboxes}.Counts()
+	_, reserved := inbox.Probe{Registry: d.inboxes}.Counts()
 	return reserved
 }
 
@@ -69,22 +70,22 @@ func (d *Door) RoutesAPIResponses() bool {
 
 // InboxPeers is how many nodes this one would ask about an inbox, itself included.
 func (d *Door) InboxPeers() int {
-	return d.running.CurrentServer().SystemAccount().Interest(conflictSubject)
+	return d.running.CurrentServer().SystemAccount().Interest(inbox.ConflictSubject)
 }
 
 // InboxReplicas is how many read replicas this node would also ask about an inbox that is in use.
 func (d *Door) InboxReplicas() int {
-	return d.running.CurrentServer().SystemAccount().Interest(replicaConflictSubject)
+	return d.running.CurrentServer().SystemAccount().Interest(inbox.ReplicaConflictSubject)
 }
 
 // FreezeInboxes keeps this node from responding about inboxes until thaw is called.
 func (d *Door) FreezeInboxes() (thaw func()) {
-	return inboxProbe{Registry: d.inboxes}.Freeze()
+	return inbox.Probe{Registry: d.inboxes}.Freeze()
 }
 
 // AskAboutInbox fails if a node that is asked about an inbox does not respond.
 func (d *Door) AskAboutInbox(subject string) error {
-	return inboxProbe{Registry: d.inboxes}.Ask("alice", subject)
+	return inbox.Probe{Registry: d.inboxes}.Ask("alice", subject)
 }
 
 // HasInterest reports whether this node knows of a subscription to a subject.

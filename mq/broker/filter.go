@@ -18,6 +18,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/grant"
+	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/jsapi"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/services/auth"
@@ -34,7 +35,7 @@ type filter struct {
 	deps      *listenerDeps
 	source    io.Reader
 	proxied   bool // the output reaches the server through the WebSocket proxy
-	inboxes   *inboxSet
+	inboxes   *inbox.Set
 	gate      loginGate
 	checkHeap func() error
 	throttle  func(input []byte, closed <-chan struct{})
@@ -98,7 +99,7 @@ func (l *listener) newFilter(source io.Reader) *filter {
 	return &filter{
 		deps:         &l.deps,
 		source:       source,
-		inboxes:      l.deps.inboxes.newSet(),
+		inboxes:      l.deps.inboxes.NewSet(),
 		gate:         l.gate,
 		checkHeap:    l.checkHeap,
 		throttle:     l.throttleInput,
@@ -115,7 +116,7 @@ func (f *filter) admit(client *embedded.LocalClient, g *grant.Grant, holder stri
 	if !f.isAdmitted() {
 		f.client = client
 		f.handoff = f.deps.newHandoff(client, f.proxied)
-		f.inboxes.setHolder(holder)
+		f.inboxes.SetHolder(holder)
 		f.login = login
 		f.grant.Store(g)
 		close(f.admitted)
@@ -143,7 +144,7 @@ func (f *filter) onFullHeap(forget func()) { f.forget.Store(&forget) }
 func (f *filter) close() {
 	f.closing.Do(func() {
 		close(f.closed)
-		f.inboxes.close()
+		f.inboxes.Close()
 	})
 }
 
@@ -307,7 +308,7 @@ func (f *filter) step() bool {
 		return f.reserveSubscription(fields[1]) && f.subscribe(line, fields[1:])
 	case isOperation(fields, "UNSUB", 1):
 		f.client.Unsubscribe(string(fields[1]))
-		f.inboxes.unsubscribe(string(fields[1]), len(fields) == 3 && parseSize(fields[2]) > 0)
+		f.inboxes.Unsubscribe(string(fields[1]), len(fields) == 3 && parseSize(fields[2]) > 0)
 		return f.pass(line)
 	case isOperation(fields, "PING", 0), isOperation(fields, "PONG", 0):
 		return f.pass(line)
@@ -359,7 +360,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	if len(subjects) == 2 {
 		reply = subjects[1]
 	}
-	if f.grant.Load() != nil && reply != nil && !f.inboxes.has(reply) && !f.maySendTo(string(reply)) {
+	if f.grant.Load() != nil && reply != nil && !f.inboxes.Has(reply) && !f.maySendTo(string(reply)) {
 		return f.rejectReply(line, subjects[0], reply, headerField, size)
 	}
 
@@ -381,11 +382,11 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 		}
 	}
 
-	if g := f.grant.Load(); bytes.HasPrefix(subjects[0], streamPullPrefix) && (g == nil || !g.OnlyTopics) {
+	if g := f.grant.Load(); bytes.HasPrefix(subjects[0], inbox.StreamPullPrefix) && (g == nil || !g.OnlyTopics) {
 		if f.in.Len() < len(line)+size {
 			return false
 		}
-		f.inboxes.recordPull(string(subjects[0]), string(reply), f.in.Bytes()[len(line)+headerBytes:len(line)+size])
+		f.inboxes.RecordPull(string(subjects[0]), string(reply), f.in.Bytes()[len(line)+headerBytes:len(line)+size])
 	}
 
 	// Both of these block, so the server gets the earlier operations first.
@@ -468,7 +469,7 @@ func (f *filter) rejectReply(line, subject, reply, headerField []byte, size int)
 func (f *filter) maySendTo(subject string) bool {
 	g := f.grant.Load()
 	switch {
-	case f.inboxes.wasDenied(subject):
+	case f.inboxes.WasDenied(subject):
 		return false // the response would go to the other user
 	case g.MayPublish(subject), g.OwnsPrefix(subject):
 		return true
@@ -476,7 +477,7 @@ func (f *filter) maySendTo(subject string) bool {
 		return false
 	}
 
-	taken, err := f.inboxes.isTaken(subject)
+	taken, err := f.inboxes.IsTaken(subject)
 	return !taken && err == nil
 }
 
@@ -493,7 +494,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 		allowed = false
 	case strings.HasPrefix(subject, protocol.DefaultInboxes), g.OwnsPrefix(subject):
 		var err error
-		if allowed, err = f.inboxes.subscribe(subject, sid); err != nil {
+		if allowed, err = f.inboxes.Subscribe(subject, sid); err != nil {
 			f.err = err // the client reconnects and subscribes again
 			return false
 		}

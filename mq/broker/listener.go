@@ -17,6 +17,7 @@ import (
 	porthandoff "nekoq/internal/handoff"
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/loglimit"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
@@ -53,7 +54,7 @@ type listenerDeps struct {
 	running      embedded.Locator
 	limits       *doors.Door
 	certificates *tlsdoor.Keeper
-	inboxes      *inboxRegistry
+	inboxes      *inbox.Registry
 	holds        *replicas.Holds
 	throttled    prometheus.Counter // seconds for which clients have waited
 	log          *slog.Logger

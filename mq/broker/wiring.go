@@ -11,6 +11,7 @@ import (
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
 	"nekoq/mq/broker/internal/grant"
+	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
@@ -24,7 +25,7 @@ import (
 func (d *Door) wire(ctx context.Context) {
 	d.running = &running{}
 	d.holds = &replicas.Holds{}
-	d.inboxes = newInboxRegistry(d.running, d.deps.Cluster != nil)
+	d.inboxes = inbox.NewRegistry(d.running, d.deps.Cluster != nil)
 	d.grants = grant.NewIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
 	d.encoder = &protocol.TopicEncoder{Service: d.deps.Service, MaxPayload: d.deps.MaxPayload, ForMQTT: d.deps.MQTT.Listen != ""}
 	metrics := newMetrics(d.deps.Metrics, d.deps.Logger, d.running)
@@ -81,7 +82,7 @@ func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *l
 		log:             d.deps.Logger,
 		isStopped:       d.isStopped,
 		catchUp:         d.access.catchUp,
-		isStreamInbox:   newStreamInboxCache(d.running, d.access.version).isStreamInbox,
+		isStreamInbox:   inbox.NewStreamCache(d.running, d.access.version).IsStreamInbox,
 		newHandoff: func(client *embedded.LocalClient, proxied bool) messageTaker {
 			return newHandoff(d.running, client, proxied)
 		},
@@ -118,22 +119,22 @@ func (d *Door) newBridgeKeeper(ctx context.Context, metrics *metrics) *bridgeKee
 // systemHandlers returns the subjects of the system account on which nodes coordinate, with their handlers.
 func (d *Door) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 	return map[string]nats.MsgHandler{
-		conflictSubjectOf(srv):    d.inboxes.serveConflict,
-		streamInboxSubject:        func(m *nats.Msg) { d.serveStreamInboxes(srv, m) },
-		pauseSubject:              func(m *nats.Msg) { d.listener.pausePublishers(string(m.Data), pauseTime) },
-		fullSubject:               func(m *nats.Msg) { d.supervisor.space.recordFull(string(m.Data)) },
-		replicas.HoldSubject:      d.holds.Serve,
-		replicas.SnapshotSubject:  func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },
-		replicas.ConsumersSubject: func(m *nats.Msg) { replicas.ServeConsumers(srv, m) },
+		inbox.ConflictSubjectOf(srv): d.inboxes.ServeConflict,
+		inbox.StreamsSubject:         func(m *nats.Msg) { d.serveStreamInboxes(srv, m) },
+		pauseSubject:                 func(m *nats.Msg) { d.listener.pausePublishers(string(m.Data), pauseTime) },
+		fullSubject:                  func(m *nats.Msg) { d.supervisor.space.recordFull(string(m.Data)) },
+		replicas.HoldSubject:         d.holds.Serve,
+		replicas.SnapshotSubject:     func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },
+		replicas.ConsumersSubject:    func(m *nats.Msg) { replicas.ServeConsumers(srv, m) },
 	}
 }
 
 func (d *Door) serveStreamInboxes(srv *server.Server, m *nats.Msg) {
 	// Clients that have lost their permission on the asking node must not pull after this response.
-	d.access.syncPolicy(conflictTimeout / 4)
+	d.access.syncPolicy(inbox.ConflictTimeout / 4)
 	d.access.catchUp()
 
-	d.inboxes.serveStreamInboxes(m, srv, func(stream string) bool {
+	d.inboxes.ServeStreamInboxes(m, srv, func(stream string) bool {
 		topic, _ := d.deps.Service.Streams().Topology().GetTopic(stream)
 		return topic.Log
 	})

@@ -1,4 +1,6 @@
-package broker
+// Package inbox keeps the inboxes of NATS clients private, across all nodes. Its types are safe for
+// concurrent use. A Set is locked before its Registry.
+package inbox
 
 import (
 	"bytes"
@@ -22,20 +24,20 @@ import (
 // inboxes. And since every responder learns the token, subscriptions of different holders must not overlap.
 // A holder is a user, or its tokens with equal rules. The same goes for tokens below the user's own prefix.
 
-// inboxClaim is a subscription to inboxes.
-type inboxClaim struct {
+// claim is a subscription to inboxes.
+type claim struct {
 	User    string `json:"user"` // the holder
 	Subject string `json:"subject"`
 }
 
 // token returns the token that follows _INBOX, or the user's own prefix.
-func (c inboxClaim) token() string {
+func (c claim) token() string {
 	root := c.root()
 	return root[strings.LastIndexByte(root, '.')+1:]
 }
 
 // root returns the subject up to the end of its token.
-func (c inboxClaim) root() string {
+func (c claim) root() string {
 	_, rest := protocol.CutTopic(c.Subject)
 	if strings.HasPrefix(c.Subject, protocol.UserInboxes) {
 		_, rest = protocol.CutTopic(rest)
@@ -45,15 +47,15 @@ func (c inboxClaim) root() string {
 }
 
 // isUnchecked reports whether a user with all its permissions subscribes below its own prefix.
-func (c inboxClaim) isUnchecked() bool {
+func (c claim) isUnchecked() bool {
 	return strings.HasPrefix(c.Subject, protocol.UserInboxes) && !strings.Contains(c.User, "\x00")
 }
 
-// inboxRegistry counts the claims of this node's clients.
-type inboxRegistry struct {
+// Registry counts the claims of this node's clients.
+type Registry struct {
 	running   embedded.Locator
 	inCluster bool
-	pullers   sync.Map // the *inboxSet of each connection that has pulled from a stream
+	pullers   sync.Map // the *Set of each connection that has pulled from a stream
 
 	mu     sync.Mutex
 	claims map[string]map[string]map[string]int // by token, user and subject
@@ -63,9 +65,9 @@ type inboxRegistry struct {
 	ages     map[string][]string // reserved roots by user, oldest first
 }
 
-// newInboxRegistry returns a registry without claims. In a cluster it consults those of the other nodes.
-func newInboxRegistry(running embedded.Locator, inCluster bool) *inboxRegistry {
-	return &inboxRegistry{
+// NewRegistry returns a registry without claims. In a cluster it consults those of the other nodes.
+func NewRegistry(running embedded.Locator, inCluster bool) *Registry {
+	return &Registry{
 		running:   running,
 		inCluster: inCluster,
 		claims:    map[string]map[string]map[string]int{},
@@ -75,7 +77,7 @@ func newInboxRegistry(running embedded.Locator, inCluster bool) *inboxRegistry {
 }
 
 // add records a claim, unless it conflicts.
-func (r *inboxRegistry) add(c inboxClaim) bool {
+func (r *Registry) add(c claim) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !c.isUnchecked() && r.conflictsLocked(c) {
@@ -93,7 +95,7 @@ func (r *inboxRegistry) add(c inboxClaim) bool {
 	return true
 }
 
-func (r *inboxRegistry) remove(c inboxClaim) {
+func (r *Registry) remove(c claim) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -114,13 +116,13 @@ func decrement(counts map[string]int, key string) {
 }
 
 // conflicts reports whether a claim overlaps one of another user.
-func (r *inboxRegistry) conflicts(c inboxClaim) bool {
+func (r *Registry) conflicts(c claim) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.conflictsLocked(c)
 }
 
-func (r *inboxRegistry) conflictsLocked(c inboxClaim) bool {
+func (r *Registry) conflictsLocked(c claim) bool {
 	if holder := r.reserved[c.root()]; holder != "" && holder != c.User {
 		return true
 	}
@@ -143,7 +145,7 @@ const (
 )
 
 // reserve reserves the token of a granted claim on this node, and reports whether that is new.
-func (r *inboxRegistry) reserve(c inboxClaim) bool {
+func (r *Registry) reserve(c claim) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	root := c.root()
@@ -161,25 +163,25 @@ func (r *inboxRegistry) reserve(c inboxClaim) bool {
 }
 
 const (
-	// conflictSubject is where nodes ask each other whether a claim conflicts, in the system account.
+	// ConflictSubject is where nodes ask each other whether a claim conflicts, in the system account.
 	// A claim without a reply subject has been granted.
-	conflictSubject = "$NEKOQ.inbox"
-	// replicaConflictSubject takes its place on read replicas.
-	replicaConflictSubject = conflictSubject + ".replicas"
-	conflictTimeout        = time.Second
+	ConflictSubject = "$NEKOQ.inbox"
+	// ReplicaConflictSubject takes its place on read replicas.
+	ReplicaConflictSubject = ConflictSubject + ".replicas"
+	ConflictTimeout        = time.Second
 )
 
-// conflictSubjectOf returns the subject on which a server is asked about claims.
-func conflictSubjectOf(srv *server.Server) string {
+// ConflictSubjectOf returns the subject on which a server is asked about claims.
+func ConflictSubjectOf(srv *server.Server) string {
 	if !srv.JetStreamEnabled() {
-		return replicaConflictSubject
+		return ReplicaConflictSubject
 	}
-	return conflictSubject
+	return ConflictSubject
 }
 
-// serveConflict responds with a payload if a claim conflicts on this node, and with none otherwise.
-func (r *inboxRegistry) serveConflict(m *nats.Msg) {
-	var c inboxClaim
+// ServeConflict responds with a payload if a claim conflicts on this node, and with none otherwise.
+func (r *Registry) ServeConflict(m *nats.Msg) {
+	var c claim
 	var response []byte
 	if json.Unmarshal(m.Data, &c) != nil || r.conflicts(c) {
 		response = []byte("conflict")
@@ -190,7 +192,7 @@ func (r *inboxRegistry) serveConflict(m *nats.Msg) {
 }
 
 // conflictsRemotely reports whether a claim conflicts on another node.
-func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
+func (r *Registry) conflictsRemotely(c claim) (bool, error) {
 	srv := r.running.StartedServer()
 	if srv == nil || !r.inCluster || srv.NumRemotes() == 0 || c.isUnchecked() {
 		return false, nil
@@ -213,17 +215,17 @@ func (r *inboxRegistry) conflictsRemotely(c inboxClaim) (bool, error) {
 // queryConflict asks the nodes whether a claim conflicts there. Read replicas, which may be slow, are
 // not asked about the usual inbox of a new client: its overlaps all show in the routes, and the voters know
 // the reservations.
-func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
+func (r *Registry) queryConflict(c claim) (bool, error) {
 	current := r.running.CurrentInstance()
 	if current == nil {
 		return false, embedded.ErrNotStarted
 	}
 
 	request, _ := json.Marshal(c) // strings always encode
-	responses, err := current.Ask(conflictSubject, request, conflictTimeout)
+	responses, err := current.Ask(ConflictSubject, request, ConflictTimeout)
 	if c.Subject != c.root()+".*" || current.Server.GlobalAccount().SubscriptionInterest(c.Subject) ||
 		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(current.Server), c.Subject) {
-		more, replicaErr := current.Ask(replicaConflictSubject, request, conflictTimeout)
+		more, replicaErr := current.Ask(ReplicaConflictSubject, request, ConflictTimeout)
 		responses, err = append(responses, more...), errors.Join(err, replicaErr)
 	}
 	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {
@@ -232,13 +234,13 @@ func (r *inboxRegistry) queryConflict(c inboxClaim) (bool, error) {
 	return false, err
 }
 
-// inboxSet holds the claims of one connection.
-type inboxSet struct {
-	registry *inboxRegistry
+// Set holds the claims of one connection.
+type Set struct {
+	registry *Registry
 	holder   string // set when the client is admitted
 
 	mu       sync.Mutex
-	bySID    map[string]inboxClaim  // nil after close
+	bySID    map[string]claim       // nil after close
 	subjects map[string]int         // the number of claims by protocol.InboxKey
 	expiring []string               // IDs of auto-unsubscribing subscriptions, oldest first
 	denied   []string               // subjects that another user had claimed, oldest first
@@ -251,16 +253,16 @@ const (
 	maxDeniedInboxes   = 64
 )
 
-func (r *inboxRegistry) newSet() *inboxSet {
-	return &inboxSet{registry: r, bySID: map[string]inboxClaim{}, subjects: map[string]int{}}
+func (r *Registry) NewSet() *Set {
+	return &Set{registry: r, bySID: map[string]claim{}, subjects: map[string]int{}}
 }
 
-// setHolder names the holder of all claims. Call it before the first one.
-func (s *inboxSet) setHolder(holder string) { s.holder = holder }
+// SetHolder names the holder of all claims. Call it before the first one.
+func (s *Set) SetHolder(holder string) { s.holder = holder }
 
-// subscribe claims a subject for a subscription, and reports whether the user may have it.
-func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
-	c := inboxClaim{User: s.holder, Subject: subject}
+// Subscribe claims a subject for a subscription, and reports whether the user may have it.
+func (s *Set) Subscribe(subject, sid string) (bool, error) {
+	c := claim{User: s.holder, Subject: subject}
 	if token := c.token(); ((token == "*" || token == ">") && !c.isUnchecked()) || !server.IsValidSubject(subject) {
 		return false, nil
 	}
@@ -278,8 +280,8 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 	isNew, current := s.registry.reserve(c), s.registry.running.CurrentInstance()
 	if isNew && current != nil && current.SystemConn != nil {
 		granted, _ := json.Marshal(c)                            // strings always encode
-		_ = current.SystemConn.Publish(conflictSubject, granted) // fails only if the connection is closed
-		_ = current.SystemConn.Publish(replicaConflictSubject, granted)
+		_ = current.SystemConn.Publish(ConflictSubject, granted) // fails only if the connection is closed
+		_ = current.SystemConn.Publish(ReplicaConflictSubject, granted)
 	}
 
 	s.mu.Lock()
@@ -295,7 +297,7 @@ func (s *inboxSet) subscribe(subject, sid string) (bool, error) {
 	return true, nil
 }
 
-func (s *inboxSet) deny(subject string) {
+func (s *Set) deny(subject string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.denied = append(s.denied, subject)
@@ -304,9 +306,9 @@ func (s *inboxSet) deny(subject string) {
 	}
 }
 
-// unsubscribe releases the claim of a subscription. If deferred is true, the subscription ends only after
+// Unsubscribe releases the claim of a subscription. If deferred is true, the subscription ends only after
 // more messages, and keeps its claim for now.
-func (s *inboxSet) unsubscribe(sid string, deferred bool) {
+func (s *Set) Unsubscribe(sid string, deferred bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, claimed := s.bySID[sid]; !claimed || !deferred {
@@ -322,7 +324,7 @@ func (s *inboxSet) unsubscribe(sid string, deferred bool) {
 }
 
 // release ends a claim. The caller holds the lock.
-func (s *inboxSet) release(sid string) {
+func (s *Set) release(sid string) {
 	if c, claimed := s.bySID[sid]; claimed {
 		delete(s.bySID, sid)
 		decrement(s.subjects, protocol.InboxKey(c.Subject))
@@ -333,7 +335,7 @@ func (s *inboxSet) release(sid string) {
 	}
 }
 
-func (s *inboxSet) close() {
+func (s *Set) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.bySID {
@@ -345,8 +347,8 @@ func (s *inboxSet) close() {
 	}
 }
 
-// has reports whether the connection subscribes to a subject, literally or with a final *.
-func (s *inboxSet) has(subject []byte) bool {
+// Has reports whether the connection subscribes to a subject, literally or with a final *.
+func (s *Set) Has(subject []byte) bool {
 	parent := subject[:bytes.LastIndexByte(subject, '.')+1]
 
 	s.mu.Lock()
@@ -354,16 +356,16 @@ func (s *inboxSet) has(subject []byte) bool {
 	return s.subjects[string(parent)] > 0 || s.subjects[string(subject)] > 0
 }
 
-// wasDenied reports whether the connection has failed to subscribe to a subject, since another user had it.
-func (s *inboxSet) wasDenied(subject string) bool {
+// WasDenied reports whether the connection has failed to subscribe to a subject, since another user had it.
+func (s *Set) WasDenied(subject string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.denied, func(denied string) bool { return server.SubjectsCollide(denied, subject) })
 }
 
-// isTaken reports whether another user subscribes to an inbox, on any node.
-func (s *inboxSet) isTaken(subject string) (bool, error) {
-	c := inboxClaim{User: s.holder, Subject: subject}
+// IsTaken reports whether another user subscribes to an inbox, on any node.
+func (s *Set) IsTaken(subject string) (bool, error) {
+	c := claim{User: s.holder, Subject: subject}
 	if s.registry.conflicts(c) {
 		return true, nil
 	}

@@ -1,4 +1,4 @@
-package broker
+package inbox
 
 import (
 	"encoding/json"
@@ -19,8 +19,8 @@ import (
 // A push consumer or a waiting pull outlives its client's permission, and delivers to whoever subscribes to its
 // inbox. So the inboxes of streams outside topics are closed to clients that may not use such streams.
 
-// streamInboxSubject is where each node is asked for those inboxes, in the system account.
-const streamInboxSubject = "$NEKOQ.stream-inboxes"
+// StreamsSubject is where each node is asked for those inboxes, in the system account.
+const StreamsSubject = "$NEKOQ.stream-inboxes"
 
 // streamInbox is an inbox to which a stream may deliver.
 type streamInbox struct {
@@ -29,10 +29,10 @@ type streamInbox struct {
 	until   time.Time // when its last pull ends; zero if one has no expiry
 }
 
-var streamPullPrefix = []byte("$JS.API.CONSUMER.MSG.NEXT.")
+var StreamPullPrefix = []byte("$JS.API.CONSUMER.MSG.NEXT.")
 
-// recordPull notes that a stream may deliver to a subscription of the connection. The server does not reveal that.
-func (s *inboxSet) recordPull(subject, reply string, body []byte) {
+// RecordPull notes that a stream may deliver to a subscription of the connection. The server does not reveal that.
+func (s *Set) RecordPull(subject, reply string, body []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	subscription := s.subscriptionOf(reply)
@@ -43,7 +43,7 @@ func (s *inboxSet) recordPull(subject, reply string, body []byte) {
 	var p server.JSApiConsumerGetNextRequest
 	_ = json.Unmarshal(body, &p) // any other body means no expiry
 	inbox := streamInbox{Subject: subscription}
-	inbox.stream, _ = protocol.CutTopic(subject[len(streamPullPrefix):])
+	inbox.stream, _ = protocol.CutTopic(subject[len(StreamPullPrefix):])
 	if p.Expires > 0 || p.NoWait {
 		inbox.until = time.Now().Add(p.Expires)
 	}
@@ -59,7 +59,7 @@ func (s *inboxSet) recordPull(subject, reply string, body []byte) {
 }
 
 // subscriptionOf returns the subject of a subscription that receives an inbox, or "". The caller holds the lock.
-func (s *inboxSet) subscriptionOf(inbox string) string {
+func (s *Set) subscriptionOf(inbox string) string {
 	if s.subjects[inbox] > 0 {
 		return inbox
 	}
@@ -75,7 +75,7 @@ func (s *inboxSet) subscriptionOf(inbox string) string {
 }
 
 // longestPull returns how long the pulls of a closed connection may go on waiting. The caller holds the lock.
-func (s *inboxSet) longestPull() (left time.Duration) {
+func (s *Set) longestPull() (left time.Duration) {
 	const limit = time.Hour // the server drops a pull when it finds no subscriber
 	for _, inbox := range s.pulls {
 		if inbox.until.IsZero() {
@@ -86,11 +86,11 @@ func (s *inboxSet) longestPull() (left time.Duration) {
 	return min(left, limit)
 }
 
-// serveStreamInboxes responds with the inboxes to which this node's streams may deliver, except for event logs.
-func (r *inboxRegistry) serveStreamInboxes(m *nats.Msg, srv *server.Server, isLog func(stream string) bool) {
+// ServeStreamInboxes responds with the inboxes to which this node's streams may deliver, except for event logs.
+func (r *Registry) ServeStreamInboxes(m *nats.Msg, srv *server.Server, isLog func(stream string) bool) {
 	var inboxes []streamInbox
 	for key := range r.pullers.Range {
-		s := key.(*inboxSet)
+		s := key.(*Set)
 		s.mu.Lock()
 		inboxes = slices.AppendSeq(inboxes, maps.Values(s.pulls))
 		s.mu.Unlock()
@@ -109,8 +109,8 @@ func (r *inboxRegistry) serveStreamInboxes(m *nats.Msg, srv *server.Server, isLo
 	_ = m.Respond(data)              // fails only if the connection is closed
 }
 
-// streamInboxCache holds the nodes' responses. Only a change of the policy takes a permission away.
-type streamInboxCache struct {
+// StreamCache holds the nodes' responses. Only a change of the policy takes a permission away.
+type StreamCache struct {
 	running       embedded.Locator
 	policyVersion func() any
 
@@ -121,17 +121,17 @@ type streamInboxCache struct {
 	subjects map[string][]string // by root
 }
 
-// newStreamInboxCache returns a cache that asks the nodes again when policyVersion returns another value.
-func newStreamInboxCache(running embedded.Locator, policyVersion func() any) *streamInboxCache {
-	return &streamInboxCache{running: running, policyVersion: policyVersion}
+// NewStreamCache returns a cache that asks the nodes again when policyVersion returns another value.
+func NewStreamCache(running embedded.Locator, policyVersion func() any) *StreamCache {
+	return &StreamCache{running: running, policyVersion: policyVersion}
 }
 
-func (c *streamInboxCache) overlaps(subject string) bool {
-	return slices.ContainsFunc(c.subjects[inboxClaim{Subject: subject}.root()], func(inbox string) bool { return server.SubjectsCollide(inbox, subject) })
+func (c *StreamCache) overlaps(subject string) bool {
+	return slices.ContainsFunc(c.subjects[claim{Subject: subject}.root()], func(inbox string) bool { return server.SubjectsCollide(inbox, subject) })
 }
 
-// isStreamInbox reports whether a subscription could receive from a stream outside topics.
-func (c *streamInboxCache) isStreamInbox(subject string) bool {
+// IsStreamInbox reports whether a subscription could receive from a stream outside topics.
+func (c *StreamCache) IsStreamInbox(subject string) bool {
 	current := c.running.CurrentInstance()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,12 +151,12 @@ func (c *streamInboxCache) isStreamInbox(subject string) bool {
 	c.remotes = current.Server.NumRemotes()
 	c.subjects = map[string][]string{}
 
-	responses, _ := current.Ask(streamInboxSubject, nil, conflictTimeout) // a silent node must not block clients
+	responses, _ := current.Ask(StreamsSubject, nil, ConflictTimeout) // a silent node must not block clients
 	for _, data := range responses {
 		var inboxes []streamInbox
-		_ = json.Unmarshal(data, &inboxes) // serveStreamInboxes has encoded it
+		_ = json.Unmarshal(data, &inboxes) // ServeStreamInboxes has encoded it
 		for _, inbox := range inboxes {
-			root := inboxClaim{Subject: inbox.Subject}.root()
+			root := claim{Subject: inbox.Subject}.root()
 			c.subjects[root] = append(c.subjects[root], inbox.Subject)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"nekoq/internal/sleep"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/services/auth"
@@ -68,7 +69,7 @@ type accessDeps struct {
 	// ByCertificate authenticates a client that sent no credential. It may be nil.
 	ByCertificate func(ctx context.Context, state *tls.ConnectionState, addr string) (auth.Principal, error)
 	// OriginOf describes the connection of a client.
-	OriginOf func(server.ClientAuthentication) origin
+	OriginOf func(server.ClientAuthentication) filter.Origin
 	// PrepareMQTT creates what an MQTT client needs before it is admitted, or rejects the client with errs.Forbidden.
 	PrepareMQTT func(id uint64, p auth.Principal) error
 	// SyncState waits until this node has applied all earlier changes.
@@ -81,7 +82,7 @@ type accessDeps struct {
 type clientState struct {
 	conn          server.ClientAuthentication
 	principal     auth.Principal
-	origin        origin
+	origin        filter.Origin
 	holder        string       // of its inboxes
 	grant         *grant.Grant // nil while authentication is off
 	policyVersion any          // read before grant was computed
@@ -90,7 +91,7 @@ type clientState struct {
 
 // applier returns a function that gives the server the client's present grant.
 func (c *clientState) applier() func() {
-	user := &server.User{Username: c.principal.Name, Permissions: c.grant.Permissions(c.origin.mqtt)}
+	user := &server.User{Username: c.principal.Name, Permissions: c.grant.Permissions(c.origin.MQTT)}
 	return func() { c.conn.RegisterUser(user) }
 }
 
@@ -189,9 +190,9 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	case errors.Is(err, errReconnect):
 		a.disconnect(c.GetID())
 	case errs.Has(err, errs.Unauthenticated), errs.Has(err, errs.Forbidden):
-		a.deps.Logger.Info("nats: client rejected", "from", from.addr, "error", err)
+		a.deps.Logger.Info("nats: client rejected", "from", from.Addr, "error", err)
 	default:
-		a.deps.Logger.Info("nats: client disconnected, because it cannot log in for now", "from", from.addr, "error", err)
+		a.deps.Logger.Info("nats: client disconnected, because it cannot log in for now", "from", from.Addr, "error", err)
 		a.disconnect(c.GetID())
 	}
 	return false
@@ -200,18 +201,18 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 var errReconnect = errors.New("the client must reconnect")
 
 // logIn authenticates and admits a client.
-func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error {
-	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
+func (a *accessControl) logIn(c server.ClientAuthentication, from filter.Origin) error {
+	ctx, cancel := context.WithTimeout(context.Background(), filter.AuthTimeout)
 	defer cancel()
 	if !a.awaitServing(ctx) || a.deps.IsStopped() {
 		return errReconnect
 	}
 
-	enforced, admitted := a.IsEnforced(), from.filter != nil && from.filter.isAdmitted()
-	if from.privatePort || (enforced && (from.bypassesFilter() || admitted)) {
+	enforced, admitted := a.IsEnforced(), from.Filter != nil && from.Filter.IsAdmitted()
+	if from.PrivatePort || (enforced && (from.BypassesFilter() || admitted)) {
 		return errReconnect // its next connection is filtered
 	}
-	if a.reloading.Load() && ((enforced && !a.isTracked(c)) || (from.filter != nil && !admitted)) {
+	if a.reloading.Load() && ((enforced && !a.isTracked(c)) || (from.Filter != nil && !admitted)) {
 		return errReconnect // it may not have sent its CONNECT yet
 	}
 
@@ -222,7 +223,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from origin) error 
 	if a.deps.Limits.Rates.Refuses(&p) {
 		return errs.New(errs.Forbidden, "a limit blocks all requests of %s", p.Name)
 	}
-	if from.mqtt {
+	if from.MQTT {
 		if err := a.deps.PrepareMQTT(c.GetID(), p); err != nil {
 			return err
 		}
@@ -283,9 +284,9 @@ func (a *accessControl) admit(client *clientState) {
 	defer a.mu.Unlock()
 
 	client.applier()()
-	if f := client.origin.filter; f != nil {
+	if f := client.origin.Filter; f != nil {
 		login := auth.NewPermit(auth.NewContext(context.Background(), client.principal), a.policy, []auth.Demand{auth.LoggedIn()})
-		f.admit(embedded.NewLocalClient(client.conn, client.origin.addr, client.principal), client.grant, client.holder, login)
+		f.Admit(embedded.NewLocalClient(client.conn, client.origin.Addr, client.principal), client.grant, client.holder, login)
 	}
 	if a.allowAll {
 		return
@@ -295,10 +296,10 @@ func (a *accessControl) admit(client *clientState) {
 	if prev := a.clients[id]; prev != nil { // the client has sent CONNECT again
 		prev.stopWatching()
 	}
-	client.stopWatching = a.watchCredentials(id, client.origin.tls, client.principal)
+	client.stopWatching = a.watchCredentials(id, client.origin.TLS, client.principal)
 	a.clients[id] = client
-	if f := client.origin.filter; f != nil {
-		f.onFullHeap(func() { a.forget(id) })
+	if f := client.origin.Filter; f != nil {
+		f.OnFullHeap(func() { a.forget(id) })
 	}
 }
 
@@ -331,8 +332,8 @@ func (a *accessControl) watchCredentials(id uint64, state *tls.ConnectionState, 
 }
 
 // identify authenticates a client by user name and password, by token or, if it sent neither, by its certificate.
-func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from origin) (auth.Principal, error) {
-	p := auth.Principal{Name: cmp.Or(o.Username, auth.Anonymous), Door: "nats", Addr: from.addr}
+func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from filter.Origin) (auth.Principal, error) {
+	p := auth.Principal{Name: cmp.Or(o.Username, auth.Anonymous), Door: "nats", Addr: from.Addr}
 	if a.deps.Identify == nil || a.policy == nil || a.policy.IsOff() {
 		return p, nil
 	}
@@ -342,7 +343,7 @@ func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from
 		credential = "Basic " + base64.StdEncoding.EncodeToString([]byte(o.Username+":"+o.Password))
 	}
 	if credential == "" && a.deps.ByCertificate != nil {
-		if principal, err := a.deps.ByCertificate(ctx, from.tls, p.Addr); principal.Name != "" || err != nil {
+		if principal, err := a.deps.ByCertificate(ctx, from.TLS, p.Addr); principal.Name != "" || err != nil {
 			principal.Door = p.Door
 			return principal, cmp.Or(err, a.checkUsersLoaded(ctx, principal))
 		}

@@ -35,6 +35,7 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
+	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/jsapi"
@@ -113,7 +114,7 @@ type Door struct {
 	holds      *replicas.Holds
 	inboxes    *inbox.Registry
 	grants     *grant.Issuer
-	listener   *listener
+	listener   *filter.Listener
 	access     *accessControl
 	bridges    *bridgeKeeper
 	supervisor *supervisor
@@ -149,7 +150,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 // addresses are known.
 func (d *Door) Start(context.Context) error {
 	if !d.deps.InProcess && d.deps.TLS.Mode("nats") != tlsdoor.Off {
-		d.listener.enableTLS()
+		d.listener.EnableTLS()
 	}
 
 	if err := d.logs.DialExternal(d.cfg); err != nil {
@@ -157,7 +158,7 @@ func (d *Door) Start(context.Context) error {
 	}
 	d.expiry.Start()
 	if err := d.supervisor.start(); err != nil {
-		d.listener.closeWebSocket()
+		d.listener.CloseWebSocket()
 		d.logs.CloseExternal()
 		return err
 	}
@@ -270,13 +271,13 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 			continue
 		}
 		out.Connections = append(out.Connections, api.NATSConnection{
-			ID: c.Cid, Address: d.listener.addressOf(c.Cid, net.JoinHostPort(c.IP, strconv.Itoa(c.Port))),
+			ID: c.Cid, Address: d.listener.AddressOf(c.Cid, net.JoinHostPort(c.IP, strconv.Itoa(c.Port))),
 			Name: cmp.Or(c.Name, c.MQTTClient), User: c.AuthorizedUser, Kind: c.Type, Language: c.Lang, Version: c.Version,
 			Since: c.Start.UTC(), Subscriptions: int(c.NumSubs), In: c.InMsgs, Out: c.OutMsgs, Pending: c.Pending,
 		})
 	}
 
-	if mqtt := d.listener.mqttListener(); mqtt != nil {
+	if mqtt := d.listener.MQTTListener(); mqtt != nil {
 		all := append(out.Connections, mqtt.Connections()...)
 		slices.SortFunc(all, func(a, b api.NATSConnection) int { return cmp.Compare(a.ID, b.ID) })
 		out.Connections, out.Truncated = all[:min(len(all), maxConnections)], out.Truncated || len(all) > maxConnections
@@ -303,7 +304,7 @@ func (d *Door) Disconnect(match func(c *api.NATSConnection) bool) (closed int) {
 	if srv == nil || err != nil {
 		return 0
 	}
-	mqtt := d.listener.mqttListener()
+	mqtt := d.listener.MQTTListener()
 	for i := range status.Connections {
 		if c := &status.Connections[i]; match(c) && (srv.DisconnectClientByID(c.ID) == nil || (mqtt != nil && mqtt.Disconnect(c.ID))) {
 			closed++

@@ -299,7 +299,7 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 		return err
 	}
 
-	resumeLogins := s.listener.suspendLogins()
+	resumeLogins := s.listener.SuspendLogins()
 	defer resumeLogins()
 	s.access.setReloading(true)
 	defer s.access.setReloading(false)

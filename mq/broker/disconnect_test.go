@@ -11,6 +11,7 @@ import (
 
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/filter"
 )
 
 func TestDisconnectReachesUnlistedClients(t *testing.T) {
@@ -25,7 +26,7 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 		t.Cleanup(conn.Close)
 	}
 
-	d := &Door{running: &running{}, listener: &listener{}, supervisor: &supervisor{}}
+	d := &Door{running: &running{}, listener: &filter.Listener{}, supervisor: &supervisor{}}
 	b := &bridge{}
 	b.Instance = &embedded.Instance{Server: srv}
 	d.running.setBridge(b)

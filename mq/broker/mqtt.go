@@ -29,7 +29,7 @@ func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
 	l.door.holds.Wait(ctx.Done(), []byte(subject))
 }
 
-func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.attachMQTT(listener) }
+func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.AttachMQTT(listener) }
 
 func (l mqttLink) ServeLegacy(conn net.Conn) { l.door.legacy.Serve(conn) }
 

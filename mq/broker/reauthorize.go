@@ -126,12 +126,12 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 
 		// Under an unchanged policy, a client loses only the subjects of deleted or unbound topics and
 		// queues. It stays connected unless it subscribes to one of them.
-		if extends := next.Extends(prev); extends || (samePolicy && next.CanReplace(prev) && !client.origin.mqtt) {
+		if extends := next.Extends(prev); extends || (samePolicy && next.CanReplace(prev) && !client.origin.MQTT) {
 			client.grant = next
-			if f := client.origin.filter; f != nil {
-				f.replaceGrant(next, client.applier())
+			if f := client.origin.Filter; f != nil {
+				f.ReplaceGrant(next, client.applier())
 				if !slices.Equal(prev.Unreadable, next.Unreadable) { // a push consumer's client may send nothing for minutes
-					f.ping()
+					f.Ping()
 				}
 			} else {
 				client.applier()()
@@ -141,8 +141,8 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 			}
 		}
 
-		if f := client.origin.filter; f != nil {
-			f.revoke()
+		if f := client.origin.Filter; f != nil {
+			f.Revoke()
 		}
 		client.stopWatching()
 		delete(a.clients, id)

@@ -15,6 +15,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
+	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/errs"
@@ -42,7 +43,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 	}
 
 	if err = natsserver.CheckFields(srv); err == nil && !s.deps.InProcess {
-		err = s.listener.listenForClients(srv)
+		err = s.listener.ListenForClients(srv)
 	}
 	if err != nil {
 		srv.Shutdown()
@@ -110,7 +111,7 @@ func (s *supervisor) preparePorts(routed bool) error {
 	if s.deps.InProcess {
 		return nil
 	}
-	if err := s.listener.openWebSocket(); err != nil {
+	if err := s.listener.OpenWebSocket(); err != nil {
 		return err
 	}
 	if routed {
@@ -163,11 +164,11 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	}
 	o.LeafNode = server.LeafNodeOpts{Host: embedded.Loopback, Port: -1, Username: embedded.InternalUser, Password: s.secret} // only for the bridge
 	// The handshake of clientListener counts towards it.
-	o.AuthTimeout = (handshakeTimeout + time.Second).Seconds()
+	o.AuthTimeout = (filter.HandshakeTimeout + time.Second).Seconds()
 
 	if s.deps.WebSocket.Listen != "" {
 		o.Websocket.Host, o.Websocket.Port = embedded.Loopback, -1
-		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.tlsConfig(), s.listener.tlsConfig() == nil
+		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.TLSConfig(), s.listener.TLSConfig() == nil
 		o.Websocket.HandshakeTimeout = proxy.GreetingTimeout
 		o.Websocket.AllowedOrigins = s.deps.WebSocket.Origins
 		// Other sites' pages must not reach a listener that may need no authentication.

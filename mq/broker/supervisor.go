@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"nekoq/mq/broker/internal/custody"
+	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
@@ -24,7 +25,7 @@ type supervisor struct {
 	secret  string // the password of the broker's internal connections
 
 	holds    *replicas.Holds
-	listener *listener
+	listener *filter.Listener
 	access   *accessControl
 	bridges  *bridgeKeeper
 	legacy   *legacymqtt.Hooks
@@ -84,7 +85,7 @@ func (s *supervisor) stop() {
 	s.wg.Wait()
 	s.stopServer()
 	s.routes.Close()
-	s.listener.closeWebSocket()
+	s.listener.CloseWebSocket()
 	s.deps.Door.Return(s.reservedFDs)
 }
 

@@ -10,6 +10,7 @@ import (
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
+	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/protocol"
@@ -59,31 +60,31 @@ func (d *Door) newAccessControl(ctx context.Context) *accessControl {
 		Logger:        d.deps.Logger,
 		Identify:      d.deps.Identify,
 		ByCertificate: d.deps.ByCertificate,
-		OriginOf:      func(c server.ClientAuthentication) origin { return d.listener.originOf(c) },
+		OriginOf:      func(c server.ClientAuthentication) filter.Origin { return d.listener.OriginOf(c) },
 		PrepareMQTT:   func(id uint64, p auth.Principal) error { return d.legacy.Prepare(id, p) },
 		SyncState:     d.deps.Service.Streams().CatchUp,
 		IsStopped:     d.isStopped,
 	})
 }
 
-func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *listener {
-	return newListener(ctx, listenerDeps{
-		addr:            d.cfg.Listen,
-		webSocketAddr:   d.deps.WebSocket.Listen,
-		origins:         d.deps.WebSocket.Origins,
-		servesMQTT:      d.deps.MQTT.Listen != "",
-		maxMessageBytes: d.maxMessageBytes(),
-		running:         d.running,
-		limits:          d.deps.Door,
-		certificates:    d.deps.TLS,
-		inboxes:         d.inboxes,
-		holds:           d.holds,
-		throttled:       throttled,
-		log:             d.deps.Logger,
-		isStopped:       d.isStopped,
-		catchUp:         d.access.catchUp,
-		isStreamInbox:   inbox.NewStreamCache(d.running, d.access.version).IsStreamInbox,
-		newHandoff: func(client *embedded.LocalClient, proxied bool) messageTaker {
+func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *filter.Listener {
+	return filter.NewListener(ctx, filter.Deps{
+		Addr:            d.cfg.Listen,
+		WebSocketAddr:   d.deps.WebSocket.Listen,
+		Origins:         d.deps.WebSocket.Origins,
+		ServesMQTT:      d.deps.MQTT.Listen != "",
+		MaxMessageBytes: d.maxMessageBytes(),
+		Running:         d.running,
+		Limits:          d.deps.Door,
+		Certificates:    d.deps.TLS,
+		Inboxes:         d.inboxes,
+		Holds:           d.holds,
+		Throttled:       throttled,
+		Log:             d.deps.Logger,
+		IsStopped:       d.isStopped,
+		CatchUp:         d.access.catchUp,
+		IsStreamInbox:   inbox.NewStreamCache(d.running, d.access.version).IsStreamInbox,
+		NewHandoff: func(client *embedded.LocalClient, proxied bool) filter.Handoff {
 			return newHandoff(d.running, client, proxied)
 		},
 	})
@@ -111,7 +112,7 @@ func (d *Door) newBridgeKeeper(ctx context.Context, metrics *metrics) *bridgeKee
 		clock:          d.deps.Clock,
 		log:            d.deps.Logger,
 		voters:         func() int { return countVoters(d.deps.Cluster) },
-		addressOf:      d.listener.addressOf,
+		addressOf:      d.listener.AddressOf,
 		systemHandlers: d.systemHandlers,
 	})
 }
@@ -121,7 +122,7 @@ func (d *Door) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 	return map[string]nats.MsgHandler{
 		inbox.ConflictSubjectOf(srv): d.inboxes.ServeConflict,
 		inbox.StreamsSubject:         func(m *nats.Msg) { d.serveStreamInboxes(srv, m) },
-		pauseSubject:                 func(m *nats.Msg) { d.listener.pausePublishers(string(m.Data), pauseTime) },
+		pauseSubject:                 func(m *nats.Msg) { d.listener.PausePublishers(string(m.Data), pauseTime) },
 		fullSubject:                  func(m *nats.Msg) { d.supervisor.space.recordFull(string(m.Data)) },
 		replicas.HoldSubject:         d.holds.Serve,
 		replicas.SnapshotSubject:     func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },

@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"bytes"
@@ -69,13 +69,13 @@ func (t *throttle) delayOf(input []byte) time.Duration {
 	return 0
 }
 
-// pausePublishers stops reading from the clients that publish to a subject, for the duration d.
-func (l *listener) pausePublishers(subject string, d time.Duration) { l.throttle.pause(subject, d) }
+// PausePublishers stops reading from the clients that publish to a subject, for the duration d.
+func (l *Listener) PausePublishers(subject string, d time.Duration) { l.throttle.pause(subject, d) }
 
 // throttleInput blocks until a client's input may be passed to the server, or its connection is closed.
-func (l *listener) throttleInput(input []byte, closed <-chan struct{}) {
+func (l *Listener) throttleInput(input []byte, closed <-chan struct{}) {
 	for delay := l.throttle.delayOf(input); delay > 0; delay = l.throttle.delayOf(input) {
-		l.deps.throttled.Add(delay.Seconds())
+		l.deps.Throttled.Add(delay.Seconds())
 		if !sleep.Unless(closed, delay) {
 			return
 		}

@@ -1,4 +1,8 @@
-package broker
+// Package filter stands between NATS clients and the embedded server. A Listener accepts their connections
+// and ends TLS. A Filter reads one client's operations, enforces its grant, and offers its messages to a Handoff.
+//
+// One goroutine reads from a Filter; others may replace or revoke its grant meanwhile.
+package filter
 
 import (
 	"bytes"
@@ -26,13 +30,13 @@ import (
 	"nekoq/services/memory"
 )
 
-// filter reads the NATS protocol that a client sends, and enforces what nats-server's permissions cannot
+// Filter reads the NATS protocol that a client sends, and enforces what nats-server's permissions cannot
 // express: inboxes are private, and a client may direct a response only to a subject that it could
 // publish to. It replaces a forbidden operation with one that the server rejects with its usual error.
 //
 // It also removes the operations that its handoff takes.
-type filter struct {
-	deps      *listenerDeps
+type Filter struct {
+	deps      *Deps
 	source    io.Reader
 	proxied   bool // the output reaches the server through the WebSocket proxy
 	inboxes   *inbox.Set
@@ -55,7 +59,7 @@ type filter struct {
 	forget     atomic.Pointer[func()] // drops our references to the client, and so to its buffers
 
 	// Only the reading goroutine uses the remaining fields.
-	handoff     messageTaker // set before admitted is closed
+	handoff     Handoff // set before admitted is closed
 	state       filterState
 	readBytes   int    // the size of the next read
 	unwanted    string // the last subject of the current read that the handoff did not want
@@ -68,8 +72,8 @@ type filter struct {
 	uncheckedBytes                  int // see reserveSubscription
 }
 
-// messageTaker takes messages of one connection past the server. Only its reading goroutine calls the methods.
-type messageTaker interface {
+// Handoff takes messages of one connection past the server. Only its reading goroutine calls the methods.
+type Handoff interface {
 	// Wants reports whether a message should be offered, and which topic stores it, if any.
 	Wants(subject string, size int) (topic string, wanted bool, rejection error)
 	// Take handles a wanted message, or returns false if the server must. It may block.
@@ -95,11 +99,11 @@ const maxLineBytes = 8 << 10
 
 const minReadBytes, maxReadBytes = 512, 64 << 10
 
-func (l *listener) newFilter(source io.Reader) *filter {
-	return &filter{
+func (l *Listener) newFilter(source io.Reader) *Filter {
+	return &Filter{
 		deps:         &l.deps,
 		source:       source,
-		inboxes:      l.deps.inboxes.NewSet(),
+		inboxes:      l.deps.Inboxes.NewSet(),
 		gate:         l.gate,
 		checkHeap:    l.checkHeap,
 		throttle:     l.throttleInput,
@@ -110,12 +114,12 @@ func (l *listener) newFilter(source io.Reader) *filter {
 	}
 }
 
-// admit lets the operations after CONNECT through, as far as g allows them. It is called by the
+// Admit lets the operations after CONNECT through, as far as g allows them. It is called by the
 // server's goroutine for the connection.
-func (f *filter) admit(client *embedded.LocalClient, g *grant.Grant, holder string, login *auth.Permit) {
-	if !f.isAdmitted() {
+func (f *Filter) Admit(client *embedded.LocalClient, g *grant.Grant, holder string, login *auth.Permit) {
+	if !f.IsAdmitted() {
 		f.client = client
-		f.handoff = f.deps.newHandoff(client, f.proxied)
+		f.handoff = f.deps.NewHandoff(client, f.proxied)
 		f.inboxes.SetHolder(holder)
 		f.login = login
 		f.grant.Store(g)
@@ -123,25 +127,25 @@ func (f *filter) admit(client *embedded.LocalClient, g *grant.Grant, holder stri
 	}
 }
 
-func (f *filter) isAdmitted() bool { return wake.IsClosed(f.admitted) }
+func (f *Filter) IsAdmitted() bool { return wake.IsClosed(f.admitted) }
 
-// replaceGrant changes the grant of an admitted client. apply gives it to the server, and is called before the
+// ReplaceGrant changes the grant of an admitted client. apply gives it to the server, and is called before the
 // client's next operation.
-func (f *filter) replaceGrant(g *grant.Grant, apply func()) {
+func (f *Filter) ReplaceGrant(g *grant.Grant, apply func()) {
 	f.grant.Store(g)
 	f.applyGrant.Store(&apply)
 }
 
-// ping makes an admitted client send an operation.
-func (f *filter) ping() { f.client.Write([]byte("PING\r\n"), 0) }
+// Ping makes an admitted client send an operation.
+func (f *Filter) Ping() { f.client.Write([]byte("PING\r\n"), 0) }
 
-// revoke fails all further reads and writes of an admitted client.
-func (f *filter) revoke() { f.revoked.Store(true) }
+// Revoke fails all further reads and writes of an admitted client.
+func (f *Filter) Revoke() { f.revoked.Store(true) }
 
-// onFullHeap sets the function that is called when the filter ends the connection for lack of memory.
-func (f *filter) onFullHeap(forget func()) { f.forget.Store(&forget) }
+// OnFullHeap sets the function that is called when the filter ends the connection for lack of memory.
+func (f *Filter) OnFullHeap(forget func()) { f.forget.Store(&forget) }
 
-func (f *filter) close() {
+func (f *Filter) close() {
 	f.closing.Do(func() {
 		close(f.closed)
 		f.inboxes.Close()
@@ -150,21 +154,21 @@ func (f *filter) close() {
 
 // checkAccess returns an error once the client's grant or login has ended. It follows each read from the client.
 // It also precedes each write, because messages arrive over routes and from streams too.
-func (f *filter) checkAccess() error {
-	if !f.isAdmitted() {
+func (f *Filter) checkAccess() error {
+	if !f.IsAdmitted() {
 		return nil
 	}
 	if !f.revoked.Load() {
-		f.deps.catchUp()
+		f.deps.CatchUp()
 	}
-	if f.revoked.Load() || f.deps.isStopped() || errs.Has(f.login.Check(), errs.Unauthenticated) {
+	if f.revoked.Load() || f.deps.IsStopped() || errs.Has(f.login.Check(), errs.Unauthenticated) {
 		return net.ErrClosed
 	}
 	return nil
 }
 
 // Read returns the filtered input. It may be called again after an error from the source.
-func (f *filter) Read(p []byte) (int, error) {
+func (f *Filter) Read(p []byte) (int, error) {
 	for f.out.Len() == 0 {
 		if f.err != nil {
 			return 0, f.err
@@ -193,7 +197,7 @@ func (f *filter) Read(p []byte) (int, error) {
 }
 
 // fill reads more input. The size of its reads follows the client's rate.
-func (f *filter) fill() (int, error) {
+func (f *Filter) fill() (int, error) {
 	shrink(&f.in, f.readBytes)
 	shrink(&f.out, f.readBytes)
 	f.in.Grow(f.readBytes)
@@ -214,7 +218,7 @@ func (f *filter) fill() (int, error) {
 // readSource reads from the client and applies throttling. A large read while the heap is full ends the
 // connection, because the server keeps incomplete and unread messages in memory and limits them only per
 // connection.
-func (f *filter) readSource(p []byte) (int, error) {
+func (f *Filter) readSource(p []byte) (int, error) {
 	n, err := f.source.Read(p)
 	f.throttle(p[:n], f.closed)
 	if err := f.checkAccess(); err != nil {
@@ -226,7 +230,7 @@ func (f *filter) readSource(p []byte) (int, error) {
 	return n, err
 }
 
-func (f *filter) endIfHeapIsFull() bool {
+func (f *Filter) endIfHeapIsFull() bool {
 	f.err = f.checkHeap()
 	if forget := f.forget.Load(); f.err != nil && forget != nil {
 		(*forget)()
@@ -236,7 +240,7 @@ func (f *filter) endIfHeapIsFull() bool {
 
 // reserveSubscription checks the heap whenever new subscriptions add up to a large read. It returns false if
 // the connection ends, or if the server must first process the earlier ones, so that they count.
-func (f *filter) reserveSubscription(subject []byte) bool {
+func (f *Filter) reserveSubscription(subject []byte) bool {
 	const bytesPerToken = 400 // in the server's tree of subscriptions
 	f.uncheckedBytes += bytesPerToken * (bytes.Count(subject, []byte(".")) + 2)
 	if f.uncheckedBytes < memory.Small {
@@ -257,7 +261,7 @@ func shrink(b *bytes.Buffer, readBytes int) {
 	}
 }
 
-func (f *filter) awaitAdmission() {
+func (f *Filter) awaitAdmission() {
 	select {
 	case <-f.admitted:
 		f.state = filtering
@@ -267,7 +271,7 @@ func (f *filter) awaitAdmission() {
 }
 
 // step handles one protocol line or a part of a payload. It reports whether another step may follow.
-func (f *filter) step() bool {
+func (f *Filter) step() bool {
 	if f.payloadLeft > 0 {
 		n, _ := f.out.Write(f.in.Next(f.payloadLeft))
 		f.payloadLeft -= n
@@ -317,7 +321,7 @@ func (f *filter) step() bool {
 }
 
 // unparsable handles a line that the server might read differently from the filter.
-func (f *filter) unparsable() bool {
+func (f *Filter) unparsable() bool {
 	if f.grant.Load() != nil {
 		return f.endWith([]byte(rejectedOperation))
 	}
@@ -327,32 +331,32 @@ func (f *filter) unparsable() bool {
 	return false
 }
 
-func (f *filter) pass(line []byte) bool {
+func (f *Filter) pass(line []byte) bool {
 	f.out.Write(f.in.Next(len(line)))
 	return true
 }
 
 // replace drops n bytes of the input and passes other text in their place.
-func (f *filter) replace(n int, format string, args ...any) bool {
+func (f *Filter) replace(n int, format string, args ...any) bool {
 	fmt.Fprintf(&f.out, format, args...)
 	f.in.Next(n)
 	return true
 }
 
 // endWith ends the input with last, which must make the server close the connection with an error.
-func (f *filter) endWith(last []byte) bool {
+func (f *Filter) endWith(last []byte) bool {
 	f.out.Write(last)
 	f.err = io.EOF
 	return false
 }
 
 // publish handles PUB and HPUB. subjects are the subject and the optional reply subject.
-func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField []byte) bool {
+func (f *Filter) publish(line []byte, subjects [][]byte, headerField, sizeField []byte) bool {
 	headerBytes, size := parseSize(headerField), parseSize(sizeField)
 	switch {
 	case headerBytes < 0 || size < headerBytes:
 		return f.unparsable()
-	case size > f.deps.maxMessageBytes:
+	case size > f.deps.MaxMessageBytes:
 		return f.endWith(line)
 	}
 
@@ -375,7 +379,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 			return false
 		}
 		body := f.in.Bytes()[len(line)+headerBytes : len(line)+size]
-		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.deps.running, subjects[0])); err != nil {
+		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.deps.Running, subjects[0])); err != nil {
 			reason := jsapi.Failure(protocol.RejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", protocol.APIPrefix+protocol.RejectedCall, reply, len(reason), reason)
@@ -390,11 +394,11 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 	}
 
 	// Both of these block, so the server gets the earlier operations first.
-	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.deps.holds.Covers(subjects[0]) {
+	if isUpdate := bytes.HasPrefix(subjects[0], updatePrefix); isUpdate || f.deps.Holds.Covers(subjects[0]) {
 		if f.out.Len() > 0 || (isUpdate && f.in.Len() < len(line)+size) {
 			return false
 		}
-		f.deps.holds.Wait(f.closed, subjects[0])
+		f.deps.Holds.Wait(f.closed, subjects[0])
 		if isUpdate && f.client.MayPublish(string(subjects[0])) {
 			f.beforeUpdate(subjects[0], f.in.Bytes()[len(line)+headerBytes:len(line)+size])
 		}
@@ -404,7 +408,7 @@ func (f *filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 }
 
 // offer passes a message to the handoff, or else to the server.
-func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) bool {
+func (f *Filter) offer(line, subjectField, reply []byte, headerBytes, size int) bool {
 	if (string(subjectField) == f.unwanted && size <= f.unwantedMax) || len(subjectField)+len(reply) > server.MAX_CONTROL_LINE_SIZE {
 		return f.passMessage(line, size)
 	}
@@ -434,7 +438,7 @@ func (f *filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 
 // passToTopic passes a message that reaches a bridge through the server. It repairs the headers, because
 // the bridge's connection would drop them.
-func (f *filter) passToTopic(line []byte, subject string, reply []byte, headerBytes, size int) bool {
+func (f *Filter) passToTopic(line []byte, subject string, reply []byte, headerBytes, size int) bool {
 	if headerBytes == 0 {
 		return f.passMessage(line, size)
 	}
@@ -450,13 +454,13 @@ func (f *filter) passToTopic(line []byte, subject string, reply []byte, headerBy
 	return f.replace(len(line)+headerBytes, "HPUB %s %s %d %d\r\n%s", subject, reply, len(repaired), len(repaired)+size-headerBytes, repaired)
 }
 
-func (f *filter) passMessage(line []byte, size int) bool {
+func (f *Filter) passMessage(line []byte, size int) bool {
 	f.payloadLeft = size + len("\r\n")
 	return f.pass(line)
 }
 
 // rejectReply prefixes the reply subject of a publish, so that the server rejects the message.
-func (f *filter) rejectReply(line, subject, reply, headerField []byte, size int) bool {
+func (f *Filter) rejectReply(line, subject, reply, headerField []byte, size int) bool {
 	operation := "PUB"
 	if headerField != nil {
 		operation = "HPUB"
@@ -466,7 +470,7 @@ func (f *filter) rejectReply(line, subject, reply, headerField []byte, size int)
 }
 
 // maySendTo reports whether the client may direct responses or deliveries to a subject.
-func (f *filter) maySendTo(subject string) bool {
+func (f *Filter) maySendTo(subject string) bool {
 	g := f.grant.Load()
 	switch {
 	case f.inboxes.WasDenied(subject):
@@ -482,7 +486,7 @@ func (f *filter) maySendTo(subject string) bool {
 }
 
 // subscribe handles SUB. args are the subject, the optional queue group, and the subscription ID.
-func (f *filter) subscribe(line []byte, args [][]byte) bool {
+func (f *Filter) subscribe(line []byte, args [][]byte) bool {
 	g, subject, sid := f.grant.Load(), string(args[0]), string(args[len(args)-1])
 	f.hasSubscribed = true
 	f.checkDeliveries()
@@ -490,7 +494,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 	allowed := true
 	switch {
 	case g == nil:
-	case len(args) == 3 && isReservedGroup(string(args[1])), g.OnlyTopics && protocol.IsInbox(subject) && f.deps.isStreamInbox(subject):
+	case len(args) == 3 && isReservedGroup(string(args[1])), g.OnlyTopics && protocol.IsInbox(subject) && f.deps.IsStreamInbox(subject):
 		allowed = false
 	case strings.HasPrefix(subject, protocol.DefaultInboxes), g.OwnsPrefix(subject):
 		var err error
@@ -519,7 +523,7 @@ func (f *filter) subscribe(line []byte, args [][]byte) bool {
 
 // checkDeliveries makes the server check each message for a subscriber against grant.unreadable. It begins to
 // do so at the first wildcard subscription that overlaps a denied subject, as one to inboxes does.
-func (f *filter) checkDeliveries() {
+func (f *Filter) checkDeliveries() {
 	if g := f.grant.Load(); f.hasSubscribed && !f.checksDeliveries && g != nil && len(g.Unreadable) > 0 {
 		f.checksDeliveries = true
 		fmt.Fprintf(&f.out, "SUB %s%s.* %[2]s\r\nUNSUB %[2]s\r\n", protocol.DefaultInboxes, rand.Text())

@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"bufio"
@@ -22,7 +22,7 @@ type filteredWebSocket struct {
 	net.Conn
 	tls    *tls.Conn // nil without TLS
 	frames frameReader
-	filter *filter
+	filter *Filter
 
 	request *http.Request
 	out     bytes.Buffer
@@ -31,7 +31,7 @@ type filteredWebSocket struct {
 const maxUpgradeBytes = 1 << 20
 
 // filterWebSocket terminates TLS and reads the upgrade request.
-func (l *listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
+func (l *Listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	_ = conn.SetDeadline(time.Now().Add(proxy.GreetingTimeout))
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 
@@ -195,12 +195,12 @@ func writeFrame(out *bytes.Buffer, head byte, payload []byte) {
 	out.Write(payload)
 }
 
-// openWebSocket opens the port, if it is configured and not open yet.
-func (l *listener) openWebSocket() error {
-	if l.web.HasPort() || l.deps.webSocketAddr == "" {
+// OpenWebSocket opens the port, if it is configured and not open yet.
+func (l *Listener) OpenWebSocket() error {
+	if l.web.HasPort() || l.deps.WebSocketAddr == "" {
 		return nil
 	}
-	port, err := l.deps.limits.ListenToForward("mq.websocket.listen", l.deps.webSocketAddr, proxy.FDsPerConn)
+	port, err := l.deps.Limits.ListenToForward("mq.websocket.listen", l.deps.WebSocketAddr, proxy.FDsPerConn)
 	if err != nil {
 		return err
 	}
@@ -209,15 +209,15 @@ func (l *listener) openWebSocket() error {
 	return nil
 }
 
-// closeWebSocket closes the port and its connections. The server must be stopped first.
-func (l *listener) closeWebSocket() { l.web.Close() }
+// CloseWebSocket closes the port and its connections. The server must be stopped first.
+func (l *Listener) CloseWebSocket() { l.web.Close() }
 
-// addressOf returns the real address of a WebSocket client, and fallback for any other client.
-func (l *listener) addressOf(id uint64, fallback string) string { return l.web.AddressOf(id, fallback) }
+// AddressOf returns the real address of a WebSocket client, and fallback for any other client.
+func (l *Listener) AddressOf(id uint64, fallback string) string { return l.web.AddressOf(id, fallback) }
 
-func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
+func (l *Listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 	greeting := proxy.ReadGreeting(conn)
-	srv := l.deps.running.CurrentServer()
+	srv := l.deps.Running.CurrentServer()
 	if len(greeting) == 0 || srv == nil {
 		return
 	}
@@ -227,7 +227,7 @@ func (l *listener) serveWebSocket(ctx context.Context, conn net.Conn) {
 		return
 	}
 	defer filtered.filter.close()
-	if l.deps.servesMQTT && asksForMQTT(filtered.request) {
+	if l.deps.ServesMQTT && asksForMQTT(filtered.request) {
 		l.serveMQTT(filtered)
 		return
 	}

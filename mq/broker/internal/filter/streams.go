@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"bytes"
@@ -16,18 +16,18 @@ import (
 var updatePrefix = []byte(server.JSApiPrefix + ".STREAM.UPDATE.")
 
 // beforeUpdate blocks a client's update of a stream until it is safe. The server then checks and handles it as usual.
-func (l *listener) beforeUpdate(subject, body []byte) {
+func (l *Listener) beforeUpdate(subject, body []byte) {
 	var config struct {
 		Replicas int `json:"num_replicas"`
 	}
-	srv := l.deps.running.CurrentInstance().ReplicaServer()
+	srv := l.deps.Running.CurrentInstance().ReplicaServer()
 	if json.Unmarshal(body, &config) != nil || config.Replicas < 2 || srv == nil || config.Replicas > srv.NumRemotes()+1 {
 		return
 	}
 
 	stream := string(bytes.TrimPrefix(subject, updatePrefix))
-	if err := l.deps.holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(body)); err != nil {
-		l.deps.log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
+	if err := l.deps.Holds.BeforeUpdate(l.ctx, srv, stream, config.Replicas, string(body)); err != nil {
+		l.deps.Log.Debug("nats: cannot hold the publishes to a stream that gets more replicas", "stream", stream, "error", err)
 	}
 }
 

@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"bytes"
@@ -27,11 +27,11 @@ import (
 	"nekoq/services/memory"
 )
 
-// listener accepts the connections of NATS and WebSocket clients, ends their TLS, and puts a filter
+// Listener accepts the connections of NATS and WebSocket clients, ends their TLS, and puts a filter
 // between each of them and the server.
-type listener struct {
+type Listener struct {
 	ctx  context.Context // canceled when the broker drains
-	deps listenerDeps
+	deps Deps
 	tls  *tls.Config // nil without TLS
 
 	web      proxy.WebSocket
@@ -43,49 +43,49 @@ type listener struct {
 	fullHeapLog        loglimit.Limit
 }
 
-// listenerDeps holds the settings and dependencies of a listener.
-type listenerDeps struct {
-	addr            string
-	webSocketAddr   string   // "" if the port is off
-	origins         []string // of WebSocket clients
-	servesMQTT      bool
-	maxMessageBytes int // including headers
+// Deps holds the settings and dependencies of a listener.
+type Deps struct {
+	Addr            string
+	WebSocketAddr   string   // "" if the port is off
+	Origins         []string // of WebSocket clients
+	ServesMQTT      bool
+	MaxMessageBytes int // including headers
 
-	running      embedded.Locator
-	limits       *doors.Door
-	certificates *tlsdoor.Keeper
-	inboxes      *inbox.Registry
-	holds        *replicas.Holds
-	throttled    prometheus.Counter // seconds for which clients have waited
-	log          *slog.Logger
+	Running      embedded.Locator
+	Limits       *doors.Door
+	Certificates *tlsdoor.Keeper
+	Inboxes      *inbox.Registry
+	Holds        *replicas.Holds
+	Throttled    prometheus.Counter // seconds for which clients have waited
+	Log          *slog.Logger
 
-	// isStopped reports whether clients must get no response, as after a handover.
-	isStopped func() bool
-	// catchUp returns when the grants of all filters reflect the present policy.
-	catchUp func()
-	// isStreamInbox reports whether a subscription could receive from a stream outside topics.
-	isStreamInbox func(subject string) bool
-	// newHandoff is called when a client has logged in. proxied says that the server gets its input with a delay.
-	newHandoff func(client *embedded.LocalClient, proxied bool) messageTaker
+	// IsStopped reports whether clients must get no response, as after a handover.
+	IsStopped func() bool
+	// CatchUp returns when the grants of all filters reflect the present policy.
+	CatchUp func()
+	// IsStreamInbox reports whether a subscription could receive from a stream outside topics.
+	IsStreamInbox func(subject string) bool
+	// NewHandoff is called when a client has logged in. proxied says that the server gets its input with a delay.
+	NewHandoff func(client *embedded.LocalClient, proxied bool) Handoff
 }
 
-// newListener returns a listener whose ports are not open yet.
-func newListener(ctx context.Context, deps listenerDeps) *listener {
-	return &listener{ctx: ctx, deps: deps, gate: newLoginGate()}
+// NewListener returns a listener whose ports are not open yet.
+func NewListener(ctx context.Context, deps Deps) *Listener {
+	return &Listener{ctx: ctx, deps: deps, gate: newLoginGate()}
 }
 
-// enableTLS must be called before the ports are opened.
-func (l *listener) enableTLS() { l.tls = l.deps.certificates.Config() }
+// EnableTLS must be called before the ports are opened.
+func (l *Listener) EnableTLS() { l.tls = l.deps.Certificates.Config() }
 
-// tlsConfig returns nil without TLS.
-func (l *listener) tlsConfig() *tls.Config { return l.tls }
+// TLSConfig returns nil without TLS.
+func (l *Listener) TLSConfig() *tls.Config { return l.tls }
 
-// suspendLogins waits for the running logins, and holds off new ones until resume is called.
-func (l *listener) suspendLogins() (resume func()) { return l.gate.shut() }
+// SuspendLogins waits for the running logins, and holds off new ones until resume is called.
+func (l *Listener) SuspendLogins() (resume func()) { return l.gate.shut() }
 
-// listenForClients opens the NATS port and hands it to a server that has not started yet.
-func (l *listener) listenForClients(srv *server.Server) error {
-	port, err := l.deps.limits.ListenToForward("mq.nats.listen", l.deps.addr, 0)
+// ListenForClients opens the NATS port and hands it to a server that has not started yet.
+func (l *Listener) ListenForClients(srv *server.Server) error {
+	port, err := l.deps.Limits.ListenToForward("mq.nats.listen", l.deps.Addr, 0)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (l *listener) listenForClients(srv *server.Server) error {
 // so TLS ends here.
 type clientListener struct {
 	net.Listener
-	owner *listener
+	owner *Listener
 }
 
 func (l *clientListener) Accept() (net.Conn, error) {
@@ -119,17 +119,17 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // clientAddr is a remote address that also carries the connection's filter and TLS state, so that
-// originOf can get them back from the server.
+// OriginOf can get them back from the server.
 type clientAddr struct {
 	net.Addr
-	filter *filter
+	filter *Filter
 	tls    *tls.Conn // nil without TLS
 }
 
 // plainConn embeds the concrete type, so that the server's writes remain vectored.
 type plainConn struct {
 	*net.TCPConn
-	filter *filter
+	filter *Filter
 }
 
 func (c *plainConn) Read(p []byte) (int, error) { return c.filter.Read(p) }
@@ -151,15 +151,15 @@ func (c *plainConn) Close() error {
 	return c.TCPConn.Close()
 }
 
-// handshakeTimeout limits the TLS handshake of a NATS client.
-const handshakeTimeout = 10 * time.Second
+// HandshakeTimeout limits the TLS handshake of a NATS client.
+const HandshakeTimeout = 10 * time.Second
 
 // upgradingConn implements the TLS upgrade of NATS: the server sends INFO in plaintext, then the client
 // starts the handshake, which runs on the first read.
 type upgradingConn struct {
 	net.Conn
-	owner  *listener
-	filter *filter
+	owner  *Listener
+	filter *Filter
 
 	announced atomic.Bool              // INFO was sent
 	secured   atomic.Pointer[tls.Conn] // set when the client starts the handshake
@@ -167,7 +167,7 @@ type upgradingConn struct {
 }
 
 func (c *upgradingConn) isTLSRequired() bool {
-	return c.owner.deps.certificates.Mode("nats") != tlsdoor.Optional
+	return c.owner.deps.Certificates.Mode("nats") != tlsdoor.Optional
 }
 
 func (c *upgradingConn) readPlaintext(p []byte) (n int, err error) {
@@ -183,7 +183,7 @@ func (c *upgradingConn) readPlaintext(p []byte) (n int, err error) {
 func (c *upgradingConn) upgrade() (io.Reader, error) {
 	const handshakeRecord = 0x16
 
-	_ = c.SetReadDeadline(time.Now().Add(handshakeTimeout))
+	_ = c.SetReadDeadline(time.Now().Add(HandshakeTimeout))
 	defer func() { _ = c.SetReadDeadline(time.Time{}) }()
 
 	first := make([]byte, 1)
@@ -241,10 +241,10 @@ func (c *upgradingConn) Close() error {
 }
 
 // handshake completes TLS with a client, and logs a failure at most every 10 s.
-func (l *listener) handshake(conn *tls.Conn) error {
+func (l *Listener) handshake(conn *tls.Conn) error {
 	err := conn.Handshake()
 	if err != nil && l.failedHandshakeLog.Allow(1, 10*time.Second) {
-		l.deps.log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
+		l.deps.Log.Info("nats: TLS handshake failed", "from", conn.RemoteAddr().String(), "error", err)
 	}
 	return err
 }
@@ -253,10 +253,10 @@ func (l *listener) handshake(conn *tls.Conn) error {
 func prepend(ahead []byte, conn net.Conn) net.Conn { return &porthandoff.Conn{Conn: conn, Head: ahead} }
 
 // checkHeap returns an error if the heap is full, and logs it at most every 10 s.
-func (l *listener) checkHeap() error {
+func (l *Listener) checkHeap() error {
 	err := memory.CheckHeap()
 	if err != nil && l.fullHeapLog.Allow(1, 10*time.Second) {
-		l.deps.log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
+		l.deps.Log.Warn("nats: memory is low; closing connections that send large amounts of data or subscriptions", "error", err)
 	}
 	return err
 }

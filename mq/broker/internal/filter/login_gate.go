@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"context"
@@ -22,7 +22,7 @@ func (g loginGate) enter(admitted, closed <-chan struct{}) {
 		select {
 		case <-admitted:
 		case <-closed:
-		case <-time.After(2 * authTimeout): // its first line was no CONNECT
+		case <-time.After(2 * AuthTimeout): // its first line was no CONNECT
 		}
 	}()
 }
@@ -33,5 +33,5 @@ func (g loginGate) shut() (open func()) {
 	return func() { g.logins.Release(math.MaxInt32) }
 }
 
-// authTimeout limits the authentication of a client, including the time for which a password check is queued.
-const authTimeout = 2 * time.Second
+// AuthTimeout limits the authentication of a client, including the time for which a password check is queued.
+const AuthTimeout = 2 * time.Second

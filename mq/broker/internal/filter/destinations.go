@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"bytes"
@@ -38,7 +38,7 @@ type destinations struct {
 
 // checkRequest rejects a request that would make the server use a subject that is denied to the client,
 // or that has a wrong value for one of NekoQ's own options.
-func (f *filter) checkRequest(body []byte) error {
+func (f *Filter) checkRequest(body []byte) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (f *filter) checkRequest(body []byte) error {
 	return cmp.Or(f.checkDestinations(&request.destinations), f.checkDestinations(&request.Config))
 }
 
-func (f *filter) checkDestinations(d *destinations) error {
+func (f *Filter) checkDestinations(d *destinations) error {
 	g := f.grant.Load()
 	if d.DeliverSubject != "" && !f.maySendTo(d.DeliverSubject) {
 		return errPublishDenied(g, "deliver_subject", d.DeliverSubject)

@@ -1,4 +1,4 @@
-package broker
+package filter
 
 import (
 	"cmp"
@@ -39,8 +39,8 @@ func asksForMQTT(request *http.Request) bool {
 }
 
 // serveMQTT responds to the upgrade request, and serves the connection until it has closed.
-func (l *listener) serveMQTT(w *filteredWebSocket) {
-	mqtt := l.mqttListener()
+func (l *Listener) serveMQTT(w *filteredWebSocket) {
+	mqtt := l.MQTTListener()
 	header := w.request.Header
 	status := 0
 	problem := ""
@@ -71,9 +71,9 @@ func (l *listener) serveMQTT(w *filteredWebSocket) {
 }
 
 // allowsOrigin keeps the pages of other sites from a listener that may need no authentication. Most programs send no origin.
-func (l *listener) allowsOrigin(w *filteredWebSocket) bool {
+func (l *Listener) allowsOrigin(w *filteredWebSocket) bool {
 	origin := w.request.Header.Get("Origin")
-	allowed := l.deps.origins
+	allowed := l.deps.Origins
 	if len(allowed) == 0 && w.tls != nil {
 		allowed = []string{"https://" + w.request.Host}
 	} else if len(allowed) == 0 {
@@ -160,11 +160,11 @@ func (c *mqttWebSocket) writeFrame(opcode byte, payload []byte) error {
 	return err
 }
 
-// attachMQTT sets the listener that serves the MQTT clients of the WebSocket port.
-func (l *listener) attachMQTT(mqtt mqttlink.Listener) { l.mqtt.Store(&mqtt) }
+// AttachMQTT sets the listener that serves the MQTT clients of the WebSocket port.
+func (l *Listener) AttachMQTT(mqtt mqttlink.Listener) { l.mqtt.Store(&mqtt) }
 
-// mqttListener returns nil until that has started.
-func (l *listener) mqttListener() mqttlink.Listener {
+// MQTTListener returns nil until that has started.
+func (l *Listener) MQTTListener() mqttlink.Listener {
 	if attached := l.mqtt.Load(); attached != nil {
 		return *attached
 	}

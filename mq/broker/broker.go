@@ -32,6 +32,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
@@ -115,7 +116,7 @@ type Door struct {
 	inboxes    *inbox.Registry
 	grants     *grant.Issuer
 	listener   *filter.Listener
-	access     *accessControl
+	access     *clientauth.Control
 	bridges    *bridgeKeeper
 	supervisor *supervisor
 	logs       *eventlog.Logs
@@ -179,7 +180,7 @@ func (d *Door) Start(context.Context) error {
 		d.wg.Go(d.logs.WatchExternal)
 	}
 	if !d.access.AllowsAll() {
-		d.wg.Go(d.access.watchPermissions)
+		d.wg.Go(d.access.WatchPermissions)
 	}
 	return nil
 }

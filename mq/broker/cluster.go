@@ -301,8 +301,8 @@ func (s *supervisor) reloadRoutes(urls []*url.URL) error {
 
 	resumeLogins := s.listener.SuspendLogins()
 	defer resumeLogins()
-	s.access.setReloading(true)
-	defer s.access.setReloading(false)
+	s.access.SetReloading(true)
+	defer s.access.SetReloading(false)
 	if err := s.running.CurrentServer().ReloadOptions(o); err != nil {
 		return errs.New(errs.Internal, "the embedded NATS server rejected the new routes: %v", err).Wrap(err)
 	}

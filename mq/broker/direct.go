@@ -25,7 +25,7 @@ func (d *Door) Send(root string, m *api.NewMessage) error {
 	if current == nil {
 		return embedded.ErrNotStarted
 	}
-	d.access.catchUp()
+	d.access.CatchUp()
 	return sendError(current.Conn.PublishMsg(d.encoder.Encode(root, m)))
 }
 
@@ -65,7 +65,7 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxR
 	if current == nil {
 		return nil, embedded.ErrNotStarted
 	}
-	d.access.catchUp()
+	d.access.CatchUp()
 	request := protocol.NATSMessage(root, m)
 	var replies []api.Answer
 	if maxReplies == 1 {
@@ -156,7 +156,7 @@ func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
 	out := d.encoder.Encode(topic, m)
 	out.Reply = ""
 	if protocol.IsStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
-		d.access.catchUp()
+		d.access.CatchUp()
 		_ = b.Conn.PublishMsg(out) // subscribers get it at most once
 	}
 }

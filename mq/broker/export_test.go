@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/inbox"
 	"nekoq/services/memory"
@@ -117,7 +118,7 @@ func (d *Door) AskToFollow(node, topic string, revision uint64) error {
 
 // MayPublish reports whether a connected client of the user may publish to a subject.
 func (d *Door) MayPublish(user, subject string) bool {
-	return accessProbe{Control: d.access}.MayPublish(user, subject)
+	return clientauth.Probe{Control: d.access}.MayPublish(user, subject)
 }
 
 // SyncsEachWrite reports whether the embedded server syncs a message before it acknowledges it.

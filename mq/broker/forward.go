@@ -22,7 +22,7 @@ func (d *Door) DeleteLog(ctx context.Context, topic string) error { return d.log
 
 // Append implements mq.Network.
 func (d *Door) Append(ctx context.Context, topic string, messages []api.NewMessage) (*api.Published, error) {
-	d.access.catchUp()
+	d.access.CatchUp()
 	published, err := d.logs.Publish(ctx, topic, messages)
 	if err == nil && d.isStopped() {
 		return nil, errs.New(errs.OutcomeUnknown, "the cluster was handed over during the request, so the new site may lack the messages")

@@ -25,7 +25,7 @@ func (l mqttLink) InProcessConn() (net.Conn, error) { return l.door.Dial(context
 func (l mqttLink) Login() nats.Option { return nats.UserInfo(embedded.InternalUser, l.door.secret) }
 
 func (l mqttLink) AwaitHold(ctx context.Context, subject string) {
-	l.door.access.catchUp()
+	l.door.access.CatchUp()
 	l.door.holds.Wait(ctx.Done(), []byte(subject))
 }
 

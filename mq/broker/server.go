@@ -52,14 +52,14 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 
 	// The server reports a failed start as a fatal log line, before Start returns.
 	fatal := make(chan error, 1)
-	srv.SetLoggerV2(&embedded.Logger{Log: s.log, Started: time.Now(), OnError: s.health.suspect, Disconnect: s.access.disconnect, Fail: func(err error) {
+	srv.SetLoggerV2(&embedded.Logger{Log: s.log, Started: time.Now(), OnError: s.health.suspect, Disconnect: s.access.Disconnect, Fail: func(err error) {
 		select {
 		case fatal <- err:
 		default:
 			s.fail(err)
 		}
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
-	s.access.setServer(srv)
+	s.access.SetServer(srv)
 	s.running.setStarted(srv)
 	stored := natsserver.StoredStreams(o.StoreDir)
 	srv.Start()

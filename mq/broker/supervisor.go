@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/legacymqtt"
@@ -26,7 +27,7 @@ type supervisor struct {
 
 	holds    *replicas.Holds
 	listener *filter.Listener
-	access   *accessControl
+	access   *clientauth.Control
 	bridges  *bridgeKeeper
 	legacy   *legacymqtt.Hooks
 

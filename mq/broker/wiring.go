@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/eventlog"
@@ -47,8 +48,8 @@ func (d *Door) isStopped() bool { return d.deps.CheckServing != nil && d.deps.Ch
 // maxMessageBytes returns the server's max_payload, which includes the headers.
 func (d *Door) maxMessageBytes() int { return int(d.deps.MaxPayload + maxHeaderBytes) }
 
-func (d *Door) newAccessControl(ctx context.Context) *accessControl {
-	return newAccessControl(ctx, accessDeps{
+func (d *Door) newAccessControl(ctx context.Context) *clientauth.Control {
+	return clientauth.New(ctx, clientauth.Deps{
 		Secret:        d.secret,
 		Running:       d.running,
 		Auth:          d.deps.Auth,
@@ -82,8 +83,8 @@ func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *f
 		Throttled:       throttled,
 		Log:             d.deps.Logger,
 		IsStopped:       d.isStopped,
-		CatchUp:         d.access.catchUp,
-		IsStreamInbox:   inbox.NewStreamCache(d.running, d.access.version).IsStreamInbox,
+		CatchUp:         d.access.CatchUp,
+		IsStreamInbox:   inbox.NewStreamCache(d.running, d.access.PolicyVersion).IsStreamInbox,
 		NewHandoff: func(client *embedded.LocalClient, proxied bool) filter.Handoff {
 			return newHandoff(d.running, client, proxied)
 		},
@@ -132,8 +133,8 @@ func (d *Door) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 
 func (d *Door) serveStreamInboxes(srv *server.Server, m *nats.Msg) {
 	// Clients that have lost their permission on the asking node must not pull after this response.
-	d.access.syncPolicy(inbox.ConflictTimeout / 4)
-	d.access.catchUp()
+	d.access.SyncPolicy(inbox.ConflictTimeout / 4)
+	d.access.CatchUp()
 
 	d.inboxes.ServeStreamInboxes(m, srv, func(stream string) bool {
 		topic, _ := d.deps.Service.Streams().Topology().GetTopic(stream)

@@ -1,4 +1,4 @@
-package broker
+package clientauth
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 const stallTime = time.Second
 
 // recoverFromStall fetches the changes that this node may have missed. Each poll shows that the process is running.
-func (a *accessControl) recoverFromStall() {
+func (a *Control) recoverFromStall() {
 	isCurrent := func(limit time.Duration) bool {
 		return time.Since(a.created)-time.Duration(a.lastRunning.Load()) < limit
 	}
@@ -27,27 +27,27 @@ func (a *accessControl) recoverFromStall() {
 	a.catchingUp.Lock()
 	defer a.catchingUp.Unlock()
 	if !isCurrent(stallTime) && a.IsEnforced() {
-		a.syncPolicy(embedded.StallRecovery)
+		a.SyncPolicy(embedded.StallRecovery)
 	}
 	a.lastRunning.Store(int64(time.Since(a.created)))
 }
 
-// syncPolicy waits until this node has all earlier changes. Without a quorum, the rules that it knows stay in force.
-func (a *accessControl) syncPolicy(timeout time.Duration) {
+// SyncPolicy waits until this node has all earlier changes. Without a quorum, the rules that it knows stay in force.
+func (a *Control) SyncPolicy(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	_ = a.deps.SyncState(ctx)
 }
 
 // Dialer returns a source of in-process connections to srv that get nothing while the node recovers from a stall.
-func (a *accessControl) Dialer(srv *server.Server) nats.InProcessConnProvider {
+func (a *Control) Dialer(srv *server.Server) nats.InProcessConnProvider {
 	return heldDialer{server: srv, access: a}
 }
 
 // heldDialer opens in-process connections whose messages go on to the clients of other listeners.
 type heldDialer struct {
 	server *server.Server
-	access *accessControl
+	access *Control
 }
 
 // InProcessConn implements nats.InProcessConnProvider.
@@ -62,7 +62,7 @@ func (d heldDialer) InProcessConn() (net.Conn, error) {
 // heldConn holds what the server sends while the node recovers from a stall.
 type heldConn struct {
 	net.Conn
-	access *accessControl
+	access *Control
 }
 
 func (c *heldConn) Read(p []byte) (int, error) {

@@ -1,4 +1,4 @@
-package broker
+package clientauth
 
 import (
 	"context"
@@ -21,11 +21,11 @@ const (
 	reauthorizeInterval = 10 * time.Second
 )
 
-// watchPermissions keeps the permissions of connected clients up to date until the broker drains.
-func (a *accessControl) watchPermissions() {
+// WatchPermissions keeps the permissions of connected clients up to date until the broker drains.
+func (a *Control) WatchPermissions() {
 	var lastCheck time.Time
 	for sleep.On(a.ctx, a.deps.Clock, policyPollInterval) {
-		a.catchUp()
+		a.CatchUp()
 		if now := a.deps.Clock.Now(); a.policy == nil || now.Sub(lastCheck) >= reauthorizeInterval {
 			lastCheck = now
 			a.ReauthorizeAll()
@@ -33,34 +33,34 @@ func (a *accessControl) watchPermissions() {
 	}
 }
 
-// catchUp returns when the grants reflect the present policy. It precedes the input and output of clients,
+// CatchUp returns when the grants reflect the present policy. It precedes the input and output of clients,
 // and other listeners' messages, so that a queue group does not choose a member that has lost its permission.
-func (a *accessControl) catchUp() {
+func (a *Control) CatchUp() {
 	a.recoverFromStall()
-	if a.version() == a.caughtUp.Load() {
+	if a.PolicyVersion() == a.caughtUp.Load() {
 		return
 	}
 
 	a.catchingUp.Lock()
 	defer a.catchingUp.Unlock()
-	if version := a.version(); version != a.caughtUp.Load() {
+	if version := a.PolicyVersion(); version != a.caughtUp.Load() {
 		a.ReauthorizeAll()
 		a.caughtUp.Store(version)
 	}
 }
 
 // ReauthorizeAll recomputes the permissions of all connected clients.
-func (a *accessControl) ReauthorizeAll() { a.reauthorize(func(*clientState) bool { return true }) }
+func (a *Control) ReauthorizeAll() { a.reauthorize(func(*clientState) bool { return true }) }
 
 // ReauthorizeCaller recomputes the permissions of the client in ctx, so that it can immediately use a
 // stream or consumer that it has created.
-func (a *accessControl) ReauthorizeCaller(ctx context.Context) {
+func (a *Control) ReauthorizeCaller(ctx context.Context) {
 	addr := auth.FromContext(ctx).Addr
 	a.reauthorize(func(client *clientState) bool { return client.principal.Addr == addr })
 }
 
 // ReauthorizeAffected reauthorizes the clients whose subjects can depend on the given topics and queues.
-func (a *accessControl) ReauthorizeAffected(topics, queues []string) {
+func (a *Control) ReauthorizeAffected(topics, queues []string) {
 	hasAccess := map[identity]bool{}
 	a.reauthorize(func(client *clientState) bool {
 		switch g := client.grant; {
@@ -79,7 +79,7 @@ func (a *accessControl) ReauthorizeAffected(topics, queues []string) {
 }
 
 // mayUseAny reports whether one of the topics or queues adds to the subjects that a client is allowed.
-func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
+func (a *Control) mayUseAny(ctx context.Context, p auth.Principal, topics, queues []string) bool {
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	may := func(kind, name string, actions ...auth.Action) bool {
 		return slices.ContainsFunc(actions, func(action auth.Action) bool {
@@ -92,7 +92,7 @@ func (a *accessControl) mayUseAny(ctx context.Context, p auth.Principal, topics,
 
 // reauthorize recomputes the permissions of the selected clients. It disconnects clients whose
 // permissions cannot be replaced in place.
-func (a *accessControl) reauthorize(selected func(*clientState) bool) {
+func (a *Control) reauthorize(selected func(*clientState) bool) {
 	srv := a.deps.Running.CurrentServer()
 	if srv == nil || a.allowAll {
 		return
@@ -101,7 +101,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 	defer a.mu.Unlock()
 
 	// Clients with the same credential and host have the same permissions, so compute them once.
-	grants, version := map[identity]*grant.Grant{}, a.version()
+	grants, version := map[identity]*grant.Grant{}, a.PolicyVersion()
 	for id, client := range a.clients {
 		if !selected(client) {
 			continue
@@ -118,7 +118,7 @@ func (a *accessControl) reauthorize(selected func(*clientState) bool) {
 			next = a.deps.Grants.Issue(auth.Unconfirmed(a.ctx), client.principal)
 			grants[key] = next
 		}
-		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.version()
+		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.PolicyVersion()
 		client.policyVersion = version
 		if reflect.DeepEqual(next, prev) {
 			continue

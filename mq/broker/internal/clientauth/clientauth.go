@@ -1,4 +1,6 @@
-package broker
+// Package clientauth authenticates the connections of the embedded server, and keeps each client's grant in
+// line with the policy. A Control is safe for concurrent use.
+package clientauth
 
 import (
 	"cmp"
@@ -29,14 +31,14 @@ import (
 	"nekoq/services/owner"
 )
 
-// accessControl authenticates connections and maintains their permissions. nats-server calls Check once,
-// when a client connects, and needs the list of subjects that the client may use. accessControl derives
+// Control authenticates connections and maintains their permissions. nats-server calls Check once,
+// when a client connects, and needs the list of subjects that the client may use. Control derives
 // that list from the client's permissions on each topic and queue. When the list changes, it is updated
 // in place if that is safe. Otherwise the client is disconnected, and gets the new list when it
 // reconnects.
-type accessControl struct {
+type Control struct {
 	ctx      context.Context // canceled when the broker drains
-	deps     accessDeps
+	deps     Deps
 	policy   auth.Policy // the authorizer, if its rules can change; otherwise nil
 	allowAll bool        // the authorizer allows everything, so checks are skipped
 	// server is the server that calls Check, also while it starts or stops.
@@ -52,8 +54,8 @@ type accessControl struct {
 	lastRunning atomic.Int64 // since created; see recoverFromStall
 }
 
-// accessDeps holds the dependencies of a accessControl.
-type accessDeps struct {
+// Deps holds the dependencies of a Control.
+type Deps struct {
 	Secret  string // the password of the broker's internal connections
 	Running embedded.Locator
 	Auth    auth.Authorizer
@@ -106,11 +108,11 @@ func (c *clientState) identity() identity {
 	return identity{c.principal.Name, host, c.principal.Shown}
 }
 
-// newAccessControl returns the access control of a node. Its background work ends with ctx.
-func newAccessControl(ctx context.Context, deps accessDeps) *accessControl {
+// New returns the access control of a node. Its background work ends with ctx.
+func New(ctx context.Context, deps Deps) *Control {
 	_, allowAll := deps.Auth.(auth.AllowAll)
 	policy, _ := deps.Auth.(auth.Policy)
-	return &accessControl{
+	return &Control{
 		ctx:      ctx,
 		deps:     deps,
 		policy:   policy,
@@ -120,17 +122,17 @@ func newAccessControl(ctx context.Context, deps accessDeps) *accessControl {
 	}
 }
 
-// setServer names the server that calls Check. Call it before that server starts.
-func (a *accessControl) setServer(srv *server.Server) { a.server.Store(srv) }
+// SetServer names the server that calls Check. Call it before that server starts.
+func (a *Control) SetServer(srv *server.Server) { a.server.Store(srv) }
 
-// setReloading says whether the server is reloading its options, and so checks all connections again.
-func (a *accessControl) setReloading(reloading bool) { a.reloading.Store(reloading) }
+// SetReloading says whether the server is reloading its options, and so checks all connections again.
+func (a *Control) SetReloading(reloading bool) { a.reloading.Store(reloading) }
 
 // AllowsAll reports whether the authorizer can never deny anything. Clients are not tracked then.
-func (a *accessControl) AllowsAll() bool { return a.allowAll }
+func (a *Control) AllowsAll() bool { return a.allowAll }
 
 // PrincipalOf returns the principal of a tracked client.
-func (a *accessControl) PrincipalOf(id uint64) (_ auth.Principal, found bool) {
+func (a *Control) PrincipalOf(id uint64) (_ auth.Principal, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if client := a.clients[id]; client != nil {
@@ -139,20 +141,20 @@ func (a *accessControl) PrincipalOf(id uint64) (_ auth.Principal, found bool) {
 	return auth.Principal{}, false
 }
 
-// disconnect closes a client's connection.
-func (a *accessControl) disconnect(id uint64) {
+// Disconnect closes a client's connection.
+func (a *Control) Disconnect(id uint64) {
 	if srv := a.server.Load(); srv != nil {
 		_ = srv.DisconnectClientByID(id) // fails only if the client has disconnected
 	}
 }
 
 // IsEnforced reports whether the authorizer can currently deny anything.
-func (a *accessControl) IsEnforced() bool {
+func (a *Control) IsEnforced() bool {
 	return !a.allowAll && (a.policy == nil || !a.policy.IsOff())
 }
 
-// version returns a value that changes with the policy, or nil if the authorizer has no versions.
-func (a *accessControl) version() any {
+// PolicyVersion returns a value that changes with the policy, or nil if the authorizer has no versions.
+func (a *Control) PolicyVersion() any {
 	if a.policy == nil {
 		return nil
 	}
@@ -161,7 +163,7 @@ func (a *accessControl) version() any {
 
 // Check implements server.Authentication. If it returns false, the server says "Authorization Violation", at
 // which clients stop reconnecting. So for any temporary cause, it closes the connection first.
-func (a *accessControl) Check(c server.ClientAuthentication) bool {
+func (a *Control) Check(c server.ClientAuthentication) bool {
 	o := c.GetOpts()
 	if o.Username == embedded.InternalUser {
 		if o.Password != a.deps.Secret {
@@ -188,12 +190,12 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 	case err == nil:
 		return true
 	case errors.Is(err, errReconnect):
-		a.disconnect(c.GetID())
+		a.Disconnect(c.GetID())
 	case errs.Has(err, errs.Unauthenticated), errs.Has(err, errs.Forbidden):
 		a.deps.Logger.Info("nats: client rejected", "from", from.Addr, "error", err)
 	default:
 		a.deps.Logger.Info("nats: client disconnected, because it cannot log in for now", "from", from.Addr, "error", err)
-		a.disconnect(c.GetID())
+		a.Disconnect(c.GetID())
 	}
 	return false
 }
@@ -201,7 +203,7 @@ func (a *accessControl) Check(c server.ClientAuthentication) bool {
 var errReconnect = errors.New("the client must reconnect")
 
 // logIn authenticates and admits a client.
-func (a *accessControl) logIn(c server.ClientAuthentication, from filter.Origin) error {
+func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error {
 	ctx, cancel := context.WithTimeout(context.Background(), filter.AuthTimeout)
 	defer cancel()
 	if !a.awaitServing(ctx) || a.deps.IsStopped() {
@@ -229,7 +231,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from filter.Origin)
 		}
 	}
 
-	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.version()}
+	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.PolicyVersion()}
 	if enforced {
 		client.grant, client.holder = a.deps.Grants.Issue(ctx, p), a.inboxHolder(ctx, p)
 	}
@@ -241,7 +243,7 @@ func (a *accessControl) logIn(c server.ClientAuthentication, from filter.Origin)
 }
 
 // mayPublish checks a subject against the present grant of an admitted client.
-func (a *accessControl) mayPublish(client *clientState, subject string) bool {
+func (a *Control) mayPublish(client *clientState, subject string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.allowAll || (a.clients[client.conn.GetID()] == client && (client.grant == nil || client.grant.MayPublish(subject)))
@@ -249,7 +251,7 @@ func (a *accessControl) mayPublish(client *clientState, subject string) bool {
 
 // inboxHolder returns the name under which a client claims inboxes. Tokens of one user share them only if
 // they have the same rules.
-func (a *accessControl) inboxHolder(ctx context.Context, p auth.Principal) string {
+func (a *Control) inboxHolder(ctx context.Context, p auth.Principal) string {
 	o, _ := a.deps.Owners.Caller(auth.NewContext(ctx, p))
 	switch {
 	case o.IsZero() && p.Shown.Token != "": // its rules are unknown
@@ -260,7 +262,7 @@ func (a *accessControl) inboxHolder(ctx context.Context, p auth.Principal) strin
 	return p.Name
 }
 
-func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
+func (a *Control) isTracked(c server.ClientAuthentication) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	client := a.clients[c.GetID()]
@@ -269,7 +271,7 @@ func (a *accessControl) isTracked(c server.ClientAuthentication) bool {
 
 // awaitServing holds a client while the server accepts connections but has no bridge yet. It returns false
 // if the server is stopping.
-func (a *accessControl) awaitServing(ctx context.Context) bool {
+func (a *Control) awaitServing(ctx context.Context) bool {
 	for a.deps.Running.CurrentServer() == nil {
 		if a.deps.Running.StartedServer() == nil || !sleep.For(ctx, 5*time.Millisecond) {
 			return false
@@ -279,7 +281,7 @@ func (a *accessControl) awaitServing(ctx context.Context) bool {
 }
 
 // admit applies a client's permissions, and tracks the client so that they can be updated.
-func (a *accessControl) admit(client *clientState) {
+func (a *Control) admit(client *clientState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -304,7 +306,7 @@ func (a *accessControl) admit(client *clientState) {
 }
 
 // forget removes a client whose connection is closing, without waiting for the next call of reauthorize.
-func (a *accessControl) forget(id uint64) {
+func (a *Control) forget(id uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
@@ -315,8 +317,8 @@ func (a *accessControl) forget(id uint64) {
 }
 
 // watchCredentials disconnects a client when its certificate or token becomes invalid, until stop is called.
-func (a *accessControl) watchCredentials(id uint64, state *tls.ConnectionState, p auth.Principal) (stop func()) {
-	disconnect := func() { a.disconnect(id) }
+func (a *Control) watchCredentials(id uint64, state *tls.ConnectionState, p auth.Principal) (stop func()) {
+	disconnect := func() { a.Disconnect(id) }
 	stopCertificate := a.deps.TLS.Follow(state, disconnect)
 	if a.policy == nil {
 		return stopCertificate
@@ -332,7 +334,7 @@ func (a *accessControl) watchCredentials(id uint64, state *tls.ConnectionState, 
 }
 
 // identify authenticates a client by user name and password, by token or, if it sent neither, by its certificate.
-func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from filter.Origin) (auth.Principal, error) {
+func (a *Control) identify(ctx context.Context, o *server.ClientOpts, from filter.Origin) (auth.Principal, error) {
 	p := auth.Principal{Name: cmp.Or(o.Username, auth.Anonymous), Door: "nats", Addr: from.Addr}
 	if a.deps.Identify == nil || a.policy == nil || a.policy.IsOff() {
 		return p, nil
@@ -358,7 +360,7 @@ func (a *accessControl) identify(ctx context.Context, o *server.ClientOpts, from
 }
 
 // checkUsersLoaded returns an error if p may be anonymous only because this node is starting or catching up.
-func (a *accessControl) checkUsersLoaded(ctx context.Context, p auth.Principal) error {
+func (a *Control) checkUsersLoaded(ctx context.Context, p auth.Principal) error {
 	if p.Name != auth.Anonymous {
 		return nil
 	}

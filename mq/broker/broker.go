@@ -32,6 +32,7 @@ import (
 	"nekoq/internal/wake"
 	"nekoq/mq"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
@@ -111,13 +112,13 @@ type Door struct {
 	clusterTime clock.Clock // deps.Clock is the machine's
 	secret      string      // the password of the broker's internal connections
 
-	running    *running
+	running    *bridge.Running
 	holds      *replicas.Holds
 	inboxes    *inbox.Registry
 	grants     *grant.Issuer
 	listener   *filter.Listener
 	access     *clientauth.Control
-	bridges    *bridgeKeeper
+	bridges    *bridge.Keeper
 	supervisor *supervisor
 	logs       *eventlog.Logs
 	expiry     *custody.ExpiryGuard
@@ -166,10 +167,10 @@ func (d *Door) Start(context.Context) error {
 
 	d.deps.Service.Attach(d)
 	d.supervisor.supervise()
-	d.wg.Go(d.bridges.followTopology)
-	d.wg.Go(d.bridges.publishAdvisories)
-	d.wg.Go(d.bridges.followLeader)
-	d.wg.Go(d.bridges.supervise)
+	d.wg.Go(d.bridges.FollowTopology)
+	d.wg.Go(d.bridges.PublishAdvisories)
+	d.wg.Go(d.bridges.FollowLeader)
+	d.wg.Go(d.bridges.Supervise)
 	d.wg.Go(d.legacy.Run)
 	d.wg.Go(func() { d.expiry.Run(d.supervisor.ctx) })
 	d.wg.Go(func() { d.logs.ExpireOnLeader(d.supervisor.eventLogs) })
@@ -223,8 +224,8 @@ func (d *Door) Dial(context.Context) (net.Conn, error) {
 // background work. Connections stay open until Stop.
 func (d *Door) Drain(context.Context) error {
 	d.deps.Service.Attach(nil)
-	if b := d.running.currentBridge(); b != nil {
-		b.drain(drainTimeout)
+	if b := d.running.CurrentBridge(); b != nil {
+		b.Drain(bridge.DrainTimeout)
 	}
 	d.cancel()
 	return nil

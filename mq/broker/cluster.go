@@ -16,6 +16,7 @@ import (
 	"nekoq/internal/natsserver"
 	"nekoq/internal/sleep"
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/replicas"
@@ -39,7 +40,7 @@ type meshTarget struct {
 	reached atomic.Bool
 }
 
-func (m *meshTarget) check(b *bridge, now time.Time) error {
+func (m *meshTarget) check(b *bridge.Bridge, now time.Time) error {
 	srv, age := b.Server, now.Sub(m.started)
 	if m.reached.Load() || age > embedded.StartupGrace {
 		return nil

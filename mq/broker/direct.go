@@ -148,14 +148,14 @@ func requestError(subject string, err error) error {
 
 // ShowEvent implements mq.Network.
 func (d *Door) ShowEvent(topic string, m *api.NewMessage) {
-	b := d.running.currentBridge()
+	b := d.running.CurrentBridge()
 	if b == nil || d.deps.MQTT.Listen == "" {
 		return
 	}
 
 	out := d.encoder.Encode(topic, m)
 	out.Reply = ""
-	if protocol.IsStoredEventCopy(out) && b.topicOf(out.Subject) == topic {
+	if protocol.IsStoredEventCopy(out) && b.TopicOf(out.Subject) == topic {
 		d.access.CatchUp()
 		_ = b.Conn.PublishMsg(out) // subscribers get it at most once
 	}
@@ -185,7 +185,7 @@ func (d *Door) CheckReplies(ctx context.Context, messages []api.NewMessage) erro
 
 // AwaitTopic implements mq.Network.
 func (d *Door) AwaitTopic(ctx context.Context, name string) {
-	if b := d.running.currentBridge(); b != nil && topology.IsPlainName(name) {
-		b.awaitTopic(ctx, name)
+	if b := d.running.CurrentBridge(); b != nil && topology.IsPlainName(name) {
+		b.AwaitTopic(ctx, name)
 	}
 }

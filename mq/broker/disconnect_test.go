@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/mq/api"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/filter"
 )
@@ -26,9 +27,9 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 		t.Cleanup(conn.Close)
 	}
 
-	d := &Door{running: &running{}, listener: &filter.Listener{}, supervisor: &supervisor{}}
-	b := &bridge{}
+	d := &Door{running: &bridge.Running{}, listener: &filter.Listener{}, supervisor: &supervisor{}}
+	b := &bridge.Bridge{}
 	b.Instance = &embedded.Instance{Server: srv}
-	d.running.setBridge(b)
+	d.running.SetBridge(b)
 	require.Equal(t, 1, d.Disconnect(func(c *api.NATSConnection) bool { return c.Name == strconv.Itoa(maxListedConnections) }))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/inbox"
@@ -21,18 +22,18 @@ import (
 	"nekoq/services/testkit/wait"
 )
 
-func (d *Door) probe() bridgeProbe { return bridgeProbe{Bridge: d.running.currentBridge()} }
+func (d *Door) probe() bridge.Probe { return bridge.Probe{Bridge: d.running.CurrentBridge()} }
 
 // Subscriptions returns the number of subscriptions on the bridge's connection.
-func (d *Door) Subscriptions() int { return d.running.currentBridge().Conn.NumSubscriptions() }
+func (d *Door) Subscriptions() int { return d.running.CurrentBridge().Conn.NumSubscriptions() }
 
 // SetLeading makes the bridge subscribe as a leader or as a follower, until the leadership changes.
 func (d *Door) SetLeading(leads bool) { d.probe().SetLeading(leads) }
 
 // CatchUp returns when the embedded server has this node's subscriptions for its topics.
 func (d *Door) CatchUp() error {
-	d.running.currentBridge().catchUp()
-	return d.running.currentBridge().Conn.FlushTimeout(wait.Timeout)
+	d.running.CurrentBridge().CatchUp()
+	return d.running.CurrentBridge().Conn.FlushTimeout(wait.Timeout)
 }
 
 // ReconnectOutside forces a reconnect to the external cluster.
@@ -103,7 +104,7 @@ func (d *Door) LimitBuffer(subject string, messages int) error {
 }
 
 // FlushBridge returns when the server knows the bridge's subscriptions.
-func (d *Door) FlushBridge() error { return d.running.currentBridge().Conn.FlushTimeout(wait.Timeout) }
+func (d *Door) FlushBridge() error { return d.running.CurrentBridge().Conn.FlushTimeout(wait.Timeout) }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
 func (d *Door) StallTopic(topic string) (resume func()) { return d.probe().StallTopic(topic) }
@@ -131,30 +132,30 @@ func (d *Door) PrivateMQTTPort() int {
 }
 
 // RoutedMessages returns how many messages have reached the bridge through the server.
-func (d *Door) RoutedMessages() uint64 { return d.running.currentBridge().Conn.Stats().InMsgs }
+func (d *Door) RoutedMessages() uint64 { return d.running.CurrentBridge().Conn.Stats().InMsgs }
 
 // IsBatcherFull reports whether further publishes to a topic must wait.
 func (d *Door) IsBatcherFull(topic string) bool { return d.probe().IsBatcherFull(topic) }
 
 // ReplaceBridge opens a new bridge, and returns when the old one has begun to drain.
 func (d *Door) ReplaceBridge(t testing.TB) {
-	old := d.running.currentBridge()
-	b, err := d.bridges.open(old.Server)
+	old := d.running.CurrentBridge()
+	b, err := d.bridges.Open(old.Server)
 	require.NoError(t, err)
-	require.True(t, d.running.replaceBridge(old, b))
+	require.True(t, d.running.ReplaceBridge(old, b))
 
 	d.wg.Go(func() {
-		old.drain(wait.Timeout)
-		old.close()
+		old.Drain(wait.Timeout)
+		old.Close()
 	})
-	wait.For(t, "the old bridge drains", bridgeProbe{Bridge: old}.IsDraining)
+	wait.For(t, "the old bridge drains", bridge.Probe{Bridge: old}.IsDraining)
 }
 
 // FailDelivery closes the leaf connection, as a failed write does. isReplaced reports whether there is a new bridge since.
 func (d *Door) FailDelivery() (isReplaced func() bool) {
-	b := d.running.currentBridge()
-	bridgeProbe{Bridge: b}.CloseLeaf()
-	return func() bool { return d.running.currentBridge() != b }
+	b := d.running.CurrentBridge()
+	bridge.Probe{Bridge: b}.CloseLeaf()
+	return func() bool { return d.running.CurrentBridge() != b }
 }
 
 // RequestMemory returns the node's memory budget for requests.
@@ -172,7 +173,7 @@ func (d *Door) Directory() (dir, store string) {
 }
 
 // SlowConsumers returns the value of the metric.
-func (d *Door) SlowConsumers() float64 { return d.running.slowConsumers() }
+func (d *Door) SlowConsumers() float64 { return d.running.SlowConsumers() }
 
 // Reload makes a standalone server reload its options, as a node does when a member joins.
 func (d *Door) Reload() error { return d.supervisor.reloadRoutes(nil) }
@@ -196,6 +197,6 @@ func (d *Door) Reauthorize() { d.access.ReauthorizeAll() }
 func (d *Door) StallMove(ctx context.Context, from jetstream.JetStream, info *jetstream.StreamInfo) (retry func() error, _ error) {
 	m := d.supervisor.newMover(ctx)
 	config := server.StreamConfig{Name: info.Config.Name, Storage: server.FileStorage}
-	_, err := m.BeginRestore(ctx, natsserver.Over(d.running.currentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
+	_, err := m.BeginRestore(ctx, natsserver.Over(d.running.CurrentBridge().Conn), &server.JSApiStreamRestoreRequest{Config: config})
 	return func() error { return m.MoveStream(from, from.Conn(), info) }, err
 }

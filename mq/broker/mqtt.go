@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/legacymqtt"
@@ -37,9 +38,9 @@ func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 	return legacymqtt.New(legacymqtt.Deps{
 		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Clock: d.deps.Clock, Log: d.deps.Logger,
 		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.maxMessageBytes(),
-		IsEnforced: d.access.IsEnforced, HeadersOf: protocol.HeadersOf, IsRejection: isRejection,
+		IsEnforced: d.access.IsEnforced, HeadersOf: protocol.HeadersOf, IsRejection: bridge.IsRejection,
 		Current: func() *legacymqtt.Server {
-			if b := d.running.currentBridge(); b != nil {
+			if b := d.running.CurrentBridge(); b != nil {
 				return b.LegacyServer()
 			}
 			return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"nekoq/internal/natsserver"
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
 	"nekoq/mq/broker/internal/filter"
@@ -60,7 +61,7 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		}
 	}}, false /* debug */, false /* trace */, false /* sysTrace */)
 	s.access.SetServer(srv)
-	s.running.setStarted(srv)
+	s.running.SetStarted(srv)
 	stored := natsserver.StoredStreams(o.StoreDir)
 	srv.Start()
 	for start := time.Now(); len(fatal) == 0 && !srv.ReadyForConnections(readyPoll); {
@@ -73,18 +74,18 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		}
 	}
 	if len(fatal) > 0 {
-		s.running.setStarted(nil)
+		s.running.SetStarted(nil)
 		natsserver.ShutdownAfterFailedStart(srv)
 		return <-fatal
 	}
 	fatal <- nil // fill the channel, so that later errors go to s.fail
 
-	var b *bridge
-	if err = errors.Join(s.limitStore(srv, len(routes) > 0), importCalls(srv)); err == nil {
-		b, err = s.bridges.open(srv)
+	var b *bridge.Bridge
+	if err = errors.Join(s.limitStore(srv, len(routes) > 0), bridge.ImportCalls(srv)); err == nil {
+		b, err = s.bridges.Open(srv)
 	}
 	if err != nil {
-		s.running.setStarted(nil)
+		s.running.SetStarted(nil)
 		embedded.ShutDown(srv)
 		return errs.New(errs.Internal, "the NATS listener cannot reach the embedded server: %v", err).Wrap(err)
 	}
@@ -92,16 +93,16 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		s.parking.Unpark(s.ctx, b.Conn, false /* forMove */)
 		b.Unloaded = custody.NotLoaded(srv, stored)
 	}
-	s.running.setBridge(b)
-	b.catchUp()
+	s.running.SetBridge(b)
+	b.CatchUp()
 	s.deps.Service.RenewListening(true /* resubscribe */)
 	return nil
 }
 
 func (s *supervisor) stopServer() {
-	s.running.setStarted(nil)
-	if b := s.running.removeBridge(); b != nil {
-		b.close()
+	s.running.SetStarted(nil)
+	if b := s.running.RemoveBridge(); b != nil {
+		b.Close()
 		embedded.ShutDown(b.Server)
 	}
 }
@@ -233,7 +234,7 @@ func (s *supervisor) openRoutes() error {
 
 // parkAndStop stops the server for a change of its mode. No write is acknowledged after its stream was parked.
 func (s *supervisor) parkAndStop() {
-	b := s.running.currentBridge()
+	b := s.running.CurrentBridge()
 	if b == nil || b.Server.JetStreamIsClustered() {
 		s.stopServer()
 		return
@@ -243,9 +244,9 @@ func (s *supervisor) parkAndStop() {
 		defer s.holds.HoldAll(s.ctx)()
 	}
 
-	b = s.running.removeBridge() // first, so that the keeper resumes no interest retention
+	b = s.running.RemoveBridge() // first, so that the keeper resumes no interest retention
 	s.parking.ParkAll(s.ctx, b.Conn, streams())
-	s.running.setStarted(nil)
-	b.close()
+	s.running.SetStarted(nil)
+	b.Close()
 	embedded.ShutDown(b.Server)
 }

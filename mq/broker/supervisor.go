@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/filter"
@@ -19,7 +20,7 @@ import (
 // its routes in line with the cluster (cluster.go), moves streams into the cluster (move.go), keeps them
 // replicated (peers.go), restarts the server after a failed write (restart.go) and keeps the disk reserve (space.go).
 type supervisor struct {
-	running *running
+	running *bridge.Running
 	deps    Deps
 	cfg     Config
 	log     *slog.Logger
@@ -28,7 +29,7 @@ type supervisor struct {
 	holds    *replicas.Holds
 	listener *filter.Listener
 	access   *clientauth.Control
-	bridges  *bridgeKeeper
+	bridges  *bridge.Keeper
 	legacy   *legacymqtt.Hooks
 
 	monitor     *replicas.Monitor
@@ -111,13 +112,13 @@ func (s *supervisor) reserveFDs() {
 
 // ready returns nil while the listener can serve clients.
 func (s *supervisor) ready() error {
-	b := s.running.currentBridge()
+	b := s.running.CurrentBridge()
 	switch {
 	case b == nil && s.health.disabled.Load():
 		return errs.New(errs.StorageFull, "the NATS listener cannot write its files; free some disk space")
 	case b == nil:
 		return errs.New(errs.Unavailable, "the NATS listener is not open; it waits up to %s for the other nodes", routesWait)
-	case !b.isReady():
+	case !b.IsReady():
 		return errs.New(errs.Unavailable, "the NATS listener is not connected to the topics yet")
 	}
 

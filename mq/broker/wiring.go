@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"nekoq/mq/broker/internal/bridge"
 	"nekoq/mq/broker/internal/clientauth"
 	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
@@ -25,15 +26,15 @@ import (
 
 // wire creates the parts. ctx ends their background work.
 func (d *Door) wire(ctx context.Context) {
-	d.running = &running{}
+	d.running = &bridge.Running{}
 	d.holds = &replicas.Holds{}
 	d.inboxes = inbox.NewRegistry(d.running, d.deps.Cluster != nil)
 	d.grants = grant.NewIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
 	d.encoder = &protocol.TopicEncoder{Service: d.deps.Service, MaxPayload: d.deps.MaxPayload, ForMQTT: d.deps.MQTT.Listen != ""}
-	metrics := newMetrics(d.deps.Metrics, d.deps.Logger, d.running)
+	metrics := bridge.NewMetrics(d.deps.Metrics, d.deps.Logger, d.running)
 
 	d.access = d.newAccessControl(ctx)
-	d.listener = d.newListener(ctx, metrics.throttled)
+	d.listener = d.newListener(ctx, metrics.Throttled)
 	d.legacy = d.newLegacyMQTT(ctx)
 	d.logs = d.newEventLogs(ctx)
 	d.bridges = d.newBridgeKeeper(ctx, metrics)
@@ -86,35 +87,35 @@ func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *f
 		CatchUp:         d.access.CatchUp,
 		IsStreamInbox:   inbox.NewStreamCache(d.running, d.access.PolicyVersion).IsStreamInbox,
 		NewHandoff: func(client *embedded.LocalClient, proxied bool) filter.Handoff {
-			return newHandoff(d.running, client, proxied)
+			return bridge.NewHandoff(d.running, client, proxied)
 		},
 	})
 }
 
-func (d *Door) newBridgeKeeper(ctx context.Context, metrics *metrics) *bridgeKeeper {
+func (d *Door) newBridgeKeeper(ctx context.Context, metrics *bridge.Metrics) *bridge.Keeper {
 	policy, _ := d.deps.Auth.(auth.Policy)
-	return newBridgeKeeper(ctx, d.running, bridgeDeps{
-		nodeID:         d.deps.NodeID,
-		secret:         d.secret,
-		inProcess:      d.deps.InProcess,
-		maxQueued:      maxPending(d.deps.MaxPayload),
-		maxPayload:     d.maxMessageBytes(),
-		service:        d.deps.Service,
-		events:         d.deps.Events,
-		auth:           d.deps.Auth,
-		policy:         policy,
-		access:         d.access,
-		grants:         d.access,
-		logs:           d.logs,
-		holds:          d.holds,
-		legacy:         d.legacy,
-		limits:         d.deps.Door,
-		metrics:        metrics,
-		clock:          d.deps.Clock,
-		log:            d.deps.Logger,
-		voters:         func() int { return countVoters(d.deps.Cluster) },
-		addressOf:      d.listener.AddressOf,
-		systemHandlers: d.systemHandlers,
+	return bridge.NewKeeper(ctx, d.running, bridge.Deps{
+		NodeID:         d.deps.NodeID,
+		Secret:         d.secret,
+		InProcess:      d.deps.InProcess,
+		MaxQueued:      maxPending(d.deps.MaxPayload),
+		MaxPayload:     d.maxMessageBytes(),
+		Service:        d.deps.Service,
+		Events:         d.deps.Events,
+		Auth:           d.deps.Auth,
+		Policy:         policy,
+		Access:         d.access,
+		Grants:         d.access,
+		Logs:           d.logs,
+		Holds:          d.holds,
+		Legacy:         d.legacy,
+		Limits:         d.deps.Door,
+		Metrics:        metrics,
+		Clock:          d.deps.Clock,
+		Log:            d.deps.Logger,
+		Voters:         func() int { return countVoters(d.deps.Cluster) },
+		AddressOf:      d.listener.AddressOf,
+		SystemHandlers: d.systemHandlers,
 	})
 }
 
@@ -123,7 +124,7 @@ func (d *Door) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 	return map[string]nats.MsgHandler{
 		inbox.ConflictSubjectOf(srv): d.inboxes.ServeConflict,
 		inbox.StreamsSubject:         func(m *nats.Msg) { d.serveStreamInboxes(srv, m) },
-		pauseSubject:                 func(m *nats.Msg) { d.listener.PausePublishers(string(m.Data), pauseTime) },
+		bridge.PauseSubject:          func(m *nats.Msg) { d.listener.PausePublishers(string(m.Data), bridge.PauseTime) },
 		fullSubject:                  func(m *nats.Msg) { d.supervisor.space.recordFull(string(m.Data)) },
 		replicas.HoldSubject:         d.holds.Serve,
 		replicas.SnapshotSubject:     func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },

@@ -1,4 +1,7 @@
-package broker
+// Package bridge connects NATS subjects to the topics and queues of package mq, which JetStream clients see
+// as the streams and consumers of one domain. A Keeper opens a Bridge for each server, and replaces it when it
+// loses a connection. Both are safe for concurrent use.
+package bridge
 
 import (
 	"context"
@@ -18,14 +21,14 @@ import (
 	"nekoq/mq/internal/streams"
 )
 
-// bridge connects the embedded server to the messaging service. It stores the messages that clients
+// Bridge connects the embedded server to the messaging service. It stores the messages that clients
 // publish to topics (ingest.go), and serves the JetStream API of the domain mq (api_calls.go, pulls.go,
 // ack.go).
-type bridge struct {
+type Bridge struct {
 	link
 	ctx          context.Context // canceled when the bridge has drained
 	cancel       context.CancelFunc
-	deps         bridgeDeps
+	deps         Deps
 	streams      *streams.Store
 	onDisconnect func() // called when a connection has closed
 
@@ -56,13 +59,13 @@ type link struct {
 	subscriptions *server.Sublist  // of all nodes' clients
 }
 
-// open connects a new bridge to a server.
-func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
+// Open connects a new bridge to a server.
+func (k *Keeper) Open(srv *server.Server) (*Bridge, error) {
 	b := newBridge(k.ctx, srv, k.deps, k.notifyDown)
 
 	var err error
-	b.Conn, err = embedded.ConnectInProcess(srv, nats.UserInfo(embedded.InternalUser, b.deps.secret), nats.Name("nekoq"),
-		nats.InProcessServer(b.deps.access.Dialer(srv)), nats.CustomInboxPrefix(protocol.InternalInboxes), nats.ErrorHandler(b.onAsyncError),
+	b.Conn, err = embedded.ConnectInProcess(srv, nats.UserInfo(embedded.InternalUser, b.deps.Secret), nats.Name("nekoq"),
+		nats.InProcessServer(b.deps.Access.Dialer(srv)), nats.CustomInboxPrefix(protocol.InternalInboxes), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		b.cancel()
@@ -71,23 +74,23 @@ func (k *bridgeKeeper) open(srv *server.Server) (*bridge, error) {
 
 	b.JetStream, err = embedded.NewJetStream(b.Conn)
 	b.legacyServer = &legacymqtt.Server{
-		Server: srv, Conn: b.Conn, JetStream: b.JetStream, Ctx: b.ctx, Hooks: b.deps.legacy, IsMoving: func() bool { return embedded.IsAnnounced(srv, embedded.MovingMQTT) },
+		Server: srv, Conn: b.Conn, JetStream: b.JetStream, Ctx: b.ctx, Hooks: b.deps.Legacy, IsMoving: func() bool { return embedded.IsAnnounced(srv, embedded.MovingMQTT) },
 	}
 	if err == nil {
 		err = b.subscribe()
 	}
 	if err != nil {
-		b.close()
+		b.Close()
 		return nil, err
 	}
 	return b, nil
 }
 
 // subscribe opens the leaf and system connections, unless the broker is in-process, and creates all subscriptions.
-func (b *bridge) subscribe() error {
-	if !b.deps.inProcess {
+func (b *Bridge) subscribe() error {
+	if !b.deps.InProcess {
 		b.acks = b.batchers.newBatcher(b.settler.settle)
-		leaf, err := natsserver.DialLeaf(b.Server, embedded.InternalUser, b.deps.secret, "nekoq-"+b.deps.nodeID, b.receiveFromLeaf, b.onDisconnect)
+		leaf, err := natsserver.DialLeaf(b.Server, embedded.InternalUser, b.deps.Secret, "nekoq-"+b.deps.NodeID, b.receiveFromLeaf, b.onDisconnect)
 		if err != nil {
 			return err
 		}
@@ -102,7 +105,7 @@ func (b *bridge) subscribe() error {
 		}
 	}
 
-	if err := subscribeAll(b.Conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.calls.auditStreamCall, followSubject(b.deps.nodeID): b.intake.serveFollow}); err != nil {
+	if err := subscribeAll(b.Conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.calls.auditStreamCall, followSubject(b.deps.NodeID): b.intake.serveFollow}); err != nil {
 		return err
 	}
 
@@ -125,23 +128,23 @@ func subscribeAll(conn *nats.Conn, handlers map[string]nats.MsgHandler) error {
 	return conn.Flush()
 }
 
-// topicOf returns the topic that receives a subject, or "" if there is none.
-func (b *bridge) topicOf(subject string) string {
+// TopicOf returns the topic that receives a subject, or "" if there is none.
+func (b *Bridge) TopicOf(subject string) string {
 	topic, _ := b.streams.Topology().TopicOf(subject, "")
 	return topic
 }
 
 // flushBatchers waits until the publishes and acknowledgements that have arrived are handled.
-func (b *bridge) flushBatchers() {
+func (b *Bridge) flushBatchers() {
 	for _, q := range append(b.intake.allBatchers(), b.acks) {
 		q.flush()
 	}
 }
 
-const drainTimeout = 2 * time.Second
+const DrainTimeout = 2 * time.Second
 
-// drain stores the messages that have arrived, as far as the timeout allows, and cancels all other work.
-func (b *bridge) drain(timeout time.Duration) {
+// Drain stores the messages that have arrived, as far as the timeout allows, and cancels all other work.
+func (b *Bridge) Drain(timeout time.Duration) {
 	defer time.AfterFunc(timeout, b.cancel).Stop()
 	b.drainMu.Lock()
 	b.draining = true
@@ -152,25 +155,25 @@ func (b *bridge) drain(timeout time.Duration) {
 }
 
 // isConnected reports whether all of the bridge's connections are open.
-func (b *bridge) isConnected() bool {
+func (b *Bridge) isConnected() bool {
 	return !b.Conn.IsClosed() && (b.leaf == nil || (!b.leaf.IsClosed() && !b.SystemConn.IsClosed()))
 }
 
-// isReady reports whether the bridge is connected, and has subscribed for all topics.
-func (b *bridge) isReady() bool { return b.isConnected() && b.caughtUp.Load() }
+// IsReady reports whether the bridge is connected, and has subscribed for all topics.
+func (b *Bridge) IsReady() bool { return b.isConnected() && b.caughtUp.Load() }
 
 // Context returns a context that ends when the bridge has drained.
-func (b *bridge) Context() context.Context { return b.ctx }
+func (b *Bridge) Context() context.Context { return b.ctx }
 
 // LegacyServer returns the server as package legacymqtt needs it.
-func (b *bridge) LegacyServer() *legacymqtt.Server { return b.legacyServer }
+func (b *Bridge) LegacyServer() *legacymqtt.Server { return b.legacyServer }
 
-// awaitTopic waits until publishes to a new or changed topic are stored in order.
-func (b *bridge) awaitTopic(ctx context.Context, name string) { b.intake.awaitTopic(ctx, name) }
+// AwaitTopic waits until publishes to a new or changed topic are stored in order.
+func (b *Bridge) AwaitTopic(ctx context.Context, name string) { b.intake.awaitTopic(ctx, name) }
 
-// close closes the connections and waits for the bridge's goroutines.
-func (b *bridge) close() {
-	b.drain(drainTimeout)
+// Close closes the connections and waits for the bridge's goroutines.
+func (b *Bridge) Close() {
+	b.Drain(DrainTimeout)
 	b.tasks.close()
 	b.pulls.close()
 	b.intake.close()
@@ -186,34 +189,34 @@ func (b *bridge) close() {
 	}
 }
 
-// catchUp applies the changes of topics and leadership that happened while the bridge was being opened.
-func (b *bridge) catchUp() {
+// CatchUp applies the changes of topics and leadership that happened while the bridge was being opened.
+func (b *Bridge) CatchUp() {
 	b.intake.syncAllTopics()
-	isLeader, _ := b.deps.service.Leads()
+	isLeader, _ := b.deps.Service.Leads()
 	b.intake.setLeading(isLeader)
 	b.caughtUp.Store(true)
 }
 
 // serveCalls connects to the system account, and subscribes to the imported API calls and to the subjects
 // on which nodes coordinate.
-func (b *bridge) serveCalls() (err error) {
-	b.SystemConn, err = embedded.ConnectInProcess(b.Server, nats.UserInfo(embedded.SystemUser, b.deps.secret), nats.ErrorHandler(b.onAsyncError),
+func (b *Bridge) serveCalls() (err error) {
+	b.SystemConn, err = embedded.ConnectInProcess(b.Server, nats.UserInfo(embedded.SystemUser, b.deps.Secret), nats.ErrorHandler(b.onAsyncError),
 		nats.ClosedHandler(func(*nats.Conn) { b.onDisconnect() }))
 	if err != nil {
 		return err
 	}
 
-	handlers := b.deps.systemHandlers(b.Server)
+	handlers := b.deps.SystemHandlers(b.Server)
 	handlers[callPrefix(b.Server)+">"] = func(m *nats.Msg) { b.calls.startCall(inbound{Msg: m}) }
 	handlers[waitingSubject] = b.pulls.serveWaiting
 	return subscribeAll(b.SystemConn, handlers)
 }
 
 // onAsyncError replaces the client library's handler, which writes to standard error.
-func (b *bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
+func (b *Bridge) onAsyncError(_ *nats.Conn, sub *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrSlowConsumer) {
 		b.backlogs.watch(sub)
 	} else if b.ctx.Err() == nil {
-		b.deps.log.Warn("nats: error on an internal connection", "error", err)
+		b.deps.Log.Warn("nats: error on an internal connection", "error", err)
 	}
 }

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -30,9 +30,9 @@ type publisher struct {
 	maxPayload int
 	service    *mq.Service
 	streams    *streams.Store
-	logs       bridgeLogs
+	logs       ExternalLogs
 	out        *responder
-	metrics    *metrics
+	metrics    *Metrics
 	log        *slog.Logger
 }
 
@@ -68,7 +68,7 @@ const maxCommandBytes = 1 << 20
 // batch is rejected, it retries each half, so that one bad message does not fail the others.
 func (p *publisher) publishBatch(req *api.PublishRequest, sources []inbound) {
 	published, err := p.submitPublish(req, sources)
-	if err != nil && len(sources) > 1 && isRejection(err) {
+	if err != nil && len(sources) > 1 && IsRejection(err) {
 		size := (len(sources) + 1) / 2
 		if errs.Has(err, errs.QuotaExceeded) { // a full queue would reject most halves too
 			size = 1
@@ -106,9 +106,9 @@ func retryOverload[Req, Resp any](ctx context.Context, call func(context.Context
 	}
 }
 
-// isRejection reports whether err means that a command was rejected for its size or content, and
+// IsRejection reports whether err means that a command was rejected for its size or content, and
 // certainly had no effect.
-func isRejection(err error) bool {
+func IsRejection(err error) bool {
 	return errs.Has(err, errs.QuotaExceeded) || errs.Has(err, errs.TooLarge) || errs.Has(err, errs.InvalidArgument)
 }
 

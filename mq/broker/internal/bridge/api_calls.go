@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"cmp"
@@ -40,8 +40,8 @@ func isGet(subject string) bool {
 // callPrefix returns the prefix that replaces protocol.APIPrefix in the system account. No other server subscribes to it.
 func callPrefix(srv *server.Server) string { return "$NEKOQ." + srv.ID() + "." }
 
-// importCalls routes the API calls of a server's clients into its system account. Call it once for each server.
-func importCalls(srv *server.Server) error {
+// ImportCalls routes the API calls of a server's clients into its system account. Call it once for each server.
+func ImportCalls(srv *server.Server) error {
 	clients, system, prefix := srv.GlobalAccount(), srv.SystemAccount(), callPrefix(srv)
 	if err := system.AddServiceExport(prefix+">", nil); err != nil {
 		return err
@@ -68,7 +68,7 @@ type callServer struct {
 	link       *link
 	tasks      *taskGroup
 	api        *jsapi.API
-	access     bridgeAccess
+	access     Access
 	auth       auth.Authorizer
 	holds      *replicas.Holds
 	addressOf  func(id uint64, fallback string) string

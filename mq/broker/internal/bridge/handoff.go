@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 	"nekoq/mq/broker/internal/protocol"
 )
 
-// handoff passes one connection's publishes to topics, pulls, gets and acknowledgements straight to this
+// Handoff passes one connection's publishes to topics, pulls, gets and acknowledgements straight to this
 // node's bridge, which saves their way through the server, a route and an internal client (intake.go). What
 // the server would reject is left to it, so that clients get its errors.
 //
@@ -22,27 +22,27 @@ import (
 // publishes to that topic, because they could overtake it.
 //
 // Only the connection's reading goroutine uses a handoff.
-type handoff struct {
-	running *running
+type Handoff struct {
+	running *Running
 	client  *embedded.LocalClient
 	// proxied says that the server gets the input with a delay. Publishes then stay in the input, or they
 	// could miss a subscription that precedes them.
 	proxied bool
 
-	bridge *bridge
+	bridge *Bridge
 	routed map[string]bool // the topics whose publishes go through the server
 }
 
-// newHandoff returns the handoff of a client that has logged in.
-func newHandoff(r *running, client *embedded.LocalClient, proxied bool) *handoff {
-	return &handoff{running: r, client: client, proxied: proxied}
+// NewHandoff returns the handoff of a client that has logged in.
+func NewHandoff(r *Running, client *embedded.LocalClient, proxied bool) *Handoff {
+	return &Handoff{running: r, client: client, proxied: proxied}
 }
 
 // Wants reports whether messages for a subject should be offered to take. topic is the topic that stores
 // them, or "". With a rejection, it is the topic that must not get a message of this size through the server.
-func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, rejection error) {
+func (h *Handoff) Wants(subject string, size int) (topic string, wanted bool, rejection error) {
 	if h.bridge == nil {
-		h.bridge = h.running.currentBridge()
+		h.bridge = h.running.CurrentBridge()
 	}
 
 	switch {
@@ -54,14 +54,14 @@ func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, re
 		return "", h.bridge.Server.ClusterAddr() != nil, nil
 	}
 
-	topic = h.bridge.topicOf(subject)
+	topic = h.bridge.TopicOf(subject)
 	if topic == "" {
 		return "", false, nil
 	}
-	if h.bridge.deps.service.IsStored(topic) {
+	if h.bridge.deps.Service.IsStored(topic) {
 		return topic, !h.proxied && !h.routed[topic], nil
 	}
-	if err := h.bridge.deps.service.CheckDirect(topic, size); err != nil {
+	if err := h.bridge.deps.Service.CheckDirect(topic, size); err != nil {
 		return topic, true, err
 	}
 	return "", false, nil
@@ -69,7 +69,7 @@ func (h *handoff) Wants(subject string, size int) (topic string, wanted bool, re
 
 // Take handles a message, or returns false if the server must. It blocks while the message's batcher is
 // full. The server must have processed the connection's earlier operations.
-func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejection error) bool {
+func (h *Handoff) Take(topic, subject, reply string, headers, data []byte, rejection error) bool {
 	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.SupportsHeaders()) {
 		return false
 	}
@@ -110,14 +110,14 @@ func (h *handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 
 // lockBridge returns the bridge with drainMu locked for reading. It moves on to a replacement only when
 // the old bridge has stored the connection's earlier messages.
-func (h *handoff) lockBridge() *bridge {
+func (h *Handoff) lockBridge() *Bridge {
 	for {
 		b := h.bridge
 		b.drainMu.RLock()
 		if !b.draining {
 			return b
 		}
-		if h.bridge = cmp.Or(h.running.currentBridge(), b); h.bridge == b {
+		if h.bridge = cmp.Or(h.running.CurrentBridge(), b); h.bridge == b {
 			return b
 		}
 
@@ -127,7 +127,7 @@ func (h *handoff) lockBridge() *bridge {
 }
 
 // route leaves the connection's publishes to a topic to the server, once its earlier ones are stored.
-func (h *handoff) route(topic string) {
+func (h *Handoff) route(topic string) {
 	if topic == "" {
 		return
 	}
@@ -136,13 +136,13 @@ func (h *handoff) route(topic string) {
 	if n := len(h.routed); n == 0 {
 		h.routed = map[string]bool{}
 	} else if n&(n-1) == 0 { // whenever the set has doubled
-		maps.DeleteFunc(h.routed, func(topic string, _ bool) bool { return !h.bridge.deps.service.IsTopic(topic) })
+		maps.DeleteFunc(h.routed, func(topic string, _ bool) bool { return !h.bridge.deps.Service.IsTopic(topic) })
 	}
 	h.routed[topic] = true
 }
 
 // End leaves all further operations of the connection to the server.
-func (h *handoff) End() {
+func (h *Handoff) End() {
 	h.client.ForgetInboxes()
 	if h.bridge != nil {
 		h.bridge.flushBatchers()

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"crypto/rand"
@@ -16,10 +16,10 @@ import (
 // advisoryBuffer holds the events of many commands, each of which can dead-letter a thousand messages.
 const advisoryBuffer = 1 << 16
 
-// publishAdvisories announces the messages that have used up their deliveries. Every node gets the events,
+// PublishAdvisories announces the messages that have used up their deliveries. Every node gets the events,
 // so only the leader publishes.
-func (k *bridgeKeeper) publishAdvisories() {
-	exhausted := watch.Follow(k.deps.events, watch.Filter{Topic: queuetable.TopicExhausted}, advisoryBuffer)
+func (k *Keeper) PublishAdvisories() {
+	exhausted := watch.Follow(k.deps.Events, watch.Filter{Topic: queuetable.TopicExhausted}, advisoryBuffer)
 	defer exhausted.Close()
 
 	for {
@@ -28,8 +28,8 @@ func (k *bridgeKeeper) publishAdvisories() {
 			return
 		}
 
-		isLeader, _ := k.deps.service.Leads()
-		if b := k.running.currentBridge(); b != nil && isLeader {
+		isLeader, _ := k.deps.Service.Leads()
+		if b := k.running.CurrentBridge(); b != nil && isLeader {
 			for _, e := range events {
 				b.adviseMaxDeliver(e.Data.(queuetable.Exhausted))
 			}
@@ -37,7 +37,7 @@ func (k *bridgeKeeper) publishAdvisories() {
 	}
 }
 
-func (b *bridge) adviseMaxDeliver(m queuetable.Exhausted) {
+func (b *Bridge) adviseMaxDeliver(m queuetable.Exhausted) {
 	topo := b.streams.Topology()
 	g, _ := topo.GetGroupByNumber(m.Group)
 	consumer := g.ConsumerName(m.Topic)

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"sync"
@@ -6,14 +6,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// bridgeProbe lets the tests of whole nodes observe a bridge and inject faults. The program does not use it.
-type bridgeProbe struct{ Bridge *bridge }
+// Probe lets the tests of whole nodes observe a bridge and inject faults. The program does not use it.
+type Probe struct{ Bridge *Bridge }
 
 // SetLeading makes the bridge subscribe as a leader or as a follower, until the leadership changes.
-func (p bridgeProbe) SetLeading(leads bool) { p.Bridge.intake.setLeading(leads) }
+func (p Probe) SetLeading(leads bool) { p.Bridge.intake.setLeading(leads) }
 
 // Subscription returns the client connection's subscription to a subject, or nil.
-func (p bridgeProbe) Subscription(subject string) *nats.Subscription {
+func (p Probe) Subscription(subject string) *nats.Subscription {
 	in := p.Bridge.intake
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -21,15 +21,15 @@ func (p bridgeProbe) Subscription(subject string) *nats.Subscription {
 }
 
 // Follows reports whether the bridge has subscribed for a topic.
-func (p bridgeProbe) Follows(topic string) bool { return p.Bridge.intake.batcherOf(topic) != nil }
+func (p Probe) Follows(topic string) bool { return p.Bridge.intake.batcherOf(topic) != nil }
 
 // AskToFollow asks a node what a follower asks the leader after it has set a topic.
-func (p bridgeProbe) AskToFollow(node, topic string, revision uint64) error {
+func (p Probe) AskToFollow(node, topic string, revision uint64) error {
 	return p.Bridge.intake.requestFollow(p.Bridge.ctx, node, followRequest{Topic: topic, Revision: revision})
 }
 
 // StallTopic stores nothing that is published to an idle topic until resume is called.
-func (p bridgeProbe) StallTopic(topic string) (resume func()) {
+func (p Probe) StallTopic(topic string) (resume func()) {
 	q := p.Bridge.intake.batcherOf(topic)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -44,7 +44,7 @@ func (p bridgeProbe) StallTopic(topic string) (resume func()) {
 }
 
 // IsBatcherFull reports whether further publishes to a topic must wait.
-func (p bridgeProbe) IsBatcherFull(topic string) bool {
+func (p Probe) IsBatcherFull(topic string) bool {
 	q := p.Bridge.intake.batcherOf(topic)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -52,7 +52,7 @@ func (p bridgeProbe) IsBatcherFull(topic string) bool {
 }
 
 // IsQueueMemoryFree reports whether no message holds a share of the batchers' common limit.
-func (p bridgeProbe) IsQueueMemoryFree() bool {
+func (p Probe) IsQueueMemoryFree() bool {
 	g := p.Bridge.batchers
 	free := g.queued.TryAcquire(g.maxQueued)
 	if free {
@@ -62,7 +62,7 @@ func (p bridgeProbe) IsQueueMemoryFree() bool {
 }
 
 // HasPulls reports whether the bridge serves a pull.
-func (p bridgeProbe) HasPulls() bool {
+func (p Probe) HasPulls() bool {
 	s := p.Bridge.pulls
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +70,7 @@ func (p bridgeProbe) HasPulls() bool {
 }
 
 // IsDraining reports whether the bridge has begun to drain.
-func (p bridgeProbe) IsDraining() bool {
+func (p Probe) IsDraining() bool {
 	if !p.Bridge.drainMu.TryRLock() {
 		return true
 	}
@@ -79,4 +79,4 @@ func (p bridgeProbe) IsDraining() bool {
 }
 
 // CloseLeaf closes the leaf connection, as a failed write does.
-func (p bridgeProbe) CloseLeaf() { p.Bridge.leaf.Close() }
+func (p Probe) CloseLeaf() { p.Bridge.leaf.Close() }

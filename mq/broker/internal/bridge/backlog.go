@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -17,14 +17,14 @@ import (
 // those clients. Messages that the listener hands over need none of this, because their reader blocks.
 
 const (
-	pauseSubject = "$NEKOQ.PAUSE" // in the system account
+	PauseSubject = "$NEKOQ.PAUSE" // in the system account
 
 	// Publishers are paused far below the buffer's 512 Ki messages and 64 MiB, because more messages are in flight.
 	backlogMessages = 20_000
 	backlogBytes    = 8 << 20
 
 	backlogPoll = 10 * time.Millisecond
-	pauseTime   = 3 * backlogPoll // renewed while the backlog lasts
+	PauseTime   = 3 * backlogPoll // renewed while the backlog lasts
 )
 
 // backlogTracker tracks the subscriptions that have fallen behind.
@@ -32,7 +32,7 @@ type backlogTracker struct {
 	ctx     context.Context
 	link    *link
 	tasks   *taskGroup
-	metrics *metrics
+	metrics *Metrics
 
 	mu      sync.Mutex
 	watched map[*nats.Subscription]bool
@@ -50,7 +50,7 @@ func (t *backlogTracker) watch(sub *nats.Subscription) {
 		for t.ctx.Err() == nil {
 			messages, size, _ := sub.Pending() // negative once sub is closed
 			if t.link.SystemConn != nil && (messages > backlogMessages || size > backlogBytes) {
-				_ = t.link.SystemConn.Publish(pauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
+				_ = t.link.SystemConn.Publish(PauseSubject, []byte(sub.Subject)) // fails only if the connection is closed
 			}
 			if n := t.takeDrops(sub, messages <= 0); n > 0 {
 				t.metrics.drop(droppedBacklog, sub.Subject, n, nats.ErrSlowConsumer)

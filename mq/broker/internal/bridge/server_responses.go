@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"bytes"
@@ -17,17 +17,17 @@ import (
 
 // dropServerResponse reports whether m comes from the server and must not be stored in a topic. If so, it
 // logs a rate-limited warning.
-func (b *bridge) dropServerResponse(m *nats.Msg) bool {
+func (b *Bridge) dropServerResponse(m *nats.Msg) bool {
 	if !b.isServerResponse(m) {
 		return false
 	}
 	if b.dropWarnings.Allow(1, 10*time.Second) {
-		b.deps.log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
+		b.deps.Log.Warn("nats: a client directed JetStream responses to a topic; they are not stored", "subject", m.Subject)
 	}
 	return true
 }
 
-func (b *bridge) isServerResponse(m *nats.Msg) bool {
+func (b *Bridge) isServerResponse(m *nats.Msg) bool {
 	if m.Reply != "" {
 		return strings.HasPrefix(m.Reply, "$JS.") // a delivery: clients cannot set such a reply subject
 	}
@@ -35,11 +35,11 @@ func (b *bridge) isServerResponse(m *nats.Msg) bool {
 	// Clients can send the remaining formats too, so these are dropped only while permissions are enforced.
 	isStatus := len(m.Data) == 0 && len(m.Header.Get("Status")) == 3 && m.Header.Get("Description") != ""
 	isAPIResponse := bytes.HasPrefix(m.Data, []byte(`{"type":"io.nats.jetstream.api.`))
-	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.deps.access.IsEnforced()
+	return (isStatus || isAPIResponse || b.isEventLogAck(m.Data)) && b.deps.Access.IsEnforced()
 }
 
 // isEventLogAck reports whether data is an event log's response to a publish.
-func (b *bridge) isEventLogAck(data []byte) bool {
+func (b *Bridge) isEventLogAck(data []byte) bool {
 	if !bytes.HasPrefix(data, []byte(`{"stream":"`)) && !bytes.HasPrefix(data, []byte(`{"error":{"code":`)) {
 		return false
 	}
@@ -47,5 +47,5 @@ func (b *bridge) isEventLogAck(data []byte) bool {
 	var ack server.JSPubAckResponse
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
-	return decoder.Decode(&ack) == nil && ack.PubAck != nil && b.deps.service.IsLog(ack.Stream)
+	return decoder.Decode(&ack) == nil && ack.PubAck != nil && b.deps.Service.IsLog(ack.Stream)
 }

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -37,7 +37,7 @@ type batcherGroup struct {
 	ctx      context.Context
 	tasks    *taskGroup
 	backlogs *backlogTracker
-	metrics  *metrics
+	metrics  *Metrics
 
 	queued    *semaphore.Weighted // bytes of local clients' messages in all batchers
 	maxQueued int64               // its capacity
@@ -86,7 +86,7 @@ func (q *batcher) awaitRoom(m inbound) {
 	q.changed.Wait()
 
 	if m.from != nil {
-		q.group.metrics.throttled.Add(time.Since(start).Seconds())
+		q.group.metrics.Throttled.Add(time.Since(start).Seconds())
 	}
 }
 
@@ -166,7 +166,7 @@ func (g *batcherGroup) reserve(size int) int64 {
 	if g.queued.Acquire(g.ctx, share) != nil {
 		return 0
 	}
-	g.metrics.throttled.Add(time.Since(start).Seconds())
+	g.metrics.Throttled.Add(time.Since(start).Seconds())
 	return share
 }
 

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -23,7 +23,7 @@ const (
 
 // endRestore passes on the empty chunk that ends a client's restore. It delays the response until a crash
 // can no longer undo the restore.
-func (b *bridge) endRestore(m *nats.Msg) {
+func (b *Bridge) endRestore(m *nats.Msg) {
 	ctx, cancel := context.WithTimeout(b.ctx, maxRestoreWait)
 	defer cancel()
 	response, err := b.Conn.RequestWithContext(ctx, m.Subject, nil)

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"log/slog"
@@ -15,21 +15,21 @@ const (
 	droppedRejected = "rejected" // by the topic or a queue, and the publisher asked for no response
 )
 
-// metrics counts message loss and throttling that are not reported to publishers.
-type metrics struct {
+// Metrics counts message loss and throttling that are not reported to publishers.
+type Metrics struct {
 	log       *slog.Logger
 	warnings  loglimit.Limit
 	dropped   *prometheus.CounterVec
-	throttled prometheus.Counter
+	Throttled prometheus.Counter
 }
 
-func newMetrics(registry prometheus.Registerer, log *slog.Logger, r *running) *metrics {
-	m := &metrics{
+func NewMetrics(registry prometheus.Registerer, log *slog.Logger, r *Running) *Metrics {
+	m := &Metrics{
 		log: log,
 		dropped: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "nekoq_nats_dropped_total", Help: "Messages from NATS clients that were dropped without an error for the publisher.",
 		}, []string{"reason"}),
-		throttled: prometheus.NewCounter(prometheus.CounterOpts{
+		Throttled: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "nekoq_nats_throttled_seconds_total",
 			Help: "Time for which NATS clients were throttled because they published faster than messages could be stored.",
 		}),
@@ -40,15 +40,15 @@ func newMetrics(registry prometheus.Registerer, log *slog.Logger, r *running) *m
 	slowConsumers := prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "nekoq_nats_slow_consumers_total",
 		Help: "Slow consumer events on NATS connections. A slow client is disconnected and loses its pending messages.",
-	}, r.slowConsumers)
+	}, r.SlowConsumers)
 	if registry != nil {
-		registry.MustRegister(m.dropped, m.throttled, slowConsumers)
+		registry.MustRegister(m.dropped, m.Throttled, slowConsumers)
 	}
 	return m
 }
 
 // drop counts dropped messages, and logs at most five times in 10 s.
-func (m *metrics) drop(reason, subject string, messages int, cause error) {
+func (m *Metrics) drop(reason, subject string, messages int, cause error) {
 	m.dropped.WithLabelValues(reason).Add(float64(messages))
 	if m.warnings.Allow(5, 10*time.Second) {
 		m.log.Warn("nats: messages were dropped; see nekoq_nats_dropped_total for the total",

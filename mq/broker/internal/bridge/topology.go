@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -90,7 +90,7 @@ func followSubject(node string) string {
 	return protocol.InternalInboxes + ".follow." + protocol.InboxEscaper.Replace(node)
 }
 
-// awaitTopic waits until this node's server knows the leader's subscriptions for a topic. Before that, a
+// AwaitTopic waits until this node's server knows the leader's subscriptions for a topic. Before that, a
 // publish would reach no bridge, or a follower's, where later messages could overtake it (intake.go).
 func (in *intake) awaitTopic(ctx context.Context, name string) {
 	in.syncTopic(name)

@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -46,7 +46,7 @@ type pullServer struct {
 	api        *jsapi.API
 	service    *mq.Service
 	streams    *streams.Store
-	access     bridgeAccess
+	access     Access
 	policy     auth.Policy
 	limits     *doors.Door
 	log        *slog.Logger

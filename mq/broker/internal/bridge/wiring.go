@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"context"
@@ -16,15 +16,15 @@ import (
 )
 
 // newBridge returns a bridge that is not connected yet.
-func newBridge(ctx context.Context, srv *server.Server, deps bridgeDeps, onDisconnect func()) *bridge {
-	b := &bridge{
+func newBridge(ctx context.Context, srv *server.Server, deps Deps, onDisconnect func()) *Bridge {
+	b := &Bridge{
 		link:         link{Instance: &embedded.Instance{Server: srv}, subscriptions: natsserver.SubscriptionsOf(srv)},
 		deps:         deps,
-		streams:      deps.service.Streams(),
+		streams:      deps.Service.Streams(),
 		onDisconnect: onDisconnect,
 	}
 	b.ctx, b.cancel = context.WithCancel(auth.NewContext(ctx, auth.Principal{Name: "client", Door: "nats"}))
-	b.out = &responder{ctx: b.ctx, link: &b.link, log: deps.log}
+	b.out = &responder{ctx: b.ctx, link: &b.link, log: deps.Log}
 
 	b.wirePublishing()
 	b.wireAPI()
@@ -32,25 +32,25 @@ func newBridge(ctx context.Context, srv *server.Server, deps bridgeDeps, onDisco
 }
 
 // wirePublishing creates the parts that take messages in and store them.
-func (b *bridge) wirePublishing() {
-	b.backlogs = &backlogTracker{ctx: b.ctx, link: &b.link, tasks: &b.tasks, metrics: b.deps.metrics}
+func (b *Bridge) wirePublishing() {
+	b.backlogs = &backlogTracker{ctx: b.ctx, link: &b.link, tasks: &b.tasks, metrics: b.deps.Metrics}
 	b.batchers = &batcherGroup{
 		ctx:       b.ctx,
 		tasks:     &b.tasks,
 		backlogs:  b.backlogs,
-		metrics:   b.deps.metrics,
-		queued:    semaphore.NewWeighted(b.deps.maxQueued),
-		maxQueued: b.deps.maxQueued,
+		metrics:   b.deps.Metrics,
+		queued:    semaphore.NewWeighted(b.deps.MaxQueued),
+		maxQueued: b.deps.MaxQueued,
 	}
 
-	isLeader, _ := b.deps.service.Leads()
+	isLeader, _ := b.deps.Service.Leads()
 	b.intake = &intake{
 		ctx:       b.ctx,
-		nodeID:    b.deps.nodeID,
+		nodeID:    b.deps.NodeID,
 		link:      &b.link,
 		streams:   b.streams,
 		batchers:  b.batchers,
-		log:       b.deps.log,
+		log:       b.deps.Log,
 		receive:   b.receive,
 		handlerOf: b.handlerOf,
 		isLeader:  isLeader,
@@ -62,56 +62,56 @@ func (b *bridge) wirePublishing() {
 
 	b.publisher = &publisher{
 		ctx:        b.ctx,
-		maxPayload: b.deps.maxPayload,
-		service:    b.deps.service,
+		maxPayload: b.deps.MaxPayload,
+		service:    b.deps.Service,
 		streams:    b.streams,
-		logs:       b.deps.logs,
+		logs:       b.deps.Logs,
 		out:        b.out,
-		metrics:    b.deps.metrics,
-		log:        b.deps.log,
+		metrics:    b.deps.Metrics,
+		log:        b.deps.Log,
 	}
 }
 
 // wireAPI creates the parts that serve calls, pulls and acknowledgements.
-func (b *bridge) wireAPI() {
+func (b *Bridge) wireAPI() {
 	api := jsapi.New(jsapi.Deps{
-		Service:       b.deps.service,
-		Auth:          b.deps.auth,
+		Service:       b.deps.Service,
+		Auth:          b.deps.Auth,
 		EncodeHeaders: protocol.EncodeHeaders,
-		Nodes:         b.deps.voters,
+		Nodes:         b.deps.Voters,
 		Waiting:       func(stream string) map[string]int { return b.pulls.countWaiting(stream) },
 		Changed: func(ctx context.Context, stream string) {
 			b.intake.awaitTopic(ctx, stream)
-			b.deps.grants.ReauthorizeCaller(ctx)
+			b.deps.Grants.ReauthorizeCaller(ctx)
 		},
 	})
 
 	b.calls = &callServer{
 		ctx:        b.ctx,
-		maxPayload: b.deps.maxPayload,
+		maxPayload: b.deps.MaxPayload,
 		link:       &b.link,
 		tasks:      &b.tasks,
 		api:        api,
-		access:     b.deps.access,
-		auth:       b.deps.auth,
-		holds:      b.deps.holds,
-		addressOf:  b.deps.addressOf,
-		log:        b.deps.log,
+		access:     b.deps.Access,
+		auth:       b.deps.Auth,
+		holds:      b.deps.Holds,
+		addressOf:  b.deps.AddressOf,
+		log:        b.deps.Log,
 		slots:      make(chan struct{}, maxConcurrentCalls),
 	}
 
 	b.pulls = &pullServer{
 		ctx:        b.ctx,
-		maxPayload: b.deps.maxPayload,
+		maxPayload: b.deps.MaxPayload,
 		link:       &b.link,
 		out:        b.out,
 		api:        api,
-		service:    b.deps.service,
+		service:    b.deps.Service,
 		streams:    b.streams,
-		access:     b.deps.access,
-		policy:     b.deps.policy,
-		limits:     b.deps.limits,
-		log:        b.deps.log,
+		access:     b.deps.Access,
+		policy:     b.deps.Policy,
+		limits:     b.deps.Limits,
+		log:        b.deps.Log,
 		pulls:      map[consumerID]pullQueues{},
 	}
 	b.settler = &settler{ctx: b.ctx, api: api, streams: b.streams, pulls: b.pulls, out: b.out}

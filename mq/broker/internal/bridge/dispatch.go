@@ -1,4 +1,4 @@
-package broker
+package bridge
 
 import (
 	"strings"
@@ -29,26 +29,26 @@ func (m inbound) size() int {
 func headerBytesOf(m *nats.Msg) int { return m.Size() - len(m.Subject) - len(m.Reply) - len(m.Data) }
 
 // receive dispatches a message of the client connection.
-func (b *bridge) receive(m *nats.Msg) {
-	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytesOf(m)}, true /* wait */)
+func (b *Bridge) receive(m *nats.Msg) {
+	b.dispatch(b.TopicOf(m.Subject), inbound{Msg: m, headerBytes: headerBytesOf(m)}, true /* wait */)
 }
 
 // receiveFromLeaf dispatches a message of the leaf connection, which must not block.
-func (b *bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
+func (b *Bridge) receiveFromLeaf(m *nats.Msg, headers []byte) {
 	if len(headers) > 0 {
 		m.Header, _ = protocol.DecodeHeaders(headers)
 	}
-	b.dispatch(b.topicOf(m.Subject), inbound{Msg: m, headerBytes: len(headers)}, false /* wait */)
+	b.dispatch(b.TopicOf(m.Subject), inbound{Msg: m, headerBytes: len(headers)}, false /* wait */)
 }
 
 // dispatch queues a message. If its batcher is full, it blocks when wait is true, and rejects the message otherwise.
-func (b *bridge) dispatch(topic string, m inbound, wait bool) {
-	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.deps.service.IsStored(topic) {
-		b.deps.legacy.WakeRelay()
+func (b *Bridge) dispatch(topic string, m inbound, wait bool) {
+	if legacymqtt.IsInStream(m.Msg, m.headerBytes) && b.deps.Service.IsStored(topic) {
+		b.deps.Legacy.WakeRelay()
 		return
 	}
 
-	if b.dropServerResponse(m.Msg) || ((protocol.IsStoredEventCopy(m.Msg) || protocol.IsLoggedMQTTCopy(m.Msg)) && b.deps.service.IsStored(topic)) {
+	if b.dropServerResponse(m.Msg) || ((protocol.IsStoredEventCopy(m.Msg) || protocol.IsLoggedMQTTCopy(m.Msg)) && b.deps.Service.IsStored(topic)) {
 		return
 	}
 	if m.Reply != "" && !b.mayRespondTo(m.Reply) {
@@ -70,7 +70,7 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 	if !isAckSubject(m.Subject) {
 		queue = b.intake.batcherOf(topic)
 	}
-	if queue == nil && m.from != nil { // followTopology has not seen the topic yet
+	if queue == nil && m.from != nil { // FollowTopology has not seen the topic yet
 		b.intake.syncTopic(topic)
 		queue = b.intake.batcherOf(topic)
 	}
@@ -82,25 +82,25 @@ func (b *bridge) dispatch(topic string, m inbound, wait bool) {
 		return
 	}
 	if queue != nil && m.Reply == "" {
-		b.deps.metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
+		b.deps.Metrics.drop(droppedBacklog, m.Subject, 1, nats.ErrSlowConsumer)
 	}
 	b.out.replyNoResponders(m) // client libraries retry on this status
 }
 
 // mayRespondTo keeps the bridge, whose permissions are unrestricted, from responding into a topic, a bucket or an API.
-func (b *bridge) mayRespondTo(reply string) bool {
+func (b *Bridge) mayRespondTo(reply string) bool {
 	root, _ := protocol.CutTopic(reply)
-	return !strings.HasPrefix(root, "$") && !b.deps.service.IsTopic(root) && b.topicOf(reply) == ""
+	return !strings.HasPrefix(root, "$") && !b.deps.Service.IsTopic(root) && b.TopicOf(reply) == ""
 }
 
 // handlerOf returns the function that stores the messages of a topic, nil if the bridge does not receive them.
-func (b *bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
+func (b *Bridge) handlerOf(name string, topic *topology.Topic) func([]inbound) {
 	switch {
 	case !topology.IsPlainName(name):
 		return nil
 	case protocol.IsInbox(name + "."):
 		return nil // an earlier release allowed such a topic, which would store all users' replies
-	case topic.Log && b.deps.logs.ExternalClient() != nil:
+	case topic.Log && b.deps.Logs.ExternalClient() != nil:
 		return b.publisher.forwardToExternal
 	case topic.Log || topic.Level == topology.AtMostOnce:
 		return nil // NATS delivers or stores these messages itself

@@ -14,7 +14,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -33,17 +32,8 @@ import (
 	"nekoq/mq"
 	"nekoq/mq/api"
 	"nekoq/mq/broker/internal/bridge"
-	"nekoq/mq/broker/internal/clientauth"
-	"nekoq/mq/broker/internal/custody"
 	"nekoq/mq/broker/internal/embedded"
-	"nekoq/mq/broker/internal/eventlog"
-	"nekoq/mq/broker/internal/filter"
-	"nekoq/mq/broker/internal/grant"
-	"nekoq/mq/broker/internal/inbox"
 	"nekoq/mq/broker/internal/jsapi"
-	"nekoq/mq/broker/internal/legacymqtt"
-	"nekoq/mq/broker/internal/protocol"
-	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
 	"nekoq/services/clock"
 	"nekoq/services/console"
@@ -107,25 +97,7 @@ type Deps struct {
 // Door is the NATS broker of one node: a listener with its filter, the bridge to topics and queues, and the
 // supervisor of the embedded server. It is safe for concurrent use.
 type Door struct {
-	deps        Deps
-	cfg         Config
-	clusterTime clock.Clock // deps.Clock is the machine's
-	secret      string      // the password of the broker's internal connections
-
-	running    *bridge.Running
-	holds      *replicas.Holds
-	inboxes    *inbox.Registry
-	grants     *grant.Issuer
-	listener   *filter.Listener
-	access     *clientauth.Control
-	bridges    *bridge.Keeper
-	supervisor *supervisor
-	logs       *eventlog.Logs
-	expiry     *custody.ExpiryGuard
-	backup     *custody.Backup
-	legacy     *legacymqtt.Hooks
-	encoder    *protocol.TopicEncoder
-
+	*parts
 	cancel context.CancelFunc // ends the background work of all parts
 	wg     sync.WaitGroup
 }
@@ -143,9 +115,7 @@ func New(deps Deps, cfg Config) (*Door, error) {
 	deps.Door = cmp.Or(deps.Door, (*doors.Guard)(nil).Door("nats"))
 
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &Door{deps: deps, cfg: cfg, clusterTime: clusterTime, secret: rand.Text(), cancel: cancel}
-	d.wire(ctx)
-	return d, nil
+	return &Door{parts: newParts(ctx, deps, cfg, clusterTime), cancel: cancel}, nil
 }
 
 // Start opens the ports. In a cluster, that happens in the background once the other nodes' route

@@ -27,7 +27,7 @@ func TestDisconnectReachesUnlistedClients(t *testing.T) {
 		t.Cleanup(conn.Close)
 	}
 
-	d := &Door{running: &bridge.Running{}, listener: &filter.Listener{}, supervisor: &supervisor{}}
+	d := &Door{parts: &parts{running: &bridge.Running{}, listener: &filter.Listener{}, supervisor: &supervisor{}}}
 	b := &bridge.Bridge{}
 	b.Instance = &embedded.Instance{Server: srv}
 	d.running.SetBridge(b)

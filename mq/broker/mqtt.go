@@ -34,21 +34,21 @@ func (l mqttLink) Attach(listener mqttlink.Listener) { l.door.listener.AttachMQT
 
 func (l mqttLink) ServeLegacy(conn net.Conn) { l.door.legacy.Serve(conn) }
 
-func (d *Door) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
+func (p *parts) newLegacyMQTT(ctx context.Context) *legacymqtt.Hooks {
 	return legacymqtt.New(legacymqtt.Deps{
-		Ctx: ctx, Service: d.deps.Service, Auth: d.deps.Auth, Clock: d.deps.Clock, Log: d.deps.Logger,
-		HasListener: d.deps.MQTT.Listen != "" && !d.deps.InProcess, MaxPacketBytes: d.maxMessageBytes(),
-		IsEnforced: d.access.IsEnforced, HeadersOf: protocol.HeadersOf, IsRejection: bridge.IsRejection,
+		Ctx: ctx, Service: p.deps.Service, Auth: p.deps.Auth, Clock: p.deps.Clock, Log: p.deps.Logger,
+		HasListener: p.deps.MQTT.Listen != "" && !p.deps.InProcess, MaxPacketBytes: p.maxMessageBytes(),
+		IsEnforced: p.access.IsEnforced, HeadersOf: protocol.HeadersOf, IsRejection: bridge.IsRejection,
 		Current: func() *legacymqtt.Server {
-			if b := d.running.CurrentBridge(); b != nil {
+			if b := p.running.CurrentBridge(); b != nil {
 				return b.LegacyServer()
 			}
 			return nil
 		},
 		HasUnmoved: func() bool {
-			return d.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(d.deps.Folder, custody.StandaloneDir))
+			return p.supervisor.wasClustered() && natsserver.HasStore(filepath.Join(p.deps.Folder, custody.StandaloneDir))
 		},
-		Replicas:   func() int { return replicasFor(d.deps.Cluster) },
-		AwaitHolds: func() { d.holds.Wait(ctx.Done(), []byte(">")) },
+		Replicas:   func() int { return replicasFor(p.deps.Cluster) },
+		AwaitHolds: func() { p.holds.Wait(ctx.Done(), []byte(">")) },
 	})
 }

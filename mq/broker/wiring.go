@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/rand"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -15,177 +16,201 @@ import (
 	"nekoq/mq/broker/internal/filter"
 	"nekoq/mq/broker/internal/grant"
 	"nekoq/mq/broker/internal/inbox"
+	"nekoq/mq/broker/internal/legacymqtt"
 	"nekoq/mq/broker/internal/protocol"
 	"nekoq/mq/broker/internal/proxy"
 	"nekoq/mq/broker/internal/replicas"
 	"nekoq/services/auth"
+	"nekoq/services/clock"
 )
 
-// The parts of the broker know each other only through what this file passes to them. Where two need each other,
-// a closure defers the look-up until both exist.
+// parts holds the parts of a broker. They know each other only through what is passed to them here. Where two
+// need each other, a closure defers the look-up until both exist.
+type parts struct {
+	deps        Deps
+	cfg         Config
+	clusterTime clock.Clock // deps.Clock is the machine's
+	secret      string      // the password of the broker's internal connections
 
-// wire creates the parts. ctx ends their background work.
-func (d *Door) wire(ctx context.Context) {
-	d.running = &bridge.Running{}
-	d.holds = &replicas.Holds{}
-	d.inboxes = inbox.NewRegistry(d.running, d.deps.Cluster != nil)
-	d.grants = grant.NewIssuer(d.deps.Auth, d.deps.Service.Streams().Topology)
-	d.encoder = &protocol.TopicEncoder{Service: d.deps.Service, MaxPayload: d.deps.MaxPayload, ForMQTT: d.deps.MQTT.Listen != ""}
-	metrics := bridge.NewMetrics(d.deps.Metrics, d.deps.Logger, d.running)
+	running    *bridge.Running
+	holds      *replicas.Holds
+	inboxes    *inbox.Registry
+	grants     *grant.Issuer
+	listener   *filter.Listener
+	access     *clientauth.Control
+	bridges    *bridge.Keeper
+	supervisor *supervisor
+	logs       *eventlog.Logs
+	expiry     *custody.ExpiryGuard
+	backup     *custody.Backup
+	legacy     *legacymqtt.Hooks
+	encoder    *protocol.TopicEncoder
+}
 
-	d.access = d.newAccessControl(ctx)
-	d.listener = d.newListener(ctx, metrics.Throttled)
-	d.legacy = d.newLegacyMQTT(ctx)
-	d.logs = d.newEventLogs(ctx)
-	d.bridges = d.newBridgeKeeper(ctx, metrics)
-	d.supervisor = d.newSupervisor(ctx)
-	d.expiry = d.newExpiryGuard()
-	d.backup = custody.NewBackup(d.running, d.logs, d.supervisor.monitor)
+// newParts creates and connects the parts. ctx ends their background work.
+func newParts(ctx context.Context, deps Deps, cfg Config, clusterTime clock.Clock) *parts {
+	p := &parts{deps: deps, cfg: cfg, clusterTime: clusterTime, secret: rand.Text()}
+	p.running = &bridge.Running{}
+	p.holds = &replicas.Holds{}
+	p.inboxes = inbox.NewRegistry(p.running, p.deps.Cluster != nil)
+	p.grants = grant.NewIssuer(p.deps.Auth, p.deps.Service.Streams().Topology)
+	p.encoder = &protocol.TopicEncoder{Service: p.deps.Service, MaxPayload: p.deps.MaxPayload, ForMQTT: p.deps.MQTT.Listen != ""}
+	metrics := bridge.NewMetrics(p.deps.Metrics, p.deps.Logger, p.running)
+
+	p.access = p.newAccessControl(ctx)
+	p.listener = p.newListener(ctx, metrics.Throttled)
+	p.legacy = p.newLegacyMQTT(ctx)
+	p.logs = p.newEventLogs(ctx)
+	p.bridges = p.newBridgeKeeper(ctx, metrics)
+	p.supervisor = p.newSupervisor(ctx)
+	p.expiry = p.newExpiryGuard()
+	p.backup = custody.NewBackup(p.running, p.logs, p.supervisor.monitor)
+	return p
 }
 
 // isStopped reports whether clients must get no response, as after a handover.
-func (d *Door) isStopped() bool { return d.deps.CheckServing != nil && d.deps.CheckServing() != nil }
+func (p *parts) isStopped() bool { return p.deps.CheckServing != nil && p.deps.CheckServing() != nil }
 
 // maxMessageBytes returns the server's max_payload, which includes the headers.
-func (d *Door) maxMessageBytes() int { return int(d.deps.MaxPayload + maxHeaderBytes) }
+func (p *parts) maxMessageBytes() int { return int(p.deps.MaxPayload + maxHeaderBytes) }
 
-func (d *Door) newAccessControl(ctx context.Context) *clientauth.Control {
+func (p *parts) newAccessControl(ctx context.Context) *clientauth.Control {
 	return clientauth.New(ctx, clientauth.Deps{
-		Secret:        d.secret,
-		Running:       d.running,
-		Auth:          d.deps.Auth,
-		Grants:        d.grants,
-		Owners:        d.deps.Owners,
-		TLS:           d.deps.TLS,
-		Limits:        d.deps.Door,
-		Clock:         d.deps.Clock,
-		Logger:        d.deps.Logger,
-		Identify:      d.deps.Identify,
-		ByCertificate: d.deps.ByCertificate,
-		OriginOf:      func(c server.ClientAuthentication) filter.Origin { return d.listener.OriginOf(c) },
-		PrepareMQTT:   func(id uint64, p auth.Principal) error { return d.legacy.Prepare(id, p) },
-		SyncState:     d.deps.Service.Streams().CatchUp,
-		IsStopped:     d.isStopped,
+		Secret:        p.secret,
+		Running:       p.running,
+		Auth:          p.deps.Auth,
+		Grants:        p.grants,
+		Owners:        p.deps.Owners,
+		TLS:           p.deps.TLS,
+		Limits:        p.deps.Door,
+		Clock:         p.deps.Clock,
+		Logger:        p.deps.Logger,
+		Identify:      p.deps.Identify,
+		ByCertificate: p.deps.ByCertificate,
+		OriginOf:      func(c server.ClientAuthentication) filter.Origin { return p.listener.OriginOf(c) },
+		PrepareMQTT:   func(id uint64, user auth.Principal) error { return p.legacy.Prepare(id, user) },
+		SyncState:     p.deps.Service.Streams().CatchUp,
+		IsStopped:     p.isStopped,
 	})
 }
 
-func (d *Door) newListener(ctx context.Context, throttled prometheus.Counter) *filter.Listener {
+func (p *parts) newListener(ctx context.Context, throttled prometheus.Counter) *filter.Listener {
 	return filter.NewListener(ctx, filter.Deps{
-		Addr:            d.cfg.Listen,
-		WebSocketAddr:   d.deps.WebSocket.Listen,
-		Origins:         d.deps.WebSocket.Origins,
-		ServesMQTT:      d.deps.MQTT.Listen != "",
-		MaxMessageBytes: d.maxMessageBytes(),
-		Running:         d.running,
-		Limits:          d.deps.Door,
-		Certificates:    d.deps.TLS,
-		Inboxes:         d.inboxes,
-		Holds:           d.holds,
+		Addr:            p.cfg.Listen,
+		WebSocketAddr:   p.deps.WebSocket.Listen,
+		Origins:         p.deps.WebSocket.Origins,
+		ServesMQTT:      p.deps.MQTT.Listen != "",
+		MaxMessageBytes: p.maxMessageBytes(),
+		Running:         p.running,
+		Limits:          p.deps.Door,
+		Certificates:    p.deps.TLS,
+		Inboxes:         p.inboxes,
+		Holds:           p.holds,
 		Throttled:       throttled,
-		Log:             d.deps.Logger,
-		IsStopped:       d.isStopped,
-		CatchUp:         d.access.CatchUp,
-		IsStreamInbox:   inbox.NewStreamCache(d.running, d.access.PolicyVersion).IsStreamInbox,
+		Log:             p.deps.Logger,
+		IsStopped:       p.isStopped,
+		CatchUp:         p.access.CatchUp,
+		IsStreamInbox:   inbox.NewStreamCache(p.running, p.access.PolicyVersion).IsStreamInbox,
 		NewHandoff: func(client *embedded.LocalClient, proxied bool) filter.Handoff {
-			return bridge.NewHandoff(d.running, client, proxied)
+			return bridge.NewHandoff(p.running, client, proxied)
 		},
 	})
 }
 
-func (d *Door) newBridgeKeeper(ctx context.Context, metrics *bridge.Metrics) *bridge.Keeper {
-	policy, _ := d.deps.Auth.(auth.Policy)
-	return bridge.NewKeeper(ctx, d.running, bridge.Deps{
-		NodeID:         d.deps.NodeID,
-		Secret:         d.secret,
-		InProcess:      d.deps.InProcess,
-		MaxQueued:      maxPending(d.deps.MaxPayload),
-		MaxPayload:     d.maxMessageBytes(),
-		Service:        d.deps.Service,
-		Events:         d.deps.Events,
-		Auth:           d.deps.Auth,
+func (p *parts) newBridgeKeeper(ctx context.Context, metrics *bridge.Metrics) *bridge.Keeper {
+	policy, _ := p.deps.Auth.(auth.Policy)
+	return bridge.NewKeeper(ctx, p.running, bridge.Deps{
+		NodeID:         p.deps.NodeID,
+		Secret:         p.secret,
+		InProcess:      p.deps.InProcess,
+		MaxQueued:      maxPending(p.deps.MaxPayload),
+		MaxPayload:     p.maxMessageBytes(),
+		Service:        p.deps.Service,
+		Events:         p.deps.Events,
+		Auth:           p.deps.Auth,
 		Policy:         policy,
-		Access:         d.access,
-		Grants:         d.access,
-		Logs:           d.logs,
-		Holds:          d.holds,
-		Legacy:         d.legacy,
-		Limits:         d.deps.Door,
+		Access:         p.access,
+		Grants:         p.access,
+		Logs:           p.logs,
+		Holds:          p.holds,
+		Legacy:         p.legacy,
+		Limits:         p.deps.Door,
 		Metrics:        metrics,
-		Clock:          d.deps.Clock,
-		Log:            d.deps.Logger,
-		Voters:         func() int { return countVoters(d.deps.Cluster) },
-		AddressOf:      d.listener.AddressOf,
-		SystemHandlers: d.systemHandlers,
+		Clock:          p.deps.Clock,
+		Log:            p.deps.Logger,
+		Voters:         func() int { return countVoters(p.deps.Cluster) },
+		AddressOf:      p.listener.AddressOf,
+		SystemHandlers: p.systemHandlers,
 	})
 }
 
 // systemHandlers returns the subjects of the system account on which nodes coordinate, with their handlers.
-func (d *Door) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
+func (p *parts) systemHandlers(srv *server.Server) map[string]nats.MsgHandler {
 	return map[string]nats.MsgHandler{
-		inbox.ConflictSubjectOf(srv): d.inboxes.ServeConflict,
-		inbox.StreamsSubject:         func(m *nats.Msg) { d.serveStreamInboxes(srv, m) },
-		bridge.PauseSubject:          func(m *nats.Msg) { d.listener.PausePublishers(string(m.Data), bridge.PauseTime) },
-		fullSubject:                  func(m *nats.Msg) { d.supervisor.space.recordFull(string(m.Data)) },
-		replicas.HoldSubject:         d.holds.Serve,
+		inbox.ConflictSubjectOf(srv): p.inboxes.ServeConflict,
+		inbox.StreamsSubject:         func(m *nats.Msg) { p.serveStreamInboxes(srv, m) },
+		bridge.PauseSubject:          func(m *nats.Msg) { p.listener.PausePublishers(string(m.Data), bridge.PauseTime) },
+		fullSubject:                  func(m *nats.Msg) { p.supervisor.space.recordFull(string(m.Data)) },
+		replicas.HoldSubject:         p.holds.Serve,
 		replicas.SnapshotSubject:     func(m *nats.Msg) { replicas.ServeSnapshot(srv, m) },
 		replicas.ConsumersSubject:    func(m *nats.Msg) { replicas.ServeConsumers(srv, m) },
 	}
 }
 
-func (d *Door) serveStreamInboxes(srv *server.Server, m *nats.Msg) {
+func (p *parts) serveStreamInboxes(srv *server.Server, m *nats.Msg) {
 	// Clients that have lost their permission on the asking node must not pull after this response.
-	d.access.SyncPolicy(inbox.ConflictTimeout / 4)
-	d.access.CatchUp()
+	p.access.SyncPolicy(inbox.ConflictTimeout / 4)
+	p.access.CatchUp()
 
-	d.inboxes.ServeStreamInboxes(m, srv, func(stream string) bool {
-		topic, _ := d.deps.Service.Streams().Topology().GetTopic(stream)
+	p.inboxes.ServeStreamInboxes(m, srv, func(stream string) bool {
+		topic, _ := p.deps.Service.Streams().Topology().GetTopic(stream)
 		return topic.Log
 	})
 }
 
-func (d *Door) newSupervisor(ctx context.Context) *supervisor {
+func (p *parts) newSupervisor(ctx context.Context) *supervisor {
 	s := &supervisor{
 		ctx:      ctx,
-		deps:     d.deps,
-		cfg:      d.cfg,
-		log:      d.deps.Logger,
-		secret:   d.secret,
-		running:  d.running,
-		holds:    d.holds,
-		listener: d.listener,
-		access:   d.access,
-		bridges:  d.bridges,
-		legacy:   d.legacy,
-		routes:   proxy.NewRoutes(d.running, d.deps.Cluster, d.deps.Logger),
+		deps:     p.deps,
+		cfg:      p.cfg,
+		log:      p.deps.Logger,
+		secret:   p.secret,
+		running:  p.running,
+		holds:    p.holds,
+		listener: p.listener,
+		access:   p.access,
+		bridges:  p.bridges,
+		legacy:   p.legacy,
+		routes:   proxy.NewRoutes(p.running, p.deps.Cluster, p.deps.Logger),
 		failed:   make(chan error, 1),
 		stopMove: func() {},
 	}
 	s.monitor = s.newMonitor()
-	s.parking = custody.NewParking(d.deps.Folder, &s.health.unmoved, d.deps.Logger)
+	s.parking = custody.NewParking(p.deps.Folder, &s.health.unmoved, p.deps.Logger)
 	return s
 }
 
-func (d *Door) newEventLogs(ctx context.Context) *eventlog.Logs {
+func (p *parts) newEventLogs(ctx context.Context) *eventlog.Logs {
 	return eventlog.New(ctx, eventlog.Deps{
-		NodeID:     d.deps.NodeID,
-		MaxPayload: d.deps.MaxPayload,
-		Replicas:   func() int { return replicasFor(d.deps.Cluster) },
-		Running:    d.running,
-		Service:    d.deps.Service,
-		Encoder:    d.encoder,
-		Holds:      d.holds,
-		Clock:      d.clusterTime,
-		Log:        d.deps.Logger,
+		NodeID:     p.deps.NodeID,
+		MaxPayload: p.deps.MaxPayload,
+		Replicas:   func() int { return replicasFor(p.deps.Cluster) },
+		Running:    p.running,
+		Service:    p.deps.Service,
+		Encoder:    p.encoder,
+		Holds:      p.holds,
+		Clock:      p.clusterTime,
+		Log:        p.deps.Logger,
 	})
 }
 
-func (d *Door) newExpiryGuard() *custody.ExpiryGuard {
+func (p *parts) newExpiryGuard() *custody.ExpiryGuard {
 	return custody.NewExpiryGuard(custody.ExpiryDeps{
-		NodeID:      d.deps.NodeID,
-		Folder:      d.deps.Folder,
-		Disk:        d.deps.Disk,
-		Clock:       d.deps.Clock,
-		ClusterTime: d.clusterTime,
-		Logger:      d.deps.Logger,
+		NodeID:      p.deps.NodeID,
+		Folder:      p.deps.Folder,
+		Disk:        p.deps.Disk,
+		Clock:       p.deps.Clock,
+		ClusterTime: p.clusterTime,
+		Logger:      p.deps.Logger,
 	})
 }

@@ -347,16 +347,22 @@ func (a *Control) identify(ctx context.Context, o *server.ClientOpts, from filte
 	if credential == "" && a.deps.ByCertificate != nil {
 		if principal, err := a.deps.ByCertificate(ctx, from.TLS, p.Addr); principal.Name != "" || err != nil {
 			principal.Door = p.Door
-			return principal, cmp.Or(err, a.checkUsersLoaded(ctx, principal))
+			if err != nil {
+				return principal, err
+			}
+			return principal, a.checkUsersLoaded(ctx, principal)
 		}
 	}
 	principal, err := a.deps.Identify(auth.NewContext(ctx, p), credential, p.Addr)
 	principal.Door = p.Door
-	if err == nil && principal.Name == auth.Anonymous {
-		err = cmp.Or(a.checkUsersLoaded(ctx, principal),
-			error(errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token")))
+	if err != nil || principal.Name != auth.Anonymous {
+		return principal, err
 	}
-	return principal, err
+
+	if err := a.checkUsersLoaded(ctx, principal); err != nil {
+		return principal, err
+	}
+	return principal, errs.New(errs.Unauthenticated, "authentication is enabled: connect with a user and password, or with a token")
 }
 
 // checkUsersLoaded returns an error if p may be anonymous only because this node is starting or catching up.

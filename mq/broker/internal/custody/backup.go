@@ -192,7 +192,8 @@ func (s *Backup) Save(ctx context.Context, name string, begin func(head []byte) 
 		}
 		return begin(head)
 	}, content)
-	return streamFailure(name, cmp.Or(err, endCheck()))
+	damage := endCheck() // also after an error, since it ends a goroutine
+	return streamFailure(name, cmp.Or(err, damage))
 }
 
 func streamFailure(name string, err error) error {

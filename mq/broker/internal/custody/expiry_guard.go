@@ -107,49 +107,78 @@ func (g *ExpiryGuard) hasStepped() bool {
 	return g.deps.Clock.Now().Sub(g.stored.Seen) > state.LargeStep
 }
 
-// updateLinks makes linksDir follow the streams. After a step, it only adds files.
-func (g *ExpiryGuard) updateLinks() (err error) {
-	root := g.path(linksDir)
+// updateLinks makes linksDir follow the streams. After a step, it only adds files. It goes on after an error,
+// so that the other streams stay protected, and returns the first.
+func (g *ExpiryGuard) updateLinks() (firstErr error) {
 	wanted := map[string]bool{}
 	for _, store := range []string{g.path(StandaloneDir), g.path(ClusterDir)} { // the original of a move comes first
 		for _, stream := range natsserver.StoredStreams(store) {
 			config := natsserver.StoredConfig(store, stream)
-			if (config.MaxAge == 0 && !config.AllowMsgTTL) || wanted[filepath.Join(root, stream)] {
-				continue
-			}
-
-			dir := natsserver.StreamDir(store, stream)
-			for _, file := range natsserver.StreamFiles(dir) {
-				link := filepath.Join(root, stream, file[len(dir):])
-				err = cmp.Or(err, g.link(file, link))
-				for ; len(link) >= len(root); link = filepath.Dir(link) {
-					wanted[link] = true
-				}
+			expires := config.MaxAge != 0 || config.AllowMsgTTL
+			isLinked := wanted[g.path(linksDir, stream)]
+			if expires && !isLinked {
+				err := g.linkStream(store, stream, wanted)
+				firstErr = cmp.Or(firstErr, err)
 			}
 		}
 	}
 
-	return cmp.Or(err, filepath.WalkDir(root, func(path string, _ fs.DirEntry, missing error) error {
+	err := g.removeLinksExcept(wanted)
+	return cmp.Or(firstErr, err)
+}
+
+// linkStream links all files of a stream, and adds the links and their directories to wanted.
+func (g *ExpiryGuard) linkStream(store, stream string, wanted map[string]bool) (firstErr error) {
+	root := g.path(linksDir)
+	dir := natsserver.StreamDir(store, stream)
+	for _, file := range natsserver.StreamFiles(dir) {
+		link := filepath.Join(root, stream, file[len(dir):])
+		err := g.link(file, link)
+		firstErr = cmp.Or(firstErr, err)
+
+		for path := link; len(path) >= len(root); path = filepath.Dir(path) {
+			wanted[path] = true
+		}
+	}
+	return firstErr
+}
+
+// removeLinksExcept removes the links of deleted files, unless the clock has stepped.
+func (g *ExpiryGuard) removeLinksExcept(wanted map[string]bool) error {
+	return filepath.WalkDir(g.path(linksDir), func(path string, _ fs.DirEntry, missing error) error {
 		if missing != nil || wanted[path] || g.hasStepped() {
 			return nil
 		}
 		return os.RemoveAll(path)
-	}))
+	})
 }
 
+// link makes a link point to the present version of a file. After a step, an existing link stays as it is.
 func (g *ExpiryGuard) link(file, link string) error {
-	old, missing := os.Stat(link)
-	if current, err := os.Stat(file); err != nil || (missing == nil && os.SameFile(old, current)) {
+	old, err := os.Stat(link)
+	hasLink := err == nil
+
+	current, err := os.Stat(file)
+	if err != nil {
+		return nil // the server has just deleted it
+	}
+	if hasLink && os.SameFile(old, current) {
 		return nil
 	}
 
+	// Link first and read the clock then, so that a version from after a step never replaces the old one.
 	next := link + ".next"
 	defer os.Remove(next)
-	err := cmp.Or(os.MkdirAll(filepath.Dir(link), 0o700), os.Link(file, next))
-	if errors.Is(err, fs.ErrNotExist) || (missing == nil && g.hasStepped()) {
+	err = linkInto(file, next)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return nil
+	case hasLink && g.hasStepped():
+		return nil
+	case err != nil:
+		return err
 	}
-	return cmp.Or(err, os.Rename(next, link))
+	return os.Rename(next, link)
 }
 
 // reviewHolds keeps the held streams for the operator if the clock has come back, and otherwise ends their hold in time.
@@ -190,8 +219,18 @@ func (g *ExpiryGuard) prepareCopies(step string) error {
 	return err
 }
 
+func linkInto(from, to string) error {
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	return os.Link(from, to)
+}
+
 func moveInto(from, to string) error {
-	return cmp.Or(os.MkdirAll(filepath.Dir(to), 0o700), os.Rename(from, to))
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	return os.Rename(from, to)
 }
 
 // Rule reports the copies in expiredDir.

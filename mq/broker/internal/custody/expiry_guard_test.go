@@ -1,6 +1,7 @@
 package custody
 
 import (
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -76,4 +77,24 @@ func TestExpiryGuardHoldsFilesForAnHourOfRunningTime(t *testing.T) {
 	require.NoError(t, os.RemoveAll(dir))
 	pass(10)
 	require.NoDirExists(t, g.path(linksDir))
+}
+
+func TestLeftoverOfACrashDoesNotReplaceALink(t *testing.T) {
+	machine := fakeclock.New(time.Now())
+	g := NewExpiryGuard(ExpiryDeps{Folder: t.TempDir(), Clock: machine})
+	g.stored.Seen = machine.Now()
+	for _, name := range []string{"file", "link", "link.next"} {
+		require.NoError(t, os.WriteFile(g.path(name), []byte(name), 0o600))
+	}
+	linked := func() string {
+		content, err := os.ReadFile(g.path("link"))
+		require.NoError(t, err)
+		return string(content)
+	}
+
+	require.ErrorIs(t, g.link(g.path("file"), g.path("link")), fs.ErrExist)
+	require.Equal(t, "link", linked())
+
+	require.NoError(t, g.link(g.path("file"), g.path("link")))
+	require.Equal(t, "file", linked())
 }

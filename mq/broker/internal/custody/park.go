@@ -2,7 +2,6 @@ package custody
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -52,7 +51,10 @@ func park(ctx context.Context, conn *nats.Conn, store string, stream *server.Str
 
 		// The next server would remove the messages that only these consumers still need.
 		err = replicas.SuspendInterest(ctx, &replicas.Server{API: natsserver.Over(conn)}, *stream)
-		if err := cmp.Or(err, json.NewEncoder(&file).Encode(map[string]any{"consumers": consumers})); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := json.NewEncoder(&file).Encode(map[string]any{"consumers": consumers}); err != nil {
 			return err
 		}
 	}
@@ -117,10 +119,14 @@ func (p *Parking) Unpark(ctx context.Context, conn *nats.Conn, forMove bool) {
 }
 
 func (p *Parking) unparkFile(ctx context.Context, conn *nats.Conn, path string, forMove bool) error {
-	var head parkedHead
 	file, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+
+	var head parkedHead
 	line, content, _ := bytes.Cut(file, []byte("\n"))
-	if err := cmp.Or(err, json.Unmarshal(line, &head)); err != nil {
+	if err := json.Unmarshal(line, &head); err != nil {
 		return err
 	}
 

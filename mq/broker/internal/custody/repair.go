@@ -1,7 +1,6 @@
 package custody
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -33,7 +32,10 @@ func NewServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 
 			kept := filepath.Join(filepath.Dir(o.StoreDir), damagedDir, stream, file)
 			log.Error("nats: a file of a stream is damaged, so this copy lacks messages", "stream", stream, "original", kept)
-			return cmp.Or(os.MkdirAll(filepath.Dir(kept), 0o700), datafile.Replace(kept, content))
+			if err := os.MkdirAll(filepath.Dir(kept), 0o700); err != nil {
+				return err
+			}
+			return datafile.Replace(kept, content)
 		})
 		if errors.Is(err, natsserver.ErrConsumerAtRisk) {
 			return nil, err

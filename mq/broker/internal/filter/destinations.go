@@ -2,7 +2,6 @@ package filter
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"regexp"
 	"slices"
@@ -36,6 +35,14 @@ type destinations struct {
 	Metadata       map[string]string      `json:"metadata"`
 }
 
+// checkCall returns why one of the callsWithDestinations must not reach the server, or nil.
+func (f *Filter) checkCall(subject, body []byte) error {
+	if err := f.checkRequest(body); err != nil {
+		return err
+	}
+	return checkDeclaration(f.deps.Running, subject)
+}
+
 // checkRequest rejects a request that would make the server use a subject that is denied to the client,
 // or that has a wrong value for one of NekoQ's own options.
 func (f *Filter) checkRequest(body []byte) error {
@@ -48,14 +55,23 @@ func (f *Filter) checkRequest(body []byte) error {
 		Config destinations `json:"config"`
 	}
 	invalid := json.Unmarshal(body, &request)
-	if err := cmp.Or(replicas.CheckMetadata(request.Metadata), replicas.CheckMetadata(request.Config.Metadata)); err != nil || f.grant.Load() == nil {
+	if err := replicas.CheckMetadata(request.Metadata); err != nil {
 		return err
+	}
+	if err := replicas.CheckMetadata(request.Config.Metadata); err != nil {
+		return err
+	}
+	if f.grant.Load() == nil {
+		return nil
 	}
 
 	if invalid != nil {
 		return errs.New(errs.Forbidden, "invalid JSON: %.200v", invalid)
 	}
-	return cmp.Or(f.checkDestinations(&request.destinations), f.checkDestinations(&request.Config))
+	if err := f.checkDestinations(&request.destinations); err != nil {
+		return err
+	}
+	return f.checkDestinations(&request.Config)
 }
 
 func (f *Filter) checkDestinations(d *destinations) error {

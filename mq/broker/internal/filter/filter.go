@@ -6,7 +6,6 @@ package filter
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -379,7 +378,7 @@ func (f *Filter) publish(line []byte, subjects [][]byte, headerField, sizeField 
 			return false
 		}
 		body := f.in.Bytes()[len(line)+headerBytes : len(line)+size]
-		if err := cmp.Or(f.checkRequest(body), checkDeclaration(f.deps.Running, subjects[0])); err != nil {
+		if err := f.checkCall(subjects[0], body); err != nil {
 			reason := jsapi.Failure(protocol.RejectedCall, err).Data
 			f.payloadLeft = len("\r\n")
 			return f.replace(len(line)+size, "PUB %s %s %d\r\n%s", protocol.APIPrefix+protocol.RejectedCall, reply, len(reason), reason)

@@ -60,11 +60,14 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 		return nil, apiError(server.JSPedanticErrF, "pedantic: a limit is negative and not -1, or ack_wait differs from the first backoff")
 	}
 
-	c.Name, c.MaxDeliver, c.AckWait = c.Durable, orUnlimited(c.MaxDeliver), cmp.Or(c.AckWait, server.JsAckWaitDefault)
+	c.Name = c.Durable
+	c.MaxDeliver = orUnlimited(c.MaxDeliver)
+	c.AckWait = cmp.Or(c.AckWait, server.JsAckWaitDefault)
 	c.MaxWaiting = cmp.Or(max(c.MaxWaiting, 0), server.JSWaitQueueDefaultMax)
 	c.MaxAckPending = orUnlimited(cmp.Or(c.MaxAckPending, server.JsDefaultMaxAckPending))
-	c.MaxRequestBatch, c.MaxRequestExpires, c.MaxRequestMaxBytes = max(c.MaxRequestBatch,
-		0), max(c.MaxRequestExpires, 0), max(c.MaxRequestMaxBytes, 0)
+	c.MaxRequestBatch = max(c.MaxRequestBatch, 0)
+	c.MaxRequestExpires = max(c.MaxRequestExpires, 0)
+	c.MaxRequestMaxBytes = max(c.MaxRequestMaxBytes, 0)
 	if len(c.BackOff) > 0 {
 		c.AckWait = c.BackOff[0]
 	}
@@ -75,7 +78,24 @@ func parseConsumerRequest(r *request) (*consumerRequest, error) {
 	var err error
 	c.Metadata, err = userMetadata(c.Metadata)
 	req.config = c
-	return req, cmp.Or(err, checkConsumerName(c.Durable), checkDelivery(&c), checkFilters(&c), checkStart(&c))
+	if err != nil {
+		return req, err
+	}
+	return req, validateConsumer(&c)
+}
+
+// validateConsumer checks a configuration that has its defaults.
+func validateConsumer(c *server.ConsumerConfig) error {
+	if err := checkConsumerName(c.Durable); err != nil {
+		return err
+	}
+	if err := checkDelivery(c); err != nil {
+		return err
+	}
+	if err := checkFilters(c); err != nil {
+		return err
+	}
+	return checkStart(c)
 }
 
 // needsCorrection reports whether JetStream would change a value that the request sets, which pedantic mode forbids.

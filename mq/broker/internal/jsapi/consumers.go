@@ -53,7 +53,10 @@ func (a *API) planConsumer(ctx context.Context, s *stream, req *consumerRequest)
 		return nil, errs.New(errs.Conflict, "durable_name: all possible queue names for %q are in use; choose another name", c.Durable)
 	}
 	needs := api.Bind.Needs(&api.Binding{Topic: s.name, Queue: queue})
-	if err := cmp.Or(auth.Ask(ctx, a.Auth, needs), s.checkAgainstStream(c)); err != nil {
+	if err := auth.Ask(ctx, a.Auth, needs); err != nil {
+		return nil, err
+	}
+	if err := s.checkAgainstStream(c); err != nil {
 		return nil, err
 	}
 

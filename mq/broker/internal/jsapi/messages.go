@@ -133,7 +133,10 @@ func (a *API) purgeStream(ctx context.Context, r *request) (any, error) {
 	}
 	purge := streamtable.PurgeStream{Name: r.stream, Filter: cmp.Or(params.Subject, ">")}
 	before, err := idOf("seq", params.Sequence)
-	if err := cmp.Or(err, checkSubjectList("filter", []string{purge.Filter})); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkSubjectList("filter", []string{purge.Filter}); err != nil {
 		return nil, err
 	}
 

@@ -39,8 +39,13 @@ func (a *API) parseStreamConfig(r *request) (requested, c server.StreamConfig, e
 			"pedantic: limits must not be below -1, and a max_age below 2m needs a duplicate_window")
 	}
 
-	c.Storage, c.MaxMsgsPer, c.Replicas = server.FileStorage, -1, cmp.Or(c.Replicas, 1)
-	c.MaxMsgs, c.MaxBytes, c.MaxMsgSize, c.MaxConsumers = orUnlimited(c.MaxMsgs), orUnlimited(c.MaxBytes), orUnlimited(c.MaxMsgSize), orUnlimited(c.MaxConsumers)
+	c.Storage = server.FileStorage
+	c.MaxMsgsPer = -1
+	c.Replicas = cmp.Or(c.Replicas, 1)
+	c.MaxMsgs = orUnlimited(c.MaxMsgs)
+	c.MaxBytes = orUnlimited(c.MaxBytes)
+	c.MaxMsgSize = orUnlimited(c.MaxMsgSize)
+	c.MaxConsumers = orUnlimited(c.MaxConsumers)
 	c.Duplicates = cmp.Or(c.Duplicates, min(cmp.Or(c.MaxAge, server.StreamDefaultDuplicatesWindow), server.StreamDefaultDuplicatesWindow))
 	if len(c.Subjects) == 0 {
 		c.Subjects = new(topology.Topic).Subjects(c.Name)
@@ -48,7 +53,10 @@ func (a *API) parseStreamConfig(r *request) (requested, c server.StreamConfig, e
 	if c.Metadata, err = userMetadata(c.Metadata); err != nil {
 		return requested, c, err
 	}
-	return requested, c, cmp.Or(a.checkStreamLimits(&c), checkStreamSubjects(c.Subjects))
+	if err := a.checkStreamLimits(&c); err != nil {
+		return requested, c, err
+	}
+	return requested, c, checkStreamSubjects(c.Subjects)
 }
 
 func (a *API) checkStreamLimits(c *server.StreamConfig) error {

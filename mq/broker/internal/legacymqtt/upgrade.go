@@ -160,7 +160,8 @@ func (im *importer) deleteStreams() (err error) {
 			im.Hooks.WakeRelay()
 			err = errNotFinished
 		} else {
-			err = cmp.Or(err, im.JetStream.DeleteStream(im.Ctx, name))
+			deleteErr := im.JetStream.DeleteStream(im.Ctx, name) // one stream does not hold up the others
+			err = cmp.Or(err, deleteErr)
 		}
 	}
 	return err

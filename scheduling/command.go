@@ -72,7 +72,7 @@ const truncatedNote = "… output truncated (scheduling.max_answer_bytes)\n"
 func (w *lineWriter) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last = w.last + string(b[max(0, len(b)-lastBytes):])
+	w.last += string(b[max(0, len(b)-lastBytes):])
 	w.last = w.last[max(0, len(w.last)-lastBytes):]
 
 	w.pending = append(w.pending, b...)

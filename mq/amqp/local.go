@@ -136,7 +136,7 @@ func (l LocalChannel) Get(queue string, count, maxBytes int, action queuetable.A
 			return err
 		}
 		messages = append(messages, batch...)
-		maxBytes = maxBytes - size
+		maxBytes -= size
 		more = got.More || (len(got.Slots) > 0 && got.Ready > 0)
 	}
 	if err := c.ctx.Err(); err != nil {
@@ -153,8 +153,8 @@ func (c *connection) copyTaken(queue string, got *queuetable.Delivered) (message
 			return err
 		}
 		m, err := c.toDeliver(queue, slot, entry, bytes.Clone(stored))
-		size = size + len(stored)
-		left = left - 1
+		size += len(stored)
+		left--
 		messages = append(messages, frame.BasicGetOk{
 			Redelivered: m.Redelivered, Exchange: m.Exchange, RoutingKey: m.RoutingKey, MessageCount: saturate(left), Content: m.Content,
 		})

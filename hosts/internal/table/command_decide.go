@@ -72,7 +72,7 @@ func DecideBegin(c *Command, spec *Spec, res *Result, host *Host, now int64) api
 func unreported(res *Result, outcome, why string) Outcome {
 	if res.Started != 0 {
 		outcome = api.Lost
-		why = why + "; the command may have been executed"
+		why += "; the command may have been executed"
 	}
 	return Outcome{State: outcome, Error: why}
 }

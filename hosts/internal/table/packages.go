@@ -123,7 +123,7 @@ func CheckPackageQuota(r state.Reader, add api.Package, maxTotalBytes int64) err
 		if p.Hash != last && p.Hash != add.Hash {
 			others += p.Size
 		}
-		rows = rows + 1
+		rows++
 		last = p.Hash
 		return true
 	})

@@ -33,7 +33,7 @@ func (r *Reservation) Add(n int) bool {
 	if need < r.Taken {
 		r.Door.Memory.Return(int64(r.Taken - need))
 	}
-	r.Used = r.Used + n
+	r.Used += n
 	r.Taken = need
 	return true
 }

@@ -98,7 +98,7 @@ func (r *sinkRow) where(key []any) (string, []any) {
 	args := slices.Clip(key)
 	for n, i := range r.table.key {
 		if r.exact && r.isLoose(i) {
-			sql = sql + " AND " + r.table.columns[i].sameText("?")
+			sql += " AND " + r.table.columns[i].sameText("?")
 			args = append(args, key[n])
 		}
 	}

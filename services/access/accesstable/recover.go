@@ -49,7 +49,7 @@ func applyRecover(tx *state.Tx, cmd *command.Command, r Recovery) ([]byte, error
 			expired = append(expired, []byte(vote.Node))
 		case vote.Token == r.Token && bytes.Equal(vote.Hash, r.Hash):
 			voters = append(voters, []byte(vote.Node))
-			out.Have = out.Have + 1
+			out.Have++
 			out.Need = max(out.Need, vote.Need)
 		}
 		return nil

@@ -42,7 +42,7 @@ func (r *Rule) Words() (words []string) {
 	for _, a := range actionWords {
 		if r.Actions&a.set == a.set && covered&a.set != a.set {
 			words = append(words, a.word)
-			covered = covered | a.set
+			covered |= a.set
 		}
 	}
 	return words

@@ -54,12 +54,12 @@ func (m *Record) countObjects(r state.Reader, system string, changes []Object) e
 		seen[string(key)] = true
 
 		if old, ok := r.Get(Objects, key); ok {
-			m.Objects = m.Objects - 1
-			m.ObjectBytes = m.ObjectBytes - uint64(len(key)+len(old))
+			m.Objects--
+			m.ObjectBytes -= uint64(len(key)+len(old))
 		}
 		if !o.Deleted {
-			m.Objects = m.Objects + 1
-			m.ObjectBytes = m.ObjectBytes + uint64(len(key)+len(o.Data))
+			m.Objects++
+			m.ObjectBytes += uint64(len(key)+len(o.Data))
 		}
 	}
 

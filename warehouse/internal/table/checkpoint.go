@@ -103,7 +103,7 @@ func (c *versionChain) prev() (pos logPos, ok bool) {
 
 	pos = logPos{c.mod, uint32(sub)}
 	c.links = c.links[n+m:]
-	c.mod = c.mod - distance
+	c.mod -= distance
 	return pos, true
 }
 

@@ -309,7 +309,7 @@ func (g *growth) extraResponseBytes(req *api.RangeRequest) int {
 		default:
 			n += max(p.size-p.oldSize, 0)
 		}
-		sum = sum + n
+		sum += n
 		largest = max(largest, n)
 	}
 

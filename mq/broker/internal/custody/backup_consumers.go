@@ -38,7 +38,7 @@ func listConsumers(ctx context.Context, conn *nats.Conn, stream string) (list co
 			}
 		}
 		list.missing = append(list.missing, page.Missing...)
-		offset = offset + page.Limit
+		offset += page.Limit
 		if err != nil || offset >= page.Total {
 			return list, err
 		}

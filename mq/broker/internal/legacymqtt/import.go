@@ -125,7 +125,7 @@ func (im *importer) get(stream, pattern string, from uint64) *jetstream.RawStrea
 
 func (im *importer) add(item mqtttable.Item, size int) {
 	im.next.Items = append(im.next.Items, item)
-	im.bytes = im.bytes + size
+	im.bytes += size
 }
 
 func (im *importer) flushIfFull() {

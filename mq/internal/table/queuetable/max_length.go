@@ -154,7 +154,7 @@ func (l *queueLength) add(m *stored.Message) {
 		l.credit--
 	default:
 		l.messages++
-		l.bytes = l.bytes + uint64(len(m.Data))
+		l.bytes += uint64(len(m.Data))
 	}
 }
 

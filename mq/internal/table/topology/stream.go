@@ -146,7 +146,7 @@ func (t *Topology) candidateStreams(subject string) iter.Seq[*Stream] {
 			}
 
 			// The keys that end with this token sort before those that have further tokens.
-			prefix = prefix + token + "."
+			prefix += token + "."
 			deeper = false
 			treesOf(t).streamsByPrefix.Ascend(prefix, func(key string, stream *Stream) bool {
 				tail, found := strings.CutPrefix(key, prefix)

@@ -70,7 +70,7 @@ func (a *app) exportKeys(ctx context.Context, kv *client.KV, prefix string, revi
 		key := keyfile.Key{Name: item.Key, Value: item.Value, Flags: flags[string(item.Key)], Leased: item.Lease != 0}
 		line := key.Encode()
 		lines = append(lines, line)
-		size = size + len(line) + len(",\n")
+		size += len(line) + len(",\n")
 		if size > keyfile.MaxBytes {
 			return errs.New(errs.TooLarge, "the keys with the prefix %q exceed the limit of %d bytes for a file; export longer prefixes", prefix, keyfile.MaxBytes)
 		}

@@ -146,7 +146,7 @@ func checkPolicies(ctx context.Context, run *migrate.Run, snap *snapshot) (diffe
 		if err != nil {
 			return nil, err
 		}
-		count = count + len(snap.policies[host])
+		count += len(snap.policies[host])
 		different = slices.Concat(different, diff.set, diff.obsolete)
 	}
 	run.Report.Move("policies", int64(count))

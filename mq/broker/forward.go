@@ -66,11 +66,7 @@ func (d *Door) CheckLog(ctx context.Context, topic string, keepBytes, growth int
 	}
 
 	if growth > 0 && !d.supervisor.readReplica.Load() {
-		room := d.cfg.StreamBytes
-		if c := d.deps.Cluster; c == nil || len(voters{c}.Members()) == replicasFor(c) { // else the logs may be elsewhere
-			info, _ := current.Server.Jsz(nil) // it fails only for options
-			room = min(room, room-int64(info.ReservedStore)-(growth-keepBytes))
-		}
+		room := d.supervisor.roomForLog(current.Server, growth-keepBytes)
 		if keepBytes > room {
 			return errs.Invalid("keep_bytes", keepBytes, fmt.Sprintf("at most %d, which other streams leave of mq.nats.stream_bytes", max(room, 0)))
 		}

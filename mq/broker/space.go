@@ -130,3 +130,16 @@ func (s *supervisor) setFull(full bool) {
 	}
 	_ = current.Server.GlobalAccount().UpdateJetStreamLimits(limits) // fails only while JetStream is disabled
 }
+
+// roomForLog returns how many bytes one event log may reserve, if the other reservations grow by othersGrowth.
+func (s *supervisor) roomForLog(srv *server.Server, othersGrowth int64) int64 {
+	limit := s.cfg.StreamBytes
+	hasEveryLog := countVoters(s.deps.Cluster) == replicasFor(s.deps.Cluster)
+	if !hasEveryLog {
+		return limit // this node's reservations say nothing about the nodes that get the log
+	}
+
+	info, _ := srv.Jsz(nil) // it fails only for options
+	reserved := int64(info.ReservedStore) + othersGrowth
+	return min(limit, limit-reserved)
+}

@@ -30,7 +30,7 @@ const (
 )
 
 // ExpiryGuard keeps the files of the streams whose messages nats-server expires by the machine's clock, so
-// that a step of that clock deletes nothing for good. See "The age of messages" in DESIGN.md.
+// that a step of that clock deletes nothing for good. See "The age of messages" in mq/broker/DESIGN.md.
 type ExpiryGuard struct {
 	deps ExpiryDeps
 
@@ -67,7 +67,8 @@ func (g *ExpiryGuard) Start() {
 
 // Run repeats the round each second, or less often if that would take over 0.5 % of the time.
 func (g *ExpiryGuard) Run(ctx context.Context) {
-	for interval := time.Second; sleep.On(ctx, g.deps.Clock, interval); {
+	interval := time.Second
+	for sleep.On(ctx, g.deps.Clock, interval) {
 		began := time.Now()
 		g.round(interval)
 		interval = min(max(200*time.Since(began), time.Second), time.Minute)
@@ -77,29 +78,45 @@ func (g *ExpiryGuard) Run(ctx context.Context) {
 // Stop follows the last changes of a server that has stopped.
 func (g *ExpiryGuard) Stop() { g.round(0) }
 
+// round updates the links, and handles a step of the clock. elapsed is the running time since the last round.
 func (g *ExpiryGuard) round(elapsed time.Duration) {
-	err := g.updateLinks()
+	linkErr := g.updateLinks()
 
+	// A step forward sets the links aside.
 	now := g.deps.Clock.Now().UTC() // without the monotonic reading
 	step := now.Sub(g.stored.Seen)
-	if _, missing := os.Stat(g.path(linksDir)); missing == nil && step > state.LargeStep {
-		err = errors.Join(err, moveInto(g.path(linksDir), g.path(heldDir, now.Add(-state.LargeStep/2).Format(stepLayout))))
+	var holdErr error
+	if step > state.LargeStep && exists(g.path(linksDir)) {
+		withinStep := now.Add(-state.LargeStep / 2)
+		holdErr = moveInto(g.path(linksDir), g.path(heldDir, withinStep.Format(stepLayout)))
 	}
+
+	// Holds do not age while the other nodes know that this clock is wrong.
 	if now.Sub(g.deps.ClusterTime.Now()) > state.LargeStep {
-		elapsed = 0 // the other nodes know that this clock is wrong
+		elapsed = 0
 	}
-	err = errors.Join(err, g.reviewHolds(elapsed, step < -time.Minute))
+	isBack := step < -time.Minute
+	reviewErr := g.reviewHolds(elapsed, isBack)
 
 	g.stored.Seen = now
-	if _, missing := os.Stat(filepath.Dir(g.path(guardFile))); missing == nil && now.Sub(g.savedAt).Abs() >= time.Minute {
-		err = errors.Join(err, datafile.SaveJSON(g.path(guardFile), &g.stored))
-		g.savedAt = now
-	}
+	saveErr := g.saveIfDue(now)
 
+	err := errors.Join(linkErr, holdErr, reviewErr, saveErr)
 	if err != nil && !g.failing {
 		g.deps.Logger.Warn("nats: cannot protect the streams with max_age against a wrong clock", "error", err)
 	}
 	g.failing = err != nil
+}
+
+// saveIfDue stores the guard's state once a minute. A node that has never had links stores nothing.
+func (g *ExpiryGuard) saveIfDue(now time.Time) error {
+	file := g.path(guardFile)
+	if now.Sub(g.savedAt).Abs() < time.Minute || !exists(filepath.Dir(file)) {
+		return nil
+	}
+
+	g.savedAt = now
+	return datafile.SaveJSON(file, &g.stored)
 }
 
 // hasStepped reports whether a change that was just observed may be due to a step. Its link must then stay.
@@ -189,7 +206,9 @@ func (g *ExpiryGuard) reviewHolds(elapsed time.Duration, isBack bool) (err error
 		step := entry.Name()
 		switch ran := g.stored.Held[step] + elapsed; {
 		case isBack:
-			err = errors.Join(err, g.prepareCopies(step), moveInto(g.path(heldDir, step), g.path(expiredDir, step)))
+			prepareErr := g.prepareCopies(step)
+			moveErr := moveInto(g.path(heldDir, step), g.path(expiredDir, step)) // even copies that are not prepared
+			err = errors.Join(err, prepareErr, moveErr)
 		case ran >= state.RetentionHold || g.deps.Disk.Room(disk.Durable) < MinFreeBytes:
 			err = errors.Join(err, os.RemoveAll(g.path(heldDir, step)))
 		default:
@@ -219,6 +238,11 @@ func (g *ExpiryGuard) prepareCopies(step string) error {
 	return err
 }
 
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
 func linkInto(from, to string) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
@@ -235,15 +259,19 @@ func moveInto(from, to string) error {
 
 // Rule reports the copies in expiredDir.
 func (g *ExpiryGuard) Rule() console.Rule {
-	node, dir := g.deps.NodeID, g.path(expiredDir)
+	node := g.deps.NodeID
+	dir := g.path(expiredDir)
 	return console.Rule{Code: "streams_expired", Judge: func(context.Context) []console.Notice {
 		if copies, _ := fs.Glob(os.DirFS(dir), "*/*"); len(copies) == 0 { // only a bad pattern fails
 			return nil
 		}
 		return []console.Notice{{
-			Code: "streams_expired", Severity: console.Bad, Subject: node, Link: console.Link("cluster", node+"/log"),
-			Text:   "The clock of node " + node + " was ahead, so messages of JetStream streams and buckets may have expired early",
-			Remedy: "Copies from before are in " + dir + ". Put back those that you need (docs/clocks.md), and delete that directory",
+			Code:     "streams_expired",
+			Severity: console.Bad,
+			Subject:  node,
+			Link:     console.Link("cluster", node+"/log"),
+			Text:     "The clock of node " + node + " was ahead, so messages of JetStream streams and buckets may have expired early",
+			Remedy:   "Copies from before are in " + dir + ". Put back those that you need (docs/clocks.md), and delete that directory",
 		}}
 	}}
 }

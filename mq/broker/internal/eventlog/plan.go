@@ -75,6 +75,11 @@ func (l *Logs) storedConfig(ctx context.Context, topic string) (none jetstream.S
 	return stream.CachedInfo().Config, nil
 }
 
+// permanentFields are the fields of a stream that an update cannot change back.
+var permanentFields = []string{
+	"allow_msg_counter", "allow_msg_schedules", "allow_msg_ttl", "deny_delete", "deny_purge", "persist_mode", "sealed", "storage",
+}
+
 // checkUpdate applies JetStream's rules to a stream's next configuration.
 func checkUpdate(actual, wanted *jetstream.StreamConfig) error {
 	const minPeriod = 100 * time.Millisecond
@@ -85,9 +90,9 @@ func checkUpdate(actual, wanted *jetstream.StreamConfig) error {
 		return errs.Invalid("dedupe_window", wanted.Duplicates, "at least "+minPeriod.String())
 	}
 
-	permanent := []string{"allow_msg_counter", "allow_msg_schedules", "allow_msg_ttl", "deny_delete", "deny_purge", "persist_mode", "sealed", "storage"}
 	for _, c := range fielddiff.Compare(actual, wanted) {
-		if slices.Contains(permanent, c.Path) || (c.Path == "retention" && actual.Retention == jetstream.WorkQueuePolicy) {
+		endsWorkQueue := c.Path == "retention" && actual.Retention == jetstream.WorkQueuePolicy
+		if endsWorkQueue || slices.Contains(permanentFields, c.Path) {
 			return errs.New(errs.FailedPrecond,
 				"its stream has %s = %s, which JetStream cannot change; delete the stream, or apply without this topic and without pruning", c.Path, c.Before)
 		}
@@ -100,12 +105,29 @@ func (l *Logs) compare(actual, wanted jetstream.StreamConfig) []fielddiff.FieldC
 	if l.external == nil && actual.MaxAge == 0 {
 		actual.MaxAge, _ = time.ParseDuration(actual.Metadata[keepAgeKey]) // 0 without the key
 	}
-	for _, c := range []*jetstream.StreamConfig{&actual, &wanted} {
-		c.Metadata = nil
-		c.Replicas = 0
-		c.Duplicates = cmp.Or(c.Duplicates, min(c.MaxAge, server.StreamDefaultDuplicatesWindow), server.StreamDefaultDuplicatesWindow)
-		c.MaxMsgs, c.MaxBytes, c.MaxMsgSize = cmp.Or(c.MaxMsgs, -1), cmp.Or(c.MaxBytes, -1), cmp.Or(c.MaxMsgSize, -1)
-		c.MaxMsgsPerSubject, c.MaxConsumers = cmp.Or(c.MaxMsgsPerSubject, -1), cmp.Or(c.MaxConsumers, -1)
+
+	before := map[string]any{"stream": normalize(actual)}
+	after := map[string]any{"stream": normalize(wanted)}
+	return fielddiff.Compare(before, after)
+}
+
+// normalize clears the fields that setStream keeps, and fills in the server's defaults.
+func normalize(c jetstream.StreamConfig) jetstream.StreamConfig {
+	c.Metadata = nil
+	c.Replicas = 0
+
+	const unlimited = -1
+	c.MaxMsgs = cmp.Or(c.MaxMsgs, unlimited)
+	c.MaxBytes = cmp.Or(c.MaxBytes, unlimited)
+	c.MaxMsgSize = cmp.Or(c.MaxMsgSize, unlimited)
+	c.MaxMsgsPerSubject = cmp.Or(c.MaxMsgsPerSubject, unlimited)
+	c.MaxConsumers = cmp.Or(c.MaxConsumers, unlimited)
+
+	if c.Duplicates == 0 {
+		c.Duplicates = server.StreamDefaultDuplicatesWindow
+		if c.MaxAge != 0 {
+			c.Duplicates = min(c.Duplicates, c.MaxAge)
+		}
 	}
-	return fielddiff.Compare(map[string]any{"stream": actual}, map[string]any{"stream": wanted})
+	return c
 }

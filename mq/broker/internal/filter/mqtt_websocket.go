@@ -24,10 +24,14 @@ import (
 // MQTT clients share the WebSocket port with those of NATS, but do not reach the server. So their handshake and
 // their frames end here.
 
+var mqttSubprotocols = []string{"mqtt", "mqttv3.1", "mqttv3.1.1", "mqttv5"}
+
 // subprotocolOf returns the subprotocol of MQTT that a client offers, or "".
 func subprotocolOf(request *http.Request) string {
-	for offer := range strings.SplitSeq(strings.Join(request.Header.Values("Sec-WebSocket-Protocol"), ","), ",") {
-		if name := strings.TrimSpace(offer); slices.Contains([]string{"mqtt", "mqttv3.1", "mqttv3.1.1", "mqttv5"}, name) {
+	offers := strings.Join(request.Header.Values("Sec-WebSocket-Protocol"), ",")
+	for offer := range strings.SplitSeq(offers, ",") {
+		name := strings.TrimSpace(offer)
+		if slices.Contains(mqttSubprotocols, name) {
 			return name
 		}
 	}
@@ -41,47 +45,87 @@ func asksForMQTT(request *http.Request) bool {
 // serveMQTT responds to the upgrade request, and serves the connection until it has closed.
 func (l *Listener) serveMQTT(w *filteredWebSocket) {
 	mqtt := l.MQTTListener()
-	header := w.request.Header
-	status := 0
-	problem := ""
-	switch {
-	case !strings.EqualFold(header.Get("Upgrade"), "websocket") || header.Get("Sec-WebSocket-Version") != "13" || header.Get("Sec-WebSocket-Key") == "":
-		status = http.StatusBadRequest
-		problem = "this port needs a WebSocket upgrade of version 13"
-	case !l.allowsOrigin(w):
-		status = http.StatusForbidden
-		problem = "the origin of this page is not allowed; add it to mq.websocket.origins"
-	case mqtt == nil:
-		status = http.StatusServiceUnavailable
-		problem = "the MQTT listener is starting"
-	}
-
-	digest := sha1.Sum([]byte(header.Get("Sec-WebSocket-Key") + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11")) // RFC 6455, section 4.2.2
-	response := "101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: " + base64.StdEncoding.EncodeToString(digest[:]) +
-		"\r\nSec-WebSocket-Protocol: " + cmp.Or(subprotocolOf(w.request), "mqtt") + "\r\n\r\n"
-	if status != 0 {
-		response = fmt.Sprintf("%d %s\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n%s\n", status, http.StatusText(status), problem)
-	}
-
 	_ = w.SetWriteDeadline(time.Now().Add(proxy.GreetingTimeout))
-	if _, err := io.WriteString(w.Conn, "HTTP/1.1 "+response); err == nil && status == 0 {
-		_ = w.SetWriteDeadline(time.Time{})
-		mqtt.Serve(&mqttWebSocket{Conn: w.Conn, frames: &w.frames})
+
+	switch {
+	case !isUpgrade(w.request.Header):
+		rejectUpgrade(w.Conn, http.StatusBadRequest, "this port needs a WebSocket upgrade of version 13")
+		return
+	case !l.allowsOrigin(w):
+		rejectUpgrade(w.Conn, http.StatusForbidden, "the origin of this page is not allowed; add it to mq.websocket.origins")
+		return
+	case mqtt == nil:
+		rejectUpgrade(w.Conn, http.StatusServiceUnavailable, "the MQTT listener is starting")
+		return
 	}
+	if err := acceptUpgrade(w.Conn, w.request); err != nil {
+		return
+	}
+
+	_ = w.SetWriteDeadline(time.Time{})
+	mqtt.Serve(&mqttWebSocket{Conn: w.Conn, frames: &w.frames})
+}
+
+// isUpgrade reports whether a request opens a WebSocket handshake.
+func isUpgrade(header http.Header) bool {
+	return strings.EqualFold(header.Get("Upgrade"), "websocket") &&
+		header.Get("Sec-WebSocket-Version") == "13" &&
+		header.Get("Sec-WebSocket-Key") != ""
+}
+
+// acceptUpgrade sends the server's part of the handshake (RFC 6455, section 4.2.2).
+func acceptUpgrade(w io.Writer, request *http.Request) error {
+	const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
+	const response = "HTTP/1.1 101 Switching Protocols\r\n" +
+		"Upgrade: websocket\r\n" +
+		"Connection: Upgrade\r\n" +
+		"Sec-WebSocket-Accept: %s\r\n" +
+		"Sec-WebSocket-Protocol: %s\r\n" +
+		"\r\n"
+
+	digest := sha1.Sum([]byte(request.Header.Get("Sec-WebSocket-Key") + keySuffix))
+	subprotocol := cmp.Or(subprotocolOf(request), "mqtt")
+	_, err := fmt.Fprintf(w, response, base64.StdEncoding.EncodeToString(digest[:]), subprotocol)
+	return err
+}
+
+func rejectUpgrade(w io.Writer, status int, problem string) {
+	const response = "HTTP/1.1 %d %s\r\n" +
+		"Content-Type: text/plain\r\n" +
+		"Connection: close\r\n" +
+		"\r\n" +
+		"%s\n"
+	_, _ = fmt.Fprintf(w, response, status, http.StatusText(status), problem) // the connection ends either way
 }
 
 // allowsOrigin keeps the pages of other sites from a listener that may need no authentication. Most programs send no origin.
 func (l *Listener) allowsOrigin(w *filteredWebSocket) bool {
 	origin := w.request.Header.Get("Origin")
-	allowed := l.deps.Origins
-	if len(allowed) == 0 && w.tls != nil {
-		allowed = []string{"https://" + w.request.Host}
-	} else if len(allowed) == 0 {
-		// Paho for Python sends https even without TLS, and so does a page behind a proxy that ends TLS.
-		allowed = []string{"http://" + w.request.Host, "https://" + w.request.Host}
+	if origin == "" {
+		return true
 	}
-	return origin == "" || (siteOf(origin) != "" && slices.ContainsFunc(allowed, func(other string) bool { return siteOf(other) == siteOf(origin) }))
+
+	site := siteOf(origin)
+	if site == "" {
+		return false
+	}
+	return slices.ContainsFunc(l.allowedOrigins(w), func(allowed string) bool { return siteOf(allowed) == site })
 }
+
+// allowedOrigins returns the configured origins, or else those of the host that the client has dialled.
+func (l *Listener) allowedOrigins(w *filteredWebSocket) []string {
+	if len(l.deps.Origins) > 0 {
+		return l.deps.Origins
+	}
+	if w.tls != nil {
+		return []string{"https://" + w.request.Host}
+	}
+
+	// Paho for Python sends https even without TLS, and so does a page behind a proxy that ends TLS.
+	return []string{"http://" + w.request.Host, "https://" + w.request.Host}
+}
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
 // siteOf returns the scheme, host and port of an origin, or "".
 func siteOf(origin string) string {
@@ -89,7 +133,8 @@ func siteOf(origin string) string {
 	if err != nil {
 		return ""
 	}
-	return u.Scheme + "://" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
+	port := cmp.Or(u.Port(), defaultPorts[u.Scheme])
+	return u.Scheme + "://" + net.JoinHostPort(u.Hostname(), port)
 }
 
 // The opcodes of control frames.
@@ -145,10 +190,7 @@ func (c *mqttWebSocket) CloseWrite() error {
 }
 
 func (c *mqttWebSocket) writeFrame(opcode byte, payload []byte) error {
-	frame := append(make([]byte, 0, 4+len(payload)), finalFrame|opcode, byte(len(payload)))
-	if len(payload) > maxShortLength {
-		frame = binary.BigEndian.AppendUint16(append(frame[:1], length16), uint16(len(payload)))
-	}
+	frame := serverFrame(opcode, payload)
 
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -156,7 +198,7 @@ func (c *mqttWebSocket) writeFrame(opcode byte, payload []byte) error {
 		return net.ErrClosed
 	}
 	c.closed = opcode == closeFrame
-	_, err := c.Conn.Write(append(frame, payload...))
+	_, err := c.Conn.Write(frame)
 	return err
 }
 
@@ -169,4 +211,19 @@ func (l *Listener) MQTTListener() mqttlink.Listener {
 		return *attached
 	}
 	return nil
+}
+
+// serverFrame returns an unmasked frame with up to 65,535 bytes (RFC 6455, section 5.2).
+func serverFrame(opcode byte, payload []byte) []byte {
+	const maxHeadBytes = 4
+	frame := make([]byte, 0, maxHeadBytes+len(payload))
+	frame = append(frame, finalFrame|opcode)
+
+	if len(payload) <= maxShortLength {
+		frame = append(frame, byte(len(payload)))
+	} else {
+		frame = append(frame, length16)
+		frame = binary.BigEndian.AppendUint16(frame, uint16(len(payload)))
+	}
+	return append(frame, payload...)
 }

@@ -40,15 +40,10 @@ func (s *Set) RecordPull(subject, reply string, body []byte) {
 		return
 	}
 
-	var p server.JSApiConsumerGetNextRequest
-	_ = json.Unmarshal(body, &p) // any other body means no expiry
-	inbox := streamInbox{Subject: subscription}
-	inbox.stream, _ = protocol.CutTopic(subject[len(StreamPullPrefix):])
-	if p.Expires > 0 || p.NoWait {
-		inbox.until = time.Now().Add(p.Expires)
-	}
-	if prev, found := s.pulls[subscription]; found && !inbox.until.IsZero() && (prev.until.IsZero() || prev.until.After(inbox.until)) {
-		inbox.until = prev.until
+	stream, _ := protocol.CutTopic(subject[len(StreamPullPrefix):])
+	inbox := streamInbox{Subject: subscription, stream: stream, until: endOfPull(body)}
+	if prev, found := s.pulls[subscription]; found {
+		inbox.until = laterEnd(prev.until, inbox.until)
 	}
 
 	if s.pulls == nil {
@@ -56,6 +51,27 @@ func (s *Set) RecordPull(subject, reply string, body []byte) {
 		s.registry.pullers.Store(s, nil)
 	}
 	s.pulls[subscription] = inbox
+}
+
+// endOfPull returns when a pull request expires, or the zero time if it never does.
+func endOfPull(body []byte) time.Time {
+	var pull server.JSApiConsumerGetNextRequest
+	_ = json.Unmarshal(body, &pull) // any other body means no expiry
+	if pull.Expires > 0 || pull.NoWait {
+		return time.Now().Add(pull.Expires)
+	}
+	return time.Time{}
+}
+
+// laterEnd returns the later of two results of endOfPull.
+func laterEnd(a, b time.Time) time.Time {
+	switch {
+	case a.IsZero() || b.IsZero():
+		return time.Time{}
+	case a.After(b):
+		return a
+	}
+	return b
 }
 
 // subscriptionOf returns the subject of a subscription that receives an inbox, or "". The caller holds the lock.
@@ -127,7 +143,8 @@ func NewStreamCache(running embedded.Locator, policyVersion func() any) *StreamC
 }
 
 func (c *StreamCache) overlaps(subject string) bool {
-	return slices.ContainsFunc(c.subjects[claim{Subject: subject}.root()], func(inbox string) bool { return server.SubjectsCollide(inbox, subject) })
+	root := claim{Subject: subject}.root()
+	return slices.ContainsFunc(c.subjects[root], func(inbox string) bool { return server.SubjectsCollide(inbox, subject) })
 }
 
 // IsStreamInbox reports whether a subscription could receive from a stream outside topics.
@@ -143,10 +160,14 @@ func (c *StreamCache) IsStreamInbox(subject string) bool {
 
 	isCurrent := c.subjects != nil && version == c.version && current.Server.NumRemotes() == c.remotes
 	mayHaveEnded := time.Since(c.loaded) > time.Second && c.overlaps(subject)
-	if isCurrent && !mayHaveEnded {
-		return c.overlaps(subject)
+	if !isCurrent || mayHaveEnded {
+		c.load(current, version)
 	}
+	return c.overlaps(subject)
+}
 
+// load asks all nodes for their inboxes. The caller holds the lock.
+func (c *StreamCache) load(current *embedded.Instance, version any) {
 	c.version = version
 	c.remotes = current.Server.NumRemotes()
 	c.subjects = map[string][]string{}
@@ -161,5 +182,4 @@ func (c *StreamCache) IsStreamInbox(subject string) bool {
 		}
 	}
 	c.loaded = time.Now()
-	return c.overlaps(subject)
 }

@@ -22,7 +22,8 @@ const (
 	// MovedFromKey is the metadata key of a stream that was moved into the cluster with one replica.
 	MovedFromKey = "nekoq-moved-from"
 	// A user opts a stream out with this metadata.
-	optOutKey, optOutValue = "nekoq-replicas", "manual"
+	optOutKey   = "nekoq-replicas"
+	optOutValue = "manual"
 
 	// lossReportedFor is how long a lost stream needs attention, unless it is created again.
 	lossReportedFor = 24 * time.Hour
@@ -66,8 +67,10 @@ type stream struct {
 
 // judge returns the streams that exist or were lost, sorted by name.
 func (e *evidence) judge() (streams []stream) {
-	names := slices.Concat(slices.Collect(maps.Keys(e.copies)), slices.Collect(maps.Keys(e.names)),
-		slices.Collect(maps.Keys(e.inventory)), slices.Collect(maps.Keys(e.logs)))
+	names := slices.Collect(maps.Keys(e.copies))
+	names = slices.AppendSeq(names, maps.Keys(e.names))
+	names = slices.AppendSeq(names, maps.Keys(e.inventory))
+	names = slices.AppendSeq(names, maps.Keys(e.logs))
 	slices.Sort(names)
 
 	for _, name := range slices.Compact(names) {
@@ -83,29 +86,19 @@ func (e *evidence) judge() (streams []stream) {
 // judgeCopies judges a stream of which a server has a copy.
 func (e *evidence) judgeCopies(name string) stream {
 	copies := e.copies[name]
-	best := slices.MaxFunc(copies, func(a, b streamCopy) int { return cmp.Compare(a.State.LastSeq, b.State.LastSeq) })
-	if i := slices.IndexFunc(copies, streamCopy.isLeader); i >= 0 {
-		best = copies[i]
-	}
+	best := bestCopy(copies)
 
 	s := stream{Stream: api.Stream{Name: name}, detail: best.StreamDetail, row: e.nextRow(best)}
-	// An asynchronous stream cannot be replicated.
-	s.supervised = best.Config.Metadata[optOutKey] != optOutValue && best.Config.PersistMode != server.AsyncPersistMode &&
-		(e.logs[name] || s.row.Keep > 0)
+	s.supervised = allowsSupervision(best.Config) && (e.logs[name] || s.row.Keep > 0)
+
 	s.Wanted = best.Config.Replicas
 	if s.supervised {
 		s.Wanted = max(s.Wanted, s.row.Keep, fullReplicas)
 	}
 	s.Wanted = max(min(s.Wanted, len(e.members)), 1)
 
-	var current []string
-	for _, c := range copies {
-		if e.isCurrent(c, best) && (!hasGaps(e.survey, c.server, name) || !hasGaps(e.previous, c.server, name)) {
-			current = append(current, c.server)
-		}
-	}
-	slices.Sort(current)
-	s.Replicas, s.Current = e.nodesOf(s.row.Servers), e.nodesOf(current)
+	s.Replicas = e.nodesOf(s.row.Servers)
+	s.Current = e.nodesOf(e.currentServers(name, best))
 	quorum := len(s.row.Servers)/2 + 1
 	s.MayFail = max(len(s.Current)-quorum, 0)
 
@@ -123,6 +116,36 @@ func (e *evidence) judgeCopies(name string) stream {
 	return s
 }
 
+// bestCopy returns the leader's copy, or else the most advanced one.
+func bestCopy(copies []streamCopy) streamCopy {
+	if i := slices.IndexFunc(copies, streamCopy.isLeader); i >= 0 {
+		return copies[i]
+	}
+	return slices.MaxFunc(copies, func(a, b streamCopy) int { return cmp.Compare(a.State.LastSeq, b.State.LastSeq) })
+}
+
+// allowsSupervision reports whether the keeper may choose a stream's replica count.
+func allowsSupervision(c *server.StreamConfig) bool {
+	hasOptedOut := c.Metadata[optOutKey] == optOutValue
+	canReplicate := c.PersistMode != server.AsyncPersistMode
+	return canReplicate && !hasOptedOut
+}
+
+// currentServers returns the sorted servers whose copies keep up with best. Gaps count only if two surveys show them.
+func (e *evidence) currentServers(name string, best streamCopy) (servers []string) {
+	for _, c := range e.copies[name] {
+		if !e.isCurrent(c, best) {
+			continue
+		}
+		isDamaged := hasGaps(e.survey, c.server, name) && hasGaps(e.previous, c.server, name)
+		if !isDamaged {
+			servers = append(servers, c.server)
+		}
+	}
+	slices.Sort(servers)
+	return servers
+}
+
 // isCurrent reports whether c is a replica that keeps up with best. Raft calls a replica current while it
 // is still fetching the messages of a snapshot, so the sequences are compared too.
 func (e *evidence) isCurrent(c, best streamCopy) bool {
@@ -133,9 +156,13 @@ func (e *evidence) isCurrent(c, best streamCopy) bool {
 	if earlier, known := e.earlier[best.Name]; known {
 		required = min(required, earlier)
 	}
+	if c.State.LastSeq < required {
+		return false
+	}
 
-	return c.State.LastSeq >= required && slices.ContainsFunc(best.Cluster.Replicas, func(p *server.PeerInfo) bool {
-		return p.Name == c.server && !p.Pending && (!best.isLeader() || p.Active < maxSilence)
+	return slices.ContainsFunc(best.Cluster.Replicas, func(p *server.PeerInfo) bool {
+		isSilent := best.isLeader() && p.Active >= maxSilence
+		return p.Name == c.server && !p.Pending && !isSilent
 	})
 }
 
@@ -147,16 +174,26 @@ func hasGaps(s *survey, name, stream string) bool {
 	}
 	copies := s.copies[stream]
 	i := slices.IndexFunc(copies, func(c streamCopy) bool { return c.server == name })
-	return i >= 0 && copies[i].Config.Retention == server.LimitsPolicy && !isSuspended(copies[i].Config) && slices.ContainsFunc(copies, func(other streamCopy) bool {
-		return other.State.LastSeq == copies[i].State.LastSeq && other.State.Msgs > copies[i].State.Msgs &&
-			(other.Config.MaxAge == 0 || time.Since(other.State.FirstTime) < other.Config.MaxAge-maxSilence)
+	if i < 0 {
+		return false
+	}
+
+	own := copies[i]
+	if own.Config.Retention != server.LimitsPolicy || isSuspended(own.Config) {
+		return false
+	}
+	return slices.ContainsFunc(copies, func(other streamCopy) bool {
+		hasMore := other.State.LastSeq == own.State.LastSeq && other.State.Msgs > own.State.Msgs
+		isExpiring := other.Config.MaxAge != 0 && time.Since(other.State.FirstTime) >= other.Config.MaxAge-maxSilence
+		return hasMore && !isExpiring
 	})
 }
 
 // nextRow returns the inventory's row for a stream.
 func (e *evidence) nextRow(c streamCopy) table.Stream {
 	prev := e.inventory[c.Name]
-	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: []string{c.server}}
+	row := table.Stream{Created: c.Created.UnixNano(), Store: e.store, Servers: serversOf(c)}
+
 	isNew := row.Created != prev.Created && (prev.Created != 0 || row.Created > prev.Lost)
 	// A copy gets its metadata only at the end of its move, and a client may overwrite it at any time.
 	isMoved := c.Config.Metadata[MovedFromKey] != "" || (prev.Store != "" && prev.Store != e.store)
@@ -166,11 +203,6 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 	if last := c.State.LastSeq; last > 0 {
 		row.Sequence = 1 << (bits.Len64(last) - 1) // so that the row rarely changes
 	}
-	for _, p := range c.Cluster.Replicas {
-		row.Servers = append(row.Servers, p.Name)
-	}
-	slices.Sort(row.Servers)
-	row.Servers = slices.Compact(row.Servers)
 	if isNew {
 		return row
 	}
@@ -183,18 +215,37 @@ func (e *evidence) nextRow(c streamCopy) table.Stream {
 		row.Servers = prev.Servers
 	}
 
-	// JetStream silently starts a stream again from its beginning if its only copy is gone, or all that were in memory.
-	isOnlyCopy := c.Config.Replicas == 1 && c.Cluster.RaftGroup == ""
-	inMemory := c.Config.Storage == server.MemoryStorage
-	if inMemory && !c.isLeader() {
+	if c.Config.Storage == server.MemoryStorage && !c.isLeader() {
 		row.Sequence = max(row.Sequence, prev.Sequence) // the election will tell
 	}
-	if ((isOnlyCopy && !inMemory) || (inMemory && c.isLeader())) && c.State.LastSeq < prev.Sequence {
+	if hasStartedOver(c, prev) {
 		row.Lost = e.now.UnixNano()
 	} else if !e.isLossExpired(prev) {
 		row.Lost = prev.Lost
 	}
 	return row
+}
+
+// serversOf returns the sorted servers of a stream, as one copy knows them.
+func serversOf(c streamCopy) []string {
+	servers := []string{c.server}
+	for _, p := range c.Cluster.Replicas {
+		servers = append(servers, p.Name)
+	}
+	slices.Sort(servers)
+	return slices.Compact(servers)
+}
+
+// hasStartedOver reports whether JetStream has silently started a stream again from its beginning. It does so
+// if the only copy is gone, or all that were in memory.
+func hasStartedOver(c streamCopy, prev table.Stream) bool {
+	if c.State.LastSeq >= prev.Sequence {
+		return false
+	}
+	if c.Config.Storage == server.MemoryStorage {
+		return c.isLeader()
+	}
+	return c.Config.Replicas == 1 && c.Cluster.RaftGroup == ""
 }
 
 // judgeAbsent judges a stream of which no responding server has a copy. exists is false if it was deleted.
@@ -207,21 +258,23 @@ func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 	if sameStore {
 		s.Replicas = e.nodesOf(row.Servers)
 	}
+
 	anyResponded := slices.ContainsFunc(row.Servers, func(name string) bool { return e.survey.responded[name] })
 	allRemoved := !slices.ContainsFunc(row.Servers, func(name string) bool { return !e.isFormer(name) })
-	// One look is not enough while a topic is being created or deleted, or a move begins.
-	// A standalone server that has yet to join the other members cannot see their streams.
-	isGone := e.lacks(name) && e.previous != nil && e.previous.lacks(name) && (e.meta != nil || len(e.members) <= 1)
+	isGone := e.isGone(name)
+	wasDeleted := sameStore && e.lacks(name) && (anyResponded || row.Lost != 0)
+	lostItsServers := sameStore && allRemoved
+	wasLeftBehind := !sameStore && isGone && !e.hasSilentPeer() // by a restore, a recovery or a move
 
 	switch {
 	case e.logs[name] && isGone:
 		s.row = table.Stream{} // the topic is the record
 	case e.logs[name] && e.lacks(name):
 		return s, true
-	case sameStore && e.lacks(name) && (anyResponded || row.Lost != 0), e.isLossExpired(row):
+	case wasDeleted, e.isLossExpired(row):
 		return s, false
-	case row.Lost != 0:
-	case sameStore && allRemoved, !sameStore && isGone && !e.hasSilentPeer(): // a restore, a recovery or a move lacked it
+	case row.Lost != 0: // the loss is recorded already
+	case lostItsServers, wasLeftBehind:
 		s.row.Lost = e.now.UnixNano()
 	case !recorded && e.names[name] && e.lacksOnlyFormerPeers(): // it was too new for the inventory
 		s.row = table.Stream{Store: e.store, Lost: e.now.UnixNano()}
@@ -230,6 +283,16 @@ func (e *evidence) judgeAbsent(name string) (s stream, exists bool) {
 	}
 	s.State = api.StreamLost
 	return s, true
+}
+
+// isGone reports whether JetStream certainly lacks a stream.
+func (e *evidence) isGone(name string) bool {
+	if e.meta == nil && len(e.members) > 1 {
+		return false // a standalone server that has yet to join the other members cannot see their streams
+	}
+
+	// One look is not enough while a topic is being created or deleted, or a move begins.
+	return e.lacks(name) && e.previous != nil && e.previous.lacks(name)
 }
 
 func (e *evidence) lacksOnlyFormerPeers() bool {
@@ -250,5 +313,10 @@ func (e *evidence) missesStream() bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(slices.Collect(maps.Keys(e.logs)), func(name string) bool { return len(e.copies[name]) == 0 })
+	for name := range e.logs {
+		if len(e.copies[name]) == 0 {
+			return true
+		}
+	}
+	return false
 }

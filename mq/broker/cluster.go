@@ -79,16 +79,20 @@ func (s *supervisor) followCluster() {
 			return
 		}
 		if s.followRole() {
-			applied, routed = nil, false
+			applied = nil
+			routed = false
 		}
 		addresses, missing := s.findRoutes(known)
 		if hasTLS := s.deps.Cluster.Secure() != nil; hasTLS != secured {
 			// TLS between the nodes was enabled, which requires a restart. All nodes restart at the same
 			// time, and clients reconnect.
-			secured, applied, routed = hasTLS, nil, false
+			secured = hasTLS
+			applied = nil
+			routed = false
 		}
 		if s.stopForRestart() || s.leaveUnformedCluster() {
-			applied, routed = nil, false
+			applied = nil
+			routed = false
 		}
 
 		now := s.deps.Clock.Now()
@@ -108,7 +112,9 @@ func (s *supervisor) followCluster() {
 			waitingSince = now
 		}
 
-		if isMember && (missing == 0 || s.wasClustered() || now.Sub(waitingSince) >= routesWait) && !slices.Equal(addresses, applied) && (!routed || s.mayReload()) {
+		mayApply := isMember && (missing == 0 || s.wasClustered() || now.Sub(waitingSince) >= routesWait)
+		isDue := mayApply && !slices.Equal(addresses, applied)
+		if isDue && (!routed || s.mayReload()) {
 			if !routed {
 				s.mesh.Store(&meshTarget{remotes: len(addresses) - 1, started: now})
 			}

@@ -73,8 +73,11 @@ func (h *Handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 	if !server.IsValidPublishSubject(subject) || !h.client.MayPublish(permissionSubject(subject)) || (len(headers) > 0 && !h.client.SupportsHeaders()) {
 		return false
 	}
+	if isGet(subject) && !h.client.Subscribes(reply) {
+		return false
+	}
 	isRestore := strings.HasPrefix(subject, restorePrefix) // of its chunks, only the empty last one is taken
-	if (isGet(subject) && !h.client.Subscribes(reply)) || (isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores)) {
+	if isRestore && (len(data) > 0 || reply == "" || h.bridge.restores.Load() >= maxRestores) {
 		return false
 	}
 
@@ -85,8 +88,7 @@ func (h *Handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 		b.publisher.ackPublish(topic, inbound{Msg: &nats.Msg{Subject: subject, Reply: reply}, from: h.client}, nil, 0, rejection)
 		return true
 	}
-	if b.draining || natsserver.IsReservedReply(reply) ||
-		(topic != "" && (bytes.Contains(headers, []byte(server.MsgTraceDest)) || natsserver.HasOtherSubscribers(b.subscriptions, subject, protocol.BridgeGroup))) {
+	if b.draining || natsserver.IsReservedReply(reply) || (topic != "" && b.needsServer(subject, headers)) {
 		h.route(topic)
 		return false
 	}
@@ -106,6 +108,12 @@ func (h *Handoff) Take(topic, subject, reply string, headers, data []byte, rejec
 	}
 	b.dispatch(topic, inbound{Msg: m, headerBytes: len(headers), from: h.client}, true /* wait */)
 	return true
+}
+
+// needsServer reports whether the server must see a publish to a topic, to trace it or to deliver it to others.
+func (b *Bridge) needsServer(subject string, headers []byte) bool {
+	isTraced := bytes.Contains(headers, []byte(server.MsgTraceDest))
+	return isTraced || natsserver.HasOtherSubscribers(b.subscriptions, subject, protocol.BridgeGroup)
 }
 
 // lockBridge returns the bridge with drainMu locked for reading. It moves on to a replacement only when

@@ -210,12 +210,17 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 		return errReconnect
 	}
 
-	enforced, admitted := a.IsEnforced(), from.Filter != nil && from.Filter.IsAdmitted()
+	enforced := a.IsEnforced()
+	admitted := from.Filter != nil && from.Filter.IsAdmitted()
 	if from.PrivatePort || (enforced && (from.BypassesFilter() || admitted)) {
 		return errReconnect // its next connection is filtered
 	}
-	if a.reloading.Load() && ((enforced && !a.isTracked(c)) || (from.Filter != nil && !admitted)) {
-		return errReconnect // it may not have sent its CONNECT yet
+	if a.reloading.Load() {
+		isUnknown := enforced && !a.isTracked(c)
+		awaitsAdmission := from.Filter != nil && !admitted
+		if isUnknown || awaitsAdmission {
+			return errReconnect // it may not have sent its CONNECT yet
+		}
 	}
 
 	p, err := a.identify(ctx, c.GetOpts(), from)
@@ -233,7 +238,8 @@ func (a *Control) logIn(c server.ClientAuthentication, from filter.Origin) error
 
 	client := &clientState{conn: c, principal: p, origin: from, policyVersion: a.PolicyVersion()}
 	if enforced {
-		client.grant, client.holder = a.deps.Grants.Issue(ctx, p), a.inboxHolder(ctx, p)
+		client.grant = a.deps.Grants.Issue(ctx, p)
+		client.holder = a.inboxHolder(ctx, p)
 	}
 	a.admit(client)
 	if addr, ok := c.RemoteAddress().(legacymqtt.Addr); ok {

@@ -101,7 +101,8 @@ func (a *Control) reauthorize(selected func(*clientState) bool) {
 	defer a.mu.Unlock()
 
 	// Clients with the same credential and host have the same permissions, so compute them once.
-	grants, version := map[identity]*grant.Grant{}, a.PolicyVersion()
+	grants := map[identity]*grant.Grant{}
+	version := a.PolicyVersion()
 	for id, client := range a.clients {
 		if !selected(client) {
 			continue
@@ -118,7 +119,8 @@ func (a *Control) reauthorize(selected func(*clientState) bool) {
 			next = a.deps.Grants.Issue(auth.Unconfirmed(a.ctx), client.principal)
 			grants[key] = next
 		}
-		prev, samePolicy := client.grant, client.policyVersion != nil && client.policyVersion == a.PolicyVersion()
+		prev := client.grant
+		samePolicy := client.policyVersion != nil && client.policyVersion == a.PolicyVersion()
 		client.policyVersion = version
 		if reflect.DeepEqual(next, prev) {
 			continue

@@ -100,9 +100,10 @@ func validateConsumer(c *server.ConsumerConfig) error {
 
 // needsCorrection reports whether JetStream would change a value that the request sets, which pedantic mode forbids.
 func needsCorrection(c *server.ConsumerConfig) bool {
-	return min(c.MaxDeliver, c.MaxAckPending) < -1 ||
-		min(c.MaxWaiting, c.MaxRequestBatch, c.MaxRequestMaxBytes) < 0 || c.MaxRequestExpires < 0 ||
-		(len(c.BackOff) > 0 && cmp.Or(c.AckWait, server.JsAckWaitDefault) != c.BackOff[0])
+	isBelowUnlimited := min(c.MaxDeliver, c.MaxAckPending) < -1
+	isNegative := min(c.MaxWaiting, c.MaxRequestBatch, c.MaxRequestMaxBytes) < 0 || c.MaxRequestExpires < 0
+	contradictsBackOff := len(c.BackOff) > 0 && cmp.Or(c.AckWait, server.JsAckWaitDefault) != c.BackOff[0]
+	return isBelowUnlimited || isNegative || contradictsBackOff
 }
 
 func checkConsumerName(name string) error {
@@ -272,11 +273,21 @@ func (s *stream) consumerAgreesWith(g *topology.NamedGroup, requested *server.Co
 		return slices.Compact(out)
 	}
 
-	c, filters := s.consumerConfig(g), filtersOf(requested)
-	return agrees(requested.Description, c.Description) && agrees(max(requested.MaxDeliver, 0), c.MaxDeliver) &&
-		((len(requested.BackOff) == 0 && agrees(requested.AckWait, c.AckWait)) ||
-			(len(requested.BackOff) > 0 && slices.Equal(requested.BackOff, c.BackOff))) &&
-		(len(filters) == 0 || slices.Equal(patterns(filters), patterns(s.topology.FiltersOf(s.name, g))))
+	c := s.consumerConfig(g)
+	if !agrees(requested.Description, c.Description) || !agrees(max(requested.MaxDeliver, 0), c.MaxDeliver) {
+		return false
+	}
+
+	waitsAgree := agrees(requested.AckWait, c.AckWait)
+	if len(requested.BackOff) > 0 {
+		waitsAgree = slices.Equal(requested.BackOff, c.BackOff)
+	}
+	if !waitsAgree {
+		return false
+	}
+
+	filters := filtersOf(requested)
+	return len(filters) == 0 || slices.Equal(patterns(filters), patterns(s.topology.FiltersOf(s.name, g)))
 }
 
 // consumerCommand returns the command that creates or updates a consumer on the queue name. The caller
@@ -330,7 +341,8 @@ func (a *API) consumerCommand(s *stream, req *consumerRequest, name string) (*st
 	}
 
 	hadFilters := group.Consumer != nil && len(group.Consumer.Filters) > 0
-	if len(def.Filters) == 0 && (exclusive || (ownsQueue && hadFilters) || len(s.topology.BindingsOf(s.name, name)) == 0) {
+	setsBindings := exclusive || (ownsQueue && hadFilters)
+	if len(def.Filters) == 0 && (setsBindings || len(s.topology.BindingsOf(s.name, name)) == 0) {
 		def.Filters = []string{">"}
 	}
 	return cmd, nil

@@ -33,8 +33,10 @@ func (a *API) parseStreamConfig(r *request) (requested, c server.StreamConfig, e
 	if err := api.CheckName("name", c.Name); err != nil {
 		return requested, c, err
 	}
-	if params.Pedantic && (min(c.MaxMsgs, c.MaxBytes, int64(c.MaxMsgSize), int64(c.MaxConsumers)) < -1 ||
-		(c.Duplicates == 0 && c.MaxAge > 0 && c.MaxAge < server.StreamDefaultDuplicatesWindow)) {
+
+	isBelowUnlimited := min(c.MaxMsgs, c.MaxBytes, int64(c.MaxMsgSize), int64(c.MaxConsumers)) < -1
+	needsWindow := c.Duplicates == 0 && c.MaxAge > 0 && c.MaxAge < server.StreamDefaultDuplicatesWindow
+	if params.Pedantic && (isBelowUnlimited || needsWindow) {
 		return requested, c, apiError(server.JSPedanticErrF,
 			"pedantic: limits must not be below -1, and a max_age below 2m needs a duplicate_window")
 	}

@@ -46,10 +46,14 @@ func (h *Hooks) upgrade() {
 
 	delay := backoff.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var last mqtttable.Position
-	for closedAt, failingSince := time.Now(), time.Now(); ; {
+	closedAt := time.Now()
+	failingSince := time.Now()
+	for {
 		progress, _, err := h.progress(replica.Linearizable)
 		if err == nil && progress.Position != last { // some node is at work
-			last, failingSince, err = progress.Position, time.Now(), errNotFinished
+			last = progress.Position
+			failingSince = time.Now()
+			err = errNotFinished
 			delay.Reset()
 			sleep.For(h.Ctx, time.Second)
 		}

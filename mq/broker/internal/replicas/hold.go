@@ -236,7 +236,9 @@ func awaitLog(ctx context.Context, srv *Server, stream string, timeout time.Dura
 
 		c := info.Cluster
 		asksMeta := c.Desired != nil && c.Desired.Status != nil && c.Desired.Status.Type == server.MigrationStatusMeta
-		if (c.Leader != "" && (asksMeta || len(c.Replicas) > 0)) || (info.Config.Replicas == 1 && time.Since(start) > startTimeout) {
+		usesLog := c.Leader != "" && (asksMeta || len(c.Replicas) > 0)
+		hasNotBegun := info.Config.Replicas == 1 && time.Since(start) > startTimeout
+		if usesLog || hasNotBegun {
 			return true
 		}
 	}

@@ -108,7 +108,9 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 			return err
 		}
 		view.Release()
-		e.store, e.members, e.wasRemoved = m.Cluster.ID(), m.Cluster.Members(), m.Cluster.WasRemoved
+		e.store = m.Cluster.ID()
+		e.members = m.Cluster.Members()
+		e.wasRemoved = m.Cluster.WasRemoved
 	} else if srv != nil {
 		e.members = []api.Member{{ID: srv.Name()}}
 	}
@@ -128,7 +130,8 @@ func (m *Monitor) refresh(ctx context.Context, srv *Server, consistency replica.
 		e.small = e.small || len(m.last.members) < fullReplicas
 	}
 	m.rotateSequences(e)
-	m.last, m.streams = e, e.judge()
+	m.streams = e.judge()
+	m.last = e
 	return nil
 }
 

@@ -129,9 +129,17 @@ func (s *survey) hasSilentPeer() bool {
 	return slices.ContainsFunc(s.peers(), func(p *server.PeerInfo) bool { return !s.responded[p.Name] })
 }
 
+// canList reports whether the server that knows all streams is there: the meta group's leader, or a standalone srv.
+func (s *survey) canList(srv *Server) bool {
+	if s.meta == nil {
+		return s.responded[srv.Name()]
+	}
+	return s.meta.Leader != ""
+}
+
 // listNames sets s.names. It is called only when needed, since clients see an advisory for each API call.
 func (s *survey) listNames(ctx context.Context, srv *Server) {
-	if srv == nil || (s.meta == nil && !s.responded[srv.Name()]) || (s.meta != nil && s.meta.Leader == "") {
+	if srv == nil || !s.canList(srv) {
 		return
 	}
 	names := slices.Collect(maps.Keys(s.copies))

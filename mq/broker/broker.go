@@ -1,9 +1,11 @@
 // Package broker is the NATS listener of the messaging service: an embedded nats-server for NATS,
 // JetStream and WebSocket clients. MQTT clients reach it through package mqtt (mqtt.go).
 //
-// A supervisor runs the server and looks after its streams (supervisor.go). A listener accepts clients and
-// enforces their permissions (listener.go, filter.go, access.go). A bridge connects subjects to topics and
-// queues (bridge.go, handoff.go). Topics and queues are part of the replicated state and belong to package mq;
+// This package supervises the server (supervisor.go) and connects the parts around it (wiring.go). Package
+// internal/filter accepts clients and enforces their permissions, internal/bridge connects subjects to topics
+// and queues, and internal/custody saves, moves and recovers streams. DESIGN.md lists the others.
+//
+// Topics and queues are part of the replicated state and belong to package mq;
 // JetStream clients reach them in the domain "mq". The server's native JetStream stores event logs
 // and the streams that clients create outside that domain.
 //

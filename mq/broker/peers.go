@@ -34,7 +34,7 @@ func (s *supervisor) newMonitor() *replicas.Monitor {
 	return m
 }
 
-// eventlog.Logs returns the event logs whose streams this node's server can see.
+// eventLogs returns the event logs whose streams this node's server can see.
 func (s *supervisor) eventLogs() (names []string) {
 	if s.cfg.URL != "" || (s.deps.Cluster != nil && !s.inCluster()) {
 		return nil

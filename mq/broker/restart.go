@@ -38,7 +38,7 @@ const (
 type streamHealth struct {
 	disabled  atomic.Bool
 	suspected atomic.Bool // the server has logged some error since the last check
-	unmoved   atomic.Bool // streams have not been moved into the cluster yet; see move.go
+	unmoved   atomic.Bool // streams have not been moved into the cluster yet; see custody.Mover
 
 	// Only the goroutine that starts the server uses these.
 	lastRestart  time.Time

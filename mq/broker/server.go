@@ -164,7 +164,7 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 		return o, nil
 	}
 	o.LeafNode = server.LeafNodeOpts{Host: embedded.Loopback, Port: -1, Username: embedded.InternalUser, Password: s.secret} // only for the bridge
-	// The handshake of clientListener counts towards it.
+	// The listener's TLS handshake counts towards it.
 	o.AuthTimeout = (filter.HandshakeTimeout + time.Second).Seconds()
 
 	if s.deps.WebSocket.Listen != "" {

@@ -17,7 +17,7 @@ import (
 )
 
 // supervisor owns the embedded server and its streams. It starts and stops the server (server.go), keeps
-// its routes in line with the cluster (cluster.go), moves streams into the cluster (move.go), keeps them
+// its routes in line with the cluster (cluster.go), moves streams into the cluster (custody.Mover), keeps them
 // replicated (peers.go), restarts the server after a failed write (restart.go) and keeps the disk reserve (space.go).
 type supervisor struct {
 	running *bridge.Running

@@ -141,6 +141,7 @@ func (b *Bridge) flushBatchers() {
 	}
 }
 
+// DrainTimeout is how long a bridge that stops may go on storing messages.
 const DrainTimeout = 2 * time.Second
 
 // Drain stores the messages that have arrived, as far as the timeout allows, and cancels all other work.

@@ -38,7 +38,7 @@ func NewHandoff(r *Running, client *embedded.LocalClient, proxied bool) *Handoff
 	return &Handoff{running: r, client: client, proxied: proxied}
 }
 
-// Wants reports whether messages for a subject should be offered to take. topic is the topic that stores
+// Wants reports whether messages for a subject should be offered to Take. topic is the topic that stores
 // them, or "". With a rejection, it is the topic that must not get a message of this size through the server.
 func (h *Handoff) Wants(subject string, size int) (topic string, wanted bool, rejection error) {
 	if h.bridge == nil {
@@ -158,7 +158,7 @@ func (h *Handoff) End() {
 }
 
 // permissionSubject returns a subject that needs the same permission. All acknowledgements of a consumer
-// get the same one (see subjectsToPull), so that the server finds the result in its cache.
+// get the same one (see subjectsToPull in package grant), so that the server finds the result in its cache.
 func permissionSubject(subject string) string {
 	if _, id, isAck := parseAckSubject(subject); isAck {
 		return protocol.AckPrefix + "_." + id.stream + "." + id.consumer + "._"

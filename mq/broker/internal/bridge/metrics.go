@@ -23,6 +23,7 @@ type Metrics struct {
 	Throttled prometheus.Counter
 }
 
+// NewMetrics registers the metrics, unless registry is nil.
 func NewMetrics(registry prometheus.Registerer, log *slog.Logger, r *Running) *Metrics {
 	m := &Metrics{
 		log: log,

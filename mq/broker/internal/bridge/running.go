@@ -21,6 +21,7 @@ type Running struct {
 	earlierSlowConsumers int64      // of the servers that have stopped
 }
 
+// CurrentBridge returns nil until the server is ready, and while a node waits for its cluster.
 func (r *Running) CurrentBridge() *Bridge { return r.current.Load() }
 
 // CurrentInstance returns the server and the connections of the current bridge, or nil.
@@ -31,6 +32,7 @@ func (r *Running) CurrentInstance() *embedded.Instance {
 	return nil
 }
 
+// CurrentServer returns the server of the current bridge, or nil.
 func (r *Running) CurrentServer() *server.Server {
 	if b := r.CurrentBridge(); b != nil {
 		return b.Server

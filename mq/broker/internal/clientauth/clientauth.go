@@ -172,7 +172,7 @@ func (a *Control) Check(c server.ClientAuthentication) bool {
 		c.RegisterUser(&server.User{Username: embedded.InternalUser})
 		return true
 	}
-	if o.Username == embedded.SystemUser || (o.Username == "" && o.Password == a.deps.Secret) { // see announcements.open
+	if o.Username == embedded.SystemUser || (o.Username == "" && o.Password == a.deps.Secret) { // see embedded.Announcements.Open
 		account := a.server.Load().SystemAccount()
 		if o.Password != a.deps.Secret || account == nil {
 			return false

@@ -38,6 +38,7 @@ func HasStreams(dataDir string) bool {
 // ServerNameFile holds the name of a server in JetStream's cluster, unless that is the node's ID.
 const ServerNameFile = "server-name"
 
+// StoredServerName returns the name of the server that uses a clustered directory.
 func StoredServerName(dir, nodeID string) (string, error) {
 	name, err := os.ReadFile(filepath.Join(dir, ServerNameFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -46,6 +47,7 @@ func StoredServerName(dir, nodeID string) (string, error) {
 	return string(name), err
 }
 
+// SyncTree makes all files below dir durable.
 func SyncTree(ctx context.Context, dir string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if err == nil {

@@ -41,7 +41,7 @@ func OpenFolder(dataDir string, log *slog.Logger) (*Folder, error) {
 	return &Folder{temporary: srv, dir: dir, ends: map[string]uint64{}}, nil
 }
 
-// RestoreStream restores a snapshot taken by Door.SaveStream. The stream has one replica until it is
+// RestoreStream restores a snapshot taken by Backup.Save. The stream has one replica until it is
 // moved into a cluster.
 func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Reader) error {
 	var req streamHead

@@ -262,6 +262,7 @@ func isStaged(c *jetstream.StreamConfig) bool {
 	return c.Metadata[stagedMark] != "" && (c.Mirror != nil || slices.Equal(c.Subjects, []string{stagedMark + "-" + c.Name}))
 }
 
+// BeginRestore starts the restore of a staged copy, and remembers that its name may now be taken.
 func (m *Mover) BeginRestore(ctx context.Context, to natsserver.Requester, original *server.JSApiStreamRestoreRequest) (writeChunk func([]byte) error, err error) {
 	writeChunk, err = to.BeginRestore(ctx, &server.JSApiStreamRestoreRequest{Config: m.stage(original.Config), State: original.State})
 	if _, rejected := errors.AsType[*server.ApiError](err); !rejected { // the response may have been lost

@@ -36,6 +36,7 @@ func startTemporary(o *server.Options, log *slog.Logger, connOpts ...nats.Option
 	return &TemporaryServer{srv, conn}, nil
 }
 
+// Close returns when the server has stopped.
 func (t *TemporaryServer) Close() {
 	t.conn.Close()
 	embedded.ShutDown(t.Server)

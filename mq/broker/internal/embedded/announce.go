@@ -28,14 +28,17 @@ func (a *Announcements) Open(srv *server.Server, secret string) (err error) {
 	return err
 }
 
+// Close ends all announcements.
 func (a *Announcements) Close() { a.conn.Close() }
 
+// Begin announces subjects.
 func (a *Announcements) Begin(subjects ...string) {
 	for _, subject := range subjects {
 		a.subs[subject], _ = a.conn.SubscribeSync(subject)
 	}
 }
 
+// End returns when this node's server no longer announces the subjects.
 func (a *Announcements) End(subjects ...string) {
 	for _, subject := range subjects {
 		_ = a.subs[subject].Unsubscribe()
@@ -43,6 +46,7 @@ func (a *Announcements) End(subjects ...string) {
 	_ = a.conn.Flush()
 }
 
+// IsAnnounced reports whether any connected node announces a subject.
 func IsAnnounced(srv *server.Server, subject string) bool {
 	account := srv.SystemAccount()
 	return account != nil && account.SubscriptionInterest(subject)

@@ -46,6 +46,7 @@ func NewLocalClient(conn server.ClientAuthentication, addr string, principal aut
 // SupportsHeaders reports whether the client has enabled headers.
 func (c *LocalClient) SupportsHeaders() bool { return c.headers }
 
+// Address returns the client's real address, or "" for an unknown sender.
 func (c *LocalClient) Address() string {
 	if c == nil {
 		return ""
@@ -93,6 +94,7 @@ func (c *LocalClient) sidOf(inbox string) string {
 	return cmp.Or(c.sids[inbox], c.sids[inbox[:strings.LastIndexByte(inbox, '.')+1]])
 }
 
+// Subscribes reports whether Send can write to an inbox.
 func (c *LocalClient) Subscribes(inbox string) bool {
 	if c == nil {
 		return false
@@ -103,7 +105,7 @@ func (c *LocalClient) Subscribes(inbox string) bool {
 	return c.sidOf(inbox) != ""
 }
 
-// UseOwnInbox tells a client how to get a message that exceeds max_payload, which only send can deliver.
+// UseOwnInbox tells a client how to get a message that exceeds max_payload, which only Send can deliver.
 const UseOwnInbox = "enable headers and reply to an _INBOX subject of the same connection, without a queue group or auto-unsubscribe"
 
 // Send writes messages to an inbox of the client. It returns false if the server must deliver them.

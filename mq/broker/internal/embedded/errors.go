@@ -10,6 +10,7 @@ import (
 	"nekoq/services/errs"
 )
 
+// ErrNotStarted is the error of a request that arrives while no server runs.
 var ErrNotStarted = errs.New(errs.Unavailable, "the NATS listener of this node is waiting for the other nodes; try again")
 
 // StreamError converts a JetStream error into an error with a NekoQ code.
@@ -30,6 +31,7 @@ func StreamError(err error) error {
 	return errs.New(errs.Unavailable, "JetStream is unavailable: %v; try again", err).Wrap(err)
 }
 
+// ErrRejected returns the error for a request that JetStream has rejected.
 func ErrRejected(e *jetstream.APIError) error {
 	return errs.New(errs.FailedPrecond, "JetStream rejected the request: %s", e.Description).Wrap(e)
 }

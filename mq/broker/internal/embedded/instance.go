@@ -43,6 +43,7 @@ func (in *Instance) AskNodes(subject string, request []byte, timeout time.Durati
 	return in.Ask(subject, request, timeout)
 }
 
+// Ask is like AskNodes, but also asks a single node.
 func (in *Instance) Ask(subject string, request []byte, timeout time.Duration) (responses [][]byte, _ error) {
 	nodes := in.Server.SystemAccount().Interest(subject)
 	if nodes == 0 {
@@ -83,6 +84,7 @@ func (in *Instance) ReplicaServer() *replicas.Server {
 	}
 }
 
+// ShutDown returns when a server has stopped.
 func ShutDown(srv *server.Server) {
 	srv.Shutdown()
 	srv.WaitForShutdown()

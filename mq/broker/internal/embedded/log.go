@@ -18,7 +18,7 @@ import (
 	"nekoq/services/errs"
 )
 
-// Logger adapts nats-server's logging to slog, and passes fatal errors to fail. The server's own logger
+// Logger adapts nats-server's logging to slog, and passes fatal errors to Fail. The server's own logger
 // would call os.Exit, and without a logger the server would keep running half started.
 //
 // A line can contain a client's text, so only the server's own words choose its level.
@@ -36,9 +36,12 @@ type Logger struct {
 	slowConsumers, failedRoutes, failedUpgrades loglimit.Limit
 }
 
+// Debugf logs at debug level.
 func (l *Logger) Debugf(format string, v ...any) {
 	l.write(slog.LevelDebug, natsserver.ParseLogLine(format, v))
 }
+
+// Tracef logs at debug level.
 func (l *Logger) Tracef(format string, v ...any) { l.Debugf(format, v...) }
 
 // Noticef logs at debug level, except for slow consumer notices, which mean lost messages.
@@ -65,6 +68,7 @@ func (l *Logger) Warnf(format string, v ...any) {
 	l.write(level, line)
 }
 
+// Errorf calls OnError, and logs as Warnf does.
 func (l *Logger) Errorf(format string, v ...any) {
 	if l.OnError != nil {
 		l.OnError()
@@ -72,6 +76,7 @@ func (l *Logger) Errorf(format string, v ...any) {
 	l.Warnf(format, v...)
 }
 
+// Fatalf calls Fail.
 func (l *Logger) Fatalf(format string, v ...any) {
 	l.Fail(errs.New(errs.Unavailable, "the NATS listener failed: %s", natsserver.ParseLogLine(format, v)))
 }

@@ -94,7 +94,7 @@ func (l *Logs) configOf(topic *api.Topic) jetstream.StreamConfig {
 		Name: topic.Name, Description: topic.Description, Subjects: protocol.SubjectsOf(topic.Name),
 		Storage: jetstream.FileStorage, Replicas: l.deps.Replicas(),
 		MaxMsgs: topic.KeepMessages, MaxBytes: topic.KeepBytes, MaxAge: time.Duration(topic.KeepAge), MaxMsgSize: int32(topic.MaxMessageBytes),
-		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (addTopic)
+		AllowDirect: l.external != nil, // on the embedded server few clients may use direct gets (package grant)
 		Duplicates:  max(time.Duration(topic.DedupeWindow), 0),
 	}
 	if topic.MaxMessageBytes >= l.deps.MaxPayload && l.external == nil {

@@ -126,6 +126,7 @@ func (f *Filter) Admit(client *embedded.LocalClient, g *grant.Grant, holder stri
 	}
 }
 
+// IsAdmitted reports whether the client has logged in.
 func (f *Filter) IsAdmitted() bool { return wake.IsClosed(f.admitted) }
 
 // ReplaceGrant changes the grant of an admitted client. apply gives it to the server, and is called before the
@@ -520,7 +521,7 @@ func (f *Filter) subscribe(line []byte, args [][]byte) bool {
 	return f.pass(line)
 }
 
-// checkDeliveries makes the server check each message for a subscriber against grant.unreadable. It begins to
+// checkDeliveries makes the server check each message for a subscriber against Grant.Unreadable. It begins to
 // do so at the first wildcard subscription that overlaps a denied subject, as one to inboxes does.
 func (f *Filter) checkDeliveries() {
 	if g := f.grant.Load(); f.hasSubscribed && !f.checksDeliveries && g != nil && len(g.Unreadable) > 0 {

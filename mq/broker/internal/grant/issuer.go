@@ -36,7 +36,7 @@ func (i *Issuer) Issue(ctx context.Context, p auth.Principal) *Grant {
 		return &Grant{User: p.Name, Publish: none, Subscribe: none}
 	}
 
-	// Check against the local state. If this node is behind, watchPermissions corrects the permissions
+	// Check against the local state. If this node is behind, package clientauth corrects the permissions
 	// when it has caught up.
 	ctx = auth.Unconfirmed(auth.NewContext(ctx, p))
 	r := subjectRules{
@@ -67,7 +67,7 @@ func (i *Issuer) Issue(ctx context.Context, p auth.Principal) *Grant {
 		})
 	}
 
-	// API calls are authorized individually (api_calls.go). In addition, a client that may administer
+	// API calls are authorized individually by the bridge. In addition, a client that may administer
 	// nothing cannot send the calls that make changes.
 	r.set(r.publish, true /* allowed */, protocol.APIPrefix+protocol.RejectedCall, protocol.APIPrefix+"STREAM.NAMES", protocol.APIPrefix+"STREAM.LIST", protocol.APIPrefix+"STREAM.INFO.*")
 	r.set(r.publish, true /* allowed */, protocol.APIPrefix+"CONSUMER.NAMES.*", protocol.APIPrefix+"CONSUMER.LIST.*", protocol.APIPrefix+"CONSUMER.INFO.*.*")
@@ -274,6 +274,7 @@ func (r *subjectRules) addTopic(name string, subjects []string) {
 	r.set(r.publish, admin && r.mayCreateStreams, subjectsToCreate(name)...)
 }
 
+// ResourceOf returns a resource of the messaging service. Its kind is "nats", "topic" or "queue".
 func ResourceOf(kind, name string) auth.Resource {
 	return auth.Resource{Service: "mq", Kind: kind, Name: name}
 }

@@ -253,6 +253,7 @@ const (
 	maxDeniedInboxes   = 64
 )
 
+// NewSet returns the set of a new connection. Close it when that ends.
 func (r *Registry) NewSet() *Set {
 	return &Set{registry: r, bySID: map[string]claim{}, subjects: map[string]int{}}
 }
@@ -335,6 +336,7 @@ func (s *Set) release(sid string) {
 	}
 }
 
+// Close releases all claims. The connection's pulls stay known while they may be waiting.
 func (s *Set) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

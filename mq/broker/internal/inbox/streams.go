@@ -29,6 +29,7 @@ type streamInbox struct {
 	until   time.Time // when its last pull ends; zero if one has no expiry
 }
 
+// StreamPullPrefix begins the subjects of pulls from nats-server's own streams.
 var StreamPullPrefix = []byte("$JS.API.CONSUMER.MSG.NEXT.")
 
 // RecordPull notes that a stream may deliver to a subscription of the connection. The server does not reveal that.

@@ -47,7 +47,7 @@ func (e *TopicEncoder) Encode(topic string, m *api.NewMessage) *nats.Msg {
 	return out
 }
 
-// DecodeFromTopic reverses TopicEncoder.encode, and returns the original headers and content.
+// DecodeFromTopic reverses TopicEncoder.Encode, and returns the original headers and content.
 func DecodeFromTopic(header nats.Header, data []byte) (api.Headers, api.Content) {
 	headers := HeadersWithTypes(header)
 	if header.Get(headerEvent) == "" {

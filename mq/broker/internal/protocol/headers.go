@@ -15,6 +15,7 @@ import (
 	"nekoq/mq/internal/table/stored"
 )
 
+// LineBreaks replaces what would end a header or a status line.
 var LineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
 // relayedValue sanitizes a client's header value before an internal connection sends it.

@@ -29,17 +29,20 @@ const BridgeGroup = "nekoq"
 // subscriptions keep working.
 const WideGroups = "$WIDE."
 
+// The prefixes of inboxes.
 const (
 	DefaultInboxes  = "_INBOX."
 	UserInboxes     = "_INBOX_."
 	InternalInboxes = UserInboxes + "%" // no user can have this prefix; it may receive messages of any topic
 )
 
+// InboxEscaper turns a name into one literal token.
 var InboxEscaper = strings.NewReplacer("%", "%25", ".", "%2E", "*", "%2A", ">", "%3E", " ", "%20")
 
 // InboxOf returns the inbox prefix that is reserved for one user.
 func InboxOf(user string) string { return UserInboxes + InboxEscaper.Replace(user) }
 
+// IsInbox reports whether a subject has one of the prefixes of inboxes.
 func IsInbox(subject string) bool {
 	return strings.HasPrefix(subject, DefaultInboxes) || strings.HasPrefix(subject, UserInboxes)
 }

@@ -18,7 +18,7 @@ import (
 // On its route and WebSocket ports, nats-server accepts any number of connections that have not completed
 // their handshake, and it cannot be given a custom listener. It therefore opens these two ports on the
 // loopback interface, and a proxy on the configured port limits and forwards the connections. TLS passes
-// through the proxy, unless a filter must read the traffic (filter_websocket.go).
+// through the proxy, unless a filter must read the traffic (package filter).
 
 const (
 	// FDsPerConn is the number of file descriptors that a proxied connection uses: its own, and
@@ -171,6 +171,7 @@ func copyBytes(dst, src net.Conn) {
 	}
 }
 
+// CloseWrite closes the sending half of a connection, if it has halves.
 func CloseWrite(conn net.Conn) {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // fails only if the connection is closed

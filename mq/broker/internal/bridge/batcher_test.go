@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
 
 	"nekoq/services/errs"
 )
@@ -79,5 +80,26 @@ func TestOverloadIsRetriedForALimitedTime(t *testing.T) {
 
 		_, err = retryOverload(t.Context(), overloadedUntil, time.Now().Add(2*overloadTimeout))
 		require.True(t, errs.Has(err, errs.TooManyRequests))
+	})
+}
+
+func TestBatchersShareTheirMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 1000
+		group := &batcherGroup{
+			ctx:       t.Context(),
+			tasks:     &taskGroup{},
+			metrics:   NewMetrics(nil, nil, &Running{}),
+			queued:    semaphore.NewWeighted(limit),
+			maxQueued: limit,
+		}
+		defer group.tasks.wait()
+
+		q := group.newBatcher(func([]inbound) { time.Sleep(commitTime) })
+		q.add(inbound{Msg: &nats.Msg{}, reserved: group.reserve(2 * limit)}, true /* wait */)
+
+		start := time.Now()
+		group.reserve(1)
+		require.Equal(t, commitTime, time.Since(start), "the next client waits until the large message is stored")
 	})
 }

@@ -233,7 +233,9 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 		out.Address = addr.String()
 	}
 	meta, _ := metaGroupOf(srv)
-	out.Routes, out.Serving, out.Clustered = srv.NumRoutes(), true, meta.PIndex > 0
+	out.Routes = srv.NumRoutes()
+	out.Serving = true
+	out.Clustered = meta.PIndex > 0
 
 	list, err := srv.Connz(&server.ConnzOptions{Username: true, Limit: maxConnections})
 	if err != nil {
@@ -254,7 +256,8 @@ func (d *Door) status(maxConnections int) (*api.NATS, error) {
 	if mqtt := d.listener.MQTTListener(); mqtt != nil {
 		all := append(out.Connections, mqtt.Connections()...)
 		slices.SortFunc(all, func(a, b api.NATSConnection) int { return cmp.Compare(a.ID, b.ID) })
-		out.Connections, out.Truncated = all[:min(len(all), maxConnections)], out.Truncated || len(all) > maxConnections
+		out.Connections = all[:min(len(all), maxConnections)]
+		out.Truncated = out.Truncated || len(all) > maxConnections
 	}
 	return out, nil
 }

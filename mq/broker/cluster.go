@@ -41,7 +41,8 @@ type meshTarget struct {
 }
 
 func (m *meshTarget) check(b *bridge.Bridge, now time.Time) error {
-	srv, age := b.Server, now.Sub(m.started)
+	srv := b.Server
+	age := now.Sub(m.started)
 	if m.reached.Load() || age > embedded.StartupGrace {
 		return nil
 	}

@@ -85,7 +85,8 @@ func (d *Door) Request(ctx context.Context, root string, m *api.NewMessage, maxR
 	if err := current.Conn.PublishMsg(request); err != nil {
 		return nil, sendError(err)
 	}
-	tracker, size := replyTracker{pendingNodes: current.Server.NumRemotes() + 1}, 0
+	tracker := replyTracker{pendingNodes: current.Server.NumRemotes() + 1}
+	size := 0
 	for (maxReplies == mq.Everybody && !tracker.isComplete(len(replies))) || len(replies) < maxReplies {
 		reply, err := sub.NextMsgWithContext(ctx)
 		if err != nil && len(replies) > 0 && errors.Is(err, context.DeadlineExceeded) {

@@ -30,7 +30,8 @@ func (d *Door) DescribeJetStream() (*api.JetStream, error) {
 		MaxMessageBytes: d.deps.MaxPayload + maxHeaderBytes, Reserved: map[string]string{},
 	}
 	if srv.ClusterAddr() != nil {
-		out.Cluster, out.Nodes = srv.ClusterName(), nil
+		out.Cluster = srv.ClusterName()
+		out.Nodes = nil
 		for _, m := range (voters{d.deps.Cluster}).Members() {
 			out.Nodes = append(out.Nodes, m.ID)
 		}

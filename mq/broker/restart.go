@@ -52,7 +52,8 @@ func (h *streamHealth) recordRestart(now time.Time) {
 	if now.Sub(h.lastRestart) >= 2*h.restartPause {
 		h.restarts = 0
 	}
-	h.lastRestart, h.restartPause = now, backoff.Delay(minRestartPause, maxRestartPause, h.restarts)
+	h.lastRestart = now
+	h.restartPause = backoff.Delay(minRestartPause, maxRestartPause, h.restarts)
 	h.restarts++
 	h.disabled.Store(false)
 }
@@ -60,7 +61,8 @@ func (h *streamHealth) recordRestart(now time.Time) {
 // watchWrites notices when the server has disabled streams.
 func (s *supervisor) watchWrites() {
 	for checked := s.deps.Clock.Now(); sleep.On(s.ctx, s.deps.Clock, clusterPoll); {
-		srv, now := s.running.CurrentServer(), s.deps.Clock.Now()
+		srv := s.running.CurrentServer()
+		now := s.deps.Clock.Now()
 		if srv == nil || s.health.disabled.Load() || s.readReplica.Load() {
 			continue
 		}
@@ -69,7 +71,8 @@ func (s *supervisor) watchWrites() {
 		if !srv.JetStreamEnabled() {
 			cause = "JetStream has shut down"
 		} else if s.health.suspected.Swap(false) || now.Sub(checked) >= healthInterval {
-			cause, checked = s.checkStreams(srv), now
+			cause = s.checkStreams(srv)
+			checked = now
 		}
 
 		if cause != "" && srv == s.running.CurrentServer() { // otherwise it was stopped on purpose
@@ -106,7 +109,8 @@ func (s *supervisor) checkStreams(srv *server.Server) (writeError string) {
 func (s *supervisor) rules() []console.Rule {
 	node := s.deps.NodeID
 	ruleFor := func(active *atomic.Bool, n console.Notice) console.Rule {
-		n.Subject, n.Link = node, console.Link("cluster", node+"/log")
+		n.Subject = node
+		n.Link = console.Link("cluster", node+"/log")
 		return console.Rule{Code: n.Code, Judge: func(context.Context) []console.Notice {
 			if !active.Load() {
 				return nil

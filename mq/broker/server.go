@@ -149,15 +149,20 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	}
 	if len(routes) > 0 {
 		id := s.deps.Cluster.ID()
-		o.ServerName, o.StoreDir = s.name, filepath.Join(s.deps.Folder, custody.ClusterDir)
-		o.Routes, o.ConnectErrorReports, o.ReconnectErrorReports = routes, embedded.RouteErrorEvery, embedded.RouteErrorEvery
-		o.CustomRouterAuthentication, o.Tags = s.routes, []string{custody.NodeTag(s.deps.NodeID)}
+		o.ServerName = s.name
+		o.StoreDir = filepath.Join(s.deps.Folder, custody.ClusterDir)
+		o.Routes = routes
+		o.ConnectErrorReports = embedded.RouteErrorEvery
+		o.ReconnectErrorReports = embedded.RouteErrorEvery
+		o.CustomRouterAuthentication = s.routes
+		o.Tags = []string{custody.NodeTag(s.deps.NodeID)}
 		o.Cluster = server.ClusterOpts{
 			Name: "nekoq-" + id, Host: embedded.Loopback, Port: -1, Advertise: s.ownRouteAddr(), Username: embedded.RouteUser, Password: id,
 			NoAdvertise: true, PingInterval: routePingInterval, MaxPingsOut: 2,
 		}
 		if secure := s.deps.Cluster.Secure(); secure != nil {
-			o.Cluster.TLSConfig, o.Cluster.TLSTimeout = secure, proxy.GreetingTimeout.Seconds()
+			o.Cluster.TLSConfig = secure
+			o.Cluster.TLSTimeout = proxy.GreetingTimeout.Seconds()
 		}
 	}
 	if s.deps.InProcess {
@@ -168,8 +173,10 @@ func (s *supervisor) options(routes []*url.URL) (*server.Options, error) {
 	o.AuthTimeout = (filter.HandshakeTimeout + time.Second).Seconds()
 
 	if s.deps.WebSocket.Listen != "" {
-		o.Websocket.Host, o.Websocket.Port = embedded.Loopback, -1
-		o.Websocket.TLSConfig, o.Websocket.NoTLS = s.listener.TLSConfig(), s.listener.TLSConfig() == nil
+		o.Websocket.Host = embedded.Loopback
+		o.Websocket.Port = -1
+		o.Websocket.TLSConfig = s.listener.TLSConfig()
+		o.Websocket.NoTLS = s.listener.TLSConfig() == nil
 		o.Websocket.HandshakeTimeout = proxy.GreetingTimeout
 		o.Websocket.AllowedOrigins = s.deps.WebSocket.Origins
 		// Other sites' pages must not reach a listener that may need no authentication.

@@ -73,7 +73,8 @@ func (s *supervisor) limitStore(srv *server.Server, clustered bool) error {
 	}
 
 	s.deps.Disk.Follow(func(available func(disk.Class) int64) {
-		bytes, allowed := atomic.LoadInt64(used), int64(-1)
+		bytes := atomic.LoadInt64(used)
+		allowed := int64(-1)
 		if free := available(class); free >= custody.MinFreeBytes {
 			allowed = min(s.cfg.StreamBytes, bytes+free/2) // a replica writes each message twice
 		}
@@ -94,7 +95,8 @@ func (s *supervisor) followDisk() {
 		s.setFull(available < custody.MinFreeBytes)
 
 		if current := s.space.used.Load(); current != used {
-			used, changed = current, time.Now()
+			used = current
+			changed = time.Now()
 		}
 		if available < lowSpaceBytes && time.Since(changed) < time.Second {
 			interval = lowSpacePoll

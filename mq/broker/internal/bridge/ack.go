@@ -60,17 +60,20 @@ func parseAck(body []byte) (s queuetable.Settle, next []byte, ok bool) {
 	case "", "+ACK", "+OK":
 		s.Action = queuetable.Ack
 	case "+NXT":
-		s.Action, next = queuetable.Ack, append([]byte{}, rest...)
+		s.Action = queuetable.Ack
+		next = append([]byte{}, rest...)
 	case "+WPI":
 		s.Action = queuetable.Extend
 	case "+TERM":
-		s.Action, s.Reason = queuetable.Reject, string(rest[:min(len(rest), 256)])
+		s.Action = queuetable.Reject
+		s.Reason = string(rest[:min(len(rest), 256)])
 	case "-NAK":
 		var options server.ConsumerNakOptions
 		if json.Unmarshal(rest, &options) != nil {
 			options.Delay, _ = time.ParseDuration(string(rest)) // JetStream ignores a malformed delay too
 		}
-		s.Action, s.Delay = queuetable.Retry, uint64(max(options.Delay.Milliseconds(), 0))
+		s.Action = queuetable.Retry
+		s.Delay = uint64(max(options.Delay.Milliseconds(), 0))
 	default:
 		return s, nil, false
 	}
@@ -126,7 +129,8 @@ func (s *settler) settleConsumer(id consumerID, msgs []inbound) {
 			settles = append(settles, settle)
 		}
 		run := &settles[len(settles)-1]
-		run.Receipts, receipts[i] = append(run.Receipts, receipt), receipt
+		run.Receipts = append(run.Receipts, receipt)
+		receipts[i] = receipt
 	}
 
 	stale, err := acknowledge(s.ctx, s.streams, settles)

@@ -42,7 +42,9 @@ func callPrefix(srv *server.Server) string { return "$NEKOQ." + srv.ID() + "." }
 
 // ImportCalls routes the API calls of a server's clients into its system account. Call it once for each server.
 func ImportCalls(srv *server.Server) error {
-	clients, system, prefix := srv.GlobalAccount(), srv.SystemAccount(), callPrefix(srv)
+	clients := srv.GlobalAccount()
+	system := srv.SystemAccount()
+	prefix := callPrefix(srv)
 	if err := system.AddServiceExport(prefix+">", nil); err != nil {
 		return err
 	}
@@ -161,7 +163,8 @@ func (s *callServer) identifyCaller(m inbound) (auth.Principal, error) {
 func hasAuthenticClientInfo(m *nats.Msg) bool {
 	const maxUnparsedBytes = 64 // less than the server's header, more than the status line and 20 line ends
 
-	senders, unparsed := 0, headerBytesOf(m)
+	senders := 0
+	unparsed := headerBytesOf(m)
 	for name, values := range m.Header {
 		for _, value := range values {
 			senders += strings.Count(name+value, server.ClientInfoHdr)

@@ -72,7 +72,8 @@ func (t *backlogTracker) begin(sub *nats.Subscription) bool {
 	}
 
 	if t.watched == nil {
-		t.watched, t.counted = map[*nats.Subscription]bool{}, map[*nats.Subscription]int{}
+		t.watched = map[*nats.Subscription]bool{}
+		t.counted = map[*nats.Subscription]int{}
 	}
 	maps.DeleteFunc(t.counted, func(sub *nats.Subscription, _ int) bool { return !sub.IsValid() })
 	t.watched[sub] = true

@@ -67,7 +67,8 @@ func (q *batcher) add(m inbound, wait bool) bool {
 		q.awaitRoom(m)
 	}
 
-	q.waiting, q.bytes = append(q.waiting, m), q.bytes+m.size()
+	q.waiting = append(q.waiting, m)
+	q.bytes = q.bytes + m.size()
 	q.added++
 	if q.awaited > 0 && !q.needsMore() {
 		q.changed.Broadcast()
@@ -109,7 +110,8 @@ func (q *batcher) run() {
 
 	for len(q.waiting) > 0 {
 		msgs := q.waiting
-		q.waiting, q.bytes = make([]inbound, 0, len(msgs)), 0
+		q.waiting = make([]inbound, 0, len(msgs))
+		q.bytes = 0
 		q.changed.Broadcast()
 
 		q.mu.Unlock()
@@ -122,7 +124,8 @@ func (q *batcher) run() {
 		q.changed.Broadcast()
 		q.linger(msgs, min(time.Since(start)/2, maxLinger))
 	}
-	q.waiting, q.running = nil, false
+	q.waiting = nil
+	q.running = false
 }
 
 const (

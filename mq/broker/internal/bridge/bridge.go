@@ -74,7 +74,12 @@ func (k *Keeper) Open(srv *server.Server) (*Bridge, error) {
 
 	b.JetStream, err = embedded.NewJetStream(b.Conn)
 	b.legacyServer = &legacymqtt.Server{
-		Server: srv, Conn: b.Conn, JetStream: b.JetStream, Ctx: b.ctx, Hooks: b.deps.Legacy, IsMoving: func() bool { return embedded.IsAnnounced(srv, embedded.MovingMQTT) },
+		Server:    srv,
+		Conn:      b.Conn,
+		JetStream: b.JetStream,
+		Ctx:       b.ctx,
+		Hooks:     b.deps.Legacy,
+		IsMoving:  func() bool { return embedded.IsAnnounced(srv, embedded.MovingMQTT) },
 	}
 	if err == nil {
 		err = b.subscribe()
@@ -105,7 +110,11 @@ func (b *Bridge) subscribe() error {
 		}
 	}
 
-	if err := subscribeAll(b.Conn, map[string]nats.MsgHandler{server.JSAuditAdvisory: b.calls.auditStreamCall, followSubject(b.deps.NodeID): b.intake.serveFollow}); err != nil {
+	handlers := map[string]nats.MsgHandler{
+		server.JSAuditAdvisory:       b.calls.auditStreamCall,
+		followSubject(b.deps.NodeID): b.intake.serveFollow,
+	}
+	if err := subscribeAll(b.Conn, handlers); err != nil {
 		return err
 	}
 

@@ -67,7 +67,8 @@ func (s *pullServer) servePull(p *pull) (status string) {
 	defer account.Close()
 	ctx := memory.NewContext(s.ctx, account)
 	if p.from != nil {
-		caller, needs := p.from.Principal, api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
+		caller := p.from.Principal
+		needs := api.Take.Needs(&api.TakeRequest{Queue: c.Queue})
 		caller.Permit = auth.NewPermit(auth.NewContext(ctx, caller), s.policy, needs)
 		ctx = auth.NewContext(ctx, caller)
 	}
@@ -116,7 +117,8 @@ func (s *pullServer) servePull(p *pull) (status string) {
 // takeFor waits for the next messages of a pull. It retries through an election, because some client
 // libraries do not pull again after an error until they miss their heartbeats.
 func (s *pullServer) takeFor(ctx context.Context, p *pull, c *jsapi.Consumer) (*api.Taken, error) {
-	messages, bytes := min(p.Batch, maxTake), uint64(0)
+	messages := min(p.Batch, maxTake)
+	bytes := uint64(0)
 	if p.MaxBytes > 0 { // what does not fit would have to be returned
 		messages = min(messages, p.MaxBytes/minAckBytes+1)
 		if !c.Config.HeadersOnly {
@@ -225,7 +227,8 @@ func (s *pullServer) prepare(p *pull, c *jsapi.Consumer, messages []api.Message)
 		}
 		d := natsserver.Delivery{Subject: streams.Subject(m), Data: m.Bytes(), Ack: ackSubject(p, m, sequences[i], pending)}
 		if c.Config.HeadersOnly {
-			m.Headers, d.Data = append(slices.Clip(m.Headers), api.Header{Name: server.JSMsgSize, Value: strconv.Itoa(len(d.Data))}), nil
+			m.Headers = append(slices.Clip(m.Headers), api.Header{Name: server.JSMsgSize, Value: strconv.Itoa(len(d.Data))})
+			d.Data = nil
 		}
 		d.Headers = protocol.EncodeHeaders(m)
 
@@ -256,7 +259,8 @@ func (s *pullServer) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent 
 
 	defer s.awaitReader(p)
 	for sent < len(deliveries) {
-		end, size := sent, 0
+		end := sent
+		size := 0
 		for ; end < len(deliveries) && size < maxUnreadBytes; end++ {
 			size += sizeOf(&deliveries[end])
 		}
@@ -265,7 +269,9 @@ func (s *pullServer) sendPaced(p *pull, deliveries []natsserver.Delivery) (sent 
 		if s.ctx.Err() != nil || !s.sendToPull(p, deliveries[sent:end]) {
 			break
 		}
-		p.Batch, p.MaxBytes, p.delivered = p.Batch-(end-sent), max(p.MaxBytes-size, 0), true
+		p.Batch = p.Batch - (end - sent)
+		p.MaxBytes = max(p.MaxBytes-size, 0)
+		p.delivered = true
 		sent = end
 	}
 	return sent

@@ -53,7 +53,8 @@ func (p *publisher) publish(topic string, msgs []inbound) {
 			p.publish(topic, msgs[i:])
 			return
 		}
-		req.Messages, sources = append(req.Messages, *message), append(sources, m)
+		req.Messages = append(req.Messages, *message)
+		sources = append(sources, m)
 	}
 
 	if len(sources) > 0 {
@@ -231,11 +232,13 @@ func (p *publisher) forwardToExternal(msgs []inbound) {
 
 	timeout := time.After(embedded.StreamTimeout)
 	for i, m := range msgs {
-		resp, failure := pubAck{}, err
+		resp := pubAck{}
+		failure := err
 		if acks[i] != nil {
 			select {
 			case ack := <-acks[i].Ok():
-				resp, failure = pubAck{Stream: ack.Stream, Sequence: ack.Sequence, Duplicate: ack.Duplicate, Domain: ack.Domain}, nil
+				resp = pubAck{Stream: ack.Stream, Sequence: ack.Sequence, Duplicate: ack.Duplicate, Domain: ack.Domain}
+				failure = nil
 			case failure = <-acks[i].Err():
 			case <-timeout:
 				failure = errs.New(errs.OutcomeUnknown, "the external NATS cluster that stores the event logs did not respond in time")

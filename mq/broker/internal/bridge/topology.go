@@ -48,7 +48,8 @@ func (in *intake) syncTopic(name string) {
 
 	var subjects []string
 	if exists && handle != nil {
-		in.followed[name], subjects = topic, topic.Subjects(name)
+		in.followed[name] = topic
+		subjects = topic.Subjects(name)
 		if in.topics[name] == nil {
 			in.topics[name] = in.batchers.newBatcher(handle)
 		}

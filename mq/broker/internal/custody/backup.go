@@ -98,7 +98,8 @@ func (s *Backup) listStreams(ctx context.Context, js jetstream.JetStream, skip f
 	names = slices.DeleteFunc(names, skip)
 	s.damage.forgetDeleted(names, skip)
 
-	found, consumers := make([]*jetstream.StreamInfo, len(names)), make([]consumerList, len(names))
+	found := make([]*jetstream.StreamInfo, len(names))
+	consumers := make([]consumerList, len(names))
 	var group errgroup.Group
 	group.SetLimit(maxParallelInfos)
 	for i, name := range names {

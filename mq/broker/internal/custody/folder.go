@@ -48,7 +48,8 @@ func (f *Folder) RestoreStream(ctx context.Context, head []byte, content io.Read
 	if err := json.Unmarshal(head, &req); err != nil {
 		return errs.New(errs.Corrupt, "cannot read the description of a stream: %v", err).Wrap(err)
 	}
-	req.Config.Replicas, req.Config.Placement = 1, nil
+	req.Config.Replicas = 1
+	req.Config.Placement = nil
 	replicas.ResumeInterest(&req.Config)
 
 	first := req.JSApiStreamRestoreRequest

@@ -63,7 +63,8 @@ func NodeTag(node string) string { return "nekoq-node:" + node }
 
 // Run moves the streams. If some are left, it tells the other nodes so until it is stopped.
 func (m *Mover) Run() {
-	dir, srv := filepath.Join(m.deps.Folder, StandaloneDir), m.deps.Running.StartedServer()
+	dir := filepath.Join(m.deps.Folder, StandaloneDir)
+	srv := m.deps.Running.StartedServer()
 	if !natsserver.HasStore(dir) || srv == nil {
 		return
 	}
@@ -115,9 +116,12 @@ func (m *Mover) openStandalone() (*TemporaryServer, error) {
 		return nil, err
 	}
 
-	o.DontListen, o.ServerName = true, m.deps.NodeID+"-before"
+	o.DontListen = true
+	o.ServerName = m.deps.NodeID + "-before"
 	o.JetStreamMaxMemory *= 2 // a full stream exceeds the limit slightly, and could not be loaded
-	o.LeafNode, o.Websocket, o.MQTT = server.LeafNodeOpts{}, server.WebsocketOpts{}, server.MQTTOpts{}
+	o.LeafNode = server.LeafNodeOpts{}
+	o.Websocket = server.WebsocketOpts{}
+	o.MQTT = server.MQTTOpts{}
 	return startTemporary(o, m.deps.Log, nats.UserInfo(embedded.InternalUser, m.deps.Secret))
 }
 
@@ -221,7 +225,9 @@ func (m *Mover) MoveStream(old jetstream.JetStream, from *nats.Conn, info *jetst
 	}
 
 	config := original.Config
-	config.Replicas, config.Placement, config.Metadata = 1, nil, map[string]string{}
+	config.Replicas = 1
+	config.Placement = nil
+	config.Metadata = map[string]string{}
 	maps.Copy(config.Metadata, original.Config.Metadata)
 	config.Metadata[replicas.MovedFromKey] = id
 	if err := natsserver.Over(current.Conn).Call(m.ctx, "STREAM.UPDATE."+name, &config, nil); err != nil {
@@ -244,7 +250,8 @@ const stagedMark = "nekoq-moving"
 // them all, so the keeper adds the others later. Until then the copy stays on this node, since the new ones
 // have yet to prove themselves.
 func (m *Mover) stage(c server.StreamConfig) server.StreamConfig {
-	c.Replicas, c.Placement = 1, &server.Placement{Tags: []string{NodeTag(m.deps.NodeID)}}
+	c.Replicas = 1
+	c.Placement = &server.Placement{Tags: []string{NodeTag(m.deps.NodeID)}}
 	c.Metadata = map[string]string{stagedMark: "true"}
 	return withoutInputs(c)
 }
@@ -252,7 +259,8 @@ func (m *Mover) stage(c server.StreamConfig) server.StreamConfig {
 func withoutInputs(c server.StreamConfig) server.StreamConfig {
 	c.Sources = nil
 	if c.Mirror == nil {
-		c.Subjects, c.SubjectTransform = []string{stagedMark + "-" + c.Name}, nil
+		c.Subjects = []string{stagedMark + "-" + c.Name}
+		c.SubjectTransform = nil
 	}
 	return c
 }

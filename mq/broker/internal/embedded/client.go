@@ -83,7 +83,8 @@ func (c *LocalClient) Unsubscribe(sid string) {
 func (c *LocalClient) ForgetInboxes() {
 	c.inboxMu.Lock()
 	defer c.inboxMu.Unlock()
-	c.sids, c.keyOfSID = nil, nil
+	c.sids = nil
+	c.keyOfSID = nil
 }
 
 // sidOf returns the ID of the subscription that receives an inbox, or "". The caller holds inboxMu.

@@ -46,7 +46,8 @@ func (l *Logger) Tracef(format string, v ...any) { l.Debugf(format, v...) }
 
 // Noticef logs at debug level, except for slow consumer notices, which mean lost messages.
 func (l *Logger) Noticef(format string, v ...any) {
-	line, level := natsserver.ParseLogLine(format, v), slog.LevelDebug
+	line := natsserver.ParseLogLine(format, v)
+	level := slog.LevelDebug
 	isSlow := strings.HasPrefix(line.Format, "Slow Consumer") && !strings.HasPrefix(line.Format, "Slow Consumer Recovered")
 	if isSlow && l.slowConsumers.Allow(20, 10*time.Second) {
 		level = slog.LevelWarn

@@ -118,7 +118,8 @@ func setStream(ctx context.Context, js jetstream.JetStream, config jetstream.Str
 		metadata := maps.Collect(maps.All(existing.CachedInfo().Config.Metadata))
 		delete(metadata, keepAgeKey)
 		maps.Copy(metadata, config.Metadata)
-		config.Replicas, config.Metadata = existing.CachedInfo().Config.Replicas, metadata
+		config.Replicas = existing.CachedInfo().Config.Replicas
+		config.Metadata = metadata
 	} else if !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
@@ -181,7 +182,8 @@ func (l *Logs) Publish(ctx context.Context, topic string, messages []api.NewMess
 		case ack := <-future.Ok():
 			out.IDs[i] = strconv.FormatUint(ack.Sequence, 10)
 			if ack.Duplicate {
-				out.Duplicates, out.DuplicatesAt = out.Duplicates+1, append(out.DuplicatesAt, i)
+				out.Duplicates = out.Duplicates + 1
+				out.DuplicatesAt = append(out.DuplicatesAt, i)
 			}
 		case err := <-future.Err():
 			if i == 0 && embedded.IsOutOfSpace(err) && allOutOfSpace(ctx, futures[1:]) {
@@ -261,9 +263,11 @@ func (l *Logs) Read(ctx context.Context, req *api.LogRequest) (*api.LogPage, err
 	}
 	switch {
 	case req.From > 0:
-		config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverByStartSequencePolicy, req.From
+		config.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+		config.OptStartSeq = req.From
 	case !req.Since.IsZero():
-		config.DeliverPolicy, config.OptStartTime = jetstream.DeliverByStartTimePolicy, &req.Since
+		config.DeliverPolicy = jetstream.DeliverByStartTimePolicy
+		config.OptStartTime = &req.Since
 	}
 	consumer, err := js.CreateConsumer(ctx, req.Topic, config)
 	if err != nil {

@@ -352,7 +352,8 @@ func (f *Filter) endWith(last []byte) bool {
 
 // publish handles PUB and HPUB. subjects are the subject and the optional reply subject.
 func (f *Filter) publish(line []byte, subjects [][]byte, headerField, sizeField []byte) bool {
-	headerBytes, size := parseSize(headerField), parseSize(sizeField)
+	headerBytes := parseSize(headerField)
+	size := parseSize(sizeField)
 	switch {
 	case headerBytes < 0 || size < headerBytes:
 		return f.unparsable()
@@ -418,7 +419,8 @@ func (f *Filter) offer(line, subjectField, reply []byte, headerBytes, size int) 
 		return f.passToTopic(line, subject, reply, headerBytes, size)
 	}
 	if !wanted {
-		f.unwanted, f.unwantedMax = subject, size
+		f.unwanted = subject
+		f.unwantedMax = size
 		return f.passMessage(line, size)
 	}
 
@@ -487,7 +489,9 @@ func (f *Filter) maySendTo(subject string) bool {
 
 // subscribe handles SUB. args are the subject, the optional queue group, and the subscription ID.
 func (f *Filter) subscribe(line []byte, args [][]byte) bool {
-	g, subject, sid := f.grant.Load(), string(args[0]), string(args[len(args)-1])
+	g := f.grant.Load()
+	subject := string(args[0])
+	sid := string(args[len(args)-1])
 	f.hasSubscribed = true
 	f.checkDeliveries()
 

@@ -56,7 +56,8 @@ func (l *Listener) OriginOf(c server.ClientAuthentication) Origin {
 	}
 	o.Addr = proxied.RemoteAddr().String()
 	if w, ok := proxied.(*filteredWebSocket); ok {
-		o.TLS, o.Filter = tlsStateOf(w.tls), w.filter
+		o.TLS = tlsStateOf(w.tls)
+		o.Filter = w.filter
 	}
 	return o
 }

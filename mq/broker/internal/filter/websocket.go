@@ -55,7 +55,8 @@ func (l *Listener) filterWebSocket(conn net.Conn) (*filteredWebSocket, error) {
 	}
 	limited.N = math.MaxInt64
 
-	w.request, w.filter = request, l.newFilter(&w.frames)
+	w.request = request
+	w.filter = l.newFilter(&w.frames)
 	w.filter.proxied = true
 	return w, request.Write(&w.out)
 }
@@ -141,7 +142,8 @@ func (r *frameReader) advance() error {
 		if r.remaining > maxShortLength {
 			return errInvalidFrame
 		}
-		r.controlHead, r.control = head, make([]byte, r.remaining)
+		r.controlHead = head
+		r.control = make([]byte, r.remaining)
 		if _, err := io.ReadFull(r.source, r.control); err != nil {
 			return err
 		}

@@ -53,10 +53,12 @@ func (i *Issuer) Issue(ctx context.Context, p auth.Principal) *Grant {
 	// one therefore requires access to all topics.
 	r.mayCreateStreams = r.may(auth.Read, "topic", "") && r.may(auth.Write, "topic", "")
 	if r.defaultAllow = r.may(auth.Admin, "nats", ""); r.defaultAllow {
-		r.publish.Allow, r.subscribe.Allow = []string{">"}, []string{">"}
+		r.publish.Allow = []string{">"}
+		r.subscribe.Allow = []string{">"}
 		r.set(r.publish, r.mayCreateStreams, subjectsToCreate("*")...)
 	} else {
-		r.publish.Allow, r.subscribe.Allow = []string{protocol.APIPrefix + "INFO", "$JS.API.INFO"}, []string{"_INBOX.>", protocol.InboxOf(p.Name) + ".>"}
+		r.publish.Allow = []string{protocol.APIPrefix + "INFO", "$JS.API.INFO"}
+		r.subscribe.Allow = []string{"_INBOX.>", protocol.InboxOf(p.Name) + ".>"}
 	}
 	topo := i.topology()
 	if r.defaultAllow || i.policy == nil {

@@ -154,7 +154,8 @@ func (r *Registry) reserve(c claim) bool {
 	}
 
 	user, _, _ := strings.Cut(c.User, "\x00")
-	r.reserved[root], r.ages[user] = c.User, append(r.ages[user], root)
+	r.reserved[root] = c.User
+	r.ages[user] = append(r.ages[user], root)
 	if len(r.ages[user]) > maxReserved {
 		delete(r.reserved, r.ages[user][0])
 		r.ages[user] = r.ages[user][1:]
@@ -226,7 +227,8 @@ func (r *Registry) queryConflict(c claim) (bool, error) {
 	if c.Subject != c.root()+".*" || current.Server.GlobalAccount().SubscriptionInterest(c.Subject) ||
 		natsserver.MatchesSubscription(natsserver.SubscriptionsOf(current.Server), c.Subject) {
 		more, replicaErr := current.Ask(ReplicaConflictSubject, request, ConflictTimeout)
-		responses, err = append(responses, more...), errors.Join(err, replicaErr)
+		responses = append(responses, more...)
+		err = errors.Join(err, replicaErr)
 	}
 	if slices.ContainsFunc(responses, func(response []byte) bool { return len(response) > 0 }) {
 		return true, nil
@@ -278,7 +280,8 @@ func (s *Set) Subscribe(subject, sid string) (bool, error) {
 		s.deny(subject)
 		return false, err
 	}
-	isNew, current := s.registry.reserve(c), s.registry.running.CurrentInstance()
+	isNew := s.registry.reserve(c)
+	current := s.registry.running.CurrentInstance()
 	if isNew && current != nil && current.SystemConn != nil {
 		granted, _ := json.Marshal(c)                            // strings always encode
 		_ = current.SystemConn.Publish(ConflictSubject, granted) // fails only if the connection is closed
@@ -343,7 +346,8 @@ func (s *Set) Close() {
 	for _, c := range s.bySID {
 		s.registry.remove(c)
 	}
-	s.bySID, s.subjects = nil, nil
+	s.bySID = nil
+	s.subjects = nil
 	if s.pulls != nil {
 		time.AfterFunc(s.longestPull(), func() { s.registry.pullers.Delete(s) })
 	}

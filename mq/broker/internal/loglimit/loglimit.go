@@ -18,7 +18,8 @@ func (l *Limit) Allow(maxLines int, period time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now := time.Now(); now.Sub(l.since) > period {
-		l.since, l.lines = now, 0
+		l.since = now
+		l.lines = 0
 	}
 	l.lines++
 	return l.lines <= maxLines

@@ -54,7 +54,8 @@ type proxiedConn struct {
 // closed when serve returns.
 func (p *proxy) open(listener net.Listener, onAccept func(context.Context, net.Conn) (serve func())) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p.listener, p.cancel = listener, cancel
+	p.listener = listener
+	p.cancel = cancel
 
 	p.wg.Go(func() {
 		for {

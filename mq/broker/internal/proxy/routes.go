@@ -71,7 +71,8 @@ const MaxRouteFDs = maxPoolSlots * fdsPerSlotPair
 // that is more. It returns the number of descriptors taken.
 func (r *Routes) InitPools(fds, clientFDs int) (taken int) {
 	slots := min(max(fds/4/fdsPerSlotPair, (fds-clientFDs)/fdsPerSlotPair, minPoolSlots), maxPoolSlots)
-	r.memberPool.serverConns, r.otherPool.serverConns = make(chan struct{}, slots), make(chan struct{}, slots)
+	r.memberPool.serverConns = make(chan struct{}, slots)
+	r.otherPool.serverConns = make(chan struct{}, slots)
 	return slots * fdsPerSlotPair
 }
 

@@ -76,6 +76,29 @@ func TestDamageFoundAfterACrashNeedsAttentionUntilItIsAcknowledged(t *testing.T)
 	wait.For(t, "the notice ends", func() bool { return contains(noticesOf(t, sw), "streams_damaged") != nil })
 }
 
+func TestALostConsumerNeedsAttentionUntilItsPlaceholderIsDeleted(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	sw, stop := startSwitch(t, dir, nil)
+	js, disconnect := jetStream(t, sw)
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "orders", Retention: jetstream.InterestPolicy})
+	require.NoError(t, err)
+	_, err = js.CreateConsumer(t.Context(), "orders", jetstream.ConsumerConfig{Durable: "billing"})
+	require.NoError(t, err)
+	disconnect()
+	stop()
+
+	streamDir := natsserver.StreamDir(filepath.Join(dir, "nats", "alone"), "orders")
+	require.NoError(t, os.Remove(filepath.Join(streamDir, "obs", "billing", "meta.inf")))
+	sw, _ = startSwitch(t, dir, nil)
+	wait.NoError(t, "the loss needs attention", func() error { return contains(noticesOf(t, sw), natsserver.PlaceholderConsumer) })
+
+	js, disconnect = jetStream(t, sw)
+	defer disconnect()
+	require.NoError(t, js.DeleteConsumer(t.Context(), "orders", natsserver.PlaceholderConsumer))
+	wait.For(t, "the notice ends", func() bool { return contains(noticesOf(t, sw), "streams_damaged") != nil })
+}
+
 // An interrupted move leaves a copy whose consumers are ahead of its messages. The original is whole.
 func TestAStagedCopyIsNotReportedAsDamaged(t *testing.T) {
 	t.Parallel()

@@ -93,6 +93,8 @@ func (s *supervisor) startServer(routes []*url.URL) error {
 		s.parking.Unpark(s.ctx, b.Conn, false /* forMove */)
 		b.Unloaded = custody.NotLoaded(srv, stored)
 	}
+	b.StoreDir = o.StoreDir
+	b.WithPlaceholder = custody.WithPlaceholder(o.StoreDir)
 	s.running.SetBridge(b)
 	b.CatchUp()
 	s.deps.Service.RenewListening(true /* resubscribe */)

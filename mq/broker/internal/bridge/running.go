@@ -49,8 +49,11 @@ func (r *Running) SetStarted(srv *server.Server) { r.started.Store(srv) }
 // SetBridge makes a new server and its bridge the current ones.
 func (r *Running) SetBridge(b *Bridge) { r.current.Store(b) }
 
-// ReplaceBridge makes next the current bridge, unless old no longer is.
-func (r *Running) ReplaceBridge(old, next *Bridge) bool { return r.current.CompareAndSwap(old, next) }
+// ReplaceBridge makes next the current bridge, unless old no longer is. Both belong to the same server.
+func (r *Running) ReplaceBridge(old, next *Bridge) bool {
+	next.Files = old.Files
+	return r.current.CompareAndSwap(old, next)
+}
 
 // RemoveBridge returns the bridge of a server that is about to stop, or nil if none runs.
 func (r *Running) RemoveBridge() *Bridge {

@@ -43,6 +43,9 @@ func NewServer(o *server.Options, log *slog.Logger) (*server.Server, error) {
 		if err != nil {
 			log.Error("nats: cannot check or repair the files of a stream", "stream", stream, "error", err)
 		}
+		if natsserver.HasPlaceholder(o.StoreDir, stream) {
+			log.Warn("nats: a consumer has lost its metadata, and a placeholder keeps its messages", "stream", stream, "placeholder", natsserver.PlaceholderConsumer)
+		}
 		if mayRegain {
 			uncertain = append(uncertain, stream)
 		}
@@ -63,6 +66,16 @@ func NotLoaded(srv *server.Server, stored []string) []string {
 	return slices.DeleteFunc(stored, func(name string) bool { return loaded[name] })
 }
 
+// WithPlaceholder returns the streams in store that have natsserver.PlaceholderConsumer.
+func WithPlaceholder(store string) []string {
+	return slices.DeleteFunc(natsserver.StoredStreams(store), func(stream string) bool {
+		return !natsserver.HasPlaceholder(store, stream)
+	})
+}
+
+const placeholderRemedy = "The description of the consumer " + natsserver.PlaceholderConsumer + " names the lost one. " +
+	"Create that again if you need it, and then delete the placeholder. A cluster does both within a minute; if not, restart the node"
+
 // DamageRule reports what was wrong with this node's files when its server started.
 func DamageRule(running embedded.Locator, node, folder string) console.Rule {
 	dir := filepath.Join(folder, damagedDir)
@@ -81,6 +94,11 @@ func DamageRule(running embedded.Locator, node, folder string) console.Rule {
 		if current := running.CurrentInstance(); current != nil {
 			for _, stream := range current.Unloaded {
 				add(stream, " could not be loaded; its files are unchanged", "The node's log names the cause. Fix it, and restart the node")
+			}
+			for _, stream := range current.WithPlaceholder {
+				if natsserver.HasPlaceholder(current.StoreDir, stream) {
+					add(stream, " has lost the metadata of a consumer, so it keeps all its messages", placeholderRemedy)
+				}
 			}
 		}
 		return notices

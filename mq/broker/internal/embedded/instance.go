@@ -20,7 +20,14 @@ type Instance struct {
 	Conn       *nats.Conn          // in the clients' account
 	JetStream  jetstream.JetStream // over that connection
 	SystemConn *nats.Conn          // in the system account; nil if the broker has no ports
-	Unloaded   []string            // the streams whose files a standalone server could not load
+	Files
+}
+
+// Files describes the stored streams as they were when the server started.
+type Files struct {
+	StoreDir        string
+	Unloaded        []string // the streams whose files a standalone server could not load
+	WithPlaceholder []string // the streams that had natsserver.PlaceholderConsumer
 }
 
 // Locator finds the embedded server. A restart replaces the server and a reload its connections, so look

@@ -152,18 +152,19 @@ func putConfig(p *plan, c *api.ConfigItem, old *object) error {
 	}
 	changesSchema := c.Schema != was.Schema
 
+	var liftErr error
 	hasObsoleteSchema := changesSchema && was.Schema != ""
 	if was.ReadOnly || hasObsoleteSchema {
 		lifted := &config.SettingsRequest{Address: address, ReadOnly: new(false)}
 		if changesSchema {
 			lifted.Schema = new("")
 		}
-		if err := run(p, &config.ChangeSettings, lifted); err != nil {
-			return err
-		}
+		liftErr = run(p, &config.ChangeSettings, lifted)
 	}
 
-	if err := publishConfig(p, address, c, was); err != nil {
+	// The draft gets the content in any case. Otherwise the items that refer to it could fail too, and hide the cause.
+	publishErr := publishConfig(p, address, c, was)
+	if err := cmp.Or(liftErr, publishErr); err != nil {
 		return err
 	}
 

@@ -312,11 +312,10 @@ func (p *Redrive) checkCapacity(tx *state.Tx, to target, count *Count, id stored
 		message = p.Message
 	}
 	if to.queue.LimitsLength() {
-		m, err := stored.DecodeMessage(message)
-		if err != nil {
-			return err
-		}
-		if err := checkLength(tx, to, count, &m); err != nil {
+		// checkLength charges the budget, so it runs for a damaged message too, as in every release.
+		m, decodeErr := stored.DecodeMessage(message)
+		lengthErr := checkLength(tx, to, count, &m)
+		if err := cmp.Or(decodeErr, lengthErr); err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,7 @@ func (p *plan) prune() error {
 		return err
 	}
 
-	// Only the commands of the removals are committed, and none of the checks around them.
+	// The removals are committed with their RequireEmpty conditions. The puts of checkLoose are not.
 	p.discardSteps()
 	spentBefore := p.Spent()
 	for _, k := range slices.Backward(kinds) {

@@ -176,7 +176,7 @@ const maxAfterGap = 100
 
 // logCursor picks from a listing the segments that continue a state.
 type logCursor struct {
-	reached  uint64               // the index after those that it has picked
+	reached  uint64               // the last index of those that it has picked
 	moment   time.Time            // the time after them
 	afterGap []backuprepo.Segment // listed since, but they begin too late
 }

@@ -11,6 +11,9 @@ import (
 // isFormerPath reports whether a package holds only deprecated aliases of one that has moved.
 var isFormerPath = under("services/app", "services/gateway", "services/testkit/etcdload")
 
+// isAbovePlatform matches the packages that lie among the platform's, but run a whole node or are its clients.
+var isAbovePlatform = under("services/localswitch", "internal/backup/extract", "internal/backup/keyfile")
+
 // moduleImports returns the packages of this module that p or its tests import.
 func moduleImports(p Package) (imports []string) {
 	for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
@@ -24,7 +27,7 @@ func moduleImports(p Package) (imports []string) {
 // The platform imports only itself, which also rules out indirect imports of a product service.
 func TestPlatformImportsNoProductService(t *testing.T) {
 	isPlatform := func(pkg string) bool {
-		return under("services", "internal")(pkg) && !isFormerPath(pkg) && pkg != "services/localswitch"
+		return under("services", "internal")(pkg) && !isFormerPath(pkg) && !isAbovePlatform(pkg)
 	}
 
 	for _, p := range listAll(t) {

@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -14,27 +13,51 @@ import (
 
 // A reader skips the header of a branch that does not matter to them, and so misses what it changes.
 func TestConditionsOnlyAsk(t *testing.T) {
-	checked := 0
-	for _, p := range listAll(t) {
-		// Unlike go list, the pattern includes the files of other platforms.
-		names, err := filepath.Glob(filepath.Join(p.Dir, "*.go"))
-		require.NoError(t, err)
+	for _, file := range parseAll(t) {
+		for _, at := range hiddenStatements(file.File) {
+			t.Errorf("%s: the condition does not use what this statement sets; give the statement a line of its own", file.position(at))
+		}
+	}
+}
 
-		for _, name := range names {
-			fset := token.NewFileSet()
-			file, err := parser.ParseFile(fset, name, nil, parser.ParseComments|parser.SkipObjectResolution)
-			require.NoError(t, err)
-			if ast.IsGenerated(file) {
-				continue
-			}
+func TestMixedConditionsHaveBrackets(t *testing.T) {
+	for _, file := range parseAll(t) {
+		for _, at := range unbracketed(file.File) {
+			t.Errorf("%s: && is mixed with ||; give this part of the condition a name, or else brackets", file.position(at))
+		}
+	}
+}
 
-			checked++
-			for _, at := range hiddenStatements(file) {
-				t.Errorf("%s: the condition does not use what this statement sets; give the statement a line of its own", fset.Position(at))
+// unbracketed returns the conjunctions that are an operand of || without brackets.
+func unbracketed(root ast.Node) (at []token.Pos) {
+	for node := range ast.Preorder(root) {
+		or, ok := node.(*ast.BinaryExpr)
+		if !ok || or.Op != token.LOR {
+			continue
+		}
+		for _, operand := range []ast.Expr{or.X, or.Y} {
+			if and, ok := operand.(*ast.BinaryExpr); ok && and.Op == token.LAND {
+				at = append(at, and.Pos())
 			}
 		}
 	}
-	require.Greater(t, checked, 100)
+	return at
+}
+
+func TestBracketCheckCatches(t *testing.T) {
+	for source, want := range map[string]int{
+		"a && b || c":         1,
+		"a || b || c && d":    1,
+		"f(a && b || c && d)": 2,
+		"a && (b || c && d)":  1,
+		"(a && b) || c":       0,
+		"a && (b || c)":       0,
+		"a == b || c&d != 0":  0,
+	} {
+		condition, err := parser.ParseExpr(source)
+		require.NoError(t, err)
+		require.Len(t, unbracketed(condition), want, source)
+	}
 }
 
 // hiddenStatements returns where an if or a switch begins with a statement that its condition does not ask about.

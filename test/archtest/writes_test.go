@@ -29,13 +29,11 @@ var localCaches = []string{"client.replaceFile", "services/peer.Service.syncIden
 // A rejected request leaves nothing behind, so no function writes twice without a stated reason. This
 // holds for every listener, the Go client and the CLI.
 func TestNothingWritesTwiceWithoutAReason(t *testing.T) {
-	var paths []string
-	for _, p := range listAll(t) {
-		if pkg := strings.TrimPrefix(p.ImportPath, Module); !isTestOnly(pkg) && !belowRequests(pkg) && len(p.GoFiles) > 0 {
-			paths = append(paths, p.ImportPath)
-		}
-	}
-	found := FindSecondWrites(loadTyped(t, paths...), localCaches...)
+	pkgs := slices.DeleteFunc(loadAll(t), func(p *packages.Package) bool {
+		pkg := strings.TrimPrefix(p.PkgPath, Module)
+		return isTestOnly(pkg) || belowRequests(pkg)
+	})
+	found := FindSecondWrites(pkgs, localCaches...)
 
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		at := found[name]
